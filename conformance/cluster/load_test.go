@@ -184,7 +184,7 @@ func (l *load) one(ctx context.Context, client *kgo.Client, id, txn int, number 
 	}
 	for i := range writes {
 		writes[i].Outcome = outcome
-		l.progress(&l.ended, "transaction", writes[i].Place.Partition)
+		l.progress(&l.ended, "transaction", writes[i].Partition)
 	}
 	return writes, true
 }
