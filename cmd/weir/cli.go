@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/cmd/weir/internal/clusters"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -183,7 +184,7 @@ func (c *cli) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) 
 	}
 	limited, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	if err := client.Ping(limited); err != nil {
+	if err := clusters.Reach(limited, client, cluster.Brokers); err != nil {
 		client.Close()
 		return nil, fmt.Errorf("no broker answers at %s: %w; start one with: weir server, or name another with --brokers", strings.Join(cluster.Brokers, ","), err)
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -43,55 +44,68 @@ type Status struct {
 	Findings []Finding `json:"findings"`
 }
 
-// Look describes a cluster.
+// Look describes a cluster as one broker sees it. The client would ask any broker each time, also one that hangs.
 func Look(ctx context.Context, client *kgo.Client) (Status, error) {
 	s := Status{Brokers: []Broker{}, Findings: []Finding{}}
-	adm := kadm.NewClient(client)
-	if err := s.brokers(ctx, client); err != nil {
-		return s, err
-	}
-	s.voters(ctx, client)
-	topics, err := adm.ListTopicsWithInternal(ctx)
+	seeds := client.SeedBrokers()
+	n, err := quickest(ctx, seeds)
 	if err != nil {
 		return s, err
 	}
-	s.partitions(topics)
-	soon, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	dirs, err := adm.DescribeAllLogDirs(soon, nil)
-	failed, partly := errors.AsType[*kadm.ShardErrors](err)
-	if err != nil && !partly || ctx.Err() != nil {
-		return s, cmp.Or(ctx.Err(), err)
+	if err := s.brokers(ctx, seeds[n]); err != nil {
+		return s, err
 	}
-	if partly {
-		s.unanswered(failed.Errs)
+	all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seeds[n])
+	if err != nil {
+		return s, fmt.Errorf("list the topics: %w", err)
 	}
-	s.disks(dirs)
-	return s, nil
+	s.voters(ctx, seeds[n])
+	s.partitions(all.Topics)
+	s.disks(ctx, kadm.NewClient(client))
+	return s, ctx.Err()
 }
 
 // answerTimeout is how long a broker may take to tell of its disks. One that hangs never does.
 const answerTimeout = 5 * time.Second
 
-// unanswered tells of the brokers that were asked for their disks in vain. Without a majority nobody takes the dead ones out of
-// service, so this is how they are found.
-func (s *Status) unanswered(failed []kadm.ShardError) {
-	for _, f := range failed {
-		b := s.broker(f.Broker.NodeID)
-		if _, refused := errors.AsType[*kerr.Error](f.Err); refused || b == nil {
-			s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d is not told: %v", f.Broker.NodeID, f.Err), "look at the log of the broker"})
-			continue
+// disks asks all brokers in service for their disks at once.
+func (s *Status) disks(ctx context.Context, adm *kadm.Client) {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	dirs, errs := make([]kadm.DescribedLogDirs, len(s.Brokers)), make([]error, len(s.Brokers))
+	var asked sync.WaitGroup
+	for i, b := range s.Brokers {
+		if b.Serves {
+			asked.Go(func() { dirs[i], errs[i] = adm.DescribeBrokerLogDirs(ctx, b.Node, nil) })
 		}
-		b.Serves, b.Silent = false, true
-		s.Findings = append(s.Findings, Finding{fmt.Sprintf("broker %d does not answer: %v", b.Node, f.Err), "start it, or see why it cannot be reached from here"})
+	}
+	asked.Wait()
+	for i := range s.Brokers {
+		if errs[i] != nil {
+			s.unanswered(&s.Brokers[i], errs[i])
+		}
+		for _, d := range dirs[i].Sorted() {
+			s.disk(&s.Brokers[i], d)
+		}
 	}
 }
 
+// unanswered tells of a broker that was asked for its disks in vain. Without a majority nobody takes the dead ones out of
+// service, so this is how they are found.
+func (s *Status) unanswered(b *Broker, err error) {
+	if _, refused := errors.AsType[*kerr.Error](err); refused {
+		s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d is not told: %v", b.Node, err), "look at the log of the broker"})
+		return
+	}
+	b.Serves, b.Silent = false, true
+	s.Findings = append(s.Findings, Finding{fmt.Sprintf("broker %d does not answer: %v", b.Node, err), "start it, or see why it cannot be reached from here"})
+}
+
 // brokers lists the brokers, those that are out of service too where the cluster tells of them.
-func (s *Status) brokers(ctx context.Context, client *kgo.Client) error {
+func (s *Status) brokers(ctx context.Context, asked kmsg.Requestor) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := req.RequestWith(ctx, asked)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -119,12 +133,12 @@ func (s *Status) broker(node int32) *Broker {
 }
 
 // voters tells who has a vote on the metadata. Kafka's brokers without a controller do not appear there.
-func (s *Status) voters(ctx context.Context, client *kgo.Client) {
+func (s *Status) voters(ctx context.Context, asked kmsg.Requestor) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	topic, part := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
 	topic.Topic, topic.Partitions = "__cluster_metadata", append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := req.RequestWith(ctx, asked)
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		f := Finding{"no node leads the metadata: topics and leaders do not change", "start as many voters as make a majority"}
 		if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
@@ -154,11 +168,12 @@ func (s *Status) voters(ctx context.Context, client *kgo.Client) {
 }
 
 // partitions counts who leads and who is behind.
-func (s *Status) partitions(topics kadm.TopicDetails) {
+func (s *Status) partitions(topics []kmsg.MetadataResponseTopic) {
 	var offline, behind, gone []string
-	for _, t := range topics.Sorted() {
-		for _, p := range t.Partitions.Sorted() {
-			name := fmt.Sprintf("%s-%d", t.Topic, p.Partition)
+	slices.SortFunc(topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(*a.Topic, *b.Topic) })
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			name := fmt.Sprintf("%s-%d", *t.Topic, p.Partition)
 			if b := s.broker(p.Leader); b != nil {
 				b.Leads++
 			} else {
@@ -200,22 +215,19 @@ func (s *Status) partitions(topics kadm.TopicDetails) {
 	}
 }
 
-// disks tells of disks that fill up.
-func (s *Status) disks(dirs kadm.DescribedAllLogDirs) {
+// disk tells of a disk that fails or fills up.
+func (s *Status) disk(b *Broker, d kadm.DescribedLogDir) {
 	const nearly = 10 // percent
-	dirs.Each(func(d kadm.DescribedLogDir) {
-		b := s.broker(d.Broker)
-		if d.Err != nil {
-			s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d fails: %v", d.Broker, d.Err), "look at its log; replace the disk and start it with an empty directory"})
-		}
-		if b == nil || d.TotalBytes <= 0 {
-			return
-		}
-		b.Free, b.Total = d.UsableBytes, d.TotalBytes
-		if d.UsableBytes*100 < d.TotalBytes*nearly {
-			s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d has %d of %d MiB left", d.Broker, d.UsableBytes>>20, d.TotalBytes>>20), "delete topics, shorten retention.ms, or give it a larger disk"})
-		}
-	})
+	if d.Err != nil {
+		s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d fails: %v", d.Broker, d.Err), "look at its log; replace the disk and start it with an empty directory"})
+	}
+	if d.TotalBytes <= 0 {
+		return
+	}
+	b.Free, b.Total = d.UsableBytes, d.TotalBytes
+	if d.UsableBytes*100 < d.TotalBytes*nearly {
+		s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d has %d of %d MiB left", d.Broker, d.UsableBytes>>20, d.TotalBytes>>20), "delete topics, shorten retention.ms, or give it a larger disk"})
+	}
 }
 
 func count(of []string, one, many string) string {

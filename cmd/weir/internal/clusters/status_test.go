@@ -5,19 +5,15 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // TestABrokerThatDoesNotAnswer is not in service, whatever the cluster says. One that refuses to tell of its disks is.
 func TestABrokerThatDoesNotAnswer(t *testing.T) {
 	t.Parallel()
 	s := Status{Brokers: []Broker{{Node: 1, Serves: true}, {Node: 2, Serves: true}, {Node: 3}}}
-	s.unanswered([]kadm.ShardError{
-		{Broker: kgo.BrokerMetadata{NodeID: 1}, Err: kerr.ClusterAuthorizationFailed},
-		{Broker: kgo.BrokerMetadata{NodeID: 2}, Err: errors.New("connection refused")},
-	})
+	s.unanswered(&s.Brokers[0], kerr.ClusterAuthorizationFailed)
+	s.unanswered(&s.Brokers[1], errors.New("connection refused"))
 	var states []string
 	for _, row := range s.Rows() {
 		states = append(states, row[2])
