@@ -141,6 +141,16 @@ func (r *running) stop() {
 	r.done <- <-r.done
 }
 
+// cutPower ends all nodes at once, and replaces their disks by what is left of them.
+func cutPower(disks []*env.MemFS, nodes []*running) {
+	for i := range disks {
+		disks[i], _ = disks[i].Crash(env.KeepNothing, 1)
+	}
+	for _, n := range nodes {
+		n.stop()
+	}
+}
+
 // TestDeletedRecordsDoNotComeBack with another leader, however soon the one is lost that has deleted them.
 func TestDeletedRecordsDoNotComeBack(t *testing.T) {
 	t.Parallel()
@@ -253,7 +263,8 @@ func TestAReplacedDiskNeedsNoNumber(t *testing.T) {
 	})
 }
 
-// TestAnEmptyDiskLeadsNobody: its broker was the last one in sync, and another has most of what it had. That must not be cut.
+// TestAnEmptyDiskLeadsNobody: its broker was the last one in sync, and another has most of what it had. That must not be cut,
+// not even after an unclean election.
 func TestAnEmptyDiskLeadsNobody(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -272,19 +283,17 @@ func TestAnEmptyDiskLeadsNobody(t *testing.T) {
 		produce("one has it")
 		nodes[2].stop()
 		voter(t, network, 2, disks[1]).isReady(t)
-		bare := voter(t, network, 3, env.NewMemFS())
-		bare.isReady(t)
+		voter(t, network, 3, env.NewMemFS()).isReady(t)
 
 		adm := kadm.NewClient(client)
 		time.Sleep(time.Minute) // for whatever goes wrong
 		if topics, err := adm.ListTopics(t.Context(), "t"); err != nil || topics["t"].Partitions[0].Leader != -1 {
 			t.Error(topics, err)
 		}
-		bare.stop()
-		time.Sleep(time.Minute) // until the others have noticed
 		if r, err := adm.ElectLeaders(t.Context(), kadm.ElectLiveReplica, kadm.TopicsSet{"t": {0: {}}}); err != nil || r["t"][0].Err != nil {
 			t.Fatal(r, err)
 		}
+		time.Sleep(time.Minute) // until the client has forgotten that nobody leads
 		ends, err := adm.ListEndOffsets(t.Context(), "t")
 		if end, _ := ends.Lookup("t", 0); err != nil || end.Err != nil || end.Offset != 1 {
 			t.Error(end, err)
@@ -393,12 +402,7 @@ func TestADamagedLogIsMadeWholeByTheOthers(t *testing.T) {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Minute) // until the checkpoints know of the records
-				for i := range disks {
-					disks[i], _ = disks[i].Crash(env.KeepNothing, 1)
-				}
-				for _, n := range nodes {
-					n.stop()
-				}
+				cutPower(disks, nodes)
 				if err := harm(disks[topics["t"].Partitions[0].Leader-1]); err != nil {
 					t.Fatal(err)
 				}
@@ -424,12 +428,7 @@ func TestAVoterThatHasLostEntriesDoesNotVote(t *testing.T) {
 		network := env.NewMemNetwork()
 		disks, nodes := three(t, network)
 		time.Sleep(2 * time.Minute) // until the checkpoints know of the entries
-		for i := range disks {
-			disks[i], _ = disks[i].Crash(env.KeepNothing, 1)
-		}
-		for _, n := range nodes {
-			n.stop()
-		}
+		cutPower(disks, nodes)
 		if err := spoil(disks[0], folder+"/00000000000000000000.log"); err != nil {
 			t.Fatal(err)
 		}

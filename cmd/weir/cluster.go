@@ -84,7 +84,7 @@ func clusterElect(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "elect", Short: "Bring partitions back to their preferred leaders", Args: args(cobra.NoArgs),
 		Long: "Each partition has a preferred leader, the first of its replicas. Brokers go back to it by themselves after\na while, and this command makes them do it now. With --unclean, partitions that nobody leads get any replica\n" +
-			"that is in service, although it may lack records.",
+			"that is in service, although it may lack records. One with a new disk comes last.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return c.admin(cmd, func(adm *kadm.Client) error {
 				how := kadm.ElectPreferredReplica

@@ -26,12 +26,20 @@ type Lost struct {
 	Internal bool `json:"internal,omitempty"`
 	// Logs are partitions whose logs were gone.
 	Logs []PartitionID `json:"logs,omitempty"`
-	// Ends are partitions whose logs have lost records at their end that were durable.
+	// Ends are partitions whose logs have lost records that were durable, at their end or with a segment.
 	Ends []PartitionID `json:"ends,omitempty"`
 }
 
-// knowsEnds is the Level from which brokers know Ends.
-const knowsEnds = 2
+// The Level from which brokers know Lost.Ends, and that of Partition.Emptied.
+const (
+	knowsEnds    = 2
+	knowsEmptied = 3
+)
+
+// allKnow tells whether every broker has a Level. A rule that asks this leaves the old entries of the metadata log their meaning.
+func (i *Image) allKnow(level int16) bool {
+	return !slices.ContainsFunc(i.brokers, func(b Broker) bool { return b.Level < level })
+}
 
 // For leaves out what another broker of a cluster does not know: its metadata would differ from then on.
 func (l Lost) For(cluster *Image, self int32) Lost {
@@ -119,9 +127,12 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 
 // leave takes a broker out of the in-sync set of a partition. The last one in service stays, unless it has nothing of the
 // partition: somebody has to lead, and nobody is known to have more.
-func (i *Image) leave(p *Partition, id int32, even bool) {
-	if others := without(p.ISR, []int32{id}); even || first(others, i.InService) >= 0 {
+func (i *Image) leave(p *Partition, id int32, empty bool) {
+	if others := without(p.ISR, []int32{id}); empty || first(others, i.InService) >= 0 {
 		p.ISR = others
+	}
+	if empty && i.allKnow(knowsEmptied) {
+		p.Emptied = append(without(p.Emptied, []int32{id}), id)
 	}
 }
 

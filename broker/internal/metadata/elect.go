@@ -43,8 +43,9 @@ func (i *Image) elect(p *Partition, unclean bool) bool {
 	if !may(p.Leader) {
 		next := first(p.Replicas, may)
 		if unclean && next < 0 {
-			if next = first(p.Replicas, i.InService); next >= 0 {
+			if next = i.fullest(p); next >= 0 {
 				p.ISR = []int32{next}
+				p.Emptied = without(p.Emptied, p.ISR)
 			}
 		}
 		if next != p.Leader {
@@ -57,6 +58,15 @@ func (i *Image) elect(p *Partition, unclean bool) bool {
 		p.nextEpoch()
 	}
 	return changed
+}
+
+// fullest returns the replica in service that an unclean election takes, or -1. The others will cut their logs to its own, so one
+// that began with nothing and has not caught up comes last.
+func (i *Image) fullest(p *Partition) int32 {
+	if id := first(without(without(p.Replicas, p.Emptied), p.Adding), i.InService); id >= 0 && i.allKnow(knowsEmptied) {
+		return id
+	}
+	return first(p.Replicas, i.InService)
 }
 
 // first returns the first id that f takes, or -1.

@@ -52,6 +52,8 @@ type Partition struct {
 	// Adding and Removing are the replicas that a reassignment under way brings and takes away.
 	Adding   []int32 `json:"adding,omitempty"`
 	Removing []int32 `json:"removing,omitempty"`
+	// Emptied are the replicas that have lost their whole log, and have not been in sync since.
+	Emptied []int32 `json:"emptied,omitempty"`
 }
 
 // Topic is one topic. It is shared between images and must not be modified.
@@ -87,7 +89,7 @@ type Broker struct {
 }
 
 // Level is that of this program.
-const Level = 2
+const Level = 3
 
 // Endpoint returns the address of a listener, and false where the broker has none
 // of that name.

@@ -60,5 +60,6 @@ func (i *Image) arrive(p *Partition, unclean bool) {
 	if len(without(p.Adding, p.ISR)) == 0 && len(left) > 0 {
 		p.Replicas, p.ISR, p.Adding, p.Removing = target, left, nil, nil
 	}
+	p.Emptied = keep(p.Emptied, func(id int32) bool { return slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id) })
 	i.elect(p, unclean)
 }
