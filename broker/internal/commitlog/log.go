@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -61,11 +60,12 @@ type Log struct {
 	timer    env.Timer          // of flush.ms
 	onSync   func(synced int64, err error)
 	txns     aborted.Index
-	missing  bool  // its files were gone when it was opened
-	lost     int64 // the end of what was durable once and is gone, 0 for nothing
-	marked   bool  // there is a marker that AppendAborted was not told of yet
-	unsure   bool  // it was recovered, and is to be synced before it is open
-	rested   int64 // the end at which a clean stop has left its snapshot and indexes, or -1
+	missing  bool    // its files were gone when it was opened
+	lost     int64   // the end of what was durable once and is gone, 0 for nothing
+	gaps     []int64 // the first offsets of segments whose files are lost, in order
+	marked   bool    // there is a marker that AppendAborted was not told of yet
+	unsure   bool    // it was recovered, and is to be synced before it is open
+	rested   int64   // the end at which a clean stop has left its snapshot and indexes, or -1
 
 	queued bool // guarded by Dir.queueMu
 }
@@ -137,10 +137,13 @@ func (l *Log) EpochEnd(epoch int32) (foundEpoch int32, end int64) {
 }
 
 // Tail returns the leader epoch of the last record, -1 without one, and the ends of the log and of what is durable, as they
-// were at one time. A later epoch may have begun behind the last record.
+// were at one time. A later epoch may have begun behind the last record. A log with a gap counts up to there, in no epoch.
 func (l *Log) Tail() (epoch int32, end, synced int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if len(l.gaps) > 0 {
+		return -1, l.gaps[0], min(l.gaps[0], l.synced.Load())
+	}
 	end = l.end.Load()
 	return l.epochs.Of(end), end, l.synced.Load()
 }
@@ -155,9 +158,12 @@ func (l *Log) AssignEpoch(epoch int32) {
 // Missing tells whether the log has begun anew because its files were gone.
 func (l *Log) Missing() bool { return l.missing }
 
-// Short tells whether the log lacks records at its end that were durable once: they are damaged, or gone. The next start says
+// Short tells whether the log lacks records that were durable once: they are damaged, or gone. The next start says
 // so too if this one ends before Dir.SetBrokerEpoch.
-func (l *Log) Short() bool { return l.lost > 0 }
+func (l *Log) Short() bool {
+	_, gap := l.Gap()
+	return gap || l.lost > 0
+}
 
 // usable returns why the log cannot be used.
 func (l *Log) usable() error {
@@ -456,7 +462,7 @@ func (l *Log) writeSnapshot() error {
 	if l.replayer == nil {
 		return nil
 	}
-	name := filepath.Join(l.path, segment.Name(l.end.Load(), segment.SnapshotSuffix))
+	name := l.fileOf(l.end.Load(), segment.SnapshotSuffix)
 	if err := env.WriteFile(l.dir.env.FS, name, l.replayer.Snapshot()); err != nil {
 		return err
 	}

@@ -113,6 +113,9 @@ func (l *Log) restore(entries []fs.DirEntry, start, sound int64, clean bool) err
 	if clean {
 		sound = math.MaxInt64
 	}
+	if err := l.forgetGaps(l.end.Load()); err != nil {
+		return err
+	}
 	if err := l.beginAt(start); err != nil {
 		return err
 	}
@@ -149,40 +152,29 @@ func (l *Log) takeStock(entries []fs.DirEntry) (contents, error) {
 			}
 			c.sizes[base] = info.Size()
 			c.bases = append(c.bases, base)
-		case filepath.Ext(e.Name()) == layout.TmpSuffix, ok && suffix != segment.SnapshotSuffix:
+		case filepath.Ext(e.Name()) == layout.TmpSuffix, ok && suffix != segment.SnapshotSuffix && suffix != segment.GapSuffix:
 			spare = append(spare, e.Name())
 		}
 	}
 	slices.Sort(c.bases)
-	for _, name := range spare {
+	if err := l.findGaps(entries, c); err != nil {
+		return c, err
+	}
+	return c, l.removeSpare(spare, c)
+}
+
+// removeSpare removes those of the named files that belong to no segment.
+func (l *Log) removeSpare(names []string, c contents) error {
+	for _, name := range names {
 		base, _, _ := segment.ParseName(name)
 		if filepath.Ext(name) != layout.TmpSuffix && slices.Contains(c.bases, base) {
 			continue
 		}
-		if err := l.missSegment(name); err != nil {
-			return c, err
-		}
-		if err := l.dir.env.FS.Remove(filepath.Join(l.path, name)); err != nil {
-			return c, fmt.Errorf("remove what was left over: %w", err)
+		if err := ignoreMissing(l.dir.env.FS.Remove(filepath.Join(l.path, name))); err != nil {
+			return fmt.Errorf("remove what was left over: %w", err)
 		}
 	}
-	return c, nil
-}
-
-// missSegment reports an index with entries whose .log file is not there. Between the two renames of a
-// deletion, too, there is such a file.
-func (l *Log) missSegment(name string) error {
-	base, suffix, _ := segment.ParseName(name)
-	if suffix != segment.IndexSuffix {
-		return nil
-	}
-	info, err := l.dir.env.FS.Stat(filepath.Join(l.path, name))
-	if err == nil && info.Size() > 0 {
-		file := filepath.Join(l.path, segment.Name(base, segment.LogSuffix))
-		l.dir.logger.Warn("a segment has an index and no log file: its records are gone, unless it was just being deleted",
-			slog.String("missing", file), slog.String("fix", "to have them back, stop this node and put the file in its place from a backup"))
-	}
-	return ignoreMissing(err)
+	return nil
 }
 
 // pointsOf returns what the checkpoints say of a log, and sets its high watermark. An empty folder they do not speak of.

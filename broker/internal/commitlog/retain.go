@@ -253,7 +253,7 @@ func (l *Log) cut(offset int64, anew bool) error {
 	}
 	l.half = false
 	cutTxns := l.dir.note("write transaction index", l.txns.Truncate(rest, end))
-	if err := errors.Join(cutTxns, l.saveEpochs(), l.dir.writeStarts()); err != nil {
+	if err := errors.Join(cutTxns, l.forgetGaps(end), l.saveEpochs(), l.dir.writeStarts()); err != nil {
 		return err
 	}
 	if l.dir.faults.SkipSync {
@@ -283,7 +283,7 @@ func (l *Log) cutSegment(s *segment.Segment, offset int64) (end int64, err error
 		return 0, err
 	}
 	if !ok {
-		return s.Next(), nil
+		p.Pos = s.Size() // all batches stay; after a gap or a compaction they end before the next segment began
 	}
 	end = s.Base
 	l.half = true

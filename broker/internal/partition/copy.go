@@ -98,8 +98,12 @@ func (p *Partition) follows(epoch int32) error {
 // where it begins.
 //
 // A leader may have deleted up to an offset within a batch, which comes whole, and a log may end at that offset. Then it is cut
-// where the batch begins, and the leader is to be asked again.
+// where the batch begins, and the leader is to be asked again. So is a log with a gap, now that a leader answers: a cut at the
+// start of the broker could drop the last copy of what follows the gap.
 func (p *Partition) Copy(epoch int32, batches []byte, high, start int64) error {
+	if gap, ok := p.log.Gap(); ok {
+		return p.Cut(epoch, replica.Tail{Epoch: -1, End: gap})
+	}
 	if b, _, err := record.Split(batches); err == nil && b.BaseOffset() < p.log.EndOffset() {
 		return p.Cut(epoch, replica.Tail{Epoch: -1, End: b.BaseOffset()})
 	}
@@ -170,7 +174,9 @@ func (p *Partition) Cut(epoch int32, at replica.Tail) error {
 			return err
 		}
 		end := replica.Cut(p.log, p.log.EndOffset(), at)
-		if max(end, p.log.StartOffset()) < p.hw.Load() {
+		if gap, ok := p.log.Gap(); ok && gap == end {
+			p.logger.Info("the log is copied again from its lost segment on")
+		} else if max(end, p.log.StartOffset()) < p.hw.Load() {
 			p.logger.Warn("records that were committed are cut off: a replica without them was elected")
 		}
 		err := log.TruncateTo(end) // with an error, too, the log may end there

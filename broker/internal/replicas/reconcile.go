@@ -99,6 +99,11 @@ func (r *Replicas) assign(ctx context.Context, topics []*metadata.Topic, image *
 // hosted only while its partition is led.
 func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p replica) bool {
 	state := &t.Partitions[index]
+	if state.Leader >= 0 && slices.Contains(state.ISR, r.o.NodeID) { // the cluster counts on this log, so it must not be cut at a gap
+		if err := p.log.AcceptGaps(); err != nil {
+			r.o.Logger.Warn("the next start tells of a lost segment again", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.Any("err", err))
+		}
+	}
 	c := r.coordinators(t.Name)
 	switch roleOf(state, r.o.NodeID) {
 	case leader:

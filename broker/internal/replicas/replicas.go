@@ -137,7 +137,7 @@ func (r *Replicas) ByID(topic metadata.ID, index int32) (*partition.Partition, e
 	return p, err
 }
 
-// Lost lists the partitions whose logs had to begin anew, and those whose logs have lost their end. On a new disk nothing
+// Lost lists the partitions whose logs had to begin anew, and those whose logs have lost a part. On a new disk nothing
 // tells of earlier logs, and every empty one may have had records.
 func (r *Replicas) Lost(newDisk bool) (whole, ends []metadata.PartitionID) {
 	for _, h := range r.topics.Range {

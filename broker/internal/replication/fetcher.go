@@ -322,9 +322,9 @@ func (f *fetcher) take(part *peer.CopyPart, records []byte) {
 		return // an answer to what was asked in an earlier epoch
 	}
 	err := kerr.ErrorForCode(part.Code)
-	switch {
+	switch tail, _ := c.partition.Tail(); {
 	case err != nil:
-	case len(records) > 0 && part.At.End != c.partition.EndOffset():
+	case len(records) > 0 && part.At.End != tail.End:
 	case part.Parted:
 		err = c.partition.Cut(c.epoch, part.At)
 	default:

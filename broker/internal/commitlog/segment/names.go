@@ -15,6 +15,7 @@ const (
 	TimeSuffix     = ".timeindex"
 	TxnSuffix      = ".txnindex"
 	SnapshotSuffix = ".snapshot"
+	GapSuffix      = ".gap" // the index of a segment whose .log file is lost
 	DeletedSuffix  = ".deleted"
 )
 

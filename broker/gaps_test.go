@@ -1,0 +1,105 @@
+package broker_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/env"
+)
+
+const segmentsWritten = 4
+
+func segmentFile(base int) string { return fmt.Sprintf("/data/t-0/%020d.log", base) }
+
+// writeSegments makes the topic t on given brokers, with one record in each segment.
+func writeSegments(t *testing.T, network *env.MemNetwork, replicas ...int32) {
+	t.Helper()
+	client := caller(t, network, "a:9092", kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	createOn(t, client, "t", replicas, kmsg.CreateTopicsRequestTopicConfig{Name: "segment.bytes", Value: new("1048576")})
+	for range segmentsWritten {
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Value: make([]byte, 600_000)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	time.Sleep(2 * time.Minute) // until the checkpoints know of the records
+}
+
+// wantSegments fails unless a disk has the records of writeSegments from an offset on.
+func wantSegments(t *testing.T, node int, disk *env.MemFS, from int) {
+	t.Helper()
+	for base := from; base < segmentsWritten; base++ {
+		if info, err := disk.Stat(segmentFile(base)); err != nil || info.Size() == 0 {
+			t.Errorf("broker %d lacks the record %d: %v", node, base, err)
+		}
+	}
+}
+
+// TestALostSegmentIsCopiedAgain: a leader without its first segment would have the others delete theirs, and one without a
+// segment in the middle would let readers skip it.
+func TestALostSegmentIsCopiedAgain(t *testing.T) {
+	t.Parallel()
+	for name, lost := range map[string]int{"the first": 0, "one in the middle": 1} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				network := env.NewMemNetwork()
+				disks, nodes := three(t, network)
+				writeSegments(t, network, 1, 2, 3)
+				cutPower(disks, nodes)
+				if err := disks[0].Remove(segmentFile(lost)); err != nil {
+					t.Fatal(err)
+				}
+				for i, disk := range disks {
+					voter(t, network, i+1, disk)
+				}
+				time.Sleep(time.Minute)
+				for i, disk := range disks {
+					wantSegments(t, i+1, disk, 0)
+				}
+			})
+		})
+	}
+}
+
+// TestALogWithAGapStaysWhileNoLeaderAnswers: the other replica may never come back.
+func TestALogWithAGapStaysWhileNoLeaderAnswers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := three(t, network)
+		writeSegments(t, network, 1, 2)
+		cutPower(disks, nodes)
+		if err := disks[0].Remove(segmentFile(0)); err != nil {
+			t.Fatal(err)
+		}
+		voter(t, network, 1, disks[0])
+		voter(t, network, 3, disks[2])
+		time.Sleep(time.Minute)
+		wantSegments(t, 1, disks[0], 1)
+	})
+}
+
+// TestTheLastReplicaInSyncKeepsWhatItHas: it leads with its gap, and must not cut its log when another leads later.
+func TestTheLastReplicaInSyncKeepsWhatItHas(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := three(t, network)
+		writeSegments(t, network, 2, 1)
+		nodes[1].stop()
+		nodes[0].stop()
+		if err := disks[0].Remove(segmentFile(1)); err != nil {
+			t.Fatal(err)
+		}
+		voter(t, network, 1, disks[0]).isReady(t)
+		time.Sleep(time.Second)
+		if _, err := disks[0].Stat("/data/t-0/00000000000000000001.gap"); err == nil {
+			t.Error("the leader's log still waits to be cut")
+		}
+		wantSegments(t, 1, disks[0], 2)
+	})
+}

@@ -1,0 +1,106 @@
+package commitlog
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/weirstream/weir/broker/internal/commitlog/layout"
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// withoutSegment returns a disk with a stopped log, of which the .log file of the nth segment has got a suffix.
+func withoutSegment(t *testing.T, n int, suffix string) (disk *env.MemFS, file string, base int64) {
+	t.Helper()
+	disk = env.NewMemFS()
+	d := openDir(t, disk, DirOptions{})
+	l := openLog(t, d, "a", Config{SegmentBytes: 1000}, nil)
+	for i := range int64(50) {
+		mustAppend(t, l, batchOf(0, 1000+i, "some value that takes its room"))
+	}
+	base = (*l.segs.Load())[n].Base
+	file = l.fileOf(base, segment.LogSuffix)
+	if err := errors.Join(l.Sync(), d.close(), disk.Rename(file, file+suffix)); err != nil {
+		t.Fatal(err)
+	}
+	return disk, file, base
+}
+
+// restarted opens the log of a disk after its process was killed.
+func restarted(t *testing.T, disk *env.MemFS) (*env.MemFS, *Log) {
+	t.Helper()
+	disk, _ = disk.Crash(env.KeepAll, 1)
+	return disk, openLog(t, openDir(t, disk, DirOptions{}), "a", Config{}, nil)
+}
+
+func TestAGapIsToldUntilItIsClosed(t *testing.T) {
+	for _, how := range []string{"cut", "accepted", "put back"} {
+		for n := range 3 {
+			disk, file, base := withoutSegment(t, n, layout.StraySuffix)
+			var l *Log
+			for range 2 {
+				disk, l = restarted(t, disk)
+				if epoch, end, synced := l.Tail(); epoch != -1 || end != base || synced != base || !l.Short() {
+					t.Fatalf("without segment %d the tail is %d in epoch %d, synced up to %d", base, end, epoch, synced)
+				}
+			}
+			var err error
+			want := l.EndOffset()
+			switch how {
+			case "cut":
+				err, want = l.TruncateTo(base), base
+			case "accepted":
+				err = l.AcceptGaps()
+			default:
+				err = disk.Rename(file+layout.StraySuffix, file)
+			}
+			if err != nil || l.EndOffset() != want {
+				t.Fatalf("segment %d, %s: the log ends at %d, not %d: %v", base, how, l.EndOffset(), want, err)
+			}
+			_, l = restarted(t, disk)
+			if _, gap := l.Gap(); gap || l.EndOffset() != want {
+				t.Errorf("segment %d, %s, next start: gap %v, end %d", base, how, gap, l.EndOffset())
+			}
+		}
+	}
+}
+
+func TestADeletionThatWasCutShortLeavesNoGap(t *testing.T) {
+	disk, _, _ := withoutSegment(t, 0, segment.DeletedSuffix)
+	if _, l := restarted(t, disk); l.Short() {
+		t.Error("the log is said to lack records")
+	}
+}
+
+func TestAGapOutlastsADiskThatRefusesItsNote(t *testing.T) {
+	refuse := func(op env.Op) error {
+		if op.Kind == env.OpRename && strings.HasSuffix(op.Name, segment.IndexSuffix) || strings.HasSuffix(op.Name, segment.GapSuffix) {
+			return syscall.EIO
+		}
+		return nil
+	}
+	refused := func(disk *env.MemFS) *env.MemFS {
+		t.Helper()
+		disk, _ = disk.Crash(env.KeepAll, 1)
+		disk.OnOp(refuse)
+		if _, err := openDir(t, disk, DirOptions{}).Open("a", 0, topicID("a"), Config{}, nil); !errors.Is(err, syscall.EIO) {
+			t.Errorf("the start ends with %v", err)
+		}
+		return disk
+	}
+	disk, file, _ := withoutSegment(t, 1, layout.StraySuffix)
+	disk, l := restarted(t, refused(disk))
+	disk.OnOp(refuse)
+	if err := l.AcceptGaps(); !errors.Is(err, syscall.EIO) || l.Short() {
+		t.Errorf("accepted: %v, short %v", err, l.Short())
+	}
+	if disk, l = restarted(t, disk); !l.Short() {
+		t.Error("the gap is forgotten")
+	}
+	if err := disk.Rename(file+layout.StraySuffix, file); err != nil {
+		t.Fatal(err)
+	}
+	refused(disk)
+}
