@@ -34,7 +34,8 @@ func TestKill9UnderLoad(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 
-	producer := b.client(kgo.DefaultProduceTopic("load"), kgo.ProducerLinger(time.Millisecond), kgo.MaxBufferedRecords(4096), kgo.RequestRetries(1<<30), quickRetries())
+	soon := kgo.MetadataMinAge(100 * time.Millisecond) // by default a client waits five seconds after most kills
+	producer := b.client(kgo.DefaultProduceTopic("load"), kgo.ProducerLinger(time.Millisecond), kgo.MaxBufferedRecords(4096), kgo.RequestRetries(1<<30), quickRetries(), soon)
 	var acked, inFlight atomic.Int64
 	ctx, cancel := context.WithCancel(t.Context())
 	var load sync.WaitGroup
@@ -57,7 +58,7 @@ func TestKill9UnderLoad(t *testing.T) {
 	})
 	seen := &observed{at: map[string]string{}}
 	load.Go(func() {
-		seen.follow(ctx, b.client(kgo.ConsumeTopics("load"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), quickRetries()))
+		seen.follow(ctx, b.client(kgo.ConsumeTopics("load"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), quickRetries(), soon))
 	})
 
 	for range kills {

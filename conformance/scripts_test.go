@@ -72,7 +72,7 @@ func TestKafkaJS(t *testing.T) {
 func TestJavaClient(t *testing.T) {
 	onCard(t, "Java client 4.3.1", does("five codecs, idempotent, four assignors, seek, offsets by time, AdminClient"))
 	libs := kafkaLibs(t)
-	out := runTool(t, "", "", "java", "-Xmx512m", "-cp", libs+"/*", "testdata/Client.java", newBroker(t).addr)
+	out := runTool(t, "", "", "java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", "testdata/Client.java", newBroker(t).addr)
 	if !strings.Contains(out, "all is well") {
 		t.Error(out)
 	}
@@ -94,7 +94,7 @@ func TestOldJavaClients(t *testing.T) {
 				t.Fatal(err)
 			}
 			runTool(t, "", "", "mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", "-DoutputDirectory="+libs)
-			out := runTool(t, "", "", "java", "-Xmx256m", "-cp", libs+"/*", "testdata/Old.java", newBroker(t).addr)
+			out := runTool(t, "", "", "java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", "testdata/Old.java", newBroker(t).addr)
 			if !strings.Contains(out, "all is well") {
 				t.Error(out)
 			}

@@ -119,7 +119,7 @@ func (b *broker) becomes(topic string, every bool, want []string) string {
 func runJavaStreams(t *testing.T, libs, name, addr, id string) (stop func()) {
 	t.Helper()
 	var said strings.Builder
-	cmd := exec.Command("java", "-Xmx512m", "-cp", libs+"/*", "testdata/Topologies.java", name, addr, id, t.TempDir(), "exactly_once_v2")
+	cmd := exec.Command("java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", "testdata/Topologies.java", name, addr, id, t.TempDir(), "exactly_once_v2")
 	cmd.Stdout, cmd.Stderr = &said, &said
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -326,7 +326,7 @@ func sessions() topologyCase {
 func TestJavaTransactions(t *testing.T) {
 	onCard(t, "Java client 4.3.1, transactions", does("commit, abort, offsets in transactions, fencing, list, describe, abort by force"))
 	libs := kafkaLibs(t)
-	out := runTool(t, "", "", "java", "-Xmx512m", "-cp", libs+"/*", "testdata/Txn.java", newBroker(t).addr)
+	out := runTool(t, "", "", "java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", "testdata/Txn.java", newBroker(t).addr)
 	if !strings.Contains(out, "all is well") {
 		t.Error(out)
 	}
