@@ -118,10 +118,18 @@ func (r *Result) String() string {
 	if r.Records == 0 {
 		return fmt.Sprintf("%.0f", r.Value)
 	}
-	return fmt.Sprintf("%.3f M rec/s  %.0f req/s  %.1f MB/s  cpu %.3f s/M  %.3f s/GB  %.2f us/req  %.2f cores  p50 %v p99 %v p99.9 %v  rss %d MB  stolen %.1f %%",
-		r.PerSecond()/1e6, float64(r.Requests)/r.Elapsed.Seconds(), r.BytesPerSecond()/1e6, r.CPUPerMillion(), r.CPUPerGB(),
-		r.CPU.Seconds()/float64(r.Requests)*1e6, r.CPU.Seconds()/r.Elapsed.Seconds(),
+	return fmt.Sprintf("%.3f M rec/s  %.0f req/s  %.1f MB/s  cpu %.3f s/M  %s s/GB  %s us/req  %.2f cores  p50 %v p99 %v p99.9 %v  rss %d MB  stolen %.1f %%",
+		r.PerSecond()/1e6, float64(r.Requests)/r.Elapsed.Seconds(), r.BytesPerSecond()/1e6, r.CPUPerMillion(), quotient(r.CPUPerGB()),
+		quotient(r.CPU.Seconds()/float64(r.Requests)*1e6), r.CPU.Seconds()/r.Elapsed.Seconds(),
 		r.Latency.Quantile(.5).Round(time.Microsecond), r.Latency.Quantile(.99).Round(time.Microsecond), r.Latency.Quantile(.999).Round(time.Microsecond), r.RSS>>20, 100*r.stolenShare())
+}
+
+// quotient prints a cost for each byte or request, and a dash for a load that does not count those.
+func quotient(f float64) string {
+	if math.IsInf(f, 0) || math.IsNaN(f) {
+		return "–"
+	}
+	return fmt.Sprintf("%.3f", f)
 }
 
 // errRefused is an answer with an error code.

@@ -74,7 +74,7 @@ func writeLoads(b *strings.Builder, rows []*Row) {
 				}
 				return r.Latency.Quantile(q).Round(time.Microsecond).String()
 			}
-			fmt.Fprintf(b, " %.3f | %.3f | %s | %s | %s | %d |", r.CPUPerMillion(), r.CPUPerGB(), q(.5), q(.99), q(.999), r.RSS>>20)
+			fmt.Fprintf(b, " %.3f | %s | %s | %s | %s | %d |", r.CPUPerMillion(), quotient(r.CPUPerGB()), q(.5), q(.99), q(.999), r.RSS>>20)
 		}
 		fmt.Fprintf(b, " %.1f %% |\n", 100*r.stolenShare())
 	}

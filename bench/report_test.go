@@ -144,3 +144,10 @@ func TestALoadThatSaysNothingCanRun(t *testing.T) {
 		t.Errorf("acks %d, burst %d, rate %d; want 1, 1, 1000", l.Acks, l.Burst, l.Rate)
 	}
 }
+
+func TestWhatIsNotCountedHasNoCost(t *testing.T) {
+	r := Result{Records: 1, Elapsed: time.Second, CPU: time.Second}
+	if got := r.String(); !strings.Contains(got, "– s/GB  – us/req") {
+		t.Error(got)
+	}
+}
