@@ -16,9 +16,11 @@ const segmentsWritten = 4
 
 func segmentFile(base int) string { return fmt.Sprintf("/data/t-0/%020d.log", base) }
 
-// writeSegments makes the topic t on given brokers, with one record in each segment.
-func writeSegments(t *testing.T, network *env.MemNetwork, replicas ...int32) {
+// withSegments runs three brokers, and makes the topic t on given ones, with one record in each segment.
+func withSegments(t *testing.T, replicas ...int32) (*env.MemNetwork, []*env.MemFS, []*running) {
 	t.Helper()
+	network := env.NewMemNetwork()
+	disks, nodes := three(t, network)
 	client := caller(t, network, "a:9092", kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	createOn(t, client, "t", replicas, kmsg.CreateTopicsRequestTopicConfig{Name: "segment.bytes", Value: new("1048576")})
 	for range segmentsWritten {
@@ -27,9 +29,10 @@ func writeSegments(t *testing.T, network *env.MemNetwork, replicas ...int32) {
 		}
 	}
 	time.Sleep(2 * time.Minute) // until the checkpoints know of the records
+	return network, disks, nodes
 }
 
-// wantSegments fails unless a disk has the records of writeSegments from an offset on.
+// wantSegments fails unless a disk has the records of withSegments from an offset on.
 func wantSegments(t *testing.T, node int, disk *env.MemFS, from int) {
 	t.Helper()
 	for base := from; base < segmentsWritten; base++ {
@@ -46,9 +49,7 @@ func TestALostSegmentIsCopiedAgain(t *testing.T) {
 	for name, lost := range map[string]int{"the first": 0, "one in the middle": 1} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				network := env.NewMemNetwork()
-				disks, nodes := three(t, network)
-				writeSegments(t, network, 1, 2, 3)
+				network, disks, nodes := withSegments(t, 1, 2, 3)
 				cutPower(disks, nodes)
 				if err := disks[0].Remove(segmentFile(lost)); err != nil {
 					t.Fatal(err)
@@ -56,7 +57,7 @@ func TestALostSegmentIsCopiedAgain(t *testing.T) {
 				for i, disk := range disks {
 					voter(t, network, i+1, disk)
 				}
-				time.Sleep(time.Minute)
+				time.Sleep(time.Minute) // until the replicas have copied, or deleted, what they will
 				for i, disk := range disks {
 					wantSegments(t, i+1, disk, 0)
 				}
@@ -69,16 +70,14 @@ func TestALostSegmentIsCopiedAgain(t *testing.T) {
 func TestALogWithAGapStaysWhileNoLeaderAnswers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		writeSegments(t, network, 1, 2)
+		network, disks, nodes := withSegments(t, 1, 2)
 		cutPower(disks, nodes)
 		if err := disks[0].Remove(segmentFile(0)); err != nil {
 			t.Fatal(err)
 		}
 		voter(t, network, 1, disks[0])
 		voter(t, network, 3, disks[2])
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // for a cut that must not come
 		wantSegments(t, 1, disks[0], 1)
 	})
 }
@@ -87,16 +86,14 @@ func TestALogWithAGapStaysWhileNoLeaderAnswers(t *testing.T) {
 func TestTheLastReplicaInSyncKeepsWhatItHas(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		writeSegments(t, network, 2, 1)
+		network, disks, nodes := withSegments(t, 2, 1)
 		nodes[1].stop()
 		nodes[0].stop()
 		if err := disks[0].Remove(segmentFile(1)); err != nil {
 			t.Fatal(err)
 		}
 		voter(t, network, 1, disks[0]).isReady(t)
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // until it leads
 		if _, err := disks[0].Stat("/data/t-0/00000000000000000001.gap"); err == nil {
 			t.Error("the leader's log still waits to be cut")
 		}

@@ -35,9 +35,16 @@ func (l *Log) forgetGaps(from int64) error {
 	gone := l.gaps[keep:]
 	l.gaps = l.gaps[:keep]
 	for _, base := range gone {
-		if err := ignoreMissing(l.dir.env.FS.Remove(l.fileOf(base, segment.GapSuffix))); err != nil {
-			return fmt.Errorf("remove the note of a gap: %w", err)
+		if err := l.removeNote(base); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+func (l *Log) removeNote(gap int64) error {
+	if err := ignoreMissing(l.dir.env.FS.Remove(l.fileOf(gap, segment.GapSuffix))); err != nil {
+		return fmt.Errorf("remove the note of a gap: %w", err)
 	}
 	return nil
 }
@@ -52,8 +59,8 @@ func (l *Log) findGaps(entries []fs.DirEntry, files contents) error {
 		_, there := files.sizes[base]
 		switch {
 		case suffix == segment.GapSuffix && there: // the file is back
-			if err := l.dir.env.FS.Remove(l.fileOf(base, suffix)); err != nil {
-				return fmt.Errorf("remove the note of a gap: %w", err)
+			if err := l.removeNote(base); err != nil {
+				return err
 			}
 		case suffix == segment.GapSuffix:
 			l.gaps = append(l.gaps, base)
