@@ -55,9 +55,10 @@ func (l *Log) removeNote(gap int64) error {
 // The offsets of the other segments cannot tell instead: retention and compaction leave the same picture.
 func (l *Log) findGaps(entries []fs.DirEntry, files contents) error {
 	for _, e := range entries {
-		base, suffix, _ := segment.ParseName(e.Name())
+		base, suffix, ok := segment.ParseName(e.Name())
 		_, there := files.sizes[base]
 		switch {
+		case !ok:
 		case suffix == segment.GapSuffix && there: // the file is back
 			if err := l.removeNote(base); err != nil {
 				return err

@@ -104,3 +104,16 @@ func TestAGapOutlastsADiskThatRefusesItsNote(t *testing.T) {
 	}
 	refused(disk)
 }
+
+func TestAForeignFileIsNoGap(t *testing.T) {
+	disk, file, _ := withoutSegment(t, 0, segment.DeletedSuffix)
+	if err := errors.Join(disk.Remove(file+segment.DeletedSuffix), disk.Remove(firstSegment+segment.IndexSuffix)); err != nil { // as retention does
+		t.Fatal(err)
+	}
+	if err := env.WriteFile(disk, dataDir+"/a-0/copy-of-the-segment0.index", nil); err != nil { // as long as a segment's name
+		t.Fatal(err)
+	}
+	if _, l := restarted(t, disk); l.Short() {
+		t.Error("the log is said to lack records")
+	}
+}
