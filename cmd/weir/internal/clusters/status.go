@@ -172,6 +172,7 @@ func (s *Status) partitions(topics []kmsg.MetadataResponseTopic) {
 	var offline, behind, gone []string
 	slices.SortFunc(topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(*a.Topic, *b.Topic) })
 	for _, t := range topics {
+		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
 		for _, p := range t.Partitions {
 			name := fmt.Sprintf("%s-%d", *t.Topic, p.Partition)
 			if b := s.broker(p.Leader); b != nil {

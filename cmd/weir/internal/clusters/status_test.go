@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // TestABrokerThatDoesNotAnswer is not in service, whatever the cluster says. One that refuses to tell of its disks is.
@@ -23,5 +24,15 @@ func TestABrokerThatDoesNotAnswer(t *testing.T) {
 	}
 	if s.Brokers[1].Serves || len(s.Findings) != 2 || s.Findings[1].What != "broker 2 does not answer: connection refused" {
 		t.Errorf("%+v", s)
+	}
+}
+
+// TestPartitionsAreNamedInOrder: a broker may list them in any.
+func TestPartitionsAreNamedInOrder(t *testing.T) {
+	t.Parallel()
+	var s Status
+	s.partitions([]kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []kmsg.MetadataResponseTopicPartition{{Partition: 1}, {Partition: 0}}}})
+	if got := s.Findings[0].What; got != "2 partitions have no leader: t-0, t-1" {
+		t.Error(got)
 	}
 }
