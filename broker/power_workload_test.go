@@ -148,7 +148,7 @@ func (w *workload) prepare(c *wireClient) error {
 	return errors.Join(
 		w.create(c, "orders", 3, small),
 		w.create(c, "events", 1, map[string]string{"segment.bytes": "1024", "cleanup.policy": "delete"}),
-		w.create(c, "capped", 1, map[string]string{"segment.bytes": "1024", "retention.bytes": "3000"}),
+		w.create(c, "capped", 1, map[string]string{"segment.bytes": "1024", "retention.bytes": "600"}),
 	)
 }
 

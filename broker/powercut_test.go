@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/broker/internal/record"
@@ -279,6 +280,12 @@ func (i *inspection) checkPartition(at tp, p *partPromise, capped bool) {
 		i.violate("start-ahead", "%s starts at offset %d, was deleted up to %d", at, start, p.cut)
 	}
 	log, err := i.readAll(at, start)
+	if capped && errors.Is(err, kerr.OffsetOutOfRange) {
+		if now, err := i.c.edge(at, -2); err == nil && now > start { // retention has overtaken the reader
+			i.checkPartition(at, p, capped)
+			return
+		}
+	}
 	if !i.ok(err) {
 		return
 	}
