@@ -88,6 +88,9 @@ func checkCompacted(disk *env.MemFS, c Config, acked map[string]string, later ma
 	if err != nil {
 		return err
 	}
+	if gap, ok := l.Gap(); ok {
+		return fmt.Errorf("a segment at %d is said to be lost", gap)
+	}
 	if err := lead(l); err != nil {
 		return err
 	}

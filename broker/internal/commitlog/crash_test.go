@@ -146,6 +146,9 @@ func (w *world) check(disk *env.MemFS, at string) {
 }
 
 func (w *world) checkLog(l *Log, m *model, f *tally, at string) {
+	if gap, ok := l.Gap(); ok {
+		w.violate(at, "gap-imagined", "a segment at %d is said to be lost", gap)
+	}
 	topic, start, end := l.tp.Topic, l.StartOffset(), l.EndOffset()
 	if !m.exists && end > 0 {
 		w.violate(at, "deleted-is-back", "%s has offsets up to %d", topic, end)

@@ -229,6 +229,7 @@ func (d *Dir) Open(topic string, partition int32, topicID [16]byte, c Config, r 
 	l := &Log{dir: d, tp: t, id: topicID, path: filepath.Join(d.path, t.String()), replayer: r, held: d.files.Held()}
 	l.txns.FS, l.txns.Logger = d.env.FS, d.logger
 	l.heldFrom.Store(math.MaxInt64)
+	l.noted.Store(-1)
 	l.config.Store(c.withDefaults())
 	l.segs.Store(new([]*segment.Segment))
 	d.opening <- struct{}{}

@@ -11,7 +11,7 @@ import (
 )
 
 // Gap returns where the first segment began whose file is lost, while later ones are there. Every start tells so, until the log
-// is cut there or AcceptGaps is called.
+// is cut there or AcceptGaps is called. Lost first segments are told until they count as deleted, see DeletedOffset.
 func (l *Log) Gap() (offset int64, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

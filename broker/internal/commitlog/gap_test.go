@@ -14,18 +14,17 @@ import (
 // withoutSegment returns a disk with a stopped log, of which the .log file of the nth segment has got a suffix.
 func withoutSegment(t *testing.T, n int, suffix string) (disk *env.MemFS, file string, base int64) {
 	t.Helper()
-	disk = env.NewMemFS()
-	d := openDir(t, disk, DirOptions{})
-	l := openLog(t, d, "a", Config{SegmentBytes: 1000}, nil)
-	for i := range int64(50) {
-		mustAppend(t, l, batchOf(0, 1000+i, "some value that takes its room"))
+	disk, l, bases := segmented(t)
+	if suffix == segment.DeletedSuffix { // as retention does
+		if err := l.noteFirst(bases[n+1]); err != nil {
+			t.Fatal(err)
+		}
 	}
-	base = (*l.segs.Load())[n].Base
-	file = l.fileOf(base, segment.LogSuffix)
-	if err := errors.Join(l.Sync(), d.close(), disk.Rename(file, file+suffix)); err != nil {
+	file = l.fileOf(bases[n], segment.LogSuffix)
+	if err := errors.Join(l.dir.close(), disk.Rename(file, file+suffix)); err != nil {
 		t.Fatal(err)
 	}
-	return disk, file, base
+	return disk, file, bases[n]
 }
 
 // restarted opens the log of a disk after its process was killed.
@@ -60,7 +59,8 @@ func TestAGapIsToldUntilItIsClosed(t *testing.T) {
 				t.Fatalf("segment %d, %s: the log ends at %d, not %d: %v", base, how, l.EndOffset(), want, err)
 			}
 			_, l = restarted(t, disk)
-			if _, gap := l.Gap(); gap || l.EndOffset() != want {
+			again := how == "accepted" && n == 0 // the followers have kept the first segment
+			if _, gap := l.Gap(); gap != again || l.EndOffset() != want {
 				t.Errorf("segment %d, %s, next start: gap %v, end %d", base, how, gap, l.EndOffset())
 			}
 		}

@@ -46,6 +46,7 @@ type Log struct {
 	cuts        int64 // how often the log was cut; a change needs Dir.points and mu
 	// firstBase is the base of the first segment as the last sync has left it.
 	firstBase atomic.Int64
+	noted     atomic.Int64 // see noteFirst; -1 without a note
 	epochs    epochs.History
 
 	mu       sync.Mutex
@@ -407,6 +408,13 @@ func (l *Log) roll(base int64) error {
 	segs := append(slices.Clone(*l.segs.Load()), s)
 	if old.Size() == 0 {
 		segs = slices.Delete(segs, len(segs)-2, len(segs)-1)
+	}
+	if l.noted.Load() < 0 || len(segs) == 1 {
+		if err := l.noteFirst(segs[0].Base); err != nil {
+			return err
+		}
+	}
+	if old.Size() == 0 {
 		if err := l.drop(old, 0); err != nil {
 			return err
 		}

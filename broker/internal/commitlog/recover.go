@@ -160,6 +160,9 @@ func (l *Log) takeStock(entries []fs.DirEntry) (contents, error) {
 	if err := l.findGaps(entries, c); err != nil {
 		return c, err
 	}
+	if err := l.checkFirst(entries, c.bases); err != nil {
+		return c, fmt.Errorf("note first segment: %w", err)
+	}
 	return c, l.removeSpare(spare, c)
 }
 
@@ -294,7 +297,7 @@ func (l *Log) beginAt(start int64) error {
 	}
 	l.dir.logger.Error("log ends before its start", slog.String("log", l.tp.String()),
 		slog.Int64("end", l.end.Load()), slog.Int64("start", start))
-	s, err := l.createSegment(start)
+	s, err := l.createFirst(start)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,9 @@ func (l *Log) SetStartOffset(offset int64) error {
 	if err := l.usable(); err != nil {
 		return err
 	}
+	if err := l.passLost(offset); err != nil {
+		return err
+	}
 	raised := l.raiseStart(offset) // before the lock: one write of the checkpoint serves all who wait for it
 	l.dir.points.Lock()
 	defer l.dir.points.Unlock()
@@ -73,6 +76,9 @@ func (l *Log) retain() error {
 		segs = *l.segs.Load() // on a full disk the active one stays, and the others make room
 	}
 	rest := slices.Clone(segs[n:])
+	if err := l.noteFirst(rest[0].Base); err != nil {
+		return l.dir.refuse("note first segment", err)
+	}
 	l.start.Store(max(l.start.Load(), rest[0].Base))
 	l.epochs.CutStart(l.start.Load())
 	l.txns.CutStart(l.start.Load())
@@ -214,7 +220,7 @@ func (l *Log) cut(offset int64, anew bool) error {
 	dropped := segs[keep:]
 	rest := slices.Clone(segs[:keep])
 	if keep == 0 {
-		s, err := l.createSegment(offset)
+		s, err := l.createFirst(offset)
 		if err != nil {
 			return err
 		}

@@ -62,7 +62,10 @@ func (p *Partition) Feed(epoch int32, from int64, maxBytes int, minOne bool) (Fe
 	if err := p.fence(epoch); err != nil {
 		return Feed{}, err
 	}
-	f := Feed{HighWatermark: p.hw.Load(), LogStart: p.log.StartOffset()}
+	f := Feed{HighWatermark: p.hw.Load(), LogStart: p.log.DeletedOffset()}
+	if start := p.log.StartOffset(); from >= 0 && from < start { // it cannot get what this log has lost either
+		f.LogStart = start
+	}
 	if from < 0 || max(from, f.LogStart) >= p.log.EndOffset() {
 		return f, nil
 	}

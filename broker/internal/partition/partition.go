@@ -327,8 +327,8 @@ func (p *Partition) Status() Status {
 // EndOffset is the offset that the next record gets.
 func (p *Partition) EndOffset() int64 { return p.log.EndOffset() }
 
-// StartOffset is the first offset that is not deleted.
-func (p *Partition) StartOffset() int64 { return p.log.StartOffset() }
+// DeletedOffset is the offset below which other replicas are to delete records.
+func (p *Partition) DeletedOffset() int64 { return p.log.DeletedOffset() }
 
 // Leads tells whether this broker leads in an epoch.
 func (p *Partition) Leads(epoch int32) bool {

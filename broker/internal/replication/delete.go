@@ -57,8 +57,8 @@ func (f *Followers) deleteAt(ctx context.Context, led []*partition.Partition, le
 		asking.Go(func() {
 			var q peer.Delete
 			for _, i := range parts {
-				s := led[i].Status()
-				q.Parts = append(q.Parts, peer.Deletion{PartitionID: idOf(led[i]), LeaderEpoch: s.Epoch, Start: s.Start})
+				p := led[i]
+				q.Parts = append(q.Parts, peer.Deletion{PartitionID: idOf(p), LeaderEpoch: p.Status().Epoch, Start: p.DeletedOffset()})
 			}
 			var a peer.Deleted
 			err := f.o.Peers.Call(ctx, f.o.Address(node), peer.KeyDelete, q, &a)

@@ -172,7 +172,7 @@ func (f *feed) due() bool {
 // behind tells whether the follower does not know yet how far the log is committed, or where it begins. The caller holds the
 // session's mutex.
 func (f *feed) behind() bool {
-	return f.from.HighWatermark() > f.told || f.from.StartOffset() > f.start
+	return f.from.HighWatermark() > f.told || f.from.DeletedOffset() > f.start
 }
 
 // Advanced looks at the partition after an append, a commit, a deletion of records or a change of its leader. Nobody waits

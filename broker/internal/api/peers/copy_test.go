@@ -355,8 +355,8 @@ func TestAFollowerDeletesWhatItsLeaderHas(t *testing.T) {
 		codes = append(codes, r.Code)
 	}
 	another := kerr.NotLeaderForPartition.Code
-	if !cmp.Equal(codes, []int16{another, another, kerr.UnknownTopicID.Code, 0}) || l.partitions[0].StartOffset() != 1 {
-		t.Errorf("%v; the log begins at %d", codes, l.partitions[0].StartOffset())
+	if !cmp.Equal(codes, []int16{another, another, kerr.UnknownTopicID.Code, 0}) || l.partitions[0].Status().Start != 1 {
+		t.Errorf("%v; the log begins at %d", codes, l.partitions[0].Status().Start)
 	}
 }
 

@@ -23,3 +23,14 @@ func TestNamesOfDirectories(t *testing.T) {
 		t.Errorf("deleted name of %d bytes: %s", len(name), name)
 	}
 }
+
+func TestTheNoteOfTheFirstSegmentHasOneName(t *testing.T) {
+	if base, ok := ParseFirst(".weir_first_00000000000000001234"); !ok || base != 1234 {
+		t.Errorf("got %d, %v", base, ok)
+	}
+	for _, name := range []string{".weir_first_", ".weir_first_12", FirstName(-1), FirstName(1) + ".bak", "00000000000000001234.log"} {
+		if base, ok := ParseFirst(name); ok {
+			t.Errorf("%s is taken for %d", name, base)
+		}
+	}
+}

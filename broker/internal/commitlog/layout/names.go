@@ -1,6 +1,6 @@
 // Package layout is what the files of a log directory are called and what stands in the small
-// ones: checkpoints, leader epochs, ids, the transaction index, the marker of a clean stop. All of
-// it is Kafka's. Nothing here touches a disk.
+// ones: checkpoints, leader epochs, ids, the transaction index, the marker of a clean stop. All but
+// the files named .weir_* are Kafka's. Nothing here touches a disk.
 package layout
 
 import (
@@ -60,6 +60,22 @@ const (
 	StraySuffix   = "-stray"
 	TmpSuffix     = ".tmp"
 )
+
+// firstPrefix is unlike the names of segments, so that no pattern for those takes the note along.
+const firstPrefix = ".weir_first_"
+
+// FirstName is the name of the empty file that says where the first segment of a log begins.
+func FirstName(base int64) string { return fmt.Sprintf("%s%020d", firstPrefix, base) }
+
+// ParseFirst reads what FirstName made.
+func ParseFirst(name string) (base int64, ok bool) {
+	digits, ok := strings.CutPrefix(name, firstPrefix)
+	if !ok {
+		return 0, false
+	}
+	base, err := strconv.ParseInt(digits, 10, 64)
+	return base, err == nil && base >= 0 && FirstName(base) == name
+}
 
 // TP names a partition.
 type TP struct {
