@@ -22,9 +22,11 @@ const (
 	dialTimeout = 2 * time.Second
 	// grace is how long a leader may be silent beyond the time that a request waits for records.
 	grace = 5 * time.Second
-	// retry is how long a fetcher waits after a failure, and a partition after its first: mostly one of the two brokers does
-	// not know the latest metadata yet. A partition that fails again waits twice as long each time, up to seldom.
-	retry  = 50 * time.Millisecond
+	// retry is how long a fetcher waits after a failure.
+	retry = 50 * time.Millisecond
+	// soon is how long a partition waits after its first failure. Mostly the new leader hears of its election a moment
+	// later, and producers wait meanwhile. A partition that fails again waits twice as long each time, up to seldom.
+	soon   = 10 * time.Millisecond
 	seldom = time.Second
 )
 
@@ -344,7 +346,7 @@ func (f *fetcher) again(c *follower, err error) {
 	}
 	before := c.wait
 	if c.wait = 0; err != nil {
-		c.wait = min(max(retry, 2*before), seldom)
+		c.wait = min(max(soon, 2*before), seldom)
 	}
 	wait := c.wait
 	c.rests = err != nil

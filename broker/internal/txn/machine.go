@@ -15,7 +15,7 @@ type Options struct {
 	AbortCheck     time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
 	Expiration     time.Duration // transactional.id.expiration.ms
 	ExpireCheck    time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
-	MarkerRetry    time.Duration // between two attempts to write markers
+	MarkerRetry    time.Duration // the longest pause between two attempts to write markers
 	MaxHold        time.Duration // how long a request waits for the completion of the transaction before
 	MaxRecordBytes int           // what the log takes as one record
 }

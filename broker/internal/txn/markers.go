@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -14,6 +15,7 @@ import (
 type completion struct {
 	left    []TopicPartition // without a marker yet
 	sent    bool             // a Send is under way
+	pause   time.Duration    // before the last attempt
 	waiting []waiter
 }
 
@@ -49,6 +51,10 @@ func (t *turn) sendMarkers(id string) {
 // anyBroker leaves it to the sender who leads which partition.
 const anyBroker = -1
 
+// firstRetry is the pause before the second attempt to write markers; it doubles with each further one. Mostly a leader
+// has just handed over, and the producer's next transaction waits meanwhile.
+const firstRetry = 10 * time.Millisecond
+
 // answered takes the outcome of a WriteMarkers. What is not delivered is sent again after a while.
 func (t *turn) answered(a machine.Answered) {
 	w, ok := a.Send.Request.(*WriteMarkers)
@@ -65,7 +71,8 @@ func (t *turn) answered(a machine.Answered) {
 		c.left = undelivered(w.Partitions, errs)
 	}
 	if len(c.left) > 0 {
-		t.timer(timerMarkers, w.TransactionalID, t.now.Add(t.options.MarkerRetry))
+		c.pause = min(max(firstRetry, 2*c.pause), t.options.MarkerRetry)
+		t.timer(timerMarkers, w.TransactionalID, t.now.Add(c.pause))
 		return
 	}
 	t.finish(w.TransactionalID, x)
