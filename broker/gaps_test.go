@@ -34,6 +34,15 @@ func withSegments(t *testing.T, replicas ...int32) (*env.MemNetwork, []*env.MemF
 	return network, disks, nodes
 }
 
+// lastInSync stops both replicas of withSegments, so that broker 1 alone is in sync.
+func lastInSync(t *testing.T) (*env.MemNetwork, []*env.MemFS) {
+	t.Helper()
+	network, disks, nodes := withSegments(t, 2, 1)
+	nodes[1].stop()
+	nodes[0].stop()
+	return network, disks
+}
+
 // lose removes files of a segment.
 func lose(t *testing.T, disk *env.MemFS, base int, suffixes ...string) {
 	t.Helper()
@@ -101,9 +110,7 @@ func TestALogWithAGapStaysWhileNoLeaderAnswers(t *testing.T) {
 func TestTheLastReplicaInSyncKeepsWhatItHas(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		network, disks, nodes := withSegments(t, 2, 1)
-		nodes[1].stop()
-		nodes[0].stop()
+		network, disks := lastInSync(t)
 		lose(t, disks[0], 1, ".log")
 		voter(t, network, 1, disks[0]).isReady(t)
 		time.Sleep(time.Second) // until it leads
@@ -119,9 +126,7 @@ func TestTheLastReplicaInSyncKeepsWhatItHas(t *testing.T) {
 func TestFollowersKeepWhatTheLastReplicaInSyncHasLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		network, disks, nodes := withSegments(t, 2, 1)
-		nodes[1].stop()
-		nodes[0].stop()
+		network, disks := lastInSync(t)
 		lose(t, disks[0], 0, ".log", ".index", ".timeindex")
 		leader := voter(t, network, 1, disks[0])
 		leader.isReady(t)
@@ -140,9 +145,7 @@ func TestFollowersKeepWhatTheLastReplicaInSyncHasLost(t *testing.T) {
 func TestANewReplicaBeginsWhereTheRecordsOfItsLeaderDo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		network, disks, nodes := withSegments(t, 2, 1)
-		nodes[1].stop()
-		nodes[0].stop()
+		network, disks := lastInSync(t)
 		lose(t, disks[0], 0, ".log", ".index", ".timeindex")
 		if err := disks[1].RemoveAll("/data/t-0"); err != nil {
 			t.Fatal(err)
