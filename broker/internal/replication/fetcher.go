@@ -191,9 +191,8 @@ func (f *fetcher) knock(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
 	defer cancel()
 	conn, err := f.o.Peers.Dial(ctx, addr)
-	if err == nil { // a process that is just ending may close its port last
-		conn.Patience(lastBreath)
-		_, err = conn.Receive()
+	if err == nil {
+		err = greet(conn)
 		_ = conn.Close()
 	}
 	if peer.Gone(err) {
@@ -201,8 +200,19 @@ func (f *fetcher) knock(ctx context.Context) {
 	}
 }
 
+// greet waits for a sign of life. An open port is none: a process that is just ending may close it last. A fixed pause instead
+// of a question would be too short on a busy machine, or slow down all requests for metadata.
+func greet(conn *peer.Conn) error {
+	if err := conn.Send(peer.KeyIntroduce, func(dst []byte) []byte { return append(dst, "{}"...) }); err != nil {
+		return err
+	}
+	conn.Patience(lastBreath)
+	_, err := conn.Receive()
+	return err
+}
+
 // lastBreath is how long the end of a process may take, once its clients have seen it.
-const lastBreath = 5 * time.Millisecond
+const lastBreath = 100 * time.Millisecond
 
 // knockTimeout is enough for a port that is closed to say so. A machine that does not answer is for others to judge.
 const knockTimeout = 50 * time.Millisecond

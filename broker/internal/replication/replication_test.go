@@ -111,6 +111,10 @@ func (l *leader) serve(c net.Conn) {
 		}
 	}()
 	for frame, ok := <-frames; ok; {
+		if int16(binary.BigEndian.Uint16(frame)) == peer.KeyIntroduce {
+			_, _ = c.Write(append([]byte{0, 0, 0, 4}, frame[4:8]...)) // any answer shows that it lives
+			return
+		}
 		var r peer.CopyRequest
 		if err := r.Read(frame[10+binary.BigEndian.Uint16(frame[8:]):]); err != nil {
 			l.t.Error(err)
@@ -349,6 +353,60 @@ func TestALeaderIsLookedForWhenSomebodyAsks(t *testing.T) {
 			t.Errorf("vanished: %v before its death, %v after it", before, after)
 		}
 	})
+}
+
+// TestALookWaitsForADyingLeaderAlone: a killed process closes its sockets one by one, and its clients may be the first to notice.
+func TestALookWaitsForADyingLeaderAlone(t *testing.T) {
+	for name, c := range map[string]struct {
+		closes time.Duration // after so long its port is closed; 0 for a leader that answers
+		takes  time.Duration
+		gone   []int32
+	}{
+		"it lives": {},
+		"it dies":  {closes: 30 * time.Millisecond, takes: 30 * time.Millisecond, gone: []int32{2}},
+		"it hangs": {closes: time.Second, takes: lastBreath},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var gone []int32
+				var took time.Duration
+				follow(t, 1, 10*time.Second, func(f *lagging) {
+					var addr atomic.Pointer[string]
+					addr.Store(new("b:1"))
+					f.o.Address = func(int32) string { return *addr.Load() }
+					time.AfterFunc(1100*time.Millisecond, func() { // between two answers
+						if c.closes > 0 {
+							silentAt(t, f.net, "b:2", c.closes)
+							addr.Store(new("b:2"))
+						}
+						began := time.Now()
+						gone = f.Vanished(t.Context())
+						took = time.Since(began)
+					})
+				})
+				if !slices.Equal(gone, c.gone) || took != c.takes {
+					t.Errorf("vanished: %v after %v, want %v after %v", gone, took, c.gone, c.takes)
+				}
+			})
+		})
+	}
+}
+
+// silentAt takes one connection at an address, answers nothing, and ends it after a while.
+func silentAt(t *testing.T, n env.Network, addr string, closes time.Duration) {
+	t.Helper()
+	at, err := n.Listen(t.Context(), addr)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	go func() {
+		defer at.Close()
+		if c, err := at.Accept(); err == nil {
+			time.AfterFunc(closes, func() { _ = c.Close() })
+			_, _ = io.Copy(io.Discard, c) // until either side closes
+		}
+	}()
 }
 
 // TestALeaderThatIsGoneIsKnown before the metadata says so, and for a while only.
