@@ -120,3 +120,20 @@ func TestOneRecordAfterALongSilence(t *testing.T) {
 		}
 	})
 }
+
+// TestAllBrokersHearOfAChangeAtOnce: a new leader needs its followers, so producers wait until the last broker knows of it.
+func TestAllBrokersHearOfAChangeAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		adm := kadm.NewClient(watch(t).out)
+		for _, topic := range []string{"u", "v", "w"} {
+			began := time.Now()
+			if _, err := adm.CreateTopic(t.Context(), 1, 3, nil, topic); err != nil { // answered when all brokers know the topic
+				t.Fatal(err)
+			}
+			if took := time.Since(began); took > 0 {
+				t.Errorf("topic %s was known everywhere after %v, with disks and a network that take no time", topic, took)
+			}
+		}
+	})
+}

@@ -301,13 +301,26 @@ func (c *Controller) submit(ctx context.Context, node *raft.Raft, cmd metadata.C
 	done := make(chan outcome, 1)
 	go func() {
 		defer c.inflight.Done()
-		done <- await(node.Apply(entry, 0))
+		o := await(node.Apply(entry, 0))
+		if o.err == nil {
+			announce(node, o.result.Index)
+		}
+		done <- o
 	}()
 	select {
 	case o := <-done:
 		return o.result, o.err
 	case <-ctx.Done():
 		return metadata.Result{}, timedOut(ctx)
+	}
+}
+
+// announce has the other nodes told at once that an entry is decided: a new leader of a partition is of no use until its followers
+// know of it. Raft tells that with the next entry, so an empty one follows where no other does. A shorter CommitTimeout would do
+// the same, and keep an idle cluster busy.
+func announce(node *raft.Raft, index int64) {
+	if len(node.GetConfiguration().Configuration().Servers) > 1 && node.LastIndex() == uint64(index) {
+		node.Barrier(0) // if it fails, they hear after the CommitTimeout
 	}
 }
 

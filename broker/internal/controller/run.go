@@ -72,7 +72,7 @@ func (c *Controller) start(s *stores, machine raft.FSM, transport *transport) (*
 	conf.Logger = &raftLogger{to: c.o.Logger, name: "raft"}
 	conf.MaxAppendEntries = 1024
 	conf.NoLegacyTelemetry = true
-	conf.CommitTimeout = 20 * time.Millisecond // after which followers hear of a commit
+	conf.CommitTimeout = 20 * time.Millisecond // after which followers hear of a commit at the latest
 	conf.TrailingLogs = 0                      // the log store keeps what an older snapshot needs
 	conf.SnapshotInterval = 24 * time.Hour     // snapshots are asked for
 	conf.SnapshotThreshold = 1 << 62
