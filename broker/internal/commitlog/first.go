@@ -44,6 +44,7 @@ func (l *Log) noteFirst(base int64) error {
 		err = fsys.Rename(l.noteOf(old), l.noteOf(base))
 	}
 	if err != nil { // the log can do without a note, and retention has to work on a full disk
+		l.dir.logger.Warn("the first segment of a log is not noted: a start would not miss it", slog.String("file", l.noteOf(base)), slog.Any("err", err))
 		return l.dropNote()
 	}
 	l.noted.Store(base)
@@ -75,11 +76,11 @@ func (l *Log) createFirst(base int64) (*segment.Segment, error) {
 	return s, nil
 }
 
-// passLost counts lost first segments as deleted, up to an offset.
+// passLost counts lost first segments as deleted, up to an offset. One beyond the end deletes nothing.
 func (l *Log) passLost(offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if from, lost := l.lostFirst(); !lost || offset <= from {
+	if from, lost := l.lostFirst(); !lost || offset <= from || offset > l.end.Load() {
 		return nil
 	}
 	if err := l.noteFirst(min(offset, (*l.segs.Load())[0].Base)); err != nil {

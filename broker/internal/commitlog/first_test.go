@@ -84,6 +84,12 @@ func TestLostFirstSegmentsAreToldUntilTheyAreDeletedOrCopied(t *testing.T) {
 		"more is deleted":     {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[3] + 1) }, -1},
 		"the log is cut":      {func(l *Log, _ []int64) error { return l.TruncateTo(0) }, -1},
 		"the log begins anew": {func(l *Log, _ []int64) error { return l.BeginAt(1000) }, -1},
+		"a deletion is refused": {func(l *Log, _ []int64) error {
+			if err := l.SetStartOffset(1000); !errors.Is(err, ErrOffsetOutOfRange) {
+				return errors.Join(errors.New("not out of range"), err)
+			}
+			return nil
+		}, 0},
 		"retention passes them": {func(l *Log, _ []int64) error {
 			l.SetConfig(Config{Delete: true, RetentionMs: -1, RetentionBytes: 1000})
 			return l.dir.Retain()
