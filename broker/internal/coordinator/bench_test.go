@@ -2,6 +2,7 @@ package coordinator_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 	"github.com/weirstream/weir/broker/internal/machine"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/broker/internal/txn"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -26,17 +28,11 @@ func (sink) Doubtful() bool                                { return false }
 func (sink) StartOffset() int64                            { return 0 }
 func (sink) EndOffset() int64                              { return 0 }
 
-// hosted returns a runtime with a stable group of one member.
-func hosted(b *testing.B) (r *coordinator.Runtime, member string) {
+// run returns a runtime of one partition that runs until the benchmark ends.
+func run(b *testing.B, o coordinator.Options) *coordinator.Runtime {
 	b.Helper()
-	o := group.DefaultOptions()
-	o.InitialDelay = 0
-	loaded := make(chan struct{})
-	r = coordinator.New(coordinator.Options{
-		Env: env.Real(), Logger: slog.New(slog.DiscardHandler), Partitions: 1,
-		Machine: func(int32, int32) machine.Machine { return group.New(o) },
-		Observe: func(int32, time.Duration) { close(loaded) },
-	})
+	o.Env, o.Logger, o.Partitions = env.Real(), slog.New(slog.DiscardHandler), 1
+	r := coordinator.New(o)
 	ctx, cancel := context.WithCancel(b.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -45,6 +41,19 @@ func hosted(b *testing.B) (r *coordinator.Runtime, member string) {
 		if err := <-done; err != nil {
 			b.Error(err)
 		}
+	})
+	return r
+}
+
+// hosted returns a runtime with a stable group of one member.
+func hosted(b *testing.B) (r *coordinator.Runtime, member string) {
+	b.Helper()
+	o := group.DefaultOptions()
+	o.InitialDelay = 0
+	loaded := make(chan struct{})
+	r = run(b, coordinator.Options{
+		Machine: func(int32, int32) machine.Machine { return group.New(o) },
+		Observe: func(int32, time.Duration) { close(loaded) },
 	})
 	r.Load(0, 1, sink{})
 	<-loaded
@@ -93,5 +102,38 @@ func BenchmarkOffsetCommit(b *testing.B) {
 				b.Fatal(err)
 			}
 		})
+	}
+}
+
+// written is a log that has batches already, and gives them in one piece.
+type written struct {
+	sink
+	batches []byte
+	end     int64
+}
+
+func (l *written) Read(int64, int) ([]byte, int64, error) { return l.batches, l.end, nil }
+func (l *written) EndOffset() int64                       { return l.end }
+
+// BenchmarkLoad reads a megabyte of the transactions of ten producers, as a coordinator does that takes over. They wait meanwhile.
+func BenchmarkLoad(b *testing.B) {
+	log := &written{}
+	for ; len(log.batches) < 1<<20; log.end++ {
+		key := kmsg.TxnMetadataKey{TransactionalID: fmt.Sprint("producer-", log.end%10)}
+		value := kmsg.TxnMetadataValue{ProducerID: log.end % 10, Topics: []kmsg.TxnMetadataValueTopic{{Topic: "topic", Partitions: []int32{0, 1, 2}}}}
+		batch := record.NewBuilder(record.Options{BaseOffset: log.end})
+		batch.Append(0, key.AppendTo(nil), value.AppendTo(nil), nil)
+		log.batches = append(log.batches, batch.Build()...)
+	}
+	loaded := make(chan struct{})
+	r := run(b, coordinator.Options{
+		Machine: func(_, epoch int32) machine.Machine { return txn.New(txn.DefaultOptions(), epoch) },
+		Observe: func(int32, time.Duration) { loaded <- struct{}{} },
+	})
+	b.SetBytes(int64(len(log.batches)))
+	b.ReportAllocs()
+	for epoch := int32(0); b.Loop(); epoch++ {
+		r.Load(0, epoch, log)
+		<-loaded
 	}
 }

@@ -40,14 +40,14 @@ func (s *shard) retryLoad() {
 func (s *shard) load(ctx context.Context) {
 	s.mu.Lock()
 	s.queued = false
-	term, epoch, log, wanted := s.term, s.epoch, s.log, s.state == loading
+	term, epoch, log, logger, wanted := s.term, s.epoch, s.log, s.logger(), s.state == loading
 	s.mu.Unlock()
 	if !wanted {
 		return
 	}
 	clock := s.runtime.options.Env.Clock
 	begin := clock.Now()
-	m, err := s.replay(ctx, epoch, log)
+	m, err := s.replay(ctx, epoch, log, logger)
 
 	if s.loaded(ctx, term, m, err) {
 		if observe := s.runtime.options.Observe; observe != nil {
@@ -86,13 +86,14 @@ func (s *shard) start(m machine.Machine, out *outbox) {
 // replay reads the log up to where it ends now, and waits until all of that is committed: nobody may be answered
 // from records that a crash or another leader can still take back. A record that makes the machine panic fails
 // the load, and no other shard's.
-func (s *shard) replay(ctx context.Context, epoch int32, log Log) (m machine.Machine, err error) {
+func (s *shard) replay(ctx context.Context, epoch int32, log Log, logger *slog.Logger) (m machine.Machine, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			m, err = nil, fmt.Errorf("panic: %v\n%s", v, debug.Stack())
 		}
 	}()
 	m = s.runtime.options.Machine(s.partition, epoch)
+	later := newBacklog(m, logger)
 	end := log.EndOffset()
 	for at := log.StartOffset(); at < end; {
 		if err := ctx.Err(); err != nil {
@@ -111,37 +112,40 @@ func (s *shard) replay(ctx context.Context, epoch int32, log Log) (m machine.Mac
 			if b, chunk, err = record.Split(chunk); err != nil {
 				return nil, err
 			}
-			if err := s.replayBatch(m, b); err != nil {
+			if err := replayBatch(later, b); err != nil {
 				return nil, fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
 			}
 		}
+		later.flush()
 	}
 	return m, log.Committed(ctx, end)
 }
 
-func (s *shard) replayBatch(m machine.Machine, b record.Batch) error {
+func replayBatch(later *backlog, b record.Batch) error {
 	if b.IsControl() {
-		return s.replayControl(m, b)
+		later.flush()
+		return replayControl(later.machine, b)
 	}
 	var txn *machine.Txn
 	if b.IsTransactional() {
 		txn = &machine.Txn{ProducerID: b.ProducerID(), ProducerEpoch: b.ProducerEpoch()}
 	}
-	count := 0
-	for r, err := range b.Records(maxInflatedBatch) {
-		if err != nil {
-			return err
-		}
-		if err := m.Replay(machine.Record{Key: r.Key, Value: r.Value, Txn: txn}); err != nil {
-			s.logger().Warn("coordinator record skipped", slog.Int64("offset", r.Offset), slog.Any("err", err))
-		}
-		count++
+	body, err := b.Body(nil, nil, maxInflatedBatch)
+	if err != nil {
+		return err
 	}
-	m.Commit(count)
-	return nil
+	w := b.Walk(body)
+	for w.Next() {
+		r := w.Record()
+		later.add(machine.Record{Key: r.Key, Value: r.Value, Txn: txn}, r.Offset)
+	}
+	if len(body) > len(b) { // inflated batches must not pile up
+		later.flush()
+	}
+	return w.Err()
 }
 
-func (s *shard) replayControl(m machine.Machine, b record.Batch) error {
+func replayControl(m machine.Machine, b record.Batch) error {
 	if b.Count() == 0 {
 		return nil // Kafka's compaction leaves these of a transaction that is all gone
 	}

@@ -120,6 +120,7 @@ type Machine interface {
 
 	// Replay takes over one record, in log order. It copies what it keeps. A record that it does
 	// not understand leaves the state as it was; the error says why and is only worth a log line.
+	// A load may leave out a value that a later one of its key replaces, as compaction does.
 	Replay(r Record) error
 
 	// ReplayMarker ends a transaction.

@@ -82,7 +82,7 @@ const (
 	// coordinatorWithin is how long the batches wait for a coordinator that moves to another broker, or is busy. Producers that
 	// are told to come again wait longer, some of them for seconds.
 	coordinatorWithin = 5 * time.Second
-	coordinatorPause  = 20 * time.Millisecond
+	coordinatorPause  = 10 * time.Millisecond
 )
 
 // coordinate asks the coordinator until it answers, the time is up or nobody needs the answer any more.
