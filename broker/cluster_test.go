@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/broker"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // brokers are the nodes of one cluster in this process.
@@ -36,7 +36,7 @@ type running struct {
 // freeAddr is an address that nobody listens on now.
 func freeAddr(t *testing.T) string {
 	t.Helper()
-	addr, err := testcluster.FreeAddr()
+	addr, err := env.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"syscall"
 	"time"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // Process is a program that runs.
@@ -92,11 +93,4 @@ func (p *Process) Kill() {
 }
 
 // FreeAddr returns an address of this machine on which nobody listens.
-func FreeAddr() (string, error) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // closed at once
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = ln.Close() }()
-	return ln.Addr().String(), nil
-}
+func FreeAddr() (string, error) { return env.FreeAddr() }

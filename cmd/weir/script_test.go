@@ -25,7 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/broker"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/env"
 )
 
 func TestMain(m *testing.M) {
@@ -131,7 +131,7 @@ func exitCode(ts *testscript.TestScript, _ bool, args []string) {
 
 func freePort(ts *testscript.TestScript, _ bool, names []string) {
 	for _, name := range names {
-		port, err := testcluster.FreePort()
+		port, err := env.FreePort()
 		ts.Check(err)
 		ts.Setenv(name, port)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/env"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -70,7 +70,7 @@ func serve(t *testing.T, c *rig.Cluster) *rig.Process {
 	if err := os.WriteFile(properties, []byte(strings.Join(c.Lines(), "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	port, err := testcluster.FreePort()
+	port, err := env.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/env"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -21,7 +21,7 @@ func debezium(t *testing.T, more ...string) (w *worker, pid int) {
 	if kafka == "" || plugin == "" {
 		t.Skip("KAFKA_LIBS and DEBEZIUM_LIBS name no folders of jars")
 	}
-	port, err := testcluster.FreePort()
+	port, err := env.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

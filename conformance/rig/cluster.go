@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testcluster"
 )
 
 // Cluster is a Kafka, as the properties of its clients describe it.
@@ -65,7 +65,7 @@ func (c *Cluster) Lines() []string {
 // FreeAddr returns an address of this machine on which nobody listens.
 func FreeAddr(t *testing.T) string {
 	t.Helper()
-	addr, err := testcluster.FreeAddr()
+	addr, err := env.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}

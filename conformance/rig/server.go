@@ -16,7 +16,7 @@ import (
 
 	_ "github.com/go-sql-driver/mysql" // for database/sql
 	_ "github.com/jackc/pgx/v5/stdlib" // for database/sql
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // Server is a database server that runs until the tests end.
@@ -137,7 +137,7 @@ func (s *Server) start() error {
 			return err
 		}
 	}
-	if s.Port, err = testcluster.FreePort(); err != nil {
+	if s.Port, err = env.FreePort(); err != nil {
 		return err
 	}
 	if err := s.prepare(s, s.Dir); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/streams/query"
 	"github.com/weirstream/weir/streams/serde"
@@ -102,11 +103,14 @@ func await(ctx context.Context, t *testing.T, client *kgo.Client, want string) {
 
 // TestServe runs the whole program and stops it as Ctrl-C does.
 func TestServe(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := env.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := free.Addr().String()
+	free, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := serve(t.Context(), address); err == nil {
 		t.Error("a port that is taken is no error")
 	}

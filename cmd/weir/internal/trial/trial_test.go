@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // TestMain is a node as well: trials start the program that they are in.
@@ -62,12 +63,10 @@ func node(file string) int {
 // free is a port that nobody listens on now.
 func free(t *testing.T) int {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	text, err := env.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	_, text, _ := net.SplitHostPort(l.Addr().String())
 	port, err := strconv.Atoi(text)
 	if err != nil {
 		t.Fatal(err)

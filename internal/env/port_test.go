@@ -1,0 +1,47 @@
+package env
+
+import (
+	"net"
+	"runtime"
+	"testing"
+)
+
+// TestNoPortIsGivenTwice asks so often that chance alone would repeat a port, and listens on none of them.
+func TestNoPortIsGivenTwice(t *testing.T) {
+	given := map[string]bool{}
+	for i := range 800 {
+		port, err := FreePort()
+		if err != nil || given[port] {
+			t.Fatalf("port %s after %d others: given before %t, %v", port, i, given[port], err)
+		}
+		given[port] = true
+		if i%50 == 0 {
+			runtime.GC() // closes the sockets that nobody holds
+		}
+	}
+}
+
+func TestAServerListensAndComesBack(t *testing.T) {
+	addr, err := FreeAddr()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		l, err := net.Listen("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Close()
+	}
+}
+
+func TestAPortInUseIsNotClaimed(t *testing.T) {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if err := claimPort(l.Addr().(*net.TCPAddr).Port); err == nil {
+		t.Errorf("%s is claimed, though a server listens there", l.Addr())
+	}
+}
