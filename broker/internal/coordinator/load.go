@@ -130,7 +130,7 @@ func replayBatch(later *backlog, b record.Batch) error {
 	if b.IsTransactional() {
 		txn = &machine.Txn{ProducerID: b.ProducerID(), ProducerEpoch: b.ProducerEpoch()}
 	}
-	body, err := b.Body(nil, nil, maxInflatedBatch)
+	body, err := b.Body(nil, nil, maxInflatedBatch) // Records would hide how large the batch has become
 	if err != nil {
 		return err
 	}
