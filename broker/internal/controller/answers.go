@@ -53,21 +53,6 @@ func (c *Controller) Take(ctx context.Context, q peer.Propose) (peer.Proposed, e
 // errFenced answers a heartbeat that comes too late.
 var errFenced = errors.New("this broker is being taken out of service, because it was not heard of")
 
-// Hear takes a heartbeat, and tells how far the metadata has come.
-func (c *Controller) Hear(_ context.Context, q peer.Heartbeat) (peer.Heard, error) {
-	r, err := c.leads()
-	if err != nil {
-		return peer.Heard{}, err
-	}
-	r.mu.Lock()
-	stays := r.watch.heard(q.Node, q.Epoch, c.o.Env.Clock.Now())
-	r.mu.Unlock()
-	if !stays {
-		return peer.Heard{}, errFenced
-	}
-	return peer.Heard{Index: r.machine.image.Load().Version()}, nil
-}
-
 // Introduce says who this node is.
 func (c *Controller) Introduce() peer.Introduction {
 	i := peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.name}
@@ -79,22 +64,6 @@ func (c *Controller) Introduce() peer.Introduction {
 		}
 	}
 	return i
-}
-
-// Current returns once this node's image has all that the cluster had decided on before the call.
-func (c *Controller) Current(ctx context.Context) error {
-	r := c.running.Load()
-	if r == nil {
-		return fmt.Errorf("the node starts: %w", kerr.NotController)
-	}
-	if _, self := r.leader(); self {
-		return c.Await(ctx, r.machine.image.Load().Version())
-	}
-	index, err := c.leaderIndex(ctx, r)
-	if err != nil {
-		return err
-	}
-	return c.Await(ctx, index)
 }
 
 // Quorum describes the nodes of the metadata log as its leader sees them.
@@ -115,6 +84,9 @@ func (c *Controller) Quorum(ctx context.Context) (peer.Quorum, error) {
 		return q, err
 	}
 	all, err := servers(r)
+	if err == nil && len(all) > 1 {
+		_, err = c.currentImage(ctx, r) // the commit index of a new leader is stale, too
+	}
 	if err != nil {
 		return peer.Quorum{}, err
 	}

@@ -97,6 +97,8 @@ type running struct {
 	machine   *fsm
 	stable    *stable
 
+	barrierTerm atomic.Uint64 // the last term in which this node, as the leader, has applied all earlier entries
+
 	mu    sync.Mutex // guards watch
 	watch watch
 }

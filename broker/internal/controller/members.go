@@ -135,7 +135,7 @@ func (c *Controller) rejoin(ctx context.Context, r *running) error {
 func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined, err error) {
 	r, err := c.leads()
 	if err == nil {
-		return c.place(r, j)
+		return c.place(ctx, r, j)
 	}
 	if r == nil || c.o.Peers == nil {
 		return joined, err
@@ -148,12 +148,15 @@ func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined
 }
 
 // place is Admit on the leader.
-func (c *Controller) place(r *running, j peer.Join) (peer.Joined, error) {
+func (c *Controller) place(ctx context.Context, r *running, j peer.Join) (peer.Joined, error) {
+	image, err := c.currentImage(ctx, r)
+	if err != nil {
+		return peer.Joined{}, err
+	}
 	all, err := servers(r)
 	if err != nil {
 		return peer.Joined{}, err
 	}
-	image := r.machine.image.Load()
 	chosen := j.Node < 0
 	if chosen {
 		j.Node = freeID(all, image, j.Address)

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/broker/internal/peer"
 )
 
 // Run recovers the metadata, finds its leader or becomes it, registers this node, and serves proposals
@@ -217,45 +216,7 @@ func (c *Controller) meet(ctx context.Context, r *running, e *enforcer) error {
 	}
 }
 
-// tellEvery is how often a node says that it still waits for others.
-const tellEvery = 10 * time.Second
-
-// catchUp returns once this node has applied what the leader had when it was asked.
-func (c *Controller) catchUp(ctx context.Context, r *running) error {
-	told := c.o.Env.Clock.Now().Add(-tellEvery / 2)
-	for {
-		index, err := c.leaderIndex(ctx, r)
-		if err == nil && r.machine.image.Load().Version() >= index {
-			return nil
-		}
-		if now := c.o.Env.Clock.Now(); err != nil && now.Sub(told) > tellEvery {
-			told = now
-			all, _ := servers(r) // a stopped node ends by ctx
-			c.o.Logger.Info("waits until most of the metadata voters are there", slog.Any("nodes", all), slog.Any("now", err))
-		}
-		if !c.pause(ctx, seekLeader) {
-			return ctx.Err()
-		}
-	}
-}
-
 var errNoLeader = errors.New("no node leads the metadata log")
-
-// leaderIndex asks the leader for the index of the last change that it has applied.
-func (c *Controller) leaderIndex(ctx context.Context, r *running) (int64, error) {
-	at, self := r.leader()
-	switch {
-	case at == "":
-		return 0, errNoLeader
-	case self:
-		return 0, r.node.Barrier(voteTimeout).Error()
-	}
-	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
-	defer cancel()
-	var heard peer.Heard
-	err := c.o.Peers.Call(ctx, at, peer.KeyHeartbeat, peer.Heartbeat{Node: c.o.NodeID}, &heard)
-	return heard.Index, err
-}
 
 // register begins this life of the node in the metadata, and returns once that is applied here.
 func (c *Controller) register(ctx context.Context, r *running) error {
@@ -279,10 +240,5 @@ func (c *Controller) register(ctx context.Context, r *running) error {
 	c.standing.sure.Store(&until)
 	r.stable.registered()
 	c.life.Store(result.Index)
-	for r.machine.image.Load().Version() < result.Index {
-		if !c.pause(ctx, time.Millisecond) {
-			return ctx.Err()
-		}
-	}
-	return nil
+	return c.applied(ctx, r, result.Index)
 }

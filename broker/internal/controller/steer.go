@@ -45,6 +45,9 @@ func (c *Controller) steer(ctx context.Context, r *running) error {
 			}
 			continue
 		}
+		if all, _ := servers(r); len(all) < 2 || c.barrier(ctx, r) != nil {
+			continue
+		}
 		image, now := r.machine.image.Load(), c.o.Env.Clock.Now()
 		if err := c.tendVoters(r, image); err != nil && !errors.Is(err, raft.ErrNotLeader) && !errors.Is(err, raft.ErrRaftShutdown) {
 			c.o.Logger.Warn("voters of the metadata log are not changed", slog.Any("error", err))
@@ -170,6 +173,8 @@ func (c *Controller) Sure() bool {
 
 func (c *Controller) tellAlive(ctx context.Context, r *running, life int64) (heard peer.Heard, err error) {
 	beat := peer.Heartbeat{Node: c.o.NodeID, Epoch: life}
+	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
+	defer cancel()
 	at, self := r.leader()
 	switch {
 	case at == "":
@@ -177,8 +182,6 @@ func (c *Controller) tellAlive(ctx context.Context, r *running, life int64) (hea
 	case self:
 		return c.Hear(ctx, beat)
 	}
-	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
-	defer cancel()
 	err = c.o.Peers.Call(ctx, at, peer.KeyHeartbeat, beat, &heard)
 	return heard, err
 }
