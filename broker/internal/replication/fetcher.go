@@ -179,7 +179,11 @@ func (f *fetcher) vanished() bool {
 	return f.failed != nil && len(f.copies) > 0 && peer.Gone(f.failed) && f.o.Clock.Now().Sub(f.since) < mourning
 }
 
-// knock finds out whether anybody is at the address of the leader.
+// knock finds out whether anybody is at the address of the leader. It asks on a pooled connection, so it dials only after that
+// has ended.
+//
+// It waits for a response. An open port is no sign of life: a process that is just ending may close it last. A fixed pause
+// instead of a request would be too short on a busy machine, or slow down all requests for metadata.
 func (f *fetcher) knock(ctx context.Context) {
 	f.mu.Lock()
 	n := len(f.copies)
@@ -188,34 +192,16 @@ func (f *fetcher) knock(ctx context.Context) {
 	if n == 0 || addr == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lastBreath)
 	defer cancel()
-	conn, err := f.o.Peers.Dial(ctx, addr)
-	if err == nil {
-		err = greet(conn)
-		_ = conn.Close()
-	}
-	if peer.Gone(err) {
+	if err := f.o.Peers.Call(ctx, addr, peer.KeyIntroduce, struct{}{}, new(struct{})); peer.Gone(err) {
 		f.report(err)
 	}
 }
 
-// greet waits for a sign of life. An open port is none: a process that is just ending may close it last. A fixed pause instead
-// of a question would be too short on a busy machine, or slow down all requests for metadata.
-func greet(conn *peer.Conn) error {
-	if err := conn.Send(peer.KeyIntroduce, func(dst []byte) []byte { return append(dst, "{}"...) }); err != nil {
-		return err
-	}
-	conn.Patience(lastBreath)
-	_, err := conn.Receive()
-	return err
-}
-
-// lastBreath is how long the end of a process may take, once its clients have seen it.
+// lastBreath is how long the end of a process may take, once its clients have seen it. A machine that does not answer in that
+// time is for others to judge.
 const lastBreath = 100 * time.Millisecond
-
-// knockTimeout is enough for a port that is closed to say so. A machine that does not answer is for others to judge.
-const knockTimeout = 50 * time.Millisecond
 
 // mourning is how long another broker may need to take over from one that has died. A leader that cannot be reached for
 // longer can be reached by others.

@@ -113,7 +113,8 @@ func (l *leader) serve(c net.Conn) {
 	for frame, ok := <-frames; ok; {
 		if int16(binary.BigEndian.Uint16(frame)) == peer.KeyIntroduce {
 			_, _ = c.Write(append([]byte{0, 0, 0, 4}, frame[4:8]...)) // any answer shows that it lives
-			return
+			frame, ok = <-frames
+			continue
 		}
 		var r peer.CopyRequest
 		if err := r.Read(frame[10+binary.BigEndian.Uint16(frame[8:]):]); err != nil {
