@@ -2,15 +2,18 @@ package replication
 
 import (
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/weirstream/weir/internal/env"
 )
 
-// otherLeader serves an empty script at an address, and counts the connections that it accepts.
+// otherLeader serves a script at an address, and counts the connections that it accepts.
 func otherLeader(t *testing.T, n env.Network, addr string, moves ...move) *atomic.Int32 {
 	t.Helper()
 	at, err := n.Listen(t.Context(), addr)
@@ -46,6 +49,25 @@ func TestProbesShareAConnection(t *testing.T) {
 		})
 		if n := accepted.Load(); n != 2 {
 			t.Errorf("%d connections, want one for records and one for probes", n)
+		}
+	})
+}
+
+// TestAFetcherFollowsItsLeaderToANewAddress although the old one still responds, and at once although the partition has failed
+// there for long.
+func TestAFetcherFollowsItsLeaderToANewAddress(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		refusals := slices.Repeat([]move{refusal(kerr.NotLeaderForPartition)}, 100)
+		f, _ := follow(t, 1, 10500*time.Millisecond, func(f *lagging) {
+			otherLeader(t, f.net, "b:2", brings(5, batch(5, 5)))
+			var addr atomic.Pointer[string]
+			addr.Store(new("b:1"))
+			f.o.Address = func(int32) string { return *addr.Load() }
+			time.AfterFunc(10100*time.Millisecond, func() { addr.Store(new("b:2")) })
+		}, refusals...)
+		if end := f.partitions[0].EndOffset(); end != 6 {
+			t.Errorf("the log ends at %d, want 6: %s", end, f.said)
 		}
 	})
 }

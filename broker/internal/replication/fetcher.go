@@ -215,20 +215,42 @@ func (f *fetcher) session(ctx context.Context) error {
 	if addr == "" || epoch == 0 {
 		return errAlone
 	}
-	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
-	conn, err := f.o.Peers.Dial(dialing, addr)
-	cancel()
-	if err != nil {
-		return err
-	}
-	f.anew()
 	g, live := errgroup.WithContext(ctx)
-	stop := context.AfterFunc(live, func() { _ = conn.Close() })
-	defer stop()
-	var open atomic.Int32 // requests that wait for an answer
-	g.Go(func() error { return f.send(live, conn, epoch, &open) })
-	g.Go(func() error { return f.receive(conn, &open) })
+	g.Go(func() error { return f.watchAddress(live, addr) })
+	g.Go(func() error {
+		dialing, cancel := context.WithTimeout(live, dialTimeout)
+		conn, err := f.o.Peers.Dial(dialing, addr)
+		cancel()
+		if err != nil {
+			return err
+		}
+		f.anew()
+		context.AfterFunc(live, func() { _ = conn.Close() })
+		var open atomic.Int32 // requests that wait for an answer
+		g.Go(func() error { return f.send(live, conn, epoch, &open) })
+		return f.receive(conn, &open)
+	})
 	return g.Wait()
+}
+
+// addressCheck is how often a session compares the leader's address with the one that it has dialed.
+const addressCheck = 250 * time.Millisecond
+
+// watchAddress returns an error once the leader has another address. The connection to the old one need not fail: another
+// broker may have taken that address, or packets to it may be dropped.
+func (f *fetcher) watchAddress(ctx context.Context, addr string) error {
+	due, stop := env.Every(f.o.Clock, addressCheck)
+	defer stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-due:
+		}
+		if now := f.o.Address(f.leader); now != addr {
+			return fmt.Errorf("the leader has moved from %s to %q", addr, now)
+		}
+	}
 }
 
 // anew has everything told: the leader knows nothing of a new connection.
