@@ -24,6 +24,12 @@ func (p *parts) newFollowers() *replication.Followers {
 		NodeID: s.nodeID, Clock: p.node.env.Clock, Logger: p.node.logger, Peers: p.peers, Address: p.addressOf,
 		Epoch: func() int64 { return p.controller.Life() }, MaxWait: s.cluster.fetchWait, MaxBytes: s.cluster.fetchBytes,
 		Replicas: p.otherReplicas,
+		Level: func(node int32) int16 {
+			if b, ok := p.controller.Image().Broker(node); ok {
+				return b.Level
+			}
+			return 0
+		},
 	})
 }
 

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -334,9 +335,32 @@ func (l *Log) replay(snapshots []int64, upTo int64) error {
 	if l.replayer == nil {
 		return nil
 	}
-	r := recovery.Replay{
-		To: l.replayer, Segments: *l.segs.Load(), Interval: l.config.Load().IndexIntervalBytes,
-		FS: l.dir.env.FS, Dir: l.path, Logger: l.dir.logger,
+	return l.replayTo(l.replayer, *l.segs.Load()).Run(snapshots, min(upTo, l.end.Load()), l.end.Load())
+}
+
+func (l *Log) replayTo(r Replayer, segs []*segment.Segment) *recovery.Replay {
+	return &recovery.Replay{
+		To: r, Segments: segs, Interval: l.config.Load().IndexIntervalBytes,
+		FS: l.dir.env.FS, Dir: filepath.Dir(segs[0].Prefix), Logger: l.dir.logger,
 	}
-	return r.Run(snapshots, min(upTo, l.end.Load()), l.end.Load())
+}
+
+// ReplayUntil brings r, which is not the log's own replayer, to an offset of the log, or to the base of the batch that holds it,
+// and returns which. It reads the headers of at most one segment, and holds up no append.
+func (l *Log) ReplayUntil(r Replayer, offset int64) (reached int64, err error) {
+	if err := cmp.Or(l.usable(), l.reach(offset+1)); err != nil {
+		return 0, err
+	}
+	err = l.onSegments(func(segs []*segment.Segment) error {
+		replay := l.replayTo(r, segs)
+		entries, err := replay.FS.ReadDir(replay.Dir)
+		if err == nil {
+			reached, err = replay.Until(segment.Snapshots(entries), offset)
+		}
+		if offset < (*l.segs.Load())[0].Base || offset > l.end.Load() { // a snapshot may have gone with its segment meanwhile
+			return ErrOffsetOutOfRange
+		}
+		return err
+	})
+	return reached, err
 }

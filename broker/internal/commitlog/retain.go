@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/recovery"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // SetStartOffset moves the log's start up to an offset, which must not be beyond the log's end. It
@@ -164,7 +165,7 @@ func (l *Log) TruncateTo(offset int64) error {
 
 // BeginAt is Resting.BeginAt once the log rests.
 func (l *Log) BeginAt(offset int64) error {
-	return l.AtRest(func(l Resting) error { return l.BeginAt(offset) })
+	return l.AtRest(func(l Resting) error { return l.BeginAt(offset, nil) })
 }
 
 // TruncateTo cuts the log so that it ends at an offset, or before the batch that holds it, and
@@ -172,23 +173,29 @@ func (l *Log) BeginAt(offset int64) error {
 // begins anew there. It is durable when the call returns nil. Ranges that reach beyond the cut
 // fail to read.
 func (r Resting) TruncateTo(offset int64) error {
-	return r.log.recut(offset, func() bool { return offset < r.log.end.Load() }, false)
+	return r.log.recut(offset, cutting{})
 }
 
 // BeginAt drops all records of a log that ends before an offset, and goes on there: its leader has deleted what is
-// between. It is durable when the call returns nil.
-func (r Resting) BeginAt(offset int64) error {
-	return r.log.recut(offset, func() bool { return offset > r.log.end.Load() }, true)
+// between. The replayer continues from the snapshot, or from nothing without one. It is durable when the call returns nil.
+func (r Resting) BeginAt(offset int64, snapshot []byte) error {
+	return r.log.recut(offset, cutting{anew: true, snapshot: snapshot})
 }
 
-// recut cuts the log where that is wanted, or begins it anew. Nothing is synced meanwhile.
-func (l *Log) recut(offset int64, wanted func() bool, anew bool) error {
+// cutting says how a log is cut.
+type cutting struct {
+	anew     bool   // all records go, and the log continues beyond its end
+	snapshot []byte // of the replayer there
+}
+
+// recut cuts the log, or begins it anew, unless it ends there or on the other side already. Nothing is synced meanwhile.
+func (l *Log) recut(offset int64, how cutting) error {
 	d := l.dir
 	d.points.Lock()
 	defer d.points.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.usable(); err != nil || !wanted() {
+	if err := l.usable(); err != nil || offset == l.end.Load() || how.anew != (offset > l.end.Load()) {
 		return err
 	}
 	if err := l.writeHeld(); err != nil {
@@ -197,23 +204,29 @@ func (l *Log) recut(offset int64, wanted func() bool, anew bool) error {
 	if err := errors.Join(d.lowerPoint(l, offset), d.lowerCleaned(l, offset)); err != nil {
 		return err
 	}
-	if err := l.cut(offset, anew); err != nil {
+	if how.snapshot != nil { // before the segment: a start removes a snapshot beyond the end, but cannot make up for a missing one
+		if err := env.WriteFileAtomic(d.env.FS, l.fileOf(offset, segment.SnapshotSuffix), how.snapshot); err != nil {
+			return d.refuse("write snapshot", err)
+		}
+	}
+	if err := l.cut(offset, how); err != nil {
 		if l.half { // no lack passes now: only a start makes a log of that again
 			err = errors.New(err.Error())
 		}
 		return d.refuse("truncate", err)
 	}
-	if anew {
+	if how.anew {
 		l.epochs.CutStart(offset)
+		l.txns.CutStart(offset)
 		l.synced.Store(offset)
 	}
 	return nil
 }
 
 // cut does the work of recut. The caller holds all locks.
-func (l *Log) cut(offset int64, anew bool) error {
+func (l *Log) cut(offset int64, how cutting) error {
 	segs := *l.segs.Load()
-	keep := slices.IndexFunc(segs, func(s *segment.Segment) bool { return anew || s.Base > offset })
+	keep := slices.IndexFunc(segs, func(s *segment.Segment) bool { return how.anew || s.Base > offset })
 	if keep < 0 {
 		keep = len(segs)
 	}

@@ -110,9 +110,13 @@ func (p *Partition) Copy(epoch int32, batches []byte, high, start int64) error {
 	if b, _, err := record.Split(batches); err == nil && b.BaseOffset() < p.log.EndOffset() {
 		return p.Cut(epoch, replica.Tail{Epoch: -1, End: b.BaseOffset()})
 	}
+	if p.skips(batches, start) { // a leader that is too old to send its producers
+		return p.BeginAt(epoch, Checkpoint{Offset: start, Deleted: start})
+	}
 	p.mu.Lock()
 	err := p.follows(epoch)
 	if err == nil {
+		p.stateless.Store(false)
 		err = p.append(batches)
 	}
 	if err == nil {
@@ -120,11 +124,8 @@ func (p *Partition) Copy(epoch int32, batches []byte, high, start int64) error {
 	}
 	p.mu.Unlock()
 	p.settle()
-	switch {
-	case err != nil || start <= p.log.StartOffset():
+	if err != nil || start <= p.log.StartOffset() {
 		return err
-	case start > p.log.EndOffset():
-		return p.beginAt(epoch, start)
 	}
 	return p.log.SetStartOffset(start)
 }
@@ -152,22 +153,6 @@ func (p *Partition) append(batches []byte) error {
 	return cmp.Or(err, p.indexAborted()) // also of what came before a batch that failed
 }
 
-// beginAt drops the whole log and goes on at an offset.
-func (p *Partition) beginAt(epoch int32, offset int64) error {
-	return p.log.AtRest(func(log commitlog.Resting) error {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if err := p.follows(epoch); err != nil {
-			return err
-		}
-		if err := log.BeginAt(offset); err != nil {
-			return err
-		}
-		p.recommit(offset)
-		return p.indexAborted()
-	})
-}
-
 // Cut ends the log of a follower where it parts from that of the leader of an epoch.
 func (p *Partition) Cut(epoch int32, at replica.Tail) error {
 	return p.log.AtRest(func(log commitlog.Resting) error {
@@ -184,6 +169,7 @@ func (p *Partition) Cut(epoch int32, at replica.Tail) error {
 		}
 		err := log.TruncateTo(end) // with an error, too, the log may end there
 		p.recommit(min(p.hw.Load(), p.log.EndOffset()))
+		p.stateless.Store(p.emptied())
 		return cmp.Or(err, p.indexAborted())
 	})
 }

@@ -69,6 +69,13 @@ func follow(t *testing.T, leader, follower *rig, id, epoch int32) (cuts int) {
 		for _, b := range contents(t, feed.Range) {
 			batches = append(batches, b...)
 		}
+		if follower.p.NeedsCheckpoint(epoch, batches, feed.LogStart) {
+			c, err := leader.p.Checkpoint(epoch, tail.End)
+			if err = errors.Join(err, follower.p.BeginAt(epoch, c)); err != nil {
+				t.Fatal(err)
+			}
+			continue
+		}
 		if err := follower.p.Copy(epoch, batches, feed.HighWatermark, feed.LogStart); err != nil {
 			t.Fatal(err)
 		}

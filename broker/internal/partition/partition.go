@@ -130,6 +130,7 @@ type Partition struct {
 	closed    error       // why the partition was closed
 	failed    error       // why what is written may never be durable
 	silent    atomic.Bool // some follower has told nothing yet
+	stateless atomic.Bool // the log was emptied, and the producers with it; see NeedsCheckpoint
 	moved     *MovedError // who leads, nil unless somebody is followed
 
 	watch  watchers
@@ -162,6 +163,7 @@ func New(o Options) *Partition {
 	p.producers.Passed(hw)
 	p.lso.Store(p.stable(hw))
 	p.failed = p.indexAborted()
+	p.stateless.Store(o.Log.Short() && p.emptied())
 	p.role.Store(packRole(0, false))
 	o.Log.OnSync(p.synced)
 	o.Log.SetKeeper(p)
@@ -207,6 +209,7 @@ func (p *Partition) Lead(state metadata.Partition) {
 		p.replicas = replica.Lead(p.nodeID, state, p.progress(), p.hw.Load(), p.rules(), now)
 		p.role.Store(packRole(state.LeaderEpoch, true))
 		p.moved = nil
+		p.stateless.Store(false) // followers take their producers from this replica now
 	}
 	p.silent.Store(p.replicas.Silent(-1))
 	p.advance()

@@ -45,6 +45,7 @@ type follower struct {
 	wait   time.Duration // after the last failure; 0 while all is well
 	rests  bool          // it waits so long
 	gone   bool
+	begins bool // it waits for a checkpoint, and takes nothing else meanwhile
 }
 
 // Advanced has the progress of a sync told.
@@ -60,6 +61,9 @@ type fetcher struct {
 	leader int32
 	wake   chan struct{} // has room for one: there is something to tell
 
+	beginning sync.WaitGroup // requests for checkpoints
+	turns     chan struct{}  // has room for those that run at a time
+
 	mu     sync.Mutex
 	copies map[peer.PartitionID]*follower
 	due    []*follower // each once
@@ -71,7 +75,10 @@ type fetcher struct {
 }
 
 func newFetcher(o *Options, leader int32) *fetcher {
-	return &fetcher{o: o, leader: leader, wake: make(chan struct{}, 1), copies: map[peer.PartitionID]*follower{}}
+	return &fetcher{
+		o: o, leader: leader, wake: make(chan struct{}, 1), turns: make(chan struct{}, checkpointsAtOnce),
+		copies: map[peer.PartitionID]*follower{},
+	}
 }
 
 func (f *fetcher) add(c *follower) {
@@ -120,6 +127,7 @@ func (f *fetcher) stir() {
 
 // run keeps a connection to the leader while there is anything to follow.
 func (f *fetcher) run(ctx context.Context) error {
+	defer f.beginning.Wait()
 	for f.wanted(ctx) {
 		if err := f.session(ctx); ctx.Err() == nil {
 			f.report(err)
@@ -228,7 +236,7 @@ func (f *fetcher) session(ctx context.Context) error {
 		context.AfterFunc(live, func() { _ = conn.Close() })
 		var open atomic.Int32 // requests that wait for an answer
 		g.Go(func() error { return f.send(live, conn, epoch, &open) })
-		return f.receive(conn, &open)
+		return f.receive(live, conn, &open)
 	})
 	return g.Wait()
 }
@@ -306,7 +314,7 @@ func (f *fetcher) fill(r *peer.CopyRequest) {
 }
 
 // receive takes answers until the connection ends.
-func (f *fetcher) receive(conn *peer.Conn, open *atomic.Int32) error {
+func (f *fetcher) receive(ctx context.Context, conn *peer.Conn, open *atomic.Int32) error {
 	conn.Patience(f.o.MaxWait + grace)
 	for {
 		b, err := conn.Receive()
@@ -326,7 +334,7 @@ func (f *fetcher) receive(conn *peer.Conn, open *atomic.Int32) error {
 			if !more {
 				break
 			}
-			f.take(&part, records)
+			f.take(ctx, &part, records)
 		}
 		open.Add(-1)
 		f.stir()
@@ -334,12 +342,13 @@ func (f *fetcher) receive(conn *peer.Conn, open *atomic.Int32) error {
 }
 
 // take brings one partition in line with what its leader tells. Whatever is wrong with it holds up no other one.
-func (f *fetcher) take(part *peer.CopyPart, records []byte) {
+func (f *fetcher) take(ctx context.Context, part *peer.CopyPart, records []byte) {
 	f.mu.Lock()
 	c := f.copies[part.PartitionID]
+	stale := c == nil || part.LeaderEpoch != c.epoch || c.begins
 	f.mu.Unlock()
-	if c == nil || part.LeaderEpoch != c.epoch {
-		return // an answer to what was asked in an earlier epoch
+	if stale {
+		return // an answer to what was asked in an earlier epoch, or of a log that is being replaced
 	}
 	err := kerr.ErrorForCode(part.Code)
 	switch tail, _ := c.partition.Tail(); {
@@ -347,6 +356,9 @@ func (f *fetcher) take(part *peer.CopyPart, records []byte) {
 	case len(records) > 0 && part.At.End != tail.End:
 	case part.Parted:
 		err = c.partition.Cut(c.epoch, part.At)
+	case c.partition.NeedsCheckpoint(c.epoch, records, part.LogStart) && f.o.Level(f.leader) >= peer.KnowsCheckpoint:
+		f.begin(ctx, c)
+		return
 	default:
 		err = c.partition.Copy(c.epoch, records, part.HighWatermark, part.LogStart)
 	}

@@ -28,6 +28,8 @@ type Options struct {
 	Address func(node int32) string
 	// Epoch is that of this broker's life, 0 before it is registered.
 	Epoch func() int64
+	// Level is the metadata.Broker.Level of a broker, 0 where that is not known.
+	Level func(node int32) int16
 	// Replicas are the other brokers in service with a replica of a partition, as far as they can be asked to delete records.
 	Replicas func(id peer.PartitionID) []int32
 

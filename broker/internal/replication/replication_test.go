@@ -208,6 +208,7 @@ func follow(t *testing.T, partitions int, d time.Duration, during func(f *laggin
 	f.Followers = New(Options{
 		NodeID: 1, Clock: e.Clock, Logger: slog.New(slog.NewTextHandler(f.said, nil)), Peers: client,
 		Address: func(int32) string { return "b:1" }, Epoch: func() int64 { return 7 },
+		Level: func(int32) int16 { return peer.KnowsCheckpoint - 1 },
 	})
 	running.Go(func() { _ = f.Run(ctx) }) // returns nil
 	for i := range int32(partitions) {

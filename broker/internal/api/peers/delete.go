@@ -3,6 +3,8 @@ package peers
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/peer"
 )
@@ -13,7 +15,11 @@ func (c *Copying) delete(_ context.Context, q peer.Delete) (peer.Deleted, error)
 	partition.SideBySide(len(q.Parts), func(i int) {
 		d := &q.Parts[i]
 		p, err := c.Find(d.PartitionID)
-		if err == nil {
+		switch {
+		case err != nil:
+		case p.NeedsCheckpoint(d.LeaderEpoch, nil, d.Start): // its fetcher sees to that, and the leader retries
+			err = kerr.ReplicaNotAvailable
+		default:
 			err = p.Copy(d.LeaderEpoch, nil, d.Start, d.Start) // only what is committed is deleted
 		}
 		a.Errs[i] = peer.Refused(err)

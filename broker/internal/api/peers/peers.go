@@ -34,6 +34,7 @@ func Table(c Controller, copies Copying) []route.Route {
 		answer(peer.KeyQuorum, "PeerQuorum", func(ctx context.Context, _ struct{}) (peer.Quorum, error) { return c.Quorum(ctx) }),
 		answer(peer.KeyAwait, "PeerAwait", func(ctx context.Context, q peer.Await) (struct{}, error) { return struct{}{}, c.Await(ctx, q.Index) }),
 		answer(peer.KeyDelete, "PeerDelete", copies.delete),
+		answer(peer.KeyCheckpoint, "PeerCheckpoint", copies.checkpoint),
 		copyRoute(copies),
 	}
 }

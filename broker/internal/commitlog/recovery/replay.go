@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -37,10 +38,11 @@ type Replay struct {
 // Run loads the newest snapshot that is whole, up to an offset, and shows the batches after it, those before
 // the log's start too as long as they are there: a producer that did not hear of its batch before the records
 // were deleted sends it again. Snapshots beyond the end are removed, and those between segments but for the
-// newest.
+// newest. So are those before the first segment: the batches that lead from them to the log are gone.
 func (r *Replay) Run(snapshots []int64, upTo, end int64) error {
 	r.To.Reset()
 	from, loaded := int64(0), false
+	upTo = max(upTo, r.Segments[0].Base) // the recovery point may lie before the log
 	bases := map[int64]bool{}
 	for _, s := range r.Segments {
 		bases[s.Base] = true
@@ -48,7 +50,7 @@ func (r *Replay) Run(snapshots []int64, upTo, end int64) error {
 	for _, o := range slices.Backward(snapshots) {
 		name := filepath.Join(r.Dir, segment.Name(o, segment.SnapshotSuffix))
 		switch {
-		case o <= upTo && !loaded:
+		case o <= upTo && !loaded && o >= r.Segments[0].Base:
 			ok, err := r.load(name)
 			if err != nil {
 				return err
@@ -66,11 +68,42 @@ func (r *Replay) Run(snapshots []int64, upTo, end int64) error {
 		if s.Next() <= from || s.Size() == 0 {
 			continue
 		}
-		if err := r.segment(s, from); err != nil {
+		if _, err := r.segment(s, from, math.MaxInt64); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Until brings the replayer to an offset, or to the base of the batch that holds it, and returns which. It changes no file, so
+// it may run beside appends. It skips the rest of a segment from a damaged batch on, as readers have to.
+func (r *Replay) Until(snapshots []int64, offset int64) (int64, error) {
+	r.To.Reset()
+	from := int64(0)
+	for _, o := range slices.Backward(snapshots) {
+		if o > offset || o < r.Segments[0].Base {
+			continue
+		}
+		data, err := env.ReadFile(r.FS, filepath.Join(r.Dir, segment.Name(o, segment.SnapshotSuffix)))
+		if err := ignoreMissing(err); err != nil {
+			return 0, err
+		}
+		if r.To.Load(data) == nil {
+			from = o
+			break
+		}
+	}
+	for _, s := range r.Segments {
+		if s.Next() <= from || s.Base >= offset || s.Size() == 0 {
+			continue
+		}
+		stopped, err := r.segment(s, from, offset)
+		if err != nil && !segment.IsDamage(err) {
+			return 0, err
+		}
+		offset = stopped
+	}
+	return offset, nil
 }
 
 // load hands a snapshot to the replayer; one that it refuses is removed.
@@ -90,39 +123,39 @@ func (r *Replay) load(name string) (ok bool, err error) {
 	return true, nil
 }
 
-// segment shows the batches of one segment from an offset on.
-func (r *Replay) segment(s *segment.Segment, from int64) error {
+// segment shows the batches of one segment from an offset on, as far as they end before the offset until. It returns until, or
+// the base of the batch that holds it.
+func (r *Replay) segment(s *segment.Segment, from, until int64) (int64, error) {
 	if err := s.Ready(r.Interval); err != nil {
-		return err
+		return until, err
 	}
 	h, err := s.Log.Acquire(false)
 	if err != nil {
-		return err
+		return until, err
 	}
 	defer s.Log.Release()
 	pos, err := s.Floor(from)
 	if err != nil {
-		return err
+		return until, err
 	}
 	sc := s.Scan(h, pos, s.Size(), false)
 	defer sc.Close()
 	for {
 		b, at, err := sc.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("replay: %w", err)
-		}
-		if b.LastOffset() < from {
+		switch {
+		case errors.Is(err, io.EOF):
+			return until, nil
+		case err != nil:
+			return until, fmt.Errorf("replay: %w", err)
+		case b.LastOffset() < from:
 			continue
-		}
-		if b.IsControl() {
-			whole := make([]byte, b.Length())
-			if err := segment.ReadFull(h, whole, at); err != nil {
-				return err
+		case b.LastOffset() >= until:
+			return min(until, b.BaseOffset()), nil
+		case b.IsControl():
+			b = make([]byte, b.Length())
+			if err := segment.ReadFull(h, b, at); err != nil {
+				return until, err
 			}
-			b = whole
 		}
 		r.To.Replay(b)
 	}

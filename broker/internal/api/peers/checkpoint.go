@@ -1,0 +1,17 @@
+package peers
+
+import (
+	"context"
+
+	"github.com/weirstream/weir/broker/internal/partition"
+	"github.com/weirstream/weir/broker/internal/peer"
+)
+
+// checkpoint answers peer.KeyCheckpoint.
+func (c *Copying) checkpoint(_ context.Context, q peer.Checkpoint) (partition.Checkpoint, error) {
+	p, err := c.Find(q.PartitionID)
+	if err != nil {
+		return partition.Checkpoint{}, err
+	}
+	return p.Checkpoint(q.LeaderEpoch, q.End)
+}

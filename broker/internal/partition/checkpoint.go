@@ -1,0 +1,89 @@
+package partition
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/producer"
+	"github.com/weirstream/weir/broker/internal/record"
+)
+
+// The producer state of a replica, and with it the last stable offset and the index of aborted transactions, follows from all
+// batches that were ever appended, deleted ones included. A follower that cannot get some of them takes the leader's state at
+// the offset where it continues.
+//
+// To start from an empty state there is not enough. The follower would not know a transaction that is still open, and as a
+// leader it would store a retry of a deleted batch a second time.
+
+// Checkpoint is what a follower needs to continue at an offset without the records before it.
+type Checkpoint struct {
+	Offset    int64  `json:"offset"`    // where a batch begins, or the log ends
+	Producers []byte `json:"producers"` // a snapshot of their state at Offset; nil for none
+	Deleted   int64  `json:"deleted"`   // records from here to the leader's log start were lost, not deleted
+}
+
+// Checkpoint returns the checkpoint for a follower whose log ends at an offset: at that offset, or at the log start if that is later.
+func (p *Partition) Checkpoint(epoch int32, end int64) (Checkpoint, error) {
+	if err := p.fence(epoch); err != nil {
+		return Checkpoint{}, err
+	}
+	state := producer.New()
+	offset, err := p.log.ReplayUntil(state, max(end, p.log.StartOffset()))
+	if err != nil {
+		return Checkpoint{}, fmt.Errorf("read the producer state for a follower: %w", err)
+	}
+	return Checkpoint{Offset: offset, Producers: state.Snapshot(), Deleted: p.log.DeletedOffset()}, p.fence(epoch)
+}
+
+// NeedsCheckpoint reports whether a follower has to call BeginAt before it can copy batches from the leader of an epoch, whose
+// log begins at start.
+func (p *Partition) NeedsCheckpoint(epoch int32, batches []byte, start int64) bool {
+	if now, leads := p.leadership(); leads || now != epoch {
+		return false
+	}
+	if p.stateless.Load() || p.skips(batches, start) {
+		return true
+	}
+	if start != p.log.EndOffset() || start <= p.hw.Load() {
+		return false
+	}
+	// The leader has forgotten the epochs before its start, so it cannot tell whether the last records here ever were its own.
+	tail, _ := p.Tail()
+	return tail.Epoch != epoch
+}
+
+// skips reports whether the leader has no batch that continues this log.
+func (p *Partition) skips(batches []byte, start int64) bool {
+	end := p.log.EndOffset()
+	if start <= end {
+		return false
+	}
+	b, _, err := record.Split(batches)
+	return err != nil || b.BaseOffset() > end
+}
+
+// emptied reports whether the log has no batches although there have been some.
+func (p *Partition) emptied() bool { return p.log.EndOffset() > 0 && p.log.Size() == 0 }
+
+// BeginAt drops the whole log of a follower, and continues at a checkpoint of the leader of an epoch.
+func (p *Partition) BeginAt(epoch int32, c Checkpoint) error {
+	return p.log.AtRest(func(log commitlog.Resting) error {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if err := p.follows(epoch); err != nil {
+			return err
+		}
+		err := log.TruncateTo(max(0, c.Offset-1)) // a log only begins again beyond its end
+		if err == nil {
+			err = log.BeginAt(c.Offset, c.Producers)
+		}
+		if err != nil {
+			p.recommit(min(p.hw.Load(), p.log.EndOffset()))
+			return cmp.Or(err, p.indexAborted())
+		}
+		p.stateless.Store(false)
+		p.recommit(c.Offset)
+		return p.indexAborted()
+	})
+}

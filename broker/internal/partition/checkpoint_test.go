@@ -1,0 +1,172 @@
+package partition_test
+
+import (
+	"errors"
+	"syscall"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/broker/internal/partition"
+	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/broker/internal/replica"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// pair returns broker 0, which leads in epoch 5 and is alone in the ISR, and broker 1, which follows it.
+func pair(t *testing.T) (leader, follower *rig) {
+	t.Helper()
+	leader, follower = newRig(t, nil), newRig(t, func(o *partition.Options) { o.NodeID = 1 })
+	leader.p.Lead(ledAlone(0, 5))
+	follower.p.Follow(0, 5)
+	return leader, follower
+}
+
+// ledAlone is a partition of brokers 0 and 1 whose ISR has only the leader.
+func ledAlone(leader, epoch int32) metadata.Partition {
+	return metadata.Partition{Leader: leader, LeaderEpoch: epoch, PartitionEpoch: epoch, Replicas: []int32{0, 1}, ISR: []int32{leader}}
+}
+
+// crash cuts the power, and returns the partition after the next start.
+func (r *rig) crash() *rig {
+	r.t.Helper()
+	disk, _ := r.fs.(*env.MemFS).Crash(env.KeepNothing, 1)
+	next := openRig(r.t, disk, r.change)
+	next.sync()
+	return next
+}
+
+func (r *rig) purge(offset int64) {
+	r.t.Helper()
+	r.sync()
+	r.p.Review(func(int32) int64 { return 0 }) // the follower is away
+	if _, err := r.p.DeleteRecords(offset); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func wantSameState(t *testing.T, leader, follower *rig) {
+	t.Helper()
+	state := func(r *rig) []any {
+		s := r.p.Status()
+		return []any{s.End, s.LastStable, r.p.Producers(), r.log.AbortedIn(leader.log.StartOffset(), s.End)}
+	}
+	if diff := cmp.Diff(state(leader), state(follower)); diff != "" {
+		t.Errorf("end, last stable offset, producers, aborted (-leader +follower):\n%s", diff)
+	}
+}
+
+func TestAFollowerHasItsLeadersStateWhateverItMissed(t *testing.T) {
+	t.Parallel()
+	idempotent := func(n int) []byte { return produced(record.Options{Producer: &record.Producer{ID: 9}}, n) }
+	for name, missed := range map[string]func(a *rig){
+		"the commit":          func(a *rig) { a.end(marker(0, record.Commit)); a.purge(2); a.append(batch(1)) },
+		"everything":          func(a *rig) { a.end(marker(0, record.Abort)); a.purge(2) },
+		"part of an open one": func(a *rig) { a.append(inTxn(5, 0, 1)); a.purge(2); a.append(batch(1)) },
+		"the begin of an open one": func(a *rig) {
+			a.append(inTxn(6, 0, 0))
+			a.end(marker(0, record.Commit))
+			a.purge(3)
+			a.append(batch(1))
+		},
+		"part of one that aborts":   func(a *rig) { a.append(batch(1)); a.purge(2); a.append(inTxn(5, 0, 1)); a.end(marker(0, record.Abort)) },
+		"all batches of a producer": func(a *rig) { a.append(idempotent(2)); a.purge(3) },
+		"the first half of a batch": func(a *rig) { a.end(marker(0, record.Commit)); a.append(idempotent(4)); a.purge(4) },
+		"the commit in old segments": func(a *rig) {
+			a.end(marker(0, record.Commit))
+			for range 100 {
+				a.append(batch(10))
+			}
+			a.purge(990)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := pair(t)
+			a.append(inTxn(5, 0, 0))
+			a.sync()
+			follow(t, a, b, 1, 5)
+			b.reopen() // leaves a snapshot with the open transaction
+			b.p.Follow(0, 5)
+			missed(a)
+			a.sync()
+			follow(t, a, b, 1, 5)
+			wantSameState(t, a, b)
+			wantSameState(t, a, b.crash())
+		})
+	}
+}
+
+// TestStateOfDivergentRecordsGoesAlthoughTheyAreDeleted: the leader cannot tell where the logs part before its start.
+func TestStateOfDivergentRecordsGoesAlthoughTheyAreDeleted(t *testing.T) {
+	t.Parallel()
+	a, b := pair(t)
+	b.p.Lead(metadata.Partition{Leader: 1, LeaderEpoch: 6, Replicas: []int32{0, 1}, ISR: []int32{0, 1}})
+	b.append(inTxn(5, 0, 0))
+	a.p.Lead(ledAlone(0, 7))
+	b.p.Follow(0, 7)
+	a.append(batch(1))
+	a.append(batch(1))
+	a.purge(1)
+	follow(t, a, b, 1, 7)
+	wantSameState(t, a, b)
+}
+
+// TestAnEmptiedLogTakesItsLeadersState although it ends where the log of the leader begins.
+func TestAnEmptiedLogTakesItsLeadersState(t *testing.T) {
+	t.Parallel()
+	a, b := pair(t)
+	a.append(inTxn(5, 0, 0))
+	a.append(batch(1))
+	a.append(batch(1))
+	a.purge(1)
+	if err := errors.Join(b.p.BeginAt(5, partition.Checkpoint{Offset: 2}), b.p.Cut(5, replica.Tail{Epoch: -1, End: 1})); err != nil {
+		t.Fatal(err)
+	}
+	follow(t, a, b, 1, 5)
+	wantSameState(t, a, b)
+}
+
+// TestStateDoesNotOutliveAHoleUnderAnOldLeader, which sends no checkpoint.
+func TestStateDoesNotOutliveAHoleUnderAnOldLeader(t *testing.T) {
+	t.Parallel()
+	a, b := pair(t)
+	a.append(inTxn(5, 0, 0))
+	a.sync()
+	follow(t, a, b, 1, 5)
+	b.reopen()
+	b.p.Follow(0, 5)
+	for range 2 {
+		if err := b.p.Copy(5, stamped(batch(1), 2, 5), 3, 2); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s := b.p.Status(); s.LastStable != 3 || len(b.p.Producers()) > 0 {
+		t.Errorf("%+v with %+v, want 3 stable and no producer", s, b.p.Producers())
+	}
+}
+
+func TestCheckpointsThatFail(t *testing.T) {
+	t.Parallel()
+	a, b := pair(t)
+	if _, err := a.p.Checkpoint(4, 0); !errors.Is(err, kerr.FencedLeaderEpoch) {
+		t.Error("an earlier epoch:", err)
+	}
+	if _, err := a.p.Checkpoint(5, 1); !errors.Is(err, commitlog.ErrOffsetOutOfRange) {
+		t.Error("beyond the end:", err)
+	}
+	if err := a.p.BeginAt(5, partition.Checkpoint{Offset: 9}); !errors.Is(err, kerr.NotLeaderForPartition) {
+		t.Error("a leader begins again:", err)
+	}
+	b.fs.(*env.MemFS).OnOp(func(op env.Op) error {
+		if op.Kind == env.OpWrite {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	if err := b.p.BeginAt(5, partition.Checkpoint{Offset: 9, Producers: []byte{1}}); !errors.Is(err, commitlog.ErrNoSpace) || b.p.EndOffset() != 0 {
+		t.Errorf("on a full disk: %v, and the log ends at %d", err, b.p.EndOffset())
+	}
+}
