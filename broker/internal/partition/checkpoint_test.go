@@ -30,11 +30,12 @@ func ledAlone(leader, epoch int32) metadata.Partition {
 	return metadata.Partition{Leader: leader, LeaderEpoch: epoch, PartitionEpoch: epoch, Replicas: []int32{0, 1}, ISR: []int32{leader}}
 }
 
-// crash cuts the power, and returns the partition after the next start.
+// crash cuts the power, and returns the partition of broker 1 after the next start, as its only replica.
 func (r *rig) crash() *rig {
 	r.t.Helper()
 	disk, _ := r.fs.(*env.MemFS).Crash(env.KeepNothing, 1)
-	next := openRig(r.t, disk, r.change)
+	next := &rig{t: r.t, fs: disk, change: r.change, lead: metadata.Partition{Leader: 1, LeaderEpoch: 9, Replicas: []int32{1}, ISR: []int32{1}}}
+	next.open("/data")
 	next.sync()
 	return next
 }
