@@ -21,6 +21,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/auth"
 	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/controller"
+	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/quota"
@@ -106,7 +107,7 @@ func (n *Node) build(ctx context.Context) (*parts, error) {
 
 // dirError says what to do about a data directory that cannot be used at all.
 func dirError(dir string, err error) error {
-	if _, ok := errors.AsType[*commitlog.FileError](err); ok || errors.Is(err, controller.ErrForeign) {
+	if _, ok := errors.AsType[*commitlog.FileError](err); ok || errors.Is(err, raftstore.ErrForeign) {
 		return err
 	}
 	return fmt.Errorf("log.dirs=%s: %w; name a directory that this user can write to", dir, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/peers"
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/commitlog"
-	"github.com/weirstream/weir/broker/internal/controller"
+	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/founding"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/server"
@@ -37,7 +37,7 @@ const (
 // settle finds out which node this is, and where an empty one belongs. It returns once that is known.
 func (n *Node) settle(ctx context.Context) (place, error) {
 	s := &n.settings
-	if err := controller.CheckOurs(n.env.FS, s.dir); err != nil {
+	if err := raftstore.CheckOurs(n.env.FS, s.dir); err != nil {
 		return place{}, dirError(s.dir, err)
 	}
 	owner, known, err := commitlog.Identify(n.env.FS, s.dir)
@@ -47,7 +47,7 @@ func (n *Node) settle(ctx context.Context) (place, error) {
 	if known && !s.named {
 		s.nodeID = owner.Node
 	}
-	empty, err := controller.Empty(n.env.FS, s.dir)
+	empty, err := raftstore.Empty(n.env.FS, s.dir)
 	seeds := s.cluster.seeds
 	if err != nil || len(seeds) == 0 || len(seeds) == 1 && seeds[0].Node == s.nodeID {
 		return place{}, err

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 )
@@ -22,11 +23,7 @@ func (c *Controller) Raft(ctx context.Context, q peer.Raft) (json.RawMessage, er
 	if r == nil {
 		return nil, fmt.Errorf("the node starts: %w", kerr.NotController)
 	}
-	answer, err := r.transport.receive(ctx, &q)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(answer)
+	return r.node.Receive(ctx, &q)
 }
 
 // Take commits a command of another node's, if this one leads.
@@ -58,9 +55,9 @@ func (c *Controller) Introduce() peer.Introduction {
 	i := peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.name}
 	if r := c.running.Load(); r != nil {
 		i.Young = r.machine.image.Load().Version() == 0 && r.node.LastIndex() <= 1
-		all, _ := servers(r) // none once the node stops
+		all := r.node.Servers()
 		for _, s := range all {
-			i.Voters = append(i.Voters, peer.Voter{Node: nodeOf(s.ID), Address: string(s.Address)})
+			i.Voters = append(i.Voters, peer.Voter{Node: raftnode.NodeOf(s.ID), Address: string(s.Address)})
 		}
 	}
 	return i
@@ -72,7 +69,7 @@ func (c *Controller) Quorum(ctx context.Context) (peer.Quorum, error) {
 	if r == nil {
 		return peer.Quorum{}, kerr.NotController
 	}
-	if at, self := r.leader(); !self {
+	if at, self := r.node.LeaderAddress(); !self {
 		if at == "" {
 			if lost := c.majority(ctx, r); lost != "" {
 				return peer.Quorum{}, metadata.Refuse(kerr.LeaderNotAvailable, "%s", lost)
@@ -83,20 +80,19 @@ func (c *Controller) Quorum(ctx context.Context) (peer.Quorum, error) {
 		err := c.o.Peers.Call(ctx, at, peer.KeyQuorum, struct{}{}, &q)
 		return q, err
 	}
-	all, err := servers(r)
-	if err == nil && len(all) > 1 {
-		_, err = c.currentImage(ctx, r) // the commit index of a new leader is stale, too
-	}
-	if err != nil {
-		return peer.Quorum{}, err
+	all := r.node.Servers()
+	if len(all) > 1 {
+		if _, err := c.currentImage(ctx, r); err != nil { // the commit index of a new leader is stale, too
+			return peer.Quorum{}, err
+		}
 	}
 	now := c.o.Env.Clock.Now().UnixMilli()
 	q := peer.Quorum{Leader: c.o.NodeID, Term: int32(r.node.CurrentTerm()), Index: int64(r.node.CommitIndex())}
 	for _, s := range all {
-		m := peer.Member{Node: nodeOf(s.ID), Address: string(s.Address), Votes: s.Suffrage == raft.Voter, Index: q.Index, Heard: now, CaughtUp: now}
-		if s.ID != r.transport.id {
-			seen := r.transport.contact(s.ID)
-			m.Index, m.Heard, m.CaughtUp = int64(seen.last), millisOf(seen.at), millisOf(seen.caughtUp)
+		m := peer.Member{Node: raftnode.NodeOf(s.ID), Address: string(s.Address), Votes: s.Suffrage == raft.Voter, Index: q.Index, Heard: now, CaughtUp: now}
+		if s.ID != r.node.Self().ID {
+			seen := r.node.Contact(s.ID)
+			m.Index, m.Heard, m.CaughtUp = int64(seen.Last), millisOf(seen.At), millisOf(seen.CaughtUp)
 		}
 		q.Nodes = append(q.Nodes, m)
 	}

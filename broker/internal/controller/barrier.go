@@ -100,7 +100,7 @@ func (c *Controller) catchUp(ctx context.Context, r *running) error {
 		}
 		if now := c.o.Env.Clock.Now(); now.Sub(told) > tellEvery {
 			told = now
-			all, _ := servers(r) // a stopped node ends by ctx
+			all := r.node.Servers()
 			c.o.Logger.Info("waits until most of the metadata voters are there", slog.Any("nodes", all), slog.Any("now", err))
 		}
 		if !c.pause(ctx, seekLeader) {
@@ -126,7 +126,7 @@ func (c *Controller) Hear(ctx context.Context, q peer.Heartbeat) (peer.Heard, er
 		return peer.Heard{}, err
 	}
 	r.mu.Lock()
-	stays := r.watch.heard(q.Node, q.Epoch, c.o.Env.Clock.Now())
+	stays := r.tracker.Heartbeat(q.Node, q.Epoch, c.o.Env.Clock.Now())
 	r.mu.Unlock()
 	if !stays && q.Epoch > 0 {
 		return peer.Heard{}, errFenced

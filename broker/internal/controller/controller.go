@@ -1,8 +1,7 @@
 // Package controller keeps the metadata of the cluster with hashicorp/raft: it
 // proposes commands and applies what is committed. Beside that it has each new image
 // put in force on this node, and then publishes it. Raft's log is a commitlog of its own,
-// __cluster_metadata-0; offset is index minus one, the epoch of a batch is the
-// term. Among several nodes the leader of that log also sees to the brokers: their
+// see raftstore. Among several nodes the leader of that log also sees to the brokers: their
 // service, their votes, and the leaders of partitions.
 package controller
 
@@ -20,6 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/controller/liveness"
+	"github.com/weirstream/weir/broker/internal/controller/raftnode"
+	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/internal/env"
@@ -30,7 +32,13 @@ const maxCommandBytes = 8 << 20
 
 // ErrStopped is returned by Propose when the controller ended. The outcome of a
 // command that was under way is unknown.
-var ErrStopped = errors.New("the controller has stopped")
+var ErrStopped = raftnode.ErrStopped
+
+// How long one request to another node may take: a short one, and one that waits for a disk.
+const (
+	voteTimeout   = raftnode.VoteTimeout
+	appendTimeout = raftnode.AppendTimeout
+)
 
 // Options are what a controller needs. All fields but SnapshotEntries are needed.
 type Options struct {
@@ -78,7 +86,7 @@ type Controller struct {
 	running   atomic.Pointer[running] // nil before raft runs
 	life      atomic.Int64            // the broker epoch; 0 before this node is registered
 	leaving   atomic.Bool             // this node has asked to be taken out of service
-	standing  standing
+	lease     liveness.Lease
 	ready     chan struct{}
 	stopped   chan struct{}
 	snapshot  chan struct{} // a snapshot is due
@@ -92,29 +100,19 @@ type Controller struct {
 
 // running is what there is once raft runs.
 type running struct {
-	node      *raft.Raft
-	transport *transport
-	machine   *fsm
-	stable    *stable
+	node    *raftnode.Node
+	machine *fsm
+	stores  *raftstore.Stores
 
 	barrierTerm atomic.Uint64 // the last term in which this node, as the leader, has applied all earlier entries
 
-	mu    sync.Mutex // guards watch
-	watch watch
-}
-
-// leader is where the node is reached that leads the metadata log, "" where nobody does, and whether it is this one.
-func (r *running) leader() (at string, self bool) {
-	addr, id := r.node.LeaderWithID()
-	if id == "" {
-		return "", false
-	}
-	return r.transport.address(id, addr), id == r.transport.id
+	mu      sync.Mutex // guards tracker
+	tracker liveness.Tracker
 }
 
 // broker is where a broker is reached.
 func (r *running) broker(b *metadata.Broker) string {
-	return r.transport.address(idOf(b.ID), raft.ServerAddress(b.Peer))
+	return r.node.AddressOf(b.ID, b.Peer)
 }
 
 // view is an image in force.
@@ -237,7 +235,7 @@ func (c *Controller) propose(ctx context.Context, r *running, cmd metadata.Comma
 
 // attempt has the present leader take a command. NOT_CONTROLLER says that nobody did.
 func (c *Controller) attempt(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
-	at, self := r.leader()
+	at, self := r.node.LeaderAddress()
 	switch {
 	case self:
 		return c.lead(ctx, r, cmd)
@@ -288,7 +286,7 @@ type outcome struct {
 
 // submit hands one command to raft and waits for it in a goroutine of its own, as
 // raft's futures know no context.
-func (c *Controller) submit(ctx context.Context, node *raft.Raft, cmd metadata.Command) (metadata.Result, error) {
+func (c *Controller) submit(ctx context.Context, node *raftnode.Node, cmd metadata.Command) (metadata.Result, error) {
 	entry, err := metadata.Encode(cmd)
 	if err != nil {
 		return metadata.Result{}, err
@@ -320,8 +318,8 @@ func (c *Controller) submit(ctx context.Context, node *raft.Raft, cmd metadata.C
 // announce has the other nodes told at once that an entry is decided: a new leader of a partition is of no use until its followers
 // know of it. Raft tells that with the next entry, so an empty one follows where no other does. A shorter CommitTimeout would do
 // the same, and keep an idle cluster busy.
-func announce(node *raft.Raft, index int64) {
-	if len(node.GetConfiguration().Configuration().Servers) > 1 && node.LastIndex() == uint64(index) {
+func announce(node *raftnode.Node, index int64) {
+	if len(node.Servers()) > 1 && node.LastIndex() == uint64(index) {
 		node.Barrier(0) // if it fails, they hear after the CommitTimeout
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -443,7 +444,7 @@ func TestAForeignMetadataLogIsRefusedUntouched(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := env.NewMemFS()
-			folder := filepath.Join(root, logFolder)
+			folder := filepath.Join(root, raftstore.DirName)
 			if err := fs.MkdirAll(folder, 0o755); err != nil {
 				t.Fatal(err)
 			}
@@ -455,7 +456,7 @@ func TestAForeignMetadataLogIsRefusedUntouched(t *testing.T) {
 			before := tree(t, fs, folder)
 			n := begin(t, life{fs: fs})
 			err := <-n.run
-			if !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), folder) || !strings.Contains(err.Error(), "log.dirs") {
+			if !errors.Is(err, raftstore.ErrForeign) || !strings.Contains(err.Error(), folder) || !strings.Contains(err.Error(), "log.dirs") {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(before, tree(t, fs, folder)); diff != "" {

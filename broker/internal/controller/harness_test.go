@@ -198,5 +198,3 @@ func snapshotOf(t testing.TB, img *metadata.Image) string {
 	}
 	return string(b)
 }
-
-var _ commitlog.Replayer = stateless{}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 )
@@ -39,7 +40,7 @@ func (c *Controller) decide(ctx context.Context, cmd metadata.Command) (metadata
 	// The leader was lost on the way. The client hears of it when there is another one to ask, or when there cannot be one.
 	soon, cancel := context.WithTimeout(ctx, 2*electionPatience)
 	defer cancel()
-	for at, _ := r.leader(); at == "" && !c.o.Dir.Full() && c.pause(soon, seekLeader); at, _ = r.leader() {
+	for at, _ := r.node.LeaderAddress(); at == "" && !c.o.Dir.Full() && c.pause(soon, seekLeader); at, _ = r.node.LeaderAddress() {
 	}
 	if ctx.Err() != nil {
 		return result, timedOut(ctx)
@@ -51,7 +52,7 @@ func (c *Controller) decide(ctx context.Context, cmd metadata.Command) (metadata
 func (c *Controller) watchMajority(ctx context.Context, end context.CancelCauseFunc) {
 	for {
 		if r := c.running.Load(); r != nil {
-			at, _ := r.leader()
+			at, _ := r.node.LeaderAddress()
 			if at == "" && c.o.Env.Clock.Now().Sub(r.node.LastContact()) > electionPatience {
 				if lost := c.majority(ctx, r); lost != "" {
 					end(metadata.Refuse(kerr.RequestTimedOut, "%s", lost))
@@ -66,10 +67,7 @@ func (c *Controller) watchMajority(ctx context.Context, end context.CancelCauseF
 
 // majority asks the voters of the metadata log whether they are there. Where too few are, it returns what is wrong and what to do.
 func (c *Controller) majority(ctx context.Context, r *running) (lost string) {
-	all, err := servers(r)
-	if err != nil { // the node stops, which says nothing of the others
-		return ""
-	}
+	all := r.node.Servers()
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
 	there := map[int32]*atomic.Bool{}
@@ -79,14 +77,14 @@ func (c *Controller) majority(ctx context.Context, r *running) (lost string) {
 			continue
 		}
 		answers := new(atomic.Bool)
-		there[nodeOf(s.ID)] = answers
-		if s.ID == r.transport.id || c.o.Peers == nil {
+		there[raftnode.NodeOf(s.ID)] = answers
+		if s.ID == r.node.Self().ID || c.o.Peers == nil {
 			answers.Store(true)
 			continue
 		}
 		asking.Go(func() {
 			var other peer.Introduction
-			err := c.o.Peers.Call(ctx, r.transport.address(s.ID, s.Address), peer.KeyIntroduce, struct{}{}, &other)
+			err := c.o.Peers.Call(ctx, r.node.AddressOf(raftnode.NodeOf(s.ID), string(s.Address)), peer.KeyIntroduce, struct{}{}, &other)
 			answers.Store(err == nil && !other.Empty) // an empty one has no vote to give
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 )
@@ -25,9 +26,9 @@ const freshness = 2 * time.Second
 // tendVoters keeps the addresses of the nodes right, and gives votes to those that have caught up. Two voters are worse
 // than one, as both are needed: the second and the third get their votes together.
 func (c *Controller) tendVoters(r *running, image *metadata.Image) error {
-	all, err := servers(r)
-	if err != nil || len(all) < 2 {
-		return err
+	all := r.node.Servers()
+	if len(all) < 2 {
+		return nil
 	}
 	now, voters := c.o.Env.Clock.Now(), 0
 	var ready []raft.Server
@@ -39,7 +40,7 @@ func (c *Controller) tendVoters(r *running, image *metadata.Image) error {
 			voters++
 			continue
 		}
-		if seen := r.transport.contact(s.ID); image.InService(nodeOf(s.ID)) && now.Sub(seen.caughtUp) < freshness {
+		if seen := r.node.Contact(s.ID); image.InService(raftnode.NodeOf(s.ID)) && now.Sub(seen.CaughtUp) < freshness {
 			ready = append(ready, s)
 		}
 	}
@@ -57,10 +58,10 @@ func (c *Controller) tendVoters(r *running, image *metadata.Image) error {
 
 // addressOf is where a node is reached now.
 func addressOf(r *running, image *metadata.Image, s raft.Server) raft.ServerAddress {
-	if s.ID == r.transport.id {
-		return r.transport.addr
+	if s.ID == r.node.Self().ID {
+		return r.node.Self().Address
 	}
-	if b, ok := image.Broker(nodeOf(s.ID)); ok && b.Peer != "" {
+	if b, ok := image.Broker(raftnode.NodeOf(s.ID)); ok && b.Peer != "" {
 		return raft.ServerAddress(b.Peer)
 	}
 	return s.Address
@@ -77,15 +78,15 @@ func readdress(r *running, s raft.Server, to raft.ServerAddress) error {
 // unique refuses to go on where another process is this node already, with a copy of its directory: there would be two votes
 // under one name. Nobody answers where the node has moved, or was killed.
 func (c *Controller) unique(ctx context.Context, r *running) error {
-	all, err := servers(r)
-	at := slices.IndexFunc(all, func(s raft.Server) bool { return s.ID == r.transport.id })
-	if err != nil || at < 0 { // an empty node has its place, and has not heard yet which
-		return err
+	all := r.node.Servers()
+	at := slices.IndexFunc(all, func(s raft.Server) bool { return s.ID == r.node.Self().ID })
+	if at < 0 { // an empty node has its place, and has not heard yet which
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
 	var other peer.Introduction
-	err = c.o.Peers.Call(ctx, string(all[at].Address), peer.KeyIntroduce, struct{}{}, &other)
+	err := c.o.Peers.Call(ctx, string(all[at].Address), peer.KeyIntroduce, struct{}{}, &other)
 	if err != nil || other.Node != c.o.NodeID || other.Cluster != c.o.ClusterID || other.Life == c.name {
 		return nil
 	}
@@ -97,7 +98,7 @@ func (c *Controller) unique(ctx context.Context, r *running) error {
 // others send it nothing before that, and their votes do without it.
 func (c *Controller) stay(ctx context.Context, r *running) error {
 	for c.pause(ctx, tellEvery/2) {
-		if at, _ := r.leader(); at != "" || c.o.Peers == nil {
+		if at, _ := r.node.LeaderAddress(); at != "" || c.o.Peers == nil {
 			continue
 		}
 		if err := c.rejoin(ctx, r); err != nil && ctx.Err() == nil {
@@ -109,22 +110,19 @@ func (c *Controller) stay(ctx context.Context, r *running) error {
 
 // rejoin asks for a place where the cluster goes on without this node.
 func (c *Controller) rejoin(ctx context.Context, r *running) error {
-	all, err := servers(r)
-	if err != nil {
-		return err
-	}
+	all := r.node.Servers()
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
 	for _, s := range all {
 		var other peer.Introduction
-		if s.ID == r.transport.id || c.o.Peers.Call(ctx, string(s.Address), peer.KeyIntroduce, struct{}{}, &other) != nil {
+		if s.ID == r.node.Self().ID || c.o.Peers.Call(ctx, string(s.Address), peer.KeyIntroduce, struct{}{}, &other) != nil {
 			continue
 		}
 		member := slices.ContainsFunc(other.Voters, func(v peer.Voter) bool { return v.Node == c.o.NodeID })
 		if other.Empty || other.Cluster != c.o.ClusterID || len(other.Voters) == 0 || member {
 			continue
 		}
-		back := peer.Join{Node: c.o.NodeID, Address: string(r.transport.addr), Back: true}
+		back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true}
 		return c.o.Peers.Call(ctx, string(s.Address), peer.KeyJoin, back, new(peer.Joined))
 	}
 	return nil
@@ -140,7 +138,7 @@ func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined
 	if r == nil || c.o.Peers == nil {
 		return joined, err
 	}
-	at, self := r.leader()
+	at, self := r.node.LeaderAddress()
 	if at == "" || self {
 		return joined, err
 	}
@@ -153,16 +151,13 @@ func (c *Controller) place(ctx context.Context, r *running, j peer.Join) (peer.J
 	if err != nil {
 		return peer.Joined{}, err
 	}
-	all, err := servers(r)
-	if err != nil {
-		return peer.Joined{}, err
-	}
+	all := r.node.Servers()
 	chosen := j.Node < 0
 	if chosen {
 		j.Node = freeID(all, image, j.Address)
 	}
 	joined := peer.Joined{Node: j.Node, Cluster: c.o.ClusterID}
-	at := slices.IndexFunc(all, func(s raft.Server) bool { return s.ID == idOf(j.Node) })
+	at := slices.IndexFunc(all, func(s raft.Server) bool { return s.ID == raftnode.ID(j.Node) })
 	b, registered := image.Broker(j.Node)
 	switch {
 	case registered && !b.Fenced && chosen:
@@ -174,11 +169,11 @@ func (c *Controller) place(ctx context.Context, r *running, j peer.Join) (peer.J
 	case at >= 0 && !registered:
 		return joined, readdressed(r, all[at], j.Address)
 	case at >= 0:
-		if err := r.node.RemoveServer(idOf(j.Node), 0, appendTimeout).Error(); err != nil {
+		if err := r.node.RemoveServer(raftnode.ID(j.Node), 0, appendTimeout).Error(); err != nil {
 			return peer.Joined{}, proposalError(err)
 		}
 	}
-	if err := r.node.AddNonvoter(idOf(j.Node), raft.ServerAddress(j.Address), 0, appendTimeout).Error(); err != nil {
+	if err := r.node.AddNonvoter(raftnode.ID(j.Node), raft.ServerAddress(j.Address), 0, appendTimeout).Error(); err != nil {
 		return peer.Joined{}, proposalError(err)
 	}
 	return joined, nil
@@ -200,7 +195,7 @@ func readdressed(r *running, s raft.Server, to string) error {
 func freeID(all []raft.Server, image *metadata.Image, address string) int32 {
 	next := int32(1)
 	for _, s := range all {
-		id := nodeOf(s.ID)
+		id := raftnode.NodeOf(s.ID)
 		if s.Address == raft.ServerAddress(address) {
 			return id
 		}
@@ -235,11 +230,11 @@ func (c *Controller) lead(ctx context.Context, r *running, cmd metadata.Command)
 	if !ok || err != nil || result.Err != nil && !errors.Is(result.Err, kerr.BrokerIDNotRegistered) {
 		return result, err
 	}
-	all, err := servers(r)
-	if err != nil || !slices.ContainsFunc(all, func(s raft.Server) bool { return s.ID == idOf(gone.ID) }) {
+	all := r.node.Servers()
+	if !slices.ContainsFunc(all, func(s raft.Server) bool { return s.ID == raftnode.ID(gone.ID) }) {
 		return result, err
 	}
-	if err := r.node.RemoveServer(idOf(gone.ID), 0, appendTimeout).Error(); err != nil {
+	if err := r.node.RemoveServer(raftnode.ID(gone.ID), 0, appendTimeout).Error(); err != nil {
 		return result, proposalError(err)
 	}
 	result.Err = nil

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 )
 
 // The next snapshot is due after so many bytes of entries.
@@ -23,7 +25,7 @@ func (c *Controller) grown(entries, bytes int) {
 }
 
 // takeSnapshots takes those that are due until ctx ends.
-func (c *Controller) takeSnapshots(ctx context.Context, node *raft.Raft) error {
+func (c *Controller) takeSnapshots(ctx context.Context, node *raftnode.Node) error {
 	select {
 	case <-c.ready:
 	case <-ctx.Done():
@@ -39,7 +41,7 @@ func (c *Controller) takeSnapshots(ctx context.Context, node *raft.Raft) error {
 	}
 }
 
-func (c *Controller) takeSnapshot(node *raft.Raft) {
+func (c *Controller) takeSnapshot(node *raftnode.Node) {
 	entries, bytes := c.entries.Load(), c.bytes.Load()
 	err := node.Snapshot().Error()
 	if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {

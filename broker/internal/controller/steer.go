@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/weirstream/weir/broker/internal/controller/liveness"
+	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/internal/env"
@@ -40,12 +42,12 @@ func (c *Controller) steer(ctx context.Context, r *running) error {
 		if r.node.State() != raft.Leader {
 			if _, id := r.node.LeaderWithID(); id != "" {
 				r.mu.Lock()
-				r.watch.follows(nodeOf(id), r.node.LastContact())
+				r.tracker.Follows(raftnode.NodeOf(id), r.node.LastContact())
 				r.mu.Unlock()
 			}
 			continue
 		}
-		if all, _ := servers(r); len(all) < 2 || c.barrier(ctx, r) != nil {
+		if len(r.node.Servers()) < 2 || c.barrier(ctx, r) != nil {
 			continue
 		}
 		image, now := r.machine.image.Load(), c.o.Env.Clock.Now()
@@ -72,7 +74,7 @@ func (c *Controller) steer(ctx context.Context, r *running) error {
 // fence takes brokers out of service that are not heard of any more.
 func (c *Controller) fence(ctx context.Context, r *running, image *metadata.Image, now time.Time, asking *sync.WaitGroup) {
 	r.mu.Lock()
-	lost, late := r.watch.look(now, r.node.CurrentTerm(), image.Brokers())
+	lost, late := r.tracker.Check(now, r.node.CurrentTerm(), image.Brokers())
 	r.mu.Unlock()
 	for _, b := range late {
 		asking.Go(func() { c.ask(ctx, r, b) })
@@ -91,7 +93,7 @@ func (c *Controller) ask(ctx context.Context, r *running, b metadata.Broker) {
 	err := c.o.Peers.Call(ctx, r.broker(&b), peer.KeyIntroduce, struct{}{}, new(peer.Introduction))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.watch.asked(b.ID, b.Epoch, peer.Gone(err))
+	r.tracker.Probed(b.ID, b.Epoch, peer.Gone(err))
 }
 
 // prefer has the first replica of each partition lead again.
@@ -118,12 +120,9 @@ func (c *Controller) order(ctx context.Context, r *running, cmd metadata.Command
 	}
 }
 
-// beatEvery is how often a broker says that it is alive.
-const beatEvery = 500 * time.Millisecond
-
 // beat keeps this broker in service: it tells the leader that it is alive, and comes back when it was fenced.
 func (c *Controller) beat(ctx context.Context, r *running) error {
-	due, stop := env.Every(c.o.Env.Clock, beatEvery)
+	due, stop := env.Every(c.o.Env.Clock, liveness.HeartbeatInterval)
 	defer stop()
 	for {
 		select {
@@ -144,8 +143,8 @@ func (c *Controller) beat(ctx context.Context, r *running) error {
 			c.o.Logger.Debug("the leader of the metadata log does not hear this broker", slog.Any("error", err))
 			continue
 		}
-		c.standing.promised(promise{heard.Index, until})
-		c.standing.inForce(c.Image().Version())
+		c.lease.Grant(heard.Index, until)
+		c.lease.Applied(c.Image().Version())
 		if self, ok := image.Broker(c.o.NodeID); ok && self.Fenced && self.Epoch == life && !c.leaving.Load() {
 			c.o.Logger.Warn("this broker was out of service and comes back")
 			ctx, cancel := context.WithTimeout(ctx, appendTimeout)
@@ -168,14 +167,14 @@ var errRemoved = errors.New("this broker was removed from its cluster while it w
 
 // Sure tells whether this broker is certainly in service, so that nobody can have taken over from it unheard.
 func (c *Controller) Sure() bool {
-	return len(c.Image().Brokers()) < 2 || c.standing.holds(c.o.Env.Clock.Now())
+	return len(c.Image().Brokers()) < 2 || c.lease.Valid(c.o.Env.Clock.Now())
 }
 
 func (c *Controller) tellAlive(ctx context.Context, r *running, life int64) (heard peer.Heard, err error) {
 	beat := peer.Heartbeat{Node: c.o.NodeID, Epoch: life}
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
-	at, self := r.leader()
+	at, self := r.node.LeaderAddress()
 	switch {
 	case at == "":
 		return heard, errNoLeader
@@ -218,9 +217,8 @@ func (c *Controller) Leave(ctx context.Context) (left bool, err error) {
 // heardOf tells whether all brokers in service know of an entry of the metadata log that it is decided. This node leads the log.
 func (c *Controller) heardOf(r *running, index int64) bool {
 	image := c.Image()
-	all, err := servers(r)
-	return err != nil || !slices.ContainsFunc(all, func(s raft.Server) bool {
-		return image.InService(nodeOf(s.ID)) && r.transport.contact(s.ID).told < uint64(index)
+	return !slices.ContainsFunc(r.node.Servers(), func(s raft.Server) bool {
+		return image.InService(raftnode.NodeOf(s.ID)) && r.node.Contact(s.ID).Told < uint64(index)
 	})
 }
 

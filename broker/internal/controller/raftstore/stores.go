@@ -1,10 +1,13 @@
-package controller
+// Package raftstore keeps what raft stores on disk, in the directory __cluster_metadata-0: the log, the term and vote, and
+// the snapshots. The log is a commitlog of its own; offset is index minus one, and the epoch of a batch is the term.
+package raftstore
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"math"
 	"path/filepath"
 	"strconv"
@@ -18,8 +21,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// logFolder is the folder of the metadata log.
-const logFolder = metadata.ClusterMetadata + "-0"
+// DirName is the directory of the metadata log, inside the data directory.
+const DirName = metadata.ClusterMetadata + "-0"
 
 // ErrForeign is returned when the metadata log is not one of ours, such as that
 // of a Kafka controller. Nothing in it was touched.
@@ -30,25 +33,34 @@ func logID() metadata.ID {
 	return metadata.ID([]byte("weir metadata/00"))
 }
 
-// stores is everything raft keeps on disk.
-type stores struct {
+// Stores is everything raft keeps on disk.
+type Stores struct {
 	id        raft.ServerID
-	addr      raft.ServerAddress
 	log       *logStore
 	stable    *stable
 	snapshots *snapshots
 	fresh     bool // nothing was ever stored
-	close     func() error
 }
 
-// openStores opens the metadata log of a directory or begins one. Failures that
+// Raft returns the stores as raft takes them.
+func (s *Stores) Raft() (raft.LogStore, raft.StableStore, raft.SnapshotStore) {
+	return s.log, s.stable, s.snapshots
+}
+
+// Fresh reports whether nothing was stored when the stores were opened.
+func (s *Stores) Fresh() bool { return s.fresh }
+
+// Close closes the log, after raft has shut down.
+func (s *Stores) Close() error { return s.log.log.Close() }
+
+// Open opens the metadata log of a directory or begins one. Failures that
 // come later and end the node are sent to failed.
-func openStores(o *Options, failed chan<- error) (s *stores, err error) {
-	folder, fsys := filepath.Join(o.Dir.Path(), logFolder), o.Dir.FS()
+func Open(dir *commitlog.Dir, node int32, logger *slog.Logger, failed chan<- error) (s *Stores, err error) {
+	folder, fsys := filepath.Join(dir.Path(), DirName), dir.FS()
 	if _, err := checkOurs(fsys, folder); err != nil {
 		return nil, err
 	}
-	log, err := o.Dir.Open(metadata.ClusterMetadata, 0, logID(), logConfig(), stateless{})
+	log, err := dir.Open(metadata.ClusterMetadata, 0, logID(), logConfig(), stateless{})
 	if err != nil {
 		return nil, fmt.Errorf("open metadata log: %w", err)
 	}
@@ -57,10 +69,7 @@ func openStores(o *Options, failed chan<- error) (s *stores, err error) {
 			err = errors.Join(err, log.Close())
 		}
 	}()
-	s = &stores{
-		id: raft.ServerID(strconv.Itoa(int(o.NodeID))), addr: raft.ServerAddress("node-" + strconv.Itoa(int(o.NodeID))),
-		snapshots: &snapshots{fs: fsys, dir: folder, logger: o.Logger}, close: log.Close,
-	}
+	s = &Stores{id: raft.ServerID(strconv.Itoa(int(node))), snapshots: &snapshots{fs: fsys, dir: folder, logger: logger}}
 	var found bool
 	if s.stable, found, err = openStable(fsys, filepath.Join(folder, "quorum-state"), failed); err != nil {
 		return nil, err
@@ -77,7 +86,7 @@ func openStores(o *Options, failed chan<- error) (s *stores, err error) {
 // checkWhole finds what is missing, and whether there is anything at all. The
 // term is durable before the first entry, and a snapshot before the entries it
 // replaces are dropped, so no crash leaves either gap.
-func (s *stores) checkWhole(found bool) error {
+func (s *Stores) checkWhole(found bool) error {
 	first, err := s.log.FirstIndex()
 	if err != nil {
 		return err
@@ -96,11 +105,11 @@ func (s *stores) checkWhole(found bool) error {
 	}
 	switch {
 	case !found && (last > 0 || covered > 0):
-		return fmt.Errorf("%w: it is missing beside a log that has entries", errQuorumState)
+		return fmt.Errorf("%w: it is missing beside a log that has entries", ErrQuorumState)
 	case s.stable.state.Term < term:
-		return fmt.Errorf("%w: its term %d is behind term %d of the log", errQuorumState, s.stable.state.Term, term)
+		return fmt.Errorf("%w: its term %d is behind term %d of the log", ErrQuorumState, s.stable.state.Term, term)
 	case last > 0 && first > covered+1:
-		return fmt.Errorf("%w: the log begins at index %d, the newest readable snapshot ends at %d", errGap, first, covered)
+		return fmt.Errorf("%w: the log begins at index %d, the newest readable snapshot ends at %d", ErrGap, first, covered)
 	}
 	// A crash before the first entry leaves a term at most; there was no vote to keep.
 	s.fresh = last == 0 && covered == 0
@@ -111,7 +120,7 @@ func (s *stores) checkWhole(found bool) error {
 }
 
 // checkConfirmed refuses the log of a voter that has lost entries which the other voters may count on.
-func (s *stores) checkConfirmed() error {
+func (s *Stores) checkConfirmed() error {
 	if !s.log.log.Short() {
 		return nil
 	}
@@ -127,7 +136,7 @@ func (s *stores) checkConfirmed() error {
 }
 
 // amongOthers tells whether this node is one of several voters, by the newest configuration that it knows.
-func (s *stores) amongOthers(taken []*raft.SnapshotMeta) bool {
+func (s *Stores) amongOthers(taken []*raft.SnapshotMeta) bool {
 	var all raft.Configuration
 	if len(taken) > 0 {
 		all = taken[0].Configuration
@@ -148,7 +157,7 @@ func (s *stores) amongOthers(taken []*raft.SnapshotMeta) bool {
 
 // Empty tells whether a directory has no metadata, so that its node has no cluster yet.
 func Empty(fsys env.FS, dir string) (bool, error) {
-	entries, err := fsys.ReadDir(filepath.Join(dir, logFolder))
+	entries, err := fsys.ReadDir(filepath.Join(dir, DirName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
 	}
@@ -162,7 +171,7 @@ func Empty(fsys env.FS, dir string) (bool, error) {
 		if !strings.HasSuffix(e.Name(), ".log") {
 			continue
 		}
-		info, err := fsys.Stat(filepath.Join(dir, logFolder, e.Name()))
+		info, err := fsys.Stat(filepath.Join(dir, DirName, e.Name()))
 		if err != nil || info.Size() > 0 {
 			return false, err
 		}
@@ -173,7 +182,7 @@ func Empty(fsys env.FS, dir string) (bool, error) {
 // CheckOurs refuses a data directory that Kafka wrote, before anything in it is touched: Kafka may keep its
 // metadata log elsewhere. Its error wraps ErrForeign, or is a *commitlog.FileError.
 func CheckOurs(fsys env.FS, dir string) error {
-	ours, err := checkOurs(fsys, filepath.Join(dir, logFolder))
+	ours, err := checkOurs(fsys, filepath.Join(dir, DirName))
 	if err != nil || ours {
 		return err
 	}

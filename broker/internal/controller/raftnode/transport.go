@@ -1,4 +1,4 @@
-package controller
+package raftnode
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -32,8 +33,8 @@ const (
 
 // How long raft waits for an answer. What is not answered is sent again.
 const (
-	voteTimeout     = time.Second
-	appendTimeout   = 5 * time.Second
+	VoteTimeout     = time.Second
+	AppendTimeout   = 5 * time.Second
 	snapshotTimeout = time.Minute
 )
 
@@ -51,16 +52,16 @@ type transport struct {
 	done    chan struct{}                  // closed when raft has ended
 
 	mu      sync.Mutex
-	heard   map[raft.ServerID]contact // guarded by mu
+	heard   map[raft.ServerID]Contact // guarded by mu
 	outside context.Context           //nolint:containedctx // of the node: raft's calls have none
 }
 
-// contact is what a leader knows of the log of another node.
-type contact struct {
-	last     uint64 // index of its last entry
-	told     uint64 // index up to which it knows that entries are decided
-	at       time.Time
-	caughtUp time.Time
+// Contact is what a leader knows of the log of another node.
+type Contact struct {
+	Last     uint64 // index of its last entry
+	Told     uint64 // index up to which it knows that entries are committed
+	At       time.Time
+	CaughtUp time.Time
 }
 
 var (
@@ -68,14 +69,14 @@ var (
 	_ raft.WithPreVote = (*transport)(nil)
 )
 
-func newTransport(ctx context.Context, o *Options, id raft.ServerID, addr raft.ServerAddress) *transport {
+func newTransport(ctx context.Context, o *Options) *transport {
 	known := o.Known
 	if known == nil {
 		known = func(int32) string { return "" }
 	}
 	return &transport{
-		id: id, addr: addr, cluster: o.ClusterID, clock: o.Env.Clock, peers: o.Peers, known: known,
-		inbox: make(chan raft.RPC), done: make(chan struct{}), heard: map[raft.ServerID]contact{}, outside: ctx,
+		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, clock: o.Clock, peers: o.Peers, known: known,
+		inbox: make(chan raft.RPC), done: make(chan struct{}), heard: map[raft.ServerID]Contact{}, outside: ctx,
 	}
 }
 
@@ -146,7 +147,7 @@ func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 }
 
 // unknown tells of an entry that raft would panic on, now and at each start from then on.
-func unknown(e *raft.Log) bool { return e == nil || e.Type >= entryTypes }
+func unknown(e *raft.Log) bool { return e == nil || e.Type >= raftstore.EntryTypes }
 
 // call sends a request to another node and reads the answer into response.
 func (t *transport) call(id raft.ServerID, target raft.ServerAddress, timeout time.Duration, kind string, request, response any, snapshot []byte) error {
@@ -164,7 +165,7 @@ func (t *transport) call(id raft.ServerID, target raft.ServerAddress, timeout ti
 
 // address is where a node is reached: what the configuration says of it goes before what the metadata log remembers.
 func (t *transport) address(id raft.ServerID, target raft.ServerAddress) string {
-	if addr := t.known(nodeOf(id)); addr != "" {
+	if addr := t.known(NodeOf(id)); addr != "" {
 		return addr
 	}
 	return string(target)
@@ -172,10 +173,10 @@ func (t *transport) address(id raft.ServerID, target raft.ServerAddress) string 
 
 // AppendEntries sends entries, or a heartbeat.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	timeout := appendTimeout
+	timeout := AppendTimeout
 	beat := isHeartbeat(args)
 	if beat {
-		timeout = voteTimeout
+		timeout = VoteTimeout
 	}
 	*resp = raft.AppendEntriesResponse{}
 	if err := t.call(id, target, timeout, kindAppend, args, resp, nil); err != nil || beat || !resp.Success {
@@ -185,16 +186,16 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.heard[id]
-	c.last, c.told, c.at = args.PrevLogEntry+uint64(len(args.Entries)), args.LeaderCommitIndex, now
-	if c.last >= args.LeaderCommitIndex {
-		c.caughtUp = now
+	c.Last, c.Told, c.At = args.PrevLogEntry+uint64(len(args.Entries)), args.LeaderCommitIndex, now
+	if c.Last >= args.LeaderCommitIndex {
+		c.CaughtUp = now
 	}
 	t.heard[id] = c
 	return nil
 }
 
 // contact returns what was heard of a node last.
-func (t *transport) contact(id raft.ServerID) contact {
+func (t *transport) contact(id raft.ServerID) Contact {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.heard[id]
@@ -202,12 +203,12 @@ func (t *transport) contact(id raft.ServerID) contact {
 
 // RequestVote asks for a vote.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.call(id, target, voteTimeout, kindVote, args, resp, nil)
+	return t.call(id, target, VoteTimeout, kindVote, args, resp, nil)
 }
 
 // RequestPreVote asks whether a vote would be given.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.call(id, target, voteTimeout, kindPreVote, args, resp, nil)
+	return t.call(id, target, VoteTimeout, kindPreVote, args, resp, nil)
 }
 
 // InstallSnapshot sends a snapshot, whole: an image is small.
@@ -221,7 +222,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 
 // TimeoutNow has a node stand for election.
 func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.call(id, target, voteTimeout, kindTimeout, args, resp, nil)
+	return t.call(id, target, VoteTimeout, kindTimeout, args, resp, nil)
 }
 
 // AppendEntriesPipeline is not offered: one request at a time is enough for metadata.

@@ -1,4 +1,4 @@
-package controller
+package raftstore
 
 import (
 	"errors"
@@ -22,7 +22,8 @@ const (
 
 var (
 	errEntry = errors.New("unreadable metadata entry")
-	errGap   = errors.New("metadata entries do not follow one another")
+	// ErrGap reports entries that are missing from the log.
+	ErrGap = errors.New("metadata entries do not follow one another")
 )
 
 // logStore is raft's LogStore over a commitlog: the entry of index i is the batch
@@ -83,13 +84,13 @@ func (s *logStore) load(from int64) (int64, error) {
 			return 0, err
 		}
 		if batch.BaseOffset() != next {
-			return 0, fmt.Errorf("%w: offset %d after %d", errGap, batch.BaseOffset(), next-1)
+			return 0, fmt.Errorf("%w: offset %d after %d", ErrGap, batch.BaseOffset(), next-1)
 		}
 		s.entries = append(s.entries, e)
 		next, buf = batch.NextOffset(), rest
 	}
 	if next == from {
-		return 0, fmt.Errorf("%w: nothing to read", errGap)
+		return 0, fmt.Errorf("%w: nothing to read", ErrGap)
 	}
 	return next, nil
 }
@@ -122,7 +123,7 @@ func decodeEntry(b record.Batch) (*raft.Log, error) {
 	if b.Count() != 1 {
 		return nil, fmt.Errorf("%w: %d records in one batch", errEntry, b.Count())
 	}
-	e := &raft.Log{Index: uint64(b.BaseOffset()) + 1, Term: uint64(b.LeaderEpoch()), Type: entryTypes}
+	e := &raft.Log{Index: uint64(b.BaseOffset()) + 1, Term: uint64(b.LeaderEpoch()), Type: EntryTypes}
 	for r, err := range b.Records(len(b)) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errEntry, err)
@@ -140,15 +141,15 @@ func decodeEntry(b record.Batch) (*raft.Log, error) {
 			}
 		}
 	}
-	if e.Type >= entryTypes {
+	if e.Type >= EntryTypes {
 		return nil, fmt.Errorf("%w: no type that this version knows", errEntry)
 	}
 	return e, nil
 }
 
-// entryTypes is the first number that no type of entry has: raft panics on an
+// EntryTypes is the first number that no type of entry has: raft panics on an
 // entry of unknown type.
-const entryTypes = raft.LogConfiguration + 1
+const EntryTypes = raft.LogConfiguration + 1
 
 // IsMonotonic says that indexes have no gaps.
 func (s *logStore) IsMonotonic() bool { return true }
@@ -215,7 +216,7 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	kept := make([]*raft.Log, 0, len(entries))
 	for n, e := range entries {
 		if int64(e.Index)-1 != end+int64(n) {
-			return fmt.Errorf("%w: index %d after %d", errGap, e.Index, end+int64(n))
+			return fmt.Errorf("%w: index %d after %d", ErrGap, e.Index, end+int64(n))
 		}
 		own := *e
 		kept = append(kept, &own)
@@ -334,7 +335,7 @@ func (s *logStore) DeleteRange(from, to uint64) error {
 			s.dropped = from
 		}
 	default:
-		return fmt.Errorf("%w: %d to %d is inside %d to %d", errGap, from, to, first, last)
+		return fmt.Errorf("%w: %d to %d is inside %d to %d", ErrGap, from, to, first, last)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package controller
+package raftstore
 
 import (
 	"errors"
@@ -22,7 +22,7 @@ func entries() *rapid.Generator[*raft.Log] {
 	return rapid.Custom(func(t *rapid.T) *raft.Log {
 		e := &raft.Log{
 			Index: rapid.Uint64Range(1, 1<<40).Draw(t, "index"), Term: rapid.Uint64Range(1, 1<<30).Draw(t, "term"),
-			Type: raft.LogType(rapid.IntRange(0, int(entryTypes)-1).Draw(t, "type")),
+			Type: raft.LogType(rapid.IntRange(0, int(EntryTypes)-1).Draw(t, "type")),
 			Data: append([]byte{}, rapid.SliceOf(rapid.Byte()).Draw(t, "data")...),
 		}
 		if rapid.Bool().Draw(t, "stamped") {
@@ -107,7 +107,7 @@ func TestTheLogStoreKeepsARangeOfEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, bad := range [][]*raft.Log{stored(5, 6), stored(12, 12)} {
-		if err := log.StoreLogs(bad); !errors.Is(err, errGap) {
+		if err := log.StoreLogs(bad); !errors.Is(err, ErrGap) {
 			t.Fatal(err)
 		}
 	}
@@ -166,7 +166,7 @@ func TestTheLogGoesOnBehindASnapshotOfTheLeader(t *testing.T) {
 			if err := errors.Join(s.stable.SetUint64([]byte(keyTerm), 1), s.log.StoreLogs(stored(1, had))); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.log.StoreLogs(stored(21, 22)); !errors.Is(err, errGap) {
+			if err := s.log.StoreLogs(stored(21, 22)); !errors.Is(err, ErrGap) {
 				t.Fatal("entries without those before them:", err)
 			}
 			sink, err := s.snapshots.Create(raft.SnapshotVersionMax, 20, 1, raft.Configuration{}, 1, nil)
@@ -317,7 +317,7 @@ func TestFilesGoWithTheEntriesThatASnapshotReplaced(t *testing.T) {
 	if err := s.log.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)
 	}
-	entries, err := fs.ReadDir(filepath.Join(root, logFolder))
+	entries, err := fs.ReadDir(filepath.Join(root, DirName))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package controller
+package raftstore
 
 import (
 	"encoding/json"
@@ -15,7 +15,8 @@ import (
 // quorumFormat marks a quorum-state of ours; Kafka's has no such field.
 const quorumFormat = "weir"
 
-var errQuorumState = errors.New("unreadable quorum-state")
+// ErrQuorumState reports a quorum-state file that cannot be read, or that does not fit the log.
+var ErrQuorumState = errors.New("unreadable quorum-state")
 
 // quorumState is the content of the file quorum-state: what raft must never
 // forget.
@@ -69,10 +70,10 @@ func openStable(fsys env.FS, name string, failed chan<- error) (s *stable, found
 func parseQuorumState(data []byte) (quorumState, error) {
 	var q quorumState
 	if err := json.Unmarshal(data, &q); err != nil {
-		return q, fmt.Errorf("%w: %w", errQuorumState, err)
+		return q, fmt.Errorf("%w: %w", ErrQuorumState, err)
 	}
 	if q.Format != quorumFormat || q.Version != 0 {
-		return q, fmt.Errorf("%w: format %q version %d", errQuorumState, q.Format, q.Version)
+		return q, fmt.Errorf("%w: format %q version %d", ErrQuorumState, q.Format, q.Version)
 	}
 	return q, nil
 }
@@ -138,38 +139,6 @@ func (s *stable) GetUint64(key []byte) (uint64, error) {
 	return 0, nil
 }
 
-// join notes that the node has its place in a cluster.
-func (s *stable) join() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.state.Member, s.state.Newcomer = true, true
-	return s.write()
-}
-
-// newcomer tells whether the cluster has not registered this node yet since it has joined.
-func (s *stable) newcomer() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.Newcomer
-}
-
-// registered ends that. It is no harm if the file is late: a newcomer reports logs that are empty, and no others.
-func (s *stable) registered() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.state.Newcomer {
-		s.state.Newcomer = false
-		_ = s.write() // see the type
-	}
-}
-
-// member tells whether join was ever called.
-func (s *stable) member() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.Member
-}
-
 // whole returns nil once everything that was set is durable; it writes what an
 // earlier failure left behind.
 func (s *stable) whole() error {
@@ -204,4 +173,36 @@ func (s *stable) write() error {
 	default: // somebody reported before us
 	}
 	return err
+}
+
+// Join notes that the node has its place in a cluster.
+func (s *Stores) Join() error {
+	s.stable.mu.Lock()
+	defer s.stable.mu.Unlock()
+	s.stable.state.Member, s.stable.state.Newcomer = true, true
+	return s.stable.write()
+}
+
+// Newcomer reports whether the cluster has not registered this node yet since it has joined.
+func (s *Stores) Newcomer() bool {
+	s.stable.mu.Lock()
+	defer s.stable.mu.Unlock()
+	return s.stable.state.Newcomer
+}
+
+// Registered ends that. It is no harm if the file is late: a newcomer reports logs that are empty, and no others.
+func (s *Stores) Registered() {
+	s.stable.mu.Lock()
+	defer s.stable.mu.Unlock()
+	if s.stable.state.Newcomer {
+		s.stable.state.Newcomer = false
+		_ = s.stable.write() // see the type stable
+	}
+}
+
+// Member reports whether Join was ever called.
+func (s *Stores) Member() bool {
+	s.stable.mu.Lock()
+	defer s.stable.mu.Unlock()
+	return s.stable.state.Member
 }

@@ -1,0 +1,153 @@
+// Package raftnode runs this broker's member of the raft group that keeps the metadata log: hashicorp/raft, with a transport
+// over the private requests between brokers. It does not know what the entries mean.
+package raftnode
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weirstream/weir/broker/internal/controller/raftstore"
+	"github.com/weirstream/weir/broker/internal/peer"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// ErrStopped reports that the node has shut down.
+var ErrStopped = errors.New("the controller has stopped")
+
+// Options say who a node is, and how it reaches the others.
+type Options struct {
+	ID        int32
+	Address   string // where other nodes reach this one
+	ClusterID string
+	Clock     env.Clock
+	Logger    *slog.Logger
+	Peers     *peer.Client // nil where nobody can be reached
+	// Known returns the address that the configuration has for a node, "" for none; nil knows none.
+	Known func(node int32) string
+	// Voters are those with which an empty node bootstraps a cluster, none for itself alone. Member says that an empty node
+	// has joined an existing cluster instead, whose leader will send it the log.
+	Voters []peer.Voter
+	Member bool
+}
+
+// Node is one member of the raft group. Its methods may be called from any goroutine.
+type Node struct {
+	*raft.Raft
+	transport *transport
+}
+
+// Start starts a node on its stores. Its requests to other nodes end with ctx.
+func Start(ctx context.Context, o Options, stores *raftstore.Stores, machine raft.FSM) (*Node, error) {
+	conf := raft.DefaultConfig()
+	conf.LocalID = ID(o.ID)
+	conf.Logger = &raftLogger{to: o.Logger, name: "raft"}
+	conf.MaxAppendEntries = 1024
+	conf.NoLegacyTelemetry = true
+	conf.CommitTimeout = 20 * time.Millisecond // after which followers hear of a commit at the latest
+	conf.TrailingLogs = 0                      // the log store keeps what an older snapshot needs
+	conf.SnapshotInterval = 24 * time.Hour     // snapshots are asked for
+	conf.SnapshotThreshold = 1 << 62
+	t := newTransport(ctx, &o)
+	log, stable, snapshots := stores.Raft()
+	var err error
+	switch {
+	case stores.Fresh() && o.Member:
+		err = stores.Join()
+	case stores.Fresh() && !stores.Member():
+		err = raft.BootstrapCluster(conf, log, stable, snapshots, t, o.firstVoters())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("begin metadata log: %w", err)
+	}
+	node, err := raft.NewRaft(conf, machine, log, stable, snapshots, t)
+	if err != nil {
+		return nil, fmt.Errorf("start metadata log: %w", err)
+	}
+	return &Node{Raft: node, transport: t}, nil
+}
+
+// firstVoters is the configuration of a new cluster.
+func (o *Options) firstVoters() (c raft.Configuration) {
+	voters := o.Voters
+	if len(voters) == 0 {
+		voters = []peer.Voter{{Node: o.ID, Address: o.Address}}
+	}
+	for _, v := range voters {
+		c.Servers = append(c.Servers, raft.Server{ID: ID(v.Node), Address: raft.ServerAddress(v.Address)})
+	}
+	return c
+}
+
+// Stop shuts the node down.
+func (n *Node) Stop() error {
+	defer close(n.transport.done)
+	return n.Shutdown().Error()
+}
+
+// ID is raft's id of a node.
+func ID(node int32) raft.ServerID { return raft.ServerID(strconv.Itoa(int(node))) }
+
+// NodeOf is the node with a raft id, -1 where it has none of ours.
+func NodeOf(id raft.ServerID) int32 {
+	n, err := strconv.ParseInt(string(id), 10, 32)
+	if err != nil {
+		return -1
+	}
+	return int32(n)
+}
+
+// Self is this node as a server of the group.
+func (n *Node) Self() raft.Server { return raft.Server{ID: n.transport.id, Address: n.transport.addr} }
+
+// Servers are the members of the group by the latest configuration, voters or not.
+func (n *Node) Servers() []raft.Server { return n.GetConfiguration().Configuration().Servers }
+
+// LeaderAddress is where the leader is reached, "" without one, and whether it is this node.
+func (n *Node) LeaderAddress() (at string, self bool) {
+	addr, id := n.LeaderWithID()
+	if id == "" {
+		return "", false
+	}
+	return n.transport.address(id, addr), id == n.transport.id
+}
+
+// AddressOf is where a node is reached, of which the metadata has recorded an address.
+func (n *Node) AddressOf(node int32, recorded string) string {
+	return n.transport.address(ID(node), raft.ServerAddress(recorded))
+}
+
+// Contact returns what this node, as the leader, has last heard of another.
+func (n *Node) Contact(id raft.ServerID) Contact { return n.transport.contact(id) }
+
+// Elect makes a sole voter the leader without waiting for a timeout.
+func (n *Node) Elect(ctx context.Context) error {
+	if err := n.transport.elect(ctx); err != nil {
+		return fmt.Errorf("metadata election: %w", err)
+	}
+	for {
+		select {
+		case leads := <-n.LeaderCh():
+			if leads {
+				return nil
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Receive answers a request of another node.
+func (n *Node) Receive(ctx context.Context, q *peer.Raft) (json.RawMessage, error) {
+	response, err := n.transport.receive(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(response)
+}
