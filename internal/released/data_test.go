@@ -1,13 +1,7 @@
 package released
 
 import (
-	"archive/tar"
-	"context"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,11 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
+	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/query"
@@ -29,47 +22,45 @@ import (
 // TestDataOpensWhole opens the data directory and the state folder that an earlier version wrote, finds all
 // that it found there itself, and goes on writing to them.
 func TestDataOpensWhole(t *testing.T) {
-	if *record != "" {
-		recordData(t, filepath.Join("testdata", *record))
-	}
-	for _, version := range versions(t) {
-		t.Run(filepath.Base(version), func(t *testing.T) {
-			dir := t.TempDir()
-			unpack(t, filepath.Join(version, "data.tar.zst"), dir)
-			want, err := os.ReadFile(filepath.Join(version, "data.txt"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			w := open(t, dir)
-			if got := w.contents(); got != string(want) {
-				t.Errorf("the data reads otherwise:\n%s\nwant:\n%s", got, want)
-			}
-			w.goOn()
-			w.close()
-			open(t, dir).wentOn()
-		})
-	}
+	recordArchive(t, "data", recordNode)
+	t.Parallel()
+	eachArchive(t, "data", func(t *testing.T, version, dir string) {
+		t.Parallel()
+		w := open(t, dir)
+		w.expectContents(filepath.Join(version, "data.txt"))
+		w.goOn()
+		w.countOn()
+		w.close()
+		w = open(t, dir)
+		w.wentOn()
+		w.count(map[string]int64{"the": 3, "cat": 1, "and": 1, "hat": 1})
+	})
+}
+
+// recordNode writes the data directory of a single node, and the state of a streams app.
+func recordNode(t *testing.T, version, dir string) {
+	w := open(t, dir)
+	w.write()
+	w.count(map[string]int64{"the": 2, "cat": 1, "and": 1, "hat": 1})
+	w.transact("gone", "left open", false, true)
+	w.saveContents(filepath.Join(version, "data.txt"))
 }
 
 // TestDataBecomesTheFirstOfThree lets two empty brokers join the one that has the data of an earlier version. Without that
 // one they have all of it.
 func TestDataBecomesTheFirstOfThree(t *testing.T) {
-	for _, version := range versions(t) {
-		t.Run(filepath.Base(version), func(t *testing.T) {
-			dir := t.TempDir()
-			unpack(t, filepath.Join(version, "data.tar.zst"), dir)
-			first := open(t, dir)
-			want := first.contents()
-			second := open(t, t.TempDir(), first.addr)
-			open(t, t.TempDir(), first.addr)
-			first.replicate(3)
-			first.close()
-			if got := second.contents(); got != want {
-				t.Errorf("the others have:\n%s\nwant:\n%s", got, want)
-			}
-			second.goOn()
-		})
-	}
+	t.Parallel()
+	eachArchive(t, "data", func(t *testing.T, version, dir string) {
+		t.Parallel()
+		first := open(t, dir)
+		second := open(t, t.TempDir(), first.addrs...)
+		open(t, t.TempDir(), first.addrs...)
+		first.replicate(3)
+		first.close()
+		second.expectContents(filepath.Join(version, "data.txt"))
+		second.goOn()
+		second.countOn()
+	})
 }
 
 // replicate puts all topics on so many brokers, and returns when their replicas are in sync.
@@ -86,100 +77,7 @@ func (w *world) replicate(brokers int) {
 	done, err := w.adm.AlterPartitionAssignments(w.t.Context(), req)
 	w.check(err)
 	w.check(done.Error())
-	for in := false; !in; <-time.After(50 * time.Millisecond) {
-		topics, err := w.adm.ListTopicsWithInternal(w.t.Context())
-		w.check(err)
-		in = true
-		topics.EachPartition(func(p kadm.PartitionDetail) { in = in && len(p.ISR) == brokers })
-	}
-}
-
-// recordData writes a data directory with this tree, and what is in it.
-func recordData(t *testing.T, version string) {
-	dir := t.TempDir()
-	w := open(t, dir)
-	w.write()
-	w.close()
-	pack(t, dir, filepath.Join(version, "data.tar.zst"))
-	if err := os.WriteFile(filepath.Join(version, "data.txt"), []byte(open(t, dir).contents()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// world is a broker on a directory, and what uses it.
-type world struct {
-	t    *testing.T
-	dir  string
-	addr string
-	*kgo.Client
-	adm   *kadm.Client
-	close func()
-}
-
-// open starts a broker. Its data is old: nothing of it may go by age while the test looks. It may join others.
-func open(t *testing.T, dir string, others ...string) *world {
-	t.Helper()
-	const never = "2147483647"
-	properties := map[string]string{
-		"group.initial.rebalance.delay.ms": "0", "log.cleaner.backoff.ms": "100", "offsets.retention.minutes": never, "log.retention.ms": "-1",
-		"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2", "weir.admin.listener": "127.0.0.1:0",
-	}
-	if len(others) > 0 {
-		properties["controller.quorum.bootstrap.servers"] = strings.Join(others, ",")
-	}
-	node, err := broker.New(broker.Config{Dir: filepath.Join(dir, "broker"), Listen: "127.0.0.1:0", Properties: properties})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- node.Run(ctx) }()
-	select {
-	case <-node.Ready():
-	case err := <-ended:
-		t.Fatalf("the broker ended: %v", err)
-	}
-	for _, route := range []string{"/metrics", "/healthz", "/readyz"} {
-		r, err := http.Get("http://" + node.AdminAddr().String() + route) //nolint:noctx // on loopback
-		if err != nil || r.StatusCode != http.StatusOK {
-			t.Errorf("%s: %v, %v", route, r, err)
-			continue
-		}
-		_ = r.Body.Close()
-	}
-	w := &world{t: t, dir: dir, addr: node.Addrs()["PLAINTEXT"].String()}
-	w.Client = w.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	w.adm = kadm.NewClient(w.Client)
-	closed := false
-	w.close = func() {
-		if !closed {
-			closed = true
-			stop()
-			w.check(<-ended)
-		}
-	}
-	t.Cleanup(w.close)
-	return w
-}
-
-func (w *world) check(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
-func (w *world) client(opts ...kgo.Opt) *kgo.Client {
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(w.addr))...)
-	w.check(err)
-	w.t.Cleanup(c.Close)
-	return c
-}
-
-func (w *world) send(topic string, partition int32, key, value string) {
-	w.t.Helper()
-	r := &kgo.Record{Topic: topic, Partition: partition, Key: []byte(key), Value: []byte(value), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte(key)}}}
-	w.check(w.ProduceSync(w.t.Context(), r).FirstErr())
+	w.awaitISR(brokers)
 }
 
 // transact writes to a topic under a transactional id, and ends the transaction unless it is to stay open.
@@ -207,7 +105,7 @@ func (w *world) write() {
 		"plain": {"segment.bytes": &small}, "ledger": nil, "words": nil,
 		"latest": {"segment.bytes": &small, "cleanup.policy": new("compact"), "min.cleanable.dirty.ratio": new("0.01")},
 	} {
-		_, err := w.adm.CreateTopic(ctx, 2, 1, configs, topic)
+		_, err := w.adm.CreateTopic(ctx, 2, -1, configs, topic)
 		w.check(err)
 	}
 	for i := range 300 {
@@ -224,8 +122,21 @@ func (w *world) write() {
 	for word := range strings.FieldsSeq("the cat and the hat") {
 		w.send("words", 0, word, "x")
 	}
-	w.count(map[string]int64{"the": 2, "cat": 1, "and": 1, "hat": 1})
-	w.transact("gone", "left open", false, true)
+}
+
+// saveContents writes the contents to a file, and expectContents compares them with it.
+func (w *world) saveContents(file string) {
+	w.t.Helper()
+	w.check(os.WriteFile(file, []byte(w.contents()), 0o600))
+}
+
+func (w *world) expectContents(file string) {
+	w.t.Helper()
+	want, err := os.ReadFile(file)
+	w.check(err)
+	if diff := cmp.Diff(string(want), w.contents()); diff != "" {
+		w.t.Errorf("the data differs from %s (-want +got):\n%s", file, diff)
+	}
 }
 
 // contents tells all that is in the directory, as clients see it.
@@ -267,33 +178,8 @@ func newest(lines []string) (out []string) {
 
 // read returns the records of a topic in order.
 func (w *world) read(topic string, committed bool) (lines []string) {
-	list, level := w.adm.ListEndOffsets, kgo.ReadUncommitted()
-	if committed {
-		list, level = w.adm.ListCommittedOffsets, kgo.ReadCommitted()
-	}
-	ends, err := list(w.t.Context(), topic)
-	w.check(err)
-	c := w.client(kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
-		topic: {0: kgo.NewOffset().AtStart(), 1: kgo.NewOffset().AtStart()},
-	}))
-	defer c.Close()
-	left := 0
-	ends.Each(func(o kadm.ListedOffset) {
-		if o.Offset > 0 {
-			left++
-		}
-	})
-	for left > 0 {
-		fetches := c.PollFetches(w.t.Context())
-		w.check(fetches.Err())
-		fetches.EachRecord(func(r *kgo.Record) {
-			if end, _ := ends.Lookup(topic, r.Partition); r.Offset == end.Offset-1 {
-				left--
-			}
-			if !r.Attrs.IsControl() {
-				lines = append(lines, fmt.Sprintf("%d %05d %s=%.12s %v", r.Partition, r.Offset, r.Key, r.Value, r.Headers))
-			}
-		})
+	for _, r := range w.records(topic, committed) {
+		lines = append(lines, fmt.Sprintf("%d %05d %s=%.12s %v", r.Partition, r.Offset, r.Key, r.Value, r.Headers))
 	}
 	slices.Sort(lines)
 	return lines
@@ -308,19 +194,16 @@ func (w *world) count(want map[string]int64) {
 	topology, err := b.Build()
 	w.check(err)
 	app, err := streams.NewApp(topology, streams.Config{
-		ApplicationID: "counter", Brokers: []string{w.addr}, StateDir: filepath.Join(w.dir, "state"), Guarantee: streams.ExactlyOnceV2, LeaveOnStop: true,
+		ApplicationID: "counter", Brokers: w.addrs, StateDir: filepath.Join(w.dir, "state"),
+		Guarantee: streams.ExactlyOnceV2, LeaveOnStop: true,
 	})
 	w.check(err)
-	ctx, stop := context.WithCancel(w.t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- app.Run(ctx) }()
+	defer background(w.t, app.Run)()
 	<-app.Ready()
-	for deadline := time.Now().Add(30 * time.Second); ; <-time.After(20 * time.Millisecond) {
-		drained, err := app.Drained(ctx)
-		if err == nil && drained || time.Now().After(deadline) {
-			break
-		}
-	}
+	w.await("the app to process its input", func() bool {
+		drained, err := app.Drained(w.t.Context())
+		return err == nil && drained
+	})
 	rows, err := query.NewKeyValue(app, "counts", serde.String(), serde.Int64()).All(statestore.Ascending)
 	w.check(err)
 	got := map[string]int64{}
@@ -329,10 +212,6 @@ func (w *world) count(want map[string]int64) {
 	}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		w.t.Errorf("counts %v, want %v", got, want)
-	}
-	stop()
-	if err := <-ended; err != nil && !errors.Is(err, context.Canceled) {
-		w.t.Error(err)
 	}
 }
 
@@ -343,6 +222,10 @@ func (w *world) goOn() {
 	w.commit("readers", 43)
 	w.transact("gone", "took over", true, false) // and ends what was left open
 	w.transact("teller", "one more", true, false)
+}
+
+// countOn adds a word to those that the app has counted.
+func (w *world) countOn() {
 	w.send("words", 0, "the", "x")
 	w.count(map[string]int64{"the": 3, "cat": 1, "and": 1, "hat": 1})
 }
@@ -357,57 +240,5 @@ func (w *world) wentOn() {
 	}
 	if ledger := strings.Join(w.read("ledger", true), "\n"); strings.Contains(ledger, "aborted") || strings.Contains(ledger, "left open") {
 		w.t.Errorf("aborted records are shown:\n%s", ledger)
-	}
-	w.count(map[string]int64{"the": 3, "cat": 1, "and": 1, "hat": 1})
-}
-
-func pack(t *testing.T, dir, name string) {
-	t.Helper()
-	f, err := os.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	z, err := zstd.NewWriter(f, zstd.WithEncoderLevel(zstd.SpeedBestCompression))
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := tar.NewWriter(z)
-	if err := errors.Join(a.AddFS(os.DirFS(dir)), a.Close(), z.Close(), f.Close()); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func unpack(t *testing.T, name, dir string) {
-	t.Helper()
-	f, err := os.Open(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = f.Close() }()
-	z, err := zstd.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer z.Close()
-	for a := tar.NewReader(z); ; {
-		h, err := a.Next()
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(dir, filepath.FromSlash(h.Name))
-		if h.FileInfo().IsDir() {
-			err = os.MkdirAll(path, 0o750)
-		} else if err = os.MkdirAll(filepath.Dir(path), 0o750); err == nil {
-			var data []byte
-			if data, err = io.ReadAll(a); err == nil {
-				err = os.WriteFile(path, data, fs.FileMode(0o600))
-			}
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
 	}
 }

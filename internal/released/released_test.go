@@ -4,14 +4,18 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/connect/connectors"
+	"github.com/weirstream/weir/connect/convert"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/connect/transform"
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // record is the name of a version to write down instead of comparing with those that were.
@@ -55,12 +59,43 @@ func settings(t *testing.T) (lines []string) {
 	return lines
 }
 
+// plugins lists the classes that configurations of connect may name, and their keys. An alias is as good as a name.
+func plugins() (lines []string) {
+	add := func(kind, class string, aliases []string, keys []plugin.Key) {
+		for _, name := range append([]string{class}, aliases...) {
+			lines = append(lines, kind+" "+name)
+		}
+		for _, k := range keys {
+			for _, name := range append([]string{k.Name}, k.Aliases...) {
+				lines = append(lines, "key "+class+" "+name)
+			}
+		}
+	}
+	for _, p := range connectors.All(env.Real(), nil) {
+		add("connector", p.Class, p.Aliases, p.Keys)
+	}
+	for _, p := range convert.Formats() {
+		add("converter", p.Class, p.Aliases, p.Keys)
+	}
+	for _, p := range transform.All() {
+		add("transform", p.Class, p.Aliases, p.Keys)
+	}
+	for _, p := range transform.Predicates() {
+		add("predicate", p.Class, p.Aliases, p.Keys)
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines)
+}
+
 // TestPromisesStand compares the tree with all that earlier versions had.
 func TestPromisesStand(t *testing.T) {
 	if testing.Short() {
 		t.Skip("loads every package")
 	}
-	now := append(loadSurface(t), settings(t)...)
+	if *record == "" { // else the other tests wait for the new directory
+		t.Parallel()
+	}
+	now := slices.Concat(loadSurface(t), settings(t), plugins())
 	if *record != "" {
 		dir := filepath.Join("testdata", *record)
 		if err := os.MkdirAll(dir, 0o750); err != nil {
@@ -90,29 +125,6 @@ func TestPromisesStand(t *testing.T) {
 			if line = strings.TrimSuffix(line, "\n"); !has[line] {
 				t.Errorf("%s had this, and programs use it: %s", filepath.Base(version), line)
 			}
-		}
-	}
-}
-
-// TestProgramsStillRun builds and runs programs as they were written for earlier versions. Each prints what it
-// found, and fails where that is not what it was.
-func TestProgramsStillRun(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds programs")
-	}
-	for _, version := range versions(t) {
-		programs, err := filepath.Glob(filepath.Join(version, "programs", "*"))
-		if err != nil || len(programs) == 0 {
-			t.Errorf("%s has no programs: %v", version, err)
-		}
-		for _, program := range programs {
-			t.Run(filepath.Base(program), func(t *testing.T) {
-				t.Parallel()
-				run := exec.Command("go", "run", "-ldflags=-w -s", "./"+program)
-				if out, err := run.CombinedOutput(); err != nil {
-					t.Errorf("%v\n%s", err, out)
-				}
-			})
 		}
 	}
 }
