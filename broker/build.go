@@ -334,7 +334,11 @@ func (p *parts) foundFeatures(ctx context.Context) error {
 	if p.controller.Image().Features()[metadata.MetadataVersion] > 0 {
 		return nil
 	}
-	r, err := p.controller.Propose(ctx, metadata.NewFeatures()) // and not Change: the node waits for a majority, however long
+	features := metadata.NewFeatures()
+	if p.controller.Image().CheckLevel(features) != nil { // a broker of an older version is among the first
+		delete(features.Features, metadata.WeirVersion)
+	}
+	r, err := p.controller.Propose(ctx, features) // and not Change: the node waits for a majority, however long
 	if err == nil {
 		err = p.controller.Await(ctx, r.Index)
 	}

@@ -13,6 +13,7 @@ func clusterKeys() []config.Key {
 		{Name: "replica.fetch.response.max.bytes", Type: config.Int, Default: "4194304", Min: new(int64(1)), Doc: "The most bytes that a leader sends a follower at a time, unless one batch is larger."},
 		{Name: "auto.leader.rebalance.enable", Type: config.Bool, Default: "true", Doc: "Whether partitions go back to their first replica once that is in sync again."},
 		{Name: "leader.imbalance.check.interval.seconds", Type: config.Long, Default: "30", Min: new(int64(1)), Doc: "How often partitions are looked for that could go back."},
+		{Name: "metadata.log.max.record.bytes.between.snapshots", Type: config.Long, Default: "1048576", Min: new(int64(1)), Doc: "How many bytes of metadata changes may follow a snapshot before the next one is taken. One is taken after 1,000 changes in any case."},
 		{Name: "controlled.shutdown.enable", Type: config.Bool, Default: "true", Doc: "Whether a node hands over what it leads before it stops."},
 	}
 }

@@ -41,7 +41,7 @@ func (p *parts) otherReplicas(id peer.PartitionID) (nodes []int32) {
 		return nil
 	}
 	for _, node := range t.Partitions[id.Index].Replicas {
-		if b, ok := image.Broker(node); ok && node != p.node.settings.nodeID && !b.Fenced && b.Level >= peer.KnowsDelete {
+		if b, ok := image.Broker(node); ok && node != p.node.settings.nodeID && !b.Fenced && b.Level >= metadata.LevelLostEnds {
 			nodes = append(nodes, node)
 		}
 	}
@@ -55,7 +55,7 @@ func (p *parts) newController(at place) *controller.Controller {
 		Env: n.env, Dir: p.dir, NodeID: n.settings.nodeID, ClusterID: p.dir.ClusterID(), Logger: n.logger,
 		Register: p.register, Lost: p.lost, Reconcile: p.reconcile,
 		Peers: p.peers, Address: p.peerAddress, Known: n.configured, Found: at.found, Member: at.member,
-		SessionTimeout: n.settings.cluster.session, PreferEvery: n.settings.cluster.prefer,
+		SessionTimeout: n.settings.cluster.session, PreferEvery: n.settings.cluster.prefer, SnapshotBytes: n.settings.cluster.snapshotBytes,
 	})
 }
 

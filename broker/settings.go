@@ -51,6 +51,7 @@ type clusterSettings struct {
 	seeds                           []peer.Voter // Node is -1 where only the address is named
 	session, lag, fetchWait, prefer time.Duration
 	fetchBytes                      int
+	snapshotBytes                   int64
 	handOver                        bool
 }
 
@@ -133,11 +134,12 @@ func parseSettings(keys *config.Set, values map[string]string) (settings, error)
 			partitions:  int32(r.int("transaction.state.log.num.partitions")),
 		},
 		cluster: clusterSettings{
-			session:    r.millis("broker.session.timeout.ms"),
-			lag:        r.millis("replica.lag.time.max.ms"),
-			fetchWait:  r.millis("replica.fetch.wait.max.ms"),
-			fetchBytes: int(r.int("replica.fetch.response.max.bytes")),
-			handOver:   r.bool("controlled.shutdown.enable"),
+			session:       r.millis("broker.session.timeout.ms"),
+			lag:           r.millis("replica.lag.time.max.ms"),
+			fetchWait:     r.millis("replica.fetch.wait.max.ms"),
+			fetchBytes:    int(r.int("replica.fetch.response.max.bytes")),
+			snapshotBytes: r.int("metadata.log.max.record.bytes.between.snapshots"),
+			handOver:      r.bool("controlled.shutdown.enable"),
 		},
 		named:    values["node.id"]+values["broker.id"] != "",
 		internal: commitlog.Fsync,

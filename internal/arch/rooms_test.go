@@ -60,7 +60,7 @@ func rooms() map[string]Room {
 			b + "metadata":             {Pure: true},
 			b + "controller":           {May: []string{b + "metadata", b + "commitlog", b + "controller/...", b + "peer"}},
 			b + "controller/raftstore": {May: []string{b + "metadata", b + "commitlog", b + "record"}},
-			b + "controller/raftnode":  {May: []string{b + "controller/raftstore", b + "peer"}},
+			b + "controller/raftnode":  {May: []string{b + "peer"}},
 			b + "controller/liveness":  {May: []string{b + "metadata"}},
 			b + "peer":                 {May: []string{b + "metadata", b + "replica", b + "wire"}},
 			b + "founding":             {May: []string{b + "peer"}},

@@ -40,7 +40,7 @@ const (
 	appendTimeout = raftnode.AppendTimeout
 )
 
-// Options are what a controller needs. All fields but SnapshotEntries are needed.
+// Options are what a controller needs. All fields without a default are needed.
 type Options struct {
 	Env       env.Env
 	Dir       *commitlog.Dir // where the metadata log lives; its Run must be running
@@ -61,6 +61,8 @@ type Options struct {
 	// SnapshotEntries is how many entries may follow a snapshot before the next is
 	// taken, 1,000 if zero.
 	SnapshotEntries int
+	// SnapshotBytes is how many bytes of entries may, 1 MiB if zero.
+	SnapshotBytes int64
 
 	// What follows is for clusters of several nodes. Without Peers a node stays alone.
 	Peers *peer.Client
@@ -125,6 +127,9 @@ type view struct {
 func New(o Options) *Controller {
 	if o.SnapshotEntries == 0 {
 		o.SnapshotEntries = 1000
+	}
+	if o.SnapshotBytes == 0 {
+		o.SnapshotBytes = 1 << 20
 	}
 	if o.SessionTimeout == 0 {
 		o.SessionTimeout = 3 * time.Second
@@ -235,6 +240,9 @@ func (c *Controller) propose(ctx context.Context, r *running, cmd metadata.Comma
 
 // attempt has the present leader take a command. NOT_CONTROLLER says that nobody did.
 func (c *Controller) attempt(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
+	if err := r.machine.image.Load().CheckLevel(cmd); err != nil {
+		return metadata.Result{Err: err}, nil
+	}
 	at, self := r.node.LeaderAddress()
 	switch {
 	case self:

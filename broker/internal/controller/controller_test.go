@@ -116,7 +116,7 @@ func TestOnlyTheAnswerWaitsForPartitions(t *testing.T) {
 
 // TestASnapshotOfTheLeaderIsPutInForce restores one on a node that is at work, as raft does where a node lags behind.
 func TestASnapshotOfTheLeaderIsPutInForce(t *testing.T) {
-	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {})
+	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {}, nil)
 	published := make(chan *metadata.Image)
 	e := enforcer{
 		fsm: f, clock: env.Real().Clock, publish: func(img *metadata.Image) { published <- img },
@@ -159,7 +159,7 @@ func TestAReplicaThatDoesNotOpenHidesNoLeader(t *testing.T) {
 	} {
 		img, _ = metadata.ApplyCommand(img, int64(i+1), c)
 	}
-	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {})
+	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {}, nil)
 	if err := f.Restore(io.NopCloser(strings.NewReader(snapshotOf(t, img)))); err != nil {
 		t.Fatal(err)
 	}
@@ -289,24 +289,39 @@ func TestAnErrorOfTheWholeNodeEndsIt(t *testing.T) {
 	}
 }
 
-func TestGarbageInTheLogIsPassedOver(t *testing.T) {
-	fs := env.NewMemFS()
-	n := start(t, life{fs: fs})
-	for _, entry := range []string{"", "garbage", `{"v":7}`, `{"v":0,"kind":"create_topics","data":[]}`} {
-		f := n.running.Load().node.Apply([]byte(entry), 0)
-		if err := f.Error(); err != nil {
-			t.Fatal(err)
+// TestMetadataOfALaterVersionEndsTheNode, now and at each start: skipping it would leave an image that no other broker has.
+func TestMetadataOfALaterVersionEndsTheNode(t *testing.T) {
+	for _, entry := range []string{"", "garbage", `{"v":7}`, `{"v":0,"kind":"create_topics","data":[]}`, `{"v":0,"kind":"create_acls","data":{}}`} {
+		fs := env.NewMemFS()
+		n := start(t, life{fs: fs})
+		_ = n.running.Load().node.Apply([]byte(entry), 0).Error() // the node may end first
+		for range 2 {
+			if err := <-n.run; !errors.Is(err, metadata.ErrUndecodable) || !strings.Contains(err.Error(), "version of Weir") {
+				t.Fatalf("%q: %v", entry, err)
+			}
+			n = begin(t, life{fs: fs})
 		}
-		if r, ok := f.Response().(metadata.Result); !ok || !errors.Is(r.Err, metadata.ErrUndecodable) {
-			t.Fatalf("%q: %v", entry, f.Response())
-		}
+		<-n.run
 	}
-	n.mustCreate("a")
-	n.close()
-	n = start(t, life{fs: fs})
+}
+
+func TestASnapshotOfALaterLevelEndsTheNode(t *testing.T) {
+	failed := make(chan error, 1)
+	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {}, failed)
+	err := f.Restore(io.NopCloser(strings.NewReader(`{"v":1,"features":{"weir.version":99}}`)))
+	if _, again := f.Snapshot(); !errors.Is(err, metadata.ErrUndecodable) || again == nil || len(failed) != 1 {
+		t.Errorf("restore: %v; the next snapshot: %v; %d failures reported", err, again, len(failed))
+	}
+}
+
+// TestACommandAboveTheLevelStaysOutOfTheLog: a broker that is rolled back would have to read it there.
+func TestACommandAboveTheLevelStaysOutOfTheLog(t *testing.T) {
+	n := start(t, life{fs: env.NewMemFS()})
 	defer n.close()
-	if got := n.topics(); !cmp.Equal(got, []string{"a@1"}) {
-		t.Fatal(got)
+	before := n.running.Load().node.LastIndex()
+	r, err := n.Change(t.Context(), metadata.Reassign{Partitions: []metadata.Reassignment{{MinISR: 2}}})
+	if err != nil || !errors.Is(r.Err, kerr.UnsupportedVersion) || n.running.Load().node.LastIndex() != before {
+		t.Errorf("%v, %v; the log has grown from %d to %d", err, r.Err, before, n.running.Load().node.LastIndex())
 	}
 }
 

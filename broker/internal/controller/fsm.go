@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -18,14 +19,16 @@ type fsm struct {
 	logger  *slog.Logger
 	grown   func(entries, bytes int)       // told how much was applied
 	image   atomic.Pointer[metadata.Image] // after the last entry applied, in force or not
+	failed  chan<- error                   // told of metadata that this binary does not understand
+	stuck   error                          // that error; nothing is applied behind it. It is for raft's goroutine.
 	changed chan struct{}                  // has room for one: the image has changed since take
 	copying sync.Mutex                     // images are copied by one goroutine at a time
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
 
-func newFSM(logger *slog.Logger, grown func(entries, bytes int)) *fsm {
-	f := &fsm{logger: logger, grown: grown, changed: make(chan struct{}, 1)}
+func newFSM(logger *slog.Logger, grown func(entries, bytes int), failed chan<- error) *fsm {
+	f := &fsm{logger: logger, grown: grown, failed: failed, changed: make(chan struct{}, 1)}
 	f.image.Store(metadata.Empty())
 	return f
 }
@@ -41,17 +44,39 @@ func (f *fsm) ApplyBatch(entries []*raft.Log) []any {
 		if e.Type != raft.LogCommand {
 			continue
 		}
-		var r metadata.Result
-		img, r = metadata.Apply(img, int64(e.Index), e.Data)
-		if r.Err != nil {
-			f.logger.Warn("metadata entry was refused", slog.Uint64("index", e.Index), slog.Any("error", r.Err))
-		}
-		results[n] = r
+		img, results[n] = f.apply(img, e)
 		bytes += len(e.Data)
 	}
 	f.put(img)
 	f.grown(len(entries), bytes)
 	return results
+}
+
+// apply returns the image after one command.
+func (f *fsm) apply(img *metadata.Image, e *raft.Log) (*metadata.Image, metadata.Result) {
+	if f.stuck != nil {
+		return img, metadata.Result{Err: f.stuck}
+	}
+	next, r := metadata.Apply(img, int64(e.Index), e.Data)
+	switch {
+	case errors.Is(r.Err, metadata.ErrUndecodable):
+		r.Err = f.stop(fmt.Errorf("entry %d: %w", e.Index, r.Err))
+		return img, r
+	case r.Err != nil:
+		f.logger.Warn("metadata entry was refused", slog.Uint64("index", e.Index), slog.Any("error", r.Err))
+	}
+	return next, r
+}
+
+// stop ends the node. If it skipped what it does not understand, it would disagree with the others about leaders and
+// replicas, and its next snapshot would make that permanent.
+func (f *fsm) stop(cause error) error {
+	f.stuck = fmt.Errorf("%w; start this broker with the version of Weir that the others run, or that last ran on this directory", cause)
+	select {
+	case f.failed <- f.stuck:
+	default: // the node ends already
+	}
+	return f.stuck
 }
 
 // Apply is ApplyBatch of one entry.
@@ -84,7 +109,7 @@ func (f *fsm) take() *metadata.Image {
 }
 
 // Snapshot holds on to the image, which never changes.
-func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return frozen{f.image.Load()}, nil }
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return frozen{f.image.Load()}, f.stuck }
 
 // Restore replaces the image with a snapshot: at the start, and when this node lags so far behind
 // that the leader sends one.
@@ -94,6 +119,9 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return fmt.Errorf("read snapshot: %w", err)
 	}
 	img, err := metadata.Restore(data)
+	if errors.Is(err, metadata.ErrUndecodable) {
+		return f.stop(err)
+	}
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ func TestViewsAreMadeWhileEntriesAreApplied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {})
+	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {}, nil)
 	var all sync.WaitGroup
 	all.Go(func() {
 		for i := range uint64(200) {

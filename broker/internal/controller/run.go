@@ -37,12 +37,18 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	r := &running{stores: s, machine: newFSM(c.o.Logger, c.grown), tracker: liveness.Tracker{SessionTimeout: c.o.SessionTimeout}}
+	r := &running{stores: s, machine: newFSM(c.o.Logger, c.grown, failed), tracker: liveness.Tracker{SessionTimeout: c.o.SessionTimeout}}
 	if r.node, err = raftnode.Start(ctx, o, s, r.machine); err != nil {
-		return err
+		return errors.Join(err, r.machine.stuck) // raft does not say why it could not restore a snapshot
 	}
 	c.running.Store(r)
-	e := &enforcer{node: c.o.NodeID, fsm: r.machine, logger: c.o.Logger, clock: c.o.Env.Clock, reconcile: c.o.Reconcile, publish: c.publish}
+	e := &enforcer{node: c.o.NodeID, fsm: r.machine, logger: c.o.Logger, clock: c.o.Env.Clock, publish: c.publish}
+	e.reconcile = func(ctx context.Context, from, to *metadata.Image) error {
+		if to.Level() > metadata.BaseLevel {
+			s.ExcludeOlderVersions()
+		}
+		return c.o.Reconcile(ctx, from, to)
+	}
 	g.Go(func() error { return c.serve(ctx, r, e) })
 	g.Go(func() error { return c.takeSnapshots(ctx, r.node) })
 	g.Go(func() error { return c.beat(ctx, r) })

@@ -10,12 +10,9 @@ import (
 	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 )
 
-// The next snapshot is due after so many bytes of entries.
-const snapshotBytes = 1 << 20
-
 func (c *Controller) grown(entries, bytes int) {
 	n, size := c.entries.Add(int64(entries)), c.bytes.Add(int64(bytes))
-	if n < int64(c.o.SnapshotEntries) && size < snapshotBytes {
+	if n < int64(c.o.SnapshotEntries) && size < c.o.SnapshotBytes {
 		return
 	}
 	select {

@@ -40,11 +40,7 @@ func (c *Controller) steer(ctx context.Context, r *running) error {
 		case <-due:
 		}
 		if r.node.State() != raft.Leader {
-			if _, id := r.node.LeaderWithID(); id != "" {
-				r.mu.Lock()
-				r.tracker.Follows(raftnode.NodeOf(id), r.node.LastContact())
-				r.mu.Unlock()
-			}
+			r.noteLeader()
 			continue
 		}
 		if len(r.node.Servers()) < 2 || c.barrier(ctx, r) != nil {
@@ -68,6 +64,15 @@ func (c *Controller) steer(ctx context.Context, r *running) error {
 			preferred = now
 			c.prefer(ctx, r, image)
 		}
+	}
+}
+
+// noteLeader tells the tracker when the leader was last heard of, in case this node is the next one.
+func (r *running) noteLeader() {
+	if _, id := r.node.LeaderWithID(); id != "" {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.tracker.Follows(raftnode.NodeOf(id), r.node.LastContact())
 	}
 }
 

@@ -96,7 +96,7 @@ func TestQuorumStateMustGoWithTheLog(t *testing.T) {
 		"behind": {func(fs env.FS, name string) error {
 			return env.WriteFile(fs, name, []byte(`{"format":"weir","term":1}`))
 		}},
-		"of later": {func(fs env.FS, name string) error { return env.WriteFile(fs, name, []byte(`{"format":"weir","v":1}`)) }},
+		"of later": {func(fs env.FS, name string) error { return env.WriteFile(fs, name, []byte(`{"format":"weir","v":2}`)) }},
 	} {
 		fs := env.NewMemFS()
 		n := start(t, life{fs: fs})

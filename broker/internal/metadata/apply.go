@@ -10,8 +10,8 @@ import (
 )
 
 // Apply returns the image after the log entry at index, and what the entry did.
-// It is total and deterministic: bytes that are no command give Result.Err
-// ErrUndecodable and change nothing but the version.
+// It is total and deterministic: an entry that this binary does not understand gives Result.Err
+// ErrUndecodable, and the image is not to be used.
 func Apply(img *Image, index int64, entry []byte) (*Image, Result) {
 	c, err := Decode(entry)
 	if err != nil {
@@ -25,6 +25,11 @@ func Apply(img *Image, index int64, entry []byte) (*Image, Result) {
 // ApplyCommand is Apply for a command in hand; on an image and index of the
 // caller's choice it answers what a proposal would do.
 func ApplyCommand(img *Image, index int64, c Command) (*Image, Result) {
+	if err := img.CheckLevel(c); err != nil { // a broker may have been rolled back since the proposer looked
+		next := *img
+		next.version = index
+		return &next, Result{Index: index, Err: err}
+	}
 	next, result := c.apply(img, index)
 	next.version = index
 	result.Index = index
@@ -47,7 +52,7 @@ func (c SetFeatures) apply(img *Image, _ int64) (*Image, Result) {
 		}
 	}
 	next.features = features
-	return &next, Result{}
+	return &next, Result{Err: next.checkKnown()}
 }
 
 // each runs f on every item and collects what it says.
@@ -120,14 +125,18 @@ func (i *Image) CheckReplicas(replicas []int32) error {
 
 func (c DeleteTopics) apply(img *Image, _ int64) (*Image, Result) {
 	next := img.edit()
-	return next, each(c.IDs, func(id ID) error {
+	var deleted []ID
+	result := each(c.IDs, func(id ID) error {
 		t, ok := next.TopicByID(id)
 		if !ok {
 			return Refuse(kerr.UnknownTopicID, "no topic has the id %s", id)
 		}
 		next.drop(t)
+		deleted = append(deleted, id)
 		return nil
 	})
+	next.noteDeleted(deleted)
+	return next, result
 }
 
 func (c CreatePartitions) apply(img *Image, _ int64) (*Image, Result) {

@@ -28,22 +28,15 @@ type Lost struct {
 	Logs []PartitionID `json:"logs,omitempty"`
 	// Ends are partitions whose logs have lost records that were durable, at their end or with a segment.
 	Ends []PartitionID `json:"ends,omitempty"`
+	// Restored says that the data directory is a copy from before the broker's last registration, so that any of its logs
+	// may lack its end. The broker lists them all in Ends as well, for a cluster that does not know this field.
+	Restored bool `json:"restored,omitempty"`
 }
 
-// The Level from which brokers know Lost.Ends, and that of Partition.Emptied.
-const (
-	knowsEnds    = 2
-	knowsEmptied = 3
-)
-
-// allKnow tells whether every broker has a Level. A rule that asks this leaves the old entries of the metadata log their meaning.
-func (i *Image) allKnow(level int16) bool {
-	return !slices.ContainsFunc(i.brokers, func(b Broker) bool { return b.Level < level })
-}
-
-// For leaves out what another broker of a cluster does not know: its metadata would differ from then on.
+// For leaves out what some broker of the cluster would ignore: it would compute a different ISR.
 func (l Lost) For(cluster *Image, self int32) Lost {
-	if slices.ContainsFunc(cluster.Brokers(), func(b Broker) bool { return b.ID != self && b.Level < knowsEnds }) {
+	l.Restored = l.Restored && cluster.Level() >= LevelRestored
+	if l.Restored || slices.ContainsFunc(cluster.Brokers(), func(b Broker) bool { return b.ID != self && b.Level < LevelLostEnds }) {
 		l.Ends = nil
 	}
 	return l
@@ -53,7 +46,7 @@ func (l Lost) For(cluster *Image, self int32) Lost {
 func (l Lost) of(t *Topic, index int) bool {
 	mode := t.Configs["weir.durability"]
 	switch {
-	case l.whole(t, index), slices.Contains(l.Ends, PartitionID{t.ID, int32(index)}):
+	case l.Restored, l.whole(t, index), slices.Contains(l.Ends, PartitionID{t.ID, int32(index)}):
 		return true
 	case !l.Cache:
 		return false
@@ -100,38 +93,61 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 	if img.clusterID != "" && img.clusterID != c.ClusterID {
 		return next, Result{Err: Refuse(kerr.InconsistentClusterID, "this is cluster %s, broker %d is of cluster %s", img.clusterID, c.Broker.ID, c.ClusterID)}
 	}
+	if level := img.features[WeirVersion]; c.Broker.Level < level {
+		return next, Result{Err: Refuse(kerr.UnsupportedVersion, "the cluster has %s %d, and the binary of broker %d supports up to %d; "+
+			"start it with the version of Weir that the other brokers run", WeirVersion, level, c.Broker.ID, c.Broker.Level)}
+	}
 	next.clusterID = c.ClusterID
 	b := c.Broker
 	b.Epoch = index
 	next.brokers = slices.DeleteFunc(slices.Clone(img.brokers), func(old Broker) bool { return old.ID == b.ID })
 	next.brokers = append(next.brokers, b)
 	slices.SortFunc(next.brokers, func(a, b Broker) int { return int(a.ID) - int(b.ID) })
-	next.change(func(t *Topic, index int, p *Partition) bool {
-		lost := c.Lost.of(t, index) && slices.Contains(p.Replicas, b.ID)
-		if lost {
-			next.leave(p, b.ID, c.Lost.whole(t, index) && len(p.Replicas) > 1)
-		}
-		switch {
-		case next.elect(p, next.unclean(t)):
-		case p.Leader == b.ID:
-			p.nextLeaderEpoch()
-		case lost: // even where it was not in sync: its leader may have asked to have it there, for what it had before
-			p.nextEpoch()
-		default:
-			return false
-		}
-		return true
-	})
+	next.change(func(t *Topic, index int, p *Partition) bool { return c.rejoin(next, t, index, p) })
 	return next, Result{}
 }
 
-// leave takes a broker out of the in-sync set of a partition. The last one in service stays, unless it has nothing of the
-// partition: somebody has to lead, and nobody is known to have more.
-func (i *Image) leave(p *Partition, id int32, empty bool) {
-	if others := without(p.ISR, []int32{id}); empty || first(others, i.InService) >= 0 {
-		p.ISR = others
+// rejoin applies a registration to one partition, and reports whether that changed it.
+func (c RegisterBroker) rejoin(i *Image, t *Topic, index int, p *Partition) bool {
+	id, former := c.Broker.ID, len(p.FormerISR)
+	lost := c.Lost.of(t, index) && slices.Contains(p.Replicas, id)
+	if lost {
+		i.leave(p, id, c.Lost.whole(t, index) && len(p.Replicas) > 1, c.Lost.Restored)
 	}
-	if empty && i.allKnow(knowsEmptied) {
+	if slices.Contains(p.ISR, id) {
+		p.FormerISR = nil // a backup from now on has more than they do
+	}
+	switch {
+	case i.elect(p, i.unclean(t)):
+	case p.Leader == id:
+		p.nextLeaderEpoch()
+	case lost: // even where it was not in sync: its leader may have asked to have it there, for what it had before
+		p.nextEpoch()
+	default:
+		return len(p.FormerISR) != former
+	}
+	return true
+}
+
+// leave takes a broker that has lost records out of the ISR of a partition. The last unfenced member stays, because some
+// replica has to lead and none is known to have more. There are two exceptions. A broker that has nothing of the partition
+// leaves it without a leader. And one that was restored from a copy yields to the replica that left the ISR last: when three
+// brokers are shut down together, one of them is the last in the ISR although all three have everything.
+func (i *Image) leave(p *Partition, id int32, empty, restored bool) {
+	others := without(p.ISR, []int32{id})
+	p.FormerISR = without(p.FormerISR, []int32{id})
+	switch {
+	case empty || first(others, i.InService) >= 0:
+		p.ISR = others
+	case !slices.Contains(p.ISR, id) || len(p.Replicas) == 1:
+	case restored && len(p.FormerISR) > 0:
+		p.ISR, p.FormerISR = slices.Clip(p.FormerISR[:1]), p.FormerISR[1:]
+		p.UncleanEpoch = p.LeaderEpoch + 1
+		empty = true // it comes last in an unclean election, too
+	default:
+		p.UncleanEpoch = p.LeaderEpoch + 1
+	}
+	if empty && i.allKnow(LevelEmptied) {
 		p.Emptied = append(without(p.Emptied, []int32{id}), id)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrUndecodable is the result of a log entry that is no command this version
-// understands. Such an entry changes nothing but the version of the image.
+// understands. A node must not go on behind such an entry: its image would differ from the others'.
 var ErrUndecodable = errors.New("undecodable metadata command")
 
 // RefusalError is a protocol error with a line of its own for people.
@@ -42,6 +42,7 @@ type Result struct {
 // field that the proposer filled in.
 type Command interface {
 	kind() string
+	level() int16 // see level.go
 	apply(img *Image, index int64) (*Image, Result)
 }
 

@@ -37,14 +37,15 @@ func (ElectLeaders) kind() string { return "elect_leaders" }
 func (i *Image) elect(p *Partition, unclean bool) bool {
 	changed := false
 	if left := keep(p.ISR, i.InService); len(left) > 0 && len(left) < len(p.ISR) {
-		p.ISR, changed = left, true
+		i.setISR(p, left)
+		changed = true
 	}
 	may := func(id int32) bool { return i.InService(id) && slices.Contains(p.ISR, id) }
 	if !may(p.Leader) {
 		next := first(p.Replicas, may)
 		if unclean && next < 0 {
 			if next = i.fullest(p); next >= 0 {
-				p.ISR = []int32{next}
+				p.ISR, p.FormerISR, p.UncleanEpoch = []int32{next}, nil, p.LeaderEpoch+1
 				p.Emptied = without(p.Emptied, p.ISR)
 			}
 		}
@@ -60,10 +61,18 @@ func (i *Image) elect(p *Partition, unclean bool) bool {
 	return changed
 }
 
+// setISR gives a partition another ISR, and notes the replicas that leave it.
+func (i *Image) setISR(p *Partition, isr []int32) {
+	if i.Level() >= LevelRestored {
+		p.FormerISR = without(slices.Concat(p.ISR, p.FormerISR), isr)
+	}
+	p.ISR = isr
+}
+
 // fullest returns the replica in service that an unclean election takes, or -1. The others will cut their logs to its own, so one
 // that began with nothing and has not caught up comes last.
 func (i *Image) fullest(p *Partition) int32 {
-	if id := first(without(without(p.Replicas, p.Emptied), p.Adding), i.InService); id >= 0 && i.allKnow(knowsEmptied) {
+	if id := first(without(without(p.Replicas, p.Emptied), p.Adding), i.InService); id >= 0 && i.allKnow(LevelEmptied) {
 		return id
 	}
 	return first(p.Replicas, i.InService)
@@ -211,7 +220,7 @@ func (i *Image) changeInSync(by int32, want InSync) error {
 			return Refuse(kerr.IneligibleReplica, "broker %d is fenced", id)
 		}
 	}
-	p.ISR = want.ISR
+	i.setISR(&p, want.ISR)
 	p.nextEpoch()
 	i.arrive(&p, i.unclean(t))
 	i.set(t, want.Partition, p)

@@ -12,18 +12,20 @@ import (
 type Feature struct {
 	Name     string
 	Min, Max int16
+	Level    int16 // that the cluster needs before the feature can be above 0
 }
 
 // The names of features, as Kafka's tools spell them.
 const (
 	MetadataVersion    = "metadata.version"
 	TransactionVersion = "transaction.version" // 2 is KIP-890: an epoch for every transaction
+	WeirVersion        = "weir.version"        // the level of the cluster; see level.go
 )
 
 // Features are the features that this program supports. A new cluster has all of
 // them at their highest level.
 func Features() []Feature {
-	return []Feature{{MetadataVersion, 7, 30}, {TransactionVersion, 0, 2}}
+	return []Feature{{MetadataVersion, 7, 30, BaseLevel}, {TransactionVersion, 0, 2, BaseLevel}, {WeirVersion, 0, Level, BaseLevel}}
 }
 
 // NewFeatures is the command that puts the features of a new cluster in force.
@@ -70,5 +72,5 @@ func (i *Image) CheckFeature(name string, level int16, change FeatureChange) err
 	case level < now && name == MetadataVersion:
 		return refuse("The metadata version is never lowered.")
 	}
-	return nil
+	return i.CheckLevel(SetFeatures{Features: map[string]int16{name: level}})
 }

@@ -54,6 +54,14 @@ type Partition struct {
 	Removing []int32 `json:"removing,omitempty"`
 	// Emptied are the replicas that have lost their whole log, and have not been in sync since.
 	Emptied []int32 `json:"emptied,omitempty"`
+	// FormerISR are the replicas that have left the ISR with all their records since its members last registered, the
+	// latest first. Each has more than an older copy of a member's directory can have.
+	FormerISR []int32 `json:"former_isr,omitempty"`
+	// MinISR is that of the reassignment under way.
+	MinISR int32 `json:"min_isr,omitempty"`
+	// UncleanEpoch is the latest leader epoch whose leader may have begun without committed records, 0 for none. Followers
+	// keep a copy of what they truncate of earlier epochs. No command depends on it, so it needs no level.
+	UncleanEpoch int32 `json:"unclean_epoch,omitempty"`
 }
 
 // Topic is one topic. It is shared between images and must not be modified.
@@ -83,13 +91,9 @@ type Broker struct {
 	Endpoints   []Endpoint `json:"endpoints"`
 	Fenced      bool       `json:"fenced,omitempty"` // not in service: it leads nothing
 	Peer        string     `json:"peer,omitempty"`   // host:port at which other brokers reach it
-	// Level is the newest metadata commands and requests between brokers that it understands. Nobody may propose or
-	// send newer ones until all brokers have their level.
+	// Level is that of its binary; see level.go. It is sent no request of a higher level.
 	Level int16 `json:"level,omitempty"`
 }
-
-// Level is that of this program.
-const Level = 3
 
 // Endpoint returns the address of a listener, and false where the broker has none
 // of that name.
@@ -135,6 +139,7 @@ type Image struct {
 	topics       *btree.Map[string, *Topic]
 	ids          *btree.Map[string, *Topic]
 	looseNames   *btree.Map[string, string] // name with every '.' as '_', to the name
+	deleted      []ID                       // of topics, the oldest first
 	partitions   int
 	last         *touched
 	fresh        *Topic // nobody else has this one yet, while a command is applied

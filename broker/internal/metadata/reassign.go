@@ -11,10 +11,13 @@ type Reassignment struct {
 	Topic     ID      `json:"topic"`
 	Partition int32   `json:"partition"`
 	Replicas  []int32 `json:"replicas,omitempty"`
+	// MinISR is the topic's min.insync.replicas, which the image does not know where a broker's file sets it. Without it,
+	// as below LevelRestored, only the new replicas are waited for.
+	MinISR int32 `json:"min_isr,omitempty"`
 }
 
 // Reassign moves partitions to other brokers; each stands for itself. The new replicas are added first. The old ones go
-// when all new ones are in sync.
+// when all new ones are in sync, and enough copies remain without them.
 type Reassign struct {
 	Partitions []Reassignment `json:"partitions"`
 }
@@ -45,6 +48,11 @@ func (i *Image) reassign(r Reassignment) error {
 	if len(left) == 0 && len(p.ISR) > 0 {
 		return Refuse(kerr.InvalidReplicaAssignment, "only %v have all records of %s-%d", p.ISR, t.Name, r.Partition)
 	}
+	if len(left) < len(p.ISR) && len(left) < min(int(r.MinISR), len(all)) { // it drops replicas that an earlier one has added
+		return Refuse(kerr.InvalidReplicaAssignment, "this would leave %s-%d with the ISR %v, below min.insync.replicas; "+
+			"wait for its other replicas, or keep %v in the assignment", t.Name, r.Partition, left, without(p.ISR, left))
+	}
+	p.MinISR = r.MinISR
 	p.Adding, p.Removing = without(want, before), without(before, want)
 	p.Replicas, p.ISR = all, left
 	p.nextEpoch()
@@ -53,13 +61,26 @@ func (i *Image) reassign(r Reassignment) error {
 	return nil
 }
 
-// arrive ends the reassignment of a partition once all replicas that it brings are in sync.
+// arrive ends the reassignment of a partition once that is safe.
 func (i *Image) arrive(p *Partition, unclean bool) {
 	target := without(p.Replicas, p.Removing)
 	left := without(p.ISR, p.Removing)
-	if len(without(p.Adding, p.ISR)) == 0 && len(left) > 0 {
-		p.Replicas, p.ISR, p.Adding, p.Removing = target, left, nil, nil
+	if len(without(p.Adding, p.ISR)) == 0 && len(left) >= p.copiesNeeded(len(target)) {
+		p.Replicas, p.ISR, p.Adding, p.Removing, p.MinISR = target, left, nil, nil, 0
 	}
-	p.Emptied = keep(p.Emptied, func(id int32) bool { return slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id) })
+	outside := func(id int32) bool { return slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id) }
+	p.Emptied, p.FormerISR = keep(p.Emptied, outside), keep(p.FormerISR, outside)
 	i.elect(p, unclean)
+}
+
+// copiesNeeded is how many of the replicas that stay must be in sync before a reassignment deletes the others. One that
+// lowers the replication factor waits for all of them, as in Kafka.
+func (p *Partition) copiesNeeded(staying int) int {
+	switch {
+	case p.MinISR == 0 || len(p.Removing) == 0:
+		return 1
+	case len(p.Adding) < len(p.Removing):
+		return staying
+	}
+	return min(int(p.MinISR), staying)
 }

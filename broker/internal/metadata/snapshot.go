@@ -11,7 +11,14 @@ import (
 // ErrSnapshot is what Restore says of bytes that are no snapshot.
 var ErrSnapshot = errors.New("unreadable metadata snapshot")
 
-const snapshotVersion = 0
+// snapshotVersion is the layout of a snapshot. Those of a cluster above BaseLevel say 1, although the layout is the same:
+// versions that do not know weir.version refuse that, where they would silently drop the newer fields.
+func snapshotVersion(img *Image) int {
+	if img.Level() > BaseLevel {
+		return 1
+	}
+	return 0
+}
 
 // snapshot is an image on disk, everything in a fixed order, so that equal images
 // have equal snapshots.
@@ -24,6 +31,7 @@ type snapshot struct {
 	Brokers      []Broker         `json:"brokers,omitempty"`
 	Configs      []overrides      `json:"configs,omitempty"`
 	Topics       []*Topic         `json:"topics,omitempty"`
+	Deleted      []ID             `json:"deleted_topics,omitempty"`
 }
 
 type overrides struct {
@@ -34,8 +42,8 @@ type overrides struct {
 // Snapshot returns the bytes of the image; equal images have equal bytes.
 func Snapshot(img *Image) ([]byte, error) {
 	s := snapshot{
-		Version: snapshotVersion, Index: img.version, ClusterID: img.clusterID, NextProducer: img.nextProducer,
-		Features: img.features, Brokers: img.brokers, Topics: img.Topics(),
+		Version: snapshotVersion(img), Index: img.version, ClusterID: img.clusterID, NextProducer: img.nextProducer,
+		Features: img.features, Brokers: img.brokers, Topics: img.Topics(), Deleted: img.deleted,
 	}
 	for _, r := range slices.SortedFunc(maps.Keys(img.configs), compareResource) {
 		s.Configs = append(s.Configs, overrides{r, img.configs[r]})
@@ -49,12 +57,15 @@ func Restore(b []byte) (*Image, error) {
 	if err := json.Unmarshal(b, &s); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	if s.Version != snapshotVersion {
-		return nil, fmt.Errorf("%w: version %d", ErrSnapshot, s.Version)
-	}
 	img := Empty()
 	img.version, img.clusterID, img.nextProducer, img.features = s.Index, s.ClusterID, s.NextProducer, s.Features
-	img.brokers = s.Brokers
+	img.brokers, img.deleted = s.Brokers, s.Deleted
+	if err := img.checkKnown(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
+	}
+	if s.Version != snapshotVersion(img) {
+		return nil, fmt.Errorf("%w: %w: version %d", ErrSnapshot, ErrUndecodable, s.Version)
+	}
 	if !slices.IsSortedFunc(s.Brokers, func(a, b Broker) int { return int(a.ID) - int(b.ID) }) {
 		return nil, fmt.Errorf("%w: brokers out of order", ErrSnapshot)
 	}

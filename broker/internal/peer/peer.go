@@ -27,9 +27,6 @@ const (
 	KeyDelete                        // records are to be deleted, as their leader has done
 )
 
-// KnowsDelete is the level from which brokers answer KeyDelete.
-const KnowsDelete = 2
-
 // Version is that of all private requests. A broker that speaks a later one asks for this one where metadata.Broker
 // has a lower Level.
 const Version = 0

@@ -97,7 +97,7 @@ func (c *cluster) propose(_ context.Context, cmd metadata.Command) (metadata.Res
 }
 
 func (c *cluster) register(id int32) {
-	c.must(metadata.RegisterBroker{ClusterID: "cluster", Broker: metadata.Broker{ID: id, Rack: map[int32]string{2: "r2"}[id], Endpoints: []metadata.Endpoint{
+	c.must(metadata.RegisterBroker{ClusterID: "cluster", Broker: metadata.Broker{Level: metadata.Level, ID: id, Rack: map[int32]string{2: "r2"}[id], Endpoints: []metadata.Endpoint{
 		{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "inside", Port: 9000 + id}, {Listener: "PUBLIC", Protocol: "PLAINTEXT", Host: "outside", Port: 19000 + id},
 	}}})
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,7 +38,9 @@ func AlterPartitionReassignments(d Deps) route.Route {
 					}
 					all.add(t.Topic, p.Partition, tell)
 					id := all.ids[len(all.ids)-1]
-					cmd.Partitions = append(cmd.Partitions, metadata.Reassignment{Topic: id.Topic, Partition: id.Partition, Replicas: p.Replicas})
+					cmd.Partitions = append(cmd.Partitions, metadata.Reassignment{
+						Topic: id.Topic, Partition: id.Partition, Replicas: p.Replicas, MinISR: d.minISR(all.image, t.Topic),
+					})
 				}
 				resp.Topics = append(resp.Topics, out)
 			}
@@ -67,4 +70,15 @@ func mayReassign(img *metadata.Image, topic string, wish *kmsg.AlterPartitionAss
 		return metadata.Refuse(kerr.InvalidReplicationFactor, "the partition has %d replicas, and the request does not allow another number", len(p.Replicas)-len(p.Adding))
 	}
 	return nil
+}
+
+// minISR is the min.insync.replicas of a topic for a reassignment, or 0 in a cluster whose level does not have that field.
+func (d *Deps) minISR(img *metadata.Image, topic string) int32 {
+	t, found := img.Topic(topic)
+	key, known := d.TopicKeys.Key("min.insync.replicas")
+	if !found || !known || img.Level() < metadata.LevelRestored {
+		return 0
+	}
+	n, _ := strconv.ParseInt(key.Effective(Scopes(img, d.NodeID, d.Static, t.Configs)), 10, 32) // it was checked when it was set
+	return max(int32(n), 1)
 }

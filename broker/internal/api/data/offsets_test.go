@@ -271,10 +271,10 @@ func TestApiVersions(t *testing.T) {
 			}
 			supported, finalized := 0, 0
 			if as >= 3 {
-				supported, finalized = 1, 2 // metadata.version, and transaction.version, which goes down to 0
+				supported, finalized = 1, 3 // metadata.version; transaction.version and weir.version go down to 0
 			}
 			if as >= 4 {
-				supported = 2
+				supported = 3
 			}
 			if len(resp.SupportedFeatures) != supported || len(resp.FinalizedFeatures) != finalized || (resp.FinalizedFeaturesEpoch == 5) != (as >= 3) {
 				r.Errorf("version %d: features %+v %+v", version, resp.SupportedFeatures, resp.FinalizedFeatures)

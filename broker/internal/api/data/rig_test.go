@@ -111,7 +111,8 @@ func newRig(t testing.TB, fs env.FS, path string) *rig {
 		}
 	})
 	r.image, _ = metadata.ApplyCommand(metadata.Empty(), 1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{
-		ID: 1, Rack: "r", Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "broker", Port: 9092}},
+		Level: metadata.Level,
+		ID:    1, Rack: "r", Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "broker", Port: 9092}},
 	}})
 	r.image, _ = metadata.ApplyCommand(r.image, 5, metadata.NewFeatures())
 	r.deps = Deps{

@@ -13,7 +13,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -37,6 +36,14 @@ type Options struct {
 	Member bool
 }
 
+// Stores are what a node keeps on disk; raftstore.Stores is one.
+type Stores interface {
+	Raft() (raft.LogStore, raft.StableStore, raft.SnapshotStore)
+	Fresh() bool  // nothing is stored yet
+	Join() error  // notes that the node has joined an existing cluster
+	Member() bool // whether it ever has
+}
+
 // Node is one member of the raft group. Its methods may be called from any goroutine.
 type Node struct {
 	*raft.Raft
@@ -44,7 +51,7 @@ type Node struct {
 }
 
 // Start starts a node on its stores. Its requests to other nodes end with ctx.
-func Start(ctx context.Context, o Options, stores *raftstore.Stores, machine raft.FSM) (*Node, error) {
+func Start(ctx context.Context, o Options, stores Stores, machine raft.FSM) (*Node, error) {
 	conf := raft.DefaultConfig()
 	conf.LocalID = ID(o.ID)
 	conf.Logger = &raftLogger{to: o.Logger, name: "raft"}

@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -147,7 +146,7 @@ func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 }
 
 // unknown tells of an entry that raft would panic on, now and at each start from then on.
-func unknown(e *raft.Log) bool { return e == nil || e.Type >= raftstore.EntryTypes }
+func unknown(e *raft.Log) bool { return e == nil || e.Type > raft.LogConfiguration }
 
 // call sends a request to another node and reads the answer into response.
 func (t *transport) call(id raft.ServerID, target raft.ServerAddress, timeout time.Duration, kind string, request, response any, snapshot []byte) error {

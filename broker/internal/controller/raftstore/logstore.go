@@ -123,7 +123,7 @@ func decodeEntry(b record.Batch) (*raft.Log, error) {
 	if b.Count() != 1 {
 		return nil, fmt.Errorf("%w: %d records in one batch", errEntry, b.Count())
 	}
-	e := &raft.Log{Index: uint64(b.BaseOffset()) + 1, Term: uint64(b.LeaderEpoch()), Type: EntryTypes}
+	e := &raft.Log{Index: uint64(b.BaseOffset()) + 1, Term: uint64(b.LeaderEpoch()), Type: entryTypes}
 	for r, err := range b.Records(len(b)) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errEntry, err)
@@ -141,15 +141,15 @@ func decodeEntry(b record.Batch) (*raft.Log, error) {
 			}
 		}
 	}
-	if e.Type >= EntryTypes {
+	if e.Type >= entryTypes {
 		return nil, fmt.Errorf("%w: no type that this version knows", errEntry)
 	}
 	return e, nil
 }
 
-// EntryTypes is the first number that no type of entry has: raft panics on an
+// entryTypes is the first number that no type of entry has: raft panics on an
 // entry of unknown type.
-const EntryTypes = raft.LogConfiguration + 1
+const entryTypes = raft.LogConfiguration + 1
 
 // IsMonotonic says that indexes have no gaps.
 func (s *logStore) IsMonotonic() bool { return true }

@@ -22,7 +22,7 @@ func entries() *rapid.Generator[*raft.Log] {
 	return rapid.Custom(func(t *rapid.T) *raft.Log {
 		e := &raft.Log{
 			Index: rapid.Uint64Range(1, 1<<40).Draw(t, "index"), Term: rapid.Uint64Range(1, 1<<30).Draw(t, "term"),
-			Type: raft.LogType(rapid.IntRange(0, int(EntryTypes)-1).Draw(t, "type")),
+			Type: raft.LogType(rapid.IntRange(0, int(entryTypes)-1).Draw(t, "type")),
 			Data: append([]byte{}, rapid.SliceOf(rapid.Byte()).Draw(t, "data")...),
 		}
 		if rapid.Bool().Draw(t, "stamped") {

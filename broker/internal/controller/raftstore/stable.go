@@ -15,6 +15,9 @@ import (
 // quorumFormat marks a quorum-state of ours; Kafka's has no such field.
 const quorumFormat = "weir"
 
+// raisedVersion is the version of quorum-state in a cluster whose level was raised. The layout is that of version 0.
+const raisedVersion = 1
+
 // ErrQuorumState reports a quorum-state file that cannot be read, or that does not fit the log.
 var ErrQuorumState = errors.New("unreadable quorum-state")
 
@@ -72,7 +75,7 @@ func parseQuorumState(data []byte) (quorumState, error) {
 	if err := json.Unmarshal(data, &q); err != nil {
 		return q, fmt.Errorf("%w: %w", ErrQuorumState, err)
 	}
-	if q.Format != quorumFormat || q.Version != 0 {
+	if q.Format != quorumFormat || q.Version < 0 || q.Version > raisedVersion {
 		return q, fmt.Errorf("%w: format %q version %d", ErrQuorumState, q.Format, q.Version)
 	}
 	return q, nil
@@ -205,4 +208,15 @@ func (s *Stores) Member() bool {
 	s.stable.mu.Lock()
 	defer s.stable.mu.Unlock()
 	return s.stable.state.Member
+}
+
+// ExcludeOlderVersions marks the directory so that the versions of Weir that do not know weir.version refuse to start on it.
+// They would ignore the newer parts of the metadata, and could be elected with what they make of the rest.
+func (s *Stores) ExcludeOlderVersions() {
+	s.stable.mu.Lock()
+	defer s.stable.mu.Unlock()
+	if s.stable.state.Version < raisedVersion {
+		s.stable.state.Version = raisedVersion
+		_ = s.stable.write() // see the type stable
+	}
 }

@@ -1,0 +1,131 @@
+package metadata
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Every broker computes the metadata from the same log, so all must give each entry the same meaning. A level is a set of
+// commands, fields and rules. A broker registers with the highest level that its binary knows. The cluster has a level of
+// its own, the feature weir.version, which an operator raises once every broker supports it, and which is never lowered.
+//
+// The invariant: the log holds no entry above the cluster's level, and no broker below that level can register. So until
+// the level is raised, any broker can go back to its older binary. Raising the level by itself with the last upgraded
+// broker would save the operator a command, but would end that choice unannounced.
+//
+// To add a command, or a field or rule that changes what an entry does: add a level below, return it from the command's
+// level method or ask Image.Level in the rule, and have proposers leave the new part out while the cluster is below it.
+
+// The levels, each with what it has added.
+const (
+	// LevelLostEnds has Lost.Ends, and the request with which a leader has its followers delete records.
+	LevelLostEnds = 2
+	// LevelEmptied has Partition.Emptied. Levels up to this one are older than weir.version: a cluster has them as long
+	// as all its brokers do.
+	LevelEmptied = 3
+	// LevelRestored has weir.version itself, Lost.Restored, Partition.FormerISR and Reassignment.MinISR.
+	LevelRestored = 4
+
+	// Level is that of this binary.
+	Level = LevelRestored
+	// BaseLevel is that of a cluster whose weir.version was never raised.
+	BaseLevel = LevelEmptied
+)
+
+// Level is the level of the cluster.
+func (i *Image) Level() int16 { return max(i.features[WeirVersion], BaseLevel) }
+
+// below returns the brokers that do not know a level.
+func (i *Image) below(level int16) (ids []string) {
+	for _, b := range i.brokers {
+		if b.Level < level {
+			ids = append(ids, strconv.Itoa(int(b.ID)))
+		}
+	}
+	return ids
+}
+
+// allKnow reports whether every broker knows a level. It is for the levels up to BaseLevel, whose entries keep their meaning.
+func (i *Image) allKnow(level int16) bool {
+	return !slices.ContainsFunc(i.brokers, func(b Broker) bool { return b.Level < level })
+}
+
+// CheckLevel refuses a command that some broker would not understand, now or after a rollback. Proposers call it, so that
+// such a command never gets into the log.
+func (i *Image) CheckLevel(c Command) error {
+	if set, ok := c.(SetFeatures); ok {
+		if level, ok := set.Features[WeirVersion]; ok {
+			return i.checkRaise(level)
+		}
+	}
+	level := c.level()
+	if level <= i.Level() {
+		return nil
+	}
+	fix := "run weir cluster upgrade"
+	if old := i.below(level); len(old) > 0 {
+		fix = fmt.Sprintf("upgrade broker %s, then %s", strings.Join(old, ", "), fix)
+	}
+	return Refuse(kerr.UnsupportedVersion, "%s needs %s %d, and the cluster has %d; %s", c.kind(), WeirVersion, level, i.Level(), fix)
+}
+
+// checkRaise refuses a level that the cluster cannot be given.
+func (i *Image) checkRaise(level int16) error {
+	if now := i.features[WeirVersion]; level < now {
+		return Refuse(kerr.InvalidUpdateVersion, "%s is %d, and is never lowered", WeirVersion, now)
+	}
+	if old := i.below(level); len(old) > 0 {
+		return Refuse(kerr.InvalidUpdateVersion, "broker %s does not support %s %d; restart it with the new version of Weir first, "+
+			"or run weir cluster remove if it is gone for good", strings.Join(old, ", "), WeirVersion, level)
+	}
+	return nil
+}
+
+// checkKnown returns an error that wraps ErrUndecodable where the cluster has a level that this binary does not know.
+func (i *Image) checkKnown() error {
+	if i.Level() > Level {
+		return fmt.Errorf("%w: the cluster has %s %d, and this version of Weir supports up to %d", ErrUndecodable, WeirVersion, i.Level(), Level)
+	}
+	return nil
+}
+
+// The level that each command needs. A command has no default, so that a new one cannot be added without its level.
+
+func (CreateTopics) level() int16        { return BaseLevel }
+func (DeleteTopics) level() int16        { return BaseLevel }
+func (CreatePartitions) level() int16    { return BaseLevel }
+func (SetConfigs) level() int16          { return BaseLevel }
+func (AllocateProducerIDs) level() int16 { return BaseLevel }
+func (FenceBroker) level() int16         { return BaseLevel }
+func (UnfenceBroker) level() int16       { return BaseLevel }
+func (UnregisterBroker) level() int16    { return BaseLevel }
+func (ChangeInSync) level() int16        { return BaseLevel }
+func (ElectLeaders) level() int16        { return BaseLevel }
+
+func (c SetFeatures) level() int16 {
+	level := int16(BaseLevel)
+	for _, f := range Features() {
+		if c.Features[f.Name] > 0 {
+			level = max(level, f.Level)
+		}
+	}
+	return level
+}
+
+func (c RegisterBroker) level() int16 {
+	if c.Lost.Restored {
+		return LevelRestored
+	}
+	return BaseLevel
+}
+
+func (c Reassign) level() int16 {
+	if slices.ContainsFunc(c.Partitions, func(r Reassignment) bool { return r.MinISR > 0 }) {
+		return LevelRestored
+	}
+	return BaseLevel
+}

@@ -1,0 +1,218 @@
+package metadata_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/broker/internal/metadata"
+)
+
+// cluster applies commands to an image with one topic, t.
+type cluster struct {
+	*testing.T
+	img *metadata.Image
+}
+
+var topicT = metadata.ID{1}
+
+// newCluster has a broker of each given level, with ids from 1.
+func newCluster(t *testing.T, levels ...int16) *cluster {
+	c := &cluster{t, metadata.Empty()}
+	for i, level := range levels {
+		c.must(registration(int32(i+1), level, metadata.Lost{}))
+	}
+	return c
+}
+
+// upgraded has four brokers, the level of this binary, and t on the given replicas.
+func upgraded(t *testing.T, replicas ...int32) *cluster {
+	c := newCluster(t, metadata.Level, metadata.Level, metadata.Level, metadata.Level)
+	c.must(metadata.NewFeatures())
+	c.must(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", ID: topicT, Assignments: [][]int32{replicas}}}})
+	return c
+}
+
+func registration(id int32, level int16, lost metadata.Lost) metadata.RegisterBroker {
+	return metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: id, Level: level}, Lost: lost}
+}
+
+func raise(level int16) metadata.SetFeatures {
+	return metadata.SetFeatures{Features: map[string]int16{metadata.WeirVersion: level}}
+}
+
+// try applies a command. The image goes through a snapshot, so that a field which that forgets is noticed.
+func (c *cluster) try(cmd metadata.Command) error {
+	c.Helper()
+	img, r := metadata.ApplyCommand(c.img, c.img.Version()+1, cmd)
+	if errors.Is(r.Err, metadata.ErrUndecodable) {
+		return r.Err
+	}
+	data, err := metadata.Snapshot(img)
+	if err == nil {
+		c.img, err = metadata.Restore(data)
+	}
+	if err != nil {
+		c.Fatal(err)
+	}
+	return errors.Join(append(r.Items, r.Err)...)
+}
+
+func (c *cluster) must(cmd metadata.Command) {
+	c.Helper()
+	if err := c.try(cmd); err != nil {
+		c.Fatalf("%+v: %v", cmd, err)
+	}
+}
+
+func (c *cluster) refuses(cmd metadata.Command, code error, text string) {
+	c.Helper()
+	if err := c.try(cmd); !errors.Is(err, code) || !strings.Contains(err.Error(), text) {
+		c.Errorf("%+v: %v, want %v with %q", cmd, err, code, text)
+	}
+}
+
+func (c *cluster) partition() *metadata.Partition {
+	p, _ := c.img.Partition("t", 0)
+	return p
+}
+
+func (c *cluster) fence(ids ...int32) {
+	c.Helper()
+	for _, id := range ids {
+		c.must(metadata.FenceBroker{ID: id, Epoch: c.img.Life(id)})
+	}
+}
+
+func (c *cluster) setISR(isr ...int32) {
+	c.Helper()
+	p := c.partition()
+	want := metadata.InSync{Topic: topicT, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: isr}
+	c.must(metadata.ChangeInSync{Broker: p.Leader, Epoch: c.img.Life(p.Leader), Partitions: []metadata.InSync{want}})
+}
+
+func TestTheLevelOfAClusterFollowsAllItsBrokers(t *testing.T) {
+	c := newCluster(t, metadata.Level, metadata.BaseLevel, metadata.Level)
+	restored := registration(1, metadata.Level, metadata.Lost{Restored: true})
+	c.refuses(restored, kerr.UnsupportedVersion, "upgrade broker 2, then run weir cluster upgrade")
+	c.refuses(raise(metadata.Level), kerr.InvalidUpdateVersion, "broker 2 does not support")
+	if err := c.img.CheckFeature(metadata.WeirVersion, metadata.Level, metadata.Upgrade); err == nil {
+		t.Error("a dry run does not see the old broker")
+	}
+
+	c.must(registration(2, metadata.Level, metadata.Lost{}))
+	c.refuses(restored, kerr.UnsupportedVersion, "; run weir cluster upgrade")
+	c.must(registration(2, metadata.BaseLevel, metadata.Lost{})) // a rollback
+	c.must(registration(2, metadata.Level, metadata.Lost{}))
+
+	c.must(raise(metadata.Level))
+	c.must(restored)
+	c.refuses(registration(2, metadata.BaseLevel, metadata.Lost{}), kerr.UnsupportedVersion, "binary of broker 2")
+	c.refuses(raise(0), kerr.InvalidUpdateVersion, "never lowered")
+	if data, _ := metadata.Snapshot(c.img); !strings.HasPrefix(string(data), `{"v":1,`) {
+		t.Errorf("an older version would read %s", data)
+	}
+}
+
+func TestALevelAboveThatOfTheBinaryIsNotUnderstood(t *testing.T) {
+	newCluster(t, metadata.Level+1).refuses(raise(metadata.Level+1), metadata.ErrUndecodable, "supports up to")
+}
+
+func TestARestoredDirectoryIsToldInWordsThatAllBrokersKnow(t *testing.T) {
+	lost := metadata.Lost{Restored: true, Ends: []metadata.PartitionID{{Topic: topicT}}}
+	if l := lost.For(newCluster(t, metadata.Level).img, 1); l.Restored || len(l.Ends) != 1 {
+		t.Errorf("before the level is raised: %+v", l)
+	}
+	if l := lost.For(upgraded(t, 1).img, 1); !l.Restored || len(l.Ends) != 0 {
+		t.Errorf("afterwards: %+v", l)
+	}
+}
+
+func TestARestoredBrokerYieldsToAReplicaWithMore(t *testing.T) {
+	restore := func(c *cluster, id int32) { c.must(registration(id, metadata.Level, metadata.Lost{Restored: true})) }
+	for name, tc := range map[string]struct {
+		before  func(c *cluster)
+		isr     []int32
+		unclean bool
+	}{
+		"others are in the ISR":          {func(*cluster) {}, []int32{2, 3}, false},
+		"it was the last to stop":        {func(c *cluster) { c.fence(3, 2, 1) }, []int32{2}, true},
+		"it was the last that kept up":   {func(c *cluster) { c.setISR(1, 3); c.setISR(1) }, []int32{3}, true},
+		"the one before was restored":    {func(c *cluster) { c.fence(3, 2, 1); restore(c, 2) }, []int32{3}, true},
+		"all were restored":              {func(c *cluster) { c.fence(3, 2, 1); restore(c, 2); restore(c, 3) }, []int32{1}, true},
+		"the others left before a start": {func(c *cluster) { c.fence(3, 2); c.must(registration(1, metadata.Level, metadata.Lost{})) }, []int32{1}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := upgraded(t, 1, 2, 3)
+			tc.before(c)
+			epoch := c.partition().LeaderEpoch
+			restore(c, 1)
+			if p := c.partition(); !slices.Equal(p.ISR, tc.isr) || tc.unclean != (p.UncleanEpoch == epoch+1) {
+				t.Errorf("%+v after epoch %d, want the ISR %v", p, epoch, tc.isr)
+			}
+		})
+	}
+}
+
+func TestAnUncleanElectionIsRemembered(t *testing.T) {
+	c := upgraded(t, 1, 2)
+	c.setISR(1)
+	c.fence(1)
+	c.must(metadata.ElectLeaders{Unclean: true, Partitions: []metadata.PartitionID{{Topic: topicT}}})
+	if p := c.partition(); p.Leader != 2 || p.UncleanEpoch != p.LeaderEpoch {
+		t.Errorf("%+v", p)
+	}
+}
+
+func move(minISR int32, to ...int32) metadata.Reassign {
+	return metadata.Reassign{Partitions: []metadata.Reassignment{{Topic: topicT, Replicas: to, MinISR: minISR}}}
+}
+
+func TestAReassignmentLeavesEnoughCopies(t *testing.T) {
+	for name, tc := range map[string]struct {
+		isr        []int32 // of the replicas 1, 2, 3
+		move       metadata.Reassign
+		waits, end []int32 // an ISR with which it waits, and one with which it ends
+	}{
+		"fewer replicas wait for all that stay": {[]int32{1, 2}, move(1, 1, 3), []int32{1, 2}, []int32{1, 2, 3}},
+		"one that is out of sync is a copy too": {[]int32{1}, move(2, 1, 2), []int32{1}, []int32{1, 2}},
+		"a replacement waits for the minimum":   {[]int32{1}, move(2, 4, 2, 3), []int32{1, 4}, []int32{1, 4, 2}},
+		"and for no more than that":             {[]int32{1, 2}, move(2, 1, 3, 4), []int32{1, 2}, []int32{1, 2, 4}},
+		"the minimum is at most all replicas":   {[]int32{1, 2, 3}, move(5, 1, 2, 4), []int32{1, 3, 4}, []int32{1, 2, 4}},
+		"an entry of an older level":            {[]int32{1}, move(0, 4, 2, 3), []int32{1}, []int32{1, 4}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := upgraded(t, 1, 2, 3)
+			c.setISR(tc.isr...)
+			c.must(tc.move)
+			if c.setISR(tc.waits...); len(c.partition().Removing) == 0 {
+				t.Fatalf("it has ended with %+v", c.partition())
+			}
+			c.setISR(tc.end...)
+			if p := c.partition(); !slices.Equal(p.Replicas, tc.move.Partitions[0].Replicas) || p.MinISR != 0 {
+				t.Errorf("it has not ended: %+v", p)
+			}
+		})
+	}
+}
+
+func TestACancellationLeavesEnoughCopies(t *testing.T) {
+	c := upgraded(t, 1, 2)
+	c.must(move(2, 3, 4))
+	c.setISR(1, 3)
+	c.refuses(move(2), kerr.InvalidReplicaAssignment, "keep [3] in the assignment")
+	c.setISR(1, 2, 3)
+	c.must(move(2))
+}
+
+func TestOnlyADeletionShowsThatATopicWasDeleted(t *testing.T) {
+	c := upgraded(t, 1)
+	unknown := metadata.ID{2}
+	c.refuses(metadata.DeleteTopics{IDs: []metadata.ID{topicT, unknown}}, kerr.UnknownTopicID, "no topic")
+	if !c.img.WasDeleted(topicT) || c.img.WasDeleted(unknown) {
+		t.Errorf("deleted: %v, unknown: %v", c.img.WasDeleted(topicT), c.img.WasDeleted(unknown))
+	}
+}
