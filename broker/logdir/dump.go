@@ -100,7 +100,7 @@ func Dump(fsys env.FS, path string, o DumpOptions, visit func(Entry) error) erro
 func (f folder) dump(name string, o DumpOptions, visit func(Entry) error) error {
 	path := filepath.Join(f.path, name)
 	base, suffix, ok := segment.ParseName(name)
-	if ok && suffix == segment.LogSuffix {
+	if holdsBatches(suffix) {
 		return f.dumpLog(path, o, visit)
 	}
 	text := slices.Contains([]string{layout.MetaFile, layout.TopicFile, layout.CleanFile}, name) || strings.HasSuffix(name, "-checkpoint")
@@ -129,6 +129,11 @@ func (f folder) dump(name string, o DumpOptions, visit func(Entry) error) error 
 		}
 	}
 	return nil
+}
+
+// holdsBatches reports whether a suffix is that of a .log file, or of records that were cut off one and saved.
+func holdsBatches(suffix string) bool {
+	return suffix == segment.LogSuffix || strings.HasPrefix(suffix, segment.LogSuffix+".") && strings.HasSuffix(suffix, layout.StraySuffix)
 }
 
 // indexEntry reads the entry at a position of an index.

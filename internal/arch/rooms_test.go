@@ -55,6 +55,7 @@ func rooms() map[string]Room {
 			b + "commitlog/search":     {May: []string{b + "commitlog/segment", b + "record"}},
 			b + "commitlog/segment":    {May: []string{b + "commitlog/layout", b + "record"}},
 			b + "commitlog/space":      {May: []string{b + "commitlog/layout"}},
+			b + "commitlog/stray":      {May: []string{b + "commitlog/layout", b + "commitlog/segment"}},
 			b + "commitlog/trash":      {May: []string{b + "commitlog/layout"}},
 			b + "record":               {May: []string{"internal/compress"}, Pure: true},
 			b + "metadata":             {Pure: true},

@@ -21,6 +21,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/commitlog/space"
+	"github.com/weirstream/weir/broker/internal/commitlog/stray"
 	"github.com/weirstream/weir/broker/internal/commitlog/trash"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
@@ -311,7 +312,25 @@ func (d *Dir) open(l *Log) error {
 // the partition can be created again, and for good after file.delete.delay.ms. Ranges stay
 // readable. A partition that has no directory is no error.
 func (d *Dir) Delete(topic string, partition int32) error {
+	return d.remove(layout.TP{Topic: topic, Partition: partition}, layout.DeleteSuffix)
+}
+
+// DeleteMoved is Delete for a partition that has moved to other brokers. Those do not have what is in its -stray files, so a
+// directory with any is renamed to end in -stray, and keeps them.
+func (d *Dir) DeleteMoved(topic string, partition int32) error {
 	t := layout.TP{Topic: topic, Partition: partition}
+	found, err := stray.Found(d.env.FS, filepath.Join(d.path, t.String()))
+	switch {
+	case err != nil:
+		return fmt.Errorf("delete log %s: %w", t, err)
+	case found:
+		return d.remove(t, layout.StraySuffix)
+	}
+	return d.remove(t, layout.DeleteSuffix)
+}
+
+// remove renames a partition's directory to end in a suffix, and has its log removed.
+func (d *Dir) remove(t layout.TP, suffix string) error {
 	d.mu.Lock()
 	l, open := d.logs[t]
 	if open && l == nil {
@@ -320,7 +339,7 @@ func (d *Dir) Delete(topic string, partition int32) error {
 	}
 	delete(d.logs, t)
 	d.mu.Unlock()
-	from, to := filepath.Join(d.path, t.String()), filepath.Join(d.path, t.AsideName(d.newID(), layout.DeleteSuffix))
+	from, to := filepath.Join(d.path, t.String()), filepath.Join(d.path, t.AsideName(d.newID(), suffix))
 	delay := int64(0)
 	var err error
 	if open {
@@ -329,7 +348,7 @@ func (d *Dir) Delete(topic string, partition int32) error {
 	} else {
 		err = ignoreMissing(d.env.FS.Rename(from, to))
 	}
-	if env.IsNoSpace(err) {
+	if env.IsNoSpace(err) && suffix == layout.DeleteSuffix {
 		to, delay, err = from, 0, nil // removed where it is, before a later topic gets the name
 	}
 	if err != nil {
@@ -338,9 +357,14 @@ func (d *Dir) Delete(topic string, partition int32) error {
 	d.points.Lock()
 	d.gone[t] = true
 	d.points.Unlock()
-	d.trash.Add(delay, to)
+	paths := []string{to}
+	if suffix == layout.StraySuffix {
+		d.logger.Warn("a partition has moved to other brokers, and the records that were saved aside stay", slog.String("dir", to))
+		paths, err = stray.Others(d.env.FS, to)
+	}
+	d.trash.Add(delay, paths...)
 	// Without a descriptor the next checkpoint syncs the directory.
-	return d.note("sync deletion", d.env.FS.SyncDir(d.path))
+	return cmp.Or(d.note("sync deletion", d.env.FS.SyncDir(d.path)), err)
 }
 
 // SetAside renames the directory of a partition that is not open and that the metadata does not

@@ -482,6 +482,11 @@ func (l *Log) writeSnapshot() error {
 // drop takes a segment that is no longer listed off the disk: at once under another name, and
 // for good after delay. The caller holds mu.
 func (l *Log) drop(s *segment.Segment, delay int64) error {
+	return l.dropWith(s, delay, segment.TxnSuffix, segment.SnapshotSuffix)
+}
+
+// dropWith is drop for the segment's own files and those with the given suffixes.
+func (l *Log) dropWith(s *segment.Segment, delay int64, suffixes ...string) error {
 	if s.Dirty {
 		s.Dirty = false
 		s.Log.Release()
@@ -489,7 +494,7 @@ func (l *Log) drop(s *segment.Segment, delay int64) error {
 	}
 	l.unsynced = slices.DeleteFunc(l.unsynced, func(name string) bool { return strings.HasPrefix(name, s.Prefix+".") })
 	l.newFiles = true
-	paths, err := s.MarkDeleted(l.dir.env.FS, segment.TxnSuffix, segment.SnapshotSuffix)
+	paths, err := s.MarkDeleted(l.dir.env.FS, suffixes...)
 	l.dir.trash.Add(delay, paths...)
 	return err
 }

@@ -262,7 +262,7 @@ func (l *Log) dropBeyond(s *segment.Segment, end recovery.End) error {
 		logger.Warn("segment beyond the end of the log dropped")
 		return l.drop(s, l.config.Load().FileDeleteDelayMs)
 	}
-	suffix := recovery.AsideSuffix(l.dir.now())
+	suffix := layout.AsideSuffix(l.dir.now())
 	logger.Error("segment beyond the end of the log set aside", slog.String("file", s.Prefix+segment.LogSuffix+suffix))
 	l.newFiles = true
 	defer s.Retire()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog/recovery"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
+	"github.com/weirstream/weir/broker/internal/commitlog/stray"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -176,6 +177,21 @@ func (r Resting) TruncateTo(offset int64) error {
 	return r.log.recut(offset, cutting{})
 }
 
+// SaveAndTruncateTo is TruncateTo for records that may be committed: they stay in the log's directory as -stray files, whose
+// names are logged. Each is durable before the log loses its records. On a full disk nothing is truncated. A cut at the base
+// of a segment reads nothing of it, so that segment may be damaged or missing.
+func (r Resting) SaveAndTruncateTo(offset int64) error {
+	l := r.log
+	if err := l.Room(false); err != nil {
+		return err
+	}
+	return l.recut(offset, cutting{save: &stray.Saver{FS: l.dir.env.FS, Now: l.dir.now(), Saved: func(file string) error {
+		l.dir.logger.Error("records are truncated that may have been committed, and are saved in a file",
+			slog.String("file", file), slog.String("fix", "look at them with weir log dump, and delete the file when it is not needed"))
+		return l.syncAside(file)
+	}}})
+}
+
 // BeginAt drops all records of a log that ends before an offset, and goes on there: its leader has deleted what is
 // between. The replayer continues from the snapshot, or from nothing without one. It is durable when the call returns nil.
 func (r Resting) BeginAt(offset int64, snapshot []byte) error {
@@ -186,6 +202,7 @@ func (r Resting) BeginAt(offset int64, snapshot []byte) error {
 type cutting struct {
 	anew     bool   // all records go, and the log continues beyond its end
 	snapshot []byte // of the replayer there
+	save     *stray.Saver
 }
 
 // recut cuts the log, or begins it anew, unless it ends there or on the other side already. Nothing is synced meanwhile.
@@ -203,6 +220,11 @@ func (l *Log) recut(offset int64, how cutting) error {
 	}
 	if err := errors.Join(d.lowerPoint(l, offset), d.lowerCleaned(l, offset)); err != nil {
 		return err
+	}
+	if how.save != nil { // after a crash the next cut has to know what was committed
+		if err := d.writeWatermarks(); err != nil {
+			return err
+		}
 	}
 	if how.snapshot != nil { // before the segment: a start removes a snapshot beyond the end, but cannot make up for a missing one
 		if err := env.WriteFileAtomic(d.env.FS, l.fileOf(offset, segment.SnapshotSuffix), how.snapshot); err != nil {
@@ -231,22 +253,9 @@ func (l *Log) cut(offset int64, how cutting) error {
 		keep = len(segs)
 	}
 	dropped := segs[keep:]
-	rest := slices.Clone(segs[:keep])
-	if keep == 0 {
-		s, err := l.createFirst(offset)
-		if err != nil {
-			return err
-		}
-		rest = []*segment.Segment{s}
-		l.start.Store(offset)
-	}
-	s := rest[len(rest)-1]
-	end := s.Base
-	if keep > 0 {
-		var err error
-		if end, err = l.cutSegment(s, offset); err != nil {
-			return err
-		}
+	rest, end, err := l.cutLast(slices.Clone(segs[:keep]), offset, how.save)
+	if err != nil {
+		return err
 	}
 	l.half = true
 	l.segs.Store(&rest)
@@ -259,6 +268,9 @@ func (l *Log) cut(offset int64, how cutting) error {
 	l.mark.Store(nil)
 	l.epochs.CutEnd(end)
 	for _, s := range slices.Backward(dropped) {
+		if err := how.save.Whole(s); err != nil {
+			return err
+		}
 		if err := l.drop(s, 0); err != nil {
 			return err
 		}
@@ -281,8 +293,33 @@ func (l *Log) cut(offset int64, how cutting) error {
 	return l.dir.env.FS.SyncDir(l.path)
 }
 
+// cutLast ends the segments that stay at an offset, and returns them with the log's end.
+func (l *Log) cutLast(rest []*segment.Segment, offset int64, save *stray.Saver) (_ []*segment.Segment, end int64, err error) {
+	if len(rest) == 0 {
+		s, err := l.createFirst(offset)
+		if err == nil {
+			l.start.Store(offset)
+		}
+		return append(rest, s), offset, err
+	}
+	s := rest[len(rest)-1]
+	if save == nil || s.Base != offset {
+		end, err = l.cutSegment(s, offset, save)
+		return rest, end, err
+	}
+	if err := save.Whole(s); err != nil {
+		return nil, 0, err
+	}
+	l.half = true
+	if err := l.dropWith(s, 0, segment.TxnSuffix); err != nil { // the snapshot at its base still holds
+		return nil, 0, err
+	}
+	rest[len(rest)-1], err = l.createSegment(offset)
+	return rest, offset, err
+}
+
 // cutSegment cuts the segment that becomes the last, syncs it and returns the log's end.
-func (l *Log) cutSegment(s *segment.Segment, offset int64) (end int64, err error) {
+func (l *Log) cutSegment(s *segment.Segment, offset int64, save *stray.Saver) (end int64, err error) {
 	interval := l.config.Load().IndexIntervalBytes
 	if s.Size() == 0 {
 		return s.Base, nil
@@ -303,6 +340,9 @@ func (l *Log) cutSegment(s *segment.Segment, offset int64) (end int64, err error
 	}
 	if !ok {
 		p.Pos = s.Size() // all batches stay; after a gap or a compaction they end before the next segment began
+	}
+	if err := save.Tail(s, p.Pos); err != nil {
+		return 0, err
 	}
 	end = s.Base
 	l.half = true

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
@@ -66,24 +65,26 @@ func (p *Partition) skips(batches []byte, start int64) bool {
 // emptied reports whether the log has no batches although there have been some.
 func (p *Partition) emptied() bool { return p.log.EndOffset() > 0 && p.log.Size() == 0 }
 
-// BeginAt drops the whole log of a follower, and continues at a checkpoint of the leader of an epoch.
+// BeginAt drops the whole log of a follower, and continues at a checkpoint of the leader of an epoch. Records that the
+// leader has lost are saved aside.
 func (p *Partition) BeginAt(epoch int32, c Checkpoint) error {
-	return p.log.AtRest(func(log commitlog.Resting) error {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if err := p.follows(epoch); err != nil {
+	err := p.cut(epoch, func(log commitlog.Resting) error {
+		if c.Deleted < min(c.Offset, p.log.EndOffset()) && !p.emptied() {
+			if err := log.SaveAndTruncateTo(c.Deleted); err != nil {
+				return err
+			}
+		}
+		if err := log.TruncateTo(max(0, c.Offset-1)); err != nil { // a log only begins again beyond its end
 			return err
 		}
-		err := log.TruncateTo(max(0, c.Offset-1)) // a log only begins again beyond its end
-		if err == nil {
-			err = log.BeginAt(c.Offset, c.Producers)
+		if err := log.BeginAt(c.Offset, c.Producers); err != nil {
+			return err
 		}
-		if err != nil {
-			p.recommit(min(p.hw.Load(), p.log.EndOffset()))
-			return cmp.Or(err, p.indexAborted())
-		}
-		p.stateless.Store(false)
-		p.recommit(c.Offset)
-		return p.indexAborted()
+		p.hw.Store(c.Offset)
+		return nil
 	})
+	if err == nil {
+		p.stateless.Store(false)
+	}
+	return err
 }

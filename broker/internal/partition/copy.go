@@ -108,7 +108,7 @@ func (p *Partition) Copy(epoch int32, batches []byte, high, start int64) error {
 		return p.Cut(epoch, replica.Tail{Epoch: -1, End: gap})
 	}
 	if b, _, err := record.Split(batches); err == nil && b.BaseOffset() < p.log.EndOffset() {
-		return p.Cut(epoch, replica.Tail{Epoch: -1, End: b.BaseOffset()})
+		return p.cut(epoch, func(log commitlog.Resting) error { return log.TruncateTo(b.BaseOffset()) })
 	}
 	if p.skips(batches, start) { // a leader that is too old to send its producers
 		return p.BeginAt(epoch, Checkpoint{Offset: start, Deleted: start})
@@ -153,21 +153,36 @@ func (p *Partition) append(batches []byte) error {
 	return cmp.Or(err, p.indexAborted()) // also of what came before a batch that failed
 }
 
-// Cut ends the log of a follower where it parts from that of the leader of an epoch.
+// Cut ends the log of a follower where it parts from that of the leader of an epoch. Records that may be committed are saved
+// aside first: a leader without them has lost them, and this may be the last copy.
 func (p *Partition) Cut(epoch int32, at replica.Tail) error {
+	return p.cut(epoch, func(log commitlog.Resting) error {
+		end := replica.Cut(p.log, p.log.EndOffset(), at)
+		if p.committedAfter(end) {
+			return log.SaveAndTruncateTo(end)
+		}
+		return log.TruncateTo(end)
+	})
+}
+
+// committedAfter reports whether records from an offset on may have been committed. The high watermark alone cannot tell: a
+// follower hears of it late, and its checkpoint is seconds old after a crash. The caller holds the mutex.
+func (p *Partition) committedAfter(offset int64) bool {
+	offset = max(offset, p.log.StartOffset())
+	last, _, _ := p.log.Tail()
+	_, gap := p.log.Gap()
+	return gap || offset < p.hw.Load() || offset < p.log.EndOffset() && max(last, 0) < p.standing.UncleanEpoch
+}
+
+// cut shortens the log of a follower of the leader of an epoch by calling f, under the mutex.
+func (p *Partition) cut(epoch int32, f func(log commitlog.Resting) error) error {
 	return p.log.AtRest(func(log commitlog.Resting) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if err := p.follows(epoch); err != nil {
 			return err
 		}
-		end := replica.Cut(p.log, p.log.EndOffset(), at)
-		if gap, ok := p.log.Gap(); ok && gap == end {
-			p.logger.Info("the log is copied again from its lost segment on")
-		} else if max(end, p.log.StartOffset()) < p.hw.Load() {
-			p.logger.Warn("records that were committed are cut off: a replica without them was elected")
-		}
-		err := log.TruncateTo(end) // with an error, too, the log may end there
+		err := f(log) // with an error, too, the log may have been cut
 		p.recommit(min(p.hw.Load(), p.log.EndOffset()))
 		p.stateless.Store(p.emptied())
 		return cmp.Or(err, p.indexAborted())

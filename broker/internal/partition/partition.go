@@ -119,7 +119,8 @@ type Partition struct {
 
 	mu        sync.Mutex // orders appends; guards what follows and, with the log, the producers
 	producers *producer.State
-	replicas  replica.Set              // of the present epoch, while this broker leads
+	replicas  replica.Set // of the present epoch, while this broker leads
+	standing  Standing
 	verifying map[author]*Verification // nil until the first
 	queue     queue
 	settling  bool  // somebody answers the waiters that are due
@@ -235,6 +236,18 @@ func (e *MovedError) Error() string {
 
 // Unwrap returns what clients are told.
 func (*MovedError) Unwrap() error { return kerr.NotLeaderForPartition }
+
+// Standing is what a follower has to know of the metadata before it truncates its log.
+type Standing struct {
+	UncleanEpoch int32 // the latest leader epoch whose leader may have lacked committed records; 0 for none
+}
+
+// SetStanding is called before Follow.
+func (p *Partition) SetStanding(s Standing) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.standing = s
+}
 
 // Follow makes this broker a follower of a leader in the given epoch. Whoever waits for an append is
 // answered NOT_LEADER_OR_FOLLOWER: its outcome is the new leader's to tell.

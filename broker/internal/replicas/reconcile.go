@@ -117,6 +117,7 @@ func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p
 		if c != nil {
 			c.resign(index)
 		}
+		p.SetStanding(partition.Standing{UncleanEpoch: state.UncleanEpoch})
 		p.Follow(state.Leader, state.LeaderEpoch)
 		r.o.Followers.Follow(ctx, p.Partition, state.Leader, state.LeaderEpoch)
 		return true
@@ -240,7 +241,11 @@ func (r *Replicas) remove(topic string, index int32, p replica, cause error) {
 	}
 	r.o.Followers.Leave(p.Partition)
 	p.Close(cause)
-	if err := r.o.Dir.Delete(topic, index); err != nil {
+	remove := r.o.Dir.Delete
+	if _, moved := errors.AsType[*partition.MovedError](cause); moved {
+		remove = r.o.Dir.DeleteMoved
+	}
+	if err := remove(topic, index); err != nil {
 		r.o.Logger.Error("delete a partition's folder", slog.String("topic", topic), slog.Int("partition", int(index)), slog.Any("err", err))
 	}
 }

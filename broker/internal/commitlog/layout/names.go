@@ -61,6 +61,10 @@ const (
 	TmpSuffix     = ".tmp"
 )
 
+// AsideSuffix ends the names of files that are set aside at a time, in milliseconds, so that they replace
+// none that were earlier.
+func AsideSuffix(now int64) string { return fmt.Sprintf(".%d%s", now, StraySuffix) }
+
 // firstPrefix is unlike the names of segments, so that no pattern for those takes the note along.
 const firstPrefix = ".weir_first_"
 

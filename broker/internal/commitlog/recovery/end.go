@@ -146,8 +146,8 @@ func (s *Stop) wasWhole(end int64, later []*segment.Segment) (bool, error) {
 func (s *Stop) cutTail(f *segment.Segment, h env.File, before, end int64, aside bool) error {
 	logger := s.Logger.With(slog.Int64("segment", f.Base), slog.Int64("bytes", before-f.Size()), slog.Int64("end", end))
 	if aside {
-		name := f.Prefix + segment.LogSuffix + AsideSuffix(s.Now)
-		if err := f.CopyTail(h, before, name); err != nil {
+		name := f.Prefix + segment.LogSuffix + layout.AsideSuffix(s.Now)
+		if err := f.CopyTail(h, f.Size(), before, name); err != nil {
 			return fmt.Errorf("set damaged batches aside: %w", err)
 		}
 		if err := s.Sync(name); err != nil {
@@ -162,10 +162,6 @@ func (s *Stop) cutTail(f *segment.Segment, h env.File, before, end int64, aside 
 	}
 	return nil
 }
-
-// AsideSuffix ends the names of files that are set aside at a time, in milliseconds, so that they replace
-// none that were earlier.
-func AsideSuffix(now int64) string { return fmt.Sprintf(".%d%s", now, layout.StraySuffix) }
 
 // Walk reads a segment from the last index entry before the offset point to its end, notes what
 // it finds in the indexes and leader epochs, and returns the offset that follows. With verify the

@@ -150,13 +150,12 @@ func (s *Segment) Begins() (bool, error) {
 	return err == nil, err
 }
 
-// CopyTail makes a file of what the segment's has from Size up to an end, and syncs nothing.
-func (s *Segment) CopyTail(h io.ReaderAt, end int64, name string) error {
+// CopyTail makes a file of what the segment's has between two positions, and syncs nothing.
+func (s *Segment) CopyTail(h io.ReaderAt, from, end int64, name string) error {
 	to, err := s.Log.pool.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o640)
 	if err != nil {
 		return err
 	}
-	from := s.size.Load()
 	_, err = io.Copy(io.NewOffsetWriter(to, 0), io.NewSectionReader(h, from, end-from))
 	if err = errors.Join(err, to.Close()); err != nil {
 		return errors.Join(err, s.Log.pool.fs.Remove(name))

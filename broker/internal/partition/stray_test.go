@@ -1,0 +1,194 @@
+package partition_test
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/partition"
+	"github.com/weirstream/weir/broker/internal/replica"
+	"github.com/weirstream/weir/broker/logdir"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// savedIn returns the offsets of the records that weir log dump shows in the -stray files of a directory.
+func savedIn(t *testing.T, disk env.FS, dir string) (offsets []int64) {
+	t.Helper()
+	err := logdir.Dump(disk, dir, logdir.DumpOptions{}, func(e logdir.Entry) error {
+		for o := range int64(10) {
+			if e.Batch != nil && strings.HasSuffix(e.File, "-stray") && e.Batch.BaseOffset+o <= e.Batch.LastOffset {
+				offsets = append(offsets, e.Batch.BaseOffset+o)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(offsets)
+	return slices.Compact(offsets)
+}
+
+func (r *rig) saved() []int64 { return savedIn(r.t.(*testing.T), r.fs, "/data/t-4") }
+
+func span(from, to int64) (offsets []int64) {
+	for o := from; o < to; o++ {
+		offsets = append(offsets, o)
+	}
+	return offsets
+}
+
+// thousand returns a follower in epoch 5 with 1,000 records of epoch 3 in several segments, committed up to an offset.
+func thousand(t *testing.T, high int64) *rig {
+	t.Helper()
+	_, r := pair(t)
+	for offset := int64(0); offset < 1000; offset += 10 {
+		if err := r.p.Copy(5, stamped(batch(10), offset, 3), high, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.sync()
+	return r
+}
+
+func (r *rig) cutAt(end int64) error { return r.p.Cut(5, replica.Tail{Epoch: 3, End: end}) }
+
+func TestCommittedRecordsAreSavedBeforeATruncation(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		high    int64
+		unclean int32
+		cuts    []int64
+		want    []int64
+	}{
+		"an ordinary failover":                {high: 500, cuts: []int64{700, 500}},
+		"the same, after an unclean election": {high: 500, unclean: 3, cuts: []int64{500}},
+		"below the high watermark":            {high: 500, cuts: []int64{490}, want: span(490, 1000)},
+		"everything":                          {high: 500, cuts: []int64{0}, want: span(0, 1000)},
+		"again and again":                     {high: 1000, cuts: []int64{990, 980, 970, 30}, want: span(30, 1000)},
+		"an unclean election":                 {unclean: 4, cuts: []int64{900, 100}, want: span(100, 1000)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := thousand(t, c.high)
+			r.p.SetStanding(partition.Standing{UncleanEpoch: c.unclean})
+			for _, end := range c.cuts {
+				if err := r.cutAt(end); err != nil || r.p.EndOffset() != end {
+					t.Fatalf("cut at %d: the log ends at %d: %v", end, r.p.EndOffset(), err)
+				}
+			}
+			r.reopen()
+			if got := r.saved(); !slices.Equal(got, c.want) {
+				t.Errorf("saved %v, want %v", got, c.want)
+			}
+			if report, err := logdir.Verify(r.fs, "/data/t-4"); err != nil || len(report.Problems) > 0 {
+				t.Error(report.Problems, err)
+			}
+		})
+	}
+}
+
+// TestACrashWithinATruncationLosesNothing: each record is in the log or in a stray file, and the next cut saves too.
+func TestACrashWithinATruncationLosesNothing(t *testing.T) {
+	t.Parallel()
+	for _, end := range []int64{0, 110} {
+		r := thousand(t, 1000)
+		disk := r.fs.(*env.MemFS)
+		var left []*env.MemFS
+		disk.OnOp(func(env.Op) error {
+			for _, policy := range []env.Policy{env.KeepNothing, env.KeepSome} {
+				after, _ := disk.Crash(policy, uint64(len(left)))
+				left = append(left, after)
+			}
+			return nil
+		})
+		if err := r.cutAt(end); err != nil {
+			t.Fatal(err)
+		}
+		for i, disk := range left {
+			next := &rig{t: t, fs: disk, lead: among(1, 0, 1)}
+			next.open("/data")
+			kept := next.p.EndOffset()
+			if all := slices.Compact(slices.Sorted(slices.Values(append(span(0, kept), next.saved()...)))); len(all) != 1000 {
+				t.Fatalf("cut at %d, crash %d: %d records are left", end, i, len(all))
+			}
+			if kept < 1000 && next.p.HighWatermark() != kept {
+				t.Fatalf("cut at %d, crash %d: %+v, want all committed", end, i, next.p.Status())
+			}
+		}
+	}
+}
+
+func TestNothingIsTruncatedThatCannotBeSaved(t *testing.T) {
+	t.Parallel()
+	r := thousand(t, 1000)
+	r.fs.(*env.MemFS).OnOp(func(op env.Op) error {
+		if op.Kind == env.OpWrite && strings.HasSuffix(op.Name, "-stray") {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	for range 2 {
+		if err := r.cutAt(110); !errors.Is(err, commitlog.ErrNoSpace) || r.p.Status().HighWatermark != 1000 {
+			t.Fatalf("%v with %+v", err, r.p.Status())
+		}
+	}
+	if got := r.saved(); len(got) > 0 {
+		t.Error("saved:", got)
+	}
+}
+
+func TestABatchThatIsFetchedAgainIsNotSaved(t *testing.T) {
+	t.Parallel()
+	r := thousand(t, 1000)
+	if err := r.p.Copy(5, stamped(batch(10), 990, 3), 1000, 0); err != nil || r.p.EndOffset() != 990 || len(r.saved()) > 0 {
+		t.Errorf("%v; the log ends at %d, saved are %v", err, r.p.EndOffset(), r.saved())
+	}
+}
+
+// TestRecordsThatTheLeaderHasLostAreSaved when a follower has to continue behind them.
+func TestRecordsThatTheLeaderHasLostAreSaved(t *testing.T) {
+	t.Parallel()
+	for deleted, want := range map[int64][]int64{2000: nil, 900: span(900, 1000)} {
+		r := thousand(t, 1000)
+		if err := r.p.BeginAt(5, partition.Checkpoint{Offset: 2000, Deleted: deleted}); err != nil || !slices.Equal(r.saved(), want) {
+			t.Errorf("deleted up to %d: %v, and saved are %v", deleted, err, r.saved())
+		}
+	}
+}
+
+func TestSavedRecordsStayWhenTheirPartitionMoves(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		cut    int64
+		remove func(d *commitlog.Dir, topic string, partition int32) error
+		want   string
+	}{
+		"moved":                    {990, (*commitlog.Dir).DeleteMoved, fmt.Sprint(span(990, 1000), " in 2 files")},
+		"moved without such files": {1000, (*commitlog.Dir).DeleteMoved, ""},
+		"deleted":                  {990, (*commitlog.Dir).Delete, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := thousand(t, 1000)
+			if err := errors.Join(r.cutAt(c.cut), c.remove(r.dir, "t", 4)); err != nil {
+				t.Fatal(err)
+			}
+			r.close()
+			got := ""
+			entries, _ := r.fs.ReadDir("/data")
+			for _, e := range entries {
+				if dir := filepath.Join("/data", e.Name()); e.IsDir() {
+					files, _ := r.fs.ReadDir(dir)
+					got += fmt.Sprint(savedIn(t, r.fs, dir), " in ", len(files), " files")
+				}
+			}
+			if got != c.want {
+				t.Errorf("left: %q, want %q", got, c.want)
+			}
+		})
+	}
+}
