@@ -24,13 +24,16 @@ func (p *parts) newFollowers() *replication.Followers {
 		NodeID: s.nodeID, Clock: p.node.env.Clock, Logger: p.node.logger, Peers: p.peers, Address: p.addressOf,
 		Epoch: func() int64 { return p.controller.Life() }, MaxWait: s.cluster.fetchWait, MaxBytes: s.cluster.fetchBytes,
 		Replicas: p.otherReplicas,
-		Level: func(node int32) int16 {
-			if b, ok := p.controller.Image().Broker(node); ok {
-				return b.Level
-			}
-			return 0
-		},
+		Level:    p.levelOf,
 	})
+}
+
+// levelOf is the level that a broker has registered with, 0 where it is not registered.
+func (p *parts) levelOf(node int32) int16 {
+	if b, ok := p.controller.Image().Broker(node); ok {
+		return b.Level
+	}
+	return 0
 }
 
 // otherReplicas are the brokers in service that have a partition too, without those of a version that deletes records later.
@@ -63,6 +66,7 @@ func (p *parts) newController(at place) *controller.Controller {
 func (p *parts) copying() peers.Copying {
 	return peers.Copying{
 		Clock: p.node.env.Clock,
+		Level: p.levelOf,
 		Find:  func(id peer.PartitionID) (*partition.Partition, error) { return p.replicas.ByID(id.Topic, id.Index) },
 		Epoch: func(node int32) int64 {
 			if b, ok := p.controller.Image().Broker(node); ok {

@@ -30,6 +30,24 @@ type Keeper interface {
 	LastStable() int64
 	// LastBatches tells of each producer that may write again the newest that the log holds of it.
 	LastBatches() map[int64]ProducerLast
+	// KeepFrom is the offset from which on tombstones and markers stay, because a replica has yet to copy them.
+	KeepFrom() int64
+	// Purge calls swap, which removes tombstones or markers below an offset, unless KeepFrom has become lower. No replica may
+	// begin to copy meanwhile.
+	Purge(upTo int64, swap func())
+}
+
+// PurgedOffset is the offset after the last tombstone or marker that the log lacks because of compaction, or 0.
+func (l *Log) PurgedOffset() int64 { return l.purged.Offset() }
+
+// SetPurgedOffset changes that offset durably: the log is copied from one that lacks them, or has become shorter.
+func (l *Log) SetPurgedOffset(offset int64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.purged.Set(l.dir.env.FS, l.path, offset); err != nil {
+		return err
+	}
+	return l.dir.note("sync purged offset", l.syncDir(l.path))
 }
 
 // ProducerLast is the newest that a log holds of a producer.
@@ -179,19 +197,22 @@ func (d *Dir) compact(ctx context.Context, l *Log, p cleaner.Plan) error {
 	d.points.Lock()
 	cuts := l.cuts
 	d.points.Unlock()
+	keeper := *l.keeper.Load()
+	keepFrom := keeper.KeepFrom()
 	j := &compaction.Job{
 		Plan: p, Segments: segs, Pace: compaction.Pacer{Clock: d.env.Clock, Began: began, Rate: o.BytesPerSecond}, Files: d.files,
 		SegmentBytes: c.SegmentBytes, SegmentIndexBytes: c.SegmentIndexBytes, IndexIntervalBytes: c.IndexIntervalBytes,
 		Offsets: cleaner.NewOffsetMap(o.MapBytes, o.MapLoad, end-p.From, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}),
 		Aborted: func(from int64) []AbortedTxn { return l.AbortedIn(from, math.MaxInt64) },
-		Replace: func(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn) (*segment.Segment, error) {
-			return l.replaceBy(o, old, aborted, cuts)
-		},
-		Judge: l.judgeRewrite,
+		Judge:   l.judgeRewrite,
+	}
+	j.Replace = func(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn) (*segment.Segment, error) {
+		return l.replaceBy(o, old, aborted, cuts, j.Round.Purged())
 	}
 	j.Round = cleaner.New(cleaner.Options{
 		Map: j.Offsets, From: p.From, Now: d.now(), DeleteRetention: c.DeleteRetentionMs, Aborted: l.AbortedIn(p.From, math.MaxInt64),
-		Producers: (*l.keeper.Load()).LastBatches(), Coders: &d.coders, MaxDecompressed: c.MaxDecompressed,
+		Producers: keeper.LastBatches(), Coders: &d.coders, MaxDecompressed: c.MaxDecompressed,
+		Awaited: func(offset int64) bool { return offset >= keepFrom },
 	})
 	err := j.Run(ctx)
 	if err == nil {

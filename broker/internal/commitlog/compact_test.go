@@ -28,6 +28,10 @@ func (s *stable) LastStable() int64 { return s.at.Load() }
 
 func (s *stable) LastBatches() map[int64]ProducerLast { return nil }
 
+func (s *stable) KeepFrom() int64 { return 1 << 60 }
+
+func (s *stable) Purge(_ int64, swap func()) { swap() }
+
 // all is a Keeper that lets everything be compacted.
 func all() *stable {
 	s := &stable{}

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/aborted"
 	"github.com/weirstream/weir/broker/internal/commitlog/epochs"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
+	"github.com/weirstream/weir/broker/internal/commitlog/purged"
 	"github.com/weirstream/weir/broker/internal/commitlog/search"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
@@ -47,6 +48,7 @@ type Log struct {
 	// firstBase is the base of the first segment as the last sync has left it.
 	firstBase atomic.Int64
 	noted     atomic.Int64 // see noteFirst; -1 without a note
+	purged    purged.Mark
 	epochs    epochs.History
 
 	mu       sync.Mutex

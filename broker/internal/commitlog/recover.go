@@ -32,6 +32,7 @@ func (l *Log) recover(entries []fs.DirEntry) error {
 	if err != nil {
 		return err
 	}
+	l.purged.Load(entries)
 	point, start := l.dir.pointsOf(l, len(files.bases) == 0)
 	known, err := l.loadEpochs()
 	if err != nil {

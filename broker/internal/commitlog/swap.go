@@ -13,7 +13,8 @@ import (
 
 // replaceBy finishes a rewritten segment and puts it in the place of the old ones, whose aborted
 // transactions are those given, unless the log was cut since it had been so often. It returns the segment that stands there now.
-func (l *Log) replaceBy(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn, cuts int64) (*segment.Segment, error) {
+// Tombstones or markers below the offset purged go with the old segments.
+func (l *Log) replaceBy(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn, cuts, purged int64) (*segment.Segment, error) {
 	if o.Same() {
 		return old[0], o.Discard()
 	}
@@ -29,7 +30,9 @@ func (l *Log) replaceBy(o *segment.Rewrite, old []*segment.Segment, aborted []Ab
 		return nil, l.dir.fail("sync compacted segment", err)
 	}
 	s := l.adopt(o.Segment)
-	return s, l.swap(o, old, s, aborted, cuts)
+	err = errStale
+	(*l.keeper.Load()).Purge(purged, func() { err = l.swap(o, old, s, aborted, cuts, purged) })
+	return s, err
 }
 
 // cutSince tells whether the log was cut since it had been so often.
@@ -54,7 +57,7 @@ func (l *Log) syncDir(dir string, files ...string) error {
 }
 
 // swap puts s, which is o, in the place of old segments. One that was cut may have been filled up to where it ended before.
-func (l *Log) swap(o *segment.Rewrite, old []*segment.Segment, s *segment.Segment, aborted []AbortedTxn, cuts int64) error {
+func (l *Log) swap(o *segment.Rewrite, old []*segment.Segment, s *segment.Segment, aborted []AbortedTxn, cuts, purged int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {
@@ -64,6 +67,9 @@ func (l *Log) swap(o *segment.Rewrite, old []*segment.Segment, s *segment.Segmen
 	at := slices.Index(segs, old[0])
 	if l.cuts != cuts || at < 0 || at+len(old) >= len(segs) || !slices.Equal(segs[at:at+len(old)], old) || segs[at+len(old)].Base != s.Next() {
 		return errStale
+	}
+	if err := l.purged.Raise(l.dir.env.FS, l.path, purged); err != nil {
+		return l.dir.refuse("compact", err)
 	}
 	l.newFiles = true
 	trash, err := o.Swap(old, func() error { return l.syncDir(l.path) })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -13,7 +14,8 @@ import (
 )
 
 // Followed tells the leader of an epoch how far the log of a follower reaches, a broker in its present life. With parted
-// the two logs part at the returned tail or before it, and the follower has to cut its own.
+// the two logs part at the returned tail or before it, and the follower has to cut its own. With ErrCopyAgain it may do
+// so without saving anything.
 func (p *Partition) Followed(by int32, life int64, epoch int32, tail replica.Tail, synced int64) (at replica.Tail, parted bool, err error) {
 	now := p.env.Clock.Now()
 	p.mu.Lock()
@@ -30,14 +32,34 @@ func (p *Partition) Followed(by int32, life int64, epoch int32, tail replica.Tai
 			at, parted = replica.Tail{Epoch: -1, End: end}, true // a log that was emptied tells no epoch
 		}
 		if err == nil && !parted {
-			err = p.replicas.Fetched(by, life, replica.Progress{End: tail.End, Synced: synced}, now)
-			p.silent.Store(p.replicas.Silent(-1))
-			p.advance()
+			parted, err = p.resume(by, life, replica.Progress{End: tail.End, Synced: synced}, now)
+			if parted {
+				at = replica.Tail{Epoch: -1}
+			}
 		}
 	}
 	p.mu.Unlock()
 	p.settle()
 	return at, parted, err
+}
+
+// resume takes the progress of a follower whose log does not part from the leader's, and reports whether it has to empty that log
+// all the same. The caller holds the mutex.
+func (p *Partition) resume(by int32, life int64, at replica.Progress, now time.Time) (parted bool, err error) {
+	start := p.log.StartOffset()
+	verdict := p.replicas.Resume(by, life, at.End, replica.Source{Start: start, Purged: p.log.PurgedOffset()}, now)
+	err = p.replicas.Fetched(by, life, at, now)
+	p.silent.Store(p.replicas.Silent(-1))
+	p.advance()
+	switch {
+	case err != nil || verdict == replica.Continue:
+		return false, err
+	case verdict == replica.LeaveFirst:
+		return false, kerr.OffsetNotAvailable
+	case p.log.DeletedOffset() < start: // this log has lost records, so the follower saves its own
+		return true, nil
+	}
+	return true, ErrCopyAgain
 }
 
 // Silent tells whether a follower has to say anew how far it is: it was no replica for a moment, and may not have heard of that.

@@ -207,6 +207,7 @@ func (p *Partition) Lead(state metadata.Partition) {
 	} else {
 		p.forgetFailed() // their producers may have gone on under another leader
 		p.log.AssignEpoch(state.LeaderEpoch)
+		p.limitPurged()
 		p.replicas = replica.Lead(p.nodeID, state, p.progress(), p.hw.Load(), p.rules(), now)
 		p.role.Store(packRole(state.LeaderEpoch, true))
 		p.moved = nil

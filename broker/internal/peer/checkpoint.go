@@ -3,7 +3,7 @@ package peer
 // KeyCheckpoint asks a leader for the state with which a follower continues after records that it cannot get.
 const KeyCheckpoint int16 = 1020
 
-// KnowsCheckpoint is the level from which brokers answer KeyCheckpoint.
+// KnowsCheckpoint is the level from which brokers answer KeyCheckpoint, and read CopyPart.Again and CopyPart.Purged.
 const KnowsCheckpoint = 4
 
 // Checkpoint is the request of a follower whose log ends at End. The response is a partition.Checkpoint.

@@ -43,6 +43,10 @@ type CopyPart struct {
 	LeaderEpoch int32
 	Code        int16
 	Parted      bool // the logs part at At, or before it
+	// Again says, with Parted, that the follower is to copy the whole log again. Purged is the leader's purged offset, or 0. Both
+	// are for followers from the level KnowsCheckpoint on.
+	Again  bool
+	Purged int64
 	// At ends, where records follow, at the offset that they were asked for.
 	At                      replica.Tail
 	HighWatermark, LogStart int64
@@ -55,6 +59,8 @@ const (
 	askSize   = 16 + 4 + 4 + 4 + 8 + 8 + 1
 	partSize  = 16 + 4 + 4 + 2 + 1 + 4 + 8 + 8 + 8 + 4
 	partedBit = 1
+	againBit  = 2
+	purgedBit = 4 // Purged follows the flags
 )
 
 // Append appends the request.
@@ -110,7 +116,14 @@ func (p *CopyPart) Append(dst []byte) []byte {
 	if p.Parted {
 		flags |= partedBit
 	}
-	dst = append(dst, flags)
+	if p.Again {
+		flags |= againBit
+	}
+	if p.Purged > 0 {
+		dst = binary.BigEndian.AppendUint64(append(dst, flags|purgedBit), uint64(p.Purged))
+	} else {
+		dst = append(dst, flags)
+	}
 	dst = binary.BigEndian.AppendUint32(dst, uint32(p.At.Epoch))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(p.At.End))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(p.HighWatermark))
@@ -137,7 +150,11 @@ func (a *CopyAnswer) Next() (p CopyPart, records []byte, more bool, err error) {
 	}
 	p.PartitionID, p.LeaderEpoch = PartitionID{a.in.UUID(), a.in.Int32()}, a.in.Int32()
 	p.Code = a.in.Int16()
-	p.Parted = a.in.Int8()&partedBit != 0
+	flags := a.in.Int8()
+	p.Parted, p.Again = flags&partedBit != 0, flags&againBit != 0
+	if flags&purgedBit != 0 {
+		p.Purged = a.in.Int64()
+	}
 	p.At = replica.Tail{Epoch: a.in.Int32(), End: a.in.Int64()}
 	p.HighWatermark, p.LogStart = a.in.Int64(), a.in.Int64()
 	if p.Records = int(a.in.Int32()); p.Records > 0 {

@@ -65,7 +65,10 @@ type follower struct {
 	caughtUp time.Time // when the leader's log last ended where the follower is now
 	next     mark      // that the follower has to reach to have caught up later than that
 	keepsUp  bool
-	counts   bool // the high watermark waits for it
+	counts   bool      // the high watermark waits for it
+	safe     bool      // it has missed no tombstone or marker; see Resume
+	lacks    bool      // it has reported a log without all committed records
+	movedAt  time.Time // when it last made progress, or was in the ISR
 }
 
 // mark is where the leader's log ended at a time.
@@ -241,8 +244,11 @@ func (s *Set) belongs(f *follower, now time.Time, life int64) bool {
 	}
 	behind := now.Sub(f.caughtUp) > s.rules.MaxLag
 	f.keepsUp = live && s.near(f, now) && f.End >= 0
+	if slices.Contains(s.state.ISR, f.id) {
+		f.movedAt = now
+	}
 	switch {
-	case !live || behind:
+	case !live || behind || f.lacks:
 		return false
 	case slices.Contains(s.state.ISR, f.id) || s.faults.joinEarly:
 		return true

@@ -25,6 +25,8 @@ type Copying struct {
 	Find func(id peer.PartitionID) (*partition.Partition, error)
 	// Epoch is that of a broker's present life, 0 where it is not registered.
 	Epoch func(node int32) int64
+	// Level is the metadata.Broker.Level of a broker, 0 where it is not registered.
+	Level func(node int32) int16
 }
 
 // maxFeed bounds what one answer brings of one partition, in bytes, but for a first batch that is larger.
@@ -80,6 +82,7 @@ type feed struct {
 	start  int64 // of the log, as it was told last
 	queued bool
 	parted bool // it has to cut its log first
+	again  bool // all of it, without saving anything
 	at     replica.Tail
 	err    error // why it gets nothing
 }
@@ -94,7 +97,7 @@ func (s *session) handle(body []byte) (route.Response, *route.Pending, error) {
 	s.mu.Lock()
 	s.node = r.Node
 	s.mu.Unlock()
-	a := &copying{session: s, left: max(int(r.MaxBytes), 1)}
+	a := &copying{session: s, left: max(int(r.MaxBytes), 1), level: s.c.Level(r.Node)}
 	if now := s.c.Epoch(r.Node); now != r.Epoch {
 		a.err = kerr.StaleBrokerEpoch
 		return a, nil, nil
@@ -125,6 +128,9 @@ func (s *session) take(ask *peer.CopyAsk) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if f.again = errors.Is(err, partition.ErrCopyAgain); f.again {
+		err = nil
+	}
 	f.epoch, f.at, f.parted, f.err = ask.LeaderEpoch, at, parted, err
 	if ask.Wants {
 		f.next = ask.Tail.End
@@ -240,8 +246,9 @@ func (s *session) end() {
 // copying is one answer.
 type copying struct {
 	session *session
-	left    int  // bytes that it may still bring
-	brings  bool // it has some already
+	left    int   // bytes that it may still bring
+	level   int16 // of the follower
+	brings  bool  // it has some already
 	err     error
 	pending route.Pending
 	timer   env.Timer
@@ -292,6 +299,7 @@ func (a *copying) append(out *wire.Out, f *feed) bool {
 	f.queued = false
 	next, err := f.next, f.err
 	part := peer.CopyPart{PartitionID: f.id, LeaderEpoch: f.epoch, Parted: f.parted, At: f.at, HighWatermark: -1, LogStart: -1, Records: -1}
+	part.Again = f.again
 	if f.parted = false; part.Parted || err != nil {
 		f.next = -1
 	}
@@ -307,6 +315,7 @@ func (a *copying) append(out *wire.Out, f *feed) bool {
 		s.mu.Unlock()
 		return false
 	}
+	a.extend(&part, f)
 	f.told, f.start = part.HighWatermark, part.LogStart
 	if asked && (err != nil || !nothing) {
 		f.next, part.Records, part.At.End = -1, got.Range.Len(), next
@@ -321,6 +330,15 @@ func (a *copying) append(out *wire.Out, f *feed) bool {
 	a.left, a.brings = a.left-part.Records, true
 	out.Splice(got.Range)
 	return true
+}
+
+// extend completes a part with what only later versions read. The caller holds the session's mutex.
+func (a *copying) extend(part *peer.CopyPart, f *feed) {
+	if a.level >= peer.KnowsCheckpoint && f.from != nil {
+		part.Again, part.Purged = part.Again && part.Parted, f.from.PurgedOffset()
+	} else {
+		part.Again = false
+	}
 }
 
 // codeOf is the code of an error that a follower gets. Whatever it does not know makes it come again.

@@ -33,6 +33,7 @@ type leader struct {
 	logs       []*commitlog.Log
 	route      route.Route
 	conn       uint64
+	level      int16           // of the followers
 	live       context.Context // of the connection
 	end        context.CancelFunc
 }
@@ -59,6 +60,7 @@ func newLeader(t *testing.T, partitions int) *leader {
 	l.route = copyRoute(Copying{
 		Clock: e.Clock,
 		Find:  l.find,
+		Level: func(int32) int16 { return l.level },
 		Epoch: func(node int32) int64 { return map[int32]int64{2: 7, 3: 8}[node] },
 	})
 	l.live, l.end = context.WithCancel(t.Context())
@@ -367,6 +369,7 @@ func TestNothingIsLeftOfAConnection(t *testing.T) {
 		s := &session{c: &Copying{Clock: env.RealClock(), Epoch: func(int32) int64 { return 7 }, Find: func(peer.PartitionID) (*partition.Partition, error) {
 			return l.partitions[0], nil
 		}}, feeds: map[peer.PartitionID]*feed{}}
+		s.c.Level = func(int32) int16 { return 0 }
 		s.end()
 		r := request(wants(0))
 		if _, pending, err := s.handle(r.Append(nil)); pending != nil || err != nil {

@@ -12,6 +12,7 @@
 //     finds one there sets the horizon (KIP-534).
 //   - Records of aborted transactions go, and count for nothing. A marker stays until a round has
 //     met no batch of its transaction, and then until its own horizon has passed.
+//   - Tombstones and markers that a replica has yet to copy stay, whatever their horizon.
 //   - The last batch of a producer that may write again stays, empty if need be: it carries the
 //     sequence number.
 //   - Offsets never change, and batches that lose nothing are not touched.
@@ -37,17 +38,19 @@ type Options struct {
 	Map             *OffsetMap
 	From            int64 // the first offset to be indexed
 	Now             int64
-	DeleteRetention int64               // how long tombstones and markers stay
-	Aborted         []layout.AbortedTxn // all that have batches from From on
-	Producers       map[int64]Last      // those that may write again
-	Coders          *record.Coders      // may be nil
-	MaxDecompressed int                 // bytes of one batch
+	DeleteRetention int64                   // how long tombstones and markers stay
+	Awaited         func(offset int64) bool // reports whether a replica has yet to copy an offset; may be nil
+	Aborted         []layout.AbortedTxn     // all that have batches from From on
+	Producers       map[int64]Last          // those that may write again
+	Coders          *record.Coders          // may be nil
+	MaxDecompressed int                     // bytes of one batch
 }
 
 // Round is one compaction of one log. It is not safe for concurrent use.
 type Round struct {
 	options  Options
 	end      int64 // what lies from here on is not indexed
+	purged   int64 // see Purged
 	txns     txns
 	inflated []byte
 	ahead    [64]entry // scratch of the records looked at together
@@ -64,6 +67,14 @@ func New(o Options) *Round {
 
 // End is the offset up to which the round compacts: what follows the last record indexed.
 func (r *Round) End() int64 { return r.end }
+
+// Purged is the offset after the last tombstone or marker that Filter has removed because its time was over, or 0.
+func (r *Round) Purged() int64 { return r.purged }
+
+// expired reports whether the tombstones or the marker of a batch may go.
+func (r *Round) expired(b record.Batch) bool {
+	return b.HasDeleteHorizon() && b.BaseTimestamp() <= r.options.Now && (r.options.Awaited == nil || !r.options.Awaited(b.LastOffset()))
+}
 
 // Index takes the next batch from Options.From on, in offset order. full tells that the map has
 // no room for more: the round ends before the first record without a place. Errors are those of a
@@ -200,7 +211,7 @@ func (r *Round) filterRecords(b record.Batch) (record.Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	expired := b.HasDeleteHorizon() && b.BaseTimestamp() <= r.options.Now
+	expired := r.expired(b)
 	kept := record.Kept{MaxTimestamp: record.NoTimestamp, Horizon: -1}
 	out, whole, seen, tombstones := r.records[:0], true, 0, false
 	w := b.Walk(body)
@@ -241,7 +252,10 @@ func (r *Round) stays(e *entry, expired bool) bool {
 	switch {
 	case e.offset >= r.end:
 		return true
-	case !e.keyed || e.tombstone && expired:
+	case !e.keyed:
+		return false
+	case e.tombstone && expired:
+		r.purged = max(r.purged, e.offset+1)
 		return false
 	}
 	return e.offset >= r.options.Map.Get(e.hash)
@@ -283,7 +297,8 @@ func (r *Round) filterControl(b record.Batch) (record.Batch, error) {
 		return nil, nil
 	case !b.HasDeleteHorizon():
 		return r.withHorizon(b, b[record.HeaderSize:], record.Kept{Count: b.Count(), MaxTimestamp: b.MaxTimestamp()})
-	case b.BaseTimestamp() <= r.options.Now:
+	case r.expired(b):
+		r.purged = max(r.purged, b.NextOffset())
 		return nil, nil
 	}
 	return b, nil

@@ -1,0 +1,69 @@
+package partition
+
+import (
+	"errors"
+	"log/slog"
+	"math"
+
+	"github.com/weirstream/weir/broker/internal/commitlog"
+)
+
+// ErrCopyAgain reports a follower that may have missed tombstones or markers which the leader has removed. See replica.Set.Resume.
+var ErrCopyAgain = errors.New("the follower has to copy the log again")
+
+// KeepFrom is the offset from which on compaction keeps tombstones and markers for followers.
+func (p *Partition) KeepFrom() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.Leading() {
+		return math.MaxInt64
+	}
+	return p.replicas.KeepFrom(p.env.Clock.Now())
+}
+
+// Purge calls swap, which removes tombstones and markers below an offset, unless a follower has begun to wait for one of them.
+func (p *Partition) Purge(upTo int64, swap func()) {
+	if upTo == 0 {
+		swap()
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.Leading() || p.replicas.Purge(upTo, p.env.Clock.Now()) {
+		swap()
+	}
+}
+
+// PurgedOffset is the offset after the last tombstone or marker that compaction has removed, or 0.
+func (p *Partition) PurgedOffset() int64 { return p.log.PurgedOffset() }
+
+// InheritPurged takes the purged offset of a follower's leader, before records are copied. A log that is copied from before that
+// offset lacks the same tombstones and markers, which matters when it leads.
+func (p *Partition) InheritPurged(offset int64) error {
+	if offset <= max(p.log.PurgedOffset(), p.log.EndOffset()) {
+		return nil
+	}
+	return p.log.SetPurgedOffset(offset)
+}
+
+// limitPurged lowers a purged offset beyond the end of a new leader's log, which an unclean election leaves. The records that
+// it appends from now on lack nothing. The caller holds the mutex.
+func (p *Partition) limitPurged() {
+	if end := p.log.EndOffset(); p.log.PurgedOffset() > end {
+		if err := p.log.SetPurgedOffset(end); err != nil {
+			p.logger.Warn("followers may copy the log again without need", slog.Any("err", err))
+		}
+	}
+}
+
+// CopyAgain empties the log of a follower after the leader of an epoch has answered ErrCopyAgain.
+func (p *Partition) CopyAgain(epoch int32) error {
+	return p.cut(epoch, func(log commitlog.Resting) error {
+		p.logger.Warn("the log is copied again: the leader has removed tombstones or markers that this replica may have missed",
+			slog.Int64("end", p.log.EndOffset()))
+		if _, gap := p.log.Gap(); gap { // the leader has not compared what follows the gap with its own log
+			return log.SaveAndTruncateTo(0)
+		}
+		return log.TruncateTo(0)
+	})
+}
