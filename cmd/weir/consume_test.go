@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
 // closing is an output that takes so many writes, and then fails.
@@ -26,8 +28,9 @@ func (c *closing) Write(b []byte) (int, error) {
 
 // TestOnlyWhatWasWrittenIsCommitted, whatever ends the output. A reader that has seen enough is no failure.
 func TestOnlyWhatWasWrittenIsCommitted(t *testing.T) {
+	t.Parallel()
 	addr := shared(t)
-	if code := run(t.Context(), []string{"produce", "ten", "-b", addr}, streams{in: strings.NewReader(strings.Repeat("x\n", 10)), out: t.Output(), err: t.Output()}); code != 0 {
+	if code := cli.Run(t.Context(), []string{"produce", "ten", "-b", addr}, cli.Streams{In: strings.NewReader(strings.Repeat("x\n", 10)), Out: t.Output(), Err: t.Output()}, commands); code != 0 {
 		t.Fatal("produce ends with ", code)
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
@@ -45,7 +48,7 @@ func TestOnlyWhatWasWrittenIsCommitted(t *testing.T) {
 		{"full", errors.New("no space"), 1, "weir: no space\n"},
 	} {
 		var said bytes.Buffer
-		if code := run(t.Context(), []string{"consume", "ten", "-g", test.group, "-b", addr}, streams{out: &closing{3, test.err}, err: &said}); code != test.code || said.String() != test.says {
+		if code := cli.Run(t.Context(), []string{"consume", "ten", "-g", test.group, "-b", addr}, cli.Streams{Out: &closing{3, test.err}, Err: &said}, commands); code != test.code || said.String() != test.says {
 			t.Errorf("%s: exit code %d, and it says %q", test.group, code, said.String())
 		}
 		offsets, err := kadm.NewClient(client).FetchOffsets(t.Context(), test.group)

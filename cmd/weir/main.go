@@ -6,13 +6,26 @@ package main
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/alerts"
+	"github.com/weirstream/weir/cmd/weir/internal/bench"
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/cmd/weir/internal/cluster"
+	"github.com/weirstream/weir/cmd/weir/internal/connect"
+	"github.com/weirstream/weir/cmd/weir/internal/delay"
+	"github.com/weirstream/weir/cmd/weir/internal/dlq"
+	"github.com/weirstream/weir/cmd/weir/internal/group"
+	"github.com/weirstream/weir/cmd/weir/internal/log"
+	"github.com/weirstream/weir/cmd/weir/internal/pages"
+	"github.com/weirstream/weir/cmd/weir/internal/records"
+	"github.com/weirstream/weir/cmd/weir/internal/server"
+	"github.com/weirstream/weir/cmd/weir/internal/topic"
+	"github.com/weirstream/weir/cmd/weir/internal/txn"
 )
 
 func main() {
@@ -22,65 +35,26 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), ends...)
 	defer stop()
-	os.Exit(run(ctx, os.Args[1:], streams{in: os.Stdin, out: os.Stdout, err: os.Stderr}))
+	os.Exit(cli.Run(ctx, os.Args[1:], cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}, commands))
 }
 
-// commands lists every command; each stands in the file of its name.
-func commands(c *cli) []*cobra.Command {
+// commands lists every command; each noun has a package.
+func commands(c *cli.CLI) []*cobra.Command {
 	return []*cobra.Command{
-		serverCommand(c),
-		clusterCommand(c),
-		topicCommand(c),
-		produceCommand(c),
-		consumeCommand(c),
-		groupCommand(c),
-		txnCommand(c),
-		connectCommand(c),
-		dlqCommand(c),
-		alertsCommand(c),
-		delayCommand(c),
-		logCommand(c),
+		server.Command(c),
+		cluster.Command(c),
+		topic.Command(c),
+		records.Produce(c),
+		records.Consume(c),
+		group.Command(c),
+		txn.Command(c),
+		connect.Command(c),
+		dlq.Command(c),
+		alerts.Command(c),
+		delay.Command(c),
+		log.Command(c),
 		versionCommand(c),
-		benchCommand(c),
-		docsCommand(c),
+		bench.Command(c),
+		pages.Command(),
 	}
-}
-
-// run parses args, runs one command and returns its exit code.
-func run(ctx context.Context, args []string, s streams) int {
-	c := &cli{streams: s}
-	root := group("weir", "A Kafka-compatible broker and its tools in one binary", commands(c)...) //nolint:contextcheck // cobra hands ctx to the command that runs
-	root.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-	root.SetHelpCommand(helpCommand())
-	root.SilenceUsage, root.SilenceErrors = true, true
-	root.Version = version()
-	root.SetArgs(args)
-	root.SetIn(s.in)
-	root.SetOut(s.out)
-	root.SetErr(s.err)
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
-	root.PersistentFlags().StringVarP(&c.output, "output", "o", "text", "text for people or json for programs")
-	root.PersistentPreRunE = func(*cobra.Command, []string) error {
-		if c.output != "text" && c.output != "json" {
-			return usagef("-o %s: want text or json", c.output)
-		}
-		return nil
-	}
-	cmd, err := root.ExecuteContextC(ctx)
-	if err == nil {
-		return 0
-	}
-	for line := range strings.SplitSeq(err.Error(), "\n") {
-		s.say("weir: %s\n", line)
-	}
-	var usage usageError
-	if errors.As(err, &usage) || strings.HasPrefix(err.Error(), "required flag") { // cobra's own refusal
-		line := cmd.UseLine()
-		if cmd.HasAvailableSubCommands() {
-			line = cmd.CommandPath() + " COMMAND"
-		}
-		s.say("usage: %s\nmore: %s --help\n", line, cmd.CommandPath())
-		return 2
-	}
-	return 1
 }

@@ -9,12 +9,15 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
 var record = flag.String("record", "", "write the commands of this tree to testdata/released/VERSION.txt")
 
 // TestPromisesStand: scripts go on that use the commands and flags of an earlier version.
 func TestPromisesStand(t *testing.T) {
+	t.Parallel()
 	var now []string
 	var walk func(path string, cmd *cobra.Command)
 	walk = func(path string, cmd *cobra.Command) {
@@ -28,7 +31,7 @@ func TestPromisesStand(t *testing.T) {
 			walk(path, sub)
 		}
 	}
-	for _, cmd := range commands(&cli{}) {
+	for _, cmd := range commands(&cli.CLI{}) {
 		walk("weir", cmd)
 	}
 	const dir = "testdata/released"

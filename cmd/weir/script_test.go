@@ -47,6 +47,7 @@ func TestMain(m *testing.M) {
 //	holds FILE REGEXP        wait until a file has such a text
 //	tree DIR FILE            write names, sizes and hashes of all below DIR
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	addr := shared(t)
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",

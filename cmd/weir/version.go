@@ -2,27 +2,21 @@ package main
 
 import (
 	"runtime"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-func versionCommand(c *cli) *cobra.Command {
+func versionCommand(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Print the version", Args: args(cobra.NoArgs),
+		Use: "version", Short: "Print the version", Args: cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			v := struct {
 				Version string `json:"version"`
 				Go      string `json:"go"`
-			}{version(), runtime.Version()}
-			return c.print(v, []string{"VERSION", "GO"}, [][]string{{v.Version, v.Go}})
+			}{cli.Version(), runtime.Version()}
+			return c.Print(v, []string{"VERSION", "GO"}, [][]string{{v.Version, v.Go}})
 		},
 	}
-}
-
-func version() string {
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		return info.Main.Version
-	}
-	return "devel"
 }

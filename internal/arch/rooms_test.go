@@ -124,25 +124,19 @@ func rooms() map[string]Room {
 			"consumer/internal/flow":     {Pure: true},
 		},
 		map[string]Room{
-			"delay":                    {May: []string{"internal/delay"}},
-			"delay/internal/timeline":  {May: []string{"internal/delay", "statestore"}, Pure: true},
-			"delay/internal/owner":     {May: []string{"delay/internal/timeline", "internal/delay", "internal/kafka", "statestore"}},
-			"delay/service":            {May: []string{"delay/internal/...", "internal/assign", "internal/delay", "internal/delaytopics", "internal/kafka", "internal/member", "internal/ops", "statestore", "statestore/pebble"}},
-			"internal/delaytopics":     {May: []string{"internal/delay"}},
-			"cmd/weir/internal/delays": {May: []string{"delay/service", "internal/delay", "internal/delaytopics", "internal/kafka"}},
-			"examples/delay-queue":     {May: []string{"delay", "delay/service", "internal/testcluster"}},
+			"delay":                   {May: []string{"internal/delay"}},
+			"delay/internal/timeline": {May: []string{"internal/delay", "statestore"}, Pure: true},
+			"delay/internal/owner":    {May: []string{"delay/internal/timeline", "internal/delay", "internal/kafka", "statestore"}},
+			"delay/service":           {May: []string{"delay/internal/...", "internal/assign", "internal/delay", "internal/delaytopics", "internal/kafka", "internal/member", "internal/ops", "statestore", "statestore/pebble"}},
+			"internal/delaytopics":    {May: []string{"internal/delay"}},
+			"examples/delay-queue":    {May: []string{"delay", "delay/service", "internal/testcluster"}},
 		},
 		map[string]Room{
-			"deadletter":                 {May: []string{"deadletter/internal/...", "internal/kafka", "internal/ops"}},
-			"deadletter/internal/desk":   {May: []string{"deadletter/internal/index", "internal/kafka"}},
-			"deadletter/internal/index":  {May: []string{"internal/deadletter"}, Pure: true},
-			"deadletter/internal/rest":   {May: []string{"deadletter/internal/desk", "deadletter/internal/index"}},
-			"cmd/weir/internal/alerts":   {},
-			"cmd/weir/internal/clusters": {},
-			"cmd/weir/internal/trial":    {},
-			"cmd/weir/internal/pages":    {May: []string{"broker", "internal/config"}},
-			"cmd/weir/internal/dlq":      {May: []string{"deadletter"}},
-			"examples/dlq":               {May: []string{"consumer", "deadletter", "internal/testcluster"}},
+			"deadletter":                {May: []string{"deadletter/internal/...", "internal/kafka", "internal/ops"}},
+			"deadletter/internal/desk":  {May: []string{"deadletter/internal/index", "internal/kafka"}},
+			"deadletter/internal/index": {May: []string{"internal/deadletter"}, Pure: true},
+			"deadletter/internal/rest":  {May: []string{"deadletter/internal/desk", "deadletter/internal/index"}},
+			"examples/dlq":              {May: []string{"consumer", "deadletter", "internal/testcluster"}},
 		},
 		map[string]Room{
 			"bench":              {May: []string{"bench/...", "streams", "streams/serde"}},
@@ -151,7 +145,6 @@ func rooms() map[string]Room {
 			"bench/disk":         {},
 			"bench/drop":         {},
 			"bench/process":      {},
-			"cmd/weir":           {May: []string{"internal/kafka", "bench", "bench/process", "broker", "connect", "deadletter", "cmd/weir/internal/...", "broker/logdir", "broker/nullbroker", "streams", "statestore/..."}},
 			"examples/consumer":  {May: []string{"consumer"}},
 			"examples/connector": {May: []string{"connect", "connect/convert", "connect/plugin"}},
 			"examples/goka":      {May: []string{"internal/testcluster", "broker", "streams/...", "statestore/..."}},
@@ -160,7 +153,31 @@ func rooms() map[string]Room {
 			"examples/wordcount": {May: []string{"broker", "streams", "streams/serde"}},
 			"docs":               {},
 		},
+		commandRooms(),
 	)
+}
+
+// commandRooms are the packages of the binary.
+func commandRooms() map[string]Room {
+	const c = "cmd/weir/internal/"
+	return map[string]Room{
+		"cmd/weir":         {May: []string{c + "...", "broker"}},
+		c + "alerts":       {May: []string{c + "cli"}},
+		c + "bench":        {May: []string{"bench", "bench/process", "broker/nullbroker", c + "cli"}},
+		c + "cli":          {May: []string{"internal/kafka"}},
+		c + "cluster":      {May: []string{c + "cli", c + "localcluster"}},
+		c + "connect":      {May: []string{c + "cli", "connect"}},
+		c + "delay":        {May: []string{c + "cli", "delay/service", "internal/delay", "internal/delaytopics", "internal/kafka"}},
+		c + "dlq":          {May: []string{c + "cli", "deadletter"}},
+		c + "group":        {May: []string{c + "cli"}},
+		c + "localcluster": {},
+		c + "log":          {May: []string{"broker/logdir", c + "cli"}},
+		c + "pages":        {May: []string{"broker", c + "cli"}},
+		c + "records":      {May: []string{c + "cli"}},
+		c + "server":       {May: []string{"broker", c + "cli", c + "connect", c + "delay", c + "dlq"}},
+		c + "topic":        {May: []string{c + "cli"}},
+		c + "txn":          {May: []string{c + "cli"}},
+	}
 }
 
 // apiRooms are what an API handler may ask.

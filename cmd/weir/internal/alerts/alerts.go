@@ -6,6 +6,8 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
 //go:embed rules.yml
@@ -14,18 +16,18 @@ var rules string
 //go:embed dashboard.json
 var dashboard string
 
-// Command prints them to what out returns.
-func Command(out func() io.Writer) *cobra.Command {
+// Command returns weir alerts.
+func Command(c *cli.CLI) *cobra.Command {
 	var board bool
 	cmd := &cobra.Command{
-		Use: "alerts", Short: "Print alert rules for Prometheus, or a dashboard for Grafana",
+		Use: "alerts", Short: "Print alert rules for Prometheus, or a dashboard for Grafana", Args: cli.Args(cobra.NoArgs),
 		Example: "  weir alerts >weir.rules.yml\n  weir alerts --dashboard >weir.json",
 		RunE: func(*cobra.Command, []string) error {
 			text := rules
 			if board {
 				text = dashboard
 			}
-			_, err := io.WriteString(out(), text)
+			_, err := io.WriteString(c.Out, text)
 			return err
 		},
 	}

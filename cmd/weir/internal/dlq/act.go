@@ -15,6 +15,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
 type editFlags struct {
@@ -25,11 +27,11 @@ type editFlags struct {
 func edit(d *letters) *cobra.Command {
 	var f editFlags
 	cmd := &cobra.Command{
-		Use: "edit LETTER", Short: "Mend the record of a dead letter: its value, key or headers", Args: d.exactly(1, "the name of a letter"),
+		Use: "edit LETTER", Short: "Mend the record of a dead letter: its value, key or headers", Args: exactly(1, "the name of a letter"),
 		Long:    "Writes a letter anew with another record, and prints its name. The letter that was there stays\nin its topic as it came, out of the way.",
 		Example: "  weir dlq edit dlq.billing/0/17 --value '{\"price\": 4.50}'\n  weir dlq edit dlq.billing/0/17 --value-file order.json --header currency=EUR",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if err := d.oneOf(cmd, "value", "value-file"); err != nil {
+			if err := oneOf(cmd, "value", "value-file"); err != nil {
 				return err
 			}
 			change := map[string]any{}
@@ -59,7 +61,7 @@ func edit(d *letters) *cobra.Command {
 				change["headers"] = headers
 			}
 			if len(change) == 0 {
-				return d.sh.Usage("nothing to change; see --help")
+				return cli.Usagef("nothing to change; see --help")
 			}
 			var mended struct {
 				Letter string `json:"letter"`
@@ -67,10 +69,10 @@ func edit(d *letters) *cobra.Command {
 			if err := d.ask(cmd.Context(), http.MethodPost, "/api/letters/"+names[0], nil, change, &mended); err != nil {
 				return err
 			}
-			if !d.sh.JSON() {
-				d.sh.Say("mended; send it with: %s dlq replay %s\n", os.Args[0], mended.Letter)
+			if !d.cli.JSON() {
+				d.cli.Say("mended; send it with: %s dlq replay %s\n", os.Args[0], mended.Letter)
 			}
-			return d.sh.Tell(mended, mended.Letter)
+			return d.cli.Tell(mended, mended.Letter)
 		},
 	}
 	cmd.Flags().StringVar(&f.key, "key", "", "the new key")
@@ -84,7 +86,7 @@ func edit(d *letters) *cobra.Command {
 // contents reads a file, or standard input.
 func (d *letters) contents(file string) ([]byte, error) {
 	if file == "-" {
-		return io.ReadAll(d.sh.In())
+		return io.ReadAll(d.cli.In)
 	}
 	return os.ReadFile(filepath.Clean(file))
 }
@@ -108,7 +110,7 @@ func (d *letters) headers(ctx context.Context, name string, f *editFlags) ([]hea
 	for _, pair := range f.set {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || key == "" {
-			return nil, d.sh.Usage("--header %s: want name=value", pair)
+			return nil, cli.Usagef("--header %s: want name=value", pair)
 		}
 		text, err := json.Marshal(value)
 		if err != nil {
@@ -160,14 +162,14 @@ func replay(d *letters) *cobra.Command {
 			"or killed goes on when it is started again, and no record is sent twice. One that came back too\noften stays in quarantine.",
 		Example: "  weir dlq replay dlq.billing --kind 3f2a --dry-run\n  weir dlq replay dlq.billing --kind 3f2a --rate 100\n  weir dlq replay dlq.billing/0/17",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if err := d.oneOf(cmd, "to-origin", "to-group", "to-topic"); err != nil {
+			if err := oneOf(cmd, "to-origin", "to-group", "to-topic"); err != nil {
 				return err
 			}
 			f.name(names)
-			if err := f.some(d.sh); err != nil {
+			if err := f.some(); err != nil {
 				return err
 			}
-			filter, err := f.filter(d.sh)
+			filter, err := f.filter()
 			if err != nil {
 				return err
 			}
@@ -204,11 +206,11 @@ func (d *letters) plan(ctx context.Context, request any) error {
 	for _, t := range p.seen.Targets {
 		rows = append(rows, []string{t.Topic, fmt.Sprint(t.Letters), strings.Join(t.Readers, ","), strings.Join(t.Others, ",")})
 	}
-	if err := d.sh.Print(p.text, []string{"TO", "LETTERS", "READ BY", "OF THESE WITHOUT A FAILURE"}, rows); err != nil {
+	if err := d.cli.Print(p.text, []string{"TO", "LETTERS", "READ BY", "OF THESE WITHOUT A FAILURE"}, rows); err != nil {
 		return err
 	}
-	if !d.sh.JSON() {
-		d.sh.Say("%s would be sent, %d in quarantine would stay\n", several(p.seen.Letters, "letter", "letters"), p.seen.Quarantined)
+	if !d.cli.JSON() {
+		d.cli.Say("%s would be sent, %d in quarantine would stay\n", several(p.seen.Letters, "letter", "letters"), p.seen.Quarantined)
 	}
 	return nil
 }
@@ -231,16 +233,16 @@ func (d *letters) replay(ctx context.Context, request any) error {
 		}
 		if p.seen.State == "running" && p.seen.Sent != told {
 			told = p.seen.Sent
-			d.sh.Say("%d of %d sent\n", told, p.seen.Plan.Letters)
+			d.cli.Say("%d of %d sent\n", told, p.seen.Plan.Letters)
 		}
 	}
 	s := &p.seen
-	if err := d.sh.Print(p.text, []string{"SENT", "CHANGED BY OTHERS", "REFUSED", "IN QUARANTINE"},
+	if err := d.cli.Print(p.text, []string{"SENT", "CHANGED BY OTHERS", "REFUSED", "IN QUARANTINE"},
 		[][]string{{fmt.Sprint(s.Sent), fmt.Sprint(s.Late), fmt.Sprint(s.Refused), fmt.Sprint(s.Plan.Quarantined)}}); err != nil {
 		return err
 	}
 	for _, r := range s.Refusals {
-		d.sh.Say("%s is not taken: %s\n", strconv.Quote(r.Letter), strconv.Quote(r.Error))
+		d.cli.Say("%s is not taken: %s\n", strconv.Quote(r.Letter), strconv.Quote(r.Error))
 	}
 	switch {
 	case s.State == "stopped":
@@ -260,7 +262,7 @@ func resolve(d *letters) *cobra.Command {
 		Use: "resolve [TOPIC|LETTER...]", Short: "Mark dead letters as resolved, without sending them",
 		Example: "  weir dlq resolve dlq.billing --kind 3f2a\n  weir dlq resolve dlq.billing/0/17 --reopen",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if err := d.oneOf(cmd, "reopen", "quarantine"); err != nil {
+			if err := oneOf(cmd, "reopen", "quarantine"); err != nil {
 				return err
 			}
 			state := "resolved"
@@ -311,10 +313,10 @@ func purge(d *letters) *cobra.Command {
 // change asks for a change of the chosen letters, and says what it did.
 func (d *letters) change(ctx context.Context, f *choice, names []string, path string, request map[string]any, did func(json.RawMessage) string) error {
 	f.name(names)
-	if err := f.some(d.sh); err != nil {
+	if err := f.some(); err != nil {
 		return err
 	}
-	filter, err := f.filter(d.sh)
+	filter, err := f.filter()
 	if err != nil {
 		return err
 	}
@@ -327,5 +329,5 @@ func (d *letters) change(ctx context.Context, f *choice, names []string, path st
 	if err := d.ask(ctx, http.MethodPost, path, nil, request, &done); err != nil {
 		return err
 	}
-	return d.sh.Tell(done, did(done))
+	return d.cli.Tell(done, did(done))
 }

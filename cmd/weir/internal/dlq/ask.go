@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
 // letterRow is what lists say of a letter.
@@ -116,7 +118,7 @@ func topics(d *letters) *cobra.Command {
 					fmt.Sprint(t.Kinds), stamp(t.Oldest), strings.Join(t.Writers, ","),
 				})
 			}
-			return d.sh.Print(all.text, []string{"TOPIC", "OPEN", "QUARANTINED", "REPLAYED", "RESOLVED", "KINDS", "OLDEST OPEN", "WRITTEN BY"}, rows)
+			return d.cli.Print(all.text, []string{"TOPIC", "OPEN", "QUARANTINED", "REPLAYED", "RESOLVED", "KINDS", "OLDEST OPEN", "WRITTEN BY"}, rows)
 		},
 	}
 }
@@ -127,7 +129,7 @@ func (d *letters) choose(ctx context.Context, f *choice) (url.Values, error) {
 	if err := d.open(ctx, f.read()); err != nil {
 		return nil, err
 	}
-	q, err := f.query(d.sh)
+	q, err := f.query()
 	if err != nil {
 		d.close()
 	}
@@ -153,11 +155,11 @@ func (d *letters) listing(ctx context.Context, f *choice, limit int) error {
 	for i := range all.seen.Letters {
 		rows = append(rows, all.seen.Letters[i].cells())
 	}
-	if err := d.sh.Print(all.text, letterHeader(), rows); err != nil {
+	if err := d.cli.Print(all.text, letterHeader(), rows); err != nil {
 		return err
 	}
-	if n := len(all.seen.Letters); !d.sh.JSON() && n < all.seen.Total {
-		d.sh.Say("%d of %d letters; --limit shows more\n", n, all.seen.Total)
+	if n := len(all.seen.Letters); !d.cli.JSON() && n < all.seen.Total {
+		d.cli.Say("%d of %d letters; --limit shows more\n", n, all.seen.Total)
 	}
 	return nil
 }
@@ -181,7 +183,7 @@ func search(d *letters) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "search TEXT [TOPIC...]", Short: "Find dead letters by a text in key, value, headers or message", Args: func(_ *cobra.Command, given []string) error {
 			if len(given) == 0 {
-				return d.sh.Usage("want a text to search for")
+				return cli.Usagef("want a text to search for")
 			}
 			return nil
 		},
@@ -230,10 +232,10 @@ func groups(d *letters) *cobra.Command {
 					g.Fingerprint, fmt.Sprint(g.Letters), fmt.Sprint(g.Quarantined), stamp(g.Last), strings.Join(g.Components, ","), short(firstLine(g.Message), 80),
 				})
 			}
-			if !d.sh.JSON() {
-				d.sh.Say("%s, %s\n", several(all.seen.Kinds, "kind of failure", "kinds of failure"), several(all.seen.Letters, "letter", "letters"))
+			if !d.cli.JSON() {
+				d.cli.Say("%s, %s\n", several(all.seen.Kinds, "kind of failure", "kinds of failure"), several(all.seen.Letters, "letter", "letters"))
 			}
-			return d.sh.Print(all.text, []string{"KIND", "LETTERS", "QUARANTINED", "LAST", "WHERE", "WHY"}, rows)
+			return d.cli.Print(all.text, []string{"KIND", "LETTERS", "QUARANTINED", "LAST", "WHERE", "WHY"}, rows)
 		},
 	}
 	f.flags(cmd)
@@ -269,7 +271,7 @@ type wholeLetter struct {
 
 func show(d *letters) *cobra.Command {
 	return &cobra.Command{
-		Use: "show LETTER", Short: "Show a dead letter: its record, and why it failed", Args: d.exactly(1, "the name of a letter"),
+		Use: "show LETTER", Short: "Show a dead letter: its record, and why it failed", Args: exactly(1, "the name of a letter"),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			f := choice{letters: names}
 			if err := d.open(cmd.Context(), f.read()); err != nil {
@@ -280,7 +282,7 @@ func show(d *letters) *cobra.Command {
 			if err := d.ask(cmd.Context(), http.MethodGet, "/api/letters/"+names[0], nil, nil, &l); err != nil {
 				return err
 			}
-			return d.sh.Print(l.text, []string{"WHAT", ""}, l.seen.rows())
+			return d.cli.Print(l.text, []string{"WHAT", ""}, l.seen.rows())
 		},
 	}
 }
@@ -330,7 +332,7 @@ func export(d *letters) *cobra.Command {
 				return err
 			}
 			defer func() { _ = lines.Close() }()
-			return copyLetters(d.sh.Out(), lines)
+			return copyLetters(d.cli.Out, lines)
 		},
 	}
 	f.flags(cmd)
@@ -393,8 +395,8 @@ func (d *letters) watch(ctx context.Context, q url.Values) error {
 	if err := d.ask(ctx, http.MethodGet, "/api/letters", q, nil, &news); err != nil {
 		return err
 	}
-	if !d.sh.JSON() {
-		d.sh.Say("waiting for letters; Ctrl-C ends\n")
+	if !d.cli.JSON() {
+		d.cli.Say("waiting for letters; Ctrl-C ends\n")
 	}
 	q.Set("limit", "10000")
 	tick := time.NewTicker(time.Second)
@@ -411,7 +413,7 @@ func (d *letters) watch(ctx context.Context, q url.Values) error {
 			return err
 		}
 		for i := len(news.Letters) - 1; i >= 0; i-- {
-			if err := d.sh.Tell(news.Letters[i].text, strings.Join(news.Letters[i].seen.cells(), "  ")); err != nil {
+			if err := d.cli.Tell(news.Letters[i].text, strings.Join(news.Letters[i].seen.cells(), "  ")); err != nil {
 				return err
 			}
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
 // choice is which letters a command is about.
@@ -59,15 +61,15 @@ func (f *choice) read() []string {
 }
 
 // some refuses to change all letters by accident.
-func (f *choice) some(sh Shell) error {
+func (f *choice) some() error {
 	if f.all == (len(f.topics)+len(f.letters) > 0) {
-		return sh.Usage("name topics or letters, or take all letters with --all")
+		return cli.Usagef("name topics or letters, or take all letters with --all")
 	}
 	return nil
 }
 
 // moment reads a point of time: how long ago, or a date.
-func moment(sh Shell, flag, text string) (int64, error) {
+func moment(flag, text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
@@ -76,19 +78,19 @@ func moment(sh Shell, flag, text string) (int64, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return 0, sh.Usage("%s %s: want a time ago such as 24h, or a date such as 2026-01-02T15:04:05Z", flag, text)
+		return 0, cli.Usagef("%s %s: want a time ago such as 24h, or a date such as 2026-01-02T15:04:05Z", flag, text)
 	}
 	return at.UnixMilli(), nil
 }
 
 // query is the choice for questions.
-func (f *choice) query(sh Shell) (url.Values, error) {
+func (f *choice) query() (url.Values, error) {
 	q := url.Values{"topic": f.topics, "letter": f.letters, "state": f.states}
-	since, err := moment(sh, "--since", f.since)
+	since, err := moment("--since", f.since)
 	if err != nil {
 		return nil, err
 	}
-	until, err := moment(sh, "--until", f.until)
+	until, err := moment("--until", f.until)
 	if err != nil {
 		return nil, err
 	}
@@ -106,12 +108,12 @@ func (f *choice) query(sh Shell) (url.Values, error) {
 }
 
 // filter is the choice for changes.
-func (f *choice) filter(sh Shell) (map[string]any, error) {
-	since, err := moment(sh, "--since", f.since)
+func (f *choice) filter() (map[string]any, error) {
+	since, err := moment("--since", f.since)
 	if err != nil {
 		return nil, err
 	}
-	until, err := moment(sh, "--until", f.until)
+	until, err := moment("--until", f.until)
 	if err != nil {
 		return nil, err
 	}

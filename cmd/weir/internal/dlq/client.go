@@ -11,12 +11,13 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/deadletter"
 )
 
 // letters asks the API of the dead letters: that of a server, or one in this process.
 type letters struct {
-	sh  Shell
+	cli *cli.CLI
 	url string
 
 	client http.Client
@@ -30,14 +31,14 @@ func (d *letters) open(ctx context.Context, topics []string) error {
 		d.url = strings.TrimSuffix(d.url, "/")
 		return nil
 	}
-	if err := d.sh.Reach(ctx); err != nil {
+	if err := d.cli.Reach(ctx); err != nil {
 		return err
 	}
-	properties, err := d.sh.Properties()
+	properties, err := d.cli.Properties()
 	if err != nil {
 		return err
 	}
-	log, err := d.sh.Logger("error")
+	log, err := d.cli.Logger("error")
 	if err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func (d *letters) request(ctx context.Context, method, path string, query url.Va
 	}
 	req, err := http.NewRequestWithContext(ctx, method, d.url+path, bytes.NewReader(text))
 	if err != nil {
-		return nil, d.sh.Usage("--url %s: want http://host:port", d.url)
+		return nil, cli.Usagef("--url %s: want http://host:port", d.url)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := d.client.Do(req)

@@ -1,0 +1,352 @@
+package connect
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+)
+
+// connectorStatus is what a worker says of a connector.
+type connectorStatus struct {
+	Name      string `json:"name"`
+	Type      string `json:"type"`
+	Connector struct {
+		State  string `json:"state"`
+		Worker string `json:"worker_id"`
+		Trace  string `json:"trace,omitempty"`
+	} `json:"connector"`
+	Tasks []struct {
+		ID     int    `json:"id"`
+		State  string `json:"state"`
+		Worker string `json:"worker_id"`
+		Trace  string `json:"trace,omitempty"`
+
+		Progress *taskProgress `json:"progress,omitempty"`
+		Backlog  *taskBacklog  `json:"backlog,omitempty"`
+	} `json:"tasks"`
+}
+
+// taskBacklog is what a system keeps for a task. Only Weir's workers tell it.
+type taskBacklog struct {
+	Bytes int64  `json:"bytes"`
+	Note  string `json:"note,omitempty"`
+}
+
+func (b *taskBacklog) String() string {
+	if b == nil {
+		return ""
+	}
+	return cmp.Or(b.Note, fmt.Sprintf("%.1f MiB of the system's log wait", float64(b.Bytes)/(1<<20)))
+}
+
+// taskProgress is how far a task is with a long piece of work. Only Weir's workers tell it.
+type taskProgress struct {
+	What  string `json:"what"`
+	Done  int64  `json:"done"`
+	Total int64  `json:"total,omitempty"` // 0 if it is not known
+}
+
+func (p *taskProgress) String() string {
+	if p == nil {
+		return ""
+	}
+	if p.Total == 0 {
+		return fmt.Sprintf("%s: %d", p.What, p.Done)
+	}
+	return fmt.Sprintf("%s: %d of %d, %d %%", p.What, p.Done, p.Total, 100*p.Done/p.Total)
+}
+
+func (s *connectorStatus) running() string {
+	n := 0
+	for _, t := range s.Tasks {
+		if t.State == "RUNNING" {
+			n++
+		}
+	}
+	return fmt.Sprintf("%d/%d", n, len(s.Tasks))
+}
+
+func connectList(c *commands) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List connectors and their states", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all := map[string]struct {
+				Status connectorStatus `json:"status"`
+			}{}
+			if err := c.ask(cmd.Context(), http.MethodGet, "/connectors?expand=status", nil, &all); err != nil {
+				return err
+			}
+			list, rows := []connectorStatus{}, [][]string{}
+			for _, x := range all {
+				list = append(list, x.Status)
+			}
+			slices.SortFunc(list, func(a, b connectorStatus) int { return strings.Compare(a.Name, b.Name) })
+			for i := range list {
+				rows = append(rows, []string{list[i].Name, list[i].Type, list[i].Connector.State, list[i].running()})
+			}
+			return c.Print(list, []string{"NAME", "TYPE", "STATE", "TASKS RUNNING"}, rows)
+		},
+	}
+}
+
+func connectShow(c *commands) *cobra.Command {
+	return &cobra.Command{
+		Use: "show NAME", Short: "Show a connector, its tasks and their errors", Args: connectorArgs(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			var shown struct {
+				Config map[string]string `json:"config"`
+				Status connectorStatus   `json:"status"`
+			}
+			if err := c.ask(cmd.Context(), http.MethodGet, connectorPath(names[0], "/config"), nil, &shown.Config); err != nil {
+				return err
+			}
+			if err := c.ask(cmd.Context(), http.MethodGet, connectorPath(names[0], "/status"), nil, &shown.Status); err != nil {
+				return err
+			}
+			rows := [][]string{{"connector", shown.Status.Connector.State, shown.Status.Connector.Worker, firstLine(shown.Status.Connector.Trace)}}
+			for _, t := range shown.Status.Tasks {
+				rows = append(rows, []string{fmt.Sprint("task ", t.ID), t.State, t.Worker, cmp.Or(firstLine(t.Trace), t.Progress.String(), t.Backlog.String())})
+			}
+			return c.Print(shown, []string{"WHAT", "STATE", "WORKER", "DETAILS"}, rows)
+		},
+	}
+}
+
+func firstLine(text string) string {
+	line, _, _ := strings.Cut(text, "\n")
+	return line
+}
+
+func connectCreate(c *commands) *cobra.Command {
+	return &cobra.Command{
+		Use: "create FILE...", Short: "Create connectors from files, or change them", Args: cli.Args(cobra.MinimumNArgs(1)),
+		Long: "Creates connectors from JSON or properties files in the form of Kafka Connect. An existing\nconnector gets the configuration of its file.",
+		RunE: func(cmd *cobra.Command, files []string) error {
+			for _, file := range files {
+				name, values, err := readConnector(file)
+				if err != nil {
+					return err
+				}
+				if err := c.ask(cmd.Context(), http.MethodPut, connectorPath(name, "/config"), values, nil); err != nil {
+					return err
+				}
+				at := ""
+				if c.worker != standardWorker {
+					at = " --url " + c.worker
+				}
+				c.Say("%s is configured; see it with: %s connect show %s%s\n", name, os.Args[0], name, at)
+			}
+			return nil
+		},
+	}
+}
+
+// connectState is a command that asks for another state.
+func connectState(c *commands, verb, short, method string) *cobra.Command {
+	return &cobra.Command{
+		Use: verb + " NAME...", Short: short, Args: connectorArgs(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			for _, name := range names {
+				if err := c.ask(cmd.Context(), method, connectorPath(name, "/"+verb), nil, nil); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+}
+
+func connectRestart(c *commands) *cobra.Command {
+	var onlyFailed bool
+	cmd := &cobra.Command{
+		Use: "restart NAME...", Short: "Restart connectors and their tasks", Args: connectorArgs(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			for _, name := range names {
+				if err := c.ask(cmd.Context(), http.MethodPost, connectorPath(name, fmt.Sprintf("/restart?includeTasks=true&onlyFailed=%v", onlyFailed)), nil, nil); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().BoolVar(&onlyFailed, "only-failed", false, "restart only the tasks that have failed")
+	return cmd
+}
+
+func connectDelete(c *commands) *cobra.Command {
+	var cleanup bool
+	cmd := &cobra.Command{
+		Use: "delete NAME...", Short: "Delete connectors; their offsets stay", Args: connectorArgs(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			for _, name := range names {
+				if err := c.ask(cmd.Context(), http.MethodDelete, connectorPath(name, fmt.Sprintf("?cleanup=%v", cleanup)), nil, nil); err != nil {
+					return err
+				}
+				if !cleanup {
+					c.Say("%s is deleted; its offsets stay, so that one with the same name goes on there. --cleanup removes them too\n", name)
+				}
+			}
+			return nil
+		},
+	}
+	cmd.Flags().BoolVar(&cleanup, "cleanup", false, "remove its offsets too, and what it made for itself in the database: tables, a replication slot")
+	return cmd
+}
+
+func connectOffsets(c *commands) *cobra.Command {
+	var reset bool
+	var set string
+	cmd := &cobra.Command{
+		Use: "offsets NAME", Short: "Show or change the offsets of a connector", Args: connectorArgs(cobra.ExactArgs(1)),
+		Example: "  weir connect offsets my-source\n  weir connect offsets my-source --reset\n" +
+			`  weir connect offsets my-source --set '{"offsets":[{"partition":{"filename":"a.log"},"offset":{"position":0}}]}'`,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			path := connectorPath(names[0], "/offsets")
+			if reset || set != "" {
+				method, body := http.MethodDelete, any(nil)
+				if set != "" {
+					method, body = http.MethodPatch, json.RawMessage(set)
+					if !json.Valid([]byte(set)) {
+						return cli.Usagef("--set: want JSON as weir connect offsets NAME -o json prints it")
+					}
+				}
+				var said struct {
+					Message string `json:"message"`
+				}
+				err := c.ask(cmd.Context(), method, path, body, &said)
+				if err == nil {
+					c.Say("%s\n", said.Message)
+				}
+				return err
+			}
+			var shown struct {
+				Offsets []struct {
+					Partition json.RawMessage `json:"partition"`
+					Offset    json.RawMessage `json:"offset"`
+				} `json:"offsets"`
+			}
+			if err := c.ask(cmd.Context(), http.MethodGet, path, nil, &shown); err != nil {
+				return err
+			}
+			rows := [][]string{}
+			for _, o := range shown.Offsets {
+				rows = append(rows, []string{string(o.Partition), string(o.Offset)})
+			}
+			return c.Print(shown, []string{"PARTITION", "OFFSET"}, rows)
+		},
+	}
+	cmd.Flags().BoolVar(&reset, "reset", false, "delete the offsets, so that it begins anew; the connector must be stopped")
+	cmd.Flags().StringVar(&set, "set", "", "new offsets as JSON; the connector must be stopped")
+	cmd.MarkFlagsMutuallyExclusive("reset", "set")
+	return cmd
+}
+
+func connectPlugins(c *commands) *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{
+		Use: "plugins [CLASS]", Short: "List the connectors that a worker can run, or the keys of one", Args: cli.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, class []string) error {
+			if len(class) == 0 {
+				var list []struct {
+					Class   string `json:"class"`
+					Type    string `json:"type"`
+					Version string `json:"version"`
+				}
+				if err := c.ask(cmd.Context(), http.MethodGet, fmt.Sprintf("/connector-plugins?connectorsOnly=%v", !all), nil, &list); err != nil {
+					return err
+				}
+				rows := [][]string{}
+				for _, p := range list {
+					rows = append(rows, []string{p.Class, p.Type, p.Version})
+				}
+				return c.Print(list, []string{"CLASS", "TYPE", "VERSION"}, rows)
+			}
+			var keys []struct {
+				Name     string  `json:"name"`
+				Type     string  `json:"type"`
+				Required bool    `json:"required"`
+				Default  *string `json:"default_value"`
+				Doc      string  `json:"documentation"`
+			}
+			if err := c.ask(cmd.Context(), http.MethodGet, "/connector-plugins/"+class[0]+"/config", nil, &keys); err != nil {
+				return err
+			}
+			rows := [][]string{}
+			for _, k := range keys {
+				value := "-"
+				if k.Required {
+					value = "required"
+				} else if k.Default != nil && *k.Default != "" {
+					value = *k.Default
+				}
+				rows = append(rows, []string{k.Name, strings.ToLower(k.Type), value, k.Doc})
+			}
+			return c.Print(keys, []string{"KEY", "TYPE", "DEFAULT", "WHAT IT IS"}, rows)
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "converters, transforms and predicates too")
+	return cmd
+}
+
+func connectValidate(c *commands) *cobra.Command {
+	return &cobra.Command{
+		Use: "validate FILE", Short: "Have a worker check the file of a connector", Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, files []string) error {
+			_, values, err := readConnector(files[0])
+			if err != nil {
+				return err
+			}
+			var report validation
+			if err := c.ask(cmd.Context(), http.MethodPut, "/connector-plugins/"+shortClass(values["connector.class"])+"/config/validate", values, &report); err != nil {
+				return err
+			}
+			return c.printValidation(files[0], report)
+		},
+	}
+}
+
+func shortClass(class string) string { return class[strings.LastIndexByte(class, '.')+1:] }
+
+// validation is what a worker says of a configuration.
+type validation struct {
+	Errors  int `json:"error_count"`
+	Configs []struct {
+		Value struct {
+			Name   string   `json:"name"`
+			Errors []string `json:"errors"`
+		} `json:"value"`
+	} `json:"configs"`
+	Warnings []string `json:"warnings"`
+}
+
+func (c *commands) printValidation(file string, v validation) error {
+	rows := [][]string{}
+	for _, x := range v.Configs {
+		for _, text := range x.Value.Errors {
+			rows = append(rows, []string{"error", x.Value.Name, text})
+		}
+	}
+	for _, text := range v.Warnings {
+		rows = append(rows, []string{"warning", "", text})
+	}
+	if err := c.Print(v, []string{"WHAT", "KEY", "WHY"}, rows); err != nil {
+		return err
+	}
+	return wrongs(file, v.Errors)
+}
+
+// wrongs is the error for a file that has any.
+func wrongs(file string, n int) error {
+	if n == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s has %d errors", file, n)
+}

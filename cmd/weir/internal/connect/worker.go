@@ -1,0 +1,119 @@
+package connect
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/connect"
+	"github.com/weirstream/weir/internal/config"
+)
+
+func connectWorker(c *commands) *cobra.Command {
+	var level string
+	cmd := &cobra.Command{
+		Use: "worker [FILE]", Short: "Run a worker that shares connectors with others", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: "Runs a worker with the properties of a file, as Kafka Connect's distributed workers have\n" +
+			"them. Without a file it works for the broker at 127.0.0.1:9092 and has its REST API at\n127.0.0.1:8083.",
+		RunE: func(cmd *cobra.Command, files []string) error {
+			properties := map[string]string{}
+			if len(files) > 0 {
+				text, err := os.ReadFile(filepath.Clean(files[0]))
+				if err != nil {
+					return err
+				}
+				layer, err := config.ParseFile(files[0], text)
+				if err != nil {
+					return err
+				}
+				properties = layer.Values
+			}
+			return c.work(cmd.Context(), level, connect.Config{Properties: properties}, func(url string) {
+				c.Say("the worker listens on %s\n  %s connect plugins --url %s\n", url, os.Args[0], url)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
+	return cmd
+}
+
+func connectRun(c *commands) *cobra.Command {
+	var level, listen string
+	cmd := &cobra.Command{
+		Use: "run FILE...", Short: "Run connectors by themselves", Args: cli.Args(cobra.MinimumNArgs(1)),
+		Long: "Runs the connectors of some files, and no others, until it is stopped. Their offsets are in\n" +
+			"topics named after the first of them, so they go on when it is started again.",
+		Example: "  weir connect run orders.json\n  weir connect run orders.json copy.json --listen 127.0.0.1:8083",
+		RunE: func(cmd *cobra.Command, files []string) error {
+			wanted, first := map[string]map[string]string{}, ""
+			for _, file := range files {
+				name, values, err := readConnector(file)
+				if err != nil {
+					return err
+				}
+				if wanted[name] != nil {
+					return fmt.Errorf("%s: another file has a connector %s too", file, name)
+				}
+				wanted[name] = values
+				if first == "" {
+					first = name
+				}
+			}
+			group := "connect-run-" + first
+			properties, err := c.Properties()
+			if err != nil {
+				return err
+			}
+			maps.Copy(properties, map[string]string{
+				"group.id": group, "listeners": "",
+				"config.storage.topic": group + "-configs", "offset.storage.topic": group + "-offsets", "status.storage.topic": group + "-status",
+				"offset.storage.partitions": "1", "status.storage.partitions": "1",
+			})
+			if listen != "" {
+				properties["listeners"] = "http://" + listen
+			}
+			return c.work(cmd.Context(), level, connect.Config{Properties: properties, Connectors: wanted}, func(string) {})
+		},
+	}
+	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
+	cmd.Flags().StringVar(&listen, "listen", "", "host:port of a REST API, none if it is empty")
+	c.BrokersFlag(cmd)
+	return cmd
+}
+
+// work runs a worker until ctx ends.
+func (c *commands) work(ctx context.Context, level string, cfg connect.Config, ready func(url string)) error {
+	log, err := c.Logger(level)
+	if err != nil {
+		return err
+	}
+	cfg.Log, cfg.Version = log, cli.Version()
+	w, err := connect.New(cfg) //nolint:contextcheck // it listens until Run ends
+	if err != nil {
+		return err
+	}
+	if os.Getenv("GOGC") == "" { // records live for a moment: half the collections, for some memory while there are any
+		debug.SetGCPercent(200)
+	}
+	if w.URL() != "" {
+		ready(w.URL())
+	}
+	return w.Run(ctx)
+}
+
+// Companion makes a connect worker beside a broker.
+func Companion(c *cli.CLI, broker string, log *slog.Logger) (func(context.Context) error, error) {
+	w, err := connect.New(connect.Config{Properties: map[string]string{"bootstrap.servers": broker}, Log: log, Version: cli.Version()})
+	if err != nil {
+		return nil, err
+	}
+	c.Say("connectors: %s, or %s connect create FILE\n", w.URL(), os.Args[0])
+	return w.Run, nil
+}

@@ -1,0 +1,112 @@
+package delay
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// api answers as a delay service does.
+func api(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	switch asked := r.Method + " " + r.URL.EscapedPath(); asked {
+	case "DELETE /delay/messages/a%2Fb":
+		_, _ = w.Write([]byte(`{"result":"cancelled"}`))
+	case "DELETE /delay/messages/late":
+		w.WriteHeader(http.StatusConflict)
+		_, _ = w.Write([]byte(`{"result":"sent"}`))
+	case "PATCH /delay/messages/x":
+		if string(body) == `{"ms":600000}` || string(body) == `{"until":1798902245000}` {
+			_, _ = w.Write([]byte(`{"result":"moved"}`))
+		}
+	case "GET /delay/messages":
+		_, _ = w.Write([]byte(`{"messages":[{"id":"x","due":1,"target":"orders","key":"k","value":"v"}],"missing":[3]}`))
+	case "GET /delay":
+		_, _ = w.Write([]byte(`{"paused":true,"tiers":[{"topic":"delay-1min","waiting":7,"bytes":9,"target":"delayed"}],"warnings":["delay-4s is no tier yet"]}`))
+	case "POST /delay/pause":
+		_, _ = w.Write([]byte(`{"result":"pause"}`))
+	case "GET /broken/delay/messages", "GET /broken/delay":
+		w.WriteHeader(http.StatusBadGateway) // a proxy that knows nothing of messages
+		_, _ = w.Write([]byte(`{}`))
+	case "GET /delay/messages/page":
+		_, _ = w.Write([]byte(`<html>`))
+	default:
+		w.WriteHeader(http.StatusNotFound)
+		_, _ = w.Write([]byte(`{"message":"no record waits"}`))
+	}
+}
+
+func TestCommands(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(api))
+	defer server.Close()
+	port, err := env.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed := "127.0.0.1:" + port
+	for _, c := range []struct {
+		line, says, fails string
+		usage             bool
+	}{
+		{line: "cancel a/b", says: "a/b|cancelled"},
+		{line: "cancel late", fails: "sent already"},
+		{line: "cancel nobody", fails: "no record waits"},
+		{line: "cancel", fails: "do not fit", usage: true},
+		{line: "move x 10m", says: "x|moved"},
+		{line: "move x 2027-01-02T15:04:05Z", says: "x|moved"},
+		{line: "move x soon", fails: "want a time", usage: true},
+		{line: "list", says: "|orders|k|v"},
+		{line: "list", says: "partitions [3]"},
+		{line: "list --from yesterday", fails: "want a time", usage: true},
+		{line: "show", says: "delay-1min|7|9|delayed"},
+		{line: "show", says: "paused"},
+		{line: "show", says: "delay-4s is no tier yet\n"},
+		{line: "show page", fails: "is no delay service"},
+		{line: "pause", says: "paused"},
+		{line: "list -n 0", fails: "want at least 1", usage: true},
+		{line: "list --url " + server.URL + "/broken", fails: "answers 502"},
+		{line: "show --url " + server.URL + "/broken", fails: "answers 502"},
+		{line: "topics create delay-soon", fails: "is no name of a tier", usage: true},
+		{line: "topics create -b " + closed, fails: "no broker answers"},
+	} {
+		words := strings.Fields(c.line)
+		if words[0] != "topics" && !strings.Contains(c.line, "--url") {
+			words = append(words, "--url", server.URL+"/")
+		}
+		want := 0
+		switch {
+		case c.usage:
+			want = 2
+		case c.fails != "":
+			want = 1
+		}
+		if code, said := weir(t, words...); code != want || !strings.Contains(said, c.says) || !strings.Contains(said, c.fails) {
+			t.Errorf("%s: exit code %d, want %d; it says %s", c.line, code, want, said)
+		}
+	}
+	server.Close()
+	if got := look("http://[::]:84"); !strings.HasSuffix(got, " delay show --url http://127.0.0.1:84") || look("") != "" || strings.Contains(look(standard), "--url") {
+		t.Errorf("the hint is %s", got)
+	}
+	if code, said := weir(t, "list", "--url", server.URL); code != 1 || !strings.Contains(said, "weir delay run") {
+		t.Errorf("without a service: exit code %d, %s", code, said)
+	}
+}
+
+// weir runs weir delay, and returns its exit code and output, with a bar between the columns of tables.
+func weir(t *testing.T, words ...string) (code int, said string) {
+	var out strings.Builder
+	code = cli.Run(t.Context(), append([]string{"delay"}, words...), cli.Streams{Out: &out, Err: &out}, func(c *cli.CLI) []*cobra.Command {
+		return []*cobra.Command{Command(c)}
+	})
+	return code, regexp.MustCompile(`  +`).ReplaceAllString(out.String(), "|")
+}

@@ -1,0 +1,41 @@
+package records
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// TestAFullDiskIsNamed: the client's own error says only that time has run out.
+func TestAFullDiskIsNamed(t *testing.T) {
+	t.Parallel()
+	machine, disk := env.Real(), env.NewMemFS()
+	machine.FS = disk
+	node, err := broker.New(broker.Config{Dir: "/data", Listen: "127.0.0.1:0", Env: machine})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- node.Run(ctx) }()
+	defer func() { disk.SetCapacity(0); stop(); <-ended }()
+	<-node.Ready()
+	client, err := kgo.NewClient(kgo.SeedBrokers(node.Addrs()["PLAINTEXT"].String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := diskTrouble(t.Context(), kadm.NewClient(client)); err != nil {
+		t.Errorf("a disk without limits: %v", err)
+	}
+	disk.SetCapacity(1)
+	if err := diskTrouble(t.Context(), kadm.NewClient(client)); err == nil || !strings.Contains(err.Error(), "the disk of broker 1 is full: 0 bytes are free for /data") {
+		t.Errorf("a full disk: %v", err)
+	}
+}

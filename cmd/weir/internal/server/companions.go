@@ -1,0 +1,50 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+)
+
+// companion makes a program that runs in the process of a broker. It reaches the broker as any
+// client does.
+type companion func(c *cli.CLI, broker string, log *slog.Logger) (run func(context.Context) error, err error)
+
+// accompany runs a node and its companions. The companions stop first, so that they can commit
+// what they have.
+func accompany(ctx context.Context, c *cli.CLI, node *broker.Node, companions []companion, log *slog.Logger) error {
+	life, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	ended := make(chan error, 1)
+	working, rest := context.WithCancel(ctx)
+	defer rest()
+	go func() {
+		defer rest()
+		ended <- node.Run(life)
+	}()
+	select {
+	case <-node.Ready():
+	case <-working.Done():
+		stop()
+		return <-ended
+	}
+	group, working := errgroup.WithContext(working)
+	for _, start := range companions {
+		run, err := start(c, address(node), log)
+		if err != nil {
+			rest()
+			err = errors.Join(err, group.Wait())
+			stop()
+			return errors.Join(err, <-ended)
+		}
+		group.Go(func() error { return run(working) })
+	}
+	err := group.Wait()
+	stop()
+	return errors.Join(err, <-ended)
+}

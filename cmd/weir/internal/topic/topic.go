@@ -1,0 +1,205 @@
+// Package topic has the commands for topics.
+package topic
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+)
+
+// Command returns weir topic.
+func Command(c *cli.CLI) *cobra.Command {
+	cmds := []*cobra.Command{topicCreate(c), topicList(c), topicDescribe(c), topicAlter(c), topicDelete(c)}
+	c.BrokersFlag(cmds...)
+	return cli.Group("topic", "Create, list, describe, alter and delete topics", cmds...)
+}
+
+func topicCreate(c *cli.CLI) *cobra.Command {
+	var partitions int32
+	var replicas int16
+	var configs []string
+	var ifNotExists bool
+	cmd := &cobra.Command{
+		Use: "create NAME...", Short: "Create topics", Args: cli.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			set, err := cli.KeyValues("--config", configs)
+			if err != nil {
+				return err
+			}
+			return c.Admin(cmd, func(adm *kadm.Client) error {
+				created, err := adm.CreateTopics(cmd.Context(), partitions, replicas, set, topics...)
+				if err != nil {
+					return err
+				}
+				results := map[string]error{}
+				for name, r := range created {
+					results[name] = cli.WithMessage(r.Err, r.ErrMessage)
+					if ifNotExists && r.Err == kerr.TopicAlreadyExists { //nolint:errorlint // kadm returns the plain value
+						results[name] = nil
+					}
+				}
+				return c.Report("created", results)
+			})
+		},
+	}
+	cmd.Flags().Int32VarP(&partitions, "partitions", "p", -1, "partitions of each topic; -1 is the broker's default")
+	cmd.Flags().Int16VarP(&replicas, "replicas", "r", -1, "replicas of each partition; -1 is the broker's default")
+	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "key=value, repeatable")
+	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "an existing topic is no error")
+	return cmd
+}
+
+type topicRow struct {
+	Name       string `json:"name"`
+	Partitions int    `json:"partitions"`
+	Replicas   int    `json:"replicas"`
+	Internal   bool   `json:"internal,omitempty"`
+}
+
+func topicList(c *cli.CLI) *cobra.Command {
+	var internal bool
+	cmd := &cobra.Command{
+		Use: "list", Short: "List topics", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return c.Admin(cmd, func(adm *kadm.Client) error {
+				topics, err := adm.ListTopicsWithInternal(cmd.Context())
+				if err != nil {
+					return err
+				}
+				list, rows := []topicRow{}, [][]string{}
+				for _, t := range topics.Sorted() {
+					if t.IsInternal && !internal {
+						continue
+					}
+					row := topicRow{t.Topic, len(t.Partitions), t.Partitions.NumReplicas(), t.IsInternal}
+					list = append(list, row)
+					rows = append(rows, []string{row.Name, strconv.Itoa(row.Partitions), strconv.Itoa(row.Replicas)})
+				}
+				return c.Print(list, []string{"NAME", "PARTITIONS", "REPLICAS"}, rows)
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&internal, "internal", false, "show internal topics too")
+	return cmd
+}
+
+func topicDescribe(c *cli.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "describe NAME...", Short: "Show partitions, offsets and changed configs of topics", Args: cli.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			return c.Admin(cmd, func(adm *kadm.Client) error {
+				found, err := cli.Existing(cmd.Context(), adm, topics)
+				if err != nil {
+					return err
+				}
+				details, err := describe(cmd.Context(), adm, found)
+				if err != nil {
+					return err
+				}
+				var rows [][]string
+				for _, d := range details {
+					for _, p := range d.Partitions {
+						rows = append(rows, []string{
+							p.Topic, fmt.Sprint(p.Partition), fmt.Sprint(p.Leader), fmt.Sprint(p.Epoch),
+							fmt.Sprint(p.Replicas), fmt.Sprint(p.ISR), fmt.Sprint(p.Start), fmt.Sprint(p.End),
+						})
+					}
+				}
+				if err := c.Print(details, []string{"TOPIC", "PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"}, rows); err != nil || c.JSON() {
+					return err
+				}
+				for _, d := range details {
+					for _, key := range slices.Sorted(maps.Keys(d.Configs)) {
+						if _, err := fmt.Fprintf(c.Out, "%s: %s=%s\n", d.Name, key, d.Configs[key]); err != nil {
+							return err
+						}
+					}
+				}
+				return nil
+			})
+		},
+	}
+}
+
+func topicAlter(c *cli.CLI) *cobra.Command {
+	var partitions int
+	var set, unset []string
+	cmd := &cobra.Command{
+		Use: "alter NAME", Short: "Add partitions or change configs of a topic", Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			changes, err := cli.KeyValues("--config", set)
+			if err != nil {
+				return err
+			}
+			if partitions == 0 && len(changes) == 0 && len(unset) == 0 {
+				return cli.Usagef("%w", errNothing)
+			}
+			return c.Admin(cmd, func(adm *kadm.Client) error {
+				return c.Report("altered", map[string]error{topics[0]: alterTopic(cmd, adm, topics[0], partitions, changes, unset)})
+			})
+		},
+	}
+	cmd.Flags().IntVarP(&partitions, "partitions", "p", 0, "the new number of partitions, more than before")
+	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "key=value to set, repeatable")
+	cmd.Flags().StringArrayVar(&unset, "delete-config", nil, "key to set back to its default, repeatable")
+	return cmd
+}
+
+func alterTopic(cmd *cobra.Command, adm *kadm.Client, topic string, partitions int, set map[string]*string, unset []string) error {
+	if partitions != 0 {
+		updated, err := adm.UpdatePartitions(cmd.Context(), partitions, topic)
+		if err != nil {
+			return err
+		}
+		r, err := updated.On(topic, nil)
+		if err = cmp.Or(err, r.Err); err != nil {
+			return cli.WithMessage(err, r.ErrMessage)
+		}
+	}
+	var changes []kadm.AlterConfig
+	for key, value := range set {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: value})
+	}
+	for _, key := range unset {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	altered, err := adm.AlterTopicConfigs(cmd.Context(), changes, topic)
+	if err != nil {
+		return err
+	}
+	r, err := altered.On(topic, nil)
+	return cli.WithMessage(cmp.Or(err, r.Err), r.ErrMessage)
+}
+
+func topicDelete(c *cli.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "delete NAME...", Short: "Delete topics and their records", Args: cli.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			return c.Admin(cmd, func(adm *kadm.Client) error {
+				deleted, err := adm.DeleteTopics(cmd.Context(), topics...)
+				if err != nil {
+					return err
+				}
+				results := map[string]error{}
+				for name, r := range deleted {
+					results[name] = cli.WithMessage(r.Err, r.ErrMessage)
+				}
+				return c.Report("deleted", results)
+			})
+		},
+	}
+}
+
+var errNothing = errors.New("nothing to change; see --help")

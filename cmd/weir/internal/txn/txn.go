@@ -1,0 +1,271 @@
+// Package txn has the commands for transactions.
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+)
+
+// Command returns weir txn.
+func Command(c *cli.CLI) *cobra.Command {
+	cmds := []*cobra.Command{txnList(c), txnDescribe(c), txnAbort(c), txnFindHanging(c)}
+	c.BrokersFlag(cmds...)
+	return cli.Group("txn", "List, describe and abort transactions, find hanging ones", cmds...)
+}
+
+type txnRow struct {
+	ID          string `json:"transactional_id"`
+	State       string `json:"state"`
+	ProducerID  int64  `json:"producer_id"`
+	Coordinator int32  `json:"coordinator"`
+}
+
+func txnList(c *cli.CLI) *cobra.Command {
+	var states []string
+	cmd := &cobra.Command{
+		Use: "list", Short: "List transactional ids", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := c.Client(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			list, err := listTransactions(cmd.Context(), client, states)
+			if err != nil {
+				return err
+			}
+			rows := [][]string{}
+			for _, x := range list {
+				rows = append(rows, []string{x.ID, x.State, fmt.Sprint(x.ProducerID), fmt.Sprint(x.Coordinator)})
+			}
+			return c.Print(list, []string{"ID", "STATE", "PRODUCER", "COORDINATOR"}, rows)
+		},
+	}
+	cmd.Flags().StringSliceVar(&states, "state", nil, "only these states, such as Ongoing or PrepareCommit")
+	return cmd
+}
+
+// listTransactions asks all coordinators for the ids that are in one of the states, or for all. Which
+// states there are is for them to say.
+func listTransactions(ctx context.Context, client *kgo.Client, states []string) ([]txnRow, error) {
+	req := kmsg.NewPtrListTransactionsRequest()
+	req.StateFilters = states
+	list := []txnRow{}
+	for _, shard := range client.RequestSharded(ctx, req) {
+		if shard.Err != nil {
+			return nil, shard.Err
+		}
+		resp, ok := shard.Resp.(*kmsg.ListTransactionsResponse)
+		if !ok {
+			return nil, fmt.Errorf("broker %d answers with %T", shard.Meta.NodeID, shard.Resp)
+		}
+		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+			return nil, err
+		}
+		if unknown := resp.UnknownStateFilters; len(unknown) > 0 {
+			return nil, cli.Usagef("--state %s: no transaction is ever in that state; names are as weir txn list shows them, such as Ongoing", strings.Join(unknown, ","))
+		}
+		for _, x := range resp.TransactionStates {
+			list = append(list, txnRow{x.TransactionalID, x.TransactionState, x.ProducerID, shard.Meta.NodeID})
+		}
+	}
+	slices.SortFunc(list, func(a, b txnRow) int { return strings.Compare(a.ID, b.ID) })
+	return list, nil
+}
+
+type txnDetail struct {
+	ID         string   `json:"transactional_id"`
+	State      string   `json:"state"`
+	ProducerID int64    `json:"producer_id"`
+	Epoch      int16    `json:"epoch"`
+	TimeoutMs  int32    `json:"timeout_ms"`
+	StartedMs  int64    `json:"started_ms"` // since 1970; -1 before the first transaction
+	Partitions []string `json:"partitions"` // topic/number
+}
+
+func txnDescribe(c *cli.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "describe ID...", Short: "Show transactional ids and the partitions of their transactions", Args: cli.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return c.Admin(cmd, func(adm *kadm.Client) error {
+				found, err := adm.DescribeTransactions(cmd.Context(), ids...)
+				if err != nil {
+					return err
+				}
+				list, rows := []txnDetail{}, [][]string{}
+				for _, x := range found.Sorted() {
+					if err := txnError(x.TxnID, x.Err); err != nil {
+						return err
+					}
+					d := txnDetail{x.TxnID, x.State, x.ProducerID, x.ProducerEpoch, x.TimeoutMillis, x.StartTimestamp, partitionNames(x.Topics)}
+					list = append(list, d)
+					rows = append(rows, []string{
+						d.ID, d.State, fmt.Sprint(d.ProducerID), fmt.Sprint(d.Epoch), fmt.Sprint(time.Duration(d.TimeoutMs) * time.Millisecond),
+						timeText(d.StartedMs), strings.Join(d.Partitions, " "),
+					})
+				}
+				return c.Print(list, []string{"ID", "STATE", "PRODUCER", "EPOCH", "TIMEOUT", "STARTED", "PARTITIONS"}, rows)
+			})
+		},
+	}
+}
+
+func txnError(id string, err error) error {
+	switch {
+	case errors.Is(err, kerr.TransactionalIDNotFound):
+		return fmt.Errorf("transactional id %s does not exist; weir txn list shows those that do", id)
+	case err != nil:
+		return fmt.Errorf("transactional id %s: %w", id, err)
+	}
+	return nil
+}
+
+func partitionNames(topics kadm.TopicsSet) []string {
+	names := []string{}
+	for _, t := range topics.Sorted() {
+		for _, p := range t.Partitions {
+			names = append(names, fmt.Sprintf("%s/%d", t.Topic, p))
+		}
+	}
+	return names
+}
+
+func timeText(ms int64) string {
+	if ms < 0 {
+		return "-"
+	}
+	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
+}
+
+func txnAbort(c *cli.CLI) *cobra.Command {
+	var topic string
+	var partition int32
+	var start int64
+	cmd := &cobra.Command{
+		Use: "abort [ID]", Short: "Abort the transaction of an id, or a hanging one", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: "Abort the ongoing transaction of a transactional id and fence its producer. A hanging\n" +
+			"transaction, which no coordinator knows, is named by --topic, --partition and --start.",
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			if hangs := topic != ""; hangs == (len(ids) == 1) || hangs && start < 0 {
+				return cli.Usagef("abort: name a transactional id, or a hanging transaction by --topic, --partition and --start")
+			}
+			if topic != "" {
+				return c.Admin(cmd, func(adm *kadm.Client) error { return abortHanging(cmd.Context(), adm, topic, partition, start) })
+			}
+			client, err := c.Client(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			return c.Report("aborted", map[string]error{ids[0]: fence(cmd.Context(), client, ids[0])})
+		},
+	}
+	cmd.Flags().StringVarP(&topic, "topic", "t", "", "the topic of a hanging transaction")
+	cmd.Flags().Int32VarP(&partition, "partition", "p", 0, "its partition")
+	cmd.Flags().Int64Var(&start, "start", -1, "its first offset, as find-hanging shows it")
+	return cmd
+}
+
+// fenceTimeout is the transaction timeout that the id is left with; no transaction begins with it.
+const fenceTimeout = time.Minute
+
+// fence takes a transactional id over, which aborts its transaction, and waits until that is complete.
+func fence(ctx context.Context, client *kgo.Client, id string) error {
+	found, err := kadm.NewClient(client).DescribeTransactions(ctx, id)
+	if err != nil {
+		return err
+	}
+	x := found[id]
+	if err := txnError(id, x.Err); err != nil {
+		return err
+	}
+	if x.State != "Ongoing" {
+		return fmt.Errorf("transactional id %s is %s: there is nothing to abort", id, x.State)
+	}
+	for {
+		req := kmsg.NewPtrInitProducerIDRequest()
+		req.TransactionalID, req.TransactionTimeoutMillis = &id, int32(fenceTimeout.Milliseconds())
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		if err = kerr.ErrorForCode(resp.ErrorCode); !errors.Is(err, kerr.ConcurrentTransactions) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// abortHanging writes an abort marker for a transaction to the one partition where it is open.
+func abortHanging(ctx context.Context, adm *kadm.Client, topic string, partition int32, start int64) error {
+	if _, err := cli.Existing(ctx, adm, []string{topic}); err != nil {
+		return err
+	}
+	var set kadm.TopicsSet
+	set.Add(topic, partition)
+	described, err := adm.DescribeProducers(ctx, set)
+	if err != nil {
+		return err
+	}
+	p := described[topic].Partitions[partition]
+	if p.Err != nil {
+		return fmt.Errorf("%s/%d: %w", topic, partition, p.Err)
+	}
+	for _, producer := range p.ActiveProducers {
+		if producer.CurrentTxnStartOffset != start {
+			continue
+		}
+		written, err := adm.WriteTxnMarkers(ctx, kadm.TxnMarkers{
+			ProducerID: producer.ProducerID, ProducerEpoch: producer.ProducerEpoch, CoordinatorEpoch: max(producer.CoordinatorEpoch, 0), Topics: set,
+		})
+		if err == nil {
+			err = written[producer.ProducerID].Topics[topic].Partitions[partition].Err
+		}
+		return err
+	}
+	return fmt.Errorf("no transaction is open on %s/%d from offset %d; weir txn find-hanging shows those that hang", topic, partition, start)
+}
+
+func txnFindHanging(c *cli.CLI) *cobra.Command {
+	var topics []string
+	var older time.Duration
+	cmd := &cobra.Command{
+		Use: "find-hanging", Short: "Find transactions that no coordinator will end", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return c.Admin(cmd, func(adm *kadm.Client) error {
+				found, err := cli.Existing(cmd.Context(), adm, topics)
+				if err != nil {
+					return err
+				}
+				list, err := findHanging(cmd.Context(), adm, found, time.Now().Add(-older))
+				if err != nil {
+					return err
+				}
+				rows := [][]string{}
+				for _, h := range list {
+					rows = append(rows, []string{h.Topic, fmt.Sprint(h.Partition), fmt.Sprint(h.Start), fmt.Sprint(h.ProducerID), fmt.Sprint(h.Epoch), timeText(h.LastMs)})
+				}
+				return c.Print(list, []string{"TOPIC", "PARTITION", "START", "PRODUCER", "EPOCH", "LAST WRITE"}, rows)
+			})
+		},
+	}
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; without it all")
+	cmd.Flags().DurationVar(&older, "older", 15*time.Minute, "only transactions whose producer has been silent for so long")
+	return cmd
+}
