@@ -91,6 +91,15 @@ func (n *Node) Addrs() map[string]net.Addr {
 	return nil
 }
 
+// ClientAddr returns the host:port of the first listener for clients, in the order of the key listeners: as it is
+// configured before Ready, and as it is bound afterwards.
+func (n *Node) ClientAddr() string {
+	if bound, ok := n.Addrs()[n.settings.client.name]; ok {
+		return bound.String()
+	}
+	return n.settings.client.address()
+}
+
 // AdminAddr returns the address of the admin listener; nil before Ready and where
 // there is none.
 func (n *Node) AdminAddr() net.Addr {

@@ -22,6 +22,7 @@ type settings struct {
 	rack      string
 	dir       string
 	listeners []listener
+	client    listener // the first for clients, as configured
 	admin     string
 
 	maxRequestBytes  int32
@@ -264,9 +265,11 @@ func (s *settings) readListeners(r *reader) error {
 	if len(s.listeners) > 0 {
 		s.listeners[max(0, slices.IndexFunc(s.listeners, func(l listener) bool { return l.controller }))].peers = true
 	}
-	if !slices.ContainsFunc(s.listeners, func(l listener) bool { return !l.controller }) {
+	first := slices.IndexFunc(s.listeners, func(l listener) bool { return !l.controller })
+	if first < 0 {
 		return &config.ValueError{Key: "listeners", Value: r.text("listeners"), Reason: "no listener for clients; add one such as PLAINTEXT://127.0.0.1:9092"}
 	}
+	s.client = s.listeners[first]
 	return nil
 }
 

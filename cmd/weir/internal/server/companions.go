@@ -35,7 +35,7 @@ func accompany(ctx context.Context, c *cli.CLI, node *broker.Node, companions []
 	}
 	group, working := errgroup.WithContext(working)
 	for _, start := range companions {
-		run, err := start(c, address(node), log)
+		run, err := start(c, nearby(node.ClientAddr()), log)
 		if err != nil {
 			rest()
 			err = errors.Join(err, group.Wait())

@@ -106,7 +106,7 @@ func serve(ctx context.Context, c *cli.CLI, f *serverFlags) error {
 
 // welcome says where the node is and what to type next, under the name that this program was called by.
 func welcome(c *cli.CLI, node *broker.Node, dir string) {
-	addr := address(node)
+	addr := node.ClientAddr()
 	c.Say("weir is ready on %s, data in %s\n", addr, dir)
 	addr = nearby(addr)
 	c.Say("  echo hello | %s produce greetings -b %s\n", os.Args[0], addr)
@@ -114,21 +114,10 @@ func welcome(c *cli.CLI, node *broker.Node, dir string) {
 	c.Say("  kcat -b %s -L\n", addr)
 }
 
-// address is where clients reach a node.
-func address(node *broker.Node) string {
-	addr := ""
-	for name, a := range node.Addrs() {
-		if addr == "" || name == "PLAINTEXT" {
-			addr = a.String()
-		}
-	}
-	return addr
-}
-
 // nearby is how clients on this machine reach an address: that of all interfaces is none to call.
 func nearby(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
-	if ip := net.ParseIP(host); err == nil && ip != nil && ip.IsUnspecified() {
+	if ip := net.ParseIP(host); err == nil && (host == "" || ip.IsUnspecified()) {
 		return net.JoinHostPort("127.0.0.1", port)
 	}
 	return addr
