@@ -110,21 +110,39 @@ func (p *parts) gauges(self int32, image func() *metadata.Image) {
 		return func() float64 { return float64(image().CountPartitions(f)) }
 	}
 	led := func(p *metadata.Partition) bool { return p.Leader == self }
-	r.Gauge("weir_log_directory_full", "Whether the disk of the log directory is full, so that producers are refused.", nil, func() float64 {
-		if p.dir.Full() {
-			return 1
+	flag := func(f func() bool) func() float64 {
+		return func() float64 {
+			if f() {
+				return 1
+			}
+			return 0
 		}
-		return 0
-	})
-	r.Gauge("kafka_server_replicamanager_partitioncount", "Partitions on this node.", nil, count(held))
-	r.Gauge("kafka_server_replicamanager_leadercount", "Partitions that this node leads.", nil, those(led))
-	r.Gauge("kafka_server_replicamanager_underreplicatedpartitions", "Partitions with fewer in-sync replicas than replicas.", nil, those(func(p *metadata.Partition) bool { return led(p) && len(p.ISR) < len(p.Replicas) }))
-	r.Gauge("kafka_controller_kafkacontroller_activecontrollercount", "Whether this node is the controller.", nil, count(func() int { return 1 }))
-	r.Gauge("kafka_controller_kafkacontroller_globaltopiccount", "Topics of the cluster.", nil, count(func() int { return image().TopicCount() }))
-	r.Gauge("kafka_controller_kafkacontroller_globalpartitioncount", "Partitions of the cluster.", nil, count(func() int { return image().PartitionCount() }))
-	r.Gauge("kafka_controller_kafkacontroller_activebrokercount", "Registered brokers.", nil, count(func() int { return len(image().Brokers()) }))
-	r.Gauge("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions without a leader.", nil, those(func(p *metadata.Partition) bool { return p.Leader < 0 }))
+	}
+	r.Gauge("weir_log_directory_full", "Whether the disk of the log directory is full, so that producers are refused.", nil,
+		flag(func() bool { return p.dir.Full() }))
+	const manager, controller = "kafka_server_replicamanager_", "kafka_controller_kafkacontroller_"
+	r.Gauge(manager+"partitioncount", "Partitions on this node.", nil, count(held))
+	r.Gauge(manager+"leadercount", "Partitions that this node leads.", nil, those(led))
+	r.Gauge(manager+"underreplicatedpartitions",
+		"Partitions led by this node with fewer in-sync replicas than replicas, not counting those that a reassignment adds.", nil,
+		those(func(p *metadata.Partition) bool { return led(p) && underReplicated(p) }))
+	r.Gauge(controller+"activecontrollercount", "1 on the node that is the controller, 0 on the others.", nil,
+		flag(func() bool { return p.controller.Leads() }))
+	r.Gauge(controller+"globaltopiccount", "Topics of the cluster.", nil, count(func() int { return image().TopicCount() }))
+	r.Gauge(controller+"globalpartitioncount", "Partitions of the cluster.", nil, count(func() int { return image().PartitionCount() }))
+	r.Gauge(controller+"activebrokercount", "Registered brokers that are not fenced.", nil,
+		count(func() int { return int(image().LiveBrokers()) }))
+	r.Gauge(controller+"fencedbrokercount", "Registered brokers that are fenced.", nil, count(func() int {
+		now := image()
+		return len(now.Brokers()) - int(now.LiveBrokers())
+	}))
+	r.Gauge(controller+"offlinepartitionscount", "Partitions without a leader.", nil,
+		those(func(p *metadata.Partition) bool { return p.Leader < 0 }))
 }
+
+// underReplicated reports whether a partition has lost redundancy. As in Kafka, a replica that a reassignment is still
+// filling does not count: the usual alert would fire during every reassignment.
+func underReplicated(p *metadata.Partition) bool { return len(p.ISR) < len(p.Replicas)-len(p.Adding) }
 
 // cleanerGauges registers the figures of compaction.
 func (p *parts) cleanerGauges() {

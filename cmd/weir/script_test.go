@@ -45,6 +45,7 @@ func TestMain(m *testing.M) {
 //	transact ID TOPIC P      begin a transaction at $ADDR, produce to partition P, and go away
 //	answers URL REGEXP       wait until a request to an URL is answered like that
 //	holds FILE REGEXP        wait until a file has such a text
+//	sum N METRIC PORT...     wait until a metric of the admin listeners on these ports adds up to N
 //	tree DIR FILE            write names, sizes and hashes of all below DIR
 func TestScripts(t *testing.T) {
 	t.Parallel()
@@ -69,7 +70,7 @@ func TestScripts(t *testing.T) {
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"binary": binary, "large": large, "code": exitCode, "freeport": freePort, "expand": expand, "serves": serves, "members": members, "transact": transact, "tree": tree,
-			"answers": answers, "holds": holds,
+			"answers": answers, "holds": holds, "sum": sum,
 		},
 	})
 }
@@ -217,16 +218,38 @@ func eventually(ts *testscript.TestScript, what string, holds func() bool) {
 	}
 }
 
+// get returns the body of a response, or nothing.
+func get(url string) []byte {
+	resp, err := http.Get(url)
+	if err != nil {
+		return nil
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(resp.Body)
+	return text
+}
+
 func answers(ts *testscript.TestScript, _ bool, args []string) {
 	want := regexp.MustCompile(args[1])
 	eventually(ts, strings.Join(args, " "), func() bool {
-		resp, err := http.Get(args[0])
-		if err != nil {
-			return false
+		text := get(args[0])
+		return text != nil && want.Match(text)
+	})
+}
+
+func sum(ts *testscript.TestScript, _ bool, args []string) {
+	line := regexp.MustCompile(`(?m)^` + args[1] + ` (\d+)$`)
+	eventually(ts, strings.Join(args, " "), func() bool {
+		total := 0
+		for _, port := range args[2:] {
+			found := line.FindSubmatch(get("http://127.0.0.1:" + port + "/metrics"))
+			if found == nil {
+				return false
+			}
+			n, _ := strconv.Atoi(string(found[1]))
+			total += n
 		}
-		defer resp.Body.Close()
-		text, err := io.ReadAll(resp.Body)
-		return err == nil && want.Match(text)
+		return strconv.Itoa(total) == args[0]
 	})
 }
 
