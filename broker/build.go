@@ -62,13 +62,8 @@ func (n *Node) build(ctx context.Context) (*parts, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n.settings.admin != "" {
-		p.admin = ops.New(ops.Options{
-			Net: n.env.Net, Addr: n.settings.admin, Key: "weir.admin.listener", Metrics: p.telemetry.Handler(), Ready: n.ready, Failed: p.health, Full: func() bool { return p.dir.Full() },
-		})
-		if err := p.admin.Listen(ctx); err != nil {
-			return nil, err
-		}
+	if err := p.openAdmin(ctx); err != nil {
+		return nil, err
 	}
 	p.files = shareOpenFiles(env.MaxOpenFiles())
 	dir, err := commitlog.OpenDir(n.env, n.settings.dir, commitlog.DirOptions{

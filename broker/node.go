@@ -28,6 +28,9 @@ type Config struct {
 	// Properties are Kafka's and Weir's broker keys, as a properties file has them.
 	// They win over Dir and Listen. weir.admin.listener is off unless it is set.
 	Properties map[string]string
+	// DefaultAdmin is the host:port of the admin listener where Properties does not have weir.admin.listener. If it
+	// cannot be opened, the node logs a warning and runs without it.
+	DefaultAdmin string
 	// Logger takes what operators should read; nil drops it.
 	Logger *slog.Logger
 	// Env is the machine; the zero value is the real one.
@@ -56,7 +59,7 @@ func New(c Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	properties := map[string]string{"weir.admin.listener": ""}
+	properties := map[string]string{"weir.admin.listener": c.DefaultAdmin}
 	if c.Dir != "" {
 		properties["log.dirs"] = c.Dir
 	}
@@ -68,6 +71,7 @@ func New(c Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	_, s.adminRequired = c.Properties["weir.admin.listener"]
 	n := &Node{settings: s, brokerKeys: brokerKeys, topicKeys: topicKeys, env: c.Env, logger: c.Logger, ready: make(chan struct{})}
 	if n.env.FS == nil {
 		n.env = env.Real()

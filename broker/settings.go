@@ -25,6 +25,8 @@ type settings struct {
 	client    listener // the first for clients, as configured
 	admin     string
 
+	adminRequired bool // admin was set by the user, so the node does not start without it
+
 	maxRequestBytes  int32
 	maxQueuedBytes   int
 	sendBuffer       int

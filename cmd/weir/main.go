@@ -42,6 +42,7 @@ func main() {
 func commands(c *cli.CLI) []*cobra.Command {
 	return []*cobra.Command{
 		server.Command(c),
+		server.Health(),
 		cluster.Command(c),
 		topic.Command(c),
 		records.Produce(c),

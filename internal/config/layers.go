@@ -119,7 +119,7 @@ func (s *Set) ParseEnv(environ []string) []Layer {
 	for _, pair := range environ {
 		name, value, ok := strings.Cut(pair, "=")
 		switch {
-		case !ok || envOwn(name) || serviceLink.MatchString(pair):
+		case !ok || envOwn(name) || strings.HasPrefix(name, imagePrefix) || serviceLink.MatchString(pair):
 		case name == "CLUSTER_ID":
 			put(kafka, "cluster.id", name, value)
 		case strings.HasPrefix(name, "WEIR_"):
@@ -129,6 +129,23 @@ func (s *Set) ParseEnv(environ []string) []Layer {
 		}
 	}
 	return []Layer{own, kafka}
+}
+
+// imagePrefix marks the defaults of a container image. It is not WEIR_DEFAULT_, because keys begin with "default".
+const imagePrefix = "WEIR_IMAGE_"
+
+// ParseImageEnv reads the defaults of a container image: variables that are spelled as in ParseEnv, with WEIR_IMAGE_ in
+// place of WEIR_. An image can only pass settings as variables, and plain ones would outrank the user's.
+func (s *Set) ParseImageEnv(environ []string) Layer {
+	image := Layer{Origin: "image", Values: map[string]string{}, Names: map[string]string{}}
+	for _, pair := range environ {
+		name, value, ok := strings.Cut(pair, "=")
+		if rest, is := strings.CutPrefix(name, imagePrefix); ok && is && !serviceLink.MatchString(pair) {
+			key := s.envKey("WEIR_" + rest)
+			image.Values[key], image.Names[key] = value, name
+		}
+	}
+	return image
 }
 
 func (s *Set) envKey(name string) string {

@@ -44,8 +44,11 @@ func Command(shared *cli.CLI) *cobra.Command {
 	return cli.Group("connect", "Run connectors: databases and files in and out", append([]*cobra.Command{connectWorker(c), connectRun(c), connectDoctor(c)}, ask...)...)
 }
 
+// Address is where a worker has its REST API by default.
+const Address = "127.0.0.1:8083"
+
 // standardWorker is the one that commands ask if none is named.
-const standardWorker = "http://127.0.0.1:8083"
+const standardWorker = "http://" + Address
 
 // askTimeout bounds a request to a worker, which may look at a database meanwhile.
 const askTimeout = 90 * time.Second

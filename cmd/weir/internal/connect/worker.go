@@ -108,12 +108,18 @@ func (c *commands) work(ctx context.Context, level string, cfg connect.Config, r
 	return w.Run(ctx)
 }
 
-// Companion makes a connect worker beside a broker.
-func Companion(c *cli.CLI, broker string, log *slog.Logger) (func(context.Context) error, error) {
-	w, err := connect.New(connect.Config{Properties: map[string]string{"bootstrap.servers": broker}, Log: log, Version: cli.Version()})
+// Companion makes a worker for a broker in the same process. An empty listen turns its REST API off.
+func Companion(c *cli.CLI, broker, listen string, log *slog.Logger) (func(context.Context) error, error) {
+	properties := map[string]string{"bootstrap.servers": broker, "listeners": ""}
+	if listen != "" {
+		properties["listeners"] = "http://" + listen
+	}
+	w, err := connect.New(connect.Config{Properties: properties, Log: log, Version: cli.Version()})
 	if err != nil {
 		return nil, err
 	}
-	c.Say("connectors: %s, or %s connect create FILE\n", w.URL(), os.Args[0])
+	if listen != "" {
+		c.Say("connectors: %s, or %s connect create FILE\n", w.URL(), os.Args[0])
+	}
 	return w.Run, nil
 }

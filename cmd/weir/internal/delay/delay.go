@@ -155,9 +155,9 @@ func (d *delays) run() *cobra.Command {
 	return cmd
 }
 
-// Companion makes a service for a broker in the same process.
-func Companion(c *cli.CLI, broker string, log *slog.Logger) (run func(context.Context) error, err error) {
-	s, err := service.New(service.Config{Properties: map[string]string{"bootstrap.servers": broker}, Listen: Address, Log: log})
+// Companion makes a service for a broker in the same process. An empty listen turns its REST API off.
+func Companion(c *cli.CLI, broker, listen string, log *slog.Logger) (run func(context.Context) error, err error) {
+	s, err := service.New(service.Config{Properties: map[string]string{"bootstrap.servers": broker}, Listen: listen, Log: log})
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func configPage() (string, error) {
 		return "", err
 	}
 	var b strings.Builder
-	b.WriteString("# Configuration\n\nRendered from the declarations in `broker`. Names and defaults are Kafka's where Kafka\nhas the key. Flags (`--set key=value`) win over `WEIR_*` variables, those over `KAFKA_*`\nvariables, those over the file. An unknown key is an error; an unknown `KAFKA_*` variable\nwarns.\n")
+	b.WriteString("# Configuration\n\nRendered from the declarations in `broker`. Names and defaults are Kafka's where Kafka\nhas the key. Flags (`--set key=value`) win over `WEIR_*` variables, those over `KAFKA_*`\nvariables, those over the file, and the file over the defaults of the container image (`WEIR_IMAGE_*`).\nAn unknown key is an error; an unknown `KAFKA_*` variable\nwarns.\n")
 	keyTable(&b, "Topic keys", topics, func(k config.Key) bool { return k.Ignored == "" })
 	keyTable(&b, "Broker keys", brokers, func(k config.Key) bool { return k.Ignored == "" })
 	b.WriteString("\n## Accepted without effect\n\nKafka knows these keys, or knew them before version 4; a file that sets them starts, with a warning.\n\n| key | reason |\n|---|---|\n")

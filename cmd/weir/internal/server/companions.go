@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 
@@ -14,6 +15,19 @@ import (
 // companion makes a program that runs in the process of a broker. It reaches the broker as any
 // client does.
 type companion func(c *cli.CLI, broker string, log *slog.Logger) (run func(context.Context) error, err error)
+
+// optionalAPI makes a companion of a program whose REST API is not its purpose. No flag moves that API, so a taken
+// port is a warning: otherwise only one broker of a machine could have the companion.
+func optionalAPI(addr string, start func(c *cli.CLI, broker, listen string, log *slog.Logger) (func(context.Context) error, error)) companion {
+	return func(c *cli.CLI, broker string, log *slog.Logger) (func(context.Context) error, error) {
+		run, err := start(c, broker, addr, log)
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			return run, err
+		}
+		log.Warn("running a companion without its REST API: another program has the port", slog.String("address", addr))
+		return start(c, broker, "", log)
+	}
+}
 
 // accompany runs a node and its companions. The companions stop first, so that they can commit
 // what they have.

@@ -3,13 +3,9 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +14,6 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/connect"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
-	"github.com/weirstream/weir/internal/config"
 )
 
 type serverFlags struct {
@@ -38,7 +33,7 @@ func Command(c *cli.CLI) *cobra.Command {
 		Use: "server", Short: "Run a broker", Args: cli.Args(cobra.NoArgs),
 		Long: "Runs one node, broker and controller in one process. Without any flag it listens on\n" +
 			"127.0.0.1:9092 and keeps its data in the user's data directory. Flags win over WEIR_ and\n" +
-			"KAFKA_ environment variables, which win over the file.",
+			"KAFKA_ environment variables, which win over the file, which wins over the defaults of the\ncontainer image.",
 		Example: "  weir server\n  weir server --config server.properties\n  weir server --data ./data --listen 127.0.0.1:19092 --set num.partitions=3\n  weir server --join 10.0.0.1:9092 --listen 10.0.0.2:9092",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.changed = cmd.Flags().Changed
@@ -64,14 +59,15 @@ func serve(ctx context.Context, c *cli.CLI, f *serverFlags) error {
 	if err != nil {
 		return err
 	}
-	properties, warnings, err := f.properties(os.Environ())
+	cfg, warnings, err := f.config(os.Environ())
 	if err != nil {
 		return err
 	}
 	for _, w := range warnings {
 		logger.Warn("configuration", slog.String("warning", w))
 	}
-	node, err := broker.New(broker.Config{Properties: properties, Logger: logger})
+	cfg.Logger = logger
+	node, err := broker.New(cfg)
 	if err != nil {
 		return err
 	}
@@ -84,19 +80,19 @@ func serve(ctx context.Context, c *cli.CLI, f *serverFlags) error {
 		defer close(done)
 		select {
 		case <-node.Ready():
-			welcome(c, node, properties["log.dirs"])
+			welcome(c, node, cfg.Properties["log.dirs"])
 		case <-ctx.Done():
 		}
 	}()
 	var companions []companion
 	if f.connect {
-		companions = append(companions, connect.Companion)
+		companions = append(companions, optionalAPI(connect.Address, connect.Companion))
 	}
 	if f.dlq {
 		companions = append(companions, dlq.Companion)
 	}
 	if f.delay {
-		companions = append(companions, delay.Companion)
+		companions = append(companions, optionalAPI(delay.Address, delay.Companion))
 	}
 	if len(companions) > 0 {
 		return accompany(ctx, c, node, companions, logger)
@@ -121,91 +117,4 @@ func nearby(addr string) string {
 		return net.JoinHostPort("127.0.0.1", port)
 	}
 	return addr
-}
-
-// properties lays flags over the environment over the file and fills in the
-// data directory and the admin listener where nobody named them.
-func (f *serverFlags) properties(environ []string) (map[string]string, []string, error) {
-	keys, err := broker.Keys()
-	if err != nil {
-		return nil, nil, err
-	}
-	set, err := cli.KeyValues("--set", f.set)
-	if err != nil {
-		return nil, nil, err
-	}
-	flags := config.Layer{Origin: "flag", Values: map[string]string{}}
-	for key, value := range set {
-		flags.Values[key] = *value
-	}
-	if f.changed("data") {
-		flags.Values["log.dirs"] = f.data
-	}
-	if f.changed("listen") {
-		if _, _, err := net.SplitHostPort(f.listen); err != nil {
-			return nil, nil, cli.Usagef("--listen %s: want host:port, such as 127.0.0.1:9093", f.listen)
-		}
-		flags.Values["listeners"] = "PLAINTEXT://" + f.listen
-	}
-	if f.changed("join") {
-		flags.Values["controller.quorum.bootstrap.servers"] = strings.Join(f.join, ",")
-	}
-	if f.changed("admin") {
-		flags.Values["weir.admin.listener"] = f.admin
-	}
-	layers := append([]config.Layer{flags}, keys.ParseEnv(environ)...)
-	if f.file != "" {
-		text, err := os.ReadFile(f.file)
-		if err != nil {
-			return nil, nil, fmt.Errorf("--config: %w; name a properties file that can be read", err)
-		}
-		layer, err := config.ParseFile(f.file, text)
-		if err != nil {
-			return nil, nil, err
-		}
-		layers = append(layers, layer)
-	}
-	resolved, warnings, err := keys.Resolve(layers...)
-	if err != nil {
-		return nil, nil, err
-	}
-	properties := map[string]string{}
-	for name, v := range resolved {
-		properties[name] = v.Text
-	}
-	return properties, warnings, fillIn(keys, properties)
-}
-
-// fillIn sets what a node needs and nobody named.
-func fillIn(keys *config.Set, properties map[string]string) error {
-	if _, ok := properties["weir.admin.listener"]; !ok {
-		key, _ := keys.Key("weir.admin.listener")
-		properties["weir.admin.listener"] = key.Default
-	}
-	if properties["log.dirs"] == "" {
-		properties["log.dirs"] = properties["log.dir"]
-	}
-	if properties["log.dirs"] != "" {
-		return nil
-	}
-	dir, err := dataDir()
-	properties["log.dirs"] = dir
-	return err
-}
-
-// dataDir is where data lies by default: the service's state directory under
-// systemd, the first where a unit names several, the user's data directory
-// elsewhere; never a temporary folder.
-func dataDir() (string, error) {
-	if dir, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":"); dir != "" {
-		return dir, nil
-	}
-	if dir := os.Getenv("XDG_DATA_HOME"); dir != "" {
-		return filepath.Join(dir, "weir"), nil
-	}
-	home, err := os.UserHomeDir()
-	if err != nil {
-		return "", errors.New("no home directory to keep data in; name one with --data")
-	}
-	return filepath.Join(home, ".local", "share", "weir"), nil
 }

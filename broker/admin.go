@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+
+	"github.com/weirstream/weir/internal/ops"
+)
+
+// openAdmin opens the admin listener, if there is one. An address that is only a default does not stop the start: several
+// brokers on one machine all have the same.
+func (p *parts) openAdmin(ctx context.Context) error {
+	n := p.node
+	if n.settings.admin == "" {
+		return nil
+	}
+	admin := ops.New(ops.Options{
+		Net: n.env.Net, Addr: n.settings.admin, Key: "weir.admin.listener", Metrics: p.telemetry.Handler(),
+		Ready: n.ready, Failed: p.health, Full: func() bool { return p.dir.Full() },
+	})
+	err := n.settings.checkDefaultAdmin()
+	if err == nil {
+		err = admin.Listen(ctx)
+	}
+	switch {
+	case err == nil:
+		p.admin = admin
+	case n.settings.adminRequired:
+		return err
+	default:
+		n.logger.Warn("running without /metrics, /healthz and /readyz: the default address is not available", slog.Any("error", err))
+	}
+	return nil
+}
+
+// checkDefaultAdmin keeps the default admin listener, which is opened first, off a port that the user gave to a listener.
+func (s *settings) checkDefaultAdmin() error {
+	_, port, _ := net.SplitHostPort(s.admin) // Listen reports a malformed address
+	for _, l := range s.listeners {
+		if !s.adminRequired && l.port != 0 && port == strconv.Itoa(int(l.port)) {
+			return fmt.Errorf("weir.admin.listener=%s: listener %s has that port; choose another port", s.admin, l.name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/config"
+)
+
+const adminKey = "weir.admin.listener"
+
+// config lays flags over the environment over the file over the defaults of the image, and fills in the data directory
+// and the admin listener where nobody named them.
+func (f *serverFlags) config(environ []string) (cfg broker.Config, warnings []string, err error) {
+	keys, err := broker.Keys()
+	if err != nil {
+		return cfg, nil, err
+	}
+	layers, err := f.layers(keys, environ)
+	if err != nil {
+		return cfg, nil, err
+	}
+	user, warnings, err := resolve(keys, layers...)
+	if err != nil {
+		return cfg, nil, err
+	}
+	defaults, more, err := resolve(keys, keys.ParseImageEnv(environ))
+	if err != nil {
+		return cfg, nil, err
+	}
+	warnings = append(warnings, more...)
+
+	key, _ := keys.Key(adminKey)
+	cfg.DefaultAdmin = key.Default
+	if addr, ok := defaults[adminKey]; ok {
+		cfg.DefaultAdmin = addr
+		delete(defaults, adminKey)
+	}
+	if !advertisedDefaultFits(user, defaults) {
+		delete(defaults, "advertised.listeners")
+	}
+	dir := cmp.Or(user["log.dirs"], user["log.dir"], defaults["log.dirs"])
+	if dir == "" {
+		if dir, err = dataDir(); err != nil {
+			return cfg, nil, err
+		}
+	}
+	more, err = checkImageData(defaults["log.dirs"], dir)
+	cfg.Properties = defaults
+	maps.Copy(cfg.Properties, user)
+	cfg.Properties["log.dirs"] = dir
+	return cfg, append(warnings, more...), err
+}
+
+// layers returns what the user has set, the highest rank first.
+func (f *serverFlags) layers(keys *config.Set, environ []string) ([]config.Layer, error) {
+	set, err := cli.KeyValues("--set", f.set)
+	if err != nil {
+		return nil, err
+	}
+	flags := config.Layer{Origin: "flag", Values: map[string]string{}}
+	for key, value := range set {
+		flags.Values[key] = *value
+	}
+	if f.changed("data") {
+		flags.Values["log.dirs"] = f.data
+	}
+	if f.changed("listen") {
+		if _, _, err := net.SplitHostPort(f.listen); err != nil {
+			return nil, cli.Usagef("--listen %s: want host:port, such as 127.0.0.1:9093", f.listen)
+		}
+		flags.Values["listeners"] = "PLAINTEXT://" + f.listen
+	}
+	if f.changed("join") {
+		flags.Values["controller.quorum.bootstrap.servers"] = strings.Join(f.join, ",")
+	}
+	if f.changed("admin") {
+		flags.Values[adminKey] = f.admin
+	}
+	layers := append([]config.Layer{flags}, keys.ParseEnv(environ)...)
+	if f.file == "" {
+		return layers, nil
+	}
+	text, err := os.ReadFile(f.file)
+	if err != nil {
+		return nil, fmt.Errorf("--config: %w; name a properties file that can be read", err)
+	}
+	file, err := config.ParseFile(f.file, text)
+	return append(layers, file), err
+}
+
+func resolve(keys *config.Set, layers ...config.Layer) (values map[string]string, warnings []string, err error) {
+	resolved, warnings, err := keys.Resolve(layers...)
+	values = map[string]string{}
+	for name, v := range resolved {
+		values[name] = v.Text
+	}
+	return values, warnings, err
+}
+
+// dataDir is where data lies by default: the service's state directory under
+// systemd, the first where a unit names several, the user's data directory
+// elsewhere; never a temporary folder.
+func dataDir() (string, error) {
+	if dir, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":"); dir != "" {
+		return dir, nil
+	}
+	if dir := os.Getenv("XDG_DATA_HOME"); dir != "" {
+		return filepath.Join(dir, "weir"), nil
+	}
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return "", errors.New("no home directory to keep data in; name one with --data")
+	}
+	return filepath.Join(home, ".local", "share", "weir"), nil
+}
