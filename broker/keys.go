@@ -45,7 +45,16 @@ func nodeKeys() []config.Key {
 		{Name: "authorizer.class.name", Type: config.String, Default: "", Doc: "Must be empty: ACLs are not enforced yet, and a node that asks for them does not start."},
 		{Name: "delete.topic.enable", Type: config.Bool, Default: "true", Doc: "Whether DeleteTopics is allowed."},
 		{Name: "num.partitions", Type: config.Int, Default: "1", Min: new(int64(1)), Doc: "Partitions of a topic created without a count."},
-		{Name: "default.replication.factor", Type: config.Int, Default: "1", Min: new(int64(1)), Doc: "Replicas of a topic created without a factor; one that is created because a client asked for it has no more than there are brokers."},
+		{
+			Name: "default.replication.factor", Type: config.Int, Default: "1", Min: new(int64(1)), Dynamic: true,
+			Fallback: "weir.fallback.replication.factor",
+			Doc: "Replicas of a topic created without a factor; one that is created because a client asked for it has no more than " +
+				"there are brokers.",
+		},
+		{
+			Name: "weir.fallback.replication.factor", Type: config.Int, NoDefault: true, Min: new(int64(1)), Dynamic: true,
+			Doc: "Used where default.replication.factor is not set, but no more than there are brokers. weir cluster replicate sets it.",
+		},
 		{Name: "producer.id.expiration.ms", Type: config.Int, Default: "86400000", Min: new(int64(1)), Dynamic: true, Doc: "How long a partition remembers an idle producer, to recognise batches that it sends twice."},
 		{Name: "producer.id.expiration.check.interval.ms", Type: config.Int, Default: "600000", Min: new(int64(1)), Doc: "How often idle producers are looked for."},
 		{Name: "weir.admin.listener", Type: config.String, Default: "127.0.0.1:9644", Doc: "The host:port of /metrics, /healthz and /readyz; empty turns it off."},

@@ -50,6 +50,7 @@ type Key struct {
 	OneOf     []string                  // the allowed words of a string, or of each list item
 	Refuse    func(value string) string // why a value that passed all that is refused, or ""
 	Synonyms  []string                  // the broker keys that stand behind a topic key, first wins
+	Fallback  string                    // a key whose value, if set, replaces Default; any value of this key wins over it
 	Ignored   string                    // why Kafka's key has no effect here
 }
 

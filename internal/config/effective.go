@@ -54,6 +54,11 @@ func (k *Key) Candidates(sc Scopes) []Candidate {
 	for _, name := range names {
 		add(name, sc.Static, SourceStatic)
 	}
+	if k.Fallback != "" {
+		add(k.Fallback, sc.Broker, SourceBroker)
+		add(k.Fallback, sc.BrokerDefault, SourceBrokerDefault)
+		add(k.Fallback, sc.Static, SourceStatic)
+	}
 	name := k.Name
 	if len(k.Synonyms) == 1 { // Kafka's brokers have the default under the name of theirs
 		name = k.Synonyms[0]

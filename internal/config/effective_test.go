@@ -35,3 +35,16 @@ func TestTheMostSpecificScopeDecides(t *testing.T) {
 		t.Errorf("a broker key stands for itself: %+v", got)
 	}
 }
+
+func TestAFallbackRanksBetweenEverySettingAndTheDefault(t *testing.T) {
+	t.Parallel()
+	key := config.Key{Name: "factor", Default: "1", Fallback: "fallback"}
+	scopes := config.Scopes{BrokerDefault: map[string]string{"fallback": "3"}}
+	if got := key.Effective(scopes); got != "3" {
+		t.Errorf("with the fallback alone: %s", got)
+	}
+	scopes.Static = map[string]string{"factor": "2"}
+	if got := key.Effective(scopes); got != "2" {
+		t.Errorf("with a static setting: %s", got)
+	}
+}

@@ -63,7 +63,7 @@ func (d *Deps) place(img *metadata.Image, w wanted) ([][]int32, error) {
 		w.partitions = d.brokerInt(img, "num.partitions")
 	}
 	if w.factor == -1 {
-		w.factor = d.brokerInt(img, "default.replication.factor")
+		w.factor = d.defaultFactor(img)
 	}
 	switch {
 	case w.partitions <= 0:
@@ -74,6 +74,17 @@ func (d *Deps) place(img *metadata.Image, w wanted) ([][]int32, error) {
 		return nil, tooMany()
 	}
 	return img.Place(w.partitions, w.factor, uint32(img.PartitionCount()))
+}
+
+// defaultFactor is the replication factor of a topic that names none. A fallback is not the user's choice, so it must not
+// make topic creation fail after a broker was removed.
+func (d *Deps) defaultFactor(img *metadata.Image) int32 {
+	const name = "default.replication.factor"
+	factor := d.brokerInt(img, name)
+	if key, _ := d.BrokerKeys.Key(name); key.Candidates(d.scopes(img, nil))[0].Name == key.Fallback {
+		return min(factor, int32(len(img.Brokers())))
+	}
+	return factor
 }
 
 func tooMany() error {

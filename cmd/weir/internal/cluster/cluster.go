@@ -4,6 +4,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -21,7 +22,8 @@ func Command(c *cli.CLI) *cobra.Command {
 }
 
 func clusterStatus(c *cli.CLI) *cobra.Command {
-	return &cobra.Command{
+	var check bool
+	cmd := &cobra.Command{
 		Use: "status", Short: "Show the brokers, what is wrong, and what to do about it", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := c.Client(cmd.Context())
@@ -33,17 +35,19 @@ func clusterStatus(c *cli.CLI) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := c.Print(s, Columns(), s.Rows()); err != nil || c.JSON() {
+			err = c.Print(s, Columns(), s.Rows())
+			if err == nil && !c.JSON() {
+				_, err = io.WriteString(c.Out, s.Text())
+			}
+			if err != nil || !check {
 				return err
 			}
-			for _, f := range s.Findings {
-				if _, err := fmt.Fprintf(c.Out, "\n%s\n  %s\n", cli.Visible(f.What), cli.Visible(f.Do)); err != nil {
-					return err
-				}
-			}
-			return nil
+			return s.Check()
 		},
 	}
+	cmd.Flags().BoolVar(&check, "check", false,
+		"exit with 1 if a broker is down or refuses writes, there is no controller, or a partition is offline or under-replicated")
+	return cmd
 }
 
 func clusterReplicate(c *cli.CLI) *cobra.Command {
@@ -51,7 +55,8 @@ func clusterReplicate(c *cli.CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "replicate [TOPIC...]", Short: "Give topics more replicas, or fewer", Args: cli.Args(cobra.ArbitraryArgs),
 		Long: "Puts as many replicas of each partition on brokers in service, and waits until all are in sync.\n" +
-			"Without topics it is about all of them, those of the cluster itself too.",
+			"Without topics it is about all of them, those of the cluster itself too, and the number\n" +
+			"becomes the default for new topics, unless default.replication.factor is set.",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			client, err := c.Client(cmd.Context())
 			if err != nil {
@@ -64,17 +69,7 @@ func clusterReplicate(c *cli.CLI) *cobra.Command {
 					return err
 				}
 			}
-			last := -1
-			moved, err := Replicate(cmd.Context(), client, topics, replicas, func(left int) {
-				if left != last {
-					c.Say("partitions on their way: %d\n", left)
-				}
-				last = left
-			})
-			if err == nil && !moved {
-				c.Say("nothing to move\n")
-			}
-			return err
+			return Replicate(cmd.Context(), client, topics, replicas, c.Say)
 		},
 	}
 	cmd.Flags().IntVarP(&replicas, "replicas", "r", 0, "replicas of each partition; without it 3, or as many as there are brokers")

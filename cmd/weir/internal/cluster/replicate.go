@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,33 +13,50 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Replicate gives topics, or all where there are none named, as many replicas: 0 is three, or as many as there are brokers, and takes
-// none away. It tells how many partitions are on their way, and returns when none is; false says that nothing had to move.
-func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails, replicas int, told func(left int)) (moved bool, err error) {
+// Replicate gives topics as many replicas: 0 is three, or as many as there are brokers, and takes none away. Without topics
+// it changes all, and the default for new ones. It says how many partitions are on their way, and returns when none is.
+func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails, replicas int, say func(string, ...any)) error {
 	adm := kadm.NewClient(client)
 	all, err := adm.ListTopicsWithInternal(ctx)
 	if err != nil {
-		return false, err
+		return err
 	}
-	if len(topics) == 0 {
+	everything := len(topics) == 0
+	if everything {
 		topics = all
 	}
 	var s Status
 	if err := s.brokers(ctx, client); err != nil {
-		return false, err
+		return err
 	}
 	plan, stuck, err := Plan(topics, all, s.Brokers, replicas)
 	if err != nil {
-		return false, err
+		return err
 	}
+	var errDefault error
+	if everything { // before the move, which may take hours, so that topics created meanwhile get it
+		if message, err := setDefault(ctx, client, s.Brokers, replicas); err != nil {
+			errDefault = fmt.Errorf("set the default for new topics: %w", err)
+		} else {
+			say("%s\n", message)
+		}
+	}
+	last := -1
 	if len(plan) > 0 {
-		err = Move(ctx, client, plan, told)
+		err = Move(ctx, client, plan, func(left int) {
+			if left != last {
+				say("partitions on their way: %d\n", left)
+			}
+			last = left
+		})
+	} else if len(stuck) == 0 {
+		say("nothing to move\n")
 	}
 	if err == nil && len(stuck) > 0 {
-		err = fmt.Errorf("%s no leader to copy from: %s; start the brokers that hold them, or go on without the records that only those have: weir cluster elect --unclean",
-			count(stuck, "partition has", "partitions have"), few(stuck))
+		err = fmt.Errorf("%s no leader to copy from: %s; start the brokers that hold them, or go on without the records that only "+
+			"those have: weir cluster elect --unclean", count(stuck, "partition has", "partitions have"), few(stuck))
 	}
-	return len(plan) > 0, err
+	return errors.Join(err, errDefault)
 }
 
 // Plan gives every partition of the topics as many replicas, on brokers in service; 0 as in Replicate. Replicas stay where they are

@@ -34,8 +34,9 @@ type Broker struct {
 
 // Finding is something that is not as it should be, and what to do about it.
 type Finding struct {
-	What string `json:"what"`
-	Do   string `json:"do"`
+	What  string `json:"what"`
+	Do    string `json:"do"`
+	Fails bool   `json:"fails_check,omitempty"`
 }
 
 // Status is a cluster at a moment.
@@ -43,11 +44,31 @@ type Status struct {
 	Cluster  string    `json:"cluster"`
 	Brokers  []Broker  `json:"brokers"`
 	Findings []Finding `json:"findings"`
+	Hints    []Finding `json:"hints"` // advice that a healthy cluster may have too; scripts wait for Findings to be empty
+}
+
+// fail adds a finding that fails the check.
+func (s *Status) fail(what, do string) { s.Findings = append(s.Findings, Finding{what, do, true}) }
+
+// warn adds a finding that does not.
+func (s *Status) warn(what, do string) { s.Findings = append(s.Findings, Finding{What: what, Do: do}) }
+
+func (s *Status) hint(what, do string) { s.Hints = append(s.Hints, Finding{What: what, Do: do}) }
+
+// Check returns an error that names the findings which make the cluster unhealthy, or nil.
+func (s *Status) Check() error {
+	var failed []error
+	for _, f := range s.Findings {
+		if f.Fails {
+			failed = append(failed, errors.New("check failed: "+cli.Visible(f.What)))
+		}
+	}
+	return errors.Join(failed...)
 }
 
 // Look describes a cluster as one broker sees it. The client would ask any broker each time, also one that hangs.
 func Look(ctx context.Context, client *kgo.Client) (Status, error) {
-	s := Status{Brokers: []Broker{}, Findings: []Finding{}}
+	s := Status{Brokers: []Broker{}, Findings: []Finding{}, Hints: []Finding{}}
 	seeds := client.SeedBrokers()
 	n, err := cli.Quickest(ctx, seeds)
 	if err != nil {
@@ -62,6 +83,7 @@ func Look(ctx context.Context, client *kgo.Client) (Status, error) {
 	}
 	s.voters(ctx, seeds[n])
 	s.partitions(all.Topics)
+	s.singleReplicas(all.Topics)
 	s.disks(ctx, kadm.NewClient(client))
 	return s, ctx.Err()
 }
@@ -95,11 +117,11 @@ func (s *Status) disks(ctx context.Context, adm *kadm.Client) {
 // service, so this is how they are found.
 func (s *Status) unanswered(b *Broker, err error) {
 	if _, refused := errors.AsType[*kerr.Error](err); refused {
-		s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d is not told: %v", b.Node, err), "look at the log of the broker"})
+		s.warn(fmt.Sprintf("the disk of broker %d is not told: %v", b.Node, err), "look at the log of the broker")
 		return
 	}
 	b.Serves, b.Silent = false, true
-	s.Findings = append(s.Findings, Finding{fmt.Sprintf("broker %d does not answer: %v", b.Node, err), "start it, or see why it cannot be reached from here"})
+	s.fail(fmt.Sprintf("broker %d does not answer: %v", b.Node, err), "start it, or see why it cannot be reached from here")
 }
 
 // brokers lists the brokers, those that are out of service too where the cluster tells of them.
@@ -117,7 +139,8 @@ func (s *Status) brokers(ctx context.Context, asked kmsg.Requestor) error {
 	for _, b := range resp.Brokers {
 		s.Brokers = append(s.Brokers, Broker{Node: b.NodeID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Serves: !b.IsFenced, Vote: "-", Free: -1, Total: -1})
 		if b.IsFenced {
-			s.Findings = append(s.Findings, Finding{fmt.Sprintf("broker %d is out of service", b.NodeID), fmt.Sprintf("start it; if it is gone for good: weir cluster remove %d", b.NodeID)})
+			s.fail(fmt.Sprintf("broker %d is out of service", b.NodeID),
+				fmt.Sprintf("start it; if it is gone for good: weir cluster remove %d", b.NodeID))
 		}
 	}
 	slices.SortFunc(s.Brokers, func(a, b Broker) int { return int(a.Node) - int(b.Node) })
@@ -141,13 +164,13 @@ func (s *Status) voters(ctx context.Context, asked kmsg.Requestor) {
 	req.Topics = append(req.Topics, topic)
 	resp, err := req.RequestWith(ctx, asked)
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		f := Finding{"no node leads the metadata: topics and leaders do not change", "start as many voters as make a majority"}
+		do := "start as many voters as make a majority"
 		if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
 			if told := resp.Topics[0].Partitions[0].ErrorMessage; told != nil && strings.Contains(*told, "; ") { // what is wrong; what to do
-				f.Do = *told
+				do = *told
 			}
 		}
-		s.Findings = append(s.Findings, f)
+		s.fail("no node leads the metadata: topics and leaders do not change", do)
 		return
 	}
 	p := resp.Topics[0].Partitions[0]
@@ -164,7 +187,7 @@ func (s *Status) voters(ctx context.Context, asked kmsg.Requestor) {
 		b.Vote = "leader"
 	}
 	if len(p.CurrentVoters) == 2 {
-		s.Findings = append(s.Findings, Finding{"two nodes vote on the metadata: it stands still when one of them is away", "add a third node; it gets a vote by itself"})
+		s.warn("two nodes vote on the metadata: it stands still when one of them is away", "add a third node; it gets a vote by itself")
 	}
 }
 
@@ -198,22 +221,36 @@ func (s *Status) partitions(topics []kmsg.MetadataResponseTopic) {
 		}
 	}
 	if len(offline) > 0 {
-		s.Findings = append(s.Findings, Finding{
-			count(offline, "partition has", "partitions have") + " no leader: " + few(offline),
+		s.fail(
+			count(offline, "partition has", "partitions have")+" no leader: "+few(offline),
 			"start the brokers that hold them; to go on without the records that only those have: weir cluster elect --unclean",
-		})
+		)
 	}
 	if len(gone) > 0 {
-		s.Findings = append(s.Findings, Finding{
-			count(gone, "partition has a replica", "partitions have replicas") + " on a broker that is no part of the cluster: " + few(gone),
+		s.fail(
+			count(gone, "partition has a replica", "partitions have replicas")+" on a broker that is no part of the cluster: "+few(gone),
 			"start the broker; if it is gone for good: weir cluster replicate",
-		})
+		)
 	}
 	if len(behind) > 0 {
-		s.Findings = append(s.Findings, Finding{
-			count(behind, "partition has", "partitions have") + " fewer replicas in sync than replicas: " + few(behind),
+		s.fail(
+			count(behind, "partition has", "partitions have")+" fewer replicas in sync than replicas: "+few(behind),
 			"wait if the brokers are all in service: they catch up by themselves",
-		})
+		)
+	}
+}
+
+// singleReplicas hints at topics that do not survive the loss of a broker, where there are brokers for more replicas.
+func (s *Status) singleReplicas(topics []kmsg.MetadataResponseTopic) {
+	var single []string
+	for _, t := range topics {
+		if slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.Replicas) == 1 }) {
+			single = append(single, *t.Topic)
+		}
+	}
+	if len(single) > 0 && len(s.Brokers) > 1 {
+		s.hint(count(single, "topic has", "topics have")+" only one replica: "+few(single),
+			"to survive the loss of a broker: weir cluster replicate")
 	}
 }
 
@@ -221,14 +258,16 @@ func (s *Status) partitions(topics []kmsg.MetadataResponseTopic) {
 func (s *Status) disk(b *Broker, d kadm.DescribedLogDir) {
 	const nearly = 10 // percent
 	if d.Err != nil {
-		s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d fails: %v", d.Broker, d.Err), "look at its log; replace the disk and start it with an empty directory"})
+		s.fail(fmt.Sprintf("the disk of broker %d fails: %v", d.Broker, d.Err),
+			"look at its log; replace the disk and start it with an empty directory")
 	}
 	if d.TotalBytes <= 0 {
 		return
 	}
 	b.Free, b.Total = d.UsableBytes, d.TotalBytes
 	if d.UsableBytes*100 < d.TotalBytes*nearly {
-		s.Findings = append(s.Findings, Finding{fmt.Sprintf("the disk of broker %d has %d of %d MiB left", d.Broker, d.UsableBytes>>20, d.TotalBytes>>20), "delete topics, shorten retention.ms, or give it a larger disk"})
+		s.warn(fmt.Sprintf("the disk of broker %d has %d of %d MiB left", d.Broker, d.UsableBytes>>20, d.TotalBytes>>20),
+			"delete topics, shorten retention.ms, or give it a larger disk")
 	}
 }
 
@@ -246,27 +285,4 @@ func few(names []string) string {
 		return strings.Join(names[:most], ", ") + ", …"
 	}
 	return strings.Join(names, ", ")
-}
-
-// Columns are the heads of Rows.
-func Columns() []string {
-	return []string{"NODE", "ADDRESS", "STATE", "VOTE", "LEADS", "REPLICAS", "BEHIND", "DISK FREE"}
-}
-
-// Rows tell of each broker.
-func (s *Status) Rows() (rows [][]string) {
-	for _, b := range s.Brokers {
-		state, free := "in service", "-"
-		switch {
-		case b.Silent:
-			state = "no answer"
-		case !b.Serves:
-			state = "out of service"
-		}
-		if b.Total > 0 {
-			free = fmt.Sprintf("%d%%", b.Free*100/b.Total)
-		}
-		rows = append(rows, []string{fmt.Sprint(b.Node), b.Address, state, b.Vote, fmt.Sprint(b.Leads), fmt.Sprint(b.Replicas), fmt.Sprint(b.Behind), free})
-	}
-	return rows
 }

@@ -36,3 +36,28 @@ func TestPartitionsAreNamedInOrder(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestWhatFailsTheCheck(t *testing.T) {
+	t.Parallel()
+	type partition = kmsg.MetadataResponseTopicPartition
+	for name, c := range map[string]struct {
+		partition partition
+		fails     bool
+		hints     int
+	}{
+		"healthy":          {partition{Leader: 1, Replicas: []int32{1, 2}, ISR: []int32{1, 2}}, false, 0},
+		"one replica":      {partition{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}, false, 1},
+		"under-replicated": {partition{Leader: 1, Replicas: []int32{1, 2}, ISR: []int32{1}}, true, 0},
+		"offline":          {partition{Leader: -1, Replicas: []int32{1, 2}, ISR: []int32{1}}, true, 0},
+		"a removed broker": {partition{Leader: 1, Replicas: []int32{1, 3}, ISR: []int32{1}}, true, 0},
+	} {
+		s := Status{Brokers: []Broker{{Node: 1, Serves: true}, {Node: 2, Serves: true}}}
+		topics := []kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []partition{c.partition}}}
+		s.unanswered(&s.Brokers[0], kerr.ClusterAuthorizationFailed) // a finding that does not count
+		s.partitions(topics)
+		s.singleReplicas(topics)
+		if err := s.Check(); (err != nil) != c.fails || len(s.Hints) != c.hints {
+			t.Errorf("%s: %v, hints %v", name, err, s.Hints)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+)
+
+// Columns are the heads of Rows.
+func Columns() []string {
+	return []string{"NODE", "ADDRESS", "STATE", "VOTE", "LEADS", "REPLICAS", "BEHIND", "DISK FREE"}
+}
+
+// Rows tell of each broker.
+func (s *Status) Rows() (rows [][]string) {
+	for _, b := range s.Brokers {
+		state, free := "in service", "-"
+		switch {
+		case b.Silent:
+			state = "no answer"
+		case !b.Serves:
+			state = "out of service"
+		}
+		if b.Total > 0 {
+			free = fmt.Sprintf("%d%%", b.Free*100/b.Total)
+		}
+		rows = append(rows, []string{fmt.Sprint(b.Node), b.Address, state, b.Vote, fmt.Sprint(b.Leads), fmt.Sprint(b.Replicas), fmt.Sprint(b.Behind), free})
+	}
+	return rows
+}
+
+// Text is what follows the table: findings and hints, each with what to do.
+func (s *Status) Text() string {
+	var text strings.Builder
+	for _, f := range s.Findings {
+		fmt.Fprintf(&text, "\n%s\n  %s\n", cli.Visible(f.What), cli.Visible(f.Do))
+	}
+	for _, f := range s.Hints {
+		fmt.Fprintf(&text, "\nhint: %s\n  %s\n", cli.Visible(f.What), cli.Visible(f.Do))
+	}
+	return text.String()
+}
