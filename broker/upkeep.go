@@ -68,7 +68,7 @@ func (p *parts) widen(ctx context.Context) error {
 
 // logDirs describes the data directory for DescribeLogDirs.
 func (p *parts) logDirs() []apiadmin.LogDir {
-	dir := apiadmin.LogDir{Path: p.node.settings.dir, Total: -1, Usable: -1, Err: p.dir.Err()}
+	dir := apiadmin.LogDir{Path: p.node.settings.dir, Total: -1, Usable: -1, Err: p.dir.Err(), Report: p.dirStatus}
 	if total, free, err := p.dir.Space(); err == nil {
 		dir.Total, dir.Usable = total, free
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/internal/dirstatus"
 )
 
 // LogDir is what DescribeLogDirs shows of one log directory.
@@ -15,6 +16,8 @@ type LogDir struct {
 	Err           error // why the directory is offline
 	Total, Usable int64 // bytes of its file system, -1 where not known
 	Partitions    []LogSize
+	// Report scans the directory. It is called only for a request that asks for it.
+	Report func(context.Context) dirstatus.Report
 }
 
 // LogSize is the size of one partition on disk.
@@ -25,7 +28,8 @@ type LogSize struct {
 }
 
 // DescribeLogDirs answers key 35, versions 1 to 5 (KIP-113; v4 sizes of the file
-// system, KIP-827; v5 cordoned directories, of which there are none).
+// system, KIP-827; v5 cordoned directories, of which there are none). A request with the
+// private tag of package dirstatus also gets its report.
 func DescribeLogDirs(d Deps) route.Route {
 	return route.New(1, 5, func(ctx context.Context, s *route.Session, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) *route.Pending {
 		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{}
@@ -33,9 +37,13 @@ func DescribeLogDirs(d Deps) route.Route {
 			resp.ErrorCode = route.Code(err) // v3; before it the list is just empty
 			return nil
 		}
-		return route.Go(ctx, func(context.Context) {
+		return route.Go(ctx, func(ctx context.Context) {
 			for _, dir := range d.LogDirs() {
-				resp.Dirs = append(resp.Dirs, describeLogDir(&dir, req))
+				out := describeLogDir(&dir, req)
+				if dir.Report != nil && dirstatus.Requested(req) {
+					dirstatus.Attach(&out, dir.Report(ctx))
+				}
+				resp.Dirs = append(resp.Dirs, out)
 			}
 		})
 	})

@@ -7,15 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/dirstatus"
 )
 
 // Broker is one broker as the cluster sees it.
@@ -30,6 +28,8 @@ type Broker struct {
 	Behind   int    `json:"behind"` // replicas that are not in sync
 	Free     int64  `json:"free_bytes"`
 	Total    int64  `json:"total_bytes"`
+
+	dirstatus.Report // what it has set aside, and why it refuses writes
 }
 
 // Finding is something that is not as it should be, and what to do about it.
@@ -84,44 +84,8 @@ func Look(ctx context.Context, client *kgo.Client) (Status, error) {
 	s.voters(ctx, seeds[n])
 	s.partitions(all.Topics)
 	s.singleReplicas(all.Topics)
-	s.disks(ctx, kadm.NewClient(client))
+	s.disks(ctx, client)
 	return s, ctx.Err()
-}
-
-// answerTimeout is how long a broker may take to tell of its disks. One that hangs never does.
-const answerTimeout = 5 * time.Second
-
-// disks asks all brokers in service for their disks at once.
-func (s *Status) disks(ctx context.Context, adm *kadm.Client) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	dirs, errs := make([]kadm.DescribedLogDirs, len(s.Brokers)), make([]error, len(s.Brokers))
-	var asked sync.WaitGroup
-	for i, b := range s.Brokers {
-		if b.Serves {
-			asked.Go(func() { dirs[i], errs[i] = adm.DescribeBrokerLogDirs(ctx, b.Node, nil) })
-		}
-	}
-	asked.Wait()
-	for i := range s.Brokers {
-		if errs[i] != nil {
-			s.unanswered(&s.Brokers[i], errs[i])
-		}
-		for _, d := range dirs[i].Sorted() {
-			s.disk(&s.Brokers[i], d)
-		}
-	}
-}
-
-// unanswered tells of a broker that was asked for its disks in vain. Without a majority nobody takes the dead ones out of
-// service, so this is how they are found.
-func (s *Status) unanswered(b *Broker, err error) {
-	if _, refused := errors.AsType[*kerr.Error](err); refused {
-		s.warn(fmt.Sprintf("the disk of broker %d is not told: %v", b.Node, err), "look at the log of the broker")
-		return
-	}
-	b.Serves, b.Silent = false, true
-	s.fail(fmt.Sprintf("broker %d does not answer: %v", b.Node, err), "start it, or see why it cannot be reached from here")
 }
 
 // brokers lists the brokers, those that are out of service too where the cluster tells of them.
@@ -223,7 +187,8 @@ func (s *Status) partitions(topics []kmsg.MetadataResponseTopic) {
 	if len(offline) > 0 {
 		s.fail(
 			count(offline, "partition has", "partitions have")+" no leader: "+few(offline),
-			"start the brokers that hold them; to go on without the records that only those have: weir cluster elect --unclean",
+			"start the brokers that hold them, and keep their data directories, which may have the only copy; "+
+				"to go on without the records that only those have: weir cluster elect --unclean",
 		)
 	}
 	if len(gone) > 0 {
@@ -251,23 +216,6 @@ func (s *Status) singleReplicas(topics []kmsg.MetadataResponseTopic) {
 	if len(single) > 0 && len(s.Brokers) > 1 {
 		s.hint(count(single, "topic has", "topics have")+" only one replica: "+few(single),
 			"to survive the loss of a broker: weir cluster replicate")
-	}
-}
-
-// disk tells of a disk that fails or fills up.
-func (s *Status) disk(b *Broker, d kadm.DescribedLogDir) {
-	const nearly = 10 // percent
-	if d.Err != nil {
-		s.fail(fmt.Sprintf("the disk of broker %d fails: %v", d.Broker, d.Err),
-			"look at its log; replace the disk and start it with an empty directory")
-	}
-	if d.TotalBytes <= 0 {
-		return
-	}
-	b.Free, b.Total = d.UsableBytes, d.TotalBytes
-	if d.UsableBytes*100 < d.TotalBytes*nearly {
-		s.warn(fmt.Sprintf("the disk of broker %d has %d of %d MiB left", d.Broker, d.UsableBytes>>20, d.TotalBytes>>20),
-			"delete topics, shorten retention.ms, or give it a larger disk")
 	}
 }
 

@@ -2,11 +2,14 @@ package cluster
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/dirstatus"
 )
 
 // TestABrokerThatDoesNotAnswer is not in service, whatever the cluster says. One that refuses to tell of its disks is.
@@ -58,6 +61,28 @@ func TestWhatFailsTheCheck(t *testing.T) {
 		s.singleReplicas(topics)
 		if err := s.Check(); (err != nil) != c.fails || len(s.Hints) != c.hints {
 			t.Errorf("%s: %v, hints %v", name, err, s.Hints)
+		}
+	}
+}
+
+func TestWhatABrokerSaysOfItsDirectory(t *testing.T) {
+	t.Parallel()
+	for says, c := range map[string]struct {
+		code   int16
+		report dirstatus.Report
+		fails  bool
+	}{
+		"broker 1 refuses writes: why":        {0, dirstatus.Report{Refusal: "why"}, true},
+		"the disk of broker 1 fails":          {kerr.KafkaStorageError.Code, dirstatus.Report{}, true},
+		"hint: broker 1 has set aside 7 more": {0, dirstatus.Report{Omitted: 7}, false},
+		"may be incomplete: why":              {0, dirstatus.Report{ScanError: "why"}, false},
+		`set aside \x1b-stray (3 bytes)`:      {0, dirstatus.Report{SetAside: []dirstatus.Entry{{Path: "\x1b-stray", Bytes: 3}}}, false},
+	} {
+		s, dir := Status{Brokers: []Broker{{Node: 1}}}, kmsg.DescribeLogDirsResponseDir{ErrorCode: c.code}
+		dirstatus.Attach(&dir, c.report)
+		s.disk(&s.Brokers[0], &dir)
+		if err := s.Check(); (err != nil) != c.fails || !strings.Contains(s.Text(), says) {
+			t.Errorf("want %q; the check says %v, and the status%s", says, err, s.Text())
 		}
 	}
 }

@@ -1,0 +1,32 @@
+package dirstatus
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func TestTheListIsBounded(t *testing.T) {
+	t.Parallel()
+	var sent Report
+	for range MaxEntries + 2 {
+		sent.Add(Entry{Path: "p"})
+	}
+	var dir kmsg.DescribeLogDirsResponseDir
+	Attach(&dir, sent)
+	if got, err := Read(&dir); err != nil || len(got.SetAside) != MaxEntries || got.Omitted != 2 {
+		t.Errorf("%d listed, %d omitted, %v", len(got.SetAside), got.Omitted, err)
+	}
+}
+
+func TestAMissingReportIsEmptyAndAMalformedOneAnError(t *testing.T) {
+	t.Parallel()
+	var dir kmsg.DescribeLogDirsResponseDir
+	if got, err := Read(&dir); err != nil || got.SetAside != nil {
+		t.Errorf("without the field: %v, %v", got, err)
+	}
+	dir.UnknownTags.Set(tag, []byte{1})
+	if _, err := Read(&dir); err == nil {
+		t.Error("a malformed report was accepted")
+	}
+}
