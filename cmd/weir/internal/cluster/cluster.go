@@ -16,7 +16,7 @@ import (
 
 // Command returns weir cluster.
 func Command(c *cli.CLI) *cobra.Command {
-	cmds := []*cobra.Command{clusterStatus(c), clusterReplicate(c), clusterElect(c), clusterRemove(c)}
+	cmds := []*cobra.Command{clusterStatus(c), clusterReplicate(c), clusterElect(c), clusterRemove(c), clusterUpgrade(c)}
 	c.BrokersFlag(cmds...)
 	return cli.Group("cluster", "Look at a cluster of brokers, and tend it", append(cmds, clusterStart(c))...)
 }

@@ -85,6 +85,7 @@ func Look(ctx context.Context, client *kgo.Client) (Status, error) {
 	s.partitions(all.Topics)
 	s.singleReplicas(all.Topics)
 	s.disks(ctx, client)
+	s.upgradeHint(readFeatures(ctx, client, s.Brokers))
 	return s, ctx.Err()
 }
 

@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+)
+
+// fake is a broker that lists features as given, and has a key of Weir's or not. It sends the updates that it gets.
+func fake(t *testing.T, supported, finalized int16, weir bool, refusal int16) (string, <-chan *kmsg.UpdateFeaturesRequest) {
+	t.Helper()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cluster.Close)
+	updates := make(chan *kmsg.UpdateFeaturesRequest, 10)
+	cluster.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		switch resp := req.ResponseKind().(type) {
+		case *kmsg.ApiVersionsResponse:
+			*resp = *versions(supported, finalized)
+			resp.Version = req.GetVersion()
+			for key, version := range map[kmsg.Key]int16{
+				kmsg.Metadata: 12, kmsg.ApiVersions: 4, kmsg.DescribeCluster: 0, kmsg.DescribeConfigs: 4, kmsg.UpdateFeatures: 2,
+			} {
+				resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MaxVersion: version})
+			}
+			return resp, nil, true
+		case *kmsg.DescribeConfigsResponse:
+			resp.Resources = make([]kmsg.DescribeConfigsResponseResource, 1)
+			if weir {
+				resp.Resources[0].Configs = []kmsg.DescribeConfigsResponseResourceConfig{{Name: "weir.durability"}}
+			}
+			return resp, nil, true
+		case *kmsg.UpdateFeaturesResponse:
+			updates <- req.(*kmsg.UpdateFeaturesRequest)
+			resp.ErrorCode, resp.ErrorMessage = refusal, new("broker 9 is old")
+			return resp, nil, true
+		}
+		return nil, nil, false
+	})
+	return cluster.ListenAddrs()[0], updates
+}
+
+// versions lists weir.version, unless the level is 0.
+func versions(supported, finalized int16) *kmsg.ApiVersionsResponse {
+	resp := &kmsg.ApiVersionsResponse{FinalizedFeaturesEpoch: int64(finalized)}
+	if supported > 0 {
+		resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: weirVersion, MaxVersion: supported}}
+	}
+	if finalized > 0 {
+		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: weirVersion, MaxVersionLevel: finalized}}
+	}
+	return resp
+}
+
+func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	for says, c := range map[string]struct {
+		supported, finalized, refusal int16
+		weir, dryRun                  bool
+		code, updates                 int
+	}{
+		"weir.version  0     4\nupgraded: older versions": {supported: 4, updates: 1},
+		"weir.version  3     4\nnothing was changed":      {supported: 4, finalized: 3, dryRun: true, updates: 1},
+		"nothing to do":                   {supported: 4, finalized: 4},
+		"(broker 9 is old)":               {supported: 4, refusal: kerr.InvalidUpdateVersion.Code, code: 1, updates: 1},
+		"still run an older version: 0; ": {weir: true, code: 1},
+		"not a Weir cluster":              {code: 1},
+	} {
+		addr, updates := fake(t, c.supported, c.finalized, c.weir, c.refusal)
+		var out strings.Builder
+		args := []string{"cluster", "upgrade", "-b", addr, fmt.Sprint("--dry-run=", c.dryRun)}
+		code := cli.Run(t.Context(), args, cli.Streams{Out: &out, Err: &out}, func(c *cli.CLI) []*cobra.Command {
+			return []*cobra.Command{Command(c)}
+		})
+		if code != c.code || len(updates) != c.updates || !strings.Contains(out.String(), says) {
+			t.Errorf("want %q: exit code %d after %d updates, and it says\n%s", says, code, len(updates), out.String())
+		}
+		if len(updates) > 0 && (<-updates).ValidateOnly != c.dryRun {
+			t.Errorf("%q: the request does not follow --dry-run=%v", says, c.dryRun)
+		}
+	}
+}
+
+func TestUpgradeOfAMixedCluster(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		brokers [][2]int16 // supported and finalized
+		down    []string
+		to      int16
+		fails   string
+	}{
+		"to what all support":   {[][2]int16{{5, 0}, {4, 0}}, nil, 4, ""},
+		"one lists no level":    {[][2]int16{{4, 0}, {0, 0}}, nil, 0, "older version: 2;"},
+		"one holds it back":     {[][2]int16{{4, 4}, {5, 4}}, nil, 0, "older version: 1;"},
+		"one is down":           {[][2]int16{{4, 0}}, []string{"2"}, 0, "down: 2;"},
+		"one has a stale image": {[][2]int16{{4, 4}, {4, 0}}, nil, 0, ""},
+	} {
+		f := newFeatures()
+		f.down = c.down
+		for i, b := range c.brokers {
+			f.add(int32(i+1), versions(b[0], b[1]))
+		}
+		changes, err := f.plan()
+		var to int16
+		if err == nil && len(changes) > 0 {
+			to = changes[0].To
+		}
+		var s Status
+		s.upgradeHint(f)
+		if to != c.to || (err != nil) != (c.fails != "") || !strings.Contains(fmt.Sprint(err), c.fails) || (len(s.Hints) > 0) != (c.to > 0) {
+			t.Errorf("%s: %v, %v, hints %v", name, changes, err, s.Hints)
+		}
+	}
+}
