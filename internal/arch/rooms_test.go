@@ -54,6 +54,7 @@ func rooms() map[string]Room {
 			b + "commitlog/layout":     {Pure: true},
 			b + "commitlog/purged":     {},
 			b + "commitlog/recovery":   {May: []string{b + "commitlog/epochs", b + "commitlog/layout", b + "commitlog/segment", b + "record"}},
+			b + "commitlog/scrub":      {May: []string{b + "commitlog/segment", b + "record"}},
 			b + "commitlog/search":     {May: []string{b + "commitlog/segment", b + "record"}},
 			b + "commitlog/segment":    {May: []string{b + "commitlog/layout", b + "record"}},
 			b + "commitlog/space":      {May: []string{b + "commitlog/layout"}},

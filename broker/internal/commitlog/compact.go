@@ -141,6 +141,7 @@ func (d *Dir) Clean(ctx context.Context) {
 
 // blame marks a log as one that cannot be compacted, if err says so.
 func (l *Log) blame(err error) {
+	l.scrub.Suspect(err)
 	switch {
 	case err == nil, errors.Is(err, errStale), errors.Is(err, context.Canceled), errors.Is(err, ErrClosed),
 		errors.Is(err, ErrOffline), errors.Is(err, ErrNoSpace), errors.Is(err, fs.ErrNotExist), env.IsNoDescriptor(err):
@@ -204,7 +205,7 @@ func (d *Dir) compact(ctx context.Context, l *Log, p cleaner.Plan) error {
 		SegmentBytes: c.SegmentBytes, SegmentIndexBytes: c.SegmentIndexBytes, IndexIntervalBytes: c.IndexIntervalBytes,
 		Offsets: cleaner.NewOffsetMap(o.MapBytes, o.MapLoad, end-p.From, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}),
 		Aborted: func(from int64) []AbortedTxn { return l.AbortedIn(from, math.MaxInt64) },
-		Judge:   l.judgeRewrite,
+		Judge:   l.judgeRewrite, RefuseHoles: l.Replicated(),
 	}
 	j.Replace = func(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn) (*segment.Segment, error) {
 		return l.replaceBy(o, old, aborted, cuts, j.Round.Purged())

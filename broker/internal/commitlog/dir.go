@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/claim"
 	"github.com/weirstream/weir/broker/internal/commitlog/compaction"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
+	"github.com/weirstream/weir/broker/internal/commitlog/scrub"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/commitlog/space"
 	"github.com/weirstream/weir/broker/internal/commitlog/stray"
@@ -89,6 +90,7 @@ type Dir struct {
 	cleaner   atomic.Pointer[CleanerOptions]
 	recleaned chan struct{} // receives when they change
 	cleaning  compaction.Figures
+	scrubber  scrub.Scrubber
 
 	opening  chan struct{} // has room for the logs that are read at a time
 	settling settling
@@ -127,6 +129,7 @@ func OpenDir(e env.Env, path string, o DirOptions) (*Dir, error) {
 	}
 	d.clean.Store(c.Clean)
 	d.SetCleaner(o.Cleaner)
+	d.scrubber.Env, d.scrubber.Logger = e, o.Logger
 	d.trash = trash.New(e, o.Logger)
 	d.files = segment.NewPool(e.FS, o.MaxOpenFiles, o.ReadAheadBytes)
 	if err := d.trash.Find(path); err != nil {
@@ -229,6 +232,7 @@ func (d *Dir) Open(topic string, partition int32, topicID [16]byte, c Config, r 
 	}
 	l := &Log{dir: d, tp: t, id: topicID, path: filepath.Join(d.path, t.String()), replayer: r, held: d.files.Held()}
 	l.txns.FS, l.txns.Logger = d.env.FS, d.logger
+	l.scrub.Scrubber, l.scrub.Segments, l.scrub.State = &d.scrubber, &l.segs, l.scrubState
 	l.heldFrom.Store(math.MaxInt64)
 	l.noted.Store(-1)
 	l.config.Store(c.withDefaults())

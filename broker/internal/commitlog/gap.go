@@ -11,12 +11,18 @@ import (
 )
 
 // Gap returns where the first segment began whose file is lost, while later ones are there. Every start tells so, until the log
-// is cut there or AcceptGaps is called. Lost first segments are told until they count as deleted, see DeletedOffset.
+// is cut there or AcceptGaps is called. Lost first segments are told until they count as deleted, see DeletedOffset. A damaged
+// segment is a gap too.
 func (l *Log) Gap() (offset int64, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.gaps) == 0 {
-		return 0, false
+	return l.firstGap()
+}
+
+// firstGap is Gap for a caller that holds mu.
+func (l *Log) firstGap() (offset int64, ok bool) {
+	if offset, ok = l.Damaged(); len(l.gaps) == 0 || ok && offset < l.gaps[0] {
+		return offset, ok
 	}
 	return l.gaps[0], true
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/epochs"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/purged"
+	"github.com/weirstream/weir/broker/internal/commitlog/scrub"
 	"github.com/weirstream/weir/broker/internal/commitlog/search"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
@@ -33,6 +34,7 @@ type Log struct {
 	mark     atomic.Pointer[search.Mark]
 	config   atomic.Pointer[Config]
 	closed   atomic.Bool
+	scrub    scrub.Log
 
 	tp       layout.TP
 	id       [16]byte
@@ -144,8 +146,8 @@ func (l *Log) EpochEnd(epoch int32) (foundEpoch int32, end int64) {
 func (l *Log) Tail() (epoch int32, end, synced int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.gaps) > 0 {
-		return -1, l.gaps[0], min(l.gaps[0], l.synced.Load())
+	if gap, ok := l.firstGap(); ok {
+		return -1, gap, min(gap, l.synced.Load())
 	}
 	end = l.end.Load()
 	return l.epochs.Of(end), end, l.synced.Load()

@@ -42,6 +42,7 @@ func (l *Log) readRange(q search.Query) (Range, error) {
 		r, err = l.read(segs, q)
 		return err
 	})
+	l.scrub.Read()
 	if errors.Is(err, fs.ErrNotExist) && q.From < l.start.Load() {
 		return Range{}, ErrOffsetOutOfRange // deleted since the start was looked at
 	}
@@ -92,7 +93,7 @@ func (l *Log) read(segs []*segment.Segment, q search.Query) (Range, error) {
 func (l *Log) view(segs []*segment.Segment) search.View {
 	c := l.config.Load()
 	return search.View{
-		Segments: segs, Start: l.start.Load(), Mark: l.mark.Load(),
+		Segments: segs, Start: l.start.Load(), Mark: l.mark.Load(), RefuseHoles: l.Replicated(),
 		Interval: c.IndexIntervalBytes, MaxDecompressed: c.MaxDecompressed,
 	}
 }

@@ -101,6 +101,7 @@ func (l *Log) listSegments(files contents, start int64) ([]*segment.Segment, err
 	for i, base := range files.bases {
 		segs[i] = l.newSegment(base)
 		segs[i].Loaded(false)
+		segs[i].Reads.Unverified = true
 		segs[i].SetSize(files.sizes[base])
 		if i > 0 {
 			segs[i-1].SetNext(base)

@@ -38,6 +38,7 @@ func (d *Dir) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	workers.Go(func() { d.runSyncer(ctx) })
 	workers.Go(func() { d.runCleaner(ctx) })
+	workers.Go(func() { d.scrubber.Run(ctx) })
 	o := d.options
 	retention, stop1 := env.Every(d.env.Clock, o.RetentionCheck)
 	points, stop2 := env.Every(d.env.Clock, o.CheckpointEvery)

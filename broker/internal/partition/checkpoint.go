@@ -41,6 +41,9 @@ func (p *Partition) NeedsCheckpoint(epoch int32, batches []byte, start int64) bo
 	if now, leads := p.leadership(); leads || now != epoch {
 		return false
 	}
+	if _, gap := p.log.Gap(); gap {
+		return false // Copy truncates it first
+	}
 	if p.stateless.Load() || p.skips(batches, start) {
 		return true
 	}
@@ -68,13 +71,15 @@ func (p *Partition) emptied() bool { return p.log.EndOffset() > 0 && p.log.Size(
 // BeginAt drops the whole log of a follower, and continues at a checkpoint of the leader of an epoch. Records that the
 // leader has lost are saved aside.
 func (p *Partition) BeginAt(epoch int32, c Checkpoint) error {
+	end, lost := max(0, c.Offset-1), c.Deleted < min(c.Offset, p.log.EndOffset()) && !p.emptied()
+	if lost {
+		end = c.Deleted
+	}
+	if end < p.log.EndOffset() {
+		p.log.CheckHeaders(end)
+	}
 	err := p.cut(epoch, func(log commitlog.Resting) error {
-		if c.Deleted < min(c.Offset, p.log.EndOffset()) && !p.emptied() {
-			if err := log.SaveAndTruncateTo(c.Deleted); err != nil {
-				return err
-			}
-		}
-		if err := log.TruncateTo(max(0, c.Offset-1)); err != nil { // a log only begins again beyond its end
+		if err := p.truncate(log, end, lost); err != nil { // a log only begins again beyond its end
 			return err
 		}
 		if err := log.BeginAt(c.Offset, c.Producers); err != nil {

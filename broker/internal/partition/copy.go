@@ -47,6 +47,7 @@ func (p *Partition) Followed(by int32, life int64, epoch int32, tail replica.Tai
 // all the same. The caller holds the mutex.
 func (p *Partition) resume(by int32, life int64, at replica.Progress, now time.Time) (parted bool, err error) {
 	start := p.log.StartOffset()
+	_, damaged := p.log.Damaged()
 	verdict := p.replicas.Resume(by, life, at.End, replica.Source{Start: start, Purged: p.log.PurgedOffset()}, now)
 	err = p.replicas.Fetched(by, life, at, now)
 	p.silent.Store(p.replicas.Silent(-1))
@@ -56,7 +57,7 @@ func (p *Partition) resume(by int32, life int64, at replica.Progress, now time.T
 		return false, err
 	case verdict == replica.LeaveFirst:
 		return false, kerr.OffsetNotAvailable
-	case p.log.DeletedOffset() < start: // this log has lost records, so the follower saves its own
+	case damaged || p.log.DeletedOffset() < start: // this log has lost records, so the follower saves its own
 		return true, nil
 	}
 	return true, ErrCopyAgain
@@ -127,10 +128,11 @@ func (p *Partition) follows(epoch int32) error {
 // start of the broker could drop the last copy of what follows the gap.
 func (p *Partition) Copy(epoch int32, batches []byte, high, start int64) error {
 	if gap, ok := p.log.Gap(); ok {
-		return p.Cut(epoch, replica.Tail{Epoch: -1, End: gap})
+		return p.repair(epoch, gap, len(batches) > 0 || start > gap || high <= gap)
 	}
 	if b, _, err := record.Split(batches); err == nil && b.BaseOffset() < p.log.EndOffset() {
-		return p.cut(epoch, func(log commitlog.Resting) error { return log.TruncateTo(b.BaseOffset()) })
+		p.log.CheckHeaders(b.BaseOffset())
+		return p.cut(epoch, func(log commitlog.Resting) error { return p.truncate(log, b.BaseOffset(), false) })
 	}
 	if p.skips(batches, start) { // a leader that is too old to send its producers
 		return p.BeginAt(epoch, Checkpoint{Offset: start, Deleted: start})
@@ -139,7 +141,7 @@ func (p *Partition) Copy(epoch int32, batches []byte, high, start int64) error {
 	err := p.follows(epoch)
 	if err == nil {
 		p.stateless.Store(false)
-		err = p.append(batches)
+		err = p.append(epoch, batches)
 	}
 	if err == nil {
 		p.commit(min(high, p.log.EndOffset()))
@@ -153,7 +155,7 @@ func (p *Partition) Copy(epoch int32, batches []byte, high, start int64) error {
 }
 
 // append checks and appends stamped batches. The caller holds the mutex.
-func (p *Partition) append(batches []byte) error {
+func (p *Partition) append(epoch int32, batches []byte) error {
 	if len(batches) == 0 {
 		return nil
 	}
@@ -165,6 +167,9 @@ func (p *Partition) append(batches []byte) error {
 		b, more, err := record.Split(rest)
 		if err == nil {
 			err = b.Intact()
+		}
+		if err == nil && b.LeaderEpoch() > epoch { // the checksum does not cover it
+			err = fmt.Errorf("%w: leader epoch %d", record.ErrCorrupt, b.LeaderEpoch())
 		}
 		if err != nil {
 			return fmt.Errorf("batches of the leader: %w", err)
@@ -178,12 +183,10 @@ func (p *Partition) append(batches []byte) error {
 // Cut ends the log of a follower where it parts from that of the leader of an epoch. Records that may be committed are saved
 // aside first: a leader without them has lost them, and this may be the last copy.
 func (p *Partition) Cut(epoch int32, at replica.Tail) error {
+	p.log.CheckHeaders(replica.Cut(p.log, p.log.EndOffset(), at))
 	return p.cut(epoch, func(log commitlog.Resting) error {
 		end := replica.Cut(p.log, p.log.EndOffset(), at)
-		if p.committedAfter(end) {
-			return log.SaveAndTruncateTo(end)
-		}
-		return log.TruncateTo(end)
+		return p.truncate(log, end, p.committedAfter(end))
 	})
 }
 
@@ -192,8 +195,7 @@ func (p *Partition) Cut(epoch int32, at replica.Tail) error {
 func (p *Partition) committedAfter(offset int64) bool {
 	offset = max(offset, p.log.StartOffset())
 	last, _, _ := p.log.Tail()
-	_, gap := p.log.Gap()
-	return gap || offset < p.hw.Load() || offset < p.log.EndOffset() && max(last, 0) < p.standing.UncleanEpoch
+	return offset < p.hw.Load() || offset < p.log.EndOffset() && max(last, 0) < p.standing.UncleanEpoch
 }
 
 // cut shortens the log of a follower of the leader of an epoch by calling f, under the mutex.

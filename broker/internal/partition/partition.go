@@ -240,6 +240,7 @@ func (*MovedError) Unwrap() error { return kerr.NotLeaderForPartition }
 
 // Standing is what a follower has to know of the metadata before it truncates its log.
 type Standing struct {
+	InISR        bool
 	UncleanEpoch int32 // the latest leader epoch whose leader may have lacked committed records; 0 for none
 }
 

@@ -58,12 +58,10 @@ func (p *Partition) limitPurged() {
 
 // CopyAgain empties the log of a follower after the leader of an epoch has answered ErrCopyAgain.
 func (p *Partition) CopyAgain(epoch int32) error {
+	p.log.CheckHeaders(0)
 	return p.cut(epoch, func(log commitlog.Resting) error {
 		p.logger.Warn("the log is copied again: the leader has removed tombstones or markers that this replica may have missed",
 			slog.Int64("end", p.log.EndOffset()))
-		if _, gap := p.log.Gap(); gap { // the leader has not compared what follows the gap with its own log
-			return log.SaveAndTruncateTo(0)
-		}
-		return log.TruncateTo(0)
+		return p.truncate(log, 0, false)
 	})
 }

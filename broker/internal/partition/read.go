@@ -60,14 +60,25 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	if errors.Is(err, commitlog.ErrOffsetOutOfRange) {
 		return res, kerr.OffsetOutOfRange // the start of the log moved in between
 	}
-	if errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrShort) {
-		p.logger.Error("the log is damaged", slog.Int64("offset", r.Offset), slog.Any("err", err))
-		return res, kerr.CorruptMessage
+	if err != nil {
+		return res, p.unreadable(r.Offset, err)
 	}
-	if err == nil && r.ReadCommitted && res.Range.Len() > 0 {
+	if r.ReadCommitted && res.Range.Len() > 0 {
 		res.Aborted, err = p.abortedIn(r.Offset, limit, res.Range)
 	}
 	return res, err
+}
+
+// unreadable returns what a reader is told of an error of the log.
+func (p *Partition) unreadable(offset int64, err error) error {
+	switch {
+	case commitlog.IsDamage(err) && p.log.Replicated():
+		return kerr.KafkaStorageError // clients retry, and another replica is about to lead
+	case errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrShort):
+		p.logger.Error("the log is damaged", slog.Int64("offset", offset), slog.Any("err", err))
+		return kerr.CorruptMessage
+	}
+	return err
 }
 
 // outOfRange refuses an offset that the log does not have. A consumer would begin anew that comes from the other broker, if one has

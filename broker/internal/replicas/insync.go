@@ -48,13 +48,7 @@ func (r *Replicas) review(ctx context.Context) {
 			if i >= len(t.Partitions) || len(t.Partitions[i].Replicas) < 2 {
 				continue
 			}
-			if p.none() || p.Crowded() {
-				c.Partitions = append(c.Partitions, r.resign(t, int32(i))...)
-				continue
-			}
-			if want, other := p.Review(image.Life); other {
-				c.Partitions = append(c.Partitions, want)
-			}
+			c.Partitions = append(c.Partitions, r.wanted(image, t, int32(i), p)...)
 		}
 	}
 	if len(c.Partitions) == 0 {
@@ -67,7 +61,23 @@ func (r *Replicas) review(ctx context.Context) {
 	}
 }
 
-// resign leaves a partition that could not be opened, or has no room, to the other members of its in-sync set, whoever leads it.
+// wanted returns the ISR that this node asks for, if any.
+func (r *Replicas) wanted(image *metadata.Image, t *metadata.Topic, index int32, p replica) []metadata.InSync {
+	if p.none() || p.Crowded() {
+		return r.resign(t, index)
+	}
+	if p.Damaged() {
+		if without := r.resign(t, index); without != nil { // else it is the last member, and lets others join
+			return without
+		}
+	}
+	if want, other := p.Review(image.Life); other {
+		return []metadata.InSync{want}
+	}
+	return nil
+}
+
+// resign leaves a partition that could not be opened, is damaged or has no room to the other members of its in-sync set, whoever leads it.
 func (r *Replicas) resign(t *metadata.Topic, index int32) []metadata.InSync {
 	p := &t.Partitions[index]
 	others := slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return id == r.o.NodeID })

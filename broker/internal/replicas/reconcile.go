@@ -104,6 +104,7 @@ func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p
 			r.o.Logger.Warn("the next start tells of a lost segment again", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.Any("err", err))
 		}
 	}
+	p.log.SetReplicated(r.othersInISR(state))
 	c := r.coordinators(t.Name)
 	switch roleOf(state, r.o.NodeID) {
 	case leader:
@@ -117,6 +118,7 @@ func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p
 		if c != nil {
 			c.resign(index)
 		}
+		p.SetStanding(partition.Standing{InISR: slices.Contains(state.ISR, r.o.NodeID)})
 		p.Follow(state.Leader, state.LeaderEpoch)
 		r.o.Followers.Follow(ctx, p.Partition, state.Leader, state.LeaderEpoch)
 		return true
@@ -124,6 +126,11 @@ func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p
 	}
 	r.remove(t.Name, index, p, &partition.MovedError{Leader: state.Leader, Epoch: state.LeaderEpoch})
 	return false
+}
+
+// othersInISR reports whether another broker has all committed records of a partition.
+func (r *Replicas) othersInISR(state *metadata.Partition) bool {
+	return slices.ContainsFunc(state.ISR, func(id int32) bool { return id != r.o.NodeID })
 }
 
 // coordinators returns those on the partitions of a topic, nil for most topics.
@@ -195,6 +202,11 @@ func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (
 	log, err := r.o.Dir.Open(t.Name, index, t.ID, forLog, producers)
 	if errors.Is(err, commitlog.ErrForeign) {
 		log, err = r.openBesideStray(t, index, forLog, producers)
+	}
+	if commitlog.IsDamage(err) && r.othersInISR(&t.Partitions[index]) { // they have what recovery cuts off
+		if err = r.o.Dir.ResetRecoveryPoint(t.Name, index); err == nil {
+			log, err = r.o.Dir.Open(t.Name, index, t.ID, forLog, producers)
+		}
 	}
 	if err != nil {
 		return replica{}, err

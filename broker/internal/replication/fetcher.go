@@ -48,10 +48,14 @@ type follower struct {
 	begins bool // it waits for a checkpoint, and takes nothing else meanwhile
 }
 
-// Advanced has the progress of a sync told.
+// Advanced has the progress of a sync told. A log that was found damaged counts as shorter, and its records are asked for again.
 func (c *follower) Advanced(p *partition.Partition) {
-	if _, synced := p.Tail(); synced > c.fetcher.toldOf(c) {
+	told := c.fetcher.toldOf(c) // first: a request that leaves in between must not look like a loss
+	switch _, synced := p.Tail(); {
+	case synced > told:
 		c.fetcher.tell(c)
+	case synced < told:
+		c.fetcher.again(c, nil)
 	}
 }
 

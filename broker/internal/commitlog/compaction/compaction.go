@@ -2,6 +2,7 @@
 package compaction
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -24,6 +25,7 @@ type Job struct {
 	SegmentBytes       int64 // the largest segment that small ones are written together to
 	SegmentIndexBytes  int
 	IndexIntervalBytes int
+	RefuseHoles        bool // a missing segment is an error; else its neighbours are merged, and nothing shows the loss any more
 
 	// Aborted returns the aborted transactions of the log from an offset on.
 	Aborted func(from int64) []layout.AbortedTxn
@@ -82,7 +84,9 @@ func (j *Job) index(ctx context.Context) error {
 // what came of them.
 func (j *Job) rewrite(ctx context.Context) error {
 	j.Round.Rewind(j.Aborted(j.Segments[0].Base))
+	end := int64(0) // of the last batch that was read
 	filter := func(b record.Batch) (record.Batch, error) {
+		end = b.NextOffset()
 		if err := j.pass(ctx, b); err != nil {
 			return nil, err
 		}
@@ -94,6 +98,7 @@ func (j *Job) rewrite(ctx context.Context) error {
 		n, err := 0, error(nil)
 		for err == nil && n < len(rest) && (n == 0 || out.Takes(rest[n], j.SegmentBytes, j.SegmentIndexBytes)) {
 			err = out.Copy(rest[n], filter, cleaner.Rest)
+			err = cmp.Or(err, j.checkEnd(rest[n], end))
 			n++
 		}
 		var s *segment.Segment
@@ -111,6 +116,13 @@ func (j *Job) rewrite(ctx context.Context) error {
 	}
 	j.Segments = made
 	return nil
+}
+
+func (j *Job) checkEnd(s *segment.Segment, end int64) error {
+	if !j.RefuseHoles {
+		return nil
+	}
+	return s.CheckEnd(end)
 }
 
 // pass counts a batch that was read, and waits until the next may be.

@@ -15,6 +15,7 @@ type View struct {
 	Start           int64              // the first offset of the log
 	Mark            *Mark              // nil for none
 	Interval        int                // bytes between the entries of an index
+	RefuseHoles     bool               // offsets that no segment has are an error; else they are skipped
 	MaxDecompressed int                // bounds what one batch may decompress to
 }
 
@@ -40,7 +41,12 @@ func (v *View) Read(q Query) (segment.Range, error) {
 		if s.Base >= q.UpTo {
 			break
 		}
-		if r, found, err := v.readSegment(s, &q); err != nil || found {
+		s.Reads.Note(max(q.From, s.Base))
+		r, found, err := v.readSegment(s, &q)
+		if err != nil {
+			s.Reads.Suspect.Store(true)
+		}
+		if err != nil || found {
 			return r, err
 		}
 	}
@@ -66,7 +72,7 @@ func holding(segs []*segment.Segment, offset int64) int {
 func (v *View) readSegment(s *segment.Segment, q *Query) (r segment.Range, found bool, err error) {
 	size := s.Size()
 	if size == 0 {
-		return r, false, nil
+		return r, false, v.hole(s, q.From)
 	}
 	interval := v.Interval
 	if err := s.Ready(interval); err != nil {
@@ -75,7 +81,7 @@ func (v *View) readSegment(s *segment.Segment, q *Query) (r segment.Range, found
 	sc := s.Headers(nil)
 	defer sc.Close()
 	sc.Lend(q.Into, q.MaxBytes)
-	p, ok, err := first(s, sc, q, size, interval)
+	p, ok, err := v.first(s, sc, q, size)
 	if err != nil || !ok || p.End > q.UpTo {
 		return r, ok, err
 	}
@@ -97,13 +103,24 @@ func (v *View) readSegment(s *segment.Segment, q *Query) (r segment.Range, found
 }
 
 // first finds the batch that a range begins with.
-func first(s *segment.Segment, sc *segment.Scanner, q *Query, size int64, interval int) (p segment.Place, ok bool, err error) {
-	p, ok, err = s.FindOffset(sc, q.From, size, interval)
+func (v *View) first(s *segment.Segment, sc *segment.Scanner, q *Query, size int64) (p segment.Place, ok bool, err error) {
+	p, ok, err = s.FindOffset(sc, q.From, size, v.Interval)
+	if err == nil && !ok {
+		err = v.hole(s, q.From)
+	}
 	if ok && q.Records && p.Records == 0 {
 		p, ok, err = s.Find(sc, p.Pos+int64(p.Size), size, func(b record.Batch) bool { return b.Count() > 0 })
 		ok = ok && p.End <= q.UpTo
 	}
 	return p, ok, err
+}
+
+// hole returns the error for a segment that has no batch from an offset on, if any.
+func (v *View) hole(s *segment.Segment, from int64) error {
+	if !v.RefuseHoles || s == v.Segments[len(v.Segments)-1] {
+		return nil
+	}
+	return s.CheckEnd(from)
 }
 
 // position returns where the first batch at or after an offset begins, looking from after on; the

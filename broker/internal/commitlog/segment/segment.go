@@ -29,6 +29,7 @@ type Segment struct {
 	size    atomic.Int64
 	window  atomic.Pointer[window] // what readers will ask for next; nil for nothing
 	loaded  atomic.Bool            // the indexes are
+	Reads   Reads
 
 	Prefix  string // path of its files without their suffixes
 	offsets index

@@ -1,0 +1,93 @@
+package scrub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"syscall"
+	"time"
+
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
+	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/env"
+)
+
+const (
+	bytesPerSecond = 64 << 20
+	pauseAfter     = 1 << 20 // bytes
+)
+
+// IsDamage reports whether an error of reading may mean that a file is damaged, shortened or gone.
+func IsDamage(err error) bool {
+	return segment.IsDamage(err) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EIO)
+}
+
+func timeFor(bytes int64) time.Duration { return time.Duration(bytes) * time.Second / bytesPerSecond }
+
+// pacer returns a function that counts bytes as read, and waits so that readers keep most of the disk.
+func (sc *Scrubber) pacer(ctx context.Context) func(bytes int) error {
+	read := int64(0)
+	return func(bytes int) error {
+		if read += int64(bytes); read < pauseAfter {
+			return nil
+		}
+		env.Pause(ctx, sc.Env.Clock, timeFor(read))
+		read = 0
+		return ctx.Err()
+	}
+}
+
+// verification is one walk over a segment.
+type verification struct {
+	fs     env.FS
+	seg    *segment.Segment
+	sealed bool
+	size   int64
+	epoch  int32                 // no batch has a later one; -1 where that is not known
+	pace   func(bytes int) error // nil to read the headers only
+}
+
+// run returns the first thing that is wrong with the segment.
+func (v *verification) run() error {
+	s := v.seg
+	if v.size > 0 {
+		if _, err := v.fs.Stat(s.Log.Name()); err != nil { // an open file is readable without its name
+			return err
+		}
+	}
+	sc := s.Scan(nil, 0, v.size, v.pace != nil)
+	defer sc.Close()
+	for end := s.Base; ; {
+		b, pos, err := sc.Next()
+		switch {
+		case errors.Is(err, io.EOF) && v.sealed:
+			return s.CheckEnd(end)
+		case errors.Is(err, io.EOF):
+			return nil
+		case err == nil:
+			err = v.batch(b, end)
+		}
+		if err != nil {
+			return fmt.Errorf("position %d: %w", pos, err)
+		}
+		end = b.NextOffset()
+	}
+}
+
+// batch checks a batch that follows others up to an offset. Its checksum covers neither base offset nor leader epoch.
+func (v *verification) batch(b record.Batch, end int64) error {
+	switch {
+	case b.BaseOffset() < end || b.BaseOffset() >= v.seg.Next() || b.NextOffset() > v.seg.Next():
+		return fmt.Errorf("%w: offset %d after %d", record.ErrCorrupt, b.BaseOffset(), end)
+	case v.epoch >= 0 && b.LeaderEpoch() > v.epoch:
+		return fmt.Errorf("%w: leader epoch %d, the latest is %d", record.ErrCorrupt, b.LeaderEpoch(), v.epoch)
+	case v.pace == nil:
+		return nil
+	}
+	if err := b.Intact(); err != nil {
+		return err
+	}
+	return v.pace(len(b))
+}

@@ -1,0 +1,40 @@
+package segment
+
+import (
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstream/weir/broker/internal/record"
+)
+
+// Reads is what package scrub knows of the readers of a segment.
+type Reads struct {
+	lowest  atomic.Int64 // offset that was read since Take, plus one; 0 for none
+	Suspect atomic.Bool  // a read has failed
+
+	// The scrubber owns these once the log is open.
+	Unverified bool      // another process has written the segment
+	Previous   int64     // what Take returned last, plus one
+	NotBefore  time.Time // when it may be verified again
+}
+
+// Note takes the offset of a read. Readers that move forward only load a word.
+func (r *Reads) Note(offset int64) {
+	if low := r.lowest.Load(); low == 0 || offset+1 < low {
+		r.lowest.Store(offset + 1)
+	}
+}
+
+// Take returns the lowest offset that was read since the last call, or -1.
+func (r *Reads) Take() int64 { return r.lowest.Swap(0) - 1 }
+
+// CheckEnd returns an error that wraps record.ErrCorrupt if the batches of a sealed segment end before the next segment begins.
+// Rolls and compactions leave no such hole, unless it is too wide for the offsets of one segment.
+func (s *Segment) CheckEnd(end int64) error {
+	if next := s.Next(); end < next && next-s.Base <= math.MaxInt32 {
+		return fmt.Errorf("%w: no segment has the offsets %d to %d", record.ErrCorrupt, end, next-1)
+	}
+	return nil
+}
