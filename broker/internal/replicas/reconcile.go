@@ -118,7 +118,7 @@ func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p
 		if c != nil {
 			c.resign(index)
 		}
-		p.SetStanding(partition.Standing{InISR: slices.Contains(state.ISR, r.o.NodeID)})
+		p.SetStanding(partition.Standing{InISR: slices.Contains(state.ISR, r.o.NodeID), UncleanEpoch: state.UncleanEpoch})
 		p.Follow(state.Leader, state.LeaderEpoch)
 		r.o.Followers.Follow(ctx, p.Partition, state.Leader, state.LeaderEpoch)
 		return true
