@@ -1,0 +1,104 @@
+// Package testkit holds what keeps the tests of all packages fast: sizes, parallelism and directories in memory.
+// It imports no broker, so any test can use it without a longer link.
+package testkit
+
+import (
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/weirstream/weir/internal/env"
+)
+
+// Full reports whether tests run in their full sizes, which WEIR_TEST_FULL=1 asks for. It is a variable and not a flag,
+// because go test ./... fails in every package that does not define a flag it is given.
+func Full() bool { return os.Getenv("WEIR_TEST_FULL") == "1" }
+
+// Size returns short under -short, else full if [Full], else normal.
+func Size[T any](short, normal, full T) T {
+	switch {
+	case testing.Short():
+		return short
+	case Full():
+		return full
+	}
+	return normal
+}
+
+// Overlap lets up to 12 parallel tests run at once, unless -parallel is given. The default is one for each core, which
+// leaves a small machine idle while tests wait for timeouts and rebalances. Call it in TestMain.
+func Overlap() {
+	flag.Parse()
+	setDefault("test.parallel", "12")
+}
+
+// FewerChecks makes rapid try 25 cases of each property in place of 100, for packages where a case opens a database.
+// It does nothing in the full size, under -short (where rapid tries 20), or if a number is given. Call it in TestMain.
+func FewerChecks() {
+	flag.Parse()
+	if !Full() && !testing.Short() && os.Getenv("RAPID_CHECKS") == "" {
+		setDefault("rapid.checks", "25")
+	}
+}
+
+// ShortFlags gives flags other defaults under -short. Call it in TestMain.
+func ShortFlags(defaults map[string]string) {
+	flag.Parse()
+	if !testing.Short() {
+		return
+	}
+	for name, value := range defaults {
+		setDefault(name, value)
+	}
+}
+
+// setDefault sets a flag that the command line has not set.
+func setDefault(name, value string) {
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == name })
+	if given {
+		return
+	}
+	if err := flag.Set(name, value); err != nil {
+		panic(fmt.Sprintf("testkit: %v", err))
+	}
+}
+
+// MemDir is t.TempDir on a file system in memory, where a sync costs nothing. It falls back to t.TempDir if the machine
+// has none, or only a small one as containers do.
+func MemDir(tb testing.TB) string {
+	tb.Helper()
+	return dirIn(tb, "/dev/shm", 1<<30)
+}
+
+// dirIn returns a temporary directory in parent if that has so many bytes free, and else tb.TempDir.
+func dirIn(tb testing.TB, parent string, minFree int64) string {
+	tb.Helper()
+	dir := filepath.Join(parent, "weir-"+rand.Text())
+	if freeBytes(parent) < minFree || env.RealFS().MkdirAll(dir, 0o700) != nil {
+		return tb.TempDir()
+	}
+	tb.Cleanup(func() {
+		if err := env.RealFS().RemoveAll(dir); err != nil {
+			tb.Error(err)
+		}
+	})
+	return dir
+}
+
+// freeBytes returns the free space of the file system of dir, or 0 if it is unknown.
+func freeBytes(dir string) int64 {
+	volume, err := env.RealFS().Volume(dir)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = volume.Close() }()
+	_, free, err := volume.Space()
+	if err != nil {
+		return 0
+	}
+	return free
+}
