@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // result is so many records of 100 B in a second.
@@ -118,7 +120,8 @@ func TestTheAttemptOfWhichTheHostTookLeastCounts(t *testing.T) {
 		{"a row that is measured once", Row{once: true}, 0, []float64{.5}, 1, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := &stage{dir: t.TempDir(), again: c.spent}
+			t.Parallel() // each attempt waits for a quiet disk
+			s := &stage{dir: testkit.MemDir(t), again: c.spent}
 			var tried []*Result
 			best, err := s.calmest(t.Context(), func(context.Context, *stage) (*Result, error) {
 				share := c.shares[len(tried)]
@@ -131,7 +134,7 @@ func TestTheAttemptOfWhichTheHostTookLeastCounts(t *testing.T) {
 			}
 		})
 	}
-	s := &stage{dir: t.TempDir()}
+	s := &stage{dir: testkit.MemDir(t)}
 	if _, err := s.calmest(t.Context(), func(context.Context, *stage) (*Result, error) { return nil, errDiskFull }, attempts); !errors.Is(err, errDiskFull) {
 		t.Errorf("a side that failed: %v", err)
 	}

@@ -13,6 +13,7 @@ import (
 // TestCoordinatorsFollowTheirTopics lets a client create, delete and create anew the topics that groups and
 // transactions are kept in, each time with another count: all of them find their coordinator.
 func TestCoordinatorsFollowTheirTopics(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	client := franz(t, addr, kgo.AllowAutoTopicCreation())

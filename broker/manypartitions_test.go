@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // openFiles counts the descriptors of this process, which runs the client too.
@@ -25,30 +26,15 @@ func openFiles(t *testing.T) int {
 	return len(entries)
 }
 
-// quickDir is a directory in memory where the machine has one: making tens of thousands
-// of files would measure the disk.
-func quickDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "weir-") //nolint:usetesting // the directory of t may be on a disk
-	if err != nil {
-		return t.TempDir()
-	}
-	t.Cleanup(func() {
-		if err := os.RemoveAll(dir); err != nil {
-			t.Error(err)
-		}
-	})
-	return dir
-}
-
 // TestTenThousandPartitionsFitOnANode creates them at once, writes to each of them and
 // restarts the node, with no more files open than a default limit allows.
 func TestTenThousandPartitionsFitOnANode(t *testing.T) {
 	if testing.Short() || runtime.GOOS != "linux" {
 		t.Skip("takes seconds, and counts descriptors in /proc")
 	}
-	const partitions, mostFiles = 10_000, 4096
-	dir := quickDir(t)
+	const mostFiles = 4096
+	partitions := testkit.Size[int32](4500, 4500, 10_000) // more than mostFiles in every size
+	dir := testkit.MemDir(t)                              // or the test would measure the disk
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	client := franz(t, addr)
 	began := time.Now()
@@ -83,7 +69,7 @@ func TestTenThousandPartitionsFitOnANode(t *testing.T) {
 	}
 	reader := franz(t, addr, kgo.ConsumeTopics("wide"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	missing := map[int32]bool{}
-	for i := range int32(partitions) {
+	for i := range partitions {
 		missing[i] = true
 	}
 	for len(missing) > 0 {
@@ -129,7 +115,7 @@ func produceWide(t *testing.T, client *kgo.Client, id [16]byte, partitions int32
 // an answer sends from files: the others come with the next one of the session.
 func TestOneAnswerHoldsFewFilesOpen(t *testing.T) {
 	const partitions, most = 1100, 1000
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir(), Properties: map[string]string{"weir.durability": "pagecache", "fetch.max.bytes": "99000000"}})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t), Properties: map[string]string{"weir.durability": "pagecache", "fetch.max.bytes": "99000000"}})
 	client := franz(t, addr)
 	made, err := kadm.NewClient(client).CreateTopic(t.Context(), partitions, 1, nil, "wide")
 	if err != nil {

@@ -115,6 +115,7 @@ func TestRecordsAndOffsetsOutliveARestart(t *testing.T) {
 
 // TestSaramaSpeaksToTheNode uses a client that shares no code with the server.
 func TestSaramaSpeaksToTheNode(t *testing.T) {
+	t.Parallel()
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	for _, version := range []sarama.KafkaVersion{sarama.V1_0_0_0, sarama.V2_1_0_0, sarama.V2_8_0_0, sarama.MaxVersion} {
 		t.Run(version.String(), func(t *testing.T) {

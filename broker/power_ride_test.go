@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 var errNoPower = errors.New("the power is off")
@@ -83,10 +84,8 @@ func (h *house) startBriefly(t *testing.T, disk *env.MemFS) *powered {
 // retries, to a node whose power is cut again and again: everything arrives, once,
 // in order.
 func TestAClientRidesThroughPowerCuts(t *testing.T) {
-	rounds := 25
-	if testing.Short() {
-		rounds = 3
-	}
+	t.Parallel()
+	rounds := testkit.Size(3, 6, 25)
 	h := &house{rng: rand.New(rand.NewPCG(3, 3)), dark: make(chan *env.MemFS, 1)}
 	disk := env.NewMemFS()
 	node := h.start(t, disk)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // checkTransactions looks at what a reader of committed records is shown as the node
@@ -252,10 +253,7 @@ func (i *inspection) carryOnTransactions() error {
 }
 
 func TestNoPowerCutOfTheNodeBreaksATransaction(t *testing.T) {
-	want, steps := 1000, 16
-	if testing.Short() {
-		want, steps = 20, 8
-	}
+	want, steps := testkit.Size(20, 150, 1000), testkit.Size(8, 16, 16)
 	v := cutNodes(t, transactional(), want, steps, func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
 	t.Logf("%d cuts with transactions open, %d between a commit and its answer; %d tables were found compacted", v.open, v.deciding, v.compacted)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // The power cut tests run a whole node under load, take the disk as a power cut
@@ -443,10 +444,7 @@ func cutNodes(t *testing.T, s script, want, steps int, disk func(*env.MemFS) env
 }
 
 func TestNothingPromisedIsLostToAPowerCutOfTheNode(t *testing.T) {
-	want, steps := 2000, 24
-	if testing.Short() {
-		want, steps = 40, 8
-	}
+	want, steps := testkit.Size(40, 300, 2000), testkit.Size(8, 24, 24)
 	v := cutNodes(t, everyday(), want, steps, func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
 	if v.cuts < want && !t.Failed() {

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/compress"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // raw is one connection on which a test sees every answer as it is.
@@ -38,7 +39,7 @@ func dialRaw(t *testing.T, addr string) *raw {
 // startRaw starts a node and connects to it.
 func startRaw(t *testing.T, properties map[string]string) *raw {
 	t.Helper()
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir(), Properties: properties})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t), Properties: properties})
 	return dialRaw(t, addr)
 }
 

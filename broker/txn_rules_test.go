@@ -67,6 +67,7 @@ func TestFranzCommitsAndAborts(t *testing.T) {
 // TestSaramaCommitsAndAborts does so with a client of version 1 that shares no code with the server, in
 // a loop that consumes, transforms and produces.
 func TestSaramaCommitsAndAborts(t *testing.T) {
+	t.Parallel()
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	r := dialRaw(t, addr)
 	r.create("out", 1)

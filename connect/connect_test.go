@@ -19,19 +19,11 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// broker runs one until the test ends.
+// broker runs one until the test ends, and makes the test parallel.
 func broker(t *testing.T) string {
 	t.Helper()
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	})
-	return brokers[0]
+	t.Parallel()
+	return testcluster.Start(t)[0]
 }
 
 // user is somebody who uses the REST API of a worker.

@@ -10,6 +10,7 @@ import (
 // The end at which a partition begins is committed before a record comes. So nothing is passed over that is written while
 // no member runs.
 func TestResetToEndKeepsItsPlace(t *testing.T) {
+	t.Parallel()
 	for _, exactly := range []bool{false, true} {
 		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
 			c := newCluster(t)

@@ -16,6 +16,7 @@ import (
 // Members come and go while records fail and lead to others: with ExactlyOnce each output counts once, and at least once
 // none is missing.
 func TestMembersComeAndGo(t *testing.T) {
+	t.Parallel()
 	for _, exactly := range []bool{false, true} {
 		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
 			c := newCluster(t)
@@ -142,6 +143,7 @@ func TestOutputsOfFailedTriesDoNotCount(t *testing.T) {
 
 // An output that no broker takes makes a dead letter of its record, and the others go on.
 func TestRefusedOutputs(t *testing.T) {
+	t.Parallel()
 	for _, exactly := range []bool{false, true} {
 		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
 			c := newCluster(t)
@@ -210,6 +212,7 @@ func noise(n int) []byte {
 }
 
 func TestMissingOutputTopicEndsRun(t *testing.T) {
+	t.Parallel()
 	for _, exactly := range []bool{false, true} {
 		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
 			c := newCluster(t)

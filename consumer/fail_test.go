@@ -115,6 +115,7 @@ func TestFailuresKeepTheOrderOfTheirKey(t *testing.T) {
 }
 
 func TestFailuresTakeTheDelayTopics(t *testing.T) {
+	t.Parallel()
 	for _, exactly := range []bool{false, true} {
 		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
 			c := newCluster(t)
@@ -159,6 +160,7 @@ func TestFailuresTakeTheDelayTopics(t *testing.T) {
 
 // A retry that no delay topic takes waits in memory, and the consumer goes on.
 func TestRetriesThatAreRefused(t *testing.T) {
+	t.Parallel()
 	for _, exactly := range []bool{false, true} {
 		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
 			c := newCluster(t)

@@ -142,6 +142,7 @@ func TestDeletedTopic(t *testing.T) {
 
 // Where nobody sends records on, they wait in memory, and the log says what to do.
 func TestUnorderedWithoutDelayService(t *testing.T) {
+	t.Parallel()
 	for want, topics := range map[string][]string{"weir delay topics create": {"in"}, "weir delay run": {"in", "delay-1min"}} {
 		t.Run(want, func(t *testing.T) { withoutDelays(t, want, topics) })
 	}

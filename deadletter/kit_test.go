@@ -35,18 +35,12 @@ type office struct {
 
 func newOffice(t *testing.T) *office {
 	t.Helper()
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	brokers, end, err := testcluster.Broker(ctx, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	})
+	brokers := testcluster.Start(t)
 	o := &office{t: t, ctx: ctx, brokers: brokers}
+	var err error
 	o.cl, err = kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerBatchMaxBytes(20<<20),
 		kgo.MetadataMinAge(10*time.Millisecond))
 	if err != nil {

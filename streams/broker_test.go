@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -282,6 +283,7 @@ func testApp(t *testing.T, w *wordCount) {
 func TestMain(m *testing.M) {
 	prefix, dir := os.Getenv("WEIR_TEST_APP_PREFIX"), os.Getenv("WEIR_TEST_APP_DIR")
 	if prefix == "" {
+		testkit.Overlap()
 		os.Exit(m.Run())
 	}
 	w := &wordCount{brokers: strings.Split(os.Getenv("WEIR_TEST_BROKERS"), ","), prefix: prefix, dir: dir}

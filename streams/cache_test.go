@@ -12,6 +12,7 @@ import (
 
 // Without a cache every change of a count is a result, however soon the next one follows.
 func TestEveryChangeIsSentWithoutACacheOnBroker(t *testing.T) {
+	t.Parallel()
 	w := wordCountOn(t, embedded(t), streams.ExactlyOnceV2)
 	w.feed(20)
 	w.run(w.app(func(c *streams.Config) { c.CacheBytes, c.CommitInterval = -1, 5*time.Second }))

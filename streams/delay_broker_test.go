@@ -19,11 +19,8 @@ import (
 
 // TestDelay: a record that fails comes again through the delay service, and the one behind it does not wait.
 func TestDelay(t *testing.T) {
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = end() }()
+	t.Parallel()
+	brokers := testcluster.Start(t)
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics("accepted"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))

@@ -126,6 +126,7 @@ func (s *shop) becomes(g streams.Guarantee, build func(b *streams.Builder) *rows
 // results of such joins and a table with itself, and changes rows of both sides
 // meanwhile.
 func TestJoinForeignOnBroker(t *testing.T) {
+	t.Parallel()
 	brokers := embedded(t)
 	with := func(_, left, right string) string { return state(left) + " by " + right }
 	toCustomers := func(s *shop, b *streams.Builder) *rows {

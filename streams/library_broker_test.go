@@ -112,6 +112,7 @@ func asApache() kgo.Opt {
 // TestRefusedRecordIsDoneWithOnBroker: the topic refuses the only record of a unit, so no
 // partition is in its transaction, and yet its offset is to be committed.
 func TestRefusedRecordIsDoneWithOnBroker(t *testing.T) {
+	t.Parallel()
 	for name, opts := range map[string][]kgo.Opt{"as is": nil, "version 2": {asApache()}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -144,6 +145,7 @@ func TestRefusedRecordIsDoneWithOnBroker(t *testing.T) {
 // TestUnitAroundARefusedRecordOnBroker: records of one transaction come before and behind
 // one that the topic refuses. All but that one count.
 func TestUnitAroundARefusedRecordOnBroker(t *testing.T) {
+	t.Parallel()
 	for name, opts := range map[string][]kgo.Opt{"as is": nil, "version 2": {asApache()}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -215,6 +217,7 @@ func (s *site) awaitCommit(r *running, want int64) {
 // TestSourcesBeginWhereTheySayOnBroker: the client knows no position of a partition
 // without a commit, and is to begin where the source says all the same.
 func TestSourcesBeginWhereTheySayOnBroker(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "old", "new", "in")
 	for _, topic := range []string{"old", "new", "in"} {
 		s.send(s.cl, topic, "was there")
@@ -238,6 +241,7 @@ func TestSourcesBeginWhereTheySayOnBroker(t *testing.T) {
 // TestRepartitionTopicIsReadFromItsStartOnBroker: an app that begins at the end of its
 // topics ended before it had committed anything of its own.
 func TestRepartitionTopicIsReadFromItsStartOnBroker(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "in", "out")
 	b := streams.NewBuilder()
 	one := func(k, _ string) string { return k }
@@ -261,6 +265,7 @@ func TestRepartitionTopicIsReadFromItsStartOnBroker(t *testing.T) {
 // TestGlobalTableBesideAnOpenTransactionOnBroker: a producer died in a transaction on the
 // topic of a global table, and an app that reads what is committed need not wait for it.
 func TestGlobalTableBesideAnOpenTransactionOnBroker(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "rows", "in", "out")
 	s.send(s.cl, "rows", "row")
 	s.send(s.cl, "in", "value")

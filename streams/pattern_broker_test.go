@@ -146,6 +146,7 @@ func TestPatternFollowsTheTopicsOnBroker(t *testing.T) {
 
 // TestTopicOfTwoPatternsOnBroker: the app does not run on what no builder can know.
 func TestTopicOfTwoPatternsOnBroker(t *testing.T) {
+	t.Parallel()
 	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)
 	b := streams.NewBuilder()
 	to(matching(b, w.prefix+"-l.*"), "out", str)

@@ -182,12 +182,14 @@ func (w *refusing) refusedBy(e streams.ErrorEvent) (kind string) {
 // refuses one by one, in the middle of those that it takes.
 func TestRefusedRecordsOnBroker(t *testing.T) {
 	t.Parallel() // it mostly waits
-	brokers := embedded(t)
 	for _, g := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
 		for name, test := range map[string]func(w *refusing){
 			"continue": testRefusedContinue, "dead letter": testRefusedDeadLetter, "retry": testRefusedRetry, "retry in vain": testRefusedInVain, "fail": testRefusedFail,
 		} {
-			t.Run(fmt.Sprintf("%s, %s", g, name), func(t *testing.T) { test(newRefusing(t, brokers, g)) })
+			t.Run(fmt.Sprintf("%s, %s", g, name), func(t *testing.T) {
+				t.Parallel()
+				test(newRefusing(t, embedded(t), g))
+			})
 		}
 	}
 }

@@ -43,11 +43,11 @@ func (w *wordCount) countLines(stateDir string) {
 // closed, also if the application has started again since, here or on another machine.
 func TestLateLinesAfterARestart(t *testing.T) {
 	t.Parallel() // it mostly waits
-	brokers := embedded(t)
 	for _, g := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
 		for _, moved := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%v, moved=%v", g, moved), func(t *testing.T) {
-				w := wordCountOn(t, brokers, g)
+				t.Parallel()
+				w := wordCountOn(t, embedded(t), g)
 				began := time.Now().Add(-6 * time.Hour).Truncate(time.Hour)
 				send := func(key string, after time.Duration) {
 					t.Helper()

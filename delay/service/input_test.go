@@ -312,6 +312,7 @@ func (c shifted) Now() time.Time { return c.Clock.Now().Add(c.by) }
 
 // TestAMonthOff lets a service come back after a month, without its index and with it.
 func TestAMonthOff(t *testing.T) {
+	t.Parallel()
 	for _, kept := range []bool{false, true} {
 		t.Run(fmt.Sprint(kept), func(t *testing.T) {
 			b := newBench(t)

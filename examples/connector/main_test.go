@@ -61,15 +61,7 @@ func TestOnABroker(t *testing.T) {
 	a := address{got: make(chan string, 100)}
 	server := httptest.NewServer(&a)
 	defer server.Close()
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	}()
+	brokers := testcluster.Start(t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics("orders-refused"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		t.Fatal(err)

@@ -47,15 +47,7 @@ func TestNoTimeToPay(t *testing.T) {
 
 // TestPaymentsWithoutAnAnswer are asked for again. The reminder may be gone, and the order would have no outcome.
 func TestPaymentsWithoutAnAnswer(t *testing.T) {
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	}()
+	brokers := testcluster.Start(t)
 	answers := []int{http.StatusGatewayTimeout, http.StatusServiceUnavailable, http.StatusOK, http.StatusConflict}
 	delays := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(answers[0])

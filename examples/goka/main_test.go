@@ -9,7 +9,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/weirstream/weir/internal/testkit"
 )
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	m.Run()
+}
 
 // counts runs the program and returns the clicks of each user, and their regions.
 func counts(t *testing.T, args ...string) map[string]visits {
@@ -38,9 +45,11 @@ func TestEveryClickIsCountedOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("goka waits for seconds")
 	}
+	t.Parallel()
 	for _, storage := range []string{"weir", "goka"} {
 		t.Run(storage, func(t *testing.T) {
-			dir := t.TempDir()
+			t.Parallel()
+			dir := testkit.MemDir(t)
 			for round := 1; round <= 2; round++ {
 				rows := counts(t, "-storage", storage, "-data", dir, "-clicks", "400")
 				for i := range users {
@@ -62,6 +71,7 @@ func TestAPersonSeesATable(t *testing.T) {
 	if testing.Short() {
 		t.Skip("goka waits for seconds")
 	}
+	t.Parallel()
 	var out, log bytes.Buffer
 	if err := run(t.Context(), []string{"-clicks", "20", "-verbose"}, &out, &log); err != nil {
 		t.Fatal(err)

@@ -19,7 +19,28 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/weirstream/weir/internal/testkit"
 )
+
+// asProgram is set in a process in which the test binary is the program, which spares a build.
+const asProgram = "PV_UV_TEST_MAIN"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asProgram) != "" {
+		main()
+		return
+	}
+	testkit.Overlap()
+	m.Run()
+}
+
+// command is exec.Command for a process in which os.Args[0] is the program.
+func command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Env = append(os.Environ(), asProgram+"=1")
+	return cmd
+}
 
 // counter is an independent count: a pattern of its own, maps, nothing shared
 // with the program.
@@ -156,6 +177,7 @@ func write(t *testing.T, name, text string) string {
 }
 
 func TestOnceEqualsAnIndependentCount(t *testing.T) {
+	t.Parallel()
 	text := seededLog(5000)
 	out, said := count(t, "-input", write(t, "access.log", text), "-data", t.TempDir())
 	compare(t, counter(text), canonicalLines(out))
@@ -165,6 +187,7 @@ func TestOnceEqualsAnIndependentCount(t *testing.T) {
 }
 
 func TestASecondRunFeedsNothingAndSaysTheSame(t *testing.T) {
+	t.Parallel()
 	input, data := write(t, "access.log", seededLog(2000)), t.TempDir()
 	first, _ := count(t, "-input", input, "-data", data)
 	second, _ := count(t, "-input", input, "-data", data)
@@ -207,12 +230,14 @@ func tarred(t *testing.T, text string) string {
 
 // TestALogThatWasCutWhileItWasWritten has zero bytes where the earlier lines were, and is no archive.
 func TestALogThatWasCutWhileItWasWritten(t *testing.T) {
+	t.Parallel()
 	text := seededLog(1000)
 	out, _ := count(t, "-input", write(t, "access.log", strings.Repeat("\x00", 4096)+"\n"+text), "-data", t.TempDir())
 	compare(t, counter(text), canonicalLines(out))
 }
 
 func TestGzipAndStandardInputCountTheSame(t *testing.T) {
+	t.Parallel()
 	text := seededLog(1000)
 	out, _ := count(t, "-input", write(t, "access.log.gz", gzipped(t, text)), "-data", t.TempDir())
 	compare(t, counter(text), canonicalLines(out))
@@ -252,6 +277,7 @@ func TestASilentInput(t *testing.T) {
 }
 
 func TestBytesThatAreNotUTF8AreShownAsHex(t *testing.T) {
+	t.Parallel()
 	text := "1.1.1.1 - - [17/May/2015:10:05:01 +0000] \"GET /\xff\xfe HTTP/1.0\" 200 1\n"
 	out, _ := count(t, "-input", write(t, "l", text), "-data", t.TempDir())
 	if !strings.Contains(out, `"page":"/\\xFF\\xFE"`) {
@@ -340,12 +366,8 @@ func TestStatsKeepTheirValues(t *testing.T) {
 
 // TestAReaderThatHasSeenEnough ends the program, which has to leave its group.
 func TestAReaderThatHasSeenEnough(t *testing.T) {
-	dir := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", filepath.Join(dir, "pv-uv"), ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	cmd := exec.Command("sh", "-c", "{ ./pv-uv -json -http off -data data; echo ended with $? >&2; } | head -n 1")
-	cmd.Dir = dir
+	t.Parallel()
+	cmd := command("sh", "-c", `{ "$0" -json -http off -data "$1"; echo ended with $? >&2; } | head -n 1`, os.Args[0], t.TempDir())
 	var said bytes.Buffer
 	cmd.Stderr = &said
 	if out, err := cmd.Output(); err != nil || bytes.Count(out, []byte("\n")) != 1 {
@@ -364,26 +386,24 @@ func TestKilledRunsKeepThePromise(t *testing.T) {
 	if testing.Short() {
 		t.Skip("kills of a real process take a while")
 	}
-	bin := filepath.Join(t.TempDir(), "pv-uv")
-	if out, err := exec.Command("go", "build", "-o", bin, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	t.Parallel()
 	text := seededLog(4000)
 	input := write(t, "access.log", text)
 	want := counter(text)
 	for guarantee, check := range map[string]func(*testing.T, []string, []string){"exactly_once_v2": compare, "at_least_once": checkPromise} {
-		for seed := range uint64(2) {
+		for seed := range testkit.Size[uint64](1, 1, 2) {
 			t.Run(guarantee, func(t *testing.T) {
-				check(t, want, killedAndRunAgain(t, seed, bin, "-once", "-json", "-input", input, "-data", t.TempDir(), "-guarantee", guarantee))
+				t.Parallel()
+				check(t, want, killedAndRunAgain(t, seed, "-once", "-json", "-input", input, "-data", t.TempDir(), "-guarantee", guarantee))
 			})
 		}
 	}
 }
 
-func killedAndRunAgain(t *testing.T, seed uint64, bin string, args ...string) []string {
+func killedAndRunAgain(t *testing.T, seed uint64, args ...string) []string {
 	t.Helper()
 	after := 400*time.Millisecond + time.Duration(rand.New(rand.NewPCG(seed, 3)).IntN(1200))*time.Millisecond
-	killed := exec.Command(bin, append(args, "-rate", "2000")...)
+	killed := command(os.Args[0], append(args, "-rate", "2000")...)
 	if err := killed.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -392,7 +412,7 @@ func killedAndRunAgain(t *testing.T, seed uint64, bin string, args ...string) []
 	if timer.Stop(); err == nil {
 		t.Fatalf("seed %d: the run was over before the kill after %s", seed, after)
 	}
-	out, err := exec.Command(bin, args...).Output()
+	out, err := command(os.Args[0], args...).Output()
 	if err != nil {
 		t.Fatalf("seed %d: the second run: %v", seed, err)
 	}

@@ -41,15 +41,7 @@ func TestWordsAreCounted(t *testing.T) {
 
 // TestOnABroker counts with an instance on a broker and looks into its store.
 func TestOnABroker(t *testing.T) {
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	}()
+	brokers := testcluster.Start(t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics("counts"))
 	if err != nil {
 		t.Fatal(err)

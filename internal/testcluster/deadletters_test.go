@@ -91,18 +91,11 @@ func await(t *testing.T, what string, done func() bool) {
 // letters, with exactly_once_v2, and lets another one go on: every record that
 // cannot be read is one dead letter, every other one is sent on once.
 func TestDeadLettersSurviveACrash(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for a session to end")
 	}
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	}()
+	brokers := testcluster.Start(t)
 	feed(t, brokers)
 	first, cut := newApp(t, brokers, orders/poisonEvery/2)
 	ctx, kill := context.WithCancel(t.Context())

@@ -19,6 +19,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -176,7 +177,7 @@ func (c *crowded) transaction(cl *kgo.Client, key string, end kgo.TransactionEnd
 	}
 }
 
-// TestADiskThatFillsAndEmpties counts exactly once while the disk fills and empties five times under
+// TestADiskThatFillsAndEmpties counts exactly once while the disk fills and empties again and again under
 // transactions: no acknowledged record is lost, no aborted one is seen, and the count is right.
 func TestADiskThatFillsAndEmpties(t *testing.T) {
 	t.Parallel()
@@ -190,7 +191,7 @@ func TestADiskThatFillsAndEmpties(t *testing.T) {
 	app, end := c.count()
 	probe := c.client(kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	txn := c.client(kgo.TransactionalID("txn"))
-	for range 5 {
+	for range testkit.Size(2, 2, 5) {
 		c.feed(plain, 200)
 		c.transaction(txn, "aborted", kgo.TryAbort, func() {
 			c.fill()

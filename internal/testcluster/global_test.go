@@ -31,15 +31,7 @@ func newMarket(t *testing.T, g streams.Guarantee) *market {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	brokers, end, err := testcluster.Broker(ctx, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	})
+	brokers := testcluster.Start(t)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics("sold"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
@@ -144,8 +136,10 @@ func (m *market) until(thing, want string) {
 // processed, follows its topic while the app runs, and holds what was written
 // while the app was away, with its state and without.
 func TestGlobalTablesOnABroker(t *testing.T) {
+	t.Parallel()
 	for _, g := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
 		t.Run(g.String(), func(t *testing.T) {
+			t.Parallel()
 			m := newMarket(t, g)
 			for i := range 50 {
 				m.put("prices", fmt.Sprint("thing", i), fmt.Sprint(i))

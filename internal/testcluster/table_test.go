@@ -16,15 +16,8 @@ import (
 // A process that reads its state does not wait for a transaction of one that was lost, and has
 // what it wrote once it is committed.
 func TestTableOpensBesideAnOpenTransaction(t *testing.T) {
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	}()
+	t.Parallel()
+	brokers := testcluster.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // the transaction would hold it up for 60
 	defer cancel()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.TransactionalID("state"), kgo.TransactionTimeout(time.Minute), kgo.DefaultProduceTopic("state"))

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/statestore/pebble"
 	"github.com/weirstream/weir/statestore/storetest"
@@ -19,7 +20,7 @@ import (
 func TestEngineThatLoadsEverything(t *testing.T) {
 	storetest.Run(t, storetest.Suite{
 		Engine:  func(*testing.T) statestore.Engine { return pebble.New(pebble.Options{LoadBytes: 1}) },
-		Dir:     func(t *testing.T) string { return t.TempDir() },
+		Dir:     func(t *testing.T) string { return testkit.MemDir(t) },
 		Durable: true,
 	})
 }

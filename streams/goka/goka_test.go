@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"pgregory.net/rapid"
 
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/statestore/leveldb"
 	"github.com/weirstream/weir/streams/goka"
 	"github.com/weirstream/weir/streams/internal/runtime"
@@ -32,7 +33,7 @@ func open(t interface{ Fatal(...any) }, dir string) storage.Storage {
 
 // TestStorageIsOneOfGokas drives goka's default storage and ours alike, ours over restarts.
 func TestStorageIsOneOfGokas(t *testing.T) {
-	base := t.TempDir()
+	base := testkit.MemDir(t)
 	runs := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		runs++

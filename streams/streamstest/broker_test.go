@@ -14,7 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	weir "github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/app"
 	"github.com/weirstream/weir/streams/processor"
@@ -42,15 +43,26 @@ type way struct {
 	not       map[string]string // cases that do not run in this way, and why
 }
 
-// TestConformanceOnBroker runs the cases as apps on a broker, side by side. On the one
-// in this process, where it has to be quick, a case has one guarantee, and one in eight restarts.
+// stride returns n if one case in n runs in this way. A broker that is given gets all of them. On the one in this
+// process, which has to be quick, a case has at most one guarantee, and few restart.
+func (w way) stride() int {
+	switch {
+	case *brokersFlag != "":
+		return testkit.Size(8, 1, 1)
+	case w.restarts:
+		return testkit.Size(24, 24, 8)
+	}
+	return testkit.Size(8, 6, 2)
+}
+
+// TestConformanceOnBroker runs the cases as apps on a broker, side by side.
 func TestConformanceOnBroker(t *testing.T) {
 	k := newKafka(t)
 	for turn, w := range ways {
 		t.Run(w.name, func(t *testing.T) {
+			t.Parallel()
 			for i, c := range theCases(t) {
-				quick := *brokersFlag == ""
-				if quick && (i+turn)%2 != 0 || (w.restarts && quick || testing.Short()) && (i-turn)%8 != 0 {
+				if (i-turn)%w.stride() != 0 {
 					continue
 				}
 				t.Run(c.id, func(t *testing.T) {
@@ -91,7 +103,7 @@ func newKafka(t *testing.T) *kafka {
 	t.Helper()
 	k := &kafka{addrs: strings.Split(*brokersFlag, ",")}
 	if *brokersFlag == "" {
-		k.addrs = embedded(t)
+		k.addrs = testcluster.Start(t)
 	}
 	var err error
 	if k.cl, err = kgo.NewClient(kgo.SeedBrokers(k.addrs...), kgo.ProducerLinger(0)); err != nil {
@@ -100,32 +112,6 @@ func newKafka(t *testing.T) *kafka {
 	t.Cleanup(k.cl.Close)
 	k.adm = kadm.NewClient(k.cl)
 	return k
-}
-
-// embedded runs a broker in this process.
-func embedded(t *testing.T) []string {
-	t.Helper()
-	node, err := weir.New(weir.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Properties: map[string]string{
-		"group.initial.rebalance.delay.ms": "0", "weir.durability": "pagecache",
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
-	select {
-	case <-node.Ready():
-	case err := <-done:
-		t.Fatal(err)
-	}
-	return []string{node.Addrs()["PLAINTEXT"].String()}
 }
 
 // running is a case on a broker: an app with one worker, and all topics of one
@@ -162,7 +148,7 @@ func (k *kafka) run(t *testing.T, c *testCase, topology *streams.Topology, w way
 	if err = errors.Join(err, made.Error()); err != nil {
 		return nil, err
 	}
-	r := &running{kafka: k, t: t, ctx: ctx, topology: topology, way: w, dir: t.TempDir()}
+	r := &running{kafka: k, t: t, ctx: ctx, topology: topology, way: w, dir: testkit.MemDir(t)}
 	r.config = app.Config{
 		ApplicationID: strings.TrimSuffix(c.on, "-"), Brokers: k.addrs, Guarantee: w.guarantee, LeaveOnStop: true,
 		ChangelogConfig: map[string]string{"retention.ms": forever}, // the times of cases are long ago
@@ -183,7 +169,7 @@ func (r *running) start() (err error) {
 	r.program = &stepwise{Topology: r.topology, asks: make(chan ask)}
 	r.config.StateDir = r.dir
 	if r.way.moves {
-		r.config.StateDir = r.t.TempDir()
+		r.config.StateDir = testkit.MemDir(r.t)
 	}
 	if r.app, err = app.New(r.program, r.config); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // TestACompactionLosesNothingToAPowerCut cuts the power before each operation of appends,
@@ -21,10 +22,7 @@ func TestACompactionLosesNothingToAPowerCut(t *testing.T) {
 	d := openDir(t, fsys, DirOptions{ClusterID: "c", Faults: planted()})
 	l := openCompacted(t, d, "a", c)
 	acked, later := map[string]string{}, map[string][]string{}
-	stride, recoveries := 1, 0
-	if testing.Short() {
-		stride = 9
-	}
+	stride, recoveries := testkit.Size(9, 4, 1), 0
 	fsys.OnOp(func(op env.Op) error {
 		if !op.Kind.Changes() || op.Index%stride != 0 {
 			return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // The crash tests run a script against a disk that can lose its power before each of its
@@ -491,10 +492,7 @@ func scripts() []script {
 func planted() Faults { return Faults{SkipSync: os.Getenv("WEIR_PLANT") == "nosync"} }
 
 func TestNothingAcknowledgedIsLostToAPowerCut(t *testing.T) {
-	stride := 1
-	if testing.Short() {
-		stride = 7
-	}
+	stride := testkit.Size(7, 3, 1)
 	recoveries, lossy := 0, map[uint64]bool{}
 	for _, s := range scripts() {
 		t.Run(s.name, func(t *testing.T) {

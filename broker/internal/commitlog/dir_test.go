@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/internal/compress"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 func TestADirectoryThatIsNotOursIsRefusedUntouched(t *testing.T) {
@@ -363,10 +364,7 @@ func TestPageCacheSyncsByCountAndTime(t *testing.T) {
 }
 
 func TestTenThousandPartitionsStayWithinTheOpenFiles(t *testing.T) {
-	n := 10000
-	if testing.Short() {
-		n = 500
-	}
+	n := testkit.Size(500, 2000, 10000)
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{MaxOpenFiles: 100})
 	logs := make([]*Log, n)

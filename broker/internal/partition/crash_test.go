@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // promises is what a partition has told the world: batches it acknowledged with acks=all, and
@@ -226,10 +227,7 @@ func plant(t testing.TB) partition.Faults {
 
 func TestNoPowerCutTakesBackWhatWasPromised(t *testing.T) {
 	faults := plant(t)
-	seeds := uint64(300)
-	if testing.Short() {
-		seeds = 8
-	}
+	seeds := testkit.Size[uint64](8, 60, 300)
 	cuts := map[uint64]bool{}
 	for seed := range seeds {
 		broken, lossy := runCrashes(t, seed, faults)

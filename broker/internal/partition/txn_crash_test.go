@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // txnState is what the coordinator has done about a transaction.
@@ -285,10 +286,7 @@ func (c txnCut) verify(t testing.TB) (broken []error) {
 // are never shown to who wants committed ones, before a power cut and after it.
 func TestNoPowerCutBreaksATransaction(t *testing.T) {
 	faults := plant(t)
-	seeds, least := uint64(400), 2000
-	if testing.Short() {
-		seeds, least = 10, 50
-	}
+	seeds, least := testkit.Size[uint64](10, 80, 400), testkit.Size(50, 400, 2000)
 	cuts := map[uint64]bool{}
 	for seed := range seeds {
 		broken, lossy := runTxnCrashes(t, seed, faults)

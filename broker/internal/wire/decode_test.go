@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // allocated returns how many bytes f allocates.
@@ -30,7 +32,11 @@ func TestGarbageIsRefusedWithinTheBudget(t *testing.T) {
 		if _, err := d.Decode(version, nil); err != nil && !errors.Is(err, ErrMalformed) {
 			t.Fatalf("version %d: %v", version, err) // and the shape is learnt
 		}
-		for _, body := range garbage(rng, scrambled(rng, key, version).AppendTo(nil)) {
+		stride := testkit.Size(5, 3, 1) // each measurement stops the world twice
+		for i, body := range garbage(rng, scrambled(rng, key, version).AppendTo(nil)) {
+			if (i+int(version))%stride != 0 {
+				continue
+			}
 			var err error
 			spent := allocated(func() { _, err = d.Decode(version, body) })
 			if err != nil && !errors.Is(err, ErrMalformed) {

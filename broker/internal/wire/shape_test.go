@@ -8,6 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // everyRequest calls f for every version of every key that has a hand in no other reader.
@@ -79,10 +81,7 @@ func scrambled(rng *rand.Rand, key, version int16) kmsg.Request {
 }
 
 func TestEveryRequestOfEveryVersionIsWalkedToItsEnd(t *testing.T) {
-	bodies := 20
-	if testing.Short() {
-		bodies = 3
-	}
+	bodies := testkit.Size(3, 6, 20)
 	everyRequest(t, func(t *testing.T, key, version int16) {
 		t.Helper()
 		rng := rand.New(rand.NewPCG(uint64(key), uint64(version)))

@@ -32,15 +32,7 @@ func (tray) Close() error { return nil }
 
 // TestSinkThatIsPutOutWhileItJoins: while it is out of its group, the offsets move. It begins anew there, with dead letters and without.
 func TestSinkThatIsPutOutWhileItJoins(t *testing.T) {
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	}()
+	brokers := testcluster.Start(t)
 	converters, err := catalog.New(nil).Converters(map[string]string{
 		"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.storage.StringConverter",
 	}, nil)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // world is a few partitions that do not change, workers that take their time and fail, a client that
@@ -307,10 +309,7 @@ func (w *world) finished() bool {
 // TestFlow holds random worlds to the promises: records of a key begin one after another; what is committed
 // is handled; in the end all is; and what a held record leads to counts once.
 func TestFlow(t *testing.T) {
-	runs := 5000
-	if testing.Short() {
-		runs = 500
-	}
+	runs := testkit.Size(500, 1000, 5000)
 	for seed := range uint64(runs) {
 		w := newWorld(t, seed)
 		w.say("seed %d", seed)

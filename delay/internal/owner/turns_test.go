@@ -17,15 +17,7 @@ import (
 // TestOwnersThatOpenAtTheSameTime has one owner open its producers between the two of another one, so that each has one of them.
 // Only one of the owners can send, and it finds out, too.
 func TestOwnersThatOpenAtTheSameTime(t *testing.T) {
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := end(); err != nil {
-			t.Error(err)
-		}
-	}()
+	brokers := testcluster.Start(t)
 	cluster := kafka.Cluster{Brokers: brokers}
 	unit := func(n int) (*kafka.Unit, error) {
 		return kafka.OpenUnit(t.Context(), cluster, fmt.Sprintf("turns-%d", n), time.Minute)

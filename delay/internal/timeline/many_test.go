@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/statestore/pebble"
 )
 
@@ -75,10 +76,7 @@ func TestManyWait(t *testing.T) {
 // TestAllAtOnce has a million records due in the same millisecond. They leave in their order, some at a time.
 func TestAllAtOnce(t *testing.T) {
 	const due = 1_700_000_000_000
-	n := int64(1_000_000)
-	if testing.Short() {
-		n = 100_000
-	}
+	n := testkit.Size[int64](100_000, 200_000, 1_000_000)
 	db, err := pebble.New(pebble.Options{CacheBytes: 64 << 20}).Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	weir "github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
@@ -23,27 +23,7 @@ func embedded(t *testing.T) []string {
 	if brokers := os.Getenv("WEIR_TEST_BROKERS"); brokers != "" {
 		return strings.Split(brokers, ",")
 	}
-	node, err := weir.New(weir.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Properties: map[string]string{
-		"group.initial.rebalance.delay.ms": "0", "weir.durability": "pagecache",
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
-	select {
-	case <-node.Ready():
-	case err := <-done:
-		t.Fatal(err)
-	}
-	return []string{node.Addrs()["PLAINTEXT"].String()}
+	return testcluster.Start(t)
 }
 
 // TestNothingMovesBehindAnEmptyPollOnBroker: a second member wants partitions of the first

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strconv"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/statestore/pebble"
 	"github.com/weirstream/weir/statestore/storetest"
@@ -41,7 +43,7 @@ func TestAGatheringDatabaseIsOneLikeOthers(t *testing.T) {
 			}
 			storetest.Run(t, storetest.Suite{
 				Engine:  func(*testing.T) statestore.Engine { return engine{pebble.New(pebble.Options{}), NewPool(limit)} },
-				Dir:     func(t *testing.T) string { return t.TempDir() },
+				Dir:     func(t *testing.T) string { return testkit.MemDir(t) },
 				Durable: true,
 			})
 		})
@@ -87,8 +89,9 @@ func pool(t *testing.T, limit, databases int) (*Pool, []*counted, []statestore.D
 func put(t *testing.T, db statestore.DB, from, to int, at int64) {
 	t.Helper()
 	var b statestore.Batch
+	value := fmt.Appendf(nil, "value-%d", at)
 	for i := from; i < to; i++ {
-		b.Put(fmt.Appendf(nil, "key-%d", i), fmt.Appendf(nil, "value-%d", at))
+		b.Put(strconv.AppendInt([]byte("key-"), int64(i), 10), value)
 	}
 	must(t, db.Apply(&b, map[string]int64{"log": at}))
 }

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
@@ -512,14 +513,11 @@ type nolog struct{}
 
 func (nolog) Log(string, []byte, []byte, int64) error { return nil }
 
-// TestExactlyOnceWhateverFails fails every single step of a run once, for now or
-// for good, before and after its effect.
+// TestExactlyOnceWhateverFails fails steps of a run once (in the full size every single one), for now or
+// for good, before and after their effect.
 func TestExactlyOnceWhateverFails(t *testing.T) {
 	t.Parallel()
-	each := 1
-	if testing.Short() {
-		each = 5
-	}
+	each := testkit.Size(9, 5, 1)
 	var steps []string
 	synctest.Test(t, func(t *testing.T) {
 		p := newPromise(t, newVault())
@@ -555,11 +553,12 @@ func TestExactlyOnceWhateverFails(t *testing.T) {
 // TestExactlyOnceWithManyFailures fails one step of sixty, in many runs.
 func TestExactlyOnceWithManyFailures(t *testing.T) {
 	t.Parallel()
-	runs, restored := often(t, 300, newPromise, (*promise).check)
-	if runs < 900 || restored < 100 {
+	seeds := testkit.Size(60, 90, 300)
+	runs, restored := often(t, uint64(seeds), newPromise, (*promise).check)
+	if runs < 3*seeds || restored < seeds/3 {
 		t.Errorf("%d starts and %d restored records: the failures show nothing", runs, restored)
 	}
-	t.Logf("300 runs, %d starts, %d records restored", runs, restored)
+	t.Logf("%d runs, %d starts, %d records restored", seeds, runs, restored)
 }
 
 // TestAZombieCommitsNothing moves the partitions to another worker behind the

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/serde"
@@ -145,10 +146,8 @@ func (tr *trial) play(t *testing.T, exactlyOnce bool, plant func(*runtime.Trial)
 // TestJoinsWhateverFails fails steps of a run one by one, before and after their
 // effect, for now or for good: the results are those of the undisturbed run.
 func TestJoinsWhateverFails(t *testing.T) {
-	seeds, each := uint64(15), 4
-	if testing.Short() {
-		seeds, each = 3, 1
-	}
+	t.Parallel()
+	seeds, each := testkit.Size[uint64](2, 3, 15), testkit.Size(1, 1, 4)
 	for name, tr := range trials() {
 		for _, exactlyOnce := range []bool{false, true} {
 			if tr.exact && !exactlyOnce {

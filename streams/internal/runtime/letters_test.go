@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
@@ -80,14 +81,11 @@ func (p *promise) checkLetters(what string) {
 	}
 }
 
-// TestNoLetterIsLostOrTwice fails every third step of a run once, for now or for
+// TestNoLetterIsLostOrTwice fails steps of a run once (in the full size every third), for now or for
 // good, while messages are retried and given up.
 func TestNoLetterIsLostOrTwice(t *testing.T) {
 	t.Parallel()
-	each := 3
-	if testing.Short() {
-		each = 10
-	}
+	each := testkit.Size(25, 15, 3)
 	var steps []string
 	synctest.Test(t, func(t *testing.T) {
 		p := newFlaky(t, newVault())
@@ -114,8 +112,9 @@ func TestNoLetterIsLostOrTwice(t *testing.T) {
 // TestNoLetterIsLostOrTwiceWithManyFailures fails one step of sixty, in many runs.
 func TestNoLetterIsLostOrTwiceWithManyFailures(t *testing.T) {
 	t.Parallel()
-	runs, _ := often(t, 60, newFlaky, (*promise).checkLetters)
-	if runs < 120 {
+	seeds := testkit.Size(10, 15, 60)
+	runs, _ := often(t, uint64(seeds), newFlaky, (*promise).checkLetters)
+	if runs < 2*seeds {
 		t.Errorf("%d starts: the failures show nothing", runs)
 	}
 }
