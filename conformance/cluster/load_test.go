@@ -12,9 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/internal/history"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/internal/history"
 )
 
 const partitions = 6
@@ -97,12 +97,13 @@ func (l *load) pause() pause {
 	return worst
 }
 
-// since tells whether every partition has taken a record after a moment, and its reader got one.
+// since reports whether every partition has taken a record after a moment, its reader got one, and a transaction with
+// it has ended.
 func (l *load) since(at time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	early := func(last time.Time) bool { return !last.After(at) }
-	return !slices.ContainsFunc(l.acked[:], early) && !slices.ContainsFunc(l.heard[:], early)
+	return !slices.ContainsFunc(l.acked[:], early) && !slices.ContainsFunc(l.heard[:], early) && !slices.ContainsFunc(l.ended[:], early)
 }
 
 // goOn waits until every partition goes on after a fault.
