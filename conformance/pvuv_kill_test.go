@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // pvuv is one run of the example on a broker: an input of its own, so that
@@ -179,10 +180,7 @@ func difference(want, got string) string {
 // committed must not be read back from its changelogs.
 func TestPageViewsOverKills(t *testing.T) {
 	t.Parallel()
-	kills := 20
-	if testing.Short() {
-		kills = 4
-	}
+	kills := testkit.Size(2, 20, 20)
 	bin := buildPVUV(t)
 	admin := rig.FreeAddr(t)
 	b := newBroker(t, "--set", "weir.admin.listener="+admin)
@@ -251,7 +249,7 @@ func TestPageViewsOverTheLossOfBrokers(t *testing.T) {
 	want := undisturbed.wait()
 	adm := kadm.NewClient(brokers.Client())
 	defer adm.Close()
-	for seed := range 10 {
+	for seed := range testkit.Size(2, 10, 10) {
 		p := newPVUV(t, bin, addrs, fmt.Sprintf("run %d", seed))
 		t.Cleanup(func() {
 			if t.Failed() {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"regexp"
@@ -28,6 +29,9 @@ func TestFranzSuite(t *testing.T) {
 		"three replicas": {func(t *testing.T) []string { return rig.Weirs(t, 3, nil).Addrs() }, []string{"KGO_TEST_RF=3", "KGO_TEST_RECORDS=20000"}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "one broker" {
+				t.Skip("the short form has one broker")
+			}
 			passed := 0
 			onCard(t, "franz-go's own suite (kgo v1.22.2), "+name, func() string { return fmt.Sprintf("%d of its tests, those of the client alone among them", passed) })
 			listed := readRatchet(t, "kgo.txt")
@@ -37,8 +41,12 @@ func TestFranzSuite(t *testing.T) {
 					skip = append(skip, "^"+name+"$")
 				}
 			}
+			choice := []string{"-skip", strings.Join(skip, "|")} // so that tests that are new in the suite run too
+			if testing.Short() {
+				choice = []string{"-run", anyOf(runnable(listed))}
+			}
 			out := goTest(t, append(c.env, "KGO_SEEDS="+strings.Join(c.brokers(t), ","), "KGO_LOG_LEVEL=none"),
-				"-skip", strings.Join(skip, "|"), "github.com/twmb/franz-go/pkg/kgo")
+				append(choice, "github.com/twmb/franz-go/pkg/kgo")...)
 			passed = compareRatchet(t, "kgo.txt", listed, out)
 			if passed < 30 {
 				t.Errorf("%d tests passed, want at least 30", passed)
@@ -64,7 +72,8 @@ func goTest(t *testing.T, env []string, args ...string) []byte {
 }
 
 // readRatchet reads lines of a test's name and what is expected of it: "passes",
-// or "skips: why" where the suite skips it itself, or "not run: why".
+// or "skips: why" where the suite skips it itself, or "not run: why". Under -short it
+// keeps one in four of the tests that run.
 func readRatchet(t *testing.T, file string) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -77,8 +86,23 @@ func readRatchet(t *testing.T, file string) map[string]string {
 			listed[name] = what
 		}
 	}
+	if testing.Short() {
+		for i, name := range runnable(listed) {
+			if i%4 != 0 {
+				delete(listed, name)
+			}
+		}
+	}
 	return listed
 }
+
+// runnable returns the listed tests that are to run, sorted.
+func runnable(listed map[string]string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(listed)), func(name string) bool { return strings.HasPrefix(listed[name], "not run: ") })
+}
+
+// anyOf returns a pattern for -run that matches exactly these tests.
+func anyOf(names []string) string { return "^(" + strings.Join(names, "|") + ")$" }
 
 // compareRatchet holds the outcome of each test to what is listed.
 func compareRatchet(t *testing.T, file string, listed map[string]string, out []byte) (passed int) {
@@ -110,7 +134,7 @@ func compareRatchet(t *testing.T, file string, listed map[string]string, out []b
 		}
 	}
 	t.Logf("%d tests passed, %d did not run or skipped themselves; broken: %v", passed, len(listed)-passed, broken)
-	if os.Getenv("CONFORMANCE_RATCHET") == "write" {
+	if os.Getenv("CONFORMANCE_RATCHET") == "write" && !testing.Short() {
 		writeRatchet(t, file, listed)
 	}
 	return passed

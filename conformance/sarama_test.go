@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"regexp"
-	"strings"
 	"testing"
 
 	toxiproxy "github.com/Shopify/toxiproxy/v2"
@@ -26,17 +25,11 @@ func TestSaramaSuite(t *testing.T) {
 	})
 	api := startToxiproxy(t, brokers.Addrs())
 	listed := readRatchet(t, "sarama.txt")
-	var run []string
-	for name, why := range listed {
-		if !strings.HasPrefix(why, "not run: ") {
-			run = append(run, name)
-		}
-	}
 	suite := func(names []string) []byte {
 		return goTest(t, []string{"TOXIPROXY_ADDR=http://" + api, "KAFKA_VERSION=4.3.1"},
-			"-tags", "functional", "-run", "^("+strings.Join(names, "|")+")$", "github.com/IBM/sarama")
+			"-tags", "functional", "-run", anyOf(names), "github.com/IBM/sarama")
 	}
-	out := suite(run)
+	out := suite(runnable(listed))
 	var failed []string
 	for _, m := range regexp.MustCompile(`(?m)^--- FAIL: (\S+) \(`).FindAllSubmatch(out, -1) {
 		failed = append(failed, string(m[1]))

@@ -80,6 +80,9 @@ func TestJavaClient(t *testing.T) {
 
 // TestOldJavaClients runs Kafka's own client in the oldest version that Kafka 4 serves and in the last before it.
 func TestOldJavaClients(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs a JVM")
+	}
 	if _, err := exec.LookPath("mvn"); err != nil {
 		t.Skip("Maven is not installed")
 	}

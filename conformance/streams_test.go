@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"testing"
@@ -20,6 +21,7 @@ func streamsOn(t *testing.T, name, addr, skip string) {
 	t.Helper()
 	onCard(t, "Weir's streams on "+name, does("every streams case; word counts over kills, three instances that come and go, topics by pattern, records that are refused one by one"))
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout", "20m", "-run", "OnBroker", "-skip", skip,
+		"-vet=off", "-parallel", "4", fmt.Sprint("-short=", testing.Short()),
 		"./streams", "./streams/internal/client", "./streams/streamstest") // the others have no such test, and would be linked in vain
 	cmd.Dir = ".."
 	cmd.Env = append(os.Environ(), "WEIR_TEST_BROKERS="+addr)

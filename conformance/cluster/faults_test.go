@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 var (
@@ -158,6 +159,6 @@ func TestAllAreKilledTenTimes(t *testing.T) {
 	c := rig.Weirs(t, 3, nil)
 	l := newLoad(t, c, "t")
 	these := slices.DeleteFunc(every(), func(f fault) bool { return f.name != killAll })
-	disturb(t, c, l, these, 10, 0)
+	disturb(t, c, l, these, testkit.Size(2, 10, 10), 0)
 	l.finish()
 }

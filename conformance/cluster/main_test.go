@@ -2,9 +2,14 @@ package cluster
 
 import (
 	"os"
+	"strconv"
 	"testing"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
-func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
+func TestMain(m *testing.M) {
+	testkit.ShortFlags(map[string]string{"kills": "1", "minutes": "0", "faults": strconv.Itoa(len(every()))})
+	os.Exit(rig.Main(m))
+}

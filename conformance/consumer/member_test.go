@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/consumer"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // TestMain is a member of the group where a test has started it as one.
@@ -26,6 +27,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	testkit.ShortFlags(map[string]string{"records": "5000"})
 	os.Exit(m.Run())
 }
 

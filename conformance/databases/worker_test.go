@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 var (
@@ -27,7 +28,7 @@ func both() []string  { return []string{"postgresql", "mariadb"} }
 func three() []string { return []string{"postgresql", "mariadb", "sqlite"} }
 
 func TestMain(m *testing.M) {
-	flag.Parse()
+	testkit.ShortFlags(map[string]string{"kills": "1", "rows": "8000"})
 	os.Exit(rig.Main(m, slices.Collect(maps.Values(servers))...))
 }
 

@@ -16,10 +16,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/env"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/delay"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 var (
@@ -32,7 +33,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	flag.Parse()
+	testkit.ShortFlags(map[string]string{"records": "5000", "kills": "1", "few": "100"})
 	os.Exit(rig.Main(m))
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // example builds examples/outbox, and returns how to run it on a database.
@@ -54,7 +55,7 @@ func TestOutboxKilled(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 	heard := func() string { return strings.Join(db.column("SELECT count(*) FROM outbox_example.heard"), "") }
-	const kills = 6
+	kills := testkit.Size(2, 6, 6)
 	for kill := range kills {
 		cmd, said := run("-orders", "100000", "-brokers", w.Broker, "-connect", w.URL)
 		before := "0"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"maps"
 	"net/http"
@@ -17,12 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 var server = rig.PostgreSQL("wal_level=logical", "max_replication_slots=20", "max_wal_senders=20", "wal_sender_timeout=10s")
 
 func TestMain(m *testing.M) {
-	flag.Parse()
+	testkit.ShortFlags(map[string]string{"changes": "2000", "kills": "1"})
 	os.Exit(rig.Main(m, server))
 }
 
