@@ -1,8 +1,8 @@
-# Every stage of CI is a target here.
+# Shortcuts for daily work. The stages of CI are in .ci/run.
 .DEFAULT_GOAL := help
 GO ?= go
 
-.PHONY: help build test short race lint arch docs plant fuzz bench examples conformance ci
+.PHONY: help build test short full race lint arch docs plant fuzz bench examples conformance ci ci-all
 
 help: ## list the targets
 	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -13,8 +13,11 @@ build: ## build bin/weir
 test: ## every test, with Go alone
 	$(GO) test ./...
 
-short: ## the tests that take a minute
+short: ## the tests in their smallest sizes
 	$(GO) test -short ./...
+
+full: ## the tests in their full sizes
+	WEIR_TEST_FULL=1 $(GO) test ./...
 
 race: ## the short tests under the race detector
 	$(GO) test -race -short ./...
@@ -44,5 +47,8 @@ examples: ## run the example on generated traffic, once
 conformance: ## foreign clients and suites against the binary; KAFKA_LIBS adds Kafka's
 	cd conformance && $(GO) test -count=1 ./...
 
-ci: ## all that CI runs
+ci: ## the gate that every change must pass
 	./.ci/run
+
+ci-all: ## every stage in full size
+	./.ci/run --all

@@ -1,0 +1,58 @@
+package docs
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The first screen has one command for the example and one for the tests. The second does not run with the page, so it
+// has to be the one that the gate runs.
+func TestTheREADMEBeginsWithTheExampleAndTheTests(t *testing.T) {
+	const screen = 24 // lines
+	var commands []string
+	for _, b := range read(t, "README.md") {
+		if command, _, _ := strings.Cut(b.text, "#"); b.language == "sh" && b.line < screen {
+			commands = append(commands, strings.TrimSpace(command))
+		}
+	}
+	want := []string{"go run ./examples/pv-uv -once", "go test ./..."}
+	if !slices.Equal(commands, want) {
+		t.Errorf("the first screen has %q, want %q", commands, want)
+	}
+	if !strings.Contains(contents(t, ".ci/run"), "stage_test() { show "+want[1]+"; }") {
+		t.Errorf("the stage test of .ci/run is not %s", want[1])
+	}
+}
+
+func TestAnUnknownStageListsThoseOfThePage(t *testing.T) {
+	cmd := exec.Command("bash", filepath.Join(root, ".ci", "run"), "nonsense")
+	out, err := cmd.CombinedOutput()
+	_, listed, _ := strings.Cut(string(out), "stages: ")
+	if cmd.ProcessState.ExitCode() != 2 {
+		t.Errorf("%v, want exit status 2\n%s", err, out)
+	}
+	for file, pattern := range map[string]string{"docs/testing.md": "(?m)^\\| `([a-z-]+)` \\|", ".ci/run": `(?m)^stage_([a-z-]+)\(\)`} {
+		var names []string
+		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(contents(t, file), -1) {
+			names = append(names, m[1])
+		}
+		if !slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(strings.FieldsSeq(listed))) {
+			t.Errorf("%s has the stages %v, and .ci/run lists %s", file, names, listed)
+		}
+	}
+}
+
+// contents returns a file of the repository.
+func contents(t *testing.T, name string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(root, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
