@@ -4,6 +4,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -41,6 +42,42 @@ func TestTheDirectoryReportIsSentOnRequestAndNamesFailures(t *testing.T) {
 	report, err := dirstatus.Read(describeDir(t, client, req))
 	if err != nil || len(report.SetAside) != 1 || !strings.Contains(report.ScanError, "permission denied") || report.Refusal != "" {
 		t.Errorf("with an unreadable partition directory: %+v, %v", report, err)
+	}
+}
+
+func TestTheDirectoryReportSaysWhyWritesAreRefused(t *testing.T) {
+	t.Parallel()
+	machine, disk := env.Real(), env.NewMemFS()
+	machine.FS = disk
+	node, err := broker.New(broker.Config{Dir: "/data", Listen: "127.0.0.1:0", Env: machine})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- node.Run(t.Context()) }()
+	t.Cleanup(func() { <-ended })
+	<-node.Ready()
+	client := franz(t, node.ClientAddr(), kgo.DisableIdempotentWrite(), kgo.RecordRetries(1))
+	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
+		t.Fatal(err)
+	}
+	disk.OnOp(func(op env.Op) error {
+		if op.Kind == env.OpSync && strings.Contains(op.Name, "/t-0/") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	client.Produce(t.Context(), &kgo.Record{Topic: "t"}, nil)
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	dirstatus.Request(req)
+	for deadline := time.Now().Add(30 * time.Second); ; {
+		report, err := dirstatus.Read(describeDir(t, client, req))
+		if strings.Contains(report.Refusal, syscall.EIO.Error()) {
+			return
+		}
+		if err != nil || time.Now().After(deadline) {
+			t.Fatalf("after a failed sync: %+v, %v", report, err)
+		}
 	}
 }
 

@@ -20,8 +20,11 @@ const (
 	fallbackKey = "weir.fallback.replication.factor"
 )
 
-// brokerConfigs returns the keys that a broker knows among those named, by name.
-func brokerConfigs(ctx context.Context, client *kgo.Client, node int32, names ...string) (map[string]kmsg.DescribeConfigsResponseResourceConfig, error) {
+// configs are the keys of a broker, by name.
+type configs = map[string]kmsg.DescribeConfigsResponseResourceConfig
+
+// brokerConfigs returns the keys that a broker knows among those named.
+func brokerConfigs(ctx context.Context, client *kgo.Client, node int32, names ...string) (configs, error) {
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeBroker, fmt.Sprint(node), names
 	req := kmsg.NewPtrDescribeConfigsRequest()
@@ -30,16 +33,16 @@ func brokerConfigs(ctx context.Context, client *kgo.Client, node int32, names ..
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration of broker %d: %w", node, err)
 	}
-	configs := map[string]kmsg.DescribeConfigsResponseResourceConfig{}
+	known := configs{}
 	for _, r := range resp.Resources {
 		if err := refusal(r.ErrorCode, r.ErrorMessage); err != nil {
 			return nil, fmt.Errorf("read the configuration of broker %d: %w", node, err)
 		}
 		for _, c := range r.Configs {
-			configs[c.Name] = c
+			known[c.Name] = c
 		}
 	}
-	return configs, nil
+	return known, nil
 }
 
 // defaults is what the brokers in service say about the replication factor of new topics.
@@ -50,12 +53,12 @@ type defaults struct {
 	unsupported []string // brokers that do not know fallbackKey
 }
 
-func (d *defaults) add(node int32, configs map[string]kmsg.DescribeConfigsResponseResourceConfig) {
+func (d *defaults) add(node int32, known configs) {
 	d.brokers++
-	if _, ok := configs[fallbackKey]; !ok {
+	if _, ok := known[fallbackKey]; !ok {
 		d.unsupported = append(d.unsupported, fmt.Sprint(node))
 	}
-	for _, s := range configs[factorKey].ConfigSynonyms { // the deciding one is first
+	for _, s := range known[factorKey].ConfigSynonyms { // the deciding one is first
 		switch {
 		case s.Value == nil:
 			continue
@@ -90,11 +93,11 @@ func setDefault(ctx context.Context, client *kgo.Client, brokers []Broker, repli
 		if !b.Serves {
 			continue
 		}
-		configs, err := brokerConfigs(ctx, client, b.Node, factorKey, fallbackKey)
+		known, err := brokerConfigs(ctx, client, b.Node, factorKey, fallbackKey)
 		if err != nil {
 			return "", err
 		}
-		d.add(b.Node, configs)
+		d.add(b.Node, known)
 	}
 	factor, message := d.decide(replicas)
 	if factor == 0 {

@@ -9,10 +9,7 @@ import (
 
 func TestTheDefaultForNewTopics(t *testing.T) {
 	t.Parallel()
-	type (
-		synonym = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
-		configs = map[string]kmsg.DescribeConfigsResponseResourceConfig
-	)
+	type synonym = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
 	of := func(name, value string, source kmsg.ConfigSource) configs {
 		return configs{fallbackKey: {}, factorKey: {ConfigSynonyms: []synonym{{Name: name, Value: &value, Source: source}}}}
 	}

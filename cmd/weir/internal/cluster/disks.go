@@ -109,7 +109,8 @@ func (s *Status) setAside(b *Broker) {
 		s.hint(what, "it may hold the only copy of acknowledged records: archive it on another disk, and "+read)
 	}
 	if b.Omitted > 0 {
-		s.hint(fmt.Sprintf("broker %d has set aside %d more files or directories", b.Node, b.Omitted), "move those above to an archive to see them")
+		s.hint(fmt.Sprintf("broker %d has set aside %d more files or directories", b.Node, b.Omitted),
+			"move those above to an archive to see them")
 	}
 	if b.ScanError != "" {
 		s.hint(fmt.Sprintf("the list of what broker %d has set aside may be incomplete: %s", b.Node, b.ScanError),

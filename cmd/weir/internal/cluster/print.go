@@ -25,7 +25,9 @@ func (s *Status) Rows() (rows [][]string) {
 		if b.Total > 0 {
 			free = fmt.Sprintf("%d%%", b.Free*100/b.Total)
 		}
-		rows = append(rows, []string{fmt.Sprint(b.Node), b.Address, state, b.Vote, fmt.Sprint(b.Leads), fmt.Sprint(b.Replicas), fmt.Sprint(b.Behind), free})
+		rows = append(rows, []string{
+			fmt.Sprint(b.Node), b.Address, state, b.Vote, fmt.Sprint(b.Leads), fmt.Sprint(b.Replicas), fmt.Sprint(b.Behind), free,
+		})
 	}
 	return rows
 }

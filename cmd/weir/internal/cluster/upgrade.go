@@ -188,8 +188,8 @@ func (f *features) checkWeir(ctx context.Context, client *kgo.Client) error {
 	if _, newest := f.levels(weirVersion); newest > 0 || len(f.supported) == 0 {
 		return nil
 	}
-	configs, err := brokerConfigs(ctx, client, slices.Min(slices.Collect(maps.Keys(f.supported))), key)
-	if _, ok := configs[key]; ok || err != nil {
+	known, err := brokerConfigs(ctx, client, slices.Min(slices.Collect(maps.Keys(f.supported))), key)
+	if _, ok := known[key]; ok || err != nil {
 		return err
 	}
 	return errors.New("this is not a Weir cluster, and nothing was changed; upgrade Apache Kafka with kafka-features.sh")

@@ -16,9 +16,12 @@ import (
 // client does.
 type companion func(c *cli.CLI, broker string, log *slog.Logger) (run func(context.Context) error, err error)
 
+// listeningCompanion is a companion with a REST API on listen, or none if that is empty.
+type listeningCompanion func(c *cli.CLI, broker, listen string, log *slog.Logger) (run func(context.Context) error, err error)
+
 // optionalAPI makes a companion of a program whose REST API is not its purpose. No flag moves that API, so a taken
 // port is a warning: otherwise only one broker of a machine could have the companion.
-func optionalAPI(addr string, start func(c *cli.CLI, broker, listen string, log *slog.Logger) (func(context.Context) error, error)) companion {
+func optionalAPI(addr string, start listeningCompanion) companion {
 	return func(c *cli.CLI, broker string, log *slog.Logger) (func(context.Context) error, error) {
 		run, err := start(c, broker, addr, log)
 		if !errors.Is(err, syscall.EADDRINUSE) {

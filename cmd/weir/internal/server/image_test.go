@@ -5,7 +5,9 @@ import "testing"
 func TestTheAdvertisedDefaultStaysOnlyWhereItIsRight(t *testing.T) {
 	t.Parallel()
 	const local = "PLAINTEXT://localhost:9092"
-	image := []string{"WEIR_IMAGE_LOG_DIRS=" + t.TempDir(), "WEIR_IMAGE_LISTENERS=PLAINTEXT://:9092", "WEIR_IMAGE_ADVERTISED_LISTENERS=" + local}
+	image := []string{
+		"WEIR_IMAGE_LOG_DIRS=" + t.TempDir(), "WEIR_IMAGE_LISTENERS=PLAINTEXT://:9092", "WEIR_IMAGE_ADVERTISED_LISTENERS=" + local,
+	}
 	for variable, want := range map[string]string{
 		"KAFKA_NUM_PARTITIONS=3": local,
 		"KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9092,CONTROLLER://:9093": local,
