@@ -56,6 +56,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("ADDR", addr)
 			e.Setenv("TAKEN", addr[strings.LastIndexByte(addr, ':')+1:])
 			e.Setenv("GORACE", "atexit_sleep_ms=0") // the race detector lets each program linger
+			e.Setenv("WEIR_GROUP_INITIAL_REBALANCE_DELAY_MS", "0")
 			e.Setenv("HOME", filepath.Join(e.WorkDir, "home"))
 			return nil
 		},
