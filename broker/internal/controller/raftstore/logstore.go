@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,6 +23,9 @@ const (
 
 var (
 	errEntry = errors.New("unreadable metadata entry")
+	// ErrRestart reports that a snapshot from the leader has replaced the whole log. Raft still remembers the last of the
+	// replaced entries and refuses whatever follows the snapshot, so it has to be started again on the same stores.
+	ErrRestart = errors.New("a snapshot has replaced uncommitted metadata entries")
 	// ErrGap reports entries that are missing from the log.
 	ErrGap = errors.New("metadata entries do not follow one another")
 )
@@ -31,10 +35,10 @@ var (
 // there are few between two snapshots: raft panics when it cannot read one.
 type logStore struct {
 	log     *commitlog.Log
-	healthy func() error  // nil while what raft must never forget is stored
-	spare   func() uint64 // the last index that no snapshot will need the log for
-	covered func() uint64 // the last index that the newest snapshot has
-	failed  chan<- error  // told when entries can no longer be stored
+	healthy func() error                // nil while what raft must never forget is stored
+	spare   func() uint64               // the last index that no snapshot will need the log for
+	covered func() (index, term uint64) // of the last entry that the newest snapshot has
+	failed  chan<- error                // told when entries can no longer be stored
 
 	dropped uint64   // the first entry that others will take the place of, 0 for none; of whoever has the turn
 	turn    env.Turn // of whoever changes the log, which takes as long as the disk does
@@ -57,7 +61,25 @@ func openLogStore(log *commitlog.Log, healthy func() error, taken *snapshots, fa
 		}
 		at = next
 	}
-	return s, nil
+	_, err := s.dropConflicting() // a crash may have come between a snapshot and that
+	return s, err
+}
+
+// dropConflicting empties a log that has another entry than the newest snapshot at that one's last index. Such a log ends
+// with entries that were never committed, and nothing tells where they begin. Kept for the older snapshot, they would be
+// replayed, or sent to other nodes. The caller has the turn.
+func (s *logStore) dropConflicting() (dropped bool, err error) {
+	index, term := s.covered()
+	var e raft.Log
+	if found := s.GetLog(index, &e) == nil; !found || e.Term == term {
+		return false, nil
+	}
+	if err := s.log.TruncateTo(s.log.StartOffset()); err != nil {
+		return false, fmt.Errorf("drop replaced metadata entries: %w", err)
+	}
+	s.dropped = 0
+	s.hold(nil)
+	return true, nil
 }
 
 const loadBytes = 1 << 20
@@ -246,7 +268,10 @@ func (s *logStore) leap(entries []*raft.Log) error {
 		return nil
 	}
 	next := int64(entries[0].Index) - 1
-	if next <= s.log.EndOffset() || s.covered() < uint64(next) {
+	if next <= s.log.EndOffset() {
+		return nil
+	}
+	if covered, _ := s.covered(); covered < uint64(next) {
 		return nil
 	}
 	if err := s.log.BeginAt(next); err != nil {
@@ -318,7 +343,10 @@ func (s *logStore) DeleteRange(from, to uint64) error {
 	first, last := s.entries[0].Index, s.entries[len(s.entries)-1].Index
 	switch {
 	case from <= first:
-		if covered := s.covered(); to >= last && to > covered { // nothing is old that no snapshot has: it was replaced
+		if dropped, err := s.dropConflicting(); dropped || err != nil {
+			return s.fail(cmp.Or(err, ErrRestart))
+		}
+		if covered, _ := s.covered(); to >= last && to > covered { // nothing is old that no snapshot has: it was replaced
 			s.dropped = max(first, covered+1)
 		}
 		to = min(to, last, s.spare())

@@ -331,3 +331,32 @@ func TestFilesGoWithTheEntriesThatASnapshotReplaced(t *testing.T) {
 		t.Errorf("segments %v, want %v", segments, want)
 	}
 }
+
+// TestASnapshotReplacesALogThatConflictsWithIt: a former leader has ten uncommitted entries of term 1, and the snapshot of
+// its successor ends among them or with the last.
+func TestASnapshotReplacesALogThatConflictsWithIt(t *testing.T) {
+	for _, c := range []struct {
+		index, term, last uint64 // of the snapshot; the last entry that is left
+		crash             bool
+	}{{10, 2, 0, false}, {7, 2, 0, false}, {10, 2, 0, true}, {10, 1, 10, false}} {
+		disk := env.NewMemFS()
+		s, giveBack := openForTest(t, disk)
+		sink, err := s.snapshots.Create(raft.SnapshotVersionMax, c.index, c.term, raft.Configuration{}, 1, nil)
+		if err := errors.Join(err, s.stable.SetUint64([]byte(keyTerm), 2), s.log.StoreLogs(stored(1, 10)), sink.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if c.crash {
+			giveBack()
+			s, giveBack = openForTest(t, disk)
+		} else if err := s.log.DeleteRange(1, 10); errors.Is(err, ErrRestart) != (c.last == 0) {
+			t.Errorf("%+v: %v", c, err)
+		}
+		if last, _ := s.log.LastIndex(); last != c.last {
+			t.Errorf("%+v: the last entry is %d", c, last)
+		}
+		if err := s.log.StoreLogs(stored(c.index+1, c.index+1)); err != nil {
+			t.Errorf("%+v: %v", c, err)
+		}
+		giveBack()
+	}
+}

@@ -159,13 +159,13 @@ func (s *snapshots) spare() uint64 {
 	return metas[keptSnapshots-1].Index
 }
 
-// covered returns the last index that the newest snapshot has, 0 without one.
-func (s *snapshots) covered() uint64 {
+// covered returns the index and term of the last entry that the newest snapshot has, 0 without one.
+func (s *snapshots) covered() (index, term uint64) {
 	metas, err := s.List()
 	if err != nil || len(metas) == 0 {
-		return 0
+		return 0, 0
 	}
-	return metas[0].Index
+	return metas[0].Index, metas[0].Term
 }
 
 // retire removes what is older than the newest snapshots that can be read. A file it cannot remove only
