@@ -314,11 +314,7 @@ func TestAFormerTopicsFolderIsSetAside(t *testing.T) {
 	if err := os.CopyFS(left, os.DirFS(filepath.Join(dir, "t-0"))); err != nil {
 		t.Fatal(err)
 	}
-	addr, _, stop = start(t, broker.Config{Dir: dir})
-	if _, err := kadm.NewClient(franz(t, addr)).DeleteTopics(t.Context(), "t"); err != nil {
-		t.Fatal(err)
-	}
-	stop()
+	dir = t.TempDir() // whose metadata knows nothing of that topic
 	if err := os.CopyFS(filepath.Join(dir, "t-0"), os.DirFS(left)); err != nil {
 		t.Fatal(err)
 	}

@@ -46,11 +46,12 @@ func (r *Replicas) Reconcile(ctx context.Context, from, to *metadata.Image) erro
 	r.Transactions.Coordinators.follow(ctx, to)
 	delta := metadata.Diff(from, to)
 	for _, t := range delta.Deleted {
-		r.drop(t)
+		r.drop(t, to)
 	}
 	if from == nil {
-		r.warnOfStrays(to)
+		r.findLeftovers(to)
 	}
+	r.sweep(to)
 	err := r.assign(ctx, touched(delta), to)
 	if err == nil {
 		r.o.Dir.Recovered()
@@ -176,25 +177,6 @@ func (r *Replicas) openMissing(all []*held, topics []*metadata.Topic, image *met
 	return errors.Join(errs...)
 }
 
-// warnOfStrays names the folders of partitions that are not this node's by the metadata:
-// leftovers of a deletion or a move that a crash cut short, or of lost metadata. They stay.
-func (r *Replicas) warnOfStrays(image *metadata.Image) {
-	found, err := r.o.Dir.Logs()
-	if err != nil {
-		r.o.Logger.Warn("data directory cannot be listed", slog.Any("err", err))
-		return
-	}
-	for _, f := range found {
-		t, _ := image.Topic(f.Topic)
-		p, known := image.Partition(f.Topic, f.Partition)
-		mine := known && (!f.HasID || t.ID == f.TopicID) && roleOf(p, r.o.NodeID) != none
-		if mine || f.Topic == metadata.ClusterMetadata {
-			continue
-		}
-		r.o.Logger.Warn("folder belongs to no partition of this node; it is kept and not served", slog.String("topic", f.Topic), slog.Int("partition", int(f.Partition)))
-	}
-}
-
 // open recovers or creates the log of a partition.
 func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (replica, error) {
 	forLog, rules := r.o.Configs(image, t)
@@ -229,16 +211,21 @@ func (r *Replicas) openBesideStray(t *metadata.Topic, index int32, c commitlog.C
 	return r.o.Dir.Open(t.Name, index, t.ID, c, producers)
 }
 
-// drop removes the partitions of a deleted topic.
-func (r *Replicas) drop(t *metadata.Topic) {
+// drop removes the partitions of a topic that an image no longer has.
+func (r *Replicas) drop(t *metadata.Topic, image *metadata.Image) {
 	h := r.topic(t.Name)
 	if h == nil || h.id != t.ID {
 		return
 	}
 	r.topics.Delete(t.Name)
+	proven := image.WasDeleted(t.ID)
 	for i, p := range h.partitions {
-		if !p.none() {
+		switch {
+		case p.none():
+		case proven:
 			r.remove(t.Name, int32(i), p, kerr.UnknownTopicOrPartition)
+		default:
+			r.abandon(t, int32(i), p, image)
 		}
 	}
 	r.o.Meters.Forget(t.Name)

@@ -75,6 +75,8 @@ type Replicas struct {
 	o      Options
 	coders record.Coders
 	topics sync.Map // *held by name
+
+	leftovers []commitlog.Found // for Reconcile alone
 }
 
 // held is one topic on this node.

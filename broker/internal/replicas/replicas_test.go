@@ -105,11 +105,11 @@ func topic(name string, partitions ...metadata.Partition) *metadata.Topic {
 	return &metadata.Topic{Name: name, ID: id, Partitions: partitions}
 }
 
-// image is a cluster of these topics.
-func image(t *testing.T, topics ...*metadata.Topic) *metadata.Image {
+// image is a cluster of these topics, in which others were deleted.
+func image(t *testing.T, deleted []metadata.ID, topics ...*metadata.Topic) *metadata.Image {
 	t.Helper()
 	slices.SortFunc(topics, func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) })
-	data, err := json.Marshal(map[string]any{"cluster_id": "c", "topics": topics})
+	data, err := json.Marshal(map[string]any{"cluster_id": "c", "topics": topics, "deleted_topics": deleted})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,10 +120,19 @@ func image(t *testing.T, topics ...*metadata.Topic) *metadata.Image {
 	return img
 }
 
-// enforce puts an image of these topics in force, and returns what could not be.
+// enforce puts an image of these topics in force, and returns what could not be. Those that it no longer has were deleted.
 func (r *rig) enforce(topics ...*metadata.Topic) error {
 	r.t.Helper()
-	next := image(r.t, topics...)
+	var deleted []metadata.ID
+	if r.now != nil {
+		for _, t := range metadata.Diff(r.now, image(r.t, nil, topics...)).Deleted {
+			deleted = append(deleted, t.ID)
+		}
+	}
+	return r.apply(image(r.t, deleted, topics...))
+}
+
+func (r *rig) apply(next *metadata.Image) error {
 	err := r.Reconcile(r.t.Context(), r.now, next)
 	r.now = next
 	return err
@@ -304,17 +313,55 @@ func TestAPartitionThatDoesNotOpenKeepsNobodyElse(t *testing.T) {
 	}
 }
 
-// TestFoldersOfOthersAreKept starts a node whose partition was given to others while it was away.
-func TestFoldersOfOthersAreKept(t *testing.T) {
-	fs := env.NewMemFS()
-	t.Run("before", func(t *testing.T) { newRig(t, fs).must(topic("t", led(1, 1, 1))) })
-	r := newRig(t, fs)
-	r.must(topic("t", led(2, 2, 2)))
-	if got := r.folders(); !slices.Equal(got, []string{"t"}) || !strings.Contains(r.logged.String(), "kept and not served") {
-		t.Errorf("folders %v, log %s", got, r.logged)
+// TestALeftoverIsDeletedOnlyOnProof starts a node that had t-0, with an image that may no longer assign it.
+func TestALeftoverIsDeletedOnlyOnProof(t *testing.T) {
+	had := topic("t", led(1, 1, 1))
+	again := topic("t", led(2, 1, 2))
+	again.ID = metadata.ID{2}
+	offline, short := led(-1, 2, 2), led(2, 2, 2, 3)
+	short.ISR = []int32{2}
+	for name, c := range map[string]struct {
+		image *metadata.Image
+		kept  bool
+	}{
+		"deleted":                           {image(t, []metadata.ID{had.ID}), false},
+		"deleted and created elsewhere":     {image(t, []metadata.ID{had.ID}, again), false},
+		"moved":                             {image(t, nil, topic("t", led(2, 2, 2))), false},
+		"unknown to the metadata":           {image(t, nil), true},
+		"its name has another id":           {image(t, nil, again), true},
+		"moved to a broker that is down":    {image(t, nil, topic("t", offline)), true},
+		"moved, and under-replicated there": {image(t, nil, topic("t", short)), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fs := env.NewMemFS()
+			t.Run("before", func(t *testing.T) { newRig(t, fs).must(had) })
+			r := newRig(t, fs)
+			if err := r.apply(c.image); err != nil {
+				t.Fatal(err)
+			}
+			if got := r.folders(); c.kept != (len(got) == 1) || c.kept != strings.Contains(r.logged.String(), "kept and not served") {
+				t.Errorf("directories %v, log %s", got, r.logged)
+			}
+			if _, err := r.Partition("t", 0); err == nil {
+				t.Error("it is served")
+			}
+			if err := r.apply(image(t, nil, topic("t", led(2, 3, 2)))); err != nil || len(r.folders()) > 0 {
+				t.Errorf("once the partition is complete elsewhere: %v, %v", r.folders(), err)
+			}
+		})
 	}
-	if _, err := r.Partition("t", 0); !errors.Is(err, kerr.NotLeaderForPartition) {
-		t.Error(err)
+}
+
+// TestATopicThatVanishesIsKept: a snapshot of metadata that was restored from a backup does not know it.
+func TestATopicThatVanishesIsKept(t *testing.T) {
+	r := newRig(t, env.NewMemFS())
+	r.must(topic("t", led(1, 1, 1)))
+	if err := r.apply(image(t, nil)); err != nil || !slices.Equal(r.folders(), []string{"t"}) {
+		t.Errorf("directories %v: %v", r.folders(), err)
+	}
+	r.must(topic("t", led(1, 2, 1)))
+	if _, err := r.Partition("t", 0); err != nil {
+		t.Error("when it is back:", err)
 	}
 }
 
