@@ -46,6 +46,7 @@ type parts struct {
 	admin      *ops.Listener // nil when it is off
 	telemetry  *telemetry.Registry
 	files      openFiles
+	claims     claims
 	serving    chan struct{} // closed when clients are let in
 }
 
@@ -54,6 +55,7 @@ type parts struct {
 // but what an empty directory lacks.
 func (n *Node) build(ctx context.Context) (*parts, error) {
 	p := &parts{node: n, telemetry: telemetry.New(), serving: make(chan struct{})}
+	p.claims.rejoin = make(chan *rejoinError, 1)
 	meters := newMeters(p.telemetry)
 	if err := n.checkPorts(ctx); err != nil {
 		return nil, err
@@ -61,6 +63,10 @@ func (n *Node) build(ctx context.Context) (*parts, error) {
 	at, err := n.settle(ctx)
 	if err != nil {
 		return nil, err
+	}
+	conflict, err := n.readConflict()
+	if err != nil {
+		return nil, dirError(n.settings.dir, err)
 	}
 	if err := p.openAdmin(ctx); err != nil {
 		return nil, err
@@ -75,6 +81,10 @@ func (n *Node) build(ctx context.Context) (*parts, error) {
 		return nil, errors.Join(dirError(n.settings.dir, err), p.closeAdmin())
 	}
 	p.dir = dir
+	if conflict != "" {
+		p.claims.settled = true
+		p.refuseWrites(conflict)
+	}
 	p.configs = configs{nodeID: n.settings.nodeID, topics: n.topicKeys, brokers: n.brokerKeys, fixed: n.settings.fixed, internal: n.settings.internal}
 	p.peers = peer.NewClient(n.env)
 	p.followers = p.newFollowers()
@@ -163,10 +173,11 @@ func (p *parts) register(ctx context.Context) (metadata.Broker, error) {
 	if _, err := p.node.env.Rand.Read(self.Incarnation[:]); err != nil {
 		return self, fmt.Errorf("draw an id: %w", err)
 	}
-	var err error
-	if self.Peer, err = p.peerAddress(ctx); err != nil {
+	own, err := p.peerAddresses(ctx)
+	if err != nil {
 		return self, err
 	}
+	self.Peer = own[0]
 	for _, l := range p.node.settings.listeners {
 		if l.controller {
 			continue
@@ -248,7 +259,8 @@ func noneIsNegative(n int) int {
 func (p *parts) run(ctx context.Context) error {
 	live, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
-	ctx = p.untilHandedOver(ctx)
+	ctx, release := p.untilHandedOver(ctx)
+	defer release()
 	front, ctx := errgroup.WithContext(ctx)
 	back, live := errgroup.WithContext(live)
 	background := func(name string, f func(context.Context) error) {
@@ -274,6 +286,8 @@ func (p *parts) run(ctx context.Context) error {
 			return nil
 		case <-live.Done():
 			return errPartEnded
+		case rejoin := <-p.claims.rejoin:
+			return rejoin
 		}
 	})
 	err := front.Wait()
@@ -281,18 +295,22 @@ func (p *parts) run(ctx context.Context) error {
 	err = errors.Join(err, back.Wait())
 	p.replicas.Close()
 	p.peers.Close()
+	if rejoin, ok := errors.AsType[*rejoinError](err); ok {
+		if failed := p.dropMetadata(rejoin.claim); failed != nil {
+			err = fmt.Errorf("prepare to join cluster %s: %w", rejoin.claim.Cluster, failed)
+		}
+	}
 	endDisk()
 	return errors.Join(err, <-diskDone)
 }
 
 // untilHandedOver returns a context that ends after ctx: when other brokers have taken over what this one leads.
-func (p *parts) untilHandedOver(ctx context.Context) context.Context {
+func (p *parts) untilHandedOver(ctx context.Context) (serving context.Context, release func() bool) {
 	serving, end := context.WithCancel(context.WithoutCancel(ctx))
-	context.AfterFunc(ctx, func() {
+	return serving, context.AfterFunc(ctx, func() {
 		defer end()
 		p.handOver(context.WithoutCancel(ctx))
 	})
-	return serving
 }
 
 var errPartEnded = errors.New("a part of the node ended")
@@ -318,8 +336,9 @@ func (p *parts) open(ctx context.Context) error {
 		return err
 	}
 	close(p.serving)
-	p.node.running.Store(p)
-	close(p.node.ready)
+	if p.node.running.Swap(p) == nil { // else the node has restarted itself
+		close(p.node.ready)
+	}
 	p.node.logger.Info("serving", slog.Int("node", int(p.node.settings.nodeID)), slog.String("dir", p.node.settings.dir))
 	return nil
 }
@@ -344,4 +363,4 @@ func (p *parts) foundFeatures(ctx context.Context) error {
 }
 
 // health is why the node is not healthy, or nil.
-func (p *parts) health() error { return p.dir.Err() }
+func (p *parts) health() error { return cmp.Or(p.dir.Err(), p.dir.WritesRefused()) }

@@ -307,13 +307,14 @@ func TestANodeWithAPastDoesNotJoinInSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
 		disk := env.NewMemFS()
-		for name, disk := range map[string]*env.MemFS{"a": env.NewMemFS(), "b": disk} {
-			simulated(t, network, name, disk, nil).isReady(t)
-		}
+		simulated(t, network, "a", env.NewMemFS(), nil).isReady(t)
+		before := simulated(t, network, "b", disk, nil)
+		before.isReady(t)
+		before.stop()
 		again := simulated(t, network, "c", disk, map[string]string{"controller.quorum.bootstrap.servers": "a:9092"})
 		err := <-again.done
 		again.done <- err
-		if err == nil || !strings.Contains(err.Error(), "start with an empty data directory") {
+		if err == nil || !strings.Contains(err.Error(), "to keep this data, start without --join") {
 			t.Error(err)
 		}
 	})

@@ -6,12 +6,14 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net"
 	"sync/atomic"
 
+	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -117,9 +119,29 @@ func (n *Node) AdminAddr() net.Addr {
 // syncs every log and marks the directory as cleanly shut down. It returns nil
 // after that, or the error that ended the node. It is called once.
 func (n *Node) Run(ctx context.Context) error {
-	p, err := n.build(ctx)
-	if err != nil {
-		return fmt.Errorf("start node %d: %w", n.settings.nodeID, err)
+	for {
+		p, err := n.build(ctx)
+		if err != nil {
+			return fmt.Errorf("start node %d: %w", n.settings.nodeID, err)
+		}
+		err = p.run(ctx)
+		if _, rejoins := errors.AsType[*rejoinError](err); !rejoins && !errors.Is(err, raftstore.ErrRestart) {
+			return err
+		}
+		if ctx.Err() != nil {
+			return p.dir.Err()
+		}
+		n.logger.Info("the node restarts itself", slog.Any("cause", err))
+		n.keepPorts(p.server.Addrs())
 	}
-	return p.run(ctx)
+}
+
+// keepPorts has the next run listen on the ports that were chosen for this one.
+func (n *Node) keepPorts(bound map[string]net.Addr) {
+	for i := range n.settings.listeners {
+		l := &n.settings.listeners[i]
+		if addr, ok := bound[l.name].(*net.TCPAddr); ok {
+			l.port = int32(addr.Port)
+		}
+	}
 }

@@ -1,9 +1,11 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -54,10 +56,14 @@ func (p *parts) otherReplicas(id peer.PartitionID) (nodes []int32) {
 // newController makes the keeper of the metadata of a node with its place in a cluster.
 func (p *parts) newController(at place) *controller.Controller {
 	n := p.node
+	var seeds []string
+	for _, seed := range n.settings.cluster.seeds {
+		seeds = append(seeds, seed.Address)
+	}
 	return controller.New(controller.Options{
 		Env: n.env, Dir: p.dir, NodeID: n.settings.nodeID, ClusterID: p.dir.ClusterID(), Logger: n.logger,
-		Register: p.register, Lost: p.lost, Reconcile: p.reconcile,
-		Peers: p.peers, Address: p.peerAddress, Known: n.configured, Found: at.found, Member: at.member,
+		Register: p.register, Lost: p.lost, Registered: p.noteEpoch, Reconcile: p.reconcile, Claimed: p.claimed,
+		Peers: p.peers, Addresses: p.peerAddresses, Seeds: seeds, Known: n.configured, Found: at.found, Member: at.member, Foreign: at.foreign,
 		SessionTimeout: n.settings.cluster.session, PreferEvery: n.settings.cluster.prefer, SnapshotBytes: n.settings.cluster.snapshotBytes,
 	})
 }
@@ -78,39 +84,19 @@ func (p *parts) copying() peers.Copying {
 }
 
 // addressOf is where a broker takes requests of others, "" where that is not known.
-func (p *parts) addressOf(node int32) string {
-	if at := p.node.configured(node); at != "" {
-		return at
-	}
-	if b, ok := p.controller.Image().Broker(node); ok {
-		return b.Peer
-	}
-	return ""
-}
+func (p *parts) addressOf(node int32) string { return p.controller.AddressOf(node) }
 
-// peerAddress is where others reach this node, once its listeners are bound.
-func (p *parts) peerAddress(ctx context.Context) (string, error) {
+// peerAddresses are where others may reach this node, once its listeners are bound. The first is the one to record.
+// The second is its listener's, where controller.quorum.voters says otherwise: that list may be older than a move.
+func (p *parts) peerAddresses(ctx context.Context) ([]string, error) {
 	select {
 	case <-p.server.Ready():
 	case <-ctx.Done():
-		return "", ctx.Err()
+		return nil, ctx.Err()
 	}
-	return p.node.peerAddress(p.server.Addrs()[p.node.settings.peerListener().name])
-}
-
-// lost tells what this node may lack of what its former lives had.
-func (p *parts) lost(newcomer bool) metadata.Lost {
-	image := p.controller.Image()
-	mode := p.configs.topicDefault(image, "weir.durability")
-	whole, ends := p.replicas.Lost(newcomer)
-	if newcomer && len(whole) > 0 {
-		p.node.logger.Warn("this node has partitions and an empty data directory: it copies them from other brokers, and those without another replica begin anew",
-			slog.Int("partitions", len(whole)))
-	}
-	all := metadata.Lost{
-		Cache: !p.dir.StoppedCleanly(), Default: mode == "pagecache", Internal: p.node.settings.internal != 0, Logs: whole, Ends: ends,
-	}
-	return all.For(image, p.node.settings.nodeID)
+	l := p.node.settings.peerListener()
+	at, err := advertise(*l, p.server.Addrs()[l.name], machineName())
+	return slices.Compact([]string{cmp.Or(p.node.configured(p.node.settings.nodeID), at.String()), at.String()}), err
 }
 
 // askBroker sends a request to another broker in the background.

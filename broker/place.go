@@ -23,8 +23,9 @@ import (
 
 // place is how an empty node begins: alone, where there is nothing here.
 type place struct {
-	found  []peer.Voter // it founds a cluster with these
-	member bool         // it has its place in one
+	found   []peer.Voter // it founds a cluster with these
+	member  bool         // it has its place in one
+	foreign error        // of a node with data: the nodes that it is to join have another cluster
 }
 
 const (
@@ -54,9 +55,9 @@ func (n *Node) settle(ctx context.Context) (place, error) {
 	}
 	if !empty {
 		if known {
-			err = n.checkCluster(ctx, owner.Cluster)
+			return place{foreign: n.checkCluster(ctx, owner.Cluster)}, nil
 		}
-		return place{}, err
+		return place{}, nil
 	}
 	self := peer.Introduction{Node: s.nodeID, Cluster: s.clusterID, Empty: true, Voters: seeds}
 	if known {
@@ -141,8 +142,8 @@ func (n *Node) ask(ctx context.Context, client *peer.Client, self peer.Introduct
 	}
 }
 
-// checkCluster refuses a node with data of a cluster other than that of the named nodes. It would go on in its old one, or
-// alone, while its owner believes that it has joined theirs. Nodes that do not answer say nothing against it.
+// checkCluster finds a node with data of a cluster other than that of the named nodes. Nodes that do not answer say nothing
+// against it.
 func (n *Node) checkCluster(ctx context.Context, own string) error {
 	client := peer.NewClient(n.env)
 	defer client.Close()
@@ -160,7 +161,7 @@ func (n *Node) checkCluster(ctx context.Context, own string) error {
 			return nil
 		case "":
 		default:
-			foreign = fmt.Errorf("the data in %s belongs to cluster %s, and the node at %s to cluster %s; to join that one, start with an empty data directory",
+			foreign = fmt.Errorf("the data in %s belongs to cluster %s, and the node at %s to cluster %s",
 				n.settings.dir, own, a.Seed.Address, a.Cluster)
 		}
 	}

@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -98,4 +99,182 @@ func namesIn(t *testing.T, disk *env.MemFS, text string) (names []string) {
 		}
 	}
 	return names
+}
+
+// copyOf is a backup of a disk.
+func copyOf(disk *env.MemFS) *env.MemFS {
+	backup, _ := disk.Crash(env.KeepAll, 1)
+	return backup
+}
+
+// startAll starts the voters on their disks, and waits for them.
+func startAll(t *testing.T, network *env.MemNetwork, disks []*env.MemFS) (nodes []*running) {
+	t.Helper()
+	for i, disk := range disks {
+		nodes = append(nodes, voter(t, network, i+1, disk))
+	}
+	for _, n := range nodes {
+		n.isReady(t)
+	}
+	return nodes
+}
+
+// awaitISR waits until partition 0 of a topic has so many replicas in sync, and its preferred leader.
+func awaitISR(t *testing.T, client *kgo.Client, topic string, n int) {
+	t.Helper()
+	adm := kadm.NewClient(client)
+	var p kadm.PartitionDetail
+	for range 120 {
+		time.Sleep(500 * time.Millisecond)
+		_, _ = adm.ElectLeaders(t.Context(), kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}}) // the loop tries again
+		topics, _ := adm.ListTopics(t.Context(), topic)
+		if p = topics[topic].Partitions[0]; len(p.ISR) == n && p.Leader == p.Replicas[0] {
+			return
+		}
+	}
+	t.Fatalf("%s does not get %d replicas in sync: %+v", topic, n, p)
+}
+
+// TestARestoredBrokerDoesNotRollTheOthersBack: the leader comes back with a copy from before its last start.
+func TestARestoredBrokerDoesNotRollTheOthersBack(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(disks []*env.MemFS, nodes []*running){
+		"all lose their power": cutPower,
+		"it is the last to be shut down": func(_ []*env.MemFS, nodes []*running) {
+			nodes[2].stop()
+			nodes[1].stop()
+			nodes[0].stop()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				network := env.NewMemNetwork()
+				disks, nodes := three(t, network)
+				client := clientOfAll(t, network)
+				createOn(t, client, "t", []int32{1, 2, 3})
+				produceSome(t, client, "t", 2)
+				backup := copyOf(disks[0])
+				nodes[0].stop()
+				nodes[0] = voter(t, network, 1, disks[0])
+				awaitISR(t, client, "t", 3)
+				produceSome(t, client, "t", 8)
+				end(disks, nodes)
+				disks[0] = backup
+				startAll(t, network, disks)
+				if at := produceSome(t, clientOfAll(t, network), "t", 1); at != 10 {
+					t.Errorf("the eleventh record has offset %d", at)
+				}
+				awaitISR(t, client, "t", 3)
+			})
+		})
+	}
+}
+
+// TestAClusterStartsFromOneBackup, made of all brokers at once or of one after the other.
+func TestAClusterStartsFromOneBackup(t *testing.T) {
+	t.Parallel()
+	for name, rolling := range map[string]bool{"at once": false, "one after the other": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				network := env.NewMemNetwork()
+				disks, nodes := three(t, network)
+				client := clientOfAll(t, network)
+				createOn(t, client, "t", []int32{1, 2, 3})
+				produceSome(t, client, "t", 5)
+				var backups []*env.MemFS
+				for i := range nodes {
+					if rolling {
+						nodes[i].stop()
+					}
+					backups = append(backups, copyOf(disks[i]))
+					if rolling {
+						nodes[i] = voter(t, network, i+1, disks[i])
+						awaitISR(t, client, "t", 3)
+					}
+				}
+				produceSome(t, client, "t", 5)
+				cutPower(disks, nodes)
+				startAll(t, network, backups)
+				client = clientOfAll(t, network)
+				if at := produceSome(t, client, "t", 1); at != 5 {
+					t.Errorf("the record after those of the backup has offset %d", at)
+				}
+				awaitISR(t, client, "t", 3)
+			})
+		})
+	}
+}
+
+// TestAReturningBrokerIsInServiceAtOnce, however long it was away, and whether its machine refused connections or was off.
+func TestAReturningBrokerIsInServiceAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := three(t, network)
+		for i, name := range []string{"a", "b", "c"} {
+			nodes[i].stop()
+			if i > 0 {
+				isolate(network, int32(i+1))
+			}
+			time.Sleep(time.Duration(31+i) * time.Second)
+			for _, other := range []string{"a", "b", "c"} {
+				network.Cut(name, other, false)
+				network.Cut(other, name, false)
+			}
+			began := time.Now()
+			nodes[i] = voter(t, network, i+1, disks[i])
+			if nodes[i].isReady(t); time.Since(began) > time.Second {
+				t.Errorf("broker %d is in service after %v", i+1, time.Since(began))
+			}
+		}
+	})
+}
+
+// TestDirectoriesOfAnAbsentBrokerGo when it is back: of a deleted topic, a re-created one, and a partition that has moved.
+func TestDirectoriesOfAnAbsentBrokerGo(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := three(t, network)
+		client := clientOfAll(t, network)
+		adm := kadm.NewClient(client)
+		for _, topic := range []string{"t-deleted", "t-again", "t-moved"} {
+			createOn(t, client, topic, []int32{1, 2, 3})
+			produceSome(t, client, topic, 1)
+		}
+		nodes[2].stop()
+		if _, err := adm.DeleteTopics(t.Context(), "t-deleted", "t-again"); err != nil {
+			t.Fatal(err)
+		}
+		createOn(t, client, "t-again", []int32{1, 2, 3})
+		if _, err := adm.AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"t-moved": {0: {1, 2}}}); err != nil {
+			t.Fatal(err)
+		}
+		forceSnapshot(t, adm, "t-moved")
+		voter(t, network, 3, disks[2]).isReady(t)
+		time.Sleep(10 * time.Second)
+		if left := namesIn(t, disks[2], "-0"); !slices.Equal(left, []string{"__cluster_metadata-0", "t-again-0"}) {
+			t.Error(left)
+		}
+	})
+}
+
+// TestAReassignmentWaitsForTheMinimumISR, which only the brokers' files set here.
+func TestAReassignmentWaitsForTheMinimumISR(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := three(t, network)
+		client := clientOfAll(t, network)
+		adm := kadm.NewClient(client)
+		createOn(t, client, "t", []int32{3, 2})
+		nodes[2].stop()
+		if _, err := adm.AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"t": {0: {3, 1}}}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		produceSome(t, client, "t", 1)
+		voter(t, network, 3, disks[2]).isReady(t)
+		awaitISR(t, client, "t", 2)
+	})
 }

@@ -70,6 +70,7 @@ type Dir struct {
 	files   *segment.Pool
 	trash   *trash.Bin
 	failed  atomic.Pointer[error]
+	refused atomic.Pointer[error]
 	told    atomic.Bool
 	begun   atomic.Bool // the cluster knows what was lost before this life of the broker
 
@@ -178,6 +179,20 @@ func (d *Dir) ID() string { return d.claim.Meta.Directory }
 
 // StoppedCleanly tells whether the last process that used the directory stopped in order.
 func (d *Dir) StoppedCleanly() bool { return d.claim.Clean }
+
+// CleanEpoch is the broker epoch in the marker of the last clean stop, -1 without one.
+func (d *Dir) CleanEpoch() int64 { return d.claim.Epoch }
+
+// RefuseWrites makes Room return an error from now on. Everything else goes on.
+func (d *Dir) RefuseWrites(why error) { d.refused.Store(&why) }
+
+// WritesRefused returns that error, or nil.
+func (d *Dir) WritesRefused() error {
+	if why := d.refused.Load(); why != nil {
+		return *why
+	}
+	return nil
+}
 
 // Path is the directory's name.
 func (d *Dir) Path() string { return d.path }

@@ -184,7 +184,7 @@ func (l *Log) Room(own bool) error {
 	if disk := l.dir.disk; own && disk.Spent() || !own && disk.Full() {
 		return errWait
 	}
-	return nil
+	return l.dir.WritesRefused()
 }
 
 var errWait = fmt.Errorf("%w: %w", ErrNoSpace, syscall.ENOSPC)

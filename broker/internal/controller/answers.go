@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -16,15 +15,6 @@ import (
 )
 
 // What other nodes ask of this one.
-
-// Raft takes a request of the metadata log's.
-func (c *Controller) Raft(ctx context.Context, q peer.Raft) (json.RawMessage, error) {
-	r := c.running.Load()
-	if r == nil {
-		return nil, fmt.Errorf("the node starts: %w", kerr.NotController)
-	}
-	return r.node.Receive(ctx, &q)
-}
 
 // Take commits a command of another node's, if this one leads.
 func (c *Controller) Take(ctx context.Context, q peer.Propose) (peer.Proposed, error) {
@@ -49,19 +39,6 @@ func (c *Controller) Take(ctx context.Context, q peer.Propose) (peer.Proposed, e
 
 // errFenced answers a heartbeat that comes too late.
 var errFenced = errors.New("this broker is being taken out of service, because it was not heard of")
-
-// Introduce says who this node is.
-func (c *Controller) Introduce() peer.Introduction {
-	i := peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.name}
-	if r := c.running.Load(); r != nil {
-		i.Young = r.machine.image.Load().Version() == 0 && r.node.LastIndex() <= 1
-		all := r.node.Servers()
-		for _, s := range all {
-			i.Voters = append(i.Voters, peer.Voter{Node: raftnode.NodeOf(s.ID), Address: string(s.Address)})
-		}
-	}
-	return i
-}
 
 // Quorum describes the nodes of the metadata log as its leader sees them.
 func (c *Controller) Quorum(ctx context.Context) (peer.Quorum, error) {

@@ -51,7 +51,9 @@ type Options struct {
 	Register func(ctx context.Context) (metadata.Broker, error)
 	// Lost lists, for the registration, the records of former lives that this node may lack; nil means that it has all. A
 	// newcomer may have had another disk before.
-	Lost func(newcomer bool) metadata.Lost
+	Lost func(newcomer bool) (metadata.Lost, error)
+	// Registered is told the broker epoch before this node leads or follows anything in it; it may be nil.
+	Registered func(ctx context.Context, epoch int64) error
 	// Reconcile puts an image in force: when it returns, every partition the image
 	// has this node lead serves. It is called from one goroutine, once at the start
 	// with from nil, then after changes, of which one call may cover many. What it could not open it
@@ -66,8 +68,14 @@ type Options struct {
 
 	// What follows is for clusters of several nodes. Without Peers a node stays alone.
 	Peers *peer.Client
-	// Address returns where other brokers reach this node.
-	Address func(ctx context.Context) (string, error)
+	// Addresses returns where other brokers may reach this node: at least one address, the best first.
+	Addresses func(ctx context.Context) ([]string, error)
+	// Seeds are addresses that the configuration has for other nodes.
+	Seeds []string
+	// Foreign says that the seeds answer for another cluster, nil if they do not.
+	Foreign error
+	// Claimed is told of each request from another cluster; it may be nil.
+	Claimed func(Claim)
 	// Known returns the address that the configuration has for a node, "" for none; nil knows none.
 	Known func(node int32) string
 	// Found are the voters with which an empty node founds a cluster, none for itself alone. Member says that an empty
@@ -105,6 +113,8 @@ type running struct {
 	node    *raftnode.Node
 	machine *fsm
 	stores  *raftstore.Stores
+	own     []string      // the addresses of this node
+	unique  chan struct{} // closed when no other process was found to be this node
 
 	barrierTerm atomic.Uint64 // the last term in which this node, as the leader, has applied all earlier entries
 
@@ -157,6 +167,9 @@ func (c *Controller) Life() int64 { return c.life.Load() }
 // them does not answer. Errors are those of Propose and Await. Where no majority of the voters is left to decide, the error says
 // so, within seconds: an election goes on for less.
 func (c *Controller) Change(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
+	if err := c.o.Dir.WritesRefused(); err != nil {
+		return metadata.Result{}, err
+	}
 	r, err := c.decide(ctx, cmd)
 	if err != nil {
 		return r, err

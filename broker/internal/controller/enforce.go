@@ -81,6 +81,9 @@ func (e *enforcer) enforce(ctx context.Context) error {
 }
 
 func (e *enforcer) put(ctx context.Context, img *metadata.Image) error {
+	if e.inForce != nil && img.Version() < e.inForce.Version() {
+		return nil // raft has installed a snapshot that is older than what was applied here; the entries behind it follow
+	}
 	err := e.reconcile(ctx, e.inForce, img)
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the node stops; nothing is published any more

@@ -85,7 +85,7 @@ func (c *Controller) majority(ctx context.Context, r *running) (lost string) {
 		asking.Go(func() {
 			var other peer.Introduction
 			err := c.o.Peers.Call(ctx, r.node.AddressOf(raftnode.NodeOf(s.ID), string(s.Address)), peer.KeyIntroduce, struct{}{}, &other)
-			answers.Store(err == nil && !other.Empty) // an empty one has no vote to give
+			answers.Store(err == nil && c.isPeer(&other)) // an empty one has no vote to give
 		})
 	}
 	asking.Wait()

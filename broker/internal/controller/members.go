@@ -75,29 +75,10 @@ func readdress(r *running, s raft.Server, to raft.ServerAddress) error {
 	return r.node.AddNonvoter(s.ID, to, 0, appendTimeout).Error()
 }
 
-// unique refuses to go on where another process is this node already, with a copy of its directory: there would be two votes
-// under one name. Nobody answers where the node has moved, or was killed.
-func (c *Controller) unique(ctx context.Context, r *running) error {
-	all := r.node.Servers()
-	at := slices.IndexFunc(all, func(s raft.Server) bool { return s.ID == r.node.Self().ID })
-	if at < 0 { // an empty node has its place, and has not heard yet which
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
-	defer cancel()
-	var other peer.Introduction
-	err := c.o.Peers.Call(ctx, string(all[at].Address), peer.KeyIntroduce, struct{}{}, &other)
-	if err != nil || other.Node != c.o.NodeID || other.Cluster != c.o.ClusterID || other.Life == c.name {
-		return nil
-	}
-	return metadata.Refuse(kerr.DuplicateBrokerRegistration,
-		"node.id=%d is in use by the node at %s, of which this data directory must be a copy: start a new node with an empty one", c.o.NodeID, all[at].Address)
-}
-
 // stay sees to it that a node which was removed from its cluster while it was away gets a place again when it comes back. The
 // others send it nothing before that, and their votes do without it.
 func (c *Controller) stay(ctx context.Context, r *running) error {
-	for c.pause(ctx, tellEvery/2) {
+	for c.pause(ctx, time.Second) {
 		if at, _ := r.node.LeaderAddress(); at != "" || c.o.Peers == nil {
 			continue
 		}
@@ -110,22 +91,21 @@ func (c *Controller) stay(ctx context.Context, r *running) error {
 
 // rejoin asks for a place where the cluster goes on without this node.
 func (c *Controller) rejoin(ctx context.Context, r *running) error {
-	all := r.node.Servers()
-	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
-	defer cancel()
-	for _, s := range all {
-		var other peer.Introduction
-		if s.ID == r.node.Self().ID || c.o.Peers.Call(ctx, string(s.Address), peer.KeyIntroduce, struct{}{}, &other) != nil {
-			continue
-		}
+	for _, address := range c.addresses(r) {
+		other, ok := c.probe(ctx, address, voteTimeout)
 		member := slices.ContainsFunc(other.Voters, func(v peer.Voter) bool { return v.Node == c.o.NodeID })
-		if other.Empty || other.Cluster != c.o.ClusterID || len(other.Voters) == 0 || member {
-			continue
+		if ok && c.isPeer(&other) && len(other.Voters) > 0 && !member {
+			return c.askBack(ctx, r, address)
 		}
-		back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true}
-		return c.o.Peers.Call(ctx, string(s.Address), peer.KeyJoin, back, new(peer.Joined))
 	}
 	return nil
+}
+
+func (c *Controller) askBack(ctx context.Context, r *running, at string) error {
+	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	defer cancel()
+	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true}
+	return c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.Joined))
 }
 
 // Admit gives an empty node its place in the cluster. A node that comes back without its disk has forgotten how it voted:

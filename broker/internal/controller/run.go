@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstream/weir/broker/internal/controller/liveness"
 	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/metadata"
@@ -31,13 +30,15 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 		ID: c.o.NodeID, Address: fmt.Sprint("node-", c.o.NodeID), ClusterID: c.o.ClusterID, Clock: c.o.Env.Clock, Logger: c.o.Logger,
 		Peers: c.o.Peers, Known: c.o.Known, Voters: c.o.Found, Member: c.o.Member,
 	}
-	if c.o.Address != nil {
-		if o.Address, err = c.o.Address(ctx); err != nil {
+	r := &running{stores: s, machine: newFSM(c.o.Logger, c.grown, failed), unique: make(chan struct{})}
+	r.tracker.SessionTimeout = c.o.SessionTimeout
+	if c.o.Addresses != nil {
+		if r.own, err = c.o.Addresses(ctx); err != nil {
 			return unlessDone(ctx, err)
 		}
+		o.Address = r.own[0]
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	r := &running{stores: s, machine: newFSM(c.o.Logger, c.grown, failed), tracker: liveness.Tracker{SessionTimeout: c.o.SessionTimeout}}
 	if r.node, err = raftnode.Start(ctx, o, s, r.machine); err != nil {
 		return errors.Join(err, r.machine.stuck) // raft does not say why it could not restore a snapshot
 	}
@@ -54,6 +55,7 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return c.beat(ctx, r) })
 	g.Go(func() error { return c.steer(ctx, r) })
 	g.Go(func() error { return c.stay(ctx, r) })
+	g.Go(func() error { return c.discover(ctx, r) })
 	g.Go(func() error {
 		select {
 		case err := <-failed:
@@ -74,6 +76,13 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 func (c *Controller) serve(ctx context.Context, r *running, e *enforcer) error {
 	alone, err := c.alone(r)
 	if err == nil {
+		err = c.checkSeeds(alone)
+	}
+	if err == nil && !alone {
+		err = c.checkUnique(ctx, r)
+	}
+	if err == nil {
+		close(r.unique)
 		if alone {
 			err = c.begin(ctx, r)
 		} else {
@@ -93,8 +102,11 @@ func (c *Controller) serve(ctx context.Context, r *running, e *enforcer) error {
 // alone tells whether this node is the only voter.
 func (c *Controller) alone(r *running) (bool, error) {
 	servers := r.node.Servers()
+	if len(servers) == 1 && r.stores.Newcomer() { // it has copied only the first entries of its cluster so far
+		return false, nil
+	}
 	if len(servers) == 1 && servers[0].ID != r.node.Self().ID { // a node that was removed knows several others
-		return false, fmt.Errorf("the metadata log is that of node %s, and this is node.id=%d; start with an empty data directory", servers[0].ID, c.o.NodeID)
+		return false, fmt.Errorf("the metadata log is that of node %s, and this is node.id=%d; set node.id to what it was, or name another directory in log.dirs", servers[0].ID, c.o.NodeID)
 	}
 	return len(servers) == 1, nil
 }
@@ -126,9 +138,6 @@ func unlessDone(ctx context.Context, err error) error {
 // meet brings this node to where the cluster is: it waits for a leader of the metadata log, opens what it holds, and
 // only then is registered. So nobody counts on a broker that still reads its logs.
 func (c *Controller) meet(ctx context.Context, r *running, e *enforcer) error {
-	if err := c.unique(ctx, r); err != nil {
-		return err
-	}
 	if err := c.catchUp(ctx, r); err != nil {
 		return err
 	}
@@ -158,7 +167,9 @@ func (c *Controller) register(ctx context.Context, r *running) error {
 	self.ID, self.Level = c.o.NodeID, metadata.Level
 	cmd := metadata.RegisterBroker{ClusterID: c.o.ClusterID, Broker: self}
 	if c.o.Lost != nil {
-		cmd.Lost = c.o.Lost(r.stores.Newcomer())
+		if cmd.Lost, err = c.o.Lost(r.stores.Newcomer()); err != nil {
+			return err
+		}
 	}
 	until := c.o.Env.Clock.Now().Add(c.o.SessionTimeout)
 	result, err := c.propose(ctx, r, cmd)
@@ -167,6 +178,11 @@ func (c *Controller) register(ctx context.Context, r *running) error {
 	}
 	if err != nil {
 		return fmt.Errorf("register node %d: %w", c.o.NodeID, err)
+	}
+	if c.o.Registered != nil {
+		if err := c.o.Registered(ctx, result.Index); err != nil {
+			return fmt.Errorf("note the broker epoch: %w", err)
+		}
 	}
 	c.lease.Begin(until)
 	r.stores.Registered()

@@ -95,10 +95,12 @@ func (c *Controller) fence(ctx context.Context, r *running, image *metadata.Imag
 func (c *Controller) ask(ctx context.Context, r *running, b metadata.Broker) {
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
-	err := c.o.Peers.Call(ctx, r.broker(&b), peer.KeyIntroduce, struct{}{}, new(peer.Introduction))
+	var there peer.Introduction
+	err := c.o.Peers.Call(ctx, r.broker(&b), peer.KeyIntroduce, struct{}{}, &there)
+	replaced := err == nil && (there.Empty || there.Node != b.ID || there.Cluster != c.o.ClusterID)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tracker.Probed(b.ID, b.Epoch, peer.Gone(err))
+	r.tracker.Probed(b.ID, b.Epoch, replaced || peer.Gone(err))
 }
 
 // prefer has the first replica of each partition lead again.

@@ -31,15 +31,16 @@ const (
 // has a lower Level.
 const Version = 0
 
-// Introduction is what a node says about itself.
+// Introduction is what a node says about itself: in the response to KeyIntroduce, and in the request where it announces itself.
 type Introduction struct {
 	Node    int32  `json:"node"`
 	Cluster string `json:"cluster,omitempty"`
 	Life    string `json:"life"`            // drawn at each start: tells a node that it has asked itself
 	Empty   bool   `json:"empty,omitempty"` // it has no metadata
 	// Young says that a cluster was founded and has not decided on anything yet.
-	Young  bool    `json:"young,omitempty"`
-	Voters []Voter `json:"voters,omitempty"` // that an empty node wants to found a cluster with
+	Young     bool     `json:"young,omitempty"`
+	Voters    []Voter  `json:"voters,omitempty"`    // that an empty node wants to found a cluster with; else all members of its cluster
+	Addresses []string `json:"addresses,omitempty"` // at which it may be reached, the best first
 }
 
 // Voter is a node with a vote on the metadata.
@@ -51,6 +52,7 @@ type Voter struct {
 // Raft is one request of the metadata log's, of a kind that names its type.
 type Raft struct {
 	Cluster  string          `json:"cluster"`
+	To       *int32          `json:"to,omitempty"` // the node that is meant: another one may have its address by now
 	Kind     string          `json:"kind"`
 	Request  json.RawMessage `json:"request"`
 	Snapshot []byte          `json:"snapshot,omitempty"`

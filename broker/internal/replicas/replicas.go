@@ -140,8 +140,8 @@ func (r *Replicas) ByID(topic metadata.ID, index int32) (*partition.Partition, e
 }
 
 // Lost lists the partitions whose logs had to begin anew, and those whose logs have lost a part. On a new disk nothing
-// tells of earlier logs, and every empty one may have had records.
-func (r *Replicas) Lost(newDisk bool) (whole, ends []metadata.PartitionID) {
+// tells of earlier logs, and every empty one may have had records. In a restored directory every log may lack its end.
+func (r *Replicas) Lost(newDisk, restored bool) (whole, ends []metadata.PartitionID) {
 	for _, h := range r.topics.Range {
 		for i, p := range h.(*held).partitions { //nolint:errcheck,forcetypeassert // nothing else is in it
 			if p.none() {
@@ -151,7 +151,7 @@ func (r *Replicas) Lost(newDisk bool) (whole, ends []metadata.PartitionID) {
 			switch {
 			case p.log.Missing(), newDisk && p.log.EndOffset() == 0:
 				whole = append(whole, id)
-			case p.log.Short():
+			case p.log.Short(), restored:
 				ends = append(ends, id)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 
 // Controller keeps the metadata of this node; controller.Controller is one.
 type Controller interface {
-	Introduce() peer.Introduction
+	Introduce(ctx context.Context, caller peer.Introduction) (peer.Introduction, error)
 	Raft(ctx context.Context, q peer.Raft) (json.RawMessage, error)
 	Take(ctx context.Context, q peer.Propose) (peer.Proposed, error)
 	Hear(ctx context.Context, q peer.Heartbeat) (peer.Heard, error)
@@ -26,7 +26,7 @@ type Controller interface {
 // Table lists the private routes.
 func Table(c Controller, copies Copying) []route.Route {
 	return []route.Route{
-		Introduce(c.Introduce),
+		answer(peer.KeyIntroduce, "PeerIntroduce", c.Introduce),
 		answer(peer.KeyRaft, "PeerRaft", c.Raft),
 		answer(peer.KeyPropose, "PeerPropose", c.Take),
 		answer(peer.KeyHeartbeat, "PeerHeartbeat", c.Hear),
@@ -39,7 +39,7 @@ func Table(c Controller, copies Copying) []route.Route {
 	}
 }
 
-// Introduce answers peer.KeyIntroduce with the name and place of this node. It is all that a node without a cluster answers.
+// Introduce answers peer.KeyIntroduce for a node without a cluster, which answers nothing else.
 func Introduce(who func() peer.Introduction) route.Route {
 	return answer(peer.KeyIntroduce, "PeerIntroduce", func(context.Context, struct{}) (peer.Introduction, error) { return who(), nil })
 }

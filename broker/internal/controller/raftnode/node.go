@@ -77,6 +77,7 @@ func Start(ctx context.Context, o Options, stores Stores, machine raft.FSM) (*No
 	if err != nil {
 		return nil, fmt.Errorf("start metadata log: %w", err)
 	}
+	t.node.Store(node)
 	return &Node{Raft: node, transport: t}, nil
 }
 
@@ -122,12 +123,7 @@ func (n *Node) LeaderAddress() (at string, self bool) {
 	if id == "" {
 		return "", false
 	}
-	return n.transport.address(id, addr), id == n.transport.id
-}
-
-// AddressOf is where a node is reached, of which the metadata has recorded an address.
-func (n *Node) AddressOf(node int32, recorded string) string {
-	return n.transport.address(ID(node), raft.ServerAddress(recorded))
+	return n.AddressOf(NodeOf(id), string(addr)), id == n.transport.id
 }
 
 // Contact returns what this node, as the leader, has last heard of another.

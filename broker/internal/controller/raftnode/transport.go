@@ -45,7 +45,8 @@ type transport struct {
 	cluster string
 	clock   env.Clock
 	peers   *peer.Client // nil where nobody can be reached
-	known   func(node int32) string
+	book    addressBook
+	node    atomic.Pointer[raft.Raft] // nil while it starts
 	inbox   chan raft.RPC
 	beat    atomic.Pointer[func(raft.RPC)] // takes heartbeats past the requests that wait for a disk
 	done    chan struct{}                  // closed when raft has ended
@@ -69,12 +70,9 @@ var (
 )
 
 func newTransport(ctx context.Context, o *Options) *transport {
-	known := o.Known
-	if known == nil {
-		known = func(int32) string { return "" }
-	}
 	return &transport{
-		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, clock: o.Clock, peers: o.Peers, known: known,
+		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, clock: o.Clock, peers: o.Peers,
+		book:  addressBook{configured: o.Known, nodes: map[int32]*entry{}},
 		inbox: make(chan raft.RPC), done: make(chan struct{}), heard: map[raft.ServerID]Contact{}, outside: ctx,
 	}
 }
@@ -121,6 +119,9 @@ func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 	if r.Cluster != t.cluster {
 		return nil, fmt.Errorf("this is cluster %s, the request comes from cluster %s: %w", t.cluster, r.Cluster, kerr.InconsistentClusterID)
 	}
+	if r.To != nil && ID(*r.To) != t.id { // its vote, or its copy of an entry, would count twice
+		return nil, fmt.Errorf("this is node %s, the request is for node %d: %w", t.id, *r.To, kerr.InvalidRequest)
+	}
 	var rpc raft.RPC
 	switch r.Kind {
 	case kindAppend:
@@ -145,11 +146,14 @@ func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 	return t.deliver(ctx, rpc)
 }
 
+// FromLeader reports whether a request is of a kind that only a leader sends.
+func FromLeader(r *peer.Raft) bool { return r.Kind != kindVote && r.Kind != kindPreVote }
+
 // unknown tells of an entry that raft would panic on, now and at each start from then on.
 func unknown(e *raft.Log) bool { return e == nil || e.Type > raft.LogConfiguration }
 
 // call sends a request to another node and reads the answer into response.
-func (t *transport) call(id raft.ServerID, target raft.ServerAddress, timeout time.Duration, kind string, request, response any, snapshot []byte) error {
+func (t *transport) call(ctx context.Context, to raft.Server, timeout time.Duration, kind string, request, response any, snapshot []byte) error {
 	if t.peers == nil {
 		return errNoPeers
 	}
@@ -157,28 +161,21 @@ func (t *transport) call(id raft.ServerID, target raft.ServerAddress, timeout ti
 	if err != nil {
 		return fmt.Errorf("encode raft request: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(t.outside, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return t.peers.Call(ctx, t.address(id, target), peer.KeyRaft, peer.Raft{Cluster: t.cluster, Kind: kind, Request: data, Snapshot: snapshot}, response)
-}
-
-// address is where a node is reached: what the configuration says of it goes before what the metadata log remembers.
-func (t *transport) address(id raft.ServerID, target raft.ServerAddress) string {
-	if addr := t.known(NodeOf(id)); addr != "" {
-		return addr
-	}
-	return string(target)
+	node := NodeOf(to.ID)
+	q := peer.Raft{Cluster: t.cluster, To: &node, Kind: kind, Request: data, Snapshot: snapshot}
+	return t.peers.Call(ctx, t.book.address(node, string(to.Address)), peer.KeyRaft, q, response)
 }
 
 // AppendEntries sends entries, or a heartbeat.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	timeout := AppendTimeout
-	beat := isHeartbeat(args)
-	if beat {
-		timeout = VoteTimeout
+	to := raft.Server{ID: id, Address: target}
+	if isHeartbeat(args) {
+		*resp = raft.AppendEntriesResponse{}
+		return t.call(t.outside, to, VoteTimeout, kindAppend, args, resp, nil)
 	}
-	*resp = raft.AppendEntriesResponse{}
-	if err := t.call(id, target, timeout, kindAppend, args, resp, nil); err != nil || beat || !resp.Success {
+	if err := t.replicate(to, args, resp); err != nil || !resp.Success {
 		return err
 	}
 	now := t.clock.Now()
@@ -202,12 +199,12 @@ func (t *transport) contact(id raft.ServerID) Contact {
 
 // RequestVote asks for a vote.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.call(id, target, VoteTimeout, kindVote, args, resp, nil)
+	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindVote, args, resp, nil)
 }
 
 // RequestPreVote asks whether a vote would be given.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.call(id, target, VoteTimeout, kindPreVote, args, resp, nil)
+	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindPreVote, args, resp, nil)
 }
 
 // InstallSnapshot sends a snapshot, whole: an image is small.
@@ -216,12 +213,15 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	if err != nil {
 		return fmt.Errorf("read snapshot: %w", err)
 	}
-	return t.call(id, target, snapshotTimeout, kindSnapshot, args, resp, snapshot)
+	to := raft.Server{ID: id, Address: target}
+	return t.retry(to, args.Term, snapshotRetry, func(ctx context.Context) error {
+		return t.call(ctx, to, snapshotTimeout, kindSnapshot, args, resp, snapshot)
+	})
 }
 
 // TimeoutNow has a node stand for election.
 func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.call(id, target, VoteTimeout, kindTimeout, args, resp, nil)
+	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindTimeout, args, resp, nil)
 }
 
 // AppendEntriesPipeline is not offered: one request at a time is enough for metadata.

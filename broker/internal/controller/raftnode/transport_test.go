@@ -43,7 +43,7 @@ func TestASoleVoterReachesNobody(t *testing.T) {
 	s := newTransport(t.Context(), &Options{Clock: env.RealClock(), ID: 1, Address: "node-1"})
 	for _, err := range []error{
 		s.AppendEntries("2", "x", new(raft.AppendEntriesRequest), new(raft.AppendEntriesResponse)), s.RequestVote("2", "x", nil, nil), s.RequestPreVote("2", "x", nil, nil),
-		s.InstallSnapshot("2", "x", nil, nil, strings.NewReader("")), s.TimeoutNow("2", "x", nil, nil),
+		s.InstallSnapshot("2", "x", new(raft.InstallSnapshotRequest), nil, strings.NewReader("")), s.TimeoutNow("2", "x", nil, nil),
 	} {
 		if !errors.Is(err, errNoPeers) {
 			t.Error(err)
@@ -84,4 +84,13 @@ level=DEBUG msg=raft event=n k=1
 	}
 	l.SetLevel(hclog.Trace)
 	l.StandardLogger(nil).Print("nobody reads this")
+}
+
+// TestARequestForAnotherNodeIsRefused: two brokers have swapped their addresses, and one must not vote for both.
+func TestARequestForAnotherNodeIsRefused(t *testing.T) {
+	tr := newTransport(t.Context(), &Options{ClusterID: "c", Clock: env.RealClock(), ID: 1})
+	_, err := tr.receive(t.Context(), &peer.Raft{Cluster: "c", To: new(int32(2)), Kind: kindVote, Request: json.RawMessage(`{}`)})
+	if !errors.Is(err, kerr.InvalidRequest) {
+		t.Error(err)
+	}
 }
