@@ -25,7 +25,8 @@ const (
 
 // What comes of a problem.
 const (
-	badBatch    = "a broker that was not stopped cleanly cuts the log here; one that was answers fetches of it with an error, and never compacts the log"
+	badBatch = "a broker that was not stopped cleanly cuts the log here; one that was copies it again from another replica in the ISR, " +
+		"or else answers fetches of it with an error and never compacts the log"
 	badOrder    = "readers that seek an offset may miss records"
 	badIndex    = "the broker builds the index again when it finds this; no record is lost"
 	lostTxns    = "readers of committed data are shown aborted records; delete the .index and .timeindex files of the segment while no broker runs, and the next start reads it again"

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"math"
 
+	"github.com/weirstream/weir/broker/internal/commitlog/search"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
 )
@@ -81,7 +82,8 @@ func (l *Log) ReadAsReplica(from int64, maxBytes int, minOne bool) (Range, error
 	if from < held {
 		end = min(end, held)
 	}
-	return l.Read(from, end, maxBytes, minOne)
+	catchingUp := from < l.hw.Load() // producers wait for the others, which read what was just written
+	return l.readRange(search.Query{From: from, UpTo: end, MaxBytes: maxBytes, MinOne: minOne, Ordered: catchingUp})
 }
 
 // readHeld copies whole batches of those that are held, and tells whether an offset is among them.

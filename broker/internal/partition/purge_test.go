@@ -226,6 +226,14 @@ func TestCompactionOutrunsNoReplica(t *testing.T) {
 			c.catchUp(1)
 			c.want(1, 1)
 		},
+		"a copy restarts": func(c *compacting) {
+			c.halfCopied()
+			c.rigs[1].reopen()
+			c.rigs[1].p.Follow(0, c.epoch)
+			c.lives[1]++
+			c.catchUp(1)
+			c.want(1, 1)
+		},
 		"a copy changes its leader": func(c *compacting) {
 			c.halfCopied()
 			c.catchUp(2)

@@ -29,6 +29,7 @@ func (p *Partition) repair(epoch int32, gap int64, known bool) error {
 	if !known {
 		return ErrDamaged
 	}
+	p.log.CheckHeaders(gap)
 	return p.cut(epoch, func(log commitlog.Resting) error { return p.truncate(log, gap, true) })
 }
 

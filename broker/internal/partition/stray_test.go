@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/partition"
+	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/broker/logdir"
 	"github.com/weirstream/weir/internal/env"
@@ -190,5 +191,38 @@ func TestSavedRecordsStayWhenTheirPartitionMoves(t *testing.T) {
 				t.Errorf("left: %q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+// TestADamagedFollowerTruncatesOnlyOutsideTheISR, and only after its leader has seen the short log.
+func TestADamagedFollowerTruncatesOnlyOutsideTheISR(t *testing.T) {
+	t.Parallel()
+	r := thousand(t, 500)
+	const file = "/data/t-4/00000000000000000000.log"
+	data, err := env.ReadFile(r.fs, file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data[16]++ // the magic byte
+	if err := env.WriteFile(r.fs, file, data); err != nil {
+		t.Fatal(err)
+	}
+	r.p.SetStanding(partition.Standing{InISR: true})
+	first := stamped(batch(10), 0, 3)
+	if err := r.cutAt(20); !errors.Is(err, partition.ErrDamaged) || !r.p.Damaged() {
+		t.Error("a cut in the damaged segment:", err)
+	}
+	if err := r.p.Copy(5, first, 500, 0); !errors.Is(err, partition.ErrDamaged) {
+		t.Error("in the ISR:", err)
+	}
+	r.p.SetStanding(partition.Standing{})
+	if err := r.p.Copy(5, nil, 500, 0); !errors.Is(err, partition.ErrDamaged) || r.p.EndOffset() != 1000 {
+		t.Errorf("without a response to the short log: %v, and the log ends at %d", err, r.p.EndOffset())
+	}
+	if err := errors.Join(r.p.Copy(5, first, 500, 0), r.p.Copy(5, first, 500, 0)); err != nil || r.p.EndOffset() != 10 || r.p.Damaged() {
+		t.Errorf("%v, and the log ends at %d", err, r.p.EndOffset())
+	}
+	if err := r.p.Copy(5, stamped(batch(1), 10, 6), 500, 0); !errors.Is(err, record.ErrCorrupt) {
+		t.Error("a batch of a later epoch than the leader's:", err)
 	}
 }

@@ -3,6 +3,7 @@
 package search
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
@@ -33,6 +34,7 @@ type Query struct {
 	MaxBytes   int
 	MinOne     bool // the first batch may be longer
 	Records    bool // pass over batches without any
+	Ordered    bool // check the offsets of all batches in and next to the range
 }
 
 // Read returns a range within one segment; an empty one when there is nothing to return.
@@ -98,8 +100,42 @@ func (v *View) readSegment(s *segment.Segment, q *Query) (r segment.Range, found
 		end = p.Pos + int64(p.Size)
 		s.Reached(sc, p.End, end)
 	}
-	r, err = s.Range(sc, p.Pos, int(end-p.Pos))
+	r, err = rangeOf(s, sc, q, p.Pos, end, size)
 	return r, true, err
+}
+
+// rangeOf returns the batches between two positions of a segment of a size.
+func rangeOf(s *segment.Segment, sc *segment.Scanner, q *Query, from, to, size int64) (segment.Range, error) {
+	if q.Ordered {
+		begin, err := s.Floor(q.From - 1)
+		if err == nil {
+			err = checkOrder(s, begin, to, size)
+		}
+		if begin > 0 && segment.IsDamage(err) { // the index may be what is wrong
+			err = checkOrder(s, 0, to, size)
+		}
+		if err != nil {
+			return segment.Range{}, err
+		}
+	}
+	return s.Range(sc, from, int(to-from))
+}
+
+// checkOrder walks the headers from one position to the batch after another. No checksum covers the base offset of a batch, so
+// only its neighbours show that it is damaged. A follower would take a wrong one for the work of compaction.
+func checkOrder(s *segment.Segment, from, to, size int64) error {
+	sc := s.Headers(nil)
+	defer sc.Close()
+	end, pos, wrong := s.Base, from, false
+	_, _, err := s.Find(sc, from, size, func(b record.Batch) bool {
+		wrong = b.BaseOffset() < end || b.BaseOffset() >= s.Next() || b.NextOffset() > s.Next()
+		end, pos = b.NextOffset(), pos+int64(b.Length())
+		return wrong || pos > to
+	})
+	if wrong {
+		return fmt.Errorf("%s: %w: offsets out of order before position %d", s.Log.Name(), record.ErrCorrupt, pos)
+	}
+	return err
 }
 
 // first finds the batch that a range begins with.
