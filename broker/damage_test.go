@@ -40,7 +40,8 @@ func newSmallCluster(t *testing.T, replicas []int32, configs ...string) *smallCl
 }
 
 func (c *smallCluster) client(opts ...kgo.Opt) *kgo.Client {
-	opts = append(opts, kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"), kgo.MetadataMinAge(100*time.Millisecond))
+	opts = append(opts, kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"),
+		kgo.MetadataMinAge(100*time.Millisecond))
 	return caller(c.t, c.network, "a:9092", opts...)
 }
 

@@ -34,7 +34,8 @@ func ledAlone(leader, epoch int32) metadata.Partition {
 func (r *rig) crash() *rig {
 	r.t.Helper()
 	disk, _ := r.fs.(*env.MemFS).Crash(env.KeepNothing, 1)
-	next := &rig{t: r.t, fs: disk, change: r.change, lead: metadata.Partition{Leader: 1, LeaderEpoch: 9, Replicas: []int32{1}, ISR: []int32{1}}}
+	next := &rig{t: r.t, fs: disk, change: r.change}
+	next.lead = metadata.Partition{Leader: 1, LeaderEpoch: 9, Replicas: []int32{1}, ISR: []int32{1}}
 	next.open("/data")
 	next.sync()
 	return next
@@ -73,7 +74,12 @@ func TestAFollowerHasItsLeadersStateWhateverItMissed(t *testing.T) {
 			a.purge(3)
 			a.append(batch(1))
 		},
-		"part of one that aborts":   func(a *rig) { a.append(batch(1)); a.purge(2); a.append(inTxn(5, 0, 1)); a.end(marker(0, record.Abort)) },
+		"part of one that aborts": func(a *rig) {
+			a.append(batch(1))
+			a.purge(2)
+			a.append(inTxn(5, 0, 1))
+			a.end(marker(0, record.Abort))
+		},
 		"all batches of a producer": func(a *rig) { a.append(idempotent(2)); a.purge(3) },
 		"the first half of a batch": func(a *rig) { a.end(marker(0, record.Commit)); a.append(idempotent(4)); a.purge(4) },
 		"the commit in old segments": func(a *rig) {
@@ -167,7 +173,8 @@ func TestCheckpointsThatFail(t *testing.T) {
 		}
 		return nil
 	})
-	if err := b.p.BeginAt(5, partition.Checkpoint{Offset: 9, Producers: []byte{1}}); !errors.Is(err, commitlog.ErrNoSpace) || b.p.EndOffset() != 0 {
+	err := b.p.BeginAt(5, partition.Checkpoint{Offset: 9, Producers: []byte{1}})
+	if !errors.Is(err, commitlog.ErrNoSpace) || b.p.EndOffset() != 0 {
 		t.Errorf("on a full disk: %v, and the log ends at %d", err, b.p.EndOffset())
 	}
 }

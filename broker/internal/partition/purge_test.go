@@ -150,8 +150,7 @@ func (c *compacting) halfCopied() {
 	c.put("alice", nil)
 	c.compact()
 	c.step(1)
-	c.step(1)
-	if end, purged := c.rigs[1].p.EndOffset(), c.rigs[0].p.PurgedOffset(); end == 0 || purged == 0 {
+	if end, purged := c.rigs[1].p.EndOffset(), c.rigs[0].p.PurgedOffset(); end == 0 || end >= purged {
 		c.t.Fatalf("copied up to %d, purged up to %d", end, purged)
 	}
 	c.put("carol", nil)

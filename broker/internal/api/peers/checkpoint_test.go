@@ -53,7 +53,8 @@ func TestAFollowerThatIsBehindDeletesOnlyWithACheckpoint(t *testing.T) {
 	if err != nil || !errors.Is(a.Errs[0].Err(), kerr.ReplicaNotAvailable) || l.partitions[0].EndOffset() != 0 {
 		t.Errorf("%v, %v, and the log ends at %d", a.Errs[0], err, l.partitions[0].EndOffset())
 	}
-	if _, err := copies.checkpoint(t.Context(), peer.Checkpoint{PartitionID: peer.PartitionID{Index: 7}}); !errors.Is(err, kerr.UnknownTopicID) {
+	_, err = copies.checkpoint(t.Context(), peer.Checkpoint{PartitionID: peer.PartitionID{Index: 7}})
+	if !errors.Is(err, kerr.UnknownTopicID) {
 		t.Error("the checkpoint of another partition:", err)
 	}
 }
