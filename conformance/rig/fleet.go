@@ -181,6 +181,17 @@ func (n *Node) Start(t *testing.T) {
 	n.cmd = cmd
 }
 
+// Use makes the next start run another binary of weir.
+func (n *Node) Use(binary string) { n.command[0] = binary }
+
+// Command returns the command that Start runs, for a start that is expected to fail.
+func (n *Node) Command(ctx context.Context) *exec.Cmd {
+	return exec.CommandContext(ctx, n.command[0], n.command[1:]...)
+}
+
+// PeerAddr is where other brokers reach the node.
+func (n *Node) PeerAddr() string { return n.voter }
+
 // End signals the process and waits for its end.
 func (n *Node) End(by syscall.Signal) {
 	n.mu.Lock()

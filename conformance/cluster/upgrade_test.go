@@ -1,0 +1,242 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/conformance/rig"
+)
+
+const (
+	// previous is the release from which clusters are upgraded. It has no weir.version, which therefore reads as 0.
+	previous = "21819a6"
+	// currentLevel is the weir.version of this tree.
+	currentLevel = 4
+)
+
+// TestRollingUpgrade follows the steps of docs/operations.md on a cluster of the previous release, under load.
+func TestRollingUpgrade(t *testing.T) {
+	old := rig.ReleasedBinary(t, previous)
+	o := newOperator(t, rig.Weirs(t, 3, func(c *rig.Fleet) {
+		for _, n := range c.Nodes {
+			n.Use(old)
+			// The previous release ignores this key. New brokers take many snapshots, which it has to read after a rollback.
+			n.Set("metadata.log.max.record.bytes.between.snapshots=2048")
+		}
+	}))
+	l := newLoad(t, o.c, "t")
+	restart := func(n *rig.Node, signal syscall.Signal, binary, step string) {
+		t.Helper()
+		step = fmt.Sprintf("broker %d is %s", n.ID, step)
+		o.restart(n, signal, binary)
+		l.goOn(time.Now(), step)
+		o.changeTopics(l.topic)
+		o.awaitGroupProgress()
+		t.Logf("%s; the longest pause was %v", step, l.pause())
+	}
+	l.goOn(time.Now(), "the load has started")
+	o.changeTopics(l.topic)
+
+	// The controller goes last, so that new brokers follow an old controller now, and an old one a new controller later.
+	var last *rig.Node
+	rig.Wait(t, "controller", func() bool { last = o.c.Controller(o.client); return last != nil })
+	others := slices.DeleteFunc(slices.Clone(o.c.Nodes), func(n *rig.Node) bool { return n == last })
+	first, second := others[0], others[1]
+	restart(first, syscall.SIGTERM, rig.Binary(), "upgraded")
+	o.expectUpgradeRefused(second, last)
+	restart(second, syscall.SIGTERM, rig.Binary(), "upgraded")
+	o.expectUpgradeRefused(last)
+	restart(last, syscall.SIGTERM, rig.Binary(), "upgraded")
+	o.awaitLevel(0)
+
+	restart(first, syscall.SIGKILL, old, "killed and rolled back")
+	o.expectUpgradeRefused(first)
+	restart(first, syscall.SIGTERM, rig.Binary(), "upgraded again")
+
+	o.upgrade()
+	o.expectJoinRefused(old)
+	o.expectStartRefused(second, old)
+	restart(second, syscall.SIGTERM, rig.Binary(), "back on the new binary")
+	o.expectEmptiedRefused(last, old)
+	restart(last, syscall.SIGTERM, rig.Binary(), "emptied and back on the new binary")
+	o.awaitQuorum()
+	o.awaitLevel(currentLevel)
+	l.finish()
+}
+
+// TestUpgradeOfOneBroker: a single broker can be rolled back until weir cluster upgrade, too.
+func TestUpgradeOfOneBroker(t *testing.T) {
+	old := rig.ReleasedBinary(t, previous)
+	o := newOperator(t, rig.Weirs(t, 1, func(c *rig.Fleet) {
+		c.Nodes[0].Use(old)
+		c.Nodes[0].Set("default.replication.factor=1", "min.insync.replicas=1")
+	}))
+	n := o.c.Nodes[0]
+	o.createTopic("old")
+	for i, binary := range []string{rig.Binary(), old, rig.Binary()} {
+		o.restart(n, syscall.SIGTERM, binary)
+		o.awaitLevel(0)
+		o.createTopic(fmt.Sprint("after-restart-", i))
+	}
+	o.upgrade()
+	o.expectStartRefused(n, old)
+	o.restart(n, syscall.SIGTERM, rig.Binary())
+	o.awaitLevel(currentLevel)
+	o.expectRecords()
+}
+
+// TestNewClusterHasCurrentLevel: a new cluster needs no weir cluster upgrade.
+func TestNewClusterHasCurrentLevel(t *testing.T) {
+	newOperator(t, rig.Weirs(t, 3, nil)).awaitLevel(currentLevel)
+}
+
+// awaitLevel waits until each broker reports this weir.version.
+func (o *operator) awaitLevel(want int16) {
+	o.t.Helper()
+	o.await(func(ctx context.Context) error {
+		for _, n := range o.c.Nodes {
+			request := kmsg.NewPtrApiVersionsRequest()
+			request.ClientSoftwareName, request.ClientSoftwareVersion = "conformance", "1"
+			response, err := request.RequestWith(ctx, o.client.Broker(n.ID))
+			if err != nil {
+				return err
+			}
+			level := int16(0)
+			for _, feature := range response.FinalizedFeatures {
+				if feature.Name == "weir.version" {
+					level = feature.MaxVersionLevel
+				}
+			}
+			if response.ErrorCode != 0 || level != want {
+				return fmt.Errorf("broker %d reports weir.version %d (error code %d), want %d", n.ID, level, response.ErrorCode, want)
+			}
+		}
+		return nil
+	})
+}
+
+func (o *operator) upgrade() {
+	o.t.Helper()
+	o.check(o.weir(o.t.Context(), o.c.Nodes[0], "cluster", "upgrade"))
+	o.awaitLevel(currentLevel)
+}
+
+// expectUpgradeRefused runs weir cluster upgrade against each broker, old or new. The error has to name the old ones.
+func (o *operator) expectUpgradeRefused(old ...*rig.Node) {
+	o.t.Helper()
+	var ids []string
+	for _, n := range old {
+		ids = append(ids, strconv.Itoa(n.ID))
+	}
+	slices.Sort(ids)
+	want := "older version: " + strings.Join(ids, ", ") + ";"
+	for _, via := range o.c.Nodes {
+		if err := o.weir(o.t.Context(), via, "cluster", "upgrade"); err == nil || !strings.Contains(err.Error(), want) {
+			o.t.Errorf("through broker %d: %v\nwant a refusal that names the brokers %v", via.ID, err, ids)
+		}
+	}
+	// The command checks the brokers itself. The cluster has to refuse Kafka's own tools as well.
+	request := kmsg.NewPtrUpdateFeaturesRequest()
+	request.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{
+		{Feature: "weir.version", MaxVersionLevel: currentLevel, UpgradeType: 1},
+	}
+	for _, via := range o.c.Nodes {
+		response, err := request.RequestWith(o.t.Context(), o.client.Broker(via.ID))
+		o.check(err)
+		if response.ErrorCode == 0 {
+			o.t.Errorf("broker %d has accepted UpdateFeatures while the brokers %v are old", via.ID, ids)
+		}
+	}
+	o.awaitLevel(0)
+}
+
+// expectStartRefused stops a broker, and expects an old binary to exit without changing the data directory.
+func (o *operator) expectStartRefused(n *rig.Node, old string) {
+	o.t.Helper()
+	n.End(syscall.SIGTERM)
+	before := o.checksums(filepath.Join(n.Dir, "data"))
+	ctx, cancel := context.WithTimeout(o.t.Context(), time.Minute)
+	defer cancel()
+	n.Use(old)
+	cmd := n.Command(ctx)
+	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "unreadable quorum-state") {
+		o.t.Errorf("the old binary on an upgraded directory: %v\n%s", err, out)
+	}
+	if diff := difference(before, o.checksums(filepath.Join(n.Dir, "data"))); diff != "" {
+		o.t.Errorf("the old binary has changed the directory (-before +after):\n%s", diff)
+	}
+}
+
+// checksums lists the directories below dir, and the files with their SHA-256. It leaves out the producer snapshots of
+// the metadata log: they are empty, and opening the log deletes all but the latest.
+func (o *operator) checksums(dir string) (sums []string) {
+	o.t.Helper()
+	o.check(fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			sums = append(sums, path)
+			return err
+		}
+		if strings.HasPrefix(path, "__cluster_metadata-0/") && strings.HasSuffix(path, ".snapshot") {
+			return nil
+		}
+		data, err := os.ReadFile(filepath.Join(dir, path))
+		sums = append(sums, fmt.Sprintf("%s %x", path, sha256.Sum256(data)))
+		return err
+	}))
+	return sums
+}
+
+// expectNotAdmitted runs an old binary on an empty directory until it logs why it cannot be a broker of the cluster. Either
+// its registration is refused, or it gets a metadata snapshot first and cannot read that.
+func (o *operator) expectNotAdmitted(cmd *exec.Cmd) {
+	o.t.Helper()
+	log, err := os.Create(filepath.Join(o.t.TempDir(), "log"))
+	o.check(err)
+	defer log.Close()
+	cmd.Stdout, cmd.Stderr = log, log
+	o.check(cmd.Start())
+	defer cmd.Wait()
+	defer cmd.Process.Kill()
+	reason := regexp.MustCompile(fmt.Sprintf(`the cluster has weir\.version %d|unreadable metadata snapshot: version`, currentLevel))
+	o.await(func(context.Context) error {
+		if out, _ := os.ReadFile(log.Name()); !reason.Match(out) || strings.Contains(string(out), "is ready") {
+			return fmt.Errorf("the old broker was not refused:\n%s", out)
+		}
+		return nil
+	})
+}
+
+// expectJoinRefused lets a fourth broker with an old binary join. The quorum adds it as an observer before it is refused,
+// so the operator has to remove it.
+func (o *operator) expectJoinRefused(old string) {
+	o.t.Helper()
+	via := o.c.Nodes[0]
+	o.expectNotAdmitted(exec.Command(old, "server", "--data", o.t.TempDir(), "--listen", rig.FreeAddr(o.t),
+		"--join", via.PeerAddr(), "--set", "weir.admin.listener="))
+	o.await(func(ctx context.Context) error { return o.weir(ctx, via, "cluster", "status", "--check") })
+	o.check(o.weir(o.t.Context(), via, "cluster", "remove", "4"))
+	o.awaitQuorum()
+}
+
+// expectEmptiedRefused empties the directory of a broker, as when its disk is replaced, and starts an old binary on it.
+func (o *operator) expectEmptiedRefused(n *rig.Node, old string) {
+	o.t.Helper()
+	n.End(syscall.SIGTERM)
+	o.check(os.RemoveAll(filepath.Join(n.Dir, "data")))
+	n.Use(old)
+	o.expectNotAdmitted(n.Command(o.t.Context()))
+}
