@@ -103,6 +103,25 @@ func TestMend(t *testing.T) {
 	}
 }
 
+// TestPurgeByIDLeavesEarlierLetters alone, with their states, whether the named letter is done or not.
+func TestPurgeByIDLeavesEarlierLetters(t *testing.T) {
+	o := newOffice(t)
+	o.topic("dlq.billing", 1)
+	for _, value := range []string{"resolved", "open", "purged", "open too"} {
+		o.put(letter(&kgo.Record{Topic: "orders", Value: []byte(value)}, "boom"))
+	}
+	o.post("/api/states", object{"state": "resolved", "filter": object{"letters": []string{"dlq.billing/0/0", "dlq.billing/0/2"}}}, nil)
+	for _, id := range []string{"dlq.billing/0/3", "dlq.billing/0/2"} {
+		var done struct{ Deleted int }
+		o.post("/api/purge", object{"filter": object{"letters": []string{id}}}, &done)
+		var topics []struct{ States map[string]int }
+		o.get("/api/topics", &topics)
+		if left := len(o.records("dlq.billing")); done.Deleted != 0 || left != 4 || topics[0].States["open"] != 2 {
+			t.Errorf("after purging %s: %d deleted, %d left, states %v", id, done.Deleted, left, topics[0].States)
+		}
+	}
+}
+
 // TestPurge deletes letters from the disk, and no others.
 func TestPurge(t *testing.T) {
 	o := newOffice(t)

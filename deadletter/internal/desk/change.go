@@ -150,7 +150,7 @@ func (d *Desk) Purge(ctx context.Context, f index.Filter, erase, dry bool) (Purg
 		f.States = []index.State{index.Replayed, index.Resolved, index.Edited}
 	}
 	var done Purged
-	spans, err := d.meant(ctx, &f)
+	spans, err := d.wholeSpans(ctx, &f) // a deletion takes everything before it, so the letters before the named ones count
 	if err != nil {
 		return done, err
 	}

@@ -16,6 +16,15 @@ var errEnough = errors.New("enough")
 
 // meant returns the parts of letter topics that can have letters of a filter, as they are now.
 func (d *Desk) meant(ctx context.Context, f *index.Filter) (map[spot]span, error) {
+	spans, err := d.wholeSpans(ctx, f)
+	if err != nil || len(f.Letters) == 0 {
+		return spans, err
+	}
+	return narrowed(spans, f.Letters)
+}
+
+// wholeSpans returns all letters of the topics that a filter is about.
+func (d *Desk) wholeSpans(ctx context.Context, f *index.Filter) (map[spot]span, error) {
 	if err := d.Refresh(ctx); err != nil {
 		return nil, err
 	}
@@ -35,12 +44,13 @@ func (d *Desk) meant(ctx context.Context, f *index.Filter) (map[spot]span, error
 		return map[spot]span{}, nil
 	}
 	slices.Sort(topics)
-	spans, err := d.spans(ctx, slices.Compact(topics))
-	if err != nil || len(f.Letters) == 0 {
-		return spans, err
-	}
+	return d.spans(ctx, slices.Compact(topics))
+}
+
+// narrowed returns the smallest spans that hold some letters.
+func narrowed(spans map[spot]span, letters []index.Place) (map[spot]span, error) {
 	narrow := map[spot]span{}
-	for _, p := range f.Letters {
+	for _, p := range letters {
 		at := spot{p.Topic, p.Partition}
 		if all, ok := spans[at]; !ok || p.Offset < all.from || p.Offset >= all.to {
 			return nil, refuse(http.StatusNotFound, "letter %s does not exist; it may be deleted", p)
