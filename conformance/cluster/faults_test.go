@@ -85,7 +85,7 @@ func small(t *testing.T, n *rig.Node) {
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, "size=3g"); err != nil {
+	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, testkit.Size("size=256m", "size=3g", "size=3g")); err != nil {
 		t.Logf("no file system can be mounted here: %v", err)
 		return
 	}
