@@ -16,10 +16,16 @@ import (
 	"github.com/weirstream/weir/connect/transform"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // record is the name of a version to write down instead of comparing with those that were.
 var record = flag.String("record", "", "write the API, the keys and the data of this tree to testdata/VERSION")
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	os.Exit(m.Run())
+}
 
 // versions are the folders of testdata.
 func versions(t *testing.T) []string {
