@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/founding"
+	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/server"
 	"github.com/weirstream/weir/internal/env"
@@ -201,7 +202,7 @@ func (n *Node) join(ctx context.Context, client *peer.Client, at string, id bool
 	if err != nil {
 		return joined, err
 	}
-	ask := peer.Join{Node: -1, Address: address}
+	ask := peer.Join{Node: -1, Address: address, Level: metadata.Level}
 	if id {
 		ask.Node = n.settings.nodeID
 	}

@@ -200,8 +200,7 @@ func (o *operator) checksums(dir string) (sums []string) {
 	return sums
 }
 
-// expectNotAdmitted runs an old binary on an empty directory until it logs why it cannot be a broker of the cluster. Either
-// its registration is refused, or it gets a metadata snapshot first and cannot read that.
+// expectNotAdmitted runs an old binary on an empty directory until it logs why it cannot be a broker of the cluster.
 func (o *operator) expectNotAdmitted(cmd *exec.Cmd) {
 	o.t.Helper()
 	log, err := os.Create(filepath.Join(o.t.TempDir(), "log"))
@@ -211,7 +210,7 @@ func (o *operator) expectNotAdmitted(cmd *exec.Cmd) {
 	o.check(cmd.Start())
 	defer cmd.Wait()
 	defer cmd.Process.Kill()
-	reason := regexp.MustCompile(fmt.Sprintf(`the cluster has weir\.version %d|unreadable metadata snapshot: version`, currentLevel))
+	reason := regexp.MustCompile(fmt.Sprintf(`the cluster has weir\.version %d`, currentLevel))
 	o.await(func(context.Context) error {
 		if out, _ := os.ReadFile(log.Name()); !reason.Match(out) || strings.Contains(string(out), "is ready") {
 			return fmt.Errorf("the old broker was not refused:\n%s", out)
@@ -220,15 +219,13 @@ func (o *operator) expectNotAdmitted(cmd *exec.Cmd) {
 	})
 }
 
-// expectJoinRefused lets a fourth broker with an old binary join. The quorum adds it as an observer before it is refused,
-// so the operator has to remove it.
+// expectJoinRefused starts a fourth broker with an old binary, which must not become a member of the quorum.
 func (o *operator) expectJoinRefused(old string) {
 	o.t.Helper()
 	via := o.c.Nodes[0]
 	o.expectNotAdmitted(exec.Command(old, "server", "--data", o.t.TempDir(), "--listen", rig.FreeAddr(o.t),
 		"--join", via.PeerAddr(), "--set", "weir.admin.listener="))
 	o.await(func(ctx context.Context) error { return o.weir(ctx, via, "cluster", "status", "--check") })
-	o.check(o.weir(o.t.Context(), via, "cluster", "remove", "4"))
 	o.awaitQuorum()
 }
 

@@ -104,7 +104,7 @@ func (c *Controller) rejoin(ctx context.Context, r *running) error {
 func (c *Controller) askBack(ctx context.Context, r *running, at string) error {
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
-	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true}
+	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true, Level: metadata.Level}
 	return c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.Joined))
 }
 
@@ -113,7 +113,7 @@ func (c *Controller) askBack(ctx context.Context, r *running, at string) error {
 func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined, err error) {
 	r, err := c.leads()
 	if err == nil {
-		return c.place(ctx, r, j)
+		return c.admit(ctx, r, j)
 	}
 	if r == nil || c.o.Peers == nil {
 		return joined, err
@@ -125,12 +125,20 @@ func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined
 	return joined, c.o.Peers.Call(ctx, at, peer.KeyJoin, j, &joined)
 }
 
-// place is Admit on the leader.
-func (c *Controller) place(ctx context.Context, r *running, j peer.Join) (peer.Joined, error) {
+// admit is Admit on the leader. A node that could not register gets no place either: it could not read the log.
+func (c *Controller) admit(ctx context.Context, r *running, j peer.Join) (peer.Joined, error) {
 	image, err := c.currentImage(ctx, r)
+	if err == nil {
+		err = image.CheckBinary(max(j.Level, metadata.BaseLevel))
+	}
 	if err != nil {
 		return peer.Joined{}, err
 	}
+	return c.place(r, image, j)
+}
+
+// place makes a node a member without a vote.
+func (c *Controller) place(r *running, image *metadata.Image, j peer.Join) (peer.Joined, error) {
 	all := r.node.Servers()
 	chosen := j.Node < 0
 	if chosen {

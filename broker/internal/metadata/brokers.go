@@ -93,9 +93,8 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 	if img.clusterID != "" && img.clusterID != c.ClusterID {
 		return next, Result{Err: Refuse(kerr.InconsistentClusterID, "this is cluster %s, broker %d is of cluster %s", img.clusterID, c.Broker.ID, c.ClusterID)}
 	}
-	if level := img.features[WeirVersion]; c.Broker.Level < level {
-		return next, Result{Err: Refuse(kerr.UnsupportedVersion, "the cluster has %s %d, and the binary of broker %d supports up to %d; "+
-			"start it with the version of Weir that the other brokers run", WeirVersion, level, c.Broker.ID, c.Broker.Level)}
+	if err := img.CheckBinary(c.Broker.Level); err != nil {
+		return next, Result{Err: err}
 	}
 	next.clusterID = c.ClusterID
 	b := c.Broker

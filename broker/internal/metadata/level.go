@@ -73,6 +73,15 @@ func (i *Image) CheckLevel(c Command) error {
 	return Refuse(kerr.UnsupportedVersion, "%s needs %s %d, and the cluster has %d; %s", c.kind(), WeirVersion, level, i.Level(), fix)
 }
 
+// CheckBinary refuses a broker whose binary has a lower level than the cluster was raised to.
+func (i *Image) CheckBinary(level int16) error {
+	if raised := i.features[WeirVersion]; level < raised {
+		return Refuse(kerr.UnsupportedVersion, "the cluster has %s %d, and the binary of this broker supports up to %d; "+
+			"start it with the version of Weir that the other brokers run", WeirVersion, raised, level)
+	}
+	return nil
+}
+
 // checkRaise refuses a level that the cluster cannot be given.
 func (i *Image) checkRaise(level int16) error {
 	if now := i.features[WeirVersion]; level < now {

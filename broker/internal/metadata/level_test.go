@@ -110,7 +110,7 @@ func TestTheLevelOfAClusterFollowsAllItsBrokers(t *testing.T) {
 
 	c.must(raise(metadata.Level))
 	c.must(restored)
-	c.refuses(registration(2, metadata.BaseLevel, metadata.Lost{}), kerr.UnsupportedVersion, "binary of broker 2")
+	c.refuses(registration(2, metadata.BaseLevel, metadata.Lost{}), kerr.UnsupportedVersion, "binary of this broker")
 	c.refuses(raise(0), kerr.InvalidUpdateVersion, "never lowered")
 	if data, _ := metadata.Snapshot(c.img); !strings.HasPrefix(string(data), `{"v":1,`) {
 		t.Errorf("an older version would read %s", data)

@@ -108,7 +108,8 @@ type Heard struct {
 type Join struct {
 	Node    int32  `json:"node"`
 	Address string `json:"address"`
-	Back    bool   `json:"back,omitempty"` // it has its data, and was removed while it was away
+	Back    bool   `json:"back,omitempty"`  // it has its data, and was removed while it was away
+	Level   int16  `json:"level,omitempty"` // of its binary; 0 up to metadata.BaseLevel
 }
 
 // Joined is the place.
