@@ -2,6 +2,8 @@ package broker_test
 
 import (
 	"context"
+	"os"
+	"runtime/pprof"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -11,27 +13,45 @@ import (
 )
 
 // calm is how long a cluster may take, once all faults are over, for what was begun.
-const calm = 3 * time.Minute
+const calm = time.Minute
 
-// settled is when every broker has heard who leads. Until then one that was cut off may tell a new client what it knows: as with
-// Kafka, whoever asks it where a partition ends misses the last records.
-const settled = time.Minute
-
-// finish ends the clients, once they have done what they were at, and holds the cluster to everything that was promised.
+// finish ends the clients, once they have done what they were at, and holds the cluster to everything that was promised. It stops
+// at the first check that fails, because the later ones would mostly wait for their timeouts.
 func (l *load) finish() {
 	l.t.Helper()
+	defer l.others.all.Wait()
+	defer l.senders.all.Wait()
 	defer l.giveUp()
-	ctx, cancel := context.WithTimeout(context.Background(), 4*calm)
-	defer cancel()
-	l.end(&l.senders, "who send")
-	time.Sleep(settled)
-	l.awaitReplicas(ctx)
-	l.checkWorn(ctx)
-	log := l.readAll(ctx, source)
-	l.report(l.history.Check(log))
-	l.awaitGroup(ctx, log)
+	for _, check := range []func(){
+		l.endRetention,
+		func() { l.end(&l.senders, "who send") },
+		func() { l.awaitInSync() },
+		l.checkShortLived,
+		l.checkHistory,
+		l.checkWorn,
+		l.compareReplicas,
+		l.checkDirectories,
+	} {
+		if l.t.Failed() {
+			return
+		}
+		check()
+	}
+}
+
+// checkHistory compares the source and its copy with what clients were told.
+func (l *load) checkHistory() {
+	l.t.Helper()
+	log := l.readAll(l.ctx, source)
+	if log != nil {
+		l.report(l.history.Check(log))
+	}
+	if l.t.Failed() {
+		return
+	}
+	l.awaitGroup(l.ctx, log)
 	l.end(&l.others, "who read")
-	l.report(history.Copied(log, l.readAll(ctx, copied, "__consumer_offsets")))
+	l.report(history.Copied(log, l.readAll(l.ctx, copied, "__consumer_offsets")))
 	if l.history.Acknowledged() == 0 {
 		l.t.Error("nothing was acknowledged")
 	}
@@ -54,7 +74,10 @@ func (l *load) end(c *crew, who string) {
 	select {
 	case <-over:
 	case <-time.After(calm):
-		l.t.Errorf("clients %s are stuck", who)
+		l.t.Errorf("stuck: clients %s do not end", who)
+		if *seedFlag > 0 {
+			_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1) // it shows what they wait for
+		}
 		l.giveUp()
 		<-over
 	}
@@ -82,7 +105,7 @@ func (l *load) awaitGroup(ctx context.Context, log map[history.Place]history.Val
 		case behind == 0:
 			return
 		case ctx.Err() != nil:
-			l.t.Errorf("the group does not go on: %d partitions are not copied", behind)
+			l.t.Errorf("stuck: the group does not go on: %d partitions are not copied", behind)
 			return
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -99,14 +122,14 @@ func (l *load) readAll(ctx context.Context, topic string, others ...string) map[
 	defer c.Close()
 	ends := stableEnds(ctx, c, append(others, topic))
 	if ends == nil {
-		l.t.Errorf("the last stable offset of %s does not reach the high watermark", topic)
+		l.t.Errorf("open-transaction: the last stable offset of %s does not reach the high watermark", topic)
 		return nil
 	}
 	log := map[history.Place]history.Value{}
 	for left := ends[topic]; len(left) > 0; {
 		fetches := c.PollFetches(ctx)
 		if ctx.Err() != nil {
-			l.t.Errorf("%d partitions of %s cannot be read to their end: %v", len(left), topic, fetches.Errors())
+			l.t.Errorf("unreadable: %d partitions of %s cannot be read to their end: %v", len(left), topic, fetches.Errors())
 			return log
 		}
 		fetches.EachRecord(func(r *kgo.Record) {

@@ -16,12 +16,10 @@ func (w *world) fault() string {
 		return fmt.Sprintf("broker %d loses its power", i+1)
 	case 2:
 		w.stop(i)
+		m.backUp()
 		return fmt.Sprintf("broker %d stops", i+1)
 	case 3:
-		for k := range w.nodes {
-			w.cut(i, k, true)
-			w.cut(k, i, true)
-		}
+		w.isolate(i)
 		return fmt.Sprintf("broker %d is alone", i+1)
 	case 4:
 		w.cut(i, j, true)
@@ -37,9 +35,7 @@ func (w *world) fault() string {
 		m.jump.Add(int64(time.Duration(w.rng.IntN(300)) * time.Second))
 		return fmt.Sprintf("the clock of broker %d jumps", i+1)
 	case 9:
-		for k := range w.nodes {
-			w.crash(k)
-		}
+		w.crash(0, 1, 2)
 		return "all brokers lose their power"
 	case 10: // perhaps while those that had everything last are still off
 		w.mend(i)
@@ -49,7 +45,15 @@ func (w *world) fault() string {
 	return "all is well again"
 }
 
-func (w *world) cut(i, j int, cut bool) { w.net.Cut(w.nodes[i].name, w.nodes[j].name, cut) }
+func (w *world) cut(i, j int, cut bool) { w.net.Cut(w.nodes[i].host(), w.nodes[j].host(), cut) }
+
+// isolate cuts a broker off from the others. Clients still reach it.
+func (w *world) isolate(i int) {
+	for k := range w.nodes {
+		w.cut(i, k, true)
+		w.cut(k, i, true)
+	}
+}
 
 // heal ends all faults.
 func (w *world) heal() {

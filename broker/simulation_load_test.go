@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -19,12 +20,23 @@ import (
 	"github.com/weirstream/weir/internal/history"
 )
 
-// The topics of a simulation, and the group that copies one to the other.
+// The topics of a simulation, and the group that copies the first to the second.
 const (
-	source  = "t"
-	copied  = "copy"
-	copiers = "copiers"
+	source         = "t"
+	copied         = "copy"
+	worn           = "worn"   // clients delete records of it while others write
+	purgedTopic    = "purged" // the same with transactions, and with a short retention
+	compactedTopic = "compacted"
+	copiers        = "copiers"
 )
+
+// lastingTopics are never deleted. Each has three partitions.
+var lastingTopics = []string{source, copied, worn, purgedTopic, compactedTopic}
+
+var topicConfigs = map[string]map[string]*string{
+	purgedTopic:    {"retention.ms": new(fmt.Sprint(shortRetention.Milliseconds())), "segment.ms": new("1000")},
+	compactedTopic: {"cleanup.policy": new("compact"), "segment.ms": new("1000")},
+}
 
 // load is what clients do meanwhile, and what they were told.
 type load struct {
@@ -35,6 +47,11 @@ type load struct {
 	others  crew // who read them, and copy them
 	ctx     context.Context
 	giveUp  context.CancelFunc // ends ctx, and with it what clients wait for
+
+	adminLock chan struct{}      // held while the metadata is changed; a mutex would stop the simulated time
+	recreate  chan chan struct{} // asks for the next short-lived topic, and is told when that has its records
+	current   shortLived         // the short-lived topic that exists now
+	updates   []history.Update   // of the compacted topic
 }
 
 // crew are clients that work until they are told to stop.
@@ -46,11 +63,13 @@ type crew struct {
 
 func newLoad(t *testing.T, w *world) *load {
 	t.Helper()
-	l := &load{t: t, w: w}
+	l := &load{t: t, w: w, adminLock: make(chan struct{}, 1), recreate: make(chan chan struct{})}
 	l.ctx, l.giveUp = context.WithCancel(context.Background())
 	admin := l.client()
-	if _, err := kadm.NewClient(admin).CreateTopics(t.Context(), 3, 3, nil, source, copied, worn); err != nil {
-		t.Fatal(err)
+	for _, topic := range lastingTopics {
+		if _, err := kadm.NewClient(admin).CreateTopic(t.Context(), 3, 3, topicConfigs[topic], topic); err != nil {
+			t.Fatal(err)
+		}
 	}
 	admin.Close()
 	l.senders.ctx, l.senders.stop = context.WithCancel(l.ctx)
@@ -63,6 +82,9 @@ func newLoad(t *testing.T, w *world) *load {
 	l.senders.all.Go(l.fill)
 	l.senders.all.Go(l.wear)
 	l.senders.all.Go(l.move)
+	l.senders.all.Go(l.update)
+	l.senders.all.Go(l.reconfigure)
+	l.senders.all.Go(l.recreateTopics)
 	l.others.all.Go(l.read)
 	l.others.all.Go(l.watchGroup)
 	return l
@@ -78,17 +100,35 @@ func (f far) Write(b []byte) (int, error) {
 	return f.Conn.Write(b)
 }
 
+// seedNames lead clients to the brokers, wherever those have moved.
+var seedNames = []string{"broker1:9092", "broker2:9092", "broker3:9092"}
+
+// dialer connects clients to brokers. Only the operator's clients reach one that is hidden.
+func (l *load) dialer(operator bool) kgo.Opt {
+	return kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		time.Sleep(time.Millisecond) // see far
+		for i, m := range l.w.nodes {
+			if addr == seedNames[i] {
+				addr = m.host() + ":9092"
+			}
+			if addr == m.host()+":9092" && m.hidden.Load() && !operator {
+				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
+			}
+		}
+		c, err := l.w.net.Host("client", env.RealClock()).Dial(ctx, addr)
+		return far{c}, err
+	})
+}
+
 func (l *load) client(opts ...kgo.Opt) *kgo.Client {
 	l.t.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.WithContext(l.ctx), kgo.SeedBrokers("b1:9092", "b2:9092", "b3:9092"), kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-			defer cancel()
-			time.Sleep(time.Millisecond) // see far
-			c, err := l.w.net.Host("client", env.RealClock()).Dial(ctx, addr)
-			return far{c}, err
-		}), kgo.RequestRetries(1 << 30), kgo.MetadataMinAge(100 * time.Millisecond), kgo.WithLogger(l.logger()),
+		kgo.WithContext(l.ctx), kgo.SeedBrokers(seedNames...), l.dialer(false),
+		kgo.RequestRetries(1 << 30), kgo.MetadataMinAge(100 * time.Millisecond), kgo.WithLogger(l.logger()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.MetadataMaxAge(20 * time.Second), // a client that waits for a coordinator learns new addresses in no other way
 	}, opts...)...)
 	if err != nil {
 		l.t.Fatal(err)
@@ -133,14 +173,19 @@ func (l *load) produce(id int) {
 			if err != nil {
 				w = history.Write{Value: v, Place: history.Place{Partition: r.Partition, Offset: -1}}
 			}
-			if err != nil && l.ctx.Err() == nil {
-				l.t.Errorf("record %q: %v", r.Value, err)
-			}
+			l.checkProduced(source, err)
 			l.history.Wrote(w)
 		})
-		time.Sleep(20 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond)
 	}
 	_ = c.Flush(l.ctx) // each record has told its error
+}
+
+// checkProduced reports the first record that a producer has given up. Those behind it fail for the same reason.
+func (l *load) checkProduced(topic string, err error) {
+	if err != nil && l.ctx.Err() == nil && !l.t.Failed() {
+		l.t.Errorf("produce-failed: a record of %s: %v", topic, err)
+	}
 }
 
 // read follows the source.
@@ -155,10 +200,14 @@ func (l *load) read() {
 // txnPatience is how long a client waits for one transaction: less than some faults last.
 const txnPatience = 5 * time.Second
 
+// txnExpiry is how long a coordinator waits for it.
+const txnExpiry = 10 * time.Second
+
 // transactor returns a client that sends in transactions. It has its producer id: a client that is closed without one asks for it again
 // at once, until the rest of it has ended, and simulated time does not pass.
 func (l *load) transactor(id string, opts ...kgo.Opt) *kgo.Client {
-	c := l.client(append(opts, kgo.TransactionalID(id), kgo.TransactionTimeout(20*time.Second))...)
+	c := l.client(append(opts, kgo.TransactionalID(id), kgo.TransactionTimeout(txnExpiry))...)
+	context.AfterFunc(l.ctx, c.Close) // nothing else ends the wait for a record that was sent once
 	for l.ctx.Err() == nil {
 		if _, _, err := c.ProducerID(l.ctx); err == nil {
 			break
@@ -195,7 +244,7 @@ func (l *load) transact(id int) {
 			c.Close()
 			c = nil
 		}
-		time.Sleep(time.Duration(rng.IntN(100)) * time.Millisecond)
+		time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond)
 	}
 	if c != nil {
 		c.Close()

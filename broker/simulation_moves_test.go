@@ -2,8 +2,9 @@ package broker_test
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -11,9 +12,6 @@ import (
 
 	"github.com/weirstream/weir/internal/history"
 )
-
-// worn is a topic from which clients delete records while others write.
-const worn = "worn"
 
 // fill sends batches of several records to the worn topic.
 func (l *load) fill() {
@@ -24,17 +22,15 @@ func (l *load) fill() {
 		partition := rng.Int32N(3)
 		for range 1 + rng.IntN(8) {
 			c.Produce(l.ctx, &kgo.Record{Topic: worn, Partition: partition, Value: textOf(history.Value{Producer: 9, Number: i})}, func(_ *kgo.Record, err error) {
-				if err != nil && l.ctx.Err() == nil {
-					l.t.Errorf("a record of %s: %v", worn, err)
-				}
+				l.checkProduced(worn, err)
 			})
 		}
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(200 * time.Millisecond)
 	}
 	_ = c.Flush(l.ctx)
 }
 
-// wear deletes records of the worn topic, up to any offset.
+// wear deletes records of the worn and the purged topic, up to any offset.
 func (l *load) wear() {
 	rng := rand.New(rand.NewPCG(l.w.seed, 101))
 	c := l.client()
@@ -43,13 +39,13 @@ func (l *load) wear() {
 		time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
 		l.within(func(ctx context.Context) {
 			admin := kadm.NewClient(c)
-			starts, _ := admin.ListStartOffsets(ctx, worn)
-			ends, _ := admin.ListEndOffsets(ctx, worn)
+			starts, _ := admin.ListStartOffsets(ctx, worn, purgedTopic)
+			ends, _ := admin.ListEndOffsets(ctx, worn, purgedTopic)
 			var upTo kadm.Offsets
 			ends.Each(func(end kadm.ListedOffset) {
-				start, ok := starts.Lookup(worn, end.Partition)
+				start, ok := starts.Lookup(end.Topic, end.Partition)
 				if ok && start.Err == nil && end.Err == nil && end.Offset >= start.Offset {
-					upTo.Add(kadm.Offset{Topic: worn, Partition: end.Partition, At: start.Offset + rng.Int64N(end.Offset-start.Offset+1), LeaderEpoch: -1})
+					upTo.AddOffset(end.Topic, end.Partition, start.Offset+rng.Int64N(end.Offset-start.Offset+1), -1)
 				}
 			})
 			_, _ = admin.DeleteRecords(ctx, upTo) // it is tried again
@@ -64,27 +60,30 @@ func (l *load) within(f func(ctx context.Context)) {
 	f(ctx)
 }
 
-// move gives partitions other leaders and replicas.
+// move gives partitions other leaders and replicas. A replica that is taken away hides what was wrong with it, so in half of the
+// runs the purged and the compacted topic only get other leaders.
 func (l *load) move() {
 	rng := rand.New(rand.NewPCG(l.w.seed, 102))
 	c := l.client()
 	defer c.Close()
-	places := map[string]int{source: 3, copied: 3, worn: 3, "__consumer_offsets": 2, "__transaction_state": 2}
+	keepReplicas := rng.IntN(2) == 0
 	for l.senders.ctx.Err() == nil {
 		time.Sleep(time.Duration(rng.IntN(6000)) * time.Millisecond)
 		var to kadm.AlterPartitionAssignmentsReq
 		led := kadm.TopicsSet{}
-		for _, topic := range []string{source, copied, worn, "__consumer_offsets", "__transaction_state"} {
-			partition := rng.Int32N(int32(places[topic]))
-			replicas := []int32{1, 2, 3}
-			rng.Shuffle(3, func(i, j int) { replicas[i], replicas[j] = replicas[j], replicas[i] })
-			if rng.IntN(4) == 0 {
+		for _, topic := range slices.Concat(lastingTopics, shortLivedNames, []string{"__consumer_offsets", "__transaction_state"}) {
+			partition := rng.Int32N(3)
+			if strings.HasPrefix(topic, "__") {
+				partition = rng.Int32N(2)
+			}
+			replicas := brokerIDs(rng.Perm(3)...)
+			if rng.IntN(4) == 0 && (!keepReplicas || topic != purgedTopic && topic != compactedTopic) {
 				replicas = replicas[:2]
 			}
 			to.Assign(topic, partition, replicas)
 			led.Add(topic, partition)
 		}
-		l.within(func(ctx context.Context) {
+		l.administer(func(ctx context.Context) {
 			admin := kadm.NewClient(c)
 			_, _ = admin.AlterPartitionAssignments(ctx, to) // what fails is no worse than what succeeds
 			_, _ = admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, led)
@@ -92,38 +91,11 @@ func (l *load) move() {
 	}
 }
 
-// awaitReplicas waits until every replica is in sync.
-func (l *load) awaitReplicas(ctx context.Context) {
-	l.t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, calm)
-	defer cancel()
-	c := l.client()
-	defer c.Close()
-	var behind []string
-	for {
-		topics, err := kadm.NewClient(c).ListTopicsWithInternal(ctx)
-		if err == nil {
-			behind = nil
-		}
-		topics.EachPartition(func(p kadm.PartitionDetail) {
-			if len(p.ISR) < len(p.Replicas) {
-				behind = append(behind, fmt.Sprintf("%s-%d has %v, in sync are %v", p.Topic, p.Partition, p.Replicas, p.ISR))
-			}
-		})
-		switch {
-		case err == nil && len(topics) > 0 && len(behind) == 0:
-			return
-		case ctx.Err() != nil:
-			l.t.Errorf("replicas are not in sync: %v, %v", behind, err)
-			return
-		}
-		time.Sleep(time.Second)
-	}
-}
-
 // checkWorn finds what is missing between the start of the worn topic and its end.
-func (l *load) checkWorn(ctx context.Context) {
+func (l *load) checkWorn() {
 	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.ctx, 2*calm)
+	defer cancel()
 	c := l.client()
 	defer c.Close()
 	for partition := range int32(3) { // else there might be nothing to read
@@ -145,7 +117,7 @@ func (l *load) checkWorn(ctx context.Context) {
 	starts.Each(func(start kadm.ListedOffset) {
 		for offset := start.Offset; offset < ends[start.Partition]; offset++ {
 			if _, ok := log[history.Place{Partition: start.Partition, Offset: offset}]; !ok {
-				l.t.Errorf("%s-%d begins at offset %d, and lacks %d", worn, start.Partition, start.Offset, offset)
+				l.t.Errorf("lost-write: %s-%d begins at offset %d, and lacks %d", worn, start.Partition, start.Offset, offset)
 				return
 			}
 		}

@@ -22,8 +22,8 @@ var (
 )
 
 // TestClustersSurviveFaults runs clusters of three brokers on a simulated network and simulated disks, in simulated time.
-// Each seed has faults of its own. Producers, transactions and a group go on meanwhile. In the end the cluster has to work again,
-// and to have kept every promise.
+// Each seed has faults and an operator of its own. Producers, transactions and a group go on meanwhile. In the end the cluster has
+// to work again, to have kept every promise, and to have the same on all replicas.
 func TestClustersSurviveFaults(all *testing.T) {
 	if !timePassesLocks() {
 		const command = "go test -tags synctests ./broker -run TestClustersSurviveFaults -seeds 100"
@@ -65,42 +65,72 @@ func timePassesLocks() bool {
 
 // world is a cluster and what befalls it.
 type world struct {
-	t     *testing.T
-	seed  uint64
-	rng   *rand.Rand
-	net   *env.MemNetwork
-	nodes []*machine
-	log   *slog.Logger
+	t             *testing.T
+	seed          uint64
+	rng           *rand.Rand
+	net           *env.MemNetwork
+	nodes         []*machine
+	log           *slog.Logger
+	joined        bool // the cluster is formed by --join, and not by controller.quorum.voters
+	snapshotBytes int  // of metadata commands between two snapshots
+	hosts         int  // how many host names were given out
+	events        []string
 }
+
+// operationsPerRun is how many of the operator's operations one seed has, with faults between them.
+const operationsPerRun = 5
 
 func simulate(t *testing.T, seed uint64) {
 	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 20)), net: env.NewMemNetwork(), log: slog.New(slog.DiscardHandler)}
 	if *seedFlag > 0 {
 		w.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	for i := range 3 {
-		w.nodes = append(w.nodes, newMachine(fmt.Sprintf("b%d", i+1)))
-		w.start(i)
-	}
-	for _, m := range w.nodes {
-		<-m.life.node.Ready()
-	}
+	w.joined, w.snapshotBytes = seed%3 == 0, 1024<<(2*w.rng.IntN(4))
+	w.bootstrap()
 	load := newLoad(t, w)
-	var faults []string
-	for range 5 + w.rng.IntN(15) {
-		time.Sleep(time.Duration(w.rng.IntN(8000)) * time.Millisecond)
-		what := w.fault()
-		w.log.Info("FAULT", slog.String("what", what))
-		faults = append(faults, what)
+	time.Sleep(3 * time.Second) // until the internal topics exist, and brokers that have joined are voters
+	for _, operate := range (operator{w, load}).operations()[:operationsPerRun] {
+		for range w.rng.IntN(5) {
+			w.note("%s", w.fault())
+			w.pause(6 * time.Second)
+		}
+		if t.Failed() {
+			break
+		}
+		operate()
 	}
 	w.heal()
-	w.log.Info("FAULT healed")
+	w.note("all is well again")
 	load.finish()
 	for i := range w.nodes {
 		w.stop(i)
 	}
 	time.Sleep(10 * time.Second) // a request to another broker may outlive the one that has sent it
 	if t.Failed() {
-		t.Logf("the faults were %q", faults)
+		t.Logf("the events were:\n%s", strings.Join(w.events, "\n"))
 	}
+}
+
+// bootstrap starts three empty brokers. Those that join get their ids in the order of their starts.
+func (w *world) bootstrap() {
+	w.note("formed by --join: %t, metadata snapshots after %d bytes", w.joined, w.snapshotBytes)
+	for range 3 {
+		w.nodes = append(w.nodes, newMachine(w.newHost()))
+	}
+	for i, m := range w.nodes {
+		w.start(i)
+		if w.joined {
+			<-m.life.node.Ready()
+		}
+	}
+	for _, m := range w.nodes {
+		<-m.life.node.Ready()
+	}
+}
+
+// note records an event for the report of a failure.
+func (w *world) note(format string, args ...any) {
+	what := fmt.Sprintf(format, args...)
+	w.log.Info("EVENT", slog.String("what", what))
+	w.events = append(w.events, time.Now().Format("15:04:05.000 ")+what)
 }

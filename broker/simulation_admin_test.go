@@ -1,0 +1,146 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// brokerIDs returns the node ids of machines, which are numbered from 0.
+func brokerIDs(machines ...int) (ids []int32) {
+	for _, i := range machines {
+		ids = append(ids, int32(i+1))
+	}
+	return ids
+}
+
+// administer runs requests that change the metadata, once the operator allows that.
+func (l *load) administer(f func(ctx context.Context)) {
+	l.adminLock <- struct{}{}
+	defer func() { <-l.adminLock }()
+	l.within(f)
+}
+
+// await retries f until it succeeds, and reports whether it did. If not, its last error is an anomaly.
+func (l *load) await(anomaly string, f func() error) bool {
+	l.t.Helper()
+	for deadline := time.Now().Add(calm); ; time.Sleep(500 * time.Millisecond) {
+		err := f()
+		if err == nil {
+			return true
+		}
+		if time.Now().After(deadline) {
+			l.t.Errorf("%s: after %v: %v", anomaly, calm, err)
+			return false
+		}
+	}
+}
+
+// metadata returns what one broker knows of the cluster.
+func (l *load) metadata(c *kgo.Client, machine int) (m *kmsg.MetadataResponse, err error) {
+	l.within(func(ctx context.Context) {
+		m, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.SeedBrokers()[machine])
+	})
+	return m, err
+}
+
+// partition returns what one broker knows of a partition.
+func (l *load) partition(c *kgo.Client, machine int, topic string, index int32) (p kmsg.MetadataResponseTopicPartition, err error) {
+	m, err := l.metadata(c, machine)
+	if err != nil {
+		return p, err
+	}
+	for _, t := range m.Topics {
+		if *t.Topic == topic {
+			return t.Partitions[index], nil
+		}
+	}
+	return p, fmt.Errorf("broker %d does not know the topic %s", machine+1, topic)
+}
+
+// awaitInSync waits until every broker says that all are in service and all replicas in sync. They have to say it twice, because a
+// change of an ISR may be under way from before.
+func (l *load) awaitInSync() bool {
+	l.t.Helper()
+	c := l.client(l.dialer(true))
+	defer c.Close()
+	check := func() error { return errors.Join(l.inSync(c, 0), l.inSync(c, 1), l.inSync(c, 2)) }
+	return l.await("not-in-sync", func() error {
+		if err := check(); err != nil {
+			return err
+		}
+		time.Sleep(500 * time.Millisecond)
+		return check()
+	})
+}
+
+// inSync returns what one broker knows to be missing.
+func (l *load) inSync(c *kgo.Client, machine int) error {
+	select {
+	case <-l.w.nodes[machine].life.node.Ready():
+	default:
+		return fmt.Errorf("broker %d is not ready", machine+1)
+	}
+	m, err := l.metadata(c, machine)
+	if err != nil {
+		return fmt.Errorf("broker %d: %w", machine+1, err)
+	}
+	for i, node := range l.w.nodes {
+		isNode := func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == int32(i+1) && b.Host == node.host() }
+		if !slices.ContainsFunc(m.Brokers, isNode) {
+			return fmt.Errorf("broker %d knows the brokers %v, and not %d at %s", machine+1, m.Brokers, i+1, node.host())
+		}
+	}
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
+				return fmt.Errorf("broker %d says that %s-%d has the leader %d, the replicas %v and the ISR %v",
+					machine+1, *t.Topic, p.Partition, p.Leader, p.Replicas, p.ISR)
+			}
+		}
+	}
+	return nil
+}
+
+// reassign asks for other replicas of a partition.
+func (l *load) reassign(c *kgo.Client, topic string, partition int32, replicas []int32) (err error) {
+	l.within(func(ctx context.Context) {
+		var to kadm.AlterPartitionAssignmentsReq
+		to.Assign(topic, partition, replicas)
+		var done kadm.AlterPartitionAssignmentsResponses
+		done, err = kadm.NewClient(c).AlterPartitionAssignments(ctx, to)
+		err = errors.Join(err, done.Error())
+	})
+	return err
+}
+
+// lead makes the first of some replicas the leader of a partition. It returns an error while that one is not in sync.
+func (l *load) lead(c *kgo.Client, topic string, partition int32, replicas []int32) (err error) {
+	if err := l.reassign(c, topic, partition, replicas); err != nil {
+		return err
+	}
+	l.within(func(ctx context.Context) {
+		var done kadm.ElectLeadersResults
+		done, err = kadm.NewClient(c).ElectLeaders(ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {partition: {}}})
+		if refused := done[topic][partition].Err; !errors.Is(refused, kerr.ElectionNotNeeded) {
+			err = errors.Join(err, refused)
+		}
+	})
+	return err
+}
+
+// assign puts a partition on some machines, of which the first leads, and reports whether all replicas are in sync after that.
+func (l *load) assign(topic string, partition int32, machines ...int) bool {
+	l.t.Helper()
+	c := l.client()
+	defer c.Close()
+	return l.awaitInSync() && l.await("not-reassigned", func() error { return l.lead(c, topic, partition, brokerIDs(machines...)) }) &&
+		l.awaitInSync()
+}

@@ -1,0 +1,71 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/history"
+)
+
+// update sends transactions to the compacted and the purged topic, one after the other. They are open most of the time, so that a
+// broker which leaves misses their markers. Keys and transactional ids go out of use, because a later record of the key or a later
+// marker of the producer would hide what a replica has missed.
+func (l *load) update() {
+	rng := rand.New(rand.NewPCG(l.w.seed, 105))
+	var c *kgo.Client
+	id := 0
+	for txn := 0; l.senders.ctx.Err() == nil; txn++ {
+		if c == nil {
+			c = l.transactor(fmt.Sprint("updater-", id))
+		}
+		var updates []history.Update
+		var records []*kgo.Record
+		for partition := range int32(3) {
+			value := fmt.Appendf(nil, "transaction %d", txn)
+			set, deleted := fmt.Sprint(partition, "/", txn+rng.IntN(2)), fmt.Sprint(partition, "/", txn-2-rng.IntN(8))
+			updates = append(updates, history.Update{Key: set, Value: string(value)}, history.Update{Key: deleted})
+			records = append(records,
+				&kgo.Record{Topic: compactedTopic, Partition: partition, Key: []byte(set), Value: value},
+				&kgo.Record{Topic: compactedTopic, Partition: partition, Key: []byte(deleted)},
+				&kgo.Record{Topic: purgedTopic, Partition: partition, Value: value})
+		}
+		outcome, err := l.longTransaction(c, records, time.Duration(rng.IntN(1000))*time.Millisecond, rng.IntN(3) > 0)
+		for _, u := range updates {
+			u.Outcome = outcome
+			l.updates = append(l.updates, u)
+		}
+		if retire := rng.IntN(2) == 0; retire || err != nil {
+			c.Close()
+			c = nil
+			if err == nil { // after an error the next producer has the same id, and so ends the transaction
+				id++
+			}
+		}
+	}
+	if c != nil {
+		c.Close()
+	}
+}
+
+// longTransaction sends records, and ends their transaction after a while.
+func (l *load) longTransaction(c *kgo.Client, records []*kgo.Record, open time.Duration, commit bool) (history.Outcome, error) {
+	ctx, cancel := context.WithTimeout(l.ctx, txnPatience+open)
+	defer cancel()
+	if err := c.BeginTransaction(); err != nil {
+		return history.Refused, err
+	}
+	err := c.ProduceSync(ctx, records...).FirstErr()
+	time.Sleep(open)
+	if err != nil || !commit {
+		return history.Refused, errors.Join(err, c.EndTransaction(ctx, kgo.TryAbort))
+	}
+	if err := c.EndTransaction(ctx, kgo.TryCommit); err != nil {
+		return history.Unknown, err
+	}
+	return history.Done, nil
+}

@@ -1,0 +1,181 @@
+package broker_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/broker/internal/commitlog/layout"
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
+	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// damageSegment flips a bit in an older segment of a leader, or removes the segment. Then a reader or a new replica meets the damage,
+// and the broker has to repair it.
+func (o operator) damageSegment() {
+	order, partition := o.rng.Perm(3), o.rng.Int32N(3)
+	byReader, lose, restart := o.coin(), o.rng.IntN(3) == 0, o.coin()
+	replicas := order
+	if !byReader {
+		replicas = order[:2]
+	}
+	m, dir := o.nodes[order[0]], fmt.Sprintf("/data/%s-%d", source, partition)
+	var bases []int64
+	if !o.load.assign(source, partition, replicas...) || !o.load.await("stuck", func() error {
+		if bases = segmentBases(m.disk, dir); len(bases) < 4 {
+			return fmt.Errorf("%s has only the segments %v", dir, bases)
+		}
+		return nil
+	}) {
+		return
+	}
+	k := 1 + int(o.rng.Uint32())%(len(bases)-3)
+	if lose || restart {
+		o.stop(order[0])
+	}
+	m.damaged = append(m.damaged, path.Base(dir))
+	if err := o.damage(m, dir, bases[k], lose); err != nil {
+		o.t.Error(err)
+	}
+	o.heal()
+	c := o.load.client()
+	defer c.Close()
+	o.load.await("damage-stays", func() error {
+		err := verifyLog(m.disk, dir, bases[k+1])
+		if err == nil {
+			return nil
+		}
+		// Both may fail, as they meet the damage.
+		if byReader && o.load.lead(c, source, partition, brokerIDs(order...)) == nil {
+			_, _ = o.load.fetchReplica(c, int32(order[0]+1), source, partition)
+		} else if !byReader && o.load.lead(c, source, partition, brokerIDs(replicas...)) == nil {
+			_ = o.load.reassign(c, source, partition, brokerIDs(order...))
+			time.Sleep(5 * time.Second)
+		}
+		return fmt.Errorf("broker %d, met by a reader: %t: %w", order[0]+1, byReader, err)
+	})
+}
+
+// damage removes a segment, with or without its indexes, or flips a bit of it.
+func (o operator) damage(m *machine, dir string, base int64, lose bool) error {
+	file := path.Join(dir, segment.Name(base, segment.LogSuffix))
+	indexes, at, bit := o.coin(), int(o.rng.Uint32()), o.rng.IntN(8)
+	if lose {
+		o.note("%s loses %s, with its indexes: %t", m.host(), file, indexes)
+		for _, suffix := range []string{segment.IndexSuffix, segment.TimeSuffix, segment.TxnSuffix} {
+			if indexes {
+				_ = m.disk.Remove(path.Join(dir, segment.Name(base, suffix))) // not every segment has each
+			}
+		}
+		return errors.Join(m.disk.Remove(file), m.disk.SyncDir(dir))
+	}
+	data, err := env.ReadFile(m.disk, file)
+	if err != nil {
+		return err
+	}
+	at %= len(data)
+	inBatch := at
+	for rest := data; inBatch >= record.Batch(rest).Length(); rest = rest[record.Batch(rest).Length():] {
+		inBatch -= record.Batch(rest).Length()
+	}
+	if inBatch >= 12 && inBatch < 16 { // the leader epoch: no checksum covers it, and no other field contradicts it
+		at, inBatch = at+5, inBatch+5
+	}
+	o.note("%s has bit %d flipped at position %d of %s, byte %d of a batch", m.host(), bit, at, file, inBatch)
+	f, err := m.disk.OpenFile(file, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt([]byte{data[at] ^ 1<<bit}, int64(at))
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// fileNames lists a directory; one that does not exist is empty.
+func fileNames(disk *env.MemFS, dir string) (names []string) {
+	entries, _ := disk.ReadDir(dir)
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names
+}
+
+func segmentBases(disk *env.MemFS, dir string) (bases []int64) {
+	for _, name := range fileNames(disk, dir) {
+		if base, suffix, ok := segment.ParseName(name); ok && suffix == segment.LogSuffix {
+			bases = append(bases, base)
+		}
+	}
+	return bases
+}
+
+// verifyLog returns an error unless the files of a log have every offset below end in an intact batch.
+func verifyLog(disk *env.MemFS, dir string, end int64) error {
+	var next int64
+	for _, base := range segmentBases(disk, dir) {
+		data, err := env.ReadFile(disk, path.Join(dir, segment.Name(base, segment.LogSuffix)))
+		for err == nil && len(data) > 0 && next < end {
+			var b record.Batch
+			if b, data, err = record.Split(data); err != nil {
+				break
+			}
+			if b.BaseOffset() != next {
+				return fmt.Errorf("%s has offset %d in place of %d", dir, b.BaseOffset(), next)
+			}
+			err, next = b.Intact(), b.NextOffset()
+		}
+		if err != nil {
+			return fmt.Errorf("segment %d of %s: %w", base, dir, err)
+		}
+	}
+	if next < end {
+		return fmt.Errorf("%s ends at offset %d", dir, next)
+	}
+	return nil
+}
+
+// checkSetAside looks for what a broker has saved aside in place of deleting it. That is its last defence against a loss, which it
+// needs only in a log that the operator has damaged.
+func (w *world) checkSetAside(i int) {
+	w.t.Helper()
+	m := w.nodes[i]
+	for _, dir := range fileNames(m.disk, "/data") {
+		if slices.ContainsFunc(m.damaged, func(damaged string) bool { return strings.HasPrefix(dir, damaged) }) {
+			continue
+		}
+		for _, name := range append(fileNames(m.disk, "/data/"+dir), "") {
+			if strings.HasSuffix(path.Join(dir, name), layout.StraySuffix) {
+				w.t.Errorf("set-aside: broker %d has %s", i+1, path.Join(dir, name))
+			}
+		}
+	}
+}
+
+// checkDirectories finds directories of partitions that were deleted, or have moved to other brokers.
+func (l *load) checkDirectories() {
+	l.t.Helper()
+	c := l.client()
+	defer c.Close()
+	for i := range l.w.nodes {
+		l.w.checkSetAside(i)
+	}
+	l.await("leftover-directory", func() (err error) {
+		for i, m := range l.w.nodes {
+			for _, dir := range fileNames(m.disk, "/data") {
+				tp, isLog := layout.ParseTP(dir)
+				if strings.HasSuffix(dir, layout.DeleteSuffix) {
+					err = errors.Join(err, fmt.Errorf("broker %d has %s", i+1, dir))
+				} else if isLog && tp.Topic != "__cluster_metadata" {
+					if p, _ := l.partition(c, i, tp.Topic, tp.Partition); !slices.Contains(p.Replicas, int32(i+1)) {
+						err = errors.Join(err, fmt.Errorf("broker %d has %s, whose replicas are %v", i+1, dir, p.Replicas))
+					}
+				}
+			}
+		}
+		return err
+	})
+}

@@ -1,0 +1,195 @@
+package broker_test
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstream/weir/internal/env"
+)
+
+// operator does to a cluster what people do to theirs. It does only what the cluster promises to survive, such as the loss of one
+// copy while the others are in sync. So every anomaly is a fault of the product.
+type operator struct {
+	*world
+	load *load
+}
+
+// operations returns all that an operator does, in an order of the seed's.
+func (o operator) operations() []func() {
+	all := []func(){
+		o.restartAll, o.restartAll, o.keepAway, o.keepAway,
+		o.exclusive(o.emptyDirectory), o.exclusive(o.restoreBackup), o.exclusive(o.damageSegment),
+		o.exclusive(o.changeAddresses), o.exclusive(o.moveToAbsentBroker),
+	}
+	o.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
+}
+
+// exclusive returns an operation that begins and ends with all replicas in sync. No client changes the metadata meanwhile.
+func (o operator) exclusive(operation func()) func() {
+	return func() {
+		o.heal()
+		o.load.adminLock <- struct{}{}
+		defer func() { <-o.load.adminLock }()
+		if o.load.awaitInSync() {
+			operation()
+			o.heal()
+			o.load.awaitInSync()
+		}
+	}
+}
+
+// pause sleeps for a random time below a limit.
+func (w *world) pause(limit time.Duration) { time.Sleep(time.Duration(w.rng.Int64N(int64(limit)))) }
+
+// shutDown ends brokers at the same moment, by a clean stop or by a power cut.
+func (o operator) shutDown(clean bool, brokers ...int) {
+	if !clean {
+		o.crash(brokers...)
+		return
+	}
+	var all sync.WaitGroup
+	for _, i := range brokers {
+		all.Go(func() { o.stop(i) })
+	}
+	all.Wait()
+}
+
+func (o operator) coin() bool { return o.rng.IntN(2) == 0 }
+
+// restartAll restarts all brokers soon after a topic was deleted and created again. Their disks are slow at first, so that a new
+// raft leader takes a while to apply its log.
+func (o operator) restartAll() {
+	o.heal()
+	o.load.recreateNow()
+	clean := o.coin()
+	o.note("all brokers restart, clean: %t", clean)
+	o.shutDown(clean, 0, 1, 2)
+	for _, i := range o.rng.Perm(3) {
+		o.nodes[i].lag.Store(int64(time.Duration(1+o.rng.IntN(200)) * time.Millisecond))
+		o.start(i)
+		o.pause(300 * time.Millisecond)
+	}
+	time.Sleep(5 * time.Second)
+	o.heal()
+}
+
+// keepAway keeps a broker away while the others delete and compact what it has missed.
+func (o operator) keepAway() {
+	o.heal()
+	if !o.load.awaitInSync() {
+		return
+	}
+	i := o.rng.IntN(3)
+	o.note("broker %d is away for longer than the retention", i+1)
+	if o.rng.IntN(3) == 0 {
+		o.isolate(i)
+	} else {
+		o.shutDown(o.coin(), i)
+	}
+	time.Sleep(3*time.Second + 3*shortRetention) // it takes three seconds to fence a broker
+	o.pause(2 * shortRetention)
+	o.heal()
+}
+
+// replaceDisk gives a broker another disk. Sometimes the others lose their power with it. They do not stop cleanly, because that
+// could leave this broker as the last one in the ISR.
+func (o operator) replaceDisk(i int, disk *env.MemFS) {
+	if o.coin() {
+		o.note("all brokers lose their power")
+		o.shutDown(false, 0, 1, 2)
+	} else {
+		o.shutDown(o.coin(), i)
+	}
+	o.checkSetAside(i)
+	o.nodes[i].disk = disk
+	o.pause(4 * time.Second)
+	for _, k := range o.rng.Perm(3) {
+		o.mend(k)
+	}
+}
+
+// emptyDirectory starts a broker by its usual command on an empty disk. In a cluster that was formed by --join it is mostly the
+// first broker, whose command names no other.
+func (o operator) emptyDirectory() {
+	i := o.rng.IntN(3)
+	if o.joined && o.rng.IntN(4) > 0 {
+		i = 0
+	}
+	o.note("broker %d gets an empty directory", i+1)
+	if o.joined && i == 0 { // it is a cluster of its own until the others call, and joins them only if no client has written to it
+		o.nodes[i].hidden.Store(true)
+		defer o.nodes[i].hidden.Store(false)
+	}
+	o.replaceDisk(i, env.NewMemFS())
+	o.load.awaitInSync()
+}
+
+// restoreBackup replaces the directory of a broker by a copy from one of its earlier runs.
+func (o operator) restoreBackup() {
+	i := o.rng.IntN(3)
+	m := o.nodes[i]
+	if m.backup == nil || o.coin() {
+		o.shutDown(o.coin(), i)
+		m.backUp()
+		o.start(i)
+	}
+	if o.load.assign(source, 0, i, (i+1)%3, (i+2)%3) { // a leader that has lost records does the most harm
+		o.note("broker %d is restored from a backup", i+1)
+		o.replaceDisk(i, m.backup)
+		m.backup = nil
+	}
+}
+
+// changeAddresses restarts brokers at other addresses. Their settings are brought up to date; those of running brokers are not.
+func (o operator) changeAddresses() {
+	order := o.rng.Perm(3)
+	moved := order[:1+o.rng.IntN(3)]
+	hosts := []string{o.newHost(), o.newHost(), o.newHost()}
+	switch {
+	case len(moved) == 2: // they swap
+		hosts = []string{o.nodes[moved[1]].host(), o.nodes[moved[0]].host()}
+	case len(moved) == 3 && o.coin(): // an old name leads to another broker
+		hosts[0] = o.nodes[moved[1]].host()
+	}
+	o.shutDown(o.coin(), moved...)
+	for k, i := range moved {
+		o.note("broker %d moves from %s to %s", i+1, o.nodes[i].host(), hosts[k])
+		o.nodes[i].address.Store(&hosts[k])
+	}
+	o.pause(4 * time.Second)
+}
+
+func (w *world) newHost() string {
+	w.hosts++
+	return fmt.Sprint("host", w.hosts)
+}
+
+// moveToAbsentBroker reassigns a partition to two of its replicas, of which one is down. The third must keep its copy.
+func (o operator) moveToAbsentBroker() {
+	order, partition := o.rng.Perm(3), o.rng.Int32N(3)
+	stays, leaves, absent := order[0], order[1], order[2]
+	if !o.load.assign(source, partition, order...) {
+		return
+	}
+	o.note("%s-%d moves to brokers %d and %d, which is down", source, partition, stays+1, absent+1)
+	o.shutDown(o.coin(), absent)
+	c := o.load.client()
+	defer c.Close()
+	fenced := o.load.await("not-fenced", func() error {
+		p, err := o.load.partition(c, stays, source, partition)
+		if err == nil && slices.Contains(p.ISR, int32(absent+1)) {
+			err = fmt.Errorf("the ISR is %v", p.ISR)
+		}
+		return err
+	})
+	if !fenced || !o.load.await("not-reassigned", func() error { return o.load.reassign(c, source, partition, brokerIDs(stays, absent)) }) {
+		return
+	}
+	time.Sleep(time.Second)
+	if p, err := o.load.partition(c, stays, source, partition); err == nil && !slices.Contains(p.Replicas, int32(leaves+1)) {
+		o.t.Errorf("too-few-copies: a reassignment has left %s-%d with the ISR %v", source, partition, p.ISR)
+	}
+}
