@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -184,6 +185,30 @@ func TestBrokersComeBackAtOtherAddresses(t *testing.T) {
 					n.isReady(t)
 				}
 				isWhole(t, network, c.machines[0])
+			})
+		})
+	}
+}
+
+// TestADiskIsReplacedAfterAddressesWereSwapped: the cluster calls the first broker at its address, and gives the others their ids by it.
+func TestADiskIsReplacedAfterAddressesWereSwapped(t *testing.T) {
+	t.Parallel()
+	for emptied := range 3 {
+		t.Run(fmt.Sprint(emptied+1), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				network := env.NewMemNetwork()
+				disks, nodes := joinedThree(t, network)
+				machines, seeds := []string{"b", "c", "a"}, []string{"", "b", "b"}
+				for _, disk := range []*env.MemFS{nil, env.NewMemFS()} {
+					cutPower(disks, nodes)
+					disks[emptied] = cmp.Or(disk, disks[emptied])
+					for i := range nodes {
+						nodes[i] = joining(t, network, machines[i], seeds[i], disks[i])
+					}
+					time.Sleep(20 * time.Second) // until all are in sync and vote
+				}
+				isWhole(t, network, machines[emptied])
 			})
 		})
 	}

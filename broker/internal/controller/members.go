@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
@@ -33,8 +34,8 @@ func (c *Controller) tendVoters(r *running, image *metadata.Image) error {
 	now, voters := c.o.Env.Clock.Now(), 0
 	var ready []raft.Server
 	for _, s := range all {
-		if want := addressOf(r, image, s); want != s.Address {
-			return readdress(r, s, want)
+		if moved, to, ok := nextAddress(r, image, all, s); ok {
+			return readdress(r, moved, to)
 		}
 		if s.Suffrage == raft.Voter {
 			voters++
@@ -65,6 +66,26 @@ func addressOf(r *running, image *metadata.Image, s raft.Server) raft.ServerAddr
 		return raft.ServerAddress(b.Peer)
 	}
 	return s.Address
+}
+
+// nextAddress returns the change that brings a node to its present address, if one is due. Raft refuses two nodes at one address,
+// so a node that is still listed there gets a placeholder first, as when two have swapped. If both have registered that address,
+// it belongs to the one that did so last.
+func nextAddress(r *running, image *metadata.Image, all []raft.Server, s raft.Server) (moved raft.Server, to raft.ServerAddress, ok bool) {
+	want := addressOf(r, image, s)
+	at := slices.IndexFunc(all, func(other raft.Server) bool { return other.Address == want })
+	if at < 0 || want == s.Address {
+		return s, want, at < 0
+	}
+	epoch := func(s raft.Server) int64 {
+		if b, ok := image.Broker(raftnode.NodeOf(s.ID)); ok {
+			return b.Epoch
+		}
+		return math.MaxInt64 // it has just joined
+	}
+	holder := all[at]
+	stays := addressOf(r, image, holder) == want && epoch(holder) > epoch(s)
+	return holder, raft.ServerAddress("moved-" + holder.ID), !stays // without a port, so it is never dialed
 }
 
 // readdress changes the address of a node, and not whether it votes.
