@@ -75,9 +75,7 @@ func (l *load) end(c *crew, who string) {
 	case <-over:
 	case <-time.After(calm):
 		l.t.Errorf("stuck: clients %s do not end", who)
-		if *seedFlag > 0 {
-			_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1) // it shows what they wait for
-		}
+		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1) // it shows what they wait for, and the seed may not fail again
 		l.giveUp()
 		<-over
 	}

@@ -138,8 +138,8 @@ func verifyLog(disk *env.MemFS, dir string, end int64) error {
 	return nil
 }
 
-// checkSetAside looks for what a broker has saved aside in place of deleting it. That is its last defence against a loss, which it
-// needs only in a log that the operator has damaged.
+// checkSetAside looks for what a broker has saved aside in place of deleting it. That is its last defence against a loss. It needs
+// it only for segments that the operator has damaged or a power cut has torn, and never for a whole directory.
 func (w *world) checkSetAside(i int) {
 	w.t.Helper()
 	m := w.nodes[i]
@@ -147,9 +147,12 @@ func (w *world) checkSetAside(i int) {
 		if slices.ContainsFunc(m.damaged, func(damaged string) bool { return strings.HasPrefix(dir, damaged) }) {
 			continue
 		}
-		for _, name := range append(fileNames(m.disk, "/data/"+dir), "") {
-			if strings.HasSuffix(path.Join(dir, name), layout.StraySuffix) {
-				w.t.Errorf("set-aside: broker %d has %s", i+1, path.Join(dir, name))
+		if strings.HasSuffix(dir, layout.StraySuffix) {
+			w.t.Errorf("set-aside: broker %d has %s", i+1, dir)
+		}
+		for _, name := range fileNames(m.disk, "/data/"+dir) {
+			if strings.HasSuffix(name, layout.StraySuffix) && !m.crashed {
+				w.t.Errorf("set-aside: broker %d has %s/%s", i+1, dir, name)
 			}
 		}
 	}

@@ -23,6 +23,7 @@ type machine struct {
 	disk    *env.MemFS
 	backup  *env.MemFS // a copy of the disk from an earlier run, or nil
 	damaged []string   // the partition directories in which the operator has damaged a segment
+	crashed bool       // it has lost its power at some time
 	full    atomic.Bool
 	lag     atomic.Int64 // how long the disk takes for a sync, in nanoseconds
 	jump    atomic.Int64
@@ -191,7 +192,7 @@ func (w *world) crash(brokers ...int) {
 		m.disk, _ = m.disk.Crash(somePolicy(w.rng), w.rng.Uint64())
 		close(m.power.gone)
 		m.life.end()
-		ending, m.life = append(ending, m.life), nil
+		ending, m.life, m.crashed = append(ending, m.life), nil, true
 	}
 	for _, life := range ending {
 		<-life.done // its disk fails, so there is an error

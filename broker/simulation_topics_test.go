@@ -117,8 +117,11 @@ func (l *load) deleteByID(c *kgo.Client, id kadm.TopicID) (err error) {
 func (l *load) briefly(f func(ctx context.Context, c *kgo.Client), opts ...kgo.Opt) {
 	l.within(func(ctx context.Context) {
 		c := l.client(append(opts, kgo.WithContext(ctx))...)
-		defer c.Close()
+		stop := context.AfterFunc(ctx, c.Close) // see transactor
 		f(ctx, c)
+		if stop() {
+			c.Close()
+		}
 	})
 }
 
