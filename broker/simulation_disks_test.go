@@ -139,7 +139,8 @@ func verifyLog(disk *env.MemFS, dir string, end int64) error {
 }
 
 // checkSetAside looks for what a broker has saved aside in place of deleting it. That is its last defence against a loss. It needs
-// it only for segments that the operator has damaged or a power cut has torn, and never for a whole directory.
+// it only for segments that the operator has damaged or a power cut has torn, and for the directory of such segments once their
+// partition has moved.
 func (w *world) checkSetAside(i int) {
 	w.t.Helper()
 	m := w.nodes[i]
@@ -147,13 +148,10 @@ func (w *world) checkSetAside(i int) {
 		if slices.ContainsFunc(m.damaged, func(damaged string) bool { return strings.HasPrefix(dir, damaged) }) {
 			continue
 		}
-		if strings.HasSuffix(dir, layout.StraySuffix) {
-			w.t.Errorf("set-aside: broker %d has %s", i+1, dir)
-		}
-		for _, name := range fileNames(m.disk, "/data/"+dir) {
-			if strings.HasSuffix(name, layout.StraySuffix) && !m.crashed {
-				w.t.Errorf("set-aside: broker %d has %s/%s", i+1, dir, name)
-			}
+		files := fileNames(m.disk, "/data/"+dir)
+		saved := slices.DeleteFunc(files, func(name string) bool { return !strings.HasSuffix(name, layout.StraySuffix) })
+		if len(saved) > 0 && !m.crashed || len(saved) == 0 && strings.HasSuffix(dir, layout.StraySuffix) {
+			w.t.Errorf("set-aside: broker %d has %s %v", i+1, dir, saved)
 		}
 	}
 }
