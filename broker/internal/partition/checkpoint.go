@@ -32,6 +32,15 @@ func (p *Partition) Checkpoint(epoch int32, end int64) (Checkpoint, error) {
 	if err != nil {
 		return Checkpoint{}, fmt.Errorf("read the producer state for a follower: %w", err)
 	}
+	if offset < p.log.PurgedOffset() {
+		// Compaction may have removed the marker of a transaction that was open there, and the follower would wait for it for
+		// ever. It has no need of one that has ended: if batches of it are left, the first of them begins it again.
+		open := map[int64]int64{}
+		for _, i := range p.Producers() {
+			open[i.ID] = i.TxnFirst
+		}
+		state.ForgetTransactions(func(id, first int64) bool { now, known := open[id]; return !known || now != first })
+	}
 	return Checkpoint{Offset: offset, Producers: state.Snapshot(), Deleted: p.log.DeletedOffset()}, p.fence(epoch)
 }
 
@@ -44,7 +53,7 @@ func (p *Partition) NeedsCheckpoint(epoch int32, batches []byte, start int64) bo
 	if _, gap := p.log.Gap(); gap {
 		return false // Copy truncates it first
 	}
-	if p.stateless.Load() || p.skips(batches, start) {
+	if p.stateless.Load() || p.skips(batches, start) || p.unmarked.Load() && start == p.log.EndOffset() && start > 0 {
 		return true
 	}
 	if start != p.log.EndOffset() || start <= p.hw.Load() {
@@ -90,6 +99,7 @@ func (p *Partition) BeginAt(epoch int32, c Checkpoint) error {
 	})
 	if err == nil {
 		p.stateless.Store(false)
+		p.unmarked.Store(false)
 	}
 	return err
 }

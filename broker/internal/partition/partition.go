@@ -43,6 +43,8 @@ type Options struct {
 	MaxLag time.Duration
 	// Sure tells whether nobody can have made another broker the leader unheard; nil is always.
 	Sure func() bool
+	// Crashed says that the broker did not stop cleanly, so that the checkpoint of the high watermark may be old.
+	Crashed bool
 }
 
 // Config is what the topic's configuration says about a partition.
@@ -121,6 +123,7 @@ type Partition struct {
 	producers *producer.State
 	replicas  replica.Set // of the present epoch, while this broker leads
 	standing  Standing
+	recovered int64                    // the log end after a crash, until a leader has agreed with it; else 0
 	verifying map[author]*Verification // nil until the first
 	queue     queue
 	settling  bool  // somebody answers the waiters that are due
@@ -132,6 +135,7 @@ type Partition struct {
 	failed    error       // why what is written may never be durable
 	silent    atomic.Bool // some follower has told nothing yet
 	stateless atomic.Bool // the log was emptied, and the producers with it; see NeedsCheckpoint
+	unmarked  atomic.Bool // the leader has removed markers beyond the end of this log
 	moved     *MovedError // who leads, nil unless somebody is followed
 
 	watch  watchers
@@ -165,6 +169,9 @@ func New(o Options) *Partition {
 	p.lso.Store(p.stable(hw))
 	p.failed = p.indexAborted()
 	p.stateless.Store(o.Log.Short() && p.emptied())
+	if o.Crashed {
+		p.recovered = o.Log.EndOffset()
+	}
 	p.role.Store(packRole(0, false))
 	o.Log.OnSync(p.synced)
 	o.Log.SetKeeper(p)
@@ -210,7 +217,7 @@ func (p *Partition) Lead(state metadata.Partition) {
 		p.limitPurged()
 		p.replicas = replica.Lead(p.nodeID, state, p.progress(), p.hw.Load(), p.rules(), now)
 		p.role.Store(packRole(state.LeaderEpoch, true))
-		p.moved = nil
+		p.moved, p.recovered = nil, 0
 		p.stateless.Store(false) // followers take their producers from this replica now
 	}
 	p.silent.Store(p.replicas.Silent(-1))

@@ -43,6 +43,7 @@ func (p *Partition) InheritPurged(offset int64) error {
 	if offset <= max(p.log.PurgedOffset(), p.log.EndOffset()) {
 		return nil
 	}
+	p.unmarked.Store(true)
 	return p.log.SetPurgedOffset(offset)
 }
 

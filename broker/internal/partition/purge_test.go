@@ -295,3 +295,40 @@ func TestAFollowerWithoutCommittedRecordsLeavesTheISRFirst(t *testing.T) {
 		t.Error("out of the ISR:", err)
 	}
 }
+
+// TestAFollowerGetsNoTransactionWhoseMarkerIsPurged: its records are in a deleted segment, and its marker in the first one
+// that stays, where compaction removes it.
+func TestAFollowerGetsNoTransactionWhoseMarkerIsPurged(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"new replica", "follower ends at the log start"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCompacting(t)
+				a, b := c.rigs[0], c.rigs[1]
+				a.log.SetConfig(commitlog.Config{SegmentBytes: 200, Compact: true, DeleteRetentionMs: 1000})
+				a.append(keyed("k", make([]byte, 100), record.Options{Producer: &record.Producer{ID: 5}, Transactional: true}))
+				a.sync()
+				if name != "new replica" {
+					follow(t, a, b, 1, c.epoch)
+				}
+				a.end(marker(0, record.Commit)) // offset 1, in a new segment
+				time.Sleep(2 * maxLag)
+				a.purge(1)
+				if err := a.dir.Retain(); err != nil {
+					t.Fatal(err)
+				}
+				c.compact()
+				c.compact()
+				if err := b.p.InheritPurged(a.p.PurgedOffset()); err != nil || a.p.PurgedOffset() != 2 {
+					t.Fatal(a.p.PurgedOffset(), err)
+				}
+				follow(t, a, b, 1, c.epoch)
+				b.p.Lead(metadata.Partition{Leader: 1, LeaderEpoch: 20, Replicas: []int32{1}, ISR: []int32{1}})
+				b.sync()
+				if s := b.p.Status(); s.LastStable != s.End {
+					t.Errorf("the follower leads with %+v, producers %+v", s, b.p.Producers())
+				}
+			})
+		})
+	}
+}

@@ -143,10 +143,19 @@ func TestNothingIsTruncatedThatCannotBeSaved(t *testing.T) {
 	}
 }
 
+// TestABatchAcrossTheEndOfALogShowsThatTheLogsDiffer, unless the leader's log starts within it.
+func TestABatchAcrossTheEndOfALogShowsThatTheLogsDiffer(t *testing.T) {
+	t.Parallel()
+	r := thousand(t, 1000)
+	if err := r.p.Copy(5, stamped(batch(20), 990, 3), 1010, 0); err != nil || r.p.EndOffset() != 990 || len(r.saved()) != 10 {
+		t.Errorf("%v; the log ends at %d, saved are %v", err, r.p.EndOffset(), r.saved())
+	}
+}
+
 func TestABatchThatIsFetchedAgainIsNotSaved(t *testing.T) {
 	t.Parallel()
 	r := thousand(t, 1000)
-	if err := r.p.Copy(5, stamped(batch(10), 990, 3), 1000, 0); err != nil || r.p.EndOffset() != 990 || len(r.saved()) > 0 {
+	if err := r.p.Copy(5, stamped(batch(10), 990, 3), 1000, 1000); err != nil || r.p.EndOffset() != 990 || len(r.saved()) > 0 {
 		t.Errorf("%v; the log ends at %d, saved are %v", err, r.p.EndOffset(), r.saved())
 	}
 }

@@ -268,6 +268,17 @@ func (s *State) begin(t txn) {
 	s.open = slices.Insert(s.open, at, t)
 }
 
+// ForgetTransactions forgets the open transactions of which ended reports so, by their producers and first offsets.
+func (s *State) ForgetTransactions(ended func(producerID, first int64) bool) {
+	s.open = slices.DeleteFunc(s.open, func(t txn) bool {
+		if !ended(t.producerID, t.first) {
+			return false
+		}
+		s.producers[t.producerID].txnFirst = none
+		return true
+	})
+}
+
 func (s *State) replayMarker(b record.Batch) {
 	c, err := b.Control()
 	if err != nil || !c.IsEndTxn() {

@@ -362,23 +362,19 @@ func (f *fetcher) take(ctx context.Context, part *peer.CopyPart, records []byte)
 		err = c.partition.CopyAgain(c.epoch)
 	case part.Parted:
 		err = c.partition.Cut(c.epoch, part.At)
-	case c.partition.NeedsCheckpoint(c.epoch, records, part.LogStart) && f.o.Level(f.leader) >= peer.KnowsCheckpoint:
-		f.begin(ctx, c)
-		return
 	default:
-		err = c.copy(part, records)
+		if err = c.partition.InheritPurged(part.Purged); err != nil {
+			break
+		}
+		if c.partition.NeedsCheckpoint(c.epoch, records, part.LogStart) && f.o.Level(f.leader) >= peer.KnowsCheckpoint {
+			f.begin(ctx, c)
+			return
+		}
+		err = c.partition.Copy(c.epoch, records, part.HighWatermark, part.LogStart)
 	}
 	if err != nil || part.Parted || part.Records >= 0 {
 		f.again(c, err)
 	}
-}
-
-// copy appends what the leader has sent.
-func (c *follower) copy(part *peer.CopyPart, records []byte) error {
-	if err := c.partition.InheritPurged(part.Purged); err != nil {
-		return err
-	}
-	return c.partition.Copy(c.epoch, records, part.HighWatermark, part.LogStart)
 }
 
 // again has the records behind a log asked for once more: at once, or a while after a failure.
