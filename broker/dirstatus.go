@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/internal/dirstatus"
 	"github.com/weirstream/weir/internal/env"
@@ -93,7 +94,9 @@ func (s *dirScan) scan(ctx context.Context, dir string, unassigned map[string]bo
 	for _, e := range s.list(ctx, dir) {
 		path := filepath.Join(dir, e.Name())
 		_, partition := layout.ParseTP(e.Name())
+		_, suffix, ofSegment := segment.ParseName(e.Name())
 		switch {
+		case ofSegment && !e.IsDir() && !strings.HasPrefix(suffix, segment.LogSuffix): // an index holds no records
 		case strings.HasSuffix(e.Name(), layout.StraySuffix):
 			s.add(ctx, path, dirstatus.Stray)
 		case unassigned[e.Name()]:

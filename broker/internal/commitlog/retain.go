@@ -187,7 +187,7 @@ func (r Resting) SaveAndTruncateTo(offset int64) error {
 	}
 	return l.recut(offset, cutting{save: &stray.Saver{FS: l.dir.env.FS, Now: l.dir.now(), Saved: func(file string) error {
 		l.dir.logger.Error("records are truncated that may have been committed, and are saved in a file",
-			slog.String("file", file), slog.String("fix", "look at them with weir log dump, and delete the file when it is not needed"))
+			slog.String("file", file), slog.String("fix", "look at them with weir log dump, and archive the file on another disk"))
 		return l.syncAside(file)
 	}}})
 }

@@ -255,7 +255,7 @@ func (d *Dir) missLog(t layout.TP) (end int64) {
 	}
 	d.logger.Error("the folder of a partition is missing: it begins anew, without its records",
 		slog.String("folder", filepath.Join(d.path, t.String())), slog.Int64("had_records_up_to", end),
-		slog.String("fix", "to have them back, stop this node and put the folder in its place from a backup"))
+		slog.String("fix", "other replicas bring them back; without any, stop this node and put the folder in its place from a backup"))
 	return end
 }
 

@@ -186,7 +186,8 @@ func (l *Log) check(s *segment.Segment, pace func(bytes int) error) {
 	}
 	l.damaged.Store(s)
 	fix := "no other replica is in the ISR, so the log stays as it is: start a broker that has the partition, " +
-		"or stop this node and restore the file from a backup, or delete the records up to the end of the segment"
+		"or stop this node and restore the file from a backup, or from the -stray file of the same segment on another broker. " +
+		"Only if there is no copy, delete the records up to the end of the segment"
 	if l.Replicated.Load() {
 		fix = "this replica leaves the ISR and copies the records again; check the disk"
 	}

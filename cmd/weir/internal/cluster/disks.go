@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"strings"
 	"sync"
 	"time"
 
@@ -96,17 +94,12 @@ func (s *Status) disk(b *Broker, d *kmsg.DescribeLogDirsResponseDir) {
 
 // setAside hints at what a broker keeps and does not serve.
 func (s *Status) setAside(b *Broker) {
-	const segmentDigits = 20 // in the name of a segment file
 	for _, e := range b.SetAside {
 		what := fmt.Sprintf("broker %d has set aside %s (%d bytes)", b.Node, e.Path, e.Bytes)
 		if e.Kind == dirstatus.Unassigned {
 			what = fmt.Sprintf("broker %d keeps %s (%d bytes), which the metadata does not assign to it", b.Node, e.Path, e.Bytes)
 		}
-		read := "read it with weir log dump --records"
-		if segment, _, ok := strings.Cut(path.Base(e.Path), ".log."); ok && len(segment) == segmentDigits {
-			read += " from a copy named " + segment + ".log in another directory"
-		}
-		s.hint(what, "it may hold the only copy of acknowledged records: archive it on another disk, and "+read)
+		s.hint(what, "it may hold the only copy of acknowledged records: archive it on another disk, and read it with weir log dump --records")
 	}
 	if b.Omitted > 0 {
 		s.hint(fmt.Sprintf("broker %d has set aside %d more files or directories", b.Node, b.Omitted),
