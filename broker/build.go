@@ -255,8 +255,8 @@ func noneIsNegative(n int) int {
 }
 
 // run runs every part until ctx ends or one fails, then stops them in the reverse
-// order of their needs: connections first, the log directory last.
-func (p *parts) run(ctx context.Context) error {
+// order of their needs: connections first, the log directory last. With again the node is to be built and run once more.
+func (p *parts) run(ctx context.Context) (again bool, err error) {
 	live, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	ctx, release := p.untilHandedOver(ctx)
@@ -290,18 +290,29 @@ func (p *parts) run(ctx context.Context) error {
 			return rejoin
 		}
 	})
-	err := front.Wait()
+	err = front.Wait()
 	stop(nil)
 	err = errors.Join(err, back.Wait())
 	p.replicas.Close()
 	p.peers.Close()
-	if rejoin, ok := errors.AsType[*rejoinError](err); ok {
-		if failed := p.dropMetadata(rejoin.claim); failed != nil {
-			err = fmt.Errorf("prepare to join cluster %s: %w", rejoin.claim.Cluster, failed)
-		}
-	}
+	again, err = p.prepareRestart(err)
 	endDisk()
-	return errors.Join(err, <-diskDone)
+	return again, errors.Join(err, <-diskDone)
+}
+
+// prepareRestart reports whether the cause that has ended a run asks for another one, and prepares the directory for it.
+func (p *parts) prepareRestart(cause error) (again bool, err error) {
+	if rejoin, ok := errors.AsType[*rejoinError](cause); ok {
+		return true, named("prepare to join cluster "+rejoin.claim.Cluster, p.dropMetadata(rejoin.claim))
+	}
+	if fork, ok := errors.AsType[*controller.ForkError](cause); ok {
+		return true, named("set the metadata aside", p.setForkAside(fork))
+	}
+	if errors.Is(cause, raftstore.ErrRestart) {
+		p.node.logger.Info("the node restarts itself", slog.Any("cause", raftstore.ErrRestart))
+		return true, nil
+	}
+	return false, cause
 }
 
 // untilHandedOver returns a context that ends after ctx: when other brokers have taken over what this one leads.

@@ -50,39 +50,41 @@ func (p *parts) lastEpoch() (int64, error) {
 	return max(epoch, p.dir.CleanEpoch()), nil
 }
 
-// restored reports whether the directory is another one than the last registered run of this broker has left.
-func (p *parts) restored(image *metadata.Image) (bool, error) {
+// compareEpochs reports whether the directory may be another one than the last registered run of this broker has left, and
+// whether it certainly is an older copy. Only that lets another replica take over from the last one in an ISR. The epoch may
+// also be missing because a copy has left out hidden files, and that of a newcomer may be of a cluster that it had bootstrapped.
+func (p *parts) compareEpochs(image *metadata.Image, newcomer bool) (suspect, restored bool, err error) {
 	registered, ok := image.Broker(p.node.settings.nodeID)
 	if !ok || registered.Level < metadata.LevelRestored && p.dir.CleanEpoch() < 0 { // those versions write only the marker
-		return false, nil
+		return false, false, nil
 	}
 	epoch, err := p.lastEpoch()
-	if err != nil || epoch == registered.Epoch {
-		return false, err
+	if err != nil || epoch == registered.Epoch && !newcomer {
+		return false, false, err
 	}
-	if epoch >= 0 { // else it is a new disk, of which lost tells
+	if !newcomer {
 		p.node.logger.Warn("the data directory is not from this broker's last run, as after a restore from a backup: "+
 			"the broker leaves the ISRs and copies what it lacks", slog.Int64("directory_epoch", epoch), slog.Int64("registered_epoch", registered.Epoch))
 	}
-	return true, nil
+	return true, !newcomer && epoch >= 0 && epoch < registered.Epoch, nil
 }
 
 // lost tells what this node may lack of what its former runs had.
 func (p *parts) lost(newcomer bool) (metadata.Lost, error) {
 	image := p.controller.Image()
-	restored, err := p.restored(image)
+	suspect, restored, err := p.compareEpochs(image, newcomer)
 	if err != nil {
 		return metadata.Lost{}, fmt.Errorf("read the epoch of the last run: %w", err)
 	}
 	mode := p.configs.topicDefault(image, "weir.durability")
-	whole, ends := p.replicas.Lost(newcomer, restored)
+	whole, ends := p.replicas.Lost(newcomer, suspect)
 	if newcomer && len(whole) > 0 {
 		p.node.logger.Warn("this node has partitions and an empty data directory: it copies them from other brokers, and those without another replica begin anew",
 			slog.Int("partitions", len(whole)))
 	}
 	all := metadata.Lost{
 		Cache: !p.dir.StoppedCleanly(), Default: mode == "pagecache", Internal: p.node.settings.internal != 0,
-		Logs: whole, Ends: ends, Restored: restored,
+		Logs: whole, Ends: ends, Restored: restored, Ahead: p.replicas.Ahead(image),
 	}
 	return all.For(image, p.node.settings.nodeID), nil
 }

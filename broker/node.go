@@ -6,14 +6,12 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net"
 	"sync/atomic"
 
-	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -124,14 +122,9 @@ func (n *Node) Run(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("start node %d: %w", n.settings.nodeID, err)
 		}
-		err = p.run(ctx)
-		if _, rejoins := errors.AsType[*rejoinError](err); !rejoins && !errors.Is(err, raftstore.ErrRestart) {
+		if again, err := p.run(ctx); !again || err != nil || ctx.Err() != nil {
 			return err
 		}
-		if ctx.Err() != nil {
-			return p.dir.Err()
-		}
-		n.logger.Info("the node restarts itself", slog.Any("cause", err))
 		n.keepPorts(p.server.Addrs())
 	}
 }

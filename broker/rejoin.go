@@ -92,7 +92,7 @@ func (p *parts) mayBeMeant(claim controller.Claim) bool {
 // storesNothing reports whether the metadata of this node can be dropped without a loss. Directories of partitions are then
 // those of the caller's cluster, from before the metadata log was lost, or there are none.
 func (p *parts) storesNothing(claim controller.Claim) bool {
-	if !claim.Alone || p.controller.Image().TopicCount() > 0 {
+	if !claim.Alone || !p.controller.Image().Unused() {
 		return false
 	}
 	logs, err := p.dir.Logs()
@@ -137,11 +137,6 @@ func (p *parts) dropMetadata(claim controller.Claim) error {
 	if claim.Cluster != p.dir.ClusterID() {
 		stale = append(stale, layout.MetaFile)
 	}
-	for _, name := range stale {
-		if err := n.env.FS.Remove(filepath.Join(n.settings.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
 	n.logger.Warn("this node has stored nothing, and a cluster has a broker at its address: it joins as that broker",
 		slog.String("cluster", claim.Cluster), slog.String("caller", claim.Caller))
 	n.settings.clusterID = claim.Cluster
@@ -149,5 +144,5 @@ func (p *parts) dropMetadata(claim controller.Claim) error {
 	if claim.Node >= 0 {
 		n.settings.nodeID, n.settings.named = claim.Node, true
 	}
-	return n.env.FS.SyncDir(n.settings.dir)
+	return n.removeFiles(stale...)
 }

@@ -17,20 +17,25 @@ import (
 )
 
 // joining runs a broker on a machine as with --join, or without it where seed is "".
-func joining(t *testing.T, network *env.MemNetwork, machine, seed string, disk *env.MemFS) *running {
+func joining(t *testing.T, network *env.MemNetwork, machine, seed string, disk *env.MemFS, settings ...string) *running {
 	t.Helper()
-	if seed == "" {
-		return simulated(t, network, machine, disk, nil)
+	properties := map[string]string{}
+	for pair := range slices.Chunk(settings, 2) {
+		properties[pair[0]] = pair[1]
 	}
-	return simulated(t, network, machine, disk, map[string]string{"controller.quorum.bootstrap.servers": seed + ":9092"})
+	if seed != "" {
+		properties["controller.quorum.bootstrap.servers"] = seed + ":9092"
+	}
+	return simulated(t, network, machine, disk, properties)
 }
 
-// joinedThree is the cluster of docs/cluster.md on the machines a, b and c, with five records in the topic t.
-func joinedThree(t *testing.T, network *env.MemNetwork) (disks []*env.MemFS, nodes []*running) {
+// joinedThree is the cluster of docs/cluster.md on the machines a, b and c, with five records in the topic t. The brokers
+// get the given keys and values.
+func joinedThree(t *testing.T, network *env.MemNetwork, settings ...string) (disks []*env.MemFS, nodes []*running) {
 	t.Helper()
 	for i, seed := range []string{"", "a", "a"} {
 		disks = append(disks, env.NewMemFS())
-		nodes = append(nodes, joining(t, network, string(rune('a'+i)), seed, disks[i]))
+		nodes = append(nodes, joining(t, network, string(rune('a'+i)), seed, disks[i], settings...))
 		nodes[i].isReady(t)
 	}
 	time.Sleep(5 * time.Second) // until all three vote
@@ -138,6 +143,44 @@ func TestABackupOfTheTimeAloneTakesNoWrites(t *testing.T) {
 		first.stop()
 		joining(t, network, "a", "", backup).isReady(t)
 		time.Sleep(3 * time.Second)
+		refusesWrites(t, network, "t")
+	})
+}
+
+// TestTheControllerComesBackEmptyBeforeItIsMissed, with the same cluster.id: the others still send it their heartbeats, and
+// must not take its answers for their leader's.
+func TestTheControllerComesBackEmptyBeforeItIsMissed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := joinedThree(t, network, "controlled.shutdown.enable", "false")
+		about, err := kadm.NewClient(caller(t, network, "a:9092")).BrokerMetadata(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodes[0].stop()
+		simulated(t, network, "a", env.NewMemFS(), map[string]string{"cluster.id": about.Cluster})
+		isWhole(t, network, "b")
+		for i, disk := range disks[1:] {
+			if strays := namesIn(t, disk, "-stray"); len(strays) > 0 {
+				t.Errorf("broker %d has set aside %v", i+2, strays)
+			}
+		}
+	})
+}
+
+// TestAnObserverClaimsItsEmptiedVoter: with two brokers there is no leader that could.
+func TestAnObserverClaimsItsEmptiedVoter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		first := joining(t, network, "a", "", env.NewMemFS())
+		first.isReady(t)
+		joining(t, network, "b", "a", env.NewMemFS()).isReady(t)
+		first.stop()
+		joining(t, network, "a", "", env.NewMemFS()).isReady(t)
+		createOn(t, caller(t, network, "a:9092"), "t", []int32{1})
+		time.Sleep(5 * time.Second)
 		refusesWrites(t, network, "t")
 	})
 }

@@ -101,12 +101,6 @@ func namesIn(t *testing.T, disk *env.MemFS, text string) (names []string) {
 	return names
 }
 
-// copyOf is a backup of a disk.
-func copyOf(disk *env.MemFS) *env.MemFS {
-	backup, _ := disk.Crash(env.KeepAll, 1)
-	return backup
-}
-
 // startAll starts the voters on their disks, and waits for them.
 func startAll(t *testing.T, network *env.MemNetwork, disks []*env.MemFS) (nodes []*running) {
 	t.Helper()
@@ -133,76 +127,6 @@ func awaitISR(t *testing.T, client *kgo.Client, topic string, n int) {
 		}
 	}
 	t.Fatalf("%s does not get %d replicas in sync: %+v", topic, n, p)
-}
-
-// TestARestoredBrokerDoesNotRollTheOthersBack: the leader comes back with a copy from before its last start.
-func TestARestoredBrokerDoesNotRollTheOthersBack(t *testing.T) {
-	t.Parallel()
-	for name, end := range map[string]func(disks []*env.MemFS, nodes []*running){
-		"all lose their power": cutPower,
-		"it is the last to be shut down": func(_ []*env.MemFS, nodes []*running) {
-			nodes[2].stop()
-			nodes[1].stop()
-			nodes[0].stop()
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				network := env.NewMemNetwork()
-				disks, nodes := three(t, network)
-				client := clientOfAll(t, network)
-				createOn(t, client, "t", []int32{1, 2, 3})
-				produceSome(t, client, "t", 2)
-				backup := copyOf(disks[0])
-				nodes[0].stop()
-				nodes[0] = voter(t, network, 1, disks[0])
-				awaitISR(t, client, "t", 3)
-				produceSome(t, client, "t", 8)
-				end(disks, nodes)
-				disks[0] = backup
-				startAll(t, network, disks)
-				if at := produceSome(t, clientOfAll(t, network), "t", 1); at != 10 {
-					t.Errorf("the eleventh record has offset %d", at)
-				}
-				awaitISR(t, client, "t", 3)
-			})
-		})
-	}
-}
-
-// TestAClusterStartsFromOneBackup, made of all brokers at once or of one after the other.
-func TestAClusterStartsFromOneBackup(t *testing.T) {
-	t.Parallel()
-	for name, rolling := range map[string]bool{"at once": false, "one after the other": true} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				network := env.NewMemNetwork()
-				disks, nodes := three(t, network)
-				client := clientOfAll(t, network)
-				createOn(t, client, "t", []int32{1, 2, 3})
-				produceSome(t, client, "t", 5)
-				var backups []*env.MemFS
-				for i := range nodes {
-					if rolling {
-						nodes[i].stop()
-					}
-					backups = append(backups, copyOf(disks[i]))
-					if rolling {
-						nodes[i] = voter(t, network, i+1, disks[i])
-						awaitISR(t, client, "t", 3)
-					}
-				}
-				produceSome(t, client, "t", 5)
-				cutPower(disks, nodes)
-				startAll(t, network, backups)
-				client = clientOfAll(t, network)
-				if at := produceSome(t, client, "t", 1); at != 5 {
-					t.Errorf("the record after those of the backup has offset %d", at)
-				}
-				awaitISR(t, client, "t", 3)
-			})
-		})
-	}
 }
 
 // TestAReturningBrokerIsInServiceAtOnce, however long it was away, and whether its machine refused connections or was off.

@@ -213,6 +213,7 @@ type Found struct {
 	Partition int32
 	TopicID   [16]byte
 	HasID     bool // false when the directory does not tell its topic's id
+	Diverged  bool // see layout.DivergedFile
 }
 
 // Logs lists the partitions on disk, open or not, by the names of their directories.
@@ -231,7 +232,8 @@ func (d *Dir) Logs() ([]Found, error) {
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return nil, err
 		}
-		out = append(out, Found{Topic: t.Topic, Partition: t.Partition, TopicID: id, HasID: known && err == nil})
+		_, unmarked := d.env.FS.Stat(filepath.Join(d.path, e.Name(), layout.DivergedFile))
+		out = append(out, Found{Topic: t.Topic, Partition: t.Partition, TopicID: id, HasID: known && err == nil, Diverged: unmarked == nil})
 	}
 	return out, nil
 }

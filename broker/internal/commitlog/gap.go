@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 )
 
@@ -49,7 +50,11 @@ func (l *Log) forgetGaps(from int64) error {
 }
 
 func (l *Log) removeNote(gap int64) error {
-	if err := ignoreMissing(l.dir.env.FS.Remove(l.fileOf(gap, segment.GapSuffix))); err != nil {
+	err := ignoreMissing(l.dir.env.FS.Remove(l.fileOf(gap, segment.GapSuffix)))
+	if err == nil && gap == 0 {
+		err = ignoreMissing(l.dir.env.FS.Remove(filepath.Join(l.path, layout.DivergedFile)))
+	}
+	if err != nil {
 		return fmt.Errorf("remove the note of a gap: %w", err)
 	}
 	return nil

@@ -166,6 +166,9 @@ func (l *Log) takeStock(entries []fs.DirEntry) (contents, error) {
 	if err := l.checkFirst(entries, c.bases); err != nil {
 		return c, fmt.Errorf("note first segment: %w", err)
 	}
+	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == layout.DivergedFile }) {
+		l.gaps = slices.Insert(l.gaps, 0, 0) // all of it is saved aside and copied again
+	}
 	return c, l.removeSpare(spare, c)
 }
 

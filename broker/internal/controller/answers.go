@@ -22,7 +22,7 @@ func (c *Controller) Take(ctx context.Context, q peer.Propose) (peer.Proposed, e
 	if err != nil {
 		return peer.Proposed{}, fmt.Errorf("%w: %w", kerr.InvalidRequest, err)
 	}
-	r, err := c.leads()
+	r, err := c.leadsAs(q.ForLeader)
 	if err != nil {
 		return peer.Proposed{}, err
 	}

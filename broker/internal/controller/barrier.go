@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -37,10 +38,17 @@ func (c *Controller) currentImage(ctx context.Context, r *running) (*metadata.Im
 	if err := c.barrier(ctx, r); err != nil {
 		return nil, err
 	}
-	if err := c.wait(ctx, r.node.VerifyLeader); err != nil { // one round of heartbeats, and no write
-		return nil, err
+	// This takes one round of heartbeats, and no write. Raft's own count also takes nodes without a vote, and responses to
+	// earlier heartbeats.
+	for asked := c.o.Env.Clock.Now(); !r.node.ConfirmedSince(asked); {
+		if err := c.wait(ctx, r.node.VerifyLeader); err != nil {
+			return nil, err
+		}
+		if !r.node.ConfirmedSince(asked) && !c.pause(ctx, time.Millisecond) {
+			return nil, fmt.Errorf("no majority has confirmed this leader: %w", kerr.NotController)
+		}
 	}
-	if r.node.CurrentTerm() != term {
+	if r.node.CurrentTerm() != term || r.node.State() != raft.Leader {
 		return nil, fmt.Errorf("there was an election meanwhile: %w", kerr.NotController)
 	}
 	return r.machine.image.Load(), nil
@@ -92,11 +100,9 @@ const tellEvery = 10 * time.Second
 func (c *Controller) catchUp(ctx context.Context, r *running) error {
 	told := c.o.Env.Clock.Now().Add(-tellEvery / 2)
 	for {
-		limited, cancel := context.WithTimeout(ctx, appendTimeout)
-		result, err := c.attempt(limited, r, metadata.SetFeatures{})
-		cancel()
+		index, err := c.commitNothing(ctx, r)
 		if err == nil {
-			return c.applied(ctx, r, result.Index)
+			return c.applied(ctx, r, index)
 		}
 		if now := c.o.Env.Clock.Now(); now.Sub(told) > tellEvery {
 			told = now
@@ -107,6 +113,20 @@ func (c *Controller) catchUp(ctx context.Context, r *running) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// commitNothing returns the index of an empty command, in a log that continues this node's.
+func (c *Controller) commitNothing(ctx context.Context, r *running) (int64, error) {
+	if r.forked.Load() != nil {
+		return 0, errForked
+	}
+	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	defer cancel()
+	result, err := c.attempt(ctx, r, metadata.SetFeatures{})
+	if err = cmp.Or(err, result.Err); err == nil {
+		_, err = c.tellAlive(ctx, r, 0)
+	}
+	return result.Index, err
 }
 
 // applied returns once this node has applied the entry at an index, published or not.
@@ -121,9 +141,12 @@ func (c *Controller) applied(ctx context.Context, r *running, index int64) error
 
 // Hear takes a heartbeat, and answers with the index of the current image.
 func (c *Controller) Hear(ctx context.Context, q peer.Heartbeat) (peer.Heard, error) {
-	r, err := c.leads()
+	r, err := c.leadsAs(q.ForLeader)
 	if err != nil {
 		return peer.Heard{}, err
+	}
+	if q.IfReady && r.barrierTerm.Load() != r.node.CurrentTerm() {
+		return peer.Heard{}, fmt.Errorf("the leader has not applied its log yet: %w", kerr.NotController)
 	}
 	r.mu.Lock()
 	stays := r.tracker.Heartbeat(q.Node, q.Epoch, c.o.Env.Clock.Now())
@@ -135,5 +158,6 @@ func (c *Controller) Hear(ctx context.Context, q peer.Heartbeat) (peer.Heard, er
 	if err != nil {
 		return peer.Heard{}, err
 	}
-	return peer.Heard{Index: image.Version()}, nil
+	follows, err := c.follows(ctx, r, q.Position)
+	return peer.Heard{Index: image.Version(), Forked: !follows}, err
 }

@@ -116,6 +116,12 @@ type running struct {
 	own     []string      // the addresses of this node
 	unique  chan struct{} // closed when no other process was found to be this node
 
+	stored  metadata.Position         // of the last run
+	callers env.Turn                  // guards checked
+	checked bool                      // stored was compared with the history of a leader that has called
+	forked  atomic.Pointer[ForkError] // nil unless this node was found to have forked from its cluster
+	shutOut atomic.Bool               // raft gets no requests any more
+
 	barrierTerm atomic.Uint64 // the last term in which this node, as the leader, has applied all earlier entries
 
 	mu      sync.Mutex // guards tracker
@@ -268,7 +274,7 @@ func (c *Controller) attempt(ctx context.Context, r *running, cmd metadata.Comma
 		return metadata.Result{}, err
 	}
 	var answer peer.Proposed
-	err = c.o.Peers.Call(ctx, at, peer.KeyPropose, peer.Propose{Entry: entry}, &answer)
+	err = c.o.Peers.Call(ctx, at, peer.KeyPropose, peer.Propose{ForLeader: r.node.ForLeader(), Entry: entry}, &answer)
 	switch {
 	case errors.Is(err, peer.ErrUnreached):
 		return metadata.Result{}, fmt.Errorf("metadata change: %w: %w", kerr.NotController, err)

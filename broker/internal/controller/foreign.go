@@ -30,12 +30,17 @@ func (c *Controller) Raft(ctx context.Context, q peer.Raft) (json.RawMessage, er
 	if r == nil {
 		return nil, fmt.Errorf("the node starts: %w", kerr.NotController)
 	}
+	var header raft.RPCHeader
 	// A sole voter is the leader of its log. Entries from another leader belong to another history, whose terms and indexes
 	// may be the same as those here, so raft must never see them.
 	if q.Cluster == c.o.ClusterID && (!raftnode.FromLeader(&q) || !soleVoter(r)) {
+		if c.life.Load() == 0 && raftnode.FromLeader(&q) && json.Unmarshal(q.Request, &header) == nil {
+			if err := c.checkCaller(ctx, r, header, q.From); err != nil {
+				return nil, err
+			}
+		}
 		return r.node.Receive(ctx, &q)
 	}
-	var header raft.RPCHeader
 	if json.Unmarshal(q.Request, &header) == nil && len(header.Addr) > 0 && c.o.Claimed != nil {
 		claim := Claim{Cluster: q.Cluster, Caller: string(header.Addr), Node: -1, Alone: len(r.node.Servers()) == 1}
 		if q.To != nil {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,53 +97,69 @@ func readdress(r *running, s raft.Server, to raft.ServerAddress) error {
 	return r.node.AddNonvoter(s.ID, to, 0, appendTimeout).Error()
 }
 
-// stay sees to it that a node which was removed from its cluster while it was away gets a place again when it comes back. The
-// others send it nothing before that, and their votes do without it.
+// stay has a node without a leader look at the other members. If it was removed while it was away, it asks for a place again:
+// the others send it nothing before that. If a member has a metadata log of its own, it tells that one so.
 func (c *Controller) stay(ctx context.Context, r *running) error {
+	var told time.Time
 	for c.pause(ctx, time.Second) {
 		if at, _ := r.node.LeaderAddress(); at != "" || c.o.Peers == nil {
 			continue
 		}
-		if err := c.rejoin(ctx, r); err != nil && ctx.Err() == nil {
-			c.o.Logger.Warn("this node was removed from its cluster, and gets no place there", slog.Any("error", err))
+		for _, s := range r.node.Servers() {
+			if err := c.rejoin(ctx, r, s); err != nil && ctx.Err() == nil && c.o.Env.Clock.Now().Sub(told) > tellEvery {
+				told = c.o.Env.Clock.Now()
+				c.o.Logger.Warn("another node does not list this one as a member", slog.String("node", string(s.ID)), slog.Any("error", err))
+			}
 		}
 	}
 	return nil
 }
 
-// rejoin asks for a place where the cluster goes on without this node.
-func (c *Controller) rejoin(ctx context.Context, r *running) error {
-	for _, address := range c.addresses(r) {
-		other, ok := c.probe(ctx, address, voteTimeout)
-		member := slices.ContainsFunc(other.Voters, func(v peer.Voter) bool { return v.Node == c.o.NodeID })
-		if ok && c.isPeer(&other) && len(other.Voters) > 0 && !member {
-			return c.askBack(ctx, r, address)
-		}
+// rejoin asks a member for a place, if that one goes on without this node.
+func (c *Controller) rejoin(ctx context.Context, r *running, s raft.Server) error {
+	if s.ID == r.node.Self().ID {
+		return nil
 	}
-	return nil
+	address := r.node.AddressOf(raftnode.NodeOf(s.ID), string(s.Address))
+	other, ok := c.probe(ctx, address, voteTimeout)
+	if !ok || other.Empty || len(other.Voters) == 0 {
+		return nil
+	}
+	var err error
+	switch {
+	case other.Cluster != c.o.ClusterID:
+		err = metadata.Refuse(kerr.InconsistentClusterID, "the node at %s is in cluster %s", address, other.Cluster)
+	case !slices.ContainsFunc(other.Voters, func(v peer.Voter) bool { return v.Node == c.o.NodeID }):
+		err = c.askBack(ctx, r, address)
+	}
+	if errors.Is(err, kerr.InconsistentClusterID) && s.Suffrage == raft.Voter {
+		r.node.Claim(ctx, s) // without that voter there may never be a leader to do it
+	}
+	return err
 }
 
 func (c *Controller) askBack(ctx context.Context, r *running, at string) error {
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
-	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true, Level: metadata.Level}
+	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true, Level: metadata.Level, Position: c.position(r)}
 	return c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.Joined))
 }
 
 // Admit gives an empty node its place in the cluster. A node that comes back without its disk has forgotten how it voted:
 // it begins as one without a vote.
 func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined, err error) {
-	r, err := c.leads()
+	r, err := c.leadsAs(j.ForLeader)
 	if err == nil {
 		return c.admit(ctx, r, j)
 	}
-	if r == nil || c.o.Peers == nil {
+	if r == nil || c.o.Peers == nil || j.Leader != "" {
 		return joined, err
 	}
 	at, self := r.node.LeaderAddress()
 	if at == "" || self {
 		return joined, err
 	}
+	j.ForLeader = r.node.ForLeader()
 	return joined, c.o.Peers.Call(ctx, at, peer.KeyJoin, j, &joined)
 }
 
@@ -154,6 +171,11 @@ func (c *Controller) admit(ctx context.Context, r *running, j peer.Join) (peer.J
 	}
 	if err != nil {
 		return peer.Joined{}, err
+	}
+	// A node that is not listed was removed, or this one was restored from a time before it joined. Then it must keep its log.
+	if follows, err := c.follows(ctx, r, j.Position); err != nil || !follows {
+		return peer.Joined{}, cmp.Or[error](err, metadata.Refuse(kerr.InconsistentClusterID,
+			"broker %d has older metadata than node %d, as after a restore from a backup", c.o.NodeID, j.Node))
 	}
 	return c.place(r, image, j)
 }
@@ -229,6 +251,15 @@ func (c *Controller) leads() (*running, error) {
 		return r, fmt.Errorf("this node does not lead the metadata log: %w", kerr.NotController)
 	}
 	return r, nil
+}
+
+// leadsAs is leads for a request that may be meant for another process.
+func (c *Controller) leadsAs(meant peer.ForLeader) (*running, error) {
+	r, err := c.leads()
+	if err == nil && meant.Leader != "" && meant.Leader != c.name {
+		err = fmt.Errorf("the request is for a leader that was at this address before: %w", kerr.NotController)
+	}
+	return r, err
 }
 
 // lead commits a command as the leader. A broker that is forgotten loses its place in the metadata log as well, and a

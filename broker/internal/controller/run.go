@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // Run recovers the metadata, finds its leader or becomes it, registers this node, and serves proposals
@@ -28,10 +29,13 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, s.Close()) }()
 	o := raftnode.Options{
 		ID: c.o.NodeID, Address: fmt.Sprint("node-", c.o.NodeID), ClusterID: c.o.ClusterID, Clock: c.o.Env.Clock, Logger: c.o.Logger,
-		Peers: c.o.Peers, Known: c.o.Known, Voters: c.o.Found, Member: c.o.Member,
+		Incarnation: c.name, Peers: c.o.Peers, Known: c.o.Known, Voters: c.o.Found, Member: c.o.Member,
 	}
-	r := &running{stores: s, machine: newFSM(c.o.Logger, c.grown, failed), unique: make(chan struct{})}
+	r := &running{stores: s, machine: newFSM(c.o.Logger, c.grown, failed), unique: make(chan struct{}), callers: env.NewTurn()}
 	r.tracker.SessionTimeout = c.o.SessionTimeout
+	if r.stored, err = c.readPosition(); err != nil {
+		return err
+	}
 	if c.o.Addresses != nil {
 		if r.own, err = c.o.Addresses(ctx); err != nil {
 			return unlessDone(ctx, err)
@@ -56,6 +60,8 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return c.steer(ctx, r) })
 	g.Go(func() error { return c.stay(ctx, r) })
 	g.Go(func() error { return c.discover(ctx, r) })
+	g.Go(func() error { return c.storePosition(ctx, r) })
+	g.Go(func() error { return c.leaveFork(ctx, r) })
 	g.Go(func() error {
 		select {
 		case err := <-failed:

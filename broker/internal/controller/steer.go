@@ -177,18 +177,26 @@ func (c *Controller) Sure() bool {
 	return len(c.Image().Brokers()) < 2 || c.lease.Valid(c.o.Env.Clock.Now())
 }
 
+// tellAlive sends a heartbeat to the leader. With the epoch 0 it only asks for the index.
 func (c *Controller) tellAlive(ctx context.Context, r *running, life int64) (heard peer.Heard, err error) {
-	beat := peer.Heartbeat{Node: c.o.NodeID, Epoch: life}
+	beat := peer.Heartbeat{ForLeader: r.node.ForLeader(), Node: c.o.NodeID, Epoch: life, Position: c.position(r)}
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
 	at, self := r.node.LeaderAddress()
 	switch {
+	case r.forked.Load() != nil:
+		return heard, errForked
 	case at == "":
 		return heard, errNoLeader
 	case self:
-		return c.Hear(ctx, beat)
+		heard, err = c.Hear(ctx, beat)
+	default:
+		err = c.o.Peers.Call(ctx, at, peer.KeyHeartbeat, beat, &heard)
 	}
-	err = c.o.Peers.Call(ctx, at, peer.KeyHeartbeat, beat, &heard)
+	if err == nil && heard.Forked && !self && beat.Leader != "" { // only the process that leads this node's log can tell
+		r.fork(at)
+		return heard, errForked
+	}
 	return heard, err
 }
 

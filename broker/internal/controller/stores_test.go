@@ -7,8 +7,10 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -108,6 +110,18 @@ func TestQuorumStateMustGoWithTheLog(t *testing.T) {
 		if _, err := firstIndex(t, fs); !errors.Is(err, raftstore.ErrQuorumState) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// TestADamagedQuorumStateIsNotTakenForKafkas: the advice for that would be another data directory.
+func TestADamagedQuorumStateIsNotTakenForKafkas(t *testing.T) {
+	fs := env.NewMemFS()
+	start(t, life{fs: fs}).close()
+	if err := env.WriteFile(fs, filepath.Join(root, raftstore.DirName, "quorum-state"), []byte(`{"format":"wair"}`)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := firstIndex(t, fs); !errors.Is(err, commitlog.ErrCorrupt) || !strings.Contains(err.Error(), "--join") {
+		t.Error(err)
 	}
 }
 

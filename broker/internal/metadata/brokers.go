@@ -31,11 +31,22 @@ type Lost struct {
 	// Restored says that the data directory is a copy from before the broker's last registration, so that any of its logs
 	// may lack its end. The broker lists them all in Ends as well, for a cluster that does not know this field.
 	Restored bool `json:"restored,omitempty"`
+	// Ahead are logs with a later leader epoch than the metadata has, which is then older than they are: a backup has
+	// copied it first. Their partitions go on in an epoch above that.
+	Ahead []LogEpoch `json:"ahead,omitempty"`
+}
+
+// LogEpoch is the latest leader epoch in the log of a partition.
+type LogEpoch struct {
+	PartitionID
+	Epoch int32 `json:"epoch"`
 }
 
 // For leaves out what some broker of the cluster would ignore: it would compute a different ISR.
 func (l Lost) For(cluster *Image, self int32) Lost {
-	l.Restored = l.Restored && cluster.Level() >= LevelRestored
+	if cluster.Level() < LevelRestored {
+		l.Restored, l.Ahead = false, nil
+	}
 	if l.Restored || slices.ContainsFunc(cluster.Brokers(), func(b Broker) bool { return b.ID != self && b.Level < LevelLostEnds }) {
 		l.Ends = nil
 	}
@@ -99,9 +110,18 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 	next.clusterID = c.ClusterID
 	b := c.Broker
 	b.Epoch = index
+	next.noteRegistration(&b)
 	next.brokers = slices.DeleteFunc(slices.Clone(img.brokers), func(old Broker) bool { return old.ID == b.ID })
 	next.brokers = append(next.brokers, b)
 	slices.SortFunc(next.brokers, func(a, b Broker) int { return int(a.ID) - int(b.ID) })
+	for _, log := range c.Lost.Ahead {
+		if t, p, err := next.at(log.Topic, log.Partition); err == nil && p.LeaderEpoch < log.Epoch {
+			p.LeaderEpoch = log.Epoch
+			p.nextLeaderEpoch()
+			p.UncleanEpoch = p.LeaderEpoch
+			next.set(t, log.Partition, p)
+		}
+	}
 	next.change(func(t *Topic, index int, p *Partition) bool { return c.rejoin(next, t, index, p) })
 	return next, Result{}
 }
@@ -134,7 +154,10 @@ func (c RegisterBroker) rejoin(i *Image, t *Topic, index int, p *Partition) bool
 // brokers are shut down together, one of them is the last in the ISR although all three have everything.
 func (i *Image) leave(p *Partition, id int32, empty, restored bool) {
 	others := without(p.ISR, []int32{id})
-	p.FormerISR = without(p.FormerISR, []int32{id})
+	p.FormerISR = keep(p.FormerISR, func(other int32) bool {
+		_, registered := i.Broker(other)
+		return registered && other != id
+	})
 	switch {
 	case empty || first(others, i.InService) >= 0:
 		p.ISR = others

@@ -130,19 +130,20 @@ type TopicPartition struct {
 // Image is the cluster after one entry of the metadata log. It is immutable and
 // shares what did not change with the image it came from.
 type Image struct {
-	clusterID    string
-	version      int64
-	nextProducer int64
-	features     map[string]int16
-	brokers      []Broker // sorted by id
-	configs      map[Resource]map[string]string
-	topics       *btree.Map[string, *Topic]
-	ids          *btree.Map[string, *Topic]
-	looseNames   *btree.Map[string, string] // name with every '.' as '_', to the name
-	deleted      []ID                       // of topics, the oldest first
-	partitions   int
-	last         *touched
-	fresh        *Topic // nobody else has this one yet, while a command is applied
+	clusterID     string
+	version       int64
+	nextProducer  int64
+	features      map[string]int16
+	brokers       []Broker // sorted by id
+	configs       map[Resource]map[string]string
+	topics        *btree.Map[string, *Topic]
+	ids           *btree.Map[string, *Topic]
+	looseNames    *btree.Map[string, string] // name with every '.' as '_', to the name
+	deleted       []ID                       // of topics, the oldest first
+	registrations []Registration             // the oldest first
+	partitions    int
+	last          *touched
+	fresh         *Topic // nobody else has this one yet, while a command is applied
 }
 
 // Empty returns the image of a cluster that knows nothing yet.
@@ -215,6 +216,11 @@ func (i *Image) CountPartitions(f func(p *Partition) bool) (n int) {
 		return true
 	})
 	return n
+}
+
+// Unused reports whether the cluster has no topic, no configuration, and has given out no producer id.
+func (i *Image) Unused() bool {
+	return i.topics.Len() == 0 && len(i.configs) == 0 && i.nextProducer == 0
 }
 
 // Features returns the finalized features; the caller must not modify them.

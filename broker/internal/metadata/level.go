@@ -27,7 +27,8 @@ const (
 	// LevelEmptied has Partition.Emptied. Levels up to this one are older than weir.version: a cluster has them as long
 	// as all its brokers do.
 	LevelEmptied = 3
-	// LevelRestored has weir.version itself, Lost.Restored, Partition.FormerISR and Reassignment.MinISR.
+	// LevelRestored has weir.version itself, Lost.Restored and Lost.Ahead, Partition.FormerISR and
+	// Reassignment.MinISR; between brokers, the producer checkpoint and the purged offset of a log.
 	LevelRestored = 4
 
 	// Level is that of this binary.
@@ -91,6 +92,10 @@ func (i *Image) checkRaise(level int16) error {
 		return Refuse(kerr.InvalidUpdateVersion, "broker %s does not support %s %d; restart it with the new version of Weir first, "+
 			"or run weir cluster remove if it is gone for good", strings.Join(old, ", "), WeirVersion, level)
 	}
+	if at := slices.IndexFunc(i.brokers, func(b Broker) bool { return b.Fenced }); at >= 0 && level > i.features[WeirVersion] {
+		return Refuse(kerr.InvalidUpdateVersion, "broker %d is down, and may come back with an older version; start it first, "+
+			"or run weir cluster remove if it is gone for good", i.brokers[at].ID)
+	}
 	return nil
 }
 
@@ -126,7 +131,7 @@ func (c SetFeatures) level() int16 {
 }
 
 func (c RegisterBroker) level() int16 {
-	if c.Lost.Restored {
+	if c.Lost.Restored || len(c.Lost.Ahead) > 0 {
 		return LevelRestored
 	}
 	return BaseLevel

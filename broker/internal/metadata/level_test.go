@@ -108,6 +108,10 @@ func TestTheLevelOfAClusterFollowsAllItsBrokers(t *testing.T) {
 	c.must(registration(2, metadata.BaseLevel, metadata.Lost{})) // a rollback
 	c.must(registration(2, metadata.Level, metadata.Lost{}))
 
+	c.fence(2)
+	c.refuses(raise(metadata.Level), kerr.InvalidUpdateVersion, "broker 2 is down")
+	c.must(registration(2, metadata.Level, metadata.Lost{}))
+
 	c.must(raise(metadata.Level))
 	c.must(restored)
 	c.refuses(registration(2, metadata.BaseLevel, metadata.Lost{}), kerr.UnsupportedVersion, "binary of this broker")
@@ -142,6 +146,7 @@ func TestARestoredBrokerYieldsToAReplicaWithMore(t *testing.T) {
 		"it was the last to stop":        {func(c *cluster) { c.fence(3, 2, 1) }, []int32{2}, true},
 		"it was the last that kept up":   {func(c *cluster) { c.setISR(1, 3); c.setISR(1) }, []int32{3}, true},
 		"the one before was restored":    {func(c *cluster) { c.fence(3, 2, 1); restore(c, 2) }, []int32{3}, true},
+		"the one before was removed":     {func(c *cluster) { c.fence(3, 2, 1); c.must(metadata.UnregisterBroker{ID: 2}) }, []int32{3}, true},
 		"all were restored":              {func(c *cluster) { c.fence(3, 2, 1); restore(c, 2); restore(c, 3) }, []int32{1}, true},
 		"the others left before a start": {func(c *cluster) { c.fence(3, 2); c.must(registration(1, metadata.Level, metadata.Lost{})) }, []int32{1}, true},
 	} {
@@ -214,5 +219,37 @@ func TestOnlyADeletionShowsThatATopicWasDeleted(t *testing.T) {
 	c.refuses(metadata.DeleteTopics{IDs: []metadata.ID{topicT, unknown}}, kerr.UnknownTopicID, "no topic")
 	if !c.img.WasDeleted(topicT) || c.img.WasDeleted(unknown) {
 		t.Errorf("deleted: %v, unknown: %v", c.img.WasDeleted(topicT), c.img.WasDeleted(unknown))
+	}
+}
+
+func TestAPartitionGoesOnAboveTheEpochOfItsLogs(t *testing.T) {
+	c := upgraded(t, 1, 2)
+	c.must(registration(2, metadata.Level, metadata.Lost{Ahead: []metadata.LogEpoch{{PartitionID: metadata.PartitionID{Topic: topicT}, Epoch: 7}}}))
+	if p := c.partition(); p.Leader != 1 || p.LeaderEpoch != 8 || p.UncleanEpoch != 8 {
+		t.Errorf("%+v", p)
+	}
+}
+
+func TestAnImageKnowsItsOwnHistory(t *testing.T) {
+	register := func(c *cluster, incarnation byte) {
+		cmd := registration(1, metadata.Level, metadata.Lost{})
+		cmd.Broker.Incarnation = metadata.ID{incarnation}
+		c.must(cmd)
+	}
+	original := newCluster(t, metadata.Level)
+	restored, backup := &cluster{t, original.img}, original.img.Position()
+	original.must(metadata.SetFeatures{})
+	changed := original.img.Position()
+	register(original, 1)
+	if restored.img.Follows(changed) {
+		t.Error("it follows an image that is ahead of it")
+	}
+	register(restored, 2)
+	register(restored, 3)
+	if !restored.img.Follows(backup) || !original.img.Follows(changed) || !restored.img.Follows(metadata.Position{}) {
+		t.Error("an image does not know its past")
+	}
+	if restored.img.Follows(changed) || restored.img.Follows(original.img.Position()) {
+		t.Error("an image takes another history for its own")
 	}
 }

@@ -49,10 +49,17 @@ type Voter struct {
 	Address string `json:"address"`
 }
 
+// ForLeader is part of the requests that are meant for the raft leader. Another process may have its address by now, such as
+// the same broker with an empty disk, which leads a log of its own.
+type ForLeader struct {
+	Leader string `json:"leader,omitempty"` // the Life of the process that is meant; "" for any
+}
+
 // Raft is one request of the metadata log's, of a kind that names its type.
 type Raft struct {
 	Cluster  string          `json:"cluster"`
-	To       *int32          `json:"to,omitempty"` // the node that is meant: another one may have its address by now
+	From     string          `json:"from,omitempty"` // the Life of the sender
+	To       *int32          `json:"to,omitempty"`   // the node that is meant: another one may have its address by now
 	Kind     string          `json:"kind"`
 	Request  json.RawMessage `json:"request"`
 	Snapshot []byte          `json:"snapshot,omitempty"`
@@ -60,6 +67,7 @@ type Raft struct {
 
 // Propose is a command as the metadata log has it.
 type Propose struct {
+	ForLeader
 	Entry json.RawMessage `json:"entry"`
 }
 
@@ -73,8 +81,13 @@ type Proposed struct {
 
 // Heartbeat says that a life of a broker goes on. Before it has begun, the epoch is 0.
 type Heartbeat struct {
+	ForLeader
 	Node  int32 `json:"node"`
 	Epoch int64 `json:"epoch"`
+	// Position is what the broker has applied of the metadata.
+	Position metadata.Position `json:"position,omitzero"`
+	// IfReady has a leader that has not passed its barrier refuse at once.
+	IfReady bool `json:"if_ready,omitempty"`
 }
 
 // Await is a change of the metadata, by its index.
@@ -101,15 +114,18 @@ type Deleted struct {
 
 // Heard answers with the index of the last change of the metadata.
 type Heard struct {
-	Index int64 `json:"index"`
+	Index  int64 `json:"index"`
+	Forked bool  `json:"forked,omitempty"` // the leader's history does not contain the broker's position
 }
 
 // Join asks for a place in the cluster: under an id, or under one that the cluster chooses where Node is -1.
 type Join struct {
-	Node    int32  `json:"node"`
-	Address string `json:"address"`
-	Back    bool   `json:"back,omitempty"`  // it has its data, and was removed while it was away
-	Level   int16  `json:"level,omitempty"` // of its binary; 0 up to metadata.BaseLevel
+	ForLeader
+	Node     int32             `json:"node"`
+	Address  string            `json:"address"`
+	Back     bool              `json:"back,omitempty"`    // it has its data, and was removed while it was away
+	Level    int16             `json:"level,omitempty"`   // of its binary; 0 up to metadata.BaseLevel
+	Position metadata.Position `json:"position,omitzero"` // with Back: what it has applied of the metadata
 }
 
 // Joined is the place.

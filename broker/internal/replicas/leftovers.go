@@ -30,6 +30,7 @@ func judge(dir commitlog.Found, image *metadata.Image, node int32) verdict {
 	t, _ := image.Topic(dir.Topic)
 	p, exists := image.Partition(dir.Topic, dir.Partition)
 	switch {
+	case dir.Diverged && (!exists || roleOf(p, node) == none): // the image is of another history, and proves nothing
 	case dir.HasID && image.WasDeleted(dir.TopicID):
 		return deleted
 	case exists && roleOf(p, node) != none: // under another topic id it is set aside when the partition is opened

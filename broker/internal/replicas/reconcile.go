@@ -182,7 +182,8 @@ func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (
 	forLog, rules := r.o.Configs(image, t)
 	producers := producer.New()
 	log, err := r.o.Dir.Open(t.Name, index, t.ID, forLog, producers)
-	if errors.Is(err, commitlog.ErrForeign) {
+	replaced := errors.Is(err, commitlog.ErrForeign)
+	if replaced {
 		log, err = r.openBesideStray(t, index, forLog, producers)
 	}
 	if commitlog.IsDamage(err) && r.othersInISR(&t.Partitions[index]) { // they have what recovery cuts off
@@ -196,8 +197,9 @@ func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (
 	p := partition.New(partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, NodeID: r.o.NodeID, Log: log, Producers: producers, Env: r.o.Env,
 		Config: rules, Logger: r.o.Logger, Coders: &r.coders, Meter: r.o.Meters.Topic(t.Name), MaxLag: r.o.MaxLag, Sure: r.o.Sure,
+		Crashed: !r.o.Dir.StoppedCleanly(),
 	})
-	return replica{Partition: p, log: log}, nil
+	return replica{Partition: p, log: log, replaced: replaced}, nil
 }
 
 // openBesideStray sets the folder of another topic of the same name aside: the

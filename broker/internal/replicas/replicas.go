@@ -89,6 +89,8 @@ type held struct {
 type replica struct {
 	*partition.Partition
 	log *commitlog.Log
+	// replaced says that a directory with another topic id was set aside for the log. That id may as well have been damaged.
+	replaced bool
 }
 
 func (r replica) none() bool { return r.Partition == nil }
@@ -140,8 +142,8 @@ func (r *Replicas) ByID(topic metadata.ID, index int32) (*partition.Partition, e
 }
 
 // Lost lists the partitions whose logs had to begin anew, and those whose logs have lost a part. On a new disk nothing
-// tells of earlier logs, and every empty one may have had records. In a restored directory every log may lack its end.
-func (r *Replicas) Lost(newDisk, restored bool) (whole, ends []metadata.PartitionID) {
+// tells of earlier logs, and every empty one may have had records. With suspect every log may lack its end.
+func (r *Replicas) Lost(newDisk, suspect bool) (whole, ends []metadata.PartitionID) {
 	for _, h := range r.topics.Range {
 		for i, p := range h.(*held).partitions { //nolint:errcheck,forcetypeassert // nothing else is in it
 			if p.none() {
@@ -149,14 +151,29 @@ func (r *Replicas) Lost(newDisk, restored bool) (whole, ends []metadata.Partitio
 			}
 			id := metadata.PartitionID{Topic: p.TopicID(), Partition: int32(i)}
 			switch {
-			case p.log.Missing(), newDisk && p.log.EndOffset() == 0:
+			case p.log.Missing(), p.replaced, newDisk && p.log.EndOffset() == 0:
 				whole = append(whole, id)
-			case p.log.Short(), restored:
+			case p.log.Short(), suspect:
 				ends = append(ends, id)
 			}
 		}
 	}
 	return whole, ends
+}
+
+// Ahead lists the logs that have a later leader epoch than an image, which was current after they were last written.
+func (r *Replicas) Ahead(image *metadata.Image) (logs []metadata.LogEpoch) {
+	for _, t := range image.Topics() {
+		h := r.topic(t.Name)
+		for i := 0; h != nil && h.id == t.ID && i < min(len(h.partitions), len(t.Partitions)); i++ {
+			if p := h.partitions[i]; !p.none() {
+				if epoch, _ := p.log.LatestEpoch(); epoch > t.Partitions[i].LeaderEpoch {
+					logs = append(logs, metadata.LogEpoch{PartitionID: metadata.PartitionID{Topic: t.ID, Partition: int32(i)}, Epoch: epoch})
+				}
+			}
+		}
+	}
+	return logs
 }
 
 // topic returns what this node holds of a topic, or nil.

@@ -50,6 +50,8 @@ const (
 	CleanerFile   = "cleaner-offset-checkpoint"
 	EpochFile     = "leader-epoch-checkpoint"
 	TopicFile     = "partition.metadata"
+	// DivergedFile marks a log that may differ from its leader's anywhere, although their leader epochs agree.
+	DivergedFile = ".weir_diverged"
 )
 
 // Suffixes of what is not, or no longer, part of a log.

@@ -22,12 +22,13 @@ var ErrStopped = errors.New("the controller has stopped")
 
 // Options say who a node is, and how it reaches the others.
 type Options struct {
-	ID        int32
-	Address   string // where other nodes reach this one
-	ClusterID string
-	Clock     env.Clock
-	Logger    *slog.Logger
-	Peers     *peer.Client // nil where nobody can be reached
+	ID          int32
+	Address     string // where other nodes reach this one
+	ClusterID   string
+	Incarnation string // names this process
+	Clock       env.Clock
+	Logger      *slog.Logger
+	Peers       *peer.Client // nil where nobody can be reached
 	// Known returns the address that the configuration has for a node, "" for none; nil knows none.
 	Known func(node int32) string
 	// Voters are those with which an empty node bootstraps a cluster, none for itself alone. Member says that an empty node
@@ -126,8 +127,31 @@ func (n *Node) LeaderAddress() (at string, self bool) {
 	return n.AddressOf(NodeOf(id), string(addr)), id == n.transport.id
 }
 
+// ForLeader names the process that this node takes for the leader.
+func (n *Node) ForLeader() peer.ForLeader {
+	_, id := n.LeaderWithID()
+	sender, _ := n.transport.senders.Load(id)
+	life, _ := sender.(string) // none for this node, or one of an older version
+	return peer.ForLeader{Leader: life}
+}
+
 // Contact returns what this node, as the leader, has last heard of another.
 func (n *Node) Contact(id raft.ServerID) Contact { return n.transport.contact(id) }
+
+// ConfirmedSince reports whether a majority of the voters has taken this node for the leader at a time or later.
+func (n *Node) ConfirmedSince(since time.Time) bool {
+	lead := 0
+	for _, s := range n.Servers() {
+		switch {
+		case s.Suffrage != raft.Voter:
+		case s.ID == n.transport.id || !n.Contact(s.ID).asked.Before(since):
+			lead++
+		default:
+			lead--
+		}
+	}
+	return lead > 0
+}
 
 // Elect makes a sole voter the leader without waiting for a timeout.
 func (n *Node) Elect(ctx context.Context) error {
@@ -144,6 +168,12 @@ func (n *Node) Elect(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// Claim lets the node at a member's address see a request of this cluster, as it would if there were a leader. It refuses it.
+func (n *Node) Claim(ctx context.Context, member raft.Server) {
+	t := n.transport
+	_ = t.call(ctx, member, VoteTimeout, kindClaim, raft.RPCHeader{ID: []byte(t.id), Addr: []byte(t.addr)}, new(struct{}), nil)
 }
 
 // Receive answers a request of another node.

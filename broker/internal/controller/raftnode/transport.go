@@ -28,6 +28,7 @@ const (
 	kindPreVote  = "pre-vote"
 	kindSnapshot = "snapshot"
 	kindTimeout  = "timeout"
+	kindClaim    = "claim" // not raft's: see Node.Claim
 )
 
 // How long raft waits for an answer. What is not answered is sent again.
@@ -43,6 +44,8 @@ type transport struct {
 	id      raft.ServerID
 	addr    raft.ServerAddress
 	cluster string
+	life    string   // of this process
+	senders sync.Map // by raft.ServerID: the process of each node that has last sent a request
 	clock   env.Clock
 	peers   *peer.Client // nil where nobody can be reached
 	book    addressBook
@@ -62,6 +65,7 @@ type Contact struct {
 	Told     uint64 // index up to which it knows that entries are committed
 	At       time.Time
 	CaughtUp time.Time
+	asked    time.Time // when the last heartbeat was sent to which it has agreed
 }
 
 var (
@@ -71,7 +75,7 @@ var (
 
 func newTransport(ctx context.Context, o *Options) *transport {
 	return &transport{
-		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, clock: o.Clock, peers: o.Peers,
+		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, life: o.Incarnation, clock: o.Clock, peers: o.Peers,
 		book:  addressBook{configured: o.Known, nodes: map[int32]*entry{}},
 		inbox: make(chan raft.RPC), done: make(chan struct{}), heard: map[raft.ServerID]Contact{}, outside: ctx,
 	}
@@ -143,10 +147,13 @@ func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && slices.ContainsFunc(a.Entries, unknown) {
 		return nil, fmt.Errorf("raft request with an entry that this version does not know: %w", kerr.InvalidRequest)
 	}
+	if h, ok := rpc.Command.(raft.WithRPCHeader); ok {
+		t.senders.Store(raft.ServerID(h.GetRPCHeader().ID), r.From)
+	}
 	return t.deliver(ctx, rpc)
 }
 
-// FromLeader reports whether a request is of a kind that only a leader sends.
+// FromLeader reports whether a request is of a kind that only a leader sends, or is a claim.
 func FromLeader(r *peer.Raft) bool { return r.Kind != kindVote && r.Kind != kindPreVote }
 
 // unknown tells of an entry that raft would panic on, now and at each start from then on.
@@ -164,7 +171,7 @@ func (t *transport) call(ctx context.Context, to raft.Server, timeout time.Durat
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	node := NodeOf(to.ID)
-	q := peer.Raft{Cluster: t.cluster, To: &node, Kind: kind, Request: data, Snapshot: snapshot}
+	q := peer.Raft{Cluster: t.cluster, From: t.life, To: &node, Kind: kind, Request: data, Snapshot: snapshot}
 	return t.peers.Call(ctx, t.book.address(node, string(to.Address)), peer.KeyRaft, q, response)
 }
 
@@ -172,8 +179,7 @@ func (t *transport) call(ctx context.Context, to raft.Server, timeout time.Durat
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	to := raft.Server{ID: id, Address: target}
 	if isHeartbeat(args) {
-		*resp = raft.AppendEntriesResponse{}
-		return t.call(t.outside, to, VoteTimeout, kindAppend, args, resp, nil)
+		return t.heartbeat(to, args, resp)
 	}
 	if err := t.replicate(to, args, resp); err != nil || !resp.Success {
 		return err
@@ -187,6 +193,21 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		c.CaughtUp = now
 	}
 	t.heard[id] = c
+	return nil
+}
+
+// heartbeat sends one, and notes that the node has agreed.
+func (t *transport) heartbeat(to raft.Server, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	*resp = raft.AppendEntriesResponse{}
+	asked := t.clock.Now()
+	if err := t.call(t.outside, to, VoteTimeout, kindAppend, args, resp, nil); err != nil || !resp.Success {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.heard[to.ID]
+	c.asked = asked
+	t.heard[to.ID] = c
 	return nil
 }
 

@@ -24,6 +24,9 @@ import (
 // DirName is the directory of the metadata log, inside the data directory.
 const DirName = metadata.ClusterMetadata + "-0"
 
+// moveAside is the fix for a metadata log that a broker in a cluster cannot use.
+const moveAside = "move this directory aside, and start with --join and the address of another broker: the node copies the metadata from the others"
+
 // ErrForeign is returned when the metadata log is not one of ours, such as that
 // of a Kafka controller. Nothing in it was touched.
 var ErrForeign = errors.New("the folder holds a metadata log that is not Weir's")
@@ -131,7 +134,7 @@ func (s *Stores) checkConfirmed() error {
 	return &commitlog.FileError{
 		Path: s.snapshots.dir, Err: commitlog.ErrCorrupt,
 		Reason: fmt.Sprintf("the metadata log lacks entries after %d that the other voters may count on", s.log.log.EndOffset()),
-		Fix:    "move this folder away and start again: the node copies the metadata from the others",
+		Fix:    moveAside,
 	}
 }
 
@@ -200,13 +203,11 @@ func checkOurs(fsys env.FS, folder string) (ours bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("read %s: %w", folder, err)
 	}
-	foreign := func(why string) error {
-		return fmt.Errorf("%s: %w (%s); name another log.dirs", folder, ErrForeign, why)
-	}
+	other := "" // a file that says it is not Weir's
 	for _, e := range entries {
 		name := e.Name()
 		if strings.HasSuffix(name, ".checkpoint") {
-			return false, foreign(name + " is a snapshot of Kafka")
+			return false, foreign(folder, name+" is a snapshot of Kafka")
 		}
 		if name != "partition.metadata" && name != "quorum-state" {
 			continue
@@ -217,11 +218,29 @@ func checkOurs(fsys env.FS, folder string) (ours bool, err error) {
 		}
 		known, mine := owner(name, data)
 		if known && !mine {
-			return false, foreign(name + " is another program's")
+			other = name
 		}
 		ours = ours || mine
 	}
+	if other != "" {
+		return false, notOurs(folder, other, ours)
+	}
 	return ours, checkEmpty(fsys, folder, entries, ours)
+}
+
+func foreign(folder, why string) error {
+	return fmt.Errorf("%s: %w (%s); name another log.dirs", folder, ErrForeign, why)
+}
+
+// notOurs explains a file that says that it is not Weir's. If another one says that the log is, the first is damaged.
+func notOurs(folder, file string, ours bool) error {
+	if !ours {
+		return foreign(folder, file+" is another program's")
+	}
+	return &commitlog.FileError{
+		Path: folder, Err: commitlog.ErrCorrupt, Reason: file + " is damaged",
+		Fix: "restore the data directory from a backup; or, in a cluster, " + moveAside,
+	}
 }
 
 // owner says whether a file tells who wrote the log, and whether it was Weir.
