@@ -260,7 +260,7 @@ func (c *Controller) propose(ctx context.Context, r *running, cmd metadata.Comma
 // attempt has the present leader take a command. NOT_CONTROLLER says that nobody did.
 func (c *Controller) attempt(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
 	if err := r.machine.image.Load().CheckLevel(cmd); err != nil {
-		return metadata.Result{Err: err}, nil
+		return metadata.Result{Err: err}, nil //nolint:nilerr // a refusal of the command stands in its result
 	}
 	at, self := r.node.LeaderAddress()
 	switch {

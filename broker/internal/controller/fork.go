@@ -54,7 +54,7 @@ func (c *Controller) readPosition() (p metadata.Position, err error) {
 		return p, fmt.Errorf("read %s: %w", name, err)
 	case json.Unmarshal(data, &p) != nil:
 		c.o.Logger.Warn("a file is unreadable and will be written again", slog.String("file", name))
-		return metadata.Position{}, nil
+		p = metadata.Position{}
 	}
 	return p, nil
 }

@@ -47,7 +47,7 @@ func (b *addressBook) untilRestart(parent context.Context, node int32) context.C
 		b.nodes[node] = e
 	}
 	if e.unchanged == nil {
-		e.unchanged, e.change = context.WithCancel(parent) //nolint:fatcontext // once for each process of the node
+		e.unchanged, e.change = context.WithCancel(parent)
 	}
 	return e.unchanged
 }

@@ -24,7 +24,7 @@ import (
 // Command returns weir bench.
 func Command(c *cli.CLI) *cobra.Command {
 	cmd := cli.Group("bench", "Measure a broker",
-		benchProduce(c), benchFetch(c), benchEndToEnd(c), benchNull(c), benchReport(c), benchStreamsApp(c))
+		benchProduce(c), benchFetch(c), benchEndToEnd(c), benchNull(c), benchReport(c), benchStreamsApp())
 	cmd.Long = "Puts load on Weir or any other Kafka and prints the results. The generators\n" +
 		"send the same bytes again and again, so that the client does not hide the broker. The topic\n" +
 		"named is deleted and made anew."

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-func benchStreamsApp(c *cli.CLI) *cobra.Command {
+func benchStreamsApp() *cobra.Command {
 	return &cobra.Command{
 		Use: "streams-app topology guarantee broker id directory input", Short: "Run one of the measured topologies",
 		Hidden: true, Args: cli.Args(cobra.ExactArgs(6)),

@@ -12,7 +12,7 @@ import (
 // Run parses args, runs one of the commands and returns its exit code: 0 done, 1 something failed, 2 the command line is wrong.
 func Run(ctx context.Context, args []string, s Streams, commands func(*CLI) []*cobra.Command) int {
 	c := &CLI{Streams: s}
-	root := Group("weir", "A Kafka-compatible broker and its tools in one binary", commands(c)...) //nolint:contextcheck // cobra hands ctx to the command that runs
+	root := Group("weir", "A Kafka-compatible broker and its tools in one binary", commands(c)...)
 	root.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	root.SetHelpCommand(helpCommand())
 	root.SilenceUsage, root.SilenceErrors = true, true
