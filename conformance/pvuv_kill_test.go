@@ -18,8 +18,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // pvuv is one run of the example on a broker: an input of its own, so that

@@ -11,8 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 var (

@@ -13,8 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/history"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 const partitions = 6
