@@ -241,9 +241,19 @@ func (p *parts) deps() api.Deps {
 		},
 		Txn: txn.Deps{
 			Coordinator: p.replicas.Transactions.Coordinators, GroupPartition: p.replicas.Groups.Partition,
-			ProducerIDs: txn.NewProducerIDs(n.settings.nodeID, p.controller.Propose), Image: p.controller.Image, Authorizer: everybody, Logger: n.logger,
+			ProducerIDs: txn.NewProducerIDs(n.settings.nodeID, p.allocateProducerIDs),
+			Image:       p.controller.Image, Authorizer: everybody, Logger: n.logger,
 		},
 	}
+}
+
+// allocateProducerIDs proposes the command for a block, with its floor where the cluster's level has that.
+func (p *parts) allocateProducerIDs(ctx context.Context, c metadata.Command) (metadata.Result, error) {
+	if block, ok := c.(metadata.AllocateProducerIDs); ok && p.controller.Image().Level() >= metadata.LevelRestored {
+		block.Floor = p.node.env.Clock.Now().UnixMicro()
+		c = block
+	}
+	return p.controller.Propose(ctx, c)
 }
 
 // noneIsNegative turns a configured 0 into what rooms, whose 0 is the default, take for none.

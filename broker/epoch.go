@@ -86,5 +86,9 @@ func (p *parts) lost(newcomer bool) (metadata.Lost, error) {
 		Cache: !p.dir.StoppedCleanly(), Default: mode == "pagecache", Internal: p.node.settings.internal != 0,
 		Logs: whole, Ends: ends, Restored: restored, Ahead: p.replicas.Ahead(image),
 	}
+	if len(all.Ahead) > 0 && image.Level() < metadata.LevelRestored {
+		p.node.logger.Error("logs have later leader epochs than the metadata, as after a restore from a backup, and other brokers may "+
+			"refuse to copy them: run weir cluster upgrade, then restart this broker", slog.Int("partitions", len(all.Ahead)))
+	}
 	return all.For(image, p.node.settings.nodeID), nil
 }

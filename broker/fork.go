@@ -47,10 +47,19 @@ func (p *parts) setForkAside(fork *controller.ForkError) error {
 
 // removeFiles durably removes files of the data directory, if they are there.
 func (n *Node) removeFiles(names ...string) error {
+	removed := false
 	for _, name := range names {
-		if err := n.env.FS.Remove(filepath.Join(n.settings.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		path := filepath.Join(n.settings.dir, name)
+		if _, err := n.env.FS.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err := n.env.FS.Remove(path); err != nil {
 			return err
 		}
+		removed = true
+	}
+	if !removed {
+		return nil
 	}
 	return n.env.FS.SyncDir(n.settings.dir)
 }

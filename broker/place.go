@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/peers"
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/controller"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
 	"github.com/weirstream/weir/broker/internal/founding"
 	"github.com/weirstream/weir/broker/internal/metadata"
@@ -50,26 +52,31 @@ func (n *Node) settle(ctx context.Context) (place, error) {
 		s.nodeID = owner.Node
 	}
 	empty, err := raftstore.Empty(n.env.FS, s.dir)
+	if err == nil && empty && !known {
+		err = n.removeFiles(epochFile, conflictFile, controller.PositionFile) // a shell's * has left out these when it was emptied
+	}
 	seeds := s.cluster.seeds
 	if err != nil || len(seeds) == 0 || len(seeds) == 1 && seeds[0].Node == s.nodeID {
 		return place{}, err
 	}
-	if !empty {
-		if known {
-			return place{foreign: n.checkCluster(ctx, owner.Cluster)}, nil
-		}
-		return place{}, nil
+	switch {
+	case empty:
+		return n.seek(ctx, cmp.Or(owner.Cluster, s.clusterID), known || s.named)
+	case known:
+		return place{foreign: n.checkCluster(ctx, owner.Cluster)}, nil
 	}
-	self := peer.Introduction{Node: s.nodeID, Cluster: s.clusterID, Empty: true, Voters: seeds}
-	if known {
-		self.Cluster = owner.Cluster
-	}
+	return place{}, nil
+}
+
+// seek finds the place of an empty node among its seeds. id reports whether it has a node id.
+func (n *Node) seek(ctx context.Context, cluster string, id bool) (place, error) {
+	self := peer.Introduction{Node: n.settings.nodeID, Cluster: cluster, Empty: true, Voters: n.settings.cluster.seeds}
 	life := make([]byte, 16)
 	if _, err := n.env.Rand.Read(life); err != nil {
 		return place{}, fmt.Errorf("draw an id: %w", err)
 	}
 	self.Life = hex.EncodeToString(life)
-	return n.findCluster(ctx, self, known || s.named)
+	return n.findCluster(ctx, self, id)
 }
 
 // findCluster answers nothing but who this node is, until it has its place. id tells whether it has an id.

@@ -122,8 +122,24 @@ func TestASecondClusterStopsTakingWrites(t *testing.T) {
 
 		isolate(network, 1)
 		nodes[0].stop()
-		joining(t, network, "a", "", disks[0]).isReady(t)
+		nodes[0] = joining(t, network, "a", "", disks[0])
+		nodes[0].isReady(t)
 		refusesWrites(t, network, "new")
+
+		nodes[0].stop()
+		for _, path := range filesIn(t, disks[0], "/data") { // mv /data/* elsewhere
+			if !strings.HasPrefix(path, "/data/.") {
+				if err := disks[0].RemoveAll(path); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		for _, other := range []string{"b", "c"} {
+			network.Cut("a", other, false)
+			network.Cut(other, "a", false)
+		}
+		joining(t, network, "a", "b", disks[0]).isReady(t)
+		isWhole(t, network, "a")
 	})
 }
 

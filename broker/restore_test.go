@@ -89,6 +89,25 @@ func TestAClusterStartsFromOneBackup(t *testing.T) {
 	}
 }
 
+// TestARestoreGivesOutNoProducerIDTwice: the producer that got it first may still run, or its batches be in a newer log.
+func TestARestoreGivesOutNoProducerIDTwice(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network, disk := env.NewMemNetwork(), env.NewMemFS()
+		first := simulated(t, network, "a", disk, nil)
+		first.isReady(t)
+		backup := copyOf(disk)
+		before, _, err := caller(t, network, "a:9092").ProducerID(t.Context())
+		first.stop()
+		time.Sleep(time.Second)
+		simulated(t, network, "a", backup, nil).isReady(t)
+		after, _, err2 := caller(t, network, "a:9092").ProducerID(t.Context())
+		if err := errors.Join(err, err2); err != nil || after < before+1000 {
+			t.Errorf("producer id %d after %d: %v", after, before, err)
+		}
+	})
+}
+
 // filesIn lists a directory.
 func filesIn(t *testing.T, disk *env.MemFS, dir string) (paths []string) {
 	t.Helper()
@@ -154,25 +173,31 @@ func TestAnIntactBrokerIsNotTakenForRestored(t *testing.T) {
 	}
 }
 
-// TestFollowersSaveWhatALiveCopyLacks: it has the epoch of the last run, and their high watermarks were not checkpointed yet.
-func TestFollowersSaveWhatALiveCopyLacks(t *testing.T) {
+// TestAFollowerSavesWhatALiveCopyLacks: the copy has the epoch of the last run, and the follower's high watermark was not
+// checkpointed yet. A late follower has been fenced meanwhile.
+func TestAFollowerSavesWhatALiveCopyLacks(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := clientOfAll(t, network)
-		createOn(t, client, "t", []int32{1, 2, 3})
-		produceSome(t, client, "t", 2)
-		backup := copyOf(disks[0])
-		produceSome(t, client, "t", 8)
-		cutPower(disks, nodes)
-		disks[0] = backup
-		startAll(t, network, disks)
-		awaitISR(t, client, "t", 3)
-		if saved := strings.Count(contentsOf(t, disks[1], "-stray"), "value"); saved != 8 {
-			t.Errorf("%d records are saved", saved)
-		}
-	})
+	for _, late := range []time.Duration{0, 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			network := env.NewMemNetwork()
+			disks, nodes := three(t, network)
+			client := clientOfAll(t, network)
+			createOn(t, client, "t", []int32{1, 2})
+			produceSome(t, client, "t", 2)
+			backup := copyOf(disks[0])
+			produceSome(t, client, "t", 8)
+			cutPower(disks, nodes)
+			voter(t, network, 1, backup)
+			voter(t, network, 3, disks[2])
+			time.Sleep(late)
+			voter(t, network, 2, disks[1]).isReady(t)
+			time.Sleep(2 * time.Second)
+			awaitISR(t, client, "t", 2)
+			if saved := strings.Count(contentsOf(t, disks[1], "-stray"), "value"); saved != 8 {
+				t.Errorf("%v late: %d records are saved", late, saved)
+			}
+		})
+	}
 }
 
 // TestABrokerThatIsAheadOfARestoredMajority saves what it has and ends up like the others, although they have used its raft
@@ -226,6 +251,55 @@ func TestABrokerThatIsAheadOfARestoredMajority(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestAForkOfOneFailoverIsFound: the lost part of the metadata has no registration, and the restored pair uses its leader epoch again.
+func TestAForkOfOneFailoverIsFound(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := three(t, network)
+		client := clientOfAll(t, network)
+		createOn(t, client, "t", []int32{1, 2, 3})
+		produceSome(t, client, "t", 2)
+		backups := []*env.MemFS{copyOf(disks[0]), copyOf(disks[1])}
+		nodes[0].stop()
+		produceSome(t, client, "t", 8)
+		cutPower(disks, nodes)
+		startAll(t, network, backups)
+		client = clientOfAll(t, network)
+		produceSome(t, client, "t", 8)
+		voter(t, network, 3, disks[2]).isReady(t)
+		awaitISR(t, client, "t", 3)
+		produceSome(t, client, "t", 1)
+		if contentsOf(t, disks[2], ".log") != contentsOf(t, backups[0], ".log") || contentsOf(t, disks[2], "-stray") == "" {
+			t.Error("the logs of brokers 1 and 3 differ, or nothing is saved")
+		}
+	})
+}
+
+// TestAVoterDoesNotFollowABackupOfTheSoleVoter, for which it is still an observer.
+func TestAVoterDoesNotFollowABackupOfTheSoleVoter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks := []*env.MemFS{env.NewMemFS(), env.NewMemFS()}
+		first := joining(t, network, "a", "", disks[0])
+		first.isReady(t)
+		joining(t, network, "b", "a", disks[1]).isReady(t)
+		client := clientOfAll(t, network)
+		createOn(t, client, "t", []int32{1, 2})
+		backup := copyOf(disks[0])
+		joining(t, network, "c", "a", env.NewMemFS()).isReady(t)
+		time.Sleep(5 * time.Second) // until all three vote
+		produceSome(t, client, "t", 5)
+		first.stop()
+		joining(t, network, "a", "", backup)
+		time.Sleep(15 * time.Second)
+		if at := produceSome(t, caller(t, network, "c:9092"), "t", 1); at != 5 || len(namesIn(t, disks[1], "-stray")) > 0 {
+			t.Errorf("the sixth record has offset %d; broker 2 has set aside %v", at, namesIn(t, disks[1], "-stray"))
+		}
+	})
 }
 
 // TestTwoBrokersDoNotFollowABackupOfTheFirst from before they had joined, which starts first and does not list them.

@@ -70,7 +70,7 @@ func rooms() map[string]Room {
 			b + "founding":             {May: []string{b + "peer"}},
 			b + "replication":          {May: []string{b + "commitlog", b + "partition", b + "peer"}},
 			b + "replica":              {May: []string{b + "metadata"}, Pure: true},
-			b + "replicas":             {May: []string{b + "controller", b + "coordinator", b + "group", b + "txn", b + "machine", b + "metadata", b + "partition", b + "producer", b + "commitlog", b + "record"}},
+			b + "replicas":             {May: []string{b + "controller", b + "coordinator", b + "group", b + "txn", b + "machine", b + "metadata", b + "partition", b + "producer", b + "commitlog/...", b + "record"}},
 			b + "auth":                 {May: []string{b + "metadata"}},
 			b + "quota":                {May: []string{b + "metadata"}},
 		},

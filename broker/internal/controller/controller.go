@@ -116,11 +116,12 @@ type running struct {
 	own     []string      // the addresses of this node
 	unique  chan struct{} // closed when no other process was found to be this node
 
-	stored  metadata.Position         // of the last run
-	callers env.Turn                  // guards checked
-	checked bool                      // stored was compared with the history of a leader that has called
-	forked  atomic.Pointer[ForkError] // nil unless this node was found to have forked from its cluster
-	shutOut atomic.Bool               // raft gets no requests any more
+	stored     metadata.Position         // of the last run
+	callers    env.Turn                  // guards checked
+	checked    bool                      // stored was compared with the history of a leader that has called
+	forked     atomic.Pointer[ForkError] // nil unless this node was found to have forked from its cluster
+	shutOut    atomic.Bool               // raft gets no requests any more
+	readmitted atomic.Bool               // this node was removed, and has a place again; its own configuration is old
 
 	barrierTerm atomic.Uint64 // the last term in which this node, as the leader, has applied all earlier entries
 

@@ -30,17 +30,29 @@ func (c *Controller) Raft(ctx context.Context, q peer.Raft) (json.RawMessage, er
 	if r == nil {
 		return nil, fmt.Errorf("the node starts: %w", kerr.NotController)
 	}
-	var header raft.RPCHeader
 	// A sole voter is the leader of its log. Entries from another leader belong to another history, whose terms and indexes
 	// may be the same as those here, so raft must never see them.
-	if q.Cluster == c.o.ClusterID && (!raftnode.FromLeader(&q) || !soleVoter(r)) {
-		if c.life.Load() == 0 && raftnode.FromLeader(&q) && json.Unmarshal(q.Request, &header) == nil {
-			if err := c.checkCaller(ctx, r, header, q.From); err != nil {
-				return nil, err
-			}
-		}
-		return r.node.Receive(ctx, &q)
+	if q.Cluster != c.o.ClusterID || raftnode.FromLeader(&q) && soleVoter(r) {
+		c.noteClaim(r, &q)
+		return nil, fmt.Errorf("this node has its own metadata log, of cluster %s, and the request comes from cluster %s: %w",
+			c.o.ClusterID, q.Cluster, kerr.InconsistentClusterID)
 	}
+	// No majority stands behind a sole voter. If this node is one of several, the caller is a backup of an earlier time.
+	if voters := r.node.Voters(); q.Sole && len(voters) > 1 && slices.Contains(voters, r.node.Self().ID) && !r.readmitted.Load() {
+		return nil, fmt.Errorf("the request comes from a sole voter, and this cluster has several: %w", kerr.InconsistentClusterID)
+	}
+	var header raft.RPCHeader
+	if c.life.Load() == 0 && raftnode.FromLeader(&q) && json.Unmarshal(q.Request, &header) == nil {
+		if err := c.checkCaller(ctx, r, header, q.From); err != nil {
+			return nil, err
+		}
+	}
+	return r.node.Receive(ctx, &q)
+}
+
+// noteClaim reports a request from another metadata log.
+func (c *Controller) noteClaim(r *running, q *peer.Raft) {
+	var header raft.RPCHeader
 	if json.Unmarshal(q.Request, &header) == nil && len(header.Addr) > 0 && c.o.Claimed != nil {
 		claim := Claim{Cluster: q.Cluster, Caller: string(header.Addr), Node: -1, Alone: len(r.node.Servers()) == 1}
 		if q.To != nil {
@@ -48,15 +60,12 @@ func (c *Controller) Raft(ctx context.Context, q peer.Raft) (json.RawMessage, er
 		}
 		c.o.Claimed(claim)
 	}
-	return nil, fmt.Errorf("this node has its own metadata log, of cluster %s, and the request comes from cluster %s: %w",
-		c.o.ClusterID, q.Cluster, kerr.InconsistentClusterID)
 }
 
 // soleVoter reports whether this node has bootstrapped its log, and no other node votes. One that has joined only seems
 // to be the sole voter while it copies the entries of the time when its predecessor was.
 func soleVoter(r *running) bool {
-	voters := slices.DeleteFunc(slices.Clone(r.node.Servers()), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
-	return len(voters) == 1 && voters[0].ID == r.node.Self().ID && !r.stores.Member()
+	return slices.Equal(r.node.Voters(), []raft.ServerID{r.node.Self().ID}) && !r.stores.Member()
 }
 
 // checkSeeds refuses a node that is alone and is told to join another cluster: it would go on alone while its operator takes

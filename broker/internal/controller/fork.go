@@ -26,10 +26,8 @@ import (
 // A forked broker gives up its vote and ends its run with a *ForkError. The node then sets its metadata aside and joins again.
 
 // PositionFile is in the data directory of a broker in a cluster, and holds the position that it has applied. It may be
-// seconds old, but has the last registration at once.
+// a second old, but has the last anchor at once.
 const PositionFile = ".weir_metadata_position"
-
-const positionInterval = 5 * time.Second
 
 // ForkError ends the run of a broker that has forked from its cluster.
 type ForkError struct {
@@ -69,25 +67,26 @@ func (c *Controller) position(r *running) metadata.Position {
 
 // storePosition keeps the file up to date from the registration on, until ctx ends. A failed write is tried again.
 func (c *Controller) storePosition(ctx context.Context, r *running) error {
-	stored, at := r.stored, c.o.Env.Clock.Now()
+	stored := r.stored
 	tick, stop := env.Every(c.o.Env.Clock, time.Second)
 	defer stop()
 	for running := true; running; {
+		due := true
 		select {
 		case <-c.published.Load().outdated:
+			due = c.Image().Position().Last != stored.Last
 		case <-ctx.Done():
 			running = false
 		case <-tick:
 		}
-		image, now := c.Image(), c.o.Env.Clock.Now()
+		image := c.Image()
 		p := image.Position()
-		due := p.Last != stored.Last || p != stored && (!running || now.Sub(at) >= positionInterval)
-		if !due || c.life.Load() == 0 || len(image.Brokers()) < 2 || r.forked.Load() != nil {
+		if !due || p == stored || c.life.Load() == 0 || len(image.Brokers()) < 2 || r.forked.Load() != nil {
 			continue
 		}
 		data, err := json.Marshal(p)
 		if err == nil && env.WriteFileAtomic(c.o.Dir.FS(), filepath.Join(c.o.Dir.Path(), PositionFile), data) == nil {
-			stored, at = p, now
+			stored = p
 		}
 	}
 	return nil
@@ -107,7 +106,7 @@ func (c *Controller) follows(ctx context.Context, r *running, p metadata.Positio
 // checkCaller compares histories with the first leader that calls. A leader that cannot answer yet may need this node to
 // commit anything, so it is let through, and the heartbeats decide later.
 func (c *Controller) checkCaller(ctx context.Context, r *running, caller raft.RPCHeader, life string) error {
-	if r.stored.Version > 0 {
+	if r.stored.Version > 0 && life != "" { // an older version does not compare
 		r.callers.Take() // other requests wait for the result
 		if !r.checked {
 			r.checked = true
@@ -139,7 +138,8 @@ func (r *running) fork(leader string) { r.forked.CompareAndSwap(nil, &ForkError{
 // leaveFork ends the run once a fork is found and the cluster has taken this node's vote away. Until then raft goes on: if two
 // of three voters have forked, the leader needs the second one to remove the first.
 func (c *Controller) leaveFork(ctx context.Context, r *running) error {
-	for told := false; c.pause(ctx, searchInterval); {
+	var since time.Time // the first attempt
+	for c.pause(ctx, searchInterval) {
 		fork := r.forked.Load()
 		if fork == nil {
 			continue
@@ -160,9 +160,11 @@ func (c *Controller) leaveFork(ctx context.Context, r *running) error {
 		if err == nil {
 			return &ForkError{Leader: at}
 		}
-		if !told {
-			told = true
+		if now := c.o.Env.Clock.Now(); since.IsZero() {
+			since = now
 			c.o.Logger.Warn("this broker waits to give up its vote", slog.String("because", fork.Error()), slog.Any("error", err))
+		} else if now.Sub(since) > 2*c.o.SessionTimeout+appendTimeout {
+			r.shutOut.Store(false) // the leader may have come to need this vote for that
 		}
 	}
 	return nil

@@ -142,7 +142,11 @@ func (c *Controller) askBack(ctx context.Context, r *running, at string) error {
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
 	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true, Level: metadata.Level, Position: c.position(r)}
-	return c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.Joined))
+	err := c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.Joined))
+	if err == nil {
+		r.readmitted.Store(true)
+	}
+	return err
 }
 
 // Admit gives an empty node its place in the cluster. A node that comes back without its disk has forgotten how it voted:
@@ -265,8 +269,11 @@ func (c *Controller) leadsAs(meant peer.ForLeader) (*running, error) {
 // lead commits a command as the leader. A broker that is forgotten loses its place in the metadata log as well, and a
 // place that an interrupted removal has left.
 func (c *Controller) lead(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
-	result, err := c.submit(ctx, r.node, cmd)
 	gone, ok := cmd.(metadata.UnregisterBroker)
+	if ok && gone.ID == c.o.NodeID { // it may be fenced, as with a broken disk
+		return metadata.Result{Err: metadata.Refuse(kerr.InvalidRequest, "broker %d is in service; stop it first", gone.ID)}, nil
+	}
+	result, err := c.submit(ctx, r.node, cmd)
 	if !ok || err != nil || result.Err != nil && !errors.Is(result.Err, kerr.BrokerIDNotRegistered) {
 		return result, err
 	}

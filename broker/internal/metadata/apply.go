@@ -31,6 +31,7 @@ func ApplyCommand(img *Image, index int64, c Command) (*Image, Result) {
 		return &next, Result{Index: index, Err: err}
 	}
 	next, result := c.apply(img, index)
+	next.noteAnchor(c, index)
 	next.version = index
 	result.Index = index
 	return next, result
@@ -250,9 +251,10 @@ func splitList(list string) []string {
 
 func (c AllocateProducerIDs) apply(img *Image, _ int64) (*Image, Result) {
 	next := *img
-	if img.nextProducer > math.MaxInt64-ProducerIDBlock {
+	first := max(img.nextProducer, c.Floor)
+	if first > math.MaxInt64-ProducerIDBlock {
 		return &next, Result{Err: Refuse(kerr.UnknownServerError, "all producer ids are taken")}
 	}
-	next.nextProducer += ProducerIDBlock
-	return &next, Result{First: img.nextProducer}
+	next.nextProducer = first + ProducerIDBlock
+	return &next, Result{First: first}
 }

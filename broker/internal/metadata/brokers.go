@@ -110,7 +110,6 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 	next.clusterID = c.ClusterID
 	b := c.Broker
 	b.Epoch = index
-	next.noteRegistration(&b)
 	next.brokers = slices.DeleteFunc(slices.Clone(img.brokers), func(old Broker) bool { return old.ID == b.ID })
 	next.brokers = append(next.brokers, b)
 	slices.SortFunc(next.brokers, func(a, b Broker) int { return int(a.ID) - int(b.ID) })
@@ -128,13 +127,16 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 
 // rejoin applies a registration to one partition, and reports whether that changed it.
 func (c RegisterBroker) rejoin(i *Image, t *Topic, index int, p *Partition) bool {
-	id, former := c.Broker.ID, len(p.FormerISR)
+	id, former, crash := c.Broker.ID, len(p.FormerISR), p.CrashEpoch
 	lost := c.Lost.of(t, index) && slices.Contains(p.Replicas, id)
 	if lost {
 		i.leave(p, id, c.Lost.whole(t, index) && len(p.Replicas) > 1, c.Lost.Restored)
 	}
 	if slices.Contains(p.ISR, id) {
 		p.FormerISR = nil // a backup from now on has more than they do
+		if c.Lost.Cache && len(p.Replicas) > 1 {
+			p.CrashEpoch = p.LeaderEpoch + 1
+		}
 	}
 	switch {
 	case i.elect(p, i.unclean(t)):
@@ -143,7 +145,7 @@ func (c RegisterBroker) rejoin(i *Image, t *Topic, index int, p *Partition) bool
 	case lost: // even where it was not in sync: its leader may have asked to have it there, for what it had before
 		p.nextEpoch()
 	default:
-		return len(p.FormerISR) != former
+		return len(p.FormerISR) != former || p.CrashEpoch != crash
 	}
 	return true
 }

@@ -120,6 +120,9 @@ type SetConfigs struct {
 // AllocateProducerIDs takes the next block of ProducerIDBlock ids.
 type AllocateProducerIDs struct {
 	Broker int32 `json:"broker"`
+	// Floor is the least first id: the proposer's clock in microseconds. The counter alone goes back with a restore from a
+	// backup, and partitions would take the records of a new producer for retries of the earlier one with its id.
+	Floor int64 `json:"floor,omitempty"`
 }
 
 func (SetFeatures) kind() string         { return "set_features" }

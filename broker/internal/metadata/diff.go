@@ -97,7 +97,8 @@ func (d *Delta) topic(from, to *Topic) {
 	for n := range min(len(from.Partitions), len(to.Partitions)) {
 		before, after := &from.Partitions[n], &to.Partitions[n]
 		// Each change of the replicas comes with a partition epoch of its own.
-		if before.Leader != after.Leader || before.LeaderEpoch != after.LeaderEpoch || before.PartitionEpoch != after.PartitionEpoch {
+		if before.Leader != after.Leader || before.LeaderEpoch != after.LeaderEpoch || before.PartitionEpoch != after.PartitionEpoch ||
+			before.CrashEpoch != after.CrashEpoch {
 			d.Changed = append(d.Changed, PartitionChange{Topic: to, Partition: int32(n), Old: *before})
 		}
 	}

@@ -62,6 +62,9 @@ type Partition struct {
 	// UncleanEpoch is the latest leader epoch whose leader may have begun without committed records, 0 for none. Followers
 	// keep a copy of what they truncate of earlier epochs. No command depends on it, so it needs no level.
 	UncleanEpoch int32 `json:"unclean_epoch,omitempty"`
+	// CrashEpoch is the same for the latest broker that came back from a crash and stayed in the ISR. It has lost nothing, unless its
+	// directory was replaced by a copy from the same run, which nothing shows.
+	CrashEpoch int32 `json:"crash_epoch,omitempty"`
 }
 
 // Topic is one topic. It is shared between images and must not be modified.
@@ -130,20 +133,20 @@ type TopicPartition struct {
 // Image is the cluster after one entry of the metadata log. It is immutable and
 // shares what did not change with the image it came from.
 type Image struct {
-	clusterID     string
-	version       int64
-	nextProducer  int64
-	features      map[string]int16
-	brokers       []Broker // sorted by id
-	configs       map[Resource]map[string]string
-	topics        *btree.Map[string, *Topic]
-	ids           *btree.Map[string, *Topic]
-	looseNames    *btree.Map[string, string] // name with every '.' as '_', to the name
-	deleted       []ID                       // of topics, the oldest first
-	registrations []Registration             // the oldest first
-	partitions    int
-	last          *touched
-	fresh         *Topic // nobody else has this one yet, while a command is applied
+	clusterID    string
+	version      int64
+	nextProducer int64
+	features     map[string]int16
+	brokers      []Broker // sorted by id
+	configs      map[Resource]map[string]string
+	topics       *btree.Map[string, *Topic]
+	ids          *btree.Map[string, *Topic]
+	looseNames   *btree.Map[string, string] // name with every '.' as '_', to the name
+	deleted      []ID                       // of topics, the oldest first
+	anchors      []Anchor                   // the oldest first
+	partitions   int
+	last         *touched
+	fresh        *Topic // nobody else has this one yet, while a command is applied
 }
 
 // Empty returns the image of a cluster that knows nothing yet.

@@ -27,8 +27,8 @@ const (
 	// LevelEmptied has Partition.Emptied. Levels up to this one are older than weir.version: a cluster has them as long
 	// as all its brokers do.
 	LevelEmptied = 3
-	// LevelRestored has weir.version itself, Lost.Restored and Lost.Ahead, Partition.FormerISR and
-	// Reassignment.MinISR; between brokers, the producer checkpoint and the purged offset of a log.
+	// LevelRestored has weir.version itself, Lost.Restored, Lost.Ahead, Partition.FormerISR, Reassignment.MinISR and
+	// AllocateProducerIDs.Floor; between brokers, the producer checkpoint and the purged offset of a log.
 	LevelRestored = 4
 
 	// Level is that of this binary.
@@ -109,16 +109,15 @@ func (i *Image) checkKnown() error {
 
 // The level that each command needs. A command has no default, so that a new one cannot be added without its level.
 
-func (CreateTopics) level() int16        { return BaseLevel }
-func (DeleteTopics) level() int16        { return BaseLevel }
-func (CreatePartitions) level() int16    { return BaseLevel }
-func (SetConfigs) level() int16          { return BaseLevel }
-func (AllocateProducerIDs) level() int16 { return BaseLevel }
-func (FenceBroker) level() int16         { return BaseLevel }
-func (UnfenceBroker) level() int16       { return BaseLevel }
-func (UnregisterBroker) level() int16    { return BaseLevel }
-func (ChangeInSync) level() int16        { return BaseLevel }
-func (ElectLeaders) level() int16        { return BaseLevel }
+func (CreateTopics) level() int16     { return BaseLevel }
+func (DeleteTopics) level() int16     { return BaseLevel }
+func (CreatePartitions) level() int16 { return BaseLevel }
+func (SetConfigs) level() int16       { return BaseLevel }
+func (FenceBroker) level() int16      { return BaseLevel }
+func (UnfenceBroker) level() int16    { return BaseLevel }
+func (UnregisterBroker) level() int16 { return BaseLevel }
+func (ChangeInSync) level() int16     { return BaseLevel }
+func (ElectLeaders) level() int16     { return BaseLevel }
 
 func (c SetFeatures) level() int16 {
 	level := int16(BaseLevel)
@@ -132,6 +131,13 @@ func (c SetFeatures) level() int16 {
 
 func (c RegisterBroker) level() int16 {
 	if c.Lost.Restored || len(c.Lost.Ahead) > 0 {
+		return LevelRestored
+	}
+	return BaseLevel
+}
+
+func (c AllocateProducerIDs) level() int16 {
+	if c.Floor > 0 {
 		return LevelRestored
 	}
 	return BaseLevel

@@ -238,11 +238,14 @@ func TestAnImageKnowsItsOwnHistory(t *testing.T) {
 	}
 	original := newCluster(t, metadata.Level)
 	restored, backup := &cluster{t, original.img}, original.img.Position()
-	original.must(metadata.SetFeatures{})
+	original.must(metadata.AllocateProducerIDs{})
 	changed := original.img.Position()
 	register(original, 1)
 	if restored.img.Follows(changed) {
 		t.Error("it follows an image that is ahead of it")
+	}
+	if elected, _ := metadata.ApplyCommand(restored.img, changed.Version+2, metadata.SetFeatures{}); elected.Follows(changed) {
+		t.Error("it follows a command at an index that an election has taken here")
 	}
 	register(restored, 2)
 	register(restored, 3)

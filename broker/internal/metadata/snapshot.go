@@ -23,16 +23,16 @@ func snapshotVersion(img *Image) int {
 // snapshot is an image on disk, everything in a fixed order, so that equal images
 // have equal snapshots.
 type snapshot struct {
-	Version       int              `json:"v"`
-	Index         int64            `json:"index"`
-	ClusterID     string           `json:"cluster_id"`
-	NextProducer  int64            `json:"next_producer_id"`
-	Features      map[string]int16 `json:"features,omitempty"`
-	Brokers       []Broker         `json:"brokers,omitempty"`
-	Configs       []overrides      `json:"configs,omitempty"`
-	Topics        []*Topic         `json:"topics,omitempty"`
-	Deleted       []ID             `json:"deleted_topics,omitempty"`
-	Registrations []Registration   `json:"registrations,omitempty"`
+	Version      int              `json:"v"`
+	Index        int64            `json:"index"`
+	ClusterID    string           `json:"cluster_id"`
+	NextProducer int64            `json:"next_producer_id"`
+	Features     map[string]int16 `json:"features,omitempty"`
+	Brokers      []Broker         `json:"brokers,omitempty"`
+	Configs      []overrides      `json:"configs,omitempty"`
+	Topics       []*Topic         `json:"topics,omitempty"`
+	Deleted      []ID             `json:"deleted_topics,omitempty"`
+	Anchors      []Anchor         `json:"anchors,omitempty"`
 }
 
 type overrides struct {
@@ -44,7 +44,7 @@ type overrides struct {
 func Snapshot(img *Image) ([]byte, error) {
 	s := snapshot{
 		Version: snapshotVersion(img), Index: img.version, ClusterID: img.clusterID, NextProducer: img.nextProducer,
-		Features: img.features, Brokers: img.brokers, Topics: img.Topics(), Deleted: img.deleted, Registrations: img.registrations,
+		Features: img.features, Brokers: img.brokers, Topics: img.Topics(), Deleted: img.deleted, Anchors: img.anchors,
 	}
 	for _, r := range slices.SortedFunc(maps.Keys(img.configs), compareResource) {
 		s.Configs = append(s.Configs, overrides{r, img.configs[r]})
@@ -60,7 +60,7 @@ func Restore(b []byte) (*Image, error) {
 	}
 	img := Empty()
 	img.version, img.clusterID, img.nextProducer, img.features = s.Index, s.ClusterID, s.NextProducer, s.Features
-	img.brokers, img.deleted, img.registrations = s.Brokers, s.Deleted, s.Registrations
+	img.brokers, img.deleted, img.anchors = s.Brokers, s.Deleted, s.Anchors
 	if err := img.checkKnown(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}

@@ -143,7 +143,6 @@ func (p *Partition) Copy(epoch int32, batches []byte, high, start int64) error {
 	err := p.follows(epoch)
 	if err == nil {
 		p.stateless.Store(false)
-		p.recovered = 0
 		err = p.append(epoch, batches)
 	}
 	if err == nil {
@@ -194,14 +193,11 @@ func (p *Partition) Cut(epoch int32, at replica.Tail) error {
 }
 
 // committedAfter reports whether records from an offset on may have been committed. The high watermark alone cannot tell: a
-// follower hears of it late, and its checkpoint is seconds old after a crash. So records also count that precede an unclean
-// election, and those that a member of the ISR had when it crashed. It is still a member only if the leader was down too, and
-// that leader may have come back with an older copy of its directory. The caller holds the mutex.
+// follower hears of it late, and its checkpoint is seconds old after a crash. The caller holds the mutex.
 func (p *Partition) committedAfter(offset int64) bool {
 	offset = max(offset, p.log.StartOffset())
 	last, _, _ := p.log.Tail()
-	return offset < p.hw.Load() || p.standing.InISR && offset < p.recovered ||
-		offset < p.log.EndOffset() && max(last, 0) < p.standing.UncleanEpoch
+	return offset < p.hw.Load() || offset < p.log.EndOffset() && max(last, 0) < p.standing.UncleanEpoch
 }
 
 // cut shortens the log of a follower of the leader of an epoch by calling f, under the mutex.

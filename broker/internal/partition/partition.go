@@ -43,8 +43,6 @@ type Options struct {
 	MaxLag time.Duration
 	// Sure tells whether nobody can have made another broker the leader unheard; nil is always.
 	Sure func() bool
-	// Crashed says that the broker did not stop cleanly, so that the checkpoint of the high watermark may be old.
-	Crashed bool
 }
 
 // Config is what the topic's configuration says about a partition.
@@ -123,7 +121,6 @@ type Partition struct {
 	producers *producer.State
 	replicas  replica.Set // of the present epoch, while this broker leads
 	standing  Standing
-	recovered int64                    // the log end after a crash, until a leader has agreed with it; else 0
 	verifying map[author]*Verification // nil until the first
 	queue     queue
 	settling  bool  // somebody answers the waiters that are due
@@ -169,9 +166,6 @@ func New(o Options) *Partition {
 	p.lso.Store(p.stable(hw))
 	p.failed = p.indexAborted()
 	p.stateless.Store(o.Log.Short() && p.emptied())
-	if o.Crashed {
-		p.recovered = o.Log.EndOffset()
-	}
 	p.role.Store(packRole(0, false))
 	o.Log.OnSync(p.synced)
 	o.Log.SetKeeper(p)
@@ -217,7 +211,7 @@ func (p *Partition) Lead(state metadata.Partition) {
 		p.limitPurged()
 		p.replicas = replica.Lead(p.nodeID, state, p.progress(), p.hw.Load(), p.rules(), now)
 		p.role.Store(packRole(state.LeaderEpoch, true))
-		p.moved, p.recovered = nil, 0
+		p.moved = nil
 		p.stateless.Store(false) // followers take their producers from this replica now
 	}
 	p.silent.Store(p.replicas.Silent(-1))
@@ -256,6 +250,14 @@ func (p *Partition) SetStanding(s Standing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.standing = s
+}
+
+// InSyncSince reports whether this replica was in the ISR when it last heard, and that was in a given leader epoch or later.
+func (p *Partition) InSyncSince(epoch int32) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	known, leads := p.leadership()
+	return known >= epoch && (leads || p.standing.InISR)
 }
 
 // Follow makes this broker a follower of a leader in the given epoch. Whoever waits for an append is

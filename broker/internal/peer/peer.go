@@ -59,6 +59,7 @@ type ForLeader struct {
 type Raft struct {
 	Cluster  string          `json:"cluster"`
 	From     string          `json:"from,omitempty"` // the Life of the sender
+	Sole     bool            `json:"sole,omitempty"` // the sender is the only voter of its log
 	To       *int32          `json:"to,omitempty"`   // the node that is meant: another one may have its address by now
 	Kind     string          `json:"kind"`
 	Request  json.RawMessage `json:"request"`

@@ -2,18 +2,27 @@ package replicas
 
 import (
 	"log/slog"
+	"path/filepath"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/commitlog/epochs"
+	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // A leftover is the directory of a partition that the metadata does not assign to this broker. Mostly its topic was deleted,
 // or the partition was moved, while the broker was away. But the metadata may as well have been lost, or restored from a
 // backup, and then the directory is the only copy of its records. So a leftover is deleted only on proof; that its topic
 // is unknown is none. Directories whose names end in -stray are not partitions, and are never deleted.
+
+// leftover is such a directory.
+type leftover struct {
+	commitlog.Found
+	epoch    int32 // the latest leader epoch that its checkpoint has; it may be too low
+	reported bool
+}
 
 // verdict is what the metadata says about a directory.
 type verdict int
@@ -26,7 +35,7 @@ const (
 )
 
 // judge compares a directory with a current image.
-func judge(dir commitlog.Found, image *metadata.Image, node int32) verdict {
+func judge(dir leftover, image *metadata.Image, node int32) verdict {
 	t, _ := image.Topic(dir.Topic)
 	p, exists := image.Partition(dir.Topic, dir.Partition)
 	switch {
@@ -35,41 +44,53 @@ func judge(dir commitlog.Found, image *metadata.Image, node int32) verdict {
 		return deleted
 	case exists && roleOf(p, node) != none: // under another topic id it is set aside when the partition is opened
 		return assigned
-	case exists && dir.HasID && t.ID == dir.TopicID && p.Leader >= 0 && len(p.ISR) == len(p.Replicas):
+	case exists && dir.HasID && t.ID == dir.TopicID && complete(p, dir.epoch):
 		return moved
 	}
 	return unexplained
 }
 
-// findLeftovers lists the directories once, at the start. Later ones come from drop.
+// complete reports whether all replicas of a partition have what a former one had in a leader epoch. An unclean election since
+// then was an order to go on without its records, not to erase them.
+func complete(p *metadata.Partition, epoch int32) bool {
+	return p.Leader >= 0 && len(p.ISR) == len(p.Replicas) && p.UncleanEpoch <= epoch
+}
+
+// findLeftovers lists the directories once, at the start. Later ones come from abandon.
 func (r *Replicas) findLeftovers(image *metadata.Image) {
 	found, err := r.o.Dir.Logs()
 	if err != nil {
 		r.o.Logger.Warn("data directory cannot be listed", slog.Any("err", err))
 	}
 	for _, dir := range found {
-		if dir.Topic != metadata.ClusterMetadata {
-			r.addLeftover(dir, image)
+		if dir.Topic != metadata.ClusterMetadata && judge(leftover{Found: dir}, image, r.o.NodeID) != assigned {
+			r.addLeftover(dir)
 		}
 	}
 }
 
-func (r *Replicas) addLeftover(dir commitlog.Found, image *metadata.Image) {
-	r.leftovers = append(r.leftovers, dir)
-	if judge(dir, image, r.o.NodeID) == unexplained {
-		r.o.Logger.Warn("a directory belongs to no partition of this broker, and may be the only copy of its records; it is kept and not served",
-			slog.String("topic", dir.Topic), slog.Int("partition", int(dir.Partition)))
+func (r *Replicas) addLeftover(dir commitlog.Found) {
+	var history epochs.History
+	name := filepath.Join(r.o.Dir.Path(), layout.TP{Topic: dir.Topic, Partition: dir.Partition}.String(), layout.EpochFile)
+	epoch := int32(0) // without the file, the one that keeps most
+	if data, err := env.ReadFile(r.o.Dir.FS(), name); err == nil && history.Decode(data) == nil {
+		epoch, _ = history.Latest()
 	}
+	r.leftovers = append(r.leftovers, &leftover{Found: dir, epoch: max(epoch, 0)})
 }
 
 // sweep deletes the leftovers that an image accounts for, before its partitions are opened.
 func (r *Replicas) sweep(image *metadata.Image) {
-	r.leftovers = slices.DeleteFunc(r.leftovers, func(dir commitlog.Found) bool {
-		v := judge(dir, image, r.o.NodeID)
+	r.leftovers = slices.DeleteFunc(r.leftovers, func(dir *leftover) bool {
+		v := judge(*dir, image, r.o.NodeID)
+		log := r.o.Logger.With(slog.String("topic", dir.Topic), slog.Int("partition", int(dir.Partition)))
+		if v == unexplained && !dir.reported {
+			dir.reported = true
+			log.Warn("a directory belongs to no partition of this broker, and may be the only copy of its records; it is kept and not served")
+		}
 		if v == unexplained || v == assigned {
 			return v == assigned
 		}
-		log := r.o.Logger.With(slog.String("topic", dir.Topic), slog.Int("partition", int(dir.Partition)))
 		remove := r.o.Dir.Delete
 		if v == moved {
 			remove = r.o.Dir.DeleteMoved
@@ -83,15 +104,15 @@ func (r *Replicas) sweep(image *metadata.Image) {
 	})
 }
 
-// abandon closes a partition whose topic has vanished from the metadata without a deletion, and keeps its directory.
-func (r *Replicas) abandon(t *metadata.Topic, index int32, p replica, image *metadata.Image) {
+// abandon closes a partition that is no longer this broker's, and keeps its directory as a leftover.
+func (r *Replicas) abandon(t *metadata.Topic, index int32, p replica, cause error) {
 	if c := r.coordinators(t.Name); c != nil {
 		c.resign(index)
 	}
 	r.o.Followers.Leave(p.Partition)
-	p.Close(kerr.UnknownTopicOrPartition)
+	p.Close(cause)
 	if err := p.log.Close(); err != nil { // the next start recovers it
 		r.o.Logger.Error("close a log", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.Any("err", err))
 	}
-	r.addLeftover(commitlog.Found{Topic: t.Name, Partition: index, TopicID: t.ID, HasID: true}, image)
+	r.addLeftover(commitlog.Found{Topic: t.Name, Partition: index, TopicID: t.ID, HasID: true})
 }

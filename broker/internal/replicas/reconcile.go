@@ -119,13 +119,18 @@ func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p
 		if c != nil {
 			c.resign(index)
 		}
-		p.SetStanding(partition.Standing{InISR: slices.Contains(state.ISR, r.o.NodeID), UncleanEpoch: state.UncleanEpoch})
+		p.SetStanding(partition.Standing{InISR: slices.Contains(state.ISR, r.o.NodeID), UncleanEpoch: max(state.UncleanEpoch, state.CrashEpoch)})
 		p.Follow(state.Leader, state.LeaderEpoch)
 		r.o.Followers.Follow(ctx, p.Partition, state.Leader, state.LeaderEpoch)
 		return true
 	case none:
 	}
-	r.remove(t.Name, index, p, &partition.MovedError{Leader: state.Leader, Epoch: state.LeaderEpoch})
+	moved := &partition.MovedError{Leader: state.Leader, Epoch: state.LeaderEpoch}
+	if last, _ := p.Tail(); last.End > 0 && last.Epoch < state.UncleanEpoch && !p.InSyncSince(state.UncleanEpoch) {
+		r.abandon(t, index, p, moved) // it may have records that an unclean election has left out
+		return false
+	}
+	r.remove(t.Name, index, p, moved)
 	return false
 }
 
@@ -197,7 +202,6 @@ func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (
 	p := partition.New(partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, NodeID: r.o.NodeID, Log: log, Producers: producers, Env: r.o.Env,
 		Config: rules, Logger: r.o.Logger, Coders: &r.coders, Meter: r.o.Meters.Topic(t.Name), MaxLag: r.o.MaxLag, Sure: r.o.Sure,
-		Crashed: !r.o.Dir.StoppedCleanly(),
 	})
 	return replica{Partition: p, log: log, replaced: replaced}, nil
 }
@@ -227,7 +231,7 @@ func (r *Replicas) drop(t *metadata.Topic, image *metadata.Image) {
 		case proven:
 			r.remove(t.Name, int32(i), p, kerr.UnknownTopicOrPartition)
 		default:
-			r.abandon(t, int32(i), p, image)
+			r.abandon(t, int32(i), p, kerr.UnknownTopicOrPartition)
 		}
 	}
 	r.o.Meters.Forget(t.Name)

@@ -76,7 +76,7 @@ type Replicas struct {
 	coders record.Coders
 	topics sync.Map // *held by name
 
-	leftovers []commitlog.Found // for Reconcile alone
+	leftovers []*leftover // for Reconcile alone
 }
 
 // held is one topic on this node.

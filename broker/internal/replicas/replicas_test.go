@@ -320,6 +320,8 @@ func TestALeftoverIsDeletedOnlyOnProof(t *testing.T) {
 	again.ID = metadata.ID{2}
 	offline, short := led(-1, 2, 2), led(2, 2, 2, 3)
 	short.ISR = []int32{2}
+	unclean := led(2, 2, 2)
+	unclean.UncleanEpoch = 2
 	for name, c := range map[string]struct {
 		image *metadata.Image
 		kept  bool
@@ -330,6 +332,7 @@ func TestALeftoverIsDeletedOnlyOnProof(t *testing.T) {
 		"unknown to the metadata":           {image(t, nil), true},
 		"its name has another id":           {image(t, nil, again), true},
 		"moved to a broker that is down":    {image(t, nil, topic("t", offline)), true},
+		"moved after an unclean election":   {image(t, nil, topic("t", unclean)), true},
 		"moved, and under-replicated there": {image(t, nil, topic("t", short)), true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -349,6 +352,26 @@ func TestALeftoverIsDeletedOnlyOnProof(t *testing.T) {
 				t.Errorf("once the partition is complete elsewhere: %v, %v", r.folders(), err)
 			}
 		})
+	}
+}
+
+// TestALeaderThatMissedAnUncleanElectionKeepsItsLog when it hears at once that the partition has moved.
+func TestALeaderThatMissedAnUncleanElectionKeepsItsLog(t *testing.T) {
+	for epoch, kept := range map[int32]bool{1: true, 2: false} {
+		r := newRig(t, env.NewMemFS())
+		r.must(topic("t", led(1, epoch, 1)))
+		b := record.NewBuilder(record.Options{})
+		b.Append(1, nil, []byte("v"), nil)
+		if _, _, err := r.topic("t").partitions[0].log.Append(b.Build(), 1); err != nil {
+			t.Fatal(err)
+		}
+		moved := led(2, 3, 2)
+		moved.UncleanEpoch = 2
+		r.must(topic("t", moved))
+		r.must(topic("t", moved), topic("u", led(2, 1, 2)))
+		if got := r.folders(); kept != (len(got) == 1) {
+			t.Errorf("a leader of epoch %d has the directories %v", epoch, got)
+		}
 	}
 }
 

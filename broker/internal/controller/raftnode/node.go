@@ -118,6 +118,18 @@ func (n *Node) Self() raft.Server { return raft.Server{ID: n.transport.id, Addre
 // Servers are the members of the group by the latest configuration, voters or not.
 func (n *Node) Servers() []raft.Server { return n.GetConfiguration().Configuration().Servers }
 
+// Voters are the members that vote.
+func (n *Node) Voters() []raft.ServerID { return voters(n.Raft) }
+
+func voters(node *raft.Raft) (ids []raft.ServerID) {
+	for _, s := range node.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
 // LeaderAddress is where the leader is reached, "" without one, and whether it is this node.
 func (n *Node) LeaderAddress() (at string, self bool) {
 	addr, id := n.LeaderWithID()

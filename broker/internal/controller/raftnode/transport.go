@@ -171,7 +171,7 @@ func (t *transport) call(ctx context.Context, to raft.Server, timeout time.Durat
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	node := NodeOf(to.ID)
-	q := peer.Raft{Cluster: t.cluster, From: t.life, To: &node, Kind: kind, Request: data, Snapshot: snapshot}
+	q := peer.Raft{Cluster: t.cluster, From: t.life, Sole: t.sole(), To: &node, Kind: kind, Request: data, Snapshot: snapshot}
 	return t.peers.Call(ctx, t.book.address(node, string(to.Address)), peer.KeyRaft, q, response)
 }
 
@@ -194,6 +194,12 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	}
 	t.heard[id] = c
 	return nil
+}
+
+// sole reports whether this node is the only voter.
+func (t *transport) sole() bool {
+	node := t.node.Load()
+	return node != nil && slices.Equal(voters(node), []raft.ServerID{t.id})
 }
 
 // heartbeat sends one, and notes that the node has agreed.
