@@ -253,6 +253,40 @@ func TestABrokerThatIsAheadOfARestoredMajority(t *testing.T) {
 	}
 }
 
+// TestTwoForkedVotersRejoinTheThird, which is the sole voter meanwhile, and sends them a snapshot in which they still vote.
+func TestTwoForkedVotersRejoinTheThird(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := three(t, network)
+		createOn(t, clientOfAll(t, network), "t", []int32{1, 2, 3})
+		cutPower(disks, nodes)
+		backups := []*env.MemFS{copyOf(disks[0]), copyOf(disks[1])}
+		for range 3 { // for a higher term than the restored pair will have
+			cutPower(disks, startAll(t, network, disks))
+		}
+		nodes = startAll(t, network, disks)
+		for range 3 {
+			forceSnapshot(t, kadm.NewClient(clientOfAll(t, network)), "t")
+			time.Sleep(time.Second)
+		}
+		cutPower(disks, nodes)
+		nodes = startAll(t, network, backups)
+		time.Sleep(2 * time.Second)
+		cutPower(backups, nodes)
+
+		voter(t, network, 3, disks[2])
+		voter(t, network, 1, backups[0])
+		time.Sleep(3 * time.Second)
+		voter(t, network, 2, backups[1])
+		time.Sleep(20 * time.Second)
+		awaitISR(t, caller(t, network, "c:9092"), "t", 3)
+		if strays := namesIn(t, disks[2], "-stray"); len(strays) > 0 {
+			t.Error("broker 3 has set aside", strays)
+		}
+	})
+}
+
 // TestAForkOfOneFailoverIsFound: the lost part of the metadata has no registration, and the restored pair uses its leader epoch again.
 func TestAForkOfOneFailoverIsFound(t *testing.T) {
 	t.Parallel()

@@ -37,8 +37,7 @@ func (c *Controller) Raft(ctx context.Context, q peer.Raft) (json.RawMessage, er
 		return nil, fmt.Errorf("this node has its own metadata log, of cluster %s, and the request comes from cluster %s: %w",
 			c.o.ClusterID, q.Cluster, kerr.InconsistentClusterID)
 	}
-	// No majority stands behind a sole voter. If this node is one of several, the caller is a backup of an earlier time.
-	if voters := r.node.Voters(); q.Sole && len(voters) > 1 && slices.Contains(voters, r.node.Self().ID) && !r.readmitted.Load() {
+	if q.Sole && c.oneOfSeveralVoters(r) { // no majority stands behind the caller: it is a backup of an earlier time
 		return nil, fmt.Errorf("the request comes from a sole voter, and this cluster has several: %w", kerr.InconsistentClusterID)
 	}
 	var header raft.RPCHeader
@@ -60,6 +59,16 @@ func (c *Controller) noteClaim(r *running, q *peer.Raft) {
 		}
 		c.o.Claimed(claim)
 	}
+}
+
+// oneOfSeveralVoters reports whether this node knows itself for that. One that has just joined, or was removed, does not: its
+// configuration is an old one until it has caught up.
+func (c *Controller) oneOfSeveralVoters(r *running) bool {
+	if c.life.Load() == 0 && r.stored.Version == 0 || r.readmitted.Load() {
+		return false
+	}
+	voters := r.node.Voters()
+	return len(voters) > 1 && slices.Contains(voters, r.node.Self().ID)
 }
 
 // soleVoter reports whether this node has bootstrapped its log, and no other node votes. One that has joined only seems

@@ -166,6 +166,7 @@ func New(o Options) *Partition {
 	p.lso.Store(p.stable(hw))
 	p.failed = p.indexAborted()
 	p.stateless.Store(o.Log.Short() && p.emptied())
+	p.unmarked.Store(o.Log.PurgedOffset() > o.Log.EndOffset())
 	p.role.Store(packRole(0, false))
 	o.Log.OnSync(p.synced)
 	o.Log.SetKeeper(p)
