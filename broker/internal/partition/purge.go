@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"math"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/weirstream/weir/broker/internal/commitlog"
 )
 
@@ -32,6 +34,23 @@ func (p *Partition) Purge(upTo int64, swap func()) {
 	if !p.Leading() || p.replicas.Purge(upTo, p.env.Clock.Now()) {
 		swap()
 	}
+}
+
+// FeedTo is Feed for a follower that may have waited long since it reported its log: one that hangs keeps its connection and
+// its request. If tombstones or markers ahead of it were removed meanwhile, it gets an error and has to report again.
+func (p *Partition) FeedTo(follower, epoch int32, from int64, maxBytes int, minOne bool) (Feed, error) {
+	f, err := p.Feed(epoch, from, maxBytes, minOne)
+	if err != nil || from < 0 || from >= p.log.PurgedOffset() { // after the read, which a purge may have just preceded
+		return f, err
+	}
+	p.mu.Lock()
+	safe := p.replicas.Safe(follower)
+	p.mu.Unlock()
+	if !safe {
+		f.Range.Release()
+		f.Range, err = commitlog.Range{}, kerr.OffsetNotAvailable
+	}
+	return f, err
 }
 
 // PurgedOffset is the offset after the last tombstone or marker that compaction has removed, or 0.

@@ -91,7 +91,7 @@ func (c *compacting) step(id int32) (done bool) {
 		c.again++
 		err = p.CopyAgain(c.epoch)
 	} else if err == nil {
-		feed, err = leader.Feed(c.epoch, tail.End, 1, true)
+		feed, err = leader.FeedTo(id, c.epoch, tail.End, 1, true)
 	}
 	for _, b := range contents(c.t, feed.Range) {
 		err = errors.Join(p.InheritPurged(leader.PurgedOffset()), p.Copy(c.epoch, b, feed.HighWatermark, feed.LogStart))
@@ -259,6 +259,25 @@ func TestAFollowerThatBeginsToCopyStopsAPurge(t *testing.T) {
 	}
 	c.step(1)
 	p.Purge(1, func() { t.Error("the tombstone is removed") })
+}
+
+// TestAFollowerThatHangsIsNotFedPastAPurge: it has asked for records before, and asks nothing when it wakes.
+func TestAFollowerThatHangsIsNotFedPastAPurge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCompacting(t)
+		c.put("alice", []byte("x"))
+		c.catchUp(1)
+		end := c.rigs[1].p.EndOffset()
+		c.put("alice", nil)
+		time.Sleep(2 * maxLag)
+		c.compact()
+		if feed, err := c.rigs[0].p.FeedTo(1, c.epoch, end, 1<<20, true); !errors.Is(err, kerr.OffsetNotAvailable) || feed.Range.Len() > 0 {
+			t.Fatalf("%d bytes, %v", feed.Range.Len(), err)
+		}
+		c.catchUp(1)
+		c.want(1, 1)
+	})
 }
 
 // TestAnUncleanLeaderForgetsPurgesBeyondItsEnd: else followers would copy the log again in each epoch.

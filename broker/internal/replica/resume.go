@@ -58,6 +58,11 @@ func (s *Set) Resume(id int32, life, end int64, from Source, now time.Time) Verd
 	return Continue
 }
 
+// Safe reports whether the last verdict on a follower still lets it continue: nothing ahead of it was removed since.
+func (s *Set) Safe(id int32) bool {
+	return slices.ContainsFunc(s.followers, func(f follower) bool { return f.id == id && f.safe })
+}
+
 // KeepFrom is the offset from which on the leader keeps tombstones and markers for its followers.
 func (s *Set) KeepFrom(now time.Time) int64 {
 	from := int64(math.MaxInt64)

@@ -297,7 +297,7 @@ func (a *copying) append(out *wire.Out, f *feed) bool {
 	s := a.session
 	s.mu.Lock()
 	f.queued = false
-	next, err := f.next, f.err
+	next, err, node := f.next, f.err, s.node
 	part := peer.CopyPart{PartitionID: f.id, LeaderEpoch: f.epoch, Parted: f.parted, At: f.at, HighWatermark: -1, LogStart: -1, Records: -1}
 	part.Again = f.again
 	if f.parted = false; part.Parted || err != nil {
@@ -306,7 +306,7 @@ func (a *copying) append(out *wire.Out, f *feed) bool {
 	s.mu.Unlock()
 	var got partition.Feed
 	if err == nil && !part.Parted {
-		got, err = f.from.Feed(part.LeaderEpoch, next, min(maxFeed, a.left), !a.brings)
+		got, err = f.from.FeedTo(node, part.LeaderEpoch, next, min(maxFeed, a.left), !a.brings)
 		part.HighWatermark, part.LogStart = got.HighWatermark, got.LogStart
 	}
 	s.mu.Lock()
