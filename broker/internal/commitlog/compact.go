@@ -107,7 +107,7 @@ func (d *Dir) runCleaner(ctx context.Context) {
 func (d *Dir) Clean(ctx context.Context) {
 	type candidate struct {
 		log  *Log
-		plan cleaner.Plan
+		plan plan
 	}
 	var due []candidate
 	dirtiest := 0.0
@@ -151,8 +151,16 @@ func (l *Log) blame(err error) {
 	l.dir.logger.Error("log cannot be compacted and keeps every record", slog.String("log", l.tp.String()), slog.Any("error", err))
 }
 
+// plan is a round of compaction, with the log as it was judged. Other logs may be compacted for minutes before it begins,
+// and then the first segments may be others, with records of open transactions.
+type plan struct {
+	cleaner.Plan
+	segs []*segment.Segment
+	cuts int64
+}
+
 // plan looks at what there is to compact; the plan of a log that is not to be compacted is empty.
-func (l *Log) plan() (p cleaner.Plan, err error) {
+func (l *Log) plan() (p plan, err error) {
 	c, keeper := l.config.Load(), l.keeper.Load()
 	if !c.Compact || keeper == nil || l.uncleanable.Load() {
 		return p, nil
@@ -160,7 +168,10 @@ func (l *Log) plan() (p cleaner.Plan, err error) {
 	if err := l.usable(); err != nil {
 		return p, err
 	}
-	segs := *l.segs.Load()
+	l.dir.points.Lock()
+	segs, cleaned := *l.segs.Load(), l.dir.cleaned.Offsets[l.tp]
+	p.segs, p.cuts = segs, l.cuts
+	l.dir.points.Unlock()
 	sealed := make([]cleaner.Segment, 0, len(segs))
 	for i, s := range segs[:len(segs)-1] {
 		info := cleaner.Segment{Base: s.Base, Next: segs[i+1].Base, Size: s.Size(), Largest: record.NoTimestamp, First: record.NoTimestamp}
@@ -177,31 +188,25 @@ func (l *Log) plan() (p cleaner.Plan, err error) {
 		}
 		sealed = append(sealed, info)
 	}
-	l.dir.points.Lock()
-	cleaned := l.dir.cleaned.Offsets[l.tp]
-	l.dir.points.Unlock()
-	return cleaner.Decide(sealed, cleaner.Bounds{
+	p.Plan = cleaner.Decide(sealed, cleaner.Bounds{
 		Start: l.start.Load(), Cleaned: cleaned, Until: min(l.synced.Load(), (*keeper).LastStable()),
 		Now: l.dir.now(), MinLag: c.MinLagMs, MaxLag: c.MaxLagMs, MinRatio: c.MinDirtyRatio,
-	}), nil
+	})
+	return p, nil
 }
 
 // compact does one round on a log.
-func (d *Dir) compact(ctx context.Context, l *Log, p cleaner.Plan) error {
-	segs := *l.segs.Load()
-	if len(segs) <= p.Segments || p.Segments == 0 {
+func (d *Dir) compact(ctx context.Context, l *Log, p plan) error {
+	if p.Segments == 0 || (*l.segs.Load())[0] != p.segs[0] || l.cutSince(p.cuts) || !l.config.Load().Compact {
 		return errStale
 	}
-	segs = segs[:p.Segments]
+	segs, cuts := p.segs[:p.Segments], p.cuts
 	began, c, o := d.env.Clock.Now(), l.config.Load(), d.cleaner.Load()
 	end := segs[len(segs)-1].Next()
-	d.points.Lock()
-	cuts := l.cuts
-	d.points.Unlock()
 	keeper := *l.keeper.Load()
 	keepFrom := keeper.KeepFrom()
 	j := &compaction.Job{
-		Plan: p, Segments: segs, Pace: compaction.Pacer{Clock: d.env.Clock, Began: began, Rate: o.BytesPerSecond}, Files: d.files,
+		Plan: p.Plan, Segments: segs, Pace: compaction.Pacer{Clock: d.env.Clock, Began: began, Rate: o.BytesPerSecond}, Files: d.files,
 		SegmentBytes: c.SegmentBytes, SegmentIndexBytes: c.SegmentIndexBytes, IndexIntervalBytes: c.IndexIntervalBytes,
 		Offsets: cleaner.NewOffsetMap(o.MapBytes, o.MapLoad, end-p.From, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}),
 		Aborted: func(from int64) []AbortedTxn { return l.AbortedIn(from, math.MaxInt64) },

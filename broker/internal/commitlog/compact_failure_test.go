@@ -272,3 +272,26 @@ func TestAnUnreadableCleanerCheckpointOnlyCostsWork(t *testing.T) {
 		t.Errorf("a failing disk: %v", err)
 	}
 }
+
+// TestAPlanIsNotAppliedToOtherSegments: the first one is deleted while other logs are compacted, and the next would be one
+// with records that are not stable yet.
+func TestAPlanIsNotAppliedToOtherSegments(t *testing.T) {
+	d := openDir(t, env.NewMemFS(), DirOptions{})
+	l := openCompacted(t, d, "a", compacted())
+	churn(t, l, 50, 3)
+	segs, keeper := *l.segs.Load(), new(stable)
+	keeper.at.Store(segs[2].Base)
+	l.SetKeeper(keeper)
+	p, err := l.plan()
+	if err != nil || p.Segments != 2 {
+		t.Fatalf("%+v, %v", p.Plan, err)
+	}
+	l.SetHighWatermark(l.EndOffset())
+	if err := l.SetStartOffset(segs[1].Base); err != nil {
+		t.Fatal(err)
+	}
+	before := mustAll(t, l)
+	if err := d.compact(t.Context(), l, p); !errors.Is(err, errStale) || !bytes.Equal(mustAll(t, l), before) {
+		t.Errorf("%v; %d bytes are left of %d", err, len(mustAll(t, l)), len(before))
+	}
+}
