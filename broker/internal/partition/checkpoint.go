@@ -53,7 +53,7 @@ func (p *Partition) NeedsCheckpoint(epoch int32, batches []byte, start int64) bo
 	if _, gap := p.log.Gap(); gap {
 		return false // Copy truncates it first
 	}
-	if p.stateless.Load() || p.skips(batches, start) || p.unmarked.Load() && start == p.log.EndOffset() && start > 0 {
+	if p.stateless.Load() || p.skips(batches, start) || p.unmarked.Load() && start >= p.log.EndOffset() && start > 0 {
 		return true
 	}
 	if start != p.log.EndOffset() || start <= p.hw.Load() {

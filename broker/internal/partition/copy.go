@@ -106,6 +106,14 @@ func (p *Partition) Tail() (tail replica.Tail, synced int64) {
 	return tail, synced
 }
 
+// MayDiverge reports whether a follower of the leader of an epoch has records below an offset that may not be the leader's.
+// They must not count as committed before its fetcher has compared the logs.
+func (p *Partition) MayDiverge(epoch int32, offset int64) bool {
+	now, leads := p.leadership()
+	tail, _ := p.Tail()
+	return !leads && now == epoch && tail.Epoch != epoch && min(offset, tail.End) > p.hw.Load()
+}
+
 // follows returns nil while this broker follows the leader of an epoch. The caller holds the mutex.
 func (p *Partition) follows(epoch int32) error {
 	now, leads := p.leadership()

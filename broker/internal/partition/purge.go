@@ -56,6 +56,13 @@ func (p *Partition) FeedTo(follower, epoch int32, from int64, maxBytes int, minO
 // PurgedOffset is the offset after the last tombstone or marker that compaction has removed, or 0.
 func (p *Partition) PurgedOffset() int64 { return p.log.PurgedOffset() }
 
+// MissedPurge reports whether a follower has records, and its leader, whose log begins at start, has since removed tombstones
+// or markers ahead of them. The leader's verdict rests on reports, which a response under way can overtake.
+func (p *Partition) MissedPurge(purged, start int64) bool {
+	end := p.log.EndOffset()
+	return purged > max(p.log.PurgedOffset(), end) && end > start && p.log.Size() > 0
+}
+
 // InheritPurged takes the purged offset of a follower's leader, before records are copied. A log that is copied from before that
 // offset lacks the same tombstones and markers, which matters when it leads.
 func (p *Partition) InheritPurged(offset int64) error {

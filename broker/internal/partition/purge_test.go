@@ -275,6 +275,10 @@ func TestAFollowerThatHangsIsNotFedPastAPurge(t *testing.T) {
 		if feed, err := c.rigs[0].p.FeedTo(1, c.epoch, end, 1<<20, true); !errors.Is(err, kerr.OffsetNotAvailable) || feed.Range.Len() > 0 {
 			t.Fatalf("%d bytes, %v", feed.Range.Len(), err)
 		}
+		leader, follower := c.rigs[0].p, c.rigs[1].p
+		if purged := leader.PurgedOffset(); !follower.MissedPurge(purged, 0) || follower.MissedPurge(purged, end) || c.rigs[2].p.MissedPurge(purged, 0) {
+			t.Error("only a follower with records behind the log start has missed the purge")
+		}
 		c.catchUp(1)
 		c.want(1, 1)
 	})

@@ -235,3 +235,15 @@ func TestADamagedFollowerTruncatesOnlyOutsideTheISR(t *testing.T) {
 		t.Error("a batch of a later epoch than the leader's:", err)
 	}
 }
+
+// TestADeletionWaitsUntilTheLogsAreCompared: records of an earlier leader above the high watermark may be that one's alone.
+func TestADeletionWaitsUntilTheLogsAreCompared(t *testing.T) {
+	t.Parallel()
+	r := thousand(t, 900)
+	if !r.p.MayDiverge(5, 950) || r.p.MayDiverge(5, 900) {
+		t.Errorf("with %+v", r.p.Status())
+	}
+	if err := r.p.Copy(5, stamped(batch(10), 1000, 5), 900, 0); err != nil || r.p.MayDiverge(5, 950) {
+		t.Errorf("with a record of this leader: %v", err)
+	}
+}

@@ -358,7 +358,7 @@ func (f *fetcher) take(ctx context.Context, part *peer.CopyPart, records []byte)
 	switch tail, _ := c.partition.Tail(); {
 	case err != nil:
 	case len(records) > 0 && part.At.End != tail.End:
-	case part.Again:
+	case c.copiesAgain(part):
 		err = c.partition.CopyAgain(c.epoch)
 	case part.Parted:
 		err = c.partition.Cut(c.epoch, part.At)
@@ -375,6 +375,11 @@ func (f *fetcher) take(ctx context.Context, part *peer.CopyPart, records []byte)
 	if err != nil || part.Parted || part.Records >= 0 {
 		f.again(c, err)
 	}
+}
+
+// copiesAgain reports whether the log has to be emptied, because it lacks tombstones or markers that the leader has removed.
+func (c *follower) copiesAgain(part *peer.CopyPart) bool {
+	return part.Again || !part.Parted && c.partition.MissedPurge(part.Purged, part.LogStart)
 }
 
 // again has the records behind a log asked for once more: at once, or a while after a failure.

@@ -345,6 +345,13 @@ func TestAFollowerDeletesWhatItsLeaderHas(t *testing.T) {
 	at := func(index, epoch int32) peer.Deletion {
 		return peer.Deletion{PartitionID: peer.PartitionID{Topic: [16]byte{1}, Index: index}, LeaderEpoch: epoch, Start: 1}
 	}
+	early, err := copies.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{at(0, 6)}})
+	if err != nil || !errors.Is(early.Errs[0].Err(), kerr.ReplicaNotAvailable) {
+		t.Errorf("before its log is compared with the new leader's: %v, %v", early.Errs[0], err)
+	}
+	if err := l.partitions[0].Copy(6, nil, 2, 0); err != nil {
+		t.Fatal(err)
+	}
 	a, err := copies.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{at(0, 5), at(1, 5), at(7, 5), at(0, 6)}})
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ func (c *Copying) delete(_ context.Context, q peer.Delete) (peer.Deleted, error)
 		p, err := c.Find(d.PartitionID)
 		switch {
 		case err != nil:
-		case p.NeedsCheckpoint(d.LeaderEpoch, nil, d.Start): // its fetcher sees to that, and the leader retries
+		case p.NeedsCheckpoint(d.LeaderEpoch, nil, d.Start), p.MayDiverge(d.LeaderEpoch, d.Start): // its fetcher sees to that, and the leader retries
 			err = kerr.ReplicaNotAvailable
 		default:
 			err = p.Copy(d.LeaderEpoch, nil, d.Start, d.Start) // only what is committed is deleted
