@@ -213,6 +213,7 @@ type Found struct {
 	Partition int32
 	TopicID   [16]byte
 	HasID     bool // false when the directory does not tell its topic's id
+	Blank     bool // it has neither an id nor records: a power cut came before its first sync
 	Diverged  bool // see layout.DivergedFile
 }
 
@@ -228,14 +229,28 @@ func (d *Dir) Logs() ([]Found, error) {
 		if !ok || !e.IsDir() {
 			continue
 		}
-		id, known, err := claim.TopicID(d.env.FS, filepath.Join(d.path, e.Name()))
+		path := filepath.Join(d.path, e.Name())
+		id, known, err := claim.TopicID(d.env.FS, path)
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return nil, err
 		}
-		_, unmarked := d.env.FS.Stat(filepath.Join(d.path, e.Name(), layout.DivergedFile))
-		out = append(out, Found{Topic: t.Topic, Partition: t.Partition, TopicID: id, HasID: known && err == nil, Diverged: unmarked == nil})
+		_, unmarked := d.env.FS.Stat(filepath.Join(path, layout.DivergedFile))
+		out = append(out, Found{
+			Topic: t.Topic, Partition: t.Partition, TopicID: id, HasID: known && err == nil,
+			Blank: !known && err == nil && holdsNothing(d.env.FS, path), Diverged: unmarked == nil,
+		})
 	}
 	return out, nil
+}
+
+// holdsNothing reports whether a directory has only empty files, apart from the small ones that describe a log. A directory
+// that merely has the name of a partition may be somebody else's, so any other content counts.
+func holdsNothing(fsys env.FS, dir string) bool {
+	entries, err := fsys.ReadDir(dir)
+	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		info, err := e.Info()
+		return err != nil || !e.Type().IsRegular() || info.Size() > 0 && e.Name() != layout.TopicFile && e.Name() != layout.EpochFile
+	})
 }
 
 // Open returns the log of a partition: an empty one if it has no directory, else what is on disk,

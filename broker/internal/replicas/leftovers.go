@@ -44,6 +44,8 @@ func judge(dir leftover, image *metadata.Image, node int32) verdict {
 		return deleted
 	case exists && roleOf(p, node) != none: // under another topic id it is set aside when the partition is opened
 		return assigned
+	case dir.Blank: // no proof can be found for it, and none is needed
+		return deleted
 	case exists && dir.HasID && t.ID == dir.TopicID && complete(p, dir.epoch):
 		return moved
 	}

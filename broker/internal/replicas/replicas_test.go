@@ -355,6 +355,24 @@ func TestALeftoverIsDeletedOnlyOnProof(t *testing.T) {
 	}
 }
 
+// TestALeftoverWithoutATopicIDIsDeletedIfItIsEmpty: a power cut leaves such a directory of a topic that was just created.
+func TestALeftoverWithoutATopicIDIsDeletedIfItIsEmpty(t *testing.T) {
+	for _, records := range []string{"", "some"} {
+		fs := env.NewMemFS()
+		var dir string
+		t.Run("before", func(t *testing.T) { dir = newRig(t, fs).dir.Path() + "/t-0" })
+		err := errors.Join(fs.MkdirAll(dir, 0o750), env.WriteFile(fs, dir+"/partition.metadata", make([]byte, 43)),
+			env.WriteFile(fs, dir+"/00000000000000000000.log", []byte(records)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := newRig(t, fs)
+		if err := r.apply(image(t, nil)); err != nil || (len(r.folders()) == 1) != (records != "") {
+			t.Errorf("with the records %q the directories are %v: %v", records, r.folders(), err)
+		}
+	}
+}
+
 // TestALeaderThatMissedAnUncleanElectionKeepsItsLog when it hears at once that the partition has moved.
 func TestALeaderThatMissedAnUncleanElectionKeepsItsLog(t *testing.T) {
 	for epoch, kept := range map[int32]bool{1: true, 2: false} {
