@@ -140,17 +140,20 @@ func verifyLog(disk *env.MemFS, dir string, end int64) error {
 
 // checkSetAside looks for what a broker has saved aside in place of deleting it. That is its last defence against a loss. It needs
 // it only for segments that the operator has damaged or a power cut has torn, and for the directory of such segments once their
-// partition has moved.
+// partition has moved. In two cases it cannot tell that nothing was lost, and saves what it truncates: under a leader that has had
+// a power cut, and under one that copied a compacted log, from which whole leader epochs are missing.
 func (w *world) checkSetAside(i int) {
 	w.t.Helper()
 	m := w.nodes[i]
+	crashed := slices.ContainsFunc(w.nodes, func(m *machine) bool { return m.crashed })
 	for _, dir := range fileNames(m.disk, "/data") {
 		if slices.ContainsFunc(m.damaged, func(damaged string) bool { return strings.HasPrefix(dir, damaged) }) {
 			continue
 		}
 		files := fileNames(m.disk, "/data/"+dir)
 		saved := slices.DeleteFunc(files, func(name string) bool { return !strings.HasSuffix(name, layout.StraySuffix) })
-		if len(saved) > 0 && !m.crashed || len(saved) == 0 && strings.HasSuffix(dir, layout.StraySuffix) {
+		compacted := strings.HasPrefix(dir, compactedTopic) || strings.HasPrefix(dir, "__")
+		if len(saved) > 0 && !crashed && !compacted || len(saved) == 0 && strings.HasSuffix(dir, layout.StraySuffix) {
 			w.t.Errorf("set-aside: broker %d has %s %v", i+1, dir, saved)
 		}
 	}
