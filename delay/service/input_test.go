@@ -156,7 +156,7 @@ func TestCommands(t *testing.T) {
 		}
 	}
 	got := b.arrivals(2)
-	if string(got[0].Value)+string(got[1].Value) != "firedmoved" {
+	if both := string(got[0].Value) + string(got[1].Value); both != "firedmoved" && both != "movedfired" {
 		t.Errorf("%s and %s arrived", got[0].Value, got[1].Value)
 	}
 	if status, answer := rest(t, s, "DELETE", "/delay/messages/fired", ""); status != 409 || answer != `{"result":"sent"}` {

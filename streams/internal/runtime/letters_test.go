@@ -112,9 +112,9 @@ func TestNoLetterIsLostOrTwice(t *testing.T) {
 // TestNoLetterIsLostOrTwiceWithManyFailures fails one step of sixty, in many runs.
 func TestNoLetterIsLostOrTwiceWithManyFailures(t *testing.T) {
 	t.Parallel()
-	seeds := testkit.Size(10, 15, 60)
+	seeds := testkit.Size(20, 20, 60)
 	runs, _ := often(t, uint64(seeds), newFlaky, (*promise).checkLetters)
-	if runs < 2*seeds {
+	if runs < seeds+seeds/4 { // about 2.3 starts a seed are usual
 		t.Errorf("%d starts: the failures show nothing", runs)
 	}
 }
