@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/weirstream/weir/internal/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"

@@ -5,8 +5,9 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 func TestMain(m *testing.M) {
