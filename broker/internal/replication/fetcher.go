@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/peer"
+	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -347,21 +348,20 @@ func (f *fetcher) receive(ctx context.Context, conn *peer.Conn, open *atomic.Int
 
 // take brings one partition in line with what its leader tells. Whatever is wrong with it holds up no other one.
 func (f *fetcher) take(ctx context.Context, part *peer.CopyPart, records []byte) {
-	f.mu.Lock()
-	c := f.copies[part.PartitionID]
-	stale := c == nil || part.LeaderEpoch != c.epoch || c.begins
-	f.mu.Unlock()
-	if stale {
-		return // an answer to what was asked in an earlier epoch, or of a log that is being replaced
+	c := f.addressee(part)
+	if c == nil {
+		return
 	}
 	err := kerr.ErrorForCode(part.Code)
 	switch tail, _ := c.partition.Tail(); {
 	case err != nil:
 	case len(records) > 0 && part.At.End != tail.End:
-	case c.copiesAgain(part):
+	case part.Again:
 		err = c.partition.CopyAgain(c.epoch)
 	case part.Parted:
 		err = c.partition.Cut(c.epoch, part.At)
+	case c.partition.MissedPurge(part.Purged, part.LogStart):
+		err = c.missedPurge(part)
 	default:
 		if err = c.partition.InheritPurged(part.Purged); err != nil {
 			break
@@ -377,9 +377,25 @@ func (f *fetcher) take(ctx context.Context, part *peer.CopyPart, records []byte)
 	}
 }
 
-// copiesAgain reports whether the log has to be emptied, because it lacks tombstones or markers that the leader has removed.
-func (c *follower) copiesAgain(part *peer.CopyPart) bool {
-	return part.Again || !part.Parted && c.partition.MissedPurge(part.Purged, part.LogStart)
+// addressee returns the follower that a part is for, or nil if it answers a request of an earlier epoch, or for a log that is
+// being replaced.
+func (f *fetcher) addressee(part *peer.CopyPart) *follower {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if c := f.copies[part.PartitionID]; c != nil && part.LeaderEpoch == c.epoch && !c.begins {
+		return c
+	}
+	return nil
+}
+
+// missedPurge empties a log that lacks tombstones or markers which the leader has removed, if the leader sends records for it
+// all the same. The log is saved first, because only the leader knows whether its own is whole. An answer with nothing but the
+// high watermark is ignored: the leader has yet to see how far this log reaches, and decides then.
+func (c *follower) missedPurge(part *peer.CopyPart) error {
+	if part.Records < 0 {
+		return nil
+	}
+	return c.partition.Cut(c.epoch, replica.Tail{Epoch: -1})
 }
 
 // again has the records behind a log asked for once more: at once, or a while after a failure.

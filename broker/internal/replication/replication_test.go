@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
@@ -424,4 +425,25 @@ func TestALeaderThatIsGoneIsKnown(t *testing.T) {
 			t.Errorf("vanished: %v after a second, %v after 20", soon, late)
 		}
 	})
+}
+
+// TestAFollowerErasesNothingOnItsOwnVerdict: only the leader knows whether its log is whole, so that the follower's is dispensable.
+func TestAFollowerErasesNothingOnItsOwnVerdict(t *testing.T) {
+	watermark := move{part: peer.CopyPart{LeaderEpoch: 5, HighWatermark: 9, Purged: 9, Records: -1}}
+	records := brings(5, batch(8, 5))
+	records.part.Purged = 9
+	for name, c := range map[string]struct {
+		last  move
+		end   int64
+		saved bool
+	}{"a watermark": {watermark, 5, false}, "records": {records, 0, true}} {
+		synctest.Test(t, func(t *testing.T) {
+			f, _ := follow(t, 1, time.Second, nil, brings(5, nil), c.last)
+			files, err := f.disk.ReadDir("/data/t-0")
+			saved := slices.ContainsFunc(files, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), "-stray") })
+			if p := f.partitions[0]; err != nil || p.EndOffset() != c.end || saved != c.saved || p.PurgedOffset() != 0 {
+				t.Errorf("after %s past a purge the log ends at %d, saved: %t, %v", name, p.EndOffset(), saved, err)
+			}
+		})
+	}
 }
