@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/weirstream/weir/broker/internal/controller"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -332,6 +333,38 @@ func TestAVoterDoesNotFollowABackupOfTheSoleVoter(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		if at := produceSome(t, caller(t, network, "c:9092"), "t", 1); at != 5 || len(namesIn(t, disks[1], "-stray")) > 0 {
 			t.Errorf("the sixth record has offset %d; broker 2 has set aside %v", at, namesIn(t, disks[1], "-stray"))
+		}
+	})
+}
+
+// TestAVoterWithoutItsPositionDoesNotFollowABackupOfTheSoleVoter, as at the first start after an upgrade.
+func TestAVoterWithoutItsPositionDoesNotFollowABackupOfTheSoleVoter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks := []*env.MemFS{env.NewMemFS(), env.NewMemFS(), env.NewMemFS()}
+		nodes := []*running{joining(t, network, "a", "", disks[0])}
+		nodes[0].isReady(t)
+		nodes = append(nodes, joining(t, network, "b", "a", disks[1]))
+		nodes[1].isReady(t)
+		client := clientOfAll(t, network)
+		backup := copyOf(disks[0])
+		nodes = append(nodes, joining(t, network, "c", "a", disks[2]))
+		nodes[2].isReady(t)
+		time.Sleep(5 * time.Second) // until all three vote
+		createOn(t, client, "t", []int32{2, 3})
+		produceSome(t, client, "t", 5)
+		cutPower(disks, nodes)
+		if err := disks[1].Remove("/data/" + controller.PositionFile); err != nil {
+			t.Fatal(err)
+		}
+		joining(t, network, "a", "", backup).isReady(t)
+		joining(t, network, "b", "a", disks[1])
+		time.Sleep(15 * time.Second)
+		joining(t, network, "c", "a", disks[2])
+		time.Sleep(30 * time.Second)
+		if at := produceSome(t, caller(t, network, "b:9092"), "t", 1); at != 5 {
+			t.Errorf("the sixth record has offset %d", at)
 		}
 	})
 }

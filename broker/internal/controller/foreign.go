@@ -64,7 +64,7 @@ func (c *Controller) noteClaim(r *running, q *peer.Raft) {
 // oneOfSeveralVoters reports whether this node knows itself for that. One that has just joined, or was removed, does not: its
 // configuration is an old one until it has caught up.
 func (c *Controller) oneOfSeveralVoters(r *running) bool {
-	if c.life.Load() == 0 && r.stored.Version == 0 || r.readmitted.Load() {
+	if r.stores.Newcomer() && r.stored.Version == 0 || r.readmitted.Load() {
 		return false
 	}
 	voters := r.node.Voters()

@@ -41,18 +41,19 @@ const (
 // transport brings raft's requests to other nodes, as private requests among brokers. A node that is alone sends
 // itself the one with which it becomes leader.
 type transport struct {
-	id      raft.ServerID
-	addr    raft.ServerAddress
-	cluster string
-	life    string   // of this process
-	senders sync.Map // by raft.ServerID: the process of each node that has last sent a request
-	clock   env.Clock
-	peers   *peer.Client // nil where nobody can be reached
-	book    addressBook
-	node    atomic.Pointer[raft.Raft] // nil while it starts
-	inbox   chan raft.RPC
-	beat    atomic.Pointer[func(raft.RPC)] // takes heartbeats past the requests that wait for a disk
-	done    chan struct{}                  // closed when raft has ended
+	id       raft.ServerID
+	addr     raft.ServerAddress
+	cluster  string
+	life     string   // of this process
+	senders  sync.Map // by raft.ServerID: the process of each node that has last sent a request
+	clock    env.Clock
+	peers    *peer.Client // nil where nobody can be reached
+	book     addressBook
+	newcomer func() bool               // see Stores; may be nil
+	node     atomic.Pointer[raft.Raft] // nil while it starts
+	inbox    chan raft.RPC
+	beat     atomic.Pointer[func(raft.RPC)] // takes heartbeats past the requests that wait for a disk
+	done     chan struct{}                  // closed when raft has ended
 
 	mu      sync.Mutex
 	heard   map[raft.ServerID]Contact // guarded by mu
@@ -226,12 +227,23 @@ func (t *transport) contact(id raft.ServerID) Contact {
 
 // RequestVote asks for a vote.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindVote, args, resp, nil)
+	return t.campaign(raft.Server{ID: id, Address: target}, kindVote, args, resp)
 }
 
 // RequestPreVote asks whether a vote would be given.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindPreVote, args, resp, nil)
+	return t.campaign(raft.Server{ID: id, Address: target}, kindPreVote, args, resp)
+}
+
+var errNewcomer = errors.New("this node has just joined, and has no vote yet")
+
+// campaign sends a request for a vote, unless this node is a newcomer. That one may have installed a snapshot in which its
+// predecessor votes, and not yet the entries that follow. Two of them would elect one another, without those entries.
+func (t *transport) campaign(to raft.Server, kind string, request, response any) error {
+	if t.newcomer != nil && t.newcomer() {
+		return errNewcomer
+	}
+	return t.call(t.outside, to, VoteTimeout, kind, request, response, nil)
 }
 
 // InstallSnapshot sends a snapshot, whole: an image is small.

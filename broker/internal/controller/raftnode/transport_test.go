@@ -54,6 +54,16 @@ func TestASoleVoterReachesNobody(t *testing.T) {
 	}
 }
 
+func TestANewcomerAsksForNoVotes(t *testing.T) {
+	s := newTransport(t.Context(), &Options{Clock: env.RealClock(), ID: 1, Address: "node-1"})
+	for newcomer, want := range map[bool]error{true: errNewcomer, false: errNoPeers} {
+		s.newcomer = func() bool { return newcomer }
+		if vote, preVote := s.RequestVote("2", "x", nil, nil), s.RequestPreVote("2", "x", nil, nil); !errors.Is(vote, want) || !errors.Is(preVote, want) {
+			t.Errorf("newcomer: %t: %v, %v", newcomer, vote, preVote)
+		}
+	}
+}
+
 func TestRaftSpeaksQuietlyThroughSlog(t *testing.T) {
 	var out strings.Builder
 	l := hclog.Logger(&raftLogger{to: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
