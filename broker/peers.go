@@ -63,7 +63,8 @@ func (p *parts) newController(at place) *controller.Controller {
 	return controller.New(controller.Options{
 		Env: n.env, Dir: p.dir, NodeID: n.settings.nodeID, ClusterID: p.dir.ClusterID(), Logger: n.logger,
 		Register: p.register, Lost: p.lost, Registered: p.noteEpoch, Reconcile: p.reconcile, Claimed: p.claimed,
-		Peers: p.peers, Addresses: p.peerAddresses, Seeds: seeds, Known: n.configured, Found: at.found, Member: at.member, Foreign: at.foreign,
+		Peers: p.peers, Addresses: p.peerAddresses, Seeds: seeds, Known: n.configured, Found: at.found, Member: at.member,
+		JoinedAt: at.joinedAt, Foreign: at.foreign,
 		SessionTimeout: n.settings.cluster.session, PreferEvery: n.settings.cluster.prefer, SnapshotBytes: n.settings.cluster.snapshotBytes,
 	})
 }

@@ -26,9 +26,10 @@ import (
 
 // place is how an empty node begins: alone, where there is nothing here.
 type place struct {
-	found   []peer.Voter // it founds a cluster with these
-	member  bool         // it has its place in one
-	foreign error        // of a node with data: the nodes that it is to join have another cluster
+	found    []peer.Voter // it founds a cluster with these
+	member   bool         // it has its place in one
+	foreign  error        // of a node with data: the nodes that it is to join have another cluster
+	joinedAt uint64       // see peer.Joined.Index
 }
 
 const (
@@ -130,7 +131,7 @@ func (n *Node) ask(ctx context.Context, client *peer.Client, self peer.Introduct
 			if err == nil {
 				n.logger.Info("joins a cluster", slog.String("cluster", joined.Cluster), slog.Int("node", int(joined.Node)))
 				n.settings.nodeID, n.settings.clusterID = joined.Node, joined.Cluster
-				return place{member: true}, nil
+				return place{member: true, joinedAt: joined.Index}, nil
 			}
 			if refused.IsZero() {
 				refused = now

@@ -82,6 +82,8 @@ type Options struct {
 	// node has its place in a cluster that there is.
 	Found  []peer.Voter
 	Member bool
+	// JoinedAt is peer.Joined.Index, if the node has joined at this start.
+	JoinedAt uint64
 	// SessionTimeout is how long a broker may be silent and stay in service, 3 s if zero. PreferEvery is how often
 	// partitions go back to their preferred leaders: never if zero.
 	SessionTimeout, PreferEvery time.Duration

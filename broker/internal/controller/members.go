@@ -208,9 +208,11 @@ func (c *Controller) place(r *running, image *metadata.Image, j peer.Join) (peer
 			return peer.Joined{}, proposalError(err)
 		}
 	}
-	if err := r.node.AddNonvoter(raftnode.ID(j.Node), raft.ServerAddress(j.Address), 0, appendTimeout).Error(); err != nil {
+	added := r.node.AddNonvoter(raftnode.ID(j.Node), raft.ServerAddress(j.Address), 0, appendTimeout)
+	if err := added.Error(); err != nil {
 		return peer.Joined{}, proposalError(err)
 	}
+	joined.Index = added.Index()
 	return joined, nil
 }
 

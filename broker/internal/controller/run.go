@@ -29,7 +29,7 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, s.Close()) }()
 	o := raftnode.Options{
 		ID: c.o.NodeID, Address: fmt.Sprint("node-", c.o.NodeID), ClusterID: c.o.ClusterID, Clock: c.o.Env.Clock, Logger: c.o.Logger,
-		Incarnation: c.name, Peers: c.o.Peers, Known: c.o.Known, Voters: c.o.Found, Member: c.o.Member,
+		Incarnation: c.name, Peers: c.o.Peers, Known: c.o.Known, Voters: c.o.Found, Member: c.o.Member, JoinedAt: c.o.JoinedAt,
 	}
 	r := &running{stores: s, machine: newFSM(c.o.Logger, c.grown, failed), unique: make(chan struct{}), callers: env.NewTurn()}
 	r.tracker.SessionTimeout = c.o.SessionTimeout

@@ -133,6 +133,7 @@ type Join struct {
 type Joined struct {
 	Node    int32  `json:"node"`
 	Cluster string `json:"cluster"`
+	Index   uint64 `json:"index,omitempty"` // of the entry that made it a member without a vote; 0 if there is no new one
 }
 
 // Quorum is how far the nodes have the metadata log, as its leader knows.

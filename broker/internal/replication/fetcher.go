@@ -389,8 +389,8 @@ func (f *fetcher) addressee(part *peer.CopyPart) *follower {
 }
 
 // missedPurge empties a log that lacks tombstones or markers which the leader has removed, if the leader sends records for it
-// all the same. The log is saved first, because only the leader knows whether its own is whole. An answer with nothing but the
-// high watermark is ignored: the leader has yet to see how far this log reaches, and decides then.
+// all the same. Committed records are saved first, because only the leader knows whether its own log is whole. An answer with
+// nothing but the high watermark is ignored: the leader has yet to see how far this log reaches, and decides then.
 func (c *follower) missedPurge(part *peer.CopyPart) error {
 	if part.Records < 0 {
 		return nil

@@ -35,15 +35,16 @@ type Options struct {
 	// has joined an existing cluster instead, whose leader will send it the log.
 	Voters []peer.Voter
 	Member bool
+	// JoinedAt is peer.Joined.Index, if the node has joined at this start.
+	JoinedAt uint64
 }
 
 // Stores are what a node keeps on disk; raftstore.Stores is one.
 type Stores interface {
 	Raft() (raft.LogStore, raft.StableStore, raft.SnapshotStore)
-	Fresh() bool    // nothing is stored yet
-	Join() error    // notes that the node has joined an existing cluster
-	Member() bool   // whether it ever has
-	Newcomer() bool // it has joined, and the cluster has not registered it yet
+	Fresh() bool  // nothing is stored yet
+	Join() error  // notes that the node has joined an existing cluster
+	Member() bool // whether it ever has
 }
 
 // Node is one member of the raft group. Its methods may be called from any goroutine.
@@ -64,7 +65,6 @@ func Start(ctx context.Context, o Options, stores Stores, machine raft.FSM) (*No
 	conf.SnapshotInterval = 24 * time.Hour     // snapshots are asked for
 	conf.SnapshotThreshold = 1 << 62
 	t := newTransport(ctx, &o)
-	t.newcomer = stores.Newcomer
 	log, stable, snapshots := stores.Raft()
 	var err error
 	switch {

@@ -49,7 +49,7 @@ type transport struct {
 	clock    env.Clock
 	peers    *peer.Client // nil where nobody can be reached
 	book     addressBook
-	newcomer func() bool               // see Stores; may be nil
+	joinedAt uint64                    // see Options
 	node     atomic.Pointer[raft.Raft] // nil while it starts
 	inbox    chan raft.RPC
 	beat     atomic.Pointer[func(raft.RPC)] // takes heartbeats past the requests that wait for a disk
@@ -77,7 +77,7 @@ var (
 func newTransport(ctx context.Context, o *Options) *transport {
 	return &transport{
 		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, life: o.Incarnation, clock: o.Clock, peers: o.Peers,
-		book:  addressBook{configured: o.Known, nodes: map[int32]*entry{}},
+		book: addressBook{configured: o.Known, nodes: map[int32]*entry{}}, joinedAt: o.JoinedAt,
 		inbox: make(chan raft.RPC), done: make(chan struct{}), heard: map[raft.ServerID]Contact{}, outside: ctx,
 	}
 }
@@ -235,13 +235,13 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	return t.campaign(raft.Server{ID: id, Address: target}, kindPreVote, args, resp)
 }
 
-var errNewcomer = errors.New("this node has just joined, and has no vote yet")
+var errCatchingUp = errors.New("this node has just joined, and does not know yet whether it votes")
 
-// campaign sends a request for a vote, unless this node is a newcomer. That one may have installed a snapshot in which its
-// predecessor votes, and not yet the entries that follow. Two of them would elect one another, without those entries.
+// campaign sends a request for a vote, unless the log ends before the entry with which this node has joined. Up to there the
+// vote in its configuration is its predecessor's. Two such nodes would elect one another, without the entries that follow.
 func (t *transport) campaign(to raft.Server, kind string, request, response any) error {
-	if t.newcomer != nil && t.newcomer() {
-		return errNewcomer
+	if node := t.node.Load(); t.joinedAt > 0 && (node == nil || node.LastIndex() < t.joinedAt) {
+		return errCatchingUp
 	}
 	return t.call(t.outside, to, VoteTimeout, kind, request, response, nil)
 }
