@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/internal/testkit"
 )
 
 var (

@@ -16,11 +16,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 var (

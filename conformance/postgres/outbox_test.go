@@ -10,8 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/internal/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // example builds examples/outbox, and returns how to run it on a database.

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/internal/testkit"
 )
 
 var server = rig.PostgreSQL("wal_level=logical", "max_replication_slots=20", "max_wal_senders=20", "wal_sender_timeout=10s")
