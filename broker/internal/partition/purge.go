@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/replica"
 )
 
 // ErrCopyAgain reports a follower that may have missed tombstones or markers which the leader has removed. See replica.Set.Resume.
@@ -92,3 +93,6 @@ func (p *Partition) CopyAgain(epoch int32) error {
 		return p.truncate(log, 0, false)
 	})
 }
+
+// SaveAndCopyAgain is CopyAgain without the leader's word that its log is whole, so it saves what may have been committed.
+func (p *Partition) SaveAndCopyAgain(epoch int32) error { return p.Cut(epoch, replica.Tail{Epoch: -1}) }

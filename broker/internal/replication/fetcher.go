@@ -15,7 +15,6 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/peer"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -395,7 +394,7 @@ func (c *follower) missedPurge(part *peer.CopyPart) error {
 	if part.Records < 0 {
 		return nil
 	}
-	return c.partition.Cut(c.epoch, replica.Tail{Epoch: -1})
+	return c.partition.SaveAndCopyAgain(c.epoch)
 }
 
 // again has the records behind a log asked for once more: at once, or a while after a failure.
