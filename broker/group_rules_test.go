@@ -306,7 +306,12 @@ func TestGroupsAreListedByState(t *testing.T) {
 	list := func(states, types []string) (out []string) {
 		req := kmsg.NewPtrListGroupsRequest()
 		req.Version, req.StatesFilter, req.TypesFilter = 5, states, types
-		for _, g := range call[*kmsg.ListGroupsResponse](r, req).Groups {
+		resp := call[*kmsg.ListGroupsResponse](r, req)
+		for deadline := time.Now().Add(10 * time.Second); resp.ErrorCode != 0 && time.Now().Before(deadline); {
+			resp = call[*kmsg.ListGroupsResponse](r, req) // the partitions of other groups may still be loading
+		}
+		wantCode(t, "list", resp.ErrorCode, nil)
+		for _, g := range resp.Groups {
 			out = append(out, fmt.Sprintf("%s %s %s %s", g.Group, g.GroupState, g.GroupType, g.ProtocolType))
 		}
 		return out
