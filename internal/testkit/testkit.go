@@ -13,9 +13,10 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Full reports whether tests run in their full sizes, which WEIR_TEST_FULL=1 asks for. It is a variable and not a flag,
+// Full reports whether tests run in their full sizes, which TEST_FULL=1 asks for. It is a variable and not a flag,
 // because go test ./... fails in every package that does not define a flag it is given.
-func Full() bool { return os.Getenv("WEIR_TEST_FULL") == "1" }
+// Its name does not begin with WEIR_, which a broker would take for a setting.
+func Full() bool { return os.Getenv("TEST_FULL") == "1" }
 
 // Size returns short under -short, else full if [Full], else normal.
 func Size[T any](short, normal, full T) T {

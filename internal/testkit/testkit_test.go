@@ -11,12 +11,12 @@ import (
 
 func TestTheVariableChoosesTheSize(t *testing.T) {
 	for value, want := range map[string]string{"": "normal", "0": "normal", "1": "full"} {
-		t.Setenv("WEIR_TEST_FULL", value)
+		t.Setenv("TEST_FULL", value)
 		if testing.Short() {
 			want = "short"
 		}
 		if got := Size("short", "normal", "full"); got != want {
-			t.Errorf("WEIR_TEST_FULL=%s: %s, want %s", value, got, want)
+			t.Errorf("TEST_FULL=%s: %s, want %s", value, got, want)
 		}
 	}
 }
