@@ -57,8 +57,10 @@ func TestASoleVoterReachesNobody(t *testing.T) {
 // TestANodeAsksForNoVotesUntilItHasCopiedItsOwnJoining, while one that takes part in the bootstrap may at once.
 func TestANodeAsksForNoVotesUntilItHasCopiedItsOwnJoining(t *testing.T) {
 	for joinedAt, want := range map[uint64]error{0: errNoPeers, 1: errNoPeers, 2: errCatchingUp} {
-		o := &Options{Clock: env.RealClock(), ID: 1, Address: "node-1", JoinedAt: joinedAt, Logger: slog.New(slog.DiscardHandler),
-			Voters: []peer.Voter{{Node: 1, Address: "node-1"}, {Node: 2, Address: "node-2"}}}
+		o := &Options{
+			Clock: env.RealClock(), ID: 1, Address: "node-1", JoinedAt: joinedAt, Logger: slog.New(slog.DiscardHandler),
+			Voters: []peer.Voter{{Node: 1, Address: "node-1"}, {Node: 2, Address: "node-2"}},
+		}
 		node, err := Start(t.Context(), *o, inMemory{}, &raft.MockFSM{}) // its log has one entry
 		if err != nil {
 			t.Fatal(err)
