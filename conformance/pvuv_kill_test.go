@@ -225,12 +225,13 @@ func TestPageViewsOverKills(t *testing.T) {
 		}
 		reread += p.readBack()
 	}
-	if reread*20 > state {
+	share := testkit.Size(4, 20, 20) // one kill can read back much more than the average, so few kills get a wider bound
+	if reread*share > state {
 		t.Errorf("%d records of state were read back, of %d that were counted before the kills", reread, state)
 	}
 	in, out := changelogs(t, admin)
 	taken, served = taken+in, served+out
-	if taken == 0 || served*20 > taken {
+	if taken == 0 || served*share > taken {
 		t.Errorf("the broker served %d bytes of changelogs, and took %d", served, taken)
 	}
 	t.Logf("%d kills, %d records of state read back, %d counted before the kills; %d bytes of changelogs served, %d taken",
