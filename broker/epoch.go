@@ -79,7 +79,7 @@ func (p *parts) lost(newcomer bool) (metadata.Lost, error) {
 	mode := p.configs.topicDefault(image, "weir.durability")
 	whole, ends := p.replicas.Lost(newcomer, suspect)
 	if newcomer && len(whole) > 0 {
-		p.node.logger.Warn("this node has partitions and an empty data directory: it copies them from other brokers, and those without another replica begin anew",
+		p.node.logger.Warn("this node has partitions and an empty data directory: it copies them from other brokers, and those without another replica start empty",
 			slog.Int("partitions", len(whole)))
 	}
 	all := metadata.Lost{

@@ -205,7 +205,7 @@ type cutting struct {
 	save     *stray.Saver
 }
 
-// recut cuts the log, or begins it anew, unless it ends there or on the other side already. Nothing is synced meanwhile.
+// recut truncates the log, or restarts it at a later offset, unless it has no need of that. No sync runs meanwhile.
 func (l *Log) recut(offset int64, how cutting) error {
 	d := l.dir
 	d.points.Lock()

@@ -33,8 +33,8 @@ func (p *Partition) repair(epoch int32, gap int64, known bool) error {
 	return p.cut(epoch, func(log commitlog.Resting) error { return p.truncate(log, gap, true) })
 }
 
-// truncate cuts the log of a follower at an offset, or at its gap if that is earlier. What follows a gap is always saved: no leader
-// has compared it with its own log. The caller holds the mutex.
+// truncate cuts the log of a follower at an offset, or at its gap if that is earlier. Records after a gap are always saved: no leader
+// has compared them with its own log. The caller holds the mutex.
 func (p *Partition) truncate(log commitlog.Resting, offset int64, save bool) error {
 	gap, damaged := p.log.Gap()
 	switch {

@@ -13,7 +13,7 @@ type Lease struct {
 	pending []grant // that do not count yet, the oldest first
 }
 
-// grant says that no other broker takes over, until a time, what this one leads at an index of the metadata.
+// grant says that, until a time, no other broker takes over the partitions that this one leads at an index of the metadata.
 type grant struct {
 	index int64
 	until time.Time

@@ -17,7 +17,7 @@ type Tracker struct {
 	term           uint64
 	looked         time.Time
 	seen           map[int32]session
-	last           *formerLeader // nil where there is no news of one
+	last           *formerLeader // nil if none is known
 }
 
 // session is when a life of a broker was last heard of.
@@ -42,7 +42,7 @@ func (w *Tracker) Follows(leader int32, at time.Time) {
 	}
 }
 
-// Heartbeat takes a heartbeat. One of an earlier life counts for nothing. It tells whether the broker may go on: one that was found
+// Heartbeat records a heartbeat, unless its broker epoch is stale. It reports whether the broker may go on: one that was found
 // lost must not rely on its place any more, until it has seen that others took it.
 func (w *Tracker) Heartbeat(id int32, epoch int64, now time.Time) bool {
 	s, ok := w.seen[id]

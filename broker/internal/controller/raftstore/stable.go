@@ -193,7 +193,7 @@ func (s *Stores) Newcomer() bool {
 	return s.stable.state.Newcomer
 }
 
-// Registered ends that. It is no harm if the file is late: a newcomer reports logs that are empty, and no others.
+// Registered clears the newcomer flag. A late write of the file is harmless: a newcomer reports only empty logs as lost.
 func (s *Stores) Registered() {
 	s.stable.mu.Lock()
 	defer s.stable.mu.Unlock()
