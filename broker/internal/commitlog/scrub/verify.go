@@ -79,7 +79,7 @@ func (v *verification) run() error {
 // batch checks a batch that follows others up to an offset. Its checksum covers neither base offset nor leader epoch.
 func (v *verification) batch(b record.Batch, end int64) error {
 	switch {
-	case b.BaseOffset() < end || b.BaseOffset() >= v.seg.Next() || b.NextOffset() > v.seg.Next():
+	case v.seg.OutOfOrder(b, end):
 		return fmt.Errorf("%w: offset %d after %d", record.ErrCorrupt, b.BaseOffset(), end)
 	case v.epoch >= 0 && b.LeaderEpoch() > v.epoch:
 		return fmt.Errorf("%w: leader epoch %d, the latest is %d", record.ErrCorrupt, b.LeaderEpoch(), v.epoch)

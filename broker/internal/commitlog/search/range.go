@@ -128,7 +128,7 @@ func checkOrder(s *segment.Segment, from, to, size int64) error {
 	defer sc.Close()
 	end, pos, wrong := s.Base, from, false
 	_, _, err := s.Find(sc, from, size, func(b record.Batch) bool {
-		wrong = b.BaseOffset() < end || b.BaseOffset() >= s.Next() || b.NextOffset() > s.Next()
+		wrong = s.OutOfOrder(b, end)
 		end, pos = b.NextOffset(), pos+int64(b.Length())
 		return wrong || pos > to
 	})

@@ -38,3 +38,9 @@ func (s *Segment) CheckEnd(end int64) error {
 	}
 	return nil
 }
+
+// OutOfOrder reports whether the offsets of a batch lie outside the segment, or before end, where the previous batch ended.
+// No checksum covers the base offset of a batch.
+func (s *Segment) OutOfOrder(b record.Batch, end int64) bool {
+	return b.BaseOffset() < end || b.BaseOffset() >= s.Next() || b.NextOffset() > s.Next()
+}
