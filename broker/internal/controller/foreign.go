@@ -74,7 +74,7 @@ func (c *Controller) oneOfSeveralVoters(r *running) bool {
 // soleVoter reports whether this node has bootstrapped its log, and no other node votes. One that has joined only seems
 // to be the sole voter while it copies the entries of the time when its predecessor was.
 func soleVoter(r *running) bool {
-	return slices.Equal(r.node.Voters(), []raft.ServerID{r.node.Self().ID}) && !r.stores.Member()
+	return r.node.Sole() && !r.stores.Member()
 }
 
 // checkSeeds refuses a node that is alone and is told to join another cluster: it would go on alone while its operator takes

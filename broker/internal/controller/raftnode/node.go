@@ -123,6 +123,9 @@ func (n *Node) Servers() []raft.Server { return n.GetConfiguration().Configurati
 // Voters are the members that vote.
 func (n *Node) Voters() []raft.ServerID { return voters(n.Raft) }
 
+// Sole reports whether this node is the only voter.
+func (n *Node) Sole() bool { return n.transport.sole() }
+
 func voters(node *raft.Raft) (ids []raft.ServerID) {
 	for _, s := range node.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter {
