@@ -45,14 +45,22 @@ func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 	for kill := range kills {
-		fill(n/2+n/2*kill/kills, n/2+n/2*(kill+1)/kills)
-		before := count()
-		w.until(t, topic, "new rows", func() bool { return count() > before })
-		time.Sleep(time.Duration(rng.IntN(200)) * time.Millisecond)
-		w.kill()
-		if got := count(); got >= n && kill == 0 {
-			t.Error("everything was there before the first kill")
+		// Rows keep coming up to the kill, so that it interrupts work however fast the worker is. The last step is
+		// inserted while the worker is down.
+		const steps = 10
+		insert := func(step int) {
+			at := kill*steps + step
+			fill(n/2+n/2*at/(kills*steps), n/2+n/2*(at+1)/(kills*steps))
 		}
+		before := count()
+		insert(0)
+		w.until(t, topic, "new rows", func() bool { return count() > before })
+		for step := 1; step < steps-1; step++ {
+			time.Sleep(time.Duration(rng.IntN(25)) * time.Millisecond)
+			insert(step)
+		}
+		w.kill()
+		insert(steps - 1)
 		w.start()
 	}
 	w.until(t, topic, "last rows", func() bool { return count() >= n })
