@@ -202,6 +202,9 @@ func (c *Controller) place(r *running, image *metadata.Image, j peer.Join) (peer
 	case at >= 0 && j.Back:
 		return joined, nil // it has its place and its vote, and will hear of that
 	case at >= 0 && !registered:
+		if all[at].Suffrage != raft.Voter { // it asks again; a voter of the bootstrap has no predecessor
+			joined.Index = r.node.CommitIndex()
+		}
 		return joined, readdressed(r, all[at], j.Address)
 	case at >= 0:
 		if err := r.node.RemoveServer(raftnode.ID(j.Node), 0, appendTimeout).Error(); err != nil {

@@ -133,7 +133,7 @@ type Join struct {
 type Joined struct {
 	Node    int32  `json:"node"`
 	Cluster string `json:"cluster"`
-	Index   uint64 `json:"index,omitempty"` // of the entry that added it as a non-voter; 0 if it was a member already
+	Index   uint64 `json:"index,omitempty"` // of the entry that added it as a non-voter, or a later one; 0 for a voter
 }
 
 // Quorum is how far the nodes have the metadata log, as its leader knows.

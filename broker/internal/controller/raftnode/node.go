@@ -35,16 +35,17 @@ type Options struct {
 	// has joined an existing cluster instead, whose leader will send it the log.
 	Voters []peer.Voter
 	Member bool
-	// JoinedAt is peer.Joined.Index, if the node has joined at this start.
+	// JoinedAt is peer.Joined.Index, if the node has joined at this start. The stores remember it for later ones.
 	JoinedAt uint64
 }
 
 // Stores are what a node keeps on disk; raftstore.Stores is one.
 type Stores interface {
 	Raft() (raft.LogStore, raft.StableStore, raft.SnapshotStore)
-	Fresh() bool  // nothing is stored yet
-	Join() error  // notes that the node has joined an existing cluster
-	Member() bool // whether it ever has
+	Fresh() bool             // nothing is stored yet
+	Join(index uint64) error // notes that the node has joined an existing cluster, with the entry at an index
+	Member() bool            // whether it ever has
+	JoinedAt() uint64        // that index, until the node is registered
 }
 
 // Node is one member of the raft group. Its methods may be called from any goroutine.
@@ -69,18 +70,22 @@ func Start(ctx context.Context, o Options, stores Stores, machine raft.FSM) (*No
 	var err error
 	switch {
 	case stores.Fresh() && o.Member:
-		err = stores.Join()
+		err = stores.Join(o.JoinedAt)
 	case stores.Fresh() && !stores.Member():
 		err = raft.BootstrapCluster(conf, log, stable, snapshots, t, o.firstVoters())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("begin metadata log: %w", err)
 	}
+	t.joining.hold(conf, stores.JoinedAt())
 	node, err := raft.NewRaft(conf, machine, log, stable, snapshots, t)
 	if err != nil {
 		return nil, fmt.Errorf("start metadata log: %w", err)
 	}
 	t.node.Store(node)
+	if err := t.joining.release(node); err != nil {
+		return nil, errors.Join(err, node.Shutdown().Error())
+	}
 	return &Node{Raft: node, transport: t}, nil
 }
 

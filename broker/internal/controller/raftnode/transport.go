@@ -41,19 +41,19 @@ const (
 // transport brings raft's requests to other nodes, as private requests among brokers. A node that is alone sends
 // itself the one with which it becomes leader.
 type transport struct {
-	id       raft.ServerID
-	addr     raft.ServerAddress
-	cluster  string
-	life     string   // of this process
-	senders  sync.Map // by raft.ServerID: the process of each node that has last sent a request
-	clock    env.Clock
-	peers    *peer.Client // nil where nobody can be reached
-	book     addressBook
-	joinedAt uint64                    // see Options
-	node     atomic.Pointer[raft.Raft] // nil while it starts
-	inbox    chan raft.RPC
-	beat     atomic.Pointer[func(raft.RPC)] // takes heartbeats past the requests that wait for a disk
-	done     chan struct{}                  // closed when raft has ended
+	id      raft.ServerID
+	addr    raft.ServerAddress
+	cluster string
+	life    string   // of this process
+	senders sync.Map // by raft.ServerID: the process of each node that has last sent a request
+	clock   env.Clock
+	peers   *peer.Client // nil where nobody can be reached
+	book    addressBook
+	joining joining
+	node    atomic.Pointer[raft.Raft] // nil while it starts
+	inbox   chan raft.RPC
+	beat    atomic.Pointer[func(raft.RPC)] // takes heartbeats past the requests that wait for a disk
+	done    chan struct{}                  // closed when raft has ended
 
 	mu      sync.Mutex
 	heard   map[raft.ServerID]Contact // guarded by mu
@@ -77,7 +77,7 @@ var (
 func newTransport(ctx context.Context, o *Options) *transport {
 	return &transport{
 		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, life: o.Incarnation, clock: o.Clock, peers: o.Peers,
-		book: addressBook{configured: o.Known, nodes: map[int32]*entry{}}, joinedAt: o.JoinedAt,
+		book:  addressBook{configured: o.Known, nodes: map[int32]*entry{}},
 		inbox: make(chan raft.RPC), done: make(chan struct{}), heard: map[raft.ServerID]Contact{}, outside: ctx,
 	}
 }
@@ -127,6 +127,22 @@ func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 	if r.To != nil && ID(*r.To) != t.id { // its vote, or its copy of an entry, would count twice
 		return nil, fmt.Errorf("this is node %s, the request is for node %d: %w", t.id, *r.To, kerr.InvalidRequest)
 	}
+	rpc, err := decode(r)
+	if err != nil {
+		return nil, err
+	}
+	if h, ok := rpc.Command.(raft.WithRPCHeader); ok {
+		t.senders.Store(raft.ServerID(h.GetRPCHeader().ID), r.From)
+	}
+	if r.Kind != kindAppend && r.Kind != kindSnapshot && t.joining.held.Load() {
+		return nil, errCatchingUp
+	}
+	response, err := t.deliver(ctx, rpc)
+	return response, errors.Join(err, t.joining.release(t.node.Load()))
+}
+
+// decode reads a request as raft takes it.
+func decode(r *peer.Raft) (raft.RPC, error) {
 	var rpc raft.RPC
 	switch r.Kind {
 	case kindAppend:
@@ -140,18 +156,15 @@ func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 	case kindSnapshot:
 		rpc.Command, rpc.Reader = new(raft.InstallSnapshotRequest), bytes.NewReader(r.Snapshot)
 	default:
-		return nil, fmt.Errorf("raft request of kind %q: %w", r.Kind, kerr.InvalidRequest)
+		return rpc, fmt.Errorf("raft request of kind %q: %w", r.Kind, kerr.InvalidRequest)
 	}
 	if err := json.Unmarshal(r.Request, rpc.Command); err != nil {
-		return nil, fmt.Errorf("raft request: %w: %w", kerr.InvalidRequest, err)
+		return rpc, fmt.Errorf("raft request: %w: %w", kerr.InvalidRequest, err)
 	}
 	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && slices.ContainsFunc(a.Entries, unknown) {
-		return nil, fmt.Errorf("raft request with an entry that this version does not know: %w", kerr.InvalidRequest)
+		return rpc, fmt.Errorf("raft request with an entry that this version does not know: %w", kerr.InvalidRequest)
 	}
-	if h, ok := rpc.Command.(raft.WithRPCHeader); ok {
-		t.senders.Store(raft.ServerID(h.GetRPCHeader().ID), r.From)
-	}
-	return t.deliver(ctx, rpc)
+	return rpc, nil
 }
 
 // FromLeader reports whether a request is of a kind that only a leader sends, or is a claim.
@@ -200,7 +213,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 // sole reports whether this node is the only voter.
 func (t *transport) sole() bool {
 	node := t.node.Load()
-	return node != nil && slices.Equal(voters(node), []raft.ServerID{t.id})
+	return node != nil && !t.joining.held.Load() && slices.Equal(voters(node), []raft.ServerID{t.id})
 }
 
 // heartbeat sends one, and notes that the node has agreed.
@@ -227,23 +240,12 @@ func (t *transport) contact(id raft.ServerID) Contact {
 
 // RequestVote asks for a vote.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.campaign(raft.Server{ID: id, Address: target}, kindVote, args, resp)
+	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindVote, args, resp, nil)
 }
 
 // RequestPreVote asks whether a vote would be given.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.campaign(raft.Server{ID: id, Address: target}, kindPreVote, args, resp)
-}
-
-var errCatchingUp = errors.New("this node has just joined, and does not know yet whether it votes")
-
-// campaign sends a request for a vote, unless the log ends before the entry with which this node has joined. Up to there the
-// vote in its configuration is its predecessor's. Two such nodes would elect one another, without the entries that follow.
-func (t *transport) campaign(to raft.Server, kind string, request, response any) error {
-	if node := t.node.Load(); t.joinedAt > 0 && (node == nil || node.LastIndex() < t.joinedAt) {
-		return errCatchingUp
-	}
-	return t.call(t.outside, to, VoteTimeout, kind, request, response, nil)
+	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindPreVote, args, resp, nil)
 }
 
 // InstallSnapshot sends a snapshot, whole: an image is small.

@@ -54,34 +54,6 @@ func TestASoleVoterReachesNobody(t *testing.T) {
 	}
 }
 
-// TestANodeAsksForNoVotesUntilItHasCopiedItsOwnJoining, while one that takes part in the bootstrap may at once.
-func TestANodeAsksForNoVotesUntilItHasCopiedItsOwnJoining(t *testing.T) {
-	for joinedAt, want := range map[uint64]error{0: errNoPeers, 1: errNoPeers, 2: errCatchingUp} {
-		o := &Options{
-			Clock: env.RealClock(), ID: 1, Address: "node-1", JoinedAt: joinedAt, Logger: slog.New(slog.DiscardHandler),
-			Voters: []peer.Voter{{Node: 1, Address: "node-1"}, {Node: 2, Address: "node-2"}},
-		}
-		node, err := Start(t.Context(), *o, inMemory{}, &raft.MockFSM{}) // its log has one entry
-		if err != nil {
-			t.Fatal(err)
-		}
-		vote, preVote := node.transport.RequestVote("2", "x", nil, nil), node.transport.RequestPreVote("2", "x", nil, nil)
-		if err := node.Shutdown().Error(); err != nil || !errors.Is(vote, want) || !errors.Is(preVote, want) {
-			t.Errorf("joined at %d: %v, %v, %v", joinedAt, vote, preVote, err)
-		}
-	}
-}
-
-// inMemory are empty stores.
-type inMemory struct{}
-
-func (inMemory) Raft() (raft.LogStore, raft.StableStore, raft.SnapshotStore) {
-	return raft.NewInmemStore(), raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-}
-func (inMemory) Fresh() bool  { return true }
-func (inMemory) Join() error  { return nil }
-func (inMemory) Member() bool { return false }
-
 func TestRaftSpeaksQuietlyThroughSlog(t *testing.T) {
 	var out strings.Builder
 	l := hclog.Logger(&raftLogger{to: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {

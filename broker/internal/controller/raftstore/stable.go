@@ -33,6 +33,8 @@ type quorumState struct {
 	Member bool `json:"member,omitempty"`
 	// Newcomer is set until the cluster has registered the node: one that had another disk before holds less than others think.
 	Newcomer bool `json:"newcomer,omitempty"`
+	// JoinedAt is the index of the entry with which a newcomer has joined.
+	JoinedAt uint64 `json:"joined_at,omitempty"`
 }
 
 // stable is raft's StableStore. A write that fails leaves the old file whole. The
@@ -178,12 +180,20 @@ func (s *stable) write() error {
 	return err
 }
 
-// Join notes that the node has its place in a cluster.
-func (s *Stores) Join() error {
+// Join notes that the node has its place in a cluster, since the entry at an index; 0 if that is not known.
+func (s *Stores) Join(index uint64) error {
 	s.stable.mu.Lock()
 	defer s.stable.mu.Unlock()
 	s.stable.state.Member, s.stable.state.Newcomer = true, true
+	s.stable.state.JoinedAt = max(s.stable.state.JoinedAt, index)
 	return s.stable.write()
+}
+
+// JoinedAt returns the index that Join has noted, or 0 once the node is registered.
+func (s *Stores) JoinedAt() uint64 {
+	s.stable.mu.Lock()
+	defer s.stable.mu.Unlock()
+	return s.stable.state.JoinedAt
 }
 
 // Newcomer reports whether the cluster has not registered this node yet since it has joined.
@@ -198,7 +208,7 @@ func (s *Stores) Registered() {
 	s.stable.mu.Lock()
 	defer s.stable.mu.Unlock()
 	if s.stable.state.Newcomer {
-		s.stable.state.Newcomer = false
+		s.stable.state.Newcomer, s.stable.state.JoinedAt = false, 0
 		_ = s.stable.write() // see the type stable
 	}
 }

@@ -117,7 +117,8 @@ func (s *Stores) checkWhole(found bool) error {
 	// A crash before the first entry leaves a term at most; there was no vote to keep.
 	s.fresh = last == 0 && covered == 0
 	if s.fresh && found {
-		s.stable.state = quorumState{Format: quorumFormat, Member: s.stable.state.Member}
+		was := s.stable.state
+		s.stable.state = quorumState{Format: quorumFormat, Member: was.Member, Newcomer: was.Newcomer, JoinedAt: was.JoinedAt}
 	}
 	return nil
 }

@@ -111,6 +111,28 @@ func damage(t *testing.T, fs env.FS, name string) {
 	}
 }
 
+func TestTheIndexOfAJoinIsKeptUntilTheNodeIsRegistered(t *testing.T) {
+	disk := env.NewMemFS()
+	for i, c := range []struct {
+		then func(*Stores) error
+		want uint64
+	}{
+		{func(s *Stores) error { return s.Join(7) }, 0},
+		{func(s *Stores) error { return s.Join(0) }, 7}, // it asked again, and a leader of an older version answered
+		{func(s *Stores) error { s.Registered(); return nil }, 7},
+		{func(*Stores) error { return nil }, 0},
+	} {
+		s, giveBack := openForTest(t, disk)
+		if got := s.JoinedAt(); got != c.want {
+			t.Errorf("start %d: joined at %d, want %d", i, got, c.want)
+		}
+		if err := c.then(s); err != nil {
+			t.Error(err)
+		}
+		giveBack()
+	}
+}
+
 func TestTheStableStoreTellsTheTruth(t *testing.T) {
 	fs := env.NewMemFS()
 	if err := fs.MkdirAll("/q", 0o755); err != nil {
