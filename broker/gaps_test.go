@@ -22,7 +22,7 @@ func segmentFile(base int) string { return fmt.Sprintf("/data/t-0/%020d.log", ba
 func withSegments(t *testing.T, replicas ...int32) (*env.MemNetwork, []*env.MemFS, []*running) {
 	t.Helper()
 	network := env.NewMemNetwork()
-	disks, nodes := three(t, network)
+	disks, nodes := three(t, network, oftenCheckpointed())
 	client := caller(t, network, "a:9092", kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	createOn(t, client, "t", replicas, kmsg.CreateTopicsRequestTopicConfig{Name: "segment.bytes", Value: new("1048576")})
 	for range segmentsWritten {
@@ -30,7 +30,7 @@ func withSegments(t *testing.T, replicas ...int32) (*env.MemNetwork, []*env.MemF
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(2 * time.Minute) // until the checkpoints know of the records
+	awaitCheckpoints()
 	return network, disks, nodes
 }
 
@@ -83,7 +83,7 @@ func TestALostSegmentIsCopiedAgain(t *testing.T) {
 				for i, disk := range disks {
 					voter(t, network, i+1, disk)
 				}
-				time.Sleep(time.Minute) // until the replicas have copied, or deleted, what they will
+				letSettle() // until the replicas have copied, or deleted, what they will
 				for i, disk := range disks {
 					wantSegments(t, i+1, disk, 0)
 				}
@@ -101,7 +101,7 @@ func TestALogWithAGapStaysWhileNoLeaderAnswers(t *testing.T) {
 		lose(t, disks[0], 0, ".log")
 		voter(t, network, 1, disks[0])
 		voter(t, network, 3, disks[2])
-		time.Sleep(time.Minute) // for a cut that must not come
+		letSettle() // for a cut that must not come
 		wantSegments(t, 1, disks[0], 1)
 	})
 }
@@ -131,12 +131,12 @@ func TestFollowersKeepWhatTheLastReplicaInSyncHasLost(t *testing.T) {
 		leader := voter(t, network, 1, disks[0])
 		leader.isReady(t)
 		voter(t, network, 2, disks[1]).isReady(t)
-		time.Sleep(time.Minute) // for a deletion that must not come
+		letSettle() // for a deletion that must not come
 		wantSegments(t, 2, disks[1], 0)
 
 		leader.stop()
 		voter(t, network, 1, disks[0])
-		time.Sleep(time.Minute) // until it has copied
+		letSettle() // until it has copied
 		wantSegments(t, 1, disks[0], 0)
 	})
 }
@@ -153,7 +153,7 @@ func TestANewReplicaBeginsWhereTheRecordsOfItsLeaderDo(t *testing.T) {
 		leader := voter(t, network, 1, disks[0])
 		leader.isReady(t)
 		voter(t, network, 2, disks[1]).isReady(t)
-		time.Sleep(time.Minute) // until it has copied
+		letSettle() // until it has copied
 		leader.stop()
 		starts, err := kadm.NewClient(caller(t, network, "b:9092")).ListStartOffsets(t.Context(), "t")
 		if start, _ := starts.Lookup("t", 0); err != nil || start.Err != nil || start.Offset != 1 {

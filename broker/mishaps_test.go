@@ -18,6 +18,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
 )
 
 // simulated starts a node on a machine of its own, for as long as the test lasts.
@@ -87,21 +88,36 @@ func TestABrokerJoinsAClusterWithALongPast(t *testing.T) {
 }
 
 // voter runs one of the machines a, b and c of a cluster.
-func voter(t *testing.T, network *env.MemNetwork, id int, disk *env.MemFS) *running {
+func voter(t *testing.T, network *env.MemNetwork, id int, disk *env.MemFS, more ...map[string]string) *running {
 	t.Helper()
 	name := []string{"a", "b", "c"}[id-1]
-	return simulated(t, network, name, disk, map[string]string{
+	settings := map[string]string{
 		"node.id": fmt.Sprint(id), "controller.quorum.voters": "1@a:9093,2@b:9093,3@c:9093",
 		"listeners": fmt.Sprintf("PLAINTEXT://%s:9092,CONTROLLER://%[1]s:9093", name), "min.insync.replicas": "2",
-	})
+	}
+	for _, m := range more {
+		maps.Copy(settings, m)
+	}
+	return simulated(t, network, name, disk, settings)
 }
 
+// oftenCheckpointed are settings with which awaitCheckpoints is enough for the checkpoints to cover what was written.
+// Simulated time is not free: an idle minute of three brokers takes a second, and ten under the race detector.
+func oftenCheckpointed() map[string]string {
+	return map[string]string{"log.flush.offset.checkpoint.interval.ms": "1000", "replica.high.watermark.checkpoint.interval.ms": "1000"}
+}
+
+func awaitCheckpoints() { time.Sleep(3 * time.Second) }
+
+// letSettle passes simulated time in which replicas copy, truncate or delete whatever they are going to.
+func letSettle() { time.Sleep(testkit.Size(5*time.Second, 20*time.Second, time.Minute)) }
+
 // three runs such a cluster, and returns the disks and the nodes.
-func three(t *testing.T, network *env.MemNetwork) (disks []*env.MemFS, nodes []*running) {
+func three(t *testing.T, network *env.MemNetwork, more ...map[string]string) (disks []*env.MemFS, nodes []*running) {
 	t.Helper()
 	for i := range 3 {
 		disks = append(disks, env.NewMemFS())
-		nodes = append(nodes, voter(t, network, i+1, disks[i]))
+		nodes = append(nodes, voter(t, network, i+1, disks[i], more...))
 	}
 	for _, n := range nodes {
 		n.isReady(t)
@@ -286,7 +302,7 @@ func TestAnEmptyDiskLeadsNobody(t *testing.T) {
 		voter(t, network, 3, env.NewMemFS()).isReady(t)
 
 		adm := kadm.NewClient(client)
-		time.Sleep(time.Minute) // for whatever goes wrong
+		letSettle() // for whatever goes wrong
 		if topics, err := adm.ListTopics(t.Context(), "t"); err != nil || topics["t"].Partitions[0].Leader != -1 {
 			t.Error(topics, err)
 		}
@@ -381,7 +397,7 @@ func TestADamagedLogIsMadeWholeByTheOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := three(t, network)
+				disks, nodes := three(t, network, oftenCheckpointed())
 				produce := func() int64 {
 					t.Helper()
 					client := caller(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"))
@@ -402,7 +418,7 @@ func TestADamagedLogIsMadeWholeByTheOthers(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(time.Minute) // until the checkpoints know of the records
+				awaitCheckpoints()
 				cutPower(disks, nodes)
 				if err := harm(disks[topics["t"].Partitions[0].Leader-1]); err != nil {
 					t.Fatal(err)
@@ -427,8 +443,8 @@ func TestAVoterThatHasLostEntriesDoesNotVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const folder = "/data/__cluster_metadata-0"
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		time.Sleep(2 * time.Minute) // until the checkpoints know of the entries
+		disks, nodes := three(t, network, oftenCheckpointed())
+		awaitCheckpoints()
 		cutPower(disks, nodes)
 		if err := spoil(disks[0], folder+"/00000000000000000000.log"); err != nil {
 			t.Fatal(err)
