@@ -181,6 +181,9 @@ func difference(want, got string) string {
 func TestPageViewsOverKills(t *testing.T) {
 	t.Parallel()
 	kills := testkit.Size(2, 20, 20)
+	// The broker serves the batches of the transaction that a kill has aborted, though the client drops them. A slower feed
+	// keeps that transaction a small part of the run, also where a busy machine makes commits rare.
+	slowdown := testkit.Size(1, 2, 2)
 	bin := buildPVUV(t)
 	admin := rig.FreeAddr(t)
 	b := newBroker(t, "--set", "weir.admin.listener="+admin)
@@ -198,9 +201,9 @@ func TestPageViewsOverKills(t *testing.T) {
 		p := newPVUV(t, bin, b.addr, fmt.Sprintf("run %d", seed))
 		rng := rand.New(rand.NewPCG(uint64(seed), 9))
 		before := committed(t, adm)
-		p.start(3000)
+		p.start(3000 / slowdown)
 		waitFor(t, "a first commit", func() bool { return committed(t, adm) > before })
-		time.Sleep(time.Duration(rng.IntN(700)) * time.Millisecond)
+		time.Sleep(time.Duration(rng.IntN(700*slowdown)) * time.Millisecond)
 		what := "the application"
 		if seed%2 == 1 {
 			what = "the broker"
