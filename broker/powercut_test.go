@@ -50,6 +50,7 @@ type verdicts struct {
 	deciding   int             // and between a commit and its answer
 	compacted  int             // tables found compacted
 	violations []string
+	sought     string // how the violation begins that ends the search; "" for any
 }
 
 func (v *verdicts) count(c powerCut) {
@@ -84,7 +85,7 @@ func (v *verdicts) count(c powerCut) {
 func (v *verdicts) broken() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return len(v.violations) > 0
+	return slices.ContainsFunc(v.violations, func(text string) bool { return strings.HasPrefix(text, v.sought) })
 }
 
 // inspection is one node on what a power cut has left.
@@ -421,10 +422,10 @@ func (v *verdicts) report(t *testing.T) {
 		v.cuts, v.starting, v.loading, v.deleting, len(v.lossy))
 }
 
-// cutNodes runs workloads until so many power cuts were looked at, or one broke a promise.
-func cutNodes(t *testing.T, s script, want, steps int, disk func(*env.MemFS) env.FS) *verdicts {
+// cutNodes runs workloads until so many power cuts were looked at, or one broke the promise that is sought.
+func cutNodes(t *testing.T, s script, want, steps int, sought string, disk func(*env.MemFS) env.FS) *verdicts {
 	t.Helper()
-	v := &verdicts{lossy: map[uint64]bool{}}
+	v := &verdicts{lossy: map[uint64]bool{}, sought: sought}
 	for seed := uint64(1); v.cuts < want && !v.broken(); seed++ {
 		var g errgroup.Group
 		g.SetLimit(4)
@@ -445,7 +446,7 @@ func cutNodes(t *testing.T, s script, want, steps int, disk func(*env.MemFS) env
 
 func TestNothingPromisedIsLostToAPowerCutOfTheNode(t *testing.T) {
 	want, steps := testkit.Size(40, 300, 2000), testkit.Size(8, 24, 24)
-	v := cutNodes(t, everyday(), want, steps, func(disk *env.MemFS) env.FS { return disk })
+	v := cutNodes(t, everyday(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
 	if v.cuts < want && !t.Failed() {
 		t.Errorf("%d power cuts, want %d", v.cuts, want)
@@ -455,9 +456,10 @@ func TestNothingPromisedIsLostToAPowerCutOfTheNode(t *testing.T) {
 	}
 }
 
-// TestADiskThatDoesNotSyncIsFoundOut plants the bug that the power cut tests are for.
+// TestADiskThatDoesNotSyncIsFoundOut plants the bug that the power cut tests are for. The first cut may show it as a
+// record that was read but not acknowledged yet, so the search goes on past other violations.
 func TestADiskThatDoesNotSyncIsFoundOut(t *testing.T) {
-	v := cutNodes(t, everyday(), 500, 24, func(disk *env.MemFS) env.FS { return forgetful{disk, "/orders-"} })
+	v := cutNodes(t, everyday(), 500, 24, "acked-lost: orders-", func(disk *env.MemFS) env.FS { return forgetful{disk, "/orders-"} })
 	if !slices.ContainsFunc(v.violations, func(text string) bool {
 		return strings.HasPrefix(text, "acked-lost: orders-") && strings.Contains(text, "offset ")
 	}) {
