@@ -36,7 +36,7 @@ func (c *Controller) tendVoters(r *running, image *metadata.Image) error {
 	var ready []raft.Server
 	for _, s := range all {
 		if moved, to, ok := nextAddress(r, image, all, s); ok {
-			return readdress(r, moved, to)
+			return r.node.Readdress(moved, to, appendTimeout)
 		}
 		if s.Suffrage == raft.Voter {
 			voters++
@@ -87,14 +87,6 @@ func nextAddress(r *running, image *metadata.Image, all []raft.Server, s raft.Se
 	holder := all[at]
 	stays := addressOf(r, image, holder) == want && epoch(holder) > epoch(s)
 	return holder, raft.ServerAddress("moved-" + holder.ID), !stays // without a port, so it is never dialed
-}
-
-// readdress changes the address of a node, and not whether it votes.
-func readdress(r *running, s raft.Server, to raft.ServerAddress) error {
-	if s.Suffrage == raft.Voter {
-		return r.node.AddVoter(s.ID, to, 0, appendTimeout).Error()
-	}
-	return r.node.AddNonvoter(s.ID, to, 0, appendTimeout).Error()
 }
 
 // stay has a node without a leader look at the other members. If it was removed while it was away, it asks for a place again:
@@ -224,7 +216,7 @@ func readdressed(r *running, s raft.Server, to string) error {
 	if s.Address == raft.ServerAddress(to) {
 		return nil
 	}
-	if err := readdress(r, s, raft.ServerAddress(to)); err != nil {
+	if err := r.node.Readdress(s, raft.ServerAddress(to), appendTimeout); err != nil {
 		return proposalError(err)
 	}
 	return nil

@@ -2,7 +2,11 @@ package raftnode
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // addressBook says where other nodes are reached. Three sources count, in this order: an address at which the node's
@@ -74,4 +78,27 @@ func (n *Node) Found(node int32, incarnation, address string) {
 		old.change()
 	}
 	b.nodes[node] = &entry{address: address, incarnation: incarnation}
+}
+
+var errMoving = errors.New("the address of the node is being changed")
+
+// Readdress changes the address of a member in raft's configuration, and not whether it votes.
+//
+// Raft v1.8.0 replaces its record of the member under a lock, but reads it without one after a response to AppendEntries
+// (updateLastAppended). So responses to requests for the old address become errors meanwhile. Raft sends those requests
+// again, and takes the lock before it does.
+func (n *Node) Readdress(s raft.Server, to raft.ServerAddress, timeout time.Duration) error {
+	t := n.transport
+	t.mu.Lock()
+	t.moving[s.ID] = to
+	t.mu.Unlock()
+	defer func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.moving, s.ID)
+	}()
+	if s.Suffrage == raft.Voter {
+		return n.AddVoter(s.ID, to, 0, timeout).Error()
+	}
+	return n.AddNonvoter(s.ID, to, 0, timeout).Error()
 }

@@ -56,8 +56,9 @@ type transport struct {
 	done    chan struct{}                  // closed when raft has ended
 
 	mu      sync.Mutex
-	heard   map[raft.ServerID]Contact // guarded by mu
-	outside context.Context           //nolint:containedctx // of the node: raft's calls have none
+	heard   map[raft.ServerID]Contact            // guarded by mu
+	moving  map[raft.ServerID]raft.ServerAddress // guarded by mu; see Node.Readdress
+	outside context.Context                      //nolint:containedctx // of the node: raft's calls have none
 }
 
 // Contact is what a leader knows of the log of another node.
@@ -79,6 +80,7 @@ func newTransport(ctx context.Context, o *Options) *transport {
 		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, life: o.Incarnation, clock: o.Clock, peers: o.Peers,
 		book:  addressBook{configured: o.Known, nodes: map[int32]*entry{}},
 		inbox: make(chan raft.RPC), done: make(chan struct{}), heard: map[raft.ServerID]Contact{}, outside: ctx,
+		moving: map[raft.ServerID]raft.ServerAddress{},
 	}
 }
 
@@ -195,12 +197,18 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if isHeartbeat(args) {
 		return t.heartbeat(to, args, resp)
 	}
-	if err := t.replicate(to, args, resp); err != nil || !resp.Success {
+	if err := t.replicate(to, args, resp); err != nil {
 		return err
 	}
 	now := t.clock.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if address, moving := t.moving[id]; moving && address != target {
+		return errMoving
+	}
+	if !resp.Success {
+		return nil
+	}
 	c := t.heard[id]
 	c.Last, c.Told, c.At = args.PrevLogEntry+uint64(len(args.Entries)), args.LeaderCommitIndex, now
 	if c.Last >= args.LeaderCommitIndex {
