@@ -456,6 +456,10 @@ func (l *Log) adopt(s *segment.Segment) *segment.Segment {
 // empty.
 func (l *Log) createSegment(base int64) (*segment.Segment, error) {
 	s := l.newSegment(base)
+	// A segment of this name that was set aside has left its aborted transactions, and new ones would be appended to them.
+	if err := ignoreMissing(l.dir.env.FS.Remove(s.Prefix + segment.TxnSuffix)); err != nil {
+		return nil, fmt.Errorf("remove transaction index: %w", err)
+	}
 	h, err := s.Log.Acquire(true)
 	if err != nil {
 		return nil, err

@@ -38,17 +38,18 @@ func (x *Index) Load(segs []*segment.Segment, end, sound int64, told bool) error
 	if !told {
 		sound = end
 	}
+	wrong := false // a file has entries that must go, although its segment may be empty
 	for i, s := range segs {
 		usable, err := x.read(s, end, stopped || i < len(segs)-1 && s.Next() <= sound)
 		if err != nil {
 			return err
 		}
-		if !usable && told && s.Base < sound {
-			sound = s.Base
+		if !usable && told {
+			sound, wrong = min(sound, s.Base), true
 			break
 		}
 	}
-	if sound < end {
+	if sound < end || wrong {
 		x.CutEnd(sound)
 		x.behind, x.lacks = sound, true
 	}
@@ -72,7 +73,7 @@ func (x *Index) read(s *segment.Segment, end int64, complete bool) (usable bool,
 	}
 	for len(data) >= layout.TxnWidth {
 		t, ok := layout.ParseTxn(data)
-		if !ok || t.Last < s.Base || t.Last >= end || !x.Follows(t) {
+		if !ok || t.Last < s.Base || t.Last >= end || !x.Follows(t) || x.Overlaps(t) {
 			break
 		}
 		x.Add(t)
@@ -137,7 +138,7 @@ func (x *Index) Complete(segs []*segment.Segment) error {
 		return nil
 	}
 	for _, s := range segs {
-		if s.Size() == 0 || s.Next() <= x.behind {
+		if s.Size() > 0 && s.Next() <= x.behind { // an emptied segment may still have the file of its old batches
 			continue
 		}
 		data := x.Encode(s.Base, s.Next())
