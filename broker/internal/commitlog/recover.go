@@ -130,7 +130,12 @@ func (l *Log) restore(entries []fs.DirEntry, start, sound int64, clean bool) err
 	if err := l.txns.Load(*l.segs.Load(), l.end.Load(), sound, l.replayer != nil); err != nil {
 		return err
 	}
-	if err := l.replay(segment.Snapshots(entries), l.txns.Behind()); err != nil {
+	snapshots := segment.Snapshots(entries)
+	if l.txns.Behind() < min(sound, l.PurgedOffset()) {
+		// The index is rebuilt where compaction has removed markers. A transaction that a snapshot there has open may never end.
+		snapshots = slices.DeleteFunc(snapshots, func(offset int64) bool { return offset < l.PurgedOffset() && offset <= l.end.Load() })
+	}
+	if err := l.replay(snapshots, l.txns.Behind()); err != nil {
 		return err
 	}
 	return l.writeTopicID(entries)

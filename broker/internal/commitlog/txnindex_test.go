@@ -70,14 +70,43 @@ func TestALostAbortMarkerLeavesTheIndex(t *testing.T) {
 
 // TestAnIndexWithATransactionTwiceIsRebuilt: earlier versions have left such files.
 func TestAnIndexWithATransactionTwiceIsRebuilt(t *testing.T) {
+	for _, marker := range []int64{5, 7} { // in the segment of the stale entry, and in the next
+		fsys, l := reopen(t, env.NewMemFS())
+		appendSmall(t, l, 10)
+		stale := AbortedTxn{ProducerID: 7, First: 1, Last: 4, LastStable: 5}
+		right := AbortedTxn{ProducerID: 7, First: 1, Last: marker, LastStable: marker + 1}
+		if err := errors.Join(l.AppendAborted(stale, right), l.dir.close()); err != nil {
+			t.Fatal(err)
+		}
+		_, l = reopen(t, fsys, right)
+		if diff := cmp.Diff([]AbortedTxn{right}, l.AbortedIn(0, math.MaxInt64)); diff != "" {
+			t.Errorf("marker at %d: %s", marker, diff)
+		}
+	}
+}
+
+// unloadable is a replayer that must not be given a snapshot.
+type unloadable struct {
+	tally
+	t *testing.T
+}
+
+func (u *unloadable) Load([]byte) error {
+	u.t.Error("a snapshot was loaded")
+	return nil
+}
+
+// TestARebuildAmongPurgedMarkersLoadsNoSnapshot: it could have a transaction open whose marker is gone.
+func TestARebuildAmongPurgedMarkersLoadsNoSnapshot(t *testing.T) {
 	fsys, l := reopen(t, env.NewMemFS())
-	appendSmall(t, l, 7)
-	stale, right := AbortedTxn{ProducerID: 7, First: 1, Last: 4, LastStable: 5}, AbortedTxn{ProducerID: 7, First: 1, Last: 5, LastStable: 6}
-	if err := errors.Join(l.AppendAborted(stale, right), l.dir.close()); err != nil {
+	appendSmall(t, l, 10)
+	err := errors.Join(l.SetPurgedOffset(6), l.dir.close(), env.WriteFile(fsys, l.fileOf(3, segment.TxnSuffix), []byte("damaged")))
+	if err != nil {
 		t.Fatal(err)
 	}
-	_, l = reopen(t, fsys, right)
-	if diff := cmp.Diff([]AbortedTxn{right}, l.AbortedIn(0, math.MaxInt64)); diff != "" {
-		t.Error(diff)
+	replayer := &unloadable{t: t}
+	openLog(t, openDir(t, fsys, DirOptions{}), "a", threeBatchSegments(), replayer)
+	if replayer.next != 10 {
+		t.Errorf("the replay ended at %d", replayer.next)
 	}
 }

@@ -53,12 +53,17 @@ func (x *List) Follows(t layout.AbortedTxn) bool {
 	return n == 0 || x.list[n-1].Last < t.Last && x.list[n-1].LastStable <= t.LastStable
 }
 
-// Overlaps reports whether a transaction begins before an earlier one of its producer has ended. One of the two is then not in
-// the log, and a client that is told of both drops committed records.
-func (x *List) Overlaps(t layout.AbortedTxn) bool {
+// overlapped returns a transaction of the same producer that has not ended where another begins. One of the two is not in the
+// log, and a client that is told of both drops committed records.
+func (x *List) overlapped(by layout.AbortedTxn) (earlier layout.AbortedTxn, found bool) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return slices.ContainsFunc(x.list[at(x.list, t.First):], func(other layout.AbortedTxn) bool { return other.ProducerID == t.ProducerID })
+	for _, t := range x.list[at(x.list, by.First):] {
+		if t.ProducerID == by.ProducerID {
+			return t, true
+		}
+	}
+	return earlier, false
 }
 
 // Add puts a transaction behind the others.

@@ -40,12 +40,12 @@ func (x *Index) Load(segs []*segment.Segment, end, sound int64, told bool) error
 	}
 	wrong := false // a file has entries that must go, although its segment may be empty
 	for i, s := range segs {
-		usable, err := x.read(s, end, stopped || i < len(segs)-1 && s.Next() <= sound)
+		doubt, err := x.read(s, stopped || i < len(segs)-1 && s.Next() <= sound)
 		if err != nil {
 			return err
 		}
-		if !usable && told {
-			sound, wrong = min(sound, s.Base), true
+		if doubt != math.MaxInt64 && told {
+			sound, wrong = min(sound, doubt), true
 			break
 		}
 	}
@@ -56,30 +56,34 @@ func (x *Index) Load(segs []*segment.Segment, end, sound int64, told bool) error
 	return nil
 }
 
-// read reads the file of one segment and tells whether it can be believed. One that is not there
-// can, as most segments have none, but not where the index of times is missing too, which every segment
+// read reads the file of one segment, and returns the offset from which on the index cannot be believed, or MaxInt64. A file
+// that is not there can, as most segments have none, but not where the index of times is missing too, which every segment
 // with records has once it is complete: somebody wants the indexes made again.
-func (x *Index) read(s *segment.Segment, end int64, complete bool) (usable bool, err error) {
+func (x *Index) read(s *segment.Segment, complete bool) (doubt int64, err error) {
 	data, err := env.ReadFile(x.FS, s.Prefix+segment.TxnSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		if !complete || s.Size() == 0 {
-			return true, nil
+			return math.MaxInt64, nil
 		}
 		_, err = x.FS.Stat(s.Prefix + segment.TimeSuffix)
-		return err == nil, ignoreMissing(err)
 	}
 	if err != nil {
-		return false, err
+		return s.Base, ignoreMissing(err)
 	}
-	for len(data) >= layout.TxnWidth {
-		t, ok := layout.ParseTxn(data)
-		if !ok || t.Last < s.Base || t.Last >= end || !x.Follows(t) || x.Overlaps(t) {
-			break
+	for entry := range slices.Chunk(data, layout.TxnWidth) {
+		if len(entry) < layout.TxnWidth {
+			return s.Base, nil
+		}
+		t, ok := layout.ParseTxn(entry)
+		if !ok || t.Last < s.Base || t.Last >= s.Next() || !x.Follows(t) {
+			return s.Base, nil
+		}
+		if earlier, found := x.overlapped(t); found {
+			return min(s.Base, earlier.Last), nil
 		}
 		x.Add(t)
-		data = data[layout.TxnWidth:]
 	}
-	return len(data) == 0, nil
+	return math.MaxInt64, nil
 }
 
 // Append takes in transactions by the order of their markers, but for those that are known, and returns the
