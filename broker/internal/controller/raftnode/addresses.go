@@ -88,6 +88,10 @@ var errMoving = errors.New("the address of the node is being changed")
 // (updateLastAppended). So responses to requests for the old address become errors meanwhile. Raft sends those requests
 // again, and takes the lock before it does.
 func (n *Node) Readdress(s raft.Server, to raft.ServerAddress, timeout time.Duration) error {
+	// Raft takes no change before the last one is committed, which may need the responses that are about to be held back.
+	if err := n.Barrier(timeout).Error(); err != nil {
+		return err
+	}
 	t := n.transport
 	t.mu.Lock()
 	t.moving[s.ID] = to

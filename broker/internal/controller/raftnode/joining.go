@@ -41,6 +41,11 @@ func (j *joining) hold(conf *raft.Config, index uint64) {
 	j.held.Store(true)
 }
 
+// missesLeader reports whether the leader of a held node has been silent for too long. Raft forgets it only when the timer fires.
+func (j *joining) missesLeader(silence time.Duration) bool {
+	return j.held.Load() && silence > 2*j.normal.HeartbeatTimeout
+}
+
 // release ends the hold if the node has caught up.
 func (j *joining) release(node *raft.Raft) error {
 	if !j.held.Load() || node == nil || node.LastIndex() < j.index {

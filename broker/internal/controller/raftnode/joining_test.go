@@ -30,7 +30,15 @@ func TestAJoiningNodeStaysOutOfElections(t *testing.T) {
 			}
 			return err
 		}
+		leader := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("2"), Addr: []byte("node-2")}
+		err = receive(kindAppend, raft.AppendEntriesRequest{RPCHeader: leader, Term: 2})
+		if at, _ := node.LeaderAddress(); err != nil || at != "node-2" {
+			t.Fatalf("after a heartbeat the leader is at %q: %v", at, err)
+		}
 		time.Sleep(time.Minute) // simulated
+		if at, _ := node.LeaderAddress(); at != "" {
+			t.Errorf("it still names the silent leader at %s", at)
+		}
 		if node.State() != raft.Follower || node.Sole() {
 			t.Fatalf("before it has caught up it is %s; sole voter: %t", node.State(), node.Sole())
 		}
@@ -41,8 +49,7 @@ func TestAJoiningNodeStaysOutOfElections(t *testing.T) {
 		}
 
 		if err := receive(kindAppend, raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("2"), Addr: []byte("node-2")},
-			Term:      2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Term: 2, Type: raft.LogNoop}},
+			RPCHeader: leader, Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 2, Term: 2, Type: raft.LogNoop}},
 		}); err != nil {
 			t.Fatal(err)
 		}

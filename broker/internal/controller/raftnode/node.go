@@ -143,7 +143,7 @@ func voters(node *raft.Raft) (ids []raft.ServerID) {
 // LeaderAddress is where the leader is reached, "" without one, and whether it is this node.
 func (n *Node) LeaderAddress() (at string, self bool) {
 	addr, id := n.LeaderWithID()
-	if id == "" {
+	if id == "" || n.transport.joining.missesLeader(n.transport.clock.Now().Sub(n.LastContact())) {
 		return "", false
 	}
 	return n.AddressOf(NodeOf(id), string(addr)), id == n.transport.id
