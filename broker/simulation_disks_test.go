@@ -183,3 +183,41 @@ func (l *load) checkDirectories() {
 		return err
 	})
 }
+
+// checkTxnIndexes looks at the files of a stopped broker: each entry of a transaction index names an abort marker of its segment.
+// Readers would show a stale entry only after another start, and only if a committed transaction follows it closely.
+func (w *world) checkTxnIndexes(i int) {
+	disk := w.nodes[i].disk
+	for _, name := range fileNames(disk, "/data") {
+		if _, isLog := layout.ParseTP(name); !isLog {
+			continue
+		}
+		for _, base := range segmentBases(disk, "/data/"+name) {
+			prefix := path.Join("/data", name, segment.Name(base, ""))
+			index, _ := env.ReadFile(disk, prefix+segment.TxnSuffix) // most segments have none
+			log, _ := env.ReadFile(disk, prefix+segment.LogSuffix)
+			aborts := abortMarkers(log)
+			for entry := range slices.Chunk(index, layout.TxnWidth) {
+				txn, _ := layout.ParseTxn(entry)
+				if producer, found := aborts[txn.Last]; !found || producer != txn.ProducerID {
+					w.t.Errorf("stale-index: %s%s of broker %d has %+v, and the log has no such marker", prefix, segment.TxnSuffix, i+1, txn)
+				}
+			}
+		}
+	}
+}
+
+// abortMarkers returns the producers of the abort markers in a segment, by offset.
+func abortMarkers(log []byte) map[int64]int64 {
+	aborts := map[int64]int64{}
+	for {
+		b, rest, err := record.Split(log)
+		if err != nil {
+			return aborts
+		}
+		if c, err := b.Control(); b.IsControl() && err == nil && c.Type == record.Abort {
+			aborts[b.BaseOffset()] = b.ProducerID()
+		}
+		log = rest
+	}
+}

@@ -104,6 +104,7 @@ func simulate(t *testing.T, seed uint64) {
 	load.finish()
 	for i := range w.nodes {
 		w.stop(i)
+		w.checkTxnIndexes(i)
 	}
 	time.Sleep(10 * time.Second) // a request to another broker may outlive the one that has sent it
 	if t.Failed() {
