@@ -96,7 +96,7 @@ func (t *transport) elect(ctx context.Context) error {
 func (t *transport) deliver(ctx context.Context, rpc raft.RPC) (any, error) {
 	reply := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = reply
-	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && isHeartbeat(a) && t.beat.Load() != nil {
+	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.bypassesInbox(a) {
 		(*t.beat.Load())(rpc)
 	} else {
 		select {
@@ -115,6 +115,13 @@ func (t *transport) deliver(ctx context.Context, rpc raft.RPC) (any, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+}
+
+// bypassesInbox reports whether a request may be handled beside raft's main loop: a heartbeat that changes neither the term nor
+// the role. Raft sets the term without a lock, so a late heartbeat could otherwise put it back below the term of the log.
+func (t *transport) bypassesInbox(a *raft.AppendEntriesRequest) bool {
+	node := t.node.Load()
+	return isHeartbeat(a) && t.beat.Load() != nil && node != nil && node.State() == raft.Follower && node.CurrentTerm() == a.Term
 }
 
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {

@@ -54,6 +54,20 @@ func TestASoleVoterReachesNobody(t *testing.T) {
 	}
 }
 
+func TestOnlyAHeartbeatOfTheCurrentTermBypassesTheInbox(t *testing.T) {
+	o := Options{Clock: env.RealClock(), ID: 1, Address: "node-1", Logger: slog.New(slog.DiscardHandler)}
+	node, err := Start(t.Context(), o, inMemory{joinedAt: 2}, &raft.MockFSM{}) // it stays a follower in term 1
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = node.Stop() }()
+	for term, want := range map[uint64]bool{1: true, 2: false} {
+		if got := node.transport.bypassesInbox(&raft.AppendEntriesRequest{Term: term}); got != want {
+			t.Errorf("a heartbeat of term %d bypasses it: %t", term, got)
+		}
+	}
+}
+
 func TestRaftSpeaksQuietlyThroughSlog(t *testing.T) {
 	var out strings.Builder
 	l := hclog.Logger(&raftLogger{to: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {

@@ -121,7 +121,7 @@ func (s *stable) SetUint64(key []byte, value uint64) error {
 		s.state.VoteTerm = value
 		return s.broken
 	case keyTerm:
-		if s.state.Term == value {
+		if value <= s.state.Term { // raft sets it from two goroutines, and the log may have entries of the higher one already
 			return nil
 		}
 		s.state.Term = value

@@ -133,6 +133,19 @@ func TestTheIndexOfAJoinIsKeptUntilTheNodeIsRegistered(t *testing.T) {
 	}
 }
 
+func TestTheStoredTermNeverGoesDown(t *testing.T) {
+	disk := env.NewMemFS()
+	s, giveBack := openForTest(t, disk)
+	if err := errors.Join(s.stable.SetUint64([]byte(keyTerm), 7), s.stable.SetUint64([]byte(keyTerm), 6)); err != nil {
+		t.Fatal(err)
+	}
+	giveBack()
+	again, _, err := openStable(disk, s.stable.name, nil)
+	if err != nil || again.state.Term != 7 {
+		t.Errorf("%+v, %v", again, err)
+	}
+}
+
 func TestTheStableStoreTellsTheTruth(t *testing.T) {
 	fs := env.NewMemFS()
 	if err := fs.MkdirAll("/q", 0o755); err != nil {
