@@ -58,7 +58,7 @@ func newWordCount(t *testing.T, g streams.Guarantee) *wordCount {
 func wordCountOn(t *testing.T, brokers []string, g streams.Guarantee) *wordCount {
 	t.Helper()
 	w := &wordCount{t: t, brokers: brokers, prefix: fmt.Sprintf("weir-test-%d", time.Now().UnixNano()), dir: t.TempDir(), guarantee: g}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(w.brokers...), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(w.brokers...), kgo.UnknownTopicRetries(-1), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,7 @@ type rows = streams.Table[string, string]
 func newShop(t *testing.T, brokers []string) *shop {
 	t.Helper()
 	s := &shop{t: t, brokers: brokers, prefix: fmt.Sprintf("shop-%d", time.Now().UnixNano())}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.UnknownTopicRetries(-1), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
 	if err != nil {
 		t.Fatal(err)
 	}

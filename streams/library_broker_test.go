@@ -43,7 +43,7 @@ func newSite(t *testing.T, topics ...string) *site {
 
 func (s *site) client(opts ...kgo.Opt) *kgo.Client {
 	s.t.Helper()
-	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.brokers...))...)
+	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.brokers...), kgo.UnknownTopicRetries(-1))...)
 	if err != nil {
 		s.t.Fatal(err)
 	}

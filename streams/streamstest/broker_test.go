@@ -106,7 +106,7 @@ func newKafka(t *testing.T) *kafka {
 		k.addrs = testcluster.Start(t)
 	}
 	var err error
-	if k.cl, err = kgo.NewClient(kgo.SeedBrokers(k.addrs...), kgo.ProducerLinger(0)); err != nil {
+	if k.cl, err = kgo.NewClient(kgo.SeedBrokers(k.addrs...), kgo.UnknownTopicRetries(-1), kgo.ProducerLinger(0)); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(k.cl.Close)

@@ -34,7 +34,7 @@ func TestNothingMovesBehindAnEmptyPollOnBroker(t *testing.T) {
 	defer cancel()
 	o := options(t)
 	o.Brokers, o.Group = embedded(t), fmt.Sprintf("weir-test-poll-%d", time.Now().UnixNano())
-	cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...), kgo.UnknownTopicRetries(-1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestNoTransactionStaysOpenOnBroker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...), kgo.UnknownTopicRetries(-1))
 	if err != nil {
 		t.Fatal(err)
 	}

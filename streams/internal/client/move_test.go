@@ -44,7 +44,7 @@ func TestKillInAMoveOnBroker(t *testing.T) {
 	defer cancel()
 	o := options(t)
 	o.Brokers, o.Group = strings.Split(brokers, ","), fmt.Sprintf("weir-test-move-%d", time.Now().UnixNano())
-	cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...), kgo.UnknownTopicRetries(-1))
 	if err != nil {
 		t.Fatal(err)
 	}
