@@ -223,7 +223,7 @@ func (i *Image) changeInSync(by int32, want InSync) error {
 	i.setISR(&p, want.ISR)
 	p.FormerISR = without(p.FormerISR, []int32{by}) // a replica that leaves by itself may be damaged
 	p.nextEpoch()
-	i.arrive(&p, i.unclean(t))
+	i.arrive(&p, &t.Partitions[want.Partition], i.unclean(t))
 	i.set(t, want.Partition, p)
 	return nil
 }

@@ -28,7 +28,8 @@ const (
 	// as all its brokers do.
 	LevelEmptied = 3
 	// LevelRestored has weir.version itself, Lost.Restored, Lost.Ahead, Partition.FormerISR, Reassignment.MinISR and
-	// AllocateProducerIDs.Floor; between brokers, the producer checkpoint and the purged offset of a log.
+	// AllocateProducerIDs.Floor, and a new leader epoch when a replica is removed; between brokers, the producer checkpoint and
+	// the purged offset of a log.
 	LevelRestored = 4
 
 	// Level is that of this binary.

@@ -204,6 +204,33 @@ func TestAReassignmentLeavesEnoughCopies(t *testing.T) {
 	}
 }
 
+func TestTheRemovalOfAReplicaBeginsALeaderEpoch(t *testing.T) {
+	c := upgraded(t, 1, 2, 3)
+	for _, step := range []struct {
+		what  string
+		do    func()
+		epoch int32
+	}{
+		{"another order", func() { c.must(move(2, 1, 3, 2)) }, 0},
+		{"a follower less", func() { c.must(move(2, 1, 2)) }, 1},
+		{"a replica more", func() { c.must(move(2, 1, 2, 3)) }, 1},
+		{"its cancellation", func() { c.must(move(2)) }, 2},
+		{"a replacement", func() { c.must(move(2, 1, 4)) }, 2},
+		{"its end", func() { c.setISR(1, 2, 4) }, 3},
+		{"the removal of the leader", func() { c.must(move(2, 4)) }, 4},
+	} {
+		if step.do(); c.partition().LeaderEpoch != step.epoch {
+			t.Fatalf("after %s: %+v, want leader epoch %d", step.what, c.partition(), step.epoch)
+		}
+	}
+
+	old := newCluster(t, metadata.BaseLevel, metadata.BaseLevel)
+	old.must(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", ID: topicT, Assignments: [][]int32{{1, 2}}}}})
+	if old.must(move(0, 1)); old.partition().LeaderEpoch != 0 {
+		t.Errorf("older brokers would compute another epoch than %+v", old.partition())
+	}
+}
+
 func TestACancellationLeavesEnoughCopies(t *testing.T) {
 	c := upgraded(t, 1, 2)
 	c.must(move(2, 3, 4))

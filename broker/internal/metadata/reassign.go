@@ -56,13 +56,16 @@ func (i *Image) reassign(r Reassignment) error {
 	p.Adding, p.Removing = without(want, before), without(before, want)
 	p.Replicas, p.ISR = all, left
 	p.nextEpoch()
-	i.arrive(&p, i.unclean(t))
+	i.arrive(&p, &t.Partitions[r.Partition], i.unclean(t))
 	i.set(t, r.Partition, p)
 	return nil
 }
 
-// arrive ends the reassignment of a partition once that is safe.
-func (i *Image) arrive(p *Partition, unclean bool) {
+// arrive ends the reassignment of a partition once that is safe. was is the partition before the command.
+//
+// The removal of a replica begins a new leader epoch. A broker that lags behind in the metadata would otherwise go on fetching,
+// join the ISR when it is assigned again, and then reach the removal and delete its log, perhaps as the leader.
+func (i *Image) arrive(p, was *Partition, unclean bool) {
 	target := without(p.Replicas, p.Removing)
 	left := without(p.ISR, p.Removing)
 	if len(without(p.Adding, p.ISR)) == 0 && len(left) >= p.copiesNeeded(len(target)) {
@@ -71,6 +74,9 @@ func (i *Image) arrive(p *Partition, unclean bool) {
 	outside := func(id int32) bool { return slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id) }
 	p.Emptied, p.FormerISR = keep(p.Emptied, outside), keep(p.FormerISR, outside)
 	i.elect(p, unclean)
+	if len(without(was.Replicas, p.Replicas)) > 0 && p.LeaderEpoch == was.LeaderEpoch && i.Level() >= LevelRestored {
+		p.nextLeaderEpoch()
+	}
 }
 
 // copiesNeeded is how many of the replicas that stay must be in sync before a reassignment deletes the others. One that
