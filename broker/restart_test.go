@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/env"
 )
@@ -200,5 +201,48 @@ func TestAReassignmentWaitsForTheMinimumISR(t *testing.T) {
 		produceSome(t, client, "t", 1)
 		voter(t, network, 3, disks[2]).isReady(t)
 		awaitISR(t, client, "t", 2)
+	})
+}
+
+// TestAPartitionIsMovedOffASlowBrokerAndBack: the broker hears of the removal only after it was assigned again. If it had joined
+// the ISR meanwhile, it would delete its log as the leader.
+func TestAPartitionIsMovedOffASlowBrokerAndBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, _ := three(t, network)
+		cluster, err := kadm.NewClient(clientOfAll(t, network)).BrokerMetadata(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := cluster.Controller
+		second, slow := first%3+1, (first+1)%3+1
+		client := caller(t, network, string(rune('a'+first-1))+":9092")
+		createOn(t, client, "t", []int32{first, second, slow})
+		produceSome(t, client, "t", 5)
+		time.Sleep(time.Second)
+
+		disks[slow-1].OnOp(func(op env.Op) error {
+			if op.Kind == env.OpSync && strings.Contains(op.Name, "__cluster_metadata") && strings.HasSuffix(op.Name, ".log") {
+				time.Sleep(2 * time.Second)
+			}
+			return nil
+		})
+		for _, replicas := range [][]int32{{first, second}, {slow, first, second}} {
+			req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+			req.TimeoutMillis, req.Topics = 100, []kmsg.AlterPartitionAssignmentsRequestTopic{
+				{Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}}},
+			}
+			if _, err := req.RequestWith(t.Context(), client.Broker(int(first))); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		awaitISR(t, client, "t", 3)
+		time.Sleep(10 * time.Second)
+		disks[slow-1].OnOp(nil)
+		if last := produceSome(t, clientOfAll(t, network), "t", 1); last != 5 {
+			t.Errorf("the sixth record has the offset %d", last)
+		}
 	})
 }

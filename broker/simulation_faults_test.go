@@ -10,7 +10,7 @@ func (w *world) fault() string {
 	i := w.rng.IntN(len(w.nodes))
 	j := (i + 1 + w.rng.IntN(len(w.nodes)-1)) % len(w.nodes)
 	m := w.nodes[i]
-	switch w.rng.IntN(12) {
+	switch kind := w.rng.IntN(12); kind {
 	case 0, 1:
 		w.crash(i)
 		return fmt.Sprintf("broker %d loses its power", i+1)
@@ -30,6 +30,9 @@ func (w *world) fault() string {
 	case 6, 7:
 		lag := time.Duration(1+w.rng.IntN(100)) * time.Duration(1+w.rng.IntN(100)) * time.Millisecond
 		m.lag.Store(int64(lag))
+		if m.onlyMetadata.Store(kind == 7); kind == 7 { // it goes on copying by metadata that is seconds old
+			return fmt.Sprintf("the metadata log of broker %d takes %v for a sync", i+1, lag)
+		}
 		return fmt.Sprintf("the disk of broker %d takes %v for a sync", i+1, lag)
 	case 8:
 		m.jump.Add(int64(time.Duration(w.rng.IntN(300)) * time.Second))
@@ -67,6 +70,7 @@ func (w *world) mend(i int) {
 	m := w.nodes[i]
 	m.full.Store(false)
 	m.lag.Store(int64(syncTakes))
+	m.onlyMetadata.Store(false)
 	for j := range w.nodes {
 		w.cut(i, j, false)
 		w.cut(j, i, false)

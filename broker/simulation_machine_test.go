@@ -29,6 +29,16 @@ type machine struct {
 	jump    atomic.Int64
 	life    *running // nil while the broker does not run
 	power   power    // of this life
+
+	onlyMetadata atomic.Bool // lag is that of the metadata log alone
+}
+
+// syncTime is how long the disk takes to sync a file.
+func (m *machine) syncTime(name string) time.Duration {
+	if m.onlyMetadata.Load() && !strings.Contains(name, "__cluster_metadata") {
+		return syncTakes
+	}
+	return time.Duration(m.lag.Load())
 }
 
 func (m *machine) host() string { return *m.address.Load() }
@@ -66,7 +76,7 @@ func (m *machine) operate() func(op env.Op) error {
 			// A log is cut under locks, and simulated time stands still while somebody waits for those.
 			if _, just := cut.LoadAndDelete(op.Name); !just {
 				select {
-				case <-time.After(time.Duration(m.lag.Load())):
+				case <-time.After(m.syncTime(op.Name)):
 				case <-on.fails:
 				}
 			}
