@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -244,5 +245,38 @@ func TestAPartitionIsMovedOffASlowBrokerAndBack(t *testing.T) {
 		if last := produceSome(t, clientOfAll(t, network), "t", 1); last != 5 {
 			t.Errorf("the sixth record has the offset %d", last)
 		}
+	})
+}
+
+// TestATopicIsCreatedAgainJustBeforeACrash: the last replica in sync has deleted the old directory and not yet made the new one.
+// If its checkpoints still named the partition, it would take that for a loss, and nobody would lead.
+func TestATopicIsCreatedAgainJustBeforeACrash(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		network := env.NewMemNetwork()
+		disks, nodes := three(t, network)
+		client := clientOfAll(t, network)
+		createOn(t, client, "t", []int32{1, 2, 3})
+		produceSome(t, client, "t", 3)
+		time.Sleep(6 * time.Second) // until the high watermarks are on disk
+		if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), "t"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(100 * time.Millisecond)
+		for _, disk := range disks {
+			if told, err := env.ReadFile(disk, "/data/"+layout.WatermarkFile); err != nil || strings.Contains(string(told), "\nt 0 ") {
+				t.Errorf("the high watermarks are %q: %v", told, err)
+			}
+			disk.OnOp(func(op env.Op) error {
+				if strings.HasPrefix(op.Name, "/data/t-0") {
+					return errNoPower
+				}
+				return nil
+			})
+		}
+		_, _ = kadm.NewClient(client).CreateTopic(t.Context(), 1, 3, nil, "t") // it is committed, and no broker can open it
+		cutPower(disks, nodes)
+		startAll(t, network, disks)
+		awaitISR(t, clientOfAll(t, network), "t", 3)
 	})
 }

@@ -237,20 +237,10 @@ func (d *Dir) Logs() ([]Found, error) {
 		_, unmarked := d.env.FS.Stat(filepath.Join(path, layout.DivergedFile))
 		out = append(out, Found{
 			Topic: t.Topic, Partition: t.Partition, TopicID: id, HasID: known && err == nil,
-			Blank: !known && err == nil && holdsNothing(d.env.FS, path), Diverged: unmarked == nil,
+			Blank: !known && err == nil && claim.HoldsNothing(d.env.FS, path), Diverged: unmarked == nil,
 		})
 	}
 	return out, nil
-}
-
-// holdsNothing reports whether a directory has only empty files, apart from the small ones that describe a log. A directory
-// that merely has the name of a partition may be somebody else's, so any other content counts.
-func holdsNothing(fsys env.FS, dir string) bool {
-	entries, err := fsys.ReadDir(dir)
-	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		info, err := e.Info()
-		return err != nil || !e.Type().IsRegular() || info.Size() > 0 && e.Name() != layout.TopicFile && e.Name() != layout.EpochFile
-	})
 }
 
 // Open returns the log of a partition: an empty one if it has no directory, else what is on disk,
@@ -342,6 +332,25 @@ func (d *Dir) open(l *Log) error {
 	}
 	l.newDir = !d.clean.Load()
 	return l.recover(entries)
+}
+
+// Forget takes partitions out of the checkpoints, in one write, before Delete removes their directories. The checkpoints go by
+// name, so after a crash in between, a topic that was created again would seem to have lost its directories.
+func (d *Dir) Forget(all ...layout.TP) (err error) {
+	d.points.Lock()
+	d.mu.Lock()
+	for _, t := range all {
+		d.gone[t] = true
+		if l := d.logs[t]; l != nil {
+			l.doomed = true
+		}
+	}
+	d.mu.Unlock()
+	d.points.Unlock()
+	for _, t := range all {
+		err = cmp.Or(err, d.forgetPoints(t, 0))
+	}
+	return err
 }
 
 // Delete takes a partition's log out of use and off the disk: at once under another name, so that

@@ -65,6 +65,7 @@ type Log struct {
 	timer    env.Timer          // of flush.ms
 	onSync   func(synced int64, err error)
 	txns     aborted.Index
+	doomed   bool    // it is about to be deleted, and stays out of the checkpoints; guarded by Dir.points
 	missing  bool    // its files were gone when it was opened
 	lost     int64   // the end of what was durable once and is gone, 0 for nothing
 	gaps     []int64 // the first offsets of segments whose files are lost, in order

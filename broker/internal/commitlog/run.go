@@ -139,7 +139,7 @@ func (d *Dir) Checkpoint() error {
 	for _, l := range d.openLogs() {
 		if at, ok, err := l.candidate(); err != nil {
 			return err
-		} else if ok {
+		} else if ok && !l.doomed {
 			candidates[l] = at
 		}
 	}
@@ -302,7 +302,7 @@ func (d *Dir) checkpointWatermarks() error {
 // writeWatermarks checkpoints the high watermarks. The caller holds points.
 func (d *Dir) writeWatermarks() error {
 	offsets := d.present(d.watermarks)
-	for _, l := range d.openLogs() {
+	for _, l := range slices.DeleteFunc(d.openLogs(), func(l *Log) bool { return l.doomed }) {
 		offsets[l.tp] = l.hw.Load()
 		if l.config.Load().Durability == Fsync { // a follower may hear that something is committed before it has synced that
 			offsets[l.tp] = min(offsets[l.tp], l.synced.Load())

@@ -83,6 +83,13 @@ func (r *Replicas) addLeftover(dir commitlog.Found) {
 
 // sweep deletes the leftovers that an image accounts for, before its partitions are opened.
 func (r *Replicas) sweep(image *metadata.Image) {
+	var gone []layout.TP
+	for _, dir := range r.leftovers {
+		if judge(*dir, image, r.o.NodeID) == deleted {
+			gone = append(gone, layout.TP{Topic: dir.Topic, Partition: dir.Partition})
+		}
+	}
+	r.forget(gone)
 	r.leftovers = slices.DeleteFunc(r.leftovers, func(dir *leftover) bool {
 		v := judge(*dir, image, r.o.NodeID)
 		log := r.o.Logger.With(slog.String("topic", dir.Topic), slog.Int("partition", int(dir.Partition)))

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/controller"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
@@ -225,6 +226,15 @@ func (r *Replicas) drop(t *metadata.Topic, image *metadata.Image) {
 	}
 	r.topics.Delete(t.Name)
 	proven := image.WasDeleted(t.ID)
+	if proven {
+		var all []layout.TP
+		for i, p := range h.partitions {
+			if !p.none() {
+				all = append(all, layout.TP{Topic: t.Name, Partition: int32(i)})
+			}
+		}
+		r.forget(all)
+	}
 	for i, p := range h.partitions {
 		switch {
 		case p.none():
@@ -235,6 +245,14 @@ func (r *Replicas) drop(t *metadata.Topic, image *metadata.Image) {
 		}
 	}
 	r.o.Meters.Forget(t.Name)
+}
+
+// forget takes the partitions of deleted topics out of the checkpoints. They are deleted also if that fails: the disk may be
+// full, and the next checkpoint is written without them.
+func (r *Replicas) forget(all []layout.TP) {
+	if err := r.o.Dir.Forget(all...); err != nil {
+		r.o.Logger.Warn("deleted partitions stay in the checkpoints for now", slog.Any("err", err))
+	}
 }
 
 // remove closes a partition that is no longer this node's and takes its folder off the disk. Whoever waits

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
@@ -89,4 +90,14 @@ func TopicID(fsys env.FS, dir string) (id [16]byte, known bool, err error) {
 // reason is what an error says beside that it wraps ErrCorrupt.
 func reason(err error) string {
 	return strings.TrimPrefix(err.Error(), fmt.Sprint(layout.ErrCorrupt, ": "))
+}
+
+// HoldsNothing reports whether a directory has only empty files, apart from the small ones that describe a log. A directory
+// that merely has the name of a partition may be somebody else's, so any other content counts.
+func HoldsNothing(fsys env.FS, dir string) bool {
+	entries, err := fsys.ReadDir(dir)
+	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		info, err := e.Info()
+		return err != nil || !e.Type().IsRegular() || info.Size() > 0 && e.Name() != layout.TopicFile && e.Name() != layout.EpochFile
+	})
 }
