@@ -39,7 +39,7 @@ func (o operator) damageSegment() {
 		o.stop(order[0])
 	}
 	m.damaged = append(m.damaged, path.Base(dir))
-	if err := o.damage(m, dir, bases[k], lose); err != nil {
+	if err := o.damage(m, dir, bases[k], lose, o.load.groupAt[partition].Load() < bases[k+1]); err != nil {
 		o.t.Error(err)
 	}
 	o.heal()
@@ -61,8 +61,8 @@ func (o operator) damageSegment() {
 	})
 }
 
-// damage removes a segment, with or without its indexes, or flips a bit of it.
-func (o operator) damage(m *machine, dir string, base int64, lose bool) error {
+// damage removes a segment, with or without its indexes, or flips a bit of it. unread says that the group has still to read it.
+func (o operator) damage(m *machine, dir string, base int64, lose, unread bool) error {
 	file := path.Join(dir, segment.Name(base, segment.LogSuffix))
 	indexes, at, bit := o.coin(), int(o.rng.Uint32()), o.rng.IntN(8)
 	if lose {
@@ -85,6 +85,9 @@ func (o operator) damage(m *machine, dir string, base int64, lose bool) error {
 	}
 	if inBatch >= 12 && inBatch < 16 { // the leader epoch: no checksum covers it, and no other field contradicts it
 		at, inBatch = at+5, inBatch+5
+	}
+	if inBatch < 8 && unread { // the base offset: fetches send files unseen, and a consumer cannot tell that it is wrong
+		at, inBatch = at+17, inBatch+17
 	}
 	o.note("%s has bit %d flipped at position %d of %s, byte %d of a batch", m.host(), bit, at, file, inBatch)
 	f, err := m.disk.OpenFile(file, os.O_RDWR, 0)

@@ -76,6 +76,7 @@ func (l *load) watchGroup() {
 	for l.others.ctx.Err() == nil {
 		for _, at := range l.offsets(l.others.ctx, c) {
 			l.history.Committed(at)
+			l.groupAt[at.Partition].Store(at.Offset)
 		}
 		time.Sleep(300 * time.Millisecond)
 	}

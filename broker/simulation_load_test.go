@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -52,6 +53,7 @@ type load struct {
 	recreate  chan chan struct{} // asks for the next short-lived topic, and is told when that has its records
 	current   shortLived         // the short-lived topic that exists now
 	updates   []history.Update   // of the compacted topic
+	groupAt   [3]atomic.Int64    // where the group was last seen in each partition of the source
 }
 
 // crew are clients that work until they are told to stop.
