@@ -218,7 +218,7 @@ func TestAPartitionIsMovedOffASlowBrokerAndBack(t *testing.T) {
 		}
 		first := cluster.Controller
 		second, slow := first%3+1, (first+1)%3+1
-		client := caller(t, network, string(rune('a'+first-1))+":9092")
+		client := caller(t, network, string('a'+first-1)+":9092")
 		createOn(t, client, "t", []int32{first, second, slow})
 		produceSome(t, client, "t", 5)
 		time.Sleep(time.Second)

@@ -336,7 +336,7 @@ func (d *Dir) open(l *Log) error {
 
 // Forget takes partitions out of the checkpoints, in one write, before Delete removes their directories. The checkpoints go by
 // name, so after a crash in between, a topic that was created again would seem to have lost its directories.
-func (d *Dir) Forget(all ...layout.TP) (err error) {
+func (d *Dir) Forget(all ...layout.TP) error {
 	d.points.Lock()
 	d.mu.Lock()
 	for _, t := range all {
@@ -348,9 +348,11 @@ func (d *Dir) Forget(all ...layout.TP) (err error) {
 	d.mu.Unlock()
 	d.points.Unlock()
 	for _, t := range all {
-		err = cmp.Or(err, d.forgetPoints(t, 0))
+		if err := d.forgetPoints(t, 0); err != nil { // the first that writes does so for all
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // Delete takes a partition's log out of use and off the disk: at once under another name, so that

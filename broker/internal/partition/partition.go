@@ -207,7 +207,9 @@ func (p *Partition) Lead(state metadata.Partition) {
 	if leads && state.LeaderEpoch == epoch {
 		p.replicas.Update(state, now)
 	} else {
-		p.forgetFailed() // their producers may have gone on under another leader
+		if !leads || state.LeaderEpoch > epoch+1 {
+			p.forgetFailed() // their producers may have gone on under another leader
+		}
 		p.log.AssignEpoch(state.LeaderEpoch)
 		p.limitPurged()
 		p.replicas = replica.Lead(p.nodeID, state, p.progress(), p.hw.Load(), p.rules(), now)

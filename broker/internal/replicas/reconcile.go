@@ -46,6 +46,7 @@ func (r *Replicas) Reconcile(ctx context.Context, from, to *metadata.Image) erro
 	r.Groups.follow(ctx, to)
 	r.Transactions.Coordinators.follow(ctx, to)
 	delta := metadata.Diff(from, to)
+	r.forget(r.heldOfDeleted(delta.Deleted, to))
 	for _, t := range delta.Deleted {
 		r.drop(t, to)
 	}
@@ -226,15 +227,6 @@ func (r *Replicas) drop(t *metadata.Topic, image *metadata.Image) {
 	}
 	r.topics.Delete(t.Name)
 	proven := image.WasDeleted(t.ID)
-	if proven {
-		var all []layout.TP
-		for i, p := range h.partitions {
-			if !p.none() {
-				all = append(all, layout.TP{Topic: t.Name, Partition: int32(i)})
-			}
-		}
-		r.forget(all)
-	}
 	for i, p := range h.partitions {
 		switch {
 		case p.none():
@@ -247,9 +239,28 @@ func (r *Replicas) drop(t *metadata.Topic, image *metadata.Image) {
 	r.o.Meters.Forget(t.Name)
 }
 
+// heldOfDeleted lists the partitions that drop is going to delete.
+func (r *Replicas) heldOfDeleted(topics []*metadata.Topic, image *metadata.Image) (all []layout.TP) {
+	for _, t := range topics {
+		h := r.topic(t.Name)
+		if h == nil || h.id != t.ID || !image.WasDeleted(t.ID) {
+			continue
+		}
+		for i, p := range h.partitions {
+			if !p.none() {
+				all = append(all, layout.TP{Topic: t.Name, Partition: int32(i)})
+			}
+		}
+	}
+	return all
+}
+
 // forget takes the partitions of deleted topics out of the checkpoints. They are deleted also if that fails: the disk may be
 // full, and the next checkpoint is written without them.
 func (r *Replicas) forget(all []layout.TP) {
+	if len(all) == 0 {
+		return // an election must not wait for a checkpoint that is being written
+	}
 	if err := r.o.Dir.Forget(all...); err != nil {
 		r.o.Logger.Warn("deleted partitions stay in the checkpoints for now", slog.Any("err", err))
 	}
