@@ -30,7 +30,8 @@ type machine struct {
 	life    *running // nil while the broker does not run
 	power   power    // of this life
 
-	onlyMetadata atomic.Bool // lag is that of the metadata log alone
+	onlyMetadata atomic.Bool  // lag is that of the metadata log alone
+	busyUntil    atomic.Int64 // when the syncs that have begun are over, in nanoseconds
 }
 
 // syncTime is how long the disk takes to sync a file.
@@ -75,8 +76,10 @@ func (m *machine) operate() func(op env.Op) error {
 		case op.Kind == env.OpSync && strings.HasSuffix(op.Name, ".log"):
 			// A log is cut under locks, and simulated time stands still while somebody waits for those.
 			if _, just := cut.LoadAndDelete(op.Name); !just {
+				takes := m.syncTime(op.Name)
+				m.busyUntil.Store(max(m.busyUntil.Load(), time.Now().Add(takes).UnixNano()))
 				select {
-				case <-time.After(m.syncTime(op.Name)):
+				case <-time.After(takes):
 				case <-on.fails:
 				}
 			}

@@ -33,10 +33,21 @@ func (o operator) exclusive(operation func()) func() {
 		o.heal()
 		o.load.adminLock <- struct{}{}
 		defer func() { <-o.load.adminLock }()
+		o.awaitSlowSyncs()
 		if o.load.awaitInSync() {
 			operation()
 			o.heal()
 			o.load.awaitInSync()
+		}
+	}
+}
+
+// awaitSlowSyncs waits for syncs that began on a slow disk. Behind one of the metadata log, a change of an ISR may be waiting
+// that no broker shows yet, and the operator would take the disk of the last replica in sync.
+func (w *world) awaitSlowSyncs() {
+	for _, m := range w.nodes {
+		if left := time.Until(time.Unix(0, m.busyUntil.Load())); left > syncTakes {
+			time.Sleep(left + time.Second)
 		}
 	}
 }
