@@ -107,6 +107,7 @@ func oftenCheckpointed() map[string]string {
 	return map[string]string{"log.flush.offset.checkpoint.interval.ms": "1000", "replica.high.watermark.checkpoint.interval.ms": "1000"}
 }
 
+// awaitCheckpoints passes simulated time until the checkpoints of oftenCheckpointed brokers cover all records.
 func awaitCheckpoints() { time.Sleep(3 * time.Second) }
 
 // letSettle passes simulated time in which replicas copy, truncate or delete whatever they are going to.

@@ -221,11 +221,11 @@ func TestAPartitionIsMovedOffASlowBrokerAndBack(t *testing.T) {
 		client := caller(t, network, string('a'+first-1)+":9092")
 		createOn(t, client, "t", []int32{first, second, slow})
 		produceSome(t, client, "t", 5)
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // until all three have the records and the metadata
 
 		disks[slow-1].OnOp(func(op env.Op) error {
 			if op.Kind == env.OpSync && strings.Contains(op.Name, "__cluster_metadata") && strings.HasSuffix(op.Name, ".log") {
-				time.Sleep(2 * time.Second)
+				time.Sleep(2 * time.Second) // the slow disk
 			}
 			return nil
 		})
@@ -237,10 +237,10 @@ func TestAPartitionIsMovedOffASlowBrokerAndBack(t *testing.T) {
 			if _, err := req.RequestWith(t.Context(), client.Broker(int(first))); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond) // so that the slow broker gets the two changes in separate syncs
 		}
 		awaitISR(t, client, "t", 3)
-		time.Sleep(10 * time.Second)
+		time.Sleep(10 * time.Second) // until it has applied both
 		disks[slow-1].OnOp(nil)
 		if last := produceSome(t, clientOfAll(t, network), "t", 1); last != 5 {
 			t.Errorf("the sixth record has the offset %d", last)
@@ -262,7 +262,7 @@ func TestATopicIsCreatedAgainJustBeforeACrash(t *testing.T) {
 		if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), "t"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond) // until all have deleted it, and long before the next periodic checkpoint
 		for _, disk := range disks {
 			if told, err := env.ReadFile(disk, "/data/"+layout.WatermarkFile); err != nil || strings.Contains(string(told), "\nt 0 ") {
 				t.Errorf("the high watermarks are %q: %v", told, err)

@@ -360,9 +360,9 @@ func TestAVoterWithoutItsPositionDoesNotFollowABackupOfTheSoleVoter(t *testing.T
 		}
 		joining(t, network, "a", "", backup).isReady(t)
 		joining(t, network, "b", "a", disks[1])
-		time.Sleep(15 * time.Second)
+		time.Sleep(15 * time.Second) // in which broker 2 must not follow the backup
 		joining(t, network, "c", "a", disks[2])
-		time.Sleep(30 * time.Second)
+		time.Sleep(30 * time.Second) // until the two voters have a leader
 		if at := produceSome(t, caller(t, network, "b:9092"), "t", 1); at != 5 {
 			t.Errorf("the sixth record has offset %d", at)
 		}

@@ -262,7 +262,7 @@ func (r *Replicas) forget(all []layout.TP) {
 		return // an election must not wait for a checkpoint that is being written
 	}
 	if err := r.o.Dir.Forget(all...); err != nil {
-		r.o.Logger.Warn("deleted partitions stay in the checkpoints for now", slog.Any("err", err))
+		r.o.Logger.Warn("deleted partitions stay in the checkpoints until those are next written", slog.Any("err", err))
 	}
 }
 

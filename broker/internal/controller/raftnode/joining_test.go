@@ -35,7 +35,7 @@ func TestAJoiningNodeStaysOutOfElections(t *testing.T) {
 		if at, _ := node.LeaderAddress(); err != nil || at != "node-2" {
 			t.Fatalf("after a heartbeat the leader is at %q: %v", at, err)
 		}
-		time.Sleep(time.Minute) // simulated
+		time.Sleep(time.Minute) // in simulated time, for an election that must not come
 		if at, _ := node.LeaderAddress(); at != "" {
 			t.Errorf("it still names the silent leader at %s", at)
 		}
@@ -53,7 +53,7 @@ func TestAJoiningNodeStaysOutOfElections(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // until its election timer has fired
 		if node.State() != raft.Leader {
 			t.Errorf("after it has caught up it is %s", node.State())
 		}
