@@ -50,6 +50,9 @@ type Key struct {
 	Refuse     func(value string) string    // why a value that passed all that is refused, or ""
 	Recommend  func(others Config) []string // values to offer; may be nil
 	Ignored    string                       // why the key is accepted and has no effect
+	// Refused says why the key cannot be obeyed, and what to do instead. A value other than Default is an error, also
+	// when a stored connector starts. It is for keys that narrow, mask or protect, which are not safe to ignore.
+	Refused string
 }
 
 // Check returns why a value does not fit the key, or nil.

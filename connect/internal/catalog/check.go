@@ -21,6 +21,7 @@ type Item struct {
 	Errors      []string
 	Recommended []string
 	Unknown     bool // nobody reads the key
+	Refused     bool // the key has a value that cannot be obeyed; see [plugin.Key.Refused]
 }
 
 // Report is what there is to say about a configuration, in the order of its keys.
@@ -118,7 +119,7 @@ func (x *checker) add(prefix string, keys []plugin.Key) {
 		k := keys[i]
 		k.Name = prefix + k.Name
 		if strings.Contains(k.Name, "*") {
-			x.family(keys[i])
+			x.family(k)
 			continue
 		}
 		if x.byName[k.Name] != nil {
@@ -172,14 +173,22 @@ func (x *checker) judge(item *Item, value string) {
 		item.Errors = append(item.Errors, fmt.Sprintf("Missing required configuration %q which has no default value.", k.Name))
 	case !item.Set || value == "" && k.Default == "":
 	case strings.HasPrefix(value, "${"): // a config provider fills it in
+	case k.Refused != "":
+		if item.Refused = strings.TrimSpace(value) != "" && !isDefault(k, value); item.Refused {
+			item.Errors = append(item.Errors, fmt.Sprintf("%s is not supported: %s", k.Name, k.Refused))
+		}
 	default:
 		if err := k.Check(value); err != nil {
 			item.Errors = append(item.Errors, err.Error())
 		}
-		if k.Ignored != "" {
+		if k.Ignored != "" && !isDefault(k, value) {
 			x.report.Warnings = append(x.report.Warnings, fmt.Sprintf("%s has no effect: %s", k.Name, k.Ignored))
 		}
 	}
+}
+
+func isDefault(k *plugin.Key, value string) bool {
+	return strings.EqualFold(strings.TrimSpace(value), k.Default)
 }
 
 func (x *checker) fail(key, text string) {
