@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"database/sql"
 	"fmt"
 	"os"
@@ -49,12 +50,17 @@ func (s *Server) Once() error {
 	return s.err
 }
 
-const postgresBin = "/usr/lib/postgresql/15/bin/"
+// PostgresBin returns the directory with PostgreSQL's programs: $PGBIN, or that of Debian's version 15.
+func PostgresBin() string { return cmp.Or(os.Getenv("PGBIN"), debianPostgres+"/bin") + "/" }
 
-// PostgreSQL returns a server of version 15, with more settings such as "wal_level=logical".
+const debianPostgres = "/usr/lib/postgresql/15"
+
+// PostgreSQL returns a server from [PostgresBin], with more settings such as "wal_level=logical".
 func PostgreSQL(settings ...string) *Server {
+	postgresBin := PostgresBin()
 	return &Server{
-		packages: []string{"postgresql-15", "postgresql-15-wal2json"}, files: []string{postgresBin + "postgres", "/usr/lib/postgresql/15/lib/wal2json.so"}, account: "postgres",
+		packages: []string{"postgresql-15", "postgresql-15-wal2json"}, account: "postgres",
+		files:  []string{debianPostgres + "/bin/postgres", debianPostgres + "/lib/wal2json.so"},
 		Scheme: "postgresql", Driver: "pgx", Admin: "postgres", Settings: settings, end: syscall.SIGQUIT,
 		prepare: func(s *Server, dir string) error {
 			return s.run(postgresBin+"initdb", "-D", dir+"/data", "-E", "UTF8", "--locale=C.UTF-8", "--auth=trust", "--no-sync", "-U", "postgres")
@@ -75,23 +81,35 @@ func PostgreSQL(settings ...string) *Server {
 	}
 }
 
-// MariaDB returns a server.
+// IsMySQL reports whether [MariaDB] returns a MySQL server.
+func IsMySQL() bool { return os.Getenv("MYSQLBIN") != "" }
+
+// MariaDB returns Debian's MariaDB server, or the MySQL server whose programs are in $MYSQLBIN.
 func MariaDB() *Server {
+	mysqld := filepath.Join(os.Getenv("MYSQLBIN"), "mysqld")
 	return &Server{
 		packages: []string{"mariadb-server"}, files: []string{"/usr/sbin/mariadbd"}, account: "mysql",
 		Scheme: "mysql", Driver: "mysql", Admin: "admin", end: syscall.SIGKILL,
 		prepare: func(s *Server, dir string) error {
-			if err := os.WriteFile(dir+"/init.sql", []byte("CREATE USER admin@'127.0.0.1';\nGRANT ALL ON *.* TO admin@'127.0.0.1' WITH GRANT OPTION;\n"), 0o644); err != nil {
+			admin := "CREATE USER IF NOT EXISTS admin@'127.0.0.1';\nGRANT ALL ON *.* TO admin@'127.0.0.1' WITH GRANT OPTION;\n"
+			if err := os.WriteFile(dir+"/init.sql", []byte(admin), 0o644); err != nil {
 				return err
+			}
+			if IsMySQL() {
+				return s.run(mysqld, "--no-defaults", "--datadir="+dir+"/data", "--initialize-insecure", "--innodb-flush-log-at-trx-commit=0")
 			}
 			return s.run("mariadb-install-db", "--no-defaults", "--datadir="+dir+"/data", "--skip-test-db", "--auth-root-authentication-method=normal")
 		},
 		program: func(s *Server, dir string) []string {
-			return []string{
-				"mariadbd", "--no-defaults", "--datadir=" + dir + "/data", "--port=" + s.Port, "--bind-address=127.0.0.1", "--socket=" + dir + "/socket",
-				"--pid-file=" + dir + "/pid", "--init-file=" + dir + "/init.sql", "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=64M", "--innodb-log-file-size=256M",
-				"--max-allowed-packet=256M", "--default-time-zone=-05:00", "--character-set-server=utf8mb4", "--skip-name-resolve",
+			program := []string{"mariadbd", "--no-defaults", "--innodb-log-file-size=256M"}
+			if IsMySQL() {
+				program = []string{mysqld, "--no-defaults", "--innodb-redo-log-capacity=256M", "--mysqlx=0", "--skip-log-bin"}
 			}
+			return slices.Concat(program, []string{
+				"--datadir=" + dir + "/data", "--port=" + s.Port, "--bind-address=127.0.0.1", "--socket=" + dir + "/socket",
+				"--pid-file=" + dir + "/pid", "--init-file=" + dir + "/init.sql", "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=64M",
+				"--max-allowed-packet=256M", "--default-time-zone=-05:00", "--character-set-server=utf8mb4", "--skip-name-resolve",
+			}, s.Settings)
 		},
 		dsn: func(port, user, database string) string {
 			return user + "@tcp(127.0.0.1:" + port + ")/" + database + "?time_zone=%27%2B00:00%27&maxAllowedPacket=0"
