@@ -100,6 +100,11 @@ func rooms() map[string]Room {
 			"statestore/storetest":              {May: []string{"statestore"}},
 		},
 		map[string]Room{
+			"connect/connectors/sql":                   {May: []string{"connect/plugin", "connect/connectors/sql/..."}},
+			"connect/connectors/sql/internal/database": {May: []string{"connect/plugin"}},
+			"connect/connectors/sql/internal/sink":     {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
+			"connect/connectors/sql/internal/source":   {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
+
 			"connect/connectors/postgres":        {May: []string{"connect/plugin", "connect/connectors/postgres/..."}},
 			"connect/connectors/postgres/change": {May: []string{"connect/plugin"}, Pure: true},
 			"connect/connectors/postgres/wal":    {},
@@ -113,7 +118,6 @@ func rooms() map[string]Room {
 			"connect/connectors":         {May: []string{"connect/plugin", "connect/connectors/..."}},
 			"connect/connectors/datagen": {May: []string{"connect/plugin"}},
 			"connect/connectors/file":    {May: []string{"connect/plugin", "connect/convert"}},
-			"connect/connectors/sql":     {May: []string{"connect/plugin"}},
 			"connect/internal/catalog":   {May: []string{"connect/plugin", "connect/convert", "connect/transform"}},
 			"connect/internal/provider":  {},
 			"connect/internal/rest":      {May: []string{"connect/plugin", "connect/internal/catalog", "connect/internal/state", "connect/internal/worker"}},

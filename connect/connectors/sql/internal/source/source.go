@@ -1,4 +1,5 @@
-package sql
+// Package source reads tables and queries into topics, with the configuration of the JDBC source.
+package source
 
 import (
 	"context"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -21,8 +23,8 @@ const (
 	both         = "timestamp+incrementing"
 )
 
-// Source reads tables into topics.
-func Source() plugin.Connector {
+// Connector reads tables into topics.
+func Connector() plugin.Connector {
 	return plugin.Connector{
 		Class: "io.confluent.connect.jdbc.JdbcSourceConnector",
 		Aliases: []string{
@@ -39,7 +41,7 @@ func sourceKeys() []plugin.Key {
 	mode := func(name string, t plugin.Type, value, doc string, aliases ...string) plugin.Key {
 		return plugin.Key{Name: name, Type: t, Default: value, Group: "Mode", Doc: doc, Aliases: aliases}
 	}
-	return append(connectionKeys(),
+	return append(database.Keys(),
 		plugin.Key{Name: "mode", Required: true, Importance: plugin.High, Group: "Mode", OneOf: []string{bulk, incrementing, timestamp, both}, Doc: "How new rows are found: all of them each time, by a number that grows, by the time of their last change, or by both."},
 		mode("incrementing.column.name", plugin.Text, "", "Column with the number; the one that counts up by itself if it is empty."),
 		mode("timestamp.column.name", plugin.Items, "", "Columns with the time; the first that is not null counts."),
@@ -115,7 +117,7 @@ func contradictions(c plugin.Config) (problems []plugin.Problem) {
 
 // source reads some tables, one after the other.
 type source struct {
-	db    *database
+	db    *conn
 	log   *slog.Logger
 	every time.Duration
 	most  int
@@ -129,9 +131,9 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, err
 	}
 	s := &source{db: db, log: t.Log, every: t.Config.Duration("poll.interval.ms"), most: int(t.Config.Int("batch.max.rows"))}
-	tables := parseTables(t.Config.String("tables"))
+	tables := database.ParseTables(t.Config.String("tables"))
 	if t.Config.Has("query") {
-		tables = []table{{}}
+		tables = []database.Table{{}}
 	}
 	for _, name := range tables {
 		scan, err := plan(ctx, db, t.Config, name)
@@ -158,7 +160,7 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 				s.open = scan
 			}
 			if err != nil {
-				return batch, fmt.Errorf("%s: %w", scan.what, s.db.explain(err, "SELECT", scan.table))
+				return batch, fmt.Errorf("%s: %w", scan.what, s.db.Explain(err, "SELECT", scan.table))
 			}
 			scan.passed(ctx, len(batch.Records))
 			if len(batch.Records) == 0 && len(batch.Positions) == 0 {
@@ -202,11 +204,11 @@ func (s *source) Close() error {
 
 // scan reads one table or query, again and again.
 type scan struct {
-	db      *database
+	db      *conn
 	log     *slog.Logger
-	what    string // for people
-	table   table  // empty for a query
-	from    string // what is selected from
+	what    string         // for people
+	table   database.Table // empty for a query
+	from    string         // what is selected from
 	mode    string
 	number  string   // column, "" for none
 	times   []string // columns
@@ -238,12 +240,12 @@ type position struct {
 }
 
 // plan prepares the scan of a table, or of the query if t is empty.
-func plan(ctx context.Context, db *database, c plugin.Config, t table) (*scan, error) {
+func plan(ctx context.Context, db *conn, c plugin.Config, t database.Table) (*scan, error) {
 	s := &scan{
 		db: db, log: slog.Default(), mode: c.String("mode"), number: c.String("incrementing.column.name"), times: c.List("timestamp.column.name"),
 		delay: c.Duration("timestamp.delay.interval.ms"), fenced: c.Flag("transaction.fence"),
 		tick: time.Second, every: c.Duration("poll.interval.ms"),
-		reading: reading{numbers: c.String("numeric.mapping"), times: c.String("timestamp.granularity"), zone: db.zone, zeroIsNull: db.zeroIsNull, precise: c.String("bigint.unsigned.handling.mode") == "precise"},
+		reading: reading{numbers: c.String("numeric.mapping"), times: c.String("timestamp.granularity"), zone: db.Zone, zeroIsNull: db.ZeroIsNull, precise: c.String("bigint.unsigned.handling.mode") == "precise"},
 	}
 	if s.mode == bulk || s.mode == incrementing {
 		s.times = nil
@@ -251,7 +253,7 @@ func plan(ctx context.Context, db *database, c plugin.Config, t table) (*scan, e
 	if s.mode == bulk || s.mode == timestamp {
 		s.number = ""
 	}
-	if _, ordered := db.dialect.(sqlite); ordered && len(s.times) == 0 { // writers come one after the other
+	if db.Kind == database.SQLite && len(s.times) == 0 { // writers come one after the other
 		s.fenced = false
 	}
 	if c.Flag("numeric.precision.mapping") && s.reading.numbers == "none" {
@@ -262,14 +264,14 @@ func plan(ctx context.Context, db *database, c plugin.Config, t table) (*scan, e
 		s.partition = map[string]any{"query": "query"}
 		return s, nil
 	}
-	s.table, s.what, s.from, s.topic = t, t.String(), "SELECT * FROM "+quoted(db, t), c.String("topic.prefix")+t.name
+	s.table, s.what, s.from, s.topic = t, t.String(), "SELECT * FROM "+database.Quoted(db, t), c.String("topic.prefix")+t.Name
 	s.partition = map[string]any{"protocol": "1", "table": t.String()}
-	columns, err := db.columns(ctx, db, t)
+	columns, err := db.Columns(ctx, db, t)
 	if err != nil {
 		return nil, err
 	}
 	if len(columns) == 0 {
-		if err := db.denied(ctx, "SELECT", t); err != nil {
+		if err := db.Denied(ctx, "SELECT", t); err != nil {
 			return nil, err
 		}
 		return nil, fmt.Errorf("table %s is not there any more", t)
@@ -278,7 +280,7 @@ func plan(ctx context.Context, db *database, c plugin.Config, t table) (*scan, e
 }
 
 // choose checks the columns that tell new rows.
-func (s *scan) choose(columns []column, strict bool) error {
+func (s *scan) choose(columns []database.Column, strict bool) error {
 	if s.mode == incrementing || s.mode == both {
 		if err := s.chooseNumber(columns, strict); err != nil {
 			return err
@@ -290,13 +292,13 @@ func (s *scan) choose(columns []column, strict bool) error {
 	s.tick = 0
 	nullable := true
 	for i, name := range s.times {
-		c := find(columns, name)
+		c := database.Find(columns, name)
 		if c == nil {
 			return fmt.Errorf("table %s has no column %s", s.what, name)
 		}
-		s.times[i], nullable = c.name, nullable && c.nullable
-		s.tick, s.zoned = max(s.tick, c.tick), c.zoned
-		if c.kind == "date" {
+		s.times[i], nullable = c.Name, nullable && c.Nullable
+		s.tick, s.zoned = max(s.tick, c.Tick), c.Zoned
+		if c.Kind == "date" {
 			s.tick = 24 * time.Hour
 		}
 	}
@@ -306,20 +308,20 @@ func (s *scan) choose(columns []column, strict bool) error {
 	return nil
 }
 
-func (s *scan) chooseNumber(columns []column, strict bool) error {
+func (s *scan) chooseNumber(columns []database.Column, strict bool) error {
 	if s.number == "" {
-		i := slices.IndexFunc(columns, func(c column) bool { return c.auto })
+		i := slices.IndexFunc(columns, func(c database.Column) bool { return c.Auto })
 		if i < 0 {
 			return fmt.Errorf("table %s has no column that counts up by itself; name one in incrementing.column.name, or use another mode", s.what)
 		}
-		s.number = columns[i].name
+		s.number = columns[i].Name
 	}
-	c := find(columns, s.number)
+	c := database.Find(columns, s.number)
 	if c == nil {
 		return fmt.Errorf("table %s has no column %s", s.what, s.number)
 	}
-	s.number = c.name
-	if strict && c.nullable {
+	s.number = c.Name
+	if strict && c.Nullable {
 		return s.hides(s.number)
 	}
 	return nil
@@ -376,7 +378,7 @@ func (s *scan) now(ctx context.Context) (time.Time, error) {
 	if err := s.db.QueryRowContext(ctx, "SELECT "+s.db.now()).Scan(&text); err != nil {
 		return time.Time{}, err
 	}
-	f := field{schema: &plugin.Schema{}, column: column{name: "now"}}
+	f := field{schema: &plugin.Schema{}, Column: database.Column{Name: "now"}}
 	if raw, ok := text.([]byte); ok {
 		text = string(raw)
 	}

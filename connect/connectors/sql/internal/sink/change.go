@@ -1,4 +1,4 @@
-package sql
+package sink
 
 import (
 	"context"
@@ -9,13 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // change is one statement, or some of one form, on a table: rows of one kind with the same
 // columns.
 type change struct {
-	table table
+	table database.Table
 	kind  string
 	names []string
 	key   []string
@@ -63,7 +64,7 @@ func (r *record) id() string {
 }
 
 // run carries the change out.
-func (c *change) run(ctx context.Context, db *database, tx *sql.Tx) error {
+func (c *change) run(ctx context.Context, db *conn, tx *sql.Tx) error {
 	if c.kind == update {
 		return c.updates(ctx, db, tx)
 	}
@@ -71,7 +72,7 @@ func (c *change) run(ctx context.Context, db *database, tx *sql.Tx) error {
 	if c.kind == "delete" {
 		columns = c.key
 	}
-	most := max(db.holders()/max(len(columns), 1), 1)
+	most := max(db.Holders()/max(len(columns), 1), 1)
 	for part := range slices.Chunk(c.rows, min(most, rowsAtOnce)) {
 		query, args := c.statement(db, columns, part)
 		if _, err := tx.ExecContext(ctx, query, args...); err != nil {
@@ -84,17 +85,17 @@ func (c *change) run(ctx context.Context, db *database, tx *sql.Tx) error {
 // rowsAtOnce bounds a statement: more rows make it no faster.
 const rowsAtOnce = 1000
 
-func (c *change) statement(db *database, columns []string, rows []*record) (string, []any) {
+func (c *change) statement(db *conn, columns []string, rows []*record) (string, []any) {
 	var text strings.Builder
 	args := make([]any, 0, len(columns)*len(rows))
 	if c.kind == "delete" {
-		text.WriteString("DELETE FROM " + quoted(db, c.table) + " WHERE (" + quotedList(db, columns) + ") IN (")
+		text.WriteString("DELETE FROM " + database.Quoted(db, c.table) + " WHERE (" + database.QuotedList(db, columns) + ") IN (")
 		if len(columns) == 1 {
 			text.Reset()
-			text.WriteString("DELETE FROM " + quoted(db, c.table) + " WHERE " + db.quote(columns[0]) + " IN (")
+			text.WriteString("DELETE FROM " + database.Quoted(db, c.table) + " WHERE " + db.Quote(columns[0]) + " IN (")
 		}
 	} else {
-		text.WriteString("INSERT INTO " + quoted(db, c.table) + " (" + quotedList(db, columns) + ") VALUES ")
+		text.WriteString("INSERT INTO " + database.Quoted(db, c.table) + " (" + database.QuotedList(db, columns) + ") VALUES ")
 	}
 	for i, r := range rows {
 		if i > 0 {
@@ -109,7 +110,7 @@ func (c *change) statement(db *database, columns []string, rows []*record) (stri
 				text.WriteString(", ")
 			}
 			args = append(args, r.argument(db, slices.Index(r.names, name)))
-			text.WriteString(db.holder(len(args)))
+			text.WriteString(db.Holder(len(args)))
 		}
 		if bracket {
 			text.WriteByte(')')
@@ -125,10 +126,10 @@ func (c *change) statement(db *database, columns []string, rows []*record) (stri
 }
 
 // argument turns a value of the row into a parameter.
-func (r *record) argument(db *database, i int) any {
+func (r *record) argument(db *conn, i int) any {
 	if t, ok := r.values[i].(time.Time); ok && (r.schemas[i] == nil || r.schemas[i].Name == plugin.TimestampName) {
-		zone := db.zone
-		if r.columns[i].zoned {
+		zone := db.Zone
+		if r.columns[i].Zoned {
 			zone = time.UTC
 		}
 		return db.value(r.schemas[i], t.In(zone))
@@ -141,7 +142,7 @@ func without(names, others []string) []string {
 }
 
 // updates changes rows one by one.
-func (c *change) updates(ctx context.Context, db *database, tx *sql.Tx) error {
+func (c *change) updates(ctx context.Context, db *conn, tx *sql.Tx) error {
 	others := without(c.names, c.key)
 	if len(others) == 0 {
 		return nil
@@ -151,11 +152,11 @@ func (c *change) updates(ctx context.Context, db *database, tx *sql.Tx) error {
 		all := make([]string, len(names))
 		for i, name := range names {
 			n++
-			all[i] = db.quote(name) + " = " + db.holder(n)
+			all[i] = db.Quote(name) + " = " + db.Holder(n)
 		}
 		return strings.Join(all, between)
 	}
-	query := "UPDATE " + quoted(db, c.table) + " SET " + terms(others, ", ") + " WHERE " + terms(c.key, " AND ")
+	query := "UPDATE " + database.Quoted(db, c.table) + " SET " + terms(others, ", ") + " WHERE " + terms(c.key, " AND ")
 	prepared, err := tx.PrepareContext(ctx, query)
 	if err != nil {
 		return fmt.Errorf("update %s: %w", c.table, err)

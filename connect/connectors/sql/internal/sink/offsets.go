@@ -1,24 +1,25 @@
-package sql
+package sink
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // offsetsTable keeps how far each sink is, in the database that it writes.
 const (
-	offsetsTable  = "weir_offsets"
+	offsetsTable  = database.OffsetsTable
 	offsetsRights = "SELECT, INSERT, UPDATE, DELETE"
 )
 
 // offsetsStatement creates the table. Topics differ where a collation of MariaDB finds them
 // equal, and only some of its engines have transactions.
-func offsetsStatement(d dialect) string {
+func offsetsStatement(db *conn) string {
 	text, end := "", ""
-	if _, ok := d.(mariadb); ok {
+	if db.Kind.IsMySQL() {
 		text, end = exactText, " ENGINE=InnoDB"
 	}
 	return `CREATE TABLE IF NOT EXISTS ` + offsetsTable + ` (
@@ -32,21 +33,21 @@ func offsetsStatement(d dialect) string {
 
 // createOffsets creates the table for offsets if it is not there, and checks that it can be
 // used.
-func createOffsets(ctx context.Context, db *database) error {
-	t, rights := table{name: offsetsTable}, offsetsRights
-	if _, ok := db.dialect.(mariadb); ok { // which has rights on tables that are not there yet
+func createOffsets(ctx context.Context, db *conn) error {
+	t, rights := database.Table{Name: offsetsTable}, offsetsRights
+	if db.Kind.IsMySQL() { // which has rights on tables that are not there yet
 		rights += ", CREATE"
 	}
-	if err := db.denied(ctx, rights, t); err != nil {
+	if err := db.Denied(ctx, rights, t); err != nil {
 		return err
 	}
-	columns, err := db.columns(ctx, db, t)
+	columns, err := db.Columns(ctx, db, t)
 	if err == nil && len(columns) > 0 {
 		return nil
 	}
 	if _, err := db.ExecContext(ctx, offsetsStatement(db)); err != nil {
 		return fmt.Errorf("%w; so that no record is written twice, offsets are kept in the database. Or set exactly.once=false, or have this table created:\n%s",
-			db.explain(err, "CREATE", t), offsetsStatement(db))
+			db.Explain(err, "CREATE", t), offsetsStatement(db))
 	}
 	return nil
 }
@@ -56,12 +57,12 @@ type keeper struct{ *sink }
 
 // Kept implements plugin.Keeper.
 func (k *keeper) Kept(ctx context.Context, places []plugin.Place) (map[plugin.Place]int64, error) {
-	rows, err := k.db.QueryContext(ctx, "SELECT topic, topic_partition, next_offset FROM "+offsetsTable+" WHERE connector = "+k.db.holder(1), k.connector)
+	rows, err := k.db.QueryContext(ctx, "SELECT topic, topic_partition, next_offset FROM "+offsetsTable+" WHERE connector = "+k.db.Holder(1), k.connector)
 	type kept struct {
 		plugin.Place
 		next int64
 	}
-	all, err := collect(rows, err, func(r *sql.Rows, o *kept) error { return r.Scan(&o.Topic, &o.Partition, &o.next) })
+	all, err := database.Collect(rows, err, func(r *sql.Rows, o *kept) error { return r.Scan(&o.Topic, &o.Partition, &o.next) })
 	if err != nil {
 		return nil, err
 	}
@@ -90,11 +91,11 @@ func (k *keeper) WriteKept(ctx context.Context, records []*plugin.Record, spans 
 
 // move moves the offset of a partition, if it is where the span begins or is not kept yet.
 func (k *keeper) move(ctx context.Context, tx *sql.Tx, s plugin.Span) error {
-	h := k.db.holder
+	h := k.db.Holder
 	result, err := tx.ExecContext(ctx, "UPDATE "+offsetsTable+" SET next_offset = "+h(1)+" WHERE connector = "+h(2)+" AND topic = "+h(3)+
 		" AND topic_partition = "+h(4)+" AND next_offset = "+h(5), s.Next, k.connector, s.Topic, s.Partition, s.From)
 	if err != nil {
-		return fmt.Errorf("offset of %s-%d: %w", s.Topic, s.Partition, k.db.explain(err, offsetsRights, table{name: offsetsTable}))
+		return fmt.Errorf("offset of %s-%d: %w", s.Topic, s.Partition, k.db.Explain(err, offsetsRights, database.Table{Name: offsetsTable}))
 	}
 	if n, err := result.RowsAffected(); err != nil || n == 1 {
 		return err
@@ -126,16 +127,16 @@ func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plu
 	}
 	defer func() { _ = tx.Rollback() }() // after a commit it does nothing
 	if next == nil {
-		if _, err := tx.ExecContext(ctx, "DELETE FROM "+offsetsTable+" WHERE connector = "+db.holder(1), name); err != nil {
+		if _, err := tx.ExecContext(ctx, "DELETE FROM "+offsetsTable+" WHERE connector = "+db.Holder(1), name); err != nil {
 			return err
 		}
 	}
 	for place, at := range next {
-		_, err := tx.ExecContext(ctx, "DELETE FROM "+offsetsTable+" WHERE connector = "+db.holder(1)+" AND topic = "+db.holder(2)+" AND topic_partition = "+db.holder(3),
+		_, err := tx.ExecContext(ctx, "DELETE FROM "+offsetsTable+" WHERE connector = "+db.Holder(1)+" AND topic = "+db.Holder(2)+" AND topic_partition = "+db.Holder(3),
 			name, place.Topic, place.Partition)
 		if err == nil && at >= 0 {
 			_, err = tx.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
-				db.holder(1)+", "+db.holder(2)+", "+db.holder(3)+", "+db.holder(4)+")", name, place.Topic, place.Partition, at)
+				db.Holder(1)+", "+db.Holder(2)+", "+db.Holder(3)+", "+db.Holder(4)+")", name, place.Topic, place.Partition, at)
 		}
 		if err != nil {
 			return err

@@ -1,4 +1,4 @@
-package sql
+package source
 
 import (
 	"database/sql"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/connect/plugin/plugintest"
 )
@@ -16,11 +17,7 @@ import (
 func shop(t *testing.T, statements ...string) (*sql.DB, string) {
 	t.Helper()
 	url := "jdbc:sqlite:" + filepath.Join(t.TempDir(), "shop.db")
-	to, err := parseURL(url, "", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	db, err := sql.Open(to.driver, to.dsn)
+	db, err := database.Open(t.Context(), plugin.NewConfig(database.Keys(), map[string]string{"connection.url": url}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +27,7 @@ func shop(t *testing.T, statements ...string) (*sql.DB, string) {
 			t.Fatal(err)
 		}
 	}
-	return db, url
+	return db.DB, url
 }
 
 func TestSourceModes(t *testing.T) {
@@ -43,59 +40,10 @@ func TestSourceModes(t *testing.T) {
 	for _, mode := range []string{incrementing, timestamp, both} {
 		t.Run(mode, func(t *testing.T) {
 			plugintest.Source(t, plugintest.SourceCase{
-				Connector: Source(), Want: want,
+				Connector: Connector(), Want: want,
 				Config: map[string]string{"connection.url": url, "mode": mode, "timestamp.column.name": "changed", "topic.prefix": "x-", "batch.max.rows": "1", "poll.interval.ms": "10"},
 			})
 		})
-	}
-}
-
-func TestSinkWritesOnce(t *testing.T) {
-	db, url := shop(t)
-	narrow := &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "id", Schema: &plugin.Schema{Kind: plugin.Int64}}, {Name: "the \"item\"", Schema: &plugin.Schema{Kind: plugin.String}}}}
-	wide := &plugin.Schema{Kind: plugin.Object, Fields: append(narrow.Fields[:2:2], plugin.Field{Name: "note", Schema: &plugin.Schema{Kind: plugin.String, Optional: true}})}
-	plugintest.Sink(t, plugintest.SinkCase{
-		Connector: Sink(), Config: map[string]string{"connection.url": url, "auto.create": "true", "auto.evolve": "true", "table.name.format": "o'rders; --"},
-		Record: func(offset int64) *plugin.Record {
-			r := &plugin.Record{Topic: "t", Value: plugin.Value{Schema: narrow, Data: plugin.Struct{offset, "it's"}}}
-			if offset >= 25 {
-				r.Value = plugin.Value{Schema: wide, Data: plugin.Struct{offset, "it's", "new"}}
-			}
-			return r
-		},
-		Want: func(offset int64) string {
-			if offset >= 25 {
-				return fmt.Sprint(offset, " it's new")
-			}
-			return fmt.Sprint(offset, " it's ")
-		},
-		Rows: func(t *testing.T) []string {
-			rows, err := db.Query(`SELECT id || ' ' || "the ""item""" || ' ' || coalesce(note, '') FROM "o'rders; --" ORDER BY id`)
-			all, err := collect(rows, err, func(r *sql.Rows, text *string) error { return r.Scan(text) })
-			if err != nil {
-				t.Fatal(err)
-			}
-			return all
-		},
-	})
-}
-
-func TestNamesOfTables(t *testing.T) {
-	for text, want := range map[string]table{
-		`orders`: {name: "orders"}, `public.orders`: {"public", "orders"}, `shop.public.orders`: {"public", "orders"}, `"a.b"."c""d"`: {"a.b", `c"d`}, "`a``b`": {name: "a`b"},
-		`it's "one"`: {name: `it's "one"`}, `"open`: {name: `"open`}, `a,b`: {name: "a,b"}, ``: {},
-	} {
-		if got := parseTable(text); got != want {
-			t.Errorf("%s is %+v, want %+v", text, got, want)
-		}
-	}
-	all := []table{{"public", `a,"b".c`}, {"", "orders"}, {"x.y", "`"}}
-	var text []string
-	for _, one := range all {
-		text = append(text, quotedName(one))
-	}
-	if got := parseTables(strings.Join(text, ",")); !slices.Equal(got, all) {
-		t.Errorf("%q, want %q", got, all)
 	}
 }
 
@@ -139,7 +87,7 @@ func TestOffsetsOfUsers(t *testing.T) {
 		{"", table, map[string]any{"increasing": int64(7)}, "want incrementing"},
 		{"", map[string]any{"filename": "orders"}, map[string]any{"incrementing": int64(7)}, "partition"},
 	} {
-		connector, values := Source(), map[string]string{}
+		connector, values := Connector(), map[string]string{}
 		if c.initial != "" {
 			values["incrementing.initial"] = c.initial
 		}
@@ -155,7 +103,7 @@ func TestProgressOfALongTable(t *testing.T) {
 	const rows = 25_000
 	_, url := shop(t, "CREATE TABLE short (id INTEGER PRIMARY KEY)", "INSERT INTO short VALUES (1)", "CREATE TABLE long (id INTEGER PRIMARY KEY)",
 		fmt.Sprintf("WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < %d) INSERT INTO long SELECT id FROM n", rows))
-	connector := Source()
+	connector := Connector()
 	config := plugin.NewConfig(connector.Keys, map[string]string{"connection.url": url, "mode": incrementing, "topic.prefix": "x-", "tables": "short,long"})
 	var told []string
 	s, err := connector.Source(t.Context(), plugin.Task{

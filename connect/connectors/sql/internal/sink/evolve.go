@@ -1,4 +1,4 @@
-package sql
+package sink
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -21,7 +22,7 @@ type misfit struct {
 func (m *misfit) Error() string { return m.text }
 
 // fit returns the columns of a table, and creates or widens it for a row if it may.
-func (s *sink) fit(ctx context.Context, t table, r *record) ([]column, error) {
+func (s *sink) fit(ctx context.Context, t database.Table, r *record) ([]database.Column, error) {
 	columns, known := s.tables[t]
 	if !known {
 		var err error
@@ -32,7 +33,7 @@ func (s *sink) fit(ctx context.Context, t table, r *record) ([]column, error) {
 	if len(columns) == 0 {
 		return s.provide(ctx, t, r)
 	}
-	missing := slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return find(columns, name) != nil })
+	missing := slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return database.Find(columns, name) != nil })
 	if len(missing) == 0 {
 		return columns, nil
 	}
@@ -48,8 +49,8 @@ func (s *sink) fit(ctx context.Context, t table, r *record) ([]column, error) {
 }
 
 // provide creates a table that is not there.
-func (s *sink) provide(ctx context.Context, t table, r *record) ([]column, error) {
-	if err := s.db.denied(ctx, "SELECT, INSERT, UPDATE", t); err != nil {
+func (s *sink) provide(ctx context.Context, t database.Table, r *record) ([]database.Column, error) {
+	if err := s.db.Denied(ctx, "SELECT, INSERT, UPDATE", t); err != nil {
 		return nil, err
 	}
 	if r.kind == "delete" {
@@ -67,7 +68,7 @@ func (s *sink) provide(ctx context.Context, t table, r *record) ([]column, error
 }
 
 // widen adds a column for a field.
-func (s *sink) widen(ctx context.Context, t table, r *record, name string) error {
+func (s *sink) widen(ctx context.Context, t database.Table, r *record, name string) error {
 	i := slices.Index(r.names, name)
 	kind, err := s.kind(r, i)
 	if err != nil {
@@ -76,20 +77,20 @@ func (s *sink) widen(ctx context.Context, t table, r *record, name string) error
 	if r.schemas[i] != nil && !r.schemas[i].Optional && r.schemas[i].Default == nil {
 		s.log.Info("a new column allows null: rows that are there have no value for it", slog.String("table", t.String()), slog.String("column", name))
 	}
-	err = s.define(ctx, "ALTER", t, "ALTER TABLE "+quoted(s.db, t)+" ADD COLUMN "+s.db.quote(name)+" "+kind)
+	err = s.define(ctx, "ALTER", t, "ALTER TABLE "+database.Quoted(s.db, t)+" ADD COLUMN "+s.db.Quote(name)+" "+kind)
 	if err == nil {
 		return nil
 	}
-	if columns, again := s.look(ctx, t); again == nil && find(columns, name) != nil { // another task was first
+	if columns, again := s.look(ctx, t); again == nil && database.Find(columns, name) != nil { // another task was first
 		return nil
 	}
 	return err
 }
 
-func (s *sink) look(ctx context.Context, t table) ([]column, error) {
-	columns, err := s.db.columns(ctx, s.db, t)
+func (s *sink) look(ctx context.Context, t database.Table) ([]database.Column, error) {
+	columns, err := s.db.Columns(ctx, s.db, t)
 	if err != nil {
-		return nil, s.db.advise(err)
+		return nil, s.db.Advise(err)
 	}
 	if len(columns) == 0 {
 		return nil, nil
@@ -100,7 +101,7 @@ func (s *sink) look(ctx context.Context, t table) ([]column, error) {
 			return nil, err
 		}
 		if engine != "" {
-			return nil, &misfit{false, fmt.Sprintf("table %s is kept by %s, which has no transactions, so rows could come twice; run ALTER TABLE %s ENGINE=InnoDB, or set exactly.once=false", t, engine, quoted(s.db, t))}
+			return nil, &misfit{false, fmt.Sprintf("table %s is kept by %s, which has no transactions, so rows could come twice; run ALTER TABLE %s ENGINE=InnoDB, or set exactly.once=false", t, engine, database.Quoted(s.db, t))}
 		}
 	}
 	s.tables[t] = columns
@@ -108,10 +109,10 @@ func (s *sink) look(ctx context.Context, t table) ([]column, error) {
 }
 
 // define changes a table.
-func (s *sink) define(ctx context.Context, rights string, t table, statement string) error {
+func (s *sink) define(ctx context.Context, rights string, t database.Table, statement string) error {
 	s.log.Info("table", slog.String("statement", statement))
 	if _, err := s.db.ExecContext(ctx, statement); err != nil {
-		return fmt.Errorf("%s: %w", statement, s.db.explain(err, rights, t))
+		return fmt.Errorf("%s: %w", statement, s.db.Explain(err, rights, t))
 	}
 	return nil
 }
@@ -136,7 +137,7 @@ func (s *sink) kind(r *record, i int) (string, error) {
 }
 
 // make creates a table for a row.
-func (s *sink) make(ctx context.Context, t table, r *record) error {
+func (s *sink) make(ctx context.Context, t database.Table, r *record) error {
 	lines := make([]string, 0, len(r.names)+1)
 	for i, name := range r.names {
 		kind, err := s.kind(r, i)
@@ -150,40 +151,30 @@ func (s *sink) make(ctx context.Context, t table, r *record) error {
 		if slices.Contains(r.key, name) {
 			null = " NOT NULL"
 		}
-		lines = append(lines, s.db.quote(name)+" "+kind+null)
+		lines = append(lines, s.db.Quote(name)+" "+kind+null)
 	}
 	if len(r.key) > 0 {
-		lines = append(lines, "PRIMARY KEY ("+quotedList(s.db, r.key)+")")
+		lines = append(lines, "PRIMARY KEY ("+database.QuotedList(s.db, r.key)+")")
 	}
-	return s.define(ctx, "CREATE", t, "CREATE TABLE "+quoted(s.db, t)+" (\n\t"+strings.Join(lines, ",\n\t")+"\n)")
-}
-
-// find returns a column by its name, in any case if no other fits.
-func find(columns []column, name string) *column {
-	for _, same := range []func(a, b string) bool{func(a, b string) bool { return a == b }, strings.EqualFold} {
-		if i := slices.IndexFunc(columns, func(c column) bool { return same(c.name, name) }); i >= 0 {
-			return &columns[i]
-		}
-	}
-	return nil
+	return s.define(ctx, "CREATE", t, "CREATE TABLE "+database.Quoted(s.db, t)+" (\n\t"+strings.Join(lines, ",\n\t")+"\n)")
 }
 
 // match gives the fields of a row the names that their columns have, and refuses values that
 // databases would change without a word.
-func (r *record) match(d dialect, columns []column) error {
-	r.columns = make([]*column, len(r.names))
+func (r *record) match(d dialect, columns []database.Column) error {
+	r.columns = make([]*database.Column, len(r.names))
 	for i, name := range r.names {
-		c := find(columns, name)
+		c := database.Find(columns, name)
 		if c == nil { // of a deletion; the database tells
-			c = &column{name: name}
+			c = &database.Column{Name: name}
 		}
 		r.columns[i] = c
-		if c.name != name {
+		if c.Name != name {
 			if at := slices.Index(r.key, name); at >= 0 {
 				r.key = slices.Clone(r.key)
-				r.key[at] = c.name
+				r.key[at] = c.Name
 			}
-			r.names[i] = c.name
+			r.names[i] = c.Name
 		}
 		if err := fits(d, c, r.values[i]); err != nil {
 			return err
@@ -193,20 +184,20 @@ func (r *record) match(d dialect, columns []column) error {
 }
 
 // fits returns an error for data that a column would keep as something else.
-func fits(d dialect, c *column, data any) error {
+func fits(d dialect, c *database.Column, data any) error {
 	switch x := data.(type) {
 	case plugin.Decimal:
-		if _, exact := x.Rescale(c.scale); !exact && c.precision > 0 {
-			return fmt.Errorf("column %s keeps %d digits behind the point, and %v has more", c.name, c.scale, x)
+		if _, exact := x.Rescale(c.Scale); !exact && c.Precision > 0 {
+			return fmt.Errorf("column %s keeps %d digits behind the point, and %v has more", c.Name, c.Scale, x)
 		}
 	case float32:
 		return fits(d, c, float64(x))
 	case float64:
 		if d.refuse(c, x) {
-			return fmt.Errorf("column %s cannot hold %v", c.name, x)
+			return fmt.Errorf("column %s cannot hold %v", c.Name, x)
 		}
 	case map[string]any, []plugin.Entry, plugin.Struct:
-		return fmt.Errorf("field %s has fields of its own, and a column has none; Flatten turns them into columns", c.name)
+		return fmt.Errorf("field %s has fields of its own, and a column has none; Flatten turns them into columns", c.Name)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package sql
+package source
 
 import (
 	"context"

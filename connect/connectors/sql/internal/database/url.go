@@ -1,4 +1,4 @@
-package sql
+package database
 
 import (
 	"errors"
@@ -13,7 +13,7 @@ import (
 
 // target is a database as a driver wants it.
 type target struct {
-	dialect
+	Dialect
 	driver, dsn string
 	shown       string // for people, without the password
 	connections int
@@ -62,7 +62,7 @@ func sqliteTarget(path string) (target, error) {
 	}
 	file, _, _ := strings.Cut(path, "?")
 	dsn := "file:" + (&url.URL{Path: file}).EscapedPath() + "?_pragma=busy_timeout(10000)&_pragma=foreign_keys(1)&_txlock=immediate"
-	return target{dialect: sqlite{}, driver: "sqlite", dsn: dsn, shown: file, connections: 2}, nil
+	return target{Dialect: sqlite{}, driver: "sqlite", dsn: dsn, shown: file, connections: 2}, nil
 }
 
 // postgresTarget translates the parameters of the Java driver; those of libpq are taken as
@@ -98,7 +98,7 @@ func postgresTarget(u *url.URL, q url.Values, user, password string) (target, er
 	if user != "" {
 		dsn.User = url.UserPassword(user, password)
 	}
-	return target{dialect: postgres{}, driver: "pgx", dsn: dsn.String(), shown: host + u.Path, connections: 4, account: account{user, strings.TrimPrefix(u.Path, "/")}}, nil
+	return target{Dialect: postgres{}, driver: "pgx", dsn: dsn.String(), shown: host + u.Path, connections: 4, account: account{user, strings.TrimPrefix(u.Path, "/")}}, nil
 }
 
 func mysqlTarget(u *url.URL, q url.Values, user, password string) (target, error) {
@@ -123,7 +123,7 @@ func mysqlTarget(u *url.URL, q url.Values, user, password string) (target, error
 	}
 	zero := strings.ReplaceAll(q.Get("zeroDateTimeBehavior"), "_", "")
 	return target{
-		dialect: mariadb{}, driver: "mysql", dsn: c.FormatDSN(), shown: c.Addr + u.Path, connections: 4,
+		Dialect: mariadb{}, driver: "mysql", dsn: c.FormatDSN(), shown: c.Addr + u.Path, connections: 4,
 		account:    account{user, c.DBName},
 		zeroIsNull: strings.EqualFold(zero, "convertToNull"),
 	}, nil

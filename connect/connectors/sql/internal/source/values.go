@@ -1,4 +1,4 @@
-package sql
+package source
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -16,46 +17,9 @@ func has(list []string, word string) bool {
 	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, word) })
 }
 
-// written returns a decimal or a time as text, which keeps all its digits.
-func written(s *plugin.Schema, data any) any {
-	switch x := data.(type) {
-	case plugin.Decimal:
-		return x.String()
-	case time.Time:
-		return momentText(s, x)
-	}
-	return data
-}
-
-// momentText writes a time as databases read it, with the clock of its location.
-func momentText(s *plugin.Schema, t time.Time) string {
-	if s != nil {
-		switch s.Name {
-		case plugin.DateName:
-			return t.UTC().Format("2006-01-02")
-		case plugin.TimeName:
-			return t.UTC().Format("15:04:05.999999")
-		}
-	}
-	return t.Format("2006-01-02 15:04:05.999999")
-}
-
-// tick is the time between two that can be told apart with some digits behind the second; a
-// negative number stands for the six of PostgreSQL.
-func tick(digits int) time.Duration {
-	if digits < 0 {
-		digits = 6
-	}
-	between := time.Second
-	for range digits {
-		between /= 10
-	}
-	return between
-}
-
 // field is a column as a field of a record.
 type field struct {
-	column
+	database.Column
 	schema *plugin.Schema
 	local  *time.Location // of times that have no zone of their own; nil for others
 }
@@ -84,26 +48,26 @@ func kinds() map[string]plugin.Kind {
 }
 
 // field chooses the schema of a column. What has none of its own is text.
-func (r reading) field(c column) field {
-	s := &plugin.Schema{Kind: plugin.String, Optional: c.nullable}
-	f := field{column: c, schema: s}
+func (r reading) field(c database.Column) field {
+	s := &plugin.Schema{Kind: plugin.String, Optional: c.Nullable}
+	f := field{Column: c, schema: s}
 	logical := func(kind plugin.Kind, name string) { s.Kind, s.Name, s.Version = kind, name, 1 }
-	if known := kinds()[c.kind]; known != 0 {
+	if known := kinds()[c.Kind]; known != 0 {
 		f.schema = r.plain(c, known)
 		return f
 	}
 	switch {
-	case c.kind == "numeric" || c.kind == "decimal":
+	case c.Kind == "numeric" || c.Kind == "decimal":
 		r.decimal(c, s)
-	case !c.bits && (c.kind == "bit" || c.kind == "point" || c.kind == "polygon"): // PostgreSQL writes those as text
+	case !c.Bits && (c.Kind == "bit" || c.Kind == "point" || c.Kind == "polygon"): // PostgreSQL writes those as text
 		s.Kind = plugin.Bytes
-	case c.kind == "date":
+	case c.Kind == "date":
 		logical(plugin.Int32, plugin.DateName)
-	case c.kind == "time", c.kind == "time without time zone":
+	case c.Kind == "time", c.Kind == "time without time zone":
 		logical(plugin.Int32, plugin.TimeName)
-	case isTimestamp(c.kind):
+	case database.IsTimestamp(c.Kind):
 		r.timestamp(s)
-		if !c.zoned {
+		if !c.Zoned {
 			f.local = r.zone
 		}
 	}
@@ -113,46 +77,42 @@ func (r reading) field(c column) field {
 // plain is the schema of numbers, bytes and booleans. SQLite's numbers are the widest, and
 // unsigned ones need a wider kind. The widest of those has none: Java's connectors send it as an
 // int64, and most columns that count up by themselves in MySQL are of it.
-func (r reading) plain(c column, kind plugin.Kind) *plugin.Schema {
-	s := &plugin.Schema{Kind: kind, Optional: c.nullable}
+func (r reading) plain(c database.Column, kind plugin.Kind) *plugin.Schema {
+	s := &plugin.Schema{Kind: kind, Optional: c.Nullable}
 	switch {
-	case kind <= plugin.Int64 && c.lite:
+	case kind <= plugin.Int64 && c.Lite:
 		s.Kind = plugin.Int64
-	case kind == plugin.Float32 && c.lite:
+	case kind == plugin.Float32 && c.Lite:
 		s.Kind = plugin.Float64
-	case kind == plugin.Int64 && c.unsigned && r.precise:
+	case kind == plugin.Int64 && c.Unsigned && r.precise:
 		s.Kind, s.Name, s.Version, s.Params = plugin.Bytes, plugin.DecimalName, 1, map[string]string{plugin.ScaleParam: "0"}
-	case kind < plugin.Int64 && c.unsigned:
+	case kind < plugin.Int64 && c.Unsigned:
 		s.Kind++
 	}
 	return s
 }
 
-func isTimestamp(kind string) bool {
-	return kind == "datetime" || strings.HasPrefix(kind, "timestamp") && !strings.HasSuffix(kind, "[]")
-}
-
 // decimal chooses the schema of exact numbers. Those of any scale are text, so that no digit
 // is lost, unless the user prefers floats.
-func (r reading) decimal(c column, s *plugin.Schema) {
+func (r reading) decimal(c database.Column, s *plugin.Schema) {
 	float := strings.HasPrefix(r.numbers, "best_fit")
-	whole := c.scale == 0 && c.precision > 0 && c.precision < 19 && r.numbers != "none"
+	whole := c.Scale == 0 && c.Precision > 0 && c.Precision < 19 && r.numbers != "none"
 	switch {
 	case whole:
 		for _, fits := range []struct {
 			digits int
 			kind   plugin.Kind
 		}{{3, plugin.Int8}, {5, plugin.Int16}, {10, plugin.Int32}, {19, plugin.Int64}} {
-			if c.precision < fits.digits {
+			if c.Precision < fits.digits {
 				s.Kind = fits.kind
 				return
 			}
 		}
-	case float && (c.scale > 0 || c.precision == 0):
+	case float && (c.Scale > 0 || c.Precision == 0):
 		s.Kind = plugin.Float64
-	case c.precision > 0:
+	case c.Precision > 0:
 		s.Kind, s.Name, s.Version = plugin.Bytes, plugin.DecimalName, 1
-		s.Params = map[string]string{plugin.ScaleParam: strconv.Itoa(c.scale)}
+		s.Params = map[string]string{plugin.ScaleParam: strconv.Itoa(c.Scale)}
 	}
 }
 
@@ -176,11 +136,11 @@ func (r reading) read(f *field, data any) (any, error) {
 		data = string(raw)
 	}
 	value, err := r.convert(f, data)
-	if err != nil && f.unsigned && f.schema.Kind == plugin.Int64 {
-		return nil, fmt.Errorf("column %s: %w; bigint.unsigned.handling.mode=precise sends it as a Decimal", f.name, err)
+	if err != nil && f.Unsigned && f.schema.Kind == plugin.Int64 {
+		return nil, fmt.Errorf("column %s: %w; bigint.unsigned.handling.mode=precise sends it as a Decimal", f.Name, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("column %s: %w", f.name, err)
+		return nil, fmt.Errorf("column %s: %w", f.Name, err)
 	}
 	return value, nil
 }
@@ -196,7 +156,7 @@ func (r reading) convert(f *field, data any) (any, error) {
 	}
 	switch f.schema.Kind {
 	case plugin.Int8, plugin.Int16, plugin.Int32, plugin.Int64:
-		if isTimestamp(f.kind) {
+		if database.IsTimestamp(f.Kind) {
 			return r.count(f, data)
 		}
 		return integer(f.schema.Kind, data)

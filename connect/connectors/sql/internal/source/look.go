@@ -1,4 +1,4 @@
-package sql
+package source
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -78,7 +79,7 @@ func (s *scan) positions() []plugin.Position {
 
 // query is a statement that grows.
 type query struct {
-	dialect
+	database.Dialect
 	conditions, order []string
 	args              []any
 }
@@ -87,7 +88,7 @@ type query struct {
 func (q *query) add(condition string, args ...any) {
 	for _, arg := range args {
 		q.args = append(q.args, arg)
-		condition = strings.Replace(condition, "?", "\x00"+q.holder(len(q.args)), 1)
+		condition = strings.Replace(condition, "?", "\x00"+q.Holder(len(q.args)), 1)
 	}
 	q.conditions = append(q.conditions, strings.ReplaceAll(condition, "\x00", ""))
 }
@@ -139,7 +140,7 @@ func (s *scan) look(ctx context.Context) error {
 
 // ask returns the query for the next look, nil if there is nothing new.
 func (s *scan) ask(ctx context.Context) (*query, error) {
-	q := &query{dialect: s.db}
+	q := &query{Dialect: s.db}
 	switch {
 	case s.mode == bulk:
 		return q, nil
@@ -166,7 +167,7 @@ func (s *scan) byTime(ctx context.Context, q *query) error {
 	if s.number == "" {
 		q.add(moment+" > ?", s.time(at))
 	} else {
-		number := s.db.quote(s.number)
+		number := s.db.Quote(s.number)
 		q.add("("+moment+" = ? AND "+number+" > ? OR "+moment+" > ?)", s.time(at), s.at.number, s.time(at))
 		q.order = append(q.order, number)
 	}
@@ -180,7 +181,7 @@ func (s *scan) byNumber(ctx context.Context, q *query) error {
 	if err != nil || last <= s.at.number {
 		return err
 	}
-	number := s.db.quote(s.number)
+	number := s.db.Quote(s.number)
 	q.add(number+" > ?", s.at.number)
 	q.add(number+" <= ?", last)
 	q.order = append(q.order, number)
@@ -190,7 +191,7 @@ func (s *scan) byNumber(ctx context.Context, q *query) error {
 // last is the largest number that anybody can see.
 func (s *scan) last(ctx context.Context) (int64, error) {
 	var last *int64
-	err := s.db.QueryRowContext(ctx, "SELECT max("+s.db.quote(s.number)+") FROM ("+s.from+") AS seen").Scan(&last)
+	err := s.db.QueryRowContext(ctx, "SELECT max("+s.db.Quote(s.number)+") FROM ("+s.from+") AS seen").Scan(&last)
 	if err != nil || last == nil {
 		return s.at.number, err
 	}
@@ -200,16 +201,16 @@ func (s *scan) last(ctx context.Context) (int64, error) {
 // moment is the expression for the time of a row.
 func (s *scan) moment() string {
 	if len(s.times) == 1 {
-		return s.db.quote(s.times[0])
+		return s.db.Quote(s.times[0])
 	}
-	return "coalesce(" + quotedList(s.db, s.times) + ")"
+	return "coalesce(" + database.QuotedList(s.db, s.times) + ")"
 }
 
 func (s *scan) time(t time.Time) any {
 	if s.zoned {
-		return s.db.value(nil, t.UTC())
+		return s.db.time(t.UTC())
 	}
-	return s.db.value(nil, t.In(s.db.zone))
+	return s.db.time(t.In(s.db.Zone))
 }
 
 // learn finds out what the columns are. A table that was altered gives another schema from
@@ -219,14 +220,14 @@ func (s *scan) learn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	known := map[string]column{}
-	if s.table.name != "" {
-		columns, err := s.db.columns(ctx, s.db, s.table)
+	known := map[string]database.Column{}
+	if s.table.Name != "" {
+		columns, err := s.db.Columns(ctx, s.db, s.table)
 		if err != nil {
 			return err
 		}
 		for _, c := range columns {
-			known[c.name] = c
+			known[c.Name] = c
 		}
 	}
 	fields := make([]field, len(types))
@@ -234,19 +235,19 @@ func (s *scan) learn(ctx context.Context) error {
 	for i, t := range types {
 		c, ok := known[t.Name()]
 		if !ok {
-			c = column{name: t.Name(), kind: strings.ToLower(t.DatabaseTypeName()), nullable: true}
+			c = database.Column{Name: t.Name(), Kind: strings.ToLower(t.DatabaseTypeName()), Nullable: true}
 			if precision, scale, ok := t.DecimalSize(); ok && precision < 1000 {
-				c.precision, c.scale = int(precision), int(scale)
+				c.Precision, c.Scale = int(precision), int(scale)
 			}
-			s.db.mark(&c)
+			s.db.Mark(&c)
 		}
 		fields[i] = s.reading.field(c)
-		schema.Fields[i] = plugin.Field{Name: c.name, Schema: fields[i].schema}
+		schema.Fields[i] = plugin.Field{Name: c.Name, Schema: fields[i].schema}
 	}
 	s.fields = fields
 	for i := range fields {
-		if slices.Contains(s.times, fields[i].name) {
-			s.zoned = fields[i].zoned
+		if slices.Contains(s.times, fields[i].Name) {
+			s.zoned = fields[i].Zoned
 		}
 	}
 	if !schema.Equal(s.schema) {
@@ -284,7 +285,7 @@ func (s *scan) record() (*row, error) {
 			if text, ok := raw[i].([]byte); ok {
 				raw[i] = string(text)
 			}
-			whole[s.fields[i].name] = fmt.Sprint(raw[i])
+			whole[s.fields[i].Name] = fmt.Sprint(raw[i])
 		}
 		r.Value = plugin.Value{Data: whole}
 		return &row{r, at}, nil
@@ -300,10 +301,10 @@ func (s *scan) pass(raw []any) (position, error) {
 		return at, nil
 	}
 	for i := range s.fields {
-		if f := &s.fields[i]; strings.EqualFold(f.name, s.number) && raw[i] != nil {
+		if f := &s.fields[i]; strings.EqualFold(f.Name, s.number) && raw[i] != nil {
 			n, err := integer(plugin.Int64, text(raw[i]))
 			if err != nil {
-				return at, fmt.Errorf("column %s tells new rows: %w", f.name, err)
+				return at, fmt.Errorf("column %s tells new rows: %w", f.Name, err)
 			}
 			at.number, _ = n.(int64)
 		}
@@ -311,7 +312,7 @@ func (s *scan) pass(raw []any) (position, error) {
 	for _, name := range s.times {
 		for i := range s.fields {
 			f := &s.fields[i]
-			if !strings.EqualFold(f.name, name) || raw[i] == nil {
+			if !strings.EqualFold(f.Name, name) || raw[i] == nil {
 				continue
 			}
 			t, err := s.reading.moment(&field{schema: &plugin.Schema{Optional: true}, local: f.local}, text(raw[i]))

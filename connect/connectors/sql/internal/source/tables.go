@@ -1,4 +1,4 @@
-package sql
+package source
 
 import (
 	"context"
@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // chosen lists the tables that a configuration is for.
-func chosen(ctx context.Context, db *database, c plugin.Config) ([]table, error) {
+func chosen(ctx context.Context, db *conn, c plugin.Config) ([]database.Table, error) {
 	only, not := c.List("table.whitelist"), c.List("table.blacklist")
 	all, err := db.tables(ctx, db.DB, strings.Trim(c.String("schema.pattern"), "%"), c.List("table.types"), len(only) > 0)
 	if err != nil {
@@ -21,26 +22,26 @@ func chosen(ctx context.Context, db *database, c plugin.Config) ([]table, error)
 		if strings.ContainsAny(item, `*+?[](){}|^$\`) {
 			continue
 		}
-		if t := parseTable(item); !slices.ContainsFunc(all, func(t table) bool { return named([]string{item}, t) }) {
-			if err := db.denied(ctx, "SELECT", t); err != nil {
+		if t := database.ParseTable(item); !slices.ContainsFunc(all, func(t database.Table) bool { return named([]string{item}, t) }) {
+			if err := db.Denied(ctx, "SELECT", t); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return slices.DeleteFunc(all, func(t table) bool {
-		return t.name == offsetsTable || len(only) > 0 && !named(only, t) || named(not, t)
+	return slices.DeleteFunc(all, func(t database.Table) bool {
+		return t.Name == database.OffsetsTable || len(only) > 0 && !named(only, t) || named(not, t)
 	}), nil
 }
 
 // named says that a list names a table, with or without its schema. The items may be regular
 // expressions.
-func named(list []string, t table) bool {
+func named(list []string, t database.Table) bool {
 	return slices.ContainsFunc(list, func(item string) bool {
-		if parsed := parseTable(item); strings.EqualFold(parsed.name, t.name) && (parsed.schema == "" || strings.EqualFold(parsed.schema, t.schema)) {
+		if parsed := database.ParseTable(item); strings.EqualFold(parsed.Name, t.Name) && (parsed.Schema == "" || strings.EqualFold(parsed.Schema, t.Schema)) {
 			return true
 		}
 		whole, err := regexp.Compile("^(?i:" + item + ")$")
-		return err == nil && (whole.MatchString(t.String()) || whole.MatchString(t.name))
+		return err == nil && (whole.MatchString(t.String()) || whole.MatchString(t.Name))
 	})
 }
 
@@ -61,7 +62,7 @@ func divide(ctx context.Context, c plugin.Config, most int) ([]map[string]string
 	n := min(most, len(tables))
 	parts := make([][]string, n)
 	for i, t := range tables {
-		parts[i%n] = append(parts[i%n], quotedName(t))
+		parts[i%n] = append(parts[i%n], database.QuotedName(t))
 	}
 	tasks := make([]map[string]string, n)
 	for i := range tasks {
@@ -69,15 +70,6 @@ func divide(ctx context.Context, c plugin.Config, most int) ([]map[string]string
 		tasks[i]["tables"] = strings.Join(parts[i], ",")
 	}
 	return tasks, nil
-}
-
-// quotedName writes a table so that parseTable reads it.
-func quotedName(t table) string {
-	quote := func(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
-	if t.schema == "" {
-		return quote(t.name)
-	}
-	return quote(t.schema) + "." + quote(t.name)
 }
 
 // watch waits until there are other tables.

@@ -1,0 +1,111 @@
+// Package database connects to the database of a JDBC URL, and knows what source and sink both
+// need: how names are written, what columns a table has, and which privileges are missing.
+package database
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// DB is an open database and how it speaks.
+type DB struct {
+	*sql.DB
+	Dialect
+	Kind       Kind
+	Zone       *time.Location
+	ZeroIsNull bool // dates such as 0000-00-00
+	account
+}
+
+// account is the user of a connection, and the database that it is in.
+type account struct{ user, database string }
+
+// Explain adds to an error what can be done about it. rights are those that the statement
+// needs on a table.
+func (d *DB) Explain(err error, rights string, t Table) error {
+	if err == nil {
+		return nil
+	}
+	if grant := d.grant(err, d.account, rights, t); grant != "" {
+		return fmt.Errorf("%w; let somebody who may do so run: %s", err, grant)
+	}
+	return d.Advise(err)
+}
+
+// Denied returns an error if a table cannot be seen because rights are missing, and not
+// because it is not there.
+func (d *DB) Denied(ctx context.Context, rights string, t Table) error {
+	_, err := d.ExecContext(ctx, "SELECT 1 FROM "+Quoted(d, t)+" WHERE 1 = 0")
+	if err != nil && d.grant(err, d.account, rights, t) != "" {
+		return d.Explain(err, rights, t)
+	}
+	return nil
+}
+
+// Open connects. The error of a database that cannot be reached names it without its
+// password.
+func Open(ctx context.Context, c plugin.Config) (*DB, error) {
+	t, err := parseURL(c.String("connection.url"), c.String("connection.user"), c.String("connection.password"))
+	if err != nil {
+		return nil, err
+	}
+	db, err := sql.Open(t.driver, t.dsn)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", t.shown, err)
+	}
+	db.SetMaxOpenConns(t.connections)
+	kind, err := serverKind(ctx, db, t.Dialect)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("connect to %s: %w", t.shown, err), db.Close())
+	}
+	zone, err := time.LoadLocation(c.String("db.timezone"))
+	if err != nil {
+		zone = time.UTC
+	}
+	return &DB{DB: db, Dialect: t.Dialect, Kind: kind, Zone: zone, ZeroIsNull: t.zeroIsNull, account: t.account}, nil
+}
+
+// Querier is a database or a transaction of one.
+type Querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+}
+
+// Collect reads rows of text into structs.
+func Collect[T any](rows *sql.Rows, err error, scan func(*sql.Rows, *T) error) ([]T, error) {
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = rows.Close() }()
+	var all []T
+	for rows.Next() {
+		var one T
+		if err := scan(rows, &one); err != nil {
+			return nil, err
+		}
+		all = append(all, one)
+	}
+	return all, rows.Err()
+}
+
+// serverKind connects, and reports what kind of database answers.
+func serverKind(ctx context.Context, db *sql.DB, d Dialect) (Kind, error) {
+	switch d.(type) {
+	case postgres:
+		return PostgreSQL, db.PingContext(ctx)
+	case sqlite:
+		return SQLite, db.PingContext(ctx)
+	}
+	var version string
+	err := db.QueryRowContext(ctx, "SELECT version()").Scan(&version)
+	if strings.Contains(version, "MariaDB") {
+		return MariaDB, err
+	}
+	return MySQL, err
+}

@@ -1,0 +1,86 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+// mariadb is MySQL too.
+type mariadb struct{}
+
+func (mariadb) Quote(name string) string {
+	return "`" + strings.ReplaceAll(strings.ReplaceAll(name, "\x00", ""), "`", "``") + "`"
+}
+
+func (mariadb) Holder(int) string { return "?" }
+
+func (mariadb) Holders() int { return 65535 }
+
+// Columns asks for the key by itself: joined, MariaDB opens every table that there is.
+func (mariadb) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
+	const ofTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
+	type keyed struct {
+		name string
+		at   int
+	}
+	rows, err := db.QueryContext(ctx, "SELECT column_name, seq_in_index FROM information_schema.statistics"+ofTable+" AND index_name = 'PRIMARY'", t.Name, t.Schema, t.Schema)
+	key, err := Collect(rows, err, func(r *sql.Rows, k *keyed) error { return r.Scan(&k.name, &k.at) })
+	if err != nil {
+		return nil, err
+	}
+	rows, err = db.QueryContext(ctx, `SELECT column_name, lower(data_type), is_nullable = 'YES',
+			column_default IS NOT NULL OR extra LIKE '%auto_increment%', extra LIKE '%auto_increment%',
+			coalesce(numeric_precision, 0), coalesce(numeric_scale, 0), column_type LIKE '%unsigned%', coalesce(datetime_precision, 0)
+		FROM information_schema.columns`+ofTable+" ORDER BY ordinal_position", t.Name, t.Schema, t.Schema)
+	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
+		var digits int
+		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.Defaulted, &c.Auto, &c.Precision, &c.Scale, &c.Unsigned, &digits)
+		if i := slices.IndexFunc(key, func(k keyed) bool { return k.name == c.Name }); i >= 0 {
+			c.Key = key[i].at
+		}
+		c.Tick = tick(digits)
+		mariadb{}.Mark(c)
+		return err
+	})
+}
+
+// Mark knows that times of the kind timestamp are moments; the connection has them in UTC.
+func (mariadb) Mark(c *Column) {
+	if kind, unsigned := strings.CutPrefix(c.Kind, "unsigned "); unsigned {
+		c.Kind, c.Unsigned = kind, true
+	}
+	c.Zoned = c.Kind == "timestamp"
+}
+
+func (m mariadb) grant(err error, a account, rights string, t Table) string {
+	e := (*mysql.MySQLError)(nil)
+	if !errors.As(err, &e) || e.Number != 1142 && e.Number != 1143 && e.Number != 1044 {
+		return ""
+	}
+	to := "'" + strings.ReplaceAll(a.user, "'", "''") + "'"
+	if known := deniedUser().FindString(e.Message); known != "" {
+		to = known
+	}
+	if t.Schema == "" {
+		t.Schema = a.database
+	}
+	return "GRANT " + rights + " ON " + Quoted(m, t) + " TO " + to
+}
+
+func (mariadb) Advise(err error) error {
+	e := (*mysql.MySQLError)(nil)
+	if errors.As(err, &e) && e.Number == 1153 {
+		return fmt.Errorf("%w; raise max_allowed_packet of the server", err)
+	}
+	return err
+}
+
+// deniedUser finds the user as the server knows him, with the host.
+func deniedUser() *regexp.Regexp { return regexp.MustCompile(`'[^']*'@'[^']*'`) }

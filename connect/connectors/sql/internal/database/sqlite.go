@@ -1,0 +1,63 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	_ "modernc.org/sqlite" // the driver sqlite
+)
+
+type sqlite struct{}
+
+func (sqlite) Quote(name string) string { return postgres{}.Quote(name) }
+
+func (sqlite) Holder(int) string { return "?" }
+
+func (sqlite) Holders() int { return 32766 }
+
+func (s sqlite) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
+	rows, err := db.QueryContext(ctx, `SELECT name, lower(type), "notnull", dflt_value IS NOT NULL, pk FROM pragma_table_info(?)`, t.Name)
+	all, err := Collect(rows, err, func(r *sql.Rows, c *Column) error {
+		var notNull bool
+		if err := r.Scan(&c.Name, &c.Kind, &notNull, &c.Defaulted, &c.Key); err != nil {
+			return err
+		}
+		c.Nullable = !notNull && c.Key == 0
+		sqlite{}.Mark(c)
+		kind, size, sized := strings.Cut(c.Kind, "(")
+		c.Kind = strings.TrimSpace(kind)
+		if sized {
+			precision, scale, _ := strings.Cut(strings.TrimSuffix(size, ")"), ",")
+			c.Precision, _ = strconv.Atoi(strings.TrimSpace(precision))
+			c.Scale, _ = strconv.Atoi(strings.TrimSpace(scale))
+		}
+		return nil
+	})
+	keys := 0
+	for i := range all {
+		if all[i].Key > 0 {
+			keys++
+		}
+	}
+	for i := range all {
+		if keys == 1 && all[i].Key == 1 && all[i].Kind == "integer" { // another name of the rowid
+			all[i].Auto, all[i].Defaulted = true, true
+		}
+	}
+	return all, err
+}
+
+func (sqlite) Mark(c *Column) { c.Lite, c.Tick = true, time.Second }
+
+func (sqlite) grant(error, account, string, Table) string { return "" }
+
+func (sqlite) Advise(err error) error {
+	if err != nil && strings.Contains(err.Error(), "ON CONFLICT clause does not match") {
+		return fmt.Errorf("%w; upsert needs a primary key or a unique index on exactly the columns of pk.fields", err)
+	}
+	return err
+}

@@ -1,0 +1,106 @@
+package database
+
+import (
+	"strings"
+)
+
+// OffsetsTable keeps how far each sink is, in the database that it writes.
+const OffsetsTable = "weir_offsets"
+
+// Table names a table. Schema is empty for the one that the connection is in.
+type Table struct{ Schema, Name string }
+
+// String returns the name without quotes.
+func (t Table) String() string {
+	if t.Schema == "" {
+		return t.Name
+	}
+	return t.Schema + "." + t.Name
+}
+
+// ParseTable reads a name such as public.orders.
+func ParseTable(text string) Table {
+	t, _ := cutTable(text, "")
+	return t
+}
+
+// ParseTables reads names as QuotedName writes them, with commas between.
+func ParseTables(text string) []Table {
+	var all []Table
+	for text != "" {
+		var t Table
+		t, text = cutTable(text, ",")
+		all = append(all, t)
+	}
+	return all
+}
+
+// cutTable reads a name from the beginning of text, up to end. What stands in quotes belongs
+// to the name as it is; a quote in it is doubled.
+func cutTable(text, end string) (t Table, rest string) {
+	var parts []string
+	for {
+		part, after, quoted := cutQuoted(text)
+		if !quoted || after != "" && !strings.Contains("."+end, after[:1]) {
+			at := len(text)
+			if i := strings.IndexAny(text, "."+end); i >= 0 {
+				at = i
+			}
+			part, after = text[:at], text[at:]
+		}
+		parts = append(parts, part)
+		text, quoted = strings.CutPrefix(after, ".")
+		if !quoted {
+			break
+		}
+	}
+	rest = strings.TrimPrefix(text, end)
+	if len(parts) == 1 {
+		return Table{Name: parts[0]}, rest
+	}
+	return Table{Schema: parts[len(parts)-2], Name: parts[len(parts)-1]}, rest // a catalog before them is the connection's
+}
+
+// cutQuoted reads a name in quotes, if text begins with one.
+func cutQuoted(text string) (name, rest string, ok bool) {
+	if text == "" || text[0] != '"' && text[0] != '`' {
+		return "", text, false
+	}
+	quote, from := text[:1], 1
+	for {
+		i := strings.Index(text[from:], quote)
+		if i < 0 {
+			return "", text, false
+		}
+		if from += i + 1; !strings.HasPrefix(text[from:], quote) {
+			return strings.ReplaceAll(text[1:from-1], quote+quote, quote), text[from:], true
+		}
+		from++
+	}
+}
+
+// Quoted returns the table's name for a statement.
+func Quoted(d Dialect, t Table) string {
+	if t.Schema == "" {
+		return d.Quote(t.Name)
+	}
+	return d.Quote(t.Schema) + "." + d.Quote(t.Name)
+}
+
+// QuotedList returns names for a statement.
+func QuotedList(d Dialect, names []string) string {
+	all := make([]string, len(names))
+	for i, name := range names {
+		all[i] = d.Quote(name)
+	}
+	return strings.Join(all, ", ")
+}
+
+// QuotedName writes a table so that ParseTable reads it.
+func QuotedName(t Table) string {
+	quote := func(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+	if t.Schema == "" {
+		return quote(t.Name)
+	}
+	return quote(t.Schema) + "." + quote(t.Name)
+}
