@@ -105,9 +105,19 @@ func rooms() map[string]Room {
 			"connect/connectors/sql/internal/sink":     {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
 			"connect/connectors/sql/internal/source":   {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
 
-			"connect/connectors/postgres":        {May: []string{"connect/plugin", "connect/connectors/postgres/..."}},
+			"connect/connectors/postgres":        {May: []string{"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/..."}},
 			"connect/connectors/postgres/change": {May: []string{"connect/plugin"}, Pure: true},
 			"connect/connectors/postgres/wal":    {},
+
+			"connect/connectors/internal/debezium":        {May: []string{"connect/plugin"}},
+			"connect/connectors/postgres/internal/client": {},
+			"connect/connectors/postgres/internal/config": {May: []string{
+				"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/change", "connect/connectors/postgres/internal/client",
+			}},
+			"connect/connectors/postgres/internal/catalog": {May: []string{
+				"connect/connectors/postgres/change", "connect/connectors/postgres/internal/client", "connect/connectors/postgres/internal/config",
+			}},
+			"connect/connectors/postgres/internal/doctor": {May: []string{"connect/plugin", "connect/connectors/postgres/internal/..."}},
 		},
 		map[string]Room{
 			"connect":                    {May: []string{"connect/..."}},

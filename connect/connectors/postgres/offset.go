@@ -1,9 +1,12 @@
 package postgres
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // place is where a connector stands. The names in its offsets are Debezium's, so that a
@@ -134,4 +137,15 @@ func whole(n any) int64 {
 		return int64(x)
 	}
 	return 0
+}
+
+// checkOffset refuses an offset that no task can go on from.
+func checkOffset(c plugin.Config, p plugin.Position) error {
+	if p.Partition["server"] != c.String("topic.prefix") {
+		return fmt.Errorf(`the partition of an offset of this connector is {"server":%q}`, c.String("topic.prefix"))
+	}
+	if _, ok := parsePlace(p.Offset); !ok {
+		return errors.New(`want an offset with a place in the server's log, such as {"lsn":24023128}`)
+	}
+	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 )
 
 // plan is what a task does before it follows the log.
@@ -19,14 +21,14 @@ type plan struct {
 // Changes that nobody can read any more are never passed over in silence.
 func (s *settings) decide(known bool, at place, now slot) (plan, error) {
 	mode := s.String("snapshot.mode")
-	reads := mode != noData && mode != never
+	reads := mode != config.NoData && mode != config.Never
 	switch {
-	case mode == initialOnly: // a slot that nobody reads would hold log back for ever
+	case mode == config.InitialOnly: // a slot that nobody reads would hold log back for ever
 		return plan{passing: true, read: !known, from: at.commit}, nil
 	case now.there && now.plugin != "pgoutput":
-		return plan{}, fmt.Errorf("slot %s is there for the plugin %s; name another one with slot.name, or drop it: SELECT pg_drop_replication_slot('%s')", s.slot, now.plugin, s.slot)
+		return plan{}, fmt.Errorf("slot %s is there for the plugin %s; name another one with slot.name, or drop it: SELECT pg_drop_replication_slot('%s')", s.Slot, now.plugin, s.Slot)
 	case now.there && now.database != s.String("database.dbname"):
-		return plan{}, fmt.Errorf("slot %s belongs to the database %s; name another one with slot.name", s.slot, now.database)
+		return plan{}, fmt.Errorf("slot %s belongs to the database %s; name another one with slot.name", s.Slot, now.database)
 	case known:
 		return s.regain(mode, at, now)
 	case !now.there || now.lost:
@@ -37,20 +39,20 @@ func (s *settings) decide(known bool, at place, now slot) (plan, error) {
 
 // regain is for a task that was somewhere.
 func (s *settings) regain(mode string, at place, now slot) (plan, error) {
-	again := mode == whenNeeded || mode == always
+	again := mode == config.WhenNeeded || mode == config.Always
 	switch {
 	case (!now.there || now.lost) && again:
 		return plan{drop: now.there, create: true, read: true, warning: "the slot was lost, and changes with it; the rows are read again"}, nil
 	case !now.there:
-		return plan{}, s.gap(fmt.Sprintf("slot %s is gone", s.slot), at)
+		return plan{}, s.gap(fmt.Sprintf("slot %s is gone", s.Slot), at)
 	case now.lost:
-		return plan{}, s.gap(fmt.Sprintf("slot %s is of no use any more: the server has removed log that it needs (max_slot_wal_keep_size)", s.slot), at)
+		return plan{}, s.gap(fmt.Sprintf("slot %s is of no use any more: the server has removed log that it needs (max_slot_wal_keep_size)", s.Slot), at)
 	case now.confirmed <= at.commit:
-		return plan{read: mode == always && at.tables == nil, from: at.commit}, nil
+		return plan{read: mode == config.Always && at.tables == nil, from: at.commit}, nil
 	case again:
 		return plan{read: true, from: now.confirmed, warning: "the slot is ahead of the connector, and changes are lost; the rows are read again"}, nil
 	case s.String("offset.mismatch.strategy") == "trust_offset":
-		return plan{}, s.gap(fmt.Sprintf("slot %s is ahead, at %s: somebody has moved it, or made it anew", s.slot, pglogrepl.LSN(now.confirmed)), at)
+		return plan{}, s.gap(fmt.Sprintf("slot %s is ahead, at %s: somebody has moved it, or made it anew", s.Slot, pglogrepl.LSN(now.confirmed)), at)
 	}
 	return plan{from: now.confirmed, warning: "the slot is ahead of the connector; the changes between them are lost, as offset.mismatch.strategy allows"}, nil
 }

@@ -1,8 +1,6 @@
 package postgres
 
 import (
-	"crypto/md5"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -10,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -19,7 +18,7 @@ func configured(t *testing.T, values ...string) *settings {
 	for i := 0; i < len(values); i += 2 {
 		all[values[i]] = values[i+1]
 	}
-	s, err := newSettings(plugin.NewConfig(keys(), all))
+	s, err := newSettings(plugin.NewConfig(config.Keys(), all))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,26 +38,26 @@ func TestDecide(t *testing.T) {
 		now                  slot
 		want                 string // a plan, or part of an error
 	}{
-		{"first", initial, "", false, place{}, slot{}, "create read from 0"},
-		{"first without rows", noData, "", false, place{}, slot{}, "create from 0"},
-		{"a slot that somebody made", initial, "", false, place{}, own, "read from 100"},
-		{"the same without rows", never, "", false, place{}, own, "from 100"},
-		{"a useless slot that somebody made", initial, "", false, place{}, lost, "drop create read from 0"},
-		{"again", initial, "", true, place{commit: 200}, own, "from 200"},
-		{"in the middle of the rows", initial, "", true, half, own, "from 200"},
-		{"always", always, "", true, place{commit: 200}, own, "read from 200"},
-		{"always, in the middle", always, "", true, half, own, "from 200"},
-		{"dropped slot", initial, "", true, place{commit: 200}, slot{}, "is gone"},
-		{"dropped slot, when needed", whenNeeded, "", true, place{commit: 200}, slot{}, "create read from 0 warning"},
-		{"lost slot", noData, "", true, place{commit: 200}, lost, "max_slot_wal_keep_size"},
-		{"lost slot, when needed", whenNeeded, "", true, place{commit: 200}, lost, "drop create read from 0 warning"},
-		{"moved slot", initial, "", true, place{commit: 200}, ahead, "is ahead, at 0/12C"},
-		{"moved slot, when needed", whenNeeded, "", true, place{commit: 200}, ahead, "read from 300 warning"},
-		{"moved slot that is trusted", initial, "trust_slot", true, place{commit: 200}, ahead, "from 300 warning"},
-		{"rows alone", initialOnly, "", false, place{}, slot{}, "read from 0"},
-		{"rows alone, and read", initialOnly, "", true, place{commit: 200}, slot{}, "from 200"},
-		{"slot of another plugin", initial, "", false, place{}, foreign, "plugin wal2json"},
-		{"slot of another database", initial, "", true, place{commit: 200}, elsewhere, "belongs to the database other"},
+		{"first", config.Initial, "", false, place{}, slot{}, "create read from 0"},
+		{"first without rows", config.NoData, "", false, place{}, slot{}, "create from 0"},
+		{"a slot that somebody made", config.Initial, "", false, place{}, own, "read from 100"},
+		{"the same without rows", config.Never, "", false, place{}, own, "from 100"},
+		{"a useless slot that somebody made", config.Initial, "", false, place{}, lost, "drop create read from 0"},
+		{"again", config.Initial, "", true, place{commit: 200}, own, "from 200"},
+		{"in the middle of the rows", config.Initial, "", true, half, own, "from 200"},
+		{"always", config.Always, "", true, place{commit: 200}, own, "read from 200"},
+		{"always, in the middle", config.Always, "", true, half, own, "from 200"},
+		{"dropped slot", config.Initial, "", true, place{commit: 200}, slot{}, "is gone"},
+		{"dropped slot, when needed", config.WhenNeeded, "", true, place{commit: 200}, slot{}, "create read from 0 warning"},
+		{"lost slot", config.NoData, "", true, place{commit: 200}, lost, "max_slot_wal_keep_size"},
+		{"lost slot, when needed", config.WhenNeeded, "", true, place{commit: 200}, lost, "drop create read from 0 warning"},
+		{"moved slot", config.Initial, "", true, place{commit: 200}, ahead, "is ahead, at 0/12C"},
+		{"moved slot, when needed", config.WhenNeeded, "", true, place{commit: 200}, ahead, "read from 300 warning"},
+		{"moved slot that is trusted", config.Initial, "trust_slot", true, place{commit: 200}, ahead, "from 300 warning"},
+		{"rows alone", config.InitialOnly, "", false, place{}, slot{}, "read from 0"},
+		{"rows alone, and read", config.InitialOnly, "", true, place{commit: 200}, slot{}, "from 200"},
+		{"slot of another plugin", config.Initial, "", false, place{}, foreign, "plugin wal2json"},
+		{"slot of another database", config.Initial, "", true, place{commit: 200}, elsewhere, "belongs to the database other"},
 	} {
 		s := configured(t, "snapshot.mode", c.mode)
 		if c.strategy != "" {
@@ -129,39 +128,6 @@ func TestOffsets(t *testing.T) {
 	}
 }
 
-// TestLists has the expressions of users.
-func TestLists(t *testing.T) {
-	s := configured(t, "table.include.list", `public.orders,shop\..*`, "table.exclude.list", `.*\.secret.{0\,2}`, "message.key.columns", "public.a:b, c;shop.(.*):id")
-	for name, want := range map[string]bool{"public.orders": true, "public.ORDERS": true, "public.orders2": false, "shop.x": true, "shop.secrets": false, "pg_catalog.pg_class": false} {
-		schema, table, _ := strings.Cut(name, ".")
-		if got := s.chosen(schema, table); got != want {
-			t.Errorf("%s: %v", name, got)
-		}
-	}
-	if got := fmt.Sprint(s.keys[0].columns, s.keys[1].columns); got != "[b c] [id]" {
-		t.Error(got)
-	}
-	for _, bad := range []struct{ key, value string }{
-		{"table.include.list", "a("},
-		{"message.key.columns", "public.a"},
-		{"slot.name", "My-Slot"},
-		{"topic.prefix", "a b"},
-		{"skipped.operations", "x"},
-		{"replica.identity.autoset.values", "public.a:ALL"},
-		{"snapshot.mode", "custom"},
-	} {
-		for _, k := range keys() {
-			if k.Name == bad.key && k.Check(bad.value) == nil {
-				t.Errorf("%s=%s is accepted", bad.key, bad.value)
-			}
-		}
-	}
-	wanted, err := identities("public.a:FULL, b.*:INDEX my index,c:default")
-	if err != nil || wanted[0].clause+wanted[1].clause+wanted[2].clause != `FULLUSING INDEX "my index"DEFAULT` {
-		t.Error(wanted, err)
-	}
-}
-
 // TestLateSnapshots has snapshots of the server, and transactions that the stream told of.
 func TestLateSnapshots(t *testing.T) {
 	s := &source{}
@@ -170,35 +136,6 @@ func TestLateSnapshots(t *testing.T) {
 		if got := s.late(snapshot); got != want {
 			t.Errorf("%s: %v", snapshot, got)
 		}
-	}
-}
-
-// TestEdits hides and cuts values, and refuses what it does not know.
-func TestEdits(t *testing.T) {
-	s := configured(t, "column.mask.with.3.chars", "public.a.m", "column.truncate.to.2.chars", "public.a.t.*", "column.mask.hash.SHA-256.with.salt.x.y", "public.a.h", "column.mask.hash.v2.MD5.with.salt.x", "public.a.v")
-	table := &change.Table{Schema: "public", Name: "a"}
-	text := &change.Type{Name: "text"}
-	for _, c := range []struct {
-		column change.Column
-		value  any
-		want   any
-	}{
-		{change.Column{Name: "m", Type: text, Modifier: -1}, "secret", "***"},
-		{change.Column{Name: "m", Type: text, Modifier: -1}, nil, "***"},
-		{change.Column{Name: "t", Type: text, Modifier: -1}, "\u00e4\u00f6\u00fc", "\u00e4\u00f6"},
-		{change.Column{Name: "t", Type: text, Modifier: -1}, nil, nil},
-		{change.Column{Name: "v", Type: text, Modifier: -1}, "abc", fmt.Sprintf("%x", md5.Sum([]byte("xabc")))},
-		{change.Column{Name: "h", Type: &change.Type{Name: "varchar"}, Modifier: 4 + 10}, "abc", fmt.Sprintf("%x", sha256.Sum256([]byte("x.y\xac\xed\x00\x05t\x00\x03abc")))[:10]},
-	} {
-		if got := s.editOf(table, &c.column).Apply(c.value); got != c.want {
-			t.Errorf("%s %v: %v, want %v", c.column.Name, c.value, got, c.want)
-		}
-	}
-	if e := s.editOf(table, &change.Column{Name: "t", Type: &change.Type{Name: "varchar"}, Modifier: 4 + 2}); e != nil {
-		t.Error("a column that is short is cut")
-	}
-	if _, err := newSettings(plugin.NewConfig(keys(), map[string]string{"column.mask.hash.ROT13.with.salt.x": "a"})); err == nil || !strings.Contains(err.Error(), "SHA-256") {
-		t.Error(err)
 	}
 }
 

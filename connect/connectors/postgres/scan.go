@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 )
 
 // scan reads a table in the order of its key, a part at a time. One without a key is read as a
@@ -17,7 +19,7 @@ import (
 type scan struct {
 	db      *pgx.Conn
 	query   query
-	table   *published
+	table   *catalog.Published
 	shape   *change.Shape
 	columns []string // for a statement
 	key     []int    // the places of the columns of its key
@@ -31,14 +33,8 @@ type scan struct {
 }
 
 // look begins to read a table. part is how many rows a query reads.
-func (s *source) look(ctx context.Context, db *pgx.Conn, p *published, part int) (*scan, error) {
-	c := &catalog{settings: s.settings, db: db, types: s.catalog.types}
-	known, err := c.columns(ctx, p.oid)
-	if err != nil {
-		return nil, fmt.Errorf("columns of %s: %w", p, err)
-	}
-	known = slices.DeleteFunc(known, func(f facts) bool { return len(p.columns) > 0 && !slices.Contains(p.columns, f.name) })
-	table, err := c.table(ctx, p.schema, p.name, known)
+func (s *source) look(ctx context.Context, db *pgx.Conn, p *catalog.Published, part int) (*scan, error) {
+	table, err := s.catalog.On(db).Describe(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +42,11 @@ func (s *source) look(ctx context.Context, db *pgx.Conn, p *published, part int)
 	if x.shape, err = s.maker.Shape(table); err != nil {
 		return nil, err
 	}
-	for _, f := range known {
-		x.columns = append(x.columns, quoted(f.name))
+	for _, f := range table.Columns {
+		x.columns = append(x.columns, client.Quote(f.Name))
 	}
 	for _, name := range table.Unique {
-		x.key = append(x.key, slices.IndexFunc(known, func(f facts) bool { return f.name == name }))
+		x.key = append(x.key, slices.IndexFunc(table.Columns, func(c change.Column) bool { return c.Name == name }))
 	}
 	return x, nil
 }
@@ -65,7 +61,7 @@ func (x *scan) ask() {
 		order = append(order, x.columns[at])
 	}
 	conditions, args := []string{}, [][]byte{}
-	for _, condition := range []string{x.table.filter, x.condition} {
+	for _, condition := range []string{x.table.Filter, x.condition} {
 		if condition != "" {
 			conditions = append(conditions, "("+condition+")")
 		}
@@ -78,7 +74,7 @@ func (x *scan) ask() {
 		}
 		conditions = append(conditions, "("+strings.Join(order, ", ")+") > ("+strings.Join(holders, ", ")+")")
 	}
-	statement := "SELECT " + strings.Join(x.columns, ", ") + " FROM " + x.table.from()
+	statement := "SELECT " + strings.Join(x.columns, ", ") + " FROM " + x.table.From()
 	if len(conditions) > 0 {
 		statement += " WHERE " + strings.Join(conditions, " AND ")
 	}
@@ -136,7 +132,7 @@ func (x *scan) close() error {
 
 // before says whether a row stands before a key, or at it, in the order of the table's key. The
 // server compares: it knows the order of each type and language.
-func (s *source) before(ctx context.Context, p *published, t *change.Table, row []change.Cell, key []string) (bool, error) {
+func (s *source) before(ctx context.Context, p *catalog.Published, t *change.Table, row []change.Cell, key []string) (bool, error) {
 	if len(t.Unique) != len(key) {
 		return false, fmt.Errorf("the key of %s has changed while its rows were read; weir connect offsets %s --reset lets the snapshot begin anew", p, s.Connector)
 	}
@@ -148,10 +144,10 @@ func (s *source) before(ctx context.Context, p *published, t *change.Table, row 
 			return false, nil // a row of a time before the column was there
 		}
 		left[name], right[name] = row[at].Text, key[i]
-		a[i], b[i] = "a."+quoted(name), "b."+quoted(name)
+		a[i], b[i] = "a."+client.Quote(name), "b."+client.Quote(name)
 	}
-	of := "jsonb_populate_record(NULL::" + quoted(p.schema, p.name) + ", "
-	return ask(ctx, func(ctx context.Context) (answer bool, err error) {
+	of := "jsonb_populate_record(NULL::" + client.Quote(p.Schema, p.Name) + ", "
+	return client.Ask(ctx, func(ctx context.Context) (answer bool, err error) {
 		err = s.db.QueryRow(ctx, "SELECT ("+strings.Join(a, ", ")+") <= ("+strings.Join(b, ", ")+") FROM "+of+"$1) a, "+of+"$2) b", left, right).Scan(&answer)
 		return answer, err
 	})

@@ -5,13 +5,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 )
 
 // request is a snapshot of a table that a signal asked for.
@@ -25,7 +27,7 @@ type request struct {
 // come to point: changes that were committed before the part was read have become records by then. A row
 // that the stream told of in the meantime is dropped, because its record is newer.
 type part struct {
-	table *published
+	table *catalog.Published
 	shape *change.Shape
 	rows  map[string][]change.Cell // by their keys
 	order []string
@@ -34,24 +36,13 @@ type part struct {
 	ended bool // there are no rows behind it
 }
 
-// command is the data of a signal, in Debezium's words.
-type command struct {
-	Tables     []string `json:"data-collections"`
-	Condition  string   `json:"additional-condition"`
-	Conditions []struct {
-		Table  string `json:"data-collection"`
-		Filter string `json:"filter"`
-	} `json:"additional-conditions"`
-	Message string `json:"message"`
-}
-
 // signal carries out a row of the table with signals: an id, a type and data.
 func (s *source) signal(ctx context.Context, t *change.Table, row []change.Cell) error {
 	if len(row) < 3 {
 		s.Log.Warn("a signal needs the columns id, type and data", slog.String("table", t.String()))
 		return nil
 	}
-	kind, c := row[1].Text, command{}
+	kind, c := row[1].Text, debezium.Command{}
 	if row[2].Kind == change.Text && strings.TrimSpace(row[2].Text) != "" {
 		if err := json.Unmarshal([]byte(row[2].Text), &c); err != nil {
 			s.Log.Warn("the data of a signal is no JSON that fits", slog.String("id", row[0].Text), slog.Any("error", err))
@@ -63,7 +54,7 @@ func (s *source) signal(ctx context.Context, t *change.Table, row []change.Cell)
 	case "execute-snapshot":
 		return s.request(ctx, c)
 	case "stop-snapshot":
-		s.at.asked = slices.DeleteFunc(slices.Clone(s.at.asked), func(r request) bool { return len(c.Tables) == 0 || matches(c.Tables, r.table) })
+		s.at.asked = slices.DeleteFunc(slices.Clone(s.at.asked), func(r request) bool { return len(c.Tables) == 0 || debezium.Matches(c.Tables, r.table) })
 		s.part = nil
 	case "pause-snapshot":
 		s.at.resting = true
@@ -77,29 +68,21 @@ func (s *source) signal(ctx context.Context, t *change.Table, row []change.Cell)
 	return nil
 }
 
-// matches says whether one of some expressions fits a table.
-func matches(list []string, table string) bool {
-	return slices.ContainsFunc(list, func(item string) bool {
-		r, err := regexp.Compile("^(?i:" + item + ")$")
-		return item == table || err == nil && r.MatchString(table)
-	})
-}
-
 // request notes the tables that a signal wants to be read.
-func (s *source) request(ctx context.Context, c command) error {
-	tables, err := ask(ctx, func(ctx context.Context) ([]published, error) { return s.publishedTables(ctx, s.db) })
+func (s *source) request(ctx context.Context, c debezium.Command) error {
+	tables, err := client.Ask(ctx, func(ctx context.Context) ([]catalog.Published, error) { return s.catalog.PublishedTables(ctx) })
 	if err != nil {
 		return err
 	}
 	asked, found := slices.Clone(s.at.asked), false
 	for i := range tables {
 		name := tables[i].String()
-		if !matches(c.Tables, name) {
+		if !debezium.Matches(c.Tables, name) {
 			continue
 		}
 		r := request{table: name, condition: c.Condition}
 		for _, x := range c.Conditions {
-			if matches([]string{x.Table}, name) {
+			if debezium.Matches([]string{x.Table}, name) {
 				r.condition = x.Filter
 			}
 		}
@@ -124,7 +107,7 @@ func (s *source) parts(ctx context.Context) (err error) {
 	if len(s.at.asked) == 0 || s.at.resting || s.snapshot != nil {
 		return nil
 	}
-	s.part, err = ask(ctx, s.nextPart)
+	s.part, err = client.Ask(ctx, s.nextPart)
 	return err
 }
 
@@ -148,11 +131,11 @@ func (s *source) send(p *part) {
 // nextPart reads the next part of the table that is wanted first, nil if it has to be tried again.
 func (s *source) nextPart(ctx context.Context) (*part, error) {
 	want := s.at.asked[0]
-	tables, err := s.publishedTables(ctx, s.db)
+	tables, err := s.catalog.PublishedTables(ctx)
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(tables, func(p published) bool { return p.String() == want.table })
+	at := slices.IndexFunc(tables, func(p catalog.Published) bool { return p.String() == want.table })
 	if at < 0 {
 		s.Log.Warn("a table that a signal asked for is gone", slog.String("table", want.table))
 		s.at.asked = s.at.asked[1:]
@@ -171,7 +154,7 @@ func (s *source) nextPart(ctx context.Context) (*part, error) {
 	return p, s.db.QueryRow(ctx, "SELECT (pg_current_wal_insert_lsn() - '0/0')::bigint").Scan(&p.point)
 }
 
-func (s *source) readPart(ctx context.Context, t *published, want request) (*part, error) {
+func (s *source) readPart(ctx context.Context, t *catalog.Published, want request) (*part, error) {
 	var seen string
 	if err := s.db.QueryRow(ctx, "SELECT pg_current_snapshot()::text").Scan(&seen); err != nil {
 		return nil, err

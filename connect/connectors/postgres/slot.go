@@ -10,6 +10,9 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/doctor"
 )
 
 // slot is the state of a replication slot.
@@ -28,12 +31,12 @@ func (s *settings) findSlot(ctx context.Context, db *pgx.Conn) (f slot, err erro
 	err = db.QueryRow(ctx, `SELECT true, coalesce(plugin, ''), coalesce(database, ''), coalesce(confirmed_flush_lsn - '0/0', 0)::bigint, coalesce(active_pid, 0),
 		coalesce(to_jsonb(s)->>'wal_status', '') = 'lost' OR restart_lsn IS NULL,
 		coalesce(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - restart_lsn, 0)::bigint
-		FROM pg_replication_slots s WHERE slot_name = $1`, s.slot).Scan(&f.there, &f.plugin, &f.database, &f.confirmed, &f.active, &f.lost, &f.held)
+		FROM pg_replication_slots s WHERE slot_name = $1`, s.Slot).Scan(&f.there, &f.plugin, &f.database, &f.confirmed, &f.active, &f.lost, &f.held)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return slot{}, nil
 	}
 	if err != nil {
-		return f, fmt.Errorf("slot %s: %w", s.slot, err)
+		return f, fmt.Errorf("slot %s: %w", s.Slot, err)
 	}
 	return f, nil
 }
@@ -51,11 +54,11 @@ const patience = 10 * time.Second
 
 // exported creates the slot, or a temporary one beside it, with a snapshot.
 func (s *source) exported(ctx context.Context, lasting bool) (export, error) {
-	conn, err := s.replicate(ctx, s.name())
+	conn, err := s.Replicate(ctx, s.name())
 	if err != nil {
 		return export{}, err
 	}
-	name, action := s.slot, "EXPORT_SNAPSHOT"
+	name, action := s.Slot, "EXPORT_SNAPSHOT"
 	if !lasting {
 		name = fmt.Sprintf("weir_%d_%d", conn.PID(), time.Now().UnixMilli())
 	} else if s.Flag("slot.failover") {
@@ -66,17 +69,42 @@ func (s *source) exported(ctx context.Context, lasting bool) (export, error) {
 			slog.String("see", "SELECT pid, xact_start, query FROM pg_stat_activity WHERE backend_xid IS NOT NULL"))
 	})
 	defer late.Stop()
-	made, err := pglogrepl.CreateReplicationSlot(ctx, conn, quoted(name), "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: !lasting, SnapshotAction: action})
+	made, err := pglogrepl.CreateReplicationSlot(ctx, conn, client.Quote(name), "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: !lasting, SnapshotAction: action})
 	if err != nil {
-		return export{}, errors.Join(s.explain(fmt.Errorf("create slot %s: %w", name, err)), hangUpReplica(ctx, conn))
+		return export{}, errors.Join(s.Explain(fmt.Errorf("create slot %s: %w", name, err)), client.HangUpReplica(ctx, conn))
 	}
 	point, err := pglogrepl.ParseLSN(made.ConsistentPoint)
 	return export{conn: conn, name: made.SnapshotName, point: uint64(point)}, err
 }
 
 func (s *settings) dropSlot(ctx context.Context, db *pgx.Conn) error {
-	if _, err := db.Exec(ctx, "SELECT pg_drop_replication_slot($1)", s.slot); err != nil {
-		return s.explain(fmt.Errorf("drop slot %s: %w", s.slot, err))
+	if _, err := db.Exec(ctx, "SELECT pg_drop_replication_slot($1)", s.Slot); err != nil {
+		return s.Explain(fmt.Errorf("drop slot %s: %w", s.Slot, err))
+	}
+	return nil
+}
+
+// checkSlot looks at the replication slot, or whether there is room for one.
+func (s *settings) checkSlot(ctx context.Context, d *doctor.Doctor) error {
+	now, err := s.findSlot(ctx, d.DB)
+	if err != nil {
+		return err
+	}
+	switch {
+	case now.there && now.plugin != "pgoutput", now.there && now.database != s.String("database.dbname"):
+		_, err := s.decide(false, place{}, now)
+		d.Fail("slot.name", "%v", err)
+	case now.lost:
+		d.Warn("slot.name", "the server has given slot %s up, because it held back too much log; a connector that was there has lost changes", s.Slot)
+	case now.active != 0:
+		d.Warn("slot.name", "process %d of the server serves slot %s at the moment. If that is not this connector, give it a slot of its own", now.active, s.Slot)
+	}
+	var used, most int
+	if err := d.DB.QueryRow(ctx, "SELECT count(*), current_setting('max_replication_slots')::int FROM pg_replication_slots").Scan(&used, &most); err != nil {
+		return err
+	}
+	if !now.there && used >= most {
+		d.Fail("slot.name", "all %d replication slots are in use. Drop one, or run, and restart the server: ALTER SYSTEM SET max_replication_slots = %d", most, most+5)
 	}
 	return nil
 }

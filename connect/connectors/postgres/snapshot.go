@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -26,7 +28,7 @@ type snapshot struct {
 	db     *pgx.Conn // in a transaction that sees the snapshot
 	hang   func() error
 	point  uint64
-	tables []published
+	tables []catalog.Published
 	xid    int64
 	scan   *scan
 	held   []change.Cell // the row that is sent next: which one is the last is known only then
@@ -42,12 +44,12 @@ const slow = 20 * time.Second
 
 // prepare opens the snapshot, and the way to it.
 func (s *source) prepare(ctx context.Context, from export, caughtUp bool) error {
-	defer func() { _ = hangUpReplica(ctx, from.conn) }() // it has served its purpose
-	db, err := s.dial(ctx, s.name()+" snapshot")
+	defer func() { _ = client.HangUpReplica(ctx, from.conn) }() // it has served its purpose
+	db, err := s.Dial(ctx, s.name()+" snapshot")
 	if err != nil {
 		return err
 	}
-	s.snapshot = &snapshot{db: db, hang: func() error { return hangUp(ctx, db) }, point: from.point, first: s.at.tables.table == ""}
+	s.snapshot = &snapshot{db: db, hang: func() error { return client.HangUp(ctx, db) }, point: from.point, first: s.at.tables.table == ""}
 	for _, statement := range []string{"BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "SET TRANSACTION SNAPSHOT '" + strings.ReplaceAll(from.name, "'", "''") + "'"} {
 		if _, err := db.Exec(ctx, statement); err != nil {
 			return fmt.Errorf("snapshot: %w", err)
@@ -56,7 +58,7 @@ func (s *source) prepare(ctx context.Context, from export, caughtUp bool) error 
 	if err := db.QueryRow(ctx, "SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint").Scan(&s.snapshot.xid); err != nil {
 		return fmt.Errorf("snapshot: %w", err)
 	}
-	if s.snapshot.tables, err = s.publishedTables(ctx, db); err != nil {
+	if s.snapshot.tables, err = s.catalog.On(db).PublishedTables(ctx); err != nil {
 		return fmt.Errorf("tables of the snapshot: %w", err)
 	}
 	if err := s.hold(ctx); err != nil {
@@ -77,15 +79,15 @@ func (s *source) hold(ctx context.Context) error {
 	first, _ := n.find(s.at.tables.table)
 	var steps strings.Builder
 	for i := len(n.tables) - 1; i >= first; i-- {
-		fmt.Fprintf(&steps, "SAVEPOINT t%d; LOCK TABLE %s IN ACCESS SHARE MODE; ", i, n.tables[i].from())
+		fmt.Fprintf(&steps, "SAVEPOINT t%d; LOCK TABLE %s IN ACCESS SHARE MODE; ", i, n.tables[i].From())
 	}
 	if _, err := n.db.Exec(ctx, steps.String()+"SELECT"); err != nil {
-		return s.explain(fmt.Errorf("lock the tables of the snapshot: %w", err))
+		return s.Explain(fmt.Errorf("lock the tables of the snapshot: %w", err))
 	}
 	// The catalog is as the snapshot has it, and the function tells how it is now.
 	var moved []string
 	err := n.db.QueryRow(ctx, `SELECT coalesce(array_agg(c.oid::regclass::text), '{}') FROM pg_publication_tables p JOIN pg_namespace n ON n.nspname = p.schemaname
-		JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = p.tablename WHERE p.pubname = $1 AND c.relkind = 'r' AND c.relfilenode <> pg_relation_filenode(c.oid)`, s.publication).Scan(&moved)
+		JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = p.tablename WHERE p.pubname = $1 AND c.relkind = 'r' AND c.relfilenode <> pg_relation_filenode(c.oid)`, s.Publication).Scan(&moved)
 	if err == nil && len(moved) > 0 {
 		err = fmt.Errorf("tables were written anew when the snapshot was taken, and it is taken again: %s", strings.Join(moved, ", "))
 	}
@@ -94,7 +96,7 @@ func (s *source) hold(ctx context.Context) error {
 
 // find returns the index of a table, or of the one behind it if it is not chosen.
 func (n *snapshot) find(table string) (index int, chosen bool) {
-	return slices.BinarySearchFunc(n.tables, table, func(p published, name string) int { return strings.Compare(p.String(), name) })
+	return slices.BinarySearchFunc(n.tables, table, func(p catalog.Published, name string) int { return strings.Compare(p.String(), name) })
 }
 
 // rows returns the next rows, after the stream has come to the point of the snapshot.
@@ -110,7 +112,7 @@ func (s *source) rows(ctx context.Context) (plugin.Batch, error) {
 		}
 	}
 	s.out, s.size = nil, 0
-	for len(s.out) < s.most && s.size < largestBatch {
+	for len(s.out) < s.Most && s.size < largestBatch {
 		if complete, err := s.nextRow(ctx); err != nil {
 			return plugin.Batch{}, err
 		} else if complete {
@@ -121,7 +123,7 @@ func (s *source) rows(ctx context.Context) (plugin.Batch, error) {
 		}
 	}
 	n := s.snapshot
-	s.Progress("rows of "+n.scan.table.String(), n.count, max(n.scan.table.rows, n.count+1))
+	s.Progress("rows of "+n.scan.table.String(), n.count, max(n.scan.table.Rows, n.count+1))
 	if len(n.scan.key) > 0 {
 		s.at.tables = &cursor{table: n.scan.table.String(), key: n.scan.keyOf(n.sent)}
 		return s.batch(), nil
@@ -153,7 +155,7 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 		return true, nil
 	}
 	if n.scan == nil {
-		if n.scan, err = ask(ctx, func(ctx context.Context) (*scan, error) {
+		if n.scan, err = client.Ask(ctx, func(ctx context.Context) (*scan, error) {
 			return s.look(ctx, n.db, &n.tables[i], int(s.Int("snapshot.fetch.size")))
 		}); err != nil {
 			return false, err
@@ -163,12 +165,12 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 		}
 		n.began, n.count, n.warned = time.Now(), 0, false
 		if n.held, err = n.scan.next(); err != nil {
-			return false, s.explain(fmt.Errorf("read %s: %w", &n.tables[i], err))
+			return false, s.Explain(fmt.Errorf("read %s: %w", &n.tables[i], err))
 		}
 	}
 	if row := n.held; row != nil {
 		if n.held, err = n.scan.next(); err != nil {
-			return false, s.explain(fmt.Errorf("read %s: %w", &n.tables[i], err))
+			return false, s.Explain(fmt.Errorf("read %s: %w", &n.tables[i], err))
 		}
 		at := &change.Moment{Time: n.began, Now: time.Now(), Snapshot: n.word(n.held == nil, i), Xid: n.xid, LSN: n.point}
 		s.out = n.scan.shape.Append(s.out, at, change.Read, nil, row)
@@ -184,7 +186,7 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 	s.Progress("rows of "+n.tables[i].String(), n.count, n.count)
 	err = n.scan.close()
 	if err == nil {
-		_, err = ask(ctx, func(ctx context.Context) (any, error) { return n.db.Exec(ctx, fmt.Sprintf("ROLLBACK TO t%d", i)) })
+		_, err = client.Ask(ctx, func(ctx context.Context) (any, error) { return n.db.Exec(ctx, fmt.Sprintf("ROLLBACK TO t%d", i)) })
 	}
 	if n.scan = nil; i+1 == len(n.tables) {
 		return true, err
@@ -215,7 +217,7 @@ func (s *source) completed(ctx context.Context) (plugin.Batch, error) {
 	batch := s.batch()
 	err := s.snapshot.hang()
 	s.snapshot = nil
-	_, next := ask(ctx, func(ctx context.Context) (any, error) { return nil, s.goOn(ctx) })
+	_, next := client.Ask(ctx, func(ctx context.Context) (any, error) { return nil, s.goOn(ctx) })
 	return batch, errors.Join(err, next)
 }
 

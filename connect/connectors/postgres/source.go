@@ -10,6 +10,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -20,7 +23,7 @@ func Source() plugin.Connector {
 		Class:   "io.debezium.connector.postgresql.PostgresConnector",
 		Aliases: []string{"postgres-cdc", "weir.PostgresCdc"},
 		Doc:     "Reads the rows of PostgreSQL's tables, and each change of them as it is committed.",
-		Keys:    keys(),
+		Keys:    config.Keys(),
 		Check:   check, Clean: clean, Remains: remains, CheckOffset: checkOffset,
 		Source: open,
 	}
@@ -38,7 +41,7 @@ type source struct {
 	hang    func() error // ends that connection
 	drop    func() error // drops the slot
 	query   query        // reads rows until the task ends: the results last longer than a call of Read
-	catalog *catalog
+	catalog *catalog.Catalog
 	maker   *change.Maker
 	server  map[string]any // the partition that its offsets are for
 
@@ -63,20 +66,20 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: c.maker(t, t.Version)}
-	if s.db, err = c.dial(ctx, s.name()); err != nil {
+	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: c.Maker(t, t.Version)}
+	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err
 	}
-	s.hang = func() error { return hangUp(ctx, s.db) }
+	s.hang = func() error { return client.HangUp(ctx, s.db) }
 	s.query = func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultReader {
 		return db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil)
 	}
 	s.drop = func() error {
-		_, err := ask(ctx, func(ctx context.Context) (any, error) { return nil, s.letGo(ctx, s.db) })
+		_, err := client.Ask(ctx, func(ctx context.Context) (any, error) { return nil, s.letGo(ctx, s.db) })
 		return err
 	}
 	s.fills = s.Flag("unavailable.value.read")
-	s.catalog = &catalog{settings: c, db: s.db, types: map[uint32]*change.Type{}}
+	s.catalog = catalog.New(c.Settings, s.db)
 	if err := s.begin(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -89,7 +92,7 @@ func (s *source) name() string { return "weir " + s.Connector }
 
 // begin finds out where to go on, and goes there.
 func (s *source) begin(ctx context.Context) error {
-	if err := s.publish(ctx); err != nil {
+	if err := s.catalog.Publish(ctx); err != nil {
 		return err
 	}
 	at, known := parsePlace(s.Position(s.server))
@@ -102,7 +105,7 @@ func (s *source) begin(ctx context.Context) error {
 		return err
 	}
 	if todo.warning != "" {
-		s.Log.Warn("changes are missing", slog.String("slot", s.slot), slog.String("why", todo.warning))
+		s.Log.Warn("changes are missing", slog.String("slot", s.Slot), slog.String("why", todo.warning))
 	}
 	if todo.drop {
 		if err := s.dropSlot(ctx, s.db); err != nil {
@@ -134,14 +137,14 @@ func (s *source) photograph(ctx context.Context, todo plan) error {
 		s.at.commit = from.point
 	}
 	if s.at.tables == nil {
-		return errors.Join(hangUpReplica(ctx, from.conn), s.goOn(ctx))
+		return errors.Join(client.HangUpReplica(ctx, from.conn), s.goOn(ctx))
 	}
 	return s.prepare(ctx, from, todo.create || todo.passing)
 }
 
 // goOn follows the log, unless the rows are all that is wanted.
 func (s *source) goOn(ctx context.Context) error {
-	if s.String("snapshot.mode") == initialOnly {
+	if s.String("snapshot.mode") == config.InitialOnly {
 		return nil
 	}
 	return s.follow(ctx)

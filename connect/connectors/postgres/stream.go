@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -55,12 +57,12 @@ type transaction struct {
 // follow opens the stream where the task is.
 func (s *source) follow(ctx context.Context) error {
 	stream, err := s.connect(ctx)
-	for end := time.Now().Add(handOver); code(err) == inUse && time.Now().Before(end) && ctx.Err() == nil; {
+	for end := time.Now().Add(handOver); client.Code(err) == inUse && time.Now().Before(end) && ctx.Err() == nil; {
 		pause(ctx, handOver/50)
 		stream, err = s.connect(ctx)
 	}
 	if err != nil {
-		return s.explain(fmt.Errorf("follow slot %s: %w", s.slot, err))
+		return s.Explain(fmt.Errorf("follow slot %s: %w", s.Slot, err))
 	}
 	s.saved.commit, s.saved.time = s.at.commit, time.Now()
 	s.stream, s.follower = stream, follower{relations: map[uint32]*relation{}, resume: s.at}
@@ -73,13 +75,13 @@ const (
 )
 
 func (s *source) connect(ctx context.Context) (*wal.Stream, error) {
-	conn, err := s.replicate(ctx, s.name())
+	conn, err := s.Replicate(ctx, s.name())
 	if err != nil {
 		return nil, err
 	}
-	stream, err := wal.Open(ctx, conn, wal.Options{Slot: s.slot, Publication: s.publication, From: s.at.commit, Status: s.status(), Messages: true})
+	stream, err := wal.Open(ctx, conn, wal.Options{Slot: s.Slot, Publication: s.Publication, From: s.at.commit, Status: s.Status(), Messages: true})
 	if err != nil {
-		return nil, errors.Join(err, hangUpReplica(ctx, conn))
+		return nil, errors.Join(err, client.HangUpReplica(ctx, conn))
 	}
 	return stream, nil
 }
@@ -127,10 +129,10 @@ func (s *source) changes(ctx context.Context) (plugin.Batch, error) {
 // drops it.
 func (s *source) unreadable(err error) error {
 	const undefined = "42704"
-	if code(err) != undefined {
+	if client.Code(err) != undefined {
 		return err
 	}
-	if mode := s.String("snapshot.mode"); mode != whenNeeded && mode != always {
+	if mode := s.String("snapshot.mode"); mode != config.WhenNeeded && mode != config.Always {
 		return fmt.Errorf("%w: it was made, or made anew, after the changes that are next, and the server sends none from before. Either let the connector read all rows again: "+
 			"set snapshot.mode=when_needed. Or begin anew: weir connect delete %s --cleanup, and create it again", err, s.Connector)
 	}
@@ -153,7 +155,7 @@ func (s *source) idle(ctx context.Context) (told bool, err error) {
 	}
 	beat, err := s.heartbeat(ctx)
 	// A new position lets the server forget log that has no changes.
-	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.status()
+	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.Status()
 	return beat || moved || len(s.out) > 0, err
 }
 
@@ -170,7 +172,7 @@ func (s *source) takeAll(ctx context.Context) (full bool, err error) {
 				return false, err
 			}
 		}
-		full = s.reached || len(s.out) >= s.most || s.size >= largestBatch
+		full = s.reached || len(s.out) >= s.Most || s.size >= largestBatch
 	}
 	return full, nil
 }
@@ -208,7 +210,7 @@ func (s *source) take(ctx context.Context, m wal.Message) error {
 	case *pglogrepl.RelationMessage:
 		return s.relation(ctx, x)
 	case *pglogrepl.TypeMessage:
-		delete(s.catalog.types, x.DataType) // it may have changed
+		delete(s.catalog.Types, x.DataType) // it may have changed
 	case *pglogrepl.TruncateMessage:
 		return s.truncate(m, x)
 	case *pglogrepl.LogicalDecodingMessage:
@@ -235,7 +237,7 @@ func (s *source) commit(m wal.Message, x *pglogrepl.CommitMessage) {
 		s.out = append(s.out, s.maker.Boundary(s.transactions(), &s.at.counts, true, m.LSN, x.CommitTime))
 	}
 	s.at = place{commit: uint64(x.TransactionEndLSN), micros: x.CommitTime.UnixMicro(), tables: s.at.tables, asked: s.at.asked, resting: s.at.resting}
-	if s.signals != "" {
+	if s.Signals != "" {
 		s.recent[s.transactionsRead%len(s.recent)] = uint32(s.tx.xid)
 		s.transactionsRead++
 	}
@@ -249,11 +251,11 @@ func (s *source) transactions() string {
 
 // relation learns how the rows of a table look from now on.
 func (s *source) relation(ctx context.Context, r *pglogrepl.RelationMessage) error {
-	if !s.chosen(r.Namespace, r.RelationName) && r.Namespace+"."+r.RelationName != s.signals {
+	if !s.Chosen(r.Namespace, r.RelationName) && r.Namespace+"."+r.RelationName != s.Signals {
 		s.relations[r.RelationID] = nil
 		return nil
 	}
-	table, err := ask(ctx, func(ctx context.Context) (*change.Table, error) { return s.catalog.relation(ctx, r) })
+	table, err := client.Ask(ctx, func(ctx context.Context) (*change.Table, error) { return s.catalog.Relation(ctx, r) })
 	if err != nil {
 		return err
 	}
@@ -314,7 +316,7 @@ func (s *source) row(ctx context.Context, m wal.Message) error {
 		return fmt.Errorf("row of %s: %w", table.Table, err)
 	}
 	if cells != nil && !table.settled && table.Stale(cells) {
-		clear(s.catalog.types)
+		clear(s.catalog.Types)
 		if err := s.relation(ctx, table.told); err != nil {
 			return err
 		}
@@ -343,13 +345,13 @@ func (s *source) change(ctx context.Context, table *relation, op byte, old, cell
 			return err
 		}
 	}
-	if name := table.Table.String(); name == s.signals {
+	if name := table.Table.String(); name == s.Signals {
 		if op == change.Create {
 			if err := s.signal(ctx, table.Table, cells); err != nil {
 				return err
 			}
 		}
-		if !s.chosen(table.Table.Schema, table.Table.Name) {
+		if !s.Chosen(table.Table.Schema, table.Table.Name) {
 			return nil
 		}
 	}
@@ -404,7 +406,7 @@ func (s *source) message(m wal.Message, x *pglogrepl.LogicalDecodingMessage) err
 	if x.Transactional && !s.fresh(m) {
 		return nil
 	}
-	if s.prefixes.has(x.Prefix) {
+	if s.Prefixes.Has(x.Prefix) {
 		at := s.moment("LOGICAL_DECODING_MESSAGE")
 		if !x.Transactional {
 			at.Time, at.Xid, at.LSN = at.Now, 0, m.LSN

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 )
 
 // lookAtSlot is how often a task looks at what its slot holds back.
@@ -17,7 +19,7 @@ const again = 50 * time.Millisecond
 
 // due is when a task that hears nothing has something to do.
 func (s *source) due() time.Time {
-	next := s.saved.time.Add(s.status())
+	next := s.saved.time.Add(s.Status())
 	if s.Int("heartbeat.interval.ms") > 0 && s.beat.Before(next) {
 		next = s.beat
 	}
@@ -37,9 +39,9 @@ func (s *source) heartbeat(ctx context.Context) (sent bool, err error) {
 		return false, nil
 	}
 	s.beat = time.Now().Add(every)
-	s.out = append(s.out, s.maker.Heartbeat(s.heartbeats(), time.Now()))
+	s.out = append(s.out, s.maker.Heartbeat(s.Heartbeats(), time.Now()))
 	if query := s.String("heartbeat.action.query"); query != "" {
-		_, err = ask(ctx, func(ctx context.Context) (any, error) { return s.db.Exec(ctx, query) })
+		_, err = client.Ask(ctx, func(ctx context.Context) (any, error) { return s.db.Exec(ctx, query) })
 		if err != nil {
 			err = fmt.Errorf("heartbeat.action.query: %w", err)
 		}
@@ -55,13 +57,13 @@ func (s *source) watch(ctx context.Context) error {
 	if s.looked = time.Now(); s.Backlog == nil {
 		return nil
 	}
-	now, err := ask(ctx, func(ctx context.Context) (slot, error) { return s.findSlot(ctx, s.db) })
+	now, err := client.Ask(ctx, func(ctx context.Context) (slot, error) { return s.findSlot(ctx, s.db) })
 	if err != nil || !now.there {
 		return err
 	}
 	note := ""
 	if limit := s.Int("slot.wal.limit.bytes"); limit > 0 && now.held > limit {
-		note, err = ask(ctx, func(ctx context.Context) (string, error) { return s.warning(ctx, now) })
+		note, err = client.Ask(ctx, func(ctx context.Context) (string, error) { return s.warning(ctx, now) })
 	}
 	s.Backlog(now.held, note)
 	return err
@@ -75,10 +77,10 @@ func (s *source) warning(ctx context.Context, now slot) (string, error) {
 		return "", err
 	}
 	err := s.db.QueryRow(ctx, "SELECT pid, date_trunc('second', xact_start)::text FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND xact_start < now() - interval '1 minute' ORDER BY xact_start LIMIT 1").Scan(&pid, &oldest)
-	if err != nil && !isNone(err) {
+	if err != nil && !client.IsNone(err) {
 		return "", err
 	}
-	text := fmt.Sprintf("slot %s holds back %d MiB of the server's log, more than slot.wal.limit.bytes. ", s.slot, now.held>>20)
+	text := fmt.Sprintf("slot %s holds back %d MiB of the server's log, more than slot.wal.limit.bytes. ", s.Slot, now.held>>20)
 	if pid != 0 {
 		text += fmt.Sprintf("Process %d has had a transaction open since %s, which keeps it: SELECT pg_terminate_backend(%d) ends that. ", pid, oldest, pid)
 	}
@@ -86,7 +88,7 @@ func (s *source) warning(ctx context.Context, now slot) (string, error) {
 		return text + "The server keeps all of it until its disk is full; max_slot_wal_keep_size sets a bound.", nil
 	}
 	text += "At " + most + " the server gives the slot up. Then the connector "
-	if mode := s.String("snapshot.mode"); mode == whenNeeded || mode == always {
+	if mode := s.String("snapshot.mode"); mode == config.WhenNeeded || mode == config.Always {
 		return text + "reads all rows again.", nil
 	}
 	return text + "stops and says so; with snapshot.mode=when_needed it would read all rows again.", nil
@@ -103,26 +105,26 @@ func (s *source) fill(ctx context.Context, table *relation, old, cells []change.
 	var names, conditions []string
 	var args [][]byte
 	for _, at := range lacking {
-		names = append(names, quoted(t.Columns[at].Name))
+		names = append(names, client.Quote(t.Columns[at].Name))
 	}
 	for at, c := range t.Columns {
 		for _, name := range t.Unique {
 			if c.Name == name {
 				args = append(args, []byte(cells[at].Text))
-				conditions = append(conditions, fmt.Sprintf("%s = $%d", quoted(name), len(args)))
+				conditions = append(conditions, fmt.Sprintf("%s = $%d", client.Quote(name), len(args)))
 			}
 		}
 	}
-	statement := "SELECT " + strings.Join(names, ", ") + " FROM " + quoted(t.Schema, t.Name) + " WHERE " + strings.Join(conditions, " AND ")
-	rows, err := ask(ctx, func(ctx context.Context) ([][][]byte, error) {
+	statement := "SELECT " + strings.Join(names, ", ") + " FROM " + client.Quote(t.Schema, t.Name) + " WHERE " + strings.Join(conditions, " AND ")
+	rows, err := client.Ask(ctx, func(ctx context.Context) ([][][]byte, error) {
 		r := s.db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil).Read()
 		return r.Rows, r.Err
 	})
-	if gone := code(err); gone == "42703" || gone == "42P01" { // the column or the table is not there any more
+	if gone := client.Code(err); gone == "42703" || gone == "42P01" { // the column or the table is not there any more
 		return nil
 	}
 	if err != nil {
-		return s.explain(fmt.Errorf("unavailable.value.read: %w", err))
+		return s.Explain(fmt.Errorf("unavailable.value.read: %w", err))
 	}
 	if len(rows) == 0 { // it is gone
 		return nil

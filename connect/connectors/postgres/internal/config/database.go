@@ -1,4 +1,4 @@
-package postgres
+package config
 
 import (
 	"context"
@@ -8,17 +8,13 @@ import (
 	"net"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// questionTime bounds what a task asks the database beside the stream.
-const questionTime = time.Minute
-
 // address returns the URL of the database.
-func (s *settings) address() string {
+func (s *Settings) address() string {
 	q := url.Values{}
 	for _, name := range []string{"sslmode", "sslcert", "sslkey", "sslpassword", "sslrootcert"} {
 		if value := s.String("database." + name); value != "" {
@@ -44,8 +40,8 @@ func session() map[string]string {
 	}
 }
 
-// dial connects. The error names the server without the password.
-func (s *settings) dial(ctx context.Context, name string) (*pgx.Conn, error) {
+// Dial connects. The error names the server without the password.
+func (s *Settings) Dial(ctx context.Context, name string) (*pgx.Conn, error) {
 	c, err := pgx.ParseConfig(s.address())
 	if err != nil {
 		return nil, errors.New("database.*: the files of TLS cannot be read, or a value has letters that no address has")
@@ -65,7 +61,7 @@ func (s *settings) dial(ctx context.Context, name string) (*pgx.Conn, error) {
 }
 
 // statements are those that begin each connection.
-func (s *settings) statements() []string {
+func (s *Settings) statements() []string {
 	var all []string
 	for item := range strings.SplitSeq(strings.ReplaceAll(s.String("database.initial.statements"), ";;", "\x00"), ";") {
 		if item = strings.TrimSpace(strings.ReplaceAll(item, "\x00", ";")); item != "" {
@@ -75,8 +71,8 @@ func (s *settings) statements() []string {
 	return all
 }
 
-// replicate makes a connection that can follow the log.
-func (s *settings) replicate(ctx context.Context, name string) (*pgconn.PgConn, error) {
+// Replicate makes a connection that can follow the log.
+func (s *Settings) Replicate(ctx context.Context, name string) (*pgconn.PgConn, error) {
 	c, err := pgconn.ParseConfig(s.address())
 	if err != nil {
 		return nil, errors.New("database.*: the files of TLS cannot be read, or a value has letters that no address has")
@@ -88,35 +84,4 @@ func (s *settings) replicate(ctx context.Context, name string) (*pgconn.PgConn, 
 		return nil, fmt.Errorf("connect for replication: %w", err)
 	}
 	return conn, nil
-}
-
-// ask runs a question that does not end with the reading of a batch: the connection would end
-// with it.
-func ask[T any](ctx context.Context, question func(ctx context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), questionTime)
-	defer cancel()
-	return question(ctx)
-}
-
-// quoted writes a name for a statement.
-func quoted(parts ...string) string { return pgx.Identifier(parts).Sanitize() }
-
-// code returns the code of an error of the server, "" for others.
-func code(err error) string {
-	if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
-		return e.Code
-	}
-	return ""
-}
-
-// hangUp ends a connection, also when the task has no time any more.
-func hangUp(ctx context.Context, db *pgx.Conn) error {
-	_, err := ask(ctx, func(ctx context.Context) (any, error) { return nil, db.Close(ctx) })
-	return err
-}
-
-// hangUpReplica ends a connection for replication.
-func hangUpReplica(ctx context.Context, conn *pgconn.PgConn) error {
-	_, err := ask(ctx, func(ctx context.Context) (any, error) { return nil, conn.Close(ctx) })
-	return err
 }

@@ -1,4 +1,5 @@
-package postgres
+// Package catalog reads the tables, types and publications of a database, and creates the publication.
+package catalog
 
 import (
 	"context"
@@ -9,13 +10,34 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 )
 
-// catalog knows the tables and types of a database.
-type catalog struct {
-	*settings
-	db    *pgx.Conn
-	types map[uint32]*change.Type
+// Catalog knows the tables and types of a database.
+type Catalog struct {
+	*config.Settings
+	DB    *pgx.Conn
+	Types Types
+}
+
+// New returns the catalog as a connection sees it.
+func New(s *config.Settings, db *pgx.Conn) *Catalog {
+	return &Catalog{Settings: s, DB: db, Types: Types{}}
+}
+
+// On returns the catalog as another connection sees it, which may be in a snapshot.
+func (c *Catalog) On(db *pgx.Conn) *Catalog {
+	return &Catalog{Settings: c.Settings, DB: db, Types: c.Types}
+}
+
+// Describe returns a table with the columns that the publication sends.
+func (c *Catalog) Describe(ctx context.Context, p *Published) (*change.Table, error) {
+	known, err := c.columns(ctx, p.OID)
+	if err != nil {
+		return nil, fmt.Errorf("columns of %s: %w", p, err)
+	}
+	known = slices.DeleteFunc(known, func(f facts) bool { return len(p.Columns) > 0 && !slices.Contains(p.Columns, f.name) })
+	return c.table(ctx, p.Schema, p.Name, known)
 }
 
 // facts are what the catalog of the server says of a column.
@@ -30,8 +52,8 @@ type facts struct {
 
 // columns returns the columns of a table that are there now, without generated ones, which the
 // server does not send.
-func (c *catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
-	rows, err := c.db.Query(ctx, `
+func (c *Catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
+	rows, err := c.DB.Query(ctx, `
 		WITH other AS (
 			SELECT i.indexrelid, i.indkey::int2[] AS keys FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid
 			WHERE i.indrelid = $1 AND i.indisunique AND NOT i.indisprimary AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
@@ -52,9 +74,9 @@ func (c *catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
 	})
 }
 
-// relation makes a table of what the stream says of it and of what the catalog knows now. The
+// Relation makes a table of what the stream says of it and of what the catalog knows now. The
 // stream counts: columns may have been added or dropped since.
-func (c *catalog) relation(ctx context.Context, r *pglogrepl.RelationMessage) (*change.Table, error) {
+func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage) (*change.Table, error) {
 	known, err := c.columns(ctx, r.RelationID)
 	if err != nil {
 		return nil, fmt.Errorf("columns of %s.%s: %w", r.Namespace, r.RelationName, err)
@@ -90,7 +112,7 @@ func (c *catalog) relation(ctx context.Context, r *pglogrepl.RelationMessage) (*
 }
 
 // table makes a table of its columns.
-func (c *catalog) table(ctx context.Context, schema, name string, columns []facts) (*change.Table, error) {
+func (c *Catalog) table(ctx context.Context, schema, name string, columns []facts) (*change.Table, error) {
 	t := &change.Table{Schema: schema, Name: name, Unique: unique(columns)}
 	t.Key = t.Unique
 	for i := range columns {
@@ -105,10 +127,8 @@ func (c *catalog) table(ctx context.Context, schema, name string, columns []fact
 		}
 		t.Columns = append(t.Columns, column)
 	}
-	for _, k := range c.keys {
-		if k.tables.MatchString(t.String()) {
-			t.Key = k.columns
-		}
+	if key := c.KeyColumns.Of(t.String()); key != nil {
+		t.Key = key
 	}
 	return t, nil
 }
@@ -133,31 +153,4 @@ func unique(columns []facts) []string {
 		return names
 	}
 	return nil
-}
-
-// kind returns a type, and the types that it is made of.
-func (c *catalog) kind(ctx context.Context, oid uint32) (*change.Type, error) {
-	if t := c.types[oid]; t != nil {
-		return t, nil
-	}
-	var element, base uint32
-	t := &change.Type{}
-	err := c.db.QueryRow(ctx, `SELECT t.typname, CASE WHEN t.typlen = -1 AND t.typinput = 'array_in'::regproc THEN t.typelem ELSE 0 END, t.typbasetype, t.typtypmod,
-		ARRAY(SELECT e.enumlabel::text FROM pg_enum e WHERE e.enumtypid = t.oid ORDER BY e.enumsortorder) FROM pg_type t WHERE t.oid = $1`, oid).
-		Scan(&t.Name, &element, &base, &t.Modifier, &t.Labels)
-	if err != nil {
-		return nil, err
-	}
-	if element != 0 {
-		if t.Element, err = c.kind(ctx, element); err != nil {
-			return nil, err
-		}
-	}
-	if base != 0 {
-		if t.Base, err = c.kind(ctx, base); err != nil {
-			return nil, err
-		}
-	}
-	c.types[oid] = t
-	return t, nil
 }

@@ -1,29 +1,26 @@
-package postgres
+package config
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 )
 
-func isNone(err error) bool { return errors.Is(err, pgx.ErrNoRows) }
-
-// explain adds to an error of the server what can be done about it.
-func (s *settings) explain(err error) error {
-	user, text := quoted(s.String("database.user")), ""
+// Explain adds to an error of the server what can be done about it.
+func (s *Settings) Explain(err error) error {
+	user, text := client.Quote(s.String("database.user")), ""
 	if err != nil {
 		text = err.Error()
 	}
 	advice := ""
-	switch code(err) {
+	switch client.Code(err) {
 	case "42501":
 		switch {
 		case strings.Contains(text, "replication"):
 			advice = "ALTER USER " + user + " REPLICATION"
 		case strings.Contains(text, "for database"):
-			advice = "GRANT CREATE ON DATABASE " + quoted(s.String("database.dbname")) + " TO " + user
+			advice = "GRANT CREATE ON DATABASE " + client.Quote(s.String("database.dbname")) + " TO " + user
 		case strings.Contains(text, "superuser"):
 			advice = "set publication.autocreate.mode=filtered, or let a superuser create the publication"
 		case strings.Contains(text, "permission denied for"):

@@ -1,51 +1,36 @@
-package postgres
+package config
 
 import (
 	"regexp"
 	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
-)
-
-// The headings under which tools show the keys.
-const (
-	groupDatabase = "Database"
-	groupTables   = "Tables"
-	groupRecords  = "Records"
-	groupSlot     = "Replication slot"
-	groupSnapshot = "Snapshot"
 )
 
 // The snapshot modes.
 const (
-	always      = "always"
-	initial     = "initial"
-	initialOnly = "initial_only"
-	noData      = "no_data"
-	never       = "never" // an old name of no_data
-	whenNeeded  = "when_needed"
+	Always      = "always"
+	Initial     = "initial"
+	InitialOnly = "initial_only"
+	NoData      = "no_data"
+	Never       = "never" // an old name of NoData
+	WhenNeeded  = "when_needed"
 )
 
-func keys() []plugin.Key {
+// Keys are those of the connector.
+func Keys() []plugin.Key {
 	all := databaseKeys()
 	all = append(all, slotKeys()...)
-	all = append(all, tableKeys()...)
+	all = append(all, debezium.TableKeys()...)
 	all = append(all, recordKeys()...)
-	all = append(all, editKeys()...)
+	all = append(all, debezium.EditKeys()...)
 	all = append(all, snapshotKeys()...)
 	return append(all, ignoredKeys()...)
 }
 
-// in gives keys their heading.
-func in(group string, all ...plugin.Key) []plugin.Key {
-	for i := range all {
-		all[i].Group = group
-	}
-	return all
-}
-
 func databaseKeys() []plugin.Key {
-	return in(groupDatabase, []plugin.Key{
+	return debezium.In(debezium.GroupDatabase, []plugin.Key{
 		{Name: "database.hostname", Required: true, Importance: plugin.High, Doc: "Host of the PostgreSQL server."},
 		{Name: "database.port", Type: plugin.Whole, Default: "5432", Min: new(int64(1)), Max: new(int64(65535)), Importance: plugin.High, Doc: "Port of the server."},
 		{Name: "database.user", Importance: plugin.High, Doc: "User; it needs the attribute REPLICATION and SELECT on the tables."},
@@ -61,7 +46,7 @@ func databaseKeys() []plugin.Key {
 }
 
 func slotKeys() []plugin.Key {
-	return in(groupSlot, []plugin.Key{
+	return debezium.In(debezium.GroupSlot, []plugin.Key{
 		{Name: "slot.name", Default: "debezium", Importance: plugin.High, Doc: "Replication slot of this connector alone. It is created if it is missing.", Refuse: refuseSlot},
 		{Name: "slot.drop.on.stop", Type: plugin.Flag, Default: "false", Doc: "Whether the slot is dropped when the task stops; the next start then needs a snapshot."},
 		{Name: "slot.failover", Type: plugin.Flag, Default: "false", Doc: "Whether a slot that is created follows to standby servers; PostgreSQL 17 and later can do that."},
@@ -78,23 +63,6 @@ func slotKeys() []plugin.Key {
 	}...)
 }
 
-func tableKeys() []plugin.Key {
-	list := func(name, doc string) plugin.Key {
-		return plugin.Key{Name: name, Type: plugin.Items, Doc: doc, Refuse: refuseRegexes}
-	}
-	return in(groupTables, []plugin.Key{
-		list("schema.include.list", "Regular expressions of the schemas to read; all if it is empty."),
-		list("schema.exclude.list", "Regular expressions of schemas to leave out."),
-		list("table.include.list", "Regular expressions of the tables to read, as schema.table; all if it is empty."),
-		list("table.exclude.list", "Regular expressions of tables to leave out."),
-		list("column.include.list", "Regular expressions of the columns that records have, as schema.table.column; all if it is empty."),
-		list("column.exclude.list", "Regular expressions of columns to leave out."),
-		{Name: "message.key.columns", Doc: "Columns that make up keys where the primary key does not: schema.table:a,b; the tables are separated by semicolons.", Refuse: refuseKeyColumns},
-		list("message.prefix.include.list", "Regular expressions of the prefixes of messages that programs write with pg_logical_emit_message; all if it is empty."),
-		list("message.prefix.exclude.list", "Regular expressions of prefixes to leave out."),
-	}...)
-}
-
 func recordKeys() []plugin.Key {
 	one := func(name, value, doc string, words ...string) plugin.Key {
 		return plugin.Key{Name: name, Default: value, OneOf: words, Doc: doc}
@@ -102,11 +70,11 @@ func recordKeys() []plugin.Key {
 	flag := func(name, value, doc string) plugin.Key {
 		return plugin.Key{Name: name, Type: plugin.Flag, Default: value, Doc: doc}
 	}
-	return in(groupRecords, []plugin.Key{
-		{Name: "topic.prefix", Required: true, Importance: plugin.High, Doc: "First part of the names of all topics, and the name of the source in its records.", Refuse: refuseTopic},
-		{Name: "topic.delimiter", Default: ".", Importance: plugin.Low, Doc: "What stands between the parts of a topic's name.", Refuse: refuseTopic},
+	return debezium.In(debezium.GroupRecords, []plugin.Key{
+		{Name: "topic.prefix", Required: true, Importance: plugin.High, Doc: "First part of the names of all topics, and the name of the source in its records.", Refuse: debezium.RefuseTopic},
+		{Name: "topic.delimiter", Default: ".", Importance: plugin.Low, Doc: "What stands between the parts of a topic's name.", Refuse: debezium.RefuseTopic},
 		flag("tombstones.on.delete", "true", "Whether a tombstone follows a delete, so that compaction removes the key."),
-		{Name: "skipped.operations", Type: plugin.Items, Default: "t", Doc: "Operations without records: c, u, d, t for truncate, or none.", Refuse: refuseOperations},
+		{Name: "skipped.operations", Type: plugin.Items, Default: "t", Doc: "Operations without records: c, u, d, t for truncate, or none.", Refuse: debezium.RefuseOperations},
 		one("decimal.handling.mode", "precise", "How exact numbers are written.", "precise", "double", "string"),
 		one("time.precision.mode", "adaptive", "How dates and times are written.", "adaptive", "adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"),
 		one("binary.handling.mode", "bytes", "How bytes are written.", "bytes", "base64", "base64-url-safe", "hex"),
@@ -121,22 +89,22 @@ func recordKeys() []plugin.Key {
 		flag("include.schema.comments", "false", "Whether schemas have the comments of columns."),
 		flag("extended.headers.enabled", "true", "Whether records have headers that name the connector and its task."),
 		flag("provide.transaction.metadata", "false", "Whether records tell their transaction, and a topic the beginnings and ends."),
-		{Name: "topic.transaction", Default: "transaction", Importance: plugin.Low, Doc: "Last part of that topic's name.", Refuse: refuseTopic},
+		{Name: "topic.transaction", Default: "transaction", Importance: plugin.Low, Doc: "Last part of that topic's name.", Refuse: debezium.RefuseTopic},
 		{Name: "heartbeat.interval.ms", Type: plugin.Long, Default: "0", Min: new(int64(0)), Doc: "How often a heartbeat is sent; 0 for never. The slot moves on without it."},
 		{Name: "heartbeat.action.query", Doc: "Statement that is run in the database with each heartbeat."},
-		{Name: "topic.heartbeat.prefix", Aliases: []string{"heartbeat.topics.prefix"}, Default: "__debezium-heartbeat", Importance: plugin.Low, Doc: "First part of the name of the topic with heartbeats.", Refuse: refuseTopic},
+		{Name: "topic.heartbeat.prefix", Aliases: []string{"heartbeat.topics.prefix"}, Default: "__debezium-heartbeat", Importance: plugin.Low, Doc: "First part of the name of the topic with heartbeats.", Refuse: debezium.RefuseTopic},
 		{Name: "topic.heartbeat.name", Importance: plugin.Low, Doc: "Whole name of that topic."},
 		{Name: "max.batch.size", Type: plugin.Whole, Default: "2048", Min: new(int64(1)), Importance: plugin.Low, Doc: "The most changes in one transaction of Kafka."},
 	}...)
 }
 
 func snapshotKeys() []plugin.Key {
-	return in(groupSnapshot, []plugin.Key{
+	return debezium.In(debezium.GroupSnapshot, []plugin.Key{
 		{
-			Name: "snapshot.mode", Default: initial, OneOf: []string{initial, always, initialOnly, noData, never, whenNeeded}, Importance: plugin.High,
+			Name: "snapshot.mode", Default: Initial, OneOf: []string{Initial, Always, InitialOnly, NoData, Never, WhenNeeded}, Importance: plugin.High,
 			Doc: "Whether the rows that are there are read before the changes: once (initial), at each start (always), also when changes were lost (when_needed), without changes after them (initial_only), or not at all (no_data).",
 		},
-		{Name: "snapshot.include.collection.list", Type: plugin.Items, Doc: "Regular expressions of the tables whose rows are read; all that are chosen if it is empty.", Refuse: refuseRegexes},
+		{Name: "snapshot.include.collection.list", Type: plugin.Items, Doc: "Regular expressions of the tables whose rows are read; all that are chosen if it is empty.", Refuse: debezium.RefuseRegexes},
 		{Name: "snapshot.fetch.size", Type: plugin.Whole, Default: "10240", Min: new(int64(1)), Importance: plugin.Low, Doc: "Rows that one query reads."},
 		{Name: "snapshot.delay.ms", Type: plugin.Long, Default: "0", Min: new(int64(0)), Importance: plugin.Low, Doc: "How long a first snapshot waits."},
 		{Name: "signal.data.collection", Doc: "Table, as schema.table, that takes signals: its rows ask for snapshots while changes go on."},
@@ -180,38 +148,8 @@ func refuseSlot(name string) string {
 	return ""
 }
 
-func refuseTopic(name string) string {
-	if !regexp.MustCompile(`^[a-zA-Z0-9._-]{1,200}$`).MatchString(name) {
-		return "a topic's name has letters, digits, dots, underscores and dashes"
-	}
-	return ""
-}
-
-func refuseRegexes(list string) string {
-	if _, err := expressions(list); err != nil {
-		return "want regular expressions without look-around and references back, separated by commas: " + err.Error()
-	}
-	return ""
-}
-
-func refuseOperations(list string) string {
-	for item := range strings.SplitSeq(list, ",") {
-		if item = strings.TrimSpace(item); item != "none" && (len(item) != 1 || !strings.Contains("cudt", item)) {
-			return "want some of c, u, d and t, or none"
-		}
-	}
-	return ""
-}
-
-func refuseKeyColumns(text string) string {
-	if _, err := keyColumns(text); err != nil {
-		return err.Error()
-	}
-	return ""
-}
-
 func refuseIdentities(text string) string {
-	if _, err := identities(text); err != nil {
+	if _, err := Identities(text); err != nil {
 		return err.Error()
 	}
 	return ""

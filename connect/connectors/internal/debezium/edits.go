@@ -1,4 +1,4 @@
-package postgres
+package debezium
 
 import (
 	"crypto/md5"  //nolint:gosec // users choose it
@@ -15,31 +15,55 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// editKeys are keys whose names hold a number, or more. A star stands for that.
-func editKeys() []plugin.Key {
-	return in(groupRecords, []plugin.Key{
-		{Name: "column.truncate.to.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose values are cut to that length.", Refuse: refuseRegexes},
-		{Name: "column.mask.with.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns of text that become as many stars.", Refuse: refuseRegexes},
-		{Name: "column.mask.hash.*.with.salt.*", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns of text that become a hash: MD5, SHA-1, SHA-256 or SHA-512, or v2. and one of these.", Refuse: refuseRegexes},
+// EditKeys are keys whose names hold a number, or more. A star stands for that.
+func EditKeys() []plugin.Key {
+	return In(GroupRecords, []plugin.Key{
+		{Name: "column.truncate.to.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose values are cut to that length.", Refuse: RefuseRegexes},
+		{Name: "column.mask.with.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns of text that become as many stars.", Refuse: RefuseRegexes},
+		{Name: "column.mask.hash.*.with.salt.*", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns of text that become a hash: MD5, SHA-1, SHA-256 or SHA-512, or v2. and one of these.", Refuse: RefuseRegexes},
 	}...)
+}
+
+// Column is what an edit needs to know of a column.
+type Column struct {
+	Text   bool
+	Length int // -1 for any
+}
+
+// Edit changes the values of a column.
+type Edit struct {
+	Params map[string]string   // of its schema
+	Apply  func(value any) any // also of nulls; nil for none
+}
+
+// Edits are the masks and truncations of a configuration.
+type Edits []edit
+
+// Of returns the edit of a column, named as schema.table.column, nil for none.
+func (all Edits) Of(name string, c Column) *Edit {
+	for _, e := range all {
+		if slices.ContainsFunc(e.columns, func(r *regexp.Regexp) bool { return r.MatchString(name) }) {
+			return e.of(c)
+		}
+	}
+	return nil
 }
 
 // edit changes the values of some columns.
 type edit struct {
 	columns []*regexp.Regexp
-	of      func(c *change.Column) *change.Edit
+	of      func(c Column) *Edit
 }
 
-// edits reads the keys of a configuration that change values. The first that fits a column counts.
-func edits(c plugin.Config) ([]edit, error) {
+// NewEdits reads the keys of a configuration that change values. The first that fits a column counts.
+func NewEdits(c plugin.Config) (Edits, error) {
 	var all []edit
 	values := c.All()
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		var of func(*change.Column) *change.Edit
+		var of func(Column) *Edit
 		if found := regexp.MustCompile(`^column\.(truncate\.to|mask\.with)\.(\d{1,9})\.chars$`).FindStringSubmatch(name); found != nil {
 			n, _ := strconv.Atoi(found[2]) // digits alone
 			if of = truncated(n); found[1] == "mask.with" {
@@ -84,12 +108,12 @@ func hashed(h hash.Hash, salt, text string, serialized bool) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-func truncated(n int) func(*change.Column) *change.Edit {
-	return func(c *change.Column) *change.Edit {
-		if length := c.Modifier - 4; c.Modifier >= 4 && int(length) <= n {
+func truncated(n int) func(Column) *Edit {
+	return func(c Column) *Edit {
+		if c.Length >= 0 && c.Length <= n {
 			return nil
 		}
-		return &change.Edit{Params: map[string]string{"truncateLength": strconv.Itoa(n)}, Apply: func(value any) any {
+		return &Edit{Params: map[string]string{"truncateLength": strconv.Itoa(n)}, Apply: func(value any) any {
 			switch x := value.(type) {
 			case string:
 				if letters := []rune(x); len(letters) > n {
@@ -104,10 +128,10 @@ func truncated(n int) func(*change.Column) *change.Edit {
 }
 
 // masked changes text. A mask hides nulls, too.
-func masked(mask func(string) string, nulls bool) func(*change.Column) *change.Edit {
-	return func(c *change.Column) *change.Edit {
-		e := &change.Edit{Params: map[string]string{"masked": "true"}}
-		if !slices.Contains([]string{"text", "varchar", "bpchar", "name", "char", "citext"}, c.Type.Name) {
+func masked(mask func(string) string, nulls bool) func(Column) *Edit {
+	return func(c Column) *Edit {
+		e := &Edit{Params: map[string]string{"masked": "true"}}
+		if !c.Text {
 			return e
 		}
 		e.Apply = func(value any) any {
@@ -116,8 +140,8 @@ func masked(mask func(string) string, nulls bool) func(*change.Column) *change.E
 				return value
 			}
 			text = mask(text)
-			if most := int(c.Modifier) - 4; c.Modifier >= 4 && !nulls {
-				text = text[:min(len(text), most)]
+			if c.Length >= 0 && !nulls {
+				text = text[:min(len(text), c.Length)]
 			}
 			return text
 		}

@@ -1,0 +1,133 @@
+// Package config reads the configuration of the connector, and connects as it says.
+package config
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// Settings are what a configuration comes to.
+type Settings struct {
+	plugin.Config
+	debezium.Filters
+	Slot, Publication string
+	Prefixes          debezium.Choice
+	KeyColumns        debezium.KeyColumns
+	Signals           string // the table with signals
+	Most              int    // changes in a batch
+	edits             debezium.Edits
+}
+
+// New reads a configuration.
+func New(c plugin.Config) (s *Settings, err error) {
+	s = &Settings{
+		Config: c, Slot: c.String("slot.name"), Publication: c.String("publication.name"),
+		Signals: c.String("signal.data.collection"), Most: int(c.Int("max.batch.size")),
+	}
+	if s.Filters, err = debezium.NewFilters(c); err != nil {
+		return nil, err
+	}
+	if s.Prefixes, err = debezium.NewChoice(c, "message.prefix"); err != nil {
+		return nil, err
+	}
+	if s.edits, err = debezium.NewEdits(c); err != nil {
+		return nil, err
+	}
+	s.KeyColumns, err = debezium.NewKeyColumns(c.String("message.key.columns"))
+	return s, err
+}
+
+// editOf returns what the configuration changes of a column, nil for nothing.
+func (s *Settings) editOf(t *change.Table, c *change.Column) *change.Edit {
+	text := slices.Contains([]string{"text", "varchar", "bpchar", "name", "char", "citext"}, c.Type.Name)
+	return (*change.Edit)(s.edits.Of(t.String()+"."+c.Name, debezium.Column{Text: text, Length: max(int(c.Modifier)-4, -1)}))
+}
+
+// Identity is a replica identity that the connector sets.
+type Identity struct {
+	Tables *regexp.Regexp
+	Clause string // behind REPLICA IDENTITY
+}
+
+// Identities reads replica.identity.autoset.values.
+func Identities(text string) ([]Identity, error) {
+	var all []Identity
+	for item := range strings.SplitSeq(text, ",") {
+		if item = strings.TrimSpace(item); item == "" {
+			continue
+		}
+		name, value, _ := strings.Cut(item, ":")
+		r, err := regexp.Compile("^(?i:" + name + ")$")
+		if err != nil {
+			return nil, err
+		}
+		word, index, _ := strings.Cut(strings.TrimSpace(value), " ")
+		word = strings.ToUpper(word)
+		switch {
+		case word == "INDEX" && index != "":
+			word = "USING INDEX " + client.Quote(strings.TrimSpace(index))
+		case word != "DEFAULT" && word != "FULL" && word != "NOTHING":
+			return nil, fmt.Errorf("%q: want schema.table: and DEFAULT, FULL, NOTHING or INDEX name", item)
+		}
+		all = append(all, Identity{r, word})
+	}
+	return all, nil
+}
+
+// Chosen says that the changes of a table are read.
+func (s *Settings) Chosen(schema, table string) bool {
+	return !builtin(schema) && s.Schemas.Has(schema) && s.Tables.Has(schema+"."+table)
+}
+
+func builtin(schema string) bool {
+	return schema == "pg_catalog" || schema == "information_schema" || strings.HasPrefix(schema, "pg_toast") || strings.HasPrefix(schema, "pg_temp")
+}
+
+// Maker makes the records of a task.
+func (s *Settings) Maker(t plugin.Task, version string) *change.Maker {
+	c := s.Config
+	m := change.Maker{
+		Format: change.Format{
+			Decimals: c.String("decimal.handling.mode"), Times: c.String("time.precision.mode"), Binary: c.String("binary.handling.mode"),
+			Intervals: c.String("interval.handling.mode"), Hstore: c.String("hstore.handling.mode"), Unknown: strings.ToLower(c.String("include.unknown.datatypes")),
+			MoneyDigits: int(c.Int("money.fraction.digits")), Placeholder: c.String("unavailable.value.placeholder"),
+		},
+		Server: c.String("topic.prefix"), Delimiter: c.String("topic.delimiter"), Database: c.String("database.dbname"), Version: version,
+		Tombstones: c.Flag("tombstones.on.delete"), NameMode: c.String("schema.name.adjustment.mode"), FieldMode: c.String("field.name.adjustment.mode"),
+		Keep: func(t *change.Table, column string) bool { return s.Columns.Has(t.String() + "." + column) },
+	}
+	if len(s.edits) > 0 {
+		m.Edit = s.editOf
+	}
+	if !slices.Contains(c.List("skipped.operations"), "none") {
+		m.Skip = strings.Join(c.List("skipped.operations"), "")
+	}
+	if c.Flag("extended.headers.enabled") {
+		for _, h := range [][2]string{{"connectorLogicalName", m.Server}, {"taskId", fmt.Sprint(t.Number)}, {"connectorName", "postgresql"}} {
+			m.Headers = append(m.Headers, plugin.Header{Name: "__debezium.context." + h[0], Value: plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: h[1]}})
+		}
+	}
+	return change.NewMaker(m)
+}
+
+// Heartbeats returns the topic of heartbeats.
+func (s *Settings) Heartbeats() string {
+	if name := s.String("topic.heartbeat.name"); name != "" {
+		return name
+	}
+	return s.String("topic.heartbeat.prefix") + s.String("topic.delimiter") + s.String("topic.prefix")
+}
+
+// Status is how often the server hears from the connector.
+func (s *Settings) Status() time.Duration { return s.Duration("status.update.interval.ms") }
+
+// Mark is the comment of a publication that a connector made, and may drop.
+func (s *Settings) Mark() string { return "made by Weir for the connector " + s.String("name") }
