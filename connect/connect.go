@@ -22,7 +22,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"time"
 
 	"github.com/weirstream/weir/connect/connectors"
 	"github.com/weirstream/weir/connect/internal/catalog"
@@ -31,6 +30,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/ops"
 )
 
 // Config is what a worker is made of.
@@ -51,8 +51,8 @@ type Config struct {
 // Worker is one worker of a connect cluster.
 type Worker struct {
 	worker *worker.Worker
-	listen net.Listener // nil for none
-	server *http.Server
+	api    *ops.Guarded
+	listen *ops.Listener // nil for none
 	log    *slog.Logger
 }
 
@@ -71,7 +71,10 @@ func New(c Config) (*Worker, error) {
 	for _, text := range warnings {
 		log.Warn(text) //nolint:sloglint // each is a sentence of its own
 	}
+	// The worker's name has the port, so the listener is opened before the routes exist. It serves nothing until Run.
+	var routes http.Handler
 	w := &Worker{log: log}
+	w.api = guard(settings).Protect(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) { routes.ServeHTTP(out, r) }))
 	name, folders, err := w.open(machine, settings)
 	if err != nil {
 		return nil, err
@@ -89,12 +92,23 @@ func New(c Config) (*Worker, error) {
 	if err != nil {
 		return nil, errors.Join(err, w.close())
 	}
-	api := &rest.API{
-		Worker: w.worker, Loggers: levels, Version: c.Version,
-		Origin: settings.Get("access.control.allow.origin"), Methods: settings.Get("access.control.allow.methods"),
-	}
-	w.server = &http.Server{Handler: api.Handler(), ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn)}
+	routes = (&rest.API{Worker: w.worker, Loggers: levels, Version: c.Version}).Handler()
 	return w, nil
+}
+
+// guard returns the rules for browsers and host names.
+func guard(s *worker.Settings) ops.Guard {
+	g := ops.Guard{
+		Hosts: s.List("rest.hosts"), HostsKey: "--host or the worker property rest.hosts", Addrs: []string{s.Get("rest.advertised.host.name")},
+		Origins: s.List("access.control.allow.origin"), OriginsKey: "the worker property access.control.allow.origin",
+		Methods: s.List("access.control.allow.methods"),
+	}
+	for _, listener := range s.List("listeners") {
+		if at, err := url.Parse(listener); err == nil { // open reports a malformed one
+			g.Addrs = append(g.Addrs, at.Host)
+		}
+	}
+	return g
 }
 
 // open listens, and returns the name of the worker and the folders that its file connectors
@@ -114,8 +128,9 @@ func (w *Worker) open(machine env.Env, s *worker.Settings) (name string, folders
 	if err != nil || at.Scheme != "http" || at.Port() == "" {
 		return "", nil, fmt.Errorf("listeners=%s: want http://host:port; TLS is the business of a proxy before it", listeners[0])
 	}
-	if w.listen, err = listen(machine.Net, at.Host); err != nil {
-		return "", nil, fmt.Errorf("listeners: %w", err)
+	w.listen = ops.New(ops.Options{Net: machine.Net, Addr: at.Host, Key: "listeners", Log: w.log, API: w.api})
+	if err := w.listen.Listen(context.Background()); err != nil { //nolint:forbidigo // New has no context: Run ends what it began
+		return "", nil, err
 	}
 	own, _ := w.listen.Addr().(*net.TCPAddr)
 	if (own == nil || !own.IP.IsLoopback()) && len(folders) == 0 {
@@ -123,11 +138,6 @@ func (w *Worker) open(machine env.Env, s *worker.Settings) (name string, folders
 		folders = []string{nowhere}
 	}
 	return advertised(s, at.Hostname(), w.listen.Addr().String()), folders, nil
-}
-
-// listen listens until the listener is closed.
-func listen(n env.Network, host string) (net.Listener, error) {
-	return n.Listen(context.Background(), host) //nolint:forbidigo // New has no context: Run ends what it began
 }
 
 // advertised is the name of a worker for people and other workers.
@@ -169,10 +179,12 @@ func (w *Worker) close() error {
 // Run works until ctx ends, and then lets tasks commit what they have.
 func (w *Worker) Run(ctx context.Context) error {
 	if w.listen != nil {
+		serving, stop := context.WithCancel(context.WithoutCancel(ctx)) // the API stays up while tasks commit
 		served := make(chan error, 1)
-		go func() { served <- w.server.Serve(w.listen) }()
+		go func() { served <- w.listen.Run(serving) }()
 		defer func() {
-			if err := errors.Join(w.server.Close(), <-served); !errors.Is(err, http.ErrServerClosed) {
+			stop()
+			if err := <-served; err != nil {
 				w.log.Warn("REST API", slog.Any("error", err))
 			}
 		}()
@@ -181,5 +193,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	return w.worker.Run(ctx)
 }
 
-// Handler returns the REST API, for a program that serves it itself.
-func (w *Worker) Handler() http.Handler { return w.server.Handler }
+// Handler returns the REST API, for a program that serves it itself. It has the same guard as the worker's own listener: it
+// refuses changes that pages of other origins request, unless access.control.allow.origin allows them, and on loopback it
+// refuses host names that are not this machine's or in rest.hosts.
+func (w *Worker) Handler() http.Handler { return w.api }

@@ -15,12 +15,9 @@ package deadletter
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -53,7 +50,7 @@ type Config struct {
 // Server serves the dead letters of a Kafka.
 type Server struct {
 	desk    *desk.Desk
-	handler http.Handler
+	handler *ops.Guarded
 	listen  *ops.Listener // nil for none
 	ready   chan struct{}
 	log     *slog.Logger
@@ -82,8 +79,8 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	if s.desk, err = desk.New(ctx, desk.Options{Cluster: cluster, Topics: c.Topics, Most: mostLetters, Log: s.log}); err != nil {
 		return nil, err
 	}
-	own, _ := os.Hostname() // browsers on other machines may use it
-	s.handler = (&rest.API{Desk: s.desk, Hosts: append(slices.Clone(c.Hosts), own)}).Handler()
+	guard := ops.Guard{Hosts: c.Hosts, HostsKey: "--host or Config.Hosts", Addrs: []string{c.Listen}, Strict: true}
+	s.handler = guard.Protect((&rest.API{Desk: s.desk}).Handler())
 	if c.Listen == "" {
 		return s, nil
 	}
@@ -91,7 +88,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	registry.MustRegister(s.desk)
 	s.listen = ops.New(ops.Options{
 		Net: machine.Net, Addr: c.Listen, Key: "listen", Metrics: promhttp.HandlerFor(registry, promhttp.HandlerOpts{}),
-		Ready: s.ready, Failed: func() error { return nil }, Others: s.handler,
+		Ready: s.ready, Failed: func() error { return nil }, API: s.handler, Log: s.log,
 	})
 	if err := s.listen.Listen(context.WithoutCancel(ctx)); err != nil {
 		s.desk.Close()
@@ -137,7 +134,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}()
 	s.desk.Run(ctx, lookEvery)
 	<-s.ready
-	if err := <-served; err != nil && !errors.Is(err, http.ErrServerClosed) {
+	if err := <-served; err != nil {
 		return fmt.Errorf("dead letters: %w", err)
 	}
 	return nil

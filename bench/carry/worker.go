@@ -3,9 +3,7 @@
 package carry
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -21,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/bench/process"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Run says which worker carries, and for which broker.
@@ -119,23 +118,13 @@ func (w *worker) forget(ctx context.Context) error {
 
 // ask sends a request to the worker and returns its answer.
 func (w *worker) ask(ctx context.Context, method, path string, body any) (string, error) {
-	text, err := json.Marshal(body)
+	client := rest.Client{URL: w.url, Name: "worker", Advice: "see its log"}
+	response, err := client.Stream(ctx, method, path, body)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("%s %s: %w", method, path, err)
 	}
-	request, err := http.NewRequestWithContext(ctx, method, w.url+path, bytes.NewReader(text))
-	if err != nil {
-		return "", err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	answer, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = answer.Body.Close() }()
-	if text, err = io.ReadAll(answer.Body); err == nil && answer.StatusCode >= http.StatusBadRequest {
-		err = fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
-	}
+	defer func() { _ = response.Close() }()
+	text, err := io.ReadAll(response)
 	return string(text), err
 }
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/delay/internal/owner"
 	"github.com/weirstream/weir/internal/delay"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // asks hands the answers of the timelines to those who wait for them.
@@ -78,9 +79,6 @@ func (a *asks) hand(r *kgo.Record) {
 // patience is how long the answers of all timelines are waited for.
 const patience = 10 * time.Second
 
-// errStarting means that the service does not know the timelines yet.
-var errStarting = errors.New("the service is starting")
-
 // ask sends a command to all timelines, and returns their answers, by partition. missing are those that have not answered in
 // time; the command reaches them later.
 func (s *Service) ask(ctx context.Context, c owner.Command) (answers []owner.Answer, missing []int32, err error) {
@@ -89,7 +87,7 @@ func (s *Service) ask(ctx context.Context, c owner.Command) (answers []owner.Ans
 	select {
 	case <-s.ready:
 	case <-ctx.Done():
-		return nil, nil, errStarting
+		return nil, nil, rest.Errorf(http.StatusServiceUnavailable, "the service is starting")
 	}
 	p := s.plan.Load()
 	c.Ask = rand.Text()

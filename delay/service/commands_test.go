@@ -33,7 +33,7 @@ func TestCommandsWhileNoServiceRuns(t *testing.T) {
 		}
 	}
 	b.send(records...)
-	if status, text := rest(t, s, "GET", "/delay/messages/39", ""); status != 200 { // the others were taken, too, or are now
+	if status, text := callAPI(t, s, "GET", "/delay/messages/39", ""); status != 200 { // the others were taken, too, or are now
 		t.Fatal(status, text)
 	}
 	stop()
@@ -78,8 +78,8 @@ func TestCommandsFromOtherPartitions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	rest(t, s, "GET", "/delay", "") // all timelines have read the cancel then, and passed it on
-	if status, text := rest(t, s, "GET", "/delay/messages/9", ""); status != 404 {
+	callAPI(t, s, "GET", "/delay", "") // all timelines have read the cancel then, and passed it on
+	if status, text := callAPI(t, s, "GET", "/delay/messages/9", ""); status != 404 {
 		t.Errorf("it still waits: %d %s", status, text)
 	}
 }
@@ -93,7 +93,7 @@ func TestATierThatIsDeleted(t *testing.T) {
 	}
 	b.send(&kgo.Record{Topic: "delay-2s", Value: []byte("x"), Headers: []kgo.RecordHeader{{Key: "delay.id", Value: []byte("x")}}})
 	for status := 0; status != 200; {
-		status, _ = rest(t, s, "GET", "/delay/messages/x", "") // answers of a service that reads the new tier
+		status, _ = callAPI(t, s, "GET", "/delay/messages/x", "") // answers of a service that reads the new tier
 	}
 	stop()
 	if resp, err := kadm.NewClient(b.cl).DeleteTopic(t.Context(), "delay-2s"); err != nil || resp.Err != nil {

@@ -113,7 +113,7 @@ func TestTextOfAnyKindIsListed(t *testing.T) {
 		records = append(records, delay.After(&kgo.Record{Topic: "orders", Key: []byte("one partition"), Value: bytes.Repeat([]byte{1}, 1000)}, time.Hour))
 	}
 	b.send(records...)
-	if status, text := rest(t, s, "GET", "/delay/messages?limit=200", ""); status != 200 || strings.Count(text, `"due"`) < 50 {
+	if status, text := callAPI(t, s, "GET", "/delay/messages?limit=200", ""); status != 200 || strings.Count(text, `"due"`) < 50 {
 		t.Errorf("%d: %d records in %d bytes", status, strings.Count(text, `"due"`), len(text))
 	}
 }
@@ -151,7 +151,7 @@ func TestCommands(t *testing.T) {
 		{"GET", "/metrics", "", 200, `delay_cancel_total{result="cancelled"} 3`},
 		{"GET", "/readyz", "", 200, "ok"},
 	} {
-		if status, got := rest(t, s, c.method, c.path, c.body); status != c.status || !strings.Contains(got, c.want) {
+		if status, got := callAPI(t, s, c.method, c.path, c.body); status != c.status || !strings.Contains(got, c.want) {
 			t.Errorf("%s %s: %d %s", c.method, c.path, status, got)
 		}
 	}
@@ -159,12 +159,12 @@ func TestCommands(t *testing.T) {
 	if both := string(got[0].Value) + string(got[1].Value); both != "firedmoved" && both != "movedfired" {
 		t.Errorf("%s and %s arrived", got[0].Value, got[1].Value)
 	}
-	if status, answer := rest(t, s, "DELETE", "/delay/messages/fired", ""); status != 409 || answer != `{"result":"sent"}` {
+	if status, answer := callAPI(t, s, "DELETE", "/delay/messages/fired", ""); status != 409 || answer != `{"result":"sent"}` {
 		t.Errorf("the cancel of one that was sent: %d %s", status, answer)
 	}
 	b.send(delay.Cancel("by record"))
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		if status, _ := rest(t, s, "GET", "/delay/messages/by%20record", ""); status == http.StatusNotFound {
+		if status, _ := callAPI(t, s, "GET", "/delay/messages/by%20record", ""); status == http.StatusNotFound {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -215,7 +215,7 @@ func TestCancelRacesFiring(t *testing.T) {
 	for worker := range 8 {
 		racing.Go(func() {
 			for i := worker; i < n; i += 8 {
-				results[i], _ = rest(t, s, "DELETE", fmt.Sprint("/delay/messages/r", i), "")
+				results[i], _ = callAPI(t, s, "DELETE", fmt.Sprint("/delay/messages/r", i), "")
 			}
 		})
 	}
@@ -249,16 +249,16 @@ func TestPause(t *testing.T) {
 	}
 	b.send(inOne(delay.After(plain("orders", "before"), 0)))
 	b.arrivals(1)
-	if status, text := rest(t, s, "POST", "/delay/pause", ""); status != 200 {
+	if status, text := callAPI(t, s, "POST", "/delay/pause", ""); status != 200 {
 		t.Fatal(status, text)
 	}
 	b.send(delay.After(plain("orders", "x"), 0), inOne(plain("delay-1min", "was due earlier", "delay.until", "5", "delay.target.topic", "orders")))
 	stop()
 	s, _ = b.serve(Config{}) // it lasts
-	if _, text := rest(t, s, "GET", "/delay", ""); !strings.Contains(text, `"paused":true`) || !strings.Contains(text, `"waiting":2,`) {
+	if _, text := callAPI(t, s, "GET", "/delay", ""); !strings.Contains(text, `"paused":true`) || !strings.Contains(text, `"waiting":2,`) {
 		t.Fatal(text)
 	}
-	if status, text := rest(t, s, "POST", "/delay/resume", ""); status != 200 {
+	if status, text := callAPI(t, s, "POST", "/delay/resume", ""); status != 200 {
 		t.Fatal(status, text)
 	}
 	b.arrivals(2)

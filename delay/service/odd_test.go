@@ -57,14 +57,14 @@ func TestIDsThatAreNoText(t *testing.T) {
 		{"DELETE", "/delay/messages/a/b", 400, "%2F"},
 		{"POST", "/delay/messages/a/b/fire", 400, "%2F"},
 	} {
-		if status, got := rest(t, s, c.method, c.path, ""); status != c.status || !strings.Contains(got, c.want) {
+		if status, got := callAPI(t, s, c.method, c.path, ""); status != c.status || !strings.Contains(got, c.want) {
 			t.Errorf("%s %s: %d %s", c.method, c.path, status, got)
 		}
 	}
 	b.send(delay.Cancel("by \xff"), delay.After(plain("orders", "last"), 0))
 	b.arrivals(1)
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		if status, _ := rest(t, s, "GET", "/delay/messages/by%20%FF", ""); status == http.StatusNotFound {
+		if status, _ := callAPI(t, s, "GET", "/delay/messages/by%20%FF", ""); status == http.StatusNotFound {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -91,7 +91,7 @@ func TestATierThatHasLostRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, _ := b.serve(Config{})
-	if status, text := rest(t, s, "GET", "/delay", ""); status != 200 || strings.Contains(text, "missing") || !strings.Contains(text, `"held":0`) {
+	if status, text := callAPI(t, s, "GET", "/delay", ""); status != 200 || strings.Contains(text, "missing") || !strings.Contains(text, `"held":0`) {
 		t.Errorf("%d %s", status, text)
 	}
 }
@@ -128,14 +128,14 @@ func TestListsHaveNoGaps(t *testing.T) {
 		records = append(records, r)
 	}
 	b.send(append(records, delay.Until(&kgo.Record{Topic: "rare", Key: []byte("one partition")}, due.Add(time.Hour)), delay.Until(&kgo.Record{Topic: "other", Key: []byte("b")}, due.Add(time.Hour)))...)
-	if status, text := rest(t, s, "GET", "/delay/messages?target=rare", ""); status != 200 || strings.Count(text, `"due"`) != 1 {
+	if status, text := callAPI(t, s, "GET", "/delay/messages?target=rare", ""); status != 200 || strings.Count(text, `"due"`) != 1 {
 		t.Errorf("%d: it waits behind others, and the list is %.100s", status, text)
 	}
-	status, text := rest(t, s, "GET", "/delay/messages?limit=1000", "")
+	status, text := callAPI(t, s, "GET", "/delay/messages?limit=1000", "")
 	if status != 200 || strings.Count(text, `"due"`) != 1000 || !strings.Contains(text, `"value":"999"`) {
 		t.Errorf("%d: %d records, and %.100s", status, strings.Count(text, `"due"`), text)
 	}
-	if status, text := rest(t, s, "GET", "/delay/messages?limit=1000000", ""); status != 400 {
+	if status, text := callAPI(t, s, "GET", "/delay/messages?limit=1000000", ""); status != 400 {
 		t.Errorf("%d: %.100s", status, text)
 	}
 }

@@ -3,10 +3,6 @@ package service
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"math"
 	"net/http"
 	"slices"
@@ -16,22 +12,10 @@ import (
 	"github.com/weirstream/weir/delay/internal/owner"
 	"github.com/weirstream/weir/delay/internal/timeline"
 	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/rest"
 )
 
-// refusalError is an answer to a request that cannot be fulfilled.
-type refusalError struct {
-	status int
-	text   string
-}
-
-// Error implements error.
-func (e *refusalError) Error() string { return e.text }
-
-func refuse(status int, format string, args ...any) error {
-	return &refusalError{status, fmt.Sprintf(format, args...)}
-}
-
-// routes is the REST API. Pages of other sites that a browser shows cannot use it.
+// routes is the REST API. The caller puts it behind a guard.
 func (s *Service) routes() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, handle := range map[string]func(*http.Request) (any, error){
@@ -45,29 +29,9 @@ func (s *Service) routes() http.Handler {
 		"POST /delay/pause":              func(r *http.Request) (any, error) { return s.turn(r, timeline.Pause) },
 		"POST /delay/resume":             func(r *http.Request) (any, error) { return s.turn(r, timeline.Resume) },
 	} {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { serve(w, r, handle) })
+		rest.Style{MessageOnly: true}.Mount(mux, rest.Route{Pattern: pattern, Handle: handle})
 	}
-	return http.NewCrossOriginProtection().Handler(mux)
-}
-
-func serve(w http.ResponseWriter, r *http.Request, handle func(*http.Request) (any, error)) {
-	body, err := handle(r)
-	status := http.StatusOK
-	if refusal := (*refusalError)(nil); errors.As(err, &refusal) {
-		status = refusal.status
-	} else if errors.Is(err, errStarting) {
-		status = http.StatusServiceUnavailable
-	} else if err != nil {
-		status = http.StatusInternalServerError
-	}
-	if err != nil && body == nil {
-		body = map[string]string{"message": err.Error()}
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	e := json.NewEncoder(w)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(body) // the client has gone
+	return mux
 }
 
 // Overview is what GET /delay answers.
@@ -134,7 +98,7 @@ func (s *Service) list(r *http.Request) (any, error) {
 		if text := query.Get(name); text != "" {
 			n, err := strconv.ParseInt(text, 10, 64)
 			if err != nil {
-				return nil, refuse(http.StatusBadRequest, "%s=%s: want milliseconds since 1970", name, text)
+				return nil, rest.Errorf(http.StatusBadRequest, "%s=%s: want milliseconds since 1970", name, text)
 			}
 			*to = n
 		}
@@ -142,7 +106,7 @@ func (s *Service) list(r *http.Request) (any, error) {
 	if text := query.Get("limit"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 || n > longestList {
-			return nil, refuse(http.StatusBadRequest, "limit=%s: want a number from 1 to %d", text, longestList)
+			return nil, rest.Errorf(http.StatusBadRequest, "limit=%s: want a number from 1 to %d", text, longestList)
 		}
 		f.Limit = n
 	}
@@ -155,7 +119,7 @@ func (s *Service) list(r *http.Request) (any, error) {
 
 // misnamed answers requests whose path is wrong. 404 would say that no record waits under the id.
 func misnamed(r *http.Request) (any, error) {
-	return nil, refuse(http.StatusBadRequest, "%s %s makes no sense: an id stands behind /delay/messages/, with %%2F for each slash in it", r.Method, r.URL.Path)
+	return nil, rest.Errorf(http.StatusBadRequest, "%s %s makes no sense: an id stands behind /delay/messages/, with %%2F for each slash in it", r.Method, r.URL.Path)
 }
 
 // longestList bounds how many records are listed at once.
@@ -206,7 +170,7 @@ func (s *Service) show(r *http.Request) (any, error) {
 	case len(found.Missing) > 0:
 		return nil, unheard(found.Missing, "it may wait there")
 	}
-	return nil, refuse(http.StatusNotFound, "no record waits under the id %s", id)
+	return nil, rest.Errorf(http.StatusNotFound, "no record waits under the id %s", id)
 }
 
 func unheard(missing []int32, so string) error {
@@ -214,7 +178,7 @@ func unheard(missing []int32, so string) error {
 	for i, n := range missing {
 		text[i] = strconv.Itoa(int(n))
 	}
-	return refuse(http.StatusGatewayTimeout, "partition %s has not answered: perhaps no service works for it at the moment; %s", strings.Join(text, ", "), so)
+	return rest.Errorf(http.StatusGatewayTimeout, "partition %s has not answered: perhaps no service works for it at the moment; %s", strings.Join(text, ", "), so)
 }
 
 // result is what became of a record, or of the service.
@@ -252,9 +216,9 @@ func (s *Service) change(r *http.Request, c owner.Command) (any, error) {
 	case len(missing) > 0:
 		return nil, unheard(missing, "the command stands, and is carried out when one does")
 	case best == timeline.Unknown:
-		return result{best}, refuse(http.StatusNotFound, "unknown")
+		return rest.Response{Status: http.StatusNotFound, Body: result{best}}, nil
 	}
-	return result{best}, refuse(http.StatusConflict, "too late")
+	return rest.Response{Status: http.StatusConflict, Body: result{best}}, nil
 }
 
 // done is the answer to an operation that had its effect.
@@ -277,10 +241,8 @@ func (s *Service) move(r *http.Request) (any, error) {
 		Until *int64 `json:"until"`
 		MS    *int64 `json:"ms"`
 	}
-	d := json.NewDecoder(io.LimitReader(r.Body, longestBody))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&to); err != nil || (to.Until == nil) == (to.MS == nil) {
-		return nil, refuse(http.StatusBadRequest, `want {"until": MILLISECONDS SINCE 1970} or {"ms": MILLISECONDS FROM NOW}`)
+	if err := rest.Read(r, longestBody, &to); err != nil || (to.Until == nil) == (to.MS == nil) {
+		return nil, rest.Errorf(http.StatusBadRequest, `want {"until": MILLISECONDS SINCE 1970} or {"ms": MILLISECONDS FROM NOW}`)
 	}
 	now := s.machine.Clock.Now().UnixMilli()
 	until := int64(0)
@@ -290,7 +252,7 @@ func (s *Service) move(r *http.Request) (any, error) {
 		until = now + min(max(*to.MS, 0), 2*delay.MaxDelay.Milliseconds())
 	}
 	if until-max(0, now) > delay.MaxDelay.Milliseconds() {
-		return nil, refuse(http.StatusBadRequest, "that is more than a hundred years away; times are in milliseconds")
+		return nil, rest.Errorf(http.StatusBadRequest, "that is more than a hundred years away; times are in milliseconds")
 	}
 	return s.change(r, owner.Command{Op: delay.Move, Due: max(until, 0)})
 }

@@ -45,6 +45,9 @@ type Config struct {
 	// Listen is the host:port of the REST API and of /metrics, empty for none. Whoever reaches it can cancel records, and
 	// read those that wait.
 	Listen string
+	// Hosts are the names under which the REST API is reached, beside addresses, localhost and the name of this machine; "*"
+	// is all. Requests for other names are refused on loopback, and on any listener once Hosts is set.
+	Hosts []string
 	// CatchUp is how many records a second each partition sends that are overdue by more than a second, after a time
 	// in which no service ran. 0 is as many as possible.
 	CatchUp int
@@ -61,7 +64,7 @@ type Service struct {
 	counts   owner.Counts
 	watch    owner.Watch
 	listener *ops.Listener // nil for none
-	handler  http.Handler
+	handler  *ops.Guarded
 	ready    chan struct{}
 
 	cl     *kgo.Client
@@ -95,12 +98,13 @@ func New(c Config) (*Service, error) {
 	s.cluster.ClientID, s.cluster.Logger = cmp.Or(s.cluster.ClientID, "weir-delay"), s.log
 	registry := telemetry.New()
 	registry.Collect(s)
-	s.handler = s.routes()
+	s.handler = ops.Guard{Hosts: c.Hosts, HostsKey: "--host or Config.Hosts", Addrs: []string{c.Listen}}.Protect(s.routes())
 	if c.Listen == "" {
 		return s, nil
 	}
 	s.listener = ops.New(ops.Options{
-		Net: s.machine.Net, Addr: c.Listen, Key: "listen", Metrics: registry.Handler(), Ready: s.ready, Failed: s.health.failed, Others: s.handler,
+		Net: s.machine.Net, Addr: c.Listen, Key: "listen", Metrics: registry.Handler(), Ready: s.ready, Failed: s.health.failed,
+		API: s.handler, Log: s.log,
 	})
 	return s, s.listener.Listen(context.Background()) //nolint:forbidigo // New has no context: Run ends what it began
 }
@@ -113,7 +117,8 @@ func (s *Service) URL() string {
 	return "http://" + s.listener.Addr().String()
 }
 
-// Handler returns the REST API, for a program that serves it itself.
+// Handler returns the REST API, for a program that serves it itself. It refuses changes that pages of other origins
+// request, and unknown host names as [Config.Hosts] describes.
 func (s *Service) Handler() http.Handler { return s.handler }
 
 // Ready is closed when the service knows its share of the work.

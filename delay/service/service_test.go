@@ -115,8 +115,8 @@ func header(r *kgo.Record, name string) string {
 	return ""
 }
 
-// rest sends a request and returns the answer.
-func rest(t *testing.T, s *Service, method, path, body string) (int, string) {
+// callAPI sends a request and returns the answer.
+func callAPI(t *testing.T, s *Service, method, path, body string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, s.URL()+path, strings.NewReader(body))
 	if err != nil {

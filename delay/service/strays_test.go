@@ -43,7 +43,7 @@ func TestATopicThatIsNoTierYet(t *testing.T) {
 	s, _ := b.serve(Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	mend := "weir delay topics create delay-4ms -b " + b.brokers[0]
 	for _, want := range []string{mend, "delay-5m is no name of a tier"} {
-		if _, text := rest(t, s, "GET", "/delay", ""); !strings.Contains(text, want) || strings.Contains(text, "statistics") {
+		if _, text := callAPI(t, s, "GET", "/delay", ""); !strings.Contains(text, want) || strings.Contains(text, "statistics") {
 			t.Errorf("want %q: %s", want, text)
 		}
 		if n := log.count(want); n != 1 {
@@ -57,7 +57,7 @@ func TestATopicThatIsNoTierYet(t *testing.T) {
 	if r := b.arrivals(1)[0]; string(r.Value) != "tea" {
 		t.Errorf("%s has arrived", r.Value)
 	}
-	if _, text := rest(t, s, "GET", "/delay", ""); strings.Contains(text, mend) || !strings.Contains(text, "delay-5m is") {
+	if _, text := callAPI(t, s, "GET", "/delay", ""); strings.Contains(text, mend) || !strings.Contains(text, "delay-5m is") {
 		t.Error(text)
 	}
 	if n := log.count("delay-5m is"); n != 1 {

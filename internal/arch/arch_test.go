@@ -77,6 +77,8 @@ func plants() []plant {
 		{"mutable package variable", map[string]string{"shell/var.go": "package shell\n\nvar count int\n"}, "package variable count can change"},
 		{"file system outside env", map[string]string{"shell/fs.go": "package shell\n\nimport \"os\"\n\nfunc f() { _, _ = os.Open(\"x\") }\n"}, "os.Open goes around internal/env"},
 		{"socket outside env", map[string]string{"shell/dial.go": "package shell\n\nimport \"net\"\n\nfunc f() { _, _ = net.Dial(\"tcp\", \"x\") }\n"}, "net.Dial goes around internal/env"},
+		{"server outside ops", map[string]string{"shell/web.go": "package shell\n\nimport \"net/http\"\n\nfunc f() { _ = &http.Server{} }\n"}, "http.Server serves without the guard"},
+		{"shared client", map[string]string{"shell/web.go": "package shell\n\nimport \"net/http\"\n\nfunc f() { _ = http.DefaultClient }\n"}, "http.DefaultClient uses the client"},
 		{"decoding outside wire", map[string]string{"shell/kmsg.go": "package shell\n\nimport \"github.com/twmb/franz-go/pkg/kmsg\"\n\nfunc f(r kmsg.Request) { _ = r.ReadFrom(nil) }\n"}, "decoded only in broker/internal/wire"},
 		{"map without a room", map[string]string{"MAP.md": "<!-- map -->\n| `brain` | x |\n<!-- /map -->\n"}, "the map does not name shell"},
 		{"map with a ghost", map[string]string{"MAP.md": "<!-- map -->\n| `brain` | x |\n| `shell` | x |\n| `ghost` | x |\n<!-- /map -->\n"}, "the map names ghost"},

@@ -22,9 +22,29 @@ func checkCalls(p *Package, f *File) []string {
 		if name, ok := sel.X.(*ast.Ident); ok && !mayTouchMachine(p.Path) && touchesMachine(f.imports(name.Name), sel.Sel.Name) {
 			out = append(out, fmt.Sprintf("%s: %s.%s goes around internal/env; take the file system and network from there", at, name.Name, sel.Sel.Name))
 		}
+		if name, ok := sel.X.(*ast.Ident); ok && f.imports(name.Name) == "net/http" {
+			if why := bypassesKit(p.Path, sel.Sel.Name); why != "" {
+				out = append(out, fmt.Sprintf("%s: %s.%s %s", at, name.Name, sel.Sel.Name, why))
+			}
+		}
 		return true
 	})
 	return out
+}
+
+// bypassesKit returns why a package may not use a name of net/http, or "". Examples are exempt: they show programs of users,
+// who cannot import the kit.
+func bypassesKit(path, name string) string {
+	if path == "internal/ops" || strings.HasPrefix(path, "examples/") {
+		return ""
+	}
+	switch name {
+	case "Server", "Serve", "ServeTLS", "ListenAndServe", "ListenAndServeTLS":
+		return "serves without the guard and the timeouts; use internal/ops"
+	case "DefaultClient", "Get", "Head", "Post", "PostForm":
+		return "uses the client that the whole process shares, which has no timeout; use rest.Client, or a client of your own"
+	}
+	return ""
 }
 
 func mayTouchMachine(path string) bool {

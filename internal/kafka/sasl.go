@@ -148,7 +148,7 @@ func (t *tokens) get(ctx context.Context) (oauth.Auth, error) {
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	req.SetBasicAuth(url.QueryEscape(t.id), url.QueryEscape(t.secret))
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := (&http.Client{Timeout: time.Minute}).Do(req)
 	if err != nil {
 		return oauth.Auth{}, fmt.Errorf("token endpoint: %w", err)
 	}

@@ -1,28 +1,33 @@
-// Package ops is the HTTP listener of a program for its operators: /metrics for Prometheus,
-// /healthz while the process works, /readyz once it serves, and what else the program answers.
+// Package ops is the only HTTP server of Weir's programs. It serves /metrics for Prometheus, /healthz while the process
+// works, /readyz once it serves, and the program's API behind a guard against web pages. All listeners have the same timeouts.
 package ops
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Options are what the listener needs.
 type Options struct {
-	Net     env.Network
-	Addr    string // host:port
-	Key     string // what sets Addr, for errors
+	Net  env.Network
+	Addr string       // host:port
+	Key  string       // what sets Addr, for errors
+	Log  *slog.Logger // for errors of connections; nil is the standard logger
+	API  *Guarded     // all other paths, nil for none
+
+	// Metrics is nil for an API that has its own routes for metrics and health. The other fields are unused then.
 	Metrics http.Handler
 	Ready   <-chan struct{}
 	Failed  func() error // why the node is not healthy, or nil
 	Full    func() bool  // tells whether the disk is full; nil is never
-	Others  http.Handler // of all other paths, nil for none
 }
 
 // Listener serves operators.
@@ -49,16 +54,13 @@ func (l *Listener) Addr() net.Addr { return l.listen.Addr() }
 
 // Run serves until ctx ends. Listen must have succeeded.
 func (l *Listener) Run(ctx context.Context) error {
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", l.o.Metrics)
-	mux.HandleFunc("GET /healthz", l.healthz)
-	mux.HandleFunc("GET /readyz", l.readyz)
-	if l.o.Others != nil {
-		mux.Handle("/", l.o.Others)
-	}
 	server := &http.Server{
-		Handler: mux, MaxHeaderBytes: 16 << 10,
-		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
+		Addr:    l.Addr().String(), // for the guard
+		Handler: l.handler(), MaxHeaderBytes: 16 << 10,
+		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: rest.WriteTimeout, IdleTimeout: 2 * time.Minute,
+	}
+	if l.o.Log != nil {
+		server.ErrorLog = slog.NewLogLogger(l.o.Log.Handler(), slog.LevelWarn)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
@@ -66,6 +68,20 @@ func (l *Listener) Run(ctx context.Context) error {
 		return fmt.Errorf("listener for operators: %w", err)
 	}
 	return nil
+}
+
+func (l *Listener) handler() http.Handler {
+	if l.o.Metrics == nil {
+		return l.o.API
+	}
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", l.o.Metrics)
+	mux.HandleFunc("GET /healthz", l.healthz)
+	mux.HandleFunc("GET /readyz", l.readyz)
+	if l.o.API != nil {
+		mux.Handle("/", l.o.API)
+	}
+	return mux
 }
 
 func (l *Listener) healthz(w http.ResponseWriter, _ *http.Request) {

@@ -8,31 +8,32 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/worker"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // connectors are the configurations of connectors.
-func (a *API) connectors() []route {
-	return []route{
-		{"GET /connectors", a.list},
-		{"POST /connectors", a.create},
-		{"GET /connectors/{name}", func(r *http.Request) (answer, error) {
+func (a *API) connectors() []rest.Route {
+	return []rest.Route{
+		{Pattern: "GET /connectors", Handle: a.list},
+		{Pattern: "POST /connectors", Handle: a.create},
+		{Pattern: "GET /connectors/{name}", Handle: func(r *http.Request) (any, error) {
 			info, err := a.Worker.Connector(r.PathValue("name"))
-			return answer{status: http.StatusOK, body: showInfo(info)}, err
+			return showInfo(info), err
 		}},
-		{"DELETE /connectors/{name}", func(r *http.Request) (answer, error) {
+		{Pattern: "DELETE /connectors/{name}", Handle: func(r *http.Request) (any, error) {
 			name, clean := r.PathValue("name"), isTrue(r, "cleanup")
-			left := ""
-			if !clean {
-				left = a.Worker.Remains(name)
+			header := http.Header{}
+			if left := a.Worker.Remains(name); !clean && left != "" {
+				header.Set("Weir-Remains", left)
 			}
-			return answer{status: http.StatusNoContent, remains: left}, a.Worker.Delete(r.Context(), name, clean)
+			return rest.Response{Status: http.StatusNoContent, Header: header}, a.Worker.Delete(r.Context(), name, clean)
 		}},
-		{"GET /connectors/{name}/config", func(r *http.Request) (answer, error) {
+		{Pattern: "GET /connectors/{name}/config", Handle: func(r *http.Request) (any, error) {
 			info, err := a.Worker.Connector(r.PathValue("name"))
-			return answer{status: http.StatusOK, body: info.Config}, err
+			return info.Config, err
 		}},
-		{"PUT /connectors/{name}/config", a.put},
-		{"PATCH /connectors/{name}/config", a.patch},
+		{Pattern: "PUT /connectors/{name}/config", Handle: a.put},
+		{Pattern: "PATCH /connectors/{name}/config", Handle: a.patch},
 	}
 }
 
@@ -50,6 +51,8 @@ type connectorInfo struct {
 	Config map[string]string `json:"config"`
 	Tasks  []taskID          `json:"tasks"`
 	Type   string            `json:"type"`
+	// Warnings are not in Kafka Connect's responses, and only in ours if the request has ?warnings=true.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 func showInfo(i worker.Info) connectorInfo {
@@ -60,14 +63,24 @@ func showInfo(i worker.Info) connectorInfo {
 	return shown
 }
 
-func (a *API) list(r *http.Request) (answer, error) {
+// showChanged is the response to a new configuration. Clients of Kafka Connect may reject unknown fields, so the warnings are
+// there only on request.
+func showChanged(r *http.Request, i worker.Info) connectorInfo {
+	shown := showInfo(i)
+	if isTrue(r, "warnings") {
+		shown.Warnings = i.Warnings
+	}
+	return shown
+}
+
+func (a *API) list(r *http.Request) (any, error) {
 	names := a.Worker.Names()
 	expand, wanted := r.URL.Query()["expand"]
 	if !wanted {
 		if names == nil {
 			names = []string{}
 		}
-		return ok(names)
+		return names, nil
 	}
 	all := map[string]map[string]any{}
 	for _, name := range names {
@@ -85,10 +98,10 @@ func (a *API) list(r *http.Request) (answer, error) {
 		}
 		all[name] = parts
 	}
-	return ok(all)
+	return all, nil
 }
 
-func (a *API) create(r *http.Request) (answer, error) {
+func (a *API) create(r *http.Request) (any, error) {
 	var body struct {
 		Name    string         `json:"name"`
 		Config  map[string]any `json:"config"`
@@ -97,45 +110,49 @@ func (a *API) create(r *http.Request) (answer, error) {
 
 		Tasks, Type any // what GET shows can be posted as it is
 	}
-	if err := read(r, &body); err != nil {
-		return answer{}, err
+	if err := rest.Read(r, maxBody, &body); err != nil {
+		return nil, err
 	}
 	config, err := flat(body.Config)
 	if err != nil {
-		return answer{}, err
+		return nil, err
 	}
 	request := worker.Request{Name: strings.TrimSpace(body.Name), Config: config, Offsets: readPositions(body.Offsets)}
 	if body.State != "" {
 		targets := map[string]state.Target{"RUNNING": state.Started, "PAUSED": state.Paused, "STOPPED": state.Stopped}
 		if request.Target = targets[strings.ToUpper(body.State)]; request.Target == "" {
-			return answer{}, &worker.RefusalError{Status: http.StatusBadRequest, Text: "initial_state: want RUNNING, PAUSED or STOPPED"}
+			return nil, rest.Errorf(http.StatusBadRequest, "initial_state: want RUNNING, PAUSED or STOPPED")
 		}
 	}
 	info, err := a.Worker.Create(r.Context(), request)
-	return answer{status: http.StatusCreated, body: showInfo(info), location: "/connectors/" + url.PathEscape(request.Name)}, err
+	return created(request.Name, showChanged(r, info)), err
 }
 
-func (a *API) put(r *http.Request) (answer, error) {
+func created(name string, info connectorInfo) rest.Response {
+	return rest.Response{Status: http.StatusCreated, Header: http.Header{"Location": {"/connectors/" + url.PathEscape(name)}}, Body: info}
+}
+
+func (a *API) put(r *http.Request) (any, error) {
 	var body map[string]any
-	if err := read(r, &body); err != nil {
-		return answer{}, err
+	if err := rest.Read(r, maxBody, &body); err != nil {
+		return nil, err
 	}
 	config, err := flat(body)
 	if err != nil {
-		return answer{}, err
+		return nil, err
 	}
 	name := r.PathValue("name")
-	info, created, err := a.Worker.Put(r.Context(), name, config)
-	if created {
-		return answer{status: http.StatusCreated, body: showInfo(info), location: "/connectors/" + url.PathEscape(name)}, err
+	info, isNew, err := a.Worker.Put(r.Context(), name, config)
+	if isNew {
+		return created(name, showChanged(r, info)), err
 	}
-	return answer{status: http.StatusOK, body: showInfo(info)}, err
+	return showChanged(r, info), err
 }
 
-func (a *API) patch(r *http.Request) (answer, error) {
+func (a *API) patch(r *http.Request) (any, error) {
 	var body map[string]any
-	if err := read(r, &body); err != nil {
-		return answer{}, err
+	if err := rest.Read(r, maxBody, &body); err != nil {
+		return nil, err
 	}
 	changes := map[string]*string{}
 	for name, value := range body {
@@ -146,11 +163,11 @@ func (a *API) patch(r *http.Request) (answer, error) {
 	}
 	set, err := flat(body)
 	if err != nil {
-		return answer{}, err
+		return nil, err
 	}
 	for name, value := range set {
 		changes[name] = &value
 	}
 	info, err := a.Worker.Patch(r.Context(), r.PathValue("name"), changes)
-	return answer{status: http.StatusOK, body: showInfo(info)}, err
+	return showChanged(r, info), err
 }

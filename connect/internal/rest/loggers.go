@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/weirstream/weir/connect/internal/worker"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Loggers are the levels of a worker's log, by name.
@@ -23,23 +23,23 @@ type Level struct {
 }
 
 // loggers are the levels of the log.
-func (a *API) loggers() []route {
-	return []route{
-		{"GET /admin/loggers", func(*http.Request) (answer, error) {
+func (a *API) loggers() []rest.Route {
+	return []rest.Route{
+		{Pattern: "GET /admin/loggers", Handle: func(*http.Request) (any, error) {
 			shown := map[string]any{}
 			for name, level := range a.Levels() {
 				shown[name] = showLevel(level)
 			}
-			return ok(shown)
+			return shown, nil
 		}},
-		{"GET /admin/loggers/{logger}", func(r *http.Request) (answer, error) {
+		{Pattern: "GET /admin/loggers/{logger}", Handle: func(r *http.Request) (any, error) {
 			level, known := a.Levels()[r.PathValue("logger")]
 			if !known {
-				return answer{}, &worker.RefusalError{Status: http.StatusNotFound, Text: "Logger " + r.PathValue("logger") + " not found."}
+				return nil, rest.Errorf(http.StatusNotFound, "Logger %s not found.", r.PathValue("logger"))
 			}
-			return ok(showLevel(level))
+			return showLevel(level), nil
 		}},
-		{"PUT /admin/loggers/{logger}", a.setLevel},
+		{Pattern: "PUT /admin/loggers/{logger}", Handle: a.setLevel},
 	}
 }
 
@@ -51,25 +51,25 @@ func showLevel(l Level) map[string]any {
 	return shown
 }
 
-func (a *API) setLevel(r *http.Request) (answer, error) {
+func (a *API) setLevel(r *http.Request) (any, error) {
 	var body struct {
 		Level string `json:"level"`
 	}
-	if err := read(r, &body); err != nil {
-		return answer{}, err
+	if err := rest.Read(r, maxBody, &body); err != nil {
+		return nil, err
 	}
 	if body.Level == "" {
-		return answer{}, &worker.RefusalError{Status: http.StatusBadRequest, Text: "Desired 'level' parameter was not specified in request."}
+		return nil, rest.Errorf(http.StatusBadRequest, "Desired 'level' parameter was not specified in request.")
 	}
 	level := strings.ToUpper(body.Level)
 	switch level {
 	case "OFF", "FATAL", "ERROR", "WARN", "INFO", "DEBUG", "TRACE", "ALL":
 	default:
-		return answer{}, &worker.RefusalError{Status: http.StatusNotFound, Text: "invalid log level '" + body.Level + "'."}
+		return nil, rest.Errorf(http.StatusNotFound, "invalid log level '%s'.", body.Level)
 	}
 	name := r.PathValue("logger")
 	if strings.EqualFold(r.URL.Query().Get("scope"), "cluster") {
-		return answer{status: http.StatusNoContent}, a.Worker.SetLogger(r.Context(), name, level)
+		return rest.Response{Status: http.StatusNoContent}, a.Worker.SetLogger(r.Context(), name, level)
 	}
-	return ok(a.SetLevel(name, level))
+	return a.SetLevel(name, level), nil
 }

@@ -4,8 +4,8 @@ import (
 	"net/http"
 
 	"github.com/weirstream/weir/connect/internal/state"
-	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 type position struct {
@@ -24,32 +24,32 @@ func readPositions(all []position) []plugin.Position {
 }
 
 // offsets are where a connector stands.
-func (a *API) offsets() []route {
-	said := func(text string, err error) (answer, error) {
-		return answer{status: http.StatusOK, body: map[string]string{"message": text}}, err
+func (a *API) offsets() []rest.Route {
+	said := func(text string, err error) (any, error) {
+		return map[string]string{"message": text}, err
 	}
-	return []route{
-		{"GET /connectors/{name}/offsets", func(r *http.Request) (answer, error) {
+	return []rest.Route{
+		{Pattern: "GET /connectors/{name}/offsets", Handle: func(r *http.Request) (any, error) {
 			all, err := a.Worker.Offsets(r.Context(), r.PathValue("name"))
 			shown := make([]position, len(all))
 			for i, p := range all {
 				shown[i] = position(p)
 			}
-			return answer{status: http.StatusOK, body: map[string]any{"offsets": shown}}, err
+			return map[string]any{"offsets": shown}, err
 		}},
-		{"PATCH /connectors/{name}/offsets", func(r *http.Request) (answer, error) {
+		{Pattern: "PATCH /connectors/{name}/offsets", Handle: func(r *http.Request) (any, error) {
 			var body struct {
 				Offsets []position `json:"offsets"`
 			}
-			if err := read(r, &body); err != nil {
-				return answer{}, err
+			if err := rest.Read(r, maxBody, &body); err != nil {
+				return nil, err
 			}
 			if len(body.Offsets) == 0 {
-				return answer{}, &worker.RefusalError{Status: http.StatusBadRequest, Text: "Partitions / offsets need to be provided for an alter offsets request"}
+				return nil, rest.Errorf(http.StatusBadRequest, "Partitions / offsets need to be provided for an alter offsets request")
 			}
 			return said(a.Worker.AlterOffsets(r.Context(), r.PathValue("name"), readPositions(body.Offsets)))
 		}},
-		{"DELETE /connectors/{name}/offsets", func(r *http.Request) (answer, error) {
+		{Pattern: "DELETE /connectors/{name}/offsets", Handle: func(r *http.Request) (any, error) {
 			return said(a.Worker.ResetOffsets(r.Context(), r.PathValue("name")))
 		}},
 	}

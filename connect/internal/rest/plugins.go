@@ -5,29 +5,29 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
-	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // plugins are what configurations can name.
-func (a *API) plugins() []route {
-	return []route{
-		{"GET /connector-plugins", func(r *http.Request) (answer, error) {
-			return ok(a.allPlugins(r.URL.Query().Get("connectorsOnly") != "false"))
+func (a *API) plugins() []rest.Route {
+	return []rest.Route{
+		{Pattern: "GET /connector-plugins", Handle: func(r *http.Request) (any, error) {
+			return a.allPlugins(r.URL.Query().Get("connectorsOnly") != "false"), nil
 		}},
-		{"GET /connector-plugins/{class}/config", func(r *http.Request) (answer, error) {
+		{Pattern: "GET /connector-plugins/{class}/config", Handle: func(r *http.Request) (any, error) {
 			keys, known := a.keys(r.PathValue("class"))
 			if !known {
-				return answer{}, &worker.RefusalError{Status: http.StatusNotFound, Text: "Unknown plugin " + r.PathValue("class") + "."}
+				return nil, rest.Errorf(http.StatusNotFound, "Unknown plugin %s.", r.PathValue("class"))
 			}
 			order, shown := map[string]int{}, make([]definition, len(keys))
 			for i := range keys {
 				order[keys[i].Group]++
 				shown[i] = define(&keys[i], order[keys[i].Group])
 			}
-			return ok(shown)
+			return shown, nil
 		}},
-		{"PUT /connector-plugins/{class}/config/validate", a.validate},
+		{Pattern: "PUT /connector-plugins/{class}/config/validate", Handle: a.validate},
 	}
 }
 
@@ -124,18 +124,18 @@ type checked struct {
 	Visible     bool     `json:"visible"`
 }
 
-func (a *API) validate(r *http.Request) (answer, error) {
+func (a *API) validate(r *http.Request) (any, error) {
 	var body map[string]any
-	if err := read(r, &body); err != nil {
-		return answer{}, err
+	if err := rest.Read(r, maxBody, &body); err != nil {
+		return nil, err
 	}
 	config, err := flat(body)
 	if err != nil {
-		return answer{}, err
+		return nil, err
 	}
 	report, err := a.Worker.Validate(r.Context(), r.PathValue("class"), config)
 	if err != nil {
-		return answer{}, err
+		return nil, err
 	}
 	type pair struct {
 		Definition *definition `json:"definition"`
@@ -160,9 +160,9 @@ func (a *API) validate(r *http.Request) (answer, error) {
 		}
 		pairs = append(pairs, p)
 	}
-	return ok(map[string]any{
+	return map[string]any{
 		"name": config["connector.class"], "error_count": report.Errors(), "groups": groups, "configs": pairs, "warnings": notNil(report.Warnings),
-	})
+	}, nil
 }
 
 func notNil(list []string) []string {

@@ -4,61 +4,35 @@ package rest
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/weirstream/weir/connect/internal/worker"
+	"github.com/weirstream/weir/internal/rest"
 )
 
-// API answers for one worker.
+// API serves one worker.
 type API struct {
 	Worker *worker.Worker
 	Loggers
 	Version, Commit string
-	Origin, Methods string // of web pages that may call, see access.control.allow.*
 }
 
-// route is one verb of a path.
-type route struct {
-	pattern string
-	handle  func(*http.Request) (answer, error)
-}
+// maxBody bounds the body of a request.
+const maxBody = 8 << 20
 
-// answer is what a request gets when nothing is wrong.
-type answer struct {
-	status   int
-	body     any // nil for none
-	location string
-	remains  string // what a deleted connector leaves in its system
-}
-
-func ok(body any) (answer, error) { return answer{status: http.StatusOK, body: body}, nil }
-
-// Handler serves the whole API.
+// Handler serves the whole API. The caller puts it behind a guard.
 func (a *API) Handler() http.Handler {
 	mux := http.NewServeMux()
-	for _, routes := range [][]route{a.root(), a.plugins(), a.loggers()} {
-		for _, r := range routes {
-			mux.HandleFunc(r.pattern, func(w http.ResponseWriter, req *http.Request) { a.serve(w, req, r.handle) })
-		}
-	}
-	for _, routes := range [][]route{a.connectors(), a.states(), a.tasks(), a.topics(), a.offsets()} {
-		for _, r := range routes { // a worker that starts does not know the connectors yet
-			mux.HandleFunc(r.pattern, func(w http.ResponseWriter, req *http.Request) {
-				a.serve(w, req, func(req *http.Request) (answer, error) {
-					if err := a.Worker.Await(req.Context()); err != nil {
-						return answer{}, err
-					}
-					return r.handle(req)
-				})
-			})
-		}
+	style := rest.Style{Slow: true} // a request may wait for the worker's start, and then for a database
+	style.Mount(mux, slices.Concat(a.root(), a.plugins(), a.loggers())...)
+	for _, route := range slices.Concat(a.connectors(), a.states(), a.tasks(), a.topics(), a.offsets()) {
+		style.Mount(mux, a.afterStart(route))
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(a.Worker)
@@ -68,90 +42,37 @@ func (a *API) Handler() http.Handler {
 			r.URL.Path = path
 			r.URL.RawPath = strings.TrimSuffix(r.URL.RawPath, "/")
 		}
-		if a.Origin != "" {
-			w.Header().Set("Access-Control-Allow-Origin", a.Origin)
-			if r.Method == http.MethodOptions {
-				w.Header().Set("Access-Control-Allow-Methods", a.Methods)
-				w.Header().Set("Access-Control-Allow-Headers", "Content-Type")
-				w.WriteHeader(http.StatusNoContent)
-				return
-			}
-		}
 		if _, pattern := mux.Handler(r); pattern == "" {
-			a.unknown(w, r, mux)
+			style.Fail(w, noRoute(r, mux))
 			return
 		}
 		mux.ServeHTTP(w, r)
 	})
 }
 
-// unknown answers what no route is for: 405 where other verbs are, else 404.
-func (a *API) unknown(w http.ResponseWriter, r *http.Request, mux *http.ServeMux) {
+// afterStart makes a route wait until the worker knows its connectors.
+func (a *API) afterStart(route rest.Route) rest.Route {
+	return rest.Route{Pattern: route.Pattern, Handle: func(r *http.Request) (any, error) {
+		if err := rest.Buffer(r, maxBody); err != nil {
+			return nil, err
+		}
+		if err := a.Worker.Await(r.Context()); err != nil {
+			return nil, err
+		}
+		return route.Handle(r)
+	}}
+}
+
+// noRoute returns 405 if the path has a route for another method, else 404.
+func noRoute(r *http.Request, mux *http.ServeMux) error {
 	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
 		other := r.Clone(r.Context())
 		other.Method = method
 		if _, pattern := mux.Handler(other); pattern != "" {
-			fail(w, http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed")
-			return
+			return rest.Errorf(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed")
 		}
 	}
-	fail(w, http.StatusNotFound, "HTTP 404 Not Found")
-}
-
-func (a *API) serve(w http.ResponseWriter, r *http.Request, handle func(*http.Request) (answer, error)) {
-	given, err := handle(r)
-	if refusal := (*worker.RefusalError)(nil); errors.As(err, &refusal) {
-		fail(w, refusal.Status, refusal.Text)
-		return
-	}
-	if err != nil {
-		fail(w, http.StatusInternalServerError, err.Error())
-		return
-	}
-	if given.location != "" {
-		w.Header().Set("Location", given.location)
-	}
-	if given.remains != "" {
-		w.Header().Set("Weir-Remains", given.remains)
-	}
-	write(w, given.status, given.body)
-}
-
-func fail(w http.ResponseWriter, status int, text string) {
-	write(w, status, map[string]any{"error_code": status, "message": text})
-}
-
-func write(w http.ResponseWriter, status int, body any) {
-	if body == nil {
-		w.WriteHeader(status)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	e := json.NewEncoder(w)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(body) // the client has gone
-}
-
-// longestBody bounds what a request may send.
-const longestBody = 8 << 20
-
-// read decodes the body of a request. Numbers keep all their digits.
-func read(r *http.Request, into any) error {
-	text, err := io.ReadAll(io.LimitReader(r.Body, longestBody+1))
-	if err != nil {
-		return err
-	}
-	if len(text) > longestBody {
-		return &worker.RefusalError{Status: http.StatusRequestEntityTooLarge, Text: fmt.Sprintf("the request has more than %d bytes", longestBody)}
-	}
-	d := json.NewDecoder(strings.NewReader(string(text)))
-	d.UseNumber()
-	d.DisallowUnknownFields() // a misspelled one would be passed over
-	if err := d.Decode(into); err != nil {
-		return &worker.RefusalError{Status: http.StatusBadRequest, Text: "the body is no JSON that fits: " + err.Error()}
-	}
-	return nil
+	return rest.Errorf(http.StatusNotFound, "HTTP 404 Not Found")
 }
 
 // flat turns the values of a configuration into text: clients send numbers and booleans.
@@ -160,7 +81,7 @@ func flat(values map[string]any) (map[string]string, error) {
 	for name, value := range values {
 		switch x := value.(type) {
 		case nil:
-			return nil, &worker.RefusalError{Status: http.StatusBadRequest, Text: name + ": Null value can not be supplied as the configuration value."}
+			return nil, rest.Errorf(http.StatusBadRequest, "%s: Null value can not be supplied as the configuration value.", name)
 		case string:
 			all[name] = x
 		case json.Number:
@@ -168,7 +89,7 @@ func flat(values map[string]any) (map[string]string, error) {
 		case bool:
 			all[name] = fmt.Sprint(x)
 		default:
-			return nil, &worker.RefusalError{Status: http.StatusBadRequest, Text: name + ": want text, a number or a boolean, not a list or an object"}
+			return nil, rest.Errorf(http.StatusBadRequest, "%s: want text, a number or a boolean, not a list or an object", name)
 		}
 	}
 	return all, nil

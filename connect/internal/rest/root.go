@@ -1,22 +1,26 @@
 package rest
 
-import "net/http"
+import (
+	"net/http"
+
+	"github.com/weirstream/weir/internal/rest"
+)
 
 // root is what a worker says of itself.
-func (a *API) root() []route {
-	return []route{
-		{"GET /{$}", func(*http.Request) (answer, error) {
-			return ok(map[string]string{"version": a.Version, "commit": a.Commit, "kafka_cluster_id": a.Worker.ClusterID()})
+func (a *API) root() []rest.Route {
+	return []rest.Route{
+		{Pattern: "GET /{$}", Handle: func(*http.Request) (any, error) {
+			return map[string]string{"version": a.Version, "commit": a.Commit, "kafka_cluster_id": a.Worker.ClusterID()}, nil
 		}},
-		{"GET /health", func(*http.Request) (answer, error) {
+		{Pattern: "GET /health", Handle: func(*http.Request) (any, error) {
 			waits, starting := a.Worker.Health()
 			switch {
 			case starting:
-				return answer{status: http.StatusServiceUnavailable, body: health{"starting", "Worker is still starting up: " + waits}}, nil
+				return rest.Response{Status: http.StatusServiceUnavailable, Body: health{"starting", "Worker is still starting up: " + waits}}, nil
 			case waits != "":
-				return answer{status: http.StatusInternalServerError, body: health{"unhealthy", waits}}, nil
+				return rest.Response{Status: http.StatusInternalServerError, Body: health{"unhealthy", waits}}, nil
 			}
-			return ok(health{"healthy", "Worker has completed startup and is ready to handle requests."})
+			return health{"healthy", "Worker has completed startup and is ready to handle requests."}, nil
 		}},
 	}
 }

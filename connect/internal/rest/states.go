@@ -5,24 +5,25 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/worker"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // states are what connectors do, and what they should do.
-func (a *API) states() []route {
-	target := func(t state.Target, status int) func(*http.Request) (answer, error) {
-		return func(r *http.Request) (answer, error) {
-			return answer{status: status}, a.Worker.SetTarget(r.Context(), r.PathValue("name"), t)
+func (a *API) states() []rest.Route {
+	target := func(t state.Target, status int) func(*http.Request) (any, error) {
+		return func(r *http.Request) (any, error) {
+			return rest.Response{Status: status}, a.Worker.SetTarget(r.Context(), r.PathValue("name"), t)
 		}
 	}
-	return []route{
-		{"GET /connectors/{name}/status", func(r *http.Request) (answer, error) {
+	return []rest.Route{
+		{Pattern: "GET /connectors/{name}/status", Handle: func(r *http.Request) (any, error) {
 			status, err := a.Worker.Status(r.PathValue("name"))
-			return answer{status: http.StatusOK, body: showStatus(status)}, err
+			return showStatus(status), err
 		}},
-		{"PUT /connectors/{name}/pause", target(state.Paused, http.StatusAccepted)},
-		{"PUT /connectors/{name}/resume", target(state.Started, http.StatusAccepted)},
-		{"PUT /connectors/{name}/stop", target(state.Stopped, http.StatusNoContent)},
-		{"POST /connectors/{name}/restart", a.restart},
+		{Pattern: "PUT /connectors/{name}/pause", Handle: target(state.Paused, http.StatusAccepted)},
+		{Pattern: "PUT /connectors/{name}/resume", Handle: target(state.Started, http.StatusAccepted)},
+		{Pattern: "PUT /connectors/{name}/stop", Handle: target(state.Stopped, http.StatusNoContent)},
+		{Pattern: "POST /connectors/{name}/restart", Handle: a.restart},
 	}
 }
 
@@ -61,17 +62,17 @@ func showStatus(s worker.Status) status {
 	return shown
 }
 
-func (a *API) restart(r *http.Request) (answer, error) {
+func (a *API) restart(r *http.Request) (any, error) {
 	name, tasks, onlyFailed := r.PathValue("name"), isTrue(r, "includeTasks"), isTrue(r, "onlyFailed")
 	before, err := a.Worker.Status(name)
 	if err != nil {
-		return answer{}, err
+		return nil, err
 	}
 	if err := a.Worker.Restart(r.Context(), state.Restart{Connector: name, Tasks: tasks, OnlyFailed: onlyFailed, Task: -1}); err != nil {
-		return answer{}, err
+		return nil, err
 	}
 	if !tasks && !onlyFailed {
-		return answer{status: http.StatusNoContent}, nil
+		return rest.Response{Status: http.StatusNoContent}, nil
 	}
 	mark := func(s *state.Status) {
 		if !onlyFailed || s.State == state.Failed {
@@ -84,5 +85,5 @@ func (a *API) restart(r *http.Request) (answer, error) {
 			mark(&before.Tasks[i])
 		}
 	}
-	return answer{status: http.StatusAccepted, body: showStatus(before)}, nil
+	return rest.Response{Status: http.StatusAccepted, Body: showStatus(before)}, nil
 }

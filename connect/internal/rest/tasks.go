@@ -7,45 +7,46 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/worker"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // tasks are the tasks of a connector.
-func (a *API) tasks() []route {
-	return []route{
-		{"GET /connectors/{name}/tasks", func(r *http.Request) (answer, error) {
+func (a *API) tasks() []rest.Route {
+	return []rest.Route{
+		{Pattern: "GET /connectors/{name}/tasks", Handle: func(r *http.Request) (any, error) {
 			name := r.PathValue("name")
 			configs, err := a.Worker.Tasks(name)
 			if err != nil {
-				return answer{}, err
+				return nil, err
 			}
 			shown := make([]map[string]any, len(configs))
 			for n, config := range configs {
 				shown[n] = map[string]any{"id": taskID{name, n}, "config": config}
 			}
-			return ok(shown)
+			return shown, nil
 		}},
-		{"GET /connectors/{name}/tasks-config", func(r *http.Request) (answer, error) {
+		{Pattern: "GET /connectors/{name}/tasks-config", Handle: func(r *http.Request) (any, error) {
 			name := r.PathValue("name")
 			configs, err := a.Worker.Tasks(name)
 			shown := map[string]any{}
 			for n, config := range configs {
 				shown[fmt.Sprintf("%s-%d", name, n)] = config
 			}
-			return answer{status: http.StatusOK, body: shown}, err
+			return shown, err
 		}},
-		{"GET /connectors/{name}/tasks/{task}/status", func(r *http.Request) (answer, error) {
+		{Pattern: "GET /connectors/{name}/tasks/{task}/status", Handle: func(r *http.Request) (any, error) {
 			n, status, err := a.task(r)
 			if err != nil {
-				return answer{}, err
+				return nil, err
 			}
-			return ok(taskPhase{n, showPhase(status.Tasks[n])})
+			return taskPhase{n, showPhase(status.Tasks[n])}, nil
 		}},
-		{"POST /connectors/{name}/tasks/{task}/restart", func(r *http.Request) (answer, error) {
+		{Pattern: "POST /connectors/{name}/tasks/{task}/restart", Handle: func(r *http.Request) (any, error) {
 			n, status, err := a.task(r)
 			if err != nil {
-				return answer{}, err
+				return nil, err
 			}
-			return answer{status: http.StatusNoContent}, a.Worker.Restart(r.Context(), state.Restart{Connector: status.Name, Task: n})
+			return rest.Response{Status: http.StatusNoContent}, a.Worker.Restart(r.Context(), state.Restart{Connector: status.Name, Task: n})
 		}},
 	}
 }
@@ -58,7 +59,7 @@ func (a *API) task(r *http.Request) (int, worker.Status, error) {
 	}
 	n, err := strconv.Atoi(r.PathValue("task"))
 	if err != nil || n < 0 || n >= len(status.Tasks) {
-		return 0, status, &worker.RefusalError{Status: http.StatusNotFound, Text: fmt.Sprintf("No status found for task %s-%s", status.Name, r.PathValue("task"))}
+		return 0, status, rest.Errorf(http.StatusNotFound, "No status found for task %s-%s", status.Name, r.PathValue("task"))
 	}
 	return n, status, nil
 }

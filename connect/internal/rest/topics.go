@@ -1,20 +1,24 @@
 package rest
 
-import "net/http"
+import (
+	"net/http"
+
+	"github.com/weirstream/weir/internal/rest"
+)
 
 // topics are those that a connector has used.
-func (a *API) topics() []route {
-	return []route{
-		{"GET /connectors/{name}/topics", func(r *http.Request) (answer, error) {
+func (a *API) topics() []rest.Route {
+	return []rest.Route{
+		{Pattern: "GET /connectors/{name}/topics", Handle: func(r *http.Request) (any, error) {
 			name := r.PathValue("name")
 			topics, err := a.Worker.Topics(name)
 			if topics == nil {
 				topics = []string{}
 			}
-			return answer{status: http.StatusOK, body: map[string]any{name: map[string]any{"topics": topics}}}, err
+			return map[string]any{name: map[string]any{"topics": topics}}, err
 		}},
-		{"PUT /connectors/{name}/topics/reset", func(r *http.Request) (answer, error) {
-			return answer{status: http.StatusAccepted}, a.Worker.ForgetTopics(r.Context(), r.PathValue("name"))
+		{Pattern: "PUT /connectors/{name}/topics/reset", Handle: func(r *http.Request) (any, error) {
+			return rest.Response{Status: http.StatusAccepted}, a.Worker.ForgetTopics(r.Context(), r.PathValue("name"))
 		}},
 	}
 }

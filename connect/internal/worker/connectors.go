@@ -3,13 +3,16 @@ package worker
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
+	"net/http"
 	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Info describes a connector. Its configuration may be shown: passwords are hidden.
@@ -18,6 +21,8 @@ type Info struct {
 	Config map[string]string
 	Tasks  int
 	Kind   string
+	// Warnings are those of the check. Only Create, Put and Patch set them.
+	Warnings []string
 }
 
 // Names returns all connectors, sorted.
@@ -71,7 +76,7 @@ func (w *Worker) Create(ctx context.Context, n Request) (Info, error) {
 	if _, there := w.known.connector(n.Name); there {
 		return Info{}, conflict("Connector %s already exists", n.Name)
 	}
-	config, err := w.prepare(ctx, n.Name, n.Config, nil)
+	config, warnings, err := w.prepare(ctx, n.Name, n.Config, nil)
 	if err != nil {
 		return Info{}, err
 	}
@@ -93,7 +98,9 @@ func (w *Worker) Create(ctx context.Context, n Request) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	return w.Connector(n.Name)
+	info, err := w.Connector(n.Name)
+	info.Warnings = warnings
+	return info, err
 }
 
 // Put replaces the configuration of a connector, or creates it.
@@ -103,7 +110,8 @@ func (w *Worker) Put(ctx context.Context, name string, config map[string]string)
 		info, err = w.Create(ctx, Request{Name: name, Config: config})
 		return info, err == nil, err
 	}
-	if config, err = w.prepare(ctx, name, config, before.Config); err != nil {
+	config, warnings, err := w.prepare(ctx, name, config, before.Config)
+	if err != nil {
 		return info, false, err
 	}
 	err = w.write(ctx, func(*state.Configs) ([]state.Record, error) {
@@ -113,6 +121,7 @@ func (w *Worker) Put(ctx context.Context, name string, config map[string]string)
 		return info, false, err
 	}
 	info, err = w.Connector(name)
+	info.Warnings = warnings
 	return info, false, err
 }
 
@@ -137,31 +146,31 @@ func (w *Worker) Patch(ctx context.Context, name string, changes map[string]*str
 // checkTime bounds how long a connector may look at its database.
 const checkTime = 30 * time.Second
 
-// prepare checks a configuration and puts the secrets back that it had when it was shown.
-func (w *Worker) prepare(ctx context.Context, name string, config, before map[string]string) (map[string]string, error) {
+// prepare checks a configuration and puts the secrets back that it had when it was shown. It returns the warnings too.
+func (w *Worker) prepare(ctx context.Context, name string, config, before map[string]string) (map[string]string, []string, error) {
 	config = maps.Clone(config)
 	if config == nil {
 		config = map[string]string{}
 	}
 	if own, has := config["name"]; has && own != name {
-		return nil, invalid("Connector name configuration (%s) doesn't match connector name in the URL (%s)", own, name)
+		return nil, nil, invalid("Connector name configuration (%s) doesn't match connector name in the URL (%s)", own, name)
 	}
 	config["name"] = name
 	config, err := w.Catalog.Unmask(config, before)
 	if err != nil {
-		return nil, invalid("%v", err)
+		return nil, nil, invalid("%v", err)
 	}
 	if strings.TrimSpace(config["connector.class"]) == "" {
-		return nil, invalid("The configuration contains no connector type: set connector.class")
+		return nil, nil, invalid("The configuration contains no connector type: set connector.class")
 	}
 	report, err := w.check(ctx, config)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := report.Err(config["connector.class"]); err != nil {
-		return nil, invalid("%v", err)
+		return nil, nil, invalid("%v", err)
 	}
-	return config, nil
+	return config, report.Warnings, nil
 }
 
 // check says what is wrong with a configuration, the connector's own view included.
@@ -218,7 +227,7 @@ func (w *Worker) Delete(ctx context.Context, name string, clean bool) error {
 	}
 	if clean {
 		if err := w.clean(ctx, name, c.Config); err != nil {
-			return &RefusalError{500, "the connector is deleted, but something is left of it: " + err.Error()}
+			return rest.Errorf(http.StatusInternalServerError, "the connector is deleted, but something is left of it: %v", err)
 		}
 	}
 	w.known.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { w.tell(s.ForgetConnector(name)) })
@@ -275,7 +284,7 @@ func (w *Worker) Restart(ctx context.Context, r state.Restart) error {
 			return nil, missing(r.Connector)
 		}
 		if r.Task >= len(now.Tasks) {
-			return nil, &RefusalError{404, "Unknown task: " + piece{r.Connector, r.Task}.String()}
+			return nil, rest.Errorf(http.StatusNotFound, "Unknown task: %s", piece{r.Connector, r.Task}.String())
 		}
 		return []state.Record{state.AskRestart(r)}, nil
 	})
@@ -301,8 +310,12 @@ func (w *Worker) only(ctx context.Context) error {
 		}
 	}
 	for name, config := range w.Connectors {
-		if _, _, err := w.Put(ctx, name, config); err != nil {
+		info, _, err := w.Put(ctx, name, config)
+		if err != nil {
 			return fmt.Errorf("connector %s: %w", name, err)
+		}
+		for _, text := range info.Warnings {
+			w.Log.Warn("configuration", slog.String("connector", name), slog.String("warning", text))
 		}
 	}
 	return nil

@@ -1,23 +1,19 @@
 package worker
 
-import "fmt"
+import (
+	"net/http"
 
-// RefusalError is why a request of a user is not carried out. Status is that of HTTP, which the
-// commands read too.
-type RefusalError struct {
-	Status int
-	Text   string
+	"github.com/weirstream/weir/internal/rest"
+)
+
+func missing(name string) error {
+	return rest.Errorf(http.StatusNotFound, "Connector %s not found", name)
 }
 
-// Error returns the reason.
-func (r *RefusalError) Error() string { return r.Text }
-
-func missing(name string) error { return &RefusalError{404, "Connector " + name + " not found"} }
-
 func invalid(format string, args ...any) error {
-	return &RefusalError{400, fmt.Sprintf(format, args...)}
+	return rest.Errorf(http.StatusBadRequest, format, args...)
 }
 
 func conflict(format string, args ...any) error {
-	return &RefusalError{409, fmt.Sprintf(format, args...)}
+	return rest.Errorf(http.StatusConflict, format, args...)
 }

@@ -31,6 +31,7 @@ func Keys() []config.Key {
 		{Name: "value.converter", Type: config.Class, Default: "org.apache.kafka.connect.json.JsonConverter", Doc: "How values are written, where a connector does not say."},
 		{Name: "header.converter", Type: config.Class, Default: "org.apache.kafka.connect.storage.SimpleHeaderConverter", Doc: "How headers are written, where a connector does not say."},
 		{Name: "listeners", Type: config.List, Default: "http://127.0.0.1:8083", Doc: "Where the REST API listens. It has no log-in: whoever reaches it can run connectors."},
+		{Name: "rest.hosts", Type: config.List, NoDefault: true, Doc: "Further host names under which the REST API is reached, * for all. Others are refused on loopback, and on any listener once this is set."},
 		{Name: "rest.advertised.host.name", Type: config.String, NoDefault: true, Doc: "Name of the worker for people and other workers; the listener's host if it is empty."},
 		{Name: "rest.advertised.port", Type: config.Int, NoDefault: true, Doc: "Port of the worker for people and other workers; the listener's if it is empty."},
 		{Name: "session.timeout.ms", Type: config.Int, Default: "6000", Min: positive, Doc: "How long a worker may be silent until others take over its tasks."},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Status is what a connector and its tasks do.
@@ -49,7 +50,7 @@ func (w *Worker) Status(name string) (Status, error) {
 // Topics returns the topics that a connector has used.
 func (w *Worker) Topics(name string) (topics []string, err error) {
 	if !w.settings.flag("topic.tracking.enable") {
-		return nil, &RefusalError{403, "Topic tracking is disabled."}
+		return nil, rest.Errorf(http.StatusForbidden, "Topic tracking is disabled.")
 	}
 	w.known.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { topics = s.Topics(name) })
 	return topics, nil
@@ -59,9 +60,9 @@ func (w *Worker) Topics(name string) (topics []string, err error) {
 func (w *Worker) ForgetTopics(ctx context.Context, name string) error {
 	switch {
 	case !w.settings.flag("topic.tracking.enable"):
-		return &RefusalError{403, "Topic tracking is disabled."}
+		return rest.Errorf(http.StatusForbidden, "Topic tracking is disabled.")
 	case !w.settings.flag("topic.tracking.allow.reset"):
-		return &RefusalError{403, "Topic tracking reset is disabled."}
+		return rest.Errorf(http.StatusForbidden, "Topic tracking reset is disabled.")
 	}
 	var records []state.Record
 	w.known.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { records = s.ForgetTopics(name) })
@@ -98,7 +99,7 @@ func (w *Worker) Await(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-late.C:
-		return &RefusalError{Status: http.StatusInternalServerError, Text: "Request timed out. The worker is still starting up: " + w.stage.get()}
+		return rest.Errorf(http.StatusInternalServerError, "Request timed out. The worker is still starting up: %s", w.stage.get())
 	}
 }
 

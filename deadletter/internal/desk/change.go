@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/deadletter/internal/index"
 	"github.com/weirstream/weir/internal/deadletter"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Settle gives letters another state, and returns how many. With dry it only counts them.
@@ -27,7 +28,7 @@ func (d *Desk) Settle(ctx context.Context, f index.Filter, to index.State, dry b
 			f.States = []index.State{index.Quarantined, index.Replayed, index.Resolved}
 		}
 	default:
-		return 0, refuse(http.StatusBadRequest, "nobody can say that letters are %s", to)
+		return 0, rest.Errorf(http.StatusBadRequest, "nobody can say that letters are %s", to)
 	}
 	spans, err := d.meant(ctx, &f)
 	if err != nil {
@@ -63,14 +64,14 @@ type Edit struct {
 // and stays as it came.
 func (d *Desk) Mend(ctx context.Context, p index.Place, edit Edit) (index.Place, error) {
 	if !edit.SetKey && !edit.SetValue && !edit.SetHeaders {
-		return p, refuse(http.StatusBadRequest, "nothing changes; give a key, a value or headers")
+		return p, rest.Errorf(http.StatusBadRequest, "nothing changes; give a key, a value or headers")
 	}
 	l, err := d.Show(ctx, p)
 	if err != nil {
 		return p, err
 	}
 	if l.Fate.State != index.Open && l.Fate.State != index.Quarantined {
-		return p, refuse(http.StatusConflict, "letter %s is %s; only open ones are mended", p, l.Fate.State)
+		return p, rest.Errorf(http.StatusConflict, "letter %s is %s; only open ones are mended", p, l.Fate.State)
 	}
 	now := time.Now()
 	out := &kgo.Record{Topic: p.Topic, Partition: p.Partition, Key: l.Record.Key, Value: l.Record.Value, Timestamp: now}
@@ -85,7 +86,7 @@ func (d *Desk) Mend(ctx context.Context, p index.Place, edit Edit) (index.Place,
 	if edit.SetHeaders {
 		own = edit.Headers
 		if len(deadletter.Original(own)) != len(own) {
-			return p, refuse(http.StatusBadRequest, "a header has a name that tells about a failure; give the record's own headers alone")
+			return p, rest.Errorf(http.StatusBadRequest, "a header has a name that tells about a failure; give the record's own headers alone")
 		}
 	}
 	var random [10]byte
@@ -102,9 +103,9 @@ func (d *Desk) Mend(ctx context.Context, p index.Place, edit Edit) (index.Place,
 	case err != nil:
 		return p, err
 	case done.refused[c] != nil:
-		return p, refuse(http.StatusConflict, "the letter is as it was: %v", done.refused[c])
+		return p, rest.Errorf(http.StatusConflict, "the letter is as it was: %v", done.refused[c])
 	case done.late > 0:
-		return p, refuse(http.StatusConflict, "somebody else changed letter %s first; look at it again", p)
+		return p, rest.Errorf(http.StatusConflict, "somebody else changed letter %s first; look at it again", p)
 	}
 	return place(c.sent), d.visible(ctx, place(c.sent))
 }
@@ -185,7 +186,7 @@ func (d *Desk) moveUp(ctx context.Context, spans map[spot]span) error {
 	var again []index.Place // quarantined by a person, which the copies have to be too
 	b := &batch{d: d, most: mostRecords, took: func(out *outcome, changes []*change) error {
 		for c, why := range out.refused {
-			return refuse(http.StatusConflict, "letter %s is in the way, and cannot be written anew: %v", c.entry.Place, why)
+			return rest.Errorf(http.StatusConflict, "letter %s is in the way, and cannot be written anew: %v", c.entry.Place, why)
 		}
 		for _, c := range changes {
 			if c.was == index.Quarantined && !c.entry.Letter.Looping() && c.sent != nil {

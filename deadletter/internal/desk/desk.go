@@ -21,6 +21,7 @@ import (
 	"github.com/weirstream/weir/deadletter/internal/index"
 	"github.com/weirstream/weir/internal/deadletter"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Options say whose letters a desk reads.
@@ -49,19 +50,6 @@ type Desk struct {
 	pens    map[string]*pen
 	limits  map[string]int32 // the largest batch that a topic takes
 	traffic traffic
-}
-
-// RefusalError is an answer to a request that cannot be carried out, with an HTTP status.
-type RefusalError struct {
-	Status int
-	Text   string
-}
-
-// Error implements error.
-func (r *RefusalError) Error() string { return r.Text }
-
-func refuse(status int, format string, args ...any) error {
-	return &RefusalError{status, fmt.Sprintf(format, args...)}
 }
 
 // New makes a desk. ctx carries values; Close ends it.
@@ -192,7 +180,7 @@ func (d *Desk) choose(there map[string]kadm.TopicID) ([]string, error) {
 	var names []string
 	for _, name := range d.o.Topics {
 		if _, ok := there[name]; !ok {
-			return nil, refuse(http.StatusNotFound, "topic %s does not exist", name)
+			return nil, rest.Errorf(http.StatusNotFound, "topic %s does not exist", name)
 		}
 		names = append(names, name)
 	}
@@ -232,7 +220,7 @@ func (d *Desk) Ask(ctx context.Context, f *index.Filter, answer func(*index.Inde
 // check refuses a filter that cannot match, for a name in it that is wrong.
 func (d *Desk) check(f *index.Filter) error {
 	if err := f.Check(); err != nil {
-		return refuse(http.StatusBadRequest, "%v", err)
+		return rest.Errorf(http.StatusBadRequest, "%v", err)
 	}
 	d.mu.Lock()
 	names := d.names
@@ -243,7 +231,7 @@ func (d *Desk) check(f *index.Filter) error {
 	}
 	for _, name := range asked {
 		if !slices.Contains(names, name) {
-			return refuse(http.StatusNotFound, "%s is none of the letter topics, which are %s; others are read when they are named at the start",
+			return rest.Errorf(http.StatusNotFound, "%s is none of the letter topics, which are %s; others are read when they are named at the start",
 				name, orNone(names))
 		}
 	}

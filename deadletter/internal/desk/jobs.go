@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/deadletter/internal/index"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Progress says how far a replay is.
@@ -127,7 +128,7 @@ func (d *Desk) Job(id string) (*Job, error) {
 	defer d.jobs.mu.Unlock()
 	j := d.jobs.all[id]
 	if j == nil {
-		return nil, refuse(http.StatusNotFound, "there is no replay %s; the last %d of this process are known", id, keptJobs)
+		return nil, rest.Errorf(http.StatusNotFound, "there is no replay %s; the last %d of this process are known", id, keptJobs)
 	}
 	return j, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/deadletter/internal/index"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Plan returns what a replay would do.
@@ -32,7 +33,7 @@ func (d *Desk) Replay(ctx context.Context, r Replay) (*Job, error) {
 	}
 	for _, t := range plan.Targets {
 		if len(t.Others) > 0 && !r.Accept {
-			return nil, refuse(http.StatusConflict, "topic %s is read by %s too, which would see %d records again; accept that, or send them to a group alone",
+			return nil, rest.Errorf(http.StatusConflict, "topic %s is read by %s too, which would see %d records again; accept that, or send them to a group alone",
 				t.Topic, strings.Join(t.Others, ", "), t.Letters)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/deadletter/internal/index"
 	"github.com/weirstream/weir/internal/deadletter"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Replay says which letters are sent again, and where to. Without a target each goes to the retry
@@ -39,16 +40,16 @@ func (r *Replay) check() error {
 	}
 	switch {
 	case targets > 1:
-		return refuse(http.StatusBadRequest, "name one target: the origin, a group or a topic")
+		return rest.Errorf(http.StatusBadRequest, "name one target: the origin, a group or a topic")
 	case r.Rate < 0 || r.Limit < 0:
-		return refuse(http.StatusBadRequest, "rate and limit are 0 or more")
+		return rest.Errorf(http.StatusBadRequest, "rate and limit are 0 or more")
 	}
 	if len(r.Filter.States) == 0 {
 		r.Filter.States = []index.State{index.Open}
 	}
 	for _, s := range r.Filter.States {
 		if s != index.Open && s != index.Quarantined {
-			return refuse(http.StatusBadRequest, "letters that are %s are not sent again; reopen them first, if that is what you want", s)
+			return rest.Errorf(http.StatusBadRequest, "letters that are %s are not sent again; reopen them first, if that is what you want", s)
 		}
 	}
 	return nil
@@ -151,9 +152,9 @@ func (d *Desk) plan(ctx context.Context, r *Replay) (*Plan, error) {
 func (h *homeless) refusal(r *Replay) error {
 	who := strings.Join(h.writers, ", ")
 	if r.ToOrigin {
-		return refuse(http.StatusConflict, "%d letters (%s) do not say which topic they came from; choose a topic (--to-topic) or a group (--to-group)", h.letters, who)
+		return rest.Errorf(http.StatusConflict, "%d letters (%s) do not say which topic they came from; choose a topic (--to-topic) or a group (--to-group)", h.letters, who)
 	}
-	return refuse(http.StatusConflict, "%d letters (%s) name no group that takes them back. Choose: their topic of origin, where all its readers see them again (--to-origin); "+
+	return rest.Errorf(http.StatusConflict, "%d letters (%s) name no group that takes them back. Choose: their topic of origin, where all its readers see them again (--to-origin); "+
 		"the retry topic of a group that reads it (--to-group GROUP); or any other topic (--to-topic TOPIC)", h.letters, who)
 }
 
@@ -176,7 +177,7 @@ func (d *Desk) explore(ctx context.Context, p *Plan) error {
 			if group, ok := strings.CutSuffix(t.Topic, deadletter.RetryTopic("")); ok {
 				hint = fmt.Sprintf("a consumer of group %s makes it when it starts; else choose another target", group)
 			}
-			return refuse(http.StatusConflict, "topic %s, which %d letters would go to, does not exist: %s", t.Topic, t.Letters, hint)
+			return rest.Errorf(http.StatusConflict, "topic %s, which %d letters would go to, does not exist: %s", t.Topic, t.Letters, hint)
 		}
 	}
 	configs, err := d.adm.DescribeTopicConfigs(ctx, names...)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/deadletter/internal/index"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // errEnough ends a scan early.
@@ -53,7 +54,7 @@ func narrowed(spans map[spot]span, letters []index.Place) (map[spot]span, error)
 	for _, p := range letters {
 		at := spot{p.Topic, p.Partition}
 		if all, ok := spans[at]; !ok || p.Offset < all.from || p.Offset >= all.to {
-			return nil, refuse(http.StatusNotFound, "letter %s does not exist; it may be deleted", p)
+			return nil, rest.Errorf(http.StatusNotFound, "letter %s does not exist; it may be deleted", p)
 		}
 		s, ok := narrow[at]
 		if !ok {
@@ -94,7 +95,7 @@ func (d *Desk) Show(ctx context.Context, p index.Place) (*Letter, error) {
 		return nil
 	})
 	if err == nil && found == nil {
-		err = refuse(http.StatusNotFound, "letter %s does not exist; there is the end of a transaction", p)
+		err = rest.Errorf(http.StatusNotFound, "letter %s does not exist; there is the end of a transaction", p)
 	}
 	return found, err
 }

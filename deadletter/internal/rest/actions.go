@@ -7,18 +7,19 @@ import (
 	"github.com/weirstream/weir/deadletter/internal/desk"
 	"github.com/weirstream/weir/deadletter/internal/index"
 	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // actions are what changes something.
-func (a *API) actions() []route {
-	return []route{
-		{"POST /api/letters/{topic}/{partition}/{offset}", a.edit},
-		{"POST /api/states", a.settle},
-		{"POST /api/purge", a.purge},
-		{"POST /api/replays", a.replay},
-		{"GET /api/replays", func(*http.Request) (any, error) { return a.Desk.Jobs(), nil }},
-		{"GET /api/replays/{id}", a.progress},
-		{"DELETE /api/replays/{id}", func(r *http.Request) (any, error) {
+func (a *API) actions() []rest.Route {
+	return []rest.Route{
+		{Pattern: "POST /api/letters/{topic}/{partition}/{offset}", Handle: a.edit},
+		{Pattern: "POST /api/states", Handle: a.settle},
+		{Pattern: "POST /api/purge", Handle: a.purge},
+		{Pattern: "POST /api/replays", Handle: a.replay},
+		{Pattern: "GET /api/replays", Handle: func(*http.Request) (any, error) { return a.Desk.Jobs(), nil }},
+		{Pattern: "GET /api/replays/{id}", Handle: a.progress},
+		{Pattern: "DELETE /api/replays/{id}", Handle: func(r *http.Request) (any, error) {
 			j, err := a.Desk.Job(r.PathValue("id"))
 			if err != nil {
 				return nil, err
@@ -67,7 +68,7 @@ func (a *API) settle(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if body.State == index.Purged {
-		return nil, &desk.RefusalError{Status: http.StatusBadRequest, Text: "letters are purged at /api/purge"}
+		return nil, rest.Errorf(http.StatusBadRequest, "letters are purged at /api/purge")
 	}
 	n, err := a.Desk.Settle(r.Context(), body.Filter, body.State, body.Dry)
 	return map[string]int{"letters": n}, err

@@ -7,19 +7,20 @@ import (
 	"github.com/weirstream/weir/deadletter/internal/desk"
 	"github.com/weirstream/weir/deadletter/internal/index"
 	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // letters are the questions.
-func (a *API) letters() []route {
-	return []route{
-		{"GET /api/topics", func(r *http.Request) (any, error) {
+func (a *API) letters() []rest.Route {
+	return []rest.Route{
+		{Pattern: "GET /api/topics", Handle: func(r *http.Request) (any, error) {
 			var all []index.Topic
 			err := a.Desk.Ask(r.Context(), &index.Filter{}, func(x *index.Index, names []string) { all = x.Topics(names) })
 			return all, err
 		}},
-		{"GET /api/groups", a.groups},
-		{"GET /api/letters", a.list},
-		{"GET /api/letters/{topic}/{partition}/{offset}", a.show},
+		{Pattern: "GET /api/groups", Handle: a.groups},
+		{Pattern: "GET /api/letters", Handle: a.list},
+		{Pattern: "GET /api/letters/{topic}/{partition}/{offset}", Handle: a.show},
 	}
 }
 
@@ -150,7 +151,7 @@ func showWhole(l *desk.Letter) wholeJSON {
 func placeOf(r *http.Request) (index.Place, error) {
 	p, err := index.ParsePlace(r.PathValue("topic") + "/" + r.PathValue("partition") + "/" + r.PathValue("offset"))
 	if err != nil {
-		return p, &desk.RefusalError{Status: http.StatusBadRequest, Text: err.Error()}
+		return p, rest.Errorf(http.StatusBadRequest, "%v", err)
 	}
 	return p, nil
 }
@@ -171,9 +172,10 @@ func (a *API) show(r *http.Request) (any, error) {
 func (a *API) export(w http.ResponseWriter, r *http.Request) {
 	f, err := filter(r)
 	if err != nil {
-		fail(w, err)
+		style().Fail(w, err)
 		return
 	}
+	rest.LiftTimeout(w)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
 	begun := false
@@ -188,7 +190,7 @@ func (a *API) export(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err == nil:
 	case !begun:
-		fail(w, err)
+		style().Fail(w, err)
 	default:
 		_ = e.Encode(map[string]string{"error": err.Error()}) // the client may be why
 	}

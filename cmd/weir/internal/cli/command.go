@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // Run parses args, runs one of the commands and returns its exit code: 0 done, 1 something failed, 2 the command line is wrong.
@@ -37,7 +39,7 @@ func Run(ctx context.Context, args []string, s Streams, commands func(*CLI) []*c
 		s.Say("weir: %s\n", line)
 	}
 	var usage usageError
-	if errors.As(err, &usage) || strings.HasPrefix(err.Error(), "required flag") { // cobra's own refusal
+	if errors.As(err, &usage) || errors.Is(err, rest.ErrURL) || strings.HasPrefix(err.Error(), "required flag") { // cobra's own refusal
 		line := cmd.UseLine()
 		if cmd.HasAvailableSubCommands() {
 			line = cmd.CommandPath() + " COMMAND"
@@ -123,4 +125,9 @@ func KeyValues(flag string, pairs []string) (map[string]*string, error) {
 		out[key] = &value
 	}
 	return out, nil
+}
+
+// HostsFlag adds --host to a command that serves an API.
+func HostsFlag(cmd *cobra.Command, hosts *[]string) {
+	cmd.Flags().StringSliceVar(hosts, "host", nil, "a host name under which the HTTP API is reached, beside addresses and this machine's name")
 }

@@ -5,27 +5,25 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // commands is what the commands of this package share.
 type commands struct {
 	*cli.CLI
-	worker string // URL of a connect worker
+	worker string   // URL of a connect worker
+	hosts  []string // of --host
 }
 
 // Command returns weir connect.
@@ -55,58 +53,17 @@ const askTimeout = 90 * time.Second
 
 // ask sends a request to a worker and reads its answer into to, unless that is nil.
 func (c *commands) ask(ctx context.Context, method, path string, body, to any) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	var text io.Reader
-	if body != nil {
-		b, err := json.Marshal(body)
-		if err != nil {
-			return err
-		}
-		text = bytes.NewReader(b)
+	client := rest.Client{
+		URL: c.worker, Timeout: askTimeout, Name: "worker", Advice: "start one with: weir connect worker, or name another with --url",
 	}
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(c.worker, "/")+path, text)
-	if err != nil {
-		return cli.Usagef("--url %s: want http://host:port", c.worker)
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return fmt.Errorf("no worker answers at %s: %w; start one with: weir connect worker, or name another with --url", c.worker, errors.Unwrap(err))
-	}
-	defer func() { _ = resp.Body.Close() }()
-	answer, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode >= http.StatusBadRequest {
-		var refusal struct {
-			Message string `json:"message"`
-		}
-		if json.Unmarshal(answer, &refusal) == nil && refusal.Message != "" {
-			return errors.New(refusal.Message)
-		}
-		return fmt.Errorf("%s answers %s", c.worker, resp.Status)
-	}
-	if left := resp.Header.Get("Weir-Remains"); left != "" {
+	header, err := client.Call(ctx, method, path, body, to)
+	if left := header.Get("Weir-Remains"); left != "" {
 		c.Say("%s\n", left)
 	}
-	if to == nil || len(answer) == 0 {
-		return nil
-	}
-	if err := json.Unmarshal(answer, to); err != nil {
-		return fmt.Errorf("%s is no worker's REST API: %w", c.worker, err)
-	}
-	return nil
+	return err
 }
 
-func connectorPath(name, rest string) string {
-	escaped := url.PathEscape(name)
-	if name == "." || name == ".." { // in a path they mean others
-		escaped = strings.ReplaceAll(name, ".", "%2E")
-	}
-	return "/connectors/" + escaped + rest
-}
+func connectorPath(name, suffix string) string { return "/connectors/" + rest.Segment(name) + suffix }
 
 // connectorArgs wants names of connectors.
 func connectorArgs(check cobra.PositionalArgs) cobra.PositionalArgs {

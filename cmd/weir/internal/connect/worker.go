@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -41,6 +42,7 @@ func connectWorker(c *commands) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
+	cli.HostsFlag(cmd, &c.hosts)
 	return cmd
 }
 
@@ -83,6 +85,7 @@ func connectRun(c *commands) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
+	cli.HostsFlag(cmd, &c.hosts)
 	cmd.Flags().StringVar(&listen, "listen", "", "host:port of a REST API, none if it is empty")
 	c.BrokersFlag(cmd)
 	return cmd
@@ -95,6 +98,7 @@ func (c *commands) work(ctx context.Context, level string, cfg connect.Config, r
 		return err
 	}
 	cfg.Log, cfg.Version = log, cli.Version()
+	addHosts(cfg.Properties, c.hosts)
 	w, err := connect.New(cfg) //nolint:contextcheck // it listens until Run ends
 	if err != nil {
 		return err
@@ -108,9 +112,17 @@ func (c *commands) work(ctx context.Context, level string, cfg connect.Config, r
 	return w.Run(ctx)
 }
 
+// addHosts adds the values of --host to the properties of a worker.
+func addHosts(properties map[string]string, hosts []string) {
+	if len(hosts) > 0 {
+		properties["rest.hosts"] = strings.Join(append(config.SplitList(properties["rest.hosts"]), hosts...), ",")
+	}
+}
+
 // Companion makes a worker for a broker in the same process. An empty listen turns its REST API off.
-func Companion(c *cli.CLI, broker, listen string, log *slog.Logger) (func(context.Context) error, error) {
+func Companion(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (func(context.Context) error, error) {
 	properties := map[string]string{"bootstrap.servers": broker, "listeners": ""}
+	addHosts(properties, hosts)
 	if listen != "" {
 		properties["listeners"] = "http://" + listen
 	}

@@ -1,47 +1,38 @@
 package delay
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // ask asks a delay service, and reads what it says of a result.
 func (d *delays) ask(ctx context.Context, method, path string, body, to any) error {
-	status, answer, err := request(ctx, method, strings.TrimSuffix(d.url, "/")+path, body)
-	if err != nil {
-		return fmt.Errorf("no delay service answers at %s: %w; start one with: weir delay run%s, or name another with --url", d.url, err, d.listen())
+	client := rest.Client{
+		URL: d.url, Timeout: askTimeout, Name: "delay service",
+		Advice: "start one with: weir delay run" + d.listen() + ", or name another with --url",
 	}
-	var refusal struct {
-		Message string `json:"message"`
-		Result  string `json:"result"` // what became of a record instead
+	_, err := client.Call(ctx, method, path, body, to)
+	if refused, ok := errors.AsType[*rest.Error](err); ok {
+		var instead struct {
+			Result string `json:"result"` // what became of the record, if the change came too late
+		}
+		if json.Unmarshal(refused.Body, &instead) == nil && instead.Result != "" {
+			return json.Unmarshal(refused.Body, to)
+		}
 	}
-	err = json.Unmarshal(answer, &refusal)
-	switch {
-	case status < http.StatusBadRequest || err != nil || refusal.Result != "":
-	case refusal.Message != "":
-		return errors.New(refusal.Message)
-	default:
-		return fmt.Errorf("%s answers %d %s", d.url, status, http.StatusText(status))
-	}
-	if err := json.Unmarshal(answer, to); err != nil {
-		return fmt.Errorf("%s is no delay service: it answers %d %s", d.url, status, http.StatusText(status))
-	}
-	return nil
+	return err
 }
 
 // listen is the flag with which a service would be where it was looked for.
@@ -56,35 +47,7 @@ func (d *delays) listen() string {
 // askTimeout bounds a question. The service waits for its timelines for less than that.
 const askTimeout = 30 * time.Second
 
-// request sends a request with a body in JSON, nil for none, and returns the answer.
-func request(ctx context.Context, method, address string, body any) (status int, answer []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	text, err := json.Marshal(body)
-	if err != nil {
-		return 0, nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(text))
-	if err != nil {
-		return 0, nil, fmt.Errorf("want http://host:port: %w", err)
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, nil, errors.Unwrap(err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	answer, err = io.ReadAll(resp.Body)
-	return resp.StatusCode, answer, err
-}
-
-func pathOf(id, rest string) string {
-	name := url.PathEscape(id)
-	if id == "." || id == ".." { // in a path they mean others
-		name = strings.ReplaceAll(id, ".", "%2E")
-	}
-	return "/delay/messages/" + name + rest
-}
+func pathOf(id, suffix string) string { return "/delay/messages/" + rest.Segment(id) + suffix }
 
 // named refuses what cannot be the id of a record.
 func (d *delays) named(ids ...string) error {
@@ -114,7 +77,7 @@ func (d *delays) changed(ctx context.Context, method, path string, body any, wan
 	}
 }
 
-func (d *delays) change(verb, short, method, rest, did string) *cobra.Command {
+func (d *delays) change(verb, short, method, suffix, did string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " ID...", Short: short, Args: between(1, 1000),
 		Long: short + ". A record has the id that its header delay.id gives it.",
@@ -124,7 +87,7 @@ func (d *delays) change(verb, short, method, rest, did string) *cobra.Command {
 			}
 			results := map[string]error{}
 			for _, id := range ids {
-				results[id] = d.changed(cmd.Context(), method, pathOf(id, rest), nil, did)
+				results[id] = d.changed(cmd.Context(), method, pathOf(id, suffix), nil, did)
 			}
 			return d.cli.Report(did, results)
 		},

@@ -151,13 +151,14 @@ func (d *delays) run() *cobra.Command {
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
 	cmd.Flags().StringVar(&config.Dir, "index", "", "folder for indexes of what waits, which are built anew if they are lost; one in the user's cache directory if it is empty")
 	cmd.Flags().StringVar(&config.Listen, "listen", Address, "host:port of the REST API and /metrics, none if it is empty")
+	cli.HostsFlag(cmd, &config.Hosts)
 	cmd.Flags().IntVar(&config.CatchUp, "catch-up", 0, "records a second of each partition that are sent when they are overdue; 0 has no limit")
 	return cmd
 }
 
 // Companion makes a service for a broker in the same process. An empty listen turns its REST API off.
-func Companion(c *cli.CLI, broker, listen string, log *slog.Logger) (run func(context.Context) error, err error) {
-	s, err := service.New(service.Config{Properties: map[string]string{"bootstrap.servers": broker}, Listen: listen, Log: log})
+func Companion(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (run func(context.Context) error, err error) {
+	s, err := service.New(service.Config{Properties: map[string]string{"bootstrap.servers": broker}, Listen: listen, Hosts: hosts, Log: log})
 	if err != nil {
 		return nil, err
 	}

@@ -70,7 +70,7 @@ func TestCommands(t *testing.T) {
 		{line: "show", says: "delay-1min|7|9|delayed"},
 		{line: "show", says: "paused"},
 		{line: "show", says: "delay-4s is no tier yet\n"},
-		{line: "show page", fails: "is no delay service"},
+		{line: "show page", fails: "is not a delay service"},
 		{line: "pause", says: "paused"},
 		{line: "list -n 0", fails: "want at least 1", usage: true},
 		{line: "list --url " + server.URL + "/broken", fails: "answers 502"},

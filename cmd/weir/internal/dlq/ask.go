@@ -327,7 +327,7 @@ func export(d *letters) *cobra.Command {
 				return err
 			}
 			defer d.close()
-			lines, err := d.request(cmd.Context(), http.MethodGet, "/api/export", q, nil)
+			lines, err := d.client().Stream(cmd.Context(), http.MethodGet, "/api/export?"+q.Encode(), nil)
 			if err != nil {
 				return err
 			}

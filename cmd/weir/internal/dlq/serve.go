@@ -36,7 +36,7 @@ func serve(d *letters) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&listen, "listen", Address, "host:port of the page")
-	cmd.Flags().StringSliceVar(&hosts, "host", nil, "a name under which browsers reach it, beside addresses and that of this machine")
+	cli.HostsFlag(cmd, &hosts)
 	cmd.Flags().StringVar(&level, "log-level", "warn", "debug, info, warn or error")
 	return cmd
 }
@@ -45,8 +45,10 @@ func serve(d *letters) *cobra.Command {
 const Address = "127.0.0.1:8085"
 
 // Companion serves the dead letters beside a broker.
-func Companion(c *cli.CLI, broker string, log *slog.Logger) (func(context.Context) error, error) {
-	s, err := deadletter.New(context.Background(), deadletter.Config{Properties: map[string]string{"bootstrap.servers": broker}, Listen: Address, Log: log})
+func Companion(c *cli.CLI, broker string, hosts []string, log *slog.Logger) (func(context.Context) error, error) {
+	s, err := deadletter.New(context.Background(), deadletter.Config{
+		Properties: map[string]string{"bootstrap.servers": broker}, Listen: Address, Hosts: hosts, Log: log,
+	})
 	if err != nil {
 		return nil, err
 	}

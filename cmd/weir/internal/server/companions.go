@@ -14,27 +14,27 @@ import (
 
 // companion makes a program that runs in the process of a broker. It reaches the broker as any
 // client does.
-type companion func(c *cli.CLI, broker string, log *slog.Logger) (run func(context.Context) error, err error)
+type companion func(c *cli.CLI, broker string, hosts []string, log *slog.Logger) (run func(context.Context) error, err error)
 
 // listeningCompanion is a companion with a REST API on listen, or none if that is empty.
-type listeningCompanion func(c *cli.CLI, broker, listen string, log *slog.Logger) (run func(context.Context) error, err error)
+type listeningCompanion func(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (run func(context.Context) error, err error)
 
 // optionalAPI makes a companion of a program whose REST API is not its purpose. No flag moves that API, so a taken
 // port is a warning: otherwise only one broker of a machine could have the companion.
 func optionalAPI(addr string, start listeningCompanion) companion {
-	return func(c *cli.CLI, broker string, log *slog.Logger) (func(context.Context) error, error) {
-		run, err := start(c, broker, addr, log)
+	return func(c *cli.CLI, broker string, hosts []string, log *slog.Logger) (func(context.Context) error, error) {
+		run, err := start(c, broker, addr, hosts, log)
 		if !errors.Is(err, syscall.EADDRINUSE) {
 			return run, err
 		}
 		log.Warn("running a companion without its REST API: another program has the port", slog.String("address", addr))
-		return start(c, broker, "", log)
+		return start(c, broker, "", hosts, log)
 	}
 }
 
 // accompany runs a node and its companions. The companions stop first, so that they can commit
 // what they have.
-func accompany(ctx context.Context, c *cli.CLI, node *broker.Node, companions []companion, log *slog.Logger) error {
+func accompany(ctx context.Context, c *cli.CLI, node *broker.Node, companions []companion, hosts []string, log *slog.Logger) error {
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	ended := make(chan error, 1)
@@ -52,7 +52,7 @@ func accompany(ctx context.Context, c *cli.CLI, node *broker.Node, companions []
 	}
 	group, working := errgroup.WithContext(working)
 	for _, start := range companions {
-		run, err := start(c, nearby(node.ClientAddr()), log)
+		run, err := start(c, nearby(node.ClientAddr()), hosts, log)
 		if err != nil {
 			rest()
 			err = errors.Join(err, group.Wait())

@@ -21,7 +21,7 @@ func TestATakenPortDoesNotStopACompanion(t *testing.T) {
 	addr := taken.Addr().String()
 	for name, start := range map[string]listeningCompanion{"connect": connect.Companion, "delay": delay.Companion} {
 		var said strings.Builder
-		run, err := optionalAPI(addr, start)(&cli.CLI{Streams: cli.Streams{Err: &said}}, addr, slog.New(slog.NewTextHandler(&said, nil)))
+		run, err := optionalAPI(addr, start)(&cli.CLI{Streams: cli.Streams{Err: &said}}, addr, nil, slog.New(slog.NewTextHandler(&said, nil)))
 		if run == nil || err != nil || !strings.Contains(said.String(), "without its REST API") {
 			t.Errorf("%s: %v; it says %s", name, err, said.String())
 		}

@@ -19,6 +19,7 @@ import (
 type serverFlags struct {
 	file, data, listen, admin, logLevel string
 	join                                []string
+	hosts                               []string
 	set                                 []string
 	connect                             bool
 	dlq                                 bool
@@ -49,6 +50,7 @@ func Command(c *cli.CLI) *cobra.Command {
 	cmd.Flags().BoolVar(&f.connect, "connect", false, "run a connect worker in the broker too, with its REST API at 127.0.0.1:8083")
 	cmd.Flags().BoolVar(&f.dlq, "dlq", false, "serve the page of dead letters in the broker too, at "+dlq.Address)
 	cmd.Flags().BoolVar(&f.delay, "delay", false, "run the delay service in the broker too: it sends on what waits in topics such as delay-5min; its REST API is at "+delay.Address)
+	cmd.Flags().StringSliceVar(&f.hosts, "host", nil, "a further host name under which the APIs of --connect, --dlq and --delay are reached")
 	cmd.Flags().StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	return cmd
 }
@@ -95,7 +97,7 @@ func serve(ctx context.Context, c *cli.CLI, f *serverFlags) error {
 		companions = append(companions, optionalAPI(delay.Address, delay.Companion))
 	}
 	if len(companions) > 0 {
-		return accompany(ctx, c, node, companions, logger)
+		return accompany(ctx, c, node, companions, f.hosts, logger)
 	}
 	return node.Run(ctx)
 }

@@ -1,0 +1,146 @@
+// Package rest is what Weir's JSON APIs share: routes, an error with a status, reading and writing bodies, and a client.
+// Package ops serves and guards them.
+package rest
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"time"
+)
+
+// WriteTimeout is how long a client may take to read a response.
+const WriteTimeout = 30 * time.Second
+
+// Error is a failed request with its HTTP status. Handlers return it, and so does a [Client].
+type Error struct {
+	Status int
+	Text   string
+	Body   []byte // the response as a Client received it
+}
+
+// Error returns the text without the status.
+func (e *Error) Error() string { return e.Text }
+
+// Errorf returns an [Error].
+func Errorf(status int, format string, args ...any) error {
+	return &Error{Status: status, Text: fmt.Sprintf(format, args...)}
+}
+
+// Route is one method of a path.
+type Route struct {
+	Pattern string // as for http.ServeMux
+	// Handle returns a [Response], or the body of a response with status 200. An error takes precedence over both.
+	Handle func(*http.Request) (any, error)
+}
+
+// Response is a result with a status other than 200, or with headers.
+type Response struct {
+	Status int
+	Header http.Header
+	Body   any // nil for none
+}
+
+// Style holds the differences between the released APIs.
+type Style struct {
+	// Fallback is the status of errors that are not an [Error]. The default is 500.
+	Fallback int
+	// MessageOnly leaves error_code out of the bodies of errors.
+	MessageOnly bool
+	// Slow exempts handlers from the server's write timeout, which then starts when the response does.
+	Slow bool
+}
+
+// Mount adds routes to a mux.
+func (s Style) Mount(mux *http.ServeMux, routes ...Route) {
+	for _, route := range routes {
+		mux.HandleFunc(route.Pattern, func(w http.ResponseWriter, r *http.Request) {
+			if s.Slow {
+				LiftTimeout(w)
+			}
+			result, err := route.Handle(r)
+			if s.Slow {
+				_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(WriteTimeout)) // see LiftTimeout
+			}
+			if err != nil {
+				s.Fail(w, err)
+				return
+			}
+			response, ok := result.(Response)
+			if !ok {
+				response = Response{Status: http.StatusOK, Body: result}
+			}
+			maps.Copy(w.Header(), response.Header)
+			Write(w, response.Status, response.Body)
+		})
+	}
+}
+
+// LiftTimeout exempts a response from the server's write timeout, as a stream needs. The read timeout stays: it covers only
+// the request.
+func LiftTimeout(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // a writer without deadlines has none to lift
+}
+
+// Fail writes the response for an error.
+func (s Style) Fail(w http.ResponseWriter, err error) {
+	status := cmp.Or(s.Fallback, http.StatusInternalServerError)
+	if known, ok := errors.AsType[*Error](err); ok {
+		status = known.Status
+	}
+	body := map[string]any{"message": err.Error()}
+	if !s.MessageOnly {
+		body["error_code"] = status
+	}
+	Write(w, status, body)
+}
+
+// Write writes a response with a JSON body, or with none if body is nil. Bodies hold configurations and records, so a browser
+// must neither store them nor run them as a script.
+func Write(w http.ResponseWriter, status int, body any) {
+	if body == nil {
+		w.WriteHeader(status)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(body) // the client has gone
+}
+
+// Buffer reads a body of at most limit bytes into memory, where [Read] finds it later. A handler that waits before it reads
+// calls Buffer first, because the server's read timeout runs meanwhile.
+func Buffer(r *http.Request, limit int64) error {
+	text, err := io.ReadAll(io.LimitReader(cmp.Or(r.Body, io.ReadCloser(http.NoBody)), limit+1))
+	if err != nil {
+		return Errorf(http.StatusBadRequest, "read the request body: %v", err)
+	}
+	if int64(len(text)) > limit {
+		return Errorf(http.StatusRequestEntityTooLarge, "the request has more than %d bytes", limit)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(text))
+	return nil
+}
+
+// Read decodes a JSON body of at most limit bytes, whatever its content type. Numbers keep all their digits. An unknown field
+// is an error, since it is usually a misspelled one.
+func Read(r *http.Request, limit int64, into any) error {
+	if err := Buffer(r, limit); err != nil {
+		return err
+	}
+	d := json.NewDecoder(r.Body)
+	d.UseNumber()
+	d.DisallowUnknownFields()
+	if err := d.Decode(into); err != nil {
+		return Errorf(http.StatusBadRequest, "the body is no JSON that fits: %v", err)
+	}
+	return nil
+}
