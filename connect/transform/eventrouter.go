@@ -36,6 +36,10 @@ func eventRouter() plugin.Transformation {
 			{Name: "route.topic.regex", Default: "(?<routedByValue>.*)", Importance: plugin.Low, Doc: "What the whole text in that column has to match.", Refuse: func(v string) string { return why(compile(v)) }},
 			{Name: "route.topic.replacement", Default: "outbox.event.${routedByValue}", Importance: plugin.High, Doc: "Name of the topic; $1 is the first group of the expression."},
 			{Name: "route.tombstone.on.empty.payload", Type: plugin.Flag, Default: "false", Importance: plugin.High, Doc: "Whether an event without a payload is a tombstone, which deletes its key from compacted topics."},
+			{
+				Name: "table.field.event.payload.id", Importance: plugin.Low, Doc: "Former key for the column with the key of the record.",
+				Ignored: "Debezium has removed it; set table.field.event.key",
+			},
 			{Name: "tracing.span.context.field", Default: "tracingspancontext", Importance: plugin.Low, Doc: "Column with the context of a span.", Ignored: untraced},
 			{Name: "tracing.operation.name", Default: "debezium-read", Importance: plugin.Low, Doc: "Name of the span.", Ignored: untraced},
 			{Name: "tracing.with.context.field.only", Type: plugin.Flag, Default: "false", Importance: plugin.Low, Doc: "Whether only rows with such a context have a span.", Ignored: untraced},

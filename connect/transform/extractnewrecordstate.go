@@ -40,6 +40,15 @@ func extractNewRecordState() plugin.Transformation {
 			{Name: "drop.fields.from.key", Type: plugin.Flag, Default: "false", Importance: plugin.Low, Doc: "Whether the key loses these columns too."},
 			{Name: "drop.fields.keep.schema.compatible", Type: plugin.Flag, Default: "true", Importance: plugin.Low, Doc: "Whether only columns that may be null are left out."},
 			nullsKey(),
+			// Debezium has removed these two. To obey them would change the records of connectors that already run.
+			{
+				Name: "delete.handling.mode", Importance: plugin.Low, Doc: "Former key for what is left of a deletion.",
+				Ignored: "Debezium has removed it; set delete.tombstone.handling.mode to drop, rewrite or (for none) tombstone",
+			},
+			{
+				Name: "drop.tombstones", Importance: plugin.Low, Doc: "Former key for whether tombstones are dropped.",
+				Ignored: "Debezium has removed it; a deletion leaves one tombstone unless delete.tombstone.handling.mode says otherwise",
+			},
 		},
 		New: func(c plugin.Config) (plugin.Transform, error) {
 			x := rowExtractor{

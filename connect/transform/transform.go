@@ -23,6 +23,10 @@ func All() []plugin.Transformation {
 	} {
 		all = append(all, sided...)
 	}
+	all = append(all,
+		logicalRouter("ByLogicalTableRouter", "__dbz__physicalTableIdentifier"),
+		logicalRouter("ToLogicalTopicRouter", "__dbz__sourceIdentifier"),
+	)
 	return append(all, dropHeaders(), eventRouter(), extractNewRecordState(), filter(), insertHeader(), regexRouter(), timestampRouter(), valueToKey())
 }
 
