@@ -74,7 +74,10 @@ type Position struct {
 type Batch struct {
 	Records   []*Record
 	Positions []Position // after all records; those of partitions that did not move may be left out
-	More      bool       // the next batch belongs to the same transaction
+	// More means that the next batch belongs to the same transaction, because no position stands
+	// behind these records yet. Nothing of the transaction is committed before a batch without More,
+	// even an empty one. If it is aborted, the source is closed, and opened at its committed positions.
+	More bool
 }
 
 // Source is a task that reads a system.

@@ -2,9 +2,12 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -23,4 +26,27 @@ func Fence(ctx context.Context, c Cluster, timeout time.Duration, ids ...string)
 		}
 	}
 	return nil
+}
+
+// LongestTimeout returns the broker's transaction.max.timeout.ms, in whole seconds. It searches by initializing the
+// producer, which fences the id: reading the setting would need an ACL on the cluster.
+func LongestTimeout(ctx context.Context, c Cluster, id string) (time.Duration, error) {
+	const usual = 15 * time.Minute
+	allowed, refused := time.Second, math.MaxInt32*time.Millisecond
+	for try := usual; refused-allowed > time.Second; {
+		switch err := Fence(ctx, c, try, id); {
+		case errors.Is(err, kerr.InvalidTransactionTimeout):
+			refused = try
+		case err != nil:
+			return 0, err
+		default:
+			allowed = try
+		}
+		if try == usual && allowed == usual {
+			try += time.Second
+		} else {
+			try = max(((allowed + refused) / 2).Truncate(time.Second), allowed+time.Second)
+		}
+	}
+	return allowed, nil
 }

@@ -4,25 +4,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/connect/convert"
+	"github.com/weirstream/weir/connect/internal/sourcetxn"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/deadletter"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// Source is a source task, ready to run.
+// Source is a source task, ready to run. It carries out what a [sourcetxn.Machine] decides.
 type Source struct {
 	Path
 	Policy
 	Cluster  kafka.Cluster
 	ID       string        // transactional
-	Timeout  time.Duration // of a transaction
+	Timeout  time.Duration // of a transaction, until one needs more
 	Interval time.Duration // one transaction for all that is read in it; 0 for one a batch
 	Options  []kgo.Opt     // of the producer
 
@@ -31,154 +32,170 @@ type Source struct {
 	// Offset returns the record that keeps a position.
 	Offset func(plugin.Position) (*kgo.Record, error)
 	// Topic is called before the first record of a topic; it creates the topic if it has to.
-	Topic     func(ctx context.Context, topic string) error
-	unit      *kafka.Unit
-	known     map[string]bool
-	positions []plugin.Position // sent in the open transaction
-	sent      int
-	began     time.Time // of the open transaction
+	Topic func(ctx context.Context, topic string) error
+
+	unit   *kafka.Unit
+	source plugin.Source
+	known  map[string]bool // topics
+
+	// A source may keep the context of one Read for the next, in a query that it reads batch by batch.
+	// So the context is replaced only after an interruption.
+	reading   context.Context //nolint:containedctx // see above
+	interrupt context.CancelFunc
 }
+
+type (
+	action = sourcetxn.Action[*kgo.Record]
+	result = sourcetxn.Result[*kgo.Record]
+)
+
+// stopWait bounds the last commit or abort of a task that is stopped.
+const stopWait = 5 * time.Second
 
 // Run runs the task until ctx ends or it fails.
 func (s *Source) Run(ctx context.Context, started func()) (err error) {
-	if s.unit, err = kafka.OpenUnit(ctx, s.Cluster, s.ID, s.Timeout, s.Options...); err != nil {
-		return err
+	writing, cancel := lasting(ctx)
+	defer cancel()
+	defer func() { err = errors.Join(err, s.close()) }()
+	m := sourcetxn.New(sourcetxn.Config[*kgo.Record]{Interval: s.Interval, Size: kafka.Size, Like: s.like})
+	for next, first := (action{}), true; ; first = false {
+		if next.Kind == sourcetxn.End {
+			return next.Err
+		}
+		r := s.do(ctx, writing, &next)
+		if first && r.Err == nil {
+			started()
+		}
+		r.Now, r.Stopping = time.Now(), ctx.Err() != nil
+		next = m.Step(r)
 	}
-	defer s.unit.Close()
-	s.known, s.positions, s.sent = map[string]bool{}, nil, 0
+}
+
+// do carries out an action. writing ends a little later than ctx, so that a task that is stopped can end its transaction.
+func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
+	switch a.Kind {
+	case sourcetxn.Open:
+		r.Timeout, r.Err = s.open(ctx, a.Longest)
+	case sourcetxn.Read:
+		return s.read(ctx, a.Until)
+	case sourcetxn.Reject:
+		r.Records, r.Err = s.reject(ctx, a.Records, a.Reasons)
+	case sourcetxn.Send:
+		r.Refused, r.Err = s.send(writing, a.Records, a.Chunk)
+	case sourcetxn.Abort:
+		limited, cancel := context.WithTimeout(writing, s.Timeout)
+		defer cancel()
+		r.Err = s.unit.Abort(limited)
+	case sourcetxn.Commit:
+		if r.Err = s.commit(writing, a.Positions); r.Err == nil {
+			s.Counts.Written.Add(int64(a.Count))
+		}
+	case sourcetxn.Confirm:
+		if c, ok := s.source.(plugin.Confirmer); ok {
+			if err := c.Committed(writing, a.Positions); err != nil {
+				r.Err = fmt.Errorf("confirm: %w", err)
+			}
+		}
+	case sourcetxn.End:
+	}
+	return r
+}
+
+// open opens the producer and then the source, and returns the timeout of the producer's transactions.
+func (s *Source) open(ctx context.Context, longest bool) (timeout time.Duration, err error) {
+	again := s.source != nil
+	if err := s.close(); err != nil {
+		return 0, err
+	}
+	timeout = s.Timeout
+	if !longest {
+		s.unit, err = kafka.OpenUnit(ctx, s.Cluster, s.ID, timeout, s.Options...)
+	}
+	if longest || errors.Is(err, kerr.InvalidTransactionTimeout) {
+		if timeout, err = kafka.LongestTimeout(ctx, s.Cluster, s.ID); err == nil {
+			s.unit, err = kafka.OpenUnit(ctx, s.Cluster, s.ID, timeout, s.Options...)
+		}
+	}
+	if err != nil {
+		return 0, err
+	}
+	if again {
+		s.Logger.Warn("a transaction timed out or held a record that the broker refuses; the source reads its records again",
+			slog.Duration("transaction_timeout", timeout))
+	}
 	source, err := s.Open(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	defer func() { err = errors.Join(err, source.Close()) }()
-	started()
-	for {
-		batch, err := s.read(ctx, source)
-		if ctx.Err() != nil {
-			return s.finish(context.WithoutCancel(ctx), source)
+	s.source, s.known = source, map[string]bool{}
+	return timeout, nil
+}
+
+func (s *Source) close() (err error) {
+	if s.source != nil {
+		err = s.source.Close()
+	}
+	if s.unit != nil {
+		s.unit.Close()
+	}
+	if s.reading != nil {
+		s.interrupt()
+	}
+	s.source, s.unit, s.reading = nil, nil, nil
+	return err
+}
+
+// read reads a batch and encodes its records.
+func (s *Source) read(ctx context.Context, until time.Time) result {
+	if s.reading == nil {
+		s.reading, s.interrupt = context.WithCancel(ctx)
+	}
+	var timer *time.Timer
+	if !until.IsZero() {
+		timer = time.AfterFunc(time.Until(until), s.interrupt)
+	}
+	batch, err := s.source.Read(s.reading) //nolint:contextcheck // it is derived from ctx
+	r := result{Positions: batch.Positions, More: batch.More}
+	if timer != nil && !timer.Stop() {
+		s.reading, err = nil, nil // the error is that of the interruption
+	}
+	if r.Err = err; err == nil && ctx.Err() == nil {
+		r.Records, r.Err = s.encodeAll(ctx, batch.Records)
+	}
+	return r
+}
+
+// send sends records, and returns those that the broker refused.
+func (s *Source) send(ctx context.Context, records []*kgo.Record, chunk int) (map[int]error, error) {
+	for from, to := 0, len(records); from < len(records); from = to {
+		if chunk > 0 {
+			to = chunkEnd(records, from, chunk)
+		}
+		err := s.unit.Send(ctx, records[from:to], false)
+		if refused := (kafka.RefusedError{}); errors.As(err, &refused) {
+			return refusals(refused, from)
 		}
 		if err != nil {
-			return err
-		}
-		if err := s.take(ctx, batch); err != nil {
-			return err
-		}
-		if !batch.More && (s.Interval == 0 || time.Since(s.began) >= s.Interval) {
-			if err := s.commit(ctx, source); err != nil {
-				return err
-			}
+			return nil, err
 		}
 	}
+	return nil, nil
 }
 
-// read waits for a batch. An open transaction is not kept waiting longer than its interval.
-func (s *Source) read(ctx context.Context, source plugin.Source) (plugin.Batch, error) {
-	if s.Interval == 0 || len(s.positions) == 0 && s.sent == 0 {
-		return source.Read(ctx)
+// chunkEnd returns the end of the records from an index on that fit into so many bytes. It takes one at least.
+func chunkEnd(records []*kgo.Record, from, bytes int) int {
+	for i := from; i < len(records); i++ {
+		if bytes -= kafka.Size(records[i]); bytes < 0 {
+			return max(i, from+1)
+		}
 	}
-	limited, cancel := context.WithDeadline(ctx, s.began.Add(s.Interval))
-	defer cancel()
-	batch, err := source.Read(limited)
-	if limited.Err() != nil && ctx.Err() == nil {
-		return batch, nil
-	}
-	return batch, err
+	return len(records)
 }
 
-// finish commits what was sent when a task is stopped.
-func (s *Source) finish(ctx context.Context, source plugin.Source) error {
-	ctx, cancel := context.WithTimeout(ctx, stopWait)
-	defer cancel()
-	return s.commit(ctx, source)
-}
-
-// stopWait bounds the last commit of a task that is stopped.
-const stopWait = 5 * time.Second
-
-// take sends a batch into the open transaction.
-func (s *Source) take(ctx context.Context, batch plugin.Batch) error {
-	if len(batch.Records) == 0 && len(batch.Positions) == 0 {
-		return nil
-	}
-	if len(s.positions) == 0 && s.sent == 0 {
-		s.began = time.Now()
-	}
-	s.Counts.Read.Add(int64(len(batch.Records)))
-	all, records := make([]kgo.Record, len(batch.Records)), make([]*kgo.Record, 0, len(batch.Records))
-	last := "" // the topic of the record before
-	for i, r := range batch.Records {
-		before := *r // transforms change it
-		to, failed := s.encode(ctx, r, &all[i])
-		if failed != nil {
-			failed.origin, failed.record = from(before.Topic), display(before)
-			letter, err := s.judge(failed)
-			if err != nil {
-				return err
-			}
-			to = letter
-		}
-		if to == nil {
-			continue
-		}
-		if to.Topic != last && !s.known[to.Topic] {
-			if err := s.Topic(ctx, to.Topic); err != nil {
-				return err
-			}
-			s.known[to.Topic] = true
-		}
-		last = to.Topic
-		records = append(records, to)
-	}
-	s.window.Pass(len(records))
-	s.positions = append(s.positions, batch.Positions...)
-	s.sent += len(records)
-	return s.send(ctx, records)
-}
-
-// send sends records. When some are refused, those before them in the transaction are lost
-// with them, so only a transaction that begins with these can go on without.
-func (s *Source) send(ctx context.Context, records []*kgo.Record) error {
-	err := s.unit.Send(ctx, records, false)
-	refused := kafka.RefusedError{}
-	if !errors.As(err, &refused) {
-		return err
-	}
-	if !s.Tolerate || s.Interval > 0 {
-		return err
-	}
-	if err := s.unit.Abort(ctx); err != nil {
-		return err
-	}
-	if err = s.unit.Send(ctx, records, true); !errors.As(err, &refused) { // now each answer is its record's own
-		return err
-	}
-	if err := s.unit.Abort(ctx); err != nil {
-		return err
-	}
-	kept := make([]*kgo.Record, 0, len(records))
-	for i, r := range records {
-		if refused[i] == nil {
-			kept = append(kept, r)
-			continue
-		}
-		letter, err := s.judge(&failure{origin: origin(r), stage: stageProduce, class: "producer", err: refused[i], record: r})
-		if err != nil {
-			return err
-		}
-		if letter != nil {
-			kept = append(kept, letter)
-		}
-	}
-	return s.unit.Send(ctx, kept, false)
-}
-
-// commit ends the transaction with the positions in it.
-func (s *Source) commit(ctx context.Context, source plugin.Source) error {
-	if len(s.positions) == 0 && s.sent == 0 {
-		return nil
-	}
+// commit commits the transaction, with the last position of each partition in it.
+func (s *Source) commit(ctx context.Context, positions []plugin.Position) error {
 	last := map[string]*kgo.Record{}
-	for _, p := range s.positions {
+	for _, p := range positions {
 		r, err := s.Offset(p)
 		if err != nil {
 			return err
@@ -188,36 +205,5 @@ func (s *Source) commit(ctx context.Context, source plugin.Source) error {
 	if err := s.unit.Send(ctx, slices.Collect(maps.Values(last)), false); err != nil {
 		return err
 	}
-	if err := s.unit.Commit(ctx); err != nil {
-		return err
-	}
-	positions := s.positions
-	s.Counts.Written.Add(int64(s.sent))
-	s.positions, s.sent = nil, 0
-	if c, ok := source.(plugin.Confirmer); ok {
-		if err := c.Committed(ctx, positions); err != nil {
-			return fmt.Errorf("confirm: %w", err)
-		}
-	}
-	return nil
-}
-
-// from is the origin of a source's record: the topic that it was for.
-func from(topic string) deadletter.Origin {
-	o := deadletter.Nowhere()
-	o.Topic = topic
-	return o
-}
-
-// display writes a record that could not be converted as text, so that a dead letter holds
-// what there was.
-func display(r plugin.Record) *kgo.Record {
-	to := &kgo.Record{Topic: r.Topic}
-	if !r.Key.IsNull() {
-		to.Key = []byte(convert.Text(r.Key))
-	}
-	if !r.Value.IsNull() {
-		to.Value = []byte(convert.Text(r.Value))
-	}
-	return to
+	return s.unit.Commit(ctx)
 }

@@ -27,8 +27,12 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 		return err
 	}
 	interval := w.interval(values)
+	timeout := interval + sourceTimeout
+	if ms := parseNumber(w.settings.client("producer", values)["transaction.timeout.ms"]); ms > 0 {
+		timeout = time.Duration(ms) * time.Millisecond
+	}
 	s := &task.Source{
-		Path: path, Policy: w.policy(values, about), Cluster: cluster, Timeout: interval + sourceTimeout, Interval: interval,
+		Path: path, Policy: w.policy(values, about), Cluster: cluster, Timeout: timeout, Interval: interval,
 		ID:      w.producer(about.Connector, about.Number),
 		Options: []kgo.Opt{kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kafka.Partitioner()), w.largest(values), compressed},
 		Open: func(ctx context.Context) (plugin.Source, error) {

@@ -1,0 +1,278 @@
+// Package sourcetxn decides what a source task does next. It is a pure state machine: the task
+// carries out each [Action] and reports its [Result].
+//
+// Records and the positions behind them commit together or not at all. A transaction is therefore
+// committed only after a batch without More. When records of earlier batches are lost with an aborted
+// transaction, the source is opened again and reads on from its committed positions, as after a crash.
+package sourcetxn
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// Kind says what an [Action] is.
+type Kind int8
+
+// The actions.
+const (
+	Open    Kind = iota // fence earlier producers, then open the source at its committed positions
+	Read                // read a batch
+	Reject              // replace records with their dead letters
+	Send                // send records in the transaction
+	Abort               // abort the transaction
+	Commit              // add positions to the transaction, and commit it
+	Confirm             // tell the source that the positions are committed
+	End                 // end the task
+)
+
+// Action is what the task does next. R is the type of a record that is ready to be sent.
+type Action[R any] struct {
+	Kind      Kind
+	Longest   bool              // Open: ask for the longest transaction timeout that the broker allows
+	Until     time.Time         // Read: interrupt the source then; zero for never
+	Records   []R               // Reject, Send
+	Reasons   map[int]error     // Reject: by index in Records
+	Chunk     int               // Send: wait for the broker after this many bytes; 0 for no limit
+	Positions []plugin.Position // Commit, Confirm
+	Count     int               // Commit: records in the transaction
+	Err       error             // End: nil for a task that was stopped
+}
+
+// Result is what came of an [Action].
+type Result[R any] struct {
+	Now      time.Time
+	Stopping bool // the task was told to stop
+	Err      error
+
+	Timeout   time.Duration     // Open: the transaction timeout of the new producer
+	Records   []R               // Read, Reject
+	Positions []plugin.Position // Read
+	More      bool              // Read
+	Refused   map[int]error     // Send: by index; the broker may refuse good records together with a bad one
+}
+
+// Config is what a [Machine] needs to know.
+type Config[R any] struct {
+	// Interval is how long a transaction collects batches; 0 commits after each batch without More.
+	Interval time.Duration
+	// Size returns the bytes of a record.
+	Size func(R) int
+	// Like returns a test for records that the broker would refuse for the same reason as this one.
+	// It recognizes a record that is read again, whose bytes may differ by a timestamp.
+	Like func(refused R, reason error) func(R) bool
+}
+
+// Machine is the state of one source task. Its first action is [Open], the zero [Action].
+type Machine[R any] struct {
+	config Config[R]
+	last   Action[R]
+
+	now      time.Time
+	stopping bool
+	timeout  time.Duration
+	longest  bool // timeout is the broker's maximum
+	chunk    int
+
+	batch  Result[R] // read, and not in the transaction yet
+	txn    transaction
+	search *search[R] // for the records that the broker refuses, while it lasts
+	ending *Action[R] // follows the abort that is under way
+
+	// Since the last commit:
+	refusals []refusal[R]
+	timeouts int
+	rereads  int
+}
+
+// transaction is what was read since the last commit.
+type transaction struct {
+	positions []plugin.Position
+	count     int       // records sent
+	more      bool      // the last batch had More, so no position is behind its records
+	long      bool      // some batch had More
+	since     time.Time // of the first batch; zero if there was none
+	began     time.Time // before the first record was sent; zero if the broker knows of no transaction
+}
+
+// New returns the machine of a task that has not opened its source yet.
+func New[R any](c Config[R]) *Machine[R] { return &Machine[R]{config: c} }
+
+// Step takes the result of the last action and returns the next one.
+func (m *Machine[R]) Step(r Result[R]) Action[R] {
+	m.now, m.stopping = r.Now, m.stopping || r.Stopping
+	m.last = m.step(&r)
+	return m.last
+}
+
+func (m *Machine[R]) step(r *Result[R]) Action[R] {
+	switch {
+	case m.ending != nil: // If the abort failed, the next producer or the timeout ends the transaction.
+		next := *m.ending
+		m.ending = nil
+		return next
+	case m.last.Kind == Read && m.stopping:
+		return m.stop()
+	case m.expired() && (r.Err != nil || m.last.Kind == Read):
+		return m.timedOut(r.Err)
+	case r.Err != nil:
+		return m.end(r.Err)
+	default:
+		return m.succeeded(r)
+	}
+}
+
+// succeeded goes on after an action that did not fail.
+func (m *Machine[R]) succeeded(r *Result[R]) Action[R] {
+	switch m.last.Kind {
+	case Open:
+		m.timeout, m.longest = r.Timeout, m.last.Longest
+		return m.read()
+	case Read:
+		m.batch = *r
+		return m.screen()
+	case Reject:
+		m.batch.Records = r.Records
+		return m.send()
+	case Send:
+		return m.sent(r.Refused)
+	case Abort:
+		m.txn.began = time.Time{}
+		return m.probe()
+	case Commit:
+		positions := m.txn.positions
+		m.txn, m.refusals, m.timeouts, m.rereads = transaction{}, nil, 0, 0
+		return Action[R]{Kind: Confirm, Positions: positions}
+	case Confirm:
+		return m.read()
+	default:
+		return m.last
+	}
+}
+
+func (m *Machine[R]) read() Action[R] {
+	if m.stopping {
+		return m.stop()
+	}
+	next := Action[R]{Kind: Read}
+	switch {
+	case !m.txn.more && !m.txn.since.IsZero():
+		next.Until = m.txn.since.Add(m.interval())
+	case !m.txn.began.IsZero():
+		next.Until = m.txn.began.Add(m.timeout)
+	}
+	return next
+}
+
+// interval leaves time to commit, also where the broker allows less than the configuration asks for.
+func (m *Machine[R]) interval() time.Duration {
+	if m.config.Interval >= m.timeout {
+		return m.timeout / 2
+	}
+	return m.config.Interval
+}
+
+// send sends the batch.
+func (m *Machine[R]) send() Action[R] {
+	if len(m.batch.Records) == 0 {
+		return m.accepted()
+	}
+	return m.sendRecords(m.batch.Records)
+}
+
+func (m *Machine[R]) sendRecords(records []R) Action[R] {
+	if m.txn.began.IsZero() {
+		m.txn.began = m.now
+	}
+	return Action[R]{Kind: Send, Records: records, Chunk: m.chunk}
+}
+
+// accepted makes the batch a part of the transaction, and commits if that is due.
+func (m *Machine[R]) accepted() Action[R] {
+	t, b := &m.txn, m.batch
+	m.batch = Result[R]{}
+	t.count, t.positions = t.count+len(b.Records), append(t.positions, b.Positions...)
+	t.more, t.long = b.More, t.long || b.More
+	if t.count == 0 && len(t.positions) == 0 {
+		return m.read()
+	}
+	if t.since.IsZero() {
+		t.since = m.now
+	}
+	if t.more || m.now.Before(t.since.Add(m.interval())) {
+		return m.read()
+	}
+	return m.commit()
+}
+
+func (m *Machine[R]) commit() Action[R] {
+	return Action[R]{Kind: Commit, Positions: m.txn.positions, Count: m.txn.count}
+}
+
+// stop commits what has its positions. Anything else is read again at the next start.
+func (m *Machine[R]) stop() Action[R] {
+	if m.txn.more || m.txn.since.IsZero() {
+		return m.end(nil)
+	}
+	return m.commit()
+}
+
+// end ends the task. It aborts first, because an open transaction holds up consumers until it times out.
+func (m *Machine[R]) end(err error) Action[R] {
+	return m.abortThen(Action[R]{Kind: End, Err: err})
+}
+
+// reopen drops the transaction, and reads on from the committed positions.
+func (m *Machine[R]) reopen(longest bool) Action[R] {
+	if m.stopping {
+		return m.end(nil)
+	}
+	return m.abortThen(Action[R]{Kind: Open, Longest: longest})
+}
+
+func (m *Machine[R]) abortThen(next Action[R]) Action[R] {
+	open := !m.txn.began.IsZero()
+	m.txn, m.batch, m.search = transaction{}, Result[R]{}, nil
+	if !open {
+		return next
+	}
+	m.ending = &next
+	return Action[R]{Kind: Abort}
+}
+
+// expired reports whether the broker may have aborted the transaction.
+func (m *Machine[R]) expired() bool {
+	return !m.txn.began.IsZero() && !m.now.Before(m.txn.began.Add(m.timeout))
+}
+
+// timedOut tries again with the longest timeout. A task does not start with that one, because the transaction of a
+// worker that is lost holds up consumers for as long. A single timeout proves nothing: the broker may have been down.
+func (m *Machine[R]) timedOut(err error) Action[R] {
+	m.timeouts++
+	switch {
+	case m.timeouts < 2 || !m.longest:
+		return m.reopen(true)
+	case m.txn.long:
+		return m.end(&TimeoutError{Timeout: m.timeout, Records: m.txn.count})
+	case err != nil:
+		return m.end(fmt.Errorf("the transaction timed out after %s: %w", m.timeout, err))
+	default:
+		return m.end(fmt.Errorf("the transaction timed out after %s", m.timeout))
+	}
+}
+
+// TimeoutError means that the records between two positions take longer than the broker allows a transaction.
+type TimeoutError struct {
+	Timeout time.Duration
+	Records int // sent by then
+}
+
+// Error names the choices.
+func (e *TimeoutError) Error() string {
+	return fmt.Sprintf("the source read %d records in %s without reaching a position that it could resume from, and the broker allows "+
+		"no longer transaction; none of them is committed. This happens where rows have no unique key and share one timestamp, "+
+		"one snapshot or one bulk query. Add a primary key or a unique index, use mode=timestamp+incrementing, select fewer rows, "+
+		"or raise transaction.max.timeout.ms of the brokers; then restart the task", e.Records, e.Timeout)
+}

@@ -1,0 +1,207 @@
+package connect
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// keyless is a table without a key: its rows come ten at a time, and the only position is behind the last.
+type keyless struct {
+	rows   []*plugin.Record
+	before func(ctx context.Context, row int) error // each batch; may be nil
+}
+
+func (k *keyless) connector() plugin.Connector {
+	return plugin.Connector{Class: "Keyless", Version: "1", Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
+		if t.Position(map[string]any{"table": "t"}) != nil {
+			return &keylessReader{k, len(k.rows)}, nil
+		}
+		return &keylessReader{k, 0}, nil
+	}}
+}
+
+type keylessReader struct {
+	*keyless
+	at int
+}
+
+func (*keylessReader) Close() error { return nil }
+
+func (r *keylessReader) Read(ctx context.Context) (b plugin.Batch, err error) {
+	if r.at == len(r.rows) {
+		<-ctx.Done()
+		return b, ctx.Err()
+	}
+	if r.before != nil {
+		if err := r.before(ctx, r.at); err != nil {
+			return b, err
+		}
+	}
+	for end := min(r.at+10, len(r.rows)); r.at < end; r.at++ {
+		b.Records = append(b.Records, new(*r.rows[r.at]))
+	}
+	if b.More = r.at < len(r.rows); !b.More {
+		b.Positions = []plugin.Position{{Partition: map[string]any{"table": "t"}, Offset: map[string]any{"done": true}}}
+	}
+	return b, nil
+}
+
+// numbered returns rows for the topic rows, whose keys count from 0.
+func numbered(n int, value func() string) []*plugin.Record {
+	rows := make([]*plugin.Record, n)
+	for i := range rows {
+		rows[i] = &plugin.Record{
+			Topic: "rows", Partition: plugin.AnyPartition, Key: plugin.Value{Data: strconv.Itoa(i)}, Value: plugin.Value{Data: value()},
+		}
+	}
+	return rows
+}
+
+// noise returns text that does not compress.
+func noise(bytes int) string {
+	var b strings.Builder
+	for b.Len() < bytes {
+		b.WriteString(rand.Text())
+	}
+	return b.String()
+}
+
+func admin(t *testing.T, broker string) *kadm.Client {
+	t.Helper()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(broker))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cl.Close)
+	return kadm.NewClient(cl)
+}
+
+// wantRows checks that the topic has each row once and in order, but for some.
+func wantRows(t *testing.T, broker string, n int, missing ...int) {
+	t.Helper()
+	var got, want []string
+	for i := range n {
+		if !slices.Contains(missing, i) {
+			want = append(want, strconv.Itoa(i))
+		}
+	}
+	for _, r := range consume(t, broker, "rows", len(want)) {
+		got = append(got, string(r.Key))
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the topic has %v, want %v", got, want)
+	}
+}
+
+func TestARecordThatKafkaRefusesFailsAlone(t *testing.T) {
+	for name, c := range map[string]struct {
+		setting, value string
+		spoil          func(r *plugin.Record)
+	}{
+		"too large for the topic":   {"max.message.bytes", "4000", func(r *plugin.Record) { r.Value.Data = noise(5000) }},
+		"no key in a compacted one": {"cleanup.policy", "compact", func(r *plugin.Record) { r.Key = plugin.Value{} }},
+		"no name of a topic":        {"retention.ms", "-1", func(r *plugin.Record) { r.Topic = "two words" }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			at := broker(t)
+			if _, err := admin(t, at).CreateTopic(t.Context(), 1, 1, map[string]*string{c.setting: &c.value}, "rows"); err != nil {
+				t.Fatal(err)
+			}
+			table := &keyless{rows: numbered(50, func() string { return noise(500) })} // ten are more than 4000 bytes
+			c.spoil(table.rows[25])
+			c.spoil(table.rows[41])
+			table.rows[45].Value.Data = strings.Repeat("it compresses", 1000)
+			u := work(t, at, nil, table.connector())
+			u.want(201, "PUT", "/connectors/c/config", map[string]string{
+				"connector.class": "Keyless", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters",
+			})
+			wantRows(t, at, 50, 25, 41)
+			if letters := consume(t, at, "letters", 2); len(letters) != 2 {
+				t.Errorf("%d dead letters, want 2", len(letters))
+			}
+		})
+	}
+}
+
+func TestATaskGetsPastARefusedRecordAsItsErrorSays(t *testing.T) {
+	at := broker(t)
+	table := &keyless{rows: numbered(30, rand.Text)}
+	table.rows[25].Value.Data = strings.Repeat("x", 2<<20)
+	u := work(t, at, nil, table.connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
+	u.fails("c", "producer.override.max.request.size")
+	u.want(200, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless", "producer.override.max.request.size": "3000000"})
+	wantRows(t, at, 30)
+}
+
+// fails waits until the status of a connector has an error with some text.
+func (u *user) fails(connector, text string) {
+	u.t.Helper()
+	u.until(fmt.Sprintf("error with %q", text), func() bool {
+		_, status := u.ask("GET", "/connectors/"+connector+"/status", nil)
+		return strings.Contains(status, "FAILED") && strings.Contains(status, text)
+	})
+}
+
+func TestNoRowIsCommittedWithoutItsPosition(t *testing.T) {
+	for _, event := range []string{"stop", "pause", "error", "timeout"} {
+		for _, boundary := range []string{"poll", "interval"} {
+			t.Run(event+" with boundary "+boundary, func(t *testing.T) {
+				at, reached := broker(t), make(chan struct{})
+				var passed atomic.Bool
+				table := &keyless{rows: numbered(50, rand.Text), before: func(ctx context.Context, row int) error {
+					if row != 30 || passed.Swap(true) {
+						return nil
+					}
+					if close(reached); event != "error" {
+						<-ctx.Done()
+					}
+					return errors.New("the query was canceled")
+				}}
+				config := map[string]string{"connector.class": "Keyless", "transaction.boundary": boundary, "transaction.boundary.interval.ms": "1"}
+				if event == "timeout" {
+					config["producer.override.transaction.timeout.ms"] = "1000"
+				}
+				u := work(t, at, nil, table.connector())
+				u.want(201, "PUT", "/connectors/c/config", config)
+				<-reached
+				if state := map[string]string{"stop": "STOPPED", "pause": "PAUSED"}[event]; state != "" {
+					u.ask("PUT", "/connectors/c/"+event, nil)
+					u.until(state, func() bool {
+						_, status := u.ask("GET", "/connectors/c/status", nil)
+						return strings.Contains(status, state)
+					})
+					u.ask("PUT", "/connectors/c/resume", nil)
+				}
+				wantRows(t, at, 50)
+			})
+		}
+	}
+}
+
+func TestAnIntervalBeyondTheBrokersLimitIsShortened(t *testing.T) {
+	at := broker(t)
+	u := work(t, at, nil, (&keyless{rows: numbered(5, rand.Text)}).connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{
+		"connector.class": "Keyless", "transaction.boundary": "interval", "transaction.boundary.interval.ms": "3600000",
+	})
+	adm := admin(t, at)
+	u.until("transaction of 15 minutes", func() bool {
+		all, _ := adm.DescribeTransactions(t.Context(), "weir-connect-c-0")
+		return all["weir-connect-c-0"].State == "Ongoing" && all["weir-connect-c-0"].TimeoutMillis == 900_000
+	})
+	u.stop()
+	wantRows(t, at, 5)
+}

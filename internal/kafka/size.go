@@ -1,0 +1,69 @@
+package kafka
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	// batchOverhead is the header of a record batch, with the length that precedes it in a request.
+	batchOverhead = 65
+	// requestOverhead is more than a produce request needs around one batch.
+	requestOverhead = 1024
+	maxTopicLength  = 249
+)
+
+// Size returns the bytes of an uncompressed batch that holds one record, as a producer counts them against its limit.
+func Size(r *kgo.Record) int {
+	field := func(n int) int { return kbin.VarintLen(int32(n)) + n }
+	n := 3 + field(len(r.Key)) + field(len(r.Value)) + kbin.VarintLen(int32(len(r.Headers))) // 3: attributes and two deltas
+	for _, h := range r.Headers {
+		n += field(len(h.Key)) + field(len(h.Value))
+	}
+	return batchOverhead + field(n)
+}
+
+// Largest returns the [Size] of the largest record that the producer sends to a topic.
+func (u *Unit) Largest(topic string) int {
+	request, _ := u.cl.OptValue(kgo.BrokerMaxWriteBytes).(int32)
+	largest := request - requestOverhead
+	if batch, ok := u.cl.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32); ok {
+		largest = min(largest, batch(topic))
+	}
+	return int(largest)
+}
+
+// Compressed estimates the [Size] of a record after the producer has compressed it.
+func (u *Unit) Compressed(r *kgo.Record) int {
+	compressor, _ := u.cl.OptValue(kgo.WithCompressor).(kgo.Compressor)
+	if compressor == nil {
+		return Size(r)
+	}
+	parts := [][]byte{r.Key, r.Value}
+	for _, h := range r.Headers {
+		parts = append(parts, h.Value)
+	}
+	plain := bytes.Join(parts, nil)
+	packed, codec := compressor.Compress(&bytes.Buffer{}, plain)
+	if codec == kgo.CodecError {
+		return Size(r)
+	}
+	return Size(r) - max(len(plain)-len(packed), 0)
+}
+
+// CheckTopic returns an error if no topic can have this name.
+func CheckTopic(name string) error {
+	illegal := func(c rune) bool {
+		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-'
+	}
+	if name == "" || name == "." || name == ".." || len(name) > maxTopicLength || strings.ContainsFunc(name, illegal) {
+		return fmt.Errorf("%w: %.300q; the name of a topic has 1 to %d ASCII letters, digits, '.', '_' and '-'",
+			kerr.InvalidTopicException, name, maxTopicLength)
+	}
+	return nil
+}
