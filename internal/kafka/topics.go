@@ -11,6 +11,14 @@ import (
 // DescribeTopics asks for topics as they are now, nil being all of them, each with an error of its own. The admin client
 // would remember what was missing, and fail for all because of one that it may not see.
 func DescribeTopics(ctx context.Context, cl *kgo.Client, names []string) ([]kmsg.MetadataResponseTopic, error) {
+	resp, err := metadata(ctx, cl, names)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Topics, nil
+}
+
+func metadata(ctx context.Context, cl *kgo.Client, names []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	if names != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, 0, len(names))
@@ -20,11 +28,7 @@ func DescribeTopics(ctx context.Context, cl *kgo.Client, names []string) ([]kmsg
 		t.Topic = &name
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := req.RequestWith(ctx, cl)
-	if err != nil {
-		return nil, err
-	}
-	return resp.Topics, nil
+	return req.RequestWith(ctx, cl)
 }
 
 // Created tells which topics exist, also those that a broker does not know yet: a busy Kafka may take many seconds to tell it.

@@ -37,16 +37,26 @@ type Sink struct {
 	// Open makes the plugin's task.
 	Open func(ctx context.Context) (plugin.Sink, error)
 
+	// OffsetsFetched may change the group's offsets before the task uses them. It may be nil.
+	OffsetsFetched func(context.Context, *kgo.Client, *kmsg.OffsetFetchResponse) error
+	// Logs is for a keeper that is no [LogStore] itself.
+	Logs LogStore
+
 	cl     *kgo.Client
+	joined chan struct{}             // closed when cl is set; its callbacks may come earlier
 	letter *kgo.GroupTransactSession // around cl; nil for a sink without dead letters, and for a keeper
 	sink   plugin.Sink
 	keeper plugin.Keeper // nil for a sink that keeps no offsets
+	store  LogStore      // of the keeper
 
 	halt context.CancelCauseFunc // ends the reading
 
-	mu     sync.Mutex // the client calls begin and assigned while the task waits for records
-	next   map[plugin.Place]int64
-	member string // as which the group knows the task, "" before it does
+	mu            sync.Mutex // the client calls begin and assigned while the task waits for records
+	next          map[plugin.Place]int64
+	logs          map[string]kafka.LogID  // by topic
+	committedLogs map[plugin.Place]string // what the group's offsets belong to
+	outdated      map[plugin.Place]int64  // offsets in the target that belong to a deleted topic
+	member        string                  // as which the group knows the task, "" before it does
 
 	records []plugin.Record // used again for each batch
 }
@@ -68,28 +78,50 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 	}
 	defer func() { err = errors.Join(err, s.sink.Close()) }()
 	s.keeper, _ = s.sink.(plugin.Keeper)
-	s.next, s.member = map[plugin.Place]int64{}, ""
+	if s.store, _ = s.sink.(LogStore); s.store == nil {
+		s.store = s.Logs
+	}
+	for started = sync.OnceFunc(started); ; {
+		if err := s.consume(ctx, started); !errors.Is(err, errRejoin) {
+			return err
+		}
+		select { // a broker whose metadata is stale needs a moment
+		case <-ctx.Done():
+			return nil
+		case <-time.After(fetchWait):
+		}
+	}
+}
+
+// consume joins the group, and writes records until ctx ends or something fails.
+func (s *Sink) consume(ctx context.Context, started func()) error {
 	reading, halt := context.WithCancelCause(ctx)
 	defer halt(nil)
-	s.halt = halt
+	s.mu.Lock()
+	s.halt, s.member, s.logs = halt, "", map[string]kafka.LogID{}
+	s.next, s.outdated, s.committedLogs = map[plugin.Place]int64{}, map[plugin.Place]int64{}, map[plugin.Place]string{}
+	s.mu.Unlock()
 	if err := s.join(ctx); err != nil {
 		return err
 	}
-	defer s.leave(context.WithoutCancel(ctx))
+	var watcher sync.WaitGroup
+	watcher.Go(func() { s.watch(reading) })
+	defer func() {
+		halt(nil)
+		s.leave(context.WithoutCancel(ctx))
+		watcher.Wait()
+	}()
 	started()
 	for {
 		fetches := s.cl.PollRecords(reading, s.Most)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := context.Cause(reading); err != nil {
+		if err := cmp.Or(context.Cause(reading), fetchError(fetches)); err != nil {
 			return err
 		}
-		for _, e := range fetches.Errors() {
-			lost := (*kgo.ErrDataLoss)(nil)
-			if !errors.As(e.Err, &lost) && !kerr.IsRetriable(e.Err) {
-				return fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err)
-			}
+		if err := s.verify(ctx, fetches); err != nil {
+			return err
 		}
 		if err := s.take(ctx, fetches); err != nil {
 			return err
@@ -98,61 +130,16 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 	}
 }
 
-func (s *Sink) join(alive context.Context) error {
-	opts := []kgo.Opt{
-		kgo.ConsumerGroup(s.Group), kgo.ConsumeTopics(s.Topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.FetchMaxWait(fetchWait), kgo.AdjustFetchOffsetsFn(s.begin), kgo.KeepControlRecords(),
-		kgo.OnPartitionsAssigned(s.assigned),
-	}
-	if s.Regex {
-		opts = append(opts, kgo.ConsumeRegex())
-	}
-	ctx, opts := context.WithoutCancel(alive), append(opts, s.Options...)
-	var err error
-	if s.letter = nil; s.Letters == "" || s.keeper != nil {
-		s.cl, err = s.Cluster.Client(ctx, opts...)
-		return err
-	}
-	opts = append(opts, kgo.TransactionalID(s.ID), kgo.TransactionTimeout(s.Timeout))
-	if s.letter, err = s.Cluster.Session(ctx, opts...); err != nil {
-		return err
-	}
-	s.cl = s.letter.Client()
-	return s.fence(alive)
-}
-
-// fence ends the transaction that the task had open where it ran before. Until then, the group
-// does not tell its offsets.
-func (s *Sink) fence(ctx context.Context) error {
-	if _, _, err := s.cl.ProducerID(ctx); err != nil {
-		s.cl.CloseAllowingRebalance()
-		return fmt.Errorf("producer %s: %w", s.ID, err)
-	}
-	return nil
-}
-
-// errPutOut ends a task that begins anew.
-var errPutOut = errors.New("the group went on without this task, which begins anew where others have come to")
-
-// assigned notes as whom the task has its partitions. A member that is put out of the group while it joins again becomes
-// another one, and the client reads on as if nobody had had its partitions meanwhile.
-func (s *Sink) assigned(_ context.Context, cl *kgo.Client, _ map[string][]int32) {
-	member, _ := cl.GroupMetadata()
-	s.mu.Lock()
-	s.member = cmp.Or(s.member, member)
-	s.mu.Unlock()
-	if err := s.holds(member); err != nil {
-		s.halt(err)
-	}
-}
-
-// holds keeps back offsets of another membership.
-func (s *Sink) holds(member string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if member != s.member {
-		return errPutOut
+// fetchError returns an error of a fetch that the client does not get past by itself.
+func fetchError(fetches kgo.Fetches) error {
+	for _, e := range fetches.Errors() {
+		lost := (*kgo.ErrDataLoss)(nil)
+		switch {
+		case errors.Is(e.Err, kerr.UnknownTopicID):
+			return errRejoin
+		case !errors.As(e.Err, &lost) && !kerr.IsRetriable(e.Err):
+			return fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err)
+		}
 	}
 	return nil
 }
@@ -168,44 +155,6 @@ func lasting(ctx context.Context) (context.Context, context.CancelFunc) {
 		stop()
 		cancel()
 	}
-}
-
-func (s *Sink) leave(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, stopWait)
-	defer cancel()
-	if s.letter != nil {
-		_, _ = s.letter.End(ctx, kgo.TryAbort) // else it ends in time
-	}
-	s.cl.AllowRebalance()
-	_ = s.cl.LeaveGroupContext(ctx) // its session ends by itself
-	s.cl.CloseAllowingRebalance()
-}
-
-// begin says where new partitions are read from: where the sink's own offsets are, if it
-// keeps them, and else where the group's are.
-func (s *Sink) begin(ctx context.Context, committed map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var places []plugin.Place
-	for topic, partitions := range committed {
-		for partition := range partitions {
-			place := plugin.Place{Topic: topic, Partition: partition}
-			places = append(places, place)
-			delete(s.next, place) // another task may have had it
-		}
-	}
-	if s.keeper == nil {
-		return committed, nil
-	}
-	kept, err := s.keeper.Kept(ctx, places)
-	if err != nil {
-		return nil, fmt.Errorf("offsets in the target: %w", err)
-	}
-	for place, next := range kept {
-		committed[place.Topic][place.Partition] = kgo.NewOffset().At(next)
-		s.next[place] = next
-	}
-	return committed, nil
 }
 
 // take brings what was fetched into the target, and commits.
@@ -243,13 +192,9 @@ func (s *Sink) read(ctx context.Context, fetches kgo.Fetches) (items []item, let
 	}
 	s.records, items = s.records[:n], make([]item, 0, n)
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		next := s.kept(plugin.Place{Topic: p.Topic, Partition: p.Partition})
 		for _, r := range p.Records {
 			if err != nil {
 				return
-			}
-			if r.Offset < next {
-				continue
 			}
 			if r.Attrs.IsControl() {
 				items = append(items, item{from: r})
@@ -406,24 +351,20 @@ func (s *Sink) send(ctx context.Context, letters []*kgo.Record) error {
 	return nil
 }
 
-// kept returns the offset behind what is in the target already: records come again after a
-// transaction that a rebalance ended.
-func (s *Sink) kept(p plugin.Place) int64 {
-	if s.keeper == nil {
-		return 0
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.next[p]
-}
-
 // commit commits the offsets behind items, in one transaction with dead letters. They are written, so a
 // task that is stopped still has a while for it.
 func (s *Sink) commit(ctx context.Context, items []item) error {
 	ctx, cancel := lasting(ctx)
 	defer cancel()
 	if s.letter != nil {
-		ctx = kgo.PreTxnCommitFnContext(ctx, func(req *kmsg.TxnOffsetCommitRequest) error { return s.holds(req.MemberID) })
+		ctx = kgo.PreTxnCommitFnContext(ctx, func(req *kmsg.TxnOffsetCommitRequest) error {
+			for _, t := range req.Topics {
+				for i := range t.Partitions {
+					t.Partitions[i].Metadata = new(s.metadata(t.Topic))
+				}
+			}
+			return s.holds(req.MemberID)
+		})
 		done, err := s.letter.End(ctx, kgo.TryCommit)
 		if err == nil && !done {
 			s.Logger.Debug("a rebalance came between; what was not committed comes again")
@@ -436,7 +377,7 @@ func (s *Sink) commit(ctx context.Context, items []item) error {
 	spans := s.spans(items)
 	offsets := make([]kafka.Offset, len(spans))
 	for i, span := range spans {
-		offsets[i] = kafka.Offset{Topic: span.Topic, Partition: span.Partition, Next: span.Next}
+		offsets[i] = kafka.Offset{Topic: span.Topic, Partition: span.Partition, Next: span.Next, Metadata: s.metadata(span.Topic)}
 	}
 	return kafka.CommitOffsets(ctx, s.cl, offsets, s.holds)
 }

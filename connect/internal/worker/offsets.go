@@ -36,7 +36,7 @@ func (w *Worker) Offsets(ctx context.Context, name string) ([]plugin.Position, e
 	positions := []plugin.Position{}
 	for _, o := range committed.Sorted() {
 		positions = append(positions, plugin.Position{
-			Partition: map[string]any{"kafka_topic": o.Topic, "kafka_partition": int64(o.Partition)},
+			Partition: sinkPartition(plugin.Place{Topic: o.Topic, Partition: o.Partition}),
 			Offset:    map[string]any{"kafka_offset": o.At},
 		})
 	}
@@ -160,21 +160,7 @@ func (w *Worker) moveSource(ctx context.Context, name string, to []plugin.Positi
 			return err
 		}
 	}
-	records := make([]*kgo.Record, 0, len(to))
-	for _, p := range to {
-		if len(p.Partition) == 0 {
-			return invalid("an offset without its partition")
-		}
-		r, err := w.offsetRecord(name, p)
-		if err != nil {
-			return err
-		}
-		records = append(records, r)
-	}
-	if err := w.cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		return fmt.Errorf("offsets: %w", err)
-	}
-	return w.known.offsetTable.Refresh(ctx)
+	return w.writeOffsets(ctx, name, to)
 }
 
 // offsetRecord is the record that keeps a position of a source.
@@ -238,13 +224,14 @@ func wholeNumber(v any) (int64, bool) {
 
 // moveInTarget sets the offsets that the tasks of a sink keep beside the records.
 func (w *Worker) moveInTarget(ctx context.Context, name string, config map[string]string, next map[plugin.Place]int64) error {
-	connector := w.Catalog.Connector(config["connector.class"])
-	if connector == nil || connector.Move == nil {
-		return nil
+	if connector := w.Catalog.Connector(config["connector.class"]); connector != nil && connector.Move != nil {
+		values, err := w.providers.Resolve(config)
+		if err != nil {
+			return err
+		}
+		if err := connector.Move(ctx, name, plugin.NewConfig(connector.Keys, values), next); err != nil {
+			return err
+		}
 	}
-	values, err := w.providers.Resolve(config)
-	if err != nil {
-		return err
-	}
-	return connector.Move(ctx, name, plugin.NewConfig(connector.Keys, values), next)
+	return sinkLogs{w, name}.forget(ctx, next)
 }

@@ -34,6 +34,7 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 		},
 		Most: sinkBatch(values), Open: func(ctx context.Context) (plugin.Sink, error) { return connector.Sink(ctx, about) },
 	}
+	s.Logs = sinkLogs{w, about.Connector}
 	for _, topic := range topics {
 		if regex == "" {
 			w.use(topic, about)

@@ -27,6 +27,7 @@ func offsetsStatement(db *conn) string {
 	topic VARCHAR(249)` + text + ` NOT NULL,
 	topic_partition INT NOT NULL,
 	next_offset BIGINT NOT NULL,
+	` + logDefinition + `,
 	PRIMARY KEY (connector, topic, topic_partition)
 )` + end
 }
@@ -79,9 +80,20 @@ func (k *keeper) Kept(ctx context.Context, places []plugin.Place) (map[plugin.Pl
 
 // WriteKept implements plugin.Keeper.
 func (k *keeper) WriteKept(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
+	return k.writeKept(ctx, records, spans, func(*sql.Tx, plugin.Place) error { return nil })
+}
+
+// writeKept calls inserted for each place whose offset is new, in the same transaction.
+func (k *keeper) writeKept(
+	ctx context.Context, records []*plugin.Record, spans []plugin.Span, inserted func(*sql.Tx, plugin.Place) error,
+) error {
 	return k.write(ctx, records, func(tx *sql.Tx) error {
 		for _, s := range spans {
-			if err := k.move(ctx, tx, s); err != nil {
+			isNew, err := k.move(ctx, tx, s)
+			if err == nil && isNew {
+				err = inserted(tx, s.Place)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -90,22 +102,22 @@ func (k *keeper) WriteKept(ctx context.Context, records []*plugin.Record, spans 
 }
 
 // move moves the offset of a partition, if it is where the span begins or is not kept yet.
-func (k *keeper) move(ctx context.Context, tx *sql.Tx, s plugin.Span) error {
+func (k *keeper) move(ctx context.Context, tx *sql.Tx, s plugin.Span) (isNew bool, err error) {
 	h := k.db.Holder
 	result, err := tx.ExecContext(ctx, "UPDATE "+offsetsTable+" SET next_offset = "+h(1)+" WHERE connector = "+h(2)+" AND topic = "+h(3)+
 		" AND topic_partition = "+h(4)+" AND next_offset = "+h(5), s.Next, k.connector, s.Topic, s.Partition, s.From)
 	if err != nil {
-		return fmt.Errorf("offset of %s-%d: %w", s.Topic, s.Partition, k.db.Explain(err, offsetsRights, database.Table{Name: offsetsTable}))
+		return false, fmt.Errorf("offset of %s-%d: %w", s.Topic, s.Partition, k.db.Explain(err, offsetsRights, database.Table{Name: offsetsTable}))
 	}
 	if n, err := result.RowsAffected(); err != nil || n == 1 {
-		return err
+		return false, err
 	}
 	_, err = tx.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
 		h(1)+", "+h(2)+", "+h(3)+", "+h(4)+")", k.connector, s.Topic, s.Partition, s.Next)
 	if k.db.duplicate(err) {
-		return fmt.Errorf("%s-%d from %d: %w", s.Topic, s.Partition, s.From, plugin.ErrMoved)
+		return false, fmt.Errorf("%s-%d from %d: %w", s.Topic, s.Partition, s.From, plugin.ErrMoved)
 	}
-	return err
+	return true, err
 }
 
 // moveOffsets sets the offsets that a sink keeps in its database.

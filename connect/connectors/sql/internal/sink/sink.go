@@ -50,10 +50,11 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	if !c.Flag("exactly.once") {
 		return s, nil
 	}
-	if err := createOffsets(ctx, db); err != nil {
+	k, err := newKeeper(ctx, s)
+	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	return &keeper{s}, nil
+	return k, nil
 }
 
 // Write implements plugin.Sink.

@@ -1,0 +1,118 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testcluster"
+)
+
+func TestWhatAStoredOffsetIsWorth(t *testing.T) {
+	t.Parallel()
+	const end = 10
+	present := kafka.LogID{Cluster: "a/b", Topic: "t"}
+	for _, c := range []struct {
+		name   string
+		offset int64
+		stored string
+		want   verdict
+	}{
+		{"the same log", 10, "a/b/t", sameLog},
+		{"no id", 10, "", sameLog},
+		{"no id, beyond the end", 11, "", beyondEnd},
+		{"a broker that had no topic ids", 5, "a/b/", sameLog},
+		{"truncated", 11, "a/b/t", beyondEnd},
+		{"truncated, and grown again", 5, truncatedLog, beyondEnd},
+		{"re-created", 5, "a/b/old", recreated},
+		{"re-created, and shorter", 50, "a/b/old", recreated},
+		{"another cluster", 5, "c/t", otherCluster},
+	} {
+		if got := compare(c.offset, c.stored, present, end); got != c.want {
+			t.Errorf("%s: verdict %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+// book is a keeper that has one offset.
+type book struct {
+	tray
+	next int64
+	logs map[plugin.Place]string
+}
+
+func (b *book) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
+	return map[plugin.Place]int64{{Topic: "in"}: b.next}, nil
+}
+
+func (b *book) WriteKept(ctx context.Context, records []*plugin.Record, _ []plugin.Span) error {
+	return b.Write(ctx, records)
+}
+
+func (b *book) Logs(context.Context, []plugin.Place) (map[plugin.Place]string, error) {
+	return b.logs, nil
+}
+
+func (b *book) SetLogs(_ context.Context, logs map[plugin.Place]string) error {
+	b.logs = logs
+	return nil
+}
+
+// A client that finds its offset beyond the end of the log goes back by itself.
+func TestALogThatIsTruncatedUnderAKeeperStopsIt(t *testing.T) {
+	t.Parallel()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(testcluster.Start(t)...), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("in"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if err := cl.ProduceSync(t.Context(), kgo.StringRecord("one")).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	present, err := kafka.LogIDs(t.Context(), cl, []string{"in"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	place := plugin.Place{Topic: "in"}
+	for _, fetched := range []kgo.FetchPartition{{Records: []*kgo.Record{{Offset: 4}}}, {Err: &kgo.ErrDataLoss{ResetTo: 4}}} {
+		b, fetches := &book{}, kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: "in", Partitions: []kgo.FetchPartition{fetched}}}}}
+		s := &Sink{cl: cl, keeper: b, store: b, next: map[plugin.Place]int64{place: 5}, logs: map[string]kafka.LogID{"in": {Topic: "deleted"}}}
+		if err := s.verify(t.Context(), fetches); !errors.Is(err, errRejoin) || b.logs != nil {
+			t.Errorf("a topic that was re-created: %v, stored %v", err, b.logs)
+		}
+		s.logs = present
+		if err := s.verify(t.Context(), fetches); err == nil || !strings.Contains(err.Error(), "offset 5") || b.logs[place] != truncatedLog {
+			t.Errorf("a topic that was truncated: %v, stored %v", err, b.logs)
+		}
+	}
+}
+
+// A commit that was under way while its topic was re-created lands on the new topic.
+func TestAGroupOffsetOfADeletedTopicIsNotUsed(t *testing.T) {
+	t.Parallel()
+	s := &Sink{Policy: Policy{Logger: slog.New(slog.DiscardHandler)}, committedLogs: map[plugin.Place]string{}}
+	stored := []string{logMetadata + "c/old", logMetadata + "c/new", logMetadata + "mirrored/old", "a member id"}
+	topic := kmsg.OffsetFetchResponseGroupTopic{Topic: "in"}
+	committed := offsets{"in": {}}
+	for i := range stored {
+		topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{Partition: int32(i), Metadata: &stored[i]})
+		committed["in"][int32(i)] = kgo.NewOffset().At(5)
+	}
+	resp := &kmsg.OffsetFetchResponse{Groups: []kmsg.OffsetFetchResponseGroup{{Topics: []kmsg.OffsetFetchResponseGroupTopic{topic}}}}
+	if err := s.fetched(t.Context(), nil, resp); err != nil {
+		t.Fatal(err)
+	}
+	for i := range int32(len(stored)) {
+		s.resumeCommitted(plugin.Place{Topic: "in", Partition: i}, partitionLog{id: kafka.LogID{Cluster: "c", Topic: "new"}, end: 9}, committed)
+		if fromStart := committed["in"][i] == kgo.NewOffset().AtStart(); fromStart != (i == 0) {
+			t.Errorf("with the metadata %q the partition is read from %v", stored[i], committed["in"][i])
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package kafka
+
+import (
+	"context"
+	"encoding/base64"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// LogID identifies the log that an offset belongs to. A topic that is deleted and created again has the same name and
+// another id.
+type LogID struct {
+	Cluster string
+	Topic   string // empty if the broker has no topic ids
+}
+
+// TopicID writes the id of a topic as Kafka's tools print it, and the zero id as "".
+func TopicID(id [16]byte) string {
+	if id == [16]byte{} {
+		return ""
+	}
+	return base64.RawURLEncoding.EncodeToString(id[:])
+}
+
+// String returns the form in which the id is stored.
+func (l LogID) String() string { return l.Cluster + "/" + l.Topic }
+
+// ParseLogID reads what String wrote. It returns the zero LogID for any other text.
+func ParseLogID(text string) LogID {
+	at := strings.LastIndexByte(text, '/')
+	if at < 0 {
+		return LogID{}
+	}
+	return LogID{Cluster: text[:at], Topic: text[at+1:]}
+}
+
+// LogIDs returns the ids of those topics that the broker knows now.
+func LogIDs(ctx context.Context, cl *kgo.Client, topics []string) (map[string]LogID, error) {
+	resp, err := metadata(ctx, cl, append([]string{}, topics...)) // nil would ask for all
+	if err != nil {
+		return nil, err
+	}
+	ids, cluster := map[string]LogID{}, ""
+	if resp.ClusterID != nil {
+		cluster = *resp.ClusterID
+	}
+	for _, t := range resp.Topics {
+		if t.ErrorCode == 0 && t.Topic != nil {
+			ids[*t.Topic] = LogID{Cluster: cluster, Topic: TopicID(t.TopicID)}
+		}
+	}
+	return ids, nil
+}
