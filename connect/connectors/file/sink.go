@@ -2,7 +2,7 @@ package file
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"os"
 
 	"github.com/weirstream/weir/connect/convert"
@@ -17,23 +17,18 @@ func Sink(files env.FS, folders []string) plugin.Connector {
 		Doc:   "Appends the values of records to a file, a line each.",
 		Keys:  []plugin.Key{fileKey(folders, "File to write.")},
 		Sink: func(_ context.Context, t plugin.Task) (plugin.Sink, error) {
-			name := t.Config.String("file")
-			file, err := files.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o644)
-			if err != nil {
+			s := &sink{files: files, name: t.Config.String("file")}
+			if err := s.append(nil); err != nil { // a file that cannot be written fails the task now, not at the first record
 				return nil, err
 			}
-			size, err := file.Size()
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
-			}
-			return &sink{file: file, end: size}, nil
+			return s, nil
 		},
 	}
 }
 
 type sink struct {
-	file  env.File
-	end   int64
+	files env.FS
+	name  string
 	lines []byte
 }
 
@@ -43,15 +38,25 @@ func (s *sink) Write(_ context.Context, records []*plugin.Record) error {
 	for _, r := range records {
 		s.lines = append(append(s.lines, convert.Print(r.Value)...), '\n')
 	}
-	if _, err := s.file.WriteAt(s.lines, s.end); err != nil {
+	return s.append(s.lines)
+}
+
+// append opens the file for each batch, because it may have been rotated, deleted or truncated since the last one.
+func (s *sink) append(lines []byte) (err error) {
+	file, err := s.files.OpenFile(s.name, os.O_CREATE|os.O_RDWR, 0o644)
+	if err != nil {
 		return err
 	}
-	if err := s.file.Sync(); err != nil {
+	defer func() { err = errors.Join(err, file.Close()) }()
+	end, err := file.Size()
+	if err != nil || len(lines) == 0 {
 		return err
 	}
-	s.end += int64(len(s.lines))
-	return nil
+	if _, err := file.WriteAt(lines, end); err != nil {
+		return err
+	}
+	return file.Sync()
 }
 
 // Close implements plugin.Sink.
-func (s *sink) Close() error { return s.file.Close() }
+func (s *sink) Close() error { return nil }

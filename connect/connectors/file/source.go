@@ -1,7 +1,6 @@
 package file
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
@@ -28,7 +28,7 @@ func Source(files env.FS, folders []string) plugin.Connector {
 		},
 		Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
 			s := &source{
-				files: files, name: t.Config.String("file"), topic: t.Config.String("topic"), most: int(t.Config.Int("batch.size")),
+				files: files, name: t.Config.String("file"), topic: t.Config.String("topic"), batchSize: int(t.Config.Int("batch.size")),
 				log: t.Log, schema: &plugin.Schema{Kind: plugin.String},
 			}
 			s.partition = map[string]any{"filename": s.name}
@@ -37,130 +37,154 @@ func Source(files env.FS, folders []string) plugin.Connector {
 				return s, nil
 			}
 			var err error
-			s.next, err = position(plugin.Position{Partition: s.partition, Offset: at})
+			s.stored, err = parseOffset(plugin.Position{Partition: s.partition, Offset: at})
 			return s, err
 		},
 		CheckOffset: func(_ plugin.Config, p plugin.Position) error {
-			_, err := position(p)
+			_, err := parseOffset(p)
 			return err
 		},
 	}
-}
-
-// position reads where the next line of a file begins.
-func position(p plugin.Position) (int64, error) {
-	name, ok := p.Partition["filename"].(string)
-	if !ok {
-		return 0, fmt.Errorf(`the partition of an offset has to be {"filename": "..."}, and is %v`, p.Partition)
-	}
-	at, ok := p.Offset["position"].(int64)
-	if !ok || at < 0 {
-		return 0, fmt.Errorf(`the offset of %s has to be {"position": N}, with N bytes from its beginning, and is %v`, name, p.Offset)
-	}
-	return at, nil
 }
 
 type source struct {
 	files     env.FS
 	name      string
 	topic     string
-	most      int
+	batchSize int
 	log       *slog.Logger
 	schema    *plugin.Schema
 	partition map[string]any
+	stored    storedOffset // where to start in the next file that is opened
 
-	file   env.File // nil until it is there
-	next   int64    // where the next line begins
-	buffer []byte   // what was read from next on
-	said   bool     // that the file is missing
+	file   env.File // nil until it exists
+	sent   mark     // behind the last line that Read returned
+	buffer []byte   // the bytes between sent and read
+	read   mark
+	// adopted means that the position came without a fingerprint and has to be stored with one.
+	adopted bool
+	// rotated means that another file has the name, and drained that this one was read to its end since.
+	rotated, drained bool
+
+	idle                                      int // polls since the file last grew
+	warnedMissing, warnedPartial, warnedBytes bool
 }
 
 const (
 	chunk = 1 << 20
-	// longest is the most that a line may have: a file without line ends is no text.
-	longest = 64 << 20
-	// look is how often a file is looked at that has nothing new.
-	look = 100 * time.Millisecond
+	// maxLine bounds a line: a file without line ends is not text.
+	maxLine = 64 << 20
+	// pollInterval is how often a file is checked that has nothing new.
+	pollInterval = 100 * time.Millisecond
+	// partialPolls is how long a line may lack its end before the log says so. Writers often flush in the middle of one.
+	partialPolls = 20
 )
 
 // Read implements plugin.Source.
 func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
-	for {
-		if batch := s.lines(); len(batch.Records) > 0 {
-			return batch, nil
+	for ctx.Err() == nil {
+		batch, err := s.nextBatch()
+		if err != nil || len(batch.Positions) > 0 {
+			return batch, err
 		}
 		more, err := s.fill()
 		if err != nil {
 			return plugin.Batch{}, err
 		}
 		if more {
+			s.idle = 0
 			continue
 		}
-		t := time.NewTimer(look)
+		if s.idle++; s.idle == partialPolls && len(s.buffer) > 0 && !s.warnedPartial {
+			s.warnedPartial = true
+			s.warn("the last line of the file has no line feed; it is sent when it gets one", s.sent.end)
+		}
 		select {
 		case <-ctx.Done():
-			t.Stop()
-			return plugin.Batch{}, ctx.Err()
-		case <-t.C:
+		case <-time.After(pollInterval):
 		}
 	}
+	return plugin.Batch{}, ctx.Err()
 }
 
-// fill reads on. It returns false when there is nothing new.
+func (s *source) warn(message string, position int64) {
+	s.log.Warn(message, slog.String("file", s.name), slog.Int64("position", position)) //nolint:sloglint // callers pass constants
+}
+
+// open opens the file and goes to the stored position, if that belongs to this file. It reports false if there is no file.
+func (s *source) open() (bool, error) {
+	file, err := s.files.OpenFile(s.name, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		if !s.warnedMissing {
+			s.warnedMissing = true
+			s.log.Warn("the file is not there yet; it is waited for", slog.String("file", s.name))
+		}
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	at, found, err := readMark(file, s.stored.position)
+	if err != nil {
+		return false, errors.Join(err, file.Close())
+	}
+	if !found || s.stored.fingerprint != "" && s.stored.fingerprint != at.fingerprint() {
+		s.warn("the file was replaced or truncated since the position was stored; reading it from its start. "+
+			"Lines that the old file had behind the position are not sent", s.stored.position)
+		at = mark{}
+	}
+	s.file, s.sent, s.read = file, at, at
+	s.adopted, s.stored = at.end > 0 && s.stored.fingerprint == "", storedOffset{}
+	return true, nil
+}
+
+// fill reads more of the file into the buffer. It reports false if nothing has changed.
 func (s *source) fill() (bool, error) {
+	if s.drained {
+		s.log.Info("the file was rotated; reading the new one from its start", slog.String("file", s.name))
+		err := s.file.Close()
+		s.file, s.sent, s.read, s.buffer, s.rotated, s.drained = nil, mark{}, mark{}, nil, false, false
+		return true, err
+	}
 	if s.file == nil {
-		file, err := s.files.OpenFile(s.name, os.O_RDONLY, 0)
-		if errors.Is(err, fs.ErrNotExist) {
-			if !s.said {
-				s.log.Warn("the file is not there yet; it is waited for", slog.String("file", s.name))
-				s.said = true
-			}
-			return false, nil
-		}
-		if err != nil {
-			return false, err
-		}
-		s.file = file
+		return s.open()
 	}
 	size, err := s.file.Size()
 	if err != nil {
 		return false, err
 	}
-	end := s.next + int64(len(s.buffer))
-	if size < end {
-		s.log.Warn("the file became shorter; it is read from its start", slog.String("file", s.name), slog.Int64("was_at", end), slog.Int64("size", size))
-		s.next, s.buffer = 0, nil
-		end = 0
-	}
-	if size == end {
-		return false, s.reopen(size)
-	}
-	if len(s.buffer) >= longest {
-		return false, fmt.Errorf("%s has a line of more than %d bytes at %d", s.name, longest, s.next)
-	}
-	at := len(s.buffer)
-	s.buffer = append(s.buffer, make([]byte, min(chunk, size-end))...)
-	n, err := s.file.ReadAt(s.buffer[at:], end)
-	s.buffer = s.buffer[:at+n]
-	if err != nil && !errors.Is(err, io.EOF) {
+	data := make([]byte, min(chunk, max(0, size-s.read.end)))
+	n, err := io.ReadFull(io.NewSectionReader(s.file, s.read.end, chunk), data)
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return false, err
 	}
-	return n > 0, nil
-}
-
-// reopen takes the file that has the name by now, after a rotation. The old one was read to
-// its end.
-func (s *source) reopen(size int64) error {
-	there, err := s.files.Stat(s.name)
-	if err != nil || !s.replaced(there, size) {
-		return nil //nolint:nilerr // it comes back, or the next look tells
+	// The size cannot tell a file that grew from one that was written again. Checking after the read also covers the data.
+	now, _, err := readMark(s.file, s.read.end)
+	switch {
+	case err != nil:
+		return false, err
+	case !now.equal(s.read):
+		s.warn("the file was truncated or overwritten; reading it from its start", s.sent.end)
+		s.sent, s.read, s.buffer = mark{}, mark{}, nil
+		return true, nil
+	case n == 0:
+		// The writer may have added to the old file since the read above, so it is read once more after the rotation is seen.
+		s.drained, s.rotated = s.rotated, s.rotated || s.replaced(size)
+		return s.rotated, nil
+	case len(s.buffer) >= maxLine:
+		return false, fmt.Errorf("%s has a line of more than %d bytes at %d; remove it, or set the offset behind it", s.name, maxLine, s.sent.end)
 	}
-	err = s.file.Close()
-	s.file, s.next, s.buffer = nil, 0, nil
-	return err
+	s.buffer, s.read = append(s.buffer, data[:n]...), s.read.after(data[:n])
+	return true, nil
 }
 
-func (s *source) replaced(there fs.FileInfo, size int64) bool {
+// replaced reports whether another file has the name and is being written. While that one is empty the writer may still
+// have the old one open, as it does until logrotate signals it.
+func (s *source) replaced(size int64) bool {
+	there, err := s.files.Stat(s.name)
+	if err != nil || there.Size() == 0 {
+		return false
+	}
 	if f, ok := s.file.(env.OSFile); ok {
 		own, err := f.OSFile().Stat()
 		return err == nil && !os.SameFile(own, there)
@@ -168,40 +192,46 @@ func (s *source) replaced(there fs.FileInfo, size int64) bool {
 	return there.Size() < size
 }
 
-// lines takes whole lines out of the buffer. One without its end may go on.
-func (s *source) lines() plugin.Batch {
-	end := 0
-	for range s.most {
-		i := bytes.IndexByte(s.buffer[end:], '\n')
-		if i < 0 {
+// nextBatch takes whole lines out of the buffer. A line without its end may still grow, unless the file was rotated. The
+// batch has no position if there is nothing to commit.
+func (s *source) nextBatch() (plugin.Batch, error) {
+	enc, err := detectEncoding(s.read.head)
+	if err != nil {
+		return plugin.Batch{}, fmt.Errorf("%s: %w", s.name, err)
+	}
+	start := min(enc.skip(s.sent.end), len(s.buffer))
+	end := start
+	for range s.batchSize {
+		n := enc.lineLength(s.buffer[end:])
+		if n == 0 {
 			break
 		}
-		end += i + 1
+		end += n
 	}
-	if end == 0 {
-		return plugin.Batch{}
+	if end == start && s.drained {
+		end = len(s.buffer)
 	}
-	text := string(s.buffer[:end])
-	s.buffer = s.buffer[end:]
-	s.next += int64(end)
-	records, now := make([]plugin.Record, 0, strings.Count(text, "\n")), time.Now()
-	for len(text) > 0 {
-		i := strings.IndexByte(text, '\n')
-		line := text[:i]
-		if len(line) > 0 && line[len(line)-1] == '\r' {
-			line = line[:len(line)-1]
-		}
-		records = append(records, plugin.Record{Topic: s.topic, Partition: plugin.AnyPartition, Time: now, Value: plugin.Value{Schema: s.schema, Data: line}})
-		text = text[i+1:]
+	if end == start && !s.adopted {
+		return plugin.Batch{}, nil
 	}
-	batch := plugin.Batch{
-		Records:   make([]*plugin.Record, len(records)),
-		Positions: []plugin.Position{{Partition: s.partition, Offset: map[string]any{"position": s.next}}},
+	text := enc.decode(s.buffer[start:end])
+	if !s.warnedBytes && !utf8.ValidString(text) {
+		s.warnedBytes = true
+		s.warn("the file has bytes that are not UTF-8, which converters may replace; save it as UTF-8", s.sent.end)
 	}
-	for i := range records {
-		batch.Records[i] = &records[i]
+	s.sent, s.buffer, s.adopted = s.sent.after(s.buffer[:end]), s.buffer[end:], false
+	return plugin.Batch{Records: s.records(text), Positions: []plugin.Position{{Partition: s.partition, Offset: s.sent.offset()}}}, nil
+}
+
+func (s *source) records(text string) []*plugin.Record {
+	records, now := make([]plugin.Record, 0, strings.Count(text, "\n")+1), time.Now()
+	pointers := make([]*plugin.Record, 0, cap(records))
+	for line := range strings.Lines(text) {
+		value := plugin.Value{Schema: s.schema, Data: strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")}
+		records = append(records, plugin.Record{Topic: s.topic, Partition: plugin.AnyPartition, Time: now, Value: value})
+		pointers = append(pointers, &records[len(records)-1])
 	}
-	return batch
+	return pointers
 }
 
 // Close implements plugin.Source.
