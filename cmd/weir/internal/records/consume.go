@@ -21,6 +21,7 @@ import (
 
 type consumeFlags struct {
 	group, from, format string
+	isolation           string
 	count               int64
 	exit                bool
 	at                  cli.Place // what from says
@@ -46,7 +47,7 @@ func Consume(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			defer client.Close()
-			ends, err := f.ends(cmd.Context(), kadm.NewClient(client), topics)
+			ends, err := f.ends(cmd.Context(), c, kadm.NewClient(client), topics)
 			if err != nil {
 				return err
 			}
@@ -63,6 +64,8 @@ func Consume(c *cli.CLI) *cobra.Command {
 	cmd.Flags().StringVar(&f.from, "from", "start", "start, end, an offset, or a time such as 2026-01-02T15:04:05Z")
 	cmd.Flags().Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 goes on")
 	cmd.Flags().BoolVarP(&f.exit, "exit", "e", false, "stop at the end that each partition had at the start")
+	cmd.Flags().StringVar(&f.isolation, "isolation-level", readCommitted,
+		"read_committed, or read_uncommitted to print the records of aborted and open transactions too")
 	cmd.Flags().StringVarP(&f.format, "format", "f", "%v\\n", "%k key, %v value, %t topic, %p partition, %o offset, %h headers; without it '%v\\n'")
 	cmd.Flags().Lookup("format").DefValue = "" // the help would escape it once more
 	return cmd
@@ -88,6 +91,13 @@ func (f *consumeFlags) options(topics []string) ([]kgo.Opt, error) {
 	// With the control records of transactions the last offset of a partition is seen.
 	opts := []kgo.Opt{kgo.ConsumeTopics(topics...), kgo.KeepControlRecords()}
 	opts = append(opts, kgo.ConsumeResetOffset(offset))
+	switch f.isolation {
+	case readCommitted:
+		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	case readUncommitted:
+	default:
+		return nil, cli.Usagef("--isolation-level %s: want %s or %s", f.isolation, readCommitted, readUncommitted)
+	}
 	if f.group != "" {
 		opts = append(opts, kgo.ConsumerGroup(f.group), kgo.DisableAutoCommit())
 	}
@@ -246,7 +256,7 @@ type endOffsets map[string]map[int32]int64
 
 // ends checks that the topics exist and returns the end offsets to stop at, or nil
 // without --exit. A partition of which nothing is to be read has none.
-func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topics []string) (endOffsets, error) {
+func (f *consumeFlags) ends(ctx context.Context, c *cli.CLI, adm *kadm.Client, topics []string) (endOffsets, error) {
 	if _, err := cli.Existing(ctx, adm, topics); err != nil {
 		return nil, err
 	}
@@ -263,29 +273,36 @@ func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topics []stri
 			return nil, fmt.Errorf("group %s: %w", f.group, err)
 		}
 	}
-	out := endOffsets{}
+	starts, out := endOffsets{}, endOffsets{}
 	listed.Each(func(end kadm.ListedOffset) {
 		from, _ := at.Lookup(end.Topic, end.Partition)
-		if c, ok := committed.Lookup(end.Topic, end.Partition); ok && c.At >= 0 {
-			from.Offset = c.At
+		if o, ok := committed.Lookup(end.Topic, end.Partition); ok && o.At >= 0 {
+			from.Offset = o.At
 		}
 		if end.Offset <= from.Offset {
 			return
 		}
 		if out[end.Topic] == nil {
-			out[end.Topic] = map[int32]int64{}
+			starts[end.Topic], out[end.Topic] = map[int32]int64{}, map[int32]int64{}
 		}
-		out[end.Topic][end.Partition] = end.Offset
+		starts[end.Topic][end.Partition], out[end.Topic][end.Partition] = from.Offset, end.Offset
 	})
-	return out, nil
+	if f.isolation == readCommitted && len(out) > 0 {
+		err = stopAtOpenTransactions(ctx, c, starts, out, topics)
+	}
+	return out, err
 }
 
 func (e endOffsets) reached(r *kgo.Record) {
 	if end, ok := e[r.Topic][r.Partition]; ok && r.Offset+1 >= end {
-		delete(e[r.Topic], r.Partition)
-		if len(e[r.Topic]) == 0 {
-			delete(e, r.Topic)
-		}
+		e.remove(r.Topic, r.Partition)
+	}
+}
+
+func (e endOffsets) remove(topic string, partition int32) {
+	delete(e[topic], partition)
+	if len(e[topic]) == 0 {
+		delete(e, topic)
 	}
 }
 
