@@ -2,20 +2,14 @@
 package connect
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/rest"
 )
 
@@ -73,52 +67,4 @@ func connectorArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 		}
 		return cli.Args(check)(cmd, names)
 	}
-}
-
-// readConnector reads a connector from a file: JSON, flat or with name and config, or
-// properties.
-func readConnector(file string) (name string, values map[string]string, err error) {
-	text, err := os.ReadFile(filepath.Clean(file))
-	if err != nil {
-		return "", nil, err
-	}
-	text = bytes.TrimPrefix(text, []byte("\xef\xbb\xbf"))
-	values = map[string]string{}
-	if trimmed := bytes.TrimSpace(text); len(trimmed) == 0 || trimmed[0] != '{' {
-		layer, err := config.ParseFile(file, text)
-		if err != nil {
-			return "", nil, err
-		}
-		values = layer.Values
-	} else {
-		d := json.NewDecoder(bytes.NewReader(text))
-		d.UseNumber()
-		var body map[string]any
-		if err := d.Decode(&body); err != nil {
-			return "", nil, fmt.Errorf("%s: %w", file, err)
-		}
-		if inner, ok := body["config"].(map[string]any); ok {
-			name, _ = body["name"].(string)
-			body = inner
-		}
-		for key, value := range body {
-			switch value.(type) {
-			case string, json.Number, bool:
-				values[key] = fmt.Sprint(value)
-			default:
-				return "", nil, fmt.Errorf("%s: %s: want text, a number or a boolean", file, key)
-			}
-		}
-	}
-	if name == "" {
-		name = values["name"]
-	}
-	if name == "" {
-		return "", nil, fmt.Errorf("%s names no connector; add name=NAME", file)
-	}
-	if values["connector.class"] == "" {
-		return "", nil, fmt.Errorf("%s has no connector.class", file)
-	}
-	values["name"] = name
-	return name, values, nil
 }

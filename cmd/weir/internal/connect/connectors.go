@@ -2,6 +2,7 @@ package connect
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/rest"
 )
 
 // connectorStatus is what a worker says of a connector.
@@ -74,6 +76,25 @@ func (s *connectorStatus) running() string {
 	return fmt.Sprintf("%d/%d", n, len(s.Tasks))
 }
 
+// connectorReason says why the connector itself failed or has no task, or returns "".
+func (s *connectorStatus) connectorReason() string {
+	if s.Connector.Trace == "" && s.Connector.State == "RUNNING" && len(s.Tasks) == 0 {
+		return "no tasks yet" // Kafka Connect gives no reason
+	}
+	return firstLine(s.Connector.Trace)
+}
+
+// reason is the first explanation that the connector or one of its tasks gives.
+func (s *connectorStatus) reason() string {
+	reason := s.connectorReason()
+	for _, t := range s.Tasks {
+		if reason == "" && t.Trace != "" {
+			reason = fmt.Sprintf("task %d: %s", t.ID, firstLine(t.Trace))
+		}
+	}
+	return reason
+}
+
 func connectList(c *commands) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List connectors and their states", Args: cli.Args(cobra.NoArgs),
@@ -90,9 +111,9 @@ func connectList(c *commands) *cobra.Command {
 			}
 			slices.SortFunc(list, func(a, b connectorStatus) int { return strings.Compare(a.Name, b.Name) })
 			for i := range list {
-				rows = append(rows, []string{list[i].Name, list[i].Type, list[i].Connector.State, list[i].running()})
+				rows = append(rows, []string{list[i].Name, list[i].Type, list[i].Connector.State, list[i].running(), list[i].reason()})
 			}
-			return c.Print(list, []string{"NAME", "TYPE", "STATE", "TASKS RUNNING"}, rows)
+			return c.Print(list, []string{"NAME", "TYPE", "STATE", "TASKS RUNNING", "DETAILS"}, rows)
 		},
 	}
 }
@@ -111,7 +132,7 @@ func connectShow(c *commands) *cobra.Command {
 			if err := c.ask(cmd.Context(), http.MethodGet, connectorPath(names[0], "/status"), nil, &shown.Status); err != nil {
 				return err
 			}
-			rows := [][]string{{"connector", shown.Status.Connector.State, shown.Status.Connector.Worker, firstLine(shown.Status.Connector.Trace)}}
+			rows := [][]string{{"connector", shown.Status.Connector.State, shown.Status.Connector.Worker, shown.Status.connectorReason()}}
 			for _, t := range shown.Status.Tasks {
 				rows = append(rows, []string{fmt.Sprint("task ", t.ID), t.State, t.Worker, cmp.Or(firstLine(t.Trace), t.Progress.String(), t.Backlog.String())})
 			}
@@ -128,25 +149,42 @@ func firstLine(text string) string {
 func connectCreate(c *commands) *cobra.Command {
 	return &cobra.Command{
 		Use: "create FILE...", Short: "Create connectors from files, or change them", Args: cli.Args(cobra.MinimumNArgs(1)),
-		Long: "Creates connectors from JSON or properties files in the form of Kafka Connect. An existing\nconnector gets the configuration of its file.",
+		Long: "Creates connectors from JSON or properties files in the form of Kafka Connect. An existing\nconnector gets the configuration of its file. Keys that have no effect are reported as warnings.",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			for _, file := range files {
-				name, values, err := readConnector(file)
-				if err != nil {
+				if err := c.create(cmd.Context(), file); err != nil {
 					return err
 				}
-				if err := c.ask(cmd.Context(), http.MethodPut, connectorPath(name, "/config"), values, nil); err != nil {
-					return err
-				}
-				at := ""
-				if c.worker != standardWorker {
-					at = " --url " + c.worker
-				}
-				c.Say("%s is configured; see it with: %s connect show %s%s\n", name, os.Args[0], name, at)
 			}
 			return nil
 		},
 	}
+}
+
+// create sends the configuration of one file. With -o json it prints one object.
+func (c *commands) create(ctx context.Context, file string) error {
+	f, err := c.readConnector(file)
+	if err != nil {
+		return err
+	}
+	var result struct {
+		Name     string   `json:"name"`
+		Warnings []string `json:"warnings"` // Kafka Connect ignores the query, and sends none
+	}
+	if err := c.ask(ctx, http.MethodPut, connectorPath(f.name, "/config?warnings=true"), f.values, &result); err != nil {
+		return err
+	}
+	c.warn(f.name, result.Warnings)
+	at := ""
+	if c.worker != standardWorker {
+		at = " --url " + c.worker
+	}
+	c.Say("%s is configured; see it with: %s connect show %s%s\n", f.name, os.Args[0], f.name, at)
+	if !c.JSON() {
+		return nil
+	}
+	result.Warnings = append(append([]string{}, f.warnings...), result.Warnings...)
+	return c.Print(result, nil, nil)
 }
 
 // connectState is a command that asks for another state.
@@ -300,12 +338,13 @@ func connectValidate(c *commands) *cobra.Command {
 	return &cobra.Command{
 		Use: "validate FILE", Short: "Have a worker check the file of a connector", Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, files []string) error {
-			_, values, err := readConnector(files[0])
+			f, err := c.readConnector(files[0])
 			if err != nil {
 				return err
 			}
 			var report validation
-			if err := c.ask(cmd.Context(), http.MethodPut, "/connector-plugins/"+shortClass(values["connector.class"])+"/config/validate", values, &report); err != nil {
+			path := "/connector-plugins/" + rest.Segment(shortClass(f.values["connector.class"])) + "/config/validate"
+			if err := c.ask(cmd.Context(), http.MethodPut, path, f.values, &report); err != nil {
 				return err
 			}
 			return c.printValidation(files[0], report)
@@ -345,8 +384,11 @@ func (c *commands) printValidation(file string, v validation) error {
 
 // wrongs is the error for a file that has any.
 func wrongs(file string, n int) error {
-	if n == 0 {
+	switch n {
+	case 0:
 		return nil
+	case 1:
+		return fmt.Errorf("%s has 1 error", file)
 	}
 	return fmt.Errorf("%s has %d errors", file, n)
 }

@@ -13,11 +13,11 @@ func connectDoctor(c *commands) *cobra.Command {
 		Long: "Shows for each key of a configuration whether it takes effect, perhaps under another name, and\n" +
 			"checks whether the database answers and the rights of its user. It needs no worker and\nchanges nothing.",
 		RunE: func(cmd *cobra.Command, files []string) error {
-			_, values, err := readConnector(files[0])
+			f, err := c.readConnector(files[0])
 			if err != nil {
 				return err
 			}
-			found := connect.Examine(cmd.Context(), values)
+			found := connect.Examine(cmd.Context(), f.values)
 			rows, errors := [][]string{}, 0
 			for _, f := range found {
 				rows = append(rows, []string{f.Verdict, f.Key, f.Text})

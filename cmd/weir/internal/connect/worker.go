@@ -56,16 +56,16 @@ func connectRun(c *commands) *cobra.Command {
 		RunE: func(cmd *cobra.Command, files []string) error {
 			wanted, first := map[string]map[string]string{}, ""
 			for _, file := range files {
-				name, values, err := readConnector(file)
+				f, err := c.readConnector(file)
 				if err != nil {
 					return err
 				}
-				if wanted[name] != nil {
-					return fmt.Errorf("%s: another file has a connector %s too", file, name)
+				if wanted[f.name] != nil {
+					return fmt.Errorf("%s: another file has a connector %s too", file, f.name)
 				}
-				wanted[name] = values
+				wanted[f.name] = f.values
 				if first == "" {
-					first = name
+					first = f.name
 				}
 			}
 			group := "connect-run-" + first

@@ -1,0 +1,153 @@
+package connect
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/config"
+)
+
+// connectorFile is the configuration of a connector as a user saved it.
+type connectorFile struct {
+	name     string
+	values   map[string]string
+	warnings []string // about parts of the file that are not used
+}
+
+// readConnector reads a file, and prints the warnings about it.
+func (c *commands) readConnector(path string) (*connectorFile, error) {
+	text, err := os.ReadFile(filepath.Clean(path))
+	if err != nil {
+		return nil, err
+	}
+	f, err := parseConnector(path, text)
+	if err != nil {
+		return nil, err
+	}
+	c.warn(path, f.warnings)
+	return f, nil
+}
+
+func (c *commands) warn(about string, warnings []string) {
+	for _, text := range warnings {
+		c.Say("warning: %s: %s\n", about, cli.Visible(text))
+	}
+}
+
+// parseConnector reads JSON, flat or with name and config, or properties.
+func parseConnector(path string, text []byte) (*connectorFile, error) {
+	text = bytes.TrimPrefix(text, []byte("\uFEFF"))
+	f := &connectorFile{values: map[string]string{}}
+	plain := blankComments(text)
+	parse := f.parseProperties // which also explains UTF-16 and binary files
+	if regexp.MustCompile(`^\s*(\[\s*)?\{`).Match(plain) && bytes.IndexByte(text, 0) < 0 {
+		parse, text = f.parseJSON, plain
+	}
+	if err := parse(path, text); err != nil {
+		return nil, err
+	}
+	if f.name == "" {
+		f.name = f.values["name"]
+	}
+	if f.name == "" {
+		return nil, fmt.Errorf(`%s names no connector; add name=NAME, or "name": "NAME" in JSON`, path)
+	}
+	if f.values["connector.class"] == "" {
+		return nil, fmt.Errorf("%s has no connector.class", path)
+	}
+	f.values["name"] = f.name
+	return f, nil
+}
+
+func (f *connectorFile) parseProperties(path string, text []byte) error {
+	layer, err := config.ParseFile(path, text)
+	if err != nil {
+		return err
+	}
+	f.values = layer.Values
+	if f.values["connector.class"] == "" && regexp.MustCompile(`"connector\.class"\s*:`).Match(text) {
+		start := len(text) - len(bytes.TrimLeft(blankComments(text), " \t\r\n"))
+		return fmt.Errorf("%s:%d: the file has JSON, which must begin with {; remove the text in front of it", path, lineOf(text, start))
+	}
+	return nil
+}
+
+func (f *connectorFile) parseJSON(path string, text []byte) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	var body map[string]any
+	if err := d.Decode(&body); err != nil {
+		return explainJSON(path, text, err)
+	}
+	if extra := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n"); len(extra) > 0 {
+		line := lineOf(text, len(text)-len(extra))
+		f.warnings = append(f.warnings, fmt.Sprintf("the text from line %d on is ignored: a file holds one connector", line))
+	}
+	if !utf8.Valid(text) {
+		f.warnings = append(f.warnings, "bytes that are not UTF-8 are replaced; save the file as UTF-8")
+	}
+	if inner, ok := body["config"].(map[string]any); ok {
+		f.name, _ = body["name"].(string)
+		for _, key := range slices.Sorted(maps.Keys(body)) {
+			if !slices.Contains([]string{"name", "config", "tasks", "type"}, key) { // the last two are in the responses of a worker
+				f.warnings = append(f.warnings, key+` is ignored: only "name" and the keys inside "config" are read`)
+			}
+		}
+		body = inner
+	}
+	for key, value := range body {
+		switch value.(type) {
+		case string, json.Number, bool:
+			f.values[key] = fmt.Sprint(value)
+		default:
+			return fmt.Errorf("%s: %s: want text, a number or a boolean", path, key)
+		}
+	}
+	return nil
+}
+
+func explainJSON(path string, text []byte, err error) error {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("%s:%d: invalid JSON: %w", path, lineOf(text, max(0, int(syntax.Offset)-1)), err)
+	}
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("%s: invalid JSON: the file ends before its last }", path)
+	}
+	return fmt.Errorf("%s has a list; give each connector a file of its own, with one JSON object", path)
+}
+
+func lineOf(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
+
+// blankComments replaces with spaces what people add to JSON: comments, the fence of a Markdown block, and a comma before a
+// closing brace. Offsets and line numbers stay the same.
+func blankComments(text []byte) []byte {
+	const quoted = `"(?:[^"\\\n]|\\.)*"|` // matched first, so that the // of a URL is not a comment
+	for _, pattern := range []string{`//[^\r\n]*|#[^\r\n]*|/\*(?s:.*?)\*/|` + "```[a-z0-9]*", `,\s*\}`} {
+		text = regexp.MustCompile(quoted+pattern).ReplaceAllFunc(text, func(match []byte) []byte {
+			match = bytes.Clone(match)
+			switch match[0] {
+			case '"':
+			case ',':
+				match[0] = ' '
+			default:
+				for i, b := range match {
+					if b != '\n' {
+						match[i] = ' '
+					}
+				}
+			}
+			return match
+		})
+	}
+	return text
+}
