@@ -52,11 +52,23 @@ func (c Cluster) all(ctx context.Context, opts []kgo.Opt) ([]kgo.Opt, error) {
 	if len(c.Brokers) == 0 {
 		return nil, errors.New("no broker is named; set bootstrap.servers")
 	}
-	all := []kgo.Opt{kgo.WithContext(ctx), kgo.SeedBrokers(c.Brokers...), kgo.ClientID(c.ClientID)}
+	seeds := make([]string, len(c.Brokers))
+	for i, broker := range c.Brokers {
+		seeds[i] = hostPort(broker)
+	}
+	all := []kgo.Opt{kgo.WithContext(ctx), kgo.SeedBrokers(seeds...), kgo.ClientID(c.ClientID)}
 	if c.Logger != nil {
 		all = append(all, kgo.WithLogger(newLogger(ctx, c.Logger)))
 	}
 	return append(append(all, opts...), c.Options...), nil
+}
+
+// hostPort drops the name of a listener, as in PLAINTEXT://host:9092, which Java's clients accept and ignore.
+func hostPort(broker string) string {
+	if _, address, ok := strings.Cut(broker, "://"); ok {
+		broker = address
+	}
+	return strings.TrimSpace(broker)
 }
 
 // FromProperties returns the cluster that Kafka's client properties describe:
@@ -67,7 +79,7 @@ func FromProperties(properties map[string]string, read func(name string) ([]byte
 	c := Cluster{ClientID: p.get("client.id")}
 	for broker := range strings.SplitSeq(p.get("bootstrap.servers"), ",") {
 		if broker = strings.TrimSpace(broker); broker != "" {
-			c.Brokers = append(c.Brokers, broker)
+			c.Brokers = append(c.Brokers, hostPort(broker))
 		}
 	}
 	protocol := strings.ToUpper(p.get("security.protocol"))

@@ -203,7 +203,7 @@ func TestTokensAreKeptForMostOfTheirLife(t *testing.T) {
 		_, _ = w.Write([]byte(`{"access_token":"abc","expires_in":3600}`))
 	}))
 	defer s.Close()
-	given := &tokens{endpoint: s.URL, id: "me", secret: "secret", scope: "kafka"}
+	given := &tokens{endpoint: s.URL, id: "me", secret: "secret", scope: "kafka", client: s.Client()}
 	for range 3 {
 		if got, err := given.get(context.Background()); err != nil || got.Token != "abc" {
 			t.Fatal(got, err)
@@ -212,7 +212,7 @@ func TestTokensAreKeptForMostOfTheirLife(t *testing.T) {
 	if asked != 1 {
 		t.Errorf("asked %d times", asked)
 	}
-	if _, err := (&tokens{endpoint: s.URL, id: "me", secret: "wrong"}).get(context.Background()); err == nil || !strings.Contains(err.Error(), "401") {
+	if _, err := (&tokens{endpoint: s.URL, id: "me", secret: "wrong", client: s.Client()}).get(context.Background()); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Errorf("a wrong secret: %v", err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
@@ -37,7 +39,50 @@ func (p props) tls() (*tls.Config, error) {
 	if check, set := p.values["ssl.endpoint.identification.algorithm"]; set && strings.TrimSpace(check) == "" {
 		trustAnyName(c)
 	}
-	return c, nil
+	p.limitVersions(c)
+	return c, p.limitSuites(c)
+}
+
+// limitVersions obeys ssl.enabled.protocols. Versions before 1.2 are never used.
+func (p props) limitVersions(c *tls.Config) {
+	enabled := p.get("ssl.enabled.protocols")
+	switch v12, v13 := strings.Contains(enabled, "TLSv1.2"), strings.Contains(enabled, "TLSv1.3"); {
+	case v13 && !v12:
+		c.MinVersion = tls.VersionTLS13
+	case v12 && !v13:
+		c.MaxVersion = tls.VersionTLS12
+	}
+}
+
+// limitSuites obeys ssl.cipher.suites. Go does not let a client choose among the suites of TLS 1.3, so the one that the server
+// chose is verified.
+func (p props) limitSuites(c *tls.Config) error {
+	names := strings.Fields(strings.ReplaceAll(p.get("ssl.cipher.suites"), ",", " "))
+	if len(names) == 0 {
+		return nil
+	}
+	var versions []uint16
+	for _, suite := range tls.CipherSuites() {
+		if v := slices.Max(suite.SupportedVersions); slices.Contains(names, suite.Name) && v >= c.MinVersion && (c.MaxVersion == 0 || v <= c.MaxVersion) {
+			c.CipherSuites, versions = append(c.CipherSuites, suite.ID), append(versions, v)
+		}
+	}
+	if len(versions) == 0 {
+		return errors.New("ssl.cipher.suites: none of them is supported with ssl.enabled.protocols; " +
+			"add one such as TLS_AES_128_GCM_SHA256 (TLS 1.3) or TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384 (TLS 1.2)")
+	}
+	c.MinVersion, c.MaxVersion = slices.Min(versions), slices.Max(versions)
+	verify := c.VerifyConnection
+	c.VerifyConnection = func(s tls.ConnectionState) error {
+		if !slices.Contains(c.CipherSuites, s.CipherSuite) {
+			return fmt.Errorf("the server chose %s; add it to ssl.cipher.suites, or disable it on the server", tls.CipherSuiteName(s.CipherSuite))
+		}
+		if verify != nil {
+			return verify(s)
+		}
+		return nil
+	}
+	return nil
 }
 
 // trustAnyName checks who signed a certificate, but not the name in it: an empty
@@ -58,7 +103,7 @@ func trustAnyName(c *tls.Config) {
 // another names.
 func (p props) store(inline, location string) ([]byte, error) {
 	if text := p.get(inline); text != "" {
-		return []byte(text), nil
+		return inlinePEM(text), nil
 	}
 	name := p.get(location)
 	if name == "" {
@@ -69,6 +114,11 @@ func (p props) store(inline, location string) ([]byte, error) {
 		err = fmt.Errorf("%s is empty", name)
 	}
 	return raw, err
+}
+
+// inlinePEM puts back the line breaks around the markers of PEM, which the continued lines of a properties file lose.
+func inlinePEM(text string) []byte {
+	return regexp.MustCompile(`\s*(-----(?:BEGIN|END) [A-Z0-9 ]+-----)\s*`).ReplaceAll([]byte(text), []byte("\n$1\n"))
 }
 
 func isPEM(raw []byte) bool { return bytes.Contains(raw, []byte("-----BEGIN ")) }
@@ -94,25 +144,12 @@ func (p props) trusted() ([]*x509.Certificate, error) {
 			certs = append(certs, cert)
 		}
 	case isJKS(raw):
-		store, err := openJKS(raw, password)
-		if err != nil {
-			return nil, err
-		}
-		for _, alias := range store.Aliases() {
-			entry, err := store.GetTrustedCertificateEntry(alias)
-			if err != nil {
-				continue // a key of our own
-			}
-			cert, err := x509.ParseCertificate(entry.Certificate.Content)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", alias, err)
-			}
-			certs = append(certs, cert)
-		}
+		certs, err = trustedOfJKS(raw, password)
 	default:
-		if certs, err = pkcs12.DecodeTrustStore(raw, password); err != nil {
-			return nil, err
-		}
+		certs, err = trustedOfPKCS12(raw, password)
+	}
+	if err != nil {
+		return nil, err
 	}
 	if len(certs) == 0 {
 		return nil, errors.New("there is no certificate in it")
@@ -120,9 +157,51 @@ func (p props) trusted() ([]*x509.Certificate, error) {
 	return certs, nil
 }
 
+// trustedOfJKS also trusts the certificates of the store's own keys, as Java does.
+func trustedOfJKS(raw []byte, password string) (certs []*x509.Certificate, err error) {
+	store, err := openJKS(raw, password)
+	if err != nil {
+		return nil, err
+	}
+	for _, alias := range store.Aliases() {
+		var der []byte
+		if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
+			der = entry.Certificate.Content
+		} else if chain, err := store.GetPrivateKeyEntryCertificateChain(alias); err == nil && len(chain) > 0 {
+			der = chain[0].Content
+		}
+		cert, err := x509.ParseCertificate(der)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", alias, err)
+		}
+		certs = append(certs, cert)
+	}
+	return certs, nil
+}
+
+// trustedOfPKCS12 also accepts a key store, since one file often serves as both.
+func trustedOfPKCS12(raw []byte, password string) ([]*x509.Certificate, error) {
+	certs, err := pkcs12.DecodeTrustStore(raw, password)
+	if err == nil {
+		return certs, nil
+	}
+	if _, own, others, asKeyStore := pkcs12.DecodeChain(raw, password); asKeyStore == nil {
+		return append(others, own), nil
+	}
+	return nil, err
+}
+
+// openJKS reads a store. Its password only protects the checksum, which is not verified without one, as in Java.
 func openJKS(raw []byte, password string) (keystore.KeyStore, error) {
-	store := keystore.New()
-	return store, store.Load(bytes.NewReader(raw), []byte(password))
+	store := keystore.New(keystore.WithCaseExactAliases(), keystore.WithOrderedAliases())
+	err := store.Load(bytes.NewReader(raw), []byte(password))
+	if err != nil && err.Error() == "got invalid digest" { // the library's last check, which has no error value
+		if password == "" {
+			return store, nil
+		}
+		return store, errors.New("the password is wrong, or the file is damaged")
+	}
+	return store, err
 }
 
 // own returns the certificate and key that we show, nil for none.
@@ -133,14 +212,14 @@ func (p props) own() (*tls.Certificate, error) {
 	}
 	password := p.values["ssl.keystore.password"]
 	keyPassword := password
-	if own, set := p.values["ssl.key.password"]; set {
+	if own := p.values["ssl.key.password"]; own != "" {
 		keyPassword = own
 	}
 	switch {
 	case isPEM(raw):
 		key := raw
 		if text := p.get("ssl.keystore.key"); text != "" {
-			key = []byte(text)
+			key = inlinePEM(text)
 		}
 		if bytes.Contains(key, []byte("ENCRYPTED PRIVATE KEY")) {
 			return nil, errors.New("the key is encrypted, which is not supported in PEM; use a PKCS12 store, or a key without a password")

@@ -1,0 +1,94 @@
+package kafka
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// parseJAAS reads the options of a login module, as in: Module required name="value"; and so on. White space, comments and
+// escapes are Java's.
+func parseJAAS(text string) (map[string]string, error) {
+	options := map[string]string{}
+	s := &jaasScanner{text}
+	if s.skipSpace(); s.rest == "" {
+		return options, nil
+	}
+	bad := errors.New(`sasl.jaas.config: want MODULE required username="..." password="...";`) // without the text: it has a password
+	if s.word("=;") == "" || s.word("=;") == "" {
+		return nil, bad
+	}
+	for !s.accept(";") {
+		name := s.word("=;")
+		if name == "" || !s.accept("=") {
+			return nil, bad
+		}
+		value, ok := s.value()
+		if !ok {
+			return nil, bad
+		}
+		options[name] = value
+	}
+	if s.skipSpace(); s.rest != "" {
+		return nil, bad
+	}
+	return options, nil
+}
+
+type jaasScanner struct{ rest string }
+
+func (s *jaasScanner) skipSpace() {
+	for {
+		s.rest = strings.TrimSpace(s.rest)
+		switch {
+		case strings.HasPrefix(s.rest, "//"):
+			_, s.rest, _ = strings.Cut(s.rest, "\n")
+		case strings.HasPrefix(s.rest, "/*"):
+			_, s.rest, _ = strings.Cut(s.rest[2:], "*/")
+		default:
+			return
+		}
+	}
+}
+
+func (s *jaasScanner) accept(token string) (found bool) {
+	s.skipSpace()
+	s.rest, found = strings.CutPrefix(s.rest, token)
+	return found
+}
+
+// word reads up to white space or one of stops.
+func (s *jaasScanner) word(stops string) string {
+	s.skipSpace()
+	end := strings.IndexFunc(s.rest, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(stops, r) })
+	if end < 0 {
+		end = len(s.rest)
+	}
+	word := s.rest[:end]
+	s.rest = s.rest[end:]
+	return word
+}
+
+// value reads a word or a quoted string, and reports whether the string is closed.
+func (s *jaasScanner) value() (string, bool) {
+	if s.skipSpace(); s.rest == "" || s.rest[0] != '"' && s.rest[0] != '\'' {
+		return s.word(";"), true
+	}
+	quote, text := s.rest[0], s.rest[1:]
+	var value strings.Builder
+	for text != "" && text[0] != quote {
+		if text[0] != '\\' || len(text) == 1 {
+			value.WriteByte(text[0])
+			text = text[1:]
+		} else if r, _, tail, err := strconv.UnquoteChar(text, quote); err == nil && strings.IndexByte("abfnrtv0123", text[1]) >= 0 {
+			value.WriteRune(r)
+			text = tail
+		} else {
+			value.WriteByte(text[1])
+			text = text[2:]
+		}
+	}
+	s.rest = strings.TrimPrefix(text, string(quote))
+	return value.String(), text != ""
+}

@@ -1,0 +1,115 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+)
+
+// tokens returns the source of the tokens that sasl.oauthbearer.token.endpoint.url issues for a client's id and secret. login
+// has the options of sasl.jaas.config, over which the properties of the same meaning win.
+func (p props) tokens(login map[string]string) (*tokens, error) {
+	const prefix = "sasl.oauthbearer."
+	first := func(property, option string) string {
+		return cmp.Or(p.get(prefix+property), p.get(option), login[option], login[prefix+property])
+	}
+	t := &tokens{
+		endpoint: p.get(prefix + "token.endpoint.url"), scope: first("scope", "scope"),
+		id: first("client.credentials.client.id", "clientId"), secret: first("client.credentials.client.secret", "clientSecret"),
+		extensions: map[string]string{},
+	}
+	if t.endpoint == "" || t.id == "" {
+		return nil, errors.New("sasl.mechanism=OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url and " +
+			`sasl.jaas.config=... required clientId="..." clientSecret="...";`)
+	}
+	if strings.EqualFold(p.get(prefix+"header.urlencode"), "true") {
+		t.id, t.secret = url.QueryEscape(t.id), url.QueryEscape(t.secret)
+	}
+	for name, value := range login {
+		if extension, ok := strings.CutPrefix(name, "extension_"); ok {
+			t.extensions[extension] = value
+		}
+	}
+	config, err := props{login, p.read}.tls() // as in Java, the endpoint does not use the stores that are for the brokers
+	if err != nil {
+		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
+	}
+	t.client = &http.Client{
+		Timeout:   p.loginTimeout("sasl.login.connect.timeout.ms") + p.loginTimeout("sasl.login.read.timeout.ms"),
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true},
+	}
+	return t, nil
+}
+
+func (p props) loginTimeout(name string) time.Duration {
+	if ms, err := strconv.ParseInt(p.get(name), 10, 32); err == nil && ms > 0 {
+		return time.Duration(ms) * time.Millisecond
+	}
+	return 10 * time.Second
+}
+
+// tokens fetches a token and keeps it for most of its lifetime.
+type tokens struct {
+	endpoint, id, secret, scope string
+	extensions                  map[string]string
+	client                      *http.Client
+
+	mu    sync.Mutex
+	token string
+	until time.Time
+}
+
+// longestToken bounds the response of a token endpoint.
+const longestToken = 1 << 20
+
+func (t *tokens) get(ctx context.Context) (oauth.Auth, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.token == "" || !time.Now().Before(t.until) {
+		if err := t.fetch(ctx); err != nil {
+			return oauth.Auth{}, fmt.Errorf("token endpoint: %w", err)
+		}
+	}
+	return oauth.Auth{Token: t.token, Extensions: t.extensions}, nil
+}
+
+func (t *tokens) fetch(ctx context.Context) error {
+	form := url.Values{"grant_type": {"client_credentials"}}
+	if t.scope != "" {
+		form.Set("scope", t.scope)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.endpoint, strings.NewReader(form.Encode()))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	req.Header.Set("Accept", "application/json")
+	req.SetBasicAuth(t.id, t.secret)
+	resp, err := t.client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var body struct {
+		AccessToken string      `json:"access_token"`
+		ExpiresIn   json.Number `json:"expires_in"` // some servers quote it
+	}
+	err = json.NewDecoder(io.LimitReader(resp.Body, longestToken)).Decode(&body)
+	if resp.StatusCode != http.StatusOK || err != nil || body.AccessToken == "" {
+		return fmt.Errorf("it answered %s without a token; check the client id and secret, and sasl.oauthbearer.header.urlencode", resp.Status)
+	}
+	seconds, _ := body.ExpiresIn.Float64() // without it, the token is used once
+	t.token, t.until = body.AccessToken, time.Now().Add(time.Duration(seconds*0.8*float64(time.Second)))
+	return nil
+}
