@@ -177,6 +177,7 @@ func weirColumns() []column {
 		{name: "dlq.schema.id", field: func(l *Letter) any { return &l.SchemaID }},
 		{name: "dlq.replays", field: func(l *Letter) any { return &l.Replays }},
 		{name: "dlq.replayed.from", field: func(l *Letter) any { return &l.ReplayedFrom }},
+		{name: "dlq.truncated", field: func(l *Letter) any { return (*string)(&l.Truncated) }},
 	}
 }
 
@@ -210,7 +211,7 @@ func dialectOf(name string) (Dialect, bool) {
 		"dlq.stage", "dlq.operator", "dlq.group", "dlq.error.class",
 		"dlq.error.message", "dlq.error.stack", "dlq.error.code", "dlq.error.fingerprint",
 		"dlq.attempts", "dlq.first.failed.at", "dlq.last.failed.at", "dlq.schema.id",
-		"dlq.replays", "dlq.replayed.from":
+		"dlq.replays", "dlq.replayed.from", "dlq.truncated":
 		return Weir, true
 	case "__streams.errors.exception", "__streams.errors.stacktrace", "__streams.errors.message", "__streams.errors.topic",
 		"__streams.errors.partition", "__streams.errors.offset":

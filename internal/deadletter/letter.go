@@ -56,6 +56,28 @@ type Letter struct {
 
 	Replays      int32  // how often it came back from a dead-letter topic
 	ReplayedFrom string // the ID of the letter that it last came back from
+
+	Truncated Parts // of the record that did not fit the letter; such a letter is not replayed
+}
+
+// Parts is a set of parts of a record: their names, separated by commas.
+type Parts string
+
+// The parts of a record.
+const (
+	Key     Parts = "key"
+	Value   Parts = "value"
+	Headers Parts = "headers"
+)
+
+// With returns the set with one more part.
+func (p Parts) With(part Parts) Parts {
+	return Parts(strings.TrimPrefix(string(p.Without(part)+","+part), ","))
+}
+
+// Without returns the set without a part.
+func (p Parts) Without(part Parts) Parts {
+	return Parts(strings.Join(slices.DeleteFunc(strings.Split(string(p), ","), func(name string) bool { return name == string(part) }), ","))
 }
 
 // Origin is the place of a record that failed.
@@ -145,6 +167,9 @@ func Original(headers []Header) []Header {
 // Looping says that a record has failed after every replay that it may have.
 func (l *Letter) Looping() bool { return l.Replays >= MaxReplays }
 
+// Held reports whether a letter starts in quarantine: it is looping, or its record is truncated.
+func (l *Letter) Held() bool { return l.Looping() || l.Truncated != "" }
+
 // Replay returns the headers under which a dead letter is sent again: the original ones, and those
 // that let a letter of the same record know how often it came back, and from which letter; from
 // names one that has no ID. With origin they also say where the record first came from, as in a
@@ -159,9 +184,13 @@ func Replay(headers []Header, from string, origin bool) []Header {
 }
 
 // Edit returns the headers of a letter that takes the place of another one, whose record was mended:
-// own are the record's, and the rest is as it was. What was mended has never been replayed.
-func Edit(headers, own []Header, at int64, random [10]byte) []Header {
+// own are the record's, and the rest is as it was. What was mended has never been replayed. The
+// parts that were replaced are not truncated any more.
+func Edit(headers, own []Header, at int64, random [10]byte, replaced ...Parts) []Header {
 	l, d, _ := Read(headers)
+	for _, part := range replaced {
+		l.Truncated = l.Truncated.Without(part)
+	}
 	l.ID, l.Replays, l.ReplayedFrom = NewID(at, random), 0, ""
 	if l.Fingerprint == "" {
 		l.Fingerprint = Fingerprint(l.Error)
@@ -185,7 +214,7 @@ func (l *Letter) Seal(at int64, random [10]byte) {
 // from.
 func (l *Letter) Lineage(headers []Header) {
 	before, _, _ := Read(headers)
-	l.Replays, l.ReplayedFrom = before.Replays, before.ReplayedFrom
+	l.Replays, l.ReplayedFrom, l.Truncated = before.Replays, before.ReplayedFrom, before.Truncated
 	if before.Origin.Topic != "" && isRetryTopic(l.Origin.Topic) {
 		l.Origin = before.Origin
 	}

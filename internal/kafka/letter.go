@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"crypto/rand"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,6 +23,44 @@ func Letter(l *deadletter.Letter, topic string, r *kgo.Record, also deadletter.D
 		Topic: topic, Partition: -1, Key: r.Key, Value: r.Value, Headers: RecordHeaders(l.Append(own, also)), Timestamp: time.UnixMilli(l.LastFailedAt),
 	}
 }
+
+// LetterWithin is [Letter] for a topic or producer whose batches may have at most limit bytes. Where the letter would be larger,
+// the record's value is truncated; if that is not enough, its headers are dropped, and then its key is truncated.
+// [deadletter.Letter.Truncated] names those parts, which keeps the letter from being replayed.
+func LetterWithin(l *deadletter.Letter, topic string, r *kgo.Record, also deadletter.Dialect, limit int) *kgo.Record {
+	out := Letter(l, topic, r, also)
+	own := Headers(r)
+	fits := func() bool {
+		out.Headers = RecordHeaders(l.Append(slices.Clip(own), also))
+		return Size(out) <= limit
+	}
+	// truncate keeps the start of a part, by which people can recognize the record.
+	truncate := func(part deadletter.Parts, bytes *[]byte) {
+		if len(*bytes) > 0 && !fits() {
+			l.Truncated = l.Truncated.With(part)
+			fits()
+			*bytes = (*bytes)[:min(max(len(*bytes)+limit-Size(out), 0), len(*bytes), keptOfTruncated)]
+		}
+	}
+	truncate(deadletter.Value, &out.Value)
+	if len(own) > 0 && !fits() {
+		own, l.Truncated = nil, l.Truncated.With(deadletter.Headers)
+	}
+	if !fits() && len(out.Key) <= shortKey { // the description is what takes the room
+		also, l.Error.Stack, l.Error.Message = deadletter.Weir, "", l.Error.Message[:min(len(l.Error.Message), shortKey)]
+	}
+	truncate(deadletter.Key, &out.Key)
+	if !fits() {
+		also, l.Error = deadletter.Weir, deadletter.Error{}
+		fits()
+	}
+	return out
+}
+
+const (
+	keptOfTruncated = 16 << 10
+	shortKey        = 128
+)
 
 // First returns a record of a retry topic as it first came: with the place, the time and the headers
 // of its origin. One that names no origin is returned as it is.

@@ -77,21 +77,22 @@ func (d *Desk) Mend(ctx context.Context, p index.Place, edit Edit) (index.Place,
 	out := &kgo.Record{Topic: p.Topic, Partition: p.Partition, Key: l.Record.Key, Value: l.Record.Value, Timestamp: now}
 	headers := kafka.Headers(l.Record)
 	own := deadletter.Original(headers)
+	var replaced []deadletter.Parts
 	if edit.SetKey {
-		out.Key = edit.Key
+		out.Key, replaced = edit.Key, append(replaced, deadletter.Key)
 	}
 	if edit.SetValue {
-		out.Value = edit.Value
+		out.Value, replaced = edit.Value, append(replaced, deadletter.Value)
 	}
 	if edit.SetHeaders {
-		own = edit.Headers
+		own, replaced = edit.Headers, append(replaced, deadletter.Headers)
 		if len(deadletter.Original(own)) != len(own) {
 			return p, rest.Errorf(http.StatusBadRequest, "a header has a name that tells about a failure; give the record's own headers alone")
 		}
 	}
 	var random [10]byte
 	_, _ = rand.Read(random[:]) // never fails
-	headers = deadletter.Edit(headers, own, now.UnixMilli(), random)
+	headers = deadletter.Edit(headers, own, now.UnixMilli(), random, replaced...)
 	out.Headers = kafka.RecordHeaders(headers)
 	next, _, _ := deadletter.Read(headers)
 	if err := d.learnLimits(ctx, p.Topic); err != nil {
@@ -189,7 +190,7 @@ func (d *Desk) moveUp(ctx context.Context, spans map[spot]span) error {
 			return rest.Errorf(http.StatusConflict, "letter %s is in the way, and cannot be written anew: %v", c.entry.Place, why)
 		}
 		for _, c := range changes {
-			if c.was == index.Quarantined && !c.entry.Letter.Looping() && c.sent != nil {
+			if c.was == index.Quarantined && !c.entry.Letter.Held() && c.sent != nil {
 				again = append(again, place(c.sent))
 			}
 		}

@@ -79,7 +79,7 @@ func (f *Fates) Of(e *Entry) Fate {
 	if known, ok := f.all[e.Place]; ok && known.Of == e.Time {
 		return known.Fate
 	}
-	if e.Letter.Looping() {
+	if e.Letter.Held() {
 		return Fate{State: Quarantined, Of: e.Time}
 	}
 	return Fate{State: Open, Of: e.Time}
