@@ -147,7 +147,7 @@ func rooms() map[string]Room {
 			"delay/internal/timeline": {May: []string{"internal/delay", "statestore"}, Pure: true},
 			"delay/internal/owner":    {May: []string{"delay/internal/timeline", "internal/delay", "internal/kafka", "statestore"}},
 			"delay/service":           {May: []string{"delay/internal/...", "internal/assign", "internal/delay", "internal/delaytopics", "internal/kafka", "internal/member", "internal/ops", "statestore", "statestore/pebble", "internal/rest"}},
-			"internal/delaytopics":    {May: []string{"internal/delay"}},
+			"internal/delaytopics":    {May: []string{"internal/delay", "internal/kafka"}},
 			"examples/delay-queue":    {May: []string{"delay", "delay/service", "internal/testcluster"}},
 		},
 		map[string]Room{

@@ -4,17 +4,17 @@ package delaytopics
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/deadletter"
 	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // Form is how topics are made.
@@ -64,7 +64,7 @@ func tierConfig() map[string]*string {
 // keep their records, and get their new targets.
 func Create(ctx context.Context, cl *kgo.Client, tiers []delay.Tier, f Form) error {
 	adm := kadm.NewClient(cl)
-	if err := createOwn(ctx, adm, f); err != nil {
+	if err := createOwn(ctx, cl, f); err != nil {
 		return err
 	}
 	var records []*kgo.Record
@@ -73,11 +73,11 @@ func Create(ctx context.Context, cl *kgo.Client, tiers []delay.Tier, f Form) err
 			if err := checkTarget(t); err != nil {
 				return err
 			}
-			if _, err := create(ctx, adm, t.Target, f, nil); err != nil {
+			if _, err := create(ctx, cl, t.Target, f, nil); err != nil {
 				return err
 			}
 		}
-		made, err := create(ctx, adm, t.Topic, f, tierConfig())
+		made, err := create(ctx, cl, t.Topic, f, tierConfig())
 		if err == nil && !made {
 			err = alter(ctx, adm, t.Topic, tierConfig())
 		}
@@ -109,7 +109,7 @@ func stateConfig() map[string]*string {
 }
 
 // createOwn makes the topics that the service keeps for itself, and that of its dead letters.
-func createOwn(ctx context.Context, adm *kadm.Client, f Form) error {
+func createOwn(ctx context.Context, cl *kgo.Client, f Form) error {
 	const day = 24 * time.Hour
 	keep := func(d time.Duration) map[string]*string {
 		return map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new(strconv.FormatInt(d.Milliseconds(), 10))}
@@ -125,26 +125,31 @@ func createOwn(ctx context.Context, adm *kadm.Client, f Form) error {
 		{delay.AnswerTopic, 1, keep(time.Hour)},
 		{deadletter.Topic(delay.Name), f.Partitions, forever(nil)},
 	} {
-		if _, err := create(ctx, adm, t.name, Form{t.partitions, f.Replicas}, t.configs); err != nil {
+		if _, err := create(ctx, cl, t.name, Form{t.partitions, f.Replicas}, t.configs); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// create makes a topic, and tells whether it was missing.
-func create(ctx context.Context, adm *kadm.Client, name string, f Form, configs map[string]*string) (made bool, err error) {
-	resp, err := adm.CreateTopic(ctx, f.Partitions, f.Replicas, configs, name)
-	if errors.Is(err, kerr.TopicAlreadyExists) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("create topic %s: %w %s", name, err, resp.ErrMessage)
-	}
-	return true, nil
+// create makes a topic, and reports whether it was missing.
+func create(ctx context.Context, cl *kgo.Client, name string, f Form, configs map[string]*string) (made bool, err error) {
+	return kafka.EnsureTopic(ctx, cl, kafka.Topic{Name: name, Partitions: f.Partitions, Replicas: f.Replicas, Configs: configs})
 }
 
+// alter sets the configs that differ, so a topic that is set up already needs no right to alter it.
 func alter(ctx context.Context, adm *kadm.Client, name string, configs map[string]*string) error {
+	described, _ := adm.DescribeTopicConfigs(ctx, name) // without the right to this, all are set
+	for _, topic := range described {
+		for _, c := range topic.Configs {
+			if want := configs[c.Key]; want != nil && *want == c.MaybeValue() && c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+				delete(configs, c.Key)
+			}
+		}
+	}
+	if len(configs) == 0 {
+		return nil
+	}
 	var changes []kadm.AlterConfig
 	for key, value := range configs {
 		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: value})

@@ -1,0 +1,87 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Topic is a topic to create.
+type Topic struct {
+	Name       string
+	Partitions int32 // -1 for the broker's default
+	Replicas   int16 // -1 for the broker's default
+	Configs    map[string]*string
+}
+
+// Exists reports whether the metadata of a topic shows that it exists.
+func Exists(t *kmsg.MetadataResponseTopic) bool {
+	return t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code
+}
+
+// HasTopic reports whether a topic exists, as far as the client may know.
+func HasTopic(ctx context.Context, cl *kgo.Client, name string) (bool, error) {
+	found, err := DescribeTopics(ctx, cl, []string{name})
+	if err != nil {
+		return false, fmt.Errorf("describe topic %s: %w", name, err)
+	}
+	return len(found) == 1 && Exists(&found[0]), nil
+}
+
+// EnsureTopic creates a topic unless it exists, and reports whether it did. It asks first, because Kafka checks the right
+// to create a topic before it checks whether the topic exists.
+func EnsureTopic(ctx context.Context, cl *kgo.Client, t Topic) (created bool, err error) {
+	if exists, err := HasTopic(ctx, cl, t.Name); exists || err != nil {
+		return false, err
+	}
+	resp, err := kadm.NewClient(cl).CreateTopic(ctx, t.Partitions, t.Replicas, t.Configs, t.Name)
+	switch {
+	case err == nil:
+		return true, nil
+	case errors.Is(err, kerr.TopicAlreadyExists):
+		return false, nil
+	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return false, fmt.Errorf("create topic %s: %w; allow this user to create it, or create it and allow this user to describe it", t.Name, err)
+	case resp.ErrMessage != "" && !strings.Contains(err.Error(), resp.ErrMessage):
+		return false, fmt.Errorf("create topic %s: %w: %s", t.Name, err, resp.ErrMessage)
+	}
+	return false, fmt.Errorf("create topic %s: %w", t.Name, err)
+}
+
+// MaxReplicas returns wanted, or the size of the cluster if that is less. Brokers that are down count too, so that a topic that
+// is created during an outage does not keep too few replicas for good. Brokers that have never registered, and fenced brokers before
+// Kafka 4.0, are not listed; for those, default.replication.factor tells how many there are at least.
+func MaxReplicas(ctx context.Context, cl *kgo.Client, wanted int16) (int16, error) {
+	if wanted <= 1 {
+		return wanted, nil
+	}
+	live, err := kadm.NewClient(cl).BrokerMetadata(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("list brokers: %w", err)
+	}
+	size := len(live.Brokers)
+	if size >= int(wanted) || size == 0 {
+		return wanted, nil
+	}
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeFencedBrokers = true
+	if resp, err := req.RequestWith(ctx, cl); err == nil { // not every Kafka has the request
+		size = max(size, len(resp.Brokers))
+	}
+	configs, _ := kadm.NewClient(cl).DescribeBrokerConfigs(ctx, live.Brokers[0].NodeID) // the client needs no right to this
+	for _, broker := range configs {
+		for _, c := range broker.Configs {
+			if n, err := strconv.Atoi(c.MaybeValue()); c.Key == "default.replication.factor" && err == nil {
+				size = max(size, n)
+			}
+		}
+	}
+	return int16(min(int(wanted), size)), ctx.Err()
+}
