@@ -23,8 +23,8 @@ func TestSourcesCompressAsTheProducerIsTold(t *testing.T) {
 			t.Errorf("%q: codec %d, want %d", codec, got, want)
 		}
 	}
-	u.want(201, "PUT", "/connectors/odd/config", map[string]string{"connector.class": "FileStreamSource", "file": in, "topic": "odd", "producer.override.compression.type": "rar"})
-	u.until("error with the choices", func() bool {
-		return strings.Contains(u.want(200, "GET", "/connectors/odd/status", nil), "want none, gzip, snappy, lz4 or zstd")
-	})
+	odd := map[string]string{"connector.class": "FileStreamSource", "file": in, "topic": "odd", "producer.override.compression.type": "rar"}
+	if text := u.want(400, "PUT", "/connectors/odd/config", odd); !strings.Contains(text, "want none, gzip, snappy, lz4 or zstd") {
+		t.Errorf("no choices in %s", text)
+	}
 }

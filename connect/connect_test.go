@@ -36,12 +36,17 @@ type user struct {
 // work runs a worker until the test ends, or stop is called.
 func work(t *testing.T, broker string, properties map[string]string, plugins ...plugin.Connector) *user {
 	t.Helper()
+	return workWithLog(t, broker, properties, t.Output(), plugins...)
+}
+
+func workWithLog(t *testing.T, broker string, properties map[string]string, log io.Writer, plugins ...plugin.Connector) *user {
+	t.Helper()
 	all := map[string]string{
 		"bootstrap.servers": broker, "listeners": "http://127.0.0.1:0", "offset.storage.partitions": "1", "status.storage.partitions": "1",
 		"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.storage.StringConverter",
 	}
 	maps.Copy(all, properties)
-	w, err := New(Config{Properties: all, Plugins: plugins, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Version: "test"})
+	w, err := New(Config{Properties: all, Plugins: plugins, Log: slog.New(slog.NewTextHandler(log, nil)), Version: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}

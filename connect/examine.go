@@ -37,8 +37,8 @@ func Examine(ctx context.Context, values map[string]string, plugins ...plugin.Co
 		}
 		switch {
 		case len(item.Errors) > 0 || !item.Set:
-		case item.Unknown:
-			found = append(found, Finding{Ignored, item.Key.Name, "nothing here reads it"})
+		case item.Key.Refused != "":
+			found = append(found, Finding{Accepted, item.Key.Name, "only its default is supported"})
 		case item.Key.Ignored != "":
 			found = append(found, Finding{Ignored, item.Key.Name, item.Key.Ignored})
 		default:

@@ -85,7 +85,8 @@ func (c *jsonConverter) appendEnvelope(out []byte, s *plugin.Schema) ([]byte, er
 
 // errEnvelope has the words that people search for.
 var errEnvelope = errors.New(`JsonConverter with schemas.enable requires "schema" and "payload" fields and may not contain additional fields; ` +
-	`for plain JSON set schemas.enable=false in the converter's configuration`)
+	`for plain JSON set value.converter=org.apache.kafka.connect.json.JsonConverter and value.converter.schemas.enable=false ` +
+	`(for keys, the same with key.converter)`)
 
 // Decode implements plugin.Converter.
 func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {

@@ -35,6 +35,22 @@ func (c *Catalog) Format(class string) *plugin.Format {
 	return find(c.Formats, class, func(x *plugin.Format) []string { return append([]string{x.Class}, x.Aliases...) })
 }
 
+// ConverterChoices says which converters there are, for an error about one that is missing.
+func (c *Catalog) ConverterChoices() string {
+	return "Supported converters: " + shortNames(c.Formats, func(f *plugin.Format) string { return f.Class }) +
+		". Formats that need a schema registry (Avro, Protobuf, JSON Schema) and CloudEvents are not supported; JsonConverter carries schemas."
+}
+
+func shortNames[T any](all []T, class func(*T) string) string {
+	var names []string
+	for i := range all {
+		name, _, _ := strings.Cut(shortName(class(&all[i])), "$")
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
+}
+
 // Transformation finds a transform.
 func (c *Catalog) Transformation(class string) *plugin.Transformation {
 	return find(c.Transforms, class, func(x *plugin.Transformation) []string { return append([]string{x.Class}, x.Aliases...) })

@@ -44,7 +44,7 @@ func (c *Catalog) Converters(connector, worker map[string]string) (Converters, e
 		}
 		format := c.Format(class)
 		if format == nil {
-			return made, fmt.Errorf("%s=%s: there is no such converter", part.key, class)
+			return made, fmt.Errorf("%s=%s: there is no such converter. %s", part.key, class, c.ConverterChoices())
 		}
 		converter, err := format.New(c.config(values, part.key+".", format.Keys), part.use)
 		if err != nil {

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -53,18 +54,30 @@ func (r *Report) Err(class string) error {
 		"You can also find the above list of errors at the endpoint `/connector-plugins/%s/config/validate`", n, strings.Join(lines, "\n"), class)
 }
 
+// Refusal returns the errors about refused keys, or nil. Only these keep a stored connector from starting.
+func (r *Report) Refusal() error {
+	var all []error
+	for _, item := range r.Items {
+		if item.Refused {
+			all = append(all, errors.New(strings.Join(item.Errors, "; ")))
+		}
+	}
+	return errors.Join(all...)
+}
+
 // checker collects what a configuration's keys say.
 type checker struct {
-	values map[string]string
-	report *Report
-	byName map[string]*Item
-	groups map[string]int
+	values  map[string]string
+	report  *Report
+	byName  map[string]*Item
+	groups  map[string]int
+	aliases map[string]bool // that are set, with their prefixes
 }
 
 // Check finds everything that is wrong with a configuration, without asking the systems
 // that the connector reads or writes; see [Catalog.Ask] for that.
 func (c *Catalog) Check(values map[string]string) *Report {
-	x := &checker{values: values, report: &Report{}, byName: map[string]*Item{}, groups: map[string]int{}}
+	x := &checker{values: values, report: &Report{}, byName: map[string]*Item{}, groups: map[string]int{}, aliases: map[string]bool{}}
 	connector := c.Connector(values["connector.class"])
 	x.add("", Keys(connector))
 	if connector == nil {
@@ -81,6 +94,7 @@ func (c *Catalog) Check(values map[string]string) *Report {
 	} else {
 		x.creation()
 	}
+	x.overrides(connector != nil && connector.Sink != nil)
 	x.unknown()
 	return x.report
 }
@@ -156,6 +170,7 @@ func (x *checker) value(prefix string, k *plugin.Key) (value string, set bool) {
 	value, set = x.values[k.Name]
 	for _, alias := range k.Aliases {
 		if v, ok := x.values[prefix+alias]; ok {
+			x.aliases[prefix+alias] = true
 			x.report.Warnings = append(x.report.Warnings, fmt.Sprintf("%s%s is read as %s", prefix, alias, k.Name))
 			if !set {
 				value, set = v, true
@@ -172,23 +187,25 @@ func (x *checker) judge(item *Item, value string) {
 	case strings.TrimSpace(value) == "" && k.Required:
 		item.Errors = append(item.Errors, fmt.Sprintf("Missing required configuration %q which has no default value.", k.Name))
 	case !item.Set || value == "" && k.Default == "":
-	case strings.HasPrefix(value, "${"): // a config provider fills it in
 	case k.Refused != "":
-		if item.Refused = strings.TrimSpace(value) != "" && !isDefault(k, value); item.Refused {
+		if item.Refused = !IsDefault(k, value); item.Refused {
 			item.Errors = append(item.Errors, fmt.Sprintf("%s is not supported: %s", k.Name, k.Refused))
 		}
+	case strings.HasPrefix(value, "${"): // a config provider fills it in
 	default:
 		if err := k.Check(value); err != nil {
 			item.Errors = append(item.Errors, err.Error())
 		}
-		if k.Ignored != "" && !isDefault(k, value) {
+		if k.Ignored != "" && !IsDefault(k, value) {
 			x.report.Warnings = append(x.report.Warnings, fmt.Sprintf("%s has no effect: %s", k.Name, k.Ignored))
 		}
 	}
 }
 
-func isDefault(k *plugin.Key, value string) bool {
-	return strings.EqualFold(strings.TrimSpace(value), k.Default)
+// IsDefault reports whether a value is empty or the default of its key.
+func IsDefault(k *plugin.Key, value string) bool {
+	value = strings.TrimSpace(value)
+	return value == "" || strings.EqualFold(value, k.Default)
 }
 
 func (x *checker) fail(key, text string) {
@@ -205,7 +222,8 @@ func (x *checker) converters(c *Catalog) {
 		}
 		format := c.Format(class)
 		if format == nil {
-			x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Class %s could not be found.", class, key, class))
+			x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Class %s could not be found. %s",
+				class, key, class, c.ConverterChoices()))
 			continue
 		}
 		x.add(key+".", inGroup(format.Keys, "Converter"))
@@ -218,9 +236,10 @@ func (x *checker) stages(c *Catalog) {
 	for _, name := range predicates {
 		prefix := "predicates." + name + "."
 		x.add(prefix, []plugin.Key{{Name: "type", Type: plugin.Class, Required: true, Importance: plugin.High, Group: groupPredicates + ": " + name, Doc: "Class of the predicate."}})
+		x.add(prefix, []plugin.Key{pluginVersion("", groupPredicates+": "+name)})
 		condition := c.Condition(x.values[prefix+"type"])
 		if condition == nil {
-			x.missing(prefix+"type", "Predicate")
+			x.missing(prefix+"type", "Predicate", shortNames(c.Predicates, func(p *plugin.Condition) string { return p.Class }))
 			continue
 		}
 		x.add(prefix, inGroup(condition.Keys, groupPredicates+": "+name))
@@ -232,6 +251,7 @@ func (x *checker) stages(c *Catalog) {
 			{Name: "type", Type: plugin.Class, Required: true, Importance: plugin.High, Group: group, Doc: "Class of the transform."},
 			{Name: "predicate", Group: group, Doc: "Name of the predicate that says which records it applies to."},
 			{Name: "negate", Type: plugin.Flag, Default: "false", Group: group, Doc: "Whether it applies to the others instead."},
+			pluginVersion("", group),
 		})
 		if p := x.values[prefix+"predicate"]; p != "" && !slices.Contains(predicates, p) {
 			x.fail(prefix+"predicate", fmt.Sprintf("There is no predicate %s in predicates.", p))
@@ -241,7 +261,7 @@ func (x *checker) stages(c *Catalog) {
 		}
 		transformation := c.Transformation(x.values[prefix+"type"])
 		if transformation == nil {
-			x.missing(prefix+"type", "Transformation")
+			x.missing(prefix+"type", "Transformation", shortNames(c.Transforms, func(t *plugin.Transformation) string { return t.Class }))
 			continue
 		}
 		x.add(prefix, inGroup(transformation.Keys, group))
@@ -252,9 +272,9 @@ func (x *checker) stages(c *Catalog) {
 	}
 }
 
-func (x *checker) missing(key, kind string) {
+func (x *checker) missing(key, kind, supported string) {
 	if class := x.values[key]; class != "" {
-		x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Not a %s", class, key, kind))
+		x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Not a %s. Supported: %s.", class, key, kind, supported))
 	}
 }
 
@@ -339,19 +359,18 @@ func refuseZero(value string) string {
 // unknown lists the keys that nobody reads. Configurations are pasted from elsewhere, so
 // they are no errors.
 func (x *checker) unknown() {
-	read := map[string]bool{}
-	for _, item := range x.report.Items {
-		read[item.Key.Name] = true
-		for _, alias := range item.Key.Aliases {
-			read[alias] = true
-		}
-	}
 	for _, name := range slices.Sorted(maps.Keys(x.values)) {
-		if read[name] || strings.HasPrefix(name, "topic.creation.") || strings.Contains(name, ".override.") {
+		if x.byName[name] != nil || x.aliases[name] || strings.HasPrefix(name, "topic.creation.") {
 			continue
 		}
-		x.report.Warnings = append(x.report.Warnings, name+" is ignored: nothing here reads it")
-		x.report.Items = append(x.report.Items, &Item{Key: plugin.Key{Name: name}, Value: x.values[name], Set: true, Unknown: true})
+		k := plugin.Key{Name: name, Ignored: "nothing here reads it"}
+		for _, converter := range []string{"key.converter", "value.converter", "header.converter"} {
+			if strings.HasPrefix(name, converter+".") && x.values[converter] == "" {
+				k.Ignored = "it counts only if the connector also sets " + converter
+			}
+		}
+		x.report.Warnings = append(x.report.Warnings, name+" is ignored: "+k.Ignored)
+		x.report.Items = append(x.report.Items, &Item{Key: k, Value: x.values[name], Set: true, Unknown: true})
 	}
 }
 

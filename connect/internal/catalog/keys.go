@@ -14,8 +14,17 @@ const (
 	groupErrors     = "Error Handling"
 	groupTopics     = "Topic Creation"
 	groupOnce       = "Exactly Once Support"
+	groupClients    = "Client Overrides"
 	groupOffsets    = "offsets.topic"
 )
+
+const alwaysRetried = "converters and transforms give the same result each time, and a task that fails is retried until it succeeds"
+
+func pluginVersion(prefix, group string) plugin.Key {
+	return plugin.Key{
+		Name: prefix + "plugin.version", Importance: plugin.Low, Group: group, Doc: "Version of the plugin.", Ignored: "each plugin has one version",
+	}
+}
 
 // Keys returns the keys that the worker itself reads of a connector's configuration.
 func Keys(c *plugin.Connector) []plugin.Key {
@@ -29,15 +38,22 @@ func Keys(c *plugin.Connector) []plugin.Key {
 		{Name: "header.converter", Type: plugin.Class, Importance: plugin.Low, Group: groupCommon, Label: "Header converter class", Doc: "How headers are written; the worker's converter if it is empty."},
 		{Name: "transforms", Type: plugin.Items, Importance: plugin.Low, Group: groupTransforms, Label: "Transforms", Doc: "Names of the transforms, in the order in which records pass them.", Refuse: refuseTwins},
 		{Name: "predicates", Type: plugin.Items, Importance: plugin.Low, Group: groupPredicates, Label: "Predicates", Doc: "Names of the predicates that transforms ask.", Refuse: refuseTwins},
-		{Name: "config.action.reload", Default: "restart", OneOf: []string{"none", "restart"}, Importance: plugin.Low, Group: groupCommon, Label: "Reload Action", Doc: "What to do when a value of a config provider expires."},
-		{Name: "errors.retry.timeout", Type: plugin.Long, Default: "0", Group: groupErrors, Label: "Retry Timeout for Errors", Doc: "Has no effect: converters and transforms give the same result each time, and a task whose system is away is tried again until it is back."},
-		{Name: "errors.retry.delay.max.ms", Type: plugin.Long, Default: "60000", Group: groupErrors, Label: "Maximum Delay Between Retries for Errors", Doc: "Has no effect, as errors.retry.timeout."},
+		{Name: "config.action.reload", Default: "restart", OneOf: []string{"none", "restart"}, Importance: plugin.Low, Group: groupCommon, Label: "Reload Action", Doc: "What to do when a value of a config provider expires.", Ignored: "values of config providers do not expire; they are read when a task starts"},
+		{Name: "errors.retry.timeout", Type: plugin.Long, Default: "0", Group: groupErrors, Label: "Retry Timeout for Errors", Doc: "How long a failed operation is retried.", Ignored: alwaysRetried},
+		{Name: "errors.retry.delay.max.ms", Type: plugin.Long, Default: "60000", Group: groupErrors, Label: "Maximum Delay Between Retries for Errors", Doc: "The longest pause between retries.", Ignored: alwaysRetried},
 		{Name: "errors.tolerance", Default: "none", OneOf: []string{"none", "all"}, Group: groupErrors, Label: "Error Tolerance", Doc: "With all, records that fail are passed over, or become dead letters; with none, the task fails."},
+		{
+			Name: "errors.tolerance.percent", Type: plugin.Whole, Default: "50", Group: groupErrors, Label: "Error Tolerance in Percent",
+			Doc: "Share of the last 1,000 records that may fail for one reason before the task fails.",
+		},
 		{Name: "errors.log.enable", Type: plugin.Flag, Default: "false", Group: groupErrors, Label: "Log Errors", Doc: "Whether records that fail are logged."},
 		{Name: "errors.log.include.messages", Type: plugin.Flag, Default: "false", Group: groupErrors, Label: "Log Error Details", Doc: "Whether the log shows what the records hold."},
 		{Name: "errors.deadletterqueue.topic.name", Group: groupErrors, Label: "Dead Letter Queue Topic Name", Doc: "Topic for records that fail."},
 		{Name: "errors.deadletterqueue.topic.replication.factor", Type: plugin.Whole, Default: "3", Group: groupErrors, Label: "Dead Letter Queue Topic Replication Factor", Doc: "Replicas of that topic, at most one for each broker there is."},
 		{Name: "errors.deadletterqueue.context.headers.enable", Type: plugin.Flag, Default: "false", Group: groupErrors, Label: "Enable Error Context Headers", Doc: "Whether dead letters have Kafka Connect's headers too; Weir's own they always have."},
+	}
+	for _, of := range []string{"connector", "key.converter", "value.converter", "header.converter"} {
+		keys = append(keys, pluginVersion(of+".", groupCommon))
 	}
 	if c != nil && c.Sink != nil {
 		return append(keys,

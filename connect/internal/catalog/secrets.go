@@ -36,7 +36,7 @@ func (c *Catalog) Mask(values map[string]string) map[string]string {
 func soundsSecret(name string) bool {
 	name = strings.ToLower(name)
 	return strings.HasSuffix(name, "password") || strings.HasSuffix(name, "secret") || strings.HasSuffix(name, "sasl.jaas.config") ||
-		strings.HasSuffix(name, "ssl.keystore.key") || strings.HasSuffix(name, "basic.auth.user.info")
+		strings.HasSuffix(name, "ssl.keystore.key") || strings.HasSuffix(name, "basic.auth.user.info") || strings.HasSuffix(name, "passphrase")
 }
 
 func maskOne(secret bool, value string) string {

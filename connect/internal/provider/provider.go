@@ -108,8 +108,14 @@ func (m Machine) variable(allowed *regexp.Regexp, all bool) Source {
 // Resolve returns values with all references filled in. One to a provider that is not
 // configured stays as it is: it may be text.
 func (s Set) Resolve(values map[string]string) (map[string]string, error) {
+	whole, _, err := s.Lookup(values)
+	return whole, err
+}
+
+// Lookup is [Set.Resolve], and also returns the references by the text that was filled in for them.
+func (s Set) Lookup(values map[string]string) (whole, filled map[string]string, err error) {
 	reference := regexp.MustCompile(`\$\{([^}:]+):(?:([^}]*?):)?([^}:]*)\}`)
-	whole := make(map[string]string, len(values))
+	whole, filled = make(map[string]string, len(values)), map[string]string{}
 	for name, value := range values {
 		var failed error
 		whole[name] = reference.ReplaceAllStringFunc(value, func(text string) string {
@@ -122,11 +128,12 @@ func (s Set) Resolve(values map[string]string) (map[string]string, error) {
 			if err != nil {
 				failed = fmt.Errorf("%s: %s: %w", name, text, err)
 			}
+			filled[found] = text
 			return found
 		})
 		if failed != nil {
-			return nil, failed
+			return nil, nil, failed
 		}
 	}
-	return whole, nil
+	return whole, filled, nil
 }

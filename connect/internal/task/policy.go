@@ -1,13 +1,16 @@
 package task
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
+	"math"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/internal/deadletter"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -19,11 +22,13 @@ type Policy struct {
 	Tolerate  bool   // go on without them
 	Letters   string // topic for them, "" for none
 	TakenBack string // by this group, which reads its retry topic too; "" for none
+	MaxLetter int    // size limit of a batch in that topic; 0 for none
 	Headers   bool   // Kafka Connect's too
 	Log       bool
 	Content   bool // what they hold is logged too
 	Most      int  // percent of the last records that may fail for one reason
 	Logger    *slog.Logger
+	Redactor  catalog.Redactor // for the errors in letters
 	Counts    *Counts
 
 	window deadletter.Window
@@ -61,7 +66,7 @@ func (p *Policy) judge(f *failure) (*kgo.Record, error) {
 	if p.Log || p.Tolerate && p.Letters == "" {
 		attrs := []any{slog.String("connector", p.Connector), slog.Int("task", p.Task), slog.String("record", where), slog.String("stage", f.stage), slog.Any("error", f.err)}
 		if p.Content {
-			attrs = append(attrs, slog.String("key", string(f.record.Key)), slog.String("value", string(f.record.Value)))
+			attrs = append(attrs, slog.String("key", excerpt(f.record.Key)), slog.String("value", excerpt(f.record.Value)))
 		}
 		p.Logger.Warn("record failed", attrs...)
 	}
@@ -82,11 +87,26 @@ func (p *Policy) judge(f *failure) (*kgo.Record, error) {
 	if p.Headers {
 		also = deadletter.Connect
 	}
-	return kafka.Letter(&letter, p.Letters, f.record, also), nil
+	out := kafka.LetterWithin(&letter, p.Letters, f.record, also, cmp.Or(p.MaxLetter, math.MaxInt))
+	if letter.Truncated != "" {
+		p.Logger.Warn("a dead letter is truncated and cannot be replayed; raise max.message.bytes of its topic to keep such records whole",
+			slog.String("record", where), slog.String("topic", p.Letters), slog.Int("limit", p.MaxLetter),
+			slog.Int("bytes", len(f.record.Key)+len(f.record.Value)))
+	}
+	return out, nil
+}
+
+// excerpt returns as much of a key or value as belongs in a line of the log.
+func excerpt(data []byte) string {
+	const longest = 16 << 10
+	if len(data) > longest {
+		return string(data[:longest]) + "..."
+	}
+	return string(data)
 }
 
 func (p *Policy) letter(f *failure) deadletter.Letter {
-	e := deadletter.Error{Class: deadletter.Class(f.err), Message: f.err.Error()}
+	e := deadletter.Error{Class: deadletter.Class(f.err), Message: p.Redactor.Text(f.err.Error())}
 	return deadletter.Letter{
 		Origin: f.origin, Component: p.Connector, Task: strconv.Itoa(p.Task), Group: p.TakenBack, Stage: f.stage, Operator: f.class,
 		Error: e, Fingerprint: deadletter.Fingerprint(e), Attempts: 1,

@@ -37,8 +37,8 @@ type Sink struct {
 	// Open makes the plugin's task.
 	Open func(ctx context.Context) (plugin.Sink, error)
 
-	// OffsetsFetched may change the group's offsets before the task uses them. It may be nil.
-	OffsetsFetched func(context.Context, *kgo.Client, *kmsg.OffsetFetchResponse) error
+	// Start chooses offsets for assigned partitions that have none. It may be nil; what it leaves out is read from its start.
+	Start func(context.Context, *kgo.Client, []plugin.Place) (map[plugin.Place]int64, error)
 	// Logs is for a keeper that is no [LogStore] itself.
 	Logs LogStore
 

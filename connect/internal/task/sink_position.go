@@ -74,12 +74,7 @@ type partitionLog struct {
 }
 
 // fetched notes the group's offsets. The client calls it right before begin.
-func (s *Sink) fetched(ctx context.Context, cl *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
-	if s.OffsetsFetched != nil {
-		if err := s.OffsetsFetched(ctx, cl, resp); err != nil {
-			return err
-		}
-	}
+func (s *Sink) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.committedLogs)
@@ -106,6 +101,9 @@ func (s *Sink) begin(ctx context.Context, committed offsets) (offsets, error) {
 	if err == nil && s.keeper != nil {
 		err = s.resumeKept(ctx, logs, committed)
 	}
+	if err == nil && s.Start != nil {
+		err = s.startNew(ctx, logs, committed)
+	}
 	if err != nil {
 		if ctx.Err() == nil {
 			s.halt(err)
@@ -118,6 +116,21 @@ func (s *Sink) begin(ctx context.Context, committed offsets) (offsets, error) {
 		}
 	}
 	return committed, nil
+}
+
+// startNew asks where to start in the partitions for which neither the target nor the group has an offset.
+func (s *Sink) startNew(ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets) error {
+	var places []plugin.Place
+	for place := range logs {
+		if _, kept := s.next[place]; !kept && committed[place.Topic][place.Partition].EpochOffset().Offset < 0 {
+			places = append(places, place)
+		}
+	}
+	chosen, err := s.Start(ctx, s.client(), places)
+	for place, offset := range chosen {
+		committed[place.Topic][place.Partition] = kgo.NewOffset().At(offset)
+	}
+	return err
 }
 
 // describe returns the logs of newly assigned partitions, and forgets what the task knew of these partitions: another

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -175,7 +176,7 @@ func (w *Worker) prepare(ctx context.Context, name string, config, before map[st
 
 // check says what is wrong with a configuration, the connector's own view included.
 func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.Report, error) {
-	report := w.Catalog.Check(config)
+	report := w.inspect(config)
 	group := "consumer.override.group.id"
 	if own := w.settings.Get("group.id"); w.kindOf(config) == "sink" && sinkGroup(config["name"], config) == own {
 		report.Warnings = append(report.Warnings, group+" is the group of the workers")
@@ -192,6 +193,16 @@ func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
 	w.Catalog.Ask(ctx, values, report)
+	redactor := w.redactor(config)
+	redact := func(texts []string) {
+		for i := range texts {
+			texts[i] = redactor.Text(texts[i])
+		}
+	}
+	redact(report.Warnings)
+	for _, item := range report.Items {
+		redact(item.Errors)
+	}
 	return report, nil
 }
 
@@ -245,7 +256,7 @@ func (w *Worker) clean(ctx context.Context, name string, config map[string]strin
 	}
 	if connector.Clean != nil {
 		if err := connector.Clean(ctx, plugin.NewConfig(connector.Keys, values)); err != nil {
-			return err // the offsets stay with what is left
+			return w.redactor(config).Error(err) // the offsets stay with what is left
 		}
 	}
 	return w.forgetOffsets(ctx, name, config)
@@ -311,12 +322,27 @@ func (w *Worker) only(ctx context.Context) error {
 	}
 	for name, config := range w.Connectors {
 		info, _, err := w.Put(ctx, name, config)
+		logged := w.inspect(config).Warnings // when the connector starts
+		for _, text := range info.Warnings {
+			if !slices.Contains(logged, text) {
+				w.log.Warn("connector configuration", slog.String("connector", name), slog.String("warning", text))
+			}
+		}
+		if err != nil && w.isStored(name, config) { // it ran before, and a newer check must not stop it
+			w.log.Warn("connector configuration", slog.String("connector", name), slog.Any("warning", err))
+			err = w.inspect(config).Refusal()
+		}
 		if err != nil {
 			return fmt.Errorf("connector %s: %w", name, err)
 		}
-		for _, text := range info.Warnings {
-			w.Log.Warn("configuration", slog.String("connector", name), slog.String("warning", text))
-		}
 	}
 	return nil
+}
+
+// isStored reports whether a connector exists with this configuration.
+func (w *Worker) isStored(name string, config map[string]string) bool {
+	named := map[string]string{"name": name}
+	maps.Copy(named, config)
+	stored, ok := w.known.connector(name)
+	return ok && maps.Equal(stored.Config, named)
 }

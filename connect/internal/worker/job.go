@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
@@ -40,30 +41,81 @@ func (w *Worker) start(ctx context.Context, want wanted, before *job) *job {
 		if ctx.Err() != nil {
 			return
 		}
-		run := w.runConnector
-		if want.task >= 0 {
-			run = w.runTask
-		}
-		idle := map[state.Target]state.Phase{state.Paused: state.Pausing, state.Stopped: state.Halted}[want.target]
-		if idle != "" {
-			w.report(want.piece, state.Status{State: idle})
-			if want.task >= 0 {
-				return
-			}
-		}
-		task.Supervise(ctx, func(ctx context.Context, started func()) error { return run(ctx, want, started) }, func(s task.State) {
-			switch {
-			case errors.Is(s.Err, errReplaced): // no failure
-			case s.Err != nil:
-				w.tallies.of(want.piece).Retries.Add(1)
-				w.log.Error("failed", slog.String("piece", j.String()), slog.Any("error", s.Err), slog.Time("next_try", s.Next))
-				w.report(want.piece, state.Status{State: state.Failed, Trace: fmt.Sprintf("%v\n\nNext try at %s.", s.Err, s.Next.UTC().Format(time.RFC3339))})
-			case idle == "":
-				w.report(want.piece, state.Status{State: state.Running})
-			}
-		})
+		w.supervise(ctx, want)
 	}()
 	return j
+}
+
+// supervise runs a piece until ctx ends, and keeps its status up to date.
+func (w *Worker) supervise(ctx context.Context, want wanted) {
+	run, tally := w.runTask, w.tallies.of(want.piece)
+	tally.failure.Store(nil)
+	idle := map[state.Target]state.Phase{state.Paused: state.Pausing, state.Stopped: state.Halted}[want.target]
+	if idle != "" {
+		w.report(want.piece, state.Status{State: idle})
+	}
+	switch {
+	case want.task < 0:
+		run = w.runConnector
+		w.logWarnings(want)
+	case idle != "":
+		return
+	}
+	once := func(ctx context.Context, started func()) error {
+		c, _ := w.known.connector(want.connector)
+		redactor := w.redactor(c.Config) // before the run: a secret may be rotated during it
+		return redactor.Error(run(ctx, want, started))
+	}
+	task.Supervise(ctx, &tally.Counts, once, func(s task.State) {
+		switch {
+		case ctx.Err() != nil, errors.Is(s.Err, errReplaced): // no failure
+			return
+		case s.Err == nil && idle != "":
+			w.report(want.piece, state.Status{State: idle})
+			return
+		case s.Err == nil:
+			tally.failure.Store(nil)
+		case s.Next.IsZero():
+			tally.failure.Store(new(fmt.Sprintf("%v\n\nIt is being tried again.", s.Err)))
+		default:
+			tally.Retries.Add(1)
+			tally.progress.Store(nil)
+			w.log.Error("failed", slog.String("piece", want.String()), slog.Any("error", s.Err), slog.Time("next_try", s.Next))
+			tally.failure.Store(new(fmt.Sprintf("%v\n\nNext try at %s.", s.Err, s.Next.UTC().Format(time.RFC3339))))
+		}
+		w.reportActive(want.piece)
+	})
+}
+
+// logWarnings logs what a connector that starts has in its configuration without effect.
+func (w *Worker) logWarnings(want wanted) {
+	if want.target != state.Started {
+		return
+	}
+	c, _ := w.known.connector(want.connector)
+	report, redactor := w.inspect(c.Config), w.redactor(c.Config)
+	for _, item := range report.Items {
+		if !item.Refused { // a newer worker may check more than the one that stored the connector
+			report.Warnings = append(report.Warnings, item.Errors...)
+		}
+	}
+	for _, text := range report.Warnings {
+		w.log.Warn("connector configuration", slog.String("connector", want.connector), slog.String("warning", redactor.Text(text)))
+	}
+}
+
+// reportActive writes the status of a piece that is meant to run: RUNNING, or FAILED until it is past its last failure.
+func (w *Worker) reportActive(p piece) {
+	tally := w.tallies.of(p)
+	tally.reporting.Lock()
+	defer tally.reporting.Unlock()
+	s := state.Status{State: state.Running, Progress: tally.progress.Load(), Backlog: tally.backlog.Load()}
+	if trace := tally.failure.Load(); trace != nil {
+		s.State, s.Trace = state.Failed, *trace
+	} else if note := tally.note.Load(); note != nil {
+		s.Trace = *note
+	}
+	w.report(p, s)
 }
 
 // report writes the status of a piece. The topic tells it to all workers.
@@ -100,22 +152,29 @@ func (w *Worker) runConnector(ctx context.Context, want wanted, started func()) 
 	if connector == nil {
 		return fmt.Errorf("this worker has no connector %s", c.Config["connector.class"])
 	}
-	for {
-		var tasks []map[string]string
-		values, err := w.providers.Resolve(c.Config)
+	for again := false; ; again = true {
+		values, filled, err := w.providers.Lookup(c.Config)
 		if err != nil {
 			return err
 		}
-		read := plugin.NewConfig(connector.Keys, values)
+		var tasks []map[string]string
 		if want.target != state.Stopped {
-			if tasks, err = w.divide(ctx, connector, c.Config, read); err != nil {
+			if tasks, err = w.divide(ctx, connector, c.Config, values, filled); err != nil {
 				return err
 			}
 		}
 		if err := w.setTasks(ctx, want.connector, c.Config, tasks); err != nil {
 			return err
 		}
-		started()
+		read, note := plugin.NewConfig(connector.Keys, values), ""
+		if len(tasks) == 0 && want.target == state.Started {
+			note = w.redactor(c.Config).Text(whyNoTasks(ctx, connector, read))
+			w.log.Warn("the connector has no tasks", slog.String("connector", want.connector), slog.String("reason", note))
+		}
+		w.tallies.of(want.piece).note.Store(&note)
+		if started(); again {
+			w.reportActive(want.piece)
+		}
 		if connector.Watch == nil || want.target != state.Started {
 			<-ctx.Done()
 			return nil
@@ -126,21 +185,44 @@ func (w *Worker) runConnector(ctx context.Context, want wanted, started func()) 
 	}
 }
 
-// divide asks a connector for the configurations of its tasks. Those without their own say
-// are what users wrote, so that references to secrets stay references.
-func (w *Worker) divide(ctx context.Context, connector *plugin.Connector, written map[string]string, read plugin.Config) ([]map[string]string, error) {
+// whyNoTasks returns what the status of a connector without tasks says: the problems that its own check finds.
+func whyNoTasks(ctx context.Context, connector *plugin.Connector, read plugin.Config) string {
+	var reasons []string
+	if connector.Check != nil {
+		ctx, cancel := context.WithTimeout(ctx, checkTime)
+		defer cancel()
+		for _, p := range connector.Check(ctx, read) {
+			reasons = append(reasons, strings.TrimPrefix(p.Key+": "+p.Text, ": "))
+		}
+	}
+	if len(reasons) == 0 {
+		return "No tasks: the connector has found nothing to work on."
+	}
+	return "No tasks: " + strings.Join(reasons, "; ")
+}
+
+// divide asks a connector for the configurations of its tasks. They are stored and shown, so references to config providers stay
+// references. values and filled are what the providers made of written.
+func (w *Worker) divide(ctx context.Context, connector *plugin.Connector, written, values, filled map[string]string) ([]map[string]string, error) {
+	if err := w.inspect(values).Refusal(); err != nil {
+		return nil, err
+	}
 	if connector.Tasks == nil {
 		return []map[string]string{written}, nil
 	}
-	most := max(int(parseNumber(written["tasks.max"])), 1)
-	tasks, err := connector.Tasks(ctx, read, most)
+	most := max(int(parseNumber(values["tasks.max"])), 1)
+	tasks, err := connector.Tasks(ctx, plugin.NewConfig(connector.Keys, values), most)
 	if err != nil {
 		return nil, fmt.Errorf("divide the work: %w", err)
 	}
 	if len(tasks) > most {
 		return nil, fmt.Errorf("the connector made %d tasks where tasks.max is %d", len(tasks), most)
 	}
-	return tasks, nil
+	stored := make([]map[string]string, len(tasks))
+	for i := range tasks {
+		stored[i] = w.Catalog.Unresolve(tasks[i], written, values, filled)
+	}
+	return stored, nil
 }
 
 // setTasks writes the tasks of a connector if they are not what is written already. Before

@@ -14,8 +14,11 @@ import (
 // tally is what this worker knows of a task that it runs, or has run.
 type tally struct {
 	task.Counts
-	progress atomic.Pointer[state.Progress] // nil unless a long piece of work is under way
-	backlog  atomic.Pointer[state.Backlog]  // nil for none
+	reporting sync.Mutex                     // keeps the statuses of the task in order
+	progress  atomic.Pointer[state.Progress] // nil unless a long piece of work is under way
+	backlog   atomic.Pointer[state.Backlog]  // nil for none
+	failure   atomic.Pointer[string]         // the trace, from a failure until the task is past it
+	note      atomic.Pointer[string]         // why a connector has no tasks
 }
 
 // tallies has those of all tasks.

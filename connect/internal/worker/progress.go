@@ -36,7 +36,7 @@ func (w *Worker) progress(ctx context.Context, p piece, log *slog.Logger) func(w
 		}
 		told, others = time.Now(), !over
 		log.Info("progress", slog.String("what", what), slog.Int64("done", done), slog.Int64("total", total))
-		w.report(p, state.Status{State: state.Running, Progress: now, Backlog: tally.backlog.Load()})
+		w.reportActive(p)
 	}
 }
 
@@ -53,13 +53,13 @@ func (w *Worker) backlog(ctx context.Context, p piece, log *slog.Logger) func(by
 			return
 		}
 		before := tally.backlog.Swap(&state.Backlog{Bytes: bytes, Note: note})
-		first := before == nil || (before.Note == "") != (note == "")
+		first := before == nil || (before.Note == "") != (note == "") || bytes == 0 && before.Note != note
 		if !first && (before.Bytes == bytes || time.Since(told) < backlogWord) {
 			return
 		}
-		if told = time.Now(); note != "" {
+		if told = time.Now(); note != "" && bytes > 0 {
 			log.Warn("the system keeps much for this task", slog.Int64("bytes", bytes), slog.String("note", note))
 		}
-		w.report(p, state.Status{State: state.Running, Progress: tally.progress.Load(), Backlog: tally.backlog.Load()})
+		w.reportActive(p)
 	}
 }

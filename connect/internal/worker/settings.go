@@ -1,15 +1,17 @@
 package worker
 
 import (
+	"errors"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/internal/client"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// Keys are those of Kafka Connect's worker.properties that a worker reads itself. Clients
-// read security.protocol, sasl.* and ssl.* too.
+// Keys are those of Kafka Connect's worker.properties that a worker reads itself. See findProperty for the others.
 func Keys() []config.Key {
 	positive := new(int64(1))
 	ignored := func(name string, t config.Type, why string) config.Key {
@@ -47,6 +49,11 @@ func Keys() []config.Key {
 		{Name: "access.control.allow.origin", Type: config.String, NoDefault: true, Doc: "Web pages that may call the REST API, * for all."},
 		{Name: "access.control.allow.methods", Type: config.String, NoDefault: true, Doc: "Methods that they may use."},
 		{
+			Name: overridePolicy, Type: config.String, Default: "All", Refuse: refusePolicy,
+			Doc: "Which client properties connectors may override: All, None, Principal (those of the login) or Allowlist.",
+		},
+		{Name: overrideAllowlist, Type: config.List, NoDefault: true, Doc: "The client properties that the policy Allowlist allows."},
+		{
 			Name: "offset.storage.file.filename", Type: config.String, NoDefault: true, Doc: "File with the offsets of a standalone worker.",
 			Ignored: "offsets are in a topic; carry them over with PATCH /connectors/NAME/offsets while the connector is stopped",
 		},
@@ -55,7 +62,6 @@ func Keys() []config.Key {
 		ignored("plugin.path", config.List, "connectors are in the program"),
 		ignored("plugin.discovery", config.String, "connectors are in the program"),
 		ignored("connect.protocol", config.String, "workers find their tasks by themselves"),
-		ignored("connector.client.config.override.policy", config.String, "connectors may set producer.override and consumer.override keys"),
 		ignored("worker.sync.timeout.ms", config.Int, "workers find their tasks by themselves"),
 		ignored("worker.unsync.backoff.ms", config.Int, "workers find their tasks by themselves"),
 		ignored("offset.flush.timeout.ms", config.Long, "offsets are in the transaction of their records"),
@@ -77,36 +83,9 @@ func NewSettings(origin string, properties map[string]string) (s *Settings, warn
 	if err != nil {
 		return nil, nil, err
 	}
-	own := map[string]string{}
-	for name, value := range properties {
-		if !forOthers(name) {
-			own[name] = value
-		}
-	}
-	resolved, warnings, err := keys.Resolve(config.Layer{Origin: origin, Values: own, Lax: true})
-	return &Settings{values: properties, resolved: resolved, keys: keys}, warnings, err
-}
-
-// forOthers says that a property is read by clients, converters or providers.
-func forOthers(name string) bool {
-	for _, prefix := range []string{
-		"security.", "sasl.", "ssl.", "producer.", "consumer.", "admin.", "key.converter.", "value.converter.", "header.converter.",
-		"config.providers.", "config.storage.", "offset.storage.", "status.storage.", "metric", "rest.extension", "response.http.",
-	} {
-		if strings.HasPrefix(name, prefix) && !isOwn(name) {
-			return true
-		}
-	}
-	return false
-}
-
-func isOwn(name string) bool {
-	for _, k := range Keys() {
-		if k.Name == name {
-			return true
-		}
-	}
-	return false
+	own, warnings, refused := checkProperties(origin, properties)
+	resolved, more, err := keys.Resolve(config.Layer{Origin: origin, Values: own, Lax: true})
+	return &Settings{values: properties, resolved: resolved, keys: keys}, append(warnings, more...), errors.Join(refused, err)
 }
 
 // Get returns a value, or the default of its key.
@@ -135,16 +114,19 @@ func (s *Settings) duration(name string) time.Duration {
 
 // cluster returns the Kafka of the worker, for clients of one kind.
 func (s *Settings) cluster(kind string, more map[string]string, read func(string) ([]byte, error)) (kafka.Cluster, error) {
-	return kafka.FromProperties(s.client(kind, more), read)
+	properties := s.client(kind, more)
+	cluster, err := kafka.FromProperties(properties, read)
+	cluster.Options = append(cluster.Options, properties.CommonOptions()...)
+	return cluster, err
 }
 
 // client returns the properties of clients of one kind: those such as producer.sasl.jaas.config
 // count before those without the prefix, and those of a connector before both.
-func (s *Settings) client(kind string, more map[string]string) map[string]string {
-	all := map[string]string{"bootstrap.servers": s.Get("bootstrap.servers"), "client.id": s.Get("client.id")}
-	for name, value := range s.values {
-		if strings.HasPrefix(name, "security.") || strings.HasPrefix(name, "sasl.") || strings.HasPrefix(name, "ssl.") {
-			all[name] = value
+func (s *Settings) client(kind string, more map[string]string) client.Properties {
+	all := client.Properties{"bootstrap.servers": s.Get("bootstrap.servers"), "client.id": s.Get("client.id")}
+	for _, k := range slices.Concat(client.Common(), client.Security()) {
+		if value, set := s.values[k.Name]; set {
+			all[k.Name] = value
 		}
 	}
 	for name, value := range s.values {

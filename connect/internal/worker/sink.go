@@ -5,12 +5,12 @@ import (
 	"log/slog"
 	"regexp"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
+	"github.com/weirstream/weir/connect/internal/client"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, values map[string]string, path task.Path, about plugin.Task, started func()) error {
@@ -18,8 +18,13 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 	if err != nil {
 		return err
 	}
-	if err := w.prepareLetters(ctx, values); err != nil {
+	policy, err := w.errorPolicy(ctx, values, about)
+	if err != nil {
 		return err
+	}
+	opts, err := w.producerOptions(values, &policy)
+	if err != nil { // no reason to stop a sink
+		about.Log.Warn("dead letters are sent with the default compression", slog.Any("error", err))
 	}
 	cluster.Logger = about.Log
 	topics, regex := config.SplitList(values["topics"]), values["topics.regex"]
@@ -27,12 +32,10 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 		topics = []string{"^(?:" + regex + ")$"}
 	}
 	s := &task.Sink{
-		Path: path, Policy: w.policy(values, about), Cluster: cluster, ID: w.producer(about.Connector, about.Number), Timeout: sourceTimeout,
+		Path: path, Policy: policy, Cluster: cluster, ID: w.producer(about.Connector, about.Number), Timeout: sourceTimeout,
 		Group: sinkGroup(about.Connector, values), Topics: topics, Regex: regex != "",
-		Options: []kgo.Opt{ // partitions of a lost worker move as soon as its tasks
-			kgo.SessionTimeout(w.settings.duration("session.timeout.ms")), kgo.HeartbeatInterval(w.settings.duration("heartbeat.interval.ms")), w.largest(values),
-		},
-		Most: sinkBatch(values), Open: func(ctx context.Context) (plugin.Sink, error) { return connector.Sink(ctx, about) },
+		Options: append(opts, w.consumerOptions(values)...), Most: w.settings.client(client.Consumer, values).MaxPollRecords(),
+		Open: func(ctx context.Context) (plugin.Sink, error) { return connector.Sink(ctx, about) },
 	}
 	s.Logs = sinkLogs{w, about.Connector}
 	for _, topic := range topics {
@@ -41,16 +44,24 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 		}
 	}
 	if s.Letters != "" {
-		w.takeBack(ctx, s)
+		w.takeBack(ctx, s, values)
+	}
+	if err := w.setStart(ctx, s, values); err != nil {
+		return err
 	}
 	return s.Run(ctx, started)
 }
 
 // takeBack lets a sink read what is replayed of its dead letters. It does without where it has no right to the
 // topic: then its letters name no group, and whoever replays them is asked for another way.
-func (w *Worker) takeBack(ctx context.Context, s *task.Sink) {
+func (w *Worker) takeBack(ctx context.Context, s *task.Sink, values map[string]string) {
 	topic := deadletter.RetryTopic(s.Group)
-	if err := w.create(ctx, w.adm, topic, 1, -1, nil); err != nil {
+	cl, done, err := w.admin(ctx, values)
+	if err == nil {
+		defer done()
+		_, err = w.createWithLimit(ctx, cl, kafka.Topic{Name: topic, Partitions: 1, Replicas: -1}, max(int32(s.MaxLetter), defaultMaxMessage))
+	}
+	if err != nil {
 		w.log.Warn("the sink cannot take its dead letters back", slog.String("group", s.Group), slog.Any("error", err))
 		return
 	}
@@ -67,12 +78,4 @@ func sinkGroup(name string, values map[string]string) string {
 		return group
 	}
 	return "connect-" + name
-}
-
-// sinkBatch is how many records a sink gets at once.
-func sinkBatch(values map[string]string) int {
-	if n := parseNumber(values["consumer.override.max.poll.records"]); n > 0 {
-		return int(n)
-	}
-	return 5000
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/kafka"
 )
 
 func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, values, own map[string]string, path task.Path, about plugin.Task, started func()) error {
@@ -18,11 +17,12 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 	if err != nil {
 		return err
 	}
-	if err := w.prepareLetters(ctx, values); err != nil {
+	policy, err := w.errorPolicy(ctx, values, about)
+	if err != nil {
 		return err
 	}
 	cluster.Logger = about.Log
-	compressed, err := w.compression(values)
+	opts, err := w.producerOptions(values, &policy)
 	if err != nil {
 		return err
 	}
@@ -32,9 +32,9 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 		timeout = time.Duration(ms) * time.Millisecond
 	}
 	s := &task.Source{
-		Path: path, Policy: w.policy(values, about), Cluster: cluster, Timeout: timeout, Interval: interval,
+		Path: path, Policy: policy, Cluster: cluster, Timeout: timeout, Interval: interval,
 		ID:      w.producer(about.Connector, about.Number),
-		Options: []kgo.Opt{kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kafka.Partitioner()), w.largest(values), compressed},
+		Options: opts,
 		Open: func(ctx context.Context) (plugin.Source, error) {
 			if err := w.still(ctx, about, own); err != nil {
 				return nil, err

@@ -90,12 +90,21 @@ func New(o Options) (*Worker, error) {
 	}
 	w.crew.Store(&member.Crew{})
 	var err error
+	if w.providers, err = provider.New(w.settings.values, o.Machine); err != nil {
+		return nil, err
+	}
+	for _, err := range w.resolveProperties() {
+		w.log.Warn("a reference in the worker's properties is not resolved", slog.Any("error", err))
+	}
 	if w.cluster, err = w.settings.cluster("admin", nil, o.Machine.ReadFile); err != nil {
 		return nil, err
 	}
 	w.cluster.Logger = o.Log
-	if w.providers, err = provider.New(w.settings.values, o.Machine); err != nil {
-		return nil, err
+	for _, key := range []string{"key.converter", "value.converter", "header.converter"} {
+		if class := w.settings.Get(key); class != "" && w.Catalog.Format(class) == nil {
+			w.log.Warn("the worker's converter is not supported, so each connector has to name its own",
+				slog.String("key", key), slog.String("class", class), slog.String("choices", w.Catalog.ConverterChoices()))
+		}
 	}
 	w.pen = pen{cluster: w.cluster, topic: w.settings.Get("config.storage.topic"), id: "connect-cluster-" + w.settings.Get("group.id")}
 	w.stage.set("it has not begun")
@@ -143,10 +152,19 @@ func (w *Worker) learn(ctx context.Context) error {
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
 		w.stage.set("it waits for a broker at " + strings.Join(w.cluster.Brokers, ", "))
 		err := w.cl.Ping(ctx)
-		if err == nil {
-			break
+		if err != nil {
+			w.log.Warn("no broker answers", slog.Any("error", err))
+		} else {
+			w.stage.set("it prepares its topics")
+			if err = w.prepareTopics(ctx); err == nil {
+				break
+			}
+			if !errors.Is(err, errTooFewBrokers) {
+				return err
+			}
+			w.stage.set(err.Error())
+			w.log.Warn("the worker waits for more brokers", slog.Any("error", err))
 		}
-		w.log.Warn("no broker answers", slog.Any("error", err))
 		t := time.NewTimer(pause)
 		select {
 		case <-ctx.Done():
@@ -154,10 +172,6 @@ func (w *Worker) learn(ctx context.Context) error {
 			return errors.Join(ctx.Err(), err)
 		case <-t.C:
 		}
-	}
-	w.stage.set("it prepares its topics")
-	if err := w.prepareTopics(ctx, w.adm); err != nil {
-		return err
 	}
 	w.stage.set("it reads its topics")
 	err := w.known.learn(ctx, w.cluster, w.settings.Get("config.storage.topic"), w.settings.Get("offset.storage.topic"), w.settings.Get("status.storage.topic"))

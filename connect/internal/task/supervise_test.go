@@ -1,0 +1,95 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weirstream/weir/connect/internal/sourcetxn"
+)
+
+// fakeRun is one run of a task.
+type fakeRun struct {
+	unreachable   bool // it fails before it has started
+	read, written int64
+	lasts         time.Duration
+	err           error
+}
+
+// supervise returns when a task was shown as running, counted from the start of the run, and how many runs it had in three
+// hours. The last of runs is repeated.
+func supervise(t *testing.T, runs ...fakeRun) (running []time.Duration, n int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Hour)
+	defer cancel()
+	var counts Counts
+	var began time.Time
+	Supervise(ctx, &counts, func(ctx context.Context, started func()) error {
+		r := runs[min(n, len(runs)-1)]
+		n, began = n+1, time.Now()
+		if r.unreachable {
+			panic("no connection")
+		}
+		started()
+		counts.Read.Add(r.read)
+		counts.Written.Add(r.written)
+		select {
+		case <-ctx.Done():
+		case <-time.After(r.lasts):
+		}
+		return errors.Join(errors.New("failed"), r.err)
+	}, func(s State) {
+		if s.Err == nil {
+			running = append(running, time.Since(began))
+		}
+	})
+	return running, n
+}
+
+func TestATaskThatCannotSucceedStaysFailed(t *testing.T) {
+	t.Parallel()
+	for name, run := range map[string]fakeRun{
+		"a bad record":                   {read: 1, lasts: 3 * time.Second},
+		"a batch whose start is fine":    {read: 2, written: 1, lasts: 100 * time.Millisecond},
+		"a load that fails near its end": {read: 1000, lasts: 16 * time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if running, n := supervise(t, run); len(running) != 1 || n < 5 {
+				t.Errorf("%s: shown as running %d times in %d runs", name, len(running), n)
+			}
+		})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		if running, n := supervise(t, fakeRun{lasts: time.Minute}); len(running) != 2 { // the first failure may have been chance
+			t.Errorf("a query that times out: shown as running %d times in %d runs", len(running), n)
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		run := fakeRun{read: 1, written: 0, lasts: 35 * time.Minute, err: &sourcetxn.TimeoutError{Timeout: 30 * time.Minute}}
+		if running, n := supervise(t, run); len(running) != 1 || n != 2 {
+			t.Errorf("a transaction that times out: shown as running %d times in %d runs", len(running), n)
+		}
+	})
+}
+
+func TestATaskRunsAgainWhenItIsPastItsFailure(t *testing.T) {
+	t.Parallel()
+	const forever = 4 * time.Hour
+	for name, c := range map[string]struct {
+		failed, next fakeRun
+		after        time.Duration
+	}{
+		"it connects": {fakeRun{unreachable: true}, fakeRun{lasts: forever}, 0},
+		"it writes":   {fakeRun{read: 1, lasts: time.Hour}, fakeRun{written: 1, lasts: forever}, time.Second},
+		"it is idle":  {fakeRun{lasts: time.Hour}, fakeRun{lasts: forever}, shortestTrial},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			running, _ := supervise(t, c.failed, c.next)
+			if len(running) == 0 || running[len(running)-1] != c.after {
+				t.Errorf("%s: shown as running after %v, want %s", name, running, c.after)
+			}
+		})
+	}
+}

@@ -1,0 +1,168 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/internal/catalog"
+	"github.com/weirstream/weir/connect/internal/client"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/config"
+)
+
+// UnsupportedKeys are those of Kafka Connect's worker.properties that a worker refuses, and those that it ignores whatever their value.
+func UnsupportedKeys() []plugin.Key {
+	keys := []plugin.Key{
+		{
+			Name:    "rest.extension.classes",
+			Refused: "Java extensions cannot run here, so the REST API would have no login; put a proxy with one in front of it, and remove the key",
+		},
+		{
+			Name:    "admin.listeners",
+			Refused: "/admin is always served on listeners; restrict it with a proxy, and remove the key",
+		},
+		{
+			Name:    "response.http.headers.config",
+			Ignored: "the REST API serves only JSON and metrics; a proxy in front of it can add headers",
+		},
+	}
+	for _, group := range [][]string{
+		{"https listeners are refused", "ssl.client.auth", "rest.advertised.listener"},
+		{
+			"workers talk through topics alone", "inter.worker.key.generation.algorithm", "inter.worker.key.size",
+			"inter.worker.signature.algorithm", "inter.worker.verification.algorithms",
+		},
+		{"each plugin has one version", "key.converter.plugin.version", "value.converter.plugin.version", "header.converter.plugin.version"},
+	} {
+		for _, name := range group[1:] {
+			keys = append(keys, plugin.Key{Name: name, Ignored: group[0]})
+		}
+	}
+	return keys
+}
+
+// findProperty returns the key of a worker's property that is not one of [Keys].
+func findProperty(name, value string) (plugin.Key, bool) {
+	if name == "rest.extension.classes" && !slices.ContainsFunc(config.SplitList(value), mayProtect) {
+		return plugin.Key{Ignored: "Debezium's extra endpoints are not served"}, true
+	}
+	unsupported := UnsupportedKeys()
+	if at := slices.IndexFunc(unsupported, func(k plugin.Key) bool { return k.Name == name }); at >= 0 {
+		return unsupported[at], true
+	}
+	kind, property, _ := strings.Cut(name, ".")
+	switch {
+	case name == "consumer.group.id":
+		return plugin.Key{Ignored: "each sink has its own group; see consumer.override.group.id"}, true
+	case strings.HasPrefix(name, "listeners.https."):
+		return plugin.Key{Ignored: "https listeners are refused"}, true
+	case kind == client.Producer || kind == client.Consumer || kind == client.Admin:
+		return client.Find(kind, property, value)
+	}
+	for _, prefix := range []string{
+		"key.converter.", "value.converter.", "header.converter.", "config.providers.", "config.storage.", "offset.storage.", "status.storage.",
+	} {
+		if strings.HasPrefix(name, prefix) { // converters, providers and brokers check these
+			return plugin.Key{}, true
+		}
+	}
+	shared := slices.Concat(client.Common(), client.Security())
+	if at := slices.IndexFunc(shared, func(k plugin.Key) bool { return k.Name == name }); at >= 0 {
+		return shared[at], true
+	}
+	return plugin.Key{}, false
+}
+
+func mayProtect(extension string) bool { return !strings.HasPrefix(extension, "io.debezium.") }
+
+// checkProperties checks the properties that findProperty knows, and returns the rest. Only a refused key is an error.
+func checkProperties(origin string, properties map[string]string) (rest map[string]string, warnings []string, err error) {
+	rest, own := map[string]string{}, Keys()
+	for _, name := range slices.Sorted(maps.Keys(properties)) {
+		value := properties[name]
+		k, found := findProperty(name, value)
+		k.Name = name
+		switch {
+		case !found || slices.ContainsFunc(own, func(k config.Key) bool { return k.Name == name }):
+			rest[name] = value
+		case k.Refused != "" && (!catalog.IsDefault(&k, value) || name == "admin.listeners"): // an empty list turns /admin off
+			err = errors.Join(err, fmt.Errorf("%s: %s is not supported: %s", origin, name, k.Refused))
+		case catalog.IsDefault(&k, value) || strings.Contains(value, "${"):
+		case k.Ignored != "":
+			warnings = append(warnings, fmt.Sprintf("%s: %s has no effect: %s", origin, name, k.Ignored))
+		default:
+			if invalid := k.Check(value); invalid != nil {
+				warnings = append(warnings, fmt.Sprintf("%s: %v", origin, invalid))
+			}
+		}
+	}
+	return rest, warnings, err
+}
+
+const (
+	overridePolicy    = "connector.client.config.override.policy"
+	overrideAllowlist = "connector.client.config.override.allowlist"
+)
+
+// policyName takes the class of a policy or its short name.
+func policyName(class string) string {
+	class = strings.TrimPrefix(strings.TrimSpace(class), "org.apache.kafka.connect.connector.policy.")
+	return strings.ToLower(strings.TrimSuffix(class, "ConnectorClientConfigOverridePolicy"))
+}
+
+func refusePolicy(class string) string {
+	if !slices.Contains([]string{"", "all", "none", "principal", "allowlist"}, policyName(class)) {
+		return "a Java class cannot run here; want All, None, Principal, or Allowlist with " + overrideAllowlist
+	}
+	return ""
+}
+
+// mayOverride reports whether connectors may set a property of their clients.
+func (s *Settings) mayOverride(property string) bool {
+	switch policyName(s.Get(overridePolicy)) {
+	case "none":
+		return false
+	case "principal":
+		return property == "security.protocol" || property == "sasl.mechanism" || property == "sasl.jaas.config"
+	case "allowlist":
+		return slices.Contains(s.List(overrideAllowlist), property)
+	}
+	return true
+}
+
+// inspect checks a configuration against its keys and the worker's properties.
+func (w *Worker) inspect(values map[string]string) *catalog.Report {
+	report := w.Catalog.Check(values)
+	for _, item := range report.Items {
+		name := item.Key.Name
+		if _, property, ok := catalog.Override(name); ok && !w.settings.mayOverride(property) {
+			item.Refused = true
+			item.Errors = append(item.Errors, fmt.Sprintf("%s is not allowed by the worker's %s=%s; remove the key, or change the policy",
+				name, overridePolicy, w.settings.Get(overridePolicy)))
+		}
+		if class := w.converters()[name]; strings.HasSuffix(name, ".converter") && values[name] == "" && class != "" && w.Catalog.Format(class) == nil {
+			item.Errors = append(item.Errors, fmt.Sprintf("%s is not set, and the worker's is %s. %s", name, class, w.Catalog.ConverterChoices()))
+		}
+	}
+	return report
+}
+
+// resolveProperties fills references to config providers into the properties of clients and converters.
+func (w *Worker) resolveProperties() (warnings []error) {
+	w.settings.values = maps.Clone(w.settings.values)
+	for name, value := range w.settings.values {
+		if !strings.Contains(value, "${") {
+			continue
+		}
+		resolved, err := w.providers.Resolve(map[string]string{name: value})
+		if err != nil { // it may be a property that nothing reads
+			warnings = append(warnings, err)
+			continue
+		}
+		w.settings.values[name] = resolved[name]
+	}
+	return warnings
+}

@@ -1,0 +1,199 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/convert"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// basket is a sink that keeps its values, refuses those that start with "bad", and fails while it is broken.
+type basket struct {
+	broken atomic.Bool
+	mu     sync.Mutex
+	values []string
+}
+
+func (b *basket) Write(_ context.Context, records []*plugin.Record) error {
+	if b.broken.Load() {
+		return errors.New("the basket is broken")
+	}
+	var values []string
+	for i, r := range records {
+		value := convert.Text(r.Value)
+		if strings.HasPrefix(value, "bad") {
+			return plugin.BadRecord(i, errors.New("it is bad"))
+		}
+		values = append(values, value)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.values = append(b.values, values...)
+	return nil
+}
+
+func (*basket) Close() error { return nil }
+
+func (b *basket) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return strings.Join(b.values, " ")
+}
+
+func (b *basket) connector(keys ...plugin.Key) plugin.Connector {
+	return plugin.Connector{Class: "Basket", Keys: keys, Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return b, nil }}
+}
+
+// untilStatus waits until the status of a connector or task has all texts, and returns it.
+func (u *user) untilStatus(of string, texts ...string) (status string) {
+	u.t.Helper()
+	u.until(fmt.Sprintf("status of %s with %q", of, texts), func() bool {
+		_, status = u.ask("GET", "/connectors/"+of+"/status", nil)
+		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(status, text) })
+	})
+	return status
+}
+
+func TestASinkThatStartsAtTheEndSkipsNothingWhenItIsRetried(t *testing.T) {
+	at, b := broker(t), &basket{}
+	produce(t, at, "t", "old")
+	b.broken.Store(true)
+	u := work(t, at, nil, b.connector())
+	config := map[string]string{"connector.class": "Basket", "topics": "t", "consumer.override.auto.offset.reset": "none"}
+	u.want(201, "PUT", "/connectors/s/config", config)
+	u.untilStatus("s/tasks/0", "FAILED", "set it to earliest or latest")
+	config["consumer.override.auto.offset.reset"] = "latest"
+	u.want(200, "PUT", "/connectors/s/config", config)
+	u.untilStatus("s/tasks/0", "RUNNING")
+	produce(t, at, "t", "new")
+	u.untilStatus("s/tasks/0", "FAILED", "the basket is broken")
+	b.broken.Store(false)
+	u.untilStatus("s/tasks/0", "RUNNING")
+	if got := b.String(); got != "new" {
+		t.Errorf("the sink got %q", got)
+	}
+}
+
+func TestOnlyARefusedKeyStopsAStoredConnector(t *testing.T) {
+	at, b := broker(t), &basket{}
+	u := work(t, at, nil, b.connector())
+	u.want(201, "PUT", "/connectors/odd/config", map[string]string{"connector.class": "Basket", "topics": "t", "size": "large"})
+	u.want(201, "PUT", "/connectors/narrow/config", map[string]string{"connector.class": "Basket", "topics": "t", "only": "some"})
+	u.untilStatus("narrow/tasks/0", "RUNNING")
+	u.stop()
+	produce(t, at, "t", "one")
+	u = work(t, at, nil, b.connector(plugin.Key{Name: "size", Type: plugin.Whole}, plugin.Key{Name: "only", Refused: "remove it"}))
+	u.untilStatus("narrow/tasks/0", "FAILED", "only is not supported: remove it")
+	u.until("the record from one sink", func() bool { return b.String() == "one" })
+	u.want(200, "PATCH", "/connectors/narrow/config", map[string]any{"only": nil})
+	u.until("the record from both", func() bool { return b.String() == "one one" })
+}
+
+func TestALetterThatIsTooLargeStopsNoTask(t *testing.T) {
+	at, b := broker(t), &basket{}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(at), kgo.ProducerBatchMaxBytes(3<<20))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	for topic, limit := range map[string]string{"t": "2000200", "low": "2000"} {
+		if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": &limit}, topic); err != nil {
+			t.Fatal(err)
+		}
+	}
+	large := "bad" + strings.Repeat("x", 2_000_000)
+	for _, value := range []string{large, large[:1000], large[:1000], "good"} {
+		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	u := work(t, at, map[string]string{"producer.compression.type": "none"}, b.connector())
+	for _, letters := range []string{"new", "low"} {
+		u.want(201, "PUT", "/connectors/"+letters+"/config", map[string]string{
+			"connector.class": "Basket", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": letters,
+		})
+	}
+	u.until("the good record", func() bool { return b.String() == "good good" })
+	if got := consume(t, at, "new", 3)[0]; string(got.Value) != large || header(got, "dlq.truncated") != "" {
+		t.Errorf("the topic that the worker created has a letter of %d bytes", len(got.Value))
+	}
+	got := consume(t, at, "low", 3)
+	if header(got[0], "dlq.truncated") != "value" || header(got[0], "dlq.origin.offset") != "0" || len(got[1].Value) != 1000 {
+		t.Errorf("letters in a topic with a low limit: %v", got[0].Headers)
+	}
+}
+
+func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
+	at, file := broker(t), filepath.Join(t.TempDir(), "secrets")
+	if err := os.WriteFile(file, []byte("token=hunter2"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var log lockedLog
+	var appeared atomic.Bool
+	appear := make(chan struct{})
+	u := workWithLog(t, at, map[string]string{"config.providers": "file", "config.providers.file.class": "FileConfigProvider"}, &log, plugin.Connector{
+		Class: "Leaky", Keys: []plugin.Key{{Name: "token"}},
+		Check: func(_ context.Context, c plugin.Config) []plugin.Problem {
+			return []plugin.Problem{{Key: "token", Text: "no table is visible to " + c.String("token"), Warning: true}}
+		},
+		Tasks: func(_ context.Context, c plugin.Config, _ int) ([]map[string]string, error) {
+			if !appeared.Load() {
+				return nil, nil
+			}
+			return []map[string]string{c.All()}, nil
+		},
+		Watch: func(ctx context.Context, _ plugin.Config) error {
+			select {
+			case <-appear:
+				appeared.Store(true)
+			case <-ctx.Done():
+			}
+			return ctx.Err()
+		},
+		Source: func(_ context.Context, task plugin.Task) (plugin.Source, error) {
+			token := task.Config.String("token")
+			task.Log.With(slog.String("token", token)).Info("login "+token, slog.Group("with", slog.Any("error", errors.New(token))))
+			return nil, fmt.Errorf("%s of %d bytes is refused", token, len(token))
+		},
+	})
+	reference := "${file:" + file + ":token}"
+	shown := u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Leaky", "token": reference, "typo": "1"})
+	shown += u.untilStatus("c", "RUNNING", "No tasks: token: no table is visible")
+	appear <- struct{}{}
+	shown += u.untilStatus("c/tasks/0", "FAILED", reference+" of 7 bytes")
+	u.until("a status without the reason", func() bool { return !strings.Contains(u.untilStatus("c"), "No tasks") })
+	shown += u.want(200, "GET", "/connectors/c/tasks", nil)
+	for _, r := range consume(t, at, "connect-configs", 5) {
+		shown += string(r.Value)
+	}
+	u.stop()
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	if logged := log.text.String(); strings.Contains(shown+logged, "hunter2") || !strings.Contains(logged, "typo is ignored") {
+		t.Error(shown, logged)
+	}
+}
+
+type lockedLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *lockedLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
