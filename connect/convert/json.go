@@ -98,7 +98,8 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 		if err != nil {
 			return plugin.Value{}, err
 		}
-		return plugin.Value{Data: plain(data)}, nil
+		data, err = plain(data)
+		return plugin.Value{Data: data}, err
 	}
 	var envelope map[string]json.RawMessage
 	if err := json.Unmarshal(text, &envelope); err != nil {
@@ -119,9 +120,6 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 	data, err := parse(payload)
 	if err != nil {
 		return plugin.Value{}, err
-	}
-	if s == nil {
-		return plugin.Value{Data: plain(data)}, nil
 	}
 	data, err = c.typed(s, data)
 	return plugin.Value{Schema: s, Data: data}, err

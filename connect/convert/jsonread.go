@@ -6,35 +6,63 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // plain gives JSON data that has no schema the types of Connect data.
-func plain(data any) any {
+func plain(data any) (_ any, err error) {
 	switch x := data.(type) {
 	case json.Number:
-		if n, err := strconv.ParseInt(string(x), 10, 64); err == nil {
-			return n
-		}
-		if whole(string(x)) {
-			d, err := plugin.ParseDecimal(string(x))
-			if err == nil {
-				return d
-			}
-		}
-		f, _ := strconv.ParseFloat(string(x), 64)
-		return f
+		return plainNumber(string(x))
 	case []any:
 		for i := range x {
-			x[i] = plain(x[i])
+			if x[i], err = plain(x[i]); err != nil {
+				return nil, err
+			}
 		}
 	case map[string]any:
 		for name := range x {
-			x[name] = plain(x[name])
+			if x[name], err = plain(x[name]); err != nil {
+				return nil, err
+			}
 		}
 	}
-	return data
+	return data, nil
+}
+
+// plainNumber returns an int64 or a float64 if that keeps every digit, and otherwise a Decimal. A float
+// keeps the digits of its shortest decimal form.
+func plainNumber(text string) (any, error) {
+	if whole(text) {
+		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+			return n, nil
+		}
+		return plugin.ParseDecimal(text)
+	}
+	f, err := strconv.ParseFloat(text, 64)
+	var buffer [32]byte
+	if err == nil && sameDigits(text, string(strconv.AppendFloat(buffer[:0], f, 'e', -1, 64))) {
+		return f, nil
+	}
+	return plugin.ParseDecimal(text)
+}
+
+// sameDigits reports whether two numbers have the same significant digits.
+func sameDigits(a, b string) bool {
+	significant := func(number string) string {
+		if i := strings.IndexAny(number, "eE"); i >= 0 {
+			number = number[:i]
+		}
+		return strings.Trim(number, "-0.")
+	}
+	for a, b = significant(a), significant(b); a != "" && b != ""; a, b = a[1:], b[1:] {
+		if a, b = strings.TrimPrefix(a, "."), strings.TrimPrefix(b, "."); a[0] != b[0] {
+			return false
+		}
+	}
+	return a == b
 }
 
 func whole(number string) bool {
@@ -49,7 +77,7 @@ func whole(number string) bool {
 // typed gives JSON data the types that a schema asks for.
 func (c *jsonConverter) typed(s *plugin.Schema, data any) (any, error) {
 	if s == nil {
-		return plain(data), nil
+		return plain(data)
 	}
 	if data == nil {
 		switch {

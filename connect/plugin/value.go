@@ -8,9 +8,9 @@ import (
 )
 
 // Value is a value with its schema. Without a schema, Data is what JSON knows: nil,
-// bool, int64, float64, string, []byte, []any, map[string]any, and Decimal for whole
-// numbers that no int64 holds. The zero Value is null; as the value of a record it is
-// a tombstone.
+// bool, int64, float64, string, []byte, []any, map[string]any, and Decimal for numbers
+// that would lose digits as an int64 or a float64. The zero Value is null; as the value
+// of a record it is a tombstone.
 type Value struct {
 	Schema *Schema
 	Data   any

@@ -1,0 +1,34 @@
+package convert
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestPlainNumbersKeepEveryDigit(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"100":                  "int64 100",
+		"9007199254740993":     "int64 9007199254740993",
+		"18446744073709551616": "plugin.Decimal 18446744073709551616",
+		"104.99":               "float64 104.99",
+		"100.00":               "float64 100",
+		"-0.0":                 "float64 -0",
+		"1.5E300":              "float64 1.5e+300",
+		"0.30000000000000004":  "float64 0.30000000000000004",
+		"9007199254740993.0":   "plugin.Decimal 9007199254740993.0",
+		"12345678901.12345678": "plugin.Decimal 12345678901.12345678",
+		"1e-400":               fmt.Sprintf("plugin.Decimal 0.%0400d", 1),
+		"1e400":                fmt.Sprintf("plugin.Decimal 1%0400d", 0),
+	} {
+		v, err := new(jsonConverter).Decode("", []byte(text))
+		if got := fmt.Sprintf("%T %v", v.Data, v.Data); got != want || err != nil {
+			t.Errorf("%s is %s, %v; want %s", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"1e99999", "[1e99999]", `{"a": 1e-99999}`} {
+		if v, err := new(jsonConverter).Decode("", []byte(text)); err == nil {
+			t.Errorf("%s is %v, want an error", text, v.Data)
+		}
+	}
+}
