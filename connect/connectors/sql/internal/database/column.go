@@ -21,6 +21,11 @@ type Column struct {
 	Zoned     bool          // its times are moments; others are what a clock showed
 	Bits      bool          // of PostgreSQL, which writes bits as text
 	Lite      bool          // of SQLite, whose integers and reals are the widest
+
+	Declared  string // the type with its modifiers, such as numeric(9,2)[]; domains are replaced by their types
+	Collation string // of text in MariaDB and MySQL
+	Generated bool   // the database computes it, and it cannot be written
+	Identity  bool   // GENERATED ALWAYS AS IDENTITY: an INSERT needs OVERRIDING SYSTEM VALUE, and an UPDATE is refused
 }
 
 // Find returns a column by its name, in any case if no other fits.

@@ -22,10 +22,20 @@ func (postgres) Holder(n int) string { return "$" + strconv.Itoa(n) }
 
 func (postgres) Holders() int { return 65535 }
 
+// declaredType is the type of the attribute a, through any depth of domains and arrays of domains.
+const declaredType = `WITH RECURSIVE chain(id, modifier, brackets, depth) AS (
+		SELECT a.atttypid, a.atttypmod, '', 0
+		UNION ALL
+		SELECT CASE WHEN t.typtype = 'd' THEN t.typbasetype ELSE t.typelem END, greatest(modifier, t.typtypmod),
+			brackets || CASE WHEN t.typtype = 'd' THEN '' ELSE '[]' END, depth + 1
+		FROM chain JOIN pg_type t ON t.oid = id WHERE t.typtype = 'd' OR t.typlen = -1 AND t.typelem <> 0 AND t.typstorage <> 'p')
+	SELECT format_type(id, modifier) || brackets FROM chain ORDER BY depth DESC LIMIT 1`
+
 func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
 	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(coalesce(nullif(y.typbasetype, 0), a.atttypid), NULL), NOT a.attnotnull, a.atthasdef OR a.attidentity <> '',
 			a.attidentity <> '' OR coalesce(pg_get_expr(d.adbin, d.adrelid), '') LIKE 'nextval(%',
-			coalesce(array_position(i.indkey::int2[], a.attnum), -1) + 1, CASE WHEN y.typbasetype = 0 THEN a.atttypmod ELSE y.typtypmod END
+			coalesce(array_position(i.indkey::int2[], a.attnum), -1) + 1, CASE WHEN y.typbasetype = 0 THEN a.atttypmod ELSE y.typtypmod END,
+			a.attgenerated <> '', a.attidentity = 'a', (`+declaredType+`)
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 		LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
 		LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisprimary
@@ -33,7 +43,7 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 		AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.Name, t.Schema)
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var modifier int
-		if err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.Defaulted, &c.Auto, &c.Key, &modifier); err != nil {
+		if err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.Defaulted, &c.Auto, &c.Key, &modifier, &c.Generated, &c.Identity, &c.Declared); err != nil {
 			return err
 		}
 		postgres{}.Mark(c)

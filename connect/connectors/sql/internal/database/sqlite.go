@@ -20,10 +20,12 @@ func (sqlite) Holder(int) string { return "?" }
 func (sqlite) Holders() int { return 32766 }
 
 func (s sqlite) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
-	rows, err := db.QueryContext(ctx, `SELECT name, lower(type), "notnull", dflt_value IS NOT NULL, pk FROM pragma_table_info(?)`, t.Name)
+	rows, err := db.QueryContext(ctx, `SELECT name, lower(type), "notnull", dflt_value IS NOT NULL, pk, hidden > 1,
+			CASE WHEN lower(type) = 'any' AND (SELECT max(strict) FROM pragma_table_list(?1)) THEN '' ELSE type END
+		FROM pragma_table_xinfo(?1) WHERE hidden <> 1`, t.Name)
 	all, err := Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var notNull bool
-		if err := r.Scan(&c.Name, &c.Kind, &notNull, &c.Defaulted, &c.Key); err != nil {
+		if err := r.Scan(&c.Name, &c.Kind, &notNull, &c.Defaulted, &c.Key, &c.Generated, &c.Declared); err != nil {
 			return err
 		}
 		c.Nullable = !notNull && c.Key == 0
