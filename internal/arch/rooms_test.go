@@ -102,8 +102,9 @@ func rooms() map[string]Room {
 		},
 		map[string]Room{
 			"connect/connectors/sql":                   {May: []string{"connect/plugin", "connect/connectors/sql/..."}},
+			"connect/connectors/sql/internal/coerce":   {May: []string{"connect/plugin"}, Pure: true},
 			"connect/connectors/sql/internal/database": {May: []string{"connect/plugin"}},
-			"connect/connectors/sql/internal/sink":     {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
+			"connect/connectors/sql/internal/sink":     {May: []string{"connect/plugin", "connect/connectors/sql/internal/coerce", "connect/connectors/sql/internal/database"}},
 			"connect/connectors/sql/internal/source":   {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
 
 			"connect/connectors/postgres":        {May: []string{"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/..."}},

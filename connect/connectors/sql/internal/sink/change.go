@@ -1,175 +1,242 @@
 package sink
 
 import (
-	"context"
-	"database/sql"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
-	"github.com/weirstream/weir/connect/plugin"
 )
 
-// change is one statement, or some of one form, on a table: rows of one kind with the same
-// columns.
+// statement writes the records of one kind that have the same fields into a table.
+type statement struct {
+	table      *table
+	kind       string
+	names, key []string // of the records
+	absent     []int    // fields without a column; they are null
+
+	params []param
+	text   string // for one row; empty if there is nothing to write
+	// head and tail stand around the part of text that MySQL repeats for more rows.
+	head, row, tail string
+}
+
+// param is a parameter of a statement.
+type param struct {
+	field  int
+	column *coerce.Column
+}
+
+// change is the rows of consecutive records that have one statement.
 type change struct {
-	table database.Table
-	kind  string
-	names []string
-	key   []string
-	rows  []*record
-	index map[string]int // place of a key in rows, of upserts and deletions
+	*statement
+	rows   int
+	values []any // the parameters, row after row
 }
 
-// takes says that a row can be a part of the change.
-func (c *change) takes(r *record) bool {
-	return c.kind == r.kind && slices.Equal(c.names, r.names) && slices.Equal(c.key, r.key)
+// valuesOf returns the parameters of n rows from the given one on.
+func (c *change) valuesOf(row, n int) []any {
+	return c.values[row*len(c.params) : (row+n)*len(c.params)]
 }
 
-// add adds a row. Of upserts with one key the last counts: a statement may not change a row
-// twice.
-func (c *change) add(r *record) {
-	if c.kind == upsert || c.kind == "delete" {
-		if c.index == nil {
-			c.index = map[string]int{}
+// addRow converts the values of a record. If one does not fit, the change stays as it was.
+func (s *sink) addRow(c *change, r *record) error {
+	values := c.values
+	for _, p := range c.params {
+		v, rounded, err := p.column.Convert(r.schemas[p.field], r.values[p.field])
+		if err != nil {
+			return recordError{fmt.Errorf("table %s: %w", c.table.Table, err)}
 		}
-		id := r.id()
-		if i, twice := c.index[id]; twice {
-			c.rows[i] = r
-			return
+		if limit := c.table.maxValue; limit > 0 && sizeOf(v) > limit {
+			return recordError{fmt.Errorf("table %s: the value for column %s has %d bytes; raise max_allowed_packet of the server, "+
+				"which is %d, and restart the task", c.table.Table, p.column.Name, sizeOf(v), limit)}
 		}
-		c.index[id] = len(c.rows)
+		if rounded {
+			s.warnOnce(c.table, p.column.Name, "the column has less precision than the values, and rounds them")
+		}
+		values = append(values, v)
 	}
-	c.rows = append(c.rows, r)
+	c.values = values
+	c.rows++
+	return nil
 }
 
-// id is the key of a row as text. Numbers of different kinds, and text with one, can be the same row.
-func (r *record) id() string {
-	id := make([]byte, 0, 32)
-	for _, name := range r.key {
-		switch value := r.values[slices.Index(r.names, name)].(type) {
-		case int64:
-			id = append(strconv.AppendInt(append(id, '"'), value, 10), '"')
-		case string:
-			id = strconv.AppendQuote(id, value)
-		default:
-			id = strconv.AppendQuote(id, fmt.Sprint(value))
-		}
-		id = append(id, ',')
+func sizeOf(param any) int {
+	switch x := param.(type) {
+	case string:
+		return len(x)
+	case []byte:
+		return len(x)
 	}
-	return string(id)
+	return 0
 }
 
-// run carries the change out.
-func (c *change) run(ctx context.Context, db *conn, tx *sql.Tx) error {
-	if c.kind == update {
-		return c.updates(ctx, db, tx)
-	}
-	columns := c.names
-	if c.kind == "delete" {
-		columns = c.key
-	}
-	most := max(db.Holders()/max(len(columns), 1), 1)
-	for part := range slices.Chunk(c.rows, min(most, rowsAtOnce)) {
-		query, args := c.statement(db, columns, part)
-		if _, err := tx.ExecContext(ctx, query, args...); err != nil {
-			return fmt.Errorf("%s %s: %w", c.kind, c.table, err)
+// untypedNull reports whether a field says nothing about its column: it is null and has no schema.
+func (r *record) untypedNull(i int) bool { return r.values[i] == nil && r.schemas[i] == nil }
+
+// cached returns the statement for a record if an earlier one needed the same.
+func (t *table) cached(r *record) *statement {
+	for _, st := range slices.Backward(t.statements) {
+		if st.kind == r.kind && slices.Equal(st.names, r.names) && slices.Equal(st.key, r.key) &&
+			!slices.ContainsFunc(st.absent, func(i int) bool { return !r.untypedNull(i) }) {
+			return st
 		}
 	}
 	return nil
 }
 
-// rowsAtOnce bounds a statement: more rows make it no faster.
-const rowsAtOnce = 1000
+// maxStatements bounds the cache of a table: JSON without a schema can have any set of fields.
+const maxStatements = 32
 
-func (c *change) statement(db *conn, columns []string, rows []*record) (string, []any) {
-	var text strings.Builder
-	args := make([]any, 0, len(columns)*len(rows))
-	if c.kind == "delete" {
-		text.WriteString("DELETE FROM " + database.Quoted(db, c.table) + " WHERE (" + database.QuotedList(db, columns) + ") IN (")
-		if len(columns) == 1 {
-			text.Reset()
-			text.WriteString("DELETE FROM " + database.Quoted(db, c.table) + " WHERE " + db.Quote(columns[0]) + " IN (")
-		}
-	} else {
-		text.WriteString("INSERT INTO " + database.Quoted(db, c.table) + " (" + database.QuotedList(db, columns) + ") VALUES ")
+// statementFor returns the statement for a record that [sink.fit] has found columns for.
+func (s *sink) statementFor(t *table, r *record) (*statement, error) {
+	if st := t.cached(r); st != nil {
+		return st, nil
 	}
-	for i, r := range rows {
-		if i > 0 {
-			text.WriteString(", ")
+	st := &statement{table: t, kind: r.kind, names: slices.Clone(r.names), key: slices.Clone(r.key)}
+	var all, key []field
+	for i, name := range r.names {
+		c := s.column(t, name)
+		if c == nil {
+			st.absent = append(st.absent, i)
+			continue
 		}
-		bracket := c.kind != "delete" || len(columns) > 1
-		if bracket {
-			text.WriteByte('(')
+		if err := s.claim(t, r, all, field{i, c}); err != nil {
+			return nil, err
 		}
-		for j, name := range columns {
-			if j > 0 {
-				text.WriteString(", ")
-			}
-			args = append(args, r.argument(db, slices.Index(r.names, name)))
-			text.WriteString(db.Holder(len(args)))
-		}
-		if bracket {
-			text.WriteByte(')')
+		if all = append(all, field{i, c}); slices.Contains(r.key, name) {
+			key = append(key, field{i, c})
 		}
 	}
-	switch c.kind {
-	case "delete":
-		text.WriteByte(')')
-	case upsert:
-		text.WriteString(db.upsert(c.key, without(c.names, c.key)))
+	if r.kind != insert && r.kind != truncate && (len(key) == 0 || len(key) < len(r.key)) {
+		return nil, recordError{fmt.Errorf("the record lacks a part of its key (%s); see pk.mode and pk.fields", strings.Join(r.key, ", "))}
 	}
-	return text.String(), args
+	s.compose(st, all, key)
+	t.statements = append(t.statements[max(0, len(t.statements)+1-maxStatements):], st)
+	return st, nil
 }
 
-// argument turns a value of the row into a parameter.
-func (r *record) argument(db *conn, i int) any {
-	if t, ok := r.values[i].(time.Time); ok && (r.schemas[i] == nil || r.schemas[i].Name == plugin.TimestampName) {
-		zone := db.Zone
-		if r.columns[i].Zoned {
-			zone = time.UTC
-		}
-		return db.value(r.schemas[i], t.In(zone))
-	}
-	return db.value(r.schemas[i], r.values[i])
+// field is a field of a record, by its index, with its column.
+type field struct {
+	index int
+	*database.Column
 }
 
-func without(names, others []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
-}
-
-// updates changes rows one by one.
-func (c *change) updates(ctx context.Context, db *conn, tx *sql.Tx) error {
-	others := without(c.names, c.key)
-	if len(others) == 0 {
-		return nil
+// claim checks that no other field goes into the column of f, which can happen because names match in
+// any case and PostgreSQL cuts them.
+func (s *sink) claim(t *table, r *record, earlier []field, f field) error {
+	name := r.names[f.index]
+	other := name
+	if i := slices.IndexFunc(earlier, func(e field) bool { return e.Column == f.Column }); i >= 0 {
+		other = r.names[earlier[i].index]
+	} else if first, ok := t.longNames[f.Name]; ok && s.storedName(name) != name {
+		other = first
 	}
-	n := 0
-	terms := func(names []string, between string) string {
-		all := make([]string, len(names))
-		for i, name := range names {
-			n++
-			all[i] = db.Quote(name) + " = " + db.Holder(n)
-		}
-		return strings.Join(all, between)
+	if other != name {
+		return recordError{fmt.Errorf("the fields %s and %s both go into column %s of table %s; rename one with the transform ReplaceField",
+			other, name, f.Name, t.Table)}
 	}
-	query := "UPDATE " + database.Quoted(db, c.table) + " SET " + terms(others, ", ") + " WHERE " + terms(c.key, " AND ")
-	prepared, err := tx.PrepareContext(ctx, query)
-	if err != nil {
-		return fmt.Errorf("update %s: %w", c.table, err)
+	if s.storedName(name) != name {
+		t.longNames[f.Name] = name
+		s.warnOnce(t, f.Name, "the name of the field is too long, and is cut to 63 bytes")
 	}
-	defer func() { _ = prepared.Close() }()
-	for _, r := range c.rows {
-		args := make([]any, 0, n)
-		for _, name := range slices.Concat(others, c.key) {
-			args = append(args, r.argument(db, slices.Index(r.names, name)))
-		}
-		if _, err := prepared.ExecContext(ctx, args...); err != nil {
-			return fmt.Errorf("update %s: %w", c.table, err)
-		}
+	if (s.create || s.evolve) && t.types[f.Name].Outdated(r.schemas[f.index], r.values[f.index]) {
+		s.warnOnce(t, f.Name, "a new column for this field would have a type that holds every digit; this one keeps its type")
 	}
 	return nil
+}
+
+// compose writes the text of a statement.
+func (s *sink) compose(st *statement, all, key []field) {
+	name := database.Quoted(s.db, st.table.Table)
+	switch st.kind {
+	case truncate:
+		st.text = "DELETE FROM " + name
+	case remove:
+		st.head, st.row = "DELETE FROM "+name+" WHERE ", s.condition(st, key)
+		st.text = st.head + st.row
+	case update:
+		var sets []string
+		for _, f := range s.updatable(st.table, all, key) {
+			sets = append(sets, s.db.Quote(f.Name)+" = "+s.bind(st, f))
+		}
+		if len(sets) > 0 {
+			st.text = "UPDATE " + name + " SET " + strings.Join(sets, ", ") + " WHERE " + s.condition(st, key)
+		}
+	default:
+		s.composeInsert(st, name, all, key)
+	}
+}
+
+func (s *sink) composeInsert(st *statement, name string, all, key []field) {
+	written := s.writable(st.table, all)
+	holders := make([]string, len(written))
+	for i, f := range written {
+		holders[i] = s.bind(st, f)
+	}
+	st.head = "INSERT INTO " + name + " (" + database.QuotedList(s.db, namesOf(written)) + ")"
+	if slices.ContainsFunc(written, func(f field) bool { return f.Identity }) {
+		st.head += " OVERRIDING SYSTEM VALUE"
+	}
+	st.head, st.row = st.head+" VALUES ", "("+strings.Join(holders, ", ")+")"
+	if len(written) == 0 && !s.db.Kind.IsMySQL() {
+		st.head, st.row = "INSERT INTO "+name, " DEFAULT VALUES"
+	}
+	if st.kind == upsert {
+		others := namesOf(s.updatable(st.table, all, key))
+		st.tail = s.db.upsert(st.table, namesOf(key), others)
+		if s.db.Kind.IsMySQL() && !st.table.isUnique(namesOf(key)) {
+			s.warnOnce(st.table, strings.Join(namesOf(key), ", "), "no unique key has exactly these columns, so an upsert does not find its row by them")
+		}
+	}
+	st.text = st.head + st.row + st.tail
+}
+
+// bind adds a parameter to a statement and returns its placeholder.
+func (s *sink) bind(st *statement, f field) string {
+	st.params = append(st.params, param{f.index, st.table.types[f.Name]})
+	return s.db.Holder(len(st.params))
+}
+
+// condition returns the condition for the row of a key.
+func (s *sink) condition(st *statement, key []field) string {
+	terms := make([]string, len(key))
+	for i, f := range key {
+		holder := s.bind(st, f)
+		if decimal := st.table.types[f.Name].DecimalType(); decimal != "" && s.db.Kind.IsMySQL() {
+			holder = "CAST(" + holder + " AS " + decimal + ")" // or the text may be compared as a float
+		}
+		terms[i] = s.db.Quote(f.Name) + " = " + holder
+	}
+	return strings.Join(terms, " AND ")
+}
+
+// writable returns the fields whose columns are not computed by the database.
+func (s *sink) writable(t *table, all []field) []field {
+	return slices.DeleteFunc(slices.Clone(all), func(f field) bool {
+		if f.Generated {
+			s.warnOnce(t, f.Name, "the database computes the column, so the field is not written")
+		}
+		return f.Generated
+	})
+}
+
+// updatable returns the fields that change in a row that exists.
+func (s *sink) updatable(t *table, all, key []field) []field {
+	return slices.DeleteFunc(s.writable(t, all), func(f field) bool {
+		isKey := slices.Contains(key, f)
+		if f.Identity && !isKey {
+			s.warnOnce(t, f.Name, "the column is GENERATED ALWAYS AS IDENTITY, so the field is written only into new rows")
+		}
+		return isKey || f.Identity
+	})
+}
+
+func namesOf(fields []field) []string {
+	names := make([]string, len(fields))
+	for i, f := range fields {
+		names[i] = f.Name
+	}
+	return names
 }

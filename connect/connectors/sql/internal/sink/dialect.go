@@ -2,28 +2,32 @@ package sink
 
 import (
 	"context"
-	"fmt"
-	"time"
+	"database/sql"
+	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // dialect is how a sink writes to one kind of database.
 type dialect interface {
-	// upsert ends an INSERT so that it changes the row that has the key already.
-	upsert(key, others []string) string
-	// typeOf is the type of a column for values of a schema; keyed ones are a part of a key.
-	typeOf(s *plugin.Schema, keyed bool) (string, error)
-	// value turns data of a schema into a parameter.
-	value(s *plugin.Schema, data any) any
+	// describe adds to a table what only this kind of database has.
+	describe(ctx context.Context, db *database.DB, t *table) error
+	// version returns a text that changes when the table is altered, dropped or created again.
+	version(ctx context.Context, q database.Querier, t database.Table) (string, error)
 
-	// refuse says that a column would keep another number than this one, without a word.
-	refuse(c *database.Column, f float64) bool
+	// upsert ends an INSERT so that it updates the row that has the key already.
+	upsert(t *table, key, others []string) string
+	// run executes changes in their order. It succeeds only if each row would also succeed, with the
+	// same effect, in a transaction of its own. With an error it returns the change that failed, if any.
+	run(ctx context.Context, tx *transaction, changes []*change) (*change, error)
 
-	// blames says whether an error is that of a row, which the database would refuse again.
+	// blames reports whether an error is caused by a record, which the database would refuse again.
 	blames(err error) bool
-	// duplicate says whether a row is there already.
+	// blamesField reports whether a CREATE or ALTER TABLE failed because of the fields of a record.
+	blamesField(err error) bool
+	// duplicate reports whether a row is there already.
 	duplicate(err error) bool
 }
 
@@ -31,6 +35,7 @@ type dialect interface {
 type conn struct {
 	*database.DB
 	dialect
+	types coerce.Database
 }
 
 func open(ctx context.Context, c plugin.Config) (*conn, error) {
@@ -40,50 +45,55 @@ func open(ctx context.Context, c plugin.Config) (*conn, error) {
 	}
 	switch db.Kind {
 	case database.PostgreSQL:
-		return &conn{db, postgres{db.Dialect}}, nil
+		return &conn{db, postgres{db.Dialect}, coerce.PostgreSQL}, nil
 	case database.SQLite:
-		return &conn{db, sqlite{db.Dialect}}, nil
+		return &conn{db, sqlite{db.Dialect}, coerce.SQLite}, nil
+	case database.MySQL:
+		return &conn{db, mariadb{db.Dialect}, coerce.MySQL}, nil
 	default:
-		return &conn{db, mariadb{db.Dialect}}, nil
+		return &conn{db, mariadb{db.Dialect}, coerce.MariaDB}, nil
 	}
 }
 
-// types are the types of columns, by the name of a schema or by its kind.
-type types struct {
-	named map[string]string
-	kinds map[plugin.Kind]string
+// transaction is a transaction with access to the driver's connection.
+type transaction struct {
+	*sql.Tx
+	conn     *sql.Conn
+	prepared map[string]*sql.Stmt // they are closed when the transaction ends
 }
 
-func (t types) of(s *plugin.Schema) (string, error) {
-	if name, ok := t.named[s.Name]; ok {
-		return name, nil
-	}
-	if name, ok := t.kinds[s.Kind]; ok {
-		return name, nil
-	}
-	return "", fmt.Errorf("a %v has no type of a column; Flatten or ReplaceField turn it into others", s.Kind)
-}
-
-// written returns a decimal or a time as text, which keeps all its digits.
-func written(s *plugin.Schema, data any) any {
-	switch x := data.(type) {
-	case plugin.Decimal:
-		return x.String()
-	case time.Time:
-		return momentText(s, x)
-	}
-	return data
-}
-
-// momentText writes a time as databases read it, with the clock of its location.
-func momentText(s *plugin.Schema, t time.Time) string {
-	if s != nil {
-		switch s.Name {
-		case plugin.DateName:
-			return t.UTC().Format("2006-01-02")
-		case plugin.TimeName:
-			return t.UTC().Format("15:04:05.999999")
+// exec runs a statement that is likely to come again in the transaction.
+func (tx *transaction) exec(ctx context.Context, statement string, params []any) error {
+	prepared := tx.prepared[statement]
+	if prepared == nil {
+		var err error
+		if prepared, err = tx.PrepareContext(ctx, statement); err != nil {
+			return err
 		}
+		tx.prepared[statement] = prepared
 	}
-	return t.Format("2006-01-02 15:04:05.999999")
+	_, err := prepared.ExecContext(ctx, params...)
+	return err
+}
+
+// conflictClause is the upsert of PostgreSQL and SQLite.
+func conflictClause(d database.Dialect, key, others []string) string {
+	if len(others) == 0 {
+		return " ON CONFLICT (" + database.QuotedList(d, key) + ") DO NOTHING"
+	}
+	sets := make([]string, len(others))
+	for i, name := range others {
+		sets[i] = d.Quote(name) + " = excluded." + d.Quote(name)
+	}
+	return " ON CONFLICT (" + database.QuotedList(d, key) + ") DO UPDATE SET " + strings.Join(sets, ", ")
+}
+
+// queryText returns the result of a query for one text, "" if there is no row or it is null.
+func queryText(ctx context.Context, q database.Querier, query string, args ...any) (string, error) {
+	rows, err := q.QueryContext(ctx, query, args...)
+	all, err := database.Collect(rows, err, func(r *sql.Rows, text *sql.NullString) error { return r.Scan(text) })
+	if len(all) == 0 {
+		return "", err
+	}
+	return all[0].String, err
 }

@@ -4,81 +4,176 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"math"
+	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
-	"github.com/weirstream/weir/connect/plugin"
 )
 
 // mariadb is MySQL too.
 type mariadb struct{ database.Dialect }
 
-// exactText makes a, A, ä and "a " four keys and not one. MariaDB and MySQL have other names
-// for it, and each reads its own comment.
-const exactText = " CHARACTER SET utf8mb4 COLLATE /*M!100202 utf8mb4_nopad_bin */ /*!80017 utf8mb4_0900_bin */"
+const (
+	exactText    = coerce.ExactText
+	maxMySQLName = 64 // characters
+	// More rows make a statement no faster.
+	maxInserts = 1024
+	maxDeletes = 64
+)
 
-func (m mariadb) upsert(key, others []string) string {
-	sets := make([]string, 0, len(others)+1)
+func (mariadb) describe(ctx context.Context, db *database.DB, t *table) (err error) {
+	const ofTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
+	if t.engine, err = queryText(ctx, db, "SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e "+
+		"ON e.engine = t.engine AND e.transactions = 'NO'"+ofTable, t.Name, t.Schema, t.Schema); err != nil {
+		return err
+	}
+	type part struct{ index, column string }
+	rows, err := db.QueryContext(ctx, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+ofTable+
+		" AND non_unique = 0 ORDER BY index_name", t.Name, t.Schema, t.Schema)
+	parts, err := database.Collect(rows, err, func(r *sql.Rows, p *part) error { return r.Scan(&p.index, &p.column) })
+	if err != nil {
+		return err
+	}
+	for i, p := range parts {
+		if i == 0 || parts[i-1].index != p.index {
+			t.uniqueKeys = append(t.uniqueKeys, nil)
+		}
+		last := &t.uniqueKeys[len(t.uniqueKeys)-1]
+		*last = append(*last, p.column)
+	}
+	return db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&t.maxValue)
+}
+
+// version is the table's definition, which is much faster to get than its columns.
+func (m mariadb) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
+	rows, err := q.QueryContext(ctx, "SHOW CREATE TABLE "+database.Quoted(m, t))
+	found, err := database.Collect(rows, err, func(r *sql.Rows, text *string) error { return r.Scan(new(string), text) })
+	if err != nil || len(found) != 1 { // a view, privileges on columns only, or no table
+		columns, err := m.Columns(ctx, q, t)
+		return fmt.Sprint(columns), err
+	}
+	definition := found[0]
+	if i := strings.LastIndex(definition, "\n)"); i >= 0 { // the options of the table have its next number
+		before, after, _ := strings.Cut(definition[i:], " AUTO_INCREMENT=")
+		definition = definition[:i] + before + strings.TrimLeft(after, "0123456789")
+	}
+	return definition, nil
+}
+
+// otherRow is an exponent that overflows a double. See upsert.
+const otherRow = 710
+
+// upsert guards against a trait of ON DUPLICATE KEY UPDATE: if a new key collides with a row in another
+// unique key, it overwrites that row. PostgreSQL and SQLite report a duplicate then. An expression cannot
+// signal an error here, so the guard causes an overflow, which execRows translates.
+func (m mariadb) upsert(t *table, key, others []string) string {
+	var sets []string
+	if i := slices.IndexFunc(t.columns, func(c database.Column) bool { return !c.Generated }); i >= 0 {
+		first := m.Quote(t.columns[i].Name)
+		sets = append(sets, first+" = "+first)
+		generated := slices.ContainsFunc(key, func(name string) bool { return database.Find(t.columns, name).Generated })
+		if len(t.uniqueKeys) > 1 && t.isUnique(key) && !generated {
+			same := make([]string, len(key))
+			for i, name := range key {
+				same[i] = m.Quote(name) + " <=> VALUES(" + m.Quote(name) + ")"
+			}
+			k := m.Quote(key[0])
+			sets[0] = fmt.Sprintf("%s = IF(EXP(%d * (NOT (%s))) > 0, %s, %s)", k, otherRow, strings.Join(same, " AND "), k, k)
+		} else if len(others) > 0 {
+			sets = nil
+		}
+	}
 	for _, name := range others {
 		sets = append(sets, m.Quote(name)+" = VALUES("+m.Quote(name)+")")
-	}
-	if len(sets) == 0 {
-		sets = append(sets, m.Quote(key[0])+" = "+m.Quote(key[0]))
 	}
 	return " ON DUPLICATE KEY UPDATE " + strings.Join(sets, ", ")
 }
 
-func (mariadb) typeOf(s *plugin.Schema, keyed bool) (string, error) {
-	scale := s.Params[plugin.ScaleParam]
-	if strings.Trim(scale, "0123456789") != "" || scale == "" {
-		scale = "0"
+// run puts many rows into one statement. That is the same as one by one here: the server takes the rows
+// in order, and checks constraints and runs triggers for each before the next.
+func (m mariadb) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
+	for _, c := range changes {
+		most := 1
+		switch width := max(len(c.params), 1); c.kind {
+		case insert, upsert:
+			most = min(maxInserts, m.Holders()/width)
+		case remove:
+			most = maxDeletes
+		}
+		for row := 0; row < c.rows; row += most {
+			if err := execRows(ctx, tx, c, row, min(most, c.rows-row)); err != nil {
+				return c, err
+			}
+		}
 	}
-	text, bytes := "LONGTEXT", "LONGBLOB"
-	if keyed { // those have no whole index
-		text, bytes = "VARCHAR(256)"+exactText, "VARBINARY(256)"
-	}
-	return types{
-		named: map[string]string{plugin.DecimalName: "DECIMAL(65," + scale + ")", plugin.DateName: "DATE", plugin.TimeName: "TIME(3)", plugin.TimestampName: "DATETIME(3)"},
-		kinds: map[plugin.Kind]string{
-			plugin.Int8: "TINYINT", plugin.Int16: "SMALLINT", plugin.Int32: "INT", plugin.Int64: "BIGINT", plugin.Float32: "FLOAT",
-			plugin.Float64: "DOUBLE", plugin.Bool: "TINYINT(1)", plugin.String: text, plugin.Bytes: bytes,
-		},
-	}.of(s)
+	return nil, nil
 }
 
-func (mariadb) value(s *plugin.Schema, data any) any { return written(s, data) }
-
-// withoutTransactions returns the engine of a table that cannot take back what was written, ""
-// for others.
-func withoutTransactions(ctx context.Context, db *conn, t database.Table) (engine string, err error) {
-	if !db.Kind.IsMySQL() {
-		return "", nil
+// execRows writes n rows of a change in one statement.
+func execRows(ctx context.Context, tx *transaction, c *change, from, n int) (err error) {
+	values := c.valuesOf(from, n)
+	switch {
+	case n == 1:
+		err = tx.exec(ctx, c.text, values)
+	case c.kind == remove:
+		_, err = tx.ExecContext(ctx, orderedDelete(c.statement, n), slices.Concat(values, values)...)
+	default:
+		_, err = tx.ExecContext(ctx, c.head+c.row+strings.Repeat(", "+c.row, n-1)+c.tail, values...)
 	}
-	err = db.QueryRowContext(ctx, `SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e ON e.engine = t.engine AND e.transactions = 'NO'
-		WHERE t.table_name = ? AND t.table_schema = CASE WHEN ? = '' THEN database() ELSE ? END`, t.Name, t.Schema, t.Schema).Scan(&engine)
-	if errors.Is(err, sql.ErrNoRows) {
-		return "", nil
+	e := (*mysql.MySQLError)(nil)
+	switch {
+	case !errors.As(err, &e):
+	case e.Number == 1690 && strings.Contains(e.Message, strconv.Itoa(otherRow)+" *"):
+		return &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry: " +
+			"a row with another key has the same value in a unique key, and the upsert would overwrite it"}
+	case e.Number == 1032 && c.kind == remove && n > 1: // a cascade removed a later row; the statement was undone
+		err = nil
+		for row := from; row < from+n && err == nil; row++ {
+			err = execRows(ctx, tx, c, row, 1)
+		}
 	}
-	return engine, err
+	return err
 }
 
-// refuse knows that MariaDB keeps zeros for what is no number.
-func (mariadb) refuse(_ *database.Column, f float64) bool { return math.IsNaN(f) || math.IsInf(f, 0) }
+// orderedDelete deletes n rows in the order of their records, which matters to foreign keys and triggers.
+// It takes its parameters twice.
+func orderedDelete(st *statement, n int) string {
+	var text strings.Builder
+	text.WriteString(st.head + st.row + strings.Repeat(" OR "+st.row, n-1) + " ORDER BY CASE")
+	for i := range n {
+		fmt.Fprintf(&text, " WHEN %s THEN %d", st.row, i)
+	}
+	return text.String() + " END"
+}
 
 func (mariadb) blames(err error) bool {
 	e := (*mysql.MySQLError)(nil)
 	if !errors.As(err, &e) {
-		return false
+		return errors.Is(err, mysql.ErrPktTooLarge)
 	}
-	state := string(e.SQLState[:2])
 	switch e.Number {
-	case 1048, 1062, 1264, 1265, 1292, 1364, 1366, 1367, 1406, 1411, 1451, 1452, 1525, 3140, 3819, 4025, 4078:
+	case 167: // an AUTO_INCREMENT column has no more numbers
+		return false
+	case 1265, 1267, 1300, 1364, 1366, 1411, 1525, 3854, 3988, 4078, // bad or missing values, character sets
+		1369, 3819, // check options and constraints
+		1643, 1644, // SIGNAL
+		1526, 1591, 1748, // no partition
+		1118, 1153, 1301, // too large a row, packet or result
+		3037, 3157, 3643, 4079: // geometries and JSON
 		return true
 	}
-	return state == "22" || state == "23"
+	return slices.Contains([]string{"21", "22", "23", "44", "45"}, string(e.SQLState[:2])) && e.Number != 1136 // a trigger is broken
+}
+
+func (mariadb) blamesField(err error) bool {
+	e := (*mysql.MySQLError)(nil)
+	// The name is taken or not valid, or there are too many columns.
+	return errors.As(err, &e) && slices.Contains([]uint16{1060, 1166, 1117, 1118}, e.Number)
 }
 
 func (mariadb) duplicate(err error) bool {

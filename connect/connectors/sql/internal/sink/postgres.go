@@ -1,106 +1,172 @@
 package sink
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"math"
+	"regexp"
+	"slices"
 	"strings"
-	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
-	"github.com/weirstream/weir/connect/plugin"
 )
 
 type postgres struct{ database.Dialect }
 
-func (p postgres) upsert(key, others []string) string {
+// fullNameComment begins the comment of a table whose name was cut.
+const fullNameComment = "Created by Weir for "
+
+// recordFullName returns the statement that notes which name a new table stands for.
+func recordFullName(d database.Dialect, t database.Table) string {
+	comment := strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(fullNameComment + t.Name)
+	return "COMMENT ON TABLE " + database.Quoted(d, t) + " IS E'" + comment + "'"
+}
+
+// describe keeps two long names that are cut to the same from sharing a table.
+func (p postgres) describe(ctx context.Context, db *database.DB, t *table) error {
+	if cutName(t.Name) == t.Name {
+		return nil
+	}
+	comment, err := queryText(ctx, db, "SELECT obj_description(to_regclass($1), 'pg_class')", database.Quoted(p, t.Table))
+	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name {
+		return fmt.Errorf("PostgreSQL cuts the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
+			"or the transform RegexRouter", other, t.Name)
+	}
+	return err
+}
+
+// version relies on xmin, which changes with each new version of a row of the catalog.
+func (p postgres) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
+	return queryText(ctx, q, `SELECT string_agg(attrelid::text || '.' || xmin::text, ' ' ORDER BY attnum) FROM pg_attribute
+		WHERE attrelid = to_regclass($1) AND attnum > 0`, database.Quoted(p, t))
+}
+
+func (p postgres) upsert(_ *table, key, others []string) string {
 	return conflictClause(p, key, others)
 }
 
-// conflictClause is that of PostgreSQL and SQLite.
-func conflictClause(d database.Dialect, key, others []string) string {
-	if len(others) == 0 {
-		return " ON CONFLICT (" + database.QuotedList(d, key) + ") DO NOTHING"
+// run sends a statement for each row, all in one round trip. A statement for many rows would not be the
+// same: it checks foreign keys and runs AFTER triggers only at its end, and refuses to update a row twice.
+// The statements are unnamed, so that nothing stays on the server and poolers do not matter.
+func (postgres) run(ctx context.Context, tx *transaction, changes []*change) (failed *change, err error) {
+	if len(changes) == 0 {
+		return nil, nil
 	}
-	sets := make([]string, len(others))
-	for i, name := range others {
-		sets[i] = d.Quote(name) + " = excluded." + d.Quote(name)
-	}
-	return " ON CONFLICT (" + database.QuotedList(d, key) + ") DO UPDATE SET " + strings.Join(sets, ", ")
-}
-
-func (p postgres) typeOf(s *plugin.Schema, _ bool) (string, error) {
-	if s.Kind == plugin.List {
-		elem, err := p.typeOf(s.Elem, false)
-		return elem + "[]", err
-	}
-	return types{
-		named: map[string]string{plugin.DecimalName: "DECIMAL", plugin.DateName: "DATE", plugin.TimeName: "TIME", plugin.TimestampName: "TIMESTAMP"},
-		kinds: map[plugin.Kind]string{
-			plugin.Int8: "SMALLINT", plugin.Int16: "SMALLINT", plugin.Int32: "INT", plugin.Int64: "BIGINT", plugin.Float32: "REAL",
-			plugin.Float64: "DOUBLE PRECISION", plugin.Bool: "BOOLEAN", plugin.String: "TEXT", plugin.Bytes: "BYTEA",
-		},
-	}.of(s)
-}
-
-func (p postgres) value(s *plugin.Schema, data any) any {
-	switch x := data.(type) {
-	case plugin.Decimal:
-		return x.String()
-	case time.Time:
-		return p.moment(s, x)
-	case []any:
-		return p.array(s, x)
-	}
-	return data
-}
-
-// moment writes a time with its zone, which columns without one pass over.
-func (postgres) moment(s *plugin.Schema, t time.Time) string {
-	text, year := momentText(s, t), t.Year()
-	if s == nil || s.Name != plugin.DateName && s.Name != plugin.TimeName {
-		text += t.Format("Z07:00")
-	}
-	if year > 0 || s != nil && s.Name == plugin.TimeName {
-		return text
-	}
-	_, rest, _ := strings.Cut(strings.TrimPrefix(text, "-"), "-")
-	return fmt.Sprintf("%04d-%s BC", 1-year, rest)
-}
-
-// array writes a list as PostgreSQL writes it: {1,"a b",NULL}.
-func (p postgres) array(s *plugin.Schema, list []any) string {
-	var elem *plugin.Schema
-	if s != nil {
-		elem = s.Elem
-	}
-	items := make([]string, len(list))
-	for i, item := range list {
-		if item == nil {
-			items[i] = "NULL"
-			continue
+	err = tx.conn.Raw(func(driverConn any) error {
+		conn, ok := driverConn.(interface{ Conn() *pgx.Conn })
+		if !ok {
+			return fmt.Errorf("a %T is not a connection of pgx", driverConn)
 		}
-		text := fmt.Sprint(p.value(elem, item))
-		items[i] = `"` + strings.ReplaceAll(strings.ReplaceAll(text, `\`, `\\`), `"`, `\"`) + `"`
+		pipeline := conn.Conn().PgConn().StartPipeline(ctx)
+		// A later row must not satisfy the deferred constraint of an earlier one. A single record keeps
+		// the check at the commit, and it is that attempt which decides whether a record fails.
+		immediate := len(changes) > 1 || changes[0].rows > 1
+		if immediate {
+			pipeline.SendQueryParams("SET CONSTRAINTS ALL IMMEDIATE", nil, nil, nil, nil)
+		}
+		var e encoder
+		for _, c := range changes {
+			pipeline.SendPrepare("", c.text, nil)
+			for row := range c.rows {
+				e.encode(c.valuesOf(row, 1))
+				pipeline.SendQueryPrepared("", e.values, e.formats, nil)
+			}
+		}
+		err := pipeline.Sync()
+		if err == nil && immediate {
+			err = receive(pipeline, 1)
+		}
+		for i := 0; i < len(changes) && err == nil; i++ {
+			if err = receive(pipeline, 1+changes[i].rows); err != nil {
+				failed = changes[i]
+			}
+		}
+		return cmp.Or(err, pipeline.Close())
+	})
+	if e := (*pgconn.PgError)(nil); errors.As(err, &e) && e.Hint != "" {
+		err = fmt.Errorf("%w (%s)", err, e.Hint)
 	}
-	return "{" + strings.Join(items, ",") + "}"
+	return failed, err
 }
 
-// refuse knows that a real becomes infinite when a number is too large for it.
-func (postgres) refuse(c *database.Column, f float64) bool {
-	return c.Kind == "real" && !math.IsInf(f, 0) && math.IsInf(float64(float32(f)), 0)
+// receive reads n responses.
+func receive(pipeline *pgconn.Pipeline, n int) error {
+	for range n {
+		result, err := pipeline.GetResults()
+		if reader, ok := result.(*pgconn.ResultReader); ok && err == nil {
+			_, err = reader.Close()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// encoder holds the parameters of one row as they are sent. The server infers their types from the columns.
+type encoder struct {
+	values  [][]byte
+	formats []int16
+	buffer  []byte
+}
+
+func (e *encoder) encode(params []any) {
+	if e.buffer == nil {
+		e.buffer = make([]byte, 0, 1024) // a nil slice would make null of an empty string
+	}
+	e.values, e.formats, e.buffer = e.values[:0], e.formats[:0], e.buffer[:0]
+	for _, param := range params {
+		value, isBytes := param.([]byte)
+		format := int16(pgx.TextFormatCode)
+		if isBytes {
+			format = pgx.BinaryFormatCode
+		} else if param != nil {
+			start := len(e.buffer)
+			e.buffer = coerce.AppendText(e.buffer, param)
+			value = e.buffer[start:]
+		}
+		e.values, e.formats = append(e.values, value), append(e.formats, format)
+	}
 }
 
 func (postgres) blames(err error) bool {
 	e := (*pgconn.PgError)(nil)
-	if errors.As(err, &e) {
-		class := e.Code[:min(2, len(e.Code))]
-		return class == "22" || class == "23" || class == "21" || e.Code == "42804" || e.Code == "54000"
+	if !errors.As(err, &e) {
+		return false
 	}
-	// The client refuses a value that does not fit its column before it is sent.
-	return err != nil && (strings.Contains(err.Error(), "unable to encode") || strings.Contains(err.Error(), "failed to encode args"))
+	class := e.Code[:min(2, len(e.Code))]
+	switch {
+	case slices.Contains([]string{"08", "25", "40", "53", "55", "57", "58"}, class): // of the system, whoever raises them
+		return false
+	case e.Code == "2200H": // a sequence has no more numbers
+		return false
+	case e.Code == "54000": // a row or an index entry is too large, but also: the server has run out of something
+		return !slices.Contains([]string{"GetNewTransactionId", "GetNewMultiXactId", "mdextend", "mdzeroextend"}, e.Routine)
+	case e.Code == "54001": // a value is nested too deeply, but also: a trigger calls itself
+		return inParameter(e)
+	case slices.Contains([]string{"21", "22", "23", "27", "44", "P0"}, class):
+		return true
+	}
+	// A trigger may raise any code, row security has that of a missing privilege, and some types
+	// report bad text as a syntax error or an internal error.
+	return e.Routine == "exec_stmt_raise" || e.Routine == "ExecWithCheckOptions" || inParameter(e)
+}
+
+// inParameter reports whether an error arose while the server parsed a parameter. The context is then
+// "unnamed portal parameter $1 = '...'", in the language of the server.
+func inParameter(e *pgconn.PgError) bool {
+	return regexp.MustCompile(`(?m)^[^"\n]*\$\d+( = '.*')?\z`).MatchString(e.Where)
+}
+
+func (postgres) blamesField(err error) bool {
+	e := (*pgconn.PgError)(nil)
+	// The name is taken, also by a system column such as xmin, or there are too many columns.
+	return errors.As(err, &e) && (e.Code == "42701" || e.Code == "54011")
 }
 
 func (postgres) duplicate(err error) bool {

@@ -23,8 +23,7 @@ type record struct {
 	names   []string
 	schemas []*plugin.Schema // nil where there is none
 	values  []any
-	columns []*database.Column // that they are for
-	key     []string           // columns of the primary key
+	key     []string // columns of the primary key
 }
 
 func (r *record) set(name string, s *plugin.Schema, data any) {

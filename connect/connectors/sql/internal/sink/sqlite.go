@@ -1,44 +1,80 @@
 package sink
 
 import (
+	"context"
 	"errors"
-	"math"
+	"fmt"
+	"slices"
+	"strings"
 
 	driver "modernc.org/sqlite"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
-	"github.com/weirstream/weir/connect/plugin"
 )
 
 type sqlite struct{ database.Dialect }
 
-func (s sqlite) upsert(key, others []string) string { return conflictClause(s, key, others) }
+var errDeferredKey = errors.New("FOREIGN KEY constraint failed")
 
-func (sqlite) typeOf(s *plugin.Schema, _ bool) (string, error) {
-	return types{
-		named: map[string]string{plugin.DecimalName: "NUMERIC", plugin.DateName: "DATE", plugin.TimeName: "TIME", plugin.TimestampName: "TIMESTAMP"},
-		kinds: map[plugin.Kind]string{
-			plugin.Int8: "INTEGER", plugin.Int16: "INTEGER", plugin.Int32: "INTEGER", plugin.Int64: "INTEGER", plugin.Float32: "REAL",
-			plugin.Float64: "REAL", plugin.Bool: "BOOLEAN", plugin.String: "TEXT", plugin.Bytes: "BLOB",
-		},
-	}.of(s)
+func (sqlite) describe(context.Context, *database.DB, *table) error { return nil }
+
+// version is the table's definition. For a view, whose types are those of other tables, it is the version
+// of the whole schema.
+func (sqlite) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
+	return queryText(ctx, q, `SELECT CASE type WHEN 'view' THEN (SELECT schema_version FROM pragma_schema_version) ELSE sql END
+		FROM sqlite_master WHERE name = ? COLLATE NOCASE AND type IN ('table', 'view')`, t.Name)
 }
 
-func (sqlite) value(s *plugin.Schema, data any) any { return written(s, data) }
+func (s sqlite) upsert(_ *table, key, others []string) string { return conflictClause(s, key, others) }
 
-// refuse knows that SQLite keeps NULL for what is no number.
-func (sqlite) refuse(_ *database.Column, f float64) bool { return math.IsNaN(f) }
+// run executes a statement for each row, which costs no round trip here.
+func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
+	// A later row must not satisfy the deferred foreign key of an earlier one.
+	checkDeferred := func(driverConn any) error {
+		conn, ok := driverConn.(driver.DBStatus)
+		if !ok {
+			return fmt.Errorf("a %T is not a connection of SQLite", driverConn)
+		}
+		violated, _, err := conn.Status(driver.DBStatusDeferredFKs, false)
+		if violated != 0 {
+			return errDeferredKey
+		}
+		return err
+	}
+	for _, c := range changes {
+		for row := range c.rows {
+			err := tx.exec(ctx, c.text, c.valuesOf(row, 1))
+			if err == nil {
+				err = tx.conn.Raw(checkDeferred)
+			}
+			if err != nil {
+				return c, err
+			}
+		}
+	}
+	return nil, nil
+}
 
 func (sqlite) blames(err error) bool {
 	e := (*driver.Error)(nil)
 	if !errors.As(err, &e) {
-		return false
+		return errors.Is(err, errDeferredKey)
 	}
 	switch e.Code() & 0xff {
-	case 18, 19, 20: // too big, constraint, mismatch
+	case 18, 19, 20: // too big, constraint or RAISE, mismatch
 		return true
 	}
-	return false
+	return hasMessage(err, "malformed JSON", "integer overflow") // of a function in a check, an index or a trigger
+}
+
+func (sqlite) blamesField(err error) bool {
+	return hasMessage(err, "duplicate column name", "too many columns")
+}
+
+// hasMessage tells apart the errors that SQLite gives one code.
+func hasMessage(err error, texts ...string) bool {
+	e := (*driver.Error)(nil)
+	return errors.As(err, &e) && e.Code() == 1 && slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(e.Error(), text) })
 }
 
 func (sqlite) duplicate(err error) bool {

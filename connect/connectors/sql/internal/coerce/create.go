@@ -1,0 +1,100 @@
+package coerce
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// ExactText follows a text type in MariaDB and MySQL so that a, A, ä and "a " are four keys and
+// not one. The two have other names for the collation, and each reads its own comment.
+const ExactText = " CHARACTER SET utf8mb4 COLLATE /*M!100202 utf8mb4_nopad_bin */ /*!80017 utf8mb4_0900_bin */"
+
+// ColumnType returns the type of a new column for a value. s is nil if the record has no schema.
+// keyed says that the column is a part of the primary key. The type is empty for a column of SQLite
+// that stores values as they are.
+func ColumnType(d Database, s *plugin.Schema, data any, keyed bool) (string, error) {
+	pick := func(postgres, mysql, sqlite string) (string, error) {
+		return [...]string{PostgreSQL: postgres, MariaDB: mysql, MySQL: mysql, SQLite: sqlite}[d], nil
+	}
+	if s == nil {
+		switch t, _ := typeOf(nil, data); {
+		case data == nil: // text takes whatever comes later
+			s = &plugin.Schema{Kind: plugin.String}
+		case t == Integer || t == Float || t == Decimal:
+			// JSON has one type of numbers: the 100 of this record may be 104.99 in the next.
+			return pick("NUMERIC", "DECIMAL(65,30)", "")
+		default:
+			s = map[Type]*plugin.Schema{
+				Boolean: {Kind: plugin.Bool}, String: {Kind: plugin.String}, Bytes: {Kind: plugin.Bytes},
+				Timestamp: {Name: plugin.TimestampName}, Array: {Kind: plugin.Map}, Object: {Kind: plugin.Map},
+			}[t]
+		}
+	}
+	if s.Name == plugin.DecimalName {
+		return pick(decimalTypes(s))
+	}
+	if s.Kind == plugin.List && d == PostgreSQL && s.Elem != nil && s.Elem.Kind < plugin.List {
+		elem, err := ColumnType(d, s.Elem, nil, false)
+		return elem + "[]", err
+	}
+	types, ok := schemaTypes(s, keyed)
+	if !ok {
+		return "", fmt.Errorf("no column is created for a %v; the transform Flatten gives each field a column, or add a JSON column", s.Kind)
+	}
+	return pick(types[0], types[1], types[2])
+}
+
+func decimalTypes(s *plugin.Schema) (postgres, mysql, sqlite string) {
+	scale, _ := strconv.Atoi(s.Params[plugin.ScaleParam])
+	sqlite = "TEXT" // NUMERIC makes floats, which are exact up to 15 digits
+	if precision, err := strconv.Atoi(s.Params["connect.decimal.precision"]); err == nil && precision <= 15 {
+		sqlite = "NUMERIC"
+	}
+	return "DECIMAL", "DECIMAL(65," + strconv.Itoa(max(0, min(scale, 30))) + ")", sqlite
+}
+
+// schemaTypes returns the column types of a schema for PostgreSQL, MySQL and SQLite.
+func schemaTypes(s *plugin.Schema, keyed bool) (types [3]string, ok bool) {
+	if types, ok = map[string][3]string{
+		plugin.DateName:      {"DATE", "DATE", "DATE"},
+		plugin.TimeName:      {"TIME", "TIME(3)", "TIME"},
+		plugin.TimestampName: {"TIMESTAMP", "DATETIME(3)", "TIMESTAMP"},
+	}[s.Name]; ok {
+		return types, true
+	}
+	text, blob := "LONGTEXT", "LONGBLOB"
+	if keyed { // MySQL cannot index the whole of those
+		text, blob = "VARCHAR(256)"+ExactText, "VARBINARY(256)"
+	}
+	types, ok = map[plugin.Kind][3]string{
+		plugin.Int8:    {"SMALLINT", "TINYINT", "INTEGER"},
+		plugin.Int16:   {"SMALLINT", "SMALLINT", "INTEGER"},
+		plugin.Int32:   {"INT", "INT", "INTEGER"},
+		plugin.Int64:   {"BIGINT", "BIGINT", "INTEGER"},
+		plugin.Float32: {"REAL", "FLOAT", "REAL"},
+		plugin.Float64: {"DOUBLE PRECISION", "DOUBLE", "REAL"},
+		plugin.Bool:    {"BOOLEAN", "TINYINT(1)", "BOOLEAN"},
+		plugin.String:  {"TEXT", text, "TEXT"},
+		plugin.Bytes:   {"BYTEA", blob, "BLOB"},
+		plugin.List:    {"JSONB", "JSON", "TEXT"},
+		plugin.Map:     {"JSONB", "JSON", "TEXT"},
+	}[s.Kind]
+	return types, ok
+}
+
+// Outdated reports whether the column has the type that earlier versions created for such a value,
+// and that holds less than the one of [ColumnType].
+func (c *Column) Outdated(s *plugin.Schema, data any) bool {
+	switch t, _ := typeOf(s, data); {
+	case data == nil:
+		return false
+	case s == nil && (t == Integer || t == Float):
+		return c.base == "bigint" || c.rule.class == floats
+	case s != nil && t == Decimal && c.rule.class == numerics:
+		_, _, created := decimalTypes(s)
+		return created == "TEXT"
+	}
+	return false
+}

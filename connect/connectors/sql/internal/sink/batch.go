@@ -1,0 +1,159 @@
+package sink
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// batch is the records of one transaction, as changes in the order of the records.
+type batch struct {
+	changes []*change
+	tables  []*table // the descriptions that the values were checked against
+}
+
+// recordError is an error that a record causes before it reaches a table.
+type recordError struct{ error }
+
+// Unwrap returns the reason.
+func (e recordError) Unwrap() error { return e.error }
+
+var errAltered = errors.New("a table is altered again and again while the sink writes it; the task continues when that has ended")
+
+// maxAttempts bounds how often a batch is planned again because a table was altered.
+const maxAttempts = 5
+
+// write writes records in one transaction, with what last adds to it. Neither a success nor a failure
+// counts until the tables are known to be as they were described.
+func (s *sink) write(ctx context.Context, records []*plugin.Record, last func(*sql.Tx) error) error {
+	for range maxAttempts {
+		var b batch
+		err := s.plan(ctx, &b, records)
+		if err == nil {
+			err = s.commit(ctx, &b, last)
+		}
+		if err == nil {
+			return nil
+		}
+		if errors.Is(err, errAltered) {
+			continue
+		}
+		switch stale := s.verify(ctx, s.db, b.tables); {
+		case errors.Is(stale, errAltered):
+		case stale != nil && plugin.BadRecords(err) != nil:
+			return stale
+		default:
+			return err
+		}
+	}
+	return errAltered
+}
+
+// plan turns records into changes, and creates the tables and columns that they need.
+func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) error {
+	var bad []error
+	for i, r := range records {
+		name := s.table(r)
+		row, err := s.row(r)
+		if err != nil {
+			bad = append(bad, plugin.BadRecord(i, err))
+			continue
+		}
+		if row == nil {
+			continue
+		}
+		switch err := s.add(ctx, b, name, row, len(records)-i); {
+		case err == nil:
+		case errors.As(err, new(recordError)):
+			bad = append(bad, plugin.BadRecord(i, err))
+		default:
+			return err
+		}
+	}
+	return errors.Join(bad...)
+}
+
+// add appends a row to a batch that has at most remaining more. Only neighbors share a change: rows
+// are never reordered or dropped, since constraints, collations and triggers can make any order matter.
+func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record, remaining int) error {
+	t, err := s.fit(ctx, name, r)
+	if t != nil && !slices.Contains(b.tables, t) {
+		b.tables = append(b.tables, t)
+	}
+	if t == nil || err != nil {
+		return err
+	}
+	st, err := s.statementFor(t, r)
+	if err != nil || st.text == "" {
+		return err
+	}
+	if n := len(b.changes); n > 0 && b.changes[n-1].statement == st {
+		return s.addRow(b.changes[n-1], r)
+	}
+	c := &change{statement: st}
+	if len(b.changes) == 0 { // most batches are one change
+		c.values = make([]any, 0, remaining*len(st.params))
+	}
+	if err := s.addRow(c, r); err != nil {
+		return err
+	}
+	b.changes = append(b.changes, c)
+	return nil
+}
+
+// commit runs a batch.
+func (s *sink) commit(ctx context.Context, b *batch, last func(*sql.Tx) error) error {
+	// The sink may have added a column after it planned some rows, and a table without transactions
+	// cannot undo a write. Other tables are verified under the locks that the write takes.
+	early := slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return s.tables[t.Table] == t && t.engine == "" })
+	if err := s.verify(ctx, s.db, early); err != nil {
+		return err
+	}
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	tx, err := conn.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // after a commit it does nothing
+	if c, err := s.db.run(ctx, &transaction{tx, conn, map[string]*sql.Stmt{}}, b.changes); err != nil {
+		return s.classify(err, c)
+	}
+	if err := s.verify(ctx, tx, slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return t.engine != "" })); err != nil {
+		return err
+	}
+	if err := last(tx); err != nil {
+		return err
+	}
+	err = tx.Commit()
+	if err != nil && len(b.changes) > 0 { // deferred constraints and triggers run now
+		return s.classify(fmt.Errorf("commit: %w", err), nil)
+	}
+	return err
+}
+
+// classify tells an error of a record from one of the system. c is nil if the change is not known.
+// The record is not named: the worker halves the batch, so that it fails only if it fails alone.
+func (s *sink) classify(err error, c *change) error {
+	if c != nil {
+		err = fmt.Errorf("%s %s: %w", c.kind, c.table.Table, err)
+	}
+	switch {
+	case s.db.blames(err):
+		return plugin.BadRecord(-1, err)
+	case c == nil:
+		return err
+	}
+	rights := map[string]string{
+		insert: "INSERT", upsert: "SELECT, INSERT, UPDATE", update: "SELECT, UPDATE", remove: "SELECT, DELETE", truncate: "DELETE",
+	}
+	return s.db.Explain(err, rights[c.kind], c.table.Table)
+}

@@ -1,0 +1,129 @@
+package sink
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+)
+
+// table is the description of a table at one version.
+type table struct {
+	database.Table // as it was asked for; PostgreSQL may have cut the name
+	version        string
+	columns        []database.Column
+	types          map[string]*coerce.Column // by the name of the column
+	statements     []*statement              // the latest ones
+	longNames      map[string]string         // by column, the field whose name was cut to it
+
+	// These are set for MariaDB and MySQL.
+	engine     string     // if it has no transactions
+	uniqueKeys [][]string // the primary key too
+	maxValue   int        // in bytes
+}
+
+// describe reads a table from the catalog, and returns nil if it does not exist.
+func (s *sink) describe(ctx context.Context, name database.Table) (*table, error) {
+	delete(s.tables, name)
+	stored := s.storedTable(name)
+	// The version is read first, so that a change in between makes the description stale, not wrong.
+	version, versionErr := s.db.version(ctx, s.db, stored)
+	columns, err := s.db.Columns(ctx, s.db, stored)
+	switch {
+	case err != nil:
+		return nil, s.db.Advise(err)
+	case len(columns) == 0:
+		return nil, nil
+	case versionErr != nil:
+		return nil, s.db.Explain(versionErr, "SELECT, INSERT, UPDATE", name)
+	}
+	t := &table{Table: name, version: version, columns: columns, types: map[string]*coerce.Column{}, longNames: map[string]string{}}
+	for _, c := range columns {
+		desc := coerce.Description{Name: c.Name, Declared: c.Declared, Collation: c.Collation, NotNull: !c.Nullable}
+		t.types[c.Name] = coerce.NewColumn(s.db.types, desc, s.db.Zone)
+	}
+	if err := s.db.describe(ctx, s.db.DB, t); err != nil {
+		return nil, err
+	}
+	if s.once && t.engine != "" {
+		return nil, fmt.Errorf("table %s is kept by %s, which has no transactions, so rows could come twice; "+
+			"run ALTER TABLE %s ENGINE=InnoDB, or set exactly.once=false", name, t.engine, database.Quoted(s.db, name))
+	}
+	if stored != name {
+		s.warnOnce(t, stored.Name, "the name of the table is too long, and is cut to 63 bytes")
+	}
+	s.tables[name] = t
+	return t, nil
+}
+
+// verify returns errAltered if a description is no longer true, and forgets it.
+func (s *sink) verify(ctx context.Context, q database.Querier, tables []*table) (stale error) {
+	for _, t := range tables {
+		if s.tables[t.Table] != t {
+			stale = errAltered
+			continue
+		}
+		version, err := s.db.version(ctx, q, s.storedTable(t.Table))
+		if err != nil {
+			return fmt.Errorf("describe %s: %w", t.Table, err)
+		}
+		if version != t.version {
+			s.log.Info("the table was altered, and is described again", slog.String("table", t.String()))
+			delete(s.tables, t.Table)
+			stale = errAltered
+		}
+	}
+	return stale
+}
+
+// storedName returns a name as the catalog has it.
+func (s *sink) storedName(name string) string {
+	if s.db.Kind == database.PostgreSQL {
+		return cutName(name)
+	}
+	return name
+}
+
+func (s *sink) storedTable(t database.Table) database.Table {
+	t.Schema, t.Name = s.storedName(t.Schema), s.storedName(t.Name)
+	return t
+}
+
+// column returns the column of a field, or nil.
+func (s *sink) column(t *table, field string) *database.Column {
+	return database.Find(t.columns, s.storedName(field))
+}
+
+// isUnique reports whether some columns are exactly those of a unique key.
+func (t *table) isUnique(columns []string) bool {
+	return slices.ContainsFunc(t.uniqueKeys, func(key []string) bool {
+		return slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(columns)))
+	})
+}
+
+// notice is something that the log says once.
+type notice struct {
+	table      database.Table
+	name, text string
+}
+
+// warnOnce logs something about a table or its column, once while the task runs.
+func (s *sink) warnOnce(t *table, name, text string) {
+	if n := (notice{t.Table, name, text}); !s.noticed[n] {
+		s.noticed[n] = true
+		s.log.Warn("the table differs from the records", slog.String("table", t.String()), slog.String("name", name), slog.String("reason", text))
+	}
+}
+
+// cutName cuts a name as PostgreSQL does.
+func cutName(name string) string {
+	const maxBytes = 63
+	if len(name) <= maxBytes {
+		return name
+	}
+	return strings.ToValidUTF8(name[:maxBytes], "")
+}
