@@ -88,7 +88,8 @@ func runUntilCleanup(t *testing.T, run func(context.Context) error) {
 func TestListenersKeepWebPagesOut(t *testing.T) {
 	t.Parallel()
 	node, err := broker.New(broker.Config{
-		Dir: t.TempDir(), Listen: "127.0.0.1:0", DefaultAdmin: "127.0.0.1:0", Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"},
+		Dir: t.TempDir(), Listen: "127.0.0.1:0", DefaultAdmin: "127.0.0.1:0",
+		Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"},
 	})
 	if err != nil {
 		t.Fatal(err)

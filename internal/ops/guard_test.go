@@ -96,7 +96,8 @@ func TestAllowedOrigins(t *testing.T) {
 		r := httptest.NewRequest(c.method, "http://localhost/x", nil)
 		r.Header.Set("Origin", c.origin)
 		r.Header.Set("Sec-Fetch-Site", "cross-site")
-		w := through(ops.Guard{Origins: strings.Fields(c.origins), Methods: strings.Fields(c.methods), OriginsKey: "access.control.allow.origin"}, r)
+		guard := ops.Guard{Origins: strings.Fields(c.origins), Methods: strings.Fields(c.methods), OriginsKey: "access.control.allow.origin"}
+		w := through(guard, r)
 		h := w.Header()
 		if w.Code != c.status || h.Get("Access-Control-Allow-Origin") != c.allow || h.Get("Access-Control-Allow-Methods") != c.allowMethods {
 			t.Errorf("%+v: %d %v", c, w.Code, h)

@@ -66,7 +66,9 @@ func TestClient(t *testing.T) {
 				t.Errorf("%s arrives as %v, %v", name, header, err)
 			}
 		}
-		for path, want := range map[string]rest.Error{"/wrapped": {Status: 409, Text: "a: b"}, "/none": {Status: 404, Text: "answers 404 Not Found"}} {
+		for path, want := range map[string]rest.Error{
+			"/wrapped": {Status: 409, Text: "a: b"}, "/none": {Status: 404, Text: "answers 404 Not Found"},
+		} {
 			_, err := client.Call(t.Context(), "GET", path, nil, nil)
 			if e, ok := errors.AsType[*rest.Error](err); !ok || e.Status != want.Status || !strings.HasSuffix(e.Text, want.Text) {
 				t.Errorf("%s: %v", path, err)
@@ -82,7 +84,8 @@ func TestClient(t *testing.T) {
 	server.Close()
 	gone := rest.Client{URL: strings.Replace(server.URL, "//", "//me:secret@", 1), Name: "shop", Advice: "open it"}
 	_, err := gone.Call(t.Context(), "GET", "/", nil, nil)
-	if text := fmt.Sprint(err); !strings.HasPrefix(text, "no shop answers") || !strings.HasSuffix(text, "; open it") || strings.Contains(text, "secret") {
+	text := fmt.Sprint(err)
+	if !strings.HasPrefix(text, "no shop answers") || !strings.HasSuffix(text, "; open it") || strings.Contains(text, "secret") {
 		t.Errorf("without a server: %v", err)
 	}
 }

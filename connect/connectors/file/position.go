@@ -73,7 +73,8 @@ func parseOffset(p plugin.Position) (storedOffset, error) {
 	}
 	at, ok := p.Offset["position"].(int64)
 	if !ok || at < 0 {
-		return storedOffset{}, fmt.Errorf(`the offset of %s has to be {"position": N}, with N bytes from its beginning, and is %v`, name, p.Offset)
+		return storedOffset{}, fmt.Errorf(`the offset of %s has to be {"position": N}, with N bytes from its beginning, and is %v`,
+			name, p.Offset)
 	}
 	fingerprint, _ := p.Offset["fingerprint"].(string)
 	if !strings.HasPrefix(fingerprint, fmt.Sprintf("%d:", at)) { // a user copied the offset and changed only the position

@@ -110,10 +110,15 @@ func connectList(c *commands) *cobra.Command {
 				list = append(list, x.Status)
 			}
 			slices.SortFunc(list, func(a, b connectorStatus) int { return strings.Compare(a.Name, b.Name) })
-			for i := range list {
-				rows = append(rows, []string{list[i].Name, list[i].Type, list[i].Connector.State, list[i].running(), list[i].reason()})
+			header := []string{"NAME", "TYPE", "STATE", "TASKS RUNNING"}
+			if slices.ContainsFunc(list, func(s connectorStatus) bool { return s.reason() != "" }) {
+				header = append(header, "DETAILS")
 			}
-			return c.Print(list, []string{"NAME", "TYPE", "STATE", "TASKS RUNNING", "DETAILS"}, rows)
+			for i := range list {
+				row := []string{list[i].Name, list[i].Type, list[i].Connector.State, list[i].running(), list[i].reason()}
+				rows = append(rows, row[:len(header)])
+			}
+			return c.Print(list, header, rows)
 		},
 	}
 }
@@ -149,7 +154,8 @@ func firstLine(text string) string {
 func connectCreate(c *commands) *cobra.Command {
 	return &cobra.Command{
 		Use: "create FILE...", Short: "Create connectors from files, or change them", Args: cli.Args(cobra.MinimumNArgs(1)),
-		Long: "Creates connectors from JSON or properties files in the form of Kafka Connect. An existing\nconnector gets the configuration of its file. Keys that have no effect are reported as warnings.",
+		Long: "Creates connectors from JSON or properties files in the form of Kafka Connect. An existing\n" +
+			"connector gets the configuration of its file. Keys that have no effect are reported as warnings.",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			for _, file := range files {
 				if err := c.create(cmd.Context(), file); err != nil {

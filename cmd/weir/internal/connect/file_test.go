@@ -39,7 +39,8 @@ func TestConnectorFiles(t *testing.T) {
 			continue
 		}
 		warnings := strings.Join(f.warnings, "\n")
-		if f.name != "n" || f.values["url"] != `a://b/*c*/#d",}` || !strings.Contains(warnings, c.warning) || (warnings == "") != (c.warning == "") {
+		warned := strings.Contains(warnings, c.warning) && (warnings == "") == (c.warning == "")
+		if f.name != "n" || f.values["url"] != `a://b/*c*/#d",}` || !warned {
 			t.Errorf("%q: %+v", c.text, f)
 		}
 	}

@@ -57,7 +57,9 @@ func (d *letters) open(ctx context.Context, topics []string) error {
 func (d *letters) close() { d.stop() }
 
 func (d *letters) client() rest.Client {
-	return rest.Client{URL: d.url, Handler: d.local, Name: "server of dead letters", Advice: "start one with: weir dlq serve, or leave --url out"}
+	return rest.Client{
+		URL: d.url, Handler: d.local, Name: "server of dead letters", Advice: "start one with: weir dlq serve, or leave --url out",
+	}
 }
 
 // ask sends a request and reads its answer into to.

@@ -17,7 +17,7 @@ import (
 type companion func(c *cli.CLI, broker string, hosts []string, log *slog.Logger) (run func(context.Context) error, err error)
 
 // listeningCompanion is a companion with a REST API on listen, or none if that is empty.
-type listeningCompanion func(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (run func(context.Context) error, err error)
+type listeningCompanion func(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (func(context.Context) error, error)
 
 // optionalAPI makes a companion of a program whose REST API is not its purpose. No flag moves that API, so a taken
 // port is a warning: otherwise only one broker of a machine could have the companion.
