@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -48,27 +49,52 @@ func (d *DB) Denied(ctx context.Context, rights string, t Table) error {
 	return nil
 }
 
-// Open connects. The error of a database that cannot be reached names it without its
-// password.
+type loggerKey struct{}
+
+// WithLogger returns a context with which [Open] connects for a task: the server's notices and the warnings about the URL go to log.
+func WithLogger(ctx context.Context, log *slog.Logger) context.Context {
+	return context.WithValue(ctx, loggerKey{}, log)
+}
+
+// Open connects. Its errors never have the password.
+//
+// Of several hosts it takes the first that fits, and all connections of the DB go to that one: a source that asked one server for
+// its open transactions and read the rows of another would lose some. When that host fails, so does the task, and its restart
+// chooses again.
 func Open(ctx context.Context, c plugin.Config) (*DB, error) {
-	t, err := parseURL(c.String("connection.url"), c.String("connection.user"), c.String("connection.password"))
-	if err != nil {
+	log, _ := ctx.Value(loggerKey{}).(*slog.Logger)
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	t, p := resolve(c, log)
+	if err := p.err(); err != nil {
 		return nil, err
 	}
-	db, err := sql.Open(t.driver, t.dsn)
-	if err != nil {
-		return nil, fmt.Errorf("connect to %s: %w", t.shown, err)
-	}
-	db.SetMaxOpenConns(t.connections)
-	kind, err := serverKind(ctx, db, t.Dialect)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("connect to %s: %w", t.shown, err), db.Close())
+	for _, problem := range p.problems {
+		log.Warn("connection parameter", slog.String("key", problem.Key), slog.String("warning", problem.Text))
 	}
 	zone, err := time.LoadLocation(c.String("db.timezone"))
 	if err != nil {
 		zone = time.UTC
 	}
-	return &DB{DB: db, Dialect: t.Dialect, Kind: kind, Zone: zone, ZeroIsNull: t.zeroIsNull, account: t.account}, nil
+	var failures []error
+	for _, r := range t.routes {
+		if r.onlyAfter != nil && !r.onlyAfter(failures[len(failures)-1]) {
+			continue
+		}
+		db := sql.OpenDB(r.connector)
+		db.SetMaxOpenConns(t.connections)
+		kind, err := serverKind(ctx, db, t.Dialect)
+		if err != nil {
+			failures = append(failures, errors.Join(fmt.Errorf("connect to %s: %w", r.shown, adviseTLS(err, t.Dialect)), db.Close()))
+			continue
+		}
+		if len(failures) > 0 {
+			log.Warn("connected after other attempts failed", slog.String("to", r.shown), slog.Any("error", errors.Join(failures...)))
+		}
+		return &DB{DB: db, Dialect: t.Dialect, Kind: kind, Zone: zone, ZeroIsNull: t.zeroIsNull, account: t.account}, nil
+	}
+	return nil, errors.Join(failures...)
 }
 
 // Querier is a database or a transaction of one.

@@ -9,7 +9,7 @@ import (
 // Keys are those that source and sink share.
 func Keys() []plugin.Key {
 	return []plugin.Key{
-		{Name: "connection.url", Required: true, Importance: plugin.High, Group: "Database", Doc: "Where the database is: jdbc:postgresql://host:5432/db, jdbc:mysql://host:3306/db, jdbc:mariadb://..., jdbc:sqlite:/path/to/file.", Refuse: refuseURL},
+		{Name: "connection.url", Required: true, Importance: plugin.High, Group: "Database", Doc: "Where the database is: jdbc:postgresql://host:5432/db, jdbc:mysql://host:3306/db, jdbc:mariadb://..., jdbc:sqlite:/path/to/file."},
 		{Name: "connection.user", Aliases: []string{"connection.username"}, Importance: plugin.High, Group: "Database", Doc: "User of the database."},
 		{Name: "connection.password", Type: plugin.Secret, Importance: plugin.High, Group: "Database", Doc: "Password of the user."},
 		{Name: "dialect.name", Importance: plugin.Low, Group: "Database", Doc: "Kind of the database.", Ignored: "connection.url tells it"},
@@ -17,14 +17,11 @@ func Keys() []plugin.Key {
 		{Name: "quote.sql.identifiers", Aliases: []string{"quote.identifiers", "sql.quote.identifiers"}, Importance: plugin.Low, Group: "Database", Doc: "Whether names are quoted.", Ignored: "names are always quoted"},
 		{Name: "connection.attempts", Type: plugin.Whole, Importance: plugin.Low, Group: "Database", Doc: "How often to try to connect.", Ignored: "a task tries again with growing pauses"},
 		{Name: "connection.backoff.ms", Type: plugin.Long, Importance: plugin.Low, Group: "Database", Doc: "Pause between tries to connect.", Ignored: "a task tries again with growing pauses"},
+		{
+			Name: "connection.*", Importance: plugin.Low, Group: "Database",
+			Doc: "A parameter of the JDBC driver, as in the URL: connection.sslmode=require. docs/jdbc-urls.md lists them.",
+		},
 	}
-}
-
-func refuseURL(text string) string {
-	if _, err := parseURL(text, "", ""); err != nil {
-		return err.Error()
-	}
-	return ""
 }
 
 func refuseZone(name string) string {

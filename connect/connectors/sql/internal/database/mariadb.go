@@ -81,6 +81,9 @@ func (mariadb) Advise(err error) error {
 	if errors.As(err, &e) && e.Number == 1153 {
 		return fmt.Errorf("%w; raise max_allowed_packet of the server", err)
 	}
+	if errors.As(err, &e) && e.Number == 1792 {
+		return fmt.Errorf("%w; of several hosts in connection.url only the first is written to, unless it has failOverReadOnly=false", err)
+	}
 	return err
 }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	_ "github.com/jackc/pgx/v5/stdlib" // the driver pgx
 )
 
 type postgres struct{}
@@ -75,7 +74,12 @@ func (p postgres) grant(err error, a account, rights string, t Table) string {
 		return "ALTER TABLE " + Quoted(p, t) + " OWNER TO " + p.Quote(a.user)
 	case rights == "CREATE":
 		return "GRANT USAGE, CREATE ON SCHEMA " + p.Quote(schema) + " TO " + p.Quote(a.user)
-	case strings.Contains(e.Message, "schema"):
+	case strings.Contains(e.Message, "row-level security"): // no grant helps
+		return ""
+	case strings.Contains(e.Message, "for sequence "): // of a serial column, which is in the schema of its table
+		_, t.Name, _ = strings.Cut(e.Message, "for sequence ")
+		return "GRANT USAGE ON SEQUENCE " + Quoted(p, t) + " TO " + p.Quote(a.user)
+	case strings.Contains(e.Message, "for schema "):
 		return "GRANT USAGE ON SCHEMA " + p.Quote(schema) + " TO " + p.Quote(a.user)
 	}
 	return "GRANT " + rights + " ON " + Quoted(p, t) + " TO " + p.Quote(a.user)

@@ -1,130 +1,196 @@
 package database
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
+	"strconv"
 	"strings"
-	"time"
-
-	"github.com/go-sql-driver/mysql"
 )
 
-// target is a database as a driver wants it.
-type target struct {
-	Dialect
-	driver, dsn string
-	shown       string // for people, without the password
-	connections int
-	zeroIsNull  bool // MySQL's zero dates
-	account
+// A URL may hold a password, and in a malformed one the password can end up in any part. So no error in this file quotes
+// the URL or a part of it, and a URL is refused if a part that servers quote in their errors seems to hold a password.
+var (
+	errURL = errors.New("want a URL such as jdbc:postgresql://host:5432/database?name=value&name=value; " +
+		"characters such as / ? @ & in a password must be percent-encoded, or the password set in connection.password")
+	errStrayPassword = errors.New("the URL has a password where another value belongs; " +
+		"parameters begin with ? and are separated by &, or set connection.password")
+)
+
+// The schemes of URLs.
+const (
+	schemePostgres = "postgresql"
+	schemeMySQL    = "mysql"
+	schemeMariaDB  = "mariadb"
+	schemeSQLite   = "sqlite"
+)
+
+// jdbcURL is a URL of one of the JDBC drivers, split into its parts.
+type jdbcURL struct {
+	scheme   string
+	mode     string // how MySQL's drivers choose among the hosts, such as "replication"
+	hosts    []host
+	database string   // the file, for SQLite
+	pairs    []string // name=value, still encoded; the user and password before the host come first
+}
+
+// host is one server of a URL.
+type host struct {
+	name, port string // either may be empty
+	role       string // MySQL's "type", such as "replica"
+}
+
+func (h host) address(defaultPort string) string {
+	return net.JoinHostPort(cmp.Or(h.name, "localhost"), cmp.Or(h.port, defaultPort))
 }
 
 // parseURL reads the URL of a JDBC driver, or one without jdbc: before it.
-func parseURL(text, user, password string) (target, error) {
-	text = strings.TrimPrefix(strings.TrimSpace(text), "jdbc:")
-	if path, ok := strings.CutPrefix(text, "sqlite:"); ok {
-		return sqliteTarget(path)
+func parseURL(text string) (*jdbcURL, error) {
+	text, query, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(text), "jdbc:"), "?")
+	scheme, rest, _ := strings.Cut(text, ":")
+	u := &jdbcURL{scheme: strings.ToLower(scheme)}
+	var err error
+	switch u.scheme {
+	case schemeSQLite:
+		u.database = strings.TrimPrefix(rest, "//")
+	case schemePostgres, "postgres":
+		u.scheme = schemePostgres
+		if rest, ok := strings.CutPrefix(rest, "//"); ok {
+			err = u.parseServers(rest)
+		} else {
+			u.hosts, u.database = []host{{}}, unescapePath(rest)
+		}
+	case schemeMySQL, schemeMariaDB:
+		err = u.parseMode(rest)
+	default:
+		return nil, errors.New("the URL is not of a supported database; want jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite:")
 	}
-	u, err := url.Parse(text)
 	if err != nil {
-		return target{}, errors.New("want a URL such as jdbc:postgresql://host:5432/database") // without the text: it may have a password
+		return nil, err
 	}
-	if u.User != nil {
-		user = u.User.Username()
-		if own, has := u.User.Password(); has {
-			password = own
+	if holdsPassword(u.database) {
+		return nil, errStrayPassword
+	}
+	u.pairs = append(u.pairs, strings.Split(query, "&")...)
+	return u, nil
+}
+
+func holdsPassword(text string) bool {
+	text = strings.ToLower(text)
+	return strings.Contains(text, "password=") || strings.Contains(text, "pwd=")
+}
+
+// parseMode reads [mode:]//servers.
+func (u *jdbcURL) parseMode(text string) error {
+	mode, rest, ok := strings.Cut(text, "//")
+	u.mode = strings.ToLower(strings.TrimSuffix(mode, ":"))
+	switch u.mode {
+	case "", "replication", "sequential", "failover", "loadbalance", "load-balance", "load-balance-read":
+		if ok {
+			return u.parseServers(rest)
 		}
 	}
-	q := u.Query()
-	if q.Get("user") != "" {
-		user = q.Get("user")
-	}
-	if q.Has("password") {
-		password = q.Get("password")
-	}
-	q.Del("user")
-	q.Del("password")
-	switch u.Scheme {
-	case "postgresql", "postgres":
-		return postgresTarget(u, q, user, password)
-	case "mysql", "mariadb":
-		return mysqlTarget(u, q, user, password)
-	}
-	return target{}, fmt.Errorf("no database is known by %q; want jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite: before it", u.Scheme)
+	return errURL
 }
 
-func sqliteTarget(path string) (target, error) {
-	path = strings.TrimPrefix(path, "//")
-	if path == "" || strings.HasPrefix(path, ":memory:") {
-		return target{}, errors.New("want jdbc:sqlite:/path/to/file; a database in memory is gone with its connection")
+// parseServers reads [user[:password]@]host[,host...][/database].
+func (u *jdbcURL) parseServers(text string) error {
+	servers, database, _ := strings.Cut(text, "/")
+	u.database = unescapePath(database)
+	if at := strings.LastIndexByte(servers, '@'); at >= 0 {
+		user, password, has := strings.Cut(servers[:at], ":")
+		u.pairs = append(u.pairs, "user="+url.QueryEscape(unescapePath(user)))
+		if has {
+			u.pairs = append(u.pairs, "password="+url.QueryEscape(unescapePath(password)))
+		}
+		servers = servers[at+1:]
+	} else if regexp.MustCompile(`:.*/.*@.*[:/.]`).MatchString(text) { // user:12/34@host/database
+		return errURL
 	}
-	file, _, _ := strings.Cut(path, "?")
-	dsn := "file:" + (&url.URL{Path: file}).EscapedPath() + "?_pragma=busy_timeout(10000)&_pragma=foreign_keys(1)&_txlock=immediate"
-	return target{Dialect: sqlite{}, driver: "sqlite", dsn: dsn, shown: file, connections: 2}, nil
+	for _, item := range splitList(servers, ",") {
+		h, err := parseHost(strings.TrimSpace(item))
+		if err != nil {
+			return err
+		}
+		u.hosts = append(u.hosts, h)
+	}
+	return nil
 }
 
-// postgresTarget translates the parameters of the Java driver; those of libpq are taken as
-// they are.
-func postgresTarget(u *url.URL, q url.Values, user, password string) (target, error) {
-	params := url.Values{}
-	for name := range q {
-		value := q.Get(name)
-		switch name {
-		case "currentSchema":
-			params.Set("search_path", value)
-		case "ssl":
-			if strings.EqualFold(value, "true") && !q.Has("sslmode") {
-				params.Set("sslmode", "require")
+// parseHost reads host:port, or MySQL's address=(host=h)(port=1) and (host=h,port=1).
+func parseHost(text string) (h host, err error) {
+	switch at := strings.LastIndexByte(text, ':'); {
+	case strings.HasSuffix(text, ")"):
+		if h, err = parseHostProperties(strings.TrimPrefix(text, "address=")); err != nil {
+			return h, err
+		}
+	case at > strings.LastIndexByte(text, ']'):
+		h.name, h.port = text[:at], text[at+1:]
+	default:
+		h.name = text
+	}
+	h.name = unescapePath(strings.Trim(h.name, "[]"))
+	if _, err := strconv.ParseUint(cmp.Or(h.port, "1"), 10, 16); err != nil || !regexp.MustCompile(`^[\pL\d_.:%-]*$`).MatchString(h.name) {
+		return h, errURL
+	}
+	return h, nil
+}
+
+func parseHostProperties(text string) (h host, err error) {
+	for pair := range strings.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune("(),", r) }) {
+		name, value, _ := strings.Cut(pair, "=")
+		switch value = strings.TrimSpace(value); strings.ToLower(strings.TrimSpace(name)) {
+		case "host":
+			h.name = value
+		case "port":
+			h.port = value
+		case "type":
+			h.role = strings.ToLower(value)
+		default:
+			return h, fmt.Errorf("a host in parentheses may have host, port and type; other parameters go after the ?: %w", errURL)
+		}
+	}
+	return h, nil
+}
+
+// splitList splits text at each of the separators that stands outside of quotes and parentheses.
+func splitList(text, separators string) []string {
+	var items []string
+	var quote rune
+	depth, from := 0, 0
+	for i, r := range text {
+		switch {
+		case quote != 0:
+			if r == quote {
+				quote = 0
 			}
-		case "ApplicationName":
-			params.Set("application_name", value)
-		case "connectTimeout", "loginTimeout":
-			params.Set("connect_timeout", value)
-		case "sslmode", "sslcert", "sslkey", "sslrootcert", "options", "application_name", "search_path", "connect_timeout", "target_session_attrs":
-			params.Set(name, value)
-		default: // reWriteBatchedInserts, prepareThreshold and their like tune the Java driver
+		case r == '\'' || r == '"':
+			quote = r
+		case r == '(':
+			depth++
+		case r == ')':
+			depth--
+		case depth == 0 && strings.ContainsRune(separators, r):
+			items, from = append(items, text[from:i]), i+1
 		}
 	}
-	if params.Get("application_name") == "" {
-		params.Set("application_name", "weir-connect")
-	}
-	host := u.Host
-	if host == "" {
-		host = "localhost:5432"
-	}
-	dsn := url.URL{Scheme: "postgres", Host: host, Path: u.Path, RawQuery: params.Encode()}
-	if user != "" {
-		dsn.User = url.UserPassword(user, password)
-	}
-	return target{Dialect: postgres{}, driver: "pgx", dsn: dsn.String(), shown: host + u.Path, connections: 4, account: account{user, strings.TrimPrefix(u.Path, "/")}}, nil
+	return append(items, text[from:])
 }
 
-func mysqlTarget(u *url.URL, q url.Values, user, password string) (target, error) {
-	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.DBName = user, password, "tcp", strings.TrimPrefix(u.Path, "/")
-	c.Addr = u.Host
-	if u.Port() == "" {
-		c.Addr = net.JoinHostPort(u.Hostname(), "3306")
+// unescapePath decodes text. Text with a stray % is taken as it is written, as MariaDB's driver does.
+func unescapePath(text string) string {
+	if decoded, err := url.PathUnescape(text); err == nil {
+		return decoded
 	}
-	c.ClientFoundRows = true
-	c.MaxAllowedPacket = 0 // as the server has it
-	c.Timeout = 30 * time.Second
-	c.Params = map[string]string{"time_zone": "'+00:00'", "sql_mode": "CONCAT(@@sql_mode, ',STRICT_ALL_TABLES')"}
-	ssl := strings.ToLower(q.Get("sslMode"))
-	switch {
-	case ssl == "verify_ca", ssl == "verify_identity", ssl == "verify-full", ssl == "verify-ca":
-		c.TLSConfig = "true"
-	case ssl == "required", ssl == "trust", strings.EqualFold(q.Get("useSSL"), "true"):
-		c.TLSConfig = "skip-verify"
-	case ssl == "preferred":
-		c.TLSConfig = "preferred"
+	return text
+}
+
+func unescapeQuery(text string) string {
+	if decoded, err := url.QueryUnescape(text); err == nil {
+		return decoded
 	}
-	zero := strings.ReplaceAll(q.Get("zeroDateTimeBehavior"), "_", "")
-	return target{
-		Dialect: mariadb{}, driver: "mysql", dsn: c.FormatDSN(), shown: c.Addr + u.Path, connections: 4,
-		account:    account{user, c.DBName},
-		zeroIsNull: strings.EqualFold(zero, "convertToNull"),
-	}, nil
+	return text
 }

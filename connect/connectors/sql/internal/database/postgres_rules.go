@@ -1,0 +1,127 @@
+package database
+
+import "slices"
+
+// postgresRules covers the parameters of pgJDBC, and those of libpq that mean the same.
+func postgresRules() []rule {
+	return slices.Concat(postgresObeyed(), postgresRefused(), postgresIgnored())
+}
+
+func postgresObeyed() []rule {
+	return []rule{
+		{effect: obeyed, names: "user password", text: "The login; they override connection.user and connection.password."},
+		{effect: obeyed, names: "PGHOST PGPORT PGDBNAME", text: "They override the hosts, the ports and the database of the URL."},
+		{effect: obeyed, names: "ssl", text: "true is sslmode=verify-full, unless sslmode is set."},
+		{effect: obeyed, names: "sslmode", text: "disable, allow, prefer (the default), require, verify-ca or verify-full."},
+		{
+			effect: obeyed, names: "sslrootcert",
+			text: "PEM file with the certificates to trust; by default ~/.postgresql/root.crt, or else those of the system.",
+		},
+		{
+			effect: obeyed, names: "sslcert sslkey sslpassword",
+			text: "The client's certificate and key: PEM or DER files, or a .p12 or .pfx file with its password.",
+		},
+		{
+			effect: obeyed, names: "sslfactory sslfactoryarg",
+			text: "pgJDBC's LibPQFactory, NonValidatingFactory, DefaultJavaSSLFactory (with the system's certificates) and " +
+				"SingleCertValidatingFactory (with file: or PEM text). Other classes are refused.",
+		},
+		{
+			effect: obeyed, names: "sslNegotiation channelBinding/channel_binding requireAuth/require_auth",
+			text: "How TLS begins, and which ways to log in are accepted.",
+		},
+		{effect: obeyed, names: "currentSchema/search_path options ApplicationName/application_name", text: "Settings of the session."},
+		{
+			effect: obeyed, names: "targetServerType/target_session_attrs",
+			text: "Which of the hosts is used: any, primary, secondary, preferPrimary or preferSecondary.",
+		},
+		{
+			effect: obeyed, names: "readOnly readOnlyMode",
+			text: "Transactions are read-only, and with readOnlyMode=always the session is. A sink is refused.",
+		},
+		{effect: obeyed, names: "connectTimeout/connect_timeout loginTimeout", text: "Seconds to connect and log in; 30 by default."},
+		{effect: obeyed, names: "socketTimeout", text: "Seconds that the server may be silent during a statement."},
+	}
+}
+
+func postgresRefused() []rule {
+	return []rule{
+		{
+			effect: refused, names: "gssEncMode",
+			text:   "there is no GSS encryption; use sslmode=verify-full",
+			unless: "disable allow prefer",
+		},
+		{
+			effect: refused, names: "sslhostnameverifier",
+			text:   "Java classes cannot be loaded; remove it and use sslmode=verify-full or verify-ca",
+			unless: "org.postgresql.ssl.PGjdbcHostnameVerifier",
+		},
+		{
+			effect: refused, names: "socketFactory",
+			text: "Java classes cannot be loaded; remove it and connect through a proxy, such as that of the cloud's provider",
+		},
+		{effect: refused, names: "service", text: "pg_service.conf is not read; write its settings into the URL"},
+		{
+			effect: refused, names: "logServerErrorDetail",
+			text:   "the server's errors are shown as they are, and may quote values; remove it",
+			unless: "true",
+		},
+	}
+}
+
+func postgresIgnored() []rule {
+	return []rule{
+		{
+			effect: ignored, names: "authenticationPluginClassName sslpasswordcallback",
+			text: "Java classes cannot be loaded; set connection.password or sslpassword",
+		},
+		{
+			effect: ignored,
+			names: "gsslib gssResponseTimeout gssUseDefaultCreds jaasApplicationName jaasLogin kerberosServerName sspiServiceClass " +
+				"useSpnego",
+			text: "there is no login with Kerberos or SSPI",
+		},
+		{
+			effect: ignored,
+			names:  "prepareThreshold preparedStatementCacheQueries preparedStatementCacheSizeMiB flushCacheOnDdl preferQueryMode",
+			text:   "no statement stays prepared on the server, so poolers work without it",
+			unless: "0",
+		},
+		{effect: ignored, names: "stringtype", text: "the server always takes text as the type of its column", unless: "unspecified"},
+		{
+			effect: ignored, names: "loadBalanceHosts hostRecheckSeconds",
+			text:   "hosts are tried in their order whenever a task starts",
+			unless: "false",
+		},
+		{
+			effect: ignored, names: "queryTimeout",
+			text:   "a statement may take any time; set socketTimeout, or statement_timeout for the user",
+			unless: "0",
+		},
+		{
+			effect: ignored, names: "sslResponseTimeout scramMaxIterations cancelSignalTimeout",
+			text: "connectTimeout limits the whole login",
+		},
+		{effect: ignored, names: "localSocketAddress", text: "the system chooses the address to connect from"},
+		{effect: ignored, names: "tcpKeepAlive tcpNoDelay", text: "both are always on", unless: "true"},
+		{
+			effect: ignored, names: "reWriteBatchedInserts reWriteBatchedInsertsSize",
+			text: "the sink always writes many rows with one statement",
+		},
+		{
+			effect: ignored, names: "adaptiveFetch adaptiveFetchMaximum adaptiveFetchMinimum defaultRowFetchSize maxResultBuffer",
+			text: "rows are always streamed",
+		},
+		{effect: ignored, names: "loggerFile loggerLevel logUnclosedConnections", text: "messages go to the worker's log"},
+		{
+			effect: ignored,
+			names: "allowEncodingChanges assumeMinServerVersion autosave binaryTransfer binaryTransferDisable binaryTransferEnable " +
+				"classLoaderStrategy cleanupSavepoints connectExecutor connectExecutorArg convertBooleanToNumeric " +
+				"databaseMetadataCacheFields databaseMetadataCacheFieldsMiB disableColumnSanitiser escapeSyntaxCallMode " +
+				"groupStartupParameters hideUnprivilegedObjects maxSendBufferSize pemKeyAlgorithm protocolVersion " +
+				"quoteReturningIdentifiers receiveBufferSize replication sendBufferSize socketFactoryArg unknownLength " +
+				"xmlFactoryFactory",
+			text: "it tunes the Java driver or its API",
+		},
+	}
+}

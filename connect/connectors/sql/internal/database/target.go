@@ -1,0 +1,76 @@
+package database
+
+import (
+	"database/sql/driver"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// defaultConnectTimeout bounds connecting and logging in, so that a server that is silent does not hang a task.
+const defaultConnectTimeout = 30 * time.Second
+
+// target is the database of a configuration, as the Go drivers want it.
+type target struct {
+	Dialect
+	account
+	routes      []route // in the order in which they are tried
+	connections int
+	zeroIsNull  bool // MySQL's zero dates
+	readOnly    bool
+}
+
+// route is one way to reach the database: a host, and what is asked of it.
+type route struct {
+	shown     string // for people, without the password
+	connector driver.Connector
+	// onlyAfter reports whether the route is worth trying after the one before it failed with err; nil for always.
+	onlyAfter func(err error) bool
+}
+
+// resolve reads the connection keys and the files that they name. It does not connect. The target is usable only if
+// the parameters have no error.
+func resolve(c plugin.Config, log *slog.Logger) (target, *params) {
+	u, err := parseURL(c.String("connection.url"))
+	if err != nil {
+		return target{}, &params{problems: []plugin.Problem{{Key: "connection.url", Text: err.Error()}}}
+	}
+	p := readParams(u, c)
+	for _, name := range []string{"user", "password"} {
+		if !p.has(name) {
+			p.values[name] = param{"connection." + name, name, c.String("connection." + name)}
+		}
+	}
+	switch u.scheme {
+	case schemePostgres:
+		return postgresTarget(u, p, log), p
+	case schemeSQLite:
+		return sqliteTarget(u, p), p
+	default:
+		return mysqlTarget(u, p, log), p
+	}
+}
+
+// CheckURL returns the problems of connection.url and of the keys that are passed through to the driver. It does not connect.
+func CheckURL(connector *plugin.Connector, c plugin.Config) []plugin.Problem {
+	t, p := resolve(c, slog.New(slog.DiscardHandler))
+	if t.readOnly && connector.Sink != nil {
+		p.fail(param{key: "connection.url"}, "the URL asks for a read-only connection, and a sink writes; remove that parameter")
+	}
+	u, err := parseURL(c.String("connection.url"))
+	if err != nil {
+		return p.problems
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.All())) {
+		name, passed := strings.CutPrefix(key, "connection.")
+		declared := func(k plugin.Key) bool { return k.Name == key || slices.Contains(k.Aliases, key) }
+		if r, _ := findRule(rulesOf(u.scheme), u.scheme, name); passed && r == nil && !slices.ContainsFunc(connector.Keys, declared) {
+			p.warn(param{key: key}, name+" is ignored: the JDBC driver has no such parameter")
+		}
+	}
+	return p.problems
+}
