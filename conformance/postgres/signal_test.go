@@ -2,7 +2,13 @@ package postgres
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testcluster"
 )
 
 // TestSignals reads a table again while it changes: no row is older than its last record.
@@ -38,4 +44,141 @@ func TestSignals(t *testing.T) {
 	if t.Logf("%d rows were read again, with %d changes of 10 rows each", readAgain, next-1); readAgain < 500 || readAgain > 900 {
 		t.Errorf("%d rows were read again", readAgain)
 	}
+}
+
+const signalTable = "CREATE TABLE signals (id serial PRIMARY KEY, type text, data text)"
+
+func (d *database) signal(kind, data string) {
+	d.t.Helper()
+	if _, err := d.Exec("INSERT INTO signals (type, data) VALUES ($1, $2)", kind, data); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// goesOn checks that the next record is that of an insert, and that the log has some words by then.
+func (t *task) goesOn(insert, words string) {
+	t.d.t.Helper()
+	t.d.run(insert)
+	if got := t.read(1); len(got) != 1 || field(got[0], "op") != "c" || !strings.Contains(t.said.String(), words) {
+		t.d.t.Fatalf("got %q, and want %q in the log:\n%s", printed(got), words, t.said)
+	}
+	t.said.Reset()
+}
+
+// TestWrongSignals sends signals that cannot be carried out: each is logged, and changes go on.
+func TestWrongSignals(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run(signalTable, "CREATE TABLE a (id serial PRIMARY KEY)", "CREATE TABLE keyless (n int)", "ALTER TABLE keyless REPLICA IDENTITY FULL",
+		`CREATE TABLE "B.c" (id int PRIMARY KEY)`, `INSERT INTO "B.c" VALUES (1), (2)`)
+	x := db.task(config{
+		"snapshot.include.collection.list": "public.a", "table.exclude.list": "public.signals", "signal.data.collection": "public.signals",
+	}).must()
+	filtered := func(filter string) string {
+		return `{"data-collections": ["public.B.c"], "additional-conditions": [{"data-collection": "public.B.c", "filter": "` + filter + `"}]}`
+	}
+	for data, words := range map[string]string{
+		`{`:                                "skipped",
+		`{"data-collections": "public.a"}`: "skipped",
+		`null`:                             "does not read",
+		`{"data-collections": ["(", "public.x"]}`:  "does not read",
+		`{"data-collections": ["public.keyless"]}`: "no primary key",
+		filtered("typo > 1"):                       "typo",
+		filtered("id = 'x"):                        "unterminated",
+		filtered("id = $1"):                        "abandoned",
+		filtered("1 / (id - 2) < 1"):               "division by zero",
+		filtered("true); DELETE FROM a; --"):       "abandoned",
+		filtered("nextval('a_id_seq') > 0"):        "read-only",
+		filtered(`id\u0000`):                       "NUL",
+		filtered("SELECT 1"):                       "lacks the column id",
+	} {
+		db.signal("execute-snapshot", data)
+		x.goesOn("INSERT INTO a DEFAULT VALUES", words)
+	}
+	db.signal("snapshot", "")
+	x.goesOn("INSERT INTO a DEFAULT VALUES", "the types are")
+	db.signal("execute-snapshot", `{"data-collections": ["\"public\".\"B.c\""]}`)
+	equal(t, printed(x.read(2)), rows(2)...)
+	db.signal("execute-snapshot", filtered(`SELECT * FROM \"B.c\" WHERE id = 2;`))
+	equal(t, printed(x.read(1)), rows(2)[1])
+}
+
+// TestTableChangesUnderSignal locks, alters and drops tables while a signal has them read.
+func TestTableChangesUnderSignal(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run(signalTable, "CREATE TABLE a (id int PRIMARY KEY, n int NOT NULL)", "INSERT INTO a VALUES (1, 3), (2, 0), (3, 1)",
+		"CREATE TABLE bad (id int PRIMARY KEY, n numeric(3))", "INSERT INTO bad VALUES (1, 'NaN')", "CREATE TABLE other (id serial PRIMARY KEY)")
+	x := db.task(config{
+		"snapshot.mode": "no_data", "table.exclude.list": "public.signals", "signal.data.collection": "public.signals",
+		"incremental.snapshot.chunk.size": 1, "max.batch.size": 1,
+	}).must()
+	const insert = "INSERT INTO other DEFAULT VALUES"
+	lock, err := db.Begin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Rollback()
+	if _, err := lock.Exec("LOCK TABLE a"); err != nil {
+		t.Fatal(err)
+	}
+	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
+	x.goesOn(insert, "signal")
+	lock.Rollback()
+	equal(t, printed(x.read(1)), "Struct{id=1} r after Struct{id=1,n=3}")
+	x.stop()
+	db.run("ALTER TABLE a DROP id, ADD PRIMARY KEY (n)")
+	equal(t, printed(x.must().read(2)), "Struct{n=0} r after Struct{n=0}", "Struct{n=1} r after Struct{n=1}")
+	x.stop()
+	db.run("DROP TABLE a")
+	x.must().goesOn(insert, "the table is gone")
+
+	db.signal("execute-snapshot", `{"data-collections": ["public.bad"]}`)
+	for !strings.Contains(x.said.String(), "abandoned") {
+		db.run(insert)
+		if r := x.read(1)[0]; r.Failed != nil {
+			t.Fatal(r.Failed)
+		}
+	}
+}
+
+// TestSignalTopic sends signals through a topic. Each acts once, also across a restart and in a topic that is re-created.
+func TestSignalTopic(t *testing.T) {
+	t.Parallel()
+	db, brokers := open(t), testcluster.Start(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2), (3), (4)")
+	topic := db.name + "-signal"
+	send := func(key, value string) {
+		t.Helper()
+		cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		_, _ = kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, nil, topic) // it may be there
+		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	row := func(id int) string {
+		return fmt.Sprintf(`{"type": "execute-snapshot", "data": {"data-collections": ["public.a"], "additional-condition": "id = %d"}}`, id)
+	}
+	send("another", row(4))
+	send(db.name, "{")
+	send(db.name, row(1))
+	x := db.task(config{"snapshot.mode": "no_data", "signal.enabled.channels": "kafka", "signal.kafka.bootstrap.servers": brokers[0]}).must()
+	got := x.read(1)
+	x.stop()
+	send(db.name, row(2))
+	got = append(got, x.must().read(1)...)
+	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if _, err := kadm.NewClient(cl).DeleteTopic(t.Context(), topic); err != nil {
+		t.Fatal(err)
+	}
+	send(db.name, row(3))
+	equal(t, printed(append(got, x.read(1)...)), rows(3)...)
 }

@@ -111,7 +111,7 @@ func rooms() map[string]Room {
 			"connect/connectors/postgres/change": {May: []string{"connect/plugin"}, Pure: true},
 			"connect/connectors/postgres/wal":    {},
 
-			"connect/connectors/internal/debezium":        {May: []string{"connect/plugin"}},
+			"connect/connectors/internal/debezium":        {May: []string{"connect/plugin", "internal/kafka"}},
 			"connect/connectors/postgres/internal/client": {},
 			"connect/connectors/postgres/internal/config": {May: []string{
 				"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/change", "connect/connectors/postgres/internal/client",
@@ -119,7 +119,9 @@ func rooms() map[string]Room {
 			"connect/connectors/postgres/internal/catalog": {May: []string{
 				"connect/connectors/postgres/change", "connect/connectors/postgres/internal/client", "connect/connectors/postgres/internal/config",
 			}},
-			"connect/connectors/postgres/internal/doctor": {May: []string{"connect/plugin", "connect/connectors/postgres/internal/..."}},
+			"connect/connectors/postgres/internal/doctor": {May: []string{
+				"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/change", "connect/connectors/postgres/internal/...",
+			}},
 		},
 		map[string]Room{
 			"connect":                    {May: []string{"connect/...", "internal/ops"}},

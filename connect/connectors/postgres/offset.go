@@ -29,8 +29,9 @@ type place struct {
 
 // cursor is how far the tables are read, in the order of their names.
 type cursor struct {
-	table string   // the one that is read at the moment; those before are complete
-	key   []string // of the last row that was read, nil for none
+	table   string   // the one that is read at the moment; those before are complete
+	key     []string // of the last row that was read, nil for none
+	columns []string // of that key
 }
 
 const countPrefix = "transaction_data_collection_order_"
@@ -53,13 +54,14 @@ func (p *place) offset() map[string]any {
 	if len(p.asked) > 0 {
 		list := make([]any, len(p.asked))
 		for i, r := range p.asked {
-			list[i] = map[string]any{"table": r.table, "key": texts(r.key), "condition": r.condition}
+			list[i] = map[string]any{"table": r.table, "key": texts(r.key), "columns": texts(r.columns), "condition": r.condition}
 		}
 		all["incremental_snapshot"], all["incremental_snapshot_paused"] = list, p.resting
 	}
 	if p.tables != nil {
 		all["snapshot"], all["snapshot_completed"], all["last_snapshot_record"] = "INITIAL", false, false
 		all["snapshot_table"], all["snapshot_key"] = p.tables.table, texts(p.tables.key)
+		all["snapshot_key_columns"] = texts(p.tables.columns)
 	}
 	return all
 }
@@ -90,7 +92,7 @@ func requests(value any) (all []request) {
 		r, _ := item.(map[string]any)
 		table, _ := r["table"].(string)
 		condition, _ := r["condition"].(string)
-		all = append(all, request{table: table, key: readTexts(r["key"]), condition: condition})
+		all = append(all, request{table: table, key: readTexts(r["key"]), columns: readTexts(r["columns"]), condition: condition})
 	}
 	return all
 }
@@ -119,7 +121,7 @@ func parsePlace(offset map[string]any) (place, bool) {
 	p.asked = requests(offset["incremental_snapshot"])
 	p.resting, _ = offset["incremental_snapshot_paused"].(bool)
 	if table, ok := offset["snapshot_table"].(string); ok {
-		p.tables = &cursor{table: table, key: readTexts(offset["snapshot_key"])}
+		p.tables = &cursor{table: table, key: readTexts(offset["snapshot_key"]), columns: readTexts(offset["snapshot_key_columns"])}
 		return p, true
 	}
 	completed, inSnapshot := offset["snapshot_completed"].(bool)

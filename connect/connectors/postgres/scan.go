@@ -21,10 +21,12 @@ type scan struct {
 	query   query
 	table   *catalog.Published
 	shape   *change.Shape
+	from    string
 	columns []string // for a statement
 	key     []int    // the places of the columns of its key
-	part    int      // rows in a part
+	part    int      // rows in a part, 0 for all
 
+	filter    string   // of the publication
 	condition string   // of users, for the rows that they want
 	after     []string // the key behind which it begins, nil for none
 	last      []change.Cell
@@ -32,23 +34,55 @@ type scan struct {
 	got       int // rows of the part
 }
 
-// look begins to read a table. part is how many rows a query reads.
-func (s *source) look(ctx context.Context, db *pgx.Conn, p *catalog.Published, part int) (*scan, error) {
-	table, err := s.catalog.On(db).Describe(ctx, p)
+// look begins to read a table, through a user's statement unless that is "".
+func (s *source) look(ctx context.Context, db *pgx.Conn, p *catalog.Published, statement string) (*scan, error) {
+	c := s.catalog.On(db)
+	table, err := c.Describe(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	x := &scan{db: db, query: s.query, table: p, part: part}
+	x := &scan{db: db, query: s.query, table: p, from: p.From()}
 	if x.shape, err = s.maker.Shape(table); err != nil {
 		return nil, err
 	}
-	for _, f := range table.Columns {
-		x.columns = append(x.columns, client.Quote(f.Name))
+	if x.columns, err = c.Selection(ctx, table, statement); err != nil {
+		return nil, fmt.Errorf("the statement for %s: %w", p, err)
+	}
+	if x.filter, err = c.RowFilter(ctx, p.OID); err != nil {
+		return nil, err
+	}
+	if statement != "" {
+		x.from = catalog.Subquery(statement)
 	}
 	for _, name := range table.Unique {
 		x.key = append(x.key, slices.IndexFunc(table.Columns, func(c change.Column) bool { return c.Name == name }))
 	}
+	if slices.ContainsFunc(x.key, func(at int) bool { return x.columns[at] == "NULL" }) {
+		x.key = nil
+	}
 	return x, nil
+}
+
+// resumeKey returns the key behind which a table is read on, nil if it has to be read from its start because the saved key
+// is of other columns than the table's. Old offsets name no columns, and end with those that the index merely includes.
+func resumeKey(key, columns, unique []string) []string {
+	if len(unique) == 0 || len(key) < len(unique) || columns != nil && !slices.Equal(columns, unique) {
+		return nil
+	}
+	return key[:len(unique)]
+}
+
+// keyIn returns the values of some columns in a row of the stream, and whether it has them all.
+func keyIn(t *change.Table, row []change.Cell, columns []string) ([]string, bool) {
+	key := make([]string, len(columns))
+	for i, name := range columns {
+		at := slices.IndexFunc(t.Columns, func(c change.Column) bool { return c.Name == name })
+		if at < 0 || row[at].Kind != change.Text {
+			return nil, false
+		}
+		key[i] = row[at].Text
+	}
+	return key, true
 }
 
 // ask begins the next part.
@@ -61,12 +95,12 @@ func (x *scan) ask() {
 		order = append(order, x.columns[at])
 	}
 	conditions, args := []string{}, [][]byte{}
-	for _, condition := range []string{x.table.Filter, x.condition} {
+	for _, condition := range []string{x.filter, x.condition} {
 		if condition != "" {
-			conditions = append(conditions, "("+condition+")")
+			conditions = append(conditions, "("+condition+"\n)")
 		}
 	}
-	if len(x.after) > 0 && len(x.after) == len(x.key) {
+	if len(x.after) > 0 {
 		holders := make([]string, len(x.after))
 		for i, text := range x.after {
 			holders[i] = fmt.Sprintf("$%d", i+1)
@@ -74,12 +108,15 @@ func (x *scan) ask() {
 		}
 		conditions = append(conditions, "("+strings.Join(order, ", ")+") > ("+strings.Join(holders, ", ")+")")
 	}
-	statement := "SELECT " + strings.Join(x.columns, ", ") + " FROM " + x.table.From()
+	statement := "SELECT " + strings.Join(x.columns, ", ") + " FROM " + x.from
 	if len(conditions) > 0 {
 		statement += " WHERE " + strings.Join(conditions, " AND ")
 	}
 	if len(order) > 0 {
-		statement += fmt.Sprintf(" ORDER BY %s LIMIT %d", strings.Join(order, ", "), x.part)
+		statement += " ORDER BY " + strings.Join(order, ", ")
+		if x.part > 0 {
+			statement += fmt.Sprintf(" LIMIT %d", x.part)
+		}
 	}
 	x.results, x.got = x.query(x.db, statement, args), 0
 }
@@ -96,7 +133,7 @@ func (x *scan) next() ([]change.Cell, error) {
 		if err := x.close(); err != nil {
 			return nil, err
 		}
-		if len(x.key) == 0 || x.got < x.part {
+		if len(x.key) == 0 || x.part == 0 || x.got < x.part {
 			return nil, nil
 		}
 	}
@@ -130,25 +167,38 @@ func (x *scan) close() error {
 	return err
 }
 
-// before says whether a row stands before a key, or at it, in the order of the table's key. The
-// server compares: it knows the order of each type and language.
-func (s *source) before(ctx context.Context, p *catalog.Published, t *change.Table, row []change.Cell, key []string) (bool, error) {
-	if len(t.Unique) != len(key) {
-		return false, fmt.Errorf("the key of %s has changed while its rows were read; weir connect offsets %s --reset lets the snapshot begin anew", p, s.Connector)
+// before reports whether a row stands before the cursor, or at it, in the order of the table's key. The server compares:
+// it knows the order of each type and collation.
+func (s *source) before(ctx context.Context, p *catalog.Published, t *change.Table, row []change.Cell) (bool, error) {
+	at := s.snapshot.resumed
+	key, ok := keyIn(t, row, at.columns)
+	if !ok { // a record too many does less harm than one that is missing
+		return true, nil
 	}
-	left, right := map[string]string{}, map[string]string{}
-	a, b := make([]string, len(key)), make([]string, len(key))
-	for i, name := range t.Unique {
-		at := slices.IndexFunc(t.Columns, func(c change.Column) bool { return c.Name == name })
-		if at < 0 {
-			return false, nil // a row of a time before the column was there
+	var names, left, right []string
+	var args [][]byte
+	for i, name := range at.columns {
+		args = append(args, []byte(key[i]), []byte(at.key[i]))
+		names = append(names, client.Quote(name))
+		left, right = append(left, fmt.Sprintf("$%d", len(args)-1)), append(right, fmt.Sprintf("$%d", len(args)))
+	}
+	// The union gives the values the types and collations of the columns.
+	statement := fmt.Sprintf("SELECT (%[1]s) <= (%[4]s) FROM (SELECT %[1]s FROM %[2]s WHERE false UNION ALL SELECT %[3]s) k",
+		strings.Join(names, ", "), p.From(), strings.Join(left, ", "), strings.Join(right, ", "))
+	return client.Ask(ctx, func(ctx context.Context) (bool, error) {
+		// The snapshot's connection has the table locked already, so it does not wait behind an ALTER TABLE. After an
+		// error it goes on from the savepoint.
+		conn := s.snapshot.db
+		if _, err := conn.Exec(ctx, "SAVEPOINT compare"); err != nil {
+			return false, err
 		}
-		left[name], right[name] = row[at].Text, key[i]
-		a[i], b[i] = "a."+client.Quote(name), "b."+client.Quote(name)
-	}
-	of := "jsonb_populate_record(NULL::" + client.Quote(p.Schema, p.Name) + ", "
-	return client.Ask(ctx, func(ctx context.Context) (answer bool, err error) {
-		err = s.db.QueryRow(ctx, "SELECT ("+strings.Join(a, ", ")+") <= ("+strings.Join(b, ", ")+") FROM "+of+"$1) a, "+of+"$2) b", left, right).Scan(&answer)
-		return answer, err
+		r := conn.PgConn().ExecParams(ctx, statement, args, nil, nil, nil).Read()
+		if _, err := conn.Exec(ctx, "ROLLBACK TO compare; RELEASE compare"); err != nil {
+			return false, err
+		}
+		if strings.HasPrefix(client.Code(r.Err), "22") { // a value of a type that the column no longer has
+			return true, nil
+		}
+		return r.Err == nil && string(r.Rows[0][0]) == "t", r.Err
 	})
 }

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -36,11 +38,10 @@ type snapshot struct {
 	first  bool          // no row was sent yet
 	began  time.Time     // when the reading of the table began
 	count  int64         // rows of it that were sent
-	warned bool
-}
 
-// slow is how long a table without a key may keep its transaction in Kafka open.
-const slow = 20 * time.Second
+	resumed cursor // where the reading goes on; its key is nil if that table is read from its start
+	repeats bool   // that table is read from its start although rows of it were sent
+}
 
 // prepare opens the snapshot, and the way to it.
 func (s *source) prepare(ctx context.Context, from export, caughtUp bool) error {
@@ -61,7 +62,11 @@ func (s *source) prepare(ctx context.Context, from export, caughtUp bool) error 
 	if s.snapshot.tables, err = s.catalog.On(db).PublishedTables(ctx); err != nil {
 		return fmt.Errorf("tables of the snapshot: %w", err)
 	}
+	s.snapshot.tables = slices.DeleteFunc(s.snapshot.tables, func(p catalog.Published) bool { return !s.Snapshots.Has(p.String()) })
 	if err := s.hold(ctx); err != nil {
+		return err
+	}
+	if err := s.findCursor(ctx); err != nil {
 		return err
 	}
 	if caughtUp {
@@ -78,20 +83,71 @@ func (s *source) hold(ctx context.Context) error {
 	n := s.snapshot
 	first, _ := n.find(s.at.tables.table)
 	var steps strings.Builder
+	var oids []uint32
 	for i := len(n.tables) - 1; i >= first; i-- {
 		fmt.Fprintf(&steps, "SAVEPOINT t%d; LOCK TABLE %s IN ACCESS SHARE MODE; ", i, n.tables[i].From())
+		oids = append(oids, n.tables[i].OID)
 	}
 	if _, err := n.db.Exec(ctx, steps.String()+"SELECT"); err != nil {
 		return s.Explain(fmt.Errorf("lock the tables of the snapshot: %w", err))
 	}
+	if problem, err := s.catalog.RowSecurity(ctx, oids...); err != nil {
+		return err
+	} else if problem != "" {
+		return fmt.Errorf("%s. Or leave the table out of snapshot.include.collection.list", problem)
+	}
 	// The catalog is as the snapshot has it, and the function tells how it is now.
 	var moved []string
-	err := n.db.QueryRow(ctx, `SELECT coalesce(array_agg(c.oid::regclass::text), '{}') FROM pg_publication_tables p JOIN pg_namespace n ON n.nspname = p.schemaname
-		JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = p.tablename WHERE p.pubname = $1 AND c.relkind = 'r' AND c.relfilenode <> pg_relation_filenode(c.oid)`, s.Publication).Scan(&moved)
+	err := n.db.QueryRow(ctx, `SELECT coalesce(array_agg(c.oid::regclass::text), '{}') FROM pg_class c
+		WHERE c.oid IN (SELECT unnest($1::oid[]) UNION SELECT relid FROM unnest($1::oid[]) t, pg_partition_tree(t))
+		AND c.relkind = 'r' AND c.relfilenode <> pg_relation_filenode(c.oid)`, oids).Scan(&moved)
 	if err == nil && len(moved) > 0 {
 		err = fmt.Errorf("tables were written anew when the snapshot was taken, and it is taken again: %s", strings.Join(moved, ", "))
 	}
 	return err
+}
+
+// findCursor works out where the table that was being read goes on.
+func (s *source) findCursor(ctx context.Context) error {
+	n, at := s.snapshot, s.at.tables
+	i, chosen := n.find(at.table)
+	if !chosen || at.key == nil {
+		return nil
+	}
+	x, err := s.scanTable(ctx, &n.tables[i])
+	if err != nil {
+		return err
+	}
+	if unique := x.shape.Table.Unique; x.key != nil {
+		n.resumed = cursor{table: at.table, key: resumeKey(at.key, at.columns, unique), columns: unique}
+	}
+	if n.repeats = n.resumed.key == nil; n.repeats {
+		s.Log.Warn("the key of a table has changed during its snapshot, so its rows are read from the start", slog.String("table", at.table))
+	}
+	return nil
+}
+
+// scanTable begins to read a table of the snapshot.
+func (s *source) scanTable(ctx context.Context, p *catalog.Published) (*scan, error) {
+	statement := s.Overrides.Of(p.String())
+	x, err := s.look(ctx, s.snapshot.db, p, statement)
+	switch {
+	case err != nil:
+		return nil, s.readError(p, err)
+	case statement == "":
+		x.part = int(s.Int("snapshot.fetch.size"))
+	case regexp.MustCompile(`(?i)\border\s+by\b`).MatchString(statement):
+		x.key = nil // the user's order counts
+	}
+	return x, nil
+}
+
+// readError says what can be done about a table that cannot be read.
+func (s *source) readError(p *catalog.Published, err error) error {
+	if s.Overrides.Of(p.String()) != "" {
+		return fmt.Errorf("read %s: %w; check %s.%s", p, err, debezium.OverridesKey, p)
+	}
+	return s.Explain(fmt.Errorf("read %s: %w", p, err))
 }
 
 // find returns the index of a table, or of the one behind it if it is not chosen.
@@ -124,19 +180,12 @@ func (s *source) rows(ctx context.Context) (plugin.Batch, error) {
 	}
 	n := s.snapshot
 	s.Progress("rows of "+n.scan.table.String(), n.count, max(n.scan.table.Rows, n.count+1))
-	if len(n.scan.key) > 0 {
-		s.at.tables = &cursor{table: n.scan.table.String(), key: n.scan.keyOf(n.sent)}
+	if key := n.scan.keyOf(n.sent); !slices.Equal(key, n.scan.keyOf(n.held)) {
+		s.at.tables = &cursor{table: n.scan.table.String(), key: key, columns: n.scan.shape.Table.Unique}
 		return s.batch(), nil
 	}
-	// Nobody can go on in the middle of this table, so its rows come into Kafka together.
-	if time.Since(n.began) < slow {
-		return plugin.Batch{Records: s.out, More: true}, nil
-	}
-	if !n.warned {
-		n.warned = true
-		s.Log.Warn("the table has no key: if the task stops before all its rows are read, they come again", slog.String("table", n.scan.table.String()))
-	}
-	return s.batch(), nil
+	// No key tells this row from the next, so no task could go on here. The rows come into Kafka together.
+	return plugin.Batch{Records: s.out, More: true}, nil
 }
 
 // pause ends the stream until the rows are read.
@@ -156,21 +205,21 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 	}
 	if n.scan == nil {
 		if n.scan, err = client.Ask(ctx, func(ctx context.Context) (*scan, error) {
-			return s.look(ctx, n.db, &n.tables[i], int(s.Int("snapshot.fetch.size")))
+			return s.scanTable(ctx, &n.tables[i])
 		}); err != nil {
 			return false, err
 		}
-		if at := s.at.tables; at.table == n.tables[i].String() {
-			n.scan.after = at.key
+		if n.resumed.table == n.tables[i].String() {
+			n.scan.after = n.resumed.key
 		}
-		n.began, n.count, n.warned = time.Now(), 0, false
+		n.began, n.count = time.Now(), 0
 		if n.held, err = n.scan.next(); err != nil {
-			return false, s.Explain(fmt.Errorf("read %s: %w", &n.tables[i], err))
+			return false, s.readError(&n.tables[i], err)
 		}
 	}
 	if row := n.held; row != nil {
 		if n.held, err = n.scan.next(); err != nil {
-			return false, s.Explain(fmt.Errorf("read %s: %w", &n.tables[i], err))
+			return false, s.readError(&n.tables[i], err)
 		}
 		at := &change.Moment{Time: n.began, Now: time.Now(), Snapshot: n.word(n.held == nil, i), Xid: n.xid, LSN: n.point}
 		s.out = n.scan.shape.Append(s.out, at, change.Read, nil, row)
@@ -254,14 +303,27 @@ func (s *source) covered(ctx context.Context, t *change.Table, row []change.Cell
 	switch {
 	case !chosen || t.String() < at.table:
 		return true, nil
+	case s.Overrides.Of(t.String()) != "": // the statement may not select the row
+		return true, nil
+	case s.snapshot.repeats && t.String() == at.table:
+		return true, nil
 	case s.snapshot.ahead(at, t.String()):
 		return false, nil
 	}
-	return s.before(ctx, &s.snapshot.tables[i], t, row, at.key)
+	return s.before(ctx, &s.snapshot.tables[i], t, row)
 }
 
 // ahead says that no row of a table was read yet.
 func (n *snapshot) ahead(at *cursor, table string) bool {
 	_, chosen := n.find(table)
 	return chosen && (table > at.table || table == at.table && at.key == nil)
+}
+
+// checkVisible fails if row security may be why a query found no row.
+func (s *source) checkVisible(ctx context.Context, oid uint32) error {
+	problem, err := client.Ask(ctx, func(ctx context.Context) (string, error) { return s.catalog.RowSecurity(ctx, oid) })
+	if problem != "" {
+		return fmt.Errorf("%s. Or set unavailable.value.read=false", problem)
+	}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -58,6 +59,7 @@ type source struct {
 
 	snapshot *snapshot   // nil when the rows are read
 	stream   *wal.Stream // nil while they are
+	signals  signals
 	follower
 }
 
@@ -78,6 +80,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		_, err := client.Ask(ctx, func(ctx context.Context) (any, error) { return nil, s.letGo(ctx, s.db) })
 		return err
 	}
+	s.signals.topic = debezium.OpenSignalTopic(ctx, t.Config, t.Position(s.server), t.Log)
 	s.fills = s.Flag("unavailable.value.read")
 	s.catalog = catalog.New(c.Settings, s.db)
 	if err := s.begin(ctx); err != nil {
@@ -92,7 +95,7 @@ func (s *source) name() string { return "weir " + s.Connector }
 
 // begin finds out where to go on, and goes there.
 func (s *source) begin(ctx context.Context) error {
-	if err := s.catalog.Publish(ctx); err != nil {
+	if err := s.catalog.Publish(ctx, s.Log); err != nil {
 		return err
 	}
 	at, known := parsePlace(s.Position(s.server))
@@ -191,6 +194,7 @@ func (s *source) Committed(_ context.Context, positions []plugin.Position) error
 
 // Close implements plugin.Source.
 func (s *source) Close() error {
+	s.signals.topic.Close()
 	var err error
 	if s.stream != nil {
 		err = s.stream.Close()

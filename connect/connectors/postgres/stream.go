@@ -39,8 +39,9 @@ type follower struct {
 // relation is a table of which the stream tells.
 type relation struct {
 	*change.Shape
-	told    *pglogrepl.RelationMessage
-	settled bool // new labels of enums need no look any more
+	told     *pglogrepl.RelationMessage
+	compared []bool // by column, see unchanged
+	settled  bool   // new labels of enums need no look any more
 }
 
 // transaction is one of the server that is being read.
@@ -148,15 +149,13 @@ func (s *source) idle(ctx context.Context) (told bool, err error) {
 	if err := s.watch(ctx); err != nil {
 		return false, err
 	}
-	if len(s.at.asked) > 0 {
-		if err := s.parts(ctx); err != nil {
-			return false, err
-		}
+	if err := s.between(ctx); err != nil {
+		return false, err
 	}
 	beat, err := s.heartbeat(ctx)
 	// A new position lets the server forget log that has no changes.
 	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.Status()
-	return beat || moved || len(s.out) > 0, err
+	return beat || moved || s.signals.moved || len(s.out) > 0, err
 }
 
 // takeAll reads the messages that were received, until a batch is full.
@@ -167,8 +166,8 @@ func (s *source) takeAll(ctx context.Context) (full bool, err error) {
 		if err := s.take(ctx, m); err != nil {
 			return false, err
 		}
-		if !s.tx.open && len(s.at.asked) > 0 {
-			if err := s.parts(ctx); err != nil {
+		if !s.tx.open {
+			if err := s.between(ctx); err != nil {
 				return false, err
 			}
 		}
@@ -179,8 +178,8 @@ func (s *source) takeAll(ctx context.Context) (full bool, err error) {
 
 // batch gives the worker what was read.
 func (s *source) batch() plugin.Batch {
-	s.saved.commit, s.saved.time = s.at.commit, time.Now()
-	return plugin.Batch{Records: s.out, Positions: []plugin.Position{{Partition: s.server, Offset: s.at.offset()}}}
+	s.saved.commit, s.saved.time, s.signals.moved = s.at.commit, time.Now(), false
+	return plugin.Batch{Records: s.out, Positions: []plugin.Position{{Partition: s.server, Offset: s.signals.topic.AddTo(s.at.offset())}}}
 }
 
 // take reads one message of the server.
@@ -237,7 +236,7 @@ func (s *source) commit(m wal.Message, x *pglogrepl.CommitMessage) {
 		s.out = append(s.out, s.maker.Boundary(s.transactions(), &s.at.counts, true, m.LSN, x.CommitTime))
 	}
 	s.at = place{commit: uint64(x.TransactionEndLSN), micros: x.CommitTime.UnixMicro(), tables: s.at.tables, asked: s.at.asked, resting: s.at.resting}
-	if s.Signals != "" {
+	if s.Signals != "" || s.signals.topic.Active() {
 		s.recent[s.transactionsRead%len(s.recent)] = uint32(s.tx.xid)
 		s.transactionsRead++
 	}
@@ -340,20 +339,23 @@ func (s *source) row(ctx context.Context, m wal.Message) error {
 
 // change makes the records of a change.
 func (s *source) change(ctx context.Context, table *relation, op byte, old, cells []change.Cell) (err error) {
-	if s.snapshot != nil {
-		if op, old, cells, err = s.split(ctx, table.Table, op, old, cells); op == 0 {
-			return err
-		}
-	}
 	if name := table.Table.String(); name == s.Signals {
 		if op == change.Create {
-			if err := s.signal(ctx, table.Table, cells); err != nil {
+			if err := s.signalRow(ctx, table.Table, cells); err != nil {
 				return err
 			}
 		}
 		if !s.Chosen(table.Table.Schema, table.Table.Name) {
 			return nil
 		}
+	}
+	if s.snapshot != nil {
+		if op, old, cells, err = s.split(ctx, table.Table, op, old, cells); op == 0 {
+			return err
+		}
+	}
+	if s.unchanged(table, old, cells) {
+		return nil
 	}
 	s.touched(table.Table, old, cells)
 	s.out = table.Append(s.out, s.moment(table.Table.String()), op, old, cells)
@@ -392,8 +394,8 @@ func (s *source) truncate(m wal.Message, x *pglogrepl.TruncateMessage) error {
 		if table == nil || s.snapshot != nil && s.snapshot.ahead(s.at.tables, table.Table.String()) {
 			continue
 		}
-		if s.part != nil && s.part.table.String() == table.Table.String() {
-			s.part.rows = nil
+		if s.part != nil && s.part.shape.Table.String() == table.Table.String() {
+			s.part.rows.Clear()
 		}
 		s.out = table.Append(s.out, s.moment(table.Table.String()), change.Truncate, nil, nil)
 	}

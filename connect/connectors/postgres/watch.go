@@ -26,6 +26,9 @@ func (s *source) due() time.Time {
 	if len(s.at.asked) > 0 && s.part == nil && !s.at.resting {
 		return time.Now().Add(again)
 	}
+	if poll := time.Now().Add(signalInterval); s.signals.topic.Active() && poll.Before(next) {
+		next = poll
+	}
 	if look := s.looked.Add(lookAtSlot); look.Before(next) {
 		next = look
 	}
@@ -126,8 +129,8 @@ func (s *source) fill(ctx context.Context, table *relation, old, cells []change.
 	if err != nil {
 		return s.Explain(fmt.Errorf("unavailable.value.read: %w", err))
 	}
-	if len(rows) == 0 { // it is gone
-		return nil
+	if len(rows) == 0 { // it is gone, or hidden
+		return s.checkVisible(ctx, table.told.RelationID)
 	}
 	for i, at := range lacking {
 		if cells[at] = (change.Cell{Kind: change.Null}); rows[0][i] != nil {

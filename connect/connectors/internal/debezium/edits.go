@@ -22,15 +22,9 @@ import (
 func EditKeys() []plugin.Key {
 	return In(GroupRecords, []plugin.Key{
 		{Name: "column.truncate.to.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose values are cut to that length.", Refuse: RefuseRegexes},
-		{Name: "column.mask.with.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns of text that become as many stars.", Refuse: RefuseRegexes},
-		{Name: "column.mask.hash.*.with.salt.*", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns of text that become a hash: MD5, SHA-1, SHA-256 or SHA-512, or v2. and one of these.", Refuse: RefuseRegexes},
+		{Name: "column.mask.with.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose text becomes as many stars; other values become null.", Refuse: RefuseRegexes},
+		{Name: "column.mask.hash.*.with.salt.*", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose text becomes a hash, also in keys: MD5, SHA-1, SHA-256 or SHA-512, or v2. and one of these.", Refuse: RefuseRegexes},
 	}...)
-}
-
-// Column is what an edit needs to know of a column.
-type Column struct {
-	Text   bool
-	Length int // -1 for any
 }
 
 // Edit changes the values of a column.
@@ -42,20 +36,29 @@ type Edit struct {
 // Edits are the masks and truncations of a configuration.
 type Edits []edit
 
-// Of returns the edit of a column, named as schema.table.column, nil for none.
-func (all Edits) Of(name string, c Column) *Edit {
+// Of returns the edit of a column, nil for none. names are those that the column has, as schema.table.column, and length is
+// that of its type, -1 for any. Masks come before truncations.
+func (all Edits) Of(names []string, length int) *Edit {
 	for _, e := range all {
-		if slices.ContainsFunc(e.columns, func(r *regexp.Regexp) bool { return r.MatchString(name) }) {
-			return e.of(c)
+		if slices.ContainsFunc(names, func(name string) bool { return matchAny(e.columns, name) }) {
+			return e.of(length)
 		}
 	}
 	return nil
 }
 
+// Unmatched returns the expressions that match none of some columns.
+func (all Edits) Unmatched(names []string) (found []string) {
+	for _, e := range all {
+		found = append(found, unmatched(e.columns, names)...)
+	}
+	return found
+}
+
 // edit changes the values of some columns.
 type edit struct {
 	columns []*regexp.Regexp
-	of      func(c Column) *Edit
+	of      func(length int) *Edit
 }
 
 // NewEdits reads the keys of a configuration that change values. The first that fits a column counts.
@@ -63,7 +66,7 @@ func NewEdits(c plugin.Config) (Edits, error) {
 	var all []edit
 	values := c.All()
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		var of func(Column) *Edit
+		var of func(int) *Edit
 		if found := regexp.MustCompile(`^column\.(truncate\.to|mask\.with)\.(\d{1,9})\.chars$`).FindStringSubmatch(name); found != nil {
 			n, _ := strconv.Atoi(found[2]) // digits alone
 			if of = truncated(n); found[1] == "mask.with" {
@@ -76,6 +79,10 @@ func NewEdits(c plugin.Config) (Edits, error) {
 				return nil, fmt.Errorf("%s: want one of %s", name, strings.Join(slices.Sorted(maps.Keys(hashes())), ", "))
 			}
 			of = masked(func(text string) string { return hashed(algorithm(), found[3], text, found[1] == "") }, false)
+		}
+		if of == nil && values[name] != "" && (strings.HasPrefix(name, "column.mask.") || strings.HasPrefix(name, "column.truncate.")) {
+			return nil, fmt.Errorf("%s would hide nothing: want a key such as column.mask.with.8.chars, "+
+				"column.mask.hash.SHA-256.with.salt.SALT or column.truncate.to.8.chars", name)
 		}
 		if of == nil {
 			continue
@@ -108,9 +115,9 @@ func hashed(h hash.Hash, salt, text string, serialized bool) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-func truncated(n int) func(Column) *Edit {
-	return func(c Column) *Edit {
-		if c.Length >= 0 && c.Length <= n {
+func truncated(n int) func(int) *Edit {
+	return func(length int) *Edit {
+		if length >= 0 && length <= n {
 			return nil
 		}
 		return &Edit{Params: map[string]string{"truncateLength": strconv.Itoa(n)}, Apply: func(value any) any {
@@ -127,24 +134,18 @@ func truncated(n int) func(Column) *Edit {
 	}
 }
 
-// masked changes text. A mask hides nulls, too.
-func masked(mask func(string) string, nulls bool) func(Column) *Edit {
-	return func(c Column) *Edit {
-		e := &Edit{Params: map[string]string{"masked": "true"}}
-		if !c.Text {
-			return e
-		}
-		e.Apply = func(value any) any {
+// masked changes text. A mask of stars hides nulls, too, and a hash is cut to the length of its column.
+func masked(mask func(string) string, stars bool) func(int) *Edit {
+	return func(length int) *Edit {
+		return &Edit{Params: map[string]string{"masked": "true"}, Apply: func(value any) any {
 			text, some := value.(string)
-			if !some && !nulls {
-				return value
+			if !some && !stars {
+				return nil
 			}
-			text = mask(text)
-			if c.Length >= 0 && !nulls {
-				text = text[:min(len(text), c.Length)]
+			if text = mask(text); length >= 0 && !stars {
+				text = text[:min(len(text), length)]
 			}
 			return text
-		}
-		return e
+		}}
 	}
 }

@@ -44,18 +44,48 @@ func NewChoice(c plugin.Config, kind string) (x Choice, err error) {
 
 // Has reports whether the lists choose a name.
 func (c *Choice) Has(name string) bool {
-	match := func(r *regexp.Regexp) bool { return r.MatchString(name) }
-	return (len(c.only) == 0 || slices.ContainsFunc(c.only, match)) && !slices.ContainsFunc(c.not, match)
+	return (len(c.only) == 0 || matchAny(c.only, name)) && !c.Excludes(name)
 }
 
-// expressions reads a list of expressions that fit whole names. \, is a comma of an expression.
+// Excludes reports whether the exclude list has a name.
+func (c *Choice) Excludes(name string) bool { return matchAny(c.not, name) }
+
+// Unmatched returns the expressions of the exclude list that match none of some names.
+func (c *Choice) Unmatched(names []string) []string { return unmatched(c.not, names) }
+
+func matchAny(list []*regexp.Regexp, name string) bool {
+	return slices.ContainsFunc(list, func(r *regexp.Regexp) bool { return r.MatchString(name) })
+}
+
+func unmatched(list []*regexp.Regexp, names []string) (found []string) {
+	for _, r := range list {
+		if !slices.ContainsFunc(names, r.MatchString) {
+			found = append(found, strings.TrimSuffix(strings.TrimPrefix(r.String(), "^(?i:"), ")$"))
+		}
+	}
+	return found
+}
+
+// whole compiles an expression that matches whole names, whatever their case.
+func whole(expression string) (*regexp.Regexp, error) {
+	return regexp.Compile("^(?i:" + expression + ")$")
+}
+
+// items splits a list of expressions. \, is a comma of an expression.
+func items(list string) (all []string) {
+	for item := range strings.SplitSeq(strings.ReplaceAll(list, `\,`, "\x00"), ",") {
+		if item = strings.TrimSpace(strings.ReplaceAll(item, "\x00", ",")); item != "" {
+			all = append(all, item)
+		}
+	}
+	return all
+}
+
+// expressions compiles a list of expressions.
 func expressions(list string) ([]*regexp.Regexp, error) {
 	var all []*regexp.Regexp
-	for item := range strings.SplitSeq(strings.ReplaceAll(list, `\,`, "\x00"), ",") {
-		if item = strings.TrimSpace(strings.ReplaceAll(item, "\x00", ",")); item == "" {
-			continue
-		}
-		r, err := regexp.Compile("^(?i:" + item + ")$")
+	for _, item := range items(list) {
+		r, err := whole(item)
 		if err != nil {
 			return nil, err
 		}

@@ -1,13 +1,23 @@
 package debezium
 
 import (
-	"regexp"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 )
 
-// Command is the data of a signal, in Debezium's words.
+// Signal is an order to a running connector, from a table or a topic.
+type Signal struct {
+	ID, Type string
+	Data     string // JSON
+}
+
+// Command is the data of a signal.
 type Command struct {
 	Tables     []string `json:"data-collections"`
+	Type       string   `json:"type"`
 	Condition  string   `json:"additional-condition"`
 	Conditions []struct {
 		Table  string `json:"data-collection"`
@@ -16,10 +26,66 @@ type Command struct {
 	Message string `json:"message"`
 }
 
-// Matches says whether one of some expressions fits a table.
-func Matches(list []string, table string) bool {
-	return slices.ContainsFunc(list, func(item string) bool {
-		r, err := regexp.Compile("^(?i:" + item + ")$")
-		return item == table || err == nil && r.MatchString(table)
-	})
+// Command parses the data of a signal.
+func (s Signal) Command() (c Command, err error) {
+	if strings.TrimSpace(s.Data) == "" {
+		return c, nil
+	}
+	if err := json.Unmarshal([]byte(s.Data), &c); err != nil {
+		return c, fmt.Errorf(`want data such as {"data-collections": ["schema.table"]}: %w`, err)
+	}
+	filters := c.Condition
+	for _, x := range c.Conditions {
+		filters += x.Filter
+	}
+	if strings.ContainsRune(filters, 0) { // a server takes it for a broken connection
+		return c, errors.New("a filter has a NUL character")
+	}
+	return c, nil
+}
+
+// Names reports whether the command is about a table.
+func (c *Command) Names(table string) bool {
+	return slices.ContainsFunc(c.Tables, func(item string) bool { return Matches(item, table) })
+}
+
+// Filter returns what selects the rows of a table, "" for all: a condition, or a whole SELECT statement.
+func (c *Command) Filter(table string) string {
+	filter := c.Condition
+	for _, x := range c.Conditions {
+		if Matches(x.Table, table) {
+			filter = x.Filter
+		}
+	}
+	return trimStatement(filter)
+}
+
+// Blocking reports whether the command asks for the kind of snapshot that [Overrides] apply to.
+func (c *Command) Blocking() bool { return strings.EqualFold(c.Type, "blocking") }
+
+// Matches reports whether an item of a signal means a table. It is a name, which may be in quotes, or a regular expression.
+func Matches(item, table string) bool {
+	if item == table || unquote(item) == table {
+		return true
+	}
+	r, err := whole(item)
+	return err == nil && r.MatchString(table)
+}
+
+// parseSignal reads the value of a record in the signal topic.
+func parseSignal(value []byte) (Signal, error) {
+	var raw struct {
+		ID, Data json.RawMessage
+		Type     string
+	}
+	if err := json.Unmarshal(value, &raw); err != nil {
+		return Signal{}, fmt.Errorf(`want {"type": "execute-snapshot", "data": {...}}: %w`, err)
+	}
+	text := func(m json.RawMessage) (s string) {
+		if json.Unmarshal(m, &s) != nil {
+			return string(m)
+		}
+		return s
+	}
+	return Signal{ID: text(raw.ID), Type: raw.Type, Data: text(raw.Data)}, nil
 }

@@ -2,7 +2,6 @@ package change
 
 import (
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -69,13 +68,7 @@ func (s *Shape) Append(out []*plugin.Record, at *Moment, op byte, old, cells []C
 	if err == nil {
 		return more
 	}
-	shown := map[string]any{}
-	for i, c := range cells {
-		if c.Kind == Text {
-			shown[s.Table.Columns[i].Name] = c.Text
-		}
-	}
-	return append(out, &plugin.Record{Topic: s.Topic, Partition: plugin.AnyPartition, Value: plugin.Value{Data: shown}, Failed: fmt.Errorf("%s: %w", s.Table, err)})
+	return append(out, s.failed(cells, err))
 }
 
 func (s *Shape) records(out []*plugin.Record, at *Moment, op byte, old, cells []Cell) ([]*plugin.Record, error) {

@@ -2,7 +2,6 @@ package change
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/weirstream/weir/connect/plugin"
@@ -24,10 +23,10 @@ func (t *Table) String() string { return t.Schema + "." + t.Name }
 type field struct {
 	at   int // of its cell
 	name string
-	read reader
-	null any // what a null becomes
-	same any // what a value becomes that was left out, nil if nothing can stand for it
-	edit func(any) any
+	read reader        // nil for a masked column that is always null
+	null any           // what a null becomes
+	same any           // what a value becomes that was left out, nil if nothing can stand for it
+	edit func(any) any // what read applies, nil for nothing
 
 	labels []string // of an enum
 }
@@ -51,18 +50,18 @@ func (m *Maker) Shape(t *Table) (*Shape, error) {
 		if at < 0 {
 			return nil, fmt.Errorf("%s has no column %s for its key", t, name)
 		}
-		s.keys = m.add(s.keys, s.key, t, at, nil)
+		mask, err := m.keyMask(t, &t.Columns[at])
+		if err != nil {
+			return nil, err
+		}
+		s.keys = m.add(s.keys, s.key, t, at, mask)
 	}
 	for at := range t.Columns {
 		name := t.Columns[at].Name
 		if m.Keep != nil && !m.Keep(t, name) {
 			continue
 		}
-		var edit *Edit
-		if m.Edit != nil {
-			edit = m.Edit(t, &t.Columns[at])
-		}
-		s.fields = m.add(s.fields, s.value, t, at, edit)
+		s.fields = m.add(s.fields, s.value, t, at, m.editOf(t, &t.Columns[at]))
 	}
 	if len(s.keys) == 0 {
 		s.key = nil
@@ -79,10 +78,13 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *E
 	if !ok {
 		return to
 	}
+	x = edit.apply(x)
 	kind, _ := resolve(c.Type, -1)
 	f := field{at: at, name: c.Name, read: x.read, same: x.same, labels: kind.Labels}
 	s := x.schema
-	s.Optional, s.Default = s.Optional || !c.Required, m.standard(c, &x)
+	if s.Optional = s.Optional || !c.Required; !edit.masks() {
+		s.Default = m.standard(c, &x)
+	}
 	if c.Comment != "" {
 		s.Doc = c.Comment
 	}
@@ -92,11 +94,10 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *E
 		}
 	}
 	if edit != nil {
-		f.edit, f.labels, s.Params = edit.Apply, nil, maps.Clone(s.Params)
-		if s.Params == nil {
-			s.Params = map[string]string{}
+		f.edit, f.labels = edit.Apply, nil
+		if edit.masks() && s.Kind == plugin.String && f.null == nil {
+			f.null = edit.Apply(nil)
 		}
-		maps.Copy(s.Params, edit.Params)
 	}
 	schema.Fields = append(schema.Fields, plugin.Field{Name: adjust(c.Name, m.FieldMode, false), Schema: &s})
 	return append(to, f)
@@ -115,7 +116,7 @@ func (s *Shape) Stale(row []Cell) bool {
 func (s *Shape) Lacks(old, row []Cell, all bool) (lacking []int) {
 	for i := range s.fields {
 		f := &s.fields[i]
-		if row[f.at].Kind == Same && (old == nil || old[f.at].Kind != Text) && (all || f.same == nil) {
+		if row[f.at].Kind == Same && f.read != nil && (old == nil || old[f.at].Kind != Text) && (all || f.same == nil) {
 			lacking = append(lacking, f.at)
 		}
 	}
@@ -128,6 +129,9 @@ func row(fields []field, cells, old []Cell) (plugin.Struct, error) {
 	values := make(plugin.Struct, len(fields))
 	for i := range fields {
 		f := &fields[i]
+		if f.read == nil {
+			continue
+		}
 		c := cells[f.at]
 		if c.Kind == Same && old != nil && old[f.at].Kind == Text {
 			c = old[f.at]
@@ -145,9 +149,6 @@ func row(fields []field, cells, old []Cell) (plugin.Struct, error) {
 		}
 		if err != nil {
 			return nil, fmt.Errorf("column %s: %w", f.name, err)
-		}
-		if f.edit != nil {
-			values[i] = f.edit(values[i])
 		}
 	}
 	return values, nil

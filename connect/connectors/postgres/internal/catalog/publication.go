@@ -2,23 +2,23 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
-	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 )
 
 // Published is a table that the publication sends.
 type Published struct {
 	OID          uint32
 	Schema, Name string
-	Columns      []string // that are sent; nil for all, on servers before 15
-	Filter       string   // condition of the rows that are sent, "" for all
-	Whole        bool     // it is partitioned, and its partitions are read with it
-	Rows         int64    // about
+	Whole        bool  // it is partitioned, and its partitions are read with it
+	Rows         int64 // about
 }
 
 // String returns the name with its schema.
@@ -32,155 +32,174 @@ func (p *Published) From() string {
 	return "ONLY " + client.Quote(p.Schema, p.Name)
 }
 
-// Publish creates the publication if there is none and the configuration wants one, and sees to
-// it that it has the tables.
-func (c *Catalog) Publish(ctx context.Context) error {
-	if err := c.identify(ctx); err != nil {
-		return err
-	}
-	var all bool
-	err := c.DB.QueryRow(ctx, "SELECT puballtables FROM pg_publication WHERE pubname = $1", c.Publication).Scan(&all)
-	there, mode := err == nil, c.String("publication.autocreate.mode")
-	if err != nil && !client.IsNone(err) {
-		return fmt.Errorf("publication %s: %w", c.Publication, err)
-	}
-	if there && (all || mode != "filtered") {
-		return nil
-	}
-	statement, err := c.Publishing(ctx, there)
+// Publish creates the publication if there is none and the configuration wants one, and adds the tables that it lacks. It
+// publishes no table in which the server would then refuse UPDATE and DELETE.
+func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
+	v, err := c.Survey(ctx)
 	if err != nil {
 		return err
 	}
-	if statement == "" {
-		return nil
+	if text, fails := v.Guardrail(); fails {
+		return errors.New(text)
+	} else if text != "" {
+		log.Warn("more tables than the guardrail allows", slog.String("why", text))
 	}
-	if _, err := c.DB.Exec(ctx, statement); err != nil {
+	statement, err := v.Statement()
+	if err != nil {
+		return err
+	}
+	refusals := v.Refusals(v.Touched())
+	if len(refusals) > 0 && !v.Pub.Exists {
+		return errors.New(strings.Join(refusals[:min(len(refusals), 10)], "\n"))
+	}
+	for _, why := range refusals { // the other tables go on
+		log.Warn("a table is not published, and its changes are not read until the task restarts after a fix", slog.String("why", why))
+	}
+	for _, why := range v.Outages() {
+		log.Warn("the publication blocks changes of a table", slog.String("why", why))
+	}
+	if err := c.identify(ctx, v); err != nil || statement == "" {
+		return err
+	}
+	return c.runPublication(ctx, statement, !v.Pub.Exists)
+}
+
+func (c *Catalog) runPublication(ctx context.Context, statement string, creates bool) error {
+	mark := ""
+	if creates { // in the same transaction
+		mark = "; COMMENT ON PUBLICATION " + client.Quote(c.Publication) + " IS '" + strings.ReplaceAll(c.Mark(), "'", "''") + "'"
+	}
+	if _, err := c.DB.Exec(ctx, statement+mark); err != nil {
 		return c.Explain(fmt.Errorf("publication %s: %w; somebody who may do so can run: %s", c.Publication, err, statement))
 	}
-	if !there {
-		_, err = c.DB.Exec(ctx, "COMMENT ON PUBLICATION "+client.Quote(c.Publication)+" IS '"+strings.ReplaceAll(c.Mark(), "'", "''")+"'")
-	}
-	return err
+	return nil
 }
 
-// Publishing returns the statement that makes the publication as the configuration wants it, ""
-// if it is so.
-func (c *Catalog) Publishing(ctx context.Context, there bool) (string, error) {
-	name, with := client.Quote(c.Publication), ""
-	if c.Flag("publish.via.partition.root") {
-		with = " WITH (publish_via_partition_root = true)"
+// Statement returns what makes the publication as the configuration wants it, "" if it is so.
+func (v *Survey) Statement() (string, error) {
+	name, names := client.Quote(v.Publication), strings.Join(v.additions(), ", ")
+	switch mode := v.String("publication.autocreate.mode"); {
+	case v.Pub.Exists && names == "":
+		return "", nil
+	case v.Pub.Exists:
+		return "ALTER PUBLICATION " + name + " ADD TABLE " + names, nil
+	case mode == "disabled":
+		return "", fmt.Errorf("there is no publication %s, and publication.autocreate.mode=disabled makes none; "+
+			"run: CREATE PUBLICATION %s FOR TABLE schema.table", v.Publication, name)
+	case mode == "no_tables":
+		return "CREATE PUBLICATION " + name + v.options(), nil
+	case mode == "all_tables":
+		return "CREATE PUBLICATION " + name + " FOR ALL TABLES" + v.options(), nil
+	case names == "":
+		return "", fmt.Errorf("the lists choose no table that can be published, so publication %s has none to begin with; "+
+			"create the tables first, or change table.include.list", v.Publication)
 	}
-	switch mode := c.String("publication.autocreate.mode"); mode {
-	case "disabled":
-		return "", fmt.Errorf("there is no publication %s, and publication.autocreate.mode=disabled makes none; run: CREATE PUBLICATION %s FOR TABLE schema.table", c.Publication, name)
-	case "no_tables":
-		return "CREATE PUBLICATION " + name + with, nil
-	case "all_tables":
-		return "CREATE PUBLICATION " + name + " FOR ALL TABLES" + with, nil
+	return "CREATE PUBLICATION " + name + " FOR TABLE " + names + v.options(), nil
+}
+
+func (v *Survey) options() string {
+	var all []string
+	if v.Pub.ViaRoot {
+		all = append(all, "publish_via_partition_root = true")
 	}
-	tables, err := c.ChosenTables(ctx)
-	if err != nil {
-		return "", err
+	if v.Pub.Generated {
+		all = append(all, "publish_generated_columns = stored")
 	}
-	var names, missing []string
-	for _, t := range tables {
-		names = append(names, client.Quote(t.Schema, t.Name))
-		if !t.Sent {
-			missing = append(missing, client.Quote(t.Schema, t.Name))
+	if all == nil {
+		return ""
+	}
+	return " WITH (" + strings.Join(all, ", ") + ")"
+}
+
+// additions returns the tables to publish by name. ONLY keeps out those that inherit from them, but not partitions.
+func (v *Survey) additions() (names []string) {
+	if !v.Adds() {
+		return nil
+	}
+	whole := map[*Table]bool{}
+	for _, t := range v.Tables {
+		whole[t] = v.coversLaterPartitions(t)
+	}
+	for _, t := range v.Wanted() {
+		if t.Sent || v.Pub.Exists && v.Refusals(t.Leaves()) != nil {
+			continue
+		}
+		if p := t.Ancestor(func(p *Table) bool { return whole[p] }); p != nil {
+			t = p
+		}
+		if name := "ONLY " + t.Quoted(); !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
-	switch {
-	case len(names) == 0:
-		return "", fmt.Errorf("the lists choose no table that is there, so publication %s has none to begin with", c.Publication)
-	case !there:
-		return "CREATE PUBLICATION " + name + " FOR TABLE " + strings.Join(names, ", ") + with, nil
-	case len(missing) > 0:
-		return "ALTER PUBLICATION " + name + " ADD TABLE " + strings.Join(missing, ", "), nil
-	}
-	return "", nil
+	return names
 }
 
-// Table is one that the lists choose.
-type Table struct {
-	Schema, Name string
-	Sent         bool // by the publication
-	Identity     byte // its replica identity
-	Keyed        bool // it has a primary key
-	Readable     bool // by the user
-	Unlogged     bool
-	Other        bool // the replica identity is an index that lacks the primary key
-}
-
-// String returns the name with its schema.
-func (t *Table) String() string { return t.Schema + "." + t.Name }
-
-// ChosenTables lists the tables that the lists choose: with publish.via.partition.root partitioned
-// ones, else their partitions.
-func (c *Catalog) ChosenTables(ctx context.Context) ([]Table, error) {
-	rows, err := c.DB.Query(ctx, `SELECT n.nspname, c.relname, EXISTS (SELECT FROM pg_publication_tables p WHERE p.pubname = $1 AND p.schemaname = n.nspname AND p.tablename = c.relname),
-		c.relreplident, EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisprimary),
-		has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'), c.relpersistence <> 'p',
-		EXISTS (SELECT FROM pg_index i JOIN pg_index k ON k.indrelid = i.indrelid AND k.indisprimary WHERE i.indrelid = c.oid AND i.indisreplident AND c.relreplident = 'i' AND NOT k.indkey::int2[] <@ i.indkey::int2[])
-		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE CASE WHEN $2 THEN c.relkind IN ('r', 'p') AND NOT c.relispartition ELSE c.relkind = 'r' END ORDER BY 1, 2`, c.Publication, c.Flag("publish.via.partition.root"))
-	if err != nil {
-		return nil, err
-	}
-	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (t Table, err error) {
-		return t, r.Scan(&t.Schema, &t.Name, &t.Sent, &t.Identity, &t.Keyed, &t.Readable, &t.Unlogged, &t.Other)
-	})
-	chosen := all[:0]
-	for _, t := range all {
-		if c.Chosen(t.Schema, t.Name) || t.String() == c.Signals {
-			chosen = append(chosen, t)
-		}
-	}
-	return chosen, err
+// coversLaterPartitions reports whether a new publication names a partitioned table instead of its partitions, so that
+// those that are created later are published too. They inherit the primary key, but no other replica identity.
+func (v *Survey) coversLaterPartitions(t *Table) bool {
+	return !v.Pub.Exists && !v.Pub.ViaRoot && t.Partitioned && t.Chosen && t.Owned && t.PrimaryKey != nil && !t.Deferrable &&
+		!slices.ContainsFunc(t.Leaves(), func(p *Table) bool { return !p.Chosen })
 }
 
 // identify sets the replica identities that the configuration names.
-func (c *Catalog) identify(ctx context.Context) error {
-	wanted, err := config.Identities(c.String("replica.identity.autoset.values"))
-	if err != nil || len(wanted) == 0 {
-		return err
-	}
-	tables, err := c.ChosenTables(ctx)
-	if err != nil {
-		return err
-	}
-	for _, t := range tables {
-		for _, w := range wanted {
-			if !w.Tables.MatchString(t.String()) || w.Clause == map[byte]string{'d': "DEFAULT", 'f': "FULL", 'n': "NOTHING"}[t.Identity] {
-				continue
-			}
-			statement := "ALTER TABLE " + client.Quote(t.Schema, t.Name) + " REPLICA IDENTITY " + w.Clause
-			if _, err := c.DB.Exec(ctx, statement); err != nil {
-				return c.Explain(fmt.Errorf("replica.identity.autoset.values: %w; somebody who may do so can run: %s", err, statement))
-			}
+func (c *Catalog) identify(ctx context.Context, v *Survey) error {
+	for _, t := range v.Tables {
+		identity := v.IdentityOf(t)
+		if identity == t.Identity || t.Partitioned && !v.Pub.ViaRoot {
+			continue
+		}
+		statement := "ALTER TABLE " + t.Quoted() + " REPLICA IDENTITY " + identity
+		if _, err := c.DB.Exec(ctx, statement); err != nil {
+			return c.Explain(fmt.Errorf("replica.identity.autoset.values: %w; somebody who may do so can run: %s", err, statement))
 		}
 	}
 	return nil
 }
 
-// PublishedTables lists what the publication sends of the tables that the lists choose, in the
-// order in which they are read.
+// bySchema returns a condition for a table c whose whole schema is in publication p, which PostgreSQL 15 added.
+func (c *Catalog) bySchema() string {
+	if version := c.DB.PgConn().ParameterStatus("server_version"); strings.HasPrefix(version, "13") || strings.HasPrefix(version, "14") {
+		return "false"
+	}
+	return "(p.oid, c.relnamespace) IN (SELECT pnpubid, pnnspid FROM pg_publication_namespace)"
+}
+
+// withSent begins a query with the table sent: the OIDs of the tables under whose names publication $1 sends changes. The
+// view pg_publication_tables has the same, but waits for a lock on any of them.
+func (c *Catalog) withSent() string {
+	return `WITH RECURSIVE member(oid) AS (
+			SELECT c.oid FROM pg_class c, pg_publication p WHERE p.pubname = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p'
+			AND (p.puballtables OR (p.oid, c.oid) IN (SELECT prpubid, prrelid FROM pg_publication_rel) OR ` + c.bySchema() + `)),
+		part(oid, parent) AS (SELECT inhrelid, inhparent FROM pg_inherits JOIN pg_class c ON c.oid = inhrelid WHERE c.relispartition),
+		below(oid) AS (
+			SELECT part.oid FROM part JOIN member ON member.oid = parent UNION SELECT part.oid FROM part JOIN below ON below.oid = parent),
+		sent(oid) AS (
+			SELECT c.oid FROM pg_class c, pg_publication p WHERE p.pubname = $1 AND c.relpersistence = 'p' AND CASE WHEN p.pubviaroot
+			THEN c.oid IN (TABLE member EXCEPT TABLE below) ELSE c.relkind = 'r' AND c.oid IN (TABLE member UNION TABLE below) END) `
+}
+
+// PublishedTables lists the tables that the publication sends and the lists choose, in the order in which they are read.
 func (c *Catalog) PublishedTables(ctx context.Context) ([]Published, error) {
-	// Lists of columns and conditions are there from PostgreSQL 15 on.
-	rows, err := c.DB.Query(ctx, `SELECT c.oid, p.schemaname, p.tablename, ARRAY(SELECT jsonb_array_elements_text(CASE jsonb_typeof(to_jsonb(p)->'attnames') WHEN 'array' THEN to_jsonb(p)->'attnames' ELSE '[]' END)),
-		coalesce(to_jsonb(p)->>'rowfilter', ''), c.relkind = 'p', greatest(c.reltuples, 0)::bigint
-		FROM pg_publication_tables p JOIN pg_namespace n ON n.nspname = p.schemaname JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = p.tablename
-		WHERE p.pubname = $1 ORDER BY (p.schemaname || '.' || p.tablename) COLLATE "C"`, c.Publication)
+	rows, err := c.DB.Query(ctx, c.withSent()+`SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', greatest(c.reltuples, 0)::bigint
+		FROM sent JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = c.relnamespace
+		ORDER BY (n.nspname || '.' || c.relname) COLLATE "C"`, c.Publication)
 	if err != nil {
 		return nil, err
 	}
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (p Published, err error) {
-		return p, r.Scan(&p.OID, &p.Schema, &p.Name, &p.Columns, &p.Filter, &p.Whole, &p.Rows)
+		return p, r.Scan(&p.OID, &p.Schema, &p.Name, &p.Whole, &p.Rows)
 	})
-	chosen := all[:0]
-	for _, p := range all {
-		if c.Chosen(p.Schema, p.Name) && c.Snapshots.Has(p.String()) {
-			chosen = append(chosen, p)
-		}
+	return slices.DeleteFunc(all, func(p Published) bool { return !c.Chosen(p.Schema, p.Name) }), err
+}
+
+// RowFilter returns the condition of the rows that the publication sends of a table, "" for all.
+func (c *Catalog) RowFilter(ctx context.Context, oid uint32) (filter string, err error) {
+	bySchema := c.bySchema()
+	if bySchema == "false" { // row filters came with the same version
+		return "", nil
 	}
-	return chosen, err
+	err = c.DB.QueryRow(ctx, `SELECT coalesce(max(pg_get_expr(r.prqual, r.prrelid)), '') FROM pg_publication p
+		JOIN pg_publication_rel r ON r.prpubid = p.oid JOIN pg_class c ON c.oid = r.prrelid
+		WHERE p.pubname = $1 AND c.oid = $2 AND NOT `+bySchema, c.Publication, oid).Scan(&filter)
+	return filter, err
 }

@@ -33,7 +33,11 @@ func TestLists(t *testing.T) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	if got := fmt.Sprint(s.KeyColumns.Of("public.a"), s.KeyColumns.Of("shop.x")); got != "[b c] [id]" {
+	key := func(table string) []string {
+		found, _ := s.KeyColumns.Of(table, []string{"id", "c", "b"})
+		return found
+	}
+	if got := fmt.Sprint(key("public.a"), key("shop.x"), key("other.x")); got != "[b c] [id] []" {
 		t.Error(got)
 	}
 	for _, bad := range []struct{ key, value string }{

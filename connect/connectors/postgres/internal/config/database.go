@@ -15,15 +15,9 @@ import (
 
 // address returns the URL of the database.
 func (s *Settings) address() string {
-	q := url.Values{}
-	for _, name := range []string{"sslmode", "sslcert", "sslkey", "sslpassword", "sslrootcert"} {
-		if value := s.String("database." + name); value != "" {
-			q.Set(name, value)
-		}
-	}
 	u := url.URL{
 		Scheme: "postgres", Host: net.JoinHostPort(strings.Trim(s.String("database.hostname"), "[]"), s.String("database.port")),
-		Path: "/" + s.String("database.dbname"), RawQuery: q.Encode(),
+		Path: "/" + s.String("database.dbname"), RawQuery: s.parameters(),
 	}
 	if user := s.String("database.user"); user != "" {
 		u.User = url.UserPassword(user, s.String("database.password"))

@@ -23,14 +23,23 @@ type Settings struct {
 	KeyColumns        debezium.KeyColumns
 	Signals           string // the table with signals
 	Most              int    // changes in a batch
-	edits             debezium.Edits
+	Edits             debezium.Edits
+	Overrides         debezium.Overrides
+
+	ancestors map[string][]string // by table
 }
 
 // New reads a configuration.
 func New(c plugin.Config) (s *Settings, err error) {
 	s = &Settings{
-		Config: c, Slot: c.String("slot.name"), Publication: c.String("publication.name"),
+		Config: c, Slot: c.String("slot.name"), Publication: shortened(c.String("publication.name")), ancestors: map[string][]string{},
 		Signals: c.String("signal.data.collection"), Most: int(c.Int("max.batch.size")),
+	}
+	if err := refuseUnsafe(c); err != nil {
+		return nil, err
+	}
+	if s.Overrides, err = debezium.NewOverrides(c); err != nil {
+		return nil, err
 	}
 	if s.Filters, err = debezium.NewFilters(c); err != nil {
 		return nil, err
@@ -38,17 +47,22 @@ func New(c plugin.Config) (s *Settings, err error) {
 	if s.Prefixes, err = debezium.NewChoice(c, "message.prefix"); err != nil {
 		return nil, err
 	}
-	if s.edits, err = debezium.NewEdits(c); err != nil {
+	if s.Edits, err = debezium.NewEdits(c); err != nil {
 		return nil, err
 	}
 	s.KeyColumns, err = debezium.NewKeyColumns(c.String("message.key.columns"))
 	return s, err
 }
 
-// editOf returns what the configuration changes of a column, nil for nothing.
-func (s *Settings) editOf(t *change.Table, c *change.Column) *change.Edit {
-	text := slices.Contains([]string{"text", "varchar", "bpchar", "name", "char", "citext"}, c.Type.Name)
-	return (*change.Edit)(s.edits.Of(t.String()+"."+c.Name, debezium.Column{Text: text, Length: max(int(c.Modifier)-4, -1)}))
+// longestName is how many bytes of a name the server keeps.
+const longestName = 63
+
+// shortened cuts a name as the server does.
+func shortened(name string) string {
+	if len(name) <= longestName {
+		return name
+	}
+	return strings.ToValidUTF8(name[:longestName], "")
 }
 
 // Identity is a replica identity that the connector sets.
@@ -102,9 +116,9 @@ func (s *Settings) Maker(t plugin.Task, version string) *change.Maker {
 		},
 		Server: c.String("topic.prefix"), Delimiter: c.String("topic.delimiter"), Database: c.String("database.dbname"), Version: version,
 		Tombstones: c.Flag("tombstones.on.delete"), NameMode: c.String("schema.name.adjustment.mode"), FieldMode: c.String("field.name.adjustment.mode"),
-		Keep: func(t *change.Table, column string) bool { return s.Columns.Has(t.String() + "." + column) },
+		Keep: s.Keeps,
 	}
-	if len(s.edits) > 0 {
+	if len(s.Edits) > 0 {
 		m.Edit = s.editOf
 	}
 	if !slices.Contains(c.List("skipped.operations"), "none") {

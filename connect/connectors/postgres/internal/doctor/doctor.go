@@ -4,8 +4,11 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
@@ -27,7 +30,7 @@ func Check(ctx context.Context, s *config.Settings, slot func(context.Context, *
 	defer func() { _ = client.HangUp(ctx, db) }()
 	d := &Doctor{Catalog: catalog.New(s, db)}
 	slots := func(ctx context.Context) error { return slot(ctx, d) }
-	for _, look := range []func(context.Context) error{d.server, slots, d.published, d.tables} {
+	for _, look := range []func(context.Context) error{d.server, slots, d.published, d.tables, d.unused} {
 		if err := look(ctx); err != nil {
 			return append(d.found, plugin.Problem{Key: "database.hostname", Text: err.Error()})
 		}
@@ -51,9 +54,9 @@ func contradictions(s *config.Settings) (found []plugin.Problem) {
 // Doctor collects what is wrong with a database.
 type Doctor struct {
 	*catalog.Catalog
-	found []plugin.Problem
-	there bool // the publication
-	super bool
+	found  []plugin.Problem
+	survey *catalog.Survey
+	super  bool
 }
 
 // Fail notes a problem that keeps the connector from working.
@@ -89,84 +92,100 @@ func (d *Doctor) server(ctx context.Context) error {
 	return nil
 }
 
-// published looks at the publication, or whether the user may make it.
-func (d *Doctor) published(ctx context.Context) error {
-	var all, inserts, updates, deletes bool
-	err := d.DB.QueryRow(ctx, "SELECT puballtables, pubinsert, pubupdate, pubdelete FROM pg_publication WHERE pubname = $1", d.Publication).Scan(&all, &inserts, &updates, &deletes)
-	if err != nil && !client.IsNone(err) {
+// published looks at the publication, and at all tables that it has or would have.
+func (d *Doctor) published(ctx context.Context) (err error) {
+	if d.survey, err = d.Survey(ctx); err != nil {
 		return err
 	}
-	if d.there = err == nil; d.there {
-		for what, sent := range map[string]bool{"insert": inserts, "update": updates, "delete": deletes} {
-			if !sent {
-				d.Warn("publication.name", "publication %s does not send each %s. Run: ALTER PUBLICATION %s SET (publish = 'insert, update, delete, truncate')", d.Publication, what, client.Quote(d.Publication))
-			}
+	v := d.survey
+	if d.Publication != d.String("publication.name") {
+		d.Warn("publication.name", "the server cuts names at 63 bytes, so the publication is %s", d.Publication)
+	}
+	for _, text := range v.Refusals(v.Touched()) {
+		d.Fail("publication.autocreate.mode", "%s", text)
+	}
+	for _, text := range v.Outages() {
+		d.Warn("publication.name", "%s", text)
+	}
+	if v.Pub.Exists {
+		d.operations()
+		return nil
+	}
+	return d.creation(ctx)
+}
+
+// operations looks whether the publication sends what the configuration does not skip.
+func (d *Doctor) operations() {
+	p, name := &d.survey.Pub, client.Quote(d.Publication)
+	var all, missing []string
+	for _, op := range []struct {
+		letter, name string
+		sent         bool
+	}{{"c", "insert", p.Inserts}, {"u", "update", p.Updates}, {"d", "delete", p.Deletes}, {"t", "truncate", p.Truncates}} {
+		wanted := !slices.Contains(d.List("skipped.operations"), op.letter)
+		if wanted && !op.sent {
+			missing = append(missing, op.name)
 		}
-		return nil
+		if wanted || op.sent {
+			all = append(all, op.name)
+		}
 	}
-	statement, err := d.Publishing(ctx, false)
-	if err != nil {
-		d.Fail("publication.name", "%v", err)
-		return nil
+	if missing != nil {
+		d.Warn("publication.name", "publication %s does not send each %s. Run: ALTER PUBLICATION %s SET (publish = '%s'). Or set skipped.operations",
+			d.Publication, strings.Join(missing, ", "), name, strings.Join(all, ", "))
 	}
+	if d.Signals != "" && !p.Inserts {
+		d.Warn("signal.data.collection", "publication %s sends no inserts, so no signals come from the table", d.Publication)
+	}
+	if d.Flag("publish.via.partition.root") && !p.ViaRoot {
+		d.Warn("publish.via.partition.root", "publication %s was created without it. Run: ALTER PUBLICATION %s SET (publish_via_partition_root = true)",
+			d.Publication, name)
+	}
+}
+
+// creation looks whether the user may create the publication.
+func (d *Doctor) creation(ctx context.Context) error {
 	var create bool
 	if err := d.DB.QueryRow(ctx, "SELECT has_database_privilege(current_database(), 'CREATE')").Scan(&create); err != nil {
 		return err
 	}
-	switch {
-	case d.String("publication.autocreate.mode") == "all_tables" && !d.super:
+	v := d.survey
+	switch statement, err := v.Statement(); {
+	case err != nil:
+		d.Fail("publication.name", "%v", err)
+	case v.Pub.All && !d.super:
 		d.Fail("publication.autocreate.mode", "only a superuser may publish all tables. Let one run: %s. Or set publication.autocreate.mode=filtered", statement)
 	case !create:
-		d.Fail("publication.name", "the user may not create a publication. Run: GRANT CREATE ON DATABASE %s TO %s", client.Quote(d.String("database.dbname")), client.Quote(d.String("database.user")))
+		d.Fail("publication.name", "the user may not create a publication. Run: GRANT CREATE ON DATABASE %s TO %s",
+			client.Quote(d.String("database.dbname")), client.Quote(d.String("database.user")))
+	case v.Pub.All && (d.Has("table.include.list") || d.Has("schema.include.list")):
+		d.Warn("publication.autocreate.mode", "publication %s will have all tables, also later ones that the lists do not choose, and the server "+
+			"refuses UPDATE and DELETE in one without a primary key; filtered publishes the chosen tables alone", d.Publication)
 	}
 	return nil
 }
 
-// tables looks at the tables that the lists choose.
-func (d *Doctor) tables(ctx context.Context) error {
-	tables, err := d.ChosenTables(ctx)
-	if err != nil {
-		return err
-	}
-	if len(tables) == 0 {
-		d.Warn("table.include.list", "no table is there yet that the lists choose")
-	}
-	named := d.Has("table.include.list") || d.Has("schema.include.list")
-	snapshot := d.String("snapshot.mode") != config.NoData && d.String("snapshot.mode") != config.Never
-	user := client.Quote(d.String("database.user"))
-	for _, t := range tables {
-		name := client.Quote(t.Schema, t.Name)
-		switch {
-		case t.Unlogged:
-			d.Warn("table.include.list", "%s is unlogged, so nobody can tell its changes. Run: ALTER TABLE %s SET LOGGED", &t, name)
-			continue
-		case d.there && !t.Sent && named && d.String("publication.autocreate.mode") != "filtered":
-			d.Fail("publication.name", "publication %s lacks %s, so its changes would not come. Run: ALTER PUBLICATION %s ADD TABLE %s", d.Publication, &t, client.Quote(d.Publication), name)
+// unused warns of keys that do nothing without others.
+func (d *Doctor) unused(context.Context) error {
+	for _, channel := range d.List("signal.enabled.channels") {
+		if !slices.Contains([]string{"source", "kafka"}, strings.ToLower(channel)) {
+			d.Warn("signal.enabled.channels", "%s has no effect: signals come through source and kafka", channel)
 		}
-		if snapshot && !t.Readable {
-			d.Fail("database.user", "the user may not read %s. Run: GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %s", &t, client.Quote(t.Schema), user, name, user)
+	}
+	if d.Signals != "" && !debezium.Enabled(d.Config, "source") {
+		d.Warn("signal.enabled.channels", "it lacks source, so the rows of %s are not taken as signals", d.Signals)
+	}
+	if !debezium.Enabled(d.Config, "kafka") {
+		if d.Has("signal.kafka.topic") {
+			d.Warn("signal.enabled.channels", "it lacks kafka, so signal.kafka.topic is not read")
 		}
-		d.identity(&t, name)
+	} else if _, err := debezium.SignalCluster(d.Config); err != nil {
+		d.Warn("signal.enabled.channels", "the signal topic cannot be read: %v", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.All())) {
+		if table, ok := strings.CutPrefix(name, debezium.OverridesKey+"."); ok && d.Overrides.Of(strings.ReplaceAll(table, `"`, "")) == "" {
+			d.Warn(debezium.OverridesKey, "it does not list %s, so all its rows are read", table)
+		}
 	}
 	return nil
-}
-
-// identity looks whether the server can tell which row of a table was changed. In a publication,
-// it refuses changes of those for which it cannot.
-func (d *Doctor) identity(t *catalog.Table, name string) {
-	if t.Other {
-		d.Warn("message.key.columns", "the replica identity of %s is an index without its primary key, so nobody can tell the key of a row that is deleted. "+
-			"Run: ALTER TABLE %s REPLICA IDENTITY DEFAULT. Or name the columns of the index in message.key.columns", t, name)
-	}
-	if t.Identity != 'n' && (t.Identity != 'd' || t.Keyed) {
-		return
-	}
-	const mend = "Run: ALTER TABLE %s REPLICA IDENTITY FULL. Or give it a primary key"
-	switch {
-	case d.there && t.Sent:
-		d.Warn("publication.name", "%s has no replica identity, so the server refuses UPDATE and DELETE there; inserts come through. "+mend, t, name)
-	case !d.there && !d.Has("replica.identity.autoset.values"):
-		d.Fail("publication.autocreate.mode", "%s has no replica identity: once publication %s is there, the server would refuse UPDATE and DELETE in it to everybody. "+mend+
-			". Or, for a table that only grows, create the publication yourself", t, d.Publication, name)
-	}
 }

@@ -1,0 +1,270 @@
+package debezium
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+const (
+	checkInterval  = 2 * time.Second // between checks that the topic is the same, and between retries
+	requestTimeout = 10 * time.Second
+	topicIDKey     = "signal_topic_id"
+	offsetPrefix   = "signal_topic_offset_"
+)
+
+// topicPosition is how far a signal topic was read. Its map is never changed, so that goroutines can share it.
+type topicPosition struct {
+	id   string          // "" before the topic was first seen
+	next map[int32]int64 // by partition
+}
+
+// delivery is a position, and the signal just before it if there is one for this connector.
+type delivery struct {
+	signal *Signal
+	at     topicPosition
+}
+
+// SignalTopic reads signals from a Kafka topic. Its position is stored in the connector's offset, so a signal takes effect
+// once. Trouble with the topic is logged and retried, and never stops the connector.
+type SignalTopic struct {
+	at         topicPosition // behind the signals that were taken
+	deliveries chan delivery // nil if the channel is not enabled
+	stop       func()
+}
+
+// Enabled reports whether signal.enabled.channels has a channel.
+func Enabled(c plugin.Config, channel string) bool {
+	return slices.ContainsFunc(c.List("signal.enabled.channels"), func(name string) bool { return strings.EqualFold(name, channel) })
+}
+
+// SignalCluster returns the cluster with the signal topic.
+func SignalCluster(c plugin.Config) (kafka.Cluster, error) {
+	properties := map[string]string{"bootstrap.servers": c.String("signal.kafka.bootstrap.servers"), "client.id": c.String("topic.prefix") + "-signals"}
+	for name, value := range c.All() {
+		if property, ok := strings.CutPrefix(name, "signal.consumer."); ok {
+			properties[property] = value
+		}
+	}
+	cluster, err := kafka.FromProperties(properties, func(name string) ([]byte, error) { return env.ReadFile(env.Real().FS, name) })
+	if err != nil {
+		return cluster, fmt.Errorf("signal.consumer.*: %w", err)
+	}
+	if len(cluster.Brokers) == 0 {
+		return cluster, errors.New("set signal.kafka.bootstrap.servers")
+	}
+	return cluster, nil
+}
+
+// OpenSignalTopic goes on behind the position in a connector's offset. If the channel is not enabled, it only keeps that position.
+func OpenSignalTopic(ctx context.Context, c plugin.Config, offset map[string]any, log *slog.Logger) *SignalTopic {
+	t := &SignalTopic{at: readPosition(offset), stop: func() {}}
+	if !Enabled(c, "kafka") {
+		return t
+	}
+	t.deliveries = make(chan delivery, 16)
+	r := &topicReader{config: c, key: c.String("topic.prefix"), at: t.at, out: t.deliveries}
+	r.topic = cmp.Or(c.String("signal.kafka.topic"), r.key+"-signal")
+	r.log = log.With(slog.String("topic", r.topic))
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		r.run(ctx)
+	}()
+	t.stop = func() { cancel(); <-done }
+	return t
+}
+
+// Active reports whether signals may arrive.
+func (t *SignalTopic) Active() bool { return t != nil && t.deliveries != nil }
+
+// Take returns the signals that have arrived, without waiting. moved reports whether the position has changed.
+func (t *SignalTopic) Take() (signals []Signal, moved bool) {
+	for range len(t.deliveries) {
+		d := <-t.deliveries
+		if t.at, moved = d.at, true; d.signal != nil {
+			signals = append(signals, *d.signal)
+		}
+	}
+	return signals, moved
+}
+
+// AddTo adds the position to an offset, and returns the offset.
+func (t *SignalTopic) AddTo(offset map[string]any) map[string]any {
+	if t.at.id != "" {
+		offset[topicIDKey] = t.at.id
+	}
+	for partition, next := range t.at.next {
+		offset[offsetPrefix+strconv.Itoa(int(partition))] = next
+	}
+	return offset
+}
+
+// Close stops reading.
+func (t *SignalTopic) Close() { t.stop() }
+
+func readPosition(offset map[string]any) topicPosition {
+	at := topicPosition{next: map[int32]int64{}}
+	at.id, _ = offset[topicIDKey].(string)
+	for name, value := range offset {
+		suffix, ok := strings.CutPrefix(name, offsetPrefix)
+		partition, err := strconv.ParseInt(suffix, 10, 32)
+		if !ok || err != nil {
+			continue
+		}
+		switch next := value.(type) {
+		case int64:
+			at.next[int32(partition)] = next
+		case float64:
+			at.next[int32(partition)] = int64(next)
+		}
+	}
+	return at
+}
+
+// topicReader is the goroutine of a [SignalTopic].
+type topicReader struct {
+	config     plugin.Config
+	topic, key string
+	log        *slog.Logger
+	at         topicPosition // behind the signals that were delivered
+	out        chan<- delivery
+	warned     string // the last error that was logged
+}
+
+func (r *topicReader) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		err := r.read(ctx)
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		r.warn(err)
+		select {
+		case <-ctx.Done():
+		case <-time.After(checkInterval):
+		}
+	}
+}
+
+func (r *topicReader) warn(err error) {
+	if err.Error() != r.warned {
+		r.warned = err.Error()
+		r.log.Warn("the signal topic cannot be read; retrying", slog.Any("error", err))
+	}
+}
+
+// read delivers signals until the topic is re-created or gets more partitions.
+func (r *topicReader) read(ctx context.Context) error {
+	cluster, err := SignalCluster(r.config)
+	if err != nil {
+		return err
+	}
+	cl, err := cluster.Client(ctx, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	id, partitions, err := r.describe(ctx, cl)
+	if err != nil {
+		return err
+	}
+	if err := r.assign(ctx, cl, id, partitions); err != nil {
+		return err
+	}
+	for {
+		poll, cancel := context.WithTimeout(ctx, checkInterval)
+		fetches := cl.PollFetches(poll)
+		cancel()
+		// Asking after the fetch proves that its records are from the topic that the position is about.
+		if now, count, err := r.describe(ctx, cl); err != nil || now != id || count != partitions {
+			return err
+		}
+		fetches.EachRecord(func(record *kgo.Record) { r.deliver(ctx, record) })
+		if err := fetches.Err(); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		r.warned = ""
+	}
+}
+
+func (r *topicReader) describe(ctx context.Context, cl *kgo.Client) (id string, partitions int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	topics, err := kafka.DescribeTopics(ctx, cl, []string{r.topic})
+	if err != nil {
+		return "", 0, err
+	}
+	if len(topics) != 1 {
+		return "", 0, kerr.UnknownTopicOrPartition
+	}
+	return base64.RawURLEncoding.EncodeToString(topics[0].TopicID[:]), len(topics[0].Partitions), kerr.ErrorForCode(topics[0].ErrorCode)
+}
+
+// assign consumes from the position, if that belongs to this topic.
+func (r *topicReader) assign(ctx context.Context, cl *kgo.Client, id string, partitions int) error {
+	if r.at.id != id {
+		at := topicPosition{id: id, next: map[int32]int64{}}
+		if r.at.id != "" {
+			r.log.Warn("the signal topic is another one than before, and is read from its start")
+		} else if strings.EqualFold(r.config.String("signal.consumer.auto.offset.reset"), "latest") {
+			ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, r.topic)
+			if err = cmp.Or(err, ends.Error()); err != nil {
+				return err
+			}
+			ends.Each(func(end kadm.ListedOffset) { at.next[end.Partition] = end.Offset })
+		}
+		r.send(ctx, delivery{at: at})
+	}
+	from := map[int32]kgo.Offset{}
+	for partition := range int32(partitions) {
+		from[partition] = kgo.NewOffset().AtStart()
+		if next, ok := r.at.next[partition]; ok {
+			from[partition] = kgo.NewOffset().At(next)
+		}
+	}
+	cl.AddConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from})
+	return nil
+}
+
+func (r *topicReader) deliver(ctx context.Context, record *kgo.Record) {
+	d := delivery{at: topicPosition{id: r.at.id, next: maps.Clone(r.at.next)}}
+	d.at.next[record.Partition] = record.Offset + 1
+	signal, err := parseSignal(record.Value)
+	switch {
+	case string(record.Key) != r.key:
+		r.log.Info("a signal is skipped: its key is not topic.prefix", slog.String("key", string(record.Key)), slog.Int64("offset", record.Offset))
+	case err != nil:
+		r.log.Warn("a signal is skipped", slog.Int64("offset", record.Offset), slog.Any("error", err))
+	default:
+		d.signal = &signal
+	}
+	r.send(ctx, d)
+}
+
+func (r *topicReader) send(ctx context.Context, d delivery) {
+	if ctx.Err() != nil { // an earlier delivery may have been dropped
+		return
+	}
+	select {
+	case r.out <- d:
+		r.at = d.at
+	case <-ctx.Done():
+	}
+}

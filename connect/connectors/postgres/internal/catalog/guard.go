@@ -1,0 +1,147 @@
+package catalog
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+)
+
+// A publication makes the server refuse UPDATE and DELETE, to every user, in a table whose changed rows it cannot identify.
+// This file finds such tables among all that a statement of the connector would publish.
+
+func isIndex(identity string) bool { return strings.HasPrefix(identity, "USING INDEX") }
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(name string) bool { return slices.Contains(b, name) })
+}
+
+// Subset reports whether all names of a are in b.
+func Subset(a, b []string) bool {
+	return !slices.ContainsFunc(a, func(name string) bool { return !slices.Contains(b, name) })
+}
+
+// Blocked returns why the server refuses UPDATE or DELETE in a table with rows while it is published, and the statement that
+// ends that. Both are empty if it does not.
+func (v *Survey) Blocked(t *Table) (why, fix string) {
+	identity := v.IdentityOf(t)
+	if t.Unlogged || !v.Pub.Updates && !v.Pub.Deletes || isIndex(identity) && identity != t.Identity {
+		return "", "" // the server checks an index when it becomes the identity
+	}
+	columns := t.IdentityColumns(identity)
+	if columns == nil && identity != "FULL" {
+		return v.unidentified(t, identity)
+	}
+	return v.unpublished(t, columns)
+}
+
+func (v *Survey) unidentified(t *Table, identity string) (why, fix string) {
+	why, fix = "has no replica identity", "Run: ALTER TABLE "+t.Quoted()+" REPLICA IDENTITY "
+	switch {
+	case identity != t.Identity:
+		return why, "Change replica.identity.autoset.values, which sets it to " + identity
+	case t.PrimaryKey != nil && !t.Deferrable:
+		return why, fix + "DEFAULT"
+	case t.Deferrable:
+		why += " (a deferrable primary key is none)"
+	}
+	if v.Version >= generatedSince && t.Virtual != nil {
+		return why, "Give it a primary key that is not deferrable"
+	}
+	return why, fix + "FULL. Or give it a primary key that is not deferrable"
+}
+
+// unpublished checks the columns of a table's identity against what the publication says of its columns.
+func (v *Survey) unpublished(t *Table, identity []string) (why, fix string) {
+	entry, alter := t, "Run: ALTER PUBLICATION "+client.Quote(v.Publication)
+	if root := v.Root(t); root != nil {
+		entry = root
+	}
+	switch {
+	case entry.Listed != nil && (!Subset(identity, entry.Listed) || v.IdentityOf(t) == "FULL"):
+		return "has a replica identity that the publication's column list does not cover",
+			"Publish " + entry.String() + " without a column list, and use column.exclude.list"
+	case !Subset(entry.Filtered, identity):
+		return "has a row filter on columns outside its replica identity", "Run: ALTER TABLE " + t.Quoted() + " REPLICA IDENTITY FULL"
+	case v.Version < generatedSince || entry.Listed != nil:
+		return "", ""
+	case overlap(identity, t.Virtual):
+		return "has a virtual generated column in its replica identity", "Give it a primary key and REPLICA IDENTITY DEFAULT"
+	case overlap(identity, t.Stored) && !v.Pub.Generated:
+		return "has a generated column in its replica identity", alter + " SET (publish_generated_columns = stored)"
+	}
+	return "", ""
+}
+
+// needsGenerated reports whether a new publication has to send generated columns.
+func (v *Survey) needsGenerated() bool {
+	return v.Version >= generatedSince && slices.ContainsFunc(v.Touched(), func(t *Table) bool {
+		return overlap(t.IdentityColumns(v.IdentityOf(t)), t.Stored)
+	})
+}
+
+// Adds reports whether the connector puts the wanted tables into the publication by name.
+func (v *Survey) Adds() bool {
+	return !v.Pub.All && v.String("publication.autocreate.mode") == "filtered"
+}
+
+// Touched returns the tables with rows that the connector would newly publish, chosen or not.
+func (v *Survey) Touched() (all []*Table) {
+	switch {
+	case v.Pub.All && !v.Pub.Exists:
+		return slices.DeleteFunc(slices.Clone(v.Tables), func(t *Table) bool { return t.Partitioned })
+	case v.Adds():
+		for _, t := range v.Wanted() {
+			if !t.Sent {
+				all = append(all, t.Leaves()...)
+			}
+		}
+	}
+	return all
+}
+
+// Refusals returns why some tables with rows must not be published, one text each.
+func (v *Survey) Refusals(tables []*Table) (found []string) {
+	for _, t := range tables {
+		why, fix := v.Blocked(t)
+		if why == "" {
+			continue
+		}
+		other := "Or leave it out with table.exclude.list"
+		if v.Pub.All {
+			other = "Or set publication.autocreate.mode=filtered, with lists that leave it out"
+		}
+		found = append(found, fmt.Sprintf("%s %s: once it is in publication %s, the server would refuse UPDATE and DELETE in it to everybody. "+
+			"%s. %s. Or, for a table that only grows, publish it yourself", t, why, v.Publication, fix, other))
+	}
+	return found
+}
+
+// Outages returns a text for each published table in which the server refuses UPDATE and DELETE now.
+func (v *Survey) Outages() (found []string) {
+	for _, sent := range v.Tables {
+		if !sent.Sent {
+			continue
+		}
+		for _, t := range sent.Leaves() {
+			if why, fix := v.Blocked(t); why != "" {
+				found = append(found, fmt.Sprintf("%s %s, so the server refuses UPDATE and DELETE there; inserts come through. %s", t, why, fix))
+			}
+		}
+	}
+	return found
+}
+
+// Guardrail returns a text if more tables are read than guardrail.collections.max allows, and whether that is an error.
+func (v *Survey) Guardrail() (text string, fails bool) {
+	read := slices.DeleteFunc(v.Wanted(), func(t *Table) bool { return !v.Publishes(t) || !v.Chosen(t.Schema, t.Name) })
+	if most := v.Int("guardrail.collections.max"); most > 0 && int64(len(read)) > most {
+		return fmt.Sprintf("the lists choose %d tables: narrow them, or raise guardrail.collections.max", len(read)),
+			strings.EqualFold(v.String("guardrail.collections.limit.action"), "fail")
+	}
+	return "", false
+}
+
+// Publishes reports whether a wanted table is in the publication once the connector has started.
+func (v *Survey) Publishes(t *Table) bool { return t.Sent || v.Pub.All || v.Adds() }

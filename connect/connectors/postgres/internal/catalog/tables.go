@@ -1,0 +1,225 @@
+package catalog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
+)
+
+// Table is a table of the database, whether the lists choose it or not.
+type Table struct {
+	OID          uint32
+	Schema, Name string
+	Chosen       bool // by the lists, or as the signal table
+	Sent         bool // by the publication, under its own name
+	Partitioned  bool
+	Parent       *Table // of a partition
+	Partitions   []*Table
+	Readable     bool // by the user
+	Owned        bool // by the user
+	Unlogged     bool
+	Secured      bool // row security is enabled
+
+	Identity        string   // its replica identity, as ALTER TABLE writes it
+	PrimaryKey      []string // nil for none
+	Deferrable      bool     // the primary key
+	IdentityIndex   []string // the columns of that index
+	Columns         []string
+	Stored, Virtual []string // generated columns
+	Listed          []string // in the publication's column list, nil for no list
+	Filtered        []string // in the publication's row filter
+}
+
+// String returns the name with its schema.
+func (t *Table) String() string { return t.Schema + "." + t.Name }
+
+// Quoted returns the name for a statement.
+func (t *Table) Quoted() string { return client.Quote(t.Schema, t.Name) }
+
+// Ancestor returns the nearest table that t is a partition of and that passes a test, nil for none.
+func (t *Table) Ancestor(test func(*Table) bool) *Table {
+	for p := t.Parent; p != nil; p = p.Parent {
+		if test(p) {
+			return p
+		}
+	}
+	return nil
+}
+
+// Leaves returns the tables that hold the rows of t.
+func (t *Table) Leaves() (all []*Table) {
+	if !t.Partitioned {
+		return []*Table{t}
+	}
+	for _, p := range t.Partitions {
+		all = append(all, p.Leaves()...)
+	}
+	return all
+}
+
+// IdentityColumns returns the columns by which the server identifies a changed row under a replica identity, nil for none.
+func (t *Table) IdentityColumns(identity string) []string {
+	switch {
+	case identity == "FULL":
+		return t.Columns
+	case identity == "NOTHING", identity == "DEFAULT" && t.Deferrable:
+		return nil
+	case identity == "DEFAULT":
+		return t.PrimaryKey
+	}
+	return t.IdentityIndex
+}
+
+// Publication is the connector's publication as it is, or as it would be created.
+type Publication struct {
+	Exists, All, ViaRoot                 bool
+	Inserts, Updates, Deletes, Truncates bool
+	Generated                            bool // stored generated columns are sent
+}
+
+// Survey is the publication and all tables at one time. Its methods decide without the server.
+type Survey struct {
+	*config.Settings
+	Version    int // of the server
+	Pub        Publication
+	Tables     []*Table
+	identities []config.Identity
+}
+
+// generatedSince is the first version that publishes generated columns, and insists on it for those of a replica identity.
+const generatedSince = 180000
+
+// Survey reads the publication and the tables.
+func (c *Catalog) Survey(ctx context.Context) (v *Survey, err error) {
+	v = &Survey{Settings: c.Settings}
+	if v.identities, err = config.Identities(c.String("replica.identity.autoset.values")); err != nil {
+		return nil, err
+	}
+	p := &v.Pub
+	err = c.DB.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, p.oid IS NOT NULL, coalesce(puballtables, $2),
+		coalesce(pubviaroot, $3), pubinsert IS NOT false, pubupdate IS NOT false, pubdelete IS NOT false, pubtruncate IS NOT false,
+		coalesce(to_jsonb(p)->>'pubgencols' = 's', false) FROM (SELECT) one LEFT JOIN pg_publication p ON pubname = $1`,
+		c.Publication, c.String("publication.autocreate.mode") == "all_tables", c.Flag("publish.via.partition.root")).
+		Scan(&v.Version, &p.Exists, &p.All, &p.ViaRoot, &p.Inserts, &p.Updates, &p.Deletes, &p.Truncates, &p.Generated)
+	if err != nil {
+		return nil, fmt.Errorf("publication %s: %w", c.Publication, err)
+	}
+	if v.Tables, err = c.tables(ctx); err != nil {
+		return nil, fmt.Errorf("list tables: %w", err)
+	}
+	p.Generated = p.Generated || !p.Exists && v.needsGenerated()
+	return v, nil
+}
+
+// columnNames is an expression for the names of those columns of table c that meet a condition, null for none.
+func columnNames(condition string) string {
+	return `(SELECT array_agg(a.attname::text ORDER BY a.attnum) FROM pg_attribute a
+		WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND ` + condition + ")"
+}
+
+// keyOf is an expression for the numbers of an index's key columns, without those that it merely includes.
+func keyOf(index string) string {
+	return "(" + index + ".indkey::int2[])[0:" + index + ".indnkeyatts - 1]"
+}
+
+// listed is a condition for a column a in the column list of pg_publication_rel r; it is null without a list. Fields that
+// old servers lack are read through JSON.
+const listed = `a.attnum::text = ANY (regexp_split_to_array(to_jsonb(r)->>'prattrs', '\D+'))`
+
+func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
+	rows, err := c.DB.Query(ctx, c.withSent()+`SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
+		c.relpersistence = 'u', c.relrowsecurity, c.oid IN (TABLE sent), coalesce(h.inhparent, 0),
+		has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'), pg_has_role(c.relowner, 'USAGE'),
+		CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE 'USING INDEX' END,
+		k.indimmediate IS false, `+columnNames("a.attnum = ANY ("+keyOf("k")+")")+", "+columnNames("a.attnum = ANY ("+keyOf("i")+")")+", "+
+		columnNames("true")+", "+columnNames("a.attgenerated = 's'")+", "+columnNames("a.attgenerated = 'v'")+", "+columnNames(listed)+", "+
+		columnNames(`to_jsonb(r)->>'prqual' LIKE '%:varattno ' || a.attnum || ' %'`)+`
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+		LEFT JOIN pg_inherits h ON h.inhrelid = c.oid AND c.relispartition
+		LEFT JOIN pg_index k ON k.indrelid = c.oid AND k.indisprimary
+		LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisreplident AND i.indisvalid
+		LEFT JOIN pg_publication_rel r ON r.prrelid = c.oid AND r.prpubid = (SELECT oid FROM pg_publication WHERE pubname = $1)
+		WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
+		ORDER BY 2, 3`, c.Publication)
+	if err != nil {
+		return nil, err
+	}
+	byOID, parents := map[uint32]*Table{}, map[*Table]uint32{}
+	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (*Table, error) {
+		t, parent := &Table{}, uint32(0)
+		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Unlogged, &t.Secured, &t.Sent, &parent, &t.Readable, &t.Owned,
+			&t.Identity, &t.Deferrable, &t.PrimaryKey, &t.IdentityIndex, &t.Columns, &t.Stored, &t.Virtual, &t.Listed, &t.Filtered)
+		t.Chosen = c.Chosen(t.Schema, t.Name) || t.String() == c.Signals
+		byOID[t.OID], parents[t] = t, parent
+		return t, err
+	})
+	for _, t := range all {
+		if t.Parent = byOID[parents[t]]; t.Parent != nil {
+			t.Parent.Partitions = append(t.Parent.Partitions, t)
+		}
+	}
+	return all, err
+}
+
+// Root returns the table under whose name the changes of a partition are sent, or will be; nil if they have its own.
+func (v *Survey) Root(t *Table) (root *Table) {
+	if !v.Pub.ViaRoot || t.Sent {
+		return nil
+	}
+	for p := t.Parent; p != nil; p = p.Parent {
+		if p.Sent {
+			return p
+		}
+		if p.Chosen || v.Pub.All {
+			root = p
+		}
+	}
+	return root
+}
+
+// Wanted returns the chosen tables whose changes come under their own names once they are published.
+func (v *Survey) Wanted() []*Table {
+	return slices.DeleteFunc(slices.Clone(v.Tables), func(t *Table) bool {
+		return !t.Chosen || t.Unlogged || t.Partitioned && !v.Pub.ViaRoot || v.Root(t) != nil
+	})
+}
+
+// IdentityOf returns the replica identity that a table has once replica.identity.autoset.values is applied. The server
+// goes by the identity of each partition, so one for a partitioned table is also for its partitions.
+func (v *Survey) IdentityOf(t *Table) string {
+	for p := t; p != nil; p = p.Parent {
+		for _, w := range slices.Backward(v.identities) {
+			if p.Chosen && w.Tables.MatchString(p.String()) && (p == t || t.Owned && !isIndex(w.Clause)) {
+				return w.Clause
+			}
+		}
+	}
+	return t.Identity
+}
+
+// RowSecurity describes the problem and the ways out if a policy may hide rows of a table from the user's queries, which
+// the server does silently. It returns "" for a table whose policies let the user see everything.
+func (c *Catalog) RowSecurity(ctx context.Context, oids ...uint32) (problem string, err error) {
+	var table, user string
+	err = c.DB.QueryRow(ctx, `WITH own AS (
+			SELECT polrelid, polpermissive, pg_get_expr(polqual, polrelid) = 'true' AS open FROM pg_policy
+			WHERE polrelid = ANY ($1) AND polcmd IN ('r', '*')
+			AND EXISTS (SELECT FROM unnest(polroles) r WHERE CASE r WHEN 0 THEN true ELSE pg_has_role(r, 'USAGE') END))
+		SELECT format('%I.%I', n.nspname, c.relname), quote_ident(current_user) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE c.oid = ANY ($1) AND row_security_active(c.oid)
+		AND (NOT EXISTS (SELECT FROM own WHERE polrelid = c.oid AND polpermissive AND open)
+			OR EXISTS (SELECT FROM own WHERE polrelid = c.oid AND NOT polpermissive AND NOT open)) ORDER BY 1 LIMIT 1`, oids).Scan(&table, &user)
+	if client.IsNone(err) {
+		return "", nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("check row security: %w", err)
+	}
+	return fmt.Sprintf("row security may hide rows of %s from %s. Run: ALTER USER %s BYPASSRLS. Or, unless a restrictive policy applies: "+
+		"CREATE POLICY weir_reads_all ON %s FOR SELECT TO %s USING (true)", table, user, user, table, user), nil
+}

@@ -1,0 +1,182 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// tables looks at the tables that the lists choose.
+func (d *Doctor) tables(ctx context.Context) error {
+	v := d.survey
+	if !slices.ContainsFunc(v.Tables, func(t *catalog.Table) bool { return t.Chosen }) {
+		d.Warn("table.include.list", "no table is there yet that the lists choose")
+	}
+	if text, fails := v.Guardrail(); text != "" {
+		d.found = append(d.found, plugin.Problem{Key: "guardrail.collections.max", Text: text, Warning: !fails})
+	}
+	for _, t := range v.Tables {
+		if t.Chosen {
+			d.unseen(t)
+		}
+	}
+	named := d.Has("table.include.list") || d.Has("schema.include.list")
+	for _, t := range v.Wanted() {
+		if !v.Publishes(t) {
+			if v.Pub.Exists && (named || t.String() == d.Signals) {
+				d.lacks(t, named)
+			}
+			continue
+		}
+		if err := d.table(ctx, t); err != nil {
+			return err
+		}
+	}
+	d.names()
+	return nil
+}
+
+func (d *Doctor) lacks(t *catalog.Table, fails bool) {
+	report := d.Warn
+	if fails {
+		report = d.Fail
+	}
+	report("publication.name", "publication %s lacks %s, so its changes would not come. Run: ALTER PUBLICATION %s ADD TABLE ONLY %s",
+		d.Publication, t, client.Quote(d.Publication), t.Quoted())
+}
+
+// unseen warns of a chosen table whose changes never come, or only under a name that the lists do not choose.
+func (d *Doctor) unseen(t *catalog.Table) {
+	v := d.survey
+	switch root := v.Root(t); {
+	case t.Unlogged:
+		d.Warn("table.include.list", "%s is unlogged, so nobody can tell its changes. Run: ALTER TABLE %s SET LOGGED", t, t.Quoted())
+	case root != nil && !root.Chosen:
+		d.Warn("table.include.list", "the changes of %s come under the name of %s, which the lists do not choose. Choose that table", t, root)
+	case t.Partitioned && !v.Pub.ViaRoot && !slices.ContainsFunc(t.Leaves(), func(p *catalog.Table) bool { return p.Chosen }):
+		fix := "Set publish.via.partition.root=true"
+		if v.Pub.Exists {
+			fix = "Run: ALTER PUBLICATION " + client.Quote(d.Publication) + " SET (publish_via_partition_root = true)"
+		}
+		d.Warn("table.include.list", "the changes of %s come under the names of its partitions, which the lists do not choose. "+
+			"%s. Or choose the partitions", t, fix)
+	}
+}
+
+// table looks at a table whose changes will come.
+func (d *Doctor) table(ctx context.Context, t *catalog.Table) error {
+	if !t.Sent && d.survey.Adds() && !t.Owned {
+		d.Fail("database.user", "only the owner of %s may publish it. Let a superuser create the publication with it, or: ALTER TABLE %s OWNER TO %s",
+			t, t.Quoted(), client.Quote(d.String("database.user")))
+	}
+	if !d.Chosen(t.Schema, t.Name) {
+		return nil
+	}
+	if err := d.access(ctx, t); err != nil {
+		return err
+	}
+	return d.key(ctx, t)
+}
+
+// access looks whether the user's queries see all rows of a table.
+func (d *Doctor) access(ctx context.Context, t *catalog.Table) error {
+	mode, user := d.String("snapshot.mode"), client.Quote(d.String("database.user"))
+	snapshot := mode != config.NoData && mode != config.Never && d.Snapshots.Has(t.String())
+	if snapshot && !t.Readable {
+		d.Fail("database.user", "the user may not read %s. Run: GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %s",
+			t, client.Quote(t.Schema), user, t.Quoted(), user)
+	}
+	needed := snapshot || d.Flag("unavailable.value.read")
+	if !t.Secured || !needed && d.Signals == "" && !debezium.Enabled(d.Config, "kafka") {
+		return nil
+	}
+	problem, err := d.RowSecurity(ctx, t.OID)
+	if problem != "" {
+		d.found = append(d.found, plugin.Problem{Key: "database.user", Text: problem, Warning: !needed})
+	}
+	return err
+}
+
+// key looks whether the records of a table get a key that shows nothing hidden, and that a delete has too.
+func (d *Doctor) key(ctx context.Context, t *catalog.Table) error {
+	key, override := t.PrimaryKey, d.Overrides.Of(t.String())
+	if override != "" || !d.plain(t) {
+		table, err := d.Describe(ctx, &catalog.Published{OID: t.OID, Schema: t.Schema, Name: t.Name})
+		if err == nil {
+			_, err = d.Maker(plugin.Task{}, "").Shape(table)
+		}
+		if d.DB.IsClosed() {
+			return err
+		}
+		if err != nil {
+			d.Fail("message.key.columns", "%v", err)
+			return nil
+		}
+		if _, err := d.Selection(ctx, table, override); err != nil {
+			d.Fail(debezium.OverridesKey, "the statement for %s: %v", t, err)
+		}
+		key = table.Key
+		d.keyColumns(t, table)
+	}
+	identity := d.survey.IdentityOf(t)
+	if columns := t.IdentityColumns(identity); columns != nil && !t.Partitioned && d.survey.Pub.Deletes && !catalog.Subset(key, columns) {
+		d.Warn("message.key.columns", "the replica identity of %s lacks columns of its key, so nobody can tell the key of a row that is deleted. "+
+			"Run: ALTER TABLE %s REPLICA IDENTITY FULL. Or name the columns of the identity in message.key.columns", t, t.Quoted())
+	}
+	return nil
+}
+
+func (d *Doctor) keyColumns(t *catalog.Table, table *change.Table) {
+	if t.PrimaryKey != nil && table.Key == nil {
+		d.Warn("message.key.columns", "the server does not send all columns of the primary key of %s (%s), so its records have no key. "+
+			"Name other columns in message.key.columns", t, strings.Join(t.PrimaryKey, ", "))
+	}
+	for _, name := range table.Key {
+		if d.Has("column.include.list") && !d.Keeps(table, name) {
+			d.Warn("column.include.list", "%s.%s is not listed, but the key of each record has it; message.key.columns names other columns", t, name)
+		}
+	}
+}
+
+// names warns of names in the configuration that match nothing: a mask with a typing error hides nothing.
+func (d *Doctor) names() {
+	var columns, tables []string
+	keyed := len(d.KeyColumns) == 0
+	for _, t := range d.survey.Wanted() {
+		tables = append(tables, t.String())
+		key, _ := d.KeyColumns.Of(t.String(), t.Columns)
+		keyed = keyed || key != nil
+		for p := t; p != nil; p = p.Parent {
+			for _, name := range t.Columns {
+				columns = append(columns, p.String()+"."+name)
+			}
+		}
+	}
+	for _, expression := range append(d.Edits.Unmatched(columns), d.Columns.Unmatched(columns)...) {
+		d.Warn("", "%s hides nothing: it matches no schema.table.column that the connector reads", expression)
+	}
+	if !keyed {
+		d.Warn("message.key.columns", "it matches no column of the tables that the connector reads, so they keep their own keys")
+	}
+	for _, name := range d.List(debezium.OverridesKey) {
+		if !slices.ContainsFunc(tables, func(table string) bool { return debezium.Matches(name, table) }) {
+			d.Warn(debezium.OverridesKey, "%s is not the schema.table of a table that the connector reads, so its statement is not used", name)
+		}
+	}
+	if d.Signals != "" && !slices.Contains(tables, d.Signals) {
+		d.Warn("signal.data.collection", "there is no table %s, so no signals come from it", d.Signals)
+	}
+}
+
+// plain reports whether a table's key is its primary key and nothing of it is hidden, which spares queries for each table.
+func (d *Doctor) plain(t *catalog.Table) bool {
+	return len(d.Edits) == 0 && len(d.KeyColumns) == 0 && !d.Has("column.exclude.list") && !d.Has("column.include.list") &&
+		t.Stored == nil && t.Listed == nil && (t.PrimaryKey != nil || t.IdentityIndex == nil)
+}

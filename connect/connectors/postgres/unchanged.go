@@ -1,0 +1,28 @@
+package postgres
+
+import (
+	"slices"
+
+	"github.com/weirstream/weir/connect/connectors/postgres/change"
+)
+
+// unchanged reports whether skip.messages.without.change drops an update: the old row is complete, and differs from the
+// new one in no column that a record has.
+func (s *source) unchanged(r *relation, old, cells []change.Cell) bool {
+	t := r.Table
+	if !t.Full || old == nil || cells == nil || !s.Flag("skip.messages.without.change") {
+		return false
+	}
+	if len(r.compared) != len(t.Columns) {
+		r.compared = make([]bool, len(t.Columns))
+		for i, c := range t.Columns {
+			r.compared[i] = s.Keeps(t, c.Name) || slices.Contains(t.Key, c.Name)
+		}
+	}
+	for i, c := range cells {
+		if r.compared[i] && c.Kind != change.Same && c != old[i] {
+			return false
+		}
+	}
+	return true
+}
