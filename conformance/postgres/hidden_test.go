@@ -1,12 +1,10 @@
 package postgres
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
@@ -71,21 +69,6 @@ func TestHiddenColumns(t *testing.T) {
 		x.stop()
 	}
 	db.task(config{"column.mask.with.3.chars": "a.c0"}).wantFinding(true, "a.c0 hides nothing")
-}
-
-// failure returns the error that stops a task.
-func (t *task) failure() error {
-	if err := t.start(); err != nil {
-		return err
-	}
-	defer t.stop()
-	ctx, stop := context.WithTimeout(t.d.t.Context(), 30*time.Second)
-	defer stop()
-	for {
-		if _, err := t.batch(ctx); err != nil {
-			return err
-		}
-	}
 }
 
 // TestHiddenKey hides a column of the primary key, and follows each advice.

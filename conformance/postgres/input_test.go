@@ -43,7 +43,7 @@ func TestSlotThatIsGone(t *testing.T) {
 	x.stop()
 	db.dropSlot() // and somebody makes it anew
 	db.run("INSERT INTO a VALUES (4)", "SELECT pg_create_logical_replication_slot('"+db.name+"', 'pgoutput')")
-	wantError(t, x.start(), "is ahead", "made it anew", "snapshot.mode=when_needed")
+	wantError(t, x.start(), "is ahead", "created again", "snapshot.mode=when_needed")
 	x.values["offset.mismatch.strategy"] = "trust_slot"
 	x.must()
 	db.run("INSERT INTO a VALUES (5)")
@@ -65,10 +65,9 @@ func TestSlotInUse(t *testing.T) {
 	db.task(nil).must().read(1)
 	other := db.task(config{"snapshot.mode": "no_data"})
 	wantError(t, other.start(), "is active", "pg_stat_replication", "slot.name")
-	db.trustJSON()
-	db.run("SELECT pg_create_logical_replication_slot('" + db.name + "_json', 'wal2json')")
-	foreign := db.task(config{"slot.name": db.name + "_json"})
-	wantError(t, foreign.start(), "wal2json", "slot.name")
+	db.run("SELECT pg_create_logical_replication_slot('" + db.name + "_text', 'test_decoding')")
+	foreign := db.task(config{"slot.name": db.name + "_text"})
+	wantError(t, foreign.start(), "test_decoding", "slot.name")
 }
 
 // TestLogThatIsGone lets the server give up a slot that holds back too much.
@@ -415,29 +414,6 @@ func TestShortReads(t *testing.T) {
 		want[i] = strings.Replace(want[i], " r ", " c ", 1)
 	}
 	equal(t, got, want...)
-}
-
-// TestPublicationThatIsMadeAnew has changes from before the publication, which the server cannot
-// send any more.
-func TestPublicationThatIsMadeAnew(t *testing.T) {
-	db := open(t)
-	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
-	x := db.task(nil).must()
-	x.read(1)
-	x.stop()
-	db.run("DROP PUBLICATION "+db.name, "INSERT INTO a VALUES (2)")
-	fails := func() error {
-		ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
-		defer stop()
-		_, err := x.must().batch(ctx)
-		x.stop()
-		return err
-	}
-	wantError(t, fails(), "made anew", "snapshot.mode=when_needed", "--cleanup")
-	x.values["snapshot.mode"] = "when_needed"
-	wantError(t, fails(), "the rows are read again")
-	x.must()
-	equal(t, printed(x.read(2)), rows(2)...)
 }
 
 // TestPartitions reads a partitioned table as one, and as its parts.

@@ -1,13 +1,16 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,7 +38,7 @@ type step struct {
 // TestKilled has four writers change rows while the worker is killed (-9) and the server
 // restarted.
 //
-// wal2json is the witness: it has a slot that was made before the first change. Each row has to
+// The plugin test_decoding is the witness: it has a slot that was made before the first change. Each row has to
 // have the same history in the topic: all changes in their order, and none twice. A sink beside
 // it has to end with the same table.
 func TestKilled(t *testing.T) { killed(t, 0, *changeCount, *killCount, *restartCount) }
@@ -46,8 +49,7 @@ func TestKilledAmongRows(t *testing.T) { killed(t, 3000, 2000, 2, 0) }
 
 func killed(t *testing.T, rows, changes, kills, restarts int) {
 	db, copied := open(t), open(t)
-	db.trustJSON()
-	db.run("CREATE TABLE rows (id int PRIMARY KEY, n bigint NOT NULL, writer int, note text)", "CREATE SEQUENCE changes", "SELECT pg_create_logical_replication_slot('witness', 'wal2json')",
+	db.run("CREATE TABLE rows (id int PRIMARY KEY, n bigint NOT NULL, writer int, note text)", "CREATE SEQUENCE changes", "SELECT pg_create_logical_replication_slot('witness', 'test_decoding')",
 		fmt.Sprintf("INSERT INTO rows SELECT id, nextval('changes'), 0, 'before' FROM generate_series(1, %d) id", rows))
 	copied.run("CREATE TABLE rows (id int PRIMARY KEY, n bigint NOT NULL, writer int, note text)")
 	seed := rand.Uint64()
@@ -206,16 +208,14 @@ type testified struct {
 
 func witness(t *testing.T, db *database) map[int64][]testified {
 	t.Helper()
-	rows, err := db.Query("SELECT (lsn - '0/0')::bigint, data FROM pg_logical_slot_get_changes('witness', NULL, NULL, 'format-version', '2', 'add-tables', 'public.rows')")
+	rows, err := db.Query("SELECT (lsn - '0/0')::bigint, data FROM pg_logical_slot_get_changes('witness', NULL, NULL)")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer rows.Close()
 	all := map[int64][]testified{}
-	type column struct {
-		Name  string
-		Value any
-	}
+	// Such as: table public.rows: UPDATE: old-key: id[integer]:1 new-tuple: id[integer]:6001 n[bigint]:7 writer[integer]:2
+	line := regexp.MustCompile(`^table public\.rows: (\w+): (?:old-key: id\[integer]:(\S+) new-tuple: )?id\[integer]:(\S+)(?: n\[bigint]:(\d+))?`)
 	var open []func(end int64)
 	for rows.Next() {
 		var lsn int64
@@ -223,36 +223,28 @@ func witness(t *testing.T, db *database) map[int64][]testified {
 		if err := rows.Scan(&lsn, &text); err != nil {
 			t.Fatal(err)
 		}
-		var m struct {
-			Action            string
-			Columns, Identity []column
-		}
-		if err := json.Unmarshal([]byte(text), &m); err != nil {
-			t.Fatal(err)
-		}
-		number := func(list []column, name string) int64 {
-			for _, c := range list {
-				if f, ok := c.Value.(float64); ok && c.Name == name {
-					return int64(f)
-				}
-			}
-			return 0
+		action, _, _ := strings.Cut(text, " ")
+		var old, id, n int64
+		if m := line.FindStringSubmatch(text); m != nil {
+			action = m[1]
+			old, _ = strconv.ParseInt(cmp.Or(m[2], m[3]), 10, 64)
+			id, _ = strconv.ParseInt(m[3], 10, 64)
+			n, _ = strconv.ParseInt(m[4], 10, 64) // a delete has none
 		}
 		add := func(id int64, s step) {
 			open = append(open, func(end int64) { all[id] = append(all[id], testified{s, end}) })
 		}
-		id, old, n := number(m.Columns, "id"), number(m.Identity, "id"), number(m.Columns, "n")
 		switch {
-		case m.Action == "I":
+		case action == "INSERT":
 			add(id, step{"c", n})
-		case m.Action == "D":
+		case action == "DELETE":
 			add(old, step{"d", 0})
-		case m.Action == "U" && id != old:
+		case action == "UPDATE" && id != old:
 			add(old, step{"d", 0})
 			add(id, step{"c", n})
-		case m.Action == "U":
+		case action == "UPDATE":
 			add(id, step{"u", n})
-		case m.Action == "C":
+		case action == "COMMIT":
 			for _, tell := range open {
 				tell(lsn)
 			}

@@ -19,7 +19,11 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-var server = rig.PostgreSQL("wal_level=logical", "max_replication_slots=20", "max_wal_senders=20", "wal_sender_timeout=10s")
+var server = logicalServer()
+
+func logicalServer(settings ...string) *rig.Server {
+	return rig.PostgreSQL(append([]string{"wal_level=logical", "max_replication_slots=60", "max_wal_senders=60", "wal_sender_timeout=10s"}, settings...)...)
+}
 
 func TestMain(m *testing.M) {
 	testkit.ShortFlags(map[string]string{"changes": "2000", "kills": "1"})
@@ -29,8 +33,9 @@ func TestMain(m *testing.M) {
 // database is a database of a test's own, with a slot of the name.
 type database struct {
 	*sql.DB
-	t    *testing.T
-	name string
+	t      *testing.T
+	name   string
+	server *rig.Server
 }
 
 var databases atomic.Int64
@@ -54,14 +59,26 @@ func open(t *testing.T) *database {
 	return d
 }
 
+// openOn creates a database on a server that belongs to the test.
+func openOn(t *testing.T, server *rig.Server) *database {
+	t.Helper()
+	connectTo(t, server, "").run("CREATE DATABASE own")
+	return connectTo(t, server, "own")
+}
+
 func connect(t *testing.T, name string) *database {
+	t.Helper()
+	return connectTo(t, server, name)
+}
+
+func connectTo(t *testing.T, server *rig.Server, name string) *database {
 	t.Helper()
 	db, err := sql.Open(server.Driver, server.DSN(server.Admin, name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() })
-	return &database{DB: db, t: t, name: name}
+	return &database{DB: db, t: t, name: name, server: server}
 }
 
 func (d *database) run(statements ...string) {
@@ -73,25 +90,12 @@ func (d *database) run(statements ...string) {
 	}
 }
 
-// trustJSON lets the server use wal2json, which newer versions ask to be told.
-func (d *database) trustJSON() {
-	d.t.Helper()
-	const setting = "output_plugin_libraries"
-	if len(d.list("SELECT name FROM pg_settings WHERE name = '"+setting+"'")) == 0 {
-		return
-	}
-	d.run("ALTER SYSTEM SET "+setting+" = pgoutput, test_decoding, wal2json", "SELECT pg_reload_conf()")
-	rig.Wait(d.t, "setting", func() bool {
-		return strings.Contains(d.list("SELECT setting FROM pg_settings WHERE name = '" + setting + "'")[0], "wal2json")
-	})
-}
-
 type config = map[string]any
 
 // source is the configuration of a connector that reads the database.
 func (d *database) source(more config) config {
 	c := config{
-		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "database.hostname": "127.0.0.1", "database.port": server.Port,
+		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "database.hostname": "127.0.0.1", "database.port": d.server.Port,
 		"database.user": server.Admin, "database.dbname": d.name, "topic.prefix": d.name, "slot.name": d.name, "publication.name": d.name,
 		"key.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter": "org.apache.kafka.connect.json.JsonConverter",
 		"key.converter.schemas.enable": false, "value.converter.schemas.enable": false,

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/connect/connectors/postgres"
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
@@ -21,8 +23,32 @@ type task struct {
 	d       *database
 	values  map[string]string
 	offset  map[string]any
-	said    *strings.Builder // its log
+	said    *logBuffer // its log
 	backlog string
+}
+
+// logBuffer is a log that can be read while a task writes it.
+type logBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+func (b *logBuffer) Reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.text.Reset()
 }
 
 // task makes a task that has not begun.
@@ -31,7 +57,7 @@ func (d *database) task(more config) *task {
 	for name, value := range d.source(more) {
 		all[name] = fmt.Sprint(value)
 	}
-	return &task{d: d, values: all, said: &strings.Builder{}}
+	return &task{d: d, values: all, said: &logBuffer{}}
 }
 
 // check returns what the connector finds wrong, a line each.
@@ -116,6 +142,51 @@ func (t *task) read(n int) []*plugin.Record {
 		}
 	}
 	return all
+}
+
+// until reads until a condition holds. No record may come meanwhile.
+func (t *task) until(what string, holds func() bool) {
+	t.d.t.Helper()
+	rig.Wait(t.d.t, what, func() bool {
+		ctx, stop := context.WithTimeout(t.d.t.Context(), 50*time.Millisecond)
+		defer stop()
+		if some, err := t.batch(ctx); len(some) > 0 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			t.d.t.Fatalf("before %s: %q, %v\n%s", what, printed(some), err, t.said)
+		}
+		return holds()
+	})
+}
+
+// logs reads until the log has a text.
+func (t *task) logs(text string) {
+	t.d.t.Helper()
+	t.until(text+" in the log", func() bool { return strings.Contains(t.said.String(), text) })
+}
+
+// failure starts the task unless it runs, and returns the error that stops it. No record may come before.
+func (t *task) failure() error {
+	t.d.t.Helper()
+	if t.Source == nil {
+		if err := t.start(); err != nil {
+			return err
+		}
+	}
+	defer t.kill()
+	ctx, stop := context.WithTimeout(t.d.t.Context(), 30*time.Second)
+	defer stop()
+	for {
+		if some, err := t.batch(ctx); len(some) > 0 {
+			t.d.t.Fatalf("%q came, want an error", printed(some))
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// kill stops a task whose server may be gone.
+func (t *task) kill() {
+	_ = t.Close()
+	t.Source = nil
 }
 
 // quiet checks that nothing more comes for a moment.

@@ -118,7 +118,9 @@ func rooms() map[string]Room {
 			}},
 			"connect/connectors/postgres/internal/catalog": {May: []string{
 				"connect/connectors/postgres/change", "connect/connectors/postgres/internal/client", "connect/connectors/postgres/internal/config",
+				"connect/connectors/postgres/internal/continuity",
 			}},
+			"connect/connectors/postgres/internal/continuity": {Pure: true},
 			"connect/connectors/postgres/internal/doctor": {May: []string{
 				"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/change", "connect/connectors/postgres/internal/...",
 			}},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -18,6 +19,11 @@ type place struct {
 	xid   int64
 	lsn   uint64
 	count int64
+
+	log         continuity.Identity
+	last        continuity.Mark
+	publication string // that last and members are about
+	members     string // encoded continuity.Members
 
 	micros int64 // time of the last commit
 	counts change.Transaction
@@ -34,11 +40,66 @@ type cursor struct {
 	columns []string // of that key
 }
 
-const countPrefix = "transaction_data_collection_order_"
+const (
+	countPrefix   = "transaction_data_collection_order_"
+	timelineField = "timeline"
+)
+
+// end returns how long a log must be to have all that was read.
+func (p *place) end() uint64 { return max(p.commit, p.last.End()) }
+
+// pass moves the place to the end of a transaction.
+func (p *place) pass(lsn uint64) {
+	p.commit, p.xid, p.lsn, p.count, p.counts = lsn, 0, 0, 0, change.Transaction{}
+}
+
+// jump moves the place to an LSN without reading the log up to there.
+func (p *place) jump(lsn uint64) {
+	p.pass(lsn)
+	p.last = continuity.Mark{LSN: lsn}
+}
+
+// writeLog adds to an offset which log it belongs to.
+func (p *place) writeLog(offset map[string]any) {
+	if p.log.System == "" {
+		return
+	}
+	offset["system_id"], offset[timelineField], offset["database_oid"] = p.log.System, int64(p.log.Timeline), int64(p.log.Database)
+	offset["publication"], offset["last_transaction"] = p.publication, p.last.Encode(p.commit)
+	if p.members != "" {
+		offset["publication_tables"] = p.members
+	}
+}
+
+// readLog reads what writeLog wrote.
+func (p *place) readLog(offset map[string]any) {
+	text := func(name string) string {
+		value, _ := offset[name].(string)
+		return value
+	}
+	p.log = continuity.Identity{
+		System: text("system_id"), Timeline: uint32(whole(offset[timelineField])), Database: uint32(whole(offset["database_oid"])),
+	}
+	p.publication, p.members = text("publication"), text("publication_tables")
+	p.last = continuity.DecodeMark(text("last_transaction"), p.commit)
+	if p.log.System == "" && whole(offset["lsn_commit"]) == whole(offset["lsn_proc"]) && offset["lsn_commit"] != nil {
+		p.commit = recordStart(p.commit)
+	}
+}
+
+// recordStart undoes a fault of earlier versions, which stored and confirmed the LSN of a message plus 1.
+// A record of the log begins at a multiple of 8, and the server skips a commit that begins below the position.
+func recordStart(lsn uint64) uint64 {
+	if lsn%8 == 1 {
+		return lsn - 1
+	}
+	return lsn
+}
 
 // offset writes the place as the offset of a source.
 func (p *place) offset() map[string]any {
 	all := map[string]any{"lsn_proc": int64(p.commit), "lsn_commit": int64(p.commit), "lsn": int64(p.commit)}
+	p.writeLog(all)
 	if p.micros != 0 {
 		all["ts_usec"] = p.micros
 	}
@@ -107,6 +168,7 @@ func parsePlace(offset map[string]any) (place, bool) {
 	if p.commit == 0 {
 		p.commit = uint64(max(whole(offset["lsn_proc"]), whole(offset["lsn"])))
 	}
+	p.readLog(offset)
 	if n := whole(offset["lsn_events_processed"]); n > 0 {
 		p.xid, p.lsn, p.count = whole(offset["txId"]), uint64(whole(offset["lsn"])), n
 	}
@@ -146,7 +208,12 @@ func checkOffset(c plugin.Config, p plugin.Position) error {
 	if p.Partition["server"] != c.String("topic.prefix") {
 		return fmt.Errorf(`the partition of an offset of this connector is {"server":%q}`, c.String("topic.prefix"))
 	}
-	if _, ok := parsePlace(p.Offset); !ok {
+	if id, ok := p.Offset["system_id"]; ok {
+		if _, ok := id.(string); !ok {
+			return errors.New(`want system_id as a string, such as "7301234567890123456", or leave it out to accept the present server`)
+		}
+	}
+	if at, ok := parsePlace(p.Offset); !ok || int64(at.commit) < 0 {
 		return errors.New(`want an offset with a place in the server's log, such as {"lsn":24023128}`)
 	}
 	return nil

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -48,14 +50,10 @@ func TestDecide(t *testing.T) {
 		{"always", config.Always, "", true, place{commit: 200}, own, "read from 200"},
 		{"always, in the middle", config.Always, "", true, half, own, "from 200"},
 		{"dropped slot", config.Initial, "", true, place{commit: 200}, slot{}, "is gone"},
-		{"dropped slot, when needed", config.WhenNeeded, "", true, place{commit: 200}, slot{}, "create read from 0 warning"},
 		{"lost slot", config.NoData, "", true, place{commit: 200}, lost, "max_slot_wal_keep_size"},
-		{"lost slot, when needed", config.WhenNeeded, "", true, place{commit: 200}, lost, "drop create read from 0 warning"},
 		{"moved slot", config.Initial, "", true, place{commit: 200}, ahead, "is ahead, at 0/12C"},
 		{"moved slot, when needed", config.WhenNeeded, "", true, place{commit: 200}, ahead, "read from 300 warning"},
 		{"moved slot that is trusted", config.Initial, "trust_slot", true, place{commit: 200}, ahead, "from 300 warning"},
-		{"rows alone", config.InitialOnly, "", false, place{}, slot{}, "read from 0"},
-		{"rows alone, and read", config.InitialOnly, "", true, place{commit: 200}, slot{}, "from 200"},
 		{"slot of another plugin", config.Initial, "", false, place{}, foreign, "plugin wal2json"},
 		{"slot of another database", config.Initial, "", true, place{commit: 200}, elsewhere, "belongs to the database other"},
 	} {
@@ -64,7 +62,7 @@ func TestDecide(t *testing.T) {
 			s = configured(t, "snapshot.mode", c.mode, "offset.mismatch.strategy", c.strategy)
 		}
 		p, err := s.decide(c.known, c.at, c.now)
-		if err != nil {
+		if err := errors.Join(s.checkOwner(c.now), err); err != nil {
 			if !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s: %v, want %s", c.name, err, c.want)
 			}
@@ -93,6 +91,10 @@ func TestDecide(t *testing.T) {
 func TestOffsets(t *testing.T) {
 	for _, at := range []place{
 		{commit: 7, micros: 9},
+		{
+			commit: 9, log: continuity.Identity{System: "18446744073709551615", Timeline: 2, Database: 5},
+			last: continuity.Mark{LSN: 4, XID: 3, Micros: 2}, publication: "p", members: "AAAA",
+		},
 		{commit: 7, xid: 3, lsn: 8, count: 2, counts: change.Transaction{ID: "3", Tables: map[string]int64{"public.a": 4}}},
 		{commit: 7, tables: &cursor{table: "public.a", key: []string{"1", "it's"}}},
 		{commit: 7, asked: []request{{table: "public.a", key: []string{"5"}, condition: "id > 0"}, {table: "b"}}, resting: true},
@@ -114,6 +116,8 @@ func TestOffsets(t *testing.T) {
 		`{"lsn":20,"txId":5,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":true,"last_snapshot_record":true}`:   20,
 		`{"lsn":20,"txId":5,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":false,"last_snapshot_record":false}`: 0,
 		`{"position":1}`: 0,
+		`{"lsn_proc":17,"lsn_commit":17,"lsn":17}`: 16, // behind a message, from an earlier version
+		`{"lsn":17}`: 17,
 	} {
 		var offset map[string]any
 		if err := json.Unmarshal([]byte(text), &offset); err != nil {
@@ -147,6 +151,12 @@ func TestOffsetsOfUsers(t *testing.T) {
 	}
 	if err := checkOffset(c, at("shop", map[string]any{"lsn": int64(5)})); err != nil {
 		t.Error(err)
+	}
+	if err := checkOffset(c, at("shop", map[string]any{"lsn": int64(5), "system_id": 7e18})); err == nil {
+		t.Error("a system identifier that has lost digits is accepted")
+	}
+	if err := checkOffset(c, at("shop", map[string]any{"lsn_commit": int64(-5)})); err == nil {
+		t.Error("a negative LSN is accepted")
 	}
 	if err := checkOffset(c, at("other", map[string]any{"lsn": int64(5)})); err == nil || !strings.Contains(err.Error(), `{"server":"shop"}`) {
 		t.Error(err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -38,16 +40,23 @@ type query func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultRea
 type source struct {
 	*settings
 	plugin.Task
-	db      *pgx.Conn    // for questions
-	hang    func() error // ends that connection
-	drop    func() error // drops the slot
-	query   query        // reads rows until the task ends: the results last longer than a call of Read
+	db      *pgx.Conn         // for questions
+	hang    func() error      // ends that connection
+	drop    func() error      // drops the slot
+	query   query             // reads rows until the task ends: the results last longer than a call of Read
+	bridged func(error) error // is bridge, for as long as the task runs
 	catalog *catalog.Catalog
 	maker   *change.Maker
 	server  map[string]any // the partition that its offsets are for
 
-	at    place // what was given to the worker
-	saved struct {
+	wal   continuity.Server
+	spare *pgconn.PgConn // a replication connection that is not in use, nil for none
+	membership
+
+	at        place // what was read
+	unchecked bool  // the log before it has not been compared with the server's yet
+	unsaved   bool  // the stored offset lacks something that is needed to detect a gap
+	saved     struct {
 		commit uint64 // of the last position that the worker got
 		time   time.Time
 	}
@@ -69,10 +78,12 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, err
 	}
 	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: c.Maker(t, t.Version)}
+	c.OnNotice = logNotices(t.Log)
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err
 	}
-	s.hang = func() error { return client.HangUp(ctx, s.db) }
+	s.hang = func() error { return errors.Join(s.closeSpare(ctx), client.HangUp(ctx, s.db)) }
+	s.bridged = func(err error) error { return s.bridge(ctx, err) }
 	s.query = func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultReader {
 		return db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil)
 	}
@@ -83,7 +94,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	s.signals.topic = debezium.OpenSignalTopic(ctx, t.Config, t.Position(s.server), t.Log)
 	s.fills = s.Flag("unavailable.value.read")
 	s.catalog = catalog.New(c.Settings, s.db)
-	if err := s.begin(ctx); err != nil {
+	if err := s.bridge(ctx, s.begin(ctx)); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	s.begun = true
@@ -95,33 +106,65 @@ func (s *source) name() string { return "weir " + s.Connector }
 
 // begin finds out where to go on, and goes there.
 func (s *source) begin(ctx context.Context) error {
-	if err := s.catalog.Publish(ctx, s.Log); err != nil {
+	if err := s.identify(ctx); err != nil {
 		return err
 	}
 	at, known := parsePlace(s.Position(s.server))
-	state, err := s.findSlot(ctx, s.db)
+	if s.at = at; s.String("snapshot.mode") == config.InitialOnly { // a slot that nobody reads would hold log back for ever
+		elsewhere := at.log.System != "" && (at.log.System != s.wal.System || at.log.Database != s.wal.Database)
+		return s.start(ctx, plan{passing: true, read: !known || at.tables != nil && elsewhere, from: at.commit})
+	}
+	now, err := s.findSlot(ctx, s.db)
 	if err != nil {
 		return err
 	}
-	todo, err := s.decide(known, at, state)
+	if err := s.checkOwner(now); err != nil {
+		return err
+	}
+	if known {
+		if err := s.locate(&s.at); err != nil {
+			return err
+		}
+		s.members = continuity.DecodeMembers(s.at.members)
+	}
+	s.unchecked, s.unsaved = known, at.log != s.wal.At(s.at.end()) || at.publication != s.Publication
+	todo, err := s.decide(known, s.at, now)
+	if err == nil && known { // before start adds the tables that have left the publication
+		err = s.checkMembers(ctx)
+	}
 	if err != nil {
+		return err
+	}
+	return s.start(ctx, todo)
+}
+
+// start carries out a plan.
+func (s *source) start(ctx context.Context, todo plan) error {
+	if err := s.catalog.Publish(ctx, s.Log); err != nil {
 		return err
 	}
 	if todo.warning != "" {
 		s.Log.Warn("changes are missing", slog.String("slot", s.Slot), slog.String("why", todo.warning))
 	}
 	if todo.drop {
-		if err := s.dropSlot(ctx, s.db); err != nil {
+		if err := s.letGo(ctx, s.db); err != nil {
 			return err
 		}
 	}
-	if todo.read || todo.create || todo.from != at.commit {
-		at = place{commit: todo.from}
+	if todo.create || todo.from != s.at.commit {
+		s.at.jump(todo.from)
+		s.unchecked, s.unsaved = false, true
 	}
 	if todo.read {
-		at.tables = &cursor{}
+		s.at.pass(todo.from)
+		s.at.tables, s.at.asked, s.at.resting = &cursor{}, nil, false
 	}
-	if s.at = at; !todo.create && at.tables == nil {
+	if !todo.passing {
+		if err := s.checkMembers(ctx); err != nil {
+			return err
+		}
+	}
+	if !todo.create && s.at.tables == nil {
 		return s.goOn(ctx)
 	}
 	return s.photograph(ctx, todo)
@@ -136,8 +179,8 @@ func (s *source) photograph(ctx context.Context, todo plan) error {
 	if err != nil {
 		return err
 	}
-	if todo.create {
-		s.at.commit = from.point
+	if todo.create || todo.passing {
+		s.at.jump(from.point)
 	}
 	if s.at.tables == nil {
 		return errors.Join(client.HangUpReplica(ctx, from.conn), s.goOn(ctx))
@@ -148,7 +191,7 @@ func (s *source) photograph(ctx context.Context, todo plan) error {
 // goOn follows the log, unless the rows are all that is wanted.
 func (s *source) goOn(ctx context.Context) error {
 	if s.String("snapshot.mode") == config.InitialOnly {
-		return nil
+		return s.closeSpare(ctx)
 	}
 	return s.follow(ctx)
 }
@@ -159,6 +202,12 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 		return plugin.Batch{}, s.broken
 	}
 	batch, err := s.read(ctx)
+	if err == nil {
+		err = s.updateTimeline(ctx, batch.Positions)
+	}
+	if err != nil {
+		batch, err = plugin.Batch{}, s.bridged(err)
+	}
 	if err != nil && err != ctx.Err() { //nolint:errorlint // that itself is given when nothing was taken
 		s.broken = err
 	}
@@ -184,24 +233,31 @@ func (s *source) read(ctx context.Context) (plugin.Batch, error) {
 
 // Committed implements plugin.Confirmer: the server may forget changes that are in Kafka.
 func (s *source) Committed(_ context.Context, positions []plugin.Position) error {
-	for _, p := range positions {
+	for _, p := range slices.Backward(positions) {
 		if at, ok := parsePlace(p.Offset); ok && s.stream != nil {
 			s.stream.Confirm(at.commit)
+			break
 		}
 	}
 	return nil
 }
 
-// Close implements plugin.Source.
-func (s *source) Close() error {
-	s.signals.topic.Close()
-	var err error
+// closeReaders ends the stream and the snapshot.
+func (s *source) closeReaders() (err error) {
 	if s.stream != nil {
 		err = s.stream.Close()
 	}
 	if s.snapshot != nil {
 		err = errors.Join(err, s.snapshot.hang())
 	}
+	s.stream, s.snapshot, s.follower = nil, nil, follower{}
+	return err
+}
+
+// Close implements plugin.Source.
+func (s *source) Close() error {
+	s.signals.topic.Close()
+	err := s.closeReaders()
 	if s.begun && s.broken == nil && s.Flag("slot.drop.on.stop") {
 		dropped := s.drop()
 		err = errors.Join(err, dropped)

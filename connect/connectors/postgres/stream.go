@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pglogrepl"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
-	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -20,7 +20,7 @@ const largestBatch = 8 << 20
 
 // follower is what a task knows while it follows the log.
 type follower struct {
-	relations map[uint32]*relation // by the server's number; nil for those that are not chosen
+	relations map[uint32]*relation // by OID
 	rest      []wal.Message        // that were received and not yet read
 	tx        transaction
 	resume    place // a transaction that was read in part before the task began
@@ -33,15 +33,8 @@ type follower struct {
 
 	out       []*plugin.Record
 	size      int
-	cells, or []change.Cell // used again for each row: the new one and the old one
-}
-
-// relation is a table of which the stream tells.
-type relation struct {
-	*change.Shape
-	told     *pglogrepl.RelationMessage
-	compared []bool // by column, see unchanged
-	settled  bool   // new labels of enums need no look any more
+	pending   []*plugin.Record // of the open transaction, for the next batch
+	cells, or []change.Cell    // used again for each row: the new one and the old one
 }
 
 // transaction is one of the server that is being read.
@@ -53,39 +46,39 @@ type transaction struct {
 	count     int64  // how many changes had it
 	origin    string
 	originLSN uint64
+
+	before        place // where the task was when it began
+	first         int   // index of its first record in the batch
+	changes, size int   // of it that the worker has not been given
 }
 
 // follow opens the stream where the task is.
 func (s *source) follow(ctx context.Context) error {
-	stream, err := s.connect(ctx)
+	from := s.at.commit
+	if s.unchecked {
+		from = min(from, s.at.last.LSN)
+	}
+	stream, err := s.openStream(ctx, from)
 	for end := time.Now().Add(handOver); client.Code(err) == inUse && time.Now().Before(end) && ctx.Err() == nil; {
 		pause(ctx, handOver/50)
-		stream, err = s.connect(ctx)
+		stream, err = s.openStream(ctx, from)
 	}
 	if err != nil {
-		return s.Explain(fmt.Errorf("follow slot %s: %w", s.Slot, err))
+		return fmt.Errorf("follow slot %s: %w", s.Slot, err)
 	}
 	s.saved.commit, s.saved.time = s.at.commit, time.Now()
 	s.stream, s.follower = stream, follower{relations: map[uint32]*relation{}, resume: s.at}
-	return nil
+	if !s.unchecked {
+		return nil
+	}
+	s.unchecked = false
+	return s.replay(ctx)
 }
 
 const (
 	inUse    = "55006"
 	handOver = 5 * time.Second // the server may take a while to see that an earlier connection has ended
 )
-
-func (s *source) connect(ctx context.Context) (*wal.Stream, error) {
-	conn, err := s.Replicate(ctx, s.name())
-	if err != nil {
-		return nil, err
-	}
-	stream, err := wal.Open(ctx, conn, wal.Options{Slot: s.Slot, Publication: s.Publication, From: s.at.commit, Status: s.Status(), Messages: true})
-	if err != nil {
-		return nil, errors.Join(err, client.HangUpReplica(ctx, conn))
-	}
-	return stream, nil
-}
 
 func pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
@@ -99,54 +92,53 @@ func pause(ctx context.Context, d time.Duration) {
 // changes returns the next changes. A batch ends with a transaction of the server, unless that
 // is larger than a batch.
 func (s *source) changes(ctx context.Context) (plugin.Batch, error) {
-	s.out, s.size = nil, 0
-	for {
-		full, err := s.takeAll(ctx)
+	s.out, s.size, s.pending, s.tx.first = s.pending, s.tx.size, nil, 0
+	for woken := false; ; woken = s.rest == nil {
+		done, err := s.takeAll(ctx)
+		if err == nil && !s.reached && (woken || !time.Now().Before(s.due())) {
+			var told bool
+			told, err = s.idle(ctx)
+			done = done || told
+		}
 		if err != nil {
 			return plugin.Batch{}, err
 		}
-		if full || len(s.out) > 0 && !s.tx.open && !s.stream.Waiting() {
-			return s.batch(), nil
+		if done || len(s.out) > 0 && !s.tx.open && !s.stream.Waiting() {
+			return s.cut(), nil
 		}
 		late := time.NewTimer(time.Until(s.due()))
 		s.rest, err = s.stream.Next(ctx, late.C)
-		late.Stop()
-		if err != nil && ctx.Err() != nil && len(s.out) > 0 {
-			return s.batch(), nil
-		}
-		if err != nil {
-			return plugin.Batch{}, s.unreadable(err)
-		}
-		if s.rest == nil && !s.tx.open {
-			if told, err := s.idle(ctx); told || err != nil {
-				return s.batch(), err
-			}
+		if late.Stop(); err != nil {
+			return s.interrupted(err)
 		}
 	}
 }
 
-// unreadable explains why the stream has ended. Changes from before the publication was made are
-// sent by no server, so the slot is of no use then: a connector that may read the rows again
-// drops it.
-func (s *source) unreadable(err error) error {
-	const undefined = "42704"
-	if client.Code(err) != undefined {
-		return err
+// interrupted returns the whole transactions that were read before the context or the stream ended, and
+// else the error. The next call goes on with the open transaction, or finds the stream's error again.
+func (s *source) interrupted(err error) (plugin.Batch, error) {
+	if s.tx.first > 0 || len(s.out) > 0 && !s.tx.open {
+		return s.cut(), nil
 	}
-	if mode := s.String("snapshot.mode"); mode != config.WhenNeeded && mode != config.Always {
-		return fmt.Errorf("%w: it was made, or made anew, after the changes that are next, and the server sends none from before. Either let the connector read all rows again: "+
-			"set snapshot.mode=when_needed. Or begin anew: weir connect delete %s --cleanup, and create it again", err, s.Connector)
+	s.pending = s.out
+	return plugin.Batch{}, s.streamError(err)
+}
+
+// cut ends a batch. An open transaction is kept for the next one, unless it has the batch to itself.
+func (s *source) cut() plugin.Batch {
+	first := s.tx.first
+	if first == 0 {
+		s.tx.changes, s.tx.size = 0, 0
+		return s.batch()
 	}
-	if failed := errors.Join(s.pause(), s.drop()); failed != nil {
-		return errors.Join(err, failed)
-	}
-	return fmt.Errorf("%w: changes from before it was made are lost, and the rows are read again", err)
+	s.pending = slices.Clone(s.out[first:])
+	return plugin.Batch{Records: s.out[:first:first], Positions: s.positions(s.tx.before)}
 }
 
 // idle does what is due while the server has nothing to say. told means that there is something
 // for the worker.
 func (s *source) idle(ctx context.Context) (told bool, err error) {
-	if err := s.watch(ctx); err != nil {
+	if err := s.watch(ctx); err != nil || s.tx.open {
 		return false, err
 	}
 	if err := s.between(ctx); err != nil {
@@ -155,31 +147,57 @@ func (s *source) idle(ctx context.Context) (told bool, err error) {
 	beat, err := s.heartbeat(ctx)
 	// A new position lets the server forget log that has no changes.
 	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.Status()
-	return beat || moved || s.signals.moved || len(s.out) > 0, err
+	return beat || moved || s.unsaved || s.signals.moved || len(s.out) > 0, err
 }
 
 // takeAll reads the messages that were received, until a batch is full.
 func (s *source) takeAll(ctx context.Context) (full bool, err error) {
 	for len(s.rest) > 0 && !full {
-		m := s.rest[0]
+		m, records := s.rest[0], len(s.out)
 		s.rest = s.rest[1:]
 		if err := s.take(ctx, m); err != nil {
 			return false, err
+		}
+		if len(s.out) > records {
+			s.count(m)
 		}
 		if !s.tx.open {
 			if err := s.between(ctx); err != nil {
 				return false, err
 			}
 		}
-		full = s.reached || len(s.out) >= s.Most || s.size >= largestBatch
+		full = s.reached || s.full()
 	}
 	return full, nil
 }
 
+// count notes a message that has made records.
+func (s *source) count(m wal.Message) {
+	s.size += len(m.Data)
+	if s.tx.open && m.Data[0] != 'B' {
+		s.tx.changes++
+		s.tx.size += len(m.Data)
+	}
+}
+
+// full reports whether the batch has to end.
+func (s *source) full() bool {
+	if s.tx.open && s.tx.first == 0 {
+		return s.tx.changes >= s.Most || s.tx.size >= largestBatch
+	}
+	return len(s.out) >= s.Most || s.size >= largestBatch
+}
+
 // batch gives the worker what was read.
 func (s *source) batch() plugin.Batch {
-	s.saved.commit, s.saved.time, s.signals.moved = s.at.commit, time.Now(), false
-	return plugin.Batch{Records: s.out, Positions: []plugin.Position{{Partition: s.server, Offset: s.signals.topic.AddTo(s.at.offset())}}}
+	return plugin.Batch{Records: s.out, Positions: s.positions(s.at)}
+}
+
+// positions returns a place as the worker stores it, with the identity of the log.
+func (s *source) positions(at place) []plugin.Position {
+	at.log, at.publication, at.members = s.wal.At(at.end()), s.Publication, s.at.members
+	s.saved.commit, s.saved.time, s.unsaved, s.signals.moved = at.commit, time.Now(), false, false
+	return []plugin.Position{{Partition: s.server, Offset: s.signals.topic.AddTo(at.offset())}}
 }
 
 // take reads one message of the server.
@@ -191,7 +209,6 @@ func (s *source) take(ctx context.Context, m wal.Message) error {
 		}
 		return nil
 	}
-	s.size += len(m.Data)
 	if kind := m.Data[0]; kind == 'I' || kind == 'U' || kind == 'D' {
 		return s.row(ctx, m)
 	}
@@ -207,11 +224,11 @@ func (s *source) take(ctx context.Context, m wal.Message) error {
 	case *pglogrepl.OriginMessage:
 		s.tx.origin, s.tx.originLSN = x.Name, uint64(x.CommitLSN)
 	case *pglogrepl.RelationMessage:
-		return s.relation(ctx, x)
+		s.describe(x)
 	case *pglogrepl.TypeMessage:
-		delete(s.catalog.Types, x.DataType) // it may have changed
+		s.catalog.Announce(x)
 	case *pglogrepl.TruncateMessage:
-		return s.truncate(m, x)
+		return s.truncate(ctx, m, x)
 	case *pglogrepl.LogicalDecodingMessage:
 		return s.message(m, x)
 	}
@@ -224,7 +241,8 @@ func (s *source) beginning(m wal.Message, x *pglogrepl.BeginMessage) {
 		s.reached = true
 		return
 	}
-	s.tx = transaction{open: true, xid: int64(x.Xid), time: x.CommitTime}
+	s.tx = transaction{open: true, xid: int64(x.Xid), time: x.CommitTime, before: s.at, first: len(s.out)}
+	s.at.last = markOf(x)
 	if id := fmt.Sprint(x.Xid); s.Flag("provide.transaction.metadata") && s.at.counts.ID != id {
 		s.at.counts = change.Transaction{ID: id}
 		s.out = append(s.out, s.maker.Boundary(s.transactions(), &s.at.counts, false, m.LSN, x.CommitTime))
@@ -235,7 +253,8 @@ func (s *source) commit(m wal.Message, x *pglogrepl.CommitMessage) {
 	if s.at.counts.ID != "" {
 		s.out = append(s.out, s.maker.Boundary(s.transactions(), &s.at.counts, true, m.LSN, x.CommitTime))
 	}
-	s.at = place{commit: uint64(x.TransactionEndLSN), micros: x.CommitTime.UnixMicro(), tables: s.at.tables, asked: s.at.asked, resting: s.at.resting}
+	s.at.pass(uint64(x.TransactionEndLSN))
+	s.at.micros = x.CommitTime.UnixMicro()
 	if s.Signals != "" || s.signals.topic.Active() {
 		s.recent[s.transactionsRead%len(s.recent)] = uint32(s.tx.xid)
 		s.transactionsRead++
@@ -246,30 +265,6 @@ func (s *source) commit(m wal.Message, x *pglogrepl.CommitMessage) {
 // transactions is the topic with the beginnings and ends of transactions.
 func (s *source) transactions() string {
 	return s.maker.Name(s.String("topic.prefix"), s.String("topic.transaction"))
-}
-
-// relation learns how the rows of a table look from now on.
-func (s *source) relation(ctx context.Context, r *pglogrepl.RelationMessage) error {
-	if !s.Chosen(r.Namespace, r.RelationName) && r.Namespace+"."+r.RelationName != s.Signals {
-		s.relations[r.RelationID] = nil
-		return nil
-	}
-	table, err := client.Ask(ctx, func(ctx context.Context) (*change.Table, error) { return s.catalog.Relation(ctx, r) })
-	if err != nil {
-		return err
-	}
-	shape, err := s.maker.Shape(table)
-	s.relations[r.RelationID] = &relation{Shape: shape, told: r}
-	return err
-}
-
-// table returns the table with a number, nil for one that is not chosen.
-func (s *source) table(id uint32) (*relation, error) {
-	r, told := s.relations[id]
-	if !told {
-		return nil, fmt.Errorf("the server tells of table %d without its columns", id)
-	}
-	return r, nil
 }
 
 // fresh notes a change, and says whether it was not read before the task began.
@@ -306,7 +301,7 @@ func (s *source) row(ctx context.Context, m wal.Message) error {
 		return fmt.Errorf("message of the server: %w", errShort)
 	}
 	id := uint32(m.Data[1])<<24 | uint32(m.Data[2])<<16 | uint32(m.Data[3])<<8 | uint32(m.Data[4])
-	table, err := s.table(id)
+	table, err := s.table(ctx, id)
 	if err != nil || table == nil {
 		return err
 	}
@@ -314,18 +309,13 @@ func (s *source) row(ctx context.Context, m wal.Message) error {
 	if err != nil {
 		return fmt.Errorf("row of %s: %w", table.Table, err)
 	}
-	if cells != nil && !table.settled && table.Stale(cells) {
-		clear(s.catalog.Types)
-		if err := s.relation(ctx, table.told); err != nil {
-			return err
-		}
-		table = s.relations[id]
-		table.settled = table.Stale(cells) // the label has gone since
-	}
 	if cells != nil && s.fills {
 		if err := s.fill(ctx, table, old, cells); err != nil {
 			return err
 		}
+	}
+	if err := s.fit(ctx, table, old, cells); err != nil {
+		return err
 	}
 	op := byte(change.Update)
 	switch m.Data[0] {
@@ -382,12 +372,12 @@ func (s *source) cellsOf(data string) (old, cells []change.Cell, err error) {
 var errShort = errors.New("it ends too early")
 
 // truncate reads that tables were emptied.
-func (s *source) truncate(m wal.Message, x *pglogrepl.TruncateMessage) error {
+func (s *source) truncate(ctx context.Context, m wal.Message, x *pglogrepl.TruncateMessage) error {
 	if !s.fresh(m) {
 		return nil
 	}
 	for _, id := range x.RelationIDs {
-		table, err := s.table(id)
+		table, err := s.table(ctx, id)
 		if err != nil {
 			return err
 		}
@@ -403,9 +393,13 @@ func (s *source) truncate(m wal.Message, x *pglogrepl.TruncateMessage) error {
 }
 
 // message reads what a program wrote into the log. Outside of transactions, it has a place of
-// its own.
+// its own: its LSN is where it ends and the next record begins, which may be a commit.
 func (s *source) message(m wal.Message, x *pglogrepl.LogicalDecodingMessage) error {
 	if x.Transactional && !s.fresh(m) {
+		return nil
+	}
+	if !x.Transactional && s.snapshot != nil && m.LSN > s.snapshot.point { // it comes after the rows
+		s.reached = true
 		return nil
 	}
 	if s.Prefixes.Has(x.Prefix) {
@@ -420,7 +414,7 @@ func (s *source) message(m wal.Message, x *pglogrepl.LogicalDecodingMessage) err
 		s.out = append(s.out, r)
 	}
 	if !x.Transactional {
-		s.at.commit = max(s.at.commit, m.LSN+1)
+		s.at.commit = max(s.at.commit, m.LSN)
 	}
 	return nil
 }

@@ -6,31 +6,38 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 )
 
-// lookAtSlot is how often a task looks at what its slot holds back.
-const lookAtSlot = 10 * time.Second
+// watchInterval is how often a task checks its slot and its publication.
+func (s *settings) watchInterval() time.Duration {
+	return min(max(s.Status(), 100*time.Millisecond), 10*time.Second)
+}
 
 // again is how soon a part of a table is read again that came too early.
 const again = 50 * time.Millisecond
 
 // due is when a task that hears nothing has something to do.
 func (s *source) due() time.Time {
-	next := s.saved.time.Add(s.Status())
+	next := s.looked.Add(s.watchInterval())
+	if s.tx.open { // all else waits for the commit
+		return next
+	}
+	if s.unsaved {
+		return time.Time{}
+	}
+	if save := s.saved.time.Add(s.Status()); s.at.commit != s.saved.commit && save.Before(next) {
+		next = save
+	}
 	if s.Int("heartbeat.interval.ms") > 0 && s.beat.Before(next) {
 		next = s.beat
 	}
-	if len(s.at.asked) > 0 && s.part == nil && !s.at.resting {
-		return time.Now().Add(again)
+	if retry := time.Now().Add(again); len(s.at.asked) > 0 && s.part == nil && !s.at.resting && retry.Before(next) {
+		next = retry
 	}
 	if poll := time.Now().Add(signalInterval); s.signals.topic.Active() && poll.Before(next) {
 		next = poll
-	}
-	if look := s.looked.Add(lookAtSlot); look.Before(next) {
-		next = look
 	}
 	return next
 }
@@ -46,29 +53,39 @@ func (s *source) heartbeat(ctx context.Context) (sent bool, err error) {
 	if query := s.String("heartbeat.action.query"); query != "" {
 		_, err = client.Ask(ctx, func(ctx context.Context) (any, error) { return s.db.Exec(ctx, query) })
 		if err != nil {
-			err = fmt.Errorf("heartbeat.action.query: %w", err)
+			err = fmt.Errorf("heartbeat.action.query: %w; fix the query or remove it: the slot advances without it", err)
 		}
 	}
 	return true, err
 }
 
-// watch tells the worker how much log the slot holds back, and what will happen if that grows.
+// watch checks the slot and the publication when it is time. It tells the worker how much log the slot holds back,
+// and what users have to know.
 func (s *source) watch(ctx context.Context) error {
-	if time.Since(s.looked) < lookAtSlot {
+	if time.Since(s.looked) < s.watchInterval() || s.String("snapshot.mode") == config.InitialOnly {
 		return nil
 	}
-	if s.looked = time.Now(); s.Backlog == nil {
-		return nil
+	_, err := client.Ask(ctx, func(ctx context.Context) (any, error) { return nil, s.inspect(ctx) })
+	s.looked = time.Now()
+	return err
+}
+
+func (s *source) inspect(ctx context.Context) error {
+	now, err := s.findSlot(ctx, s.db)
+	if err != nil {
+		return err
 	}
-	now, err := client.Ask(ctx, func(ctx context.Context) (slot, error) { return s.findSlot(ctx, s.db) })
-	if err != nil || !now.there {
+	if err := s.checkUsable(now); err != nil { // no stream holds the slot during a snapshot
+		return err
+	}
+	if err := s.checkMembers(ctx); err != nil || s.Backlog == nil {
 		return err
 	}
 	note := ""
 	if limit := s.Int("slot.wal.limit.bytes"); limit > 0 && now.held > limit {
-		note, err = client.Ask(ctx, func(ctx context.Context) (string, error) { return s.warning(ctx, now) })
+		note, err = s.warning(ctx, now)
 	}
-	s.Backlog(now.held, note)
+	s.Backlog(now.held, strings.TrimSpace(s.note+" "+note))
 	return err
 }
 
@@ -91,51 +108,8 @@ func (s *source) warning(ctx context.Context, now slot) (string, error) {
 		return text + "The server keeps all of it until its disk is full; max_slot_wal_keep_size sets a bound.", nil
 	}
 	text += "At " + most + " the server gives the slot up. Then the connector "
-	if mode := s.String("snapshot.mode"); mode == config.WhenNeeded || mode == config.Always {
+	if s.rereads() {
 		return text + "reads all rows again.", nil
 	}
 	return text + "stops and says so; with snapshot.mode=when_needed it would read all rows again.", nil
-}
-
-// fill reads the values of a row that the server left out because they did not change. If the
-// row is gone, placeholders stand for them.
-func (s *source) fill(ctx context.Context, table *relation, old, cells []change.Cell) error {
-	t := table.Table
-	lacking := table.Lacks(old, cells, true)
-	if len(lacking) == 0 || len(t.Unique) == 0 {
-		return nil
-	}
-	var names, conditions []string
-	var args [][]byte
-	for _, at := range lacking {
-		names = append(names, client.Quote(t.Columns[at].Name))
-	}
-	for at, c := range t.Columns {
-		for _, name := range t.Unique {
-			if c.Name == name {
-				args = append(args, []byte(cells[at].Text))
-				conditions = append(conditions, fmt.Sprintf("%s = $%d", client.Quote(name), len(args)))
-			}
-		}
-	}
-	statement := "SELECT " + strings.Join(names, ", ") + " FROM " + client.Quote(t.Schema, t.Name) + " WHERE " + strings.Join(conditions, " AND ")
-	rows, err := client.Ask(ctx, func(ctx context.Context) ([][][]byte, error) {
-		r := s.db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil).Read()
-		return r.Rows, r.Err
-	})
-	if gone := client.Code(err); gone == "42703" || gone == "42P01" { // the column or the table is not there any more
-		return nil
-	}
-	if err != nil {
-		return s.Explain(fmt.Errorf("unavailable.value.read: %w", err))
-	}
-	if len(rows) == 0 { // it is gone, or hidden
-		return s.checkVisible(ctx, table.told.RelationID)
-	}
-	for i, at := range lacking {
-		if cells[at] = (change.Cell{Kind: change.Null}); rows[0][i] != nil {
-			cells[at] = change.Cell{Kind: change.Text, Text: string(rows[0][i])}
-		}
-	}
-	return nil
 }

@@ -119,7 +119,7 @@ func TestBadValues(t *testing.T) {
 			t.Errorf("%s %s: %v, %v", c.kind, c.text, r.Failed, r.Value.Data)
 		}
 	}
-	if _, err := parseArray("{{1,2},{3,4}}"); err == nil || !strings.Contains(err.Error(), "several dimensions") {
+	if _, err := parseArray("{{1,2},{3,4}}", ","); err == nil || !strings.Contains(err.Error(), "several dimensions") {
 		t.Error(err)
 	}
 }
@@ -198,10 +198,10 @@ func TestRecords(t *testing.T) {
 		}
 	}
 	left := []Cell{{Text, "1"}, {Same, ""}, {Same, ""}}
-	if lacks, all := fmt.Sprint(s.Lacks(nil, left, false)), fmt.Sprint(s.Lacks(nil, left, true)); lacks != "[2]" || all != "[1 2]" {
+	if lacks, all := fmt.Sprint(s.Lacks(nil, left, false)), fmt.Sprint(s.Lacks(nil, left, true)); lacks != "[]" || all != "[1 2]" {
 		t.Error(lacks, all)
 	}
-	if r := s.Append(nil, at, Update, nil, left)[0]; r.Failed == nil || !strings.Contains(r.Failed.Error(), "REPLICA IDENTITY FULL") {
+	if r := s.Append(nil, at, Update, nil, left)[0]; r.Failed != nil {
 		t.Error(r.Failed)
 	}
 }

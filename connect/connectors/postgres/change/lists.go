@@ -1,7 +1,6 @@
 package change
 
 import (
-	"crypto/md5" //nolint:gosec // Java makes a UUID of a name so
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,10 +18,17 @@ func (f *Format) array(t *Type, modifier int32) (form, bool) {
 		return form{}, false
 	}
 	element.schema.Optional = true
+	delimiter := ","
+	switch base, _ := resolve(t.Element, -1); base.Name {
+	case "box":
+		delimiter = ";"
+	case "geometry", "geography":
+		delimiter = ":"
+	}
 	return form{
-		schema: plugin.Schema{Kind: plugin.List, Elem: &element.schema}, zero: []any{}, same: f.sameArray(t.Element.Name),
+		schema: plugin.Schema{Kind: plugin.List, Elem: &element.schema}, zero: []any{}, same: f.placeholderList(&element.schema, element.same),
 		read: func(text string) (any, error) {
-			cells, err := parseArray(text)
+			cells, err := parseArray(text, delimiter)
 			if err != nil {
 				return nil, err
 			}
@@ -40,33 +46,8 @@ func (f *Format) array(t *Type, modifier int32) (form, bool) {
 	}, true
 }
 
-// sameArray is Debezium's placeholder for an array that did not change, nil where it has none.
-func (f *Format) sameArray(element string) any {
-	switch element {
-	case "text", "varchar", "bpchar", "json", "jsonb":
-		return []any{f.Placeholder}
-	case "bytea":
-		return []any{[]byte(f.Placeholder)}
-	case "int4", "date", "int8":
-		list := make([]any, 0, len(f.Placeholder))
-		for _, b := range []byte(f.Placeholder) {
-			if element == "int8" {
-				list = append(list, int64(int8(b)))
-			} else {
-				list = append(list, int32(int8(b)))
-			}
-		}
-		return list
-	case "uuid":
-		sum := md5.Sum([]byte(f.Placeholder)) //nolint:gosec // as above
-		sum[6], sum[8] = sum[6]&0x0f|0x30, sum[8]&0x3f|0x80
-		return []any{fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:])}
-	}
-	return nil
-}
-
 // parseArray reads an array such as {1,NULL,"a, b"}.
-func parseArray(text string) ([]Cell, error) {
+func parseArray(text, delimiter string) ([]Cell, error) {
 	if strings.HasPrefix(text, "[") { // bounds other than 1 stand before it
 		_, text, _ = strings.Cut(text, "=")
 	}
@@ -76,17 +57,18 @@ func parseArray(text string) ([]Cell, error) {
 		return nil, fmt.Errorf("%.40q is no array", text)
 	}
 	if strings.HasPrefix(inner, "{") {
-		return nil, errors.New("an array of several dimensions has no schema in Kafka Connect; column.exclude.list leaves a column out")
+		return nil, errors.New("an array of several dimensions has no schema in Kafka Connect; " +
+			"column.exclude.list leaves the column out, and errors.tolerance=all the record")
 	}
 	cells := []Cell{}
 	for inner != "" {
-		item, rest, quoted := cutItem(inner, ",")
+		item, rest, quoted := cutItem(inner, delimiter)
 		if c := (Cell{Kind: Text, Text: item}); quoted || !strings.EqualFold(item, "NULL") {
 			cells = append(cells, c)
 		} else {
 			cells = append(cells, Cell{Kind: Null})
 		}
-		inner = strings.TrimPrefix(rest, ",")
+		inner = strings.TrimPrefix(rest, delimiter)
 	}
 	return cells, nil
 }

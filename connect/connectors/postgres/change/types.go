@@ -53,7 +53,7 @@ type form struct {
 	schema plugin.Schema // of a column that has no null
 	read   reader
 	zero   any // stands for a null where the schema has none: Debezium's choice
-	same   any // stands for a value that was left out; nil if nothing can
+	same   any // stands for a value that was left out; nil for a type that never is
 }
 
 // resolve follows domains to the type that they are made of.
@@ -69,7 +69,15 @@ func resolve(t *Type, modifier int32) (*Type, int32) {
 
 // form returns how values of a type are written, and false for a type that is left out.
 func (f *Format) form(t *Type, modifier int32) (form, bool) {
-	t, modifier = resolve(t, modifier)
+	x, ok := f.baseForm(resolve(t, modifier))
+	if ok && x.same == nil {
+		x.same = f.placeholder(&x.schema)
+	}
+	return x, ok
+}
+
+// baseForm is form for a type that is not a domain.
+func (f *Format) baseForm(t *Type, modifier int32) (form, bool) {
 	if t.Element != nil {
 		return f.array(t, modifier)
 	}

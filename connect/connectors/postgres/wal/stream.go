@@ -35,10 +35,11 @@ type Stream struct {
 	packets chan []Message
 	failed  error // why packets was closed
 	every   time.Duration
+	notice  func(*pgconn.Notice)
 
 	confirmed atomic.Uint64 // 0 for nothing yet: From may not be safe
 	writing   sync.Mutex
-	tell      func() error
+	tell      func(ask bool) error
 	done      chan struct{}
 	work      sync.WaitGroup
 }
@@ -49,6 +50,9 @@ type Options struct {
 	From              uint64        // all transactions that were committed before were seen
 	Status            time.Duration // how often the server hears of the stream
 	Messages          bool          // those of pg_logical_emit_message too; servers before 14 have none
+
+	// Notice, if set, is called with each notice of the server, from another goroutine.
+	Notice func(*pgconn.Notice)
 }
 
 // Open begins to follow the log, on a connection of its own that it closes in the end.
@@ -60,9 +64,9 @@ func Open(ctx context.Context, conn *pgconn.PgConn, o Options) (*Stream, error) 
 	if err := pglogrepl.StartReplication(ctx, conn, quoteName(o.Slot), pglogrepl.LSN(o.From), pglogrepl.StartReplicationOptions{PluginArgs: args}); err != nil {
 		return nil, err
 	}
-	s := &Stream{conn: conn, packets: make(chan []Message, packetCount), every: o.Status, done: make(chan struct{})}
+	s := &Stream{conn: conn, packets: make(chan []Message, packetCount), every: o.Status, notice: o.Notice, done: make(chan struct{})}
 	ctx = context.WithoutCancel(ctx)
-	s.tell = func() error { return s.send(ctx) }
+	s.tell = func(ask bool) error { return s.send(ctx, ask) }
 	s.work.Go(s.receive)
 	s.work.Go(s.report)
 	return s, nil
@@ -92,7 +96,7 @@ func (s *Stream) Confirm(lsn uint64) { s.confirmed.Store(max(lsn, s.confirmed.Lo
 
 // Close tells the server what was confirmed last, and ends the stream.
 func (s *Stream) Close() error {
-	_ = s.tell() // the connection may have broken; changes that are not confirmed come again
+	_ = s.tell(false) // the connection may have broken; changes that are not confirmed come again
 	close(s.done)
 	s.writing.Lock()
 	s.conn.Frontend().Send(&pgproto3.Terminate{})
@@ -114,23 +118,21 @@ func (s *Stream) receive() {
 	for {
 		m, ask, err := s.message()
 		if err == nil && ask {
-			err = s.tell()
+			err = s.tell(false)
+		}
+		if err == nil && (m.Data != "" || m.LSN != 0) {
+			packet, size = append(packet, m), size+len(m.Data)
+		}
+		if len(packet) > 0 && (err != nil || size >= packetSize || s.conn.Frontend().ReadBufferLen() == 0) {
+			select {
+			case s.packets <- packet:
+				packet, size = nil, 0
+			case <-s.done:
+				err = io.ErrClosedPipe
+			}
 		}
 		if err != nil {
 			s.failed = err
-			return
-		}
-		if m.Data != "" || m.LSN != 0 {
-			packet, size = append(packet, m), size+len(m.Data)
-		}
-		if len(packet) == 0 || size < packetSize && s.conn.Frontend().ReadBufferLen() > 0 {
-			continue
-		}
-		select {
-		case s.packets <- packet:
-			packet, size = nil, 0
-		case <-s.done:
-			s.failed = io.ErrClosedPipe
 			return
 		}
 	}
@@ -145,7 +147,9 @@ func (s *Stream) message() (m Message, ask bool, err error) {
 	switch x := received.(type) {
 	case *pgproto3.ErrorResponse:
 		return m, false, pgconn.ErrorResponseToPgError(x)
-	case *pgproto3.CopyDone:
+	case *pgproto3.NoticeResponse:
+		return m, false, s.noticed(pgconn.ErrorResponseToPgError((*pgproto3.ErrorResponse)(x)))
+	case *pgproto3.CopyDone, *pgproto3.CommandComplete: // the latter when it shuts down
 		return m, false, fmt.Errorf("the server has ended the stream: %w", io.ErrUnexpectedEOF)
 	case *pgproto3.CopyData:
 		if len(x.Data) == 0 {
@@ -160,7 +164,22 @@ func (s *Stream) message() (m Message, ask bool, err error) {
 			return Message{LSN: uint64(data.WALStart), Data: string(data.WALData)}, false, err
 		}
 	}
-	return m, false, nil // notices and their like
+	return m, false, nil
+}
+
+// noticed passes a notice on. From version 18 on, the server only warns that the publication does not exist,
+// and leaves the changes out. That becomes the error of earlier versions, before any later position is read.
+func (s *Stream) noticed(n *pgconn.PgError) error {
+	if s.notice != nil {
+		s.notice((*pgconn.Notice)(n))
+	}
+	if n.Routine != "LoadPublications" { // the message may be translated
+		return nil
+	}
+	const undefinedObject = "42704"
+	failure := *n
+	failure.Code = undefinedObject
+	return &failure
 }
 
 // report tells the server of the stream, soon after something was confirmed and now and then.
@@ -174,11 +193,15 @@ func (s *Stream) report() {
 			return
 		case <-tick.C:
 		}
-		if now := s.confirmed.Load(); now == told && time.Since(last) < s.every {
+		due := time.Since(last) >= s.every
+		if !due && s.confirmed.Load() == told {
 			continue
 		}
-		told, last = s.confirmed.Load(), time.Now()
-		if s.tell() != nil {
+		if told = s.confirmed.Load(); due {
+			last = time.Now()
+		}
+		// A server that works through log without changes does not say how far it is, unless it is asked.
+		if s.tell(due) != nil {
 			return // the receiver sees it too
 		}
 	}
@@ -186,8 +209,9 @@ func (s *Stream) report() {
 
 // send tells the place up to which all is confirmed. It stands for what was written, too: while
 // that is behind, the server tells where it is before it waits.
-func (s *Stream) send(ctx context.Context) error {
+func (s *Stream) send(ctx context.Context, ask bool) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	return pglogrepl.SendStandbyStatusUpdate(ctx, s.conn, pglogrepl.StandbyStatusUpdate{WALWritePosition: pglogrepl.LSN(s.confirmed.Load())})
+	status := pglogrepl.StandbyStatusUpdate{WALWritePosition: pglogrepl.LSN(s.confirmed.Load()), ReplyRequested: ask}
+	return pglogrepl.SendStandbyStatusUpdate(ctx, s.conn, status)
 }

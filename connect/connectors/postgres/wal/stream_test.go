@@ -152,6 +152,10 @@ func TestFailures(t *testing.T) {
 		{"error", "slot is gone", func(s *server) {
 			s.send(&pgproto3.ErrorResponse{Severity: "ERROR", Code: "42704", Message: "slot is gone"})
 		}},
+		{"missing publication", "SQLSTATE 42704", func(s *server) {
+			s.send(&pgproto3.NoticeResponse{Severity: "WARNING", Code: "55000", Routine: "LoadPublications"}, data(99, "", 0))
+		}},
+		{"shutdown", "ended the stream", func(s *server) { s.send(&pgproto3.CommandComplete{CommandTag: []byte("COPY 0")}) }},
 		{"end", "ended the stream", func(s *server) { s.send(&pgproto3.CopyDone{}) }},
 		{"broken connection", "has broken", func(s *server) { _ = s.conn.Close() }},
 		{"short message", "at least 24 bytes", func(s *server) { s.send(&pgproto3.CopyData{Data: []byte("wx")}) }},
@@ -164,6 +168,20 @@ func TestFailures(t *testing.T) {
 		if err := stream.Close(); err != nil {
 			t.Errorf("%s: %v", c.name, err)
 		}
+	}
+}
+
+// TestNotices passes notices on, and keeps the messages that came before an error.
+func TestNotices(t *testing.T) {
+	notices := make(chan string, 1)
+	stream, s := follow(t, Options{Slot: "a", Publication: "p", Status: time.Hour, Notice: func(n *pgconn.Notice) { notices <- n.Message }})
+	defer stream.Close()
+	s.send(&pgproto3.NoticeResponse{Severity: "WARNING", Message: "hello"}, data(10, "one", 0), &pgproto3.ErrorResponse{Severity: "ERROR"})
+	if packet, err := stream.Next(t.Context(), nil); err != nil || len(packet) != 1 {
+		t.Error(packet, err)
+	}
+	if got := <-notices; got != "hello" {
+		t.Error(got)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -20,6 +19,8 @@ type Catalog struct {
 	*config.Settings
 	DB    *pgx.Conn
 	Types Types
+
+	announced map[uint32]announced // by the stream
 }
 
 // New returns the catalog as a connection sees it.
@@ -92,43 +93,6 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
 		}
 	}
 	return all, err
-}
-
-// Relation makes a table of what the stream says of it and of what the catalog knows now. The
-// stream counts: columns may have been added or dropped since.
-func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage) (*change.Table, error) {
-	known, err := c.columns(ctx, r.RelationID)
-	if err != nil {
-		return nil, fmt.Errorf("columns of %s.%s: %w", r.Namespace, r.RelationName, err)
-	}
-	now, flagged, same := make([]facts, len(r.Columns)), 0, 0
-	for i, column := range r.Columns {
-		at := slices.IndexFunc(known, func(f facts) bool { return f.name == column.Name })
-		if at >= 0 {
-			now[i] = known[at]
-		}
-		now[i].name, now[i].kind, now[i].modifier = column.Name, column.DataType, column.TypeModifier
-		if inKey := column.Flags&1 != 0; inKey {
-			flagged++
-			if now[i].primary > 0 {
-				same++
-			}
-		}
-	}
-	keyed := 0
-	for i := range now {
-		keyed += min(now[i].primary, 1)
-	}
-	if r.ReplicaIdentity == 'd' && (same != flagged || same != keyed) { // it had another primary key then
-		for i, column := range r.Columns {
-			now[i].primary = int(column.Flags&1) * (i + 1)
-		}
-	}
-	t, err := c.table(ctx, r.Namespace, r.RelationName, now)
-	if err == nil {
-		t.Full = r.ReplicaIdentity == 'f'
-	}
-	return t, err
 }
 
 // table makes a table of its columns.

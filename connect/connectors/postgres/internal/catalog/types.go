@@ -2,36 +2,94 @@ package catalog
 
 import (
 	"context"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pglogrepl"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 )
 
 // Types are the types of a database that have been looked up, by OID.
 type Types map[uint32]*change.Type
 
+// announced is what the stream says of a type that is not built in. For a domain it names the base type.
+type announced struct {
+	schema, name string       // the schema is "" for pg_catalog
+	last         *change.Type // as the catalog had it before, nil if it was never looked up
+}
+
+// Announce notes a type that the stream names. The type may have changed, or be gone by now.
+func (c *Catalog) Announce(m *pglogrepl.TypeMessage) {
+	if c.announced == nil {
+		c.announced = map[uint32]announced{}
+	}
+	a := announced{schema: m.Namespace, name: m.Name, last: c.Types[m.DataType]}
+	if a.last == nil {
+		a.last = c.announced[m.DataType].last
+	}
+	c.announced[m.DataType] = a
+	delete(c.Types, m.DataType)
+}
+
 // kind returns a type, and the types that it is made of.
-func (c *Catalog) kind(ctx context.Context, oid uint32) (*change.Type, error) {
-	if t := c.Types[oid]; t != nil {
+func (c *Catalog) kind(ctx context.Context, oid uint32) (t *change.Type, err error) {
+	if t = c.Types[oid]; t != nil {
 		return t, nil
 	}
-	var element, base uint32
-	t := &change.Type{}
-	err := c.DB.QueryRow(ctx, `SELECT t.typname, CASE WHEN t.typlen = -1 AND t.typinput = 'array_in'::regproc THEN t.typelem ELSE 0 END, t.typbasetype, t.typtypmod,
-		ARRAY(SELECT e.enumlabel::text FROM pg_enum e WHERE e.enumtypid = t.oid ORDER BY e.enumsortorder) FROM pg_type t WHERE t.oid = $1`, oid).
-		Scan(&t.Name, &element, &base, &t.Modifier, &t.Labels)
+	if t, err = c.lookUpType(ctx, oid); client.IsNone(err) {
+		t, err = c.droppedType(ctx, c.announced[oid])
+	}
 	if err != nil {
 		return nil, err
 	}
-	if element != 0 {
-		if t.Element, err = c.kind(ctx, element); err != nil {
-			return nil, err
-		}
-	}
-	if base != 0 {
-		if t.Base, err = c.kind(ctx, base); err != nil {
-			return nil, err
-		}
-	}
 	c.Types[oid] = t
+	return t, nil
+}
+
+func (c *Catalog) lookUpType(ctx context.Context, oid uint32) (*change.Type, error) {
+	var element, base uint32
+	t := &change.Type{}
+	// A composite type may have the name of a built-in one, as the row type of a table "line" has.
+	err := c.DB.QueryRow(ctx, `SELECT CASE t.typtype WHEN 'c' THEN 'record' ELSE t.typname END,
+		CASE WHEN t.typlen = -1 AND t.typinput = 'array_in'::regproc THEN t.typelem ELSE 0 END, t.typbasetype, t.typtypmod,
+		ARRAY(SELECT e.enumlabel::text FROM pg_enum e WHERE e.enumtypid = t.oid ORDER BY e.enumsortorder) FROM pg_type t WHERE t.oid = $1`, oid).
+		Scan(&t.Name, &element, &base, &t.Modifier, &t.Labels)
+	if err == nil && element != 0 {
+		t.Element, err = c.kind(ctx, element)
+	}
+	if err == nil && base != 0 {
+		t.Base, err = c.kind(ctx, base)
+	}
+	return t, err
+}
+
+// droppedType returns a type that the catalog no longer has, by the name that the stream gave it.
+// Where the name does not tell how to read the values, they stay the text that the server sent.
+func (c *Catalog) droppedType(ctx context.Context, a announced) (*change.Type, error) {
+	if a.last != nil {
+		return a.last, nil
+	}
+	// The name is that of a domain's built-in base type, or that of an enum which another has replaced.
+	var oid uint32
+	err := c.DB.QueryRow(ctx, `SELECT t.oid FROM pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace
+		LEFT JOIN pg_type e ON e.oid = t.typelem
+		WHERE t.typname = $2 AND (n.nspname = 'pg_catalog' AND $1 = '' OR n.nspname::text = $1 AND 'e' IN (t.typtype, e.typtype))`,
+		a.schema, a.name).Scan(&oid)
+	if err == nil {
+		return c.kind(ctx, oid)
+	}
+	if !client.IsNone(err) {
+		return nil, err
+	}
+	name, isArray := strings.CutPrefix(a.name, "_")
+	if !slices.Contains([]string{"hstore", "vector", "halfvec", "geometry", "geography", "citext", "ltree"}, name) {
+		name = "text"
+	}
+	t := &change.Type{Name: name, Modifier: -1}
+	if isArray {
+		t = &change.Type{Name: a.name, Modifier: -1, Element: t}
+	}
 	return t, nil
 }

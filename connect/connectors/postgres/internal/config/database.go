@@ -42,6 +42,7 @@ func (s *Settings) Dial(ctx context.Context, name string) (*pgx.Conn, error) {
 	}
 	maps.Copy(c.RuntimeParams, session())
 	c.RuntimeParams["application_name"] = name
+	c.OnNotice = s.OnNotice
 	conn, err := pgx.ConnectConfig(ctx, c)
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
@@ -73,6 +74,7 @@ func (s *Settings) Replicate(ctx context.Context, name string) (*pgconn.PgConn, 
 	}
 	maps.Copy(c.RuntimeParams, session())
 	c.RuntimeParams["application_name"], c.RuntimeParams["replication"] = name, "database"
+	c.OnNotice = s.OnNotice
 	conn, err := pgconn.ConnectConfig(ctx, c)
 	if err != nil {
 		return nil, fmt.Errorf("connect for replication: %w", err)

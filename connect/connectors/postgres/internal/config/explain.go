@@ -9,36 +9,40 @@ import (
 
 // Explain adds to an error of the server what can be done about it.
 func (s *Settings) Explain(err error) error {
-	user, text := client.Quote(s.String("database.user")), ""
-	if err != nil {
-		text = err.Error()
-	}
-	advice := ""
-	switch client.Code(err) {
-	case "42501":
-		switch {
-		case strings.Contains(text, "replication"):
-			advice = "ALTER USER " + user + " REPLICATION"
-		case strings.Contains(text, "for database"):
-			advice = "GRANT CREATE ON DATABASE " + client.Quote(s.String("database.dbname")) + " TO " + user
-		case strings.Contains(text, "superuser"):
-			advice = "set publication.autocreate.mode=filtered, or let a superuser create the publication"
-		case strings.Contains(text, "permission denied for"):
-			advice = "weir connect doctor FILE names the statement that grants it"
-		}
-	case "55000":
-		if strings.Contains(text, "wal_level") {
-			advice = "ALTER SYSTEM SET wal_level = logical, and restart the server"
-		}
-	case "53400":
-		advice = "all replication slots are in use: drop one, or ALTER SYSTEM SET max_replication_slots to a larger number, and restart the server"
-	case "53300":
-		advice = "all connections for replication are in use: ALTER SYSTEM SET max_wal_senders to a larger number, and restart the server"
-	case "55006":
-		advice = "another program follows it: SELECT pid, application_name, client_addr FROM pg_stat_replication tells which. Stop that, or give this connector a slot of its own with slot.name"
-	}
-	if advice == "" {
+	code := client.Code(err)
+	if code == "" {
 		return err
 	}
-	return fmt.Errorf("%w; %s", err, advice)
+	for _, a := range s.advice() {
+		if a.code == code && strings.Contains(err.Error(), a.words) {
+			return fmt.Errorf("%w; %s", err, a.text)
+		}
+	}
+	return err
+}
+
+// advice is what to do about errors that have a code and some words.
+type advice struct{ code, words, text string }
+
+func (s *Settings) advice() []advice {
+	user, database := client.Quote(s.String("database.user")), client.Quote(s.String("database.dbname"))
+	const usePrimary = "set database.hostname to the primary"
+	return []advice{
+		{"42501", "replication", "ALTER USER " + user + " REPLICATION"},
+		{"42501", "WAL sender", "ALTER USER " + user + " REPLICATION"},
+		{"42501", "for database", "GRANT CREATE ON DATABASE " + database + " TO " + user},
+		{"42501", "superuser", "set publication.autocreate.mode=filtered, or let a superuser create the publication"},
+		{"42501", "permission denied for", "weir connect doctor FILE names the statement that grants it"},
+		{"55000", "wal_level", "ALTER SYSTEM SET wal_level = logical, and restart the server; for a standby, its primary too"},
+		{"55000", "for logical decoding", "a slot that is synchronized from the primary can be read after a promotion; until then, " + usePrimary},
+		{"0A000", "in recovery", "a standby can send changes from PostgreSQL 16 on; " + usePrimary},
+		{"0A000", "failover", "set slot.failover=false, or " + usePrimary},
+		{"25006", "", "the server is a standby, or is read-only: run the statement on the primary"},
+		{"53400", "", "all replication slots are in use: drop one, or ALTER SYSTEM SET max_replication_slots to a larger number, " +
+			"and restart the server"},
+		{"53300", "max_wal_senders", "all connections for replication are in use: ALTER SYSTEM SET max_wal_senders to a larger number, " +
+			"and restart the server"},
+		{"55006", "", "another program follows it: SELECT pid, application_name, client_addr FROM pg_stat_replication tells which. " +
+			"Stop that, or give this connector a slot of its own with slot.name"},
+	}
 }

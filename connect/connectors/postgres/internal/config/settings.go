@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -18,6 +20,7 @@ import (
 type Settings struct {
 	plugin.Config
 	debezium.Filters
+	OnNotice          pgconn.NoticeHandler // of all connections; nil for none
 	Slot, Publication string
 	Prefixes          debezium.Choice
 	KeyColumns        debezium.KeyColumns

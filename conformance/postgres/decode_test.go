@@ -1,0 +1,219 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/connect/convert"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// TestChangesBeforeMigrations reads each change only after a migration has altered what the catalog says about it.
+func TestChangesBeforeMigrations(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.task(config{"snapshot.mode": "no_data"}).must()
+	x.until("position", func() bool { return x.offset != nil })
+	x.stop()
+	var want []string
+	for i, c := range []struct{ setup, column, value, migration, want string }{
+		{"CREATE TYPE t AS ENUM ('x')", "t", "'x'", "ALTER TYPE t RENAME TO old; CREATE TYPE t AS ENUM ('x', 'y');" +
+			"ALTER TABLE a ALTER v TYPE t USING v::text::t; DROP TYPE old", ",v=x"},
+		{"CREATE TYPE t AS ENUM ('x')", "t", "'x'", "ALTER TYPE t RENAME VALUE 'x' TO 'y'", ",v=x"},
+		{"CREATE TYPE t AS ENUM ('x')", "t", "'x'", "DROP TYPE t CASCADE; CREATE DOMAIN t AS int", ",v=x"},
+		{"CREATE TYPE t AS ENUM ('x')", "t[]", "'{x,x}'", "DROP TYPE t CASCADE", ",v=[x, x]"},
+		{"CREATE DOMAIN t AS date", "t", "'1970-01-03'", "DROP TABLE a; DROP DOMAIN t", ",v=2"},
+		{"CREATE DOMAIN t AS int[]", "t", "'{1,2}'", "DROP DOMAIN t CASCADE", ",v=[1, 2]"},
+		{"CREATE TYPE t AS (n int)", "t", "ROW(1)", "DROP TYPE t CASCADE", ",v=(1)"},
+		{"CREATE TYPE line AS (n int)", "s.line", "ROW(1)", "", ",v=(1)"},
+		{"CREATE EXTENSION hstore", "hstore", "'a=>1'", "DROP EXTENSION hstore CASCADE", `,v={"a":"1"}`},
+		{"", "int", "NULL", "TRUNCATE a; ALTER TABLE a ALTER v SET NOT NULL", ""},
+		{"", "int", "NULL", "TRUNCATE a; ALTER TABLE a ALTER v SET NOT NULL, ALTER v SET DEFAULT 7", ""},
+		{"", "int", "5", "ALTER TABLE a DROP v, ADD v text NOT NULL DEFAULT '9'", ",v=5"},
+		{"", "int", "5", "ALTER TABLE a RENAME v TO w; ALTER TABLE a RENAME TO b", ",v=5"},
+		{"", "int", "5", "ALTER TABLE a REPLICA IDENTITY FULL; ALTER TABLE a RENAME id TO k", ",v=5"},
+		{"", "int", "5", "DROP SCHEMA s CASCADE", ",v=5"},
+	} {
+		db.run(fmt.Sprintf("CREATE SCHEMA s; SET LOCAL search_path = s; %s; CREATE TABLE a (id int PRIMARY KEY, v %s);"+
+			"INSERT INTO a VALUES (%d, %s)", c.setup, c.column, i, c.value),
+			"SET LOCAL search_path = s; "+c.migration, fmt.Sprintf("CREATE SCHEMA IF NOT EXISTS s; ALTER SCHEMA s RENAME TO s%d", i))
+		want = append(want, fmt.Sprintf("Struct{id=%d} c after Struct{id=%d%s}", i, i, c.want))
+	}
+	db.run("CREATE TABLE f (a int, b int, v int, PRIMARY KEY (a, b)); ALTER TABLE f REPLICA IDENTITY FULL; INSERT INTO f VALUES (1, 2, NULL)",
+		"UPDATE f SET v = 3", "ALTER TABLE f ALTER v SET NOT NULL; ALTER TABLE f RENAME b TO c")
+	want = append(want, "Struct{a=1,b=2} c after Struct{a=1,b=2}", "Struct{a=1,b=2} u before Struct{a=1,b=2} after Struct{a=1,b=2,v=3}")
+	got := x.must().read(len(want))
+	equal(t, printed(got), want...)
+	for _, r := range got {
+		after, _ := r.Value.Field("after")
+		if v, ok := after.Field("v"); ok && v.Data == nil && (!v.Schema.Optional || v.Schema.Default != nil) {
+			t.Errorf("%s: a converter would replace the null: %+v", brief(r), v.Schema)
+		}
+	}
+}
+
+// TestLongValuesOfAnyType leaves a long value of each kind of type unchanged, and reads the change when the row is gone.
+func TestLongValuesOfAnyType(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE EXTENSION hstore", "CREATE TYPE mood AS ENUM ('ok')", "CREATE TABLE a (id int PRIMARY KEY, n int)", "INSERT INTO a VALUES (1, 1)")
+	values := [][2]string{
+		{"bytea", "repeat('x', 3000)::bytea"},
+		{"numeric", "repeat('9', 6000)::numeric"},
+		{"varbit", "repeat('1', 30000)::varbit"},
+		{"hstore", "hstore('a', repeat('x', 3000))"},
+		{"path", "('[' || repeat('(1,2),', 300) || '(0,0)]')::path"},
+	}
+	for kind, one := range map[string]string{
+		"float8": "1", "real": "1", "smallint": "1", "bool": "t", "numeric": "1", "numeric(9,2)": "1", "date": "2026-01-01", "uuid": strings.Repeat("0", 32),
+		"timestamp": "2026-01-01", "timestamptz": "2026-01-01", "interval": "1 day", "mood": "ok", "point": "(1,2)", "bytea": "x", "inet": "127.0.0.1",
+	} {
+		values = append(values, [2]string{kind + "[]", fmt.Sprintf("array_fill('%s'::%s, '{2100}')", one, kind)})
+	}
+	for i, v := range values {
+		db.run(fmt.Sprintf("ALTER TABLE a ADD c%d %s, ALTER c%[1]d SET STORAGE EXTERNAL; UPDATE a SET c%[1]d = %[3]s", i, v[0], v[1]))
+	}
+	tasks := []*task{
+		db.task(config{"snapshot.mode": "no_data"}).must(),
+		db.task(config{
+			"snapshot.mode": "no_data", "slot.name": db.name + "_read", "unavailable.value.read": true,
+			"time.precision.mode": "connect", "decimal.handling.mode": "double", "binary.handling.mode": "hex",
+		}).must(),
+	}
+	db.run("UPDATE a SET n = 2; DROP TABLE a; CREATE TABLE a AS SELECT 1 id, 'other'::bytea c0")
+	format := convert.Formats()[0]
+	json, err := format.New(plugin.NewConfig(format.Keys, nil), plugin.ForValue)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, x := range tasks {
+		r := x.read(1)[0]
+		if r.Failed != nil {
+			t.Fatal(r.Failed)
+		}
+		for i, v := range values {
+			if got := field(r, fmt.Sprintf("after.c%d", i)); got == "null" || len(got) > 2000 {
+				t.Errorf("%s: %.80s", v[0], got)
+			}
+		}
+		if _, err := json.Encode(r.Topic, r.Value); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// TestValueWithoutSchema fails the record alone, and both ways past it work.
+func TestValueWithoutSchema(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("starts a worker")
+	}
+	db, w := open(t), work(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY, grid int[])", "INSERT INTO a VALUES (1, NULL)")
+	x := db.task(config{"slot.name": db.name + "_task"}).must()
+	x.read(1)
+	w.create("cdc", db.source(config{"errors.tolerance": "all"}))
+	r := w.reader(db.name + ".public.a")
+	r.next(1)
+	db.run("INSERT INTO a VALUES (2, '{{1},{2}}'), (3, NULL)")
+	equal(t, shown(r.next(1)), `{"id":3} c >{"id":3,"grid":null}`)
+	b, err := x.next()
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, b.Records[0].Failed, "several dimensions", "column.exclude.list", "errors.tolerance=all")
+	x.stop()
+	x.values["column.exclude.list"] = "public.a.grid"
+	equal(t, printed(x.must().read(2)), created(2), created(3))
+}
+
+// next returns the next batch with records, without committing it.
+func (t *task) next() (b plugin.Batch, err error) {
+	for len(b.Records) == 0 && err == nil {
+		b, err = t.Read(t.d.t.Context())
+	}
+	return b, err
+}
+
+// TestRestartAfterEachBatch stops the task after each record of a log in which messages end where commits begin.
+func TestRestartAfterEachBatch(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	if db.version() < 14 {
+		t.Skip("messages are from PostgreSQL 14")
+	}
+	x := db.started(config{"max.batch.size": 1})
+	x.stop()
+	other, err := db.Begin()
+	if err == nil {
+		_, err = other.Exec("INSERT INTO a VALUES (4), (5)")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	db.run("BEGIN; INSERT INTO a VALUES (2); SELECT pg_logical_emit_message(true, 'in', ''); INSERT INTO a VALUES (3);"+
+		"SELECT pg_logical_emit_message(false, 'own', ''); COMMIT", "SELECT pg_logical_emit_message(false, 'other', '')")
+	if err := other.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	db.run("INSERT INTO a VALUES (6)")
+	want := []string{"own", "2", "in", "3", "other", "4", "5", "6"}
+	var got []string
+	for len(got) < len(want) {
+		for _, r := range x.must().read(1) {
+			got = append(got, strings.ReplaceAll(field(r, "message.prefix")+field(r, "after.id"), "null", ""))
+		}
+		x.stop()
+	}
+	equal(t, got, want...)
+}
+
+// TestMessageDuringASnapshot has a message behind the point of a snapshot that is resumed. It comes once, after the rows.
+func TestMessageDuringASnapshot(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	if db.version() < 14 {
+		t.Skip("messages are from PostgreSQL 14")
+	}
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2)")
+	x := db.task(config{"max.batch.size": 1}).must()
+	x.read(1)
+	x.stop()
+	x.must()
+	db.run("SELECT pg_logical_emit_message(false, 'late', ''); INSERT INTO a VALUES (3)")
+	got := x.read(3)
+	equal(t, []string{brief(got[0]), field(got[1], "message.prefix"), brief(got[2])}, rows(2)[1], "late", created(3))
+}
+
+// TestBatchesEndWithTransactions splits no transaction that fits a batch, however short the calls of Read are.
+func TestBatchesEndWithTransactions(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.started(config{"max.batch.size": 10})
+	x.stop()
+	const size, count = 7, 40
+	for i := range count {
+		db.run(fmt.Sprintf("INSERT INTO a SELECT generate_series(%d, %d)", 2+i*size, 1+(i+1)*size))
+	}
+	x.must()
+	for next, calls := 2, 0; next < 2+size*count; calls++ {
+		ctx, stop := context.WithTimeout(t.Context(), time.Duration(1+calls%50)*20*time.Microsecond)
+		some, err := x.batch(ctx)
+		stop()
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) || len(some)%size != 0 || len(some) > 10 {
+			t.Fatal(printed(some), err)
+		}
+		for _, r := range some {
+			equal(t, []string{brief(r)}, created(next))
+			next++
+		}
+		if len(some) > 0 && next == 2+5*size { // the position is that of the last whole transaction
+			x.stop()
+			x.must()
+		}
+	}
+}

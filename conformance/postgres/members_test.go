@@ -1,0 +1,110 @@
+package postgres
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestPublicationThatIsCreatedAgain has changes from a time without the publication. PostgreSQL 18 leaves them out
+// with a warning, which the database is set to suppress.
+func TestPublicationThatIsCreatedAgain(t *testing.T) {
+	t.Parallel()
+	for _, state := range []string{"stopped", "running", "when_needed"} {
+		t.Run(state, func(t *testing.T) {
+			db := open(t)
+			db.run("ALTER DATABASE " + db.name + " SET client_min_messages = error")
+			x := db.started(config{"snapshot.mode": map[bool]string{false: "initial", true: state}[state == "when_needed"]})
+			if state == "stopped" {
+				x.stop()
+			}
+			db.run("DROP PUBLICATION "+db.name, "INSERT INTO a VALUES (2)", "CREATE PUBLICATION "+db.name+" FOR ALL TABLES", "INSERT INTO a VALUES (3)")
+			if state != "when_needed" {
+				wantError(t, x.failure(), "did not exist")
+				wantError(t, x.failure(), "did not exist", "snapshot.mode=when_needed", "pg_drop_replication_slot")
+			}
+			if state == "running" {
+				db.dropSlot()
+				x.skips().streams(db, 4)
+				return
+			}
+			x.rereads(db)
+		})
+	}
+}
+
+// TestTableThatLeavesThePublication stops a connector whose configuration names the table.
+func TestTableThatLeavesThePublication(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs six databases")
+	}
+	eachState(t, func(t *testing.T, before, after func(*task)) {
+		for name, event := range map[string]string{
+			"removed":       "ALTER PUBLICATION p DROP TABLE a",
+			"created again": "DROP TABLE a; CREATE TABLE a (id int PRIMARY KEY)",
+			"swapped":       "ALTER TABLE a RENAME TO a_old; CREATE TABLE a (id int PRIMARY KEY)",
+		} {
+			t.Log(name)
+			db := open(t)
+			mode := map[bool]string{true: "filtered", false: "no_tables"}[name == "created again"]
+			x := db.started(config{"table.include.list": "public.a", "publication.name": "p", "publication.autocreate.mode": "filtered"})
+			x.stop()
+			x.values["publication.autocreate.mode"] = mode
+			before(x.must())
+			db.run(event, "INSERT INTO a VALUES (2)")
+			after(x)
+			err := x.failure()
+			wantError(t, err, "public.a is no longer in publication p", "snapshot.mode=when_needed")
+			if mode != "filtered" {
+				db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(err.Error()))
+			}
+			if name == "removed" {
+				wantError(t, x.failure(), "was out of publication p", "snapshot.mode=no_data")
+			}
+			x.rereads(db)
+		}
+	})
+}
+
+// TestPublicationThatChanges warns where the change may be intended, and keeps running.
+func TestPublicationThatChanges(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE b (id int PRIMARY KEY)", "CREATE TABLE c (id int PRIMARY KEY)", "CREATE PUBLICATION "+db.name+" FOR TABLE b, c")
+	x := db.task(config{"status.update.interval.ms": 100, "table.exclude.list": "public.hidden"}).must()
+	db.run("CREATE TABLE a (id int PRIMARY KEY); ALTER PUBLICATION " + db.name + " ADD TABLE a")
+	x.logs("tables were added to the publication")
+	x.streams(db, 1)
+	x.stop()
+	db.run("ALTER PUBLICATION " + db.name + " DROP TABLE b")
+	x.must().until("note in the status", func() bool { return strings.Contains(x.backlog, "lacks public.b") })
+	db.run("ALTER TABLE c RENAME TO hidden", "INSERT INTO hidden VALUES (1)")
+	x.logs("do not choose their new names")
+	db.run("ALTER PUBLICATION " + db.name + " SET (publish = 'insert, update')")
+	x.logs("sends no deletes")
+	x.streams(db, 2)
+	db.run("DROP TABLE a")
+	x.logs("were dropped")
+}
+
+// TestRoutineOfPartitions detaches and drops partitions, which is no loss.
+func TestRoutineOfPartitions(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY) PARTITION BY RANGE (id)", "CREATE PUBLICATION "+db.name+" FOR TABLE a",
+		"CREATE TABLE a1 PARTITION OF a FOR VALUES FROM (0) TO (10)", "CREATE TABLE a2 PARTITION OF a FOR VALUES FROM (10) TO (20)")
+	x := db.task(config{"table.include.list": "public.a.*"}).must()
+	x.streams(db, 1)
+	x.stop()
+	db.run("ALTER TABLE a DETACH PARTITION a1", "DROP TABLE a2", "CREATE TABLE a3 PARTITION OF a FOR VALUES FROM (20) TO (30)")
+	x.must().streams(db, 21)
+}
+
+// TestNotices logs what the server says beside its results.
+func TestNotices(t *testing.T) {
+	t.Parallel()
+	x := open(t).started(config{"database.initial.statements": "DROP TABLE IF EXISTS nothing"})
+	if log := x.said.String(); strings.Count(log, "does not exist, skipping") != 1 {
+		t.Error(log)
+	}
+}

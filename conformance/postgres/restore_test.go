@@ -1,0 +1,357 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os/exec"
+	"strconv"
+	"testing"
+
+	"github.com/weirstream/weir/conformance/rig"
+)
+
+// ownServer starts a server for a test that restores or promotes it.
+func ownServer(t *testing.T, settings ...string) *rig.Server {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("starts servers of its own")
+	}
+	return logicalServer(append(settings, "wal_keep_size=128MB")...).Start(t)
+}
+
+func (d *database) version() int {
+	n, _ := strconv.Atoi(d.list("SHOW server_version_num")[0])
+	return n / 10000
+}
+
+// on returns the database as another server has it, or as its own has it after a restart.
+func (d *database) on(s *rig.Server) *database { return connectTo(d.t, s, d.name) }
+
+// moveTo makes the task read another server.
+func (t *task) moveTo(s *rig.Server) *database {
+	t.values["database.port"] = s.Port
+	return t.d.on(s)
+}
+
+// started returns a task that has read the row 1 of a new table a.
+func (d *database) started(more config) *task {
+	d.t.Helper()
+	d.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
+	c := config{"status.update.interval.ms": 100}
+	maps.Copy(c, more)
+	x := d.task(c).must()
+	equal(d.t, printed(x.read(1)), rows(1)...)
+	return x
+}
+
+func created(id int) string { return fmt.Sprintf("Struct{id=%d} c after Struct{id=%d}", id, id) }
+
+// streams checks that a new row of a is the next record.
+func (t *task) streams(db *database, id int) {
+	db.t.Helper()
+	db.run(fmt.Sprintf("INSERT INTO a VALUES (%d)", id))
+	equal(db.t, printed(t.read(1)), created(id))
+}
+
+// rereads follows the first advice of a gap: all rows of a come again, and then its changes.
+func (t *task) rereads(db *database) {
+	db.t.Helper()
+	t.values["snapshot.mode"] = "when_needed"
+	if t.Source == nil {
+		t.must()
+	}
+	want := db.list("SELECT format('Struct{id=%s} r after Struct{id=%1$s}', id) FROM a ORDER BY id")
+	equal(db.t, printed(t.read(len(want))), want...)
+	t.streams(db, 1000)
+	t.stop()
+	t.must().streams(db, 1001) // and only once
+	t.stop()
+	delete(t.values, "snapshot.mode")
+}
+
+// skips follows the second advice of a gap, and returns the started task.
+func (t *task) skips() *task {
+	t.offset, t.values["snapshot.mode"] = nil, "no_data"
+	return t.must()
+}
+
+// eachState runs a test with a connector that is stopped before an event, and with one that runs into it.
+// The test calls before and after around the event.
+func eachState(t *testing.T, test func(t *testing.T, before, after func(*task))) {
+	t.Parallel()
+	t.Run("stopped", func(t *testing.T) { test(t, (*task).stop, func(*task) {}) })
+	t.Run("running", func(t *testing.T) {
+		test(t, func(*task) {}, func(x *task) {
+			if err := x.failure(); err == nil || err == context.DeadlineExceeded { //nolint:errorlint // Read returns it as it is
+				t.Fatalf("the task has not noticed: %v", err)
+			}
+		})
+	})
+}
+
+// TestRestoredFiles restores a copy of the files, which keeps the system identifier, the timeline and the slot.
+func TestRestoredFiles(t *testing.T) {
+	eachState(t, func(t *testing.T, before, after func(*task)) {
+		s := ownServer(t)
+		db := openOn(t, s)
+		x := db.started(nil)
+		x.stop()
+		backup := s.Backup(t)
+		db = db.on(s)
+		x.must() // a restart is no restore
+		db.run("INSERT INTO a SELECT generate_series(2, 500)")
+		x.read(499)
+		before(x)
+		s.Restore(t, backup)
+		after(x)
+		db = db.on(s)
+		wantError(t, x.failure(), "beyond the end", "restored from a backup", "snapshot.mode=when_needed", "--reset")
+
+		stored := x.offset
+		x.offset = map[string]any{"lsn_proc": stored["lsn"], "lsn_commit": stored["lsn"], "lsn": stored["lsn"]}
+		wantError(t, x.failure(), "beyond the end")
+		x.offset = stored
+
+		db.run("CREATE TABLE filler AS SELECT generate_series(1, 5000) n", "INSERT INTO a VALUES (2)")
+		for range 2 { // a try leaves the evidence as it is
+			wantError(t, x.failure(), "no longer has transaction", "restored from a backup")
+		}
+		x.values["table.include.list"] = "public.a"
+		equal(t, printed(x.skips().read(1)), created(2))
+		x.stop()
+
+		s.Restore(t, backup)
+		db, x.offset = db.on(s), stored
+		db.run("INSERT INTO a SELECT generate_series(2, 900)")
+		x.rereads(db)
+	})
+}
+
+// TestPromotion fails over to a standby that has all that the connector has read, and the slot.
+func TestPromotion(t *testing.T) {
+	eachState(t, func(t *testing.T, before, after func(*task)) {
+		s := ownServer(t)
+		db := openOn(t, s)
+		x := db.started(nil)
+		x.stop()
+		standby := s.StandbyFrom(t, s.Backup(t))
+		db = db.on(s)
+		x.must().streams(db, 2)
+		standby.CatchUp(t, s)
+		standby.Promote(t)
+		// The old primary writes some more, but nothing that the connector makes a record of.
+		db.run("CHECKPOINT", "CHECKPOINT")
+		end, _ := strconv.ParseFloat(db.list("SELECT (pg_current_wal_flush_lsn() - '0/0')::text")[0], 64)
+		x.until("position past the fork", func() bool { return x.offset["lsn"].(float64) >= end })
+		before(x)
+		if err := s.Restart(); err != nil {
+			t.Fatal(err)
+		}
+		after(x)
+		db = x.moveTo(standby)
+		db.run("INSERT INTO a VALUES (3)")
+		equal(t, printed(x.must().read(1)), created(3))
+		x.stop()
+		x.must().streams(db, 4)
+		x.stop()
+		x.moveTo(s)
+		wantError(t, x.failure(), "timeline 2", "former primary")
+	})
+}
+
+// TestRecoveryToAnEarlierTime starts a new timeline before changes that the connector has read.
+func TestRecoveryToAnEarlierTime(t *testing.T) {
+	eachState(t, func(t *testing.T, before, after func(*task)) {
+		s := ownServer(t)
+		db := openOn(t, s)
+		x := db.started(nil)
+		x.stop()
+		recovered := s.StandbyFrom(t, s.Backup(t))
+		recovered.Promote(t)
+		x.must().streams(db.on(s), 2)
+		before(x)
+		if err := s.Restart(); err != nil {
+			t.Fatal(err)
+		}
+		after(x)
+		db = x.moveTo(recovered)
+		db.run("INSERT INTO a SELECT generate_series(3, 500)")
+		wantError(t, x.failure(), "left timeline 1", "earlier time", "snapshot.mode=when_needed")
+		x.rereads(db)
+	})
+}
+
+// TestFailoverSlot goes on in the slot that a standby has synchronized.
+func TestFailoverSlot(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	db := openOn(t, s)
+	if db.version() < 17 {
+		x := db.task(config{"slot.failover": true})
+		wantError(t, x.start(), "PostgreSQL 17", "set it to false")
+		return
+	}
+	db.run("SELECT pg_create_physical_replication_slot('standby', true)")
+	standby := s.Standby(t, "primary_slot_name=standby", "hot_standby_feedback=on", "primary_conninfo="+s.DSN(s.Admin, "postgres"))
+	x := db.started(config{"slot.failover": true})
+	x.streams(db, 2)
+	standby.CatchUp(t, s)
+	x.until("synchronized slot", func() bool {
+		db.run("SELECT pg_log_standby_snapshot()")
+		standby.CatchUp(t, s)
+		standby.Value(t, "SELECT pg_sync_replication_slots()::text")
+		return standby.Value(t, "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary") == "1"
+	})
+	x.streams(db, 3) // the standby's slot is behind this
+	x.stop()
+	db.run("INSERT INTO a VALUES (4)")
+	standby.CatchUp(t, s)
+	db = x.moveTo(standby)
+	wantError(t, x.failure(), "after a promotion")
+	standby.Promote(t)
+	equal(t, printed(x.must().read(1)), created(4))
+	x.streams(db, 5)
+}
+
+// TestStandby reads a standby, also while it is promoted.
+func TestStandby(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	db := openOn(t, s)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
+	standby := s.Standby(t, "hot_standby_feedback=on")
+	x := db.on(standby).task(config{"status.update.interval.ms": 100})
+	wantError(t, x.start(), "on the primary")
+	db.run("CREATE PUBLICATION own FOR ALL TABLES")
+	standby.CatchUp(t, s)
+	if db.version() < 16 {
+		wantError(t, x.start(), "PostgreSQL 16", "the primary")
+		return
+	}
+	started := make(chan error, 1)
+	go func() { started <- x.start() }()
+	rig.Wait(t, "slot on the standby", func() bool {
+		db.run("SELECT pg_log_standby_snapshot()")
+		return len(started) > 0
+	})
+	if err := <-started; err != nil {
+		t.Fatal(err)
+	}
+	equal(t, printed(x.read(1)), rows(1)...)
+	x.streams(db, 2)
+	x.stop()
+
+	stored := x.offset
+	x.offset = map[string]any{"lsn": stored["lsn"].(float64) + 1<<30}
+	wantError(t, x.failure(), "standby is behind", "caught up")
+	x.offset = stored
+
+	x.must().streams(db, 3)
+	standby.Promote(t)
+	db = db.on(standby)
+	x.streams(db, 4)
+	if x.offset["timeline"] != 2.0 {
+		t.Errorf("the offset is %v", x.offset)
+	}
+	x.stop()
+	x.must().streams(db, 5)
+}
+
+// TestOtherSystem moves the database to a new cluster with a slot of the same name, whose log is as long as the old one.
+func TestOtherSystem(t *testing.T) {
+	t.Parallel()
+	old, next := ownServer(t), ownServer(t)
+	db, copied := openOn(t, old), openOn(t, next)
+	db.run("SELECT pg_switch_wal()")
+	x := db.started(nil)
+	x.stop()
+	dump := exec.CommandContext(t.Context(), "sh", "-c", `"$0"pg_dump "$1" | "$0"psql -q "$2"`,
+		rig.PostgresBin(), old.DSN(old.Admin, "own"), next.DSN(next.Admin, "own"))
+	if out, err := dump.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	copied.run("SELECT pg_create_logical_replication_slot('own', 'pgoutput')", "INSERT INTO a VALUES (2)",
+		"SELECT pg_switch_wal()", "INSERT INTO a VALUES (3)", "SELECT pg_switch_wal()")
+	x.moveTo(next)
+	x.values["offset.mismatch.strategy"] = "trust_slot"
+	wantError(t, x.failure(), "another server", "dump", "snapshot.mode=when_needed", "snapshot.mode=no_data")
+	stored := x.offset
+	equal(t, printed(x.skips().read(2)), created(2), created(3))
+	x.stop()
+	x.offset = stored
+	x.rereads(copied)
+}
+
+// TestDatabaseThatIsCreatedAgain has a new database of the same name, with a slot of the same name.
+func TestDatabaseThatIsCreatedAgain(t *testing.T) {
+	eachState(t, func(t *testing.T, before, after func(*task)) {
+		db := open(t)
+		x := db.started(nil)
+		before(x)
+		admin := connect(t, "")
+		rig.Wait(t, "end of the database", func() bool {
+			admin.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '" + db.name + "'")
+			_, err := admin.Exec("DROP DATABASE " + db.name + " WITH (FORCE)")
+			return err == nil
+		})
+		after(x)
+		admin.run("CREATE DATABASE " + db.name)
+		db = db.on(server)
+		db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (7)",
+			"SELECT pg_create_logical_replication_slot('"+db.name+"', 'pgoutput')")
+		wantError(t, x.failure(), "another database", "snapshot.mode=when_needed")
+		x.rereads(db)
+	})
+}
+
+// TestOffsetsOfOthers goes on from offsets without an identity, which get one at once, and from one that a user has edited.
+func TestOffsetsOfOthers(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.started(nil)
+	for i, fields := range [][]string{{"lsn"}, {"lsn", "lsn_proc", "lsn_commit"}} {
+		x.stop()
+		lsn := x.offset["lsn"]
+		x.offset = map[string]any{}
+		for _, name := range fields {
+			x.offset[name] = lsn
+		}
+		x.must().until("identity", func() bool { return x.offset["system_id"] != nil })
+		x.streams(db, 2+i)
+	}
+	x.stop()
+	db.run("INSERT INTO a VALUES (4)")
+	x.offset["lsn_commit"], _ = strconv.ParseFloat(db.list("SELECT (pg_current_wal_flush_lsn() - '0/0')::text")[0], 64)
+	x.must().streams(db, 5)
+}
+
+// TestSlotThatIsDroppedDuringTheSnapshot takes the slot away while no stream holds it.
+func TestSlotThatIsDroppedDuringTheSnapshot(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2)")
+	x := db.task(config{"max.batch.size": 1}).must()
+	x.read(1)
+	db.dropSlot()
+	wantError(t, x.failure(), db.name)
+	wantError(t, x.failure(), "is gone", "snapshot.mode=when_needed")
+	x.rereads(db)
+}
+
+// TestIdleSlot lets the server invalidate a slot that nobody reads.
+func TestIdleSlot(t *testing.T) {
+	t.Parallel()
+	if open(t).version() < 18 {
+		t.Skip("idle_replication_slot_timeout is from PostgreSQL 18")
+	}
+	db := openOn(t, ownServer(t, "idle_replication_slot_timeout=1s"))
+	x := db.started(nil)
+	x.stop()
+	rig.Wait(t, "invalid slot", func() bool {
+		db.run("CHECKPOINT")
+		return len(db.list("SELECT slot_name FROM pg_replication_slots WHERE invalidation_reason IS NOT NULL")) == 1
+	})
+	wantError(t, x.failure(), "idle_replication_slot_timeout", "snapshot.mode=when_needed")
+	x.skips().streams(db, 2)
+}

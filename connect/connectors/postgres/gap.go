@@ -1,0 +1,100 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
+	"github.com/weirstream/weir/connect/connectors/postgres/wal"
+)
+
+// gapError means that the server cannot send the changes that follow the connector's position.
+type gapError struct {
+	cause error
+	stuck bool // the slot cannot get past the gap either
+}
+
+func (e *gapError) Error() string { return e.cause.Error() }
+func (e *gapError) Unwrap() error { return e.cause }
+
+func gapf(format string, args ...any) error { return &gapError{cause: fmt.Errorf(format, args...)} }
+
+// rereads reports whether the configuration lets the connector read all rows again after a gap.
+func (s *settings) rereads() bool {
+	mode := s.String("snapshot.mode")
+	return mode == config.WhenNeeded || mode == config.Always
+}
+
+// resetSteps lists the commands that make a connector start without a position, with more in between.
+func (s *settings) resetSteps(between ...string) string {
+	name := s.String("name")
+	steps := append([]string{"weir connect stop " + name, "weir connect offsets " + name + " --reset"}, between...)
+	return strings.Join(append(steps, "weir connect resume "+name), "; ")
+}
+
+// bridge handles every gap: it takes a new snapshot if it may, and else adds the choices to the error.
+// Other errors are returned as they are.
+func (s *source) bridge(ctx context.Context, err error) error {
+	var gap *gapError
+	if !errors.As(err, &gap) {
+		return err
+	}
+	if !s.rereads() {
+		steps := []string{"set snapshot.mode=no_data"}
+		if gap.stuck {
+			steps = append(steps, "SELECT pg_drop_replication_slot('"+s.Slot+"')")
+		}
+		return fmt.Errorf("%w. Changes may be lost to this connector. Either let it read all rows again: set snapshot.mode=when_needed. "+
+			"Or let it go on without them: %s", err, s.resetSteps(steps...))
+	}
+	s.Log.Warn("changes are missing, and all rows are read again", slog.String("slot", s.Slot), slog.Any("why", err))
+	if err := s.closeReaders(); err != nil {
+		return err
+	}
+	now, err := s.findSlot(ctx, s.db)
+	if err != nil {
+		return err
+	}
+	s.forgetMembers()
+	return s.start(ctx, plan{drop: now.there, create: true, read: true})
+}
+
+// streamError explains why the stream has ended.
+func (s *source) streamError(err error) error {
+	const undefinedObject, dataException = "42704", "22"
+	switch code := client.Code(err); {
+	case code == undefinedObject:
+		return &gapError{stuck: true, cause: fmt.Errorf("%w: publication %s did not exist when the next changes were made, "+
+			"and the server does not send those", err, s.Publication)}
+	case strings.HasPrefix(code, dataException):
+		return &gapError{stuck: true, cause: fmt.Errorf("%w: the server cannot send a value in the next transaction; "+
+			"fix it first if it is still in its table", err)}
+	}
+	return err
+}
+
+// openStream starts to read the slot at an LSN.
+func (s *source) openStream(ctx context.Context, from uint64) (*wal.Stream, error) {
+	conn, err := s.replication(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// PostgreSQL 18 reports a missing publication as a warning, which a role's settings could suppress.
+	if err := conn.Exec(ctx, "SET client_min_messages = notice").Close(); err != nil {
+		return nil, errors.Join(err, client.HangUpReplica(ctx, conn))
+	}
+	stream, err := wal.Open(ctx, conn, wal.Options{
+		Slot: s.Slot, Publication: s.Publication, From: from, Status: s.Status(), Messages: majorVersion(conn) >= 14,
+		Notice: func(n *pgconn.Notice) { s.OnNotice(conn, n) },
+	})
+	if err != nil {
+		return nil, errors.Join(s.Explain(err), client.HangUpReplica(ctx, conn))
+	}
+	return stream, nil
+}

@@ -1,0 +1,77 @@
+package catalog
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/weirstream/weir/connect/connectors/postgres/change"
+)
+
+// Relation makes a table of what the stream says of it and of what the catalog knows now. The
+// stream counts: the table and its columns may have been changed or dropped since.
+func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage) (*change.Table, error) {
+	known, err := c.columns(ctx, r.RelationID)
+	if err != nil {
+		return nil, fmt.Errorf("columns of %s.%s: %w", r.Namespace, r.RelationName, err)
+	}
+	columns := make([]facts, len(r.Columns))
+	for i, column := range r.Columns {
+		columns[i] = counterpart(r, i, known)
+		columns[i].name, columns[i].kind, columns[i].modifier = column.Name, column.DataType, column.TypeModifier
+	}
+	fixKey(r, columns, known)
+	t, err := c.table(ctx, r.Namespace, r.RelationName, columns)
+	if err == nil {
+		t.Full = r.ReplicaIdentity == 'f'
+	}
+	return t, err
+}
+
+// counterpart returns what today's catalog says about a column of the stream, as far as it applies.
+func counterpart(r *pglogrepl.RelationMessage, i int, known []facts) facts {
+	column := r.Columns[i]
+	at := slices.IndexFunc(known, func(f facts) bool { return f.name == column.Name })
+	if at >= 0 && known[at].kind == column.DataType {
+		return known[at]
+	}
+	// A column that was renamed has kept its place and its type.
+	if at < 0 && i < len(known) && known[i].kind == column.DataType &&
+		!slices.ContainsFunc(r.Columns, func(c *pglogrepl.RelationMessageColumn) bool { return c.Name == known[i].name }) {
+		at = i
+	}
+	if at < 0 {
+		return facts{}
+	}
+	f := known[at]
+	f.standard = "" // it may be of another type, or another column's
+	return f
+}
+
+// fixKey replaces today's key with the replica identity that the stream names, if the table had another key then.
+func fixKey(r *pglogrepl.RelationMessage, columns, known []facts) {
+	for _, place := range []func(*facts) *int{func(f *facts) *int { return &f.primary }, func(f *facts) *int { return &f.unique }} {
+		count := func(all []facts) (n int) {
+			for i := range all {
+				n += min(*place(&all[i]), 1)
+			}
+			return n
+		}
+		if count(columns) < count(known) { // a part of a key does not tell rows apart
+			for i := range columns {
+				*place(&columns[i]) = 0
+			}
+		}
+	}
+	same := true
+	for i, column := range r.Columns {
+		same = same && (column.Flags&1 != 0) == (columns[i].primary > 0)
+	}
+	if r.ReplicaIdentity == 'd' && !same || r.ReplicaIdentity == 'i' && unique(columns) == nil {
+		for i, column := range r.Columns {
+			columns[i].primary = int(column.Flags&1) * (i + 1)
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package continuity
+
+import "fmt"
+
+// Mark is the last transaction that a connector has begun to read. The server sent no other between
+// it and the connector's position. Without an XID it is where the connector began to read.
+type Mark struct {
+	LSN    uint64 // where the commit record begins
+	XID    uint32
+	Micros int64 // time of the commit
+}
+
+// End returns the least end of a log that has the mark.
+func (m Mark) End() uint64 {
+	if m.XID == 0 {
+		return m.LSN
+	}
+	return m.LSN + 1
+}
+
+// Encode writes the mark of the position lsn.
+func (m Mark) Encode(lsn uint64) string {
+	return fmt.Sprintf("%d:%d:%d:%d", m.LSN, m.XID, m.Micros, lsn)
+}
+
+// DecodeMark reads the mark of the position lsn. It returns the zero Mark for that of another position,
+// so that a user can edit the LSN of an offset and leave the rest as it is.
+func DecodeMark(text string, lsn uint64) Mark {
+	var m Mark
+	var of uint64
+	if _, err := fmt.Sscanf(text, "%d:%d:%d:%d", &m.LSN, &m.XID, &m.Micros, &of); err != nil || of != lsn {
+		return Mark{}
+	}
+	return m
+}
+
+// Replay compares a stream that starts at a mark with what the connector read there before.
+//
+// A server that was restored from a copy of its files keeps its system identifier and timeline, and its
+// log soon grows past the position. Only the content of the log shows that it is another one. The
+// restored slot is as old as the copy, so the server can still send that part.
+type Replay struct {
+	last     Mark
+	position uint64
+	awaited  bool // the transaction of the mark has yet to come
+	done     bool
+}
+
+// NewReplay returns the replay up to a position. The server sends nothing that was committed before confirmed.
+func NewReplay(last Mark, position, confirmed uint64) *Replay {
+	r := &Replay{last: last, position: position, awaited: last.XID != 0 && confirmed <= last.LSN}
+	r.done = !r.awaited && max(confirmed, last.LSN) >= position
+	return r
+}
+
+// Done reports whether the log was found to be the same. The message that ended the replay, and all
+// after it, are new to the connector.
+func (r *Replay) Done() bool { return r.done }
+
+// Begin notes that the server begins to send a transaction.
+func (r *Replay) Begin(tx Mark) error {
+	switch {
+	case r.awaited && tx != r.last:
+		return r.missing()
+	case !r.awaited && tx.LSN < r.position:
+		return fmt.Errorf("the log has transaction %d at %s, where it had none when the connector read it: %s", tx.XID, Format(tx.LSN), restored)
+	}
+	r.awaited, r.done = false, tx.LSN >= r.position
+	return nil
+}
+
+// Reached notes that the server has sent all that was committed before lsn.
+func (r *Replay) Reached(lsn uint64) error {
+	if r.awaited && lsn > r.last.LSN {
+		return r.missing()
+	}
+	r.done = !r.awaited && lsn >= r.position
+	return nil
+}
+
+const restored = "the server was restored from a backup, and has written other changes since"
+
+func (r *Replay) missing() error {
+	return fmt.Errorf("the log no longer has transaction %d, which the connector read at %s: %s", r.last.XID, Format(r.last.LSN), restored)
+}

@@ -1,0 +1,110 @@
+// Package continuity decides whether a server continues the log that a connector has read: whether it is the same
+// system, whether its history holds the position, and whether its publication still has the same tables.
+package continuity
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Identity names the log that a position belongs to. The zero Identity is that of a position which
+// Debezium, a user or an earlier version wrote.
+type Identity struct {
+	System   string // the system identifier; as a number it is too large for JSON
+	Timeline uint32
+	Database uint32 // OID
+}
+
+// Fork is the end of a timeline in the history of a server.
+type Fork struct {
+	Timeline uint32
+	LSN      uint64
+}
+
+// Server is what a server reports about its log.
+type Server struct {
+	Identity
+	End     uint64 // of the log that is flushed
+	Standby bool
+	History []Fork // oldest first
+}
+
+// ErrBehind means that a standby has not received the log up to a position yet.
+var ErrBehind = errors.New("the standby is behind the connector")
+
+// Format writes an LSN as the server does.
+func Format(lsn uint64) string { return fmt.Sprintf("%X/%X", lsn>>32, uint32(lsn)) }
+
+// ParseHistory reads a timeline history file.
+func ParseHistory(text string) ([]Fork, error) {
+	var history []Fork
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		var timeline, high, low uint32
+		if _, err := fmt.Sscanf(line, "%d %X/%X", &timeline, &high, &low); err != nil {
+			return nil, fmt.Errorf("timeline history: line %s: %w", strconv.Quote(line), err)
+		}
+		history = append(history, Fork{Timeline: timeline, LSN: uint64(high)<<32 | uint64(low)})
+	}
+	return history, nil
+}
+
+// At returns the identity of a position in the server's log.
+func (s *Server) At(lsn uint64) Identity {
+	id := s.Identity
+	for _, fork := range s.History {
+		if lsn <= fork.LSN {
+			id.Timeline = fork.Timeline
+			break
+		}
+	}
+	return id
+}
+
+// Locate returns where a position is in the server's log, or an error that says why the log is another one.
+//
+// The result is lsn itself, except after a failover that lost only log without changes for the connector.
+// Then it is where the new timeline begins.
+func (s *Server) Locate(id Identity, lsn uint64, last Mark) (uint64, error) {
+	end := max(lsn, last.End())
+	switch {
+	case id.System == "":
+	case id.System != s.System:
+		return 0, fmt.Errorf("the position is from the system %s, and the server is the system %s: it is another server, "+
+			"or was loaded from a dump or upgraded with pg_upgrade", id.System, s.System)
+	case id.Database != 0 && id.Database != s.Database:
+		return 0, fmt.Errorf("the position is from the database with OID %d, and this one has OID %d: it is another database, "+
+			"or was dropped and created again", id.Database, s.Database)
+	case id.Timeline != 0 && id.Timeline != s.Timeline:
+		return s.inHistory(id.Timeline, lsn, last)
+	}
+	switch {
+	case end <= s.End:
+		return lsn, nil
+	case s.Standby:
+		return 0, fmt.Errorf("%w: its log ends at %s, and the position is %s", ErrBehind, Format(s.End), Format(end))
+	}
+	return 0, fmt.Errorf("the position %s lies beyond the end of the server's log, %s: the server was restored from a backup, "+
+		"or is another one", Format(end), Format(s.End))
+}
+
+func (s *Server) inHistory(timeline uint32, lsn uint64, last Mark) (uint64, error) {
+	for _, fork := range s.History {
+		switch {
+		case fork.Timeline != timeline:
+			continue
+		case max(lsn, last.End()) <= fork.LSN:
+			return lsn, nil
+		case last.LSN != 0 && last.End() <= fork.LSN:
+			return fork.LSN, nil
+		}
+		return 0, fmt.Errorf("the server left timeline %d at %s, and the connector has read it up to %s: the server was recovered to an "+
+			"earlier time, or was promoted before it had all changes", timeline, Format(fork.LSN), Format(max(lsn, last.End())))
+	}
+	return 0, fmt.Errorf("the position is on timeline %d, which is not in the history of the server's timeline %d: "+
+		"the server was restored from a backup, or is a former primary", timeline, s.Timeline)
+}

@@ -1,0 +1,118 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
+)
+
+// membership is what a task knows about the tables of its publication.
+type membership struct {
+	members continuity.Members
+	removed []string // tables that left the publication while the task ran
+	note    string   // for the status: what the publication leaves out
+}
+
+func (s *source) forgetMembers() { s.membership, s.at.members = membership{}, "" }
+
+// namesTables reports whether the configuration says which tables are read. Otherwise the publication
+// says it, and to take a table out of it is the way to stop reading that table.
+func (s *settings) namesTables() bool {
+	return s.String("table.include.list") != "" || s.String("schema.include.list") != "" || s.filtered()
+}
+
+func (s *settings) filtered() bool { return s.String("publication.autocreate.mode") == "filtered" }
+
+// checkMembers compares the publication with what it was. The server sends nothing about a table that
+// leaves it, not even a notice.
+func (s *source) checkMembers(ctx context.Context) error {
+	p, err := s.catalog.Membership(ctx)
+	if err != nil {
+		return err
+	}
+	if p == nil { // the stream reports that as soon as it loses a change, and start may still create it
+		return nil
+	}
+	members, changes := s.members.Update(p.OID, p.Tables)
+	if err := s.lostTables(changes); err != nil {
+		return err
+	}
+	s.logChanges(changes)
+	s.members, s.removed = members, append(s.removed, changes.Removed...)
+	if text := members.Encode(); text != s.at.members && (s.namesTables() || !p.AllTables) {
+		s.at.members, s.unsaved = text, true
+	}
+	note := s.omissions(p)
+	if note != s.note && note != "" {
+		s.Log.Warn("the publication leaves changes out", slog.String("why", note))
+	}
+	s.note = note
+	return nil
+}
+
+// omissions says which changes the publication does not send, "" for none.
+func (s *source) omissions(p *catalog.Membership) string {
+	var missing, notes []string
+	for _, t := range p.Tables {
+		if t.Chosen && !t.Published && (s.namesTables() || slices.Contains(s.removed, t.Name)) {
+			missing = append(missing, t.Name)
+		}
+	}
+	if len(missing) > 0 {
+		notes = append(notes, fmt.Sprintf("Publication %s lacks %s, so no changes come from there.", s.Publication, nameList(missing)))
+	}
+	if len(p.Skipped) > 0 {
+		notes = append(notes, fmt.Sprintf("Publication %s sends no %s.", s.Publication, strings.Join(p.Skipped, " and no ")))
+	}
+	return strings.Join(notes, " ")
+}
+
+// lostTables returns an error if changes of tables that the configuration names were left out.
+func (s *source) lostTables(c continuity.Changes) error {
+	const left = "%s is no longer in publication %s: it was removed from it, moved, or dropped and created again"
+	switch {
+	case !s.namesTables():
+	case len(c.Removed) > 0 && s.filtered():
+		return gapf(left+" (if that is intended, leave it out of the connector's lists)", nameList(c.Removed), s.Publication)
+	case len(c.Removed) > 0:
+		schema, table, _ := strings.Cut(c.Removed[0], ".")
+		return fmt.Errorf(left+". Its changes are not sent. Either leave it out of the connector's lists. "+
+			"Or set snapshot.mode=when_needed, so that its rows are read again, see that it is not UNLOGGED, and run: "+
+			"ALTER PUBLICATION %s ADD TABLE %s",
+			nameList(c.Removed), s.Publication, client.Quote(s.Publication), client.Quote(schema, table))
+	case len(c.Readded) > 0:
+		return gapf("%s was out of publication %s for a while", nameList(c.Readded), s.Publication)
+	}
+	if missed := slices.Concat(c.Readded, c.Replaced); len(missed) > 0 && s.rereads() {
+		return gapf("%s was added to publication %s again", nameList(missed), s.Publication)
+	}
+	return nil
+}
+
+func (s *source) logChanges(c continuity.Changes) {
+	if added := slices.Concat(c.Readded, c.Replaced, c.Added); len(added) > 0 {
+		s.Log.Warn("tables were added to the publication; what was written to them before is not read, unless a signal asks for a snapshot",
+			slog.String("tables", nameList(added)))
+	}
+	if len(c.Renamed) > 0 {
+		s.Log.Warn("tables were renamed, and the connector's lists do not choose their new names", slog.String("tables", nameList(c.Renamed)))
+	}
+	if c.Dropped > 0 {
+		s.Log.Warn("tables that the connector read were dropped", slog.Int("count", c.Dropped))
+	}
+}
+
+// nameList joins the first few names.
+func nameList(names []string) string {
+	const shown = 10
+	if len(names) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return strings.Join(names, ", ")
+}
