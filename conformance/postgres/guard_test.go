@@ -169,7 +169,8 @@ func TestKeyColumns(t *testing.T) {
 func TestKeysThatProtect(t *testing.T) {
 	t.Parallel()
 	db := open(t)
-	db.run("CREATE TABLE a (id int PRIMARY KEY, n int, hidden int)", "ALTER TABLE a REPLICA IDENTITY FULL", "CREATE TABLE b (id int PRIMARY KEY)")
+	db.run("CREATE TABLE a (id int PRIMARY KEY, n int, hidden int)", "ALTER TABLE a REPLICA IDENTITY FULL",
+		"CREATE TABLE b (id int PRIMARY KEY)")
 	wantError(t, db.task(config{"driver.ssl": true}).start(), "TLS")
 	wantError(t, db.task(config{"driver.channelBinding": "require"}).start(), "channel binding")
 	x := db.task(config{

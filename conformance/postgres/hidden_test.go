@@ -80,7 +80,10 @@ func TestHiddenKey(t *testing.T) {
 	for _, c := range []struct{ hides, key, value, want string }{
 		{"column.mask.with.3.chars", "message.key.columns", "public.a:n", "Struct{n=1} r after Struct{mail=***,n=1}"},
 		{"column.exclude.list", "message.key.columns", "public.a:mail", "Struct{mail=me} r after Struct{n=1}"},
-		{"column.mask.with.3.chars", "column.mask.hash.v2.MD5.with.salt.x", "public.a.mail", "Struct{mail=" + hash + "} r after Struct{mail=" + hash[:4] + ",n=1}"},
+		{
+			"column.mask.with.3.chars", "column.mask.hash.v2.MD5.with.salt.x", "public.a.mail",
+			"Struct{mail=" + hash + "} r after Struct{mail=" + hash[:4] + ",n=1}",
+		},
 	} {
 		x := db.task(config{c.hides: "public.a.mail"})
 		x.wantFinding(false, "the key of each record would show it")
@@ -96,11 +99,15 @@ func TestRowSecurity(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	user := db.name + "_reader"
-	db.run("CREATE USER "+user+" REPLICATION", "CREATE TABLE a (id int PRIMARY KEY, n int, t text)", "ALTER TABLE a ALTER t SET STORAGE EXTERNAL",
+	db.run("CREATE USER "+user+" REPLICATION", "CREATE TABLE a (id int PRIMARY KEY, n int, t text)",
+		"ALTER TABLE a ALTER t SET STORAGE EXTERNAL",
 		"INSERT INTO a VALUES (1, 1, repeat('x', 9000))", "ALTER TABLE a ENABLE ROW LEVEL SECURITY", "CREATE POLICY few ON a USING (id > 1)",
 		"GRANT SELECT ON a TO "+user, signalTable, "CREATE PUBLICATION "+db.name+" FOR ALL TABLES")
 	t.Cleanup(func() { db.run("DROP OWNED BY "+user, "DROP USER "+user) })
-	x := db.task(config{"database.user": user, "table.include.list": "public.a", "signal.data.collection": "public.signals", "unavailable.value.read": true})
+	x := db.task(config{
+		"database.user": user, "table.include.list": "public.a", "signal.data.collection": "public.signals",
+		"unavailable.value.read": true,
+	})
 	found := x.wantFinding(false, "row security")
 	wantError(t, x.failure(), "row security", "BYPASSRLS")
 	_, policy, _ := strings.Cut(found, "applies: ")

@@ -13,7 +13,9 @@ func TestOverrides(t *testing.T) {
 	db.run("CREATE TABLE a (id int PRIMARY KEY, t text)", "INSERT INTO a SELECT g, 'x' FROM generate_series(1, 4) g",
 		`CREATE TABLE "z B" (id int PRIMARY KEY)`, `INSERT INTO "z B" VALUES (5), (6)`)
 	const key = "snapshot.select.statement.overrides"
-	x := db.task(config{"max.batch.size": 1, key: `public.a, "public"."z B"`, key + `."public"."z B"`: `SELECT * FROM "z B" ORDER BY id DESC;`})
+	x := db.task(config{
+		"max.batch.size": 1, key: `public.a, "public"."z B"`, key + `."public"."z B"`: `SELECT * FROM "z B" ORDER BY id DESC;`,
+	})
 	wantError(t, x.start(), "set "+key+".public.a")
 	for statement, words := range map[string]string{"SELECT t FROM a": "lacks the column id", "SELECT * FROM a WHERE typo": "typo"} {
 		x.values[key+".public.a"] = statement
@@ -25,7 +27,8 @@ func TestOverrides(t *testing.T) {
 	got := x.must().read(1)
 	x.stop()
 	db.run("UPDATE a SET t = 'y' WHERE id = 3")
-	equal(t, printed(append(got, x.must().read(5)...)), rows(1)[0], "Struct{id=3} u after Struct{id=3,t=y}", rows(2)[1], rows(4)[3], rows(6)[5], rows(5)[4])
+	equal(t, printed(append(got, x.must().read(5)...)), rows(1)[0], "Struct{id=3} u after Struct{id=3,t=y}", rows(2)[1], rows(4)[3],
+		rows(6)[5], rows(5)[4])
 }
 
 // TestKeylessSnapshot checks that no position is given before a table without a key has ended.

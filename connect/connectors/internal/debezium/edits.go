@@ -22,8 +22,16 @@ import (
 func EditKeys() []plugin.Key {
 	return In(GroupRecords, []plugin.Key{
 		{Name: "column.truncate.to.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose values are cut to that length.", Refuse: RefuseRegexes},
-		{Name: "column.mask.with.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose text becomes as many stars; other values become null.", Refuse: RefuseRegexes},
-		{Name: "column.mask.hash.*.with.salt.*", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose text becomes a hash, also in keys: MD5, SHA-1, SHA-256 or SHA-512, or v2. and one of these.", Refuse: RefuseRegexes},
+		{
+			Name: "column.mask.with.*.chars", Type: plugin.Items, Importance: plugin.Low,
+			Doc:    "Columns whose text becomes as many stars; other values become null.",
+			Refuse: RefuseRegexes,
+		},
+		{
+			Name: "column.mask.hash.*.with.salt.*", Type: plugin.Items, Importance: plugin.Low,
+			Doc:    "Columns whose text becomes a hash, also in keys: MD5, SHA-1, SHA-256 or SHA-512, or v2. and one of these.",
+			Refuse: RefuseRegexes,
+		},
 	}...)
 }
 

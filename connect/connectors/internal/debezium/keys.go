@@ -42,7 +42,11 @@ func TableKeys() []plugin.Key {
 		list("table.exclude.list", "Regular expressions of tables to leave out."),
 		list("column.include.list", "Regular expressions of the columns that records have, as schema.table.column; all if it is empty."),
 		list("column.exclude.list", "Regular expressions of columns to leave out."),
-		{Name: "message.key.columns", Doc: "Columns that make up keys where the primary key does not: schema.table:a,b, both regular expressions; the tables are separated by semicolons.", Refuse: refuseKeyColumns},
+		{
+			Name:   "message.key.columns",
+			Doc:    "Columns that make up keys where the primary key does not: schema.table:a,b, both regular expressions; the tables are separated by semicolons.",
+			Refuse: refuseKeyColumns,
+		},
 		list("message.prefix.include.list", "Regular expressions of the prefixes of messages that programs write with pg_logical_emit_message; all if it is empty."),
 		list("message.prefix.exclude.list", "Regular expressions of prefixes to leave out."),
 	}...)
@@ -84,7 +88,10 @@ func refuseKeyColumns(text string) string {
 // SignalKeys say where signals come from.
 func SignalKeys() []plugin.Key {
 	return In(GroupSignals, []plugin.Key{
-		{Name: "signal.enabled.channels", Type: plugin.Items, Default: "source", Doc: "Where signals come from: source for the table, kafka for the topic."},
+		{
+			Name: "signal.enabled.channels", Type: plugin.Items, Default: "source",
+			Doc: "Where signals come from: source for the table, kafka for the topic.",
+		},
 		{Name: "signal.data.collection", Doc: "Table, as schema.table, that takes signals: its rows ask for snapshots while changes go on."},
 		{Name: "signal.kafka.topic", Doc: "Topic with signals, whose keys are topic.prefix; that prefix and -signal if it is empty."},
 		{Name: "signal.kafka.bootstrap.servers", Type: plugin.Items, Doc: "Brokers of the cluster with that topic."},
@@ -92,7 +99,10 @@ func SignalKeys() []plugin.Key {
 			Name: "signal.consumer.*", Importance: plugin.Low,
 			Doc: "Client properties for that cluster: bootstrap.servers, client.id, security.protocol, sasl.*, ssl.* and auto.offset.reset.",
 		},
-		{Name: "incremental.snapshot.chunk.size", Type: plugin.Whole, Default: "1024", Min: new(int64(1)), Importance: plugin.Low, Doc: "Rows that such a snapshot reads at once."},
+		{
+			Name: "incremental.snapshot.chunk.size", Type: plugin.Whole, Default: "1024", Min: new(int64(1)), Importance: plugin.Low,
+			Doc: "Rows that such a snapshot reads at once.",
+		},
 	}...)
 }
 

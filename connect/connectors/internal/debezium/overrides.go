@@ -24,7 +24,8 @@ func NewOverrides(c plugin.Config) (Overrides, error) {
 			}
 		}
 		if statement == "" {
-			return nil, fmt.Errorf("%s lists %s without a statement: set %s.%s, or take the table off the list", OverridesKey, table, OverridesKey, table)
+			return nil, fmt.Errorf("%s lists %s without a statement: set %s.%s, or take the table off the list", OverridesKey, table,
+				OverridesKey, table)
 		}
 		all[unquote(table)] = statement
 	}

@@ -56,7 +56,9 @@ func Enabled(c plugin.Config, channel string) bool {
 
 // SignalCluster returns the cluster with the signal topic.
 func SignalCluster(c plugin.Config) (kafka.Cluster, error) {
-	properties := map[string]string{"bootstrap.servers": c.String("signal.kafka.bootstrap.servers"), "client.id": c.String("topic.prefix") + "-signals"}
+	properties := map[string]string{
+		"bootstrap.servers": c.String("signal.kafka.bootstrap.servers"), "client.id": c.String("topic.prefix") + "-signals",
+	}
 	for name, value := range c.All() {
 		if property, ok := strings.CutPrefix(name, "signal.consumer."); ok {
 			properties[property] = value
@@ -249,7 +251,8 @@ func (r *topicReader) deliver(ctx context.Context, record *kgo.Record) {
 	signal, err := parseSignal(record.Value)
 	switch {
 	case string(record.Key) != r.key:
-		r.log.Info("a signal is skipped: its key is not topic.prefix", slog.String("key", string(record.Key)), slog.Int64("offset", record.Offset))
+		r.log.Info("a signal is skipped: its key is not topic.prefix", slog.String("key", string(record.Key)), slog.Int64("offset",
+			record.Offset))
 	case err != nil:
 		r.log.Warn("a signal is skipped", slog.Int64("offset", record.Offset), slog.Any("error", err))
 	default:

@@ -40,7 +40,10 @@ func databaseKeys() []plugin.Key {
 		{Name: "database.user", Importance: plugin.High, Doc: "User; it needs the attribute REPLICATION and SELECT on the tables."},
 		{Name: "database.password", Type: plugin.Secret, Importance: plugin.High, Doc: "Password of the user."},
 		{Name: "database.dbname", Required: true, Importance: plugin.High, Doc: "Database whose changes are read."},
-		{Name: "database.sslmode", Default: "prefer", OneOf: sslModes(), Doc: "Whether the connection is encrypted, and what is checked of the server."},
+		{
+			Name: "database.sslmode", Default: "prefer", OneOf: sslModes(),
+			Doc: "Whether the connection is encrypted, and what is checked of the server.",
+		},
 		{Name: "database.sslcert", Doc: "File with the certificate of the client."},
 		{Name: "database.sslkey", Doc: "File with the key of that certificate."},
 		{Name: "database.sslpassword", Type: plugin.Secret, Doc: "Password of that key."},
@@ -75,11 +78,16 @@ func recordKeys() []plugin.Key {
 		return plugin.Key{Name: name, Type: plugin.Flag, Default: value, Doc: doc}
 	}
 	return debezium.In(debezium.GroupRecords, []plugin.Key{
-		{Name: "topic.prefix", Aliases: []string{"database.server.name"}, Required: true, Importance: plugin.High, Doc: "First part of the names of all topics, and the name of the source in its records.", Refuse: debezium.RefuseTopic},
+		{
+			Name: "topic.prefix", Aliases: []string{"database.server.name"}, Required: true, Importance: plugin.High,
+			Doc:    "First part of the names of all topics, and the name of the source in its records.",
+			Refuse: debezium.RefuseTopic,
+		},
 		{Name: "topic.delimiter", Default: ".", Importance: plugin.Low, Doc: "What stands between the parts of a topic's name.", Refuse: debezium.RefuseTopic},
 		flag("tombstones.on.delete", "true", "Whether a tombstone follows a delete, so that compaction removes the key."),
 		{Name: "skipped.operations", Type: plugin.Items, Default: "t", Doc: "Operations without records: c, u, d, t for truncate, or none.", Refuse: debezium.RefuseOperations},
-		flag("skip.messages.without.change", "false", "Whether an update that changes no included column has no record; it needs REPLICA IDENTITY FULL."),
+		flag("skip.messages.without.change", "false",
+			"Whether an update that changes no included column has no record; it needs REPLICA IDENTITY FULL."),
 		one("decimal.handling.mode", "precise", "How exact numbers are written.", "precise", "double", "string"),
 		one("time.precision.mode", "adaptive", "How dates and times are written.", "adaptive", "adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"),
 		one("binary.handling.mode", "bytes", "How bytes are written.", "bytes", "base64", "base64-url-safe", "hex"),
@@ -110,7 +118,10 @@ func snapshotKeys() []plugin.Key {
 			Doc: "Whether the rows that are there are read before the changes: once (initial), at each start (always), also when changes were lost (when_needed), without changes after them (initial_only), or not at all (no_data).",
 		},
 		{Name: "snapshot.include.collection.list", Type: plugin.Items, Doc: "Regular expressions of the tables whose rows are read; all that are chosen if it is empty.", Refuse: debezium.RefuseRegexes},
-		{Name: debezium.OverridesKey, Type: plugin.Items, Doc: "Tables, as schema.table, whose rows a snapshot reads with a statement of your own."},
+		{
+			Name: debezium.OverridesKey, Type: plugin.Items,
+			Doc: "Tables, as schema.table, whose rows a snapshot reads with a statement of your own.",
+		},
 		{Name: debezium.OverridesKey + ".*", Doc: "The SELECT statement for the table whose name ends the key. It does not apply to changes."},
 		{
 			Name: "snapshot.query.mode", Default: "select_all", Importance: plugin.Low, Doc: "Only select_all is supported.",
@@ -124,8 +135,14 @@ func snapshotKeys() []plugin.Key {
 // guardKeys limit what the connector reads.
 func guardKeys() []plugin.Key {
 	return debezium.In(debezium.GroupTables, []plugin.Key{
-		{Name: "guardrail.collections.max", Type: plugin.Whole, Default: "0", Importance: plugin.Low, Doc: "The most tables that the lists may choose at a start; 0 for any number."},
-		{Name: "guardrail.collections.limit.action", Default: "warn", Importance: plugin.Low, Doc: "What happens with more tables: warn or fail."},
+		{
+			Name: "guardrail.collections.max", Type: plugin.Whole, Default: "0", Importance: plugin.Low,
+			Doc: "The most tables that the lists may choose at a start; 0 for any number.",
+		},
+		{
+			Name: "guardrail.collections.limit.action", Default: "warn", Importance: plugin.Low,
+			Doc: "What happens with more tables: warn or fail.",
+		},
 		{
 			Name: "slot.stream.params", Importance: plugin.Low, Doc: "Parameters that filter changes are refused, and others have no effect.",
 			Ignored: "the connector chooses the parameters of pgoutput itself", Refuse: refuseStreamParams,
@@ -165,15 +182,27 @@ func ignoredKeys() []plugin.Key {
 		{"a task tries again with growing pauses", "slot.max.retries slot.retry.delay.ms errors.max.retries retriable.restart.connector.wait.ms"},
 		{"the server is told of a position after the transaction with its records", "flush.lsn.source lsn.flush.mode lsn.flush.timeout.ms lsn.flush.timeout.action"},
 		{"the queue holds 2 MiB and the longest change", "max.queue.size max.queue.size.in.bytes poll.interval.ms poll.dispatch.interval.ms queue.provider.type"},
-		{"rows are read in the snapshot of the slot, which needs no locks", "snapshot.locking.mode snapshot.isolation.mode snapshot.lock.timeout.ms snapshot.locking.mode.custom.name"},
+		{
+			"rows are read in the snapshot of the slot, which needs no locks",
+			"snapshot.locking.mode snapshot.isolation.mode snapshot.lock.timeout.ms snapshot.locking.mode.custom.name",
+		},
 		{"one task reads the tables in the order of their names", "snapshot.max.threads snapshot.max.threads.multiplier legacy.snapshot.max.threads snapshot.tables.order.by.row.count"},
 		{"errors.tolerance and errors.deadletterqueue.topic.name say what becomes of records that fail", "event.processing.failure.handling.mode event.converting.failure.handling.mode"},
 		{"the schema of a table is read when the server tells that it changed", "schema.refresh.mode include.schema.changes"},
 		{"signals need no marks in the table", "incremental.snapshot.watermarking.strategy read.only signal.poll.interval.ms"},
-		{"it belongs to Java", "topic.naming.strategy topic.cache.size sourceinfo.struct.maker transaction.metadata.factory statistics.metrics.enabled custom.metric.tags"},
-		{"the connector reads the database of database.dbname alone", "database.include.list database.exclude.list database.whitelist database.blacklist"},
+		{
+			"it belongs to Java",
+			"topic.naming.strategy topic.cache.size sourceinfo.struct.maker transaction.metadata.factory statistics.metrics.enabled custom.metric.tags",
+		},
+		{
+			"the connector reads the database of database.dbname alone",
+			"database.include.list database.exclude.list database.whitelist database.blacklist",
+		},
 		{"a snapshot takes the time that it needs, and other queries a minute at most", "database.query.timeout.ms"},
-		{"PostgreSQL's connector keeps no history of schemas", "database.history database.history.* schema.history.internal schema.history.internal.*"},
+		{
+			"PostgreSQL's connector keeps no history of schemas",
+			"database.history database.history.* schema.history.internal schema.history.internal.*",
+		},
 		{"system tables are never read", "table.ignore.builtin"},
 		{"schemas do not tell the types of columns", "column.propagate.source.type datatype.propagate.source.type"},
 		{"the slot's xmin is not in the records", "xmin.fetch.interval.ms"},

@@ -138,7 +138,8 @@ func (d *Doctor) operations() {
 		d.Warn("signal.data.collection", "publication %s sends no inserts, so no signals come from the table", d.Publication)
 	}
 	if d.Flag("publish.via.partition.root") && !p.ViaRoot {
-		d.Warn("publish.via.partition.root", "publication %s was created without it. Run: ALTER PUBLICATION %s SET (publish_via_partition_root = true)",
+		d.Warn("publish.via.partition.root",
+			"publication %s was created without it. Run: ALTER PUBLICATION %s SET (publish_via_partition_root = true)",
 			d.Publication, name)
 	}
 }
@@ -159,8 +160,9 @@ func (d *Doctor) creation(ctx context.Context) error {
 		d.Fail("publication.name", "the user may not create a publication. Run: GRANT CREATE ON DATABASE %s TO %s",
 			client.Quote(d.String("database.dbname")), client.Quote(d.String("database.user")))
 	case v.Pub.All && (d.Has("table.include.list") || d.Has("schema.include.list")):
-		d.Warn("publication.autocreate.mode", "publication %s will have all tables, also later ones that the lists do not choose, and the server "+
-			"refuses UPDATE and DELETE in one without a primary key; filtered publishes the chosen tables alone", d.Publication)
+		d.Warn("publication.autocreate.mode",
+			"publication %s will have all tables, also later ones that the lists do not choose, and the server "+
+				"refuses UPDATE and DELETE in one without a primary key; filtered publishes the chosen tables alone", d.Publication)
 	}
 	return nil
 }

@@ -127,8 +127,9 @@ func (d *Doctor) key(ctx context.Context, t *catalog.Table) error {
 	}
 	identity := d.survey.IdentityOf(t)
 	if columns := t.IdentityColumns(identity); columns != nil && !t.Partitioned && d.survey.Pub.Deletes && !catalog.Subset(key, columns) {
-		d.Warn("message.key.columns", "the replica identity of %s lacks columns of its key, so nobody can tell the key of a row that is deleted. "+
-			"Run: ALTER TABLE %s REPLICA IDENTITY FULL. Or name the columns of the identity in message.key.columns", t, t.Quoted())
+		d.Warn("message.key.columns",
+			"the replica identity of %s lacks columns of its key, so nobody can tell the key of a row that is deleted. "+
+				"Run: ALTER TABLE %s REPLICA IDENTITY FULL. Or name the columns of the identity in message.key.columns", t, t.Quoted())
 	}
 	return nil
 }
@@ -140,7 +141,8 @@ func (d *Doctor) keyColumns(t *catalog.Table, table *change.Table) {
 	}
 	for _, name := range table.Key {
 		if d.Has("column.include.list") && !d.Keeps(table, name) {
-			d.Warn("column.include.list", "%s.%s is not listed, but the key of each record has it; message.key.columns names other columns", t, name)
+			d.Warn("column.include.list", "%s.%s is not listed, but the key of each record has it; message.key.columns names other columns", t,
+				name)
 		}
 	}
 }
