@@ -136,6 +136,7 @@ func rooms() map[string]Room {
 			"connect/connectors/file":    {May: []string{"connect/plugin", "connect/convert"}},
 			"connect/internal/catalog":   {May: []string{"connect/plugin", "connect/convert", "connect/transform", "connect/internal/client"}},
 			"connect/internal/client":    {May: []string{"connect/plugin"}},
+			"connect/internal/keypage":   {May: []string{"connect/plugin", "connect/connectors", "connect/internal/..."}},
 			"connect/internal/provider":  {},
 			"connect/internal/rest":      {May: []string{"connect/plugin", "connect/internal/catalog", "connect/internal/state", "connect/internal/worker", "internal/rest"}},
 			"connect/internal/sourcetxn": {May: []string{"connect/plugin"}, Pure: true},
