@@ -71,10 +71,17 @@ func New(c Config) (*Worker, error) {
 	for _, text := range warnings {
 		log.Warn(text) //nolint:sloglint // each is a sentence of its own
 	}
+	rules, err := parseHeaderRules(settings.Get("response.http.headers.config"))
+	if err != nil {
+		return nil, err
+	}
 	// The worker's name has the port, so the listener is opened before the routes exist. It serves nothing until Run.
 	var routes http.Handler
 	w := &Worker{log: log}
-	w.api = guard(settings).Protect(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) { routes.ServeHTTP(out, r) }))
+	w.api = guard(settings).Protect(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		applyHeaderRules(rules, out.Header())
+		routes.ServeHTTP(out, r)
+	}))
 	name, folders, err := w.open(machine, settings)
 	if err != nil {
 		return nil, err

@@ -24,10 +24,6 @@ func UnsupportedKeys() []plugin.Key {
 			Name:    "admin.listeners",
 			Refused: "/admin is always served on listeners; restrict it with a proxy, and remove the key",
 		},
-		{
-			Name:    "response.http.headers.config",
-			Ignored: "the REST API serves only JSON and metrics; a proxy in front of it can add headers",
-		},
 	}
 	for _, group := range [][]string{
 		{"https listeners are refused", "ssl.client.auth", "rest.advertised.listener"},
@@ -135,7 +131,7 @@ func (s *Settings) mayOverride(property string) bool {
 
 // inspect checks a configuration against its keys and the worker's properties.
 func (w *Worker) inspect(values map[string]string) *catalog.Report {
-	report := w.Catalog.Check(values)
+	report, converters := w.Catalog.Check(values), w.converters()
 	for _, item := range report.Items {
 		name := item.Key.Name
 		if _, property, ok := catalog.Override(name); ok && !w.settings.mayOverride(property) {
@@ -143,7 +139,7 @@ func (w *Worker) inspect(values map[string]string) *catalog.Report {
 			item.Errors = append(item.Errors, fmt.Sprintf("%s is not allowed by the worker's %s=%s; remove the key, or change the policy",
 				name, overridePolicy, w.settings.Get(overridePolicy)))
 		}
-		if class := w.converters()[name]; strings.HasSuffix(name, ".converter") && values[name] == "" && class != "" && w.Catalog.Format(class) == nil {
+		if class := converters[name]; item.Key.Type == plugin.Class && values[name] == "" && class != "" && w.Catalog.Format(class) == nil {
 			item.Errors = append(item.Errors, fmt.Sprintf("%s is not set, and the worker's is %s. %s", name, class, w.Catalog.ConverterChoices()))
 		}
 	}

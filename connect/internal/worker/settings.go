@@ -49,6 +49,10 @@ func Keys() []config.Key {
 		{Name: "access.control.allow.origin", Type: config.String, NoDefault: true, Doc: "Web pages that may call the REST API, * for all."},
 		{Name: "access.control.allow.methods", Type: config.String, NoDefault: true, Doc: "Methods that they may use."},
 		{
+			Name: "response.http.headers.config", Type: config.String, NoDefault: true,
+			Doc: "Headers for the responses of the REST API, as in: add X-Frame-Options: DENY, setDate Expires: 60000.",
+		},
+		{
 			Name: overridePolicy, Type: config.String, Default: "All", Refuse: refusePolicy,
 			Doc: "Which client properties connectors may override: All, None, Principal (those of the login) or Allowlist.",
 		},
