@@ -18,6 +18,7 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testcluster"
 )
 
 // basket is a sink that keeps its values, refuses those that start with "bad", and fails while it is broken.
@@ -136,6 +137,23 @@ func TestALetterThatIsTooLargeStopsNoTask(t *testing.T) {
 	}
 }
 
+func TestASinkOfAnotherClusterHasItsLettersAndOffsetsThere(t *testing.T) {
+	at, other, b := broker(t), testcluster.Start(t)[0], &basket{}
+	produce(t, other, "t", "bad", "good")
+	u := work(t, at, nil, b.connector())
+	u.want(201, "PUT", "/connectors/s/config", map[string]string{
+		"connector.class": "Basket", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters",
+		"consumer.override.bootstrap.servers": "PLAINTEXT://" + other,
+	})
+	u.until("the offset", func() bool {
+		_, offsets := u.ask("GET", "/connectors/s/offsets", nil)
+		return strings.Contains(offsets, `"kafka_offset":2`)
+	})
+	if got := consume(t, other, "letters", 1)[0]; string(got.Value) != "bad" {
+		t.Errorf("letter %s", got.Value)
+	}
+}
+
 func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
 	at, file := broker(t), filepath.Join(t.TempDir(), "secrets")
 	if err := os.WriteFile(file, []byte("token=hunter2"), 0o600); err != nil {
@@ -144,7 +162,8 @@ func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
 	var log lockedLog
 	var appeared atomic.Bool
 	appear := make(chan struct{})
-	u := workWithLog(t, at, map[string]string{"config.providers": "file", "config.providers.file.class": "FileConfigProvider"}, &log, plugin.Connector{
+	providers := map[string]string{"config.providers": "file", "config.providers.file.class": "FileConfigProvider"}
+	u := workWithLog(t, at, providers, &log, plugin.Connector{
 		Class: "Leaky", Keys: []plugin.Key{{Name: "token"}},
 		Check: func(_ context.Context, c plugin.Config) []plugin.Problem {
 			return []plugin.Problem{{Key: "token", Text: "no table is visible to " + c.String("token"), Warning: true}}

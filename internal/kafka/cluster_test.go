@@ -212,7 +212,8 @@ func TestTokensAreKeptForMostOfTheirLife(t *testing.T) {
 	if asked != 1 {
 		t.Errorf("asked %d times", asked)
 	}
-	if _, err := (&tokens{endpoint: s.URL, id: "me", secret: "wrong", client: s.Client()}).get(context.Background()); err == nil || !strings.Contains(err.Error(), "401") {
+	wrong := &tokens{endpoint: s.URL, id: "me", secret: "wrong", client: s.Client()}
+	if _, err := wrong.get(context.Background()); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Errorf("a wrong secret: %v", err)
 	}
 }

@@ -48,7 +48,7 @@ func EnsureTopic(ctx context.Context, cl *kgo.Client, t Topic) (created bool, er
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return false, nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return false, fmt.Errorf("create topic %s: %w; allow this user to create it, or create it and allow this user to describe it", t.Name, err)
+		return false, fmt.Errorf("create topic %s: %w; allow this user to create it, or to describe it once it exists", t.Name, err)
 	case resp.ErrMessage != "" && !strings.Contains(err.Error(), resp.ErrMessage):
 		return false, fmt.Errorf("create topic %s: %w: %s", t.Name, err, resp.ErrMessage)
 	}

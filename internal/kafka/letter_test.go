@@ -24,7 +24,8 @@ func TestLettersFitTheirLimitAndNameWhatIsMissing(t *testing.T) {
 		read, _, _ := deadletter.Read(Headers(out))
 		var errs []error
 		for part, intact := range map[deadletter.Parts]bool{
-			deadletter.Key: len(out.Key) == len(r.Key), deadletter.Value: len(out.Value) == len(r.Value), deadletter.Headers: out.Headers[0].Key == "own",
+			deadletter.Key: len(out.Key) == len(r.Key), deadletter.Value: len(out.Value) == len(r.Value),
+			deadletter.Headers: out.Headers[0].Key == "own",
 		} {
 			if intact == strings.Contains(string(read.Truncated), string(part)) {
 				errs = append(errs, errors.New("the mark is wrong about the "+string(part)))

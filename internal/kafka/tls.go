@@ -63,7 +63,8 @@ func (p props) limitSuites(c *tls.Config) error {
 	}
 	var versions []uint16
 	for _, suite := range tls.CipherSuites() {
-		if v := slices.Max(suite.SupportedVersions); slices.Contains(names, suite.Name) && v >= c.MinVersion && (c.MaxVersion == 0 || v <= c.MaxVersion) {
+		v := slices.Max(suite.SupportedVersions)
+		if slices.Contains(names, suite.Name) && v >= c.MinVersion && (c.MaxVersion == 0 || v <= c.MaxVersion) {
 			c.CipherSuites, versions = append(c.CipherSuites, suite.ID), append(versions, v)
 		}
 	}

@@ -360,7 +360,7 @@ func refuseZero(value string) string {
 // they are no errors.
 func (x *checker) unknown() {
 	for _, name := range slices.Sorted(maps.Keys(x.values)) {
-		if x.byName[name] != nil || x.aliases[name] || strings.HasPrefix(name, "topic.creation.") {
+		if x.byName[name] != nil || x.aliases[name] || x.isTopicConfig(name) {
 			continue
 		}
 		k := plugin.Key{Name: name, Ignored: "nothing here reads it"}
@@ -372,6 +372,14 @@ func (x *checker) unknown() {
 		x.report.Warnings = append(x.report.Warnings, name+" is ignored: "+k.Ignored)
 		x.report.Items = append(x.report.Items, &Item{Key: k, Value: x.values[name], Set: true, Unknown: true})
 	}
+}
+
+// isTopicConfig reports whether a key belongs to a group of topic.creation that is in use. Brokers check those.
+func (x *checker) isTopicConfig(name string) bool {
+	return slices.ContainsFunc(append(split(x.values["topic.creation.groups"]), "default"), func(group string) bool {
+		prefix := "topic.creation." + group + "."
+		return x.byName[prefix+"partitions"] != nil && strings.HasPrefix(name, prefix)
+	})
 }
 
 func split(list string) []string {

@@ -22,7 +22,8 @@ const alwaysRetried = "converters and transforms give the same result each time,
 
 func pluginVersion(prefix, group string) plugin.Key {
 	return plugin.Key{
-		Name: prefix + "plugin.version", Importance: plugin.Low, Group: group, Doc: "Version of the plugin.", Ignored: "each plugin has one version",
+		Name: prefix + "plugin.version", Importance: plugin.Low, Group: group,
+		Doc: "Version of the plugin.", Ignored: "each plugin has one version",
 	}
 }
 
@@ -38,9 +39,21 @@ func Keys(c *plugin.Connector) []plugin.Key {
 		{Name: "header.converter", Type: plugin.Class, Importance: plugin.Low, Group: groupCommon, Label: "Header converter class", Doc: "How headers are written; the worker's converter if it is empty."},
 		{Name: "transforms", Type: plugin.Items, Importance: plugin.Low, Group: groupTransforms, Label: "Transforms", Doc: "Names of the transforms, in the order in which records pass them.", Refuse: refuseTwins},
 		{Name: "predicates", Type: plugin.Items, Importance: plugin.Low, Group: groupPredicates, Label: "Predicates", Doc: "Names of the predicates that transforms ask.", Refuse: refuseTwins},
-		{Name: "config.action.reload", Default: "restart", OneOf: []string{"none", "restart"}, Importance: plugin.Low, Group: groupCommon, Label: "Reload Action", Doc: "What to do when a value of a config provider expires.", Ignored: "values of config providers do not expire; they are read when a task starts"},
-		{Name: "errors.retry.timeout", Type: plugin.Long, Default: "0", Group: groupErrors, Label: "Retry Timeout for Errors", Doc: "How long a failed operation is retried.", Ignored: alwaysRetried},
-		{Name: "errors.retry.delay.max.ms", Type: plugin.Long, Default: "60000", Group: groupErrors, Label: "Maximum Delay Between Retries for Errors", Doc: "The longest pause between retries.", Ignored: alwaysRetried},
+		{
+			Name: "config.action.reload", Default: "restart", OneOf: []string{"none", "restart"}, Importance: plugin.Low, Group: groupCommon,
+			Label: "Reload Action", Doc: "What to do when a value of a config provider expires.",
+			Ignored: "values of config providers do not expire; they are read when a task starts",
+		},
+		{
+			Name: "errors.retry.timeout", Type: plugin.Long, Default: "0", Group: groupErrors,
+			Label: "Retry Timeout for Errors", Doc: "How long a failed operation is retried.",
+			Ignored: alwaysRetried,
+		},
+		{
+			Name: "errors.retry.delay.max.ms", Type: plugin.Long, Default: "60000", Group: groupErrors,
+			Label: "Maximum Delay Between Retries for Errors", Doc: "The longest pause between retries.",
+			Ignored: alwaysRetried,
+		},
 		{Name: "errors.tolerance", Default: "none", OneOf: []string{"none", "all"}, Group: groupErrors, Label: "Error Tolerance", Doc: "With all, records that fail are passed over, or become dead letters; with none, the task fails."},
 		{
 			Name: "errors.tolerance.percent", Type: plugin.Whole, Default: "50", Group: groupErrors, Label: "Error Tolerance in Percent",

@@ -33,6 +33,7 @@ func testCatalog() *Catalog {
 func TestWhatIsSaidAboutAKey(t *testing.T) {
 	t.Parallel()
 	const sink, own = "connector.class=Sink topics=t ", "transforms=a transforms.a.type=Own "
+	const creates = "topic.creation.default.partitions=1 topic.creation.default.replication.factor=1 "
 	for text, want := range map[string]string{
 		"narrow=true":                          "refusal: narrow is not supported: use a view",
 		"old.narrow=true":                      "refusal: narrow is not supported",
@@ -56,10 +57,13 @@ func TestWhatIsSaidAboutAKey(t *testing.T) {
 		"producer.override.bootstrap.servers=other:9092":            "warning: own Kafka cluster",
 		"producer.override.interceptor.classes=com.example.Encrypt": "refusal: producer.override.interceptor.classes",
 		"consumer.override.auto.offset.reset=latest":                "warning: a source has no consumer",
-		sink + "consumer.override.auto.offset.reset=latest":         "",
-		sink + "consumer.override.auto.offset.reset=newest":         "error: want earliest",
-		sink + "consumer.override.isolation.level=none":             "error: want read_committed",
-		sink + "producer.override.sasl.mechanism=PLAIN":             "warning: set consumer.override.sasl.mechanism",
+		creates + "topic.creation.default.retention.ms=1":           "",
+		creates + "topic.creation.other.retention.ms=1":             "warning: topic.creation.other.retention.ms is ignored",
+		sink + creates: "warning: topic.creation.default.partitions is ignored",
+		sink + "consumer.override.auto.offset.reset=latest": "",
+		sink + "consumer.override.auto.offset.reset=newest": "error: want earliest",
+		sink + "consumer.override.isolation.level=none":     "error: want read_committed",
+		sink + "producer.override.sasl.mechanism=PLAIN":     "warning: set consumer.override.sasl.mechanism",
 	} {
 		values := map[string]string{"name": "a", "connector.class": "Source"}
 		for _, pair := range strings.Fields(text) {

@@ -31,7 +31,7 @@ func (x *checker) overrides(sink bool) {
 		case !sink && kind == client.Consumer:
 			k = plugin.Key{Type: secretOrText(&k), Ignored: "a source has no consumer of its own"}
 		case sink && kind == client.Producer && slices.ContainsFunc(slices.Concat(client.Security(), client.Common()), connects):
-			k = plugin.Key{Type: secretOrText(&k), Ignored: "a sink sends dead letters over its consumer's connections; set consumer.override." + property}
+			k = plugin.Key{Type: secretOrText(&k), Ignored: "dead letters use the consumer's connections; set consumer.override." + property}
 		case sink && name == "producer.override.transaction.timeout.ms":
 			k = plugin.Key{Ignored: "it is for sources"}
 		case name == "producer.override.bootstrap.servers":

@@ -72,7 +72,7 @@ func producerKeys() []plugin.Key {
 	return slices.Concat([]plugin.Key{
 		{Name: "compression.type", Default: "snappy", Refuse: refuseCodec, Doc: "Compression of batches: none, gzip, snappy, lz4 or zstd."},
 		{Name: "compression.gzip.level", Type: plugin.Whole, Doc: "Level of gzip, 1 to 9."},
-		{Name: "max.request.size", Type: plugin.Long, Default: "1048576", Doc: "Size limit of a record or batch before compression, up to 100 MiB."},
+		{Name: "max.request.size", Type: plugin.Long, Default: "1048576", Doc: "Size limit of a batch before compression, up to 100 MiB."},
 		number("linger.ms", "How long a batch waits for more records. The end of a transaction does not wait."),
 		number("transaction.timeout.ms", "Timeout of a source's transactions."),
 		{Name: "acks", Default: "all", Ignored: "records always wait for all in-sync replicas"},

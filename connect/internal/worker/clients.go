@@ -2,8 +2,10 @@ package worker
 
 import (
 	"context"
+	"maps"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/client"
@@ -64,4 +66,20 @@ func (w *Worker) admin(ctx context.Context, values map[string]string) (*kgo.Clie
 		return nil, nil, err
 	}
 	return cl, cl.Close, nil
+}
+
+// withGroup calls f with the consumer group of a sink, whose configuration is as it is stored, and with the client that manages it.
+func (w *Worker) withGroup(ctx context.Context, name string, config map[string]string, f func(adm *kadm.Client, group string) error) error {
+	overrides := maps.Clone(config) // a secret of the connector's own that is gone must not hide its offsets
+	maps.DeleteFunc(overrides, func(key, _ string) bool { return key != "connector.class" && !strings.Contains(key, ".override.") })
+	values, err := w.providers.Resolve(overrides)
+	if err != nil {
+		return err
+	}
+	cl, done, err := w.admin(ctx, values)
+	if err != nil {
+		return err
+	}
+	defer done()
+	return f(kadm.NewClient(cl), sinkGroup(name, values))
 }

@@ -203,7 +203,9 @@ func whyNoTasks(ctx context.Context, connector *plugin.Connector, read plugin.Co
 
 // divide asks a connector for the configurations of its tasks. They are stored and shown, so references to config providers stay
 // references. values and filled are what the providers made of written.
-func (w *Worker) divide(ctx context.Context, connector *plugin.Connector, written, values, filled map[string]string) ([]map[string]string, error) {
+func (w *Worker) divide(
+	ctx context.Context, connector *plugin.Connector, written, values, filled map[string]string,
+) ([]map[string]string, error) {
 	if err := w.inspect(values).Refusal(); err != nil {
 		return nil, err
 	}

@@ -29,7 +29,11 @@ func (w *Worker) Offsets(ctx context.Context, name string) ([]plugin.Position, e
 		w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { positions = o.Positions(name) })
 		return positions, nil
 	}
-	committed, err := w.adm.FetchOffsets(ctx, sinkGroup(name, c.Config))
+	var committed kadm.OffsetResponses
+	err := w.withGroup(ctx, name, c.Config, func(adm *kadm.Client, group string) (err error) {
+		committed, err = adm.FetchOffsets(ctx, group)
+		return err
+	})
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, fmt.Errorf("offsets of %s: %w", name, err)
 	}
@@ -124,7 +128,10 @@ func (w *Worker) forgetOffsets(ctx context.Context, name string, config map[stri
 		if err := w.moveInTarget(ctx, name, config, nil); err != nil {
 			return err
 		}
-		_, err := w.adm.DeleteGroup(ctx, sinkGroup(name, config))
+		err := w.withGroup(ctx, name, config, func(adm *kadm.Client, group string) error {
+			_, err := adm.DeleteGroup(ctx, group)
+			return err
+		})
 		if errors.Is(err, kerr.GroupIDNotFound) {
 			return nil
 		}
@@ -195,20 +202,21 @@ func (w *Worker) moveSink(ctx context.Context, name string, config map[string]st
 	if err := w.moveInTarget(ctx, name, config, next); err != nil {
 		return err
 	}
-	group := sinkGroup(name, config)
-	if len(offsets) > 0 {
-		if err := w.adm.CommitAllOffsets(ctx, group, offsets); err != nil {
+	return w.withGroup(ctx, name, config, func(adm *kadm.Client, group string) error {
+		if len(offsets) > 0 {
+			if err := adm.CommitAllOffsets(ctx, group, offsets); err != nil {
+				return busy(err)
+			}
+		}
+		if len(forget) > 0 {
+			resp, err := adm.DeleteOffsets(ctx, group, forget)
+			if err == nil {
+				err = resp.Error()
+			}
 			return busy(err)
 		}
-	}
-	if len(forget) > 0 {
-		resp, err := w.adm.DeleteOffsets(ctx, group, forget)
-		if err == nil {
-			err = resp.Error()
-		}
-		return busy(err)
-	}
-	return nil
+		return nil
+	})
 }
 
 func wholeNumber(v any) (int64, bool) {

@@ -163,7 +163,8 @@ func TestClientPropertiesReachTheClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cl, err := cluster.Client(t.Context(), slices.Concat([]kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted())}, opts, w.consumerOptions(values))...)
+	opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	cl, err := cluster.Client(t.Context(), append(opts, w.consumerOptions(values)...)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -122,8 +122,8 @@ func (d *Desk) plan(ctx context.Context, r *Replay) (*Plan, error) {
 		p.Letters++
 		l := &e.Letter
 		if l.Truncated != "" {
-			return rest.Errorf(http.StatusConflict, "letter %s does not hold its whole record (truncated: %s); edit it to put that back, or leave it out",
-				e.Place, l.Truncated)
+			return rest.Errorf(http.StatusConflict, "letter %s does not hold its whole record (truncated: %s); "+
+				"edit it to put that back, or leave it out", e.Place, l.Truncated)
 		}
 		topic := r.target(l)
 		if topic == "" {
