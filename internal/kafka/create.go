@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,8 +27,8 @@ func Exists(t *kmsg.MetadataResponseTopic) bool {
 	return t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code
 }
 
-// HasTopic reports whether a topic exists, as far as the client may know.
-func HasTopic(ctx context.Context, cl *kgo.Client, name string) (bool, error) {
+// hasTopic reports whether a topic exists, as far as the client may know.
+func hasTopic(ctx context.Context, cl *kgo.Client, name string) (bool, error) {
 	found, err := DescribeTopics(ctx, cl, []string{name})
 	if err != nil {
 		return false, fmt.Errorf("describe topic %s: %w", name, err)
@@ -38,21 +39,34 @@ func HasTopic(ctx context.Context, cl *kgo.Client, name string) (bool, error) {
 // EnsureTopic creates a topic unless it exists, and reports whether it did. It asks first, because Kafka checks the right
 // to create a topic before it checks whether the topic exists.
 func EnsureTopic(ctx context.Context, cl *kgo.Client, t Topic) (created bool, err error) {
-	if exists, err := HasTopic(ctx, cl, t.Name); exists || err != nil {
+	if exists, err := hasTopic(ctx, cl, t.Name); exists || err != nil {
 		return false, err
 	}
 	resp, err := kadm.NewClient(cl).CreateTopic(ctx, t.Partitions, t.Replicas, t.Configs, t.Name)
 	switch {
-	case err == nil:
-		return true, nil
-	case errors.Is(err, kerr.TopicAlreadyExists):
-		return false, nil
+	case err == nil, errors.Is(err, kerr.TopicAlreadyExists):
+		return err == nil, awaitTopic(ctx, cl, t.Name)
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return false, fmt.Errorf("create topic %s: %w; allow this user to create it, or to describe it once it exists", t.Name, err)
 	case resp.ErrMessage != "" && !strings.Contains(err.Error(), resp.ErrMessage):
 		return false, fmt.Errorf("create topic %s: %w: %s", t.Name, err, resp.ErrMessage)
 	}
 	return false, fmt.Errorf("create topic %s: %w", t.Name, err)
+}
+
+// awaitTopic waits a while until a broker knows a topic that the controller has. Asking also replaces what the client has
+// cached, which is that the topic is missing.
+func awaitTopic(ctx context.Context, cl *kgo.Client, name string) error {
+	for pause := 10 * time.Millisecond; ; pause *= 2 {
+		if exists, err := hasTopic(ctx, cl, name); exists || err != nil || pause > 2*time.Second {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pause):
+		}
+	}
 }
 
 // MaxReplicas returns wanted, or the size of the cluster if that is less. Brokers that are down count too, so that a topic that

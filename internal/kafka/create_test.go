@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,6 +33,9 @@ func TestATopicThatExistsNeedsNoRightToCreateIt(t *testing.T) {
 	fake, cl := oneBroker(t)
 	if created, err := EnsureTopic(t.Context(), cl, Topic{Name: "new", Partitions: 1, Replicas: 1}); !created || err != nil {
 		t.Fatal(created, err)
+	}
+	if topics, err := kadm.NewClient(cl).ListTopics(t.Context(), "new"); err != nil || !topics.Has("new") {
+		t.Errorf("the client still takes the topic for missing: %v", err)
 	}
 	fake.ControlKey(int16(kmsg.CreateTopics), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		fake.KeepControl()
