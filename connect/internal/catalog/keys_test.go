@@ -115,3 +115,17 @@ func TestTasksKeepReferences(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestPasswordsInURLsAreMasked(t *testing.T) {
+	t.Parallel()
+	for url, want := range map[string]string{
+		"jdbc:postgresql:shop?user=a@b&password=x":     "jdbc:postgresql:shop?user=a@b&password=***",
+		"jdbc:mysql://host/db?password2=x&useSSL=true": "jdbc:mysql://host/db?password2=***&useSSL=true",
+	} {
+		c := testCatalog()
+		shown := c.Mask(map[string]string{"url": url})
+		if _, err := c.Unmask(shown, nil); shown["url"] != want || err == nil {
+			t.Errorf("%s is shown as %s, and without the stored password: %v", url, shown["url"], err)
+		}
+	}
+}

@@ -34,7 +34,7 @@ func (c *Catalog) Mask(values map[string]string) map[string]string {
 // soundsSecret knows the secrets of keys that no connector here declares: those of
 // clients, and of connectors that run elsewhere.
 func soundsSecret(name string) bool {
-	name = strings.ToLower(name)
+	name = strings.TrimRight(strings.ToLower(name), "123") // Connector/J has password1 to password3
 	return strings.HasSuffix(name, "password") || strings.HasSuffix(name, "secret") || strings.HasSuffix(name, "sasl.jaas.config") ||
 		strings.HasSuffix(name, "ssl.keystore.key") || strings.HasSuffix(name, "basic.auth.user.info") || strings.HasSuffix(name, "passphrase")
 }
@@ -52,12 +52,14 @@ func maskOne(secret bool, value string) string {
 // maskURL hides a password in a URL such as postgres://me:secret@host/db or
 // jdbc:mysql://host/db?password=secret.
 func maskURL(value string) string {
-	scheme := strings.Index(value, "://")
-	if scheme < 0 {
+	start := len("jdbc:") // as in jdbc:postgresql:db?password=secret
+	if scheme := strings.Index(value, "://"); scheme >= 0 {
+		start = scheme + len("://")
+	} else if !strings.HasPrefix(value, "jdbc:") {
 		return value
 	}
-	rest := value[scheme+3:]
-	if at := strings.LastIndexByte(strings.SplitN(rest, "/", 2)[0], '@'); at >= 0 {
+	rest := value[start:]
+	if at := strings.LastIndexByte(strings.SplitN(rest, "/", 2)[0], '@'); at >= 0 && value[start-1] == '/' {
 		if user, _, has := strings.Cut(rest[:at], ":"); has {
 			rest = user + ":" + hidden + rest[at:]
 		}
@@ -73,7 +75,7 @@ func maskURL(value string) string {
 		}
 		rest = path + "?" + strings.Join(pairs, "&")
 	}
-	return value[:scheme+3] + rest
+	return value[:start] + rest
 }
 
 // Unmask puts the secrets back that a configuration had when it was shown: a value that
@@ -90,7 +92,7 @@ func (c *Catalog) Unmask(values, before map[string]string) (map[string]string, e
 		old, had := before[name]
 		if had && value == shown[name] {
 			whole[name] = old
-		} else if value == hidden || maskURL(value) == value && strings.Contains(value, "://") {
+		} else if value == hidden || maskURL(value) == value && (strings.Contains(value, "://") || strings.HasPrefix(value, "jdbc:")) {
 			lost = append(lost, name)
 		}
 	}
