@@ -77,7 +77,7 @@ func TestRowsGoThroughATopicIntoAnotherDatabase(t *testing.T) {
 		"table.name.format": "orders", "pk.mode": "record_value", "pk.fields": "id", "insert.mode": "insert",
 	}})
 	same := func() bool {
-		const columns = `"the item", CAST(price AS TEXT), substr(at, 1, 23), hex(raw)`
+		const columns = `"the item", CAST(price AS REAL), substr(at, 1, 23), hex(raw)`
 		return table(t, copies, "SELECT id, "+columns+" FROM orders ORDER BY id") == table(t, shop, "SELECT id, "+columns+` FROM "my orders" ORDER BY id`)
 	}
 	u.until("same rows", same)
