@@ -60,7 +60,8 @@ func TestChangesBeforeMigrations(t *testing.T) {
 func TestLongValuesOfAnyType(t *testing.T) {
 	t.Parallel()
 	db := open(t)
-	db.run("CREATE EXTENSION hstore", "CREATE TYPE mood AS ENUM ('ok')", "CREATE TABLE a (id int PRIMARY KEY, n int)", "INSERT INTO a VALUES (1, 1)")
+	db.run("CREATE EXTENSION hstore", "CREATE TYPE mood AS ENUM ('ok')",
+		"CREATE TABLE a (id int PRIMARY KEY, n int)", "INSERT INTO a VALUES (1, 1)")
 	values := [][2]string{
 		{"bytea", "repeat('x', 3000)::bytea"},
 		{"numeric", "repeat('9', 6000)::numeric"},
@@ -69,8 +70,9 @@ func TestLongValuesOfAnyType(t *testing.T) {
 		{"path", "('[' || repeat('(1,2),', 300) || '(0,0)]')::path"},
 	}
 	for kind, one := range map[string]string{
-		"float8": "1", "real": "1", "smallint": "1", "bool": "t", "numeric": "1", "numeric(9,2)": "1", "date": "2026-01-01", "uuid": strings.Repeat("0", 32),
-		"timestamp": "2026-01-01", "timestamptz": "2026-01-01", "interval": "1 day", "mood": "ok", "point": "(1,2)", "bytea": "x", "inet": "127.0.0.1",
+		"float8": "1", "real": "1", "smallint": "1", "bool": "t", "numeric": "1", "numeric(9,2)": "1", "date": "2026-01-01",
+		"uuid": strings.Repeat("0", 32), "timestamp": "2026-01-01", "timestamptz": "2026-01-01", "interval": "1 day", "mood": "ok",
+		"point": "(1,2)", "bytea": "x", "inet": "127.0.0.1",
 	} {
 		values = append(values, [2]string{kind + "[]", fmt.Sprintf("array_fill('%s'::%s, '{2100}')", one, kind)})
 	}
@@ -129,6 +131,34 @@ func TestValueWithoutSchema(t *testing.T) {
 	x.stop()
 	x.values["column.exclude.list"] = "public.a.grid"
 	equal(t, printed(x.must().read(2)), created(2), created(3))
+}
+
+// TestValueThatTheServerCannotSend has text that is not UTF-8, on which the server ends the stream at each start.
+func TestValueThatTheServerCannotSend(t *testing.T) {
+	t.Parallel()
+	name := open(t).name + "_ascii"
+	connect(t, "").run("CREATE DATABASE " + name + " ENCODING SQL_ASCII LOCALE 'C' TEMPLATE template0")
+	db := connect(t, name)
+	t.Cleanup(db.dropSlot)
+	x := db.started(nil)
+	db.run(`CREATE TABLE b (t text PRIMARY KEY); INSERT INTO b VALUES (convert_from('\xff', 'SQL_ASCII'))`)
+	wantError(t, x.failure(), "cannot send a value", "fix it first", "snapshot.mode=when_needed")
+	db.run("DELETE FROM b")
+	x.rereads(db)
+}
+
+// TestHeartbeatQueryThatFails goes on without the query, as the error says.
+func TestHeartbeatQueryThatFails(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.started(nil)
+	x.stop()
+	x.values["heartbeat.interval.ms"], x.values["heartbeat.action.query"] = "3600000", "SELECT nothing"
+	wantError(t, x.failure(), "heartbeat.action.query", "remove it")
+	delete(x.values, "heartbeat.action.query")
+	if r := x.must().read(1)[0]; !strings.Contains(r.Topic, "heartbeat") {
+		t.Error(r.Topic)
+	}
 }
 
 // next returns the next batch with records, without committing it.

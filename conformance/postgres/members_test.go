@@ -18,7 +18,8 @@ func TestPublicationThatIsCreatedAgain(t *testing.T) {
 			if state == "stopped" {
 				x.stop()
 			}
-			db.run("DROP PUBLICATION "+db.name, "INSERT INTO a VALUES (2)", "CREATE PUBLICATION "+db.name+" FOR ALL TABLES", "INSERT INTO a VALUES (3)")
+			db.run("DROP PUBLICATION "+db.name, "INSERT INTO a VALUES (2)",
+				"CREATE PUBLICATION "+db.name+" FOR ALL TABLES", "INSERT INTO a VALUES (3)")
 			if state != "when_needed" {
 				wantError(t, x.failure(), "did not exist")
 				wantError(t, x.failure(), "did not exist", "snapshot.mode=when_needed", "pg_drop_replication_slot")

@@ -49,7 +49,8 @@ func TestKilledAmongRows(t *testing.T) { killed(t, 3000, 2000, 2, 0) }
 
 func killed(t *testing.T, rows, changes, kills, restarts int) {
 	db, copied := open(t), open(t)
-	db.run("CREATE TABLE rows (id int PRIMARY KEY, n bigint NOT NULL, writer int, note text)", "CREATE SEQUENCE changes", "SELECT pg_create_logical_replication_slot('witness', 'test_decoding')",
+	db.run("CREATE TABLE rows (id int PRIMARY KEY, n bigint NOT NULL, writer int, note text)", "CREATE SEQUENCE changes",
+		"SELECT pg_create_logical_replication_slot('witness', 'test_decoding')",
 		fmt.Sprintf("INSERT INTO rows SELECT id, nextval('changes'), 0, 'before' FROM generate_series(1, %d) id", rows))
 	copied.run("CREATE TABLE rows (id int PRIMARY KEY, n bigint NOT NULL, writer int, note text)")
 	seed := rand.Uint64()
@@ -215,7 +216,8 @@ func witness(t *testing.T, db *database) map[int64][]testified {
 	defer rows.Close()
 	all := map[int64][]testified{}
 	// Such as: table public.rows: UPDATE: old-key: id[integer]:1 new-tuple: id[integer]:6001 n[bigint]:7 writer[integer]:2
-	line := regexp.MustCompile(`^table public\.rows: (\w+): (?:old-key: id\[integer]:(\S+) new-tuple: )?id\[integer]:(\S+)(?: n\[bigint]:(\d+))?`)
+	line := regexp.MustCompile(`^table public\.rows: (\w+): ` +
+		`(?:old-key: id\[integer]:(\S+) new-tuple: )?id\[integer]:(\S+)(?: n\[bigint]:(\d+))?`)
 	var open []func(end int64)
 	for rows.Next() {
 		var lsn int64

@@ -283,6 +283,20 @@ func TestOtherSystem(t *testing.T) {
 	x.rereads(copied)
 }
 
+// TestUpgrade runs pg_upgrade, which makes a new system. From PostgreSQL 17 on it keeps the slot.
+func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	s := ownServer(t)
+	db := openOn(t, s)
+	x := db.started(nil)
+	x.streams(db, 2)
+	x.stop()
+	s.Upgrade(t)
+	db = db.on(s)
+	wantError(t, x.failure(), "pg_upgrade", "snapshot.mode=no_data")
+	x.skips().streams(db, 3)
+}
+
 // TestDatabaseThatIsCreatedAgain has a new database of the same name, with a slot of the same name.
 func TestDatabaseThatIsCreatedAgain(t *testing.T) {
 	eachState(t, func(t *testing.T, before, after func(*task)) {

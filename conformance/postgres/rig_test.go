@@ -22,7 +22,8 @@ import (
 var server = logicalServer()
 
 func logicalServer(settings ...string) *rig.Server {
-	return rig.PostgreSQL(append([]string{"wal_level=logical", "max_replication_slots=60", "max_wal_senders=60", "wal_sender_timeout=10s"}, settings...)...)
+	common := []string{"wal_level=logical", "max_replication_slots=60", "max_wal_senders=60", "wal_sender_timeout=10s"}
+	return rig.PostgreSQL(append(common, settings...)...)
 }
 
 func TestMain(m *testing.M) {

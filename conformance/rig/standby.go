@@ -95,6 +95,18 @@ func (s *Server) StandbyFrom(t *testing.T, backup string) *Server {
 	return standby.Start(t)
 }
 
+// Upgrade moves a PostgreSQL server's data to a new cluster of the same version with pg_upgrade, and starts that.
+func (s *Server) Upgrade(t *testing.T) {
+	t.Helper()
+	s.shutDown(t)
+	check(t, os.Rename(s.Dir+"/data", s.Dir+"/old"))
+	check(t, s.prepare(s, s.Dir))
+	const options = "-c wal_level=logical -c fsync=off"
+	check(t, s.run(PostgresBin()+"pg_upgrade", "-b", PostgresBin(), "-B", PostgresBin(), "-d", s.Dir+"/old", "-D", s.Dir+"/data",
+		"-U", s.Admin, "-p", s.Port, "-P", s.Port, "-o", options, "-O", options))
+	check(t, s.launch())
+}
+
 // shutDown stops a PostgreSQL server cleanly.
 func (s *Server) shutDown(t *testing.T) {
 	t.Helper()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -75,6 +76,9 @@ func (s *source) streamError(err error) error {
 	case strings.HasPrefix(code, dataException):
 		return &gapError{stuck: true, cause: fmt.Errorf("%w: the server cannot send a value in the next transaction; "+
 			"fix it first if it is still in its table", err)}
+	case code != "" && !slices.Contains([]string{"08", "40", "53", "57"}, code[:min(len(code), 2)]): // those classes pass by themselves
+		return fmt.Errorf("%w. If each start ends with this error, the slot cannot get past it: set snapshot.mode=when_needed, "+
+			"and run: SELECT pg_drop_replication_slot('%s')", err, s.Slot)
 	}
 	return err
 }

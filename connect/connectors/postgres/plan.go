@@ -20,7 +20,8 @@ type plan struct {
 func (s *settings) checkOwner(now slot) error {
 	switch {
 	case now.there && now.plugin != "pgoutput":
-		return fmt.Errorf("slot %s is there for the plugin %s; name another one with slot.name, or drop it: SELECT pg_drop_replication_slot('%s')",
+		return fmt.Errorf("slot %s is there for the plugin %s; name another one with slot.name, or drop it: "+
+			"SELECT pg_drop_replication_slot('%s')",
 			s.Slot, now.plugin, s.Slot)
 	case now.there && now.database != s.String("database.dbname"):
 		return fmt.Errorf("slot %s belongs to the database %s; name another one with slot.name", s.Slot, now.database)

@@ -34,7 +34,7 @@ func (s *Settings) advice() []advice {
 		{"42501", "superuser", "set publication.autocreate.mode=filtered, or let a superuser create the publication"},
 		{"42501", "permission denied for", "weir connect doctor FILE names the statement that grants it"},
 		{"55000", "wal_level", "ALTER SYSTEM SET wal_level = logical, and restart the server; for a standby, its primary too"},
-		{"55000", "for logical decoding", "a slot that is synchronized from the primary can be read after a promotion; until then, " + usePrimary},
+		{"55000", "for logical decoding", "a synchronized slot can be read after a promotion; until then, " + usePrimary},
 		{"0A000", "in recovery", "a standby can send changes from PostgreSQL 16 on; " + usePrimary},
 		{"0A000", "failover", "set slot.failover=false, or " + usePrimary},
 		{"25006", "", "the server is a standby, or is read-only: run the statement on the primary"},
