@@ -44,6 +44,9 @@ func (d *database) statements() (n int) {
 	if d.kind == "mariadb" {
 		query = "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'QUESTIONS'"
 	}
+	if d.isMySQL() {
+		query = strings.Replace(query, "information_schema", "performance_schema", 1)
+	}
 	if err := d.QueryRow(query).Scan(&n); err != nil {
 		d.t.Fatal(err)
 	}

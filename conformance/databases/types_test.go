@@ -145,6 +145,31 @@ func mariadbTypes() typed {
 	}
 }
 
+// forMySQL replaces the types that only MariaDB has.
+func (t typed) forMySQL() typed {
+	for i, c := range t.columns {
+		if other, ok := map[string]string{"uuid": "char(36)", "inet6": "varchar(39)"}[c[1]]; ok {
+			t.columns[i][1] = other
+		}
+	}
+	return t
+}
+
+// withShapes adds a column of each other spatial type.
+func (t typed) withShapes() typed {
+	for _, shape := range []string{
+		"linestring(0 0, 1 1)", "polygon((0 0, 1 0, 1 1, 0 0))", "multipoint(1 1)", "multilinestring((0 0, 1 1))",
+		"multipolygon(((0 0, 1 0, 1 1, 0 0)))", "geometrycollection(point(1 1))",
+	} {
+		kind, _, _ := strings.Cut(shape, "(")
+		t.columns = append(t.columns, [2]string{kind, kind})
+		for i := range t.rows {
+			t.rows[i] += ", ST_GeomFromText('" + shape + "')"
+		}
+	}
+	return t
+}
+
 func name(kind, n string) string {
 	if kind == "mariadb" {
 		return "`" + strings.ReplaceAll(n, "`", "``") + "`"
@@ -171,11 +196,14 @@ const (
 // Names are the worst that a table can have.
 func TestEveryType(t *testing.T) {
 	w := work(t)
-	for kind, types := range map[string]typed{"postgresql": postgresTypes(), "mariadb": mariadbTypes()} {
+	for kind, types := range map[string]typed{"postgresql": postgresTypes(), "mariadb": mariadbTypes().withShapes()} {
 		t.Run(kind, func(t *testing.T) {
 			from, to, odd := open(t, kind), open(t, kind), odd
 			if kind == "mariadb" { // which has no emoji in names
 				odd = strings.ReplaceAll(odd, "🍵", "`é`")
+			}
+			if from.isMySQL() {
+				types = types.forMySQL()
 			}
 			for _, d := range []*database{from, to} {
 				d.run(types.before...)

@@ -105,7 +105,10 @@ func rooms() map[string]Room {
 			"connect/connectors/sql/internal/coerce":   {May: []string{"connect/plugin"}, Pure: true},
 			"connect/connectors/sql/internal/database": {May: []string{"connect/plugin", "internal/env", "internal/kafka"}},
 			"connect/connectors/sql/internal/sink":     {May: []string{"connect/plugin", "connect/connectors/sql/internal/coerce", "connect/connectors/sql/internal/database"}},
-			"connect/connectors/sql/internal/source":   {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
+			"connect/connectors/sql/internal/decode":   {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
+			"connect/connectors/sql/internal/source": {May: []string{
+				"connect/plugin", "connect/connectors/sql/internal/database", "connect/connectors/sql/internal/decode",
+			}},
 
 			"connect/connectors/postgres":        {May: []string{"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/..."}},
 			"connect/connectors/postgres/change": {May: []string{"connect/plugin"}, Pure: true},

@@ -5,6 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math/big"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,21 +17,154 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 )
 
+// roleInterval is how long the role of a MySQL server is remembered. Asking for it lists all connections.
+const roleInterval = 5 * time.Second
+
 // mariadb is MySQL too.
-type mariadb struct{}
+type mariadb struct {
+	server server
+	asked  time.Time
+}
 
-func (mariadb) now() string { return "now(6)" }
+func (*mariadb) relations(ctx context.Context, db *database.DB, wanted func(string) bool) (all []relation, err error) {
+	rows, err := db.QueryContext(ctx, "SELECT schema_name FROM information_schema.schemata ORDER BY 1")
+	schemas, err := database.Collect(rows, err, func(r *sql.Rows, name *string) error { return r.Scan(name) })
+	if err != nil {
+		return nil, err
+	}
+	for _, schema := range schemas {
+		if !wanted(schema) {
+			continue
+		}
+		rows, err := db.QueryContext(ctx, `SELECT table_name, CASE table_type WHEN 'VIEW' THEN 'VIEW' ELSE 'TABLE' END
+			FROM information_schema.tables WHERE table_schema = ? AND table_type IN ('BASE TABLE', 'SYSTEM VERSIONED', 'VIEW') ORDER BY 1`, schema)
+		some, err := database.Collect(rows, err, func(r *sql.Rows, t *relation) error {
+			t.Schema = schema
+			return r.Scan(&t.Name, &t.kind)
+		})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	return all, nil
+}
 
-func (mariadb) tables(ctx context.Context, db *database.DB, schema string, kinds []string, _ bool) ([]database.Table, error) {
-	rows, err := db.QueryContext(ctx, `SELECT CASE WHEN table_schema = database() THEN '' ELSE table_schema END, table_name
-		FROM information_schema.tables WHERE table_schema = CASE WHEN ? = '' THEN database() ELSE ? END
-		AND (table_type = 'BASE TABLE' AND ? OR table_type = 'VIEW' AND ?) ORDER BY 1, 2`, schema, schema, has(kinds, "TABLE"), has(kinds, "VIEW"))
-	return database.Collect(rows, err, func(r *sql.Rows, t *database.Table) error { return r.Scan(&t.Schema, &t.Name) })
+// uniqueIndexes has no use for those on a prefix or a hash: their values may be too long to be sorted whole.
+func (*mariadb) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
+	rows, err := db.QueryContext(ctx, `SELECT index_name, CASE WHEN sub_part IS NULL AND index_type <> 'HASH' THEN column_name END
+		FROM information_schema.statistics WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END
+		AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`, t.Name, t.Schema, t.Schema)
+	return database.Collect(rows, err, scanIndexColumn)
+}
+
+// keyColumn compares as exact numbers all that is ordered by a number. With a plain parameter, an enum would be compared
+// by its name, a large integer as a float, and a zero date not at all.
+func (*mariadb) keyColumn(db *database.DB, c database.Column) keyColumn {
+	name := db.Quote(c.Name)
+	k := keyColumn{Column: c, order: name, read: name, compare: operand{expr: name}}
+	switch c.Kind {
+	case "tinyint", "smallint", "mediumint", "int", "bigint", "decimal":
+		k.compare = decimalOperand(name, c.Scale, nil)
+	case "enum", "set", "bit":
+		k.read = "CAST(" + name + " AS UNSIGNED)"
+		k.compare = decimalOperand(k.read, 0, nil)
+	case "date", "datetime", "timestamp", "time", "year":
+		k.read = "CAST(" + name + " AS DECIMAL(65, 6))"
+		k.compare = decimalOperand(k.read, 6, nil)
+	case "float", "double":
+		k.read = name + " + 0e0"
+		k.compare.expr = k.read
+	case "binary", "varbinary":
+		k.read, k.compare.before, k.compare.after = "HEX("+name+")", "UNHEX(", ")"
+	}
+	return k
+}
+
+func decimalOperand(expr string, scale int, value any) operand {
+	return operand{expr: expr, before: "CAST(", after: fmt.Sprintf(" AS DECIMAL(65, %d))", scale), value: value}
+}
+
+// selectWord lets the server sort strings by all their bytes, and not by the first 1,024.
+func (*mariadb) selectWord(db *database.DB, key []keyColumn) string {
+	switch {
+	case !slices.ContainsFunc(key, func(c keyColumn) bool { return c.Kind == "varchar" || c.Kind == "varbinary" }):
+		return "SELECT"
+	case db.Kind == database.MariaDB:
+		return "SET STATEMENT max_sort_length = 16384 FOR SELECT"
+	}
+	return "SELECT /*+ SET_VAR(max_sort_length = 16384) */"
+}
+
+func (*mariadb) number(expr string, n *big.Int) operand {
+	if n.IsInt64() {
+		return operand{expr: expr, value: n.Int64()}
+	}
+	return decimalOperand(expr, 0, n.String())
+}
+
+func (*mariadb) isNumber(c column) string { return c.expr + " IS NOT NULL" }
+
+// counter reads the definition of the table, since MySQL's information_schema has a copy that may be a day old.
+func (m *mariadb) counter(ctx context.Context, db *database.DB, t database.Table, _ string) (*big.Int, error) {
+	var name, definition string
+	err := db.QueryRowContext(ctx, "SHOW CREATE TABLE "+database.Quoted(db, t)).Scan(&name, &definition)
+	if m.errorCode(err) == "1142" { // the user has privileges on columns only
+		return nil, nil
+	}
+	options := regexp.MustCompile(`(?m)^\) ENGINE=\w+(?: AUTO_INCREMENT=(\d+))?`).FindStringSubmatch(definition)
+	switch {
+	case options == nil:
+		return nil, err
+	case options[1] == "":
+		return new(big.Int), nil
+	}
+	next := wholeNumber(options[1])
+	return next.Sub(next, big.NewInt(1)), nil
+}
+
+func (*mariadb) now(ctx context.Context, db *database.DB) (time.Time, error) {
+	return queryTime(ctx, db, "SELECT now(6)")
+}
+
+func (*mariadb) timeExpr(expr string) string { return expr }
+
+// timeText compares the digits of a date, since MySQL refuses a parameter such as 0000-00-00.
+func (*mariadb) timeText(expr, text string, temporal bool) operand {
+	if !temporal {
+		return operand{expr: expr, value: text}
+	}
+	return decimalOperand("CAST("+expr+" AS DECIMAL(65, 6))", 6, strings.NewReplacer("-", "", ":", "", " ", "").Replace(text))
+}
+
+func (*mariadb) zoned(_ context.Context, _ *database.DB, _ string, c column) (bool, error) {
+	return c.Zoned, nil
+}
+
+// role looks for the threads that apply another server's changes. The fence needs the privilege to see them, whereas
+// SHOW REPLICA STATUS needs another.
+func (m *mariadb) role(ctx context.Context, db *database.DB) (server, error) {
+	if time.Since(m.asked) < roleInterval {
+		return m.server, nil
+	}
+	err := db.QueryRowContext(ctx, `SELECT @@global.read_only NOT IN ('0', 'OFF')
+		OR EXISTS (SELECT 1 FROM information_schema.processlist WHERE user = 'system user' AND command <> 'Daemon')`).Scan(&m.server.replica)
+	if err == nil {
+		m.asked = time.Now()
+	}
+	return m.server, err
+}
+
+func (*mariadb) errorCode(err error) string {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return strconv.Itoa(int(e.Number))
+	}
+	return ""
 }
 
 // open reads the status of InnoDB. The table innodb_trx tells the same, but it can be old: it
 // is renewed only after nobody has read it for a while.
-func (mariadb) open(ctx context.Context, db *database.DB, _ bool) ([]string, error) {
+func (*mariadb) open(ctx context.Context, db *database.DB, _ bool) ([]string, error) {
 	var engine, name, status string
 	err := db.QueryRowContext(ctx, "SHOW ENGINE INNODB STATUS").Scan(&engine, &name, &status)
 	if e := (*mysql.MySQLError)(nil); errors.As(err, &e) && e.Number == 1227 {
@@ -72,4 +208,4 @@ func writers(status string) ([]string, error) {
 	return open, nil
 }
 
-func (mariadb) time(t time.Time) any { return t.Format(timeLayout) }
+func (*mariadb) time(t time.Time) any { return t.Format(timeLayout) }

@@ -3,24 +3,137 @@ package source
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
+	"math/big"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 )
 
 type postgres struct{}
 
-func (postgres) now() string { return "clock_timestamp()" }
+// relations reads pg_class, since information_schema lacks materialized views. Like that, it leaves out the tables on
+// which the user has no privilege.
+func (postgres) relations(ctx context.Context, db *database.DB, wanted func(string) bool) ([]relation, error) {
+	rows, err := db.QueryContext(ctx, `SELECT n.nspname, c.relname, c.relispartition, CASE c.relkind WHEN 'r' THEN 'TABLE'
+			WHEN 'p' THEN 'PARTITIONED TABLE' WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' ELSE 'FOREIGN TABLE' END
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
+		AND (pg_has_role(c.relowner, 'USAGE') OR has_table_privilege(c.oid, 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE, REFERENCES, TRIGGER')
+			OR has_any_column_privilege(c.oid, 'SELECT, INSERT, UPDATE, REFERENCES'))
+		ORDER BY 1, 2`)
+	all, err := database.Collect(rows, err, func(r *sql.Rows, t *relation) error { return r.Scan(&t.Schema, &t.Name, &t.partition, &t.kind) })
+	return slices.DeleteFunc(all, func(r relation) bool { return !wanted(r.Schema) }), err
+}
 
-func (postgres) tables(ctx context.Context, db *database.DB, schema string, kinds []string, parts bool) ([]database.Table, error) {
-	rows, err := db.QueryContext(ctx, `SELECT table_schema, table_name FROM information_schema.tables
-		WHERE table_schema NOT IN ('pg_catalog', 'information_schema') AND ($1 = '' OR table_schema = $1)
-		AND (table_type = 'BASE TABLE' AND $2 OR table_type = 'VIEW' AND $3) AND ($4 OR NOT EXISTS (SELECT FROM pg_class c
-			JOIN pg_namespace n ON n.oid = c.relnamespace WHERE n.nspname = table_schema AND c.relname = table_name AND c.relispartition))
-		ORDER BY 1, 2`, schema, has(kinds, "TABLE"), has(kinds, "VIEW"), parts)
-	return database.Collect(rows, err, func(r *sql.Rows, t *database.Table) error { return r.Scan(&t.Schema, &t.Name) })
+// uniqueIndexes has none for a table that others inherit from: its indexes do not cover their rows.
+func (postgres) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
+	rows, err := db.QueryContext(ctx, `SELECT i.indexrelid::text,
+			CASE WHEN i.indcollation[k] = a.attcollation AND o.opcdefault AND m.amname = 'btree' THEN a.attname::text END
+		FROM pg_index i JOIN pg_class c ON c.oid = i.indrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+		CROSS JOIN generate_series(0, i.indnkeyatts - 1) k
+		JOIN pg_opclass o ON o.oid = i.indclass[k] JOIN pg_am m ON m.oid = o.opcmethod
+		LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = i.indkey[k]
+		WHERE n.nspname = $1 AND c.relname = $2 AND i.indisunique AND i.indisvalid AND i.indpred IS NULL
+		AND NOT (c.relkind = 'r' AND c.relhassubclass)
+		ORDER BY NOT i.indisprimary, i.indnkeyatts, i.indexrelid, k`, t.Schema, t.Name)
+	return database.Collect(rows, err, scanIndexColumn)
+}
+
+// keyColumn reads the text of a value, which every type reads back. coalesce gives the parameter the type of the column,
+// which a comparison alone does not do for composite types; the planner removes it.
+func (postgres) keyColumn(db *database.DB, c database.Column) keyColumn {
+	name := db.Quote(c.Name)
+	k := keyColumn{Column: c, order: name, read: name + "::text", compare: operand{expr: name, before: "coalesce(", after: ", " + name + ")"}}
+	if c.Kind == "integer" || c.Kind == "bigint" {
+		k.read = name
+	}
+	return k
+}
+
+func (postgres) selectWord(*database.DB, []keyColumn) string { return "SELECT" }
+
+func (postgres) number(expr string, n *big.Int) operand {
+	if n.IsInt64() {
+		return operand{expr: expr, after: "::bigint", value: n.Int64()}
+	}
+	return operand{expr: expr, after: "::numeric", value: n.String()}
+}
+
+// isNumber leaves out NaN and infinity, which sort after all numbers.
+func (postgres) isNumber(c column) string {
+	if c.Kind == "numeric" {
+		return c.expr + " < 1e1000"
+	}
+	return c.expr + " IS NOT NULL"
+}
+
+func (postgres) counter(ctx context.Context, db *database.DB, t database.Table, column string) (*big.Int, error) {
+	return queryNumber(ctx, db, `SELECT CASE WHEN has_sequence_privilege(s, 'SELECT, USAGE') AND NOT pg_is_in_recovery()
+		THEN coalesce(pg_sequence_last_value(s::regclass), 0) END FROM pg_get_serial_sequence($1, $2) s`, database.Quoted(db, t), column)
+}
+
+func (postgres) now(ctx context.Context, db *database.DB) (time.Time, error) {
+	return queryTime(ctx, db, "SELECT clock_timestamp()")
+}
+
+func (postgres) timeExpr(expr string) string { return expr }
+
+func (postgres) timeText(expr, text string, _ bool) operand { return operand{expr: expr, value: text} }
+
+func (postgres) zoned(_ context.Context, _ *database.DB, _ string, c column) (bool, error) {
+	return c.Zoned, nil
+}
+
+// role takes a standby to be behind unless it is connected and has replayed all that it received. The last commit of an
+// idle primary may be old, so that alone does not tell.
+func (postgres) role(ctx context.Context, db *database.DB) (s server, err error) {
+	if err := db.QueryRowContext(ctx, "SELECT pg_is_in_recovery()").Scan(&s.standby); err != nil || !s.standby {
+		return s, err
+	}
+	s.replica = true
+	err = db.QueryRowContext(ctx, `SELECT CASE WHEN pg_last_wal_replay_lsn() >= pg_last_wal_receive_lsn()
+		AND EXISTS (SELECT FROM pg_stat_wal_receiver) THEN NULL ELSE pg_last_xact_replay_timestamp() END`).Scan(&s.behind)
+	return s, err
+}
+
+// transactionIDs returns the oldest transaction that has written and not ended, and the id after all that the server
+// knows. The xmax of a snapshot is not that: it follows the newest transaction that has ended. age counts from the next id.
+func transactionIDs(ctx context.Context, db *database.DB) (oldest, next int64, err error) {
+	err = db.QueryRowContext(ctx, `SELECT txid_snapshot_xmin(s), txid_snapshot_xmax(s) + age((txid_snapshot_xmax(s) % 4294967296)::text::xid)
+		FROM txid_current_snapshot() s`).Scan(&oldest, &next)
+	return oldest, next, err
+}
+
+// hidesRows reports whether row security applies to a query, also through views and joins. With row_security off, the
+// server refuses to plan such a query. Its other refusals are left to the statement that reads the rows.
+func hidesRows(ctx context.Context, db *database.DB, query string) (bool, error) {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = tx.Rollback() }() // it has changed nothing
+	if _, err := tx.ExecContext(ctx, "SELECT set_config('row_security', 'off', true), set_config('lock_timeout', '1s', true)"); err != nil {
+		return false, err
+	}
+	var plan string // a query, unlike Exec, cannot run a second statement
+	err = tx.QueryRowContext(ctx, "EXPLAIN "+query).Scan(&plan)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Routine == "check_enable_rls", nil
+	}
+	return false, err
+}
+
+func (postgres) errorCode(err error) string {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Code
+	}
+	return ""
 }
 
 // open asks for locks: all users see them, and they tell prepared transactions too. Each

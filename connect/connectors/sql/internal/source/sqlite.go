@@ -4,21 +4,112 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"math/big"
+	"strconv"
+	"strings"
 	"time"
 
 	driver "modernc.org/sqlite"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 )
 
 type sqlite struct{}
 
-func (sqlite) now() string { return "strftime('%Y-%m-%d %H:%M:%f', 'now')" }
+func (sqlite) relations(ctx context.Context, db *database.DB, _ func(string) bool) ([]relation, error) {
+	rows, err := db.QueryContext(ctx, `SELECT name, upper(type) FROM sqlite_master
+		WHERE name NOT LIKE 'sqlite\_%' ESCAPE '\' AND type IN ('table', 'view') ORDER BY 1`)
+	return database.Collect(rows, err, func(r *sql.Rows, t *relation) error { return r.Scan(&t.Name, &t.kind) })
+}
 
-func (sqlite) tables(ctx context.Context, db *database.DB, _ string, kinds []string, _ bool) ([]database.Table, error) {
-	rows, err := db.QueryContext(ctx, `SELECT name FROM sqlite_master WHERE name NOT LIKE 'sqlite\_%' ESCAPE '\'
-		AND (type = 'table' AND ? OR type = 'view' AND ?) ORDER BY 1`, has(kinds, "TABLE"), has(kinds, "VIEW"))
-	return database.Collect(rows, err, func(r *sql.Rows, t *database.Table) error { return r.Scan(&t.Name) })
+// uniqueIndexes takes the primary key from the columns, since one that is the rowid has no index.
+func (sqlite) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
+	rows, err := db.QueryContext(ctx, `SELECT owner, name FROM (SELECT '' AS owner, name, pk AS place FROM pragma_table_info(?) WHERE pk > 0
+		UNION ALL SELECT l.name, i.name, i.seqno FROM pragma_index_list(?) l, pragma_index_info(l.name) i WHERE l."unique" AND NOT l.partial)
+		ORDER BY owner, place`, t.Name, t.Name)
+	return database.Collect(rows, err, scanIndexColumn)
+}
+
+// keyColumn orders by bytes, which differ wherever any collation tells two values apart. The plus sign hides the declared
+// type, by which the driver would parse times.
+func (sqlite) keyColumn(db *database.DB, c database.Column) keyColumn {
+	name := db.Quote(c.Name)
+	return keyColumn{Column: c, order: name + " COLLATE BINARY", read: "+" + name, compare: operand{expr: name + " COLLATE BINARY"}}
+}
+
+func (sqlite) selectWord(*database.DB, []keyColumn) string { return "SELECT" }
+
+func (sqlite) number(expr string, n *big.Int) operand {
+	if n.IsInt64() {
+		return operand{expr: expr, value: n.Int64()}
+	}
+	return operand{expr: expr, before: "CAST(", after: " AS REAL)", value: n.String()}
+}
+
+// isNumber leaves out the text that a column for numbers may hold, which sorts after all of them.
+func (sqlite) isNumber(c column) string {
+	if decode.IsInteger(c.Column) {
+		return c.expr + " <= 9223372036854775807"
+	}
+	return c.expr + " IS NOT NULL"
+}
+
+// counter knows that of AUTOINCREMENT. A plain rowid has none: it goes back whenever the last row is deleted.
+func (sqlite) counter(ctx context.Context, db *database.DB, t database.Table, _ string) (*big.Int, error) {
+	exists, err := queryNumber(ctx, db, "SELECT 1 FROM sqlite_master WHERE name = 'sqlite_sequence'")
+	if exists == nil {
+		return nil, err
+	}
+	return queryNumber(ctx, db, "SELECT seq FROM sqlite_sequence WHERE name = ?", t.Name)
+}
+
+func (sqlite) now(ctx context.Context, db *database.DB) (time.Time, error) {
+	return queryTime(ctx, db, "SELECT strftime('%Y-%m-%d %H:%M:%f', 'now')")
+}
+
+// zoneOfText is what follows the seconds of a time in text; {t} is that text.
+const zoneOfText = "ltrim(substr({t}, 20), '.0123456789')"
+
+// timeExpr counts microseconds since 1970, and is null for what is not a time. SQLite has no type for times: one column
+// may hold text in several forms and numbers in several units, which it would compare as they are. Its own functions round
+// to milliseconds, so they get the whole seconds only. Numbers are read as package decode reads them.
+func (sqlite) timeExpr(expr string) string {
+	const template = `CASE WHEN {t} GLOB '[0-9][0-9][0-9][0-9]-*' THEN 1000000 * unixepoch(substr({t}, 1, 19)
+			|| CASE WHEN ltrim({z}) GLOB '[+-][0-9][0-9][0-9][0-9]*' THEN substr(ltrim({z}), 1, 3) || ':' || substr(ltrim({z}), 4, 2)
+				WHEN {z} GLOB '[+-][0-9][0-9]' THEN {z} || ':00' ELSE {z} END)
+			+ CAST(substr(substr({t}, 21, max(0, length({t}) - 20 - length({z}))) || '000000', 1, 6) AS INTEGER)
+		WHEN typeof({t}) IN ('integer', 'real') OR typeof({t}) = 'text' AND {t} GLOB '[0-9]*' AND {t} NOT GLOB '*[^0-9.]*' THEN CAST(
+			CASE WHEN {t} + 0 BETWEEN 1721059 AND 5373485 THEN round(({t} - 2440587.5) * 86400000) * 1000
+				WHEN abs({t} + 0.0) < 1e11 THEN round({t} * 1000000) WHEN abs({t} + 0.0) < 1e14 THEN {t} * 1000
+				WHEN abs({t} + 0.0) < 1e17 THEN {t} ELSE {t} / 1000 END AS INTEGER) END`
+	return strings.ReplaceAll(strings.ReplaceAll(template, "{z}", zoneOfText), "{t}", expr)
+}
+
+func (sqlite) time(t time.Time) any { return decode.InZone(t, time.UTC).UnixMicro() }
+
+func (s sqlite) timeText(expr, text string, _ bool) operand {
+	t, _ := decode.ParseTime(text) // the source wrote it from a time; else all rows come again
+	return operand{expr: expr, value: s.time(t)}
+}
+
+// zoned goes by one row: numbers and text with a zone are moments.
+func (sqlite) zoned(ctx context.Context, db *database.DB, from string, c column) (bool, error) {
+	if db.Zone == time.UTC {
+		return true, nil
+	}
+	test := strings.ReplaceAll("{t} NOT GLOB '[0-9][0-9][0-9][0-9]-*' OR "+zoneOfText+" <> ''", "{t}", c.expr)
+	zoned, err := queryNumber(ctx, db, "SELECT "+test+" FROM "+from+" WHERE "+c.expr+" IS NOT NULL LIMIT 1")
+	return zoned != nil && zoned.Sign() != 0, err
+}
+
+func (sqlite) role(context.Context, *database.DB) (server, error) { return server{}, nil }
+
+func (sqlite) errorCode(err error) string {
+	if e, ok := errors.AsType[*driver.Error](err); ok {
+		return strconv.Itoa(e.Code())
+	}
+	return ""
 }
 
 // open waits for the one who writes, by asking for the same lock.
@@ -37,5 +128,3 @@ func (sqlite) open(ctx context.Context, db *database.DB, _ bool) ([]string, erro
 	}
 	return nil, err
 }
-
-func (sqlite) time(t time.Time) any { return t.Format(timeLayout) }

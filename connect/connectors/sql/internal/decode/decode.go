@@ -1,31 +1,30 @@
-package source
+// Package decode chooses the schemas of columns, and turns what drivers return into values of records. A value that its
+// schema cannot hold is an error.
+package decode
 
 import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-func has(list []string, word string) bool {
-	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, word) })
-}
-
-// field is a column as a field of a record.
-type field struct {
+// Field is a column as a field of a record.
+type Field struct {
 	database.Column
-	schema *plugin.Schema
-	local  *time.Location // of times that have no zone of their own; nil for others
+	Schema    *plugin.Schema
+	timestamp bool           // it has a date and a time
+	local     *time.Location // of times that have no zone of their own; nil for others
 }
 
-// reading says how columns become fields.
-type reading struct {
+// Decoder says how columns become fields.
+type Decoder struct {
 	numbers string // numeric.mapping
 	times   string // timestamp.granularity
 	zone    *time.Location
@@ -34,26 +33,47 @@ type reading struct {
 	precise    bool // BIGINT UNSIGNED is exact
 }
 
+// New returns the decoder for the configuration of a source.
+func New(db *database.DB, c plugin.Config) Decoder {
+	r := Decoder{
+		numbers: c.String("numeric.mapping"), times: c.String("timestamp.granularity"), zone: db.Zone, zeroIsNull: db.ZeroIsNull,
+		precise: c.String("bigint.unsigned.handling.mode") == "precise",
+	}
+	if c.Flag("numeric.precision.mapping") && r.numbers == "none" {
+		r.numbers = "precision_only"
+	}
+	return r
+}
+
+// IsInteger reports whether a column has one of the types for integers.
+func IsInteger(c database.Column) bool {
+	k := kinds()[c.Kind]
+	return k >= plugin.Int8 && k <= plugin.Int64
+}
+
 // kinds are the types of columns whose schema is a kind alone.
 func kinds() map[string]plugin.Kind {
 	return map[string]plugin.Kind{
-		"tinyint": plugin.Int8, "smallint": plugin.Int16, "int2": plugin.Int16, "integer": plugin.Int32, "int": plugin.Int32, "mediumint": plugin.Int32,
-		"year": plugin.Int32, "int4": plugin.Int32, "bigint": plugin.Int64, "int8": plugin.Int64, "oid": plugin.Int64,
-		"float": plugin.Float32, "real": plugin.Float32, "float4": plugin.Float32, "double": plugin.Float64, "double precision": plugin.Float64, "float8": plugin.Float64,
-		"boolean": plugin.Bool, "bool": plugin.Bool, "bytea": plugin.Bytes, "blob": plugin.Bytes, "tinyblob": plugin.Bytes, "mediumblob": plugin.Bytes,
-		"longblob": plugin.Bytes, "binary": plugin.Bytes, "varbinary": plugin.Bytes, "vector": plugin.Bytes,
+		"tinyint": plugin.Int8, "smallint": plugin.Int16, "int2": plugin.Int16, "integer": plugin.Int32, "int": plugin.Int32,
+		"mediumint": plugin.Int32,
+		"year":      plugin.Int32, "int4": plugin.Int32, "bigint": plugin.Int64, "int8": plugin.Int64, "oid": plugin.Int64,
+		"float": plugin.Float32, "real": plugin.Float32, "float4": plugin.Float32, "double": plugin.Float64,
+		"double precision": plugin.Float64, "float8": plugin.Float64,
+		"boolean": plugin.Bool, "bool": plugin.Bool, "bytea": plugin.Bytes, "blob": plugin.Bytes, "tinyblob": plugin.Bytes,
+		"mediumblob": plugin.Bytes,
+		"longblob":   plugin.Bytes, "binary": plugin.Bytes, "varbinary": plugin.Bytes, "vector": plugin.Bytes,
 		"geometry": plugin.Bytes, "linestring": plugin.Bytes, "multipoint": plugin.Bytes, "multilinestring": plugin.Bytes,
-		"multipolygon": plugin.Bytes, "geometrycollection": plugin.Bytes,
+		"multipolygon": plugin.Bytes, "geometrycollection": plugin.Bytes, "geomcollection": plugin.Bytes,
 	}
 }
 
-// field chooses the schema of a column. What has none of its own is text.
-func (r reading) field(c database.Column) field {
+// Field chooses the schema of a column. What has none of its own is text.
+func (r Decoder) Field(c database.Column) Field {
 	s := &plugin.Schema{Kind: plugin.String, Optional: c.Nullable}
-	f := field{Column: c, schema: s}
+	f := Field{Column: c, Schema: s}
 	logical := func(kind plugin.Kind, name string) { s.Kind, s.Name, s.Version = kind, name, 1 }
 	if known := kinds()[c.Kind]; known != 0 {
-		f.schema = r.plain(c, known)
+		f.Schema = r.plain(c, known)
 		return f
 	}
 	switch {
@@ -67,6 +87,7 @@ func (r reading) field(c database.Column) field {
 		logical(plugin.Int32, plugin.TimeName)
 	case database.IsTimestamp(c.Kind):
 		r.timestamp(s)
+		f.timestamp = true
 		if !c.Zoned {
 			f.local = r.zone
 		}
@@ -77,7 +98,7 @@ func (r reading) field(c database.Column) field {
 // plain is the schema of numbers, bytes and booleans. SQLite's numbers are the widest, and
 // unsigned ones need a wider kind. The widest of those has none: Java's connectors send it as an
 // int64, and most columns that count up by themselves in MySQL are of it.
-func (r reading) plain(c database.Column, kind plugin.Kind) *plugin.Schema {
+func (r Decoder) plain(c database.Column, kind plugin.Kind) *plugin.Schema {
 	s := &plugin.Schema{Kind: kind, Optional: c.Nullable}
 	switch {
 	case kind <= plugin.Int64 && c.Lite:
@@ -94,7 +115,7 @@ func (r reading) plain(c database.Column, kind plugin.Kind) *plugin.Schema {
 
 // decimal chooses the schema of exact numbers. Those of any scale are text, so that no digit
 // is lost, unless the user prefers floats.
-func (r reading) decimal(c database.Column, s *plugin.Schema) {
+func (r Decoder) decimal(c database.Column, s *plugin.Schema) {
 	float := strings.HasPrefix(r.numbers, "best_fit")
 	whole := c.Scale == 0 && c.Precision > 0 && c.Precision < 19 && r.numbers != "none"
 	switch {
@@ -117,7 +138,7 @@ func (r reading) decimal(c database.Column, s *plugin.Schema) {
 }
 
 // timestamp chooses the schema of times. That of Kafka Connect counts milliseconds.
-func (r reading) timestamp(s *plugin.Schema) {
+func (r Decoder) timestamp(s *plugin.Schema) {
 	switch r.times {
 	case "micros_long", "nanos_long":
 		s.Kind = plugin.Int64
@@ -127,16 +148,16 @@ func (r reading) timestamp(s *plugin.Schema) {
 	}
 }
 
-// read turns what a driver gives into data of the field.
-func (r reading) read(f *field, data any) (any, error) {
+// Read turns what a driver gives into data of the field.
+func (r Decoder) Read(f *Field, data any) (any, error) {
 	if data == nil {
 		return nil, nil
 	}
-	if raw, ok := data.([]byte); ok && f.schema.Kind != plugin.Bytes || ok && f.schema.Name != "" {
+	if raw, ok := data.([]byte); ok && f.Schema.Kind != plugin.Bytes || ok && f.Schema.Name != "" {
 		data = string(raw)
 	}
 	value, err := r.convert(f, data)
-	if err != nil && f.Unsigned && f.schema.Kind == plugin.Int64 {
+	if err != nil && f.Unsigned && f.Schema.Kind == plugin.Int64 {
 		return nil, fmt.Errorf("column %s: %w; bigint.unsigned.handling.mode=precise sends it as a Decimal", f.Name, err)
 	}
 	if err != nil {
@@ -145,37 +166,42 @@ func (r reading) read(f *field, data any) (any, error) {
 	return value, nil
 }
 
-func (r reading) convert(f *field, data any) (any, error) {
-	switch f.schema.Name {
-	case plugin.DecimalName:
-		return exact(f.schema, data)
-	case plugin.DateName, plugin.TimestampName:
+func (r Decoder) convert(f *Field, data any) (any, error) {
+	switch {
+	case f.timestamp || f.Schema.Name == plugin.DateName:
 		return r.moment(f, data)
-	case plugin.TimeName:
+	case f.Schema.Name == plugin.DecimalName:
+		return exact(f.Schema, data)
+	case f.Schema.Name == plugin.TimeName:
 		return clock(data)
 	}
-	switch f.schema.Kind {
+	switch f.Schema.Kind {
 	case plugin.Int8, plugin.Int16, plugin.Int32, plugin.Int64:
-		if database.IsTimestamp(f.Kind) {
-			return r.count(f, data)
-		}
-		return integer(f.schema.Kind, data)
+		return integer(f.Schema.Kind, data)
 	case plugin.Float32, plugin.Float64:
-		return float(f.schema.Kind, data)
+		return float(f.Schema.Kind, data)
 	case plugin.Bool:
 		return boolean(data)
 	case plugin.Bytes:
-		if text, ok := data.(string); ok {
-			return []byte(text), nil
+		if _, ok := data.([]byte); ok {
+			return data, nil
+		}
+		return []byte(fmt.Sprint(data)), nil // SQLite keeps text and numbers in any column
+	default:
+		return characters(data)
+	}
+}
+
+// characters returns a value as text. Converters would replace bytes that are not UTF-8.
+func characters(data any) (any, error) {
+	switch x := data.(type) {
+	case string:
+		if !utf8.ValidString(x) {
+			return nil, errors.New("the text is not valid UTF-8; correct it, or read the column as bytes with a query")
 		}
 		return data, nil
-	default: // text
-	}
-	if t, ok := data.(time.Time); ok {
-		if f.local != nil {
-			return t.Format("2006-01-02 15:04:05.999999999"), nil
-		}
-		return t.Format(time.RFC3339Nano), nil
+	case time.Time:
+		return x.Format(time.RFC3339Nano), nil
 	}
 	return fmt.Sprint(data), nil
 }
@@ -191,58 +217,6 @@ func exact(s *plugin.Schema, data any) (any, error) {
 		return nil, fmt.Errorf("%v has more than %d digits behind the point", data, scale)
 	}
 	return d, nil
-}
-
-// count returns a time as a number of micro- or nanoseconds.
-func (r reading) count(f *field, data any) (any, error) {
-	moment, err := r.moment(f, data)
-	t, ok := moment.(time.Time)
-	if err != nil || !ok {
-		return nil, err
-	}
-	if r.times == "nanos_long" {
-		return t.UnixNano(), nil
-	}
-	return t.UnixMicro(), nil
-}
-
-// moment reads a date or a time.
-func (r reading) moment(f *field, data any) (any, error) {
-	t, ok := data.(time.Time)
-	if !ok {
-		text := fmt.Sprint(data)
-		var err error
-		for _, layout := range []string{"2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999", time.RFC3339Nano, "2006-01-02"} {
-			if t, err = time.Parse(layout, text); err == nil {
-				break
-			}
-		}
-		zero := strings.HasPrefix(text, "0000-") || strings.Contains(text, "-00")
-		switch {
-		case err != nil && zero && r.zeroIsNull && f.schema.Optional:
-			return nil, nil
-		case err != nil && zero:
-			return nil, fmt.Errorf("%.60q is no date that a record can have; zeroDateTimeBehavior=CONVERT_TO_NULL in connection.url makes it null", text)
-		case err != nil:
-			return nil, fmt.Errorf("%.60q is no time that a record can have", text)
-		}
-	}
-	if f.local != nil && f.local != time.UTC {
-		t = time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), f.local)
-	}
-	return t.UTC(), nil
-}
-
-func clock(data any) (any, error) {
-	if t, ok := data.(time.Time); ok {
-		return time.UnixMilli(0).UTC().Add(t.Sub(t.Truncate(24 * time.Hour))), nil
-	}
-	text := fmt.Sprint(data)
-	t, err := time.Parse("15:04:05.999999999", text)
-	if err != nil {
-		return nil, fmt.Errorf("%.60q is no time of a day", text)
-	}
-	return t.AddDate(1970, 0, 0), nil
 }
 
 func integer(kind plugin.Kind, data any) (any, error) {
@@ -267,8 +241,8 @@ func integer(kind plugin.Kind, data any) (any, error) {
 			return nil, fmt.Errorf("%.60q is no whole number", fmt.Sprint(data))
 		}
 	}
-	limits := map[plugin.Kind]int64{plugin.Int8: math.MaxInt8, plugin.Int16: math.MaxInt16, plugin.Int32: math.MaxInt32, plugin.Int64: math.MaxInt64}
-	if most := limits[kind]; n > most || n < -most-1 {
+	most := int64(math.MaxInt64) >> (64 - 8<<(kind-plugin.Int8))
+	if n > most || n < -most-1 {
 		return nil, fmt.Errorf("%d does not fit an %v", n, kind)
 	}
 	switch kind {

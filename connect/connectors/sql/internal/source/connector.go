@@ -1,0 +1,109 @@
+// Package source is the JDBC source: it polls tables or a query, and sends the rows after its position.
+package source
+
+import (
+	"context"
+	"database/sql"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// Connector returns the source.
+func Connector() plugin.Connector {
+	return plugin.Connector{
+		Class:   "io.confluent.connect.jdbc.JdbcSourceConnector",
+		Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector", "weir.SqlSource", "SqlSource"},
+		Doc:     "Reads the rows of tables, and those that are added or changed.",
+		Keys:    keys(),
+		Check:   check, Tasks: divide, Watch: watch, CheckOffset: checkOffset,
+		Source: openSource,
+	}
+}
+
+// queryOf returns the query of a configuration, "" if it reads tables.
+func queryOf(c plugin.Config) string {
+	text := c.String("query")
+	if c.Has("query.masked") {
+		text = c.String("query.masked")
+	}
+	return strings.TrimRight(text, "; \t\r\n")
+}
+
+func hasQuery(c plugin.Config) bool { return c.Has("query") || c.Has("query.masked") }
+
+// isolationOf returns the isolation level of a configuration, and whether it names one that is known.
+func isolationOf(c plugin.Config) (sql.IsolationLevel, bool) {
+	level, known := map[string]sql.IsolationLevel{
+		"": sql.LevelDefault, "DEFAULT": sql.LevelDefault, "REPEATABLE_READ": sql.LevelRepeatableRead, "SERIALIZABLE": sql.LevelSerializable,
+		"READ_UNCOMMITTED": sql.LevelReadUncommitted, "READ_COMMITTED": sql.LevelReadCommitted,
+		"READ_UNCOMMITED": sql.LevelReadUncommitted, "READ_COMMITED": sql.LevelReadCommitted, //nolint:misspell // as in Confluent's manual
+	}[strings.ToUpper(strings.TrimSpace(c.String("transaction.isolation.mode")))]
+	return level, known
+}
+
+func check(ctx context.Context, c plugin.Config) []plugin.Problem {
+	if problems := contradictions(c); len(problems) > 0 {
+		return problems
+	}
+	db, err := open(ctx, c)
+	if err != nil {
+		return []plugin.Problem{{Key: "connection.url", Text: err.Error()}}
+	}
+	defer func() { _ = db.Close() }()
+	tables, problems, err := chosen(ctx, db, c)
+	if err != nil {
+		return []plugin.Problem{{Key: "connection.url", Text: err.Error()}}
+	}
+	notes := newNotes(slog.New(slog.DiscardHandler), nil)
+	for _, t := range tables {
+		s := newScan(db, c, t, notes)
+		if err := s.describe(ctx); err != nil { // the tables of a query may be created later
+			problems = append(problems, plugin.Problem{Key: "mode", Text: s.explain(err).Error(), Warning: hasQuery(c)})
+		}
+	}
+	for _, text := range notes.all() {
+		problems = append(problems, plugin.Problem{Key: "connection.url", Text: text, Warning: true})
+	}
+	return append(problems, isolationWarnings(db, c)...)
+}
+
+func isolationWarnings(db *conn, c plugin.Config) []plugin.Problem {
+	var text string
+	switch level, known := isolationOf(c); {
+	case !known:
+		text = "this database has no such level, so its default is used; want READ_UNCOMMITTED, READ_COMMITTED, REPEATABLE_READ or SERIALIZABLE"
+	case level == sql.LevelReadUncommitted && db.Kind.IsMySQL():
+		text = "with READ_UNCOMMITTED, rows of transactions that are rolled back may be sent"
+	default:
+		return nil
+	}
+	return []plugin.Problem{{Key: "transaction.isolation.mode", Text: text, Warning: true}}
+}
+
+// contradictions are the problems that a configuration has by itself.
+func contradictions(c plugin.Config) (problems []plugin.Problem) {
+	mode, query := c.String("mode"), hasQuery(c)
+	lists := slices.ContainsFunc([]string{"table.whitelist", "table.blacklist", "table.include.list", "table.exclude.list"}, c.Has)
+	timed, numbered := mode == timestamp || mode == both, mode == incrementing || mode == both
+	times := c.Has("timestamp.column.name") || !query && c.Has("timestamp.columns.mapping")
+	_, named := c.All()["topic.prefix"]
+	for _, p := range []struct {
+		wrong     bool
+		key, text string
+	}{
+		{c.Has("table.whitelist") && c.Has("table.blacklist"), "table.blacklist", "table.whitelist and table.blacklist exclude one another"},
+		{c.Has("query") && c.Has("query.masked"), "query.masked", "query and query.masked exclude one another; remove one"},
+		{query && lists, "query", "query and the lists of tables exclude one another"},
+		{query && !named, "topic.prefix", "a query needs it as the name of its topic"},
+		{timed && !times, "timestamp.column.name", "mode=" + mode + " needs it"},
+		{query && numbered && !c.Has("incrementing.column.name"), "incrementing.column.name", "a query with mode=" + mode + " needs it"},
+	} {
+		if p.wrong {
+			problems = append(problems, plugin.Problem{Key: p.key, Text: p.text})
+		}
+	}
+	return problems
+}

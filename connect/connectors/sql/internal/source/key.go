@@ -1,0 +1,145 @@
+package source
+
+import (
+	"context"
+	"database/sql"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
+)
+
+// keyColumn is a column of a unique key. Only the database compares its values, so that types and collations order them
+// in WHERE as they do in ORDER BY.
+type keyColumn struct {
+	database.Column
+	order   string  // in ORDER BY
+	read    string  // selects the value without loss
+	compare operand // compares the column with a value that read returned
+}
+
+// indexColumn is a column of a unique index; name is null if the index does not order it as ORDER BY does.
+type indexColumn struct {
+	index string
+	name  sql.NullString
+}
+
+func scanIndexColumn(r *sql.Rows, c *indexColumn) error { return r.Scan(&c.index, &c.name) }
+
+// uniqueKey returns the primary key of a table, or else the first unique index whose columns are NOT NULL; nil for none.
+func uniqueKey(ctx context.Context, db *conn, t database.Table, columns []database.Column) ([]keyColumn, error) {
+	all, err := db.uniqueIndexes(ctx, db.DB, t)
+	if err != nil {
+		return nil, err
+	}
+	var key []keyColumn
+	usable := true
+	for i, part := range all {
+		at := slices.IndexFunc(columns, func(c database.Column) bool { return part.name.Valid && c.Name == part.name.String })
+		if usable = usable && at >= 0 && !columns[at].Nullable; usable {
+			key = append(key, db.keyColumn(db.DB, columns[at]))
+		}
+		if i+1 < len(all) && all[i+1].index == part.index {
+			continue
+		}
+		if usable {
+			return key, nil
+		}
+		key, usable = nil, true
+	}
+	return nil, nil
+}
+
+// keyValue is the value of a key column in an offset. It names the column and its type, so that the offset is
+// understood after the table's key has changed.
+type keyValue struct {
+	Column   string `json:"column"`
+	Type     string `json:"type"`
+	Value    string `json:"value"`
+	Encoding string `json:"encoding,omitempty"` // "" for text
+}
+
+// orderType names the type of a column, with one name for those that order their values alike.
+func orderType(c database.Column) string {
+	switch {
+	case decode.IsInteger(c):
+		return "integer"
+	case c.Kind == "character varying" || c.Kind == "varchar":
+		return "text"
+	}
+	return c.Kind
+}
+
+// encodeKey writes the key of a row. It returns "" if a value is null, which SQLite allows in a primary key.
+func encodeKey(key []keyColumn, values []any) string {
+	all := make([]keyValue, len(key))
+	for i, c := range key {
+		v := keyValue{Column: c.Name, Type: orderType(c.Column)}
+		switch x := values[i].(type) {
+		case nil:
+			return ""
+		case int64:
+			v.Value, v.Encoding = strconv.FormatInt(x, 10), "integer"
+		case float64:
+			v.Value, v.Encoding = strconv.FormatFloat(x, 'g', -1, 64), "float"
+		case []byte:
+			if v.Value = string(x); c.Lite { // the other drivers return text as bytes
+				v.Value, v.Encoding = hex.EncodeToString(x), "bytes"
+			}
+		default:
+			v.Value = fmt.Sprint(x)
+		}
+		if !utf8.ValidString(v.Value) {
+			v.Value, v.Encoding = hex.EncodeToString([]byte(v.Value)), "hex"
+		}
+		all[i] = v
+	}
+	var text strings.Builder
+	_ = json.NewEncoder(&text).Encode(all) // strings always can be written
+	return strings.TrimSpace(text.String())
+}
+
+func (v keyValue) decode() (any, error) {
+	switch v.Encoding {
+	case "":
+		return v.Value, nil
+	case "integer":
+		return strconv.ParseInt(v.Value, 10, 64)
+	case "float":
+		return strconv.ParseFloat(v.Value, 64)
+	case "bytes":
+		raw, err := hex.DecodeString(v.Value)
+		return append([]byte{}, raw...), err // not nil, which is NULL
+	case "hex":
+		raw, err := hex.DecodeString(v.Value)
+		return string(raw), err
+	}
+	return nil, fmt.Errorf("unknown encoding %q", v.Encoding)
+}
+
+// decodeKey returns the columns of a key that encodeKey wrote, each with its value. They need not be the table's key any
+// more: they were unique among the rows that are left to read. It returns nil if one is gone or has another type.
+func decodeKey(db *conn, text string, columns []database.Column) []keyColumn {
+	var values []keyValue
+	if json.Unmarshal([]byte(text), &values) != nil {
+		return nil
+	}
+	var key []keyColumn
+	for _, v := range values {
+		c := database.Find(columns, v.Column)
+		value, err := v.decode()
+		if c == nil || orderType(*c) != v.Type || err != nil {
+			return nil
+		}
+		k := db.keyColumn(db.DB, *c)
+		k.compare.value = value
+		key = append(key, k)
+	}
+	return key
+}

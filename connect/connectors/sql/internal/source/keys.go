@@ -1,0 +1,156 @@
+package source
+
+import (
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// The modes of a source.
+const (
+	bulk         = "bulk"
+	incrementing = "incrementing"
+	timestamp    = "timestamp"
+	both         = "timestamp+incrementing"
+)
+
+func keys() []plugin.Key {
+	all := database.Keys()
+	for _, group := range []struct {
+		name string
+		keys []plugin.Key
+	}{{"Mode", modeKeys()}, {"Tables", tableKeys()}, {"Topics", topicKeys()}, {"Database", databaseKeys()}} {
+		for _, k := range group.keys {
+			k.Group = group.name
+			all = append(all, k)
+		}
+	}
+	return all
+}
+
+func modeKeys() []plugin.Key {
+	return []plugin.Key{
+		{
+			Name: "mode", Required: true, Importance: plugin.High, OneOf: []string{bulk, incrementing, timestamp, both},
+			Doc: "How new rows are found: all of them each time, by a number that grows, by the time of their last change, or by both.",
+		},
+		{
+			Name: "incrementing.column.name",
+			Doc:  "Column with the number, in a query also with its table, as in o.id; the auto-increment column if it is empty.",
+		},
+		{Name: "timestamp.column.name", Type: plugin.Items, Doc: "Columns with the time; the first that is not null counts."},
+		{
+			Name: "incrementing.column.mapping", Type: plugin.Items, Refuse: refuseMapping,
+			Doc: "The column with the number for each table, as regex:column; the first match counts, else incrementing.column.name.",
+		},
+		{
+			Name: "timestamp.columns.mapping", Type: plugin.Items, Refuse: refuseMapping,
+			Doc: "The columns with the time for each table, as regex:[a|b]; the first match counts, else timestamp.column.name.",
+		},
+		{Name: "validate.non.null", Type: plugin.Flag, Default: "true", Doc: "Whether those columns must not allow null, which would hide rows."},
+		{Name: "incrementing.initial", Type: plugin.Long, Default: "-1", Doc: "Number after which a new source begins."},
+		{
+			Name: "timestamp.initial", Aliases: []string{"timestamp.initial.ms"}, Type: plugin.Long,
+			Doc: "Time in milliseconds after which a new source begins; -1 for now.",
+		},
+		{
+			Name: "timestamp.delay.interval.ms", Type: plugin.Long, Default: "0",
+			Doc: "How long rows wait, for clocks that differ and for transactions that a replica cannot see, there in any mode.",
+		},
+		{
+			Name: "transaction.fence", Type: plugin.Flag, Default: "true",
+			Doc: "Whether to wait for transactions that may still commit rows with smaller numbers or times; without it such rows are lost.",
+		},
+	}
+}
+
+func tableKeys() []plugin.Key {
+	return []plugin.Key{
+		{Name: "table.whitelist", Type: plugin.Items, Doc: "Tables to read; all if it is empty. Regular expressions will do."},
+		{Name: "table.blacklist", Type: plugin.Items, Refuse: refuseExclusions, Doc: "Tables to leave out."},
+		{Name: "table.include.list", Type: plugin.Items, Doc: `Regular expressions for the tables to read, such as shop\.order.*.`},
+		{Name: "table.exclude.list", Type: plugin.Items, Refuse: refuseExclusions, Doc: "Regular expressions for the tables to leave out."},
+		{Name: "schema.pattern", Doc: "Schemas of the tables, as a pattern of LIKE; all if it is empty."},
+		{Name: "catalog.pattern", Doc: "Databases of the tables in MySQL, as a pattern of LIKE; that of connection.url if it is empty."},
+		{
+			Name: "table.types", Type: plugin.Items, Default: "TABLE",
+			Doc: "Any of TABLE, VIEW, PARTITIONED TABLE, MATERIALIZED VIEW and FOREIGN TABLE; TABLE includes partitioned tables.",
+		},
+		{
+			Name: "query",
+			Doc:  "A query instead of tables. The source adds WHERE and ORDER BY, so put one with them in brackets: SELECT * FROM (...) AS q.",
+		},
+		{Name: "query.masked", Type: plugin.Secret, Doc: "Like query, but hidden as a password is, and left out of errors."},
+		{Name: "query.suffix", Importance: plugin.Low, Doc: "Text at the end of each statement that reads rows, such as LIMIT 1000."},
+		{
+			Name: "table.poll.interval.ms", Type: plugin.Long, Default: "60000", Min: new(int64(1)), Importance: plugin.Low,
+			Doc: "How often new tables are looked for.",
+		},
+		{
+			Name: "table.names.qualify", Type: plugin.Flag, Importance: plugin.Low,
+			Doc: "Whether names have their schema.", Ignored: "they have it where it is needed",
+		},
+		{
+			Name: "table.monitoring.startup.polling.limit.ms", Importance: plugin.Low,
+			Doc: "How long to wait for the first list of tables.", Ignored: "tasks start when the list has been read",
+		},
+	}
+}
+
+func topicKeys() []plugin.Key {
+	return []plugin.Key{
+		{Name: "topic.prefix", Importance: plugin.High, Doc: "What stands before a table's name in its topic; with query, the topic."},
+		{
+			Name: "poll.interval.ms", Type: plugin.Long, Default: "5000", Min: new(int64(1)), Importance: plugin.High,
+			Doc: "How often a table is queried.",
+		},
+		{
+			Name: "batch.max.rows", Type: plugin.Whole, Default: "1000", Min: new(int64(1)), Importance: plugin.Low,
+			Doc: "The most rows in one transaction, unless no offset can tell them apart.",
+		},
+		{
+			Name: "max.buffer.size", Importance: plugin.Low,
+			Doc: "How many rows are read ahead.", Ignored: "rows are read as they are sent, batch.max.rows at a time",
+		},
+		{
+			Name: "poll.linger.ms", Importance: plugin.Low,
+			Doc: "How long to wait for rows before an empty batch.", Ignored: "rows are sent as soon as they are read",
+		},
+	}
+}
+
+func databaseKeys() []plugin.Key {
+	all := []plugin.Key{
+		{
+			Name: "numeric.mapping", Default: "none", OneOf: []string{"none", "precision_only", "best_fit", "best_fit_eager_double"},
+			Doc: "Whether exact numbers become integers and floats where they fit.",
+		},
+		{
+			Name: "bigint.unsigned.handling.mode", Default: "long", OneOf: []string{"long", "precise"},
+			Doc: "How MySQL's BIGINT UNSIGNED is sent: as an int64, in which its upper half fails, or as a Decimal, which holds all.",
+		},
+		{Name: "numeric.precision.mapping", Type: plugin.Flag, Doc: "Old name for numeric.mapping=precision_only."},
+		{
+			Name: "timestamp.granularity", Default: "connect_logical", OneOf: []string{
+				"connect_logical", "micros_long", "nanos_long", "micros_string", "nanos_string",
+				"micros_iso_datetime_string", "nanos_iso_datetime_string",
+			},
+			Doc: "Times as Kafka Connect has them, in milliseconds; as a finer count since 1970, a number or text; or as ISO text in db.timezone.",
+		},
+		{
+			Name: "transaction.isolation.mode", Default: "DEFAULT",
+			Doc: "Isolation level of the queries that read rows: DEFAULT, READ_UNCOMMITTED, READ_COMMITTED, REPEATABLE_READ or SERIALIZABLE.",
+		},
+		{
+			Name: "query.retry.attempts",
+			Doc:  "How often a query that fails is tried.", Ignored: "a task retries with growing pauses, and its status shows the error",
+		},
+		{
+			Name: "date.calendar.system",
+			Doc:  "Calendar of dates before 1582.", Ignored: "dates are always in the proleptic Gregorian calendar, as in the databases",
+		},
+	}
+	for i := range all {
+		all[i].Importance = plugin.Low
+	}
+	return all
+}

@@ -1,0 +1,51 @@
+package source
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// notes are the reasons for which a task may miss or repeat rows at present. Each is logged when it appears, and stays
+// in the status of the task until it is withdrawn.
+type notes struct {
+	log    *slog.Logger
+	status func(bytes int64, note string) // may be nil
+	texts  map[subject]string
+}
+
+// subject is what a note is about; table is "" for the server.
+type subject struct{ table, topic string }
+
+func newNotes(log *slog.Logger, status func(int64, string)) *notes {
+	return &notes{log: log, status: status, texts: map[subject]string{}}
+}
+
+// set replaces the note on a subject; "" withdraws it.
+func (n *notes) set(about subject, text string) {
+	before := n.texts[about]
+	if before == text {
+		return
+	}
+	if delete(n.texts, about); text != "" {
+		n.texts[about] = text
+	}
+	if before == "" {
+		n.log.Warn("the source cannot guarantee that it sends each row once", slog.String("reason", text))
+	}
+	if n.status != nil {
+		n.status(0, strings.Join(n.all(), ". "))
+	}
+}
+
+// all returns the first few notes, and the number of the others.
+func (n *notes) all() []string {
+	const most = 3
+	texts := slices.Sorted(maps.Values(n.texts))
+	if len(texts) > most {
+		texts = append(texts[:most], fmt.Sprintf("the task's log has %d more warnings", len(texts)-most))
+	}
+	return texts
+}

@@ -1,0 +1,348 @@
+package source
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"slices"
+	"time"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// bulkTransaction is how long a pass of mode bulk without a key stays in one transaction. The pass is repeated anyway,
+// so a large table is not worth a task that stops at the broker's limit.
+const bulkTransaction = 45 * time.Second
+
+// row holds what the driver returns for a row.
+type row struct {
+	values []any
+	to     []any // pointers to them
+}
+
+func newRow(n int) row {
+	r := row{make([]any, n), make([]any, n)}
+	for i := range r.values {
+		r.to[i] = &r.values[i]
+	}
+	return r
+}
+
+// pass is a statement whose rows are being read. It lasts for many calls of Read, so it has a context of its own.
+type pass struct {
+	*plan
+	cancel    context.CancelFunc
+	cancelled bool
+	tx        *sql.Tx   // nil without an isolation level
+	prepared  *sql.Stmt // nil unless the database is MySQL
+	rows      *sql.Rows
+	began     time.Time
+
+	fields   []decode.Field
+	numberAt int   // index in a row, -1 for none
+	timesAt  []int // the first that is not null counts
+	keyAt    int   // where the key begins
+
+	previous, current row
+	count             int  // of the rows up to previous
+	held              bool // current was read, and is not in a batch yet
+	more              bool // the last batch had no position after it
+	split             bool // a pass without positions has taken more than one transaction
+}
+
+// read returns the next rows; none if it has to be asked again when it is due.
+func (s *scan) read(ctx context.Context, most int) (b plugin.Batch, err error) {
+	if s.pass == nil && len(s.unsaved) == 0 && s.failed == nil {
+		if err := s.start(ctx); err != nil {
+			return b, err
+		}
+	}
+	if len(s.unsaved) > 0 {
+		b.Positions, s.unsaved = s.unsaved, nil
+		return b, nil
+	}
+	p := s.pass
+	if p == nil {
+		return b, s.failed
+	}
+	stop := context.AfterFunc(ctx, p.cancel)
+	b, err = s.fill(p, most)
+	interrupted := p.cancelled
+	p.cancelled = !stop() || p.cancelled
+	if err == nil {
+		return b, nil
+	}
+	s.abandon()
+	if p.more { // a new pass would repeat rows of the open transaction
+		s.failed = fmt.Errorf("the query ended among rows that share a transaction, which is started again: %w", err)
+	} else if interrupted { // by the context of an earlier call
+		err = nil
+	}
+	return plugin.Batch{}, err
+}
+
+// start begins a pass, if there is something to read and its fence has passed.
+func (s *scan) start(ctx context.Context) (err error) {
+	if s.next == nil {
+		if s.next, err = s.newPlan(ctx); err != nil || s.next == nil {
+			if s.next = nil; s.failed == nil {
+				s.due = time.Now().Add(s.every)
+			}
+			return err
+		}
+	}
+	if f := s.next.fence; f != nil {
+		if passed, err := f.passed(ctx, s); err != nil || !passed {
+			s.due = f.due
+			return err
+		}
+	}
+	p := s.next
+	s.next = nil
+	if err = s.run(ctx, p); err == nil {
+		return nil
+	}
+	s.abandon()
+	before := s.columns
+	if s.query == "" && s.describe(ctx) == nil && !slices.Equal(before, s.columns) { // the plan may name a column that is gone
+		return nil
+	}
+	if s.suffix != "" && s.db.errorCode(err) != "" {
+		return fmt.Errorf("%w; check query.suffix, which comes after WHERE and ORDER BY in every mode but bulk", err)
+	}
+	return err
+}
+
+// run sends the statement of a plan.
+func (s *scan) run(ctx context.Context, planned *plan) (err error) {
+	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	p := &pass{plan: planned, cancel: cancel}
+	s.pass = p
+	stop := context.AfterFunc(ctx, cancel)
+	defer func() { p.cancelled = !stop() }()
+	var on interface {
+		database.Querier
+		PrepareContext(ctx context.Context, query string) (*sql.Stmt, error)
+	} = s.db
+	if level := s.isolation(); level != sql.LevelDefault {
+		if p.tx, err = s.db.BeginTx(own, &sql.TxOptions{Isolation: level}); err != nil {
+			return err
+		}
+		on = p.tx
+	}
+	if !s.db.Kind.IsMySQL() {
+		p.rows, err = on.QueryContext(own, s.statement(planned), p.args...)
+	} else if p.prepared, err = on.PrepareContext(own, s.statement(planned)); err == nil { // else floats come rounded
+		p.rows, err = p.prepared.QueryContext(own, p.args...)
+	}
+	if err != nil {
+		return err
+	}
+	counted := s.selectAll() + p.where()
+	if s.suffix != "" {
+		counted = s.statement(planned)
+	}
+	s.progress = progress{tell: s.progress.tell, count: "SELECT count(*) FROM (" + counted + "\n) AS seen", args: p.args}
+	p.began = time.Now()
+	return s.learn(ctx, p)
+}
+
+func (s *scan) isolation() sql.IsolationLevel {
+	level, _ := isolationOf(s.config)
+	switch {
+	case s.db.Kind == database.SQLite: // it is always serializable
+		return sql.LevelDefault
+	case level == sql.LevelSerializable && s.db.standby: // the strictest that a standby has
+		return sql.LevelRepeatableRead
+	}
+	return level
+}
+
+// abandon ends a pass before its last row.
+func (s *scan) abandon() {
+	if p := s.pass; p != nil {
+		p.cancel()    // or the driver reads all rows that are left
+		_ = p.close() // they are read again
+		s.pass = nil
+	}
+}
+
+func (p *pass) close() (err error) {
+	defer p.cancel()
+	if p.rows != nil {
+		err = p.rows.Close()
+	}
+	if p.prepared != nil {
+		err = errors.Join(err, p.prepared.Close())
+	}
+	if p.tx != nil {
+		err = errors.Join(err, p.tx.Commit())
+	}
+	return err
+}
+
+// advance makes the next row the current one, and reports whether there is one.
+func (p *pass) advance() (bool, error) {
+	if p.held {
+		p.held = false
+		return true, nil
+	}
+	if !p.rows.Next() {
+		return false, p.rows.Err()
+	}
+	return true, p.rows.Scan(p.current.to...)
+}
+
+// fill reads a batch. It ends where a position can tell the rows before it from those after it, and has More if that
+// takes too many rows.
+func (s *scan) fill(p *pass, most int) (b plugin.Batch, err error) {
+	complete, before := 0, s.at // the records before the last group, and the position after them
+	// A limit may cut the last group short. Without a key, it has to be taken back then, so it stays in one batch.
+	holdsGroup := p.limited && p.key == nil
+	for {
+		found, err := p.advance()
+		if err != nil {
+			return b, err
+		}
+		if !found {
+			return s.finish(p, b, complete, before)
+		}
+		if n := len(b.Records); n >= most || holdsGroup && n > 0 {
+			at, ok, err := s.between(p)
+			switch {
+			case err != nil:
+				return b, err
+			case ok && n >= most:
+				p.held, p.more, b.Positions = true, false, s.move(at)
+				return b, nil
+			case ok:
+				complete, before = n, at
+			case n >= 4*most && !holdsGroup:
+				p.held, p.more, b.More = true, true, true
+				return b, nil
+			}
+		}
+		b.Records = append(b.Records, s.record(p, p.current.values))
+		p.previous, p.current = p.current, p.previous
+		p.count++
+	}
+}
+
+// between returns the position between the previous row and the current one, if there is one.
+func (s *scan) between(p *pass) (at position, ok bool, err error) {
+	if s.mode == bulk && p.key == nil {
+		return position{}, s.splits(p), nil
+	}
+	a, b := p.previous.values, p.current.values
+	newTime, newNumber := !same(p.time(a), p.time(b)), p.numberAt >= 0 && !same(a[p.numberAt], b[p.numberAt])
+	if !newTime && !newNumber && slices.EqualFunc(a[p.keyAt:], b[p.keyAt:], same) {
+		return at, false, nil
+	}
+	at, exact, err := s.after(p)
+	if err != nil || newTime || newNumber {
+		return at, newTime || exact, err
+	}
+	at.partial, at.key = true, encodeKey(p.key, a[p.keyAt:])
+	return at, at.key != "", nil
+}
+
+// splits reports whether a pass of mode bulk without a key has lasted too long for one transaction.
+func (s *scan) splits(p *pass) bool {
+	if !p.split && time.Since(p.began) > bulkTransaction {
+		p.split = true
+		s.notes.set(subject{s.what, "bulk"}, "a pass over "+s.what+" takes too long for one transaction, so a stop repeats the rows "+
+			"that it has sent; a pass over a table with a unique key, and without query.suffix, would be resumed")
+	}
+	return p.split
+}
+
+// after returns the position after the group of the previous row. If the row's number is not a whole one, exact is
+// false, and the position is after all numbers that the pass has for the row's time.
+func (s *scan) after(p *pass) (at position, exact bool, err error) {
+	values := p.previous.values
+	at = s.at
+	at.partial, at.key = false, ""
+	if s.timed() {
+		at = s.withTime(at, p.time(values))
+	}
+	if p.numberAt < 0 {
+		return at, true, nil
+	}
+	at.number = wholeNumber(values[p.numberAt])
+	switch {
+	case at.number == nil && p.last == nil:
+		at.number = big.NewInt(math.MaxInt64)
+		return at, false, nil
+	case at.number == nil:
+		at.number = p.last
+		if below, _ := floor(values[p.numberAt]); below != nil {
+			at.number = below.Add(below, big.NewInt(1))
+		}
+		return at, false, nil
+	case p.last != nil && (at.number.Cmp(s.at.number) <= 0 || at.number.Cmp(p.last) > 0):
+		return at, false, otherColumn(*s.number)
+	}
+	return at, true, nil
+}
+
+// finish ends a pass with its last batch.
+func (s *scan) finish(p *pass, b plugin.Batch, complete int, before position) (plugin.Batch, error) {
+	at, exact := s.at, false
+	at.partial, at.key = false, ""
+	var err error
+	if p.count > 0 {
+		at, exact, err = s.after(p)
+	}
+	if err := errors.Join(err, p.close()); err != nil {
+		return b, err
+	}
+	s.pass = nil
+	if !p.rest || s.mode == bulk || s.limits() { // else the rows after the group are due
+		s.due = time.Now().Add(s.every)
+	}
+	switch cut := p.limited && exact; {
+	case cut && p.key == nil:
+		if b.Records = b.Records[:complete]; complete > 0 {
+			b.Positions = s.move(before)
+		}
+		s.at, s.due = at, time.Time{}
+		s.at.partial = true
+		return b, nil
+	case cut:
+		at.key = encodeKey(p.key, p.previous.values[p.keyAt:])
+		at.partial, s.due = true, time.Time{}
+	case p.count == 0 && !at.timed && !p.rest:
+		return b, nil
+	}
+	b.Positions = s.move(at)
+	return b, nil
+}
+
+// time returns the time of a row as the driver gave it, nil in modes without one.
+func (p *pass) time(values []any) any {
+	for _, i := range p.timesAt {
+		if values[i] != nil {
+			return values[i]
+		}
+	}
+	return nil
+}
+
+// same reports whether a driver returned one value twice.
+func same(a, b any) bool {
+	switch x := a.(type) {
+	case []byte:
+		y, ok := b.([]byte)
+		return ok && bytes.Equal(x, y)
+	case time.Time:
+		y, ok := b.(time.Time)
+		return ok && x.Equal(y)
+	}
+	return a == b
+}

@@ -1,0 +1,133 @@
+package source
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// resultColumns describes the columns of a result: as the catalog does if it knows them, else as the driver does.
+func resultColumns(db *conn, types []*sql.ColumnType, known []database.Column) []database.Column {
+	columns := make([]database.Column, len(types))
+	for i, t := range types {
+		if at := slices.IndexFunc(known, func(c database.Column) bool { return c.Name == t.Name() }); at >= 0 {
+			columns[i] = known[at]
+			continue
+		}
+		c := database.Column{Name: t.Name(), Kind: strings.ToLower(t.DatabaseTypeName()), Nullable: true, Tick: time.Second}
+		if precision, scale, ok := t.DecimalSize(); ok && precision < 1000 {
+			c.Precision, c.Scale = int(precision), int(scale)
+		}
+		db.Mark(&c)
+		columns[i] = c
+	}
+	return columns
+}
+
+// learn finds out what the columns of a pass are. It reads the catalog while the statement keeps the table from being
+// altered. A table that was altered gives another schema from then on.
+func (s *scan) learn(ctx context.Context, p *pass) error {
+	types, err := p.rows.ColumnTypes()
+	if err != nil {
+		return err
+	}
+	var known []database.Column
+	if s.query == "" {
+		if known, err = s.db.Columns(ctx, s.db, s.table); err != nil {
+			return err
+		}
+		if !slices.Equal(known, s.columns) {
+			s.described = time.Time{}
+		}
+	}
+	p.previous, p.current = newRow(len(types)), newRow(len(types))
+	p.keyAt, p.numberAt = len(types)-len(p.key), -1
+	types = types[:p.keyAt]
+	if s.computesTime() {
+		types, p.timesAt = types[:len(types)-1], []int{len(types) - 1}
+	}
+	schema := &plugin.Schema{Kind: plugin.Object, Name: s.topic[strings.LastIndexByte(s.topic, '.')+1:]}
+	for _, c := range resultColumns(s.db, types, known) {
+		f := s.decoder.Field(c)
+		p.fields, schema.Fields = append(p.fields, f), append(schema.Fields, plugin.Field{Name: c.Name, Schema: f.Schema})
+	}
+	if !schema.Equal(s.schema) {
+		s.schema = schema
+	}
+	return s.locate(p)
+}
+
+// locate finds the number and the times in the rows of a pass.
+func (s *scan) locate(p *pass) error {
+	index := func(c column) int {
+		return slices.IndexFunc(p.fields, func(f decode.Field) bool { return f.Name == c.Name })
+	}
+	if !s.computesTime() {
+		for _, c := range s.times {
+			p.timesAt = append(p.timesAt, index(c))
+		}
+	}
+	if s.numbered() {
+		p.numberAt = index(*s.number)
+	}
+	if slices.Contains(p.timesAt, -1) || s.numbered() && p.numberAt < 0 {
+		return fmt.Errorf("SELECT * does not return the columns that mode=%s needs; make them visible, or use a query that names them", s.mode)
+	}
+	return nil
+}
+
+// record makes a record of a row. One that does not fit its schema becomes a record that failed, with what there is as
+// text.
+func (s *scan) record(p *pass, values []any) *plugin.Record {
+	r := &plugin.Record{Topic: s.topic, Partition: plugin.AnyPartition}
+	schema, data := s.schema, make(plugin.Struct, len(p.fields))
+	for i := range p.fields {
+		if data[i], r.Failed = s.decoder.Read(&p.fields[i], values[i]); r.Failed != nil {
+			r.Value = plugin.Value{Data: asText(p.fields, values)}
+			return r
+		}
+		if data[i] == nil && !p.fields[i].Schema.Optional { // a zero date that is read as null
+			schema = withOptional(schema, i)
+		}
+	}
+	r.Value = plugin.Value{Schema: schema, Data: data}
+	return r
+}
+
+func withOptional(s *plugin.Schema, field int) *plugin.Schema {
+	changed := *s
+	changed.Fields = slices.Clone(s.Fields)
+	changed.Fields[field].Schema = s.Fields[field].Schema.OrNull()
+	return &changed
+}
+
+// asText writes a row for a dead letter. What is not UTF-8 is in hexadecimal, so that no byte is lost.
+func asText(fields []decode.Field, values []any) map[string]any {
+	all := make(map[string]any, len(fields))
+	for i := range fields {
+		switch written := fmt.Sprint(text(values[i])); {
+		case values[i] == nil:
+			all[fields[i].Name] = nil
+		case utf8.ValidString(written):
+			all[fields[i].Name] = written
+		default:
+			all[fields[i].Name] = fmt.Sprintf(`\x%x`, written)
+		}
+	}
+	return all
+}
+
+func text(data any) any {
+	if raw, ok := data.([]byte); ok {
+		return string(raw)
+	}
+	return data
+}

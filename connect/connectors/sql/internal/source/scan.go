@@ -1,0 +1,310 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/big"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// scan reads one table or query, in one pass after another. A pass is one statement, which returns the rows after the
+// position in the order of their time, number and key. Rows with the same time and number are a group.
+type scan struct {
+	db      *conn
+	config  plugin.Config
+	notes   *notes
+	what    string         // for people
+	table   database.Table // empty for a query
+	from    string         // the table, or the query in brackets; "" if the query is used as it was written
+	query   string
+	suffix  string
+	mode    string
+	topic   string
+	every   time.Duration
+	delay   time.Duration
+	fenced  bool
+	decoder decode.Decoder
+
+	layout
+	described time.Time // zero if the layout has to be read again
+
+	partition map[string]any
+	at        position          // after the last batch
+	saved     map[string]any    // the offset that the worker has
+	unsaved   []plugin.Position // to be returned before any row
+	due       time.Time
+	next      *plan // of the next pass, while it waits for its fence
+	pass      *pass // nil between two
+	failed    error // ends the task
+	schema    *plugin.Schema
+	end       tableEnd
+	progress  progress
+}
+
+// layout is how the rows of a scan are found and ordered.
+type layout struct {
+	columns  []database.Column
+	number   *column // nil for none
+	times    []column
+	timeExpr string
+	tick     time.Duration  // between two times that the database tells apart
+	local    *time.Location // in which the times of the database are those of positions
+	clock    *time.Location // in which the database's times are written
+	temporal bool           // the times have a type for dates or times
+	key      []keyColumn    // orders the rows of a group; nil for none
+}
+
+// column is a column that tells new rows.
+type column struct {
+	database.Column
+	expr string // in WHERE and ORDER BY
+}
+
+func newScan(db *conn, c plugin.Config, t database.Table, notes *notes) *scan {
+	s := &scan{
+		db: db, config: c, notes: notes, table: t, mode: c.String("mode"), suffix: strings.TrimSpace(c.String("query.suffix")),
+		every: c.Duration("poll.interval.ms"), delay: c.Duration("timestamp.delay.interval.ms"), fenced: c.Flag("transaction.fence"),
+		decoder: decode.New(db.DB, c),
+	}
+	if s.mode == bulk || s.mode == incrementing && db.Kind == database.SQLite { // its writers come one after the other
+		s.fenced = false
+	}
+	if !hasQuery(c) {
+		s.what, s.from, s.topic = t.String(), database.Quoted(db, t), c.String("topic.prefix")+t.Name
+		s.partition = map[string]any{"protocol": "1", "table": t.String()}
+		return s
+	}
+	s.what, s.query, s.topic, s.partition = "query", queryOf(c), c.String("topic.prefix"), map[string]any{"query": "query"}
+	if db.Kind == database.SQLite && s.timed() { // its times are read from a column that the source adds
+		s.from = "(" + s.query + "\n) AS weir_query"
+	}
+	return s
+}
+
+func (s *scan) timed() bool    { return s.mode == timestamp || s.mode == both }
+func (s *scan) numbered() bool { return s.mode == incrementing || s.mode == both }
+
+// describe reads the layout from the database, and notes what keeps the scan from seeing all rows.
+func (s *scan) describe(ctx context.Context) (err error) {
+	l := layout{local: time.UTC, clock: s.db.Zone}
+	if l.columns, err = s.readColumns(ctx); err != nil {
+		return err
+	}
+	if s.numbered() {
+		err = s.chooseNumber(ctx, &l)
+	}
+	if err == nil && s.timed() {
+		err = s.chooseTimes(ctx, &l)
+	}
+	// In mode bulk a suffix may have WHERE or ORDER BY, so the source can add neither.
+	if err == nil && s.query == "" && (s.mode == timestamp || s.mode == bulk && s.suffix == "") {
+		l.key, err = uniqueKey(ctx, s.db, s.table, l.columns)
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := s.server(ctx); err != nil {
+		return err
+	}
+	if err := s.checkRowSecurity(ctx); err != nil {
+		return err
+	}
+	s.layout, s.described = l, time.Now()
+	return nil
+}
+
+func (s *scan) readColumns(ctx context.Context) ([]database.Column, error) {
+	if s.query != "" {
+		return s.queryColumns(ctx)
+	}
+	columns, err := s.db.Columns(ctx, s.db, s.table)
+	if err != nil || len(columns) > 0 {
+		return columns, err
+	}
+	if err := s.db.Denied(ctx, "SELECT", s.table); err != nil {
+		return nil, err
+	}
+	return nil, fmt.Errorf("table %s is gone; the connector continues without it after table.poll.interval.ms, or a restart", s.table)
+}
+
+func (s *scan) queryColumns(ctx context.Context) ([]database.Column, error) {
+	if s.mode == bulk {
+		return nil, nil
+	}
+	rows, err := s.db.QueryContext(ctx, s.selectAll()+"\nWHERE 1 = 0")
+	if err != nil {
+		return nil, fmt.Errorf("%w; the source adds WHERE and ORDER BY to the query, so put one that has such clauses in brackets: "+
+			"SELECT * FROM (...) AS q", s.mask(err))
+	}
+	defer func() { _ = rows.Close() }()
+	types, err := rows.ColumnTypes()
+	return resultColumns(s.db, types, nil), errors.Join(err, rows.Err())
+}
+
+func (s *scan) checkRowSecurity(ctx context.Context) error {
+	if s.db.Kind != database.PostgreSQL {
+		return nil
+	}
+	hidden, err := hidesRows(ctx, s.db.DB, s.selectAll())
+	if err != nil {
+		return err
+	}
+	text := ""
+	if hidden {
+		text = "row security applies to " + s.what + ": rows that its policies hide from the connector's user are not sent, " +
+			"not even if they become visible behind the offset; to send all rows, give that user BYPASSRLS"
+	}
+	s.notes.set(subject{s.what, "row security"}, text)
+	return nil
+}
+
+func (s *scan) chooseNumber(ctx context.Context, l *layout) error {
+	name := s.config.String("incrementing.column.name")
+	if names := mapped(s.config, "incrementing.column.mapping", s.table, s.db.home); s.query == "" && names != nil {
+		name = names[0]
+	}
+	if name == "" {
+		i := slices.IndexFunc(l.columns, func(c database.Column) bool { return c.Auto })
+		if i < 0 {
+			return fmt.Errorf("table %s has no auto-increment column; name a column in incrementing.column.name or "+
+				"incrementing.column.mapping, or use another mode", s.what)
+		}
+		name = l.columns[i].Name
+	}
+	c, err := s.resolve(l.columns, name, "incrementing.column.name or incrementing.column.mapping")
+	if err != nil {
+		return err
+	}
+	if l.number = &c; c.expr != s.db.Quote(c.Name) {
+		return s.checkQualified(ctx, c)
+	}
+	return s.checkNulls(c)
+}
+
+// checkQualified refuses a join that is ordered by o.id and returns the id of another table, whose numbers would
+// become the position. No driver tells the table of a column, so it asks for a number that the query has returned.
+func (s *scan) checkQualified(ctx context.Context, c column) error {
+	f := &filter{db: s.db, conditions: []string{s.db.isNumber(c)}}
+	last, err := s.largest(ctx, f, c.expr, []column{c})
+	n := wholeNumber(last)
+	if err != nil || n == nil {
+		return err
+	}
+	f.add(s.db.number(c.expr, n), "=")
+	again, err := s.largest(ctx, f, c.expr, []column{c})
+	if m := wholeNumber(again); err == nil && (m == nil || m.Cmp(n) != 0) {
+		return otherColumn(c)
+	}
+	return err
+}
+
+func otherColumn(c column) error {
+	return fmt.Errorf("the column %s that the query returns is not %s; select that one under its own name", c.Name, c.expr)
+}
+
+func (s *scan) chooseTimes(ctx context.Context, l *layout) error {
+	names := s.config.List("timestamp.column.name")
+	if own := mapped(s.config, "timestamp.columns.mapping", s.table, s.db.home); s.query == "" && own != nil {
+		names = own
+	}
+	if len(names) == 0 {
+		return fmt.Errorf("table %s matches nothing in timestamp.columns.mapping; add it there, or set timestamp.column.name", s.what)
+	}
+	for _, name := range names {
+		c, err := s.resolve(l.columns, name, "timestamp.column.name or timestamp.columns.mapping")
+		if err != nil {
+			return err
+		}
+		l.times, l.tick = append(l.times, c), max(l.tick, c.Tick)
+		if c.Kind == "date" {
+			l.tick = 24 * time.Hour
+		}
+	}
+	first := l.times[0]
+	l.timeExpr, l.temporal = s.db.timeExpr(coalesce(l.times)), first.Kind == "date" || database.IsTimestamp(first.Kind)
+	if database.IsTimestamp(first.Kind) && !first.Zoned {
+		l.local = s.db.Zone
+	}
+	zoned, err := s.db.zoned(ctx, s.db.DB, s.from, first)
+	if err != nil {
+		return err
+	}
+	if zoned {
+		l.clock = time.UTC
+	}
+	return s.checkNulls(l.times...)
+}
+
+func coalesce(columns []column) string {
+	if len(columns) == 1 {
+		return columns[0].expr
+	}
+	all := make([]string, len(columns))
+	for i, c := range columns {
+		all[i] = c.expr
+	}
+	return "coalesce(" + strings.Join(all, ", ") + ")"
+}
+
+// resolve finds the column that a key names, perhaps with its table, as in o.id.
+func (s *scan) resolve(columns []database.Column, name, key string) (column, error) {
+	c, table := database.Find(columns, name), ""
+	if c == nil {
+		parts := database.ParseTable(name)
+		c, table = database.Find(columns, parts.Name), parts.Schema
+	}
+	if c == nil {
+		return column{}, fmt.Errorf("%s has no column %s; name one that it returns in %s", s.what, name, key)
+	}
+	if n := len(slices.DeleteFunc(slices.Clone(columns), func(o database.Column) bool { return o.Name != c.Name })); n > 1 {
+		return column{}, fmt.Errorf("the query returns %d columns called %s; give the others another name with AS", n, c.Name)
+	}
+	expr := s.db.Quote(c.Name)
+	if table == "" || s.from != "" {
+		return column{*c, expr}, nil
+	}
+	// Quotes make a name case-sensitive, so the table is written as the query has it.
+	if quoted := s.db.Quote(table); strings.Contains(s.query, quoted) || !regexp.MustCompile(`^[\pL_][\pL\d_]*$`).MatchString(table) {
+		table = quoted
+	}
+	return column{*c, table + "." + expr}, nil
+}
+
+// checkNulls refuses columns that can all be null at once. A query does not tell whether they can.
+func (s *scan) checkNulls(columns ...column) error {
+	if s.query != "" || !s.config.Flag("validate.non.null") || slices.ContainsFunc(columns, func(c column) bool { return !c.Nullable }) {
+		return nil
+	}
+	names := make([]string, len(columns))
+	for i, c := range columns {
+		names[i] = c.Name
+	}
+	return fmt.Errorf("column %s of %s allows null, and such rows would be lost; make it NOT NULL, or set validate.non.null=false",
+		strings.Join(names, ", "), s.what)
+}
+
+func (s *scan) initialNumber() *big.Int { return big.NewInt(s.config.Int("incrementing.initial")) }
+
+// explain adds to an error what can be done about it.
+func (s *scan) explain(err error) error {
+	if s.query != "" { // its tables are not known
+		return s.db.Advise(s.mask(err))
+	}
+	return s.db.Explain(err, "SELECT", s.table)
+}
+
+// mask removes the server's words from an error of a masked query, because they quote the statement.
+func (s *scan) mask(err error) error {
+	if code := s.db.errorCode(err); code != "" && s.config.Has("query.masked") {
+		return fmt.Errorf("the database refused query.masked with error %s; to see its message, set it as query", code)
+	}
+	return err
+}
