@@ -65,7 +65,7 @@ func (s *source) parts(ctx context.Context) (err error) {
 func (s *source) abandon(why error) {
 	s.Log.Warn("a snapshot that a signal asked for is abandoned; send the signal again after a fix",
 		slog.String("table", s.at.asked[0].table), slog.Any("error", why))
-	s.at.asked, s.signals.moved = s.at.asked[1:], true
+	s.at.asked, s.unsaved = s.at.asked[1:], true
 }
 
 // send makes the records of a part.
@@ -83,7 +83,7 @@ func (s *source) send(p *part) {
 		s.out = s.out[:first+failed]
 	case p.ended:
 		s.Log.Info("the table is read, as a signal asked", slog.String("table", s.at.asked[0].table))
-		s.at.asked, s.signals.moved = s.at.asked[1:], true
+		s.at.asked, s.unsaved = s.at.asked[1:], true
 	default:
 		s.at.asked[0].key, s.at.asked[0].columns = p.last, p.shape.Table.Unique
 	}

@@ -26,7 +26,6 @@ type request struct {
 // signals is what a task knows of signals beside its position.
 type signals struct {
 	topic   *debezium.SignalTopic
-	moved   bool      // the position has changed by a signal, and the worker has not got it
 	retryAt time.Time // no part is read before
 }
 
@@ -50,7 +49,7 @@ func (s *source) signalRow(ctx context.Context, t *change.Table, row []change.Ce
 // between does what signals ask for between two transactions.
 func (s *source) between(ctx context.Context) error {
 	arrived, moved := s.signals.topic.Take()
-	s.signals.moved = s.signals.moved || moved
+	s.unsaved = s.unsaved || moved
 	for _, signal := range arrived {
 		if err := s.signal(ctx, signal); err != nil {
 			return err

@@ -55,7 +55,7 @@ type source struct {
 
 	at        place // what was read
 	unchecked bool  // the log before it has not been compared with the server's yet
-	unsaved   bool  // the stored offset lacks something that is needed to detect a gap
+	unsaved   bool  // the offset has changed in more than its LSN, and is stored without waiting for a record
 	saved     struct {
 		commit uint64 // of the last position that the worker got
 		time   time.Time

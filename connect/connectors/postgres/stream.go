@@ -147,7 +147,7 @@ func (s *source) idle(ctx context.Context) (told bool, err error) {
 	beat, err := s.heartbeat(ctx)
 	// A new position lets the server forget log that has no changes.
 	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.Status()
-	return beat || moved || s.unsaved || s.signals.moved || len(s.out) > 0, err
+	return beat || moved || s.unsaved || len(s.out) > 0, err
 }
 
 // takeAll reads the messages that were received, until a batch is full.
@@ -196,7 +196,7 @@ func (s *source) batch() plugin.Batch {
 // positions returns a place as the worker stores it, with the identity of the log.
 func (s *source) positions(at place) []plugin.Position {
 	at.log, at.publication, at.members = s.wal.At(at.end()), s.Publication, s.at.members
-	s.saved.commit, s.saved.time, s.unsaved, s.signals.moved = at.commit, time.Now(), false, false
+	s.saved.commit, s.saved.time, s.unsaved = at.commit, time.Now(), false
 	return []plugin.Position{{Partition: s.server, Offset: s.signals.topic.AddTo(at.offset())}}
 }
 
