@@ -16,6 +16,7 @@ import (
 func Source() plugin.Connector {
 	c := source.Connector()
 	open := c.Source
+	c.Keys = append(c.Keys, database.DriverKey())
 	c.Check = checkURLFirst(c)
 	c.Source = func(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return open(database.WithLogger(ctx, t.Log), t)
@@ -27,6 +28,7 @@ func Source() plugin.Connector {
 func Sink() plugin.Connector {
 	c := sink.Connector()
 	open := c.Sink
+	c.Keys = append(c.Keys, database.DriverKey())
 	c.Check = checkURLFirst(c)
 	c.Sink = func(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		return open(database.WithLogger(ctx, t.Log), t)

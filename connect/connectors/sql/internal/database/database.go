@@ -24,8 +24,8 @@ type DB struct {
 	account
 }
 
-// account is the user of a connection, and the database that it is in.
-type account struct{ user, database string }
+// account is the user of a connection, and the database and schema that its URL names.
+type account struct{ user, database, schema string }
 
 // Explain adds to an error what can be done about it. rights are those that the statement
 // needs on a table.

@@ -18,9 +18,24 @@ func Keys() []plugin.Key {
 		{Name: "connection.attempts", Type: plugin.Whole, Importance: plugin.Low, Group: "Database", Doc: "How often to try to connect.", Ignored: "a task tries again with growing pauses"},
 		{Name: "connection.backoff.ms", Type: plugin.Long, Importance: plugin.Low, Group: "Database", Doc: "Pause between tries to connect.", Ignored: "a task tries again with growing pauses"},
 		{
-			Name: "connection.*", Importance: plugin.Low, Group: "Database",
-			Doc: "A parameter of the JDBC driver, as in the URL: connection.sslmode=require. docs/jdbc-urls.md lists them.",
+			Name: "jdbc.credentials.provider.class", Importance: plugin.Low, Group: "Database", Doc: "Class that provides the login.",
+			Default: "io.confluent.connect.jdbc.util.DefaultJdbcCredentialsProvider", Ignored: noCredentialsProvider,
 		},
+		{
+			Name: "jdbc.credentials.provider.*", Importance: plugin.Low, Group: "Database", Doc: "A setting of that class.",
+			Ignored: noCredentialsProvider,
+		},
+	}
+}
+
+const noCredentialsProvider = "Java classes cannot be loaded; set connection.user and connection.password, which may name a config provider"
+
+// DriverKey is the family of keys that are passed to the driver. It must be a connector's last key, because the first key that
+// matches a name decides what it is.
+func DriverKey() plugin.Key {
+	return plugin.Key{
+		Name: "connection.*", Importance: plugin.Low, Group: "Database",
+		Doc: "A parameter of the JDBC driver, as in the URL: connection.sslmode=require. docs/jdbc-urls.md lists them.",
 	}
 }
 

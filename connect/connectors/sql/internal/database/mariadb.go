@@ -37,7 +37,8 @@ func (mariadb) Columns(ctx context.Context, db Querier, t Table) ([]Column, erro
 	}
 	rows, err = db.QueryContext(ctx, `SELECT column_name, lower(data_type), is_nullable = 'YES',
 			column_default IS NOT NULL OR extra LIKE '%auto_increment%', extra LIKE '%auto_increment%',
-			coalesce(numeric_precision, 0), coalesce(numeric_scale, 0), column_type LIKE '%unsigned%', coalesce(datetime_precision, 0),
+			coalesce(numeric_precision, 0), coalesce(numeric_scale, 0), numeric_precision IS NOT NULL AND column_type LIKE '%unsigned%',
+			coalesce(datetime_precision, 0),
 			column_type, coalesce(collation_name, ''), extra LIKE '%VIRTUAL GENERATED%' OR extra LIKE '%STORED GENERATED%'
 		FROM information_schema.columns`+ofTable+" ORDER BY ordinal_position", t.Name, t.Schema, t.Schema)
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {

@@ -36,7 +36,7 @@ func mysqlTarget(u *jdbcURL, p *params, log *slog.Logger) target {
 	base := mysqlConfig(p, log)
 	base.DBName = cmp.Or(u.database, p.get("dbname"))
 	t := target{
-		Dialect: mariadb{}, connections: 4, account: account{base.User, base.DBName},
+		Dialect: mariadb{}, connections: 4, account: account{user: base.User, database: base.DBName},
 		zeroIsNull: strings.EqualFold(strings.ReplaceAll(p.get("zeroDateTimeBehavior"), "_", ""), "convertToNull"),
 	}
 	mode := mysqlTLSMode(u.scheme, p)

@@ -1,6 +1,7 @@
 package database
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -30,12 +31,22 @@ const declaredType = `WITH RECURSIVE chain(id, modifier, brackets, depth) AS (
 		FROM chain JOIN pg_type t ON t.oid = id WHERE t.typtype = 'd' OR t.typlen = -1 AND t.typelem <> 0 AND t.typstorage <> 'p')
 	SELECT format_type(id, modifier) || brackets FROM chain ORDER BY depth DESC LIMIT 1`
 
+// baseType is the type of the attribute a and its modifier, through any depth of domains.
+const baseType = `WITH RECURSIVE chain(id, modifier, depth) AS (
+		SELECT a.atttypid, a.atttypmod, 0
+		UNION ALL
+		SELECT t.typbasetype, greatest(modifier, t.typtypmod), depth + 1 FROM chain JOIN pg_type t ON t.oid = id WHERE t.typtype = 'd')
+	SELECT id, modifier FROM chain ORDER BY depth DESC LIMIT 1`
+
+// Columns counts only the first indnkeyatts columns of the primary index as its key: the others are those of INCLUDE.
 func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
-	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(coalesce(nullif(y.typbasetype, 0), a.atttypid), NULL), NOT a.attnotnull, a.atthasdef OR a.attidentity <> '',
+	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(base.id, NULL), NOT a.attnotnull,
+			a.atthasdef OR a.attidentity <> '' OR y.typdefaultbin IS NOT NULL,
 			a.attidentity <> '' OR coalesce(pg_get_expr(d.adbin, d.adrelid), '') LIKE 'nextval(%',
-			coalesce(array_position(i.indkey::int2[], a.attnum), -1) + 1, CASE WHEN y.typbasetype = 0 THEN a.atttypmod ELSE y.typtypmod END,
+			coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum), 0), base.modifier,
 			a.attgenerated <> '', a.attidentity = 'a', (`+declaredType+`)
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+		CROSS JOIN LATERAL (`+baseType+`) base
 		LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
 		LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisprimary
 		WHERE c.relname = $1 AND (n.nspname = $2 OR $2 = '' AND pg_table_is_visible(c.oid)) AND c.relkind IN ('r', 'p', 'v', 'm', 'f')
@@ -48,7 +59,7 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 		postgres{}.Mark(c)
 		switch {
 		case c.Kind == "numeric" && modifier > 0:
-			c.Precision, c.Scale = (modifier-4)>>16, int(int16((modifier-4)&0x7ff))
+			c.Precision, c.Scale = (modifier-4)>>16, ((modifier-4)&0x7ff^0x400)-0x400 // the scale has 11 bits and a sign
 		case IsTimestamp(c.Kind):
 			c.Tick = tick(modifier)
 		}
@@ -62,13 +73,12 @@ func (postgres) Mark(c *Column) {
 
 func (p postgres) grant(err error, a account, rights string, t Table) string {
 	e := (*pgconn.PgError)(nil)
-	if !errors.As(err, &e) || e.Code != "42501" {
+	// The server skips the schemas of the search path that the user may not use, and then finds none to create a table in.
+	if !errors.As(err, &e) || e.Code != "42501" && (e.Code != "3F000" || t.Schema != "") {
 		return ""
 	}
-	schema := t.Schema
-	if schema == "" {
-		schema = "public"
-	}
+	t.Schema = cmp.Or(t.Schema, a.schema) // whoever runs the statement has another search path
+	schema := cmp.Or(t.Schema, "public")
 	switch {
 	case rights == "ALTER":
 		return "ALTER TABLE " + Quoted(p, t) + " OWNER TO " + p.Quote(a.user)

@@ -28,7 +28,20 @@ type postgresConnector struct {
 
 func newPostgresConnector(c *pgx.ConnConfig, readOnly bool) driver.Connector {
 	c.DefaultQueryExecMode, c.StatementCacheCapacity, c.DescriptionCacheCapacity = pgx.QueryExecModeDescribeExec, 0, 1
-	return postgresConnector{stdlib.GetConnector(*c), readOnly}
+	return postgresConnector{stdlib.GetConnector(*c, stdlib.OptionAfterConnect(useUTF8)), readOnly}
+}
+
+// useUTF8 has the server convert text, which it otherwise sends and takes in the encoding of the database. A database in
+// SQL_ASCII has no known encoding: there the server would fail a whole query for one row that is not UTF-8. Poolers keep
+// this setting for each client.
+func useUTF8(ctx context.Context, conn *pgx.Conn) error {
+	if conn.PgConn().ParameterStatus("client_encoding") == "UTF8" || conn.PgConn().ParameterStatus("server_encoding") == "SQL_ASCII" {
+		return nil
+	}
+	if _, err := conn.Exec(ctx, "SET client_encoding = 'UTF8'"); err != nil {
+		return errors.Join(err, conn.Close(ctx))
+	}
+	return nil
 }
 
 // Connect implements driver.Connector.

@@ -61,11 +61,6 @@ func postgresRefused() []rule {
 			text: "Java classes cannot be loaded; remove it and connect through a proxy, such as that of the cloud's provider",
 		},
 		{effect: refused, names: "service", text: "pg_service.conf is not read; write its settings into the URL"},
-		{
-			effect: refused, names: "logServerErrorDetail",
-			text:   "the server's errors are shown as they are, and may quote values; remove it",
-			unless: "true",
-		},
 	}
 }
 
@@ -102,6 +97,7 @@ func postgresIgnored() []rule {
 			effect: ignored, names: "sslResponseTimeout scramMaxIterations cancelSignalTimeout",
 			text: "connectTimeout limits the whole login",
 		},
+		{effect: ignored, names: "logServerErrorDetail", text: "errors never have the detail, which may quote a row", unless: "false"},
 		{effect: ignored, names: "localSocketAddress", text: "the system chooses the address to connect from"},
 		{effect: ignored, names: "tcpKeepAlive tcpNoDelay", text: "both are always on", unless: "true"},
 		{

@@ -18,7 +18,8 @@ import (
 
 // postgresTarget translates the parameters of pgJDBC.
 func postgresTarget(u *jdbcURL, p *params, log *slog.Logger) target {
-	t := target{Dialect: postgres{}, connections: 4, account: account{p.get("user"), cmp.Or(p.get("PGDBNAME"), u.database)}}
+	t := target{Dialect: postgres{}, connections: 4, account: account{user: p.get("user"), database: cmp.Or(p.get("PGDBNAME"), u.database)}}
+	t.schema = firstSchema(p.get("currentSchema"))
 	settings := postgresSettings(p)
 	if p.flag("readOnly", false) {
 		mode := p.choice("readOnlyMode", "ignore", "transaction", "always")
@@ -51,6 +52,15 @@ func postgresTarget(u *jdbcURL, p *params, log *slog.Logger) target {
 		}
 	}
 	return t
+}
+
+// firstSchema returns the first name of a search path. The server reads one without quotes in lower case.
+func firstSchema(path string) string {
+	if name, _, quoted := cutQuoted(strings.TrimSpace(path)); quoted {
+		return name
+	}
+	name, _, _ := strings.Cut(path, ",")
+	return strings.ToLower(strings.TrimSpace(name))
 }
 
 // postgresHosts returns the hosts of the URL, unless parameters name others.

@@ -4,6 +4,7 @@ import (
 	"database/sql/driver"
 	"log/slog"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -67,7 +68,10 @@ func CheckURL(connector *plugin.Connector, c plugin.Config) []plugin.Problem {
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.All())) {
 		name, passed := strings.CutPrefix(key, "connection.")
-		declared := func(k plugin.Key) bool { return k.Name == key || slices.Contains(k.Aliases, key) }
+		declared := func(k plugin.Key) bool {
+			matches, _ := path.Match(k.Name, key) // the names of keys are valid patterns
+			return matches && k.Name != DriverKey().Name || slices.Contains(k.Aliases, key)
+		}
 		if r, _ := findRule(rulesOf(u.scheme), u.scheme, name); passed && r == nil && !slices.ContainsFunc(connector.Keys, declared) {
 			p.warn(param{key: key}, name+" is ignored: the JDBC driver has no such parameter")
 		}
