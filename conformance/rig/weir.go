@@ -2,6 +2,7 @@ package rig
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -66,6 +67,8 @@ type Process struct {
 	Args []string
 	Log  string // file that gets what it says
 	Up   func() bool
+	// Program is the binary that Start runs; "" for [Binary].
+	Program string
 
 	t   *testing.T
 	cmd *exec.Cmd
@@ -79,7 +82,7 @@ func (p *Process) Start() {
 		p.t.Fatal(err)
 	}
 	defer log.Close()
-	p.cmd = exec.Command(Binary(), p.Args...)
+	p.cmd = exec.Command(cmp.Or(p.Program, Binary()), p.Args...)
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	if err := p.cmd.Start(); err != nil {
 		p.t.Fatal(err)
@@ -111,6 +114,14 @@ func (p *Process) Kill() {
 	_ = p.cmd.Wait()                          // of the signal
 }
 
+// Stop ends the process with SIGTERM, and waits for it.
+func (p *Process) Stop() {
+	p.t.Helper()
+	if err := errors.Join(p.cmd.Process.Signal(syscall.SIGTERM), p.cmd.Wait()); err != nil {
+		p.t.Fatalf("stop weir %s: %v", p.Args[0], err)
+	}
+}
+
 // Worker is a connect worker.
 type Worker struct {
 	Process
@@ -127,6 +138,12 @@ func Work(t *testing.T, group string) *Worker {
 // WorkOn starts a worker for a Kafka.
 func WorkOn(t *testing.T, c *Cluster, group string) *Worker {
 	t.Helper()
+	return WorkWith(t, "", c, group)
+}
+
+// WorkWith is [WorkOn] with another binary, such as that of [ReleasedBinary].
+func WorkWith(t *testing.T, program string, c *Cluster, group string) *Worker {
+	t.Helper()
 	dir := t.TempDir()
 	w := &Worker{Cluster: c, Broker: c.Addr(), URL: "http://" + FreeAddr(t)}
 	properties := filepath.Join(dir, "worker.properties")
@@ -142,6 +159,7 @@ func WorkOn(t *testing.T, c *Cluster, group string) *Worker {
 		status, _ := w.Ask("GET", "/health", nil)
 		return status == http.StatusOK
 	}}
+	w.Program = program
 	w.Start()
 	t.Cleanup(func() {
 		w.Kill()

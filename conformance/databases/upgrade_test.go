@@ -1,0 +1,92 @@
+package databases
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/conformance/rig"
+)
+
+// TestUpgrade copies tables with a worker of the previous release, stops it, and has today's go on from its offsets and its
+// weir_offsets. The copies have no key, so a row that came twice would show.
+func TestUpgrade(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it builds the previous release")
+	}
+	old := rig.ReleasedBinary(t, "21819a6")
+	onEach(t, three(), func(t *testing.T, db *database) {
+		w := &worker{rig.WorkWith(t, old, rig.Weir(t), "upgrade"), t}
+		stamp := map[string]string{"postgresql": "timestamp(3)", "mariadb": "datetime(3)", "sqlite": "timestamp"}[db.kind]
+		db.run("CREATE TABLE orders (id int PRIMARY KEY, price decimal(9,2), changed " + stamp + " NOT NULL)")
+		rows := 0
+		add := func() { // 50 rows with one time, after a position that the old worker may have stored
+			var values []string
+			for range 50 {
+				rows++
+				values = append(values, fmt.Sprintf("(%d, %d.25, '2020-01-01 00:%02d:00.125')", rows, rows, (rows-1)/50))
+			}
+			db.run("INSERT INTO orders VALUES " + strings.Join(values, ", "))
+		}
+		add()
+		copies := map[string]*database{"by_number": db, "by_time": db, "by_both": db}
+		for topic, mode := range map[string]string{"by_number": "incrementing", "by_time": "timestamp", "by_both": "timestamp+incrementing"} {
+			w.copies(db, db, topic, config{
+				"mode": mode, "table.whitelist": "orders", "incrementing.column.name": "id", "timestamp.column.name": "changed", "batch.max.rows": 20,
+			}, config{"auto.create": true})
+		}
+		if db.server != nil {
+			copies["limited"] = limitedSink(t, w, db.kind)
+		}
+		arrived := func() {
+			t.Helper()
+			for table, to := range copies {
+				w.until(t, table, fmt.Sprint(rows, " rows in ", table), func() bool {
+					got, _ := to.query("SELECT count(DISTINCT id) AS n FROM " + table)
+					return slices.Equal(got, []string{fmt.Sprint("n=", rows)})
+				})
+			}
+		}
+		arrived()
+		add() // these are on their way when the worker stops
+		w.Stop()
+		add()
+		w.Program = ""
+		w.Start()
+		arrived()
+		add()
+		arrived()
+		for table, to := range copies {
+			equal(t, to.rows("SELECT count(*) AS n FROM "+table+" WHERE price = id + 0.25"), fmt.Sprint("n=", rows))
+		}
+		for _, name := range slices.Sorted(maps.Keys(copies)) {
+			if _, status := w.ask("GET", "/connectors/"+name+"-out/status", nil); strings.Count(status, "RUNNING") != 2 {
+				t.Error(status)
+			}
+		}
+	})
+}
+
+// limitedSink runs a sink into a new database, with a user who may write rows, and may neither create nor alter a table.
+func limitedSink(t *testing.T, w *worker, kind string) *database {
+	t.Helper()
+	db := open(t, kind)
+	user := db.name
+	if kind == "mariadb" {
+		user += "@'127.0.0.1'"
+	}
+	db.run("CREATE USER "+user, "CREATE TABLE limited (id int, price decimal(9,2))", `CREATE TABLE weir_offsets (
+		connector VARCHAR(200) NOT NULL, topic VARCHAR(249) NOT NULL, topic_partition INT NOT NULL, next_offset BIGINT NOT NULL,
+		PRIMARY KEY (connector, topic, topic_partition))`,
+		"GRANT INSERT ON limited TO "+user, "GRANT SELECT, INSERT, UPDATE, DELETE ON weir_offsets TO "+user)
+	if kind == "postgresql" {
+		db.run("REVOKE CREATE ON SCHEMA public FROM PUBLIC") // everybody has it before version 15
+	}
+	w.create("limited-out", config{
+		"connector.class": "JdbcSinkConnector", "connection.url": strings.Replace(db.url, "user="+db.server.Admin, "user="+db.name, 1),
+		"topics": "by_number", "table.name.format": "limited", "fields.whitelist": "id,price",
+	})
+	return db
+}

@@ -1,0 +1,61 @@
+package postgres
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/conformance/rig"
+)
+
+// TestUpgrade runs a source and a sink of Debezium's class on a worker of the previous release, stops it, and has today's go on.
+// That release named tables and chose column types as Confluent's sink does, so a sink that has offsets must keep doing so.
+func TestUpgrade(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it builds the previous release")
+	}
+	from, to := open(t), open(t)
+	w := &worker{rig.WorkWith(t, rig.ReleasedBinary(t, "21819a6"), rig.Weir(t), "upgrade"), t}
+	from.run("CREATE TABLE orders (id int PRIMARY KEY, price numeric(9,2), day date, at timestamp, zoned timestamptz, tag uuid)")
+	rows := 0
+	add := func() {
+		from.run(fmt.Sprintf(`INSERT INTO orders SELECT n, n + 0.25, '2026-03-04', '2026-03-04 05:06:07.123456', '2026-03-04 05:06:07Z',
+			'00000000-0000-0000-0000-000000000001' FROM generate_series(%d, %d) n`, rows+1, rows+50))
+		rows += 50
+	}
+	add()
+	w.create("cdc", from.source(config{"key.converter.schemas.enable": true, "value.converter.schemas.enable": true}))
+	w.create("copy", config{
+		"connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "topics": from.name + ".public.orders",
+		"connection.url": "jdbc:postgresql://127.0.0.1:" + server.Port + "/" + to.name, "connection.username": server.Admin,
+		"schema.evolution": "basic", "transforms": "unwrap", "transforms.unwrap.type": "io.debezium.transforms.ExtractNewRecordState",
+	})
+	arrived := func() {
+		t.Helper()
+		for end, n := time.Now().Add(2*time.Minute), 0; n < rows; time.Sleep(50 * time.Millisecond) {
+			_ = to.QueryRow("SELECT count(DISTINCT id) FROM orders").Scan(&n) // the sink creates the table
+			if time.Now().After(end) {
+				t.Fatalf("%d of %d rows; %s; %s", n, rows, w.status("cdc"), w.status("copy"))
+			}
+		}
+	}
+	const columns = `SELECT table_name || '.' || column_name || ' ' || data_type FROM information_schema.columns
+		WHERE table_schema = 'public' AND table_name <> 'weir_offsets' ORDER BY table_name, ordinal_position`
+	arrived()
+	before := to.list(columns)
+	add() // these are on their way when the worker stops
+	w.Stop()
+	add()
+	w.Program = ""
+	w.Start()
+	arrived()
+	equal(t, to.list(columns), before...)
+
+	from.run("ALTER TABLE orders ADD due date DEFAULT '2026-03-04'")
+	add()
+	arrived()
+	equal(t, to.list(columns), append(slices.Clone(before), "orders.due integer")...)
+	equal(t, to.list("SELECT count(*) || ' rows, ' || count(DISTINCT (price - id, day, at, zoned, tag)) || ' form' FROM orders"),
+		fmt.Sprint(rows, " rows, 1 form"))
+}
