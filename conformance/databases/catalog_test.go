@@ -74,7 +74,8 @@ func TestIncludedColumnsAreNotPartOfTheKey(t *testing.T) {
 func TestTablesWhoseNamesDifferInCase(t *testing.T) {
 	onEach(t, both(), func(t *testing.T, db *database) {
 		upper := name(db.kind, "T")
-		db.run("CREATE TABLE t (id int PRIMARY KEY, price double precision)", "CREATE TABLE "+upper+" (other int PRIMARY KEY, id varchar(9))")
+		db.run("CREATE TABLE t (id int PRIMARY KEY, price double precision)",
+			"CREATE TABLE "+upper+" (other int PRIMARY KEY, id varchar(9))")
 		config := map[string]string{"table.name.format": "T", "auto.evolve": "true"}
 		db.sink(config).must(&plugin.Record{Value: object("other", kind(plugin.Int32), int32(1), "id", kind(plugin.String), "x",
 			"price", kind(plugin.Int32), int32(2))})

@@ -90,7 +90,8 @@ func TestBehindAPooler(t *testing.T) {
 			next = s.next
 		}
 		s, err := db.source(map[string]string{
-			"connection.url": url + more + "&readOnly=true", "mode": "incrementing", "incrementing.column.name": "id", "table.whitelist": table,
+			"connection.url": url + more + "&readOnly=true", "mode": "incrementing",
+			"incrementing.column.name": "id", "table.whitelist": table,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -161,7 +162,8 @@ func TestParametersOfPostgreSQL(t *testing.T) {
 		"targetServerType=secondary": "standby", "requireAuth=scram-sha-256": "authentication", "ssl=true": "TLS",
 		"channelBinding=require": "channel", "readOnly=true": "a sink writes",
 	} {
-		if _, err := db.trySink(map[string]string{"connection.url": db.url + "&" + more}); err == nil || !strings.Contains(err.Error(), want) {
+		_, err := db.trySink(map[string]string{"connection.url": db.url + "&" + more})
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want an error with %q", more, err, want)
 		}
 	}
@@ -222,7 +224,8 @@ func TestSessionsOfMySQLAreStrict(t *testing.T) {
 			t.Errorf("text that is too long: %v", err)
 		}
 		equal(t, db.rows("SELECT * FROM t ORDER BY id"), "id=0 item=", "id=1 item=äöü")
-		equal(t, []string{db.ask(url, "SELECT concat(@mine, @yours, @@autocommit + 0, @@sql_mode LIKE '%INVALID%') AS v")}, "Struct{v=a,1210}")
+		got := db.ask(url, "SELECT concat(@mine, @yours, @@autocommit + 0, @@sql_mode LIKE '%INVALID%') AS v")
+		equal(t, []string{got}, "Struct{v=a,1210}")
 	}
 	_, err := db.trySink(map[string]string{"connection.url": db.url + "&sessionVariables=nothing=1"})
 	if err == nil || !strings.Contains(err.Error(), "check sessionVariables") {

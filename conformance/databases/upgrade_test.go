@@ -32,9 +32,11 @@ func TestUpgrade(t *testing.T) {
 		}
 		add()
 		copies := map[string]*database{"by_number": db, "by_time": db, "by_both": db}
-		for topic, mode := range map[string]string{"by_number": "incrementing", "by_time": "timestamp", "by_both": "timestamp+incrementing"} {
+		modes := map[string]string{"by_number": "incrementing", "by_time": "timestamp", "by_both": "timestamp+incrementing"}
+		for topic, mode := range modes {
 			w.copies(db, db, topic, config{
-				"mode": mode, "table.whitelist": "orders", "incrementing.column.name": "id", "timestamp.column.name": "changed", "batch.max.rows": 20,
+				"mode": mode, "table.whitelist": "orders", "incrementing.column.name": "id",
+				"timestamp.column.name": "changed", "batch.max.rows": 20,
 			}, config{"auto.create": true})
 		}
 		if db.server != nil {

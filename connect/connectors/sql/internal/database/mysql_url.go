@@ -144,7 +144,8 @@ func mysqlTLSMode(scheme string, p *params) string {
 	modes := map[string]string{
 		"disabled": tlsDisable, "disable": tlsDisable, "false": tlsDisable, "0": tlsDisable, "preferred": tlsPrefer,
 		"required": tlsRequire, "trust": tlsRequire, "verify_ca": tlsVerifyCA, "verify-ca": tlsVerifyCA,
-		"verify_identity": tlsVerifyFull, "verify-full": tlsVerifyFull, "verify_full": tlsVerifyFull, "true": tlsVerifyFull, "1": tlsVerifyFull,
+		"verify_identity": tlsVerifyFull, "verify-full": tlsVerifyFull, "verify_full": tlsVerifyFull,
+		"true": tlsVerifyFull, "1": tlsVerifyFull,
 	}
 	if value := strings.ToLower(strings.TrimSpace(p.get("sslMode"))); value != "" {
 		if modes[value] == "" {
@@ -296,7 +297,8 @@ func (c *mysqlConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	for _, statement := range c.setup {
 		if _, err := execer.ExecContext(ctx, statement, nil); err != nil {
-			return nil, errors.Join(fmt.Errorf("set up the session: %w; check sessionVariables and initSql in connection.url", err), conn.Close())
+			err = fmt.Errorf("set up the session: %w; check sessionVariables and initSql in connection.url", err)
+			return nil, errors.Join(err, conn.Close())
 		}
 	}
 	return conn, nil

@@ -53,7 +53,8 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 		AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.Name, t.Schema)
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var modifier int
-		if err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.Defaulted, &c.Auto, &c.Key, &modifier, &c.Generated, &c.Identity, &c.Declared); err != nil {
+		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.Defaulted, &c.Auto, &c.Key, &modifier, &c.Generated, &c.Identity, &c.Declared)
+		if err != nil {
 			return err
 		}
 		postgres{}.Mark(c)

@@ -197,7 +197,8 @@ func (c *timeoutConn) Read(b []byte) (int, error) {
 	timer := time.AfterFunc(c.timeout, func() { _ = c.Close() }) // the read reports it
 	n, err := c.Conn.Read(b)
 	if !timer.Stop() && err != nil {
-		return n, fmt.Errorf("the server sent nothing for %v; raise socketTimeout in connection.url if statements take longer: %w", c.timeout, err)
+		return n, fmt.Errorf("the server sent nothing for %v; raise socketTimeout in connection.url if statements take longer: %w",
+			c.timeout, err)
 	}
 	return n, err
 }

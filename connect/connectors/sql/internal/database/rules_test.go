@@ -62,7 +62,8 @@ func TestEachParameterHasOneRule(t *testing.T) {
 // A rule alone obeys nothing: the code that builds the connection has to read the parameter.
 func TestObeyedParametersAreRead(t *testing.T) {
 	t.Parallel()
-	for scheme, file := range map[string]string{schemePostgres: "postgres_url.go", schemeMySQL: "mysql_url.go", schemeSQLite: "sqlite_url.go"} {
+	files := map[string]string{schemePostgres: "postgres_url.go", schemeMySQL: "mysql_url.go", schemeSQLite: "sqlite_url.go"}
+	for scheme, file := range files {
 		code, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -42,7 +42,8 @@ func TestRoutesOfURLs(t *testing.T) {
 func TestProblemsOfURLs(t *testing.T) {
 	t.Parallel()
 	const pg, my = "jdbc:postgresql://a/shop?", "jdbc:mysql://a/shop?"
-	sink := &plugin.Connector{Keys: append(Keys(), DriverKey()), Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return nil, nil }}
+	sink := &plugin.Connector{Keys: append(Keys(), DriverKey())}
+	sink.Sink = func(context.Context, plugin.Task) (plugin.Sink, error) { return nil, nil }
 	for _, c := range []struct{ url, key, want string }{
 		{"jdbc:oracle:thin:@a", "", "error: not of a supported database"},
 		{"jdbc:mysql:other://a/shop", "", "error: want a URL"},
