@@ -150,6 +150,9 @@ func (s *sink) claim(t *table, r *record, earlier []field, f field) error {
 // compose writes the text of a statement.
 func (s *sink) compose(st *statement, all, key []field) {
 	name := database.Quoted(s.db, st.table.Table)
+	if st.table.rowSecurity && st.kind != insert && st.kind != upsert {
+		s.warnOnce(st.table, st.kind, "row security applies to the user of the sink, so rows that a policy hides are not updated or deleted")
+	}
 	switch st.kind {
 	case truncate:
 		st.text = "DELETE FROM " + name

@@ -172,8 +172,8 @@ func (mariadb) blames(err error) bool {
 
 func (mariadb) blamesField(err error) bool {
 	e := (*mysql.MySQLError)(nil)
-	// The name is taken or not valid, or there are too many columns.
-	return errors.As(err, &e) && slices.Contains([]uint16{1060, 1166, 1117, 1118}, e.Number)
+	// The name is taken or not valid, there are too many columns, or a key is an object.
+	return errors.As(err, &e) && slices.Contains([]uint16{1060, 1166, 1117, 1118, 1170, 3152}, e.Number)
 }
 
 func (mariadb) duplicate(err error) bool {

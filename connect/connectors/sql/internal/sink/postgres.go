@@ -27,13 +27,12 @@ func recordFullName(d database.Dialect, t database.Table) string {
 	return "COMMENT ON TABLE " + database.Quoted(d, t) + " IS E'" + comment + "'"
 }
 
-// describe keeps two long names that are cut to the same from sharing a table.
+// describe also keeps two long names that are cut to the same from sharing a table.
 func (p postgres) describe(ctx context.Context, db *database.DB, t *table) error {
-	if cutName(t.Name) == t.Name {
-		return nil
-	}
-	comment, err := queryText(ctx, db, "SELECT obj_description(to_regclass($1), 'pg_class')", database.Quoted(p, t.Table))
-	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name {
+	var comment string
+	err := db.QueryRowContext(ctx, `SELECT coalesce(obj_description(id, 'pg_class'), ''), coalesce(row_security_active(id::oid), false)
+		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity)
+	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name && cutName(t.Name) != t.Name {
 		return fmt.Errorf("PostgreSQL cuts the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
 			"or the transform RegexRouter", other, t.Name)
 	}

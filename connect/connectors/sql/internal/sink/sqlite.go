@@ -29,6 +29,11 @@ func (s sqlite) upsert(_ *table, key, others []string) string { return conflictC
 
 // run executes a statement for each row, which costs no round trip here.
 func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
+	// A connection notices that others changed the schema only when it runs a statement, so one that does not
+	// compile with the old schema would fail forever.
+	if _, err := tx.ExecContext(ctx, "SELECT 1 FROM sqlite_master LIMIT 1"); err != nil {
+		return nil, err
+	}
 	// A later row must not satisfy the deferred foreign key of an earlier one.
 	checkDeferred := func(driverConn any) error {
 		conn, ok := driverConn.(driver.DBStatus)
@@ -41,6 +46,8 @@ func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*cha
 		}
 		return err
 	}
+	// The driver starts a goroutine for each statement that can be canceled. Cancellation still ends the transaction.
+	ctx = context.WithoutCancel(ctx)
 	for _, c := range changes {
 		for row := range c.rows {
 			err := tx.exec(ctx, c.text, c.valuesOf(row, 1))

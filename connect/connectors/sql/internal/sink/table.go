@@ -19,6 +19,7 @@ type table struct {
 	types          map[string]*coerce.Column // by the name of the column
 	statements     []*statement              // the latest ones
 	longNames      map[string]string         // by column, the field whose name was cut to it
+	rowSecurity    bool                      // PostgreSQL's policies apply to the sink
 
 	// These are set for MariaDB and MySQL.
 	engine     string     // if it has no transactions
