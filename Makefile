@@ -31,6 +31,7 @@ arch: ## hold the tree to the house rules
 
 docs: ## render the reference pages from the code
 	$(GO) run ./cmd/weir docs --dir docs
+	$(GO) test ./connect/connectors/sql/internal/coerce -run Reference -rewrite
 	$(GO) run ./connect/internal/keypage >docs/connect-keys.md
 	$(GO) test ./connect/connectors/sql/internal/database -run TestReferencePage -rewrite
 

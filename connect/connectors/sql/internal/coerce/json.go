@@ -37,28 +37,32 @@ func toJSON(c *Column, v value) (any, bool, error) {
 	case !utf8.ValidString(text) || (v.Type == String || v.Type == Bytes) && !json.Valid([]byte(text)):
 		return nil, false, errNotJSON
 	case c.database == MySQL:
-		err = checkJSONNumbers(text)
+		rounded, err := checkJSONNumbers(text)
+		return param, rounded, err
 	}
-	return param, false, err
+	return param, false, nil
 }
 
-// checkJSONNumbers refuses numbers that MySQL would round: in JSON it has integers of 64 bits and floats.
-func checkJSONNumbers(text string) error {
+// checkJSONNumbers refuses numbers that MySQL cannot hold: in JSON it has integers of 64 bits and floats.
+// Its parser may miss a float by the last digit, unless the digits and the power of ten are exact floats.
+func checkJSONNumbers(text string) (rounded bool, err error) {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
-	for token, err := d.Token(); err == nil; token, err = d.Token() {
+	for token, end := d.Token(); end == nil; token, end = d.Token() {
 		literal, ok := token.(json.Number)
-		if !ok {
-			continue
-		}
 		_, signed := literal.Int64()
 		_, unsigned := strconv.ParseUint(string(literal), 10, 64)
-		f, _ := literal.Float64()
-		if n, _ := parseNumber(string(literal)); signed != nil && unsigned != nil && !n.isFloat(f, 64) {
-			return fmt.Errorf("would round %.60s to a float; a column of type LONGTEXT keeps every digit", literal)
+		if !ok || signed == nil || unsigned == nil {
+			continue
 		}
+		f, _ := literal.Float64()
+		n, _ := parseNumber(string(literal))
+		if !n.isFloat(f, 64) {
+			return false, fmt.Errorf("would round %.60s to a float; a column of type LONGTEXT keeps every digit", literal)
+		}
+		rounded = rounded || len(n.digits) > 15 || max(n.scale(), -n.scale()) > 22
 	}
-	return nil
+	return rounded, nil
 }
 
 func jsonText(v value) (string, error) {
