@@ -85,6 +85,9 @@ func (w *Worker) ResetOffsets(ctx context.Context, name string) (said string, er
 
 func (w *Worker) move(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {
 	if w.kindOf(config) == "sink" {
+		if err := w.noteUserOffsets(ctx, name, config); err != nil {
+			return err
+		}
 		return w.moveSink(ctx, name, config, to)
 	}
 	if err := w.checkOffsets(config, to); err != nil {

@@ -35,8 +35,9 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 		Path: path, Policy: policy, Cluster: cluster, ID: w.producer(about.Connector, about.Number), Timeout: sourceTimeout,
 		Group: sinkGroup(about.Connector, values), Topics: topics, Regex: regex != "",
 		Options: append(opts, w.consumerOptions(values)...), Most: w.settings.client(client.Consumer, values).MaxPollRecords(),
-		Open: func(ctx context.Context) (plugin.Sink, error) { return connector.Sink(ctx, about) },
 	}
+	store := sinkState{w, about.Connector, s.Group, cluster}
+	s.Open = func(ctx context.Context) (plugin.Sink, error) { return store.open(ctx, connector, about) }
 	s.Logs = sinkLogs{w, about.Connector}
 	for _, topic := range topics {
 		if regex == "" {

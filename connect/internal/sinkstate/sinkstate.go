@@ -1,0 +1,24 @@
+// Package sinkstate lets a built-in sink remember a decision across restarts without a table for it in the target.
+// The worker keeps the state in its offsets topic, and clears it when the connector's offsets are reset.
+package sinkstate
+
+import "context"
+
+// UserOffsets is a key that the worker sets when the first offsets of a connector come from a user. Such offsets
+// do not show that the connector has written anything.
+const UserOffsets = "user offsets"
+
+// Store holds the state of one connector, which all of its tasks share.
+type Store interface {
+	// Get returns the latest value of a key, or "" if it has none.
+	Get(ctx context.Context, key string) (string, error)
+	// Set returns when the value is durable.
+	Set(ctx context.Context, key, value string) error
+	// GroupTopics returns the topics for which the connector's consumer group has offsets.
+	GroupTopics(ctx context.Context) ([]string, error)
+}
+
+// User is a sink that needs a [Store]. The worker calls UseState once, before the task reads any record.
+type User interface {
+	UseState(ctx context.Context, s Store) error
+}

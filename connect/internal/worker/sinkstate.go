@@ -1,0 +1,78 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/connect/internal/sinkstate"
+	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// sinkState is the [sinkstate.Store] of a connector.
+type sinkState struct {
+	w                *Worker
+	connector, group string
+	cluster          kafka.Cluster // with the credentials of the sink's consumer, which may read the group
+}
+
+// open opens a task of a sink, and gives it the store if it wants one.
+func (s sinkState) open(ctx context.Context, connector *plugin.Connector, about plugin.Task) (plugin.Sink, error) {
+	sink, err := connector.Sink(ctx, about)
+	if user, ok := sink.(sinkstate.User); ok && err == nil {
+		if err := user.UseState(ctx, s); err != nil {
+			return nil, errors.Join(err, sink.Close())
+		}
+	}
+	return sink, err
+}
+
+// statePartition has kafka_topic so that a reset clears it together with the ids of the logs. No topic has that name.
+func statePartition(key string) map[string]any {
+	return map[string]any{"kafka_topic": "", "sink_state": key}
+}
+
+// Get implements [sinkstate.Store].
+func (s sinkState) Get(ctx context.Context, key string) (value string, err error) {
+	if err := s.w.known.offsetTable.Refresh(ctx); err != nil {
+		return "", err
+	}
+	s.w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
+		value, _ = o.At(s.connector, statePartition(key))["value"].(string)
+	})
+	return value, nil
+}
+
+// Set implements [sinkstate.Store].
+func (s sinkState) Set(ctx context.Context, key, value string) error {
+	return s.w.writeOffsets(ctx, s.connector, []plugin.Position{{Partition: statePartition(key), Offset: map[string]any{"value": value}}})
+}
+
+// GroupTopics implements [sinkstate.Store].
+func (s sinkState) GroupTopics(ctx context.Context) ([]string, error) {
+	cl, err := s.cluster.Client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer cl.Close()
+	committed, err := kadm.NewClient(cl).FetchOffsets(ctx, s.group)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("offsets of the group %s: %w", s.group, err)
+	}
+	committed.KeepFunc(func(o kadm.OffsetResponse) bool { return o.Err == nil && o.At >= 0 })
+	return committed.Partitions().Topics(), nil
+}
+
+// noteUserOffsets is called before a user's offsets are stored.
+func (w *Worker) noteUserOffsets(ctx context.Context, name string, config map[string]string) error {
+	s := sinkState{w, name, sinkGroup(name, config), w.cluster}
+	if topics, err := s.GroupTopics(ctx); err != nil || len(topics) > 0 {
+		return err
+	}
+	return s.Set(ctx, sinkstate.UserOffsets, "true")
+}
