@@ -101,10 +101,13 @@ func rooms() map[string]Room {
 			"statestore/storetest":              {May: []string{"statestore"}},
 		},
 		map[string]Room{
+			"connect/connectors/sql/internal/changeevent": {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
+			"connect/internal/sinkstate":                  {},
+
 			"connect/connectors/sql":                   {May: []string{"connect/plugin", "connect/connectors/sql/..."}},
 			"connect/connectors/sql/internal/coerce":   {May: []string{"connect/plugin"}, Pure: true},
 			"connect/connectors/sql/internal/database": {May: []string{"connect/plugin", "internal/env", "internal/kafka"}},
-			"connect/connectors/sql/internal/sink":     {May: []string{"connect/plugin", "connect/connectors/sql/internal/coerce", "connect/connectors/sql/internal/database"}},
+			"connect/connectors/sql/internal/sink":     {May: []string{"connect/plugin", "connect/internal/sinkstate", "connect/connectors/sql/internal/..."}},
 			"connect/connectors/sql/internal/decode":   {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
 			"connect/connectors/sql/internal/source": {May: []string{
 				"connect/plugin", "connect/connectors/sql/internal/database", "connect/connectors/sql/internal/decode",

@@ -48,7 +48,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, last func(*s
 		case stale != nil && plugin.BadRecords(err) != nil:
 			return stale
 		default:
-			return err
+			return s.redact(err)
 		}
 	}
 	return errAltered
@@ -58,16 +58,11 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, last func(*s
 func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) error {
 	var bad []error
 	for i, r := range records {
-		name := s.table(r)
-		row, err := s.row(r)
-		if err != nil {
-			bad = append(bad, plugin.BadRecord(i, err))
-			continue
+		name, row, err := s.read(ctx, r)
+		if row != nil {
+			err = s.add(ctx, b, name, row, len(records)-i)
 		}
-		if row == nil {
-			continue
-		}
-		switch err := s.add(ctx, b, name, row, len(records)-i); {
+		switch {
 		case err == nil:
 		case errors.As(err, new(recordError)):
 			bad = append(bad, plugin.BadRecord(i, err))
@@ -88,6 +83,17 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 	if t == nil || err != nil {
 		return err
 	}
+	missing, err := s.adapt(t, r)
+	if err == nil {
+		err = s.appendRow(b, t, r, remaining)
+	}
+	if err == nil && missing != nil {
+		err = s.appendRow(b, t, missing, remaining)
+	}
+	return err
+}
+
+func (s *sink) appendRow(b *batch, t *table, r *record, remaining int) error {
 	st, err := s.statementFor(t, r)
 	if err != nil || st.text == "" {
 		return err
@@ -147,6 +153,8 @@ func (s *sink) classify(err error, c *change) error {
 		err = fmt.Errorf("%s %s: %w", c.kind, c.table.Table, err)
 	}
 	switch {
+	case s.db.blames(err) && c != nil && c.kind == ensure:
+		return plugin.BadRecord(-1, fmt.Errorf("%w; %s", err, unchangedAdvice))
 	case s.db.blames(err):
 		return plugin.BadRecord(-1, err)
 	case c == nil:
@@ -154,6 +162,7 @@ func (s *sink) classify(err error, c *change) error {
 	}
 	rights := map[string]string{
 		insert: "INSERT", upsert: "SELECT, INSERT, UPDATE", update: "SELECT, UPDATE", remove: "SELECT, DELETE", truncate: "DELETE",
+		ensure: "SELECT, INSERT",
 	}
 	return s.db.Explain(err, rights[c.kind], c.table.Table)
 }

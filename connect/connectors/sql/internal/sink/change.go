@@ -167,6 +167,8 @@ func (s *sink) compose(st *statement, all, key []field) {
 		if len(sets) > 0 {
 			st.text = "UPDATE " + name + " SET " + strings.Join(sets, ", ") + " WHERE " + s.condition(st, key)
 		}
+	case ensure:
+		s.composeEnsure(st, name, all, key)
 	default:
 		s.composeInsert(st, name, all, key)
 	}

@@ -119,7 +119,7 @@ func (s *sink) definitions(r *record) ([]string, error) {
 		return nil, recordError{errors.New("the record has no fields to create a table from")}
 	}
 	if len(r.key) > 0 {
-		lines = append(lines, "PRIMARY KEY ("+database.QuotedList(s.db, r.key)+")")
+		lines = append(lines, "PRIMARY KEY ("+database.QuotedList(s.db, s.names.foldedAll(r.key))+")")
 	}
 	return lines, nil
 }
@@ -131,16 +131,15 @@ func (s *sink) definition(r *record, i int) (string, error) {
 		return "", recordError{fmt.Errorf("the database allows no column of the name %.100q; %s", name, renameAdvice)}
 	}
 	keyed := slices.Contains(r.key, name)
-	if s.columnType != nil && schema != nil {
-		if chosen := s.columnType(schema, keyed); chosen != "" {
-			return s.db.Quote(name) + " " + chosen, nil
-		}
+	quoted := s.db.Quote(s.names.folded(name))
+	if chosen := s.columnType(schema, keyed); chosen != "" {
+		return quoted + " " + chosen, nil
 	}
 	kind, err := coerce.ColumnType(s.db.types, schema, r.values[i], keyed)
 	if err != nil {
 		return "", recordError{fmt.Errorf("field %s: %w", name, err)}
 	}
-	return s.db.Quote(name) + " " + kind, nil
+	return quoted + " " + kind, nil
 }
 
 const renameAdvice = "rename the field or leave it out with the transform ReplaceField"

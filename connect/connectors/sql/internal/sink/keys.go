@@ -2,65 +2,212 @@ package sink
 
 import (
 	"context"
+	"slices"
+	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
+const debeziumClass = "io.debezium.connector.jdbc.JdbcSinkConnector"
+
 // Connector writes topics into tables.
 func Connector() plugin.Connector {
 	return plugin.Connector{
-		Class: "io.confluent.connect.jdbc.JdbcSinkConnector",
-		Aliases: []string{
-			"io.aiven.connect.jdbc.JdbcSinkConnector", "io.debezium.connector.jdbc.JdbcSinkConnector", "weir.SqlSink", "SqlSink",
-		},
-		Doc:   "Writes records into tables: inserts, upserts, updates and deletions, each once.",
-		Keys:  sinkKeys(),
-		Check: checkSink, Move: moveOffsets, Sink: openSink,
+		Class:   "io.confluent.connect.jdbc.JdbcSinkConnector",
+		Aliases: []string{"io.aiven.connect.jdbc.JdbcSinkConnector", debeziumClass, "weir.SqlSink", "SqlSink"},
+		Doc:     "Writes records into tables: inserts, upserts, updates and deletions, each once.",
+		Keys:    sinkKeys(),
+		Check:   checkSink, Move: moveOffsets, Sink: openSink,
 	}
 }
 
 func sinkKeys() []plugin.Key {
-	return append(database.Keys(),
-		plugin.Key{Name: "insert.mode", Default: insert, OneOf: []string{insert, "multi", upsert, update}, Importance: plugin.High, Group: "Writes", Doc: "Whether records are inserted, inserted or put in the place of the row with their key, or only change rows."},
-		plugin.Key{Name: "pk.mode", Aliases: []string{"primary.key.mode"}, Default: "none", OneOf: []string{"none", "kafka", "record_key", "record_value"}, Importance: plugin.High, Group: "Data", Doc: "Where the primary key comes from: nowhere, the place in the topic, the record's key, its value."},
-		plugin.Key{Name: "pk.fields", Aliases: []string{"primary.key.fields"}, Type: plugin.Items, Group: "Data", Doc: "Columns of the primary key."},
-		plugin.Key{Name: "delete.enabled", Type: plugin.Flag, Default: "false", Group: "Writes", Doc: "Whether a record without a value deletes the row with its key; needs pk.mode=record_key."},
-		plugin.Key{Name: "auto.create", Type: plugin.Flag, Default: "false", Group: "Tables", Doc: "Whether a missing table is created from the schema of the records."},
-		plugin.Key{Name: "auto.evolve", Type: plugin.Flag, Default: "false", Group: "Tables", Doc: "Whether missing columns are added."},
-		plugin.Key{Name: "schema.evolution", Default: "none", OneOf: []string{"none", "basic"}, Group: "Tables", Doc: "basic is auto.create and auto.evolve."},
-		plugin.Key{Name: "table.name.format", Aliases: []string{"collection.name.format"}, Default: "${topic}", Group: "Data", Doc: "Name of the table, with ${topic}."},
-		plugin.Key{Name: "fields.whitelist", Type: plugin.Items, Group: "Data", Doc: "Fields to write; all if it is empty."},
-		plugin.Key{Name: "string.output.value.column.name", Default: "record_value", Importance: plugin.Low, Group: "Data", Doc: "Column for values that have no fields."},
-		plugin.Key{Name: "exactly.once", Type: plugin.Flag, Default: "true", Group: "Writes", Doc: "Whether offsets are kept in the table " + offsetsTable + " of the database, in the transaction of their records, so that none is written twice."},
-		plugin.Key{Name: "batch.size", Type: plugin.Whole, Importance: plugin.Low, Group: "Writes", Doc: "Records in one batch.", Ignored: "consumer.override.max.poll.records says how many there are"},
-		plugin.Key{Name: "max.retries", Aliases: []string{"flush.max.retries"}, Type: plugin.Whole, Importance: plugin.Low, Group: "Writes", Doc: "How often to try again.", Ignored: "a task tries again with growing pauses"},
-		plugin.Key{Name: "retry.backoff.ms", Aliases: []string{"flush.retry.delay.ms"}, Type: plugin.Long, Importance: plugin.Low, Group: "Writes", Doc: "Pause between tries.", Ignored: "a task tries again with growing pauses"},
+	return slices.Concat(
+		connectionKeys(), grouped("Writes", writeKeys()), grouped("Data", dataKeys()), grouped("Tables", tableKeys()),
+		grouped("Other products", ignoredKeys()),
 	)
 }
 
+func grouped(group string, keys []plugin.Key) []plugin.Key {
+	for i := range keys {
+		keys[i].Group = group
+	}
+	return keys
+}
+
+// words makes a key take one of some words in any case, as the Java connectors do. [word] reads it.
+func words(k plugin.Key, allowed ...string) plugin.Key {
+	k.Recommend = func(plugin.Config) []string { return allowed }
+	k.Refuse = func(value string) string {
+		if slices.Contains(allowed, strings.ToLower(strings.TrimSpace(value))) {
+			return ""
+		}
+		return "want one of " + strings.Join(allowed, ", ")
+	}
+	return k
+}
+
+func word(c plugin.Config, name string) string {
+	return strings.ToLower(strings.TrimSpace(c.String(name)))
+}
+
+// connectionKeys are the shared ones, with what they mean for a sink.
+func connectionKeys() []plugin.Key {
+	keys := database.Keys()
+	for i := range keys {
+		switch k := &keys[i]; k.Name {
+		case "quote.sql.identifiers":
+			k.Ignored = ""
+			k.Doc = "With never or false, names are put in lower case as PostgreSQL does with unquoted ones. " +
+				"The default is false for Debezium's class, and always for the others."
+		case "db.timezone":
+			k.Aliases = append(k.Aliases, "database.time_zone")
+		}
+	}
+	return keys
+}
+
+func writeKeys() []plugin.Key {
+	return []plugin.Key{
+		words(plugin.Key{
+			Name: "insert.mode", Default: insert, Importance: plugin.High,
+			Doc: "insert (or multi) adds rows, upsert also replaces the row with the same key, and update only changes rows.",
+		}, insert, "multi", upsert, update),
+		{
+			Name: "delete.enabled", Type: plugin.Flag, Default: "false",
+			Doc: "Whether a record without a value, or Debezium's delete event, deletes the row with its key.",
+		},
+		{Name: "truncate.enabled", Type: plugin.Flag, Default: "false", Doc: "Whether Debezium's truncate event deletes all rows of its table."},
+		{
+			Name: "exactly.once", Type: plugin.Flag, Default: "true",
+			Doc: "Whether offsets are kept in the table " + offsetsTable + " of the database, in the transaction of their records, " +
+				"so that none is written twice.",
+		},
+		{
+			Name: "trim.sensitive.log", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+			Doc: "Whether the error of a refused record leaves out the details, which can contain its values.",
+		},
+	}
+}
+
+func dataKeys() []plugin.Key {
+	return []plugin.Key{
+		words(plugin.Key{
+			Name: "pk.mode", Aliases: []string{"primary.key.mode"}, Default: noKey, Importance: plugin.High,
+			Doc: "Where the primary key comes from: none, kafka (topic, partition and offset), record_key, record_value or record_header.",
+		}, noKey, kafkaKey, recordKey, recordValue, recordHeader),
+		{Name: "pk.fields", Aliases: []string{"primary.key.fields"}, Type: plugin.Items, Doc: "Columns of the primary key."},
+		{Name: "fields.whitelist", Type: plugin.Items, Doc: "Fields to write; all if it is empty."},
+		{Name: "field.include.list", Type: plugin.Items, Doc: "Fields to write, each as field or topic:field; all if it is empty."},
+		{Name: "field.exclude.list", Type: plugin.Items, Doc: "Fields to leave out, each as field or topic:field."},
+		{Name: "string.output.value.column.name", Default: "record_value", Importance: plugin.Low, Doc: "Column for values without fields."},
+		{
+			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+			Doc: "Whether a null that the converter left becomes the default of its field. JsonConverter has a key of the same name.",
+		},
+		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields whose numbers, or strings of digits, count the time since 1970."},
+		words(plugin.Key{
+			Name: "timestamp.precision.mode", Default: "microseconds", Importance: plugin.Low,
+			Doc: "The unit of these fields: microseconds or nanoseconds.",
+		}, "microseconds", "nanoseconds"),
+		{
+			Name: "unavailable.value.placeholder", Default: changeevent.DefaultPlaceholder, Importance: plugin.Low,
+			Doc: "What the source sends for a long value that did not change. It never overwrites a column; empty turns that off.",
+		},
+		{
+			Name: "cloud.events.schema.name.pattern", Default: `.*CloudEvents\.Envelope$`, Importance: plugin.Low,
+			Doc: "For Debezium's class: schema names of records that have the change event in their field data.",
+		},
+	}
+}
+
+func tableKeys() []plugin.Key {
+	return []plugin.Key{
+		{
+			Name: "table.name.format", Aliases: []string{"collection.name.format"}, Default: "${topic}",
+			Doc: "Name of the table, with ${topic}. Debezium's class replaces the dots of the topic with underscores, " +
+				"and knows ${source.table} and the other fields of source.",
+		},
+		{
+			Name: "table.name.normalize", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+			Doc: "Whether each character of that name other than a letter or a digit becomes an underscore.",
+		},
+		{Name: "topics.to.tables.mapping", Type: plugin.Items, Doc: "Tables for single topics, each as topic:table."},
+		{
+			Name: "collection.naming.strategy", Aliases: []string{"table.naming.strategy"}, Importance: plugin.Low,
+			Doc: "For Debezium's class: DefaultCollectionNamingStrategy, or PassthroughCollectionNamingStrategy, which keeps the dots.",
+		},
+		{Name: "auto.create", Type: plugin.Flag, Default: "false", Doc: "Whether a missing table is created from the schema of the records."},
+		{Name: "auto.evolve", Type: plugin.Flag, Default: "false", Doc: "Whether missing columns are added."},
+		words(plugin.Key{
+			Name: "schema.evolution", Default: "none",
+			Doc: "basic is auto.create and auto.evolve. With none or validate-only, tables have to exist.",
+		}, "none", "validate-only", "basic"),
+		{Name: "dialect.postgres.postgis.schema", Default: "public", Importance: plugin.Low, Doc: "Schema of the extension PostGIS."},
+	}
+}
+
+// ignoredKeys are those of the Java sinks that are harmless here. They have no types, because a value that is not
+// used must not stop a connector.
+func ignoredKeys() []plugin.Key {
+	const (
+		retries  = "a task tries again with growing pauses"
+		pool     = "a task writes through one connection at a time"
+		batches  = "a batch always gives the same table as its records one by one"
+		dialect  = "that database is not supported"
+		strategy = "io.debezium.sink.naming.DefaultColumnNamingStrategy"
+	)
+	keys := []plugin.Key{
+		{Name: "batch.size", Doc: "Records in one batch.", Ignored: "consumer.override.max.poll.records says how many there are"},
+		{Name: "max.retries", Aliases: []string{"flush.max.retries"}, Doc: "How often to try again.", Ignored: retries},
+		{Name: "retry.backoff.ms", Aliases: []string{"flush.retry.delay.ms"}, Doc: "Pause between tries.", Ignored: retries},
+		{Name: "connection.restart.on.errors", Default: "true", Doc: "Whether to connect again after an error.", Ignored: retries},
+		{Name: "connection.provider", Doc: "Class of the connection pool.", Ignored: pool},
+		{Name: "connection.pool.*", Doc: "Size and timeout of the connection pool.", Ignored: pool},
+		{Name: "hibernate.connection.*", Doc: "A parameter of the JDBC driver, as in the URL."},
+		{
+			Name: "hibernate.*", Doc: "Other settings of Hibernate. Those that ask for TLS are refused.",
+			Ignored: "Hibernate is not used; parameters of the connection belong in connection.url",
+		},
+		{Name: "use.reduction.buffer", Doc: "Whether changes of one row are merged.", Ignored: batches},
+		{Name: "keyed.message.batch.mode", Doc: "Whether changes of one row are merged.", Ignored: batches},
+		{Name: "dialect.postgres.unnest.insert.enabled", Doc: "Whether batches use UNNEST.", Ignored: "a statement always has many rows"},
+		{Name: "dialect.sqlserver.identity.insert", Doc: "For SQL Server.", Ignored: dialect},
+		{Name: "dialect.starrocks.catalog.name", Doc: "For StarRocks.", Ignored: dialect},
+		{Name: "mssql.use.merge.holdlock", Doc: "For SQL Server.", Ignored: dialect},
+		{Name: "table.types", Doc: "Kinds of tables.", Ignored: "the table that table.name.format names is written, whatever its kind"},
+		{Name: "collection.table.format", Doc: "Another format of table names.", Ignored: "Debezium does not use it either"},
+		{
+			Name: "column.naming.strategy", Default: strategy, Doc: "Class that names columns.",
+			Ignored: "Java classes cannot be loaded, so a column has the name of its field; ReplaceField renames fields",
+		},
+		{Name: "date.timezone", Default: "UTC", Doc: "Time zone of dates.", Ignored: "a date is written as it is, and no time zone shifts it"},
+		{
+			Name: "date.calendar.system", Default: "PROLEPTIC_GREGORIAN", Doc: "Calendar of dates before 1582.",
+			Ignored: "all dates are Gregorian, as in the databases",
+		},
+	}
+	for i := range keys {
+		keys[i].Importance = plugin.Low
+	}
+	return keys
+}
+
 func checkSink(ctx context.Context, c plugin.Config) []plugin.Problem {
-	var problems []plugin.Problem
-	say := func(key, text string) { problems = append(problems, plugin.Problem{Key: key, Text: text}) }
-	mode, keys := c.String("insert.mode"), c.String("pk.mode")
-	if (mode == upsert || mode == update) && keys == "none" {
-		say("pk.mode", "insert.mode="+mode+" needs a primary key; set pk.mode to record_key, record_value or kafka")
-	}
-	if c.Flag("delete.enabled") && keys != "record_key" {
-		say("delete.enabled", "only the key of a deletion tells its row; set pk.mode=record_key")
-	}
-	if len(problems) > 0 {
+	_, problems := newMapping(c)
+	if slices.ContainsFunc(problems, func(p plugin.Problem) bool { return !p.Warning }) {
 		return problems
 	}
 	db, err := open(ctx, c)
 	if err != nil {
-		say("connection.url", err.Error())
-		return problems
+		return append(problems, plugin.Problem{Key: "connection.url", Text: err.Error()})
 	}
 	defer func() { _ = db.Close() }()
 	if c.Flag("exactly.once") {
 		if err := createOffsets(ctx, db); err != nil {
-			say("exactly.once", err.Error())
+			return append(problems, plugin.Problem{Key: "exactly.once", Text: err.Error()})
 		}
 	}
 	return problems

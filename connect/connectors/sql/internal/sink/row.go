@@ -1,14 +1,27 @@
 package sink
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
+)
+
+// The values of pk.mode.
+const (
+	noKey        = "none"
+	kafkaKey     = "kafka"
+	recordKey    = "record_key"
+	recordValue  = "record_value"
+	recordHeader = "record_header"
 )
 
 // keying says where the primary key of a row comes from.
@@ -19,7 +32,7 @@ type keying struct {
 
 // record is a record as a row of a table.
 type record struct {
-	kind    string // insert, upsert, update, or "delete"
+	kind    string // insert, upsert, update, remove, truncate or ensure
 	names   []string
 	schemas []*plugin.Schema // nil where there is none
 	values  []any
@@ -34,45 +47,120 @@ func (r *record) set(name string, s *plugin.Schema, data any) {
 	r.names, r.schemas, r.values = append(r.names, name), append(r.schemas, s), append(r.values, data)
 }
 
-// table is the table that a record is written to.
-func (s *sink) table(r *plugin.Record) database.Table {
-	return database.ParseTable(strings.ReplaceAll(s.format, "${topic}", r.Topic))
+// read returns a record as a row, and its table. The row is nil for a record that changes nothing, and with an error.
+func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table, r *record, err error) {
+	e, err := s.event(from)
+	if err != nil {
+		return t, nil, recordError{err}
+	}
+	if reason := s.skips(&e); reason != "" {
+		if n := (notice{name: from.Topic, text: reason}); !s.noticed[n] {
+			s.noticed[n] = true
+			s.log.Warn("records of this kind are skipped", slog.String("topic", from.Topic), slog.String("reason", reason))
+		}
+		return t, nil, nil
+	}
+	if r, err = s.row(from, &e); err != nil {
+		return t, nil, recordError{err}
+	}
+	if t, err = s.tableOf(ctx, from.Topic, &e); err != nil {
+		return t, nil, err
+	}
+	return t, r, nil
 }
 
-// row makes a row of a record, nil for one that changes nothing.
-func (s *sink) row(from *plugin.Record) (*record, error) {
-	n := len(s.keys.fields) + fieldCount(from.Value)
-	r := &record{kind: s.mode, names: make([]string, 0, n), schemas: make([]*plugin.Schema, 0, n), values: make([]any, 0, n)}
-	if r.kind == "multi" {
-		r.kind = insert
+// tableOf returns the name of an event's table.
+func (s *sink) tableOf(ctx context.Context, topic string, e *changeevent.Event) (database.Table, error) {
+	s.route = s.names.appendKey(s.route[:0], topic, e)
+	t, known := s.routes[string(s.route)]
+	if known {
+		return t, nil
 	}
-	if err := s.keys.add(r, from); err != nil {
+	t, err := s.names.table(topic, e)
+	if err != nil {
+		return t, recordError{err}
+	}
+	if t, err = s.upgraded(ctx, topic, t, e.Envelope); err != nil {
+		return t, err
+	}
+	if len(s.routes) >= maxCached {
+		clear(s.routes)
+	}
+	s.routes[string(s.route)] = t
+	return t, nil
+}
+
+// event returns the meaning of a record. Only Debezium's class looks into envelopes.
+func (m *mapping) event(r *plugin.Record) (changeevent.Event, error) {
+	switch {
+	case m.events != nil:
+		return m.events.Read(r)
+	case !r.Value.IsNull():
+		return changeevent.Event{Row: r.Value}, nil
+	case !m.deletes:
+		return changeevent.Event{}, errors.New("the record has no value; " +
+			"with delete.enabled=true and pk.mode=record_key it deletes the row with its key")
+	}
+	return changeevent.Event{Op: changeevent.Tombstone}, nil
+}
+
+// skips returns why an event changes no table, or "" if it does.
+func (m *mapping) skips(e *changeevent.Event) string {
+	switch {
+	case e.Op == changeevent.Write:
+		return ""
+	case e.Op == changeevent.Metadata:
+		return "heartbeats, schema changes, transaction boundaries and messages change no table"
+	case e.Op == changeevent.Truncate && !m.truncates:
+		return "a truncate event needs truncate.enabled=true"
+	case e.Op != changeevent.Truncate && !m.deletes:
+		return "a deletion needs delete.enabled=true"
+	case e.Op == changeevent.Tombstone && (m.keys.mode != recordKey || len(m.names.sourceFields) > 0):
+		return "with this pk.mode or table.name.format a tombstone does not identify its row; the delete event before it does"
+	}
+	return ""
+}
+
+// row makes a row of an event that is not skipped.
+func (m *mapping) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
+	if e.Op == changeevent.Truncate {
+		return &record{kind: truncate}, nil
+	}
+	n := len(m.keys.fields) + fieldCount(e.Row)
+	r := &record{kind: m.mode, names: make([]string, 0, n), schemas: make([]*plugin.Schema, 0, n), values: make([]any, 0, n)}
+	if err := m.addKey(r, from, e.Row); err != nil {
 		return nil, err
 	}
-	if from.Value.IsNull() {
-		if !s.deletes {
-			return nil, errors.New("the record has no value; with delete.enabled=true and pk.mode=record_key it deletes the row with its key")
-		}
-		r.kind = "delete"
+	if e.Op != changeevent.Write {
+		r.kind = remove
 		return r, nil
 	}
-	keyed := len(r.names)
-	s.each(from.Value, func(name string, v plugin.Value) {
-		if len(s.only) == 0 || slices.Contains(s.only, name) || slices.Contains(r.key, name) {
-			r.set(name, v.Schema, v.Data)
+	if m.keys.mode == recordValue && m.events == nil { // a new table has its columns in the order of the value
+		r.names, r.schemas, r.values = r.names[:0], r.schemas[:0], r.values[:0]
+	}
+	m.each(e.Row, func(name string, v plugin.Value) {
+		if keyed := slices.Contains(r.key, name); keyed && m.keys.mode != recordHeader || !keyed && m.fields.passes(from.Topic, name) {
+			m.addField(r, name, v)
 		}
 	})
-	if s.keys.mode == "record_value" {
-		if len(r.key) == 0 {
-			r.key = slices.Clone(r.names[keyed:])
-		}
-		for _, name := range r.key {
-			if i := slices.Index(r.names, name); i < 0 || r.values[i] == nil {
-				return nil, fmt.Errorf("the value has no %s, which is a part of the primary key", name)
-			}
-		}
+	if len(r.names) == 0 && len(m.fields.include)+len(m.fields.exclude) > 0 {
+		return nil, errors.New("field.include.list and field.exclude.list leave no field of the record")
 	}
 	return r, nil
+}
+
+// addField puts a field into a row.
+func (m *mapping) addField(r *record, name string, v plugin.Value) {
+	switch {
+	case m.defaults && v.Data == nil && v.Schema != nil:
+		v.Data = v.Schema.Default
+	case m.events != nil:
+		v.Schema = changeevent.WithFigure(v)
+	}
+	if _, isTime := v.Data.(time.Time); !isTime && slices.Contains(m.timestamps, name) {
+		v.Schema = m.countedTime
+	}
+	r.set(name, v.Schema, v.Data)
 }
 
 func fieldCount(v plugin.Value) int {
@@ -88,7 +176,7 @@ func fieldCount(v plugin.Value) int {
 
 // each gives f the fields of a value, in the same order for all records that have the same, so
 // that many rows fit one statement.
-func (s *sink) each(v plugin.Value, f func(string, plugin.Value)) {
+func (m *mapping) each(v plugin.Value, f func(string, plugin.Value)) {
 	switch data := v.Data.(type) {
 	case plugin.Struct:
 		for i, field := range v.Schema.Fields {
@@ -99,64 +187,99 @@ func (s *sink) each(v plugin.Value, f func(string, plugin.Value)) {
 			f(name, plugin.Value{Data: data[name]})
 		}
 	default:
-		f(s.whole, v)
+		f(m.whole, v)
 	}
 }
 
-// add puts the key's columns into a row.
-func (k keying) add(r *record, from *plugin.Record) error {
-	switch k.mode {
-	case "kafka":
-		names := k.fields
-		if len(names) != 3 {
-			names = []string{"__connect_topic", "__connect_partition", "__connect_offset"}
+// addKey puts the columns of the primary key into an empty row.
+func (m *mapping) addKey(r *record, from *plugin.Record, value plugin.Value) error {
+	switch m.keys.mode {
+	case kafkaKey:
+		if r.key = m.keys.fields; len(r.key) != 3 {
+			r.key = []string{"__connect_topic", "__connect_partition", "__connect_offset"}
 		}
-		r.set(names[0], &plugin.Schema{Kind: plugin.String}, from.Topic)
-		r.set(names[1], &plugin.Schema{Kind: plugin.Int32}, from.Partition)
-		r.set(names[2], &plugin.Schema{Kind: plugin.Int64}, from.Offset)
-		r.key = names
-	case "record_value":
-		r.key = k.fields
-	case "record_key":
-		return k.ofKey(r, from.Key)
+		r.set(r.key[0], &plugin.Schema{Kind: plugin.String}, from.Topic)
+		r.set(r.key[1], &plugin.Schema{Kind: plugin.Int32}, from.Partition)
+		r.set(r.key[2], &plugin.Schema{Kind: plugin.Int64}, from.Offset)
+	case recordKey:
+		return m.addRecordKey(r, from)
+	case recordValue:
+		return m.addKeyFields(r, "value", value, func(name string) bool { return m.fields.passes(from.Topic, name) })
+	case recordHeader:
+		return m.addKeyFields(r, "list of headers", headerFields(from.Headers), func(name string) bool {
+			// Debezium and the dead-letter queue add headers to some records only.
+			return !strings.HasPrefix(name, "__") && !strings.HasPrefix(name, "weir.") && !m.fields.excludes(from.Topic, name)
+		})
 	}
 	return nil
 }
 
-func (k keying) ofKey(r *record, key plugin.Value) error {
-	if key.IsNull() {
+func (m *mapping) addRecordKey(r *record, from *plugin.Record) error {
+	switch from.Key.Data.(type) {
+	case nil:
 		return errors.New("the record has no key, and pk.mode=record_key needs one")
+	case plugin.Struct, map[string]any:
+		return m.addKeyFields(r, "key", from.Key, func(name string) bool { return !m.fields.excludes(from.Topic, name) })
 	}
-	_, isStruct := key.Data.(plugin.Struct)
-	_, isMap := key.Data.(map[string]any)
-	if !isStruct && !isMap {
-		if len(k.fields) != 1 {
-			return fmt.Errorf("the key is a single value, so pk.fields has to name one column, not %d", len(k.fields))
-		}
-		r.set(k.fields[0], key.Schema, key.Data)
-		r.key = k.fields
-		return nil
+	if r.key = m.keys.fields; len(r.key) != 1 {
+		return fmt.Errorf("the key is a single value, so pk.fields has to name one column, not %d", len(r.key))
 	}
-	names := k.fields
-	if len(names) == 0 {
-		if isStruct {
-			for _, f := range key.Schema.Fields {
-				names = append(names, f.Name)
-			}
-		} else if object, ok := key.Data.(map[string]any); ok {
-			for name := range object {
-				names = append(names, name)
-			}
-			slices.Sort(names)
-		}
-	}
-	for _, name := range names {
-		v, ok := key.Field(name)
-		if !ok || v.IsNull() {
-			return fmt.Errorf("the key has no %s, which is a part of the primary key", name)
-		}
-		r.set(name, v.Schema, v.Data)
-	}
-	r.key = names
+	m.addField(r, r.key[0], from.Key)
 	return nil
+}
+
+// addKeyFields takes the key from the fields of a part of the record: those of pk.fields, or else all that are wanted.
+func (m *mapping) addKeyFields(r *record, part string, v plugin.Value, wanted func(name string) bool) error {
+	if v.IsNull() {
+		return errors.New("the delete event has no old row; set pk.mode=record_key")
+	}
+	if r.key = m.keys.fields; len(r.key) == 0 {
+		r.key = nil
+		m.each(v, func(name string, _ plugin.Value) {
+			if wanted(name) {
+				r.key = append(r.key, name)
+			}
+		})
+	}
+	if len(r.key) == 0 {
+		return fmt.Errorf("the %s has no field that is left for the primary key; name one in pk.fields", part)
+	}
+	for _, name := range r.key {
+		field, ok := v.Field(name)
+		if !ok && name == m.whole && !hasFields(v) {
+			field = v
+		}
+		if field.IsNull() {
+			return fmt.Errorf("the %s has no %s, which is a part of the primary key", part, name)
+		}
+		m.addField(r, name, field)
+	}
+	return nil
+}
+
+func hasFields(v plugin.Value) bool {
+	switch v.Data.(type) {
+	case plugin.Struct, map[string]any:
+		return true
+	}
+	return false
+}
+
+// headerFields returns headers as the fields of a value. The header converter gives a number the narrowest type that
+// holds it, which would make a column too narrow for later keys.
+func headerFields(headers []plugin.Header) plugin.Value {
+	schema, data := &plugin.Schema{Kind: plugin.Object}, make(plugin.Struct, 0, len(headers))
+	for _, h := range slices.Backward(headers) { // of two with one name the last counts
+		if schema.Index(h.Name) >= 0 {
+			continue
+		}
+		v := h.Value
+		if n, ok := changeevent.Integer(v.Data); ok && (v.Schema == nil || v.Schema.Name == "") {
+			v = plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int64}, Data: n}
+		}
+		schema.Fields, data = append(schema.Fields, plugin.Field{Name: h.Name, Schema: v.Schema}), append(data, v.Data)
+	}
+	slices.Reverse(schema.Fields)
+	slices.Reverse(data)
+	return plugin.Value{Schema: schema, Data: data}
 }

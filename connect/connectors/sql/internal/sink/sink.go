@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -19,49 +20,56 @@ const (
 
 	remove   = "delete"
 	truncate = "truncate" // deletes all rows
+	// ensure inserts a row only if none has its key.
+	ensure = "insert missing row into"
 )
 
 type sink struct {
+	mapping
+
 	db        *conn
 	log       *slog.Logger
 	connector string
-	mode      string
-	keys      keying
-	deletes   bool
 	create    bool
 	evolve    bool
-	format    string
-	only      []string
-	once      bool   // offsets are kept beside the rows
-	whole     string // column of values without fields
+	once      bool // offsets are kept beside the rows
 
-	// columnType chooses the type of a new column, or returns "" for the default. It may be nil.
-	columnType func(s *plugin.Schema, keyed bool) string
-	tables     map[database.Table]*table
-	noticed    map[notice]bool
+	history history
+	routes  map[string]database.Table // by what [naming.appendKey] appends
+	route   []byte                    // a buffer for that
+	tables  map[database.Table]*table
+	noticed map[notice]bool
 }
 
 func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	c := t.Config
+	m, problems := newMapping(c)
+	if err := firstError(problems); err != nil {
+		return nil, err
+	}
 	db, err := open(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+	m.names.fold = m.names.fold && db.Kind == database.PostgreSQL // the others read names alike with and without quotes
+	m.types = changeevent.Types{Database: db.Kind, PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema"))}
+	basic := word(c, "schema.evolution") == "basic"
 	s := &sink{
-		db: db, log: t.Log, connector: t.Connector, mode: c.String("insert.mode"), deletes: c.Flag("delete.enabled"),
-		keys:   keying{mode: c.String("pk.mode"), fields: c.List("pk.fields")},
-		create: c.Flag("auto.create") || c.String("schema.evolution") == "basic", evolve: c.Flag("auto.evolve") || c.String("schema.evolution") == "basic",
-		format: c.String("table.name.format"), only: c.List("fields.whitelist"), whole: c.String("string.output.value.column.name"),
-		tables: map[database.Table]*table{}, noticed: map[notice]bool{}, once: c.Flag("exactly.once"),
+		mapping: m, db: db, log: t.Log, connector: t.Connector,
+		create: c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, once: c.Flag("exactly.once"),
+		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, noticed: map[notice]bool{},
 	}
-	if !c.Flag("exactly.once") {
-		return s, nil
+	var opened plugin.Sink = s
+	if s.once {
+		opened, err = newKeeper(ctx, s)
 	}
-	k, err := newKeeper(ctx, s)
+	if err == nil {
+		err = s.readHistory(ctx, c)
+	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	return k, nil
+	return opened, nil
 }
 
 // Write implements plugin.Sink.

@@ -1,0 +1,132 @@
+// Package changeevent reads Debezium's records for the JDBC sink: the envelope of a change, the logical types of its
+// fields, and the placeholder that stands for an unchanged value. It does no I/O.
+package changeevent
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// Op is what a record asks of a table.
+type Op int8
+
+// The operations.
+const (
+	Write     Op = iota // Row is inserted or updated
+	Delete              // Row is the old row, as far as the source knows it
+	Tombstone           // the record has no value
+	Truncate
+	Metadata // a heartbeat, schema change, transaction boundary or message: it changes no table
+)
+
+// Event is the meaning of a record.
+type Event struct {
+	Op       Op
+	Row      plugin.Value
+	Source   plugin.Value // the envelope's field of that name
+	Envelope bool         // false for a record that is the row itself
+}
+
+// Reader reads records. It is not safe for concurrent use.
+type Reader struct {
+	// CloudEvents matches the schema names of values that have the change in their field "data". It may be nil.
+	CloudEvents *regexp.Regexp
+
+	last    *plugin.Schema // records come in runs with one schema, so the match is remembered
+	wrapped bool
+}
+
+// Read returns the meaning of a record. An error is the record's own.
+func (x *Reader) Read(r *plugin.Record) (Event, error) {
+	v := x.unwrap(r.Value)
+	switch {
+	case v.IsNull():
+		return Event{Op: Tombstone}, nil
+	case isMetadata(r.Topic, v):
+		return Event{Op: Metadata}, nil
+	case !isEnvelope(v):
+		return Event{Row: v}, nil
+	}
+	e := Event{Source: field(v, "source"), Envelope: true}
+	switch op := field(v, "op").Data; op {
+	case "c", "r", "u":
+		if e.Row = field(v, "after"); !hasFields(e.Row) {
+			return e, fmt.Errorf("the change event has op=%v, but no row in its field after", op)
+		}
+	case "d":
+		e.Op, e.Row = Delete, field(v, "before")
+	case "t":
+		e.Op = Truncate
+	case "m":
+		e.Op = Metadata
+	default:
+		return e, fmt.Errorf("the change event has the unknown op %.20v", op)
+	}
+	return e, nil
+}
+
+func (x *Reader) unwrap(v plugin.Value) plugin.Value {
+	if v.Schema == nil || x.CloudEvents == nil {
+		return v
+	}
+	if v.Schema != x.last {
+		x.last, x.wrapped = v.Schema, x.CloudEvents.MatchString(v.Schema.Name)
+	}
+	if data := field(v, "data"); x.wrapped && hasFields(data) {
+		return data
+	}
+	return v
+}
+
+// isEnvelope reports whether a value is a change event. Without a schema name the shape decides, and it has to be
+// unmistakable, because a table may have columns named op, source or after.
+func isEnvelope(v plugin.Value) bool {
+	op, ok := field(v, "op").Data.(string)
+	if !ok {
+		return false
+	}
+	if v.Schema != nil && v.Schema.Name != "" {
+		return strings.HasSuffix(v.Schema.Name, ".Envelope")
+	}
+	return len(op) == 1 && (hasFields(field(v, "after")) || hasFields(field(v, "before")) || isSource(field(v, "source")))
+}
+
+func isSource(v plugin.Value) bool { return has(v, "connector") || has(v, "table") }
+
+func isMetadata(topic string, v plugin.Value) bool {
+	if v.Schema == nil || v.Schema.Name == "" {
+		return strings.HasPrefix(topic, "__debezium-heartbeat") ||
+			(has(v, "ddl") || has(v, "tableChanges")) && isSource(field(v, "source")) ||
+			has(v, "data_collections") && has(v, "event_count") && has(v, "status")
+	}
+	if !strings.HasPrefix(v.Schema.Name, "io.debezium.") {
+		return false
+	}
+	switch v.Schema.Name[strings.LastIndexByte(v.Schema.Name, '.')+1:] {
+	case "Heartbeat", "SchemaChangeValue", "TransactionMetadataValue", "MessageValue":
+		return true
+	}
+	return false
+}
+
+// field returns a field of a value, or null.
+func field(v plugin.Value, name string) plugin.Value {
+	f, _ := v.Field(name)
+	return f
+}
+
+func has(v plugin.Value, name string) bool {
+	_, ok := v.Field(name)
+	return ok
+}
+
+func hasFields(v plugin.Value) bool {
+	switch v.Data.(type) {
+	case plugin.Struct, map[string]any:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,155 @@
+package changeevent
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// What sources send for PostgreSQL's infinite dates and timestamps. The bounds are those of the Java driver in
+// milliseconds; in finer units sources send the same numbers or ones beyond them.
+const (
+	infiniteDays, minusInfiniteDays = 2146033979, -2147472691
+	infiniteTime, minusInfiniteTime = 9223372036825200000, -9223372036832400000
+
+	secondsPerDay = 24 * 60 * 60
+)
+
+// IsTimeAsNumber reports whether a field has a date, time or duration that Convert leaves a number for this column.
+func IsTimeAsNumber(s *plugin.Schema, column string) bool {
+	if s == nil || s.Kind == plugin.String || !strings.HasPrefix(s.Name, timePrefix) {
+		return false
+	}
+	return s.Name != timePrefix+"Year" && s.Name != durationName && !IsTemporal(column)
+}
+
+// IsTemporal reports whether a kind of column holds dates or times.
+func IsTemporal(column string) bool {
+	return strings.HasPrefix(column, "date") && column != "daterange" || strings.HasPrefix(column, "time")
+}
+
+func (t Types) temporal(name string, data any, column string) (any, error) {
+	n, isNumber := Integer(data)
+	switch {
+	case name == durationName && isNumber && column == "interval":
+		return strconv.FormatInt(n, 10) + " microseconds", nil
+	case !IsTemporal(column):
+		return data, nil
+	case isNumber:
+		return t.count(strings.TrimPrefix(name, timePrefix), n, data)
+	}
+	switch x := data.(type) {
+	case time.Time:
+		return t.finite(x)
+	case string:
+		return t.iso(strings.TrimPrefix(name, timePrefix), x)
+	}
+	return data, nil
+}
+
+// count converts the types that count days or fractions of a second.
+func (t Types) count(name string, n int64, data any) (any, error) {
+	if strings.HasSuffix(name, "Timestamp") && (n >= infiniteTime || n <= minusInfiniteTime) {
+		return t.infinity(n > 0)
+	}
+	switch name {
+	case "Date":
+		if n != int64(int32(n)) {
+			return nil, errors.New("the number is too large for days since 1970")
+		}
+		return t.finite(time.Unix(n*secondsPerDay, 0).UTC())
+	case "Timestamp":
+		return time.UnixMilli(n).UTC(), nil
+	case "MicroTimestamp":
+		return time.UnixMicro(n).UTC(), nil
+	case "NanoTimestamp":
+		return time.Unix(0, n).UTC(), nil
+	case "Time":
+		return clock(n, time.Millisecond)
+	case "MicroTime", "MicroDuration":
+		return clock(n, time.Microsecond)
+	case "NanoTime":
+		return clock(n, time.Nanosecond)
+	}
+	return data, nil
+}
+
+// clock converts a time of day. PostgreSQL's 24:00:00, and MySQL's times beyond one day or below zero, are text.
+func clock(n int64, unit time.Duration) (any, error) {
+	if limit := int64(839 * time.Hour / unit); n <= -limit || n >= limit {
+		return nil, errors.New("the time is beyond 838 hours")
+	}
+	d, sign := time.Duration(n)*unit, ""
+	if d >= 0 && d < 24*time.Hour {
+		return time.Unix(0, int64(d)).UTC(), nil
+	}
+	if d < 0 {
+		d, sign = -d, "-"
+	}
+	return fmt.Sprintf("%s%02d%s", sign, int64(d/time.Hour), time.Unix(0, int64(d)).UTC().Format(":04:05.999999")), nil
+}
+
+// iso converts the types that are text in ISO 8601, where a year may have a sign and more than four digits.
+func (t Types) iso(name, text string) (any, error) {
+	switch {
+	case text == "infinity", text == "-infinity":
+		return t.infinity(text == "infinity")
+	case name == "IsoTime":
+		return strings.TrimSuffix(text, "Z"), nil
+	case name == "ZonedTime" && t.Database != database.PostgreSQL:
+		if at, err := time.Parse("15:04:05Z07:00", text); err == nil {
+			return at.UTC().Format("15:04:05.999999"), nil
+		}
+		return strings.TrimSuffix(text, "Z"), nil
+	case name != "IsoDate" && name != "IsoTimestamp" && name != "ZonedTimestamp":
+		return text, nil
+	}
+	at, ok := parseISO(text)
+	if !ok {
+		return text, nil // the sink knows more forms, and reports those that it does not
+	}
+	return t.finite(at)
+}
+
+func parseISO(text string) (time.Time, bool) {
+	if len(text) < len("2006-01-02") {
+		return time.Time{}, false
+	}
+	end := strings.IndexByte(text[1:], '-') + 1
+	year, err := strconv.ParseInt(text[:end], 10, 32)
+	if err != nil {
+		return time.Time{}, false
+	}
+	for _, layout := range [...]string{"-01-02T15:04:05Z07:00", "-01-02Z07:00", "-01-02T15:04Z07:00"} {
+		// Without a year the parser assumes a leap year. If the real one has no such day, the date moves.
+		if p, err := time.Parse(layout, text[end:]); err == nil {
+			at := time.Date(int(year), p.Month(), p.Day(), p.Hour(), p.Minute(), p.Second(), p.Nanosecond(), time.UTC)
+			_, offset := p.Zone()
+			return at.Add(-time.Duration(offset) * time.Second), at.Day() == p.Day()
+		}
+	}
+	return time.Time{}, false
+}
+
+// finite returns a time, or the infinity that it stands for.
+func (t Types) finite(at time.Time) (any, error) {
+	if seconds := at.Unix(); seconds >= infiniteDays*secondsPerDay || seconds <= minusInfiniteDays*secondsPerDay {
+		return t.infinity(seconds > 0)
+	}
+	return at, nil
+}
+
+func (t Types) infinity(positive bool) (any, error) {
+	switch {
+	case t.Database.IsMySQL():
+		return nil, errors.New("this database has no infinite dates; leave the field out with field.exclude.list, or set errors.tolerance=all")
+	case positive:
+		return "infinity", nil
+	}
+	return "-infinity", nil
+}

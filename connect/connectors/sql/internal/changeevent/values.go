@@ -1,0 +1,138 @@
+package changeevent
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/big"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// Convert returns the data of a field as a column of the given kind takes it: a time.Time, a Decimal, or text in the
+// database's syntax. The column decides, so one that holds a date as a number keeps getting the number.
+// An error is the record's own.
+func (t Types) Convert(s *plugin.Schema, data any, column string) (any, error) {
+	if days, ok := data.(int64); ok && s == nil && column == "date" && t.Database != database.SQLite {
+		return t.count("Date", days, data) // the unit of a timestamp without a schema is not known, but that of a date is
+	}
+	if s == nil || data == nil {
+		return data, nil
+	}
+	switch {
+	case s.Kind == plugin.List:
+		return t.list(s, data, column)
+	case column == "hstore":
+		return hstore(s, data)
+	case strings.HasPrefix(s.Name, timePrefix), s.Name == plugin.DateName, s.Name == plugin.TimestampName:
+		return t.temporal(s.Name, data, column)
+	case strings.HasPrefix(s.Name, shapePrefix):
+		return t.shape(plugin.Value{Schema: s, Data: data}, column)
+	case s.Name == decimalName:
+		if d, ok := variableScale(data); ok {
+			return d, nil
+		}
+		return nil, errors.New("malformed VariableScaleDecimal")
+	case strings.HasPrefix(column, "bit"):
+		return t.bits(s, data), nil
+	}
+	return data, nil
+}
+
+func (t Types) list(s *plugin.Schema, data any, column string) (any, error) {
+	list, _ := data.([]any)
+	elem, isArray := strings.CutSuffix(column, "[]")
+	if s.Elem == nil || s.Elem.Name == "" || !isArray && s.Elem.Name != decimalName {
+		return data, nil
+	}
+	converted := make([]any, len(list))
+	for i, item := range list {
+		var err error
+		if converted[i], err = t.Convert(s.Elem, item, elem); err != nil {
+			return nil, fmt.Errorf("item %d: %w", i+1, err)
+		}
+	}
+	return converted, nil
+}
+
+// variableScale reads the fields scale and value of a VariableScaleDecimal.
+func variableScale(data any) (plugin.Decimal, bool) {
+	const maxScale = 200_000 // beyond PostgreSQL's range; it bounds the digits that a short record can ask for
+	fields, _ := data.(plugin.Struct)
+	if len(fields) != 2 {
+		return plugin.Decimal{}, false
+	}
+	scale, isScale := Integer(fields[0])
+	raw, isBytes := fields[1].([]byte)
+	return plugin.Decimal{Unscaled: signed(raw), Scale: int(scale)}, isScale && isBytes && scale >= -maxScale && scale <= maxScale
+}
+
+// signed reads a number in two's complement, the highest byte first.
+func signed(raw []byte) *big.Int {
+	n := new(big.Int).SetBytes(raw)
+	if len(raw) > 0 && raw[0] >= 0x80 {
+		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(len(raw))*8))
+	}
+	return n
+}
+
+// Integer returns a whole number of any width.
+func Integer(data any) (int64, bool) {
+	switch n := data.(type) {
+	case int8:
+		return int64(n), true
+	case int16:
+		return int64(n), true
+	case int32:
+		return int64(n), true
+	case int64:
+		return n, true
+	}
+	return 0, false
+}
+
+// bits converts a bit string, which Debezium sends with its lowest byte first and without leading zeros.
+func (t Types) bits(s *plugin.Schema, data any) any {
+	raw, ok := data.([]byte)
+	if !ok || s.Name != bitsName {
+		return data
+	}
+	raw = append(slices.Clone(raw), 0)
+	slices.Reverse(raw)
+	n := new(big.Int).SetBytes(raw)
+	if t.Database == database.PostgreSQL {
+		digits := n.Text(2)
+		return strings.Repeat("0", max(bitsLength(s)-len(digits), 0)) + digits
+	}
+	return n.FillBytes(make([]byte, max((n.BitLen()+7)/8, 1)))
+}
+
+// hstore writes a map, or the JSON that Debezium makes of one, in the syntax of that type.
+func hstore(s *plugin.Schema, data any) (any, error) {
+	pairs, ok := data.(map[string]any)
+	if text, isText := data.(string); isText && s.Name == jsonName {
+		if err := json.Unmarshal([]byte(text), &pairs); err != nil {
+			return nil, fmt.Errorf("want a JSON object for an hstore: %w", err)
+		}
+	} else if !ok {
+		return data, nil
+	}
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+	items := make([]string, 0, len(pairs))
+	for _, name := range slices.Sorted(maps.Keys(pairs)) {
+		value := "NULL"
+		switch x := pairs[name].(type) {
+		case nil:
+		case string:
+			value = `"` + escape.Replace(x) + `"`
+		default:
+			return nil, fmt.Errorf("an hstore holds text, not a %T", x)
+		}
+		items = append(items, `"`+escape.Replace(name)+`"=>`+value)
+	}
+	return strings.Join(items, ","), nil
+}

@@ -1,0 +1,89 @@
+package sink
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// maxCached bounds the caches whose keys come from records.
+const maxCached = 10_000
+
+// fieldFilter obeys fields.whitelist, field.include.list and field.exclude.list. A field has to pass all three.
+type fieldFilter struct {
+	whitelist        []string
+	include, exclude []fieldPattern
+	decided          map[[2]string]bool // by topic and field
+}
+
+// fieldPattern is an entry of one of Debezium's lists. Its manual describes plain names and its key definitions
+// regular expressions, so both work.
+type fieldPattern struct {
+	topic, field           string // topic is "" for all
+	topicRegex, fieldRegex *regexp.Regexp
+}
+
+func newFieldFilter(c plugin.Config) fieldFilter {
+	return fieldFilter{
+		whitelist: c.List("fields.whitelist"), decided: map[[2]string]bool{},
+		include: fieldPatterns(c.List("field.include.list")), exclude: fieldPatterns(c.List("field.exclude.list")),
+	}
+}
+
+func fieldPatterns(entries []string) (patterns []fieldPattern) {
+	regex := func(text string) *regexp.Regexp {
+		if !strings.ContainsAny(text, `*+?|\[(`) { // a dot alone is a part of a name
+			return nil
+		}
+		compiled, _ := wholeMatch(text) // what is not an expression is still a name
+		return compiled
+	}
+	for _, entry := range entries {
+		topic, field, qualified := strings.Cut(entry, ":")
+		if !qualified {
+			topic, field = "", entry
+		}
+		topic, field = strings.TrimSpace(topic), strings.TrimSpace(field)
+		patterns = append(patterns, fieldPattern{topic, field, regex(topic), regex(field)})
+	}
+	return patterns
+}
+
+func (p *fieldPattern) matches(topic, field string) bool {
+	return (p.topic == "" || p.topic == topic || p.topicRegex != nil && p.topicRegex.MatchString(topic)) &&
+		(p.field == field || p.fieldRegex != nil && p.fieldRegex.MatchString(field))
+}
+
+// passes reports whether a field of a value is written.
+func (f *fieldFilter) passes(topic, field string) bool {
+	if len(f.whitelist) > 0 && !slices.Contains(f.whitelist, field) {
+		return false
+	}
+	if len(f.include)+len(f.exclude) == 0 {
+		return true
+	}
+	passes, known := f.decided[[2]string{topic, field}]
+	if !known {
+		if len(f.decided) >= maxCached {
+			clear(f.decided)
+		}
+		passes = (len(f.include) == 0 || matchesAny(f.include, topic, field)) && !f.excludes(topic, field)
+		f.decided[[2]string{topic, field}] = passes
+	}
+	return passes
+}
+
+// excludes reports whether field.exclude.list names a field. Only that list narrows a key: to drop a key field
+// because an include list does not mention it would merge rows.
+func (f *fieldFilter) excludes(topic, field string) bool { return matchesAny(f.exclude, topic, field) }
+
+func matchesAny(patterns []fieldPattern, topic, field string) bool {
+	for i := range patterns {
+		if patterns[i].matches(topic, field) {
+			return true
+		}
+	}
+	return false
+}
