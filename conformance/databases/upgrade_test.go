@@ -10,9 +10,9 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestUpgrade copies tables with a worker of the previous release, stops it, and has today's go on from its offsets and its
+// TestWorkerUpgrade copies tables with a worker of the previous release, stops it, and has today's go on from its offsets and its
 // weir_offsets. The copies have no key, so a row that came twice would show.
-func TestUpgrade(t *testing.T) {
+func TestWorkerUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the previous release")
 	}

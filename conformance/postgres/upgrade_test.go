@@ -9,9 +9,9 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestUpgrade runs a source and a sink of Debezium's class on a worker of the previous release, stops it, and has today's go on.
+// TestWorkerUpgrade runs a source and a sink of Debezium's class on a worker of the previous release, stops it, and has today's go on.
 // That release named tables and chose column types as Confluent's sink does, so a sink that has offsets must keep doing so.
-func TestUpgrade(t *testing.T) {
+func TestWorkerUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the previous release")
 	}
