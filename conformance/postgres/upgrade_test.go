@@ -10,7 +10,8 @@ import (
 )
 
 // TestWorkerUpgrade runs a source and a sink of Debezium's class on a worker of the previous release, stops it, and has today's go on.
-// That release named tables and chose column types as Confluent's sink does, so a sink that has offsets must keep doing so.
+// That release named tables and chose column types as Confluent's sink does, so a sink that has offsets must keep its
+// table and its columns. Only a column that is added later gets the type that Debezium chooses.
 func TestWorkerUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the previous release")
@@ -55,7 +56,8 @@ func TestWorkerUpgrade(t *testing.T) {
 	from.run("ALTER TABLE orders ADD due date DEFAULT '2026-03-04'")
 	add()
 	arrived()
-	equal(t, to.list(columns), append(slices.Clone(before), "orders.due integer")...)
+	equal(t, to.list(columns), append(slices.Clone(before), "orders.due date")...)
+	equal(t, to.list("SELECT DISTINCT day || ' ' || due FROM orders WHERE due IS NOT NULL"), "20516 2026-03-04")
 	equal(t, to.list("SELECT count(*) || ' rows, ' || count(DISTINCT (price - id, day, at, zoned, tag)) || ' form' FROM orders"),
 		fmt.Sprint(rows, " rows, 1 form"))
 }
