@@ -47,13 +47,14 @@ func (d *database) orderMatters() {
 	case "mariadb":
 		key, deferred = "varchar(9)", ""
 	}
+	counter := map[string]string{"sqlite": "integer", "postgresql": "serial", "mariadb": "serial"}[d.kind]
 	d.run(
 		"CREATE TABLE teams (id int PRIMARY KEY, name varchar(9) UNIQUE, n int CHECK (n <> 7), parent int, "+
 			"FOREIGN KEY (parent) REFERENCES teams (id))",
 		"CREATE TABLE users (id int PRIMARY KEY, name varchar(9), n int, parent int, boss int, "+
 			"FOREIGN KEY (parent) REFERENCES teams (id)"+deferred+", FOREIGN KEY (boss) REFERENCES users (id) ON DELETE CASCADE)",
 		"CREATE TABLE tags (id "+key+" PRIMARY KEY, name varchar(9), n int, parent int)",
-		"CREATE TABLE history (at "+map[string]string{"sqlite": "integer", "postgresql": "serial", "mariadb": "serial"}[d.kind]+" PRIMARY KEY, what text)",
+		"CREATE TABLE history (at "+counter+" PRIMARY KEY, what text)",
 	)
 	for event, row := range map[string]string{"INSERT": "new", "UPDATE": "new", "DELETE": "old"} {
 		trigger := "CREATE TRIGGER on_" + event + " AFTER " + event + " ON teams FOR EACH ROW "
@@ -141,5 +142,17 @@ func TestBatchIsItsRecordsOneByOne(t *testing.T) {
 			total, failures = total+len(records), failures+len(failed)
 		}
 		t.Logf("%d batches of %d records, of which %d failed", rounds(), total, failures)
+	})
+}
+
+// TestDeletionsAfterACascade has the first deletion of a batch remove the row of the second.
+func TestDeletionsAfterACascade(t *testing.T) {
+	t.Parallel()
+	onEach(t, three(), func(t *testing.T, db *database) {
+		db.run("CREATE TABLE t (id int PRIMARY KEY, boss int, FOREIGN KEY (boss) REFERENCES t (id) ON DELETE CASCADE)",
+			"INSERT INTO t VALUES (0, NULL), (1, NULL), (2, NULL), (4, 2)")
+		deletion := func(id int64) *plugin.Record { return &plugin.Record{Key: plugin.Value{Data: id}} }
+		db.sink(upserts("pk.mode", "record_key", "delete.enabled", "true")).must(deletion(2), deletion(4), deletion(0))
+		equal(t, db.rows("SELECT id FROM t"), "id=1")
 	})
 }

@@ -121,7 +121,7 @@ func execRows(ctx context.Context, tx *transaction, c *change, from, n int) (err
 	case n == 1:
 		err = tx.exec(ctx, c.text, values)
 	case c.kind == remove:
-		_, err = tx.ExecContext(ctx, orderedDelete(c.statement, n), slices.Concat(values, values)...)
+		err = deleteRows(ctx, tx, c.statement, values, n)
 	default:
 		_, err = tx.ExecContext(ctx, c.head+c.row+strings.Repeat(", "+c.row, n-1)+c.tail, values...)
 	}
@@ -140,15 +140,28 @@ func execRows(ctx context.Context, tx *transaction, c *change, from, n int) (err
 	return err
 }
 
-// orderedDelete deletes n rows in the order of their records, which matters to foreign keys and triggers.
-// It takes its parameters twice.
-func orderedDelete(st *statement, n int) string {
+// deleteRows deletes n rows in the order of their records, which matters to foreign keys and triggers.
+// MySQL ends such a statement without an error at a row that a cascade has removed, so it is repeated
+// until nothing is left.
+func deleteRows(ctx context.Context, tx *transaction, st *statement, keys []any, n int) error {
 	var text strings.Builder
 	text.WriteString(st.head + st.row + strings.Repeat(" OR "+st.row, n-1) + " ORDER BY CASE")
 	for i := range n {
 		fmt.Fprintf(&text, " WHEN %s THEN %d", st.row, i)
 	}
-	return text.String() + " END"
+	text.WriteString(" END")
+	for left := int64(n); left > 0; {
+		result, err := tx.ExecContext(ctx, text.String(), slices.Concat(keys, keys)...)
+		if err != nil {
+			return err
+		}
+		deleted, err := result.RowsAffected()
+		if err != nil || deleted == 0 {
+			return err
+		}
+		left -= deleted
+	}
+	return nil
 }
 
 func (mariadb) blames(err error) bool {
