@@ -14,7 +14,7 @@ import (
 func TestErrorsSayWhatToGrant(t *testing.T) {
 	onEach(t, both(), func(t *testing.T, db *database) {
 		own := name(db.kind, "my orders")
-		db.run("CREATE TABLE "+own+" (id int PRIMARY KEY, item varchar(9))", "INSERT INTO "+own+" VALUES (1, 'tea')")
+		db.run("CREATE TABLE "+own+" (id int PRIMARY KEY, item varchar(9), n serial)", "INSERT INTO "+own+" (id, item) VALUES (1, 'tea')")
 		user := "some-" + db.name
 		if db.kind == "postgresql" {
 			db.run(`CREATE USER "` + user + `"`)

@@ -17,17 +17,22 @@ type errorCase struct {
 func postgresErrors() []errorCase {
 	const table = "CREATE TABLE t (n int)"
 	function := func(body string) string {
-		return "CREATE OR REPLACE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN IF new.n = 2 THEN " + body + "; END IF; RETURN new; END $$"
+		return "CREATE OR REPLACE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$ " +
+			"BEGIN IF new.n = 2 THEN " + body + "; END IF; RETURN new; END $$"
 	}
 	before := func(body string) []string {
 		return []string{table, function(body), "CREATE TRIGGER f BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION f()"}
 	}
 	atCommit := func(body string) []string {
-		return []string{table, function(body), "CREATE CONSTRAINT TRIGGER f AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION f()"}
+		return []string{
+			table, function(body), "CREATE CONSTRAINT TRIGGER f AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION f()",
+		}
 	}
 	const drop = "DROP TRIGGER f ON t"
 	return []errorCase{
-		{"deferred key", []string{"CREATE TABLE p (n int PRIMARY KEY)", "INSERT INTO p VALUES (1), (3)", "CREATE TABLE t (n int REFERENCES p INITIALLY DEFERRED)"}, "2", ""},
+		{"deferred key", []string{
+			"CREATE TABLE p (n int PRIMARY KEY)", "INSERT INTO p VALUES (1), (3)", "CREATE TABLE t (n int REFERENCES p INITIALLY DEFERRED)",
+		}, "2", ""},
 		{"deferred unique", []string{"CREATE TABLE t (n int UNIQUE INITIALLY DEFERRED)"}, "1", ""},
 		{"raise", before("RAISE 'no'"), "2", ""},
 		{"raise with a code", before("RAISE insufficient_privilege"), "2", ""},
@@ -77,7 +82,9 @@ func sqliteErrors() []errorCase {
 		return []string{"CREATE TABLE t (n int)", "CREATE TRIGGER f BEFORE INSERT ON t WHEN new.n = 2 BEGIN " + body + "; END"}
 	}
 	return []errorCase{
-		{"deferred key", []string{"CREATE TABLE p (n int PRIMARY KEY)", "INSERT INTO p VALUES (1), (3)", "CREATE TABLE t (n int REFERENCES p DEFERRABLE INITIALLY DEFERRED)"}, "2", ""},
+		{"deferred key", []string{
+			"CREATE TABLE p (n int PRIMARY KEY)", "INSERT INTO p VALUES (1), (3)", "CREATE TABLE t (n int REFERENCES p DEFERRABLE INITIALLY DEFERRED)",
+		}, "2", ""},
 		{"abort", before("SELECT RAISE(ABORT, 'no')"), "2", ""},
 		{"rollback", before("SELECT RAISE(ROLLBACK, 'no')"), "2", ""},
 		{"strict", []string{"CREATE TABLE t (n int) STRICT"}, `"many"`, ""},
@@ -176,4 +183,22 @@ func TestSinkWarnsOfHiddenRows(t *testing.T) {
 	if !strings.Contains(log.String(), "rows that a policy hides") {
 		t.Errorf("the log has no warning:\n%s", log)
 	}
+}
+
+// TestUpsertNeedsAKey follows the advice for tables in which an upsert cannot find its row.
+func TestUpsertNeedsAKey(t *testing.T) {
+	t.Parallel()
+	onEach(t, []string{"postgresql", "sqlite"}, func(t *testing.T, db *database) {
+		db.run("CREATE TABLE t (id int)")
+		s := db.sink(upserts())
+		s.stops(`{"id": 1}`, "unique index")
+		if db.kind == "postgresql" {
+			db.run("ALTER TABLE t ADD CONSTRAINT k UNIQUE (id) DEFERRABLE")
+			s.stops(`{"id": 1}`, "without DEFERRABLE")
+			db.run("ALTER TABLE t DROP CONSTRAINT k")
+		}
+		db.run("CREATE UNIQUE INDEX k ON t (id)")
+		s.takes(`{"id": 1}`, `{"id": 1}`)
+		equal(t, db.rows("SELECT * FROM t"), "id=1")
+	})
 }

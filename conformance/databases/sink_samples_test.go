@@ -99,8 +99,8 @@ func (r sampler) text() sample {
 	for range r.IntN(pickOne(r, 3, 8)) {
 		text.WriteString(pickOne(r, "a", "a", "b", "A", "é", "ж", "🍵", " ", " ", "\t", "'", `"`, `\`, ",", "{", "NULL"))
 	}
-	return sample{data: pickOne(r, text.String(), text.String(), text.String(), text.String()+"      ", text.String()+"\x00", text.String()+"\xff",
-		strings.Repeat("é", 126)+text.String())}
+	return sample{data: pickOne(r, text.String(), text.String(), text.String(), text.String()+"      ",
+		text.String()+"\x00", text.String()+"\xff", strings.Repeat("é", 126)+text.String())}
 }
 
 func (r sampler) member() sample {

@@ -197,7 +197,8 @@ func TestUpsertLeavesOtherRows(t *testing.T) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, name varchar(9) UNIQUE, city varchar(9))", "INSERT INTO t VALUES (1, 'ann', 'Oslo')")
 		s := db.sink(upserts())
 		s.refuses(`{"id": 2, "name": "ann", "city": "Rome"}`, map[bool]string{true: "UNIQUE", false: "unique"}[db.kind == "sqlite"])
-		s.takes(`{"id": 2, "name": "new", "city": "Rome"}`, `{"id": 1, "name": "old", "city": "Oslo"}`, `{"id": 2, "name": "ann", "city": "Rome"}`)
+		s.takes(`{"id": 2, "name": "new", "city": "Rome"}`, `{"id": 1, "name": "old", "city": "Oslo"}`,
+			`{"id": 2, "name": "ann", "city": "Rome"}`)
 		equal(t, db.rows("SELECT * FROM t ORDER BY id"), "id=1 name=old city=Oslo", "id=2 name=ann city=Rome")
 	})
 }

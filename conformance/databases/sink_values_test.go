@@ -191,7 +191,8 @@ func documentBy(s sample, same func(got, want string) bool) expectation {
 	case map[string]any:
 		want = s.json
 	case time.Time:
-		want = x.Format(strconv.Quote(map[string]string{"date": time.DateOnly, "time": "15:04:05.999999999", "instant": time.RFC3339Nano}[s.part]))
+		layouts := map[string]string{"date": time.DateOnly, "time": "15:04:05.999999999", "instant": time.RFC3339Nano}
+		want = strconv.Quote(x.Format(layouts[s.part]))
 	}
 	return expectation{matches: func(got string) bool { return same(got, want) }}.onlyIf(json.Valid([]byte(want)))
 }
@@ -444,7 +445,7 @@ func TestValuesAreKeptOrFail(t *testing.T) {
 	t.Parallel()
 	onEach(t, three(), func(t *testing.T, db *database) {
 		r := sampler{rand.New(rand.NewPCG(*sinkSeed, 0))}
-		columns := map[string]func(sampler) []columnType{"postgresql": postgresColumns, "mariadb": mariadbColumns, "sqlite": sqliteColumns}[db.kind](r)
+		columns := map[string][]columnType{"postgresql": postgresColumns(r), "mariadb": mariadbColumns(r), "sqlite": sqliteColumns(r)}[db.kind]
 		if db.kind == "postgresql" {
 			db.run("CREATE DOMAIN price AS numeric(9,2)", "CREATE DOMAIN nested AS price", "CREATE TYPE letter AS ENUM ('a', 'b', 'it''s')")
 		}

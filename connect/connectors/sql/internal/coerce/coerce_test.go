@@ -99,7 +99,8 @@ func TestConvert(t *testing.T) {
 		}
 		param, rounded, err := column.Convert(v.Schema, v.Data)
 		got := map[bool]string{true: "~"}[rounded] + fmt.Sprint(param)
-		if part, fails := strings.CutPrefix(c.want, "!"); fails != (err != nil) || fails && !strings.Contains(err.Error(), part) || !fails && got != c.want {
+		part, fails := strings.CutPrefix(c.want, "!")
+		if fails != (err != nil) || fails && !strings.Contains(err.Error(), part) || !fails && got != c.want {
 			t.Errorf("%v into %s: %s, %v; want %s", v.Data, c.declared, got, err, c.want)
 		}
 	}

@@ -33,7 +33,8 @@ func TestReferencePage(t *testing.T) {
 	var page strings.Builder
 	page.WriteString(referenceIntro)
 	for _, d := range []Database{PostgreSQL, MySQL, SQLite} {
-		fmt.Fprintf(&page, "\n## %s\n\n| column |", map[Database]string{PostgreSQL: "PostgreSQL", MySQL: "MySQL and MariaDB", SQLite: "SQLite"}[d])
+		title := map[Database]string{PostgreSQL: "PostgreSQL", MySQL: "MySQL and MariaDB", SQLite: "SQLite"}[d]
+		fmt.Fprintf(&page, "\n## %s\n\n| column |", title)
 		for t := range typeCount {
 			fmt.Fprintf(&page, " %v |", t)
 		}

@@ -122,7 +122,8 @@ func (c *Column) otherTimestamp(text string) (any, bool, error) {
 		safe = strings.HasPrefix(word, "0000-00-00") && strings.Trim(word, "0-:. ") == "" // sql_mode decides
 	}
 	if !safe {
-		return nil, false, fmt.Errorf("takes times such as 2026-01-31T10:11:12Z, not %.60q; the transform TimestampConverter reads other formats", text)
+		return nil, false, fmt.Errorf("takes times such as 2026-01-31T10:11:12Z, not %.60q; "+
+			"the transform TimestampConverter reads other formats", text)
 	}
 	return text, false, nil
 }

@@ -192,7 +192,8 @@ func (s *sink) composeInsert(st *statement, name string, all, key []field) {
 		others := namesOf(s.updatable(st.table, all, key))
 		st.tail = s.db.upsert(st.table, namesOf(key), others)
 		if s.db.Kind.IsMySQL() && !st.table.isUnique(namesOf(key)) {
-			s.warnOnce(st.table, strings.Join(namesOf(key), ", "), "no unique key has exactly these columns, so an upsert does not find its row by them")
+			s.warnOnce(st.table, strings.Join(namesOf(key), ", "),
+				"no unique key has exactly these columns, so an upsert does not find its row by them")
 		}
 	}
 	st.text = st.head + st.row + st.tail

@@ -33,8 +33,8 @@ func (s *sink) fit(ctx context.Context, name database.Table, r *record) (t *tabl
 	}
 	missing := s.missing(t, r)
 	if len(missing) > 0 && (!s.evolve || r.kind == remove) {
-		return t, fmt.Errorf("table %s has no column %s; add it, set auto.evolve=true, or leave the field out with fields.whitelist or ReplaceField",
-			name, strings.Join(missing, ", "))
+		return t, fmt.Errorf("table %s has no column %s; add it, set auto.evolve=true, "+
+			"or leave the field out with fields.whitelist or ReplaceField", name, strings.Join(missing, ", "))
 	}
 	for _, field := range missing {
 		if s.column(t, field) != nil { // it came with another field, or from another task

@@ -87,10 +87,20 @@ func (postgres) run(ctx context.Context, tx *transaction, changes []*change) (fa
 		}
 		return cmp.Or(err, pipeline.Close())
 	})
-	if e := (*pgconn.PgError)(nil); errors.As(err, &e) && e.Hint != "" {
-		err = fmt.Errorf("%w (%s)", err, e.Hint)
+	return failed, withHint(err)
+}
+
+// withHint adds to an error what can be done about it.
+func withHint(err error) error {
+	e := (*pgconn.PgError)(nil)
+	switch {
+	case !errors.As(err, &e):
+	case e.Code == "55000" && e.Routine == "ExecCheckIndexConstraints":
+		return fmt.Errorf("%w; upsert needs a key that is NOT DEFERRABLE: create the constraint again without DEFERRABLE", err)
+	case e.Hint != "":
+		return fmt.Errorf("%w (%s)", err, e.Hint)
 	}
-	return failed, err
+	return err
 }
 
 // receive reads n responses.
@@ -157,9 +167,10 @@ func (postgres) blames(err error) bool {
 }
 
 // inParameter reports whether an error arose while the server parsed a parameter. The context is then
-// "unnamed portal parameter $1 = '...'", in the language of the server.
+// "unnamed portal parameter $1 = '...'", in the language of the server. PostgreSQL 13 has none, but there a
+// syntax error of a statement has a position.
 func inParameter(e *pgconn.PgError) bool {
-	return regexp.MustCompile(`(?m)^[^"\n]*\$\d+( = '.*')?\z`).MatchString(e.Where)
+	return e.Code == "42601" && e.Position == 0 && e.Where == "" || regexp.MustCompile(`(?m)^[^"\n]*\$\d+( = '.*')?\z`).MatchString(e.Where)
 }
 
 func (postgres) blamesField(err error) bool {

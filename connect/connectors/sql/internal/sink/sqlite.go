@@ -81,7 +81,8 @@ func (sqlite) blamesField(err error) bool {
 // hasMessage tells apart the errors that SQLite gives one code.
 func hasMessage(err error, texts ...string) bool {
 	e := (*driver.Error)(nil)
-	return errors.As(err, &e) && e.Code() == 1 && slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(e.Error(), text) })
+	return errors.As(err, &e) && e.Code() == 1 &&
+		slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(e.Error(), text) })
 }
 
 func (sqlite) duplicate(err error) bool {
