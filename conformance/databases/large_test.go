@@ -92,7 +92,7 @@ func TestHugeRow(t *testing.T) {
 			d.run("CREATE TABLE huge (id int PRIMARY KEY, body " + text + ")")
 		}
 		from.run("INSERT INTO huge VALUES (1, repeat('1234567890', 10000000)), (2, 'last')")
-		w.copies(from, to, topic, config{"incrementing.column.name": "id"}, config{"table.name.format": "huge"})
+		w.copies(from, to, topic, config{"incrementing.column.name": "id", "errors.tolerance": "none"}, config{"table.name.format": "huge"})
 		w.until(t, topic, "error that says what to do", func() bool {
 			_, status := w.ask("GET", "/connectors/"+topic+"-in/status", nil)
 			return strings.Contains(status, "max.request.size") && strings.Contains(status, "max.message.bytes")

@@ -231,8 +231,8 @@ func (w *worker) same(from, to *database, topic, table, copied string) {
 	}
 }
 
-// TestLargeRow carries 20 MB in one row. A larger one than the producer may send fits no dead
-// letter either, so the task waits until it may, and loses nothing.
+// TestLargeRow carries 20 MB in one row. Where no errors are tolerated, one that is larger than
+// the producer may send makes the task wait until it may, and nothing is lost.
 func TestLargeRow(t *testing.T) {
 	w := work(t)
 	onEach(t, both(), func(t *testing.T, from *database) {
@@ -242,7 +242,7 @@ func TestLargeRow(t *testing.T) {
 			d.run("CREATE TABLE large (id int PRIMARY KEY, body " + text + ")")
 		}
 		from.run("INSERT INTO large VALUES (1, 'small'), (2, repeat('12345678', 2500000))")
-		source := config{"producer.override.max.request.size": 21_000_000, "incrementing.column.name": "id"}
+		source := config{"producer.override.max.request.size": 21_000_000, "incrementing.column.name": "id", "errors.tolerance": "none"}
 		w.copies(from, to, topic, source, config{"table.name.format": "large"})
 		rows := func() []string { return to.rows("SELECT id, length(body) AS n FROM large ORDER BY id") }
 		w.until(t, topic, "large row", func() bool { return len(rows()) == 2 })
