@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
@@ -95,7 +93,6 @@ func (s *source) openStream(ctx context.Context, from uint64) (*wal.Stream, erro
 	}
 	stream, err := wal.Open(ctx, conn, wal.Options{
 		Slot: s.Slot, Publication: s.Publication, From: from, Status: s.Status(), Messages: majorVersion(conn) >= 14,
-		Notice: func(n *pgconn.Notice) { s.OnNotice(conn, n) },
 	})
 	if err != nil {
 		return nil, errors.Join(s.Explain(err), client.HangUpReplica(ctx, conn))

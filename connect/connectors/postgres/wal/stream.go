@@ -2,6 +2,7 @@ package wal
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -31,15 +32,14 @@ const (
 // Stream is an open stream of changes. The server is told of what was confirmed, also while
 // nobody reads.
 type Stream struct {
-	conn    *pgconn.PgConn
+	conn    *pgconn.HijackedConn // a PgConn is for one goroutine, and the stream reads and writes at once
 	packets chan []Message
 	failed  error // why packets was closed
 	every   time.Duration
-	notice  func(*pgconn.Notice)
+	notice  func(*pgconn.Notice) // nil for none
 
 	confirmed atomic.Uint64 // 0 for nothing yet: From may not be safe
 	writing   sync.Mutex
-	tell      func(ask bool) error
 	done      chan struct{}
 	work      sync.WaitGroup
 }
@@ -50,12 +50,10 @@ type Options struct {
 	From              uint64        // all transactions that were committed before were seen
 	Status            time.Duration // how often the server hears of the stream
 	Messages          bool          // those of pg_logical_emit_message too; servers before 14 have none
-
-	// Notice, if set, is called with each notice of the server, from another goroutine.
-	Notice func(*pgconn.Notice)
 }
 
 // Open begins to follow the log, on a connection of its own that it closes in the end.
+// The OnNotice handler of the connection is called from another goroutine.
 func Open(ctx context.Context, conn *pgconn.PgConn, o Options) (*Stream, error) {
 	args := []string{"proto_version '1'", "publication_names " + quoteText(quoteName(o.Publication))}
 	if o.Messages {
@@ -64,9 +62,14 @@ func Open(ctx context.Context, conn *pgconn.PgConn, o Options) (*Stream, error) 
 	if err := pglogrepl.StartReplication(ctx, conn, quoteName(o.Slot), pglogrepl.LSN(o.From), pglogrepl.StartReplicationOptions{PluginArgs: args}); err != nil {
 		return nil, err
 	}
-	s := &Stream{conn: conn, packets: make(chan []Message, packetCount), every: o.Status, notice: o.Notice, done: make(chan struct{})}
-	ctx = context.WithoutCancel(ctx)
-	s.tell = func(ask bool) error { return s.send(ctx, ask) }
+	raw, err := conn.Hijack()
+	if err != nil {
+		return nil, err
+	}
+	s := &Stream{conn: raw, packets: make(chan []Message, packetCount), every: o.Status, done: make(chan struct{})}
+	if handler := raw.Config.OnNotice; handler != nil {
+		s.notice = func(n *pgconn.Notice) { handler(conn, n) }
+	}
 	s.work.Go(s.receive)
 	s.work.Go(s.report)
 	return s, nil
@@ -99,10 +102,10 @@ func (s *Stream) Close() error {
 	_ = s.tell(false) // the connection may have broken; changes that are not confirmed come again
 	close(s.done)
 	s.writing.Lock()
-	s.conn.Frontend().Send(&pgproto3.Terminate{})
-	_ = s.conn.Frontend().Flush() // as above
+	s.conn.Frontend.Send(&pgproto3.Terminate{})
+	_ = s.conn.Frontend.Flush() // as above
 	s.writing.Unlock()
-	err := s.conn.Conn().Close() // wakes the receiver
+	err := s.conn.Conn.Close() // wakes the receiver
 	s.work.Wait()
 	if errors.Is(err, net.ErrClosed) {
 		return nil
@@ -123,7 +126,7 @@ func (s *Stream) receive() {
 		if err == nil && (m.Data != "" || m.LSN != 0) {
 			packet, size = append(packet, m), size+len(m.Data)
 		}
-		if len(packet) > 0 && (err != nil || size >= packetSize || s.conn.Frontend().ReadBufferLen() == 0) {
+		if len(packet) > 0 && (err != nil || size >= packetSize || s.conn.Frontend.ReadBufferLen() == 0) {
 			select {
 			case s.packets <- packet:
 				packet, size = nil, 0
@@ -140,7 +143,7 @@ func (s *Stream) receive() {
 
 // message reads one message. ask is set when the server wants to hear from the stream.
 func (s *Stream) message() (m Message, ask bool, err error) {
-	received, err := s.conn.Frontend().Receive()
+	received, err := s.conn.Frontend.Receive()
 	if err != nil {
 		return m, false, fmt.Errorf("the connection to the server has broken: %w", err)
 	}
@@ -207,11 +210,19 @@ func (s *Stream) report() {
 	}
 }
 
-// send tells the place up to which all is confirmed. It stands for what was written, too: while
+// tell reports the place up to which all is confirmed. It stands for what was written, too: while
 // that is behind, the server tells where it is before it waits.
-func (s *Stream) send(ctx context.Context, ask bool) error {
+func (s *Stream) tell(ask bool) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	status := pglogrepl.StandbyStatusUpdate{WALWritePosition: pglogrepl.LSN(s.confirmed.Load()), ReplyRequested: ask}
-	return pglogrepl.SendStandbyStatusUpdate(ctx, s.conn, status)
+	lsn, epoch := s.confirmed.Load(), time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+	status, reply := []byte{pglogrepl.StandbyStatusUpdateByteID}, byte(0)
+	for _, n := range []uint64{lsn, lsn, lsn, uint64(time.Since(epoch).Microseconds())} { // written, flushed, applied, clock
+		status = binary.BigEndian.AppendUint64(status, n)
+	}
+	if ask {
+		reply = 1
+	}
+	s.conn.Frontend.Send(&pgproto3.CopyData{Data: append(status, reply)})
+	return s.conn.Frontend.Flush()
 }

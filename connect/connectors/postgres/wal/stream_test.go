@@ -19,6 +19,8 @@ type server struct {
 	*pgproto3.Backend
 	conn  net.Conn
 	asked string // the command that began the stream
+
+	notices chan string // that the client's connection has handled
 }
 
 // follow opens a stream to a server of the test.
@@ -52,7 +54,13 @@ func follow(t *testing.T, o Options) (*Stream, *server) {
 		s.send(&pgproto3.CopyBothResponse{})
 		ready <- s
 	}()
-	conn, err := pgconn.Connect(t.Context(), "postgres://a@"+l.Addr().String()+"/b?sslmode=disable")
+	config, err := pgconn.ParseConfig("postgres://a@" + l.Addr().String() + "/b?sslmode=disable")
+	if err != nil {
+		t.Fatal(err)
+	}
+	notices := make(chan string, 1)
+	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { notices <- n.Message }
+	conn, err := pgconn.ConnectConfig(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,6 +69,7 @@ func follow(t *testing.T, o Options) (*Stream, *server) {
 		t.Fatal(err)
 	}
 	s := <-ready
+	s.notices = notices
 	t.Cleanup(func() { _ = s.conn.Close() })
 	return stream, s
 }
@@ -173,14 +182,13 @@ func TestFailures(t *testing.T) {
 
 // TestNotices passes notices on, and keeps the messages that came before an error.
 func TestNotices(t *testing.T) {
-	notices := make(chan string, 1)
-	stream, s := follow(t, Options{Slot: "a", Publication: "p", Status: time.Hour, Notice: func(n *pgconn.Notice) { notices <- n.Message }})
+	stream, s := follow(t, Options{Slot: "a", Publication: "p", Status: time.Hour})
 	defer stream.Close()
 	s.send(&pgproto3.NoticeResponse{Severity: "WARNING", Message: "hello"}, data(10, "one", 0), &pgproto3.ErrorResponse{Severity: "ERROR"})
 	if packet, err := stream.Next(t.Context(), nil); err != nil || len(packet) != 1 {
 		t.Error(packet, err)
 	}
-	if got := <-notices; got != "hello" {
+	if got := <-s.notices; got != "hello" {
 		t.Error(got)
 	}
 }
