@@ -28,6 +28,7 @@ func TestSecureKafka(t *testing.T) {
 		kinds = kinds[:1]
 	}
 	onEach(t, kinds, func(t *testing.T, from *database) { killWorkers(t, c, from) })
+	runtimeOn(t, c)
 	t.Run("commands", func(t *testing.T) { secureCommands(t, c) })
 	t.Run("streams", func(t *testing.T) { secureStreams(t, c) })
 }
