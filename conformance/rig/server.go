@@ -59,8 +59,7 @@ const debianPostgres = "/usr/lib/postgresql/15"
 func PostgreSQL(settings ...string) *Server {
 	postgresBin := PostgresBin()
 	return &Server{
-		packages: []string{"postgresql-15", "postgresql-15-wal2json"}, account: "postgres",
-		files:  []string{debianPostgres + "/bin/postgres", debianPostgres + "/lib/wal2json.so"},
+		packages: []string{"postgresql-15"}, files: []string{debianPostgres + "/bin/postgres"}, account: "postgres",
 		Scheme: "postgresql", Driver: "pgx", Admin: "postgres", Settings: settings, end: syscall.SIGQUIT,
 		prepare: func(s *Server, dir string) error {
 			return s.run(postgresBin+"initdb", "-D", dir+"/data", "-E", "UTF8", "--locale=C.UTF-8", "--auth=trust", "--no-sync", "-U", "postgres")
