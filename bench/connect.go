@@ -16,7 +16,7 @@ func connectRows() []*Row {
 	in, out := row("file to topic", carry.Run.FileToTopic, records(3)), row("topic to file", carry.Run.TopicToFile, records(3))
 	in.note = "lines of 100 B, and the FileStream connectors with their defaults. Weir's source sends in transactions, that of Kafka Connect does not."
 	table := row("topic to PostgreSQL by upsert", carry.Run.ToPostgres, throughput(.7, 0))
-	table.kafka, table.ceiling, table.null = nil, "pgx with the same statements", func(ctx context.Context, _ *stage) (*Result, error) {
+	table.kafka, table.ceiling, table.null = nil, "pgx with multi-row inserts", func(ctx context.Context, _ *stage) (*Result, error) {
 		return figures(carry.PlainPostgres(ctx))
 	}
 	table.note = "JSON without a schema, 100 B a row, and a server that commits without waiting for the disk. pgx has the rows in memory."

@@ -141,7 +141,7 @@ const (
 	statementRows = 1000
 )
 
-// PlainPostgres writes the same rows with the same statements, from memory and with nothing around.
+// PlainPostgres writes the same rows with prepared multi-row inserts, from memory and with nothing around.
 func PlainPostgres(ctx context.Context) (*Figures, error) {
 	var text strings.Builder
 	text.WriteString("INSERT INTO rows (id, item, price) VALUES ")
