@@ -184,7 +184,7 @@ func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
 		},
 		Source: func(_ context.Context, task plugin.Task) (plugin.Source, error) {
 			token := task.Config.String("token")
-			task.Log.With(slog.String("token", token)).Info("login "+token, slog.Group("with", slog.Any("error", errors.New(token))))
+			task.Log.With(slog.String("token", token)).Info("login "+token, slog.Group("with", slog.Any("error", errors.New(token)))) //nolint:sloglint // a plugin may do this
 			return nil, fmt.Errorf("%s of %d bytes is refused", token, len(token))
 		},
 	})

@@ -9,9 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/connect/connectors/postgres"
 	"github.com/weirstream/weir/connect/plugin"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 func debeziumSink(more map[string]string) map[string]string {
@@ -98,7 +99,7 @@ func TestChangeEventsMakeACopy(t *testing.T) {
 		"CREATE TABLE emptied (id int PRIMARY KEY)",
 		"INSERT INTO common (id, body) VALUES (0, 'from the snapshot')",
 	}
-	for _, column := range strings.Fields("t j b f i ts u ns pts bs") {
+	for column := range strings.FieldsSeq("t j b f i ts u ns pts bs") {
 		tables = append(tables, "ALTER TABLE toast ALTER "+column+" SET STORAGE EXTERNAL")
 	}
 	statements := []string{

@@ -9,9 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/connect/connectors/sql"
 	"github.com/weirstream/weir/connect/plugin"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // poller runs one task of the JDBC source after another, and keeps their offsets as a worker does.
@@ -25,8 +26,10 @@ type poller struct {
 
 // poller takes keys and values as key=value.
 func (d *database) poller(pairs ...string) *poller {
-	p := &poller{db: d, offsets: map[string]map[string]any{}, values: map[string]string{"timestamp.column.name": "at",
-		"poll.interval.ms": "5"}}
+	p := &poller{db: d, offsets: map[string]map[string]any{}, values: map[string]string{
+		"timestamp.column.name": "at",
+		"poll.interval.ms":      "5",
+	}}
 	d.t.Cleanup(p.stop)
 	return p.set(pairs...)
 }

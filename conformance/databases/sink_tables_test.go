@@ -116,22 +116,22 @@ func TestOldTablesStay(t *testing.T) {
 				t.Errorf("the log says %q %d times, want %d:\n%s", text, got, want, log)
 			}
 		}
-		db.alterType("n", "decimal(9,2)")
+		db.alterType("decimal(9,2)")
 		s.takes(`{"n": 104.99}`)
 		equal(t, db.rows("SELECT n FROM t ORDER BY n"), "n=1.00", "n=100.00", "n=104.99")
 	})
 }
 
-// alterType changes the type of a column of the table t.
-func (d *database) alterType(column, to string) {
+// alterType changes the type of the column n of the table t.
+func (d *database) alterType(to string) {
 	d.t.Helper()
 	switch d.kind {
 	case "postgresql":
-		d.run("ALTER TABLE t ALTER " + column + " TYPE " + to)
+		d.run("ALTER TABLE t ALTER n TYPE " + to)
 	case "mariadb":
-		d.run("ALTER TABLE t MODIFY " + column + " " + to)
+		d.run("ALTER TABLE t MODIFY n " + to)
 	default:
-		d.run("ALTER TABLE t DROP "+column, "ALTER TABLE t ADD "+column+" "+to)
+		d.run("ALTER TABLE t DROP n", "ALTER TABLE t ADD n "+to)
 	}
 }
 
@@ -142,9 +142,9 @@ func TestTableChangesWhileTheSinkRuns(t *testing.T) {
 		db.run("CREATE TABLE t (id int, n " + wide + ")")
 		s := db.sink(nil)
 		s.takes(`{"n": 1}`)
-		db.alterType("n", "bigint")
+		db.alterType("bigint")
 		s.refuses(long, "would round")
-		db.alterType("n", wide)
+		db.alterType(wide)
 		s.takes(long)
 		db.run("DROP TABLE t", "CREATE TABLE t (id int, n bigint)")
 		s.refuses(long, "would round")
@@ -171,7 +171,7 @@ func TestTableWithoutTransactionsChanges(t *testing.T) {
 	db.run("CREATE TABLE t (n decimal(9,2)) ENGINE=MyISAM")
 	s := db.sink(map[string]string{"exactly.once": "false"})
 	s.deliver(plainJSON(t, `{"n": 1}`)...)
-	db.alterType("n", "int")
+	db.alterType("int")
 	s.deliver(plainJSON(t, `{"n": 2.75}`, `{"n": 4}`)...)
 	equal(t, db.rows("SELECT * FROM t"), "n=1", "n=4")
 }

@@ -16,8 +16,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/connect/plugin"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 var (

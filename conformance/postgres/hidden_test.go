@@ -42,11 +42,31 @@ func TestHiddenColumns(t *testing.T) {
 		"CREATE TYPE pair AS (a text, b int)", "CREATE EXTENSION citext", "CREATE EXTENSION hstore")
 	var columns []string
 	for i, c := range [][2]string{
-		{"text", "s4711"}, {"char(9)", "s4711"}, {"name", "s4711"}, {"citext", "s4711"}, {"mail", "s4711"}, {"mails", "{s4711}"},
-		{"text[]", "{s4711,NULL}"}, {"text[]", "{{s4711}}"}, {"word", "s4711"}, {"word[]", "{s4711}"}, {"pair", "(s4711,1)"},
-		{"jsonb", `{"s4711":1}`}, {"xml", "<s4711/>"}, {"hstore", "s4711=>1"}, {"tsvector", "s4711"}, {"bytea", "s4711"},
-		{"uuid", "00004711-0000-4000-8000-000000000001"}, {"inet", "::4711"}, {"int", "4711"}, {"bigint[]", "{4711}"},
-		{"numeric(9)", "4711"}, {"numeric(9)", "NaN"}, {"timestamptz", "4711-01-01"}, {"point", "(4711,1)"}, {"int4range", "[4711,)"},
+		{"text", "s4711"},
+		{"char(9)", "s4711"},
+		{"name", "s4711"},
+		{"citext", "s4711"},
+		{"mail", "s4711"},
+		{"mails", "{s4711}"},
+		{"text[]", "{s4711,NULL}"},
+		{"text[]", "{{s4711}}"},
+		{"word", "s4711"},
+		{"word[]", "{s4711}"},
+		{"pair", "(s4711,1)"},
+		{"jsonb", `{"s4711":1}`},
+		{"xml", "<s4711/>"},
+		{"hstore", "s4711=>1"},
+		{"tsvector", "s4711"},
+		{"bytea", "s4711"},
+		{"uuid", "00004711-0000-4000-8000-000000000001"},
+		{"inet", "::4711"},
+		{"int", "4711"},
+		{"bigint[]", "{4711}"},
+		{"numeric(9)", "4711"},
+		{"numeric(9)", "NaN"},
+		{"timestamptz", "4711-01-01"},
+		{"point", "(4711,1)"},
+		{"int4range", "[4711,)"},
 	} {
 		columns = append(columns, fmt.Sprintf("c%d %s NOT NULL DEFAULT '%s'", i, c[0], c[1]))
 	}

@@ -11,10 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/connect/connectors/postgres"
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // task is a task without a worker. Its offsets are kept as the worker keeps them.

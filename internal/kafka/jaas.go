@@ -16,7 +16,7 @@ func parseJAAS(text string) (map[string]string, error) {
 		return options, nil
 	}
 	bad := errors.New(`sasl.jaas.config: want MODULE required username="..." password="...";`) // without the text: it has a password
-	if s.word("=;") == "" || s.word("=;") == "" {
+	if module, flag := s.word("=;"), s.word("=;"); module == "" || flag == "" {
 		return nil, bad
 	}
 	for !s.accept(";") {

@@ -18,7 +18,9 @@ func testCatalog() *Catalog {
 		{Name: "mask.*", Refused: "use a view"},
 		{Name: "harmless", Default: "1", Ignored: "it is tuning"},
 		{Name: "password", Aliases: []string{"pass"}, Type: plugin.Secret},
-		{Name: "url"}, {Name: "user"}, {Name: "table"},
+		{Name: "url"},
+		{Name: "user"},
+		{Name: "table"},
 	}
 	c := New([]plugin.Connector{
 		{Class: "Source", Keys: keys},
@@ -66,7 +68,7 @@ func TestWhatIsSaidAboutAKey(t *testing.T) {
 		sink + "producer.override.sasl.mechanism=PLAIN":     "warning: set consumer.override.sasl.mechanism",
 	} {
 		values := map[string]string{"name": "a", "connector.class": "Source"}
-		for _, pair := range strings.Fields(text) {
+		for pair := range strings.FieldsSeq(text) {
 			name, value, _ := strings.Cut(pair, "=")
 			values[name] = value
 		}

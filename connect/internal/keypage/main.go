@@ -38,10 +38,10 @@ const aboutClients = "A worker sets these with the prefix `producer.`, `consumer
 func render() string {
 	c := catalog.New(connectors.All(env.Real(), nil))
 	p := &page{}
-	p.WriteString(introduction)
+	p.text.WriteString(introduction)
 	p.section("## Worker", workerKeys())
-	p.WriteString("\nProperties such as `offset.storage.min.insync.replicas` configure the worker's topics when it creates them.\n")
-	p.WriteString("\n## Clients\n\n" + aboutClients)
+	p.text.WriteString("\nProperties such as `offset.storage.min.insync.replicas` configure the worker's topics when it creates them.\n")
+	p.text.WriteString("\n## Clients\n\n" + aboutClients)
 	p.section("### All clients", slices.Concat(client.Common(), client.Security()))
 	p.section("### Producer", client.Keys(client.Producer))
 	p.section("### Consumer", client.Keys(client.Consumer))
@@ -51,23 +51,23 @@ func render() string {
 	p.section("## All connectors", without(ofSources, without(ofSources, ofSinks)))
 	p.section("### All sources", without(ofSources, ofSinks))
 	p.section("### All sinks", without(ofSinks, ofSources))
-	p.WriteString("\n## Connectors\n")
+	p.text.WriteString("\n## Connectors\n")
 	for _, x := range c.Connectors {
 		p.plugin(x.Class, x.Aliases, x.Doc, x.Keys)
 	}
-	p.WriteString("\n## Converters\n")
+	p.text.WriteString("\n## Converters\n")
 	for _, x := range c.Formats {
 		p.plugin(x.Class, x.Aliases, "", x.Keys)
 	}
-	p.WriteString("\n## Transforms\n")
+	p.text.WriteString("\n## Transforms\n")
 	for _, x := range c.Transforms {
 		p.plugin(x.Class, x.Aliases, "", x.Keys)
 	}
-	p.WriteString("\n## Predicates\n")
+	p.text.WriteString("\n## Predicates\n")
 	for _, x := range c.Predicates {
 		p.plugin(x.Class, x.Aliases, "", x.Keys)
 	}
-	return p.String()
+	return p.text.String()
 }
 
 func workerKeys() (keys []plugin.Key) {
@@ -84,24 +84,24 @@ func without(keys, others []plugin.Key) []plugin.Key {
 }
 
 type page struct {
-	strings.Builder
+	text                  strings.Builder
 	lastClass, lastTables string // of the plugin before
 }
 
 // plugin writes the section of a plugin. One with the same keys as the plugin before, such as X$Value after X$Key, refers to it.
 func (p *page) plugin(class string, aliases []string, doc string, keys []plugin.Key) {
 	short := class[strings.LastIndexByte(class, '.')+1:]
-	fmt.Fprintf(p, "\n### `%s`\n\n%s\n", short, strings.TrimSpace(escape(doc)+" Class: "+code(append([]string{class}, aliases...))+"."))
+	fmt.Fprintf(&p.text, "\n### `%s`\n\n%s\n", short, strings.TrimSpace(escape(doc)+" Class: "+code(append([]string{class}, aliases...))+"."))
 	if text := tables(keys); text == "" || text != p.lastTables {
-		p.WriteString(text)
+		p.text.WriteString(text)
 		p.lastClass, p.lastTables = short, text
 	} else {
-		fmt.Fprintf(p, "Its keys are those of `%s`.\n", p.lastClass)
+		fmt.Fprintf(&p.text, "Its keys are those of `%s`.\n", p.lastClass)
 	}
 }
 
 func (p *page) section(heading string, keys []plugin.Key) {
-	p.WriteString("\n" + heading + "\n" + tables(keys))
+	p.text.WriteString("\n" + heading + "\n" + tables(keys))
 }
 
 // tables returns a row for each key that is obeyed, and one for each reason why keys are refused or harmless.

@@ -23,7 +23,7 @@ import (
 // pairs parses "a=b c=d".
 func pairs(text string) map[string]string {
 	values := map[string]string{}
-	for _, pair := range strings.Fields(text) {
+	for pair := range strings.FieldsSeq(text) {
 		name, value, _ := strings.Cut(pair, "=")
 		values[name] = value
 	}

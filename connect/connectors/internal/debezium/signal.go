@@ -34,11 +34,11 @@ func (s Signal) Command() (c Command, err error) {
 	if err := json.Unmarshal([]byte(s.Data), &c); err != nil {
 		return c, fmt.Errorf(`want data such as {"data-collections": ["schema.table"]}: %w`, err)
 	}
-	filters := c.Condition
+	nul := strings.ContainsRune(c.Condition, 0)
 	for _, x := range c.Conditions {
-		filters += x.Filter
+		nul = nul || strings.ContainsRune(x.Filter, 0)
 	}
-	if strings.ContainsRune(filters, 0) { // a server takes it for a broken connection
+	if nul { // a server takes it for a broken connection
 		return c, errors.New("a filter has a NUL character")
 	}
 	return c, nil

@@ -64,8 +64,17 @@ func TestPlaceholderMatchesNoOrdinaryValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, data := range []any{
-		"", DefaultPlaceholder + " ", []byte{}, []any{}, []any{nil}, []any{DefaultPlaceholder, "a"}, []any{plugin.Struct{0.0}},
-		make([]any, len(DefaultPlaceholder)), map[string]any{"value": map[string]any{}}, plugin.Struct{[]any{}}, plugin.Decimal{}, math.NaN(),
+		"", DefaultPlaceholder + " ",
+		[]byte{},
+		[]any{},
+		[]any{nil},
+		[]any{DefaultPlaceholder, "a"},
+		[]any{plugin.Struct{0.0}},
+		make([]any, len(DefaultPlaceholder)),
+		map[string]any{"value": map[string]any{}},
+		plugin.Struct{[]any{}},
+		plugin.Decimal{},
+		math.NaN(),
 	} {
 		if p.Matches(nil, data) {
 			t.Errorf("%#v is taken for the placeholder", data)

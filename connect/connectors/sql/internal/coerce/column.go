@@ -215,7 +215,7 @@ func affinity(declared string) class {
 		return texts
 	case has("blob"), name == "":
 		return untyped
-	case has("real"), has("floa"), has("doub"):
+	case has("real"), has("floa"), has("doub"): //nolint:misspell // SQLite's rule for the affinity REAL
 		return floats
 	}
 	return numerics

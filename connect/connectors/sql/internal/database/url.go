@@ -66,7 +66,7 @@ func parseURL(text string) (*jdbcURL, error) {
 	case schemeMySQL, schemeMariaDB:
 		err = u.parseMode(rest)
 	default:
-		return nil, errors.New("the URL is not of a supported database; want jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite:")
+		return nil, errors.New("the URL is not of a supported database; want jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite: at its start")
 	}
 	if err != nil {
 		return nil, err

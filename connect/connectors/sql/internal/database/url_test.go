@@ -134,8 +134,11 @@ func TestParametersOfSQLite(t *testing.T) {
 		query, pragmas string
 		writes         bool
 	}{
-		{"", "10000 1 delete", true}, {"open_mode=1", "10000 1 delete", false}, {"mode=ro", "10000 1 delete", false},
-		{"query_only=true", "10000 1 delete", false}, {"busy_timeout=5&foreign_keys=false&journal_mode=WAL", "5 0 wal", true},
+		{"", "10000 1 delete", true},
+		{"open_mode=1", "10000 1 delete", false},
+		{"mode=ro", "10000 1 delete", false},
+		{"query_only=true", "10000 1 delete", false},
+		{"busy_timeout=5&foreign_keys=false&journal_mode=WAL", "5 0 wal", true},
 	} {
 		db, err := Open(t.Context(), config(url+"?"+c.query))
 		if err != nil {

@@ -66,7 +66,6 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 }
 
 func wholeMatch(expression string) (*regexp.Regexp, error) {
-
 	return regexp.Compile("^(?:" + expression + ")$")
 }
 

@@ -329,13 +329,17 @@ func TestAdviceWorks(t *testing.T) {
 		{table + "incrementing.column.name=x", "has no column x", "incrementing.column.name=ID"},
 		{table + "incrementing.column.name=name", "use mode=timestamp", "mode=timestamp"},
 		{"table.whitelist=t|incrementing.column.name=id", "validate.non.null=false", "validate.non.null=false"},
-		{table + "mode=timestamp|timestamp.column.name=|timestamp.columns.mapping=u:[a]", "add it there",
-			"timestamp.columns.mapping=u:[a],t:[at|id]"},
+		{
+			table + "mode=timestamp|timestamp.column.name=|timestamp.columns.mapping=u:[a]", "add it there",
+			"timestamp.columns.mapping=u:[a],t:[at|id]",
+		},
 		{table + "incrementing.column.name=id|query.suffix=WHERE id = 1", "check query.suffix", "query.suffix=LIMIT 9"},
 		{join + "* FROM t WHERE id = 1", "in brackets", "query=SELECT * FROM (SELECT * FROM t WHERE id = 1) AS t;"},
 		{join + "* FROM t, u", "another name with AS", "query=SELECT t.id, u.id AS other FROM t, u"},
-		{"incrementing.column.name=t.id|query.masked=SELECT secret FROM t", "the database refused query.masked",
-			"query.masked=SELECT id FROM t"},
+		{
+			"incrementing.column.name=t.id|query.masked=SELECT secret FROM t", "the database refused query.masked",
+			"query.masked=SELECT id FROM t",
+		},
 	} {
 		w := newWorker(t, url, strings.Split("mode=incrementing|"+c.config, "|")...)
 		s, err := w.tryOpen()
