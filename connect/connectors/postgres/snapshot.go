@@ -91,7 +91,8 @@ func (s *source) hold(ctx context.Context) error {
 	if _, err := n.db.Exec(ctx, steps.String()+"SELECT"); err != nil {
 		return s.Explain(fmt.Errorf("lock the tables of the snapshot: %w", err))
 	}
-	if problem, err := s.catalog.RowSecurity(ctx, oids...); err != nil {
+	// On another connection this could wait behind an ALTER TABLE that waits for those locks.
+	if problem, err := s.catalog.On(n.db).RowSecurity(ctx, oids...); err != nil {
 		return err
 	} else if problem != "" {
 		return fmt.Errorf("%s. Or leave the table out of snapshot.include.collection.list", problem)

@@ -81,6 +81,24 @@ func (v *Survey) needsGenerated() bool {
 	})
 }
 
+// withholdIdentities finds the published tables in which the configured replica identity would make the server refuse
+// UPDATE and DELETE. They keep the identity that they have.
+func (v *Survey) withholdIdentities() {
+	for _, t := range v.Tables {
+		identity := v.IdentityOf(t)
+		if identity == t.Identity || t.Partitioned || !t.Sent && t.Ancestor(func(p *Table) bool { return p.Sent }) == nil {
+			continue
+		}
+		why, fix := v.Blocked(t)
+		if why == "" {
+			continue
+		}
+		t.keepsIdentity = true
+		v.Withheld = append(v.Withheld, fmt.Sprintf("with REPLICA IDENTITY %s, %s %s, and the server would refuse UPDATE and DELETE in it "+
+			"to everybody. %s. Or leave it out of replica.identity.autoset.values", identity, t, why, fix))
+	}
+}
+
 // Adds reports whether the connector puts the wanted tables into the publication by name.
 func (v *Survey) Adds() bool {
 	return !v.Pub.All && v.String("publication.autocreate.mode") == "filtered"
@@ -108,14 +126,23 @@ func (v *Survey) Refusals(tables []*Table) (found []string) {
 		if why == "" {
 			continue
 		}
-		other := "Or leave it out with table.exclude.list"
-		if v.Pub.All {
-			other = "Or set publication.autocreate.mode=filtered, with lists that leave it out"
-		}
 		found = append(found, fmt.Sprintf("%s %s: once it is in publication %s, the server would refuse UPDATE and DELETE in it to everybody. "+
-			"%s. %s. Or, for a table that only grows, publish it yourself", t, why, v.Publication, fix, other))
+			"%s. %s. Or, for a table that only grows, publish it yourself", t, why, v.Publication, fix, v.wayOut(t)))
 	}
 	return found
+}
+
+// wayOut says how the configuration keeps a table out of the publication.
+func (v *Survey) wayOut(t *Table) string {
+	switch {
+	case t.String() == v.Signals:
+		return "Or name another table in signal.data.collection"
+	case v.Pub.All:
+		return "Or set publication.autocreate.mode=filtered, with lists that leave it out"
+	case v.Has("table.include.list"):
+		return "Or leave it out of table.include.list"
+	}
+	return "Or leave it out with table.exclude.list"
 }
 
 // Outages returns a text for each published table in which the server refuses UPDATE and DELETE now.

@@ -55,6 +55,9 @@ func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
 	for _, why := range refusals { // the other tables go on
 		log.Warn("a table is not published, and its changes are not read until the task restarts after a fix", slog.String("why", why))
 	}
+	for _, why := range v.Withheld {
+		log.Warn("a table keeps its replica identity", slog.String("why", why))
+	}
 	for _, why := range v.Outages() {
 		log.Warn("the publication blocks changes of a table", slog.String("why", why))
 	}

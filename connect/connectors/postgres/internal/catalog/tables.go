@@ -33,6 +33,8 @@ type Table struct {
 	Stored, Virtual []string // generated columns
 	Listed          []string // in the publication's column list, nil for no list
 	Filtered        []string // in the publication's row filter
+
+	keepsIdentity bool // replica.identity.autoset.values is not applied to it
 }
 
 // String returns the name with its schema.
@@ -80,6 +82,7 @@ type Publication struct {
 	Exists, All, ViaRoot                 bool
 	Inserts, Updates, Deletes, Truncates bool
 	Generated                            bool // stored generated columns are sent
+	Owned                                bool // by the user
 }
 
 // Survey is the publication and all tables at one time. Its methods decide without the server.
@@ -88,6 +91,7 @@ type Survey struct {
 	Version    int // of the server
 	Pub        Publication
 	Tables     []*Table
+	Withheld   []string // why replica.identity.autoset.values is not applied to some tables, one text each
 	identities []config.Identity
 }
 
@@ -103,9 +107,10 @@ func (c *Catalog) Survey(ctx context.Context) (v *Survey, err error) {
 	p := &v.Pub
 	err = c.DB.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, p.oid IS NOT NULL, coalesce(puballtables, $2),
 		coalesce(pubviaroot, $3), pubinsert IS NOT false, pubupdate IS NOT false, pubdelete IS NOT false, pubtruncate IS NOT false,
-		coalesce(to_jsonb(p)->>'pubgencols' = 's', false) FROM (SELECT) one LEFT JOIN pg_publication p ON pubname = $1`,
+		coalesce(to_jsonb(p)->>'pubgencols' = 's', false), pg_has_role(pubowner, 'USAGE') IS NOT false
+		FROM (SELECT) one LEFT JOIN pg_publication p ON pubname = $1`,
 		c.Publication, c.String("publication.autocreate.mode") == "all_tables", c.Flag("publish.via.partition.root")).
-		Scan(&v.Version, &p.Exists, &p.All, &p.ViaRoot, &p.Inserts, &p.Updates, &p.Deletes, &p.Truncates, &p.Generated)
+		Scan(&v.Version, &p.Exists, &p.All, &p.ViaRoot, &p.Inserts, &p.Updates, &p.Deletes, &p.Truncates, &p.Generated, &p.Owned)
 	if err != nil {
 		return nil, fmt.Errorf("publication %s: %w", c.Publication, err)
 	}
@@ -113,6 +118,7 @@ func (c *Catalog) Survey(ctx context.Context) (v *Survey, err error) {
 		return nil, fmt.Errorf("list tables: %w", err)
 	}
 	p.Generated = p.Generated || !p.Exists && v.needsGenerated()
+	v.withholdIdentities()
 	return v, nil
 }
 
@@ -192,7 +198,7 @@ func (v *Survey) Wanted() []*Table {
 // IdentityOf returns the replica identity that a table has once replica.identity.autoset.values is applied. The server
 // goes by the identity of each partition, so one for a partitioned table is also for its partitions.
 func (v *Survey) IdentityOf(t *Table) string {
-	for p := t; p != nil; p = p.Parent {
+	for p := t; p != nil && !t.keepsIdentity; p = p.Parent {
 		for _, w := range slices.Backward(v.identities) {
 			if p.Chosen && w.Tables.MatchString(p.String()) && (p == t || t.Owned && !isIndex(w.Clause)) {
 				return w.Clause

@@ -104,12 +104,15 @@ func (d *Doctor) published(ctx context.Context) (err error) {
 	for _, text := range v.Refusals(v.Touched()) {
 		d.Fail("publication.autocreate.mode", "%s", text)
 	}
+	for _, text := range v.Withheld {
+		d.Fail("replica.identity.autoset.values", "%s", text)
+	}
 	for _, text := range v.Outages() {
 		d.Warn("publication.name", "%s", text)
 	}
 	if v.Pub.Exists {
 		d.operations()
-		return nil
+		return d.alteration()
 	}
 	return d.creation(ctx)
 }
@@ -144,6 +147,21 @@ func (d *Doctor) operations() {
 	}
 }
 
+// alteration checks that the user may add the tables that the publication lacks.
+func (d *Doctor) alteration() error {
+	statement, err := d.survey.Statement()
+	if statement != "" && !d.survey.Pub.Owned {
+		d.Fail("publication.name", "only the owner of publication %s may add tables to it. Let the owner run: %s", d.Publication, statement)
+	}
+	return err
+}
+
+// rereads reports whether the connector reads all rows again when changes are missing.
+func (d *Doctor) rereads() bool {
+	mode := d.String("snapshot.mode")
+	return mode == config.WhenNeeded || mode == config.Always
+}
+
 // creation looks whether the user may create the publication.
 func (d *Doctor) creation(ctx context.Context) error {
 	var create bool
@@ -169,6 +187,10 @@ func (d *Doctor) creation(ctx context.Context) error {
 
 // unused warns of keys that do nothing without others.
 func (d *Doctor) unused(context.Context) error {
+	if d.Flag("slot.drop.on.stop") && !d.rereads() && d.String("snapshot.mode") != config.InitialOnly {
+		d.Warn("slot.drop.on.stop", "the task will fail after its first stop, also one for a new configuration, because changes "+
+			"are lost without the slot. Set snapshot.mode=when_needed to read all rows again then")
+	}
 	for _, channel := range d.List("signal.enabled.channels") {
 		if !slices.Contains([]string{"source", "kafka"}, strings.ToLower(channel)) {
 			d.Warn("signal.enabled.channels", "%s has no effect: signals come through source and kafka", channel)

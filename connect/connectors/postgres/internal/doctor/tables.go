@@ -28,10 +28,18 @@ func (d *Doctor) tables(ctx context.Context) error {
 		}
 	}
 	named := d.Has("table.include.list") || d.Has("schema.include.list")
+	// A task that has lost a table needs snapshot.mode=when_needed before the table is published again: otherwise it
+	// goes on without the rows. So that configuration has to be accepted while the table is still missing.
+	var recovers bool
+	err := d.DB.QueryRow(ctx, "SELECT $2 AND EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1)", d.Slot, d.rereads()).
+		Scan(&recovers)
+	if err != nil {
+		return err
+	}
 	for _, t := range v.Wanted() {
 		if !v.Publishes(t) {
 			if v.Pub.Exists && (named || t.String() == d.Signals) {
-				d.lacks(t, named)
+				d.lacks(t, named && !recovers)
 			}
 			continue
 		}

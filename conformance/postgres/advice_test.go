@@ -1,0 +1,64 @@
+package postgres
+
+import (
+	"regexp"
+	"testing"
+)
+
+// TestDoctorAcceptsRecovery follows the advice for a table that was created again, in the order in which it is given.
+func TestDoctorAcceptsRecovery(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)",
+		"CREATE PUBLICATION p FOR TABLE a")
+	db.task(config{"publication.name": "p", "table.include.list": "public.b", "snapshot.mode": "when_needed"}).wantFinding(false, "lacks public.b")
+	x := db.task(config{"publication.name": "p", "table.include.list": "public.a"})
+	x.must().read(1)
+	x.stop()
+	db.run("DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (2)")
+	err := x.failure()
+	wantError(t, err, "snapshot.mode=when_needed")
+	x.values["snapshot.mode"] = "when_needed"
+	x.wantNoFinding(false)
+	db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(err.Error()))
+	equal(t, printed(x.must().read(1)), "Struct{id=2} r after Struct{id=2}")
+}
+
+// TestIdentityBlocksNothing configures replica identities with which a table that is published already could not be updated.
+func TestIdentityBlocksNothing(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY, n int, g int GENERATED ALWAYS AS (n + 1) STORED)", "INSERT INTO a VALUES (1, 1)",
+		"CREATE PUBLICATION "+db.name+" FOR TABLE a")
+	identities := []string{"NOTHING"}
+	if db.isVersion(18) {
+		identities = append(identities, "FULL")
+	}
+	for _, identity := range identities {
+		x := db.task(config{"replica.identity.autoset.values": "public.a:" + identity})
+		x.wantFinding(false, "with REPLICA IDENTITY "+identity+", public.a")
+		x.must().stop()
+		db.run("UPDATE a SET n = 2")
+		equal(t, db.list("SELECT relreplident::text FROM pg_class WHERE oid = 'a'::regclass"), "d")
+	}
+}
+
+func TestDoctorNamesTheWayOut(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	user := db.name + "_reader"
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE keyless (id text, type text, data text)", "CREATE PUBLICATION p",
+		"CREATE USER "+user+" REPLICATION PASSWORD 'p'", "ALTER TABLE a OWNER TO "+user)
+	filtered := func(list, key, value string) *task {
+		return db.task(config{"publication.name": "p", "publication.autocreate.mode": "filtered", "table.include.list": list, key: value})
+	}
+	filtered("public.a", "signal.data.collection", "public.keyless").wantFinding(false, "name another table in signal.data.collection")
+	filtered("public.*", "snapshot.mode", "initial").wantFinding(false, "leave it out of table.include.list")
+	filtered("public.a", "slot.drop.on.stop", "true").wantFinding(true, "snapshot.mode=when_needed")
+
+	x := filtered("public.a", "database.user", user)
+	x.values["database.password"] = "p"
+	db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(x.wantFinding(false, "only the owner of publication p")))
+	x.wantNoFinding(false)
+	x.must()
+}
