@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -17,6 +18,7 @@ type membership struct {
 	members continuity.Members
 	removed []string // tables that left the publication while the task ran
 	note    string   // for the status: what the publication leaves out
+	lapse   error    // why all rows are read again after the present transaction, nil for no reason
 }
 
 func (s *source) forgetMembers() { s.membership, s.at.members = membership{}, "" }
@@ -36,11 +38,16 @@ func (s *source) checkMembers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if p == nil { // the stream reports that as soon as it loses a change, and start may still create it
+	// The stream reports a missing publication as soon as it loses a change, and start may still create it.
+	// After a lapse the offsets keep the old members until the snapshot begins, so that a restart finds it too.
+	if p == nil || s.lapse != nil {
 		return nil
 	}
 	members, changes := s.members.Update(p.OID, p.Tables)
-	if err := s.lostTables(changes); err != nil {
+	if err := s.lostTables(changes); errors.As(err, new(*gapError)) && s.rereads() {
+		s.lapse = err
+		return nil
+	} else if err != nil {
 		return err
 	}
 	s.logChanges(changes)
@@ -54,6 +61,17 @@ func (s *source) checkMembers(ctx context.Context) error {
 	}
 	s.note = note
 	return nil
+}
+
+// repeatSnapshot reads all rows again after a table was out of the publication. It keeps the slot, whose
+// changes are still needed: no snapshot shows a delete. Everything that was read must be with the worker.
+func (s *source) repeatSnapshot(ctx context.Context) error {
+	s.Log.Warn("changes are missing, and all rows are read again", slog.String("slot", s.Slot), slog.Any("why", s.lapse))
+	if err := s.closeReaders(); err != nil {
+		return err
+	}
+	s.forgetMembers()
+	return s.start(ctx, plan{read: true, repeat: true, from: s.at.commit})
 }
 
 // omissions says which changes the publication does not send, "" for none.

@@ -28,6 +28,8 @@ type place struct {
 	micros int64 // time of the last commit
 	counts change.Transaction
 	tables *cursor // how far the tables are read; nil when all are
+	// Rows that this snapshot has yet to read are in Kafka from an earlier one, so all their changes are sent.
+	repeated bool
 
 	asked   []request // snapshots that signals asked for
 	resting bool      // they have to wait
@@ -123,6 +125,9 @@ func (p *place) offset() map[string]any {
 		all["snapshot"], all["snapshot_completed"], all["last_snapshot_record"] = "INITIAL", false, false
 		all["snapshot_table"], all["snapshot_key"] = p.tables.table, texts(p.tables.key)
 		all["snapshot_key_columns"] = texts(p.tables.columns)
+		if p.repeated {
+			all["snapshot_repeated"] = true
+		}
 	}
 	return all
 }
@@ -184,6 +189,7 @@ func parsePlace(offset map[string]any) (place, bool) {
 	p.resting, _ = offset["incremental_snapshot_paused"].(bool)
 	if table, ok := offset["snapshot_table"].(string); ok {
 		p.tables = &cursor{table: table, key: readTexts(offset["snapshot_key"]), columns: readTexts(offset["snapshot_key_columns"])}
+		p.repeated, _ = offset["snapshot_repeated"].(bool)
 		return p, true
 	}
 	completed, inSnapshot := offset["snapshot_completed"].(bool)

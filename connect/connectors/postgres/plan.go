@@ -12,6 +12,7 @@ type plan struct {
 	drop, create bool // the slot
 	passing      bool // no slot is needed but for the snapshot
 	read         bool // the rows of the tables, from the first one on
+	repeat       bool // see place.repeated
 	from         uint64
 	warning      string
 }

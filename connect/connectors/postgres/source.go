@@ -45,6 +45,8 @@ type source struct {
 	drop    func() error      // drops the slot
 	query   query             // reads rows until the task ends: the results last longer than a call of Read
 	bridged func(error) error // is bridge, for as long as the task runs
+	repeat  func() error      // is repeatSnapshot, likewise
+	stopped <-chan struct{}   // closed when the task is told to stop
 	catalog *catalog.Catalog
 	maker   *change.Maker
 	server  map[string]any // the partition that its offsets are for
@@ -64,6 +66,7 @@ type source struct {
 	looked time.Time // at the slot
 	fills  bool      // values that the server leaves out are read
 	begun  bool
+	dirty  bool  // records were read since the last commit
 	broken error // what went wrong: a change may have been taken and not given to the worker
 
 	snapshot *snapshot   // nil when the rows are read
@@ -84,6 +87,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s.hang = func() error { return errors.Join(s.closeSpare(ctx), client.HangUp(ctx, s.db)) }
 	s.bridged = func(err error) error { return s.bridge(ctx, err) }
+	s.repeat, s.stopped = func() error { return s.repeatSnapshot(ctx) }, ctx.Done()
 	s.query = func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultReader {
 		return db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil)
 	}
@@ -156,8 +160,10 @@ func (s *source) start(ctx context.Context, todo plan) error {
 		s.unchecked, s.unsaved = false, true
 	}
 	if todo.read {
-		s.at.pass(todo.from)
-		s.at.tables, s.at.asked, s.at.resting = &cursor{}, nil, false
+		if !todo.repeat { // else a transaction that was read in part goes on
+			s.at.pass(todo.from)
+		}
+		s.at.tables, s.at.asked, s.at.resting, s.at.repeated = &cursor{}, nil, false, todo.repeat
 	}
 	if !todo.passing {
 		if err := s.checkMembers(ctx); err != nil {
@@ -211,6 +217,7 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 	if err != nil && err != ctx.Err() { //nolint:errorlint // that itself is given when nothing was taken
 		s.broken = err
 	}
+	s.dirty = s.dirty || len(batch.Records) > 0
 	return batch, err
 }
 
@@ -222,6 +229,8 @@ func (s *source) read(ctx context.Context) (plugin.Batch, error) {
 		return plugin.Batch{}, err
 	}
 	switch {
+	case s.lapse != nil && !s.tx.open && len(s.pending) == 0:
+		return plugin.Batch{}, s.repeat()
 	case s.snapshot != nil:
 		return s.rows(ctx)
 	case s.stream != nil:
@@ -233,6 +242,7 @@ func (s *source) read(ctx context.Context) (plugin.Batch, error) {
 
 // Committed implements plugin.Confirmer: the server may forget changes that are in Kafka.
 func (s *source) Committed(_ context.Context, positions []plugin.Position) error {
+	s.dirty = false
 	for _, p := range slices.Backward(positions) {
 		if at, ok := parsePlace(p.Offset); ok && s.stream != nil {
 			s.stream.Confirm(at.commit)
@@ -254,11 +264,22 @@ func (s *source) closeReaders() (err error) {
 	return err
 }
 
+// readsAgain reports whether the task is closed in order to read records again: the worker does that
+// after it has aborted a transaction, and the slot is needed then.
+func (s *source) readsAgain() bool {
+	select {
+	case <-s.stopped:
+		return false
+	default:
+		return s.dirty
+	}
+}
+
 // Close implements plugin.Source.
 func (s *source) Close() error {
 	s.signals.topic.Close()
 	err := s.closeReaders()
-	if s.begun && s.broken == nil && s.Flag("slot.drop.on.stop") {
+	if s.begun && s.broken == nil && !s.readsAgain() && s.Flag("slot.drop.on.stop") {
 		dropped := s.drop()
 		err = errors.Join(err, dropped)
 	}

@@ -147,7 +147,7 @@ func (s *source) idle(ctx context.Context) (told bool, err error) {
 	beat, err := s.heartbeat(ctx)
 	// A new position lets the server forget log that has no changes.
 	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.Status()
-	return beat || moved || s.unsaved || len(s.out) > 0, err
+	return beat || moved || s.unsaved || s.lapse != nil || len(s.out) > 0, err
 }
 
 // takeAll reads the messages that were received, until a batch is full.
@@ -339,7 +339,7 @@ func (s *source) change(ctx context.Context, table *relation, op byte, old, cell
 			return nil
 		}
 	}
-	if s.snapshot != nil {
+	if s.snapshot != nil && !s.at.repeated {
 		if op, old, cells, err = s.split(ctx, table.Table, op, old, cells); op == 0 {
 			return err
 		}
@@ -381,7 +381,7 @@ func (s *source) truncate(ctx context.Context, m wal.Message, x *pglogrepl.Trunc
 		if err != nil {
 			return err
 		}
-		if table == nil || s.snapshot != nil && s.snapshot.ahead(s.at.tables, table.Table.String()) {
+		if table == nil || s.snapshot != nil && !s.at.repeated && s.snapshot.ahead(s.at.tables, table.Table.String()) {
 			continue
 		}
 		if s.part != nil && s.part.shape.Table.String() == table.Table.String() {

@@ -24,7 +24,7 @@ func (s *source) due() time.Time {
 	if s.tx.open { // all else waits for the commit
 		return next
 	}
-	if s.unsaved {
+	if s.unsaved || s.lapse != nil {
 		return time.Time{}
 	}
 	if save := s.saved.time.Add(s.Status()); s.at.commit != s.saved.commit && save.Before(next) {

@@ -40,6 +40,7 @@ func TestLocate(t *testing.T) {
 		{Identity{"7", 1, 5}, 90, Mark{LSN: 120, XID: 1}, false, "left timeline 1"},
 		{Identity{"7", 2, 5}, 150, Mark{}, false, "not in the history"},
 		{Identity{"7", 5, 5}, 150, Mark{}, false, "not in the history"},
+		{Identity{"7", 5, 5}, 350, Mark{}, true, "standby is behind"},
 	} {
 		s.Standby = c.standby
 		lsn, err := s.Locate(c.id, c.lsn, c.last)

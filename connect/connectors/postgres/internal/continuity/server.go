@@ -79,6 +79,8 @@ func (s *Server) Locate(id Identity, lsn uint64, last Mark) (uint64, error) {
 	case id.Database != 0 && id.Database != s.Database:
 		return 0, fmt.Errorf("the position is from the database with OID %d, and this one has OID %d: it is another database, "+
 			"or was dropped and created again", id.Database, s.Database)
+	case s.Standby && id.Timeline > s.Timeline: // after a restart it replays from its last restartpoint
+		return 0, fmt.Errorf("%w: it is on timeline %d, and the position is on timeline %d", ErrBehind, s.Timeline, id.Timeline)
 	case id.Timeline != 0 && id.Timeline != s.Timeline:
 		return s.inHistory(id.Timeline, lsn, last)
 	}

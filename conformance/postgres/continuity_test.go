@@ -1,0 +1,106 @@
+package postgres
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+)
+
+// TestRepeatedSnapshotKeepsChanges has a table that was out of the publication. The deletes in another table,
+// which no snapshot shows, arrive once, also if the task is restarted after each batch.
+func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
+	t.Parallel()
+	for _, state := range []string{"running", "stopped", "restarted"} {
+		t.Run(state, func(t *testing.T) {
+			if testing.Short() && state != "stopped" {
+				t.Skip("takes a second")
+			}
+			db := open(t)
+			db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY)", "INSERT INTO b VALUES (11), (12), (13), (14)")
+			x := db.task(config{
+				"snapshot.mode": "when_needed", "publication.autocreate.mode": "filtered", "tombstones.on.delete": false,
+				"max.batch.size": 1, "status.update.interval.ms": 100,
+			}).must()
+			x.read(4)
+			db.run("DELETE FROM b WHERE id < 14")
+			got := printed(x.read(1))
+			if state != "running" {
+				x.stop()
+			}
+			db.run("ALTER PUBLICATION "+db.name+" DROP TABLE a", "INSERT INTO a VALUES (1)")
+			for len(got) < 5 {
+				if x.Source == nil {
+					x.must()
+				}
+				if got = append(got, printed(x.read(1))...); state == "restarted" {
+					x.stop()
+				}
+			}
+			var want []string
+			for id := 11; id < 14; id++ {
+				want = append(want, fmt.Sprintf("Struct{id=%d} d before Struct{id=%d}", id, id))
+			}
+			equal(t, got, slices.Concat(want, []string{"Struct{id=1} r after Struct{id=1}", "Struct{id=14} r after Struct{id=14}"})...)
+			if x.Source == nil {
+				x.must()
+			}
+			x.streams(db, 2)
+		})
+	}
+}
+
+// TestAbortKeepsTheSlot closes a task whose records were not committed, as the worker does before it reads them again.
+func TestAbortKeepsTheSlot(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.started(config{"slot.drop.on.stop": true})
+	db.run("INSERT INTO a VALUES (2)")
+	for read := 0; read == 0; {
+		b, err := x.Read(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		read = len(b.Records)
+	}
+	x.stop()
+	equal(t, printed(x.must().read(1)), created(2))
+	x.stop()
+	equal(t, db.list("SELECT slot_name FROM pg_replication_slots WHERE slot_name = '"+db.name+"'"))
+}
+
+// TestSlotThatFallsBack puts the slot back to where it was created, as a crash of the server can, at each stage of
+// reading. The log is the same, so the task has to go on.
+func TestSlotThatFallsBack(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("starts the task many times")
+	}
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE other (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2), (3)")
+	x := db.task(config{"max.batch.size": 1, "status.update.interval.ms": 100, "table.include.list": "public.a"}).must()
+	db.run("SELECT pg_copy_logical_replication_slot('" + db.name + "', '" + db.name + "_first', false)")
+	next := func(want string) {
+		t.Helper()
+		equal(t, printed(x.read(1)), want)
+		db.run("INSERT INTO other SELECT coalesce(max(id), 0) + 1 FROM other", "ANALYZE other",
+			"SELECT pg_logical_emit_message(false, 'unread', '')")
+		x.stop()
+		db.dropSlot()
+		db.run("SELECT pg_copy_logical_replication_slot('" + db.name + "_first', '" + db.name + "', false)")
+		x.must()
+	}
+	x.stop()
+	x.values["message.prefix.exclude.list"] = "unread"
+	x.must()
+	for id := 1; id <= 3; id++ {
+		next(fmt.Sprintf("Struct{id=%d} r after Struct{id=%d}", id, id))
+	}
+	db.run("INSERT INTO a VALUES (4), (5), (6)", "ALTER TABLE other ADD n int", "INSERT INTO a VALUES (7)")
+	for id := 4; id <= 7; id++ {
+		next(created(id))
+	}
+	x.quiet()
+	db.run("INSERT INTO a VALUES (8)")
+	next(created(8))
+	x.streams(db, 9)
+}
