@@ -15,20 +15,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testcluster"
 )
 
 // keyless is a table without a key: its rows come ten at a time, and the only position is behind the last.
 type keyless struct {
 	rows   []*plugin.Record
 	before func(ctx context.Context, row int) error // each batch; may be nil
+	keyed  atomic.Bool                              // it has got a key, so each batch has a position
 }
 
 func (k *keyless) connector() plugin.Connector {
 	return plugin.Connector{Class: "Keyless", Version: "1", Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
-		if t.Position(map[string]any{"table": "t"}) != nil {
-			return &keylessReader{k, len(k.rows)}, nil
-		}
-		return &keylessReader{k, 0}, nil
+		row, _ := t.Position(map[string]any{"table": "t"})["row"].(int64)
+		return &keylessReader{k, int(row)}, nil
 	}}
 }
 
@@ -52,8 +52,8 @@ func (r *keylessReader) Read(ctx context.Context) (b plugin.Batch, err error) {
 	for end := min(r.at+10, len(r.rows)); r.at < end; r.at++ {
 		b.Records = append(b.Records, new(*r.rows[r.at]))
 	}
-	if b.More = r.at < len(r.rows); !b.More {
-		b.Positions = []plugin.Position{{Partition: map[string]any{"table": "t"}, Offset: map[string]any{"done": true}}}
+	if b.More = r.at < len(r.rows) && !r.keyed.Load(); !b.More {
+		b.Positions = []plugin.Position{{Partition: map[string]any{"table": "t"}, Offset: map[string]any{"row": int64(r.at)}}}
 	}
 	return b, nil
 }
@@ -110,9 +110,11 @@ func TestARecordThatKafkaRefusesFailsAlone(t *testing.T) {
 		setting, value string
 		spoil          func(r *plugin.Record)
 	}{
-		"too large for the topic":   {"max.message.bytes", "4000", func(r *plugin.Record) { r.Value.Data = noise(5000) }},
-		"no key in a compacted one": {"cleanup.policy", "compact", func(r *plugin.Record) { r.Key = plugin.Value{} }},
-		"no name of a topic":        {"retention.ms", "-1", func(r *plugin.Record) { r.Topic = "two words" }},
+		"too large for the topic":    {"max.message.bytes", "4000", func(r *plugin.Record) { r.Value.Data = noise(5000) }},
+		"no key in a compacted one":  {"cleanup.policy", "compact", func(r *plugin.Record) { r.Key = plugin.Value{} }},
+		"too large for the producer": {"retention.ms", "-1", func(r *plugin.Record) { r.Value.Data = noise(1 << 20) }},
+		"no such partition":          {"retention.ms", "-1", func(r *plugin.Record) { r.Partition = 1 }},
+		"no name of a topic":         {"retention.ms", "-1", func(r *plugin.Record) { r.Topic = "two words" }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			at := broker(t)
@@ -204,4 +206,84 @@ func TestAnIntervalBeyondTheBrokersLimitIsShortened(t *testing.T) {
 	})
 	u.stop()
 	wantRows(t, at, 5)
+}
+
+func TestATaskGetsPastAMissingPartitionAsItsErrorSays(t *testing.T) {
+	at := broker(t)
+	table := &keyless{rows: numbered(5, rand.Text)}
+	for _, r := range table.rows {
+		r.Partition = 1
+	}
+	u := work(t, at, nil, table.connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
+	u.fails("c", "add partitions")
+	if _, err := admin(t, at).CreatePartitions(t.Context(), 1, "rows"); err != nil {
+		t.Fatal(err)
+	}
+	u.ask("POST", "/connectors/c/tasks/0/restart", nil)
+	wantRows(t, at, 5)
+}
+
+// strictBroker runs a broker that allows transactions of two seconds.
+func strictBroker(t *testing.T) string {
+	t.Helper()
+	t.Parallel()
+	return testcluster.StartWith(t, map[string]string{"transaction.max.timeout.ms": "2000"})[0]
+}
+
+func TestATaskGetsPastTheBrokersTimeoutAsItsErrorSays(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for two timeouts")
+	}
+	at, table := strictBroker(t), &keyless{rows: numbered(50, rand.Text)}
+	table.before = func(ctx context.Context, row int) error {
+		if row == 30 && !table.keyed.Load() {
+			<-ctx.Done()
+		}
+		return ctx.Err()
+	}
+	u := work(t, at, nil, table.connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
+	u.fails("c", "read 30 records in 2s without reaching a position")
+	table.keyed.Store(true)
+	u.ask("POST", "/connectors/c/tasks/0/restart", nil)
+	wantRows(t, at, 50)
+	u.ask("PUT", "/connectors/c/stop", nil)
+	u.untilStatus("c", "STOPPED", `"tasks":[]`)
+	u.want(200, "DELETE", "/connectors/c/offsets", nil)
+}
+
+func TestASinkWithDeadLettersKeepsToTheBrokersTimeout(t *testing.T) {
+	at := strictBroker(t)
+	produce(t, at, "t", "good", "bad")
+	u := work(t, at, nil, (&basket{}).connector())
+	u.want(201, "PUT", "/connectors/s/config", map[string]string{
+		"connector.class": "Basket", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters",
+	})
+	if got := consume(t, at, "letters", 1)[0]; string(got.Value) != "bad" {
+		t.Errorf("the dead letter is %q, want bad", got.Value)
+	}
+}
+
+func TestASourceFindsItsOffsetsInAnotherCluster(t *testing.T) {
+	at, other := broker(t), testcluster.Start(t)[0]
+	table := &keyless{rows: numbered(20, rand.Text)}
+	first := &keyless{rows: table.rows[:10]}
+	u := work(t, at, nil, first.connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless", "producer.override.bootstrap.servers": other})
+	wantRows(t, other, 10)
+	u.stop()
+
+	u = work(t, at, nil, table.connector())
+	wantRows(t, other, 20)
+	u.ask("PUT", "/connectors/c/stop", nil)
+	u.untilStatus("c", "STOPPED", `"tasks":[]`)
+	if got := u.want(200, "GET", "/connectors/c/offsets", nil); !strings.Contains(got, `"row":20`) {
+		t.Errorf("the offsets are %s, want row 20", got)
+	}
+	u.want(200, "DELETE", "/connectors/c/offsets", nil)
+	u.ask("PUT", "/connectors/c/resume", nil)
+	if again := consume(t, other, "rows", 21)[20]; string(again.Key) != "0" {
+		t.Errorf("after a reset comes row %s, want 0", again.Key)
+	}
 }

@@ -1,6 +1,24 @@
 package kafka
 
-import "github.com/twmb/franz-go/pkg/kgo"
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Partitions returns how many partitions a topic has now, or 0 if the broker does not tell. Like sending, it may create the topic.
+func (u *Unit) Partitions(ctx context.Context, topic string) int32 {
+	req, t := kmsg.NewPtrMetadataRequest(), kmsg.NewMetadataRequestTopic()
+	t.Topic = &topic
+	req.Topics = append(req.Topics, t)
+	req.AllowAutoTopicCreation, _ = u.cl.OptValue(kgo.AllowAutoTopicCreation).(bool)
+	resp, err := req.RequestWith(ctx, u.cl)
+	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0 {
+		return 0
+	}
+	return int32(len(resp.Topics[0].Partitions))
+}
 
 // Partitioner sends a record to the partition that it names, and one that names none
 // (-1) where Kafka's own clients send it: by its key, or batch by batch.

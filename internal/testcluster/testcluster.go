@@ -4,6 +4,7 @@ package testcluster
 import (
 	"context"
 	"errors"
+	"maps"
 	"path/filepath"
 	"testing"
 
@@ -15,9 +16,17 @@ import (
 // sync, and its internal topics have 3 partitions in place of 50.
 func Start(tb testing.TB) []string {
 	tb.Helper()
-	brokers, end, err := run(tb.Context(), testkit.MemDir(tb), map[string]string{
+	return StartWith(tb, nil)
+}
+
+// StartWith is [Start] for a broker with further properties.
+func StartWith(tb testing.TB, more map[string]string) []string {
+	tb.Helper()
+	properties := map[string]string{
 		"weir.durability": "pagecache", "offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
-	})
+	}
+	maps.Copy(properties, more)
+	brokers, end, err := run(tb.Context(), testkit.MemDir(tb), properties)
 	if err != nil {
 		tb.Fatal(err)
 	}

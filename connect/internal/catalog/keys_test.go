@@ -56,7 +56,6 @@ func TestWhatIsSaidAboutAKey(t *testing.T) {
 		"producer.override.linger.ms=soon":                          "error: producer.override.linger.ms",
 		"producer.override.lingr.ms=5":                              "warning: producer.override.lingr.ms is ignored",
 		"producer.override.acks=0":                                  "warning: all in-sync replicas",
-		"producer.override.bootstrap.servers=other:9092":            "warning: own Kafka cluster",
 		"producer.override.interceptor.classes=com.example.Encrypt": "refusal: producer.override.interceptor.classes",
 		"consumer.override.auto.offset.reset=latest":                "warning: a source has no consumer",
 		creates + "topic.creation.default.retention.ms=1":           "",

@@ -34,9 +34,6 @@ func (x *checker) overrides(sink bool) {
 			k = plugin.Key{Type: secretOrText(&k), Ignored: "dead letters use the consumer's connections; set consumer.override." + property}
 		case sink && name == "producer.override.transaction.timeout.ms":
 			k = plugin.Key{Ignored: "it is for sources"}
-		case name == "producer.override.bootstrap.servers":
-			x.report.Warnings = append(x.report.Warnings, name+" has to name the worker's own Kafka cluster, from which offsets are read: "+
-				"with another one the source starts over at each restart; run a worker on that cluster instead")
 		}
 		k.Name, k.Group, k.Importance = name, groupClients, plugin.Low
 		x.add("", []plugin.Key{k})

@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 func (s *Sink) join(alive context.Context) error {
@@ -45,11 +48,18 @@ func (s *Sink) client() *kgo.Client {
 // fence ends the transaction that the task had open where it ran before. Until then, the group
 // does not tell its offsets.
 func (s *Sink) fence(ctx context.Context) error {
-	if _, _, err := s.cl.ProducerID(ctx); err != nil {
-		s.cl.CloseAllowingRebalance()
-		return fmt.Errorf("producer %s: %w", s.ID, err)
+	_, _, err := s.cl.ProducerID(ctx)
+	if err == nil {
+		return nil
 	}
-	return nil
+	s.cl.CloseAllowingRebalance()
+	if errors.Is(err, kerr.InvalidTransactionTimeout) {
+		if longest, err := kafka.LongestTimeout(ctx, s.Cluster, s.ID); err == nil && longest < s.Timeout {
+			s.Timeout = longest
+			return errRejoin
+		}
+	}
+	return fmt.Errorf("producer %s: %w", s.ID, err)
 }
 
 // errPutOut ends a task that begins anew.

@@ -39,7 +39,7 @@ const (
 )
 
 // errRejoin makes a task leave its group and join it again, with a new client.
-var errRejoin = errors.New("a topic was re-created")
+var errRejoin = errors.New("the task has to join its group again")
 
 // verdict says what a stored offset is worth in the present log of its partition.
 type verdict int8
@@ -199,6 +199,9 @@ func (s *Sink) resumeKept(ctx context.Context, logs map[plugin.Place]partitionLo
 	if err != nil {
 		return fmt.Errorf("ids of the topics: %w", err)
 	}
+	if err := s.refreshEnds(ctx, logs, kept); err != nil {
+		return err
+	}
 	changed, refused := map[plugin.Place]string{}, error(nil)
 	for place, log := range logs {
 		next, has := kept[place]
@@ -226,6 +229,19 @@ func (s *Sink) resumeKept(ctx context.Context, logs map[plugin.Place]partitionLo
 	}
 	maps.DeleteFunc(changed, func(place plugin.Place, log string) bool { return stored[place] == log })
 	return errors.Join(refused, s.setLogs(ctx, changed))
+}
+
+// refreshEnds lists the end of a log again if the target's offset is beyond it. The task that had the partition before may have
+// lost its group without knowing, and have written newer records since the end was listed.
+func (s *Sink) refreshEnds(ctx context.Context, logs map[plugin.Place]partitionLog, kept map[plugin.Place]int64) error {
+	for place, log := range logs {
+		if kept[place] > log.end {
+			ends, _ := kadm.NewClient(s.client()).ListEndOffsets(ctx, place.Topic)
+			log.end = listed(ends, place, log.end)
+			logs[place] = log
+		}
+	}
+	return ctx.Err()
 }
 
 func (s *Sink) setLogs(ctx context.Context, logs map[plugin.Place]string) error {

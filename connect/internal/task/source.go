@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/sourcetxn"
@@ -37,6 +36,8 @@ type Source struct {
 	unit   *kafka.Unit
 	source plugin.Source
 	known  map[string]bool // topics
+	// partitions has the number of partitions of each topic, as far as records have named any.
+	partitions map[string]partitionCount
 
 	// A source may keep the context of one Read for the next, in a query that it reads batch by batch.
 	// So the context is replaced only after an interruption.
@@ -108,14 +109,15 @@ func (s *Source) open(ctx context.Context, longest bool) (timeout time.Duration,
 		return 0, err
 	}
 	timeout = s.Timeout
-	if !longest {
-		s.unit, err = kafka.OpenUnit(ctx, s.Cluster, s.ID, timeout, s.Options...)
-	}
-	if longest || errors.Is(err, kerr.InvalidTransactionTimeout) {
-		if timeout, err = kafka.LongestTimeout(ctx, s.Cluster, s.ID); err == nil {
-			s.unit, err = kafka.OpenUnit(ctx, s.Cluster, s.ID, timeout, s.Options...)
+	if longest {
+		if timeout, err = kafka.LongestTimeout(ctx, s.Cluster, s.ID); err != nil {
+			return 0, err
 		}
 	}
+	timeout, err = kafka.WithTimeout(ctx, s.Cluster, s.ID, timeout, func(timeout time.Duration) (err error) {
+		s.unit, err = kafka.OpenUnit(ctx, s.Cluster, s.ID, timeout, s.Options...)
+		return err
+	})
 	if err != nil {
 		return 0, err
 	}
@@ -127,7 +129,7 @@ func (s *Source) open(ctx context.Context, longest bool) (timeout time.Duration,
 	if err != nil {
 		return 0, err
 	}
-	s.source, s.known = source, map[string]bool{}
+	s.source, s.known, s.partitions = source, map[string]bool{}, map[string]partitionCount{}
 	return timeout, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,6 +20,7 @@ import (
 func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.Record, error) {
 	s.Counts.Read.Add(int64(len(batch)))
 	all, records := make([]kgo.Record, len(batch)), make([]*kgo.Record, 0, len(batch))
+	began := time.Now()
 	last, limit := "", 0 // the topic of the record before, and the largest record that the producer sends there
 	for i, r := range batch {
 		before := *r // transforms change it
@@ -35,9 +37,8 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 				last, limit = to.Topic, s.unit.Largest(to.Topic)
 			}
 		}
-		if failed == nil && to != nil && kafka.Size(to) > limit { // found here, it costs no transaction
-			failed = unsendable(to, fmt.Errorf("%w: it has %d bytes; raise producer.override.max.request.size, "+
-				"and max.message.bytes of the topic", kerr.MessageTooLarge, kafka.Size(to)))
+		if failed == nil && to != nil {
+			failed = s.check(ctx, to, limit, began)
 		}
 		var err error
 		if failed != nil {
@@ -53,6 +54,34 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		}
 	}
 	return records, nil
+}
+
+// partitionCount is the number of partitions that a topic had at some time; 0 if the broker did not tell.
+type partitionCount struct {
+	n  int32
+	at time.Time
+}
+
+// check returns the failure of a record that the producer cannot send, or nil. Found here, it costs no transaction. Partitions may
+// have been added, so a record fails only by a count that is newer than its batch.
+func (s *Source) check(ctx context.Context, r *kgo.Record, limit int, batch time.Time) *failure {
+	if size := kafka.Size(r); size > limit {
+		return unsendable(r, fmt.Errorf("%w: it has %d bytes; raise producer.override.max.request.size, "+
+			"and max.message.bytes of the topic", kerr.MessageTooLarge, size))
+	}
+	if r.Partition <= 0 {
+		return nil
+	}
+	count := s.partitions[r.Topic]
+	if r.Partition >= count.n && count.at.Before(batch) {
+		count = partitionCount{s.unit.Partitions(ctx, r.Topic), time.Now()}
+		s.partitions[r.Topic] = count
+	}
+	if r.Partition < count.n || count.n == 0 {
+		return nil
+	}
+	return unsendable(r, fmt.Errorf("the record names partition %d, but the topic has only %d; add partitions to the topic",
+		r.Partition, count.n))
 }
 
 // prepare makes sure that a topic is there.

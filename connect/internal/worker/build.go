@@ -45,10 +45,7 @@ func (w *Worker) runTask(ctx context.Context, want wanted, started func()) error
 	}
 	about := plugin.Task{
 		Connector: want.connector, Number: want.task, Version: connector.Version, Config: plugin.NewConfig(connector.Keys, own), Log: log,
-		Position: func(partition map[string]any) (at map[string]any) {
-			w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { at = o.At(want.connector, partition) })
-			return at
-		},
+		Position: func(partition map[string]any) map[string]any { return w.ownOffsets().at(want.connector, partition) },
 		Progress: w.progress(ctx, want.piece, log), Backlog: w.backlog(ctx, want.piece, log),
 	}
 	if connector.Source != nil {

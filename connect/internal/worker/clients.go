@@ -70,9 +70,7 @@ func (w *Worker) admin(ctx context.Context, values map[string]string) (*kgo.Clie
 
 // withGroup calls f with the consumer group of a sink, whose configuration is as it is stored, and with the client that manages it.
 func (w *Worker) withGroup(ctx context.Context, name string, config map[string]string, f func(adm *kadm.Client, group string) error) error {
-	overrides := maps.Clone(config) // a secret of the connector's own that is gone must not hide its offsets
-	maps.DeleteFunc(overrides, func(key, _ string) bool { return key != "connector.class" && !strings.Contains(key, ".override.") })
-	values, err := w.providers.Resolve(overrides)
+	values, err := w.overrides(config)
 	if err != nil {
 		return err
 	}
@@ -82,4 +80,12 @@ func (w *Worker) withGroup(ctx context.Context, name string, config map[string]s
 	}
 	defer done()
 	return f(kadm.NewClient(cl), sinkGroup(name, values))
+}
+
+// overrides resolves the client properties of a stored configuration. A secret of the connector's own that is gone must not hide
+// its offsets.
+func (w *Worker) overrides(config map[string]string) (map[string]string, error) {
+	overrides := maps.Clone(config)
+	maps.DeleteFunc(overrides, func(key, _ string) bool { return key != "connector.class" && !strings.Contains(key, ".override.") })
+	return w.providers.Resolve(overrides)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/kafka"
 )
 
 // job is a piece of work that runs.
@@ -237,10 +236,8 @@ func (w *Worker) setTasks(ctx context.Context, name string, of map[string]string
 	if now, _ := w.known.connector(name); now.Clear {
 		return nil
 	}
-	for n := range max(before.Fenced, len(before.Tasks)) {
-		if err := kafka.Fence(ctx, w.cluster, sourceTimeout, w.producer(name, n)); err != nil {
-			return err
-		}
+	if err := w.fence(ctx, name, of, max(before.Fenced, len(before.Tasks))); err != nil {
+		return err
 	}
 	return w.write(ctx, func(*state.Configs) ([]state.Record, error) {
 		return []state.Record{state.SetFencing(name, len(tasks))}, nil

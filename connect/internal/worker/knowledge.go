@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -142,7 +143,11 @@ func (w *Worker) write(ctx context.Context, decide func(*state.Configs) ([]state
 	var failed error
 	for range tries {
 		if w.pen.unit == nil {
-			if w.pen.unit, failed = kafka.OpenUnit(ctx, w.pen.cluster, w.pen.id, penTimeout); failed != nil {
+			_, failed = kafka.WithTimeout(ctx, w.pen.cluster, w.pen.id, penTimeout, func(timeout time.Duration) (err error) {
+				w.pen.unit, err = kafka.OpenUnit(ctx, w.pen.cluster, w.pen.id, timeout)
+				return err
+			})
+			if failed != nil {
 				return fmt.Errorf("change configurations: %w", failed)
 			}
 		}

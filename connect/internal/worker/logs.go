@@ -2,9 +2,6 @@ package worker
 
 import (
 	"context"
-	"fmt"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
@@ -43,7 +40,7 @@ func (s sinkLogs) SetLogs(ctx context.Context, logs map[plugin.Place]string) err
 	for p, log := range logs {
 		positions = append(positions, plugin.Position{Partition: sinkPartition(p), Offset: map[string]any{"log": log}})
 	}
-	return s.w.writeOffsets(ctx, s.connector, positions)
+	return s.w.ownOffsets().write(ctx, s.connector, positions)
 }
 
 // forget forgets the logs of offsets that a user has set, or of all for a nil map.
@@ -61,27 +58,5 @@ func (s sinkLogs) forget(ctx context.Context, moved map[plugin.Place]int64) erro
 			}
 		}
 	})
-	return s.w.writeOffsets(ctx, s.connector, positions)
-}
-
-// writeOffsets writes to the topic of source offsets, outside of any transaction.
-func (w *Worker) writeOffsets(ctx context.Context, name string, to []plugin.Position) error {
-	if len(to) == 0 {
-		return nil
-	}
-	records := make([]*kgo.Record, 0, len(to))
-	for _, p := range to {
-		if len(p.Partition) == 0 {
-			return invalid("an offset without its partition")
-		}
-		r, err := w.offsetRecord(name, p)
-		if err != nil {
-			return err
-		}
-		records = append(records, r)
-	}
-	if err := w.cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		return fmt.Errorf("offsets: %w", err)
-	}
-	return w.known.offsetTable.Refresh(ctx)
+	return s.w.ownOffsets().write(ctx, s.connector, positions)
 }

@@ -8,11 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/kafka"
 )
 
 // Offsets returns where a connector stands: a source in its system, a sink in Kafka.
@@ -22,12 +20,12 @@ func (w *Worker) Offsets(ctx context.Context, name string) ([]plugin.Position, e
 		return nil, missing(name)
 	}
 	if w.kindOf(c.Config) != "sink" {
-		if err := w.known.offsetTable.Refresh(ctx); err != nil {
+		stores, err := w.openOffsets(ctx, c.Config)
+		if err != nil {
 			return nil, err
 		}
-		var positions []plugin.Position
-		w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { positions = o.Positions(name) })
-		return positions, nil
+		defer stores.close()
+		return stores.positions(ctx, name)
 	}
 	var committed kadm.OffsetResponses
 	err := w.withGroup(ctx, name, c.Config, func(adm *kadm.Client, group string) (err error) {
@@ -93,7 +91,7 @@ func (w *Worker) move(ctx context.Context, name string, config map[string]string
 	if err := w.checkOffsets(config, to); err != nil {
 		return err
 	}
-	return w.moveSource(ctx, name, to)
+	return w.moveSource(ctx, name, config, to)
 }
 
 // checkOffsets asks the connector whether its tasks could go on from offsets.
@@ -140,15 +138,19 @@ func (w *Worker) forgetOffsets(ctx context.Context, name string, config map[stri
 		}
 		return busy(err)
 	}
-	if err := w.known.offsetTable.Refresh(ctx); err != nil {
+	stores, err := w.openOffsets(ctx, config)
+	if err != nil {
 		return err
 	}
-	var all []plugin.Position
-	w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { all = o.Positions(name) })
+	defer stores.close()
+	all, err := stores.positions(ctx, name)
+	if err != nil {
+		return err
+	}
 	for i := range all {
 		all[i].Offset = nil
 	}
-	return w.moveSource(ctx, name, all)
+	return w.moveSource(ctx, name, config, all)
 }
 
 func busy(err error) error {
@@ -160,24 +162,25 @@ func busy(err error) error {
 
 // moveSource writes offsets of a source. The producers of its tasks are fenced first, so
 // that none that still runs writes over them.
-func (w *Worker) moveSource(ctx context.Context, name string, to []plugin.Position) error {
+func (w *Worker) moveSource(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {
 	if len(to) == 0 {
 		return nil
 	}
 	c, _ := w.known.connector(name)
-	for n := range max(len(c.Tasks), c.Fenced, 1) {
-		if err := kafka.Fence(ctx, w.cluster, sourceTimeout, w.producer(name, n)); err != nil {
+	if err := w.fence(ctx, name, config, max(len(c.Tasks), c.Fenced, 1)); err != nil {
+		return err
+	}
+	stores, err := w.openOffsets(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer stores.close()
+	for _, store := range stores.all {
+		if err := store.write(ctx, name, to); err != nil {
 			return err
 		}
 	}
-	return w.writeOffsets(ctx, name, to)
-}
-
-// offsetRecord is the record that keeps a position of a source.
-func (w *Worker) offsetRecord(name string, p plugin.Position) (r *kgo.Record, err error) {
-	r = &kgo.Record{Topic: w.settings.Get("offset.storage.topic"), Partition: -1}
-	w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { r.Key, r.Value, err = o.Set(name, p) })
-	return r, err
+	return nil
 }
 
 func (w *Worker) moveSink(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {

@@ -50,7 +50,8 @@ func (s sinkState) Get(ctx context.Context, key string) (value string, err error
 
 // Set implements [sinkstate.Store].
 func (s sinkState) Set(ctx context.Context, key, value string) error {
-	return s.w.writeOffsets(ctx, s.connector, []plugin.Position{{Partition: statePartition(key), Offset: map[string]any{"value": value}}})
+	at := plugin.Position{Partition: statePartition(key), Offset: map[string]any{"value": value}}
+	return s.w.ownOffsets().write(ctx, s.connector, []plugin.Position{at})
 }
 
 // GroupTopics implements [sinkstate.Store].

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -26,6 +27,16 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 	if err != nil {
 		return err
 	}
+	c, _ := w.known.connector(about.Connector)
+	stores, err := w.openOffsets(ctx, c.Config)
+	if err != nil {
+		return err
+	}
+	defer stores.close()
+	if w.tallies.of(piece{about.Connector, about.Number}).note.Store(&stores.lapse); stores.lapse != "" {
+		about.Log.Warn("the source cannot read its offsets", slog.String("reason", stores.lapse))
+	}
+	about.Position = func(partition map[string]any) map[string]any { return stores.at(about.Connector, partition) }
 	interval := w.interval(values)
 	timeout := interval + sourceTimeout
 	if ms := parseNumber(w.settings.client("producer", values)["transaction.timeout.ms"]); ms > 0 {
@@ -39,12 +50,12 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 			if err := w.still(ctx, about, own); err != nil {
 				return nil, err
 			}
-			if err := w.known.offsetTable.Refresh(ctx); err != nil { // what an earlier task committed
+			if err := stores.refresh(ctx); err != nil { // what an earlier task committed
 				return nil, err
 			}
 			return connector.Source(ctx, about)
 		},
-		Offset: func(p plugin.Position) (*kgo.Record, error) { return w.offsetRecord(about.Connector, p) },
+		Offset: func(p plugin.Position) (*kgo.Record, error) { return stores.all[0].record(about.Connector, p) },
 		Topic: func(ctx context.Context, topic string) error {
 			w.use(topic, about)
 			return w.newTopic(ctx, values, topic)

@@ -1,0 +1,47 @@
+package connect
+
+import (
+	"context"
+	"testing"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// lateKeeper is a target into which an earlier task still writes while the next one starts.
+type lateKeeper struct {
+	meanwhile func()
+	written   chan string
+}
+
+func (k *lateKeeper) Kept(_ context.Context, places []plugin.Place) (map[plugin.Place]int64, error) {
+	k.meanwhile()
+	return map[plugin.Place]int64{places[0]: 2}, nil
+}
+
+func (k *lateKeeper) WriteKept(ctx context.Context, records []*plugin.Record, _ []plugin.Span) error {
+	return k.Write(ctx, records)
+}
+
+func (k *lateKeeper) Write(_ context.Context, records []*plugin.Record) error {
+	for _, r := range records {
+		text, _ := r.Value.Data.(string)
+		k.written <- text
+	}
+	return nil
+}
+
+func (*lateKeeper) Close() error { return nil }
+
+func TestAnOffsetThatMovesDuringATakeoverIsNoTruncation(t *testing.T) {
+	at := broker(t)
+	produce(t, at, "t", "0")
+	k := &lateKeeper{meanwhile: func() { produce(t, at, "t", "1", "2") }, written: make(chan string, 100)}
+	u := work(t, at, nil, plugin.Connector{
+		Class: "Late", Version: "1", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return k, nil },
+	})
+	u.want(201, "PUT", "/connectors/s/config", map[string]string{"connector.class": "Late", "topics": "t"})
+	u.until("a record", func() bool { return len(k.written) > 0 })
+	if got := <-k.written; got != "2" {
+		t.Errorf("the first record is %s, want 2", got)
+	}
+}
