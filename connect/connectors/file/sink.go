@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"sync"
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
@@ -12,12 +13,13 @@ import (
 
 // Sink appends the values of records to a file, a line each.
 func Sink(files env.FS, folders []string) plugin.Connector {
+	appending := &sync.Mutex{}
 	return plugin.Connector{
 		Class: "org.apache.kafka.connect.file.FileStreamSinkConnector",
 		Doc:   "Appends the values of records to a file, a line each.",
 		Keys:  []plugin.Key{fileKey(folders, "File to write.")},
 		Sink: func(_ context.Context, t plugin.Task) (plugin.Sink, error) {
-			s := &sink{files: files, name: t.Config.String("file")}
+			s := &sink{files: files, name: t.Config.String("file"), appending: appending}
 			if err := s.append(nil); err != nil { // a file that cannot be written fails the task now, not at the first record
 				return nil, err
 			}
@@ -30,6 +32,8 @@ type sink struct {
 	files env.FS
 	name  string
 	lines []byte
+	// appending is shared by the sinks of a worker, which may have the same file. An env.FS has no O_APPEND.
+	appending *sync.Mutex
 }
 
 // Write implements plugin.Sink.
@@ -48,11 +52,13 @@ func (s *sink) append(lines []byte) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
+	s.appending.Lock()
 	end, err := file.Size()
-	if err != nil || len(lines) == 0 {
-		return err
+	if err == nil {
+		_, err = file.WriteAt(lines, end)
 	}
-	if _, err := file.WriteAt(lines, end); err != nil {
+	s.appending.Unlock()
+	if err != nil || len(lines) == 0 {
 		return err
 	}
 	return file.Sync()

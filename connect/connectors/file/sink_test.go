@@ -1,0 +1,36 @@
+package file
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
+)
+
+func TestSinksWithOneFileLoseNoLine(t *testing.T) {
+	t.Parallel()
+	const sinks, lines = 4, 500
+	c, name := Sink(env.RealFS(), nil), filepath.Join(testkit.MemDir(t), "out.txt")
+	var group sync.WaitGroup
+	for range sinks {
+		group.Go(func() {
+			sink, err := c.Sink(t.Context(), plugin.Task{Config: plugin.NewConfig(c.Keys, map[string]string{"file": name})})
+			for i := 0; i < lines && err == nil; i++ {
+				err = sink.Write(t.Context(), []*plugin.Record{{Value: plugin.Value{Data: "line"}}})
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	group.Wait()
+	text, err := os.ReadFile(name)
+	if got := strings.Count(string(text), "line\n"); err != nil || got != sinks*lines {
+		t.Errorf("%d lines, %v; want %d", got, err, sinks*lines)
+	}
+}
