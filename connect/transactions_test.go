@@ -266,6 +266,9 @@ func TestASinkWithDeadLettersKeepsToTheBrokersTimeout(t *testing.T) {
 }
 
 func TestASourceFindsItsOffsetsInAnotherCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts two brokers and two workers")
+	}
 	at, other := broker(t), testcluster.Start(t)[0]
 	table := &keyless{rows: numbered(20, rand.Text)}
 	first := &keyless{rows: table.rows[:10]}
@@ -286,4 +289,19 @@ func TestASourceFindsItsOffsetsInAnotherCluster(t *testing.T) {
 	if again := consume(t, other, "rows", 21)[20]; string(again.Key) != "0" {
 		t.Errorf("after a reset comes row %s, want 0", again.Key)
 	}
+}
+
+func TestATaskGetsPastAMissingTopicAsItsErrorSays(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the producer retries for seconds")
+	}
+	t.Parallel()
+	at := testcluster.StartWith(t, map[string]string{"auto.create.topics.enable": "false"})[0]
+	u := work(t, at, nil, (&keyless{rows: numbered(5, rand.Text)}).connector())
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
+	u.fails("c", "topic.creation.default.partitions")
+	u.want(200, "PUT", "/connectors/c/config", map[string]string{
+		"connector.class": "Keyless", "topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1",
+	})
+	wantRows(t, at, 5)
 }

@@ -48,7 +48,12 @@ func (r *Report) Err(class string) error {
 	}
 	lines := make([]string, 0, n)
 	for _, item := range r.Items {
-		lines = append(lines, item.Errors...)
+		for _, text := range item.Errors {
+			if !strings.Contains(text, item.Key.Name) { // in the report it stands beside its key
+				text = item.Key.Name + ": " + text
+			}
+			lines = append(lines, text)
+		}
 	}
 	return fmt.Errorf("Connector configuration is invalid and contains the following %d error(s):\n%s\n"+
 		"You can also find the above list of errors at the endpoint `/connector-plugins/%s/config/validate`", n, strings.Join(lines, "\n"), class)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/sourcetxn"
@@ -176,6 +177,10 @@ func (s *Source) send(ctx context.Context, records []*kgo.Record, chunk int) (ma
 		err := s.unit.Send(ctx, records[from:to], false)
 		if refused := (kafka.RefusedError{}); errors.As(err, &refused) {
 			return refusals(refused, from)
+		}
+		if errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return nil, fmt.Errorf("%w; create the topic, or set topic.creation.default.partitions and "+
+				"topic.creation.default.replication.factor", err)
 		}
 		if err != nil {
 			return nil, err
