@@ -11,7 +11,7 @@ func postgresObeyed() []rule {
 	return []rule{
 		{effect: obeyed, names: "user password", text: "The login; they override connection.user and connection.password."},
 		{effect: obeyed, names: "PGHOST PGPORT PGDBNAME", text: "They override the hosts, the ports and the database of the URL."},
-		{effect: obeyed, names: "ssl", text: "true is sslmode=verify-full, unless sslmode is set."},
+		{effect: obeyed, names: "ssl", text: "Unless sslmode is set: true is verify-full, and a value of sslmode is that mode."},
 		{effect: obeyed, names: "sslmode", text: "disable, allow, prefer (the default), require, verify-ca or verify-full."},
 		{
 			effect: obeyed, names: "sslrootcert",
@@ -102,7 +102,7 @@ func postgresIgnored() []rule {
 		{effect: ignored, names: "tcpKeepAlive tcpNoDelay", text: "both are always on", unless: "true"},
 		{
 			effect: ignored, names: "reWriteBatchedInserts reWriteBatchedInsertsSize",
-			text: "the sink always writes many rows with one statement",
+			text: "the sink always sends a batch in one round trip",
 		},
 		{
 			effect: ignored, names: "adaptiveFetch adaptiveFetchMaximum adaptiveFetchMinimum defaultRowFetchSize maxResultBuffer",

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -130,7 +131,11 @@ func postgresTLS(p *params, settings url.Values) func(*tls.Config) {
 	p.choice("sslfactory", factoryLibPQ, factoryOldLibPQ, factoryNonValidating, factoryJava, factorySingleCert)
 	factory := strings.TrimSpace(p.get("sslfactory"))
 	mode := p.choice("sslmode", tlsDisable, "allow", tlsPrefer, tlsRequire, tlsVerifyCA, tlsVerifyFull)
-	if mode == "" && p.flag("ssl", false) {
+	switch ssl := strings.ToLower(strings.TrimSpace(p.get("ssl"))); {
+	case mode != "":
+	case slices.Contains([]string{tlsDisable, "allow", tlsPrefer, tlsRequire, tlsVerifyCA, tlsVerifyFull}, ssl):
+		mode = ssl // some providers write ssl=require, which pgJDBC accepts
+	case p.flag("ssl", false):
 		if mode = tlsVerifyFull; factory == factoryNonValidating {
 			mode = tlsRequire
 		}

@@ -158,6 +158,7 @@ func TestTLSIsNotWeakerThanTheURLAsks(t *testing.T) {
 		{schemePostgres, "ssl=true", "", "- - - -"},
 		{schemePostgres, "ssl&sslrootcert=DIR/ca.pem", "", full},
 		{schemePostgres, "ssl=true&sslmode=require", "", require},
+		{schemePostgres, "ssl=require", "", require},
 		{schemePostgres, "sslMode=VERIFY-CA&sslrootcert=DIR/ca.pem", "", chain},
 		{schemePostgres, "sslrootcert=DIR/ca.pem", "connection.sslmode=verify-full", full},
 		{schemePostgres, "sslmode=require", "connection.sslmode=disable", require},
