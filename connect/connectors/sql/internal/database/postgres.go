@@ -38,11 +38,17 @@ const baseType = `WITH RECURSIVE chain(id, modifier, depth) AS (
 		SELECT t.typbasetype, greatest(modifier, t.typtypmod), depth + 1 FROM chain JOIN pg_type t ON t.oid = id WHERE t.typtype = 'd')
 	SELECT id, modifier FROM chain ORDER BY depth DESC LIMIT 1`
 
+// defaultIsNextval reports whether the default d of a column of the type y is the next number of a sequence; 1574 is the OID of
+// nextval. pg_get_expr would lock the table: a source that has an open statement on it would then queue up behind an ALTER TABLE
+// that waits for that statement, and the server cannot see that deadlock.
+const defaultIsNextval = `coalesce(y.typcategory = 'N' AND d.adbin::text LIKE '%:funcid 1574 %'
+	AND d.adbin::text NOT LIKE '%{OPEXPR %', false)`
+
 // Columns counts only the first indnkeyatts columns of the primary index as its key: the others are those of INCLUDE.
 func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
 	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(base.id, NULL), NOT a.attnotnull,
 			a.atthasdef OR a.attidentity <> '' OR y.typdefaultbin IS NOT NULL,
-			a.attidentity <> '' OR coalesce(pg_get_expr(d.adbin, d.adrelid), '') LIKE 'nextval(%',
+			a.attidentity <> '' OR `+defaultIsNextval+`,
 			coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum), 0), base.modifier,
 			a.attgenerated <> '', a.attidentity = 'a', (`+declaredType+`)
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace

@@ -240,7 +240,7 @@ func (s *scan) between(p *pass) (at position, ok bool, err error) {
 		return position{}, s.splits(p), nil
 	}
 	a, b := p.previous.values, p.current.values
-	newTime, newNumber := !same(p.time(a), p.time(b)), p.numberAt >= 0 && !same(a[p.numberAt], b[p.numberAt])
+	newTime, newNumber := !s.sameTime(p.time(a), p.time(b)), p.numberAt >= 0 && !sameNumber(a[p.numberAt], b[p.numberAt])
 	if !newTime && !newNumber && slices.EqualFunc(a[p.keyAt:], b[p.keyAt:], same) {
 		return at, false, nil
 	}
@@ -332,6 +332,25 @@ func (p *pass) time(values []any) any {
 		}
 	}
 	return nil
+}
+
+// sameTime reports whether two times give one position. MySQL writes a time with as many digits as its column has, and two
+// rows may have theirs from different columns.
+func (s *scan) sameTime(a, b any) bool {
+	if same(a, b) {
+		return true
+	}
+	x, y := s.withTime(position{}, a), s.withTime(position{}, b)
+	return x.time.Equal(y.time) && x.text == y.text
+}
+
+// sameNumber reports whether two numbers give one position, as 1 and 1.0 in PostgreSQL's numeric do.
+func sameNumber(a, b any) bool {
+	if same(a, b) {
+		return true
+	}
+	x, y := wholeNumber(a), wholeNumber(b)
+	return x != nil && y != nil && x.Cmp(y) == 0
 }
 
 // same reports whether a driver returned one value twice.

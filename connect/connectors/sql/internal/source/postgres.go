@@ -31,10 +31,12 @@ func (postgres) relations(ctx context.Context, db *database.DB, wanted func(stri
 	return slices.DeleteFunc(all, func(r relation) bool { return !wanted(r.Schema) }), err
 }
 
-// uniqueIndexes has none for a table that others inherit from: its indexes do not cover their rows.
+// uniqueIndexes has none for a table that others inherit from: its indexes do not cover their rows. Since
+// PostgreSQL 18 a column that the catalog calls NOT NULL has nulls while that constraint is NOT VALID.
 func (postgres) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
 	rows, err := db.QueryContext(ctx, `SELECT i.indexrelid::text,
-			CASE WHEN i.indcollation[k] = a.attcollation AND o.opcdefault AND m.amname = 'btree' THEN a.attname::text END
+			CASE WHEN i.indcollation[k] = a.attcollation AND o.opcdefault AND m.amname = 'btree' AND NOT EXISTS (SELECT FROM pg_constraint
+				WHERE conrelid = c.oid AND contype = 'n' AND NOT convalidated AND a.attnum = ANY (conkey)) THEN a.attname::text END
 		FROM pg_index i JOIN pg_class c ON c.oid = i.indrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 		CROSS JOIN generate_series(0, i.indnkeyatts - 1) k
 		JOIN pg_opclass o ON o.oid = i.indclass[k] JOIN pg_am m ON m.oid = o.opcmethod
@@ -127,6 +129,16 @@ func hidesRows(ctx context.Context, db *database.DB, query string) (bool, error)
 		return e.Routine == "check_enable_rls", nil
 	}
 	return false, err
+}
+
+// cachesNumbers reports whether each session reserves several numbers of the sequence that a column owns.
+func cachesNumbers(ctx context.Context, db *database.DB, t database.Table, column string) (cached bool, err error) {
+	err = db.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM pg_sequence s
+		JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = s.seqrelid AND d.refclassid = d.classid
+		JOIN pg_attribute a ON a.attrelid = d.refobjid AND a.attnum = d.refobjsubid
+		JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE s.seqcache > 1 AND n.nspname = $1 AND c.relname = $2 AND a.attname = $3)`, t.Schema, t.Name, column).Scan(&cached)
+	return cached, err
 }
 
 func (postgres) errorCode(err error) string {

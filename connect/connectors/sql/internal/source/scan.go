@@ -117,7 +117,32 @@ func (s *scan) describe(ctx context.Context) (err error) {
 	if err := s.checkRowSecurity(ctx); err != nil {
 		return err
 	}
-	s.layout, s.described = l, time.Now()
+	s.layout = l
+	if err := s.checkOrder(ctx); err != nil {
+		return err
+	}
+	s.described = time.Now()
+	return nil
+}
+
+// checkOrder notes columns by which the server hides new rows without an error.
+func (s *scan) checkOrder(ctx context.Context) error {
+	text := ""
+	switch {
+	case s.db.Kind.IsMySQL() && s.timed() && decode.IsInteger(s.times[0].Column) && s.times[0].Kind != "year":
+		text = fmt.Sprintf("column %s of %s holds numbers, which the server does not compare as times since 1970, so such rows are "+
+			"not sent; use mode=incrementing, or a query that converts it with FROM_UNIXTIME", s.times[0].Name, s.what)
+	case s.db.Kind == database.PostgreSQL && s.mode == incrementing && s.query == "":
+		cached, err := cachesNumbers(ctx, s.db.DB, s.table, s.number.Name)
+		if err != nil {
+			return err
+		}
+		if cached {
+			text = fmt.Sprintf("the sequence of column %s of %s has a CACHE, so a session may insert a number that is before the offset, "+
+				"and that row is not sent; run ALTER SEQUENCE with CACHE 1, or use a mode with a timestamp", s.number.Name, s.what)
+		}
+	}
+	s.notes.set(subject{s.what, "order"}, text)
 	return nil
 }
 
