@@ -142,7 +142,7 @@ func (c *Column) parsePostgres() class {
 
 func (c *Column) parseMySQL() class {
 	full, modifiers := splitType(c.Declared)
-	c.base, _, _ = strings.Cut(full, " ")
+	c.base, _, _ = strings.Cut(strings.Replace(c.Declared, "(", " ", 1), " ") // a member of an ENUM can have parentheses
 	size := map[string]int64{"tiny": 1<<8 - 1, "": 1<<16 - 1, "medium": 1<<24 - 1, "long": 1<<32 - 1}
 	switch c.base {
 	case "tinyint", "smallint", "mediumint", "int", "bigint":

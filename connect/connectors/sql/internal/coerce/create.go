@@ -24,6 +24,9 @@ func ColumnType(d Database, s *plugin.Schema, data any, keyed bool) (string, err
 			s = &plugin.Schema{Kind: plugin.String}
 		case t == Integer || t == Float || t == Decimal:
 			// JSON has one type of numbers: the 100 of this record may be 104.99 in the next.
+			if keyed { // in a column without a type, the "1" of a tombstone's key would not find the row of 1
+				return pick("NUMERIC", "DECIMAL(65,30)", "NUMERIC")
+			}
 			return pick("NUMERIC", "DECIMAL(65,30)", "")
 		default:
 			s = map[Type]*plugin.Schema{

@@ -57,7 +57,8 @@ func checkJSONNumbers(text string) (rounded bool, err error) {
 		}
 		f, _ := literal.Float64()
 		n, _ := parseNumber(string(literal))
-		if !n.isFloat(f, 64) {
+		// Programs that print floats with %.17g write 0.10000000000000001 for 0.1.
+		if long, _ := parseNumber(strconv.FormatFloat(f, 'e', 16, 64)); !n.isFloat(f, 64) && n != long {
 			return false, fmt.Errorf("would round %.60s to a float; a column of type LONGTEXT keeps every digit", literal)
 		}
 		rounded = rounded || len(n.digits) > 15 || max(n.scale(), -n.scale()) > 22

@@ -139,7 +139,9 @@ func nonFinite(text string) (float64, bool) {
 	return f, err == nil && (math.IsNaN(f) || math.IsInf(f, 0))
 }
 
-func notANumber(text string) error { return fmt.Errorf("takes finite numbers, not %.60q", text) }
+func notANumber(text string) error {
+	return fmt.Errorf("takes finite numbers, not %.60q; a column of a text type takes both", text)
+}
 
 func outOfRange(text string) error {
 	return fmt.Errorf("cannot hold %.60s, which is out of its range; give the column a wider type", text)
@@ -174,12 +176,22 @@ func toInteger(c *Column, v value) (any, bool, error) {
 	return nil, false, outOfRange(text)
 }
 
+// The limits of DECIMAL in MySQL.
+const (
+	maxMySQLPrecision = 65
+	maxMySQLScale     = 30
+)
+
 func toDecimal(c *Column, v value) (any, bool, error) {
 	text := v.numberText()
 	n, ok := parseNumber(text)
 	switch {
 	case !ok:
 		return c.decimalWord(text)
+	case c.database.isMySQL() && (n.scale() > maxMySQLScale || max(n.point, 0)+max(n.scale(), 0) > maxMySQLPrecision):
+		if n.scale() > c.scale || n.point > c.precision-c.scale { // MariaDB allows a few more digits after the point
+			return nil, false, fmt.Errorf("has too few digits for %.60s; DOUBLE takes the nearest value, and LONGTEXT keeps all", text)
+		}
 	case n.digits != "" && c.scaled && n.scale() > c.scale:
 		return nil, false, wouldRound(text)
 	case n.digits != "" && c.scaled && n.point > c.precision-c.scale:
