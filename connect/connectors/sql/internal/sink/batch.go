@@ -83,6 +83,10 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 	if t == nil || err != nil {
 		return err
 	}
+	if r.differs != "" {
+		s.warnOnce(t, r.differs, "the key and the value of a record differ in this field. The row gets that of the value as before, "+
+			"so a tombstone does not find it. A new connector would write that of the key; for that, drop the field with ReplaceField")
+	}
 	missing, err := s.adapt(t, r)
 	if err == nil {
 		err = s.appendRow(b, t, r, remaining)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -37,6 +38,7 @@ type record struct {
 	schemas []*plugin.Schema // nil where there is none
 	values  []any
 	key     []string // columns of the primary key
+	differs string   // a column of the key for which the value has other data than the record's key
 }
 
 func (r *record) set(name string, s *plugin.Schema, data any) {
@@ -122,31 +124,64 @@ func (m *mapping) skips(e *changeevent.Event) string {
 }
 
 // row makes a row of an event that is not skipped.
-func (m *mapping) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
+func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 	if e.Op == changeevent.Truncate {
 		return &record{kind: truncate}, nil
 	}
-	n := len(m.keys.fields) + fieldCount(e.Row)
-	r := &record{kind: m.mode, names: make([]string, 0, n), schemas: make([]*plugin.Schema, 0, n), values: make([]any, 0, n)}
-	if err := m.addKey(r, from, e.Row); err != nil {
+	n := len(s.keys.fields) + fieldCount(e.Row)
+	r := &record{kind: s.mode, names: make([]string, 0, n), schemas: make([]*plugin.Schema, 0, n), values: make([]any, 0, n)}
+	if err := s.addKey(r, from, e.Row); err != nil {
 		return nil, err
 	}
 	if e.Op != changeevent.Write {
 		r.kind = remove
 		return r, nil
 	}
-	if m.keys.mode == recordValue && m.events == nil { // a new table has its columns in the order of the value
+	if s.keys.mode == recordValue && s.events == nil { // a new table has its columns in the order of the value
 		r.names, r.schemas, r.values = r.names[:0], r.schemas[:0], r.values[:0]
 	}
-	m.each(e.Row, func(name string, v plugin.Value) {
-		if keyed := slices.Contains(r.key, name); keyed && m.keys.mode != recordHeader || !keyed && m.fields.passes(from.Topic, name) {
-			m.addField(r, name, v)
+	s.each(e.Row, func(name string, v plugin.Value) {
+		keyed := slices.Contains(r.key, name)
+		if keyed && s.replacesKey(r, from.Topic, e, name, v) || !keyed && s.fields.passes(from.Topic, name) {
+			s.addField(r, name, v)
 		}
 	})
-	if len(r.names) == 0 && len(m.fields.include)+len(m.fields.exclude) > 0 {
+	if len(r.names) == 0 && len(s.fields.include)+len(s.fields.exclude) > 0 {
 		return nil, errors.New("field.include.list and field.exclude.list leave no field of the record")
 	}
 	return r, nil
+}
+
+// replacesKey reports whether a field of the value goes into the key column of its name. A copy of the record's key
+// does, because it can have a better type: a number where the key is a string. A field with other data does not,
+// or a tombstone would miss the row. But earlier releases wrote it, so a connector that ran then goes on with that.
+func (s *sink) replacesKey(r *record, topic string, e *changeevent.Event, name string, v plugin.Value) bool {
+	switch {
+	case s.keys.mode != recordKey:
+		return s.keys.mode == recordValue
+	case !differ(r.values[slices.Index(r.names, name)], v.Data):
+		return v.Data != nil
+	case e.Envelope || !s.history.covers(s.names.format, topic):
+		return false
+	}
+	r.differs = name
+	return true
+}
+
+// differ reports whether a key and a field of the value are different integers or strings.
+func differ(key, field any) bool {
+	a, keyIsText := key.(string)
+	b, fieldIsText := field.(string)
+	i, keyIsInteger := changeevent.Integer(key)
+	j, fieldIsInteger := changeevent.Integer(field)
+	var buffer [20]byte
+	switch {
+	case keyIsText && fieldIsInteger:
+		return a != string(strconv.AppendInt(buffer[:0], j, 10))
+	case keyIsInteger && fieldIsText:
+		return b != string(strconv.AppendInt(buffer[:0], i, 10))
+	}
+	return keyIsText && fieldIsText && a != b || keyIsInteger && fieldIsInteger && i != j
 }
 
 // addField puts a field into a row.

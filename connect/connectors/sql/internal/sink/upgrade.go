@@ -37,9 +37,12 @@ type history struct {
 	subscribed *regexp.Regexp  // the topics that the connector reads
 }
 
+// needsHistory reports whether earlier releases may have written other tables or other keys. See also [sink.replacesKey].
+func (s *sink) needsHistory() bool { return s.names.renames() || s.keys.mode == recordKey }
+
 // readHistory starts the history with the offsets in the database.
 func (s *sink) readHistory(ctx context.Context, c plugin.Config) error {
-	if !s.names.renames() {
+	if !s.needsHistory() {
 		return nil
 	}
 	topics := c.List("topics")
@@ -59,7 +62,7 @@ func (s *sink) readHistory(ctx context.Context, c plugin.Config) error {
 // UseState implements [sinkstate.User]. The offsets are read before the stored history. Offsets of another task of
 // today are therefore never seen without the history that this task stored before it wrote them.
 func (s *sink) UseState(ctx context.Context, store sinkstate.Store) (err error) {
-	if !s.names.renames() {
+	if !s.needsHistory() {
 		return nil
 	}
 	h := &s.history
@@ -102,7 +105,7 @@ func (h *history) covers(format, topic string) bool {
 // upgraded returns the table that a topic goes to: today's, or the one that the connector wrote before.
 func (s *sink) upgraded(ctx context.Context, topic string, today database.Table, envelope bool) (database.Table, error) {
 	former := s.names.former(topic)
-	if former == today || len(s.names.sourceFields) > 0 || !s.history.covers(s.names.format, topic) {
+	if former == today || !s.names.renames() || len(s.names.sourceFields) > 0 || !s.history.covers(s.names.format, topic) {
 		return today, nil
 	}
 	keep, err := s.keepsFormer(ctx, former, today, envelope)
