@@ -95,3 +95,20 @@ func TestSnapshotReadsWhatIsPublished(t *testing.T) {
 		}
 	}
 }
+
+// TestTableRenamedDuringSnapshot gives an unread table a name that sorts before the table at which the task stopped.
+func TestTableRenamedDuringSnapshot(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE m (id int PRIMARY KEY)", "CREATE TABLE z (id int PRIMARY KEY)", "INSERT INTO m VALUES (1), (2), (3)",
+		"INSERT INTO z VALUES (4)")
+	x := db.task(config{"max.batch.size": 1})
+	got := x.must().read(1)
+	x.stop()
+	db.run("ALTER TABLE z RENAME TO a")
+	got = append(got, x.must().read(1)...)
+	x.stop()
+	got = append(got, x.must().read(2)...)
+	equal(t, printed(got), rows(4)...)
+	x.quiet()
+}

@@ -40,6 +40,7 @@ type cursor struct {
 	table   string   // the one that is read at the moment; those before are complete
 	key     []string // of the last row that was read, nil for none
 	columns []string // of that key
+	unread  []string // see snapshot.unread
 }
 
 const (
@@ -128,6 +129,7 @@ func (p *place) offset() map[string]any {
 		if p.repeated {
 			all["snapshot_repeated"] = true
 		}
+		all["snapshot_unread"] = texts(p.tables.unread)
 	}
 	return all
 }
@@ -190,6 +192,7 @@ func parsePlace(offset map[string]any) (place, bool) {
 	if table, ok := offset["snapshot_table"].(string); ok {
 		p.tables = &cursor{table: table, key: readTexts(offset["snapshot_key"]), columns: readTexts(offset["snapshot_key_columns"])}
 		p.repeated, _ = offset["snapshot_repeated"].(bool)
+		p.tables.unread = readTexts(offset["snapshot_unread"])
 		return p, true
 	}
 	completed, inSnapshot := offset["snapshot_completed"].(bool)

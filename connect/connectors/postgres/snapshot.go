@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -69,6 +70,7 @@ func (s *source) prepare(ctx context.Context, from export, caughtUp bool) error 
 	if err := s.findCursor(ctx); err != nil {
 		return err
 	}
+	s.requestRenamed()
 	if caughtUp {
 		s.at.commit = from.point
 		return nil
@@ -128,6 +130,32 @@ func (s *source) findCursor(ctx context.Context) error {
 	return nil
 }
 
+// maxUnread bounds the tables that an offset lists.
+const maxUnread = 256
+
+// unread returns the OIDs of the next tables from an index on. A cursor has them because its place is a name.
+func (n *snapshot) unread(from int) (oids []string) {
+	for _, t := range n.tables[from:min(from+maxUnread, len(n.tables))] {
+		oids = append(oids, strconv.FormatUint(uint64(t.OID), 10))
+	}
+	return oids
+}
+
+// requestRenamed finds the unread tables whose new names sort before the cursor, where the snapshot would skip them.
+// They are read after it, as if a signal had asked for them.
+func (s *source) requestRenamed() {
+	n, at := s.snapshot, *s.at.tables
+	next, _ := n.find(at.table)
+	for _, t := range n.tables[:next] {
+		if slices.Contains(at.unread, strconv.FormatUint(uint64(t.OID), 10)) {
+			s.Log.Warn("a table was renamed during the snapshot, and is read after it", slog.String("table", t.String()))
+			s.at.asked = append(slices.Clone(s.at.asked), request{table: t.String()})
+		}
+	}
+	at.unread = n.unread(next)
+	s.at.tables = &at
+}
+
 // scanTable begins to read a table of the snapshot.
 func (s *source) scanTable(ctx context.Context, p *catalog.Published) (*scan, error) {
 	statement := s.Overrides.Of(p.String())
@@ -182,7 +210,7 @@ func (s *source) rows(ctx context.Context) (plugin.Batch, error) {
 	n := s.snapshot
 	s.Progress("rows of "+n.scan.table.String(), n.count, max(n.scan.table.Rows, n.count+1))
 	if key := n.scan.keyOf(n.sent); !slices.Equal(key, n.scan.keyOf(n.held)) {
-		s.at.tables = &cursor{table: n.scan.table.String(), key: key, columns: n.scan.shape.Table.Unique}
+		s.at.tables = &cursor{table: n.scan.table.String(), key: key, columns: n.scan.shape.Table.Unique, unread: s.at.tables.unread}
 		return s.batch(), nil
 	}
 	// No key tells this row from the next, so no task could go on here. The rows come into Kafka together.
@@ -241,7 +269,7 @@ func (s *source) nextRow(ctx context.Context) (complete bool, err error) {
 	if n.scan = nil; i+1 == len(n.tables) {
 		return true, err
 	}
-	s.at.tables = &cursor{table: n.tables[i+1].String()}
+	s.at.tables = &cursor{table: n.tables[i+1].String(), unread: n.unread(i + 1)}
 	return false, err
 }
 
