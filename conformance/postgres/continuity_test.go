@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/weirstream/weir/connect/connectors/postgres"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // TestRepeatedSnapshotKeepsChanges has a table that was out of the publication. The deletes in another table,
@@ -103,4 +106,42 @@ func TestSlotThatFallsBack(t *testing.T) {
 	db.run("INSERT INTO a VALUES (8)")
 	next(created(8))
 	x.streams(db, 9)
+}
+
+// TestCleanupOfASharedPublication removes the connector that created a publication while another one needs it.
+func TestCleanupOfASharedPublication(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	first := db.started(nil)
+	first.stop()
+	clean := func(x *task) {
+		t.Helper()
+		c := postgres.Source()
+		if err := c.Clean(t.Context(), plugin.NewConfig(c.Keys, x.values)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	second := db.task(config{"slot.name": "second_" + db.name, "snapshot.mode": "no_data"}).must()
+	clean(first)
+	second.streams(db, 2)
+	second.stop()
+	clean(first)
+	second.must().streams(db, 3)
+	if db.version() >= 14 { // shows the command of a stream
+		second.stop()
+		db.run("CREATE PUBLICATION another FOR ALL TABLES")
+		db.task(config{"slot.name": "second" + db.name[len("test"):], "publication.name": "another", "snapshot.mode": "no_data"}).must()
+		clean(second) // it has the name of the first
+		equal(t, db.list("SELECT pubname FROM pg_publication"), "another")
+	}
+}
+
+// TestSwappedTable gives the name of a table to one that was filled under another name.
+func TestSwappedTable(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.started(config{"table.include.list": "public.a"})
+	db.run("CREATE TABLE staging (id int PRIMARY KEY); INSERT INTO staging VALUES (2); DROP TABLE a; ALTER TABLE staging RENAME TO a")
+	x.logs("other tables have taken these names")
+	x.streams(db, 3)
 }

@@ -20,7 +20,7 @@ func remains(c plugin.Config) string {
 // release is how long a slot may be in use after its connector was deleted.
 const release = 20 * time.Second
 
-// clean drops the slot, and the publication if the connector made it.
+// clean drops the slot, and the publication if the connector made it and no other slot may need it.
 func clean(ctx context.Context, c plugin.Config) error {
 	s, err := newSettings(c)
 	if err != nil {
@@ -38,6 +38,9 @@ func clean(ctx context.Context, c plugin.Config) error {
 			return err
 		}
 	}
+	if shared, err := s.mayBeShared(ctx, db); err != nil || shared {
+		return err
+	}
 	var own bool
 	err = db.QueryRow(ctx, "SELECT coalesce(obj_description(oid, 'pg_publication') = $2, false) FROM pg_publication WHERE pubname = $1", s.Publication, s.Mark()).Scan(&own)
 	if client.IsNone(err) || err == nil && !own { // it is not there, or others may need it
@@ -47,6 +50,16 @@ func clean(ctx context.Context, c plugin.Config) error {
 		_, err = db.Exec(ctx, "DROP PUBLICATION "+client.Quote(s.Publication))
 	}
 	return err
+}
+
+// mayBeShared reports whether another slot of the database may read the publication, as connectors with the default name do.
+// Such a slot could never get past the first change without it. Only the command of an active slot shows what it reads.
+func (s *settings) mayBeShared(ctx context.Context, db *pgx.Conn) (shared bool, err error) {
+	err = db.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_replication_slots s LEFT JOIN pg_stat_activity a ON a.pid = s.active_pid
+		WHERE s.database = current_database() AND s.plugin = 'pgoutput' AND NOT s.temporary AND NOT coalesce(
+			a.query LIKE 'START_REPLICATION%publication_names%)' AND strpos(lower(a.query), lower($1)) = 0, false))`,
+		s.Publication).Scan(&shared)
+	return shared, err
 }
 
 // letGo drops the slot, once the task has let go of it.

@@ -55,6 +55,9 @@ func (s *source) checkMembers(ctx context.Context) error {
 	if text := members.Encode(); text != s.at.members && (s.namesTables() || !p.AllTables) {
 		s.at.members, s.unsaved = text, true
 	}
+	if !s.published { // start may add what is missing
+		return nil
+	}
 	note := s.omissions(p)
 	if note != s.note && note != "" {
 		s.Log.Warn("the publication leaves changes out", slog.String("why", note))
@@ -84,6 +87,9 @@ func (s *source) omissions(p *catalog.Membership) string {
 	}
 	if len(missing) > 0 {
 		notes = append(notes, fmt.Sprintf("Publication %s lacks %s, so no changes come from there.", s.Publication, nameList(missing)))
+		if s.filtered() {
+			notes = append(notes, "Restart the task to add what can be published; a signal reads the rows that are there by then.")
+		}
 	}
 	if len(p.Skipped) > 0 {
 		notes = append(notes, fmt.Sprintf("Publication %s sends no %s.", s.Publication, strings.Join(p.Skipped, " and no ")))
@@ -117,6 +123,11 @@ func (s *source) logChanges(c continuity.Changes) {
 	if added := slices.Concat(c.Readded, c.Replaced, c.Added); len(added) > 0 {
 		s.Log.Warn("tables were added to the publication; what was written to them before is not read, unless a signal asks for a snapshot",
 			slog.String("tables", nameList(added)))
+	}
+	if len(c.Swapped) > 0 {
+		s.Log.Warn("other tables have taken these names. The old rows get no deletes, and rows that were written under a name "+
+			"that the connector's lists do not choose are not read, unless a signal asks for a snapshot",
+			slog.String("tables", nameList(c.Swapped)))
 	}
 	if len(c.Renamed) > 0 {
 		s.Log.Warn("tables were renamed, and the connector's lists do not choose their new names", slog.String("tables", nameList(c.Renamed)))

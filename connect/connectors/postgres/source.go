@@ -54,6 +54,7 @@ type source struct {
 	wal   continuity.Server
 	spare *pgconn.PgConn // a replication connection that is not in use, nil for none
 	membership
+	published bool // the publication was created or completed
 
 	at        place // what was read
 	unchecked bool  // the log before it has not been compared with the server's yet
@@ -147,6 +148,7 @@ func (s *source) start(ctx context.Context, todo plan) error {
 	if err := s.catalog.Publish(ctx, s.Log); err != nil {
 		return err
 	}
+	s.published = true
 	if todo.warning != "" {
 		s.Log.Warn("changes are missing", slog.String("slot", s.Slot), slog.String("why", todo.warning))
 	}

@@ -58,6 +58,8 @@ func TestTypes(t *testing.T) {
 		{&Type{Name: "timetz"}, -1, "01:00:00.5+02", "string io.debezium.time.ZonedTime", "23:00:00.5Z"},
 		{&Type{Name: "interval"}, -1, "P1Y2M3DT4H5M6.7S", "int64 io.debezium.time.MicroDuration", int64(37091106700000)},
 		{&Type{Name: "interval"}, -1, "PT-1.5S", "int64 io.debezium.time.MicroDuration", int64(-1500000)},
+		{&Type{Name: "interval"}, -1, "infinity", "int64 io.debezium.time.MicroDuration", int64(1<<63 - 1)},
+		{&Type{Name: "interval"}, -1, "-infinity", "int64 io.debezium.time.MicroDuration", int64(-1 << 63)},
 		{&Type{Name: "uuid"}, -1, "0ab9a0ee-0000-4000-8000-000000000000", "string io.debezium.data.Uuid", "0ab9a0ee-0000-4000-8000-000000000000"},
 		{&Type{Name: "jsonb"}, -1, `{"a": 1}`, "string io.debezium.data.Json", `{"a": 1}`},
 		{&Type{Name: "mood", Labels: []string{"sad", "ok"}}, -1, "ok", "string io.debezium.data.Enum", "ok"},

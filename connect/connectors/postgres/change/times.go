@@ -315,6 +315,9 @@ func (f *Format) interval() form {
 	if f.Intervals == "string" {
 		x := f.text("io.debezium.time.Interval")
 		x.zero, x.read = "P0Y0M0DT0H0M0S", func(text string) (any, error) {
+			if text == "infinity" || text == "-infinity" { // from PostgreSQL 17 on
+				return text, nil
+			}
 			s, err := parseSpan(text)
 			if s.seconds = strings.TrimSuffix(s.seconds, "."); s.seconds == "" {
 				s.seconds = "0"
@@ -324,6 +327,12 @@ func (f *Format) interval() form {
 		return x
 	}
 	return form{schema: named(plugin.Int64, "io.debezium.time.MicroDuration"), zero: int64(0), read: func(text string) (any, error) {
+		switch text {
+		case "infinity":
+			return int64(math.MaxInt64), nil
+		case "-infinity":
+			return int64(math.MinInt64), nil
+		}
 		s, err := parseSpan(text)
 		if err != nil {
 			return nil, err

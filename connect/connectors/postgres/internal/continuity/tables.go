@@ -47,6 +47,7 @@ type Changes struct {
 	Removed  []string // are chosen, and no longer published
 	Readded  []string // were out of the publication for a while
 	Replaced []string // are other tables than before, or are published in another way; there may have been a gap
+	Swapped  []string // are other tables than before, and were published from the start, maybe under a name that is not chosen
 	Renamed  []string // are not chosen under their new names
 	Added    []string // were added to the publication at some time
 	Dropped  int
@@ -110,6 +111,8 @@ func (c *Changes) compare(old member, t *Table, samePublication bool) {
 		c.Removed = append(c.Removed, t.Name)
 	case t.OID != old.OID && t.Entry != Implied, samePublication && old.Entry <= Filtered && t.Entry > Filtered:
 		c.Replaced = append(c.Replaced, t.Name)
+	case t.OID != old.OID:
+		c.Swapped = append(c.Swapped, t.Name)
 	case samePublication && old.Entry > Filtered && t.Entry > Filtered && old.Entry != t.Entry:
 		// The stream itself reports a gap between two publications of one name.
 		c.Readded = append(c.Readded, t.Name)
