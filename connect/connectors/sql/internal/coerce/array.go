@@ -34,7 +34,7 @@ func toArray(c *Column, v value) (any, bool, error) {
 	switch list, ok := v.data.([]any); {
 	case ok:
 		err = w.list(elemOf(v.schema), list)
-	case c.elem.rule.class == others: // only the server can check the items, and knows their delimiter
+	case c.elem.unchecked(): // only the server can check the items, and knows their delimiter
 		return v.data, false, nil
 	default:
 		err = w.literal(v.numberText())
@@ -80,14 +80,7 @@ func (w *arrayWriter) item(s *plugin.Schema, data any) error {
 		w.out = append(w.out, "NULL"...)
 		return nil
 	}
-	w.out = append(w.out, '"')
-	for _, b := range AppendText(nil, param) {
-		if b == '"' || b == '\\' {
-			w.out = append(w.out, '\\')
-		}
-		w.out = append(w.out, b)
-	}
-	w.out = append(w.out, '"')
+	w.out = appendQuoted(w.out, param)
 	return nil
 }
 

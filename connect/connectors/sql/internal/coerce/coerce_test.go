@@ -84,6 +84,14 @@ func TestConvert(t *testing.T) {
 		{MySQL, "json", `{"n":1e999}`, "!would round"},
 		{MySQL, "enum('Small (S)','Large (L)')", "1", "!no member"},
 		{MySQL, "set('a (1)','b')", []any{"a (1)"}, "a (1)"},
+		{MySQL, "tinyint(1)", "TRUE", "true"},
+		{MySQL, "tinyint(1)", "2", "2"},
+		{MySQL, "tinyint", "true", "!finite numbers"},
+		{PostgreSQL, "interval(0)", "1.5 s", "~1.5 s"},
+		{PostgreSQL, "interval day to second(3)", "P1DT1.5S", "P1DT1.5S"},
+		{PostgreSQL, "interval day", "-172800000000 microseconds", "-2 days"},
+		{PostgreSQL, "interval day", "1 fortnight", "!takes more forms"},
+		{PostgreSQL, "interval month", "1.5 months", "!takes more forms"},
 		{MySQL, "float(5,2)", 1.125, "~1.125"},
 		{MySQL, "time", "-100:00:00.6", "~-100:00:01"},
 		{MySQL, "datetime", "9999-12-31 23:59:59.9", "~9999-12-31 23:59:59"},
@@ -126,6 +134,8 @@ func TestColumnType(t *testing.T) {
 		want   string // for PostgreSQL, MySQL and SQLite
 	}{
 		{nil, int64(1), "NUMERIC|DECIMAL(65,30)|"},
+		{nil, 6.123233995736766e-17, "NUMERIC|DOUBLE|"},
+		{nil, 1e35, "NUMERIC|DOUBLE|"},
 		{nil, nil, "TEXT|LONGTEXT|TEXT"},
 		{nil, []any{}, "JSONB|JSON|TEXT"},
 		{decimal("15"), nil, "DECIMAL|DECIMAL(65,2)|NUMERIC"},

@@ -37,7 +37,9 @@ type Column struct {
 	tick      time.Duration // the precision of times
 	zoned     bool          // times are instants, not what a clock showed
 	nullIsNow bool
-	elem      *Column // of arrays
+	elem      *Column   // of arrays
+	parts     []*Column // the fields of a composite type, or the bounds of a range
+	cut       string    // the last field of an interval that has limits
 }
 
 // NewColumn returns the column of a description. zone is that of times that have none.
@@ -133,6 +135,10 @@ func (c *Column) parsePostgres() class {
 		c.setTick(modifier(modifiers, 0, 6))
 		c.zoned = c.base == "timestamp with time zone"
 		return timestamps
+	case "interval", "interval year", "interval month", "interval day", "interval hour", "interval minute", "interval second",
+		"interval year to month", "interval day to hour", "interval day to minute", "interval day to second",
+		"interval hour to minute", "interval hour to second", "interval minute to second":
+		c.parseInterval(modifiers)
 	}
 	return map[string]class{
 		"boolean": booleans, "bytea": binaries, "bit": bits, "bit varying": bits, "date": dates, "json": documents, "jsonb": documents,

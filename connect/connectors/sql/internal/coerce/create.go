@@ -24,10 +24,11 @@ func ColumnType(d Database, s *plugin.Schema, data any, keyed bool) (string, err
 			s = &plugin.Schema{Kind: plugin.String}
 		case t == Integer || t == Float || t == Decimal:
 			// JSON has one type of numbers: the 100 of this record may be 104.99 in the next.
+			mysql := mysqlNumberType(value{t, nil, data}, keyed)
 			if keyed { // in a column without a type, the "1" of a tombstone's key would not find the row of 1
-				return pick("NUMERIC", "DECIMAL(65,30)", "NUMERIC")
+				return pick("NUMERIC", mysql, "NUMERIC")
 			}
-			return pick("NUMERIC", "DECIMAL(65,30)", "")
+			return pick("NUMERIC", mysql, "")
 		default:
 			s = map[Type]*plugin.Schema{
 				Boolean: {Kind: plugin.Bool}, String: {Kind: plugin.String}, Bytes: {Kind: plugin.Bytes},
@@ -47,6 +48,19 @@ func ColumnType(d Database, s *plugin.Schema, data any, keyed bool) (string, err
 		return "", fmt.Errorf("no column is created for a %v; the transform Flatten gives each field a column, or add a JSON column", s.Kind)
 	}
 	return pick(types[0], types[1], types[2])
+}
+
+// mysqlNumberType returns a type that holds the first number of a field without a schema.
+func mysqlNumberType(v value, keyed bool) string {
+	switch n, _ := parseNumber(v.numberText()); {
+	case n.scale() <= maxMySQLScale && n.point <= maxMySQLPrecision-maxMySQLScale:
+		return "DECIMAL(65,30)"
+	case keyed: // later keys must not be rounded to the same float
+		return "VARCHAR(256)" + ExactText
+	case v.Type == Float:
+		return "DOUBLE"
+	}
+	return "LONGTEXT"
 }
 
 func decimalTypes(s *plugin.Schema) (postgres, mysql, sqlite string) {
@@ -94,7 +108,8 @@ func (c *Column) Outdated(s *plugin.Schema, data any) bool {
 	case data == nil:
 		return false
 	case s == nil && (t == Integer || t == Float):
-		return c.base == "bigint" || c.rule.class == floats
+		created, _ := ColumnType(c.database, nil, data, false)
+		return c.base == "bigint" || c.rule.class == floats && created != "DOUBLE"
 	case s != nil && t == Decimal && c.rule.class == numerics:
 		_, _, created := decimalTypes(s)
 		return created == "TEXT"

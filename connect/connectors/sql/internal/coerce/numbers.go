@@ -163,7 +163,7 @@ func toInteger(c *Column, v value) (any, bool, error) {
 	n, ok := parseNumber(text)
 	switch {
 	case !ok:
-		return nil, false, notANumber(text)
+		return c.integerWord(v)
 	case n.scale() > 0:
 		return nil, false, wouldRound(text)
 	}
@@ -174,6 +174,14 @@ func toInteger(c *Column, v value) (any, bool, error) {
 		return large, false, nil
 	}
 	return nil, false, outOfRange(text)
+}
+
+// integerWord converts text that is not a number. TINYINT(1) is the BOOLEAN of MySQL.
+func (c *Column) integerWord(v value) (any, bool, error) {
+	if strings.HasPrefix(c.Declared, "tinyint(1)") {
+		return toBoolean(c, v)
+	}
+	return nil, false, notANumber(v.numberText())
 }
 
 // The limits of DECIMAL in MySQL.

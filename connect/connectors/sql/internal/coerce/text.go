@@ -187,6 +187,10 @@ func toBinary(c *Column, v value) (any, bool, error) {
 func toOther(c *Column, v value) (any, bool, error) {
 	raw, isBytes := v.data.([]byte)
 	switch {
+	case !isBytes && c.parts != nil:
+		return c.toParts(v.numberText())
+	case !isBytes && c.cut != "":
+		return c.toInterval(v.numberText())
 	case !isBytes || c.database.isMySQL():
 		return v.data, false, nil
 	case c.base == "uuid" || c.base == "geometry" || c.base == "geography":

@@ -3,6 +3,7 @@ package sink
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"regexp"
@@ -35,6 +36,32 @@ func (p postgres) describe(ctx context.Context, db *database.DB, t *table) error
 	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name && cutName(t.Name) != t.Name {
 		return fmt.Errorf("PostgreSQL cuts the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
 			"or the transform RegexRouter", other, t.Name)
+	}
+	if err != nil {
+		return err
+	}
+	return p.resolveTypes(ctx, db, t)
+}
+
+// resolveTypes finds the parts of the composite types and ranges in a table, at any depth.
+func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *table) error {
+	type part struct{ whole, kind, declared string }
+	rows, err := db.QueryContext(ctx, `WITH RECURSIVE part(whole, kind, n, id, modifier) AS (
+			SELECT 0::oid, 'b'::"char", 0, atttypid, atttypmod FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0
+			UNION SELECT y.oid, y.typtype, p.* FROM part JOIN pg_type y ON y.oid = part.id, LATERAL (
+				SELECT attnum::int, atttypid, atttypmod FROM pg_attribute WHERE attrelid = y.typrelid AND attnum > 0 AND NOT attisdropped
+				UNION ALL SELECT 0, rngsubtype, -1 FROM pg_range WHERE rngtypid = y.oid
+				UNION ALL SELECT 0, y.typbasetype, y.typtypmod WHERE y.typtype = 'd'
+				UNION ALL SELECT 0, y.typelem, -1 WHERE y.typtype = 'b' AND y.typelem <> 0) p)
+		SELECT format_type(whole, NULL), kind::text, format_type(id, modifier) FROM part WHERE kind <> 'b' ORDER BY whole, n`,
+		database.Quoted(p, t.Table))
+	parts, err := database.Collect(rows, err, func(r *sql.Rows, p *part) error { return r.Scan(&p.whole, &p.kind, &p.declared) })
+	compounds := map[string]coerce.Compound{}
+	for _, p := range parts {
+		compounds[p.whole] = coerce.Compound{Kind: p.kind, Parts: append(compounds[p.whole].Parts, p.declared)}
+	}
+	for _, c := range t.types {
+		c.Resolve(compounds)
 	}
 	return err
 }

@@ -1,0 +1,102 @@
+package coerce
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Compound is a type of PostgreSQL that is made of others.
+type Compound struct {
+	Kind  string   // as in pg_type: c for a composite type, r for a range, d for a domain
+	Parts []string // the declared types of its fields, of its bounds, or behind it
+}
+
+// Resolve gives a column of PostgreSQL the parts of its type, so that each goes through the table by itself.
+// The server would round them without an error. compounds are by the name of the type.
+func (c *Column) Resolve(compounds map[string]Compound) {
+	if c.elem != nil {
+		c.elem.Resolve(compounds)
+		return
+	}
+	compound := compounds[c.Declared]
+	for _, declared := range compound.Parts {
+		part := NewColumn(c.database, Description{Name: c.Name, Declared: declared}, c.zone)
+		part.Resolve(compounds)
+		c.parts = append(c.parts, part)
+	}
+	switch compound.Kind {
+	case "d":
+		*c = *c.parts[0]
+	case "r":
+		c.parts = append(c.parts, c.parts[0])
+	}
+}
+
+// unchecked reports whether only the server can check the values of a column.
+func (c *Column) unchecked() bool { return c.rule.class == others && c.parts == nil && c.cut == "" }
+
+// toParts converts the text of a composite value or a range, such as (1,"a b") or [1,2). Text of another form,
+// such as empty, is left for the server to read or refuse.
+func (c *Column) toParts(text string) (param any, rounded bool, err error) {
+	literal := strings.Trim(text, arraySpace)
+	last := len(literal) - 1
+	if last < 1 || strings.IndexByte("([", literal[0]) < 0 || strings.IndexByte(")]", literal[last]) < 0 {
+		return text, false, nil
+	}
+	items, ok := splitParts(literal[1:last])
+	if !ok || len(items) != len(c.parts) {
+		return text, false, nil
+	}
+	out := []byte{literal[0]}
+	for i, item := range items {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		part, less, err := c.parts[i].convert(nil, item)
+		if err != nil {
+			return nil, false, fmt.Errorf("has a part of type %s that %w", c.parts[i].Declared, err)
+		}
+		if rounded = rounded || less; part != nil {
+			out = appendQuoted(out, part)
+		}
+	}
+	return string(append(out, literal[last])), rounded, nil
+}
+
+// splitParts returns the strings between the commas, and nil where there is nothing.
+func splitParts(text string) (items []any, ok bool) {
+	var out []byte
+	quoted, start := false, 0
+	for i := 0; i <= len(text); i++ {
+		switch {
+		case i == len(text) || text[i] == ',' && !quoted:
+			var item any
+			if i > start {
+				item = string(out)
+			}
+			items, out, start = append(items, item), out[:0], i+1
+		case text[i] == '\\' || quoted && strings.HasPrefix(text[i:], `""`):
+			if i++; i == len(text) {
+				return nil, false
+			}
+			out = append(out, text[i])
+		case text[i] == '"':
+			quoted = !quoted
+		default:
+			out = append(out, text[i])
+		}
+	}
+	return items, !quoted
+}
+
+// appendQuoted appends a parameter as an item of an array, a composite value or a range.
+func appendQuoted(out []byte, param any) []byte {
+	out = append(out, '"')
+	for _, b := range AppendText(nil, param) {
+		if b == '"' || b == '\\' {
+			out = append(out, '\\')
+		}
+		out = append(out, b)
+	}
+	return append(out, '"')
+}
