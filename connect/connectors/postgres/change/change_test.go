@@ -101,6 +101,33 @@ func TestInfiniteTimes(t *testing.T) {
 	}
 }
 
+// TestTimesAtTheirLimits wants the exact value, or an error that names a mode which has it.
+func TestTimesAtTheirLimits(t *testing.T) {
+	const last, advice = "294276-12-31 23:59:59.999999", "time.precision.mode=isostring"
+	for _, c := range []struct{ mode, kind, text, want string }{
+		{"nanoseconds", "timestamp", "0044-03-15 12:00:00 BC", advice},
+		{"nanoseconds", "timestamp", "2262-04-11 23:47:16.854775", advice},
+		{"nanoseconds", "timestamp", "2262-04-11 23:47:16.854774", "9223372036854774000"},
+		{"nanoseconds", "timestamp", "-infinity", "-9223372036854775000"},
+		{"microseconds", "timestamp", last, advice},
+		{"isostring", "timestamp", last, "+294276-12-31T23:59:59.999999Z"},
+		{"isostring", "timestamp", "0044-03-15 12:00:00.5 BC", "-0043-03-15T12:00:00.5Z"},
+		{"connect", "timestamp", last, "294276-12-31 23:59:59.999 +0000 UTC"},
+		{"", "timestamptz", last + "+01", "+294276-12-31T22:59:59.999999Z"},
+		{"", "interval", "P178000000Y", "interval.handling.mode=string"},
+		{"", "interval", "P-300000Y", "interval.handling.mode=string"},
+		{"", "interval", "PT1.000001S", "1000001"},
+		{"", "interval", "P1000YT-0.000001S", "31557599999999999"},
+	} {
+		f := Format{Times: c.mode}
+		x, _ := f.time(c.kind, -1)
+		got, err := x.read(c.text)
+		if err != nil && !strings.HasSuffix(err.Error(), c.want) || err == nil && fmt.Sprint(got) != c.want {
+			t.Errorf("%s in mode %q: %v, %v, want %s", c.text, c.mode, got, err, c.want)
+		}
+	}
+}
+
 // TestBadValues wants an error that names the column, and the value in the record that failed.
 func TestBadValues(t *testing.T) {
 	for _, c := range []struct{ kind, text, why string }{

@@ -1,6 +1,8 @@
 package change
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -17,22 +19,24 @@ const (
 	// What stands for infinite times, in microseconds.
 	latest   = int64(math.MaxInt64)
 	earliest = int64(math.MinInt64)
+
+	// The same in milliseconds, as the Java driver has them.
+	latestMillis   = 9223372036825200000
+	earliestMillis = -9223372036832400000
 )
 
-// millis turns microseconds into milliseconds. Infinite times are those of the Java driver.
-func millis(micros int64) int64 {
-	switch micros {
-	case latest:
-		return 9223372036825200000
-	case earliest:
-		return -9223372036832400000
+// sinceEpoch returns a time in units of which a microsecond has so many. The ends of the range stand for infinite times.
+func sinceEpoch(at time.Time, perMicro int64) (int64, error) {
+	first, last := earliest/perMicro, latest/perMicro
+	switch {
+	case at.UnixMilli() == latestMillis:
+		return last * perMicro, nil
+	case at.UnixMilli() == earliestMillis:
+		return first * perMicro, nil
+	case !at.After(time.UnixMicro(first)) || !at.Before(time.UnixMicro(last)):
+		return 0, fmt.Errorf("the year %d is out of range for a timestamp of this precision; set time.precision.mode=isostring", at.Year())
 	}
-	return floor(micros, 1000)
-}
-
-// nanos turns microseconds into nanoseconds, which end in the year 2262.
-func nanos(micros int64) int64 {
-	return max(min(micros, latest/1000), earliest/1000) * 1000
+	return at.UnixMicro() * perMicro, nil
 }
 
 // time is for dates and times.
@@ -113,33 +117,33 @@ func (f *Format) clock(digits int32) form {
 
 // timestamp is for times without a zone.
 func (f *Format) timestamp(digits int32) form {
-	long := func(name string, unit func(micros int64) int64) form {
-		return form{schema: named(plugin.Int64, name), zero: int64(0), read: func(text string) (any, error) {
-			micros, err := parseTimestamp(text)
-			return unit(micros), err
+	as := func(schema plugin.Schema, zero any, value func(time.Time) (any, error)) form {
+		return form{schema: schema, zero: zero, read: func(text string) (any, error) {
+			at, err := parseTimestamp(text)
+			if err != nil {
+				return nil, err
+			}
+			return value(at)
 		}}
+	}
+	long := func(name string, value func(time.Time) (any, error)) form {
+		return as(named(plugin.Int64, name), int64(0), value)
 	}
 	switch {
 	case f.Times == "connect":
-		return form{schema: named(plugin.Int64, plugin.TimestampName), zero: time.Unix(0, 0).UTC(), read: func(text string) (any, error) {
-			micros, err := parseTimestamp(text)
-			return time.UnixMilli(millis(micros)).UTC(), err
-		}}
+		return as(named(plugin.Int64, plugin.TimestampName), time.Unix(0, 0).UTC(), func(at time.Time) (any, error) {
+			return time.UnixMilli(at.UnixMilli()).UTC(), nil
+		})
 	case f.Times == "isostring":
-		return form{schema: named(plugin.String, "io.debezium.time.IsoTimestamp"), zero: "1970-01-01T00:00:00Z", read: func(text string) (any, error) {
-			micros, err := parseTimestamp(text)
-			if micros == latest || micros == earliest {
-				at := time.UnixMilli(millis(micros)).UTC()
-				return isoDate(at) + at.Format("T15:04:05Z"), err
-			}
-			return isoDate(time.UnixMicro(micros).UTC()) + "T" + isoClock(micros-floor(micros, day)*day) + "Z", err
-		}}
+		return as(named(plugin.String, "io.debezium.time.IsoTimestamp"), "1970-01-01T00:00:00Z", func(at time.Time) (any, error) {
+			return isoDate(at) + at.Format("T15:04:05.999999Z"), nil
+		})
 	case f.Times == "nanoseconds":
-		return long("io.debezium.time.NanoTimestamp", nanos)
+		return long("io.debezium.time.NanoTimestamp", func(at time.Time) (any, error) { return sinceEpoch(at, 1000) })
 	case f.Times != "microseconds" && digits <= 3:
-		return long("io.debezium.time.Timestamp", millis)
+		return long("io.debezium.time.Timestamp", func(at time.Time) (any, error) { return at.UnixMilli(), nil })
 	}
-	return long("io.debezium.time.MicroTimestamp", func(micros int64) int64 { return micros })
+	return long("io.debezium.time.MicroTimestamp", func(at time.Time) (any, error) { return sinceEpoch(at, 1) })
 }
 
 func floor(n, by int64) int64 {
@@ -202,13 +206,13 @@ func parseClock(text string) (int64, error) {
 	return micros, nil
 }
 
-// parseTimestamp returns the microseconds since 1970.
-func parseTimestamp(text string) (int64, error) {
+// parseTimestamp reads a time as UTC. The server's last years do not fit into an int64 of microseconds since 1970.
+func parseTimestamp(text string) (time.Time, error) {
 	switch text {
 	case "infinity":
-		return latest, nil
+		return time.UnixMilli(latestMillis).UTC(), nil
 	case "-infinity":
-		return earliest, nil
+		return time.UnixMilli(earliestMillis).UTC(), nil
 	}
 	whole, era := strings.CutSuffix(text, " BC")
 	date, clock, ok := strings.Cut(whole, " ")
@@ -220,10 +224,10 @@ func parseTimestamp(text string) (int64, error) {
 	}
 	days, err := parseDate(date)
 	if err != nil {
-		return 0, err
+		return time.Time{}, err
 	}
 	micros, err := parseClock(clock)
-	return days*day + micros, err
+	return time.Unix(days*86400, micros*1000).UTC(), err
 }
 
 // cutZone takes the offset from UTC off a time, in seconds.
@@ -263,11 +267,11 @@ func zoned(text string, digits int) (any, error) {
 	if era {
 		date += " BC"
 	}
-	micros, err := parseTimestamp(date)
+	at, err := parseTimestamp(date)
 	if err != nil {
 		return nil, err
 	}
-	at := time.UnixMicro(micros - offset*second).UTC()
+	at = at.Add(-time.Duration(offset) * time.Second)
 	layout := "T15:04:05Z"
 	if digits > 0 {
 		layout = "T15:04:05.000000"[:len("T15:04:05.")+min(digits, 6)] + "Z"
@@ -337,14 +341,22 @@ func (f *Format) interval() form {
 		if err != nil {
 			return nil, err
 		}
-		seconds, err := strconv.ParseFloat("0"+strings.TrimPrefix(s.seconds, "-"), 64)
-		if strings.HasPrefix(s.seconds, "-") {
-			seconds = -seconds
-		}
-		days := float64(s.whole['Y']*12+s.whole['m'])*(365.25/12) + float64(s.whole['D'])
-		seconds += ((days*24+float64(s.whole['H']))*60 + float64(s.whole['M'])) * 60
-		return int64(seconds * 1e6), err
+		return s.micros()
 	}}
+}
+
+// micros returns the length of a span.
+func (s span) micros() (int64, error) {
+	fraction, err := time.ParseDuration(cmp.Or(s.seconds, "0") + "s")
+	if err != nil {
+		return 0, fmt.Errorf("seconds of an interval: %w", err)
+	}
+	const month = 2_629_800 // seconds
+	seconds := (s.whole['Y']*12+s.whole['m'])*month + s.whole['D']*86400 + s.whole['H']*3600 + s.whole['M']*60
+	if most := latest/second - 60; seconds > most || seconds < -most {
+		return 0, errors.New("the interval is too long for microseconds; set interval.handling.mode=string")
+	}
+	return seconds*second + fraction.Microseconds(), nil
 }
 
 // span is a span of time in its parts; m is for months, M for minutes.
