@@ -61,7 +61,7 @@ func (s *source) bridge(ctx context.Context, err error) error {
 		return err
 	}
 	s.forgetMembers()
-	return s.start(ctx, plan{drop: now.there, create: true, read: true})
+	return s.start(ctx, plan{drop: now.there, create: true, read: true, repeat: true})
 }
 
 // streamError explains why the stream has ended.

@@ -43,6 +43,7 @@ func (s *source) checkMembers(ctx context.Context) error {
 	if p == nil || s.lapse != nil {
 		return nil
 	}
+	s.noteNames(p.Tables)
 	members, changes := s.members.Update(p.OID, p.Tables)
 	if err := s.lostTables(changes); errors.As(err, new(*gapError)) && s.rereads() {
 		s.lapse = err
@@ -64,6 +65,14 @@ func (s *source) checkMembers(ctx context.Context) error {
 	}
 	s.note = note
 	return nil
+}
+
+func (s *source) noteNames(tables []continuity.Table) {
+	for _, t := range tables {
+		if _, name, _ := strings.Cut(t.Name, "."); t.Chosen {
+			s.bareNames[name] = true
+		}
+	}
 }
 
 // repeatSnapshot reads all rows again after a table was out of the publication. It keeps the slot, whose

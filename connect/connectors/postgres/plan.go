@@ -51,9 +51,11 @@ func (s *settings) regain(mode string, at place, now slot) (plan, error) {
 	}
 	switch {
 	case recordStart(now.confirmed) <= at.commit:
-		return plan{read: mode == config.Always && at.tables == nil, from: at.commit}, nil
+		again := mode == config.Always && at.tables == nil
+		return plan{read: again, repeat: again, from: at.commit}, nil
 	case s.rereads():
-		return plan{read: true, from: now.confirmed, warning: "the slot is ahead of the connector, and changes are lost; the rows are read again"}, nil
+		const warning = "the slot is ahead of the connector, and changes are lost; the rows are read again"
+		return plan{read: true, repeat: true, from: now.confirmed, warning: warning}, nil
 	case s.String("offset.mismatch.strategy") == "trust_offset":
 		return plan{}, gapf("slot %s is ahead, at %s, and the connector is at %s: the slot was moved, or dropped and created again",
 			s.Slot, continuity.Format(now.confirmed), continuity.Format(at.commit))

@@ -17,6 +17,7 @@ type relation struct {
 	*change.Shape // nil until the first change
 	told          *pglogrepl.RelationMessage
 	chosen        bool
+	checked       uint64 // LSN at which the catalog last said that it is not chosen
 	compared      []bool // by column, see unchanged
 	settled       bool   // an unknown label of an enum is no reason to read the catalog again
 	required      []int  // the columns that are NOT NULL in the shape
@@ -24,21 +25,49 @@ type relation struct {
 
 // describe notes how the rows of a table look from now on.
 func (s *source) describe(r *pglogrepl.RelationMessage) {
-	name := r.Namespace + "." + r.RelationName
-	old, now := s.relations[r.RelationID], &relation{told: r, chosen: s.Chosen(r.Namespace, r.RelationName) || name == s.Signals}
+	old, now := s.relations[r.RelationID], &relation{told: r, chosen: s.reads(r.Namespace, r.RelationName)}
 	s.relations[r.RelationID] = now
+	if now.chosen || s.members.Has(r.RelationID) {
+		s.bareNames[r.RelationName] = true
+	}
 	if !now.chosen && (old != nil && old.chosen || old == nil && s.members.Has(r.RelationID)) {
 		s.Log.Warn("a table was renamed, and its changes under a name that the connector's lists do not choose are skipped",
-			slog.String("table", name))
+			slog.String("table", r.Namespace+"."+r.RelationName))
 	}
+}
+
+func (s *source) reads(schema, table string) bool {
+	return s.Chosen(schema, table) || schema+"."+table == s.Signals
+}
+
+// checkSchema chooses a table whose schema has got a chosen name since the stream described it: the server may not describe
+// it again for that. Only a table with the name of a chosen one costs a query, whose result holds for all earlier commits.
+func (s *source) checkSchema(ctx context.Context, r *relation) error {
+	if s.at.last.LSN < r.checked || !s.bareNames[r.told.RelationName] {
+		return nil
+	}
+	schema, err := client.Ask(ctx, func(ctx context.Context) (schema string, err error) {
+		schema, r.checked, err = s.catalog.SchemaOf(ctx, r.told.RelationID)
+		return schema, err
+	})
+	if err == nil && schema != "" && s.reads(schema, r.told.RelationName) {
+		r.told.Namespace, r.chosen = schema, true
+	}
+	return err
 }
 
 // table returns the table with an OID, nil for one that is not chosen.
 func (s *source) table(ctx context.Context, oid uint32) (*relation, error) {
 	r := s.relations[oid]
-	switch {
-	case r == nil:
+	if r == nil {
 		return nil, fmt.Errorf("the server sent a change of table %d without its columns", oid)
+	}
+	if !r.chosen {
+		if err := s.checkSchema(ctx, r); err != nil {
+			return nil, err
+		}
+	}
+	switch {
 	case !r.chosen:
 		return nil, nil
 	case r.Shape == nil:

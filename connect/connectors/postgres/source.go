@@ -54,7 +54,8 @@ type source struct {
 	wal   continuity.Server
 	spare *pgconn.PgConn // a replication connection that is not in use, nil for none
 	membership
-	published bool // the publication was created or completed
+	bareNames map[string]bool // of the tables that were chosen at some time, without their schemas
+	published bool            // the publication was created or completed
 
 	at        place // what was read
 	unchecked bool  // the log before it has not been compared with the server's yet
@@ -82,7 +83,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, err
 	}
 	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: c.Maker(t, t.Version)}
-	c.OnNotice = logNotices(t.Log)
+	c.OnNotice, s.bareNames = logNotices(t.Log), map[string]bool{}
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err
 	}
@@ -165,7 +166,9 @@ func (s *source) start(ctx context.Context, todo plan) error {
 		if !todo.repeat { // else a transaction that was read in part goes on
 			s.at.pass(todo.from)
 		}
-		s.at.tables, s.at.asked, s.at.resting, s.at.repeated = &cursor{}, nil, false, todo.repeat
+		// The snapshot does what signals have asked for, except in the tables that it leaves out.
+		s.at.asked = slices.DeleteFunc(slices.Clone(s.at.asked), func(r request) bool { return s.Snapshots.Has(r.table) })
+		s.at.tables, s.at.resting, s.at.repeated = &cursor{}, s.at.resting && len(s.at.asked) > 0, todo.repeat
 	}
 	if !todo.passing {
 		if err := s.checkMembers(ctx); err != nil {

@@ -30,6 +30,17 @@ func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage) (*
 	return t, err
 }
 
+// SchemaOf returns the schema that a table is in now, "" if it was dropped, and the end of the log.
+func (c *Catalog) SchemaOf(ctx context.Context, oid uint32) (schema string, lsn uint64, err error) {
+	err = c.DB.QueryRow(ctx, `SELECT
+		coalesce((SELECT n.nspname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1), ''),
+		(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0')::bigint`, oid).Scan(&schema, &lsn)
+	if err != nil {
+		return "", 0, fmt.Errorf("schema of table %d: %w", oid, err)
+	}
+	return schema, lsn, nil
+}
+
 // counterpart returns what today's catalog says about a column of the stream, as far as it applies.
 func counterpart(r *pglogrepl.RelationMessage, i int, known []facts) facts {
 	column := r.Columns[i]

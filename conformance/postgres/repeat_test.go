@@ -1,0 +1,37 @@
+package postgres
+
+import "testing"
+
+// TestAlwaysKeepsDeletes sends the changes since the offset before the rows, because no snapshot shows a delete.
+func TestAlwaysKeepsDeletes(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2), (3), (4)")
+	x := db.task(config{"snapshot.mode": "always", "tombstones.on.delete": false, "max.batch.size": 1}).must()
+	x.read(4)
+	db.run("DELETE FROM a WHERE id < 3")
+	equal(t, printed(x.read(1)), "Struct{id=1} d before Struct{id=1}")
+	x.stop() // in the middle of a transaction
+	equal(t, printed(x.must().read(2)), "Struct{id=2} d before Struct{id=2}", "Struct{id=3} r after Struct{id=3}")
+	x.stop() // in the middle of the snapshot
+	db.run("DELETE FROM a WHERE id = 4")
+	equal(t, printed(x.must().read(1)), "Struct{id=4} d before Struct{id=4}")
+	x.streams(db, 5)
+}
+
+// TestSchemaThatIsRenamed reads a table as soon as its schema has a chosen name, though the server may not describe it again.
+func TestSchemaThatIsRenamed(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE SCHEMA s", "CREATE TABLE s.t (id int PRIMARY KEY)", "CREATE SCHEMA next", "CREATE TABLE next.t (id int PRIMARY KEY)",
+		"CREATE TABLE a (id int PRIMARY KEY)")
+	x := db.task(config{"schema.include.list": "s,public"}).must()
+	x.streams(db, 1)
+	db.run("ALTER SCHEMA s RENAME TO old", "INSERT INTO old.t VALUES (10)", "INSERT INTO next.t VALUES (10)")
+	x.streams(db, 2)
+	for _, rename := range []string{"ALTER SCHEMA old RENAME TO s", "ALTER SCHEMA s RENAME TO old; ALTER SCHEMA next RENAME TO s"} {
+		db.run(rename, "INSERT INTO s.t VALUES (1)")
+		got := x.read(1)
+		equal(t, append(printed(got), field(got[0], "source.schema")), "Struct{id=1} c after Struct{id=1}", "s")
+	}
+}
