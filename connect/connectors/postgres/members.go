@@ -41,7 +41,7 @@ func (s *source) checkMembers(ctx context.Context) error {
 	// The stream reports a missing publication as soon as it loses a change, and start may still create it.
 	// After a lapse the offsets keep the old members until the snapshot begins, so that a restart finds it too.
 	if p == nil || s.lapse != nil {
-		return nil
+		return nil //nolint:nilerr // the lapse is a state, which repeatSnapshot ends
 	}
 	s.noteNames(p.Tables)
 	members, changes := s.members.Update(p.OID, p.Tables)
