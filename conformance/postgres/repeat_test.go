@@ -35,3 +35,18 @@ func TestSchemaThatIsRenamed(t *testing.T) {
 		equal(t, append(printed(got), field(got[0], "source.schema")), "Struct{id=1} c after Struct{id=1}", "s")
 	}
 }
+
+// TestSlotOutlastsUncommittedPosition closes a task as the worker does when it could not commit a batch without records.
+func TestSlotOutlastsUncommittedPosition(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE hidden (id int PRIMARY KEY)")
+	x := db.task(config{"slot.drop.on.stop": true, "table.exclude.list": "public.hidden", "status.update.interval.ms": 100}).must()
+	x.streams(db, 1)
+	db.run("INSERT INTO hidden VALUES (1)")
+	if b, err := x.Read(t.Context()); err != nil || len(b.Records) > 0 || len(b.Positions) == 0 {
+		t.Fatalf("got %v, %v, want a position alone", b, err)
+	}
+	x.stop()
+	x.must().streams(db, 2)
+}

@@ -68,7 +68,7 @@ type source struct {
 	looked time.Time // at the slot
 	fills  bool      // values that the server leaves out are read
 	begun  bool
-	dirty  bool  // records were read since the last commit
+	dirty  bool  // records or positions were read since the last commit
 	broken error // what went wrong: a change may have been taken and not given to the worker
 
 	snapshot *snapshot   // nil when the rows are read
@@ -222,7 +222,7 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 	if err != nil && err != ctx.Err() { //nolint:errorlint // that itself is given when nothing was taken
 		s.broken = err
 	}
-	s.dirty = s.dirty || len(batch.Records) > 0
+	s.dirty = s.dirty || len(batch.Records) > 0 || len(batch.Positions) > 0
 	return batch, err
 }
 
