@@ -128,7 +128,7 @@ func TestRowSecurity(t *testing.T) {
 		"database.user": user, "table.include.list": "public.a", "signal.data.collection": "public.signals",
 		"unavailable.value.read": true,
 	})
-	found := x.wantFinding(false, "row security")
+	found := x.wantFinding(true, "row security")
 	wantError(t, x.failure(), "row security", "BYPASSRLS")
 	_, policy, _ := strings.Cut(found, "applies: ")
 	db.run(policy)
@@ -144,5 +144,29 @@ func TestRowSecurity(t *testing.T) {
 	db.run(toRun(found))
 	if got := field(x.must().read(1)[0], "after.t"); len(got) != 9000 {
 		t.Errorf("%.80s", got)
+	}
+}
+
+// TestOnlyPoliciesThatHideRowsStopASnapshot has policies of each shape that the planner treats in its own way.
+func TestOnlyPoliciesThatHideRowsStopASnapshot(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	user := db.name + "_reader"
+	db.run("CREATE USER "+user+" REPLICATION", "CREATE TABLE a (id int PRIMARY KEY) PARTITION BY RANGE (id)",
+		"CREATE TABLE a1 PARTITION OF a FOR VALUES FROM (0) TO (2)", "CREATE TABLE a2 PARTITION OF a DEFAULT", "INSERT INTO a VALUES (1), (2)",
+		"CREATE TABLE allowed AS SELECT generate_series(1, 9) AS id", "ALTER TABLE a ENABLE ROW LEVEL SECURITY",
+		"GRANT SELECT ON a, allowed TO "+user, "CREATE PUBLICATION "+db.name+" FOR TABLE a WITH (publish_via_partition_root)")
+	t.Cleanup(func() { db.run("DROP OWNED BY "+user, "DROP USER "+user) })
+	x := db.task(config{"database.user": user, "table.include.list": "public.a", "snapshot.mode": "always"})
+	x.wantFinding(false, "row security hides") // there is no policy
+	db.run("CREATE POLICY p ON a USING (true)")
+	for _, policy := range []string{"id = 2", "false", "current_user = 'somebody'", "id IN (SELECT id FROM allowed WHERE id > 1)"} {
+		db.run("ALTER POLICY p ON a USING (" + policy + ")")
+		wantError(t, x.failure(), "row security hides")
+	}
+	for _, policy := range []string{"id > 0", "current_user = '" + user + "'", "id IN (SELECT id FROM allowed WHERE id < 3)"} {
+		db.run("ALTER POLICY p ON a USING (" + policy + ")")
+		x.must().read(2)
+		x.stop()
 	}
 }

@@ -149,10 +149,12 @@ func (s *source) readPart(ctx context.Context, t *catalog.Published, want reques
 
 // scanPart begins to read a table behind the last part.
 func (s *source) scanPart(ctx context.Context, t *catalog.Published, want request) (*scan, error) {
-	if problem, err := s.catalog.RowSecurity(ctx, t.OID); err != nil {
-		return nil, err
-	} else if problem != "" {
-		return nil, requestError(problem)
+	if want.key == nil { // the check may read the whole table, so only the first part has it
+		if problem, err := s.catalog.RowSecurity(ctx, t.OID); err != nil {
+			return nil, err
+		} else if problem != "" {
+			return nil, requestError(problem)
+		}
 	}
 	condition, statement := want.condition, ""
 	if isStatement(condition) {

@@ -208,24 +208,3 @@ func (v *Survey) IdentityOf(t *Table) string {
 	return t.Identity
 }
 
-// RowSecurity describes the problem and the ways out if a policy may hide rows of a table from the user's queries, which
-// the server does silently. It returns "" for a table whose policies let the user see everything.
-func (c *Catalog) RowSecurity(ctx context.Context, oids ...uint32) (problem string, err error) {
-	var table, user string
-	err = c.DB.QueryRow(ctx, `WITH own AS (
-			SELECT polrelid, polpermissive, pg_get_expr(polqual, polrelid) = 'true' AS open FROM pg_policy
-			WHERE polrelid = ANY ($1) AND polcmd IN ('r', '*')
-			AND EXISTS (SELECT FROM unnest(polroles) r WHERE CASE r WHEN 0 THEN true ELSE pg_has_role(r, 'USAGE') END))
-		SELECT format('%I.%I', n.nspname, c.relname), quote_ident(current_user) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE c.oid = ANY ($1) AND row_security_active(c.oid)
-		AND (NOT EXISTS (SELECT FROM own WHERE polrelid = c.oid AND polpermissive AND open)
-			OR EXISTS (SELECT FROM own WHERE polrelid = c.oid AND NOT polpermissive AND NOT open)) ORDER BY 1 LIMIT 1`, oids).Scan(&table, &user)
-	if client.IsNone(err) {
-		return "", nil
-	}
-	if err != nil {
-		return "", fmt.Errorf("check row security: %w", err)
-	}
-	return fmt.Sprintf("row security may hide rows of %s from %s. Run: ALTER USER %s BYPASSRLS. Or, unless a restrictive policy applies: "+
-		"CREATE POLICY weir_reads_all ON %s FOR SELECT TO %s USING (true)", table, user, user, table, user), nil
-}

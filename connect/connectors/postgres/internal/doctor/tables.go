@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -105,9 +106,13 @@ func (d *Doctor) access(ctx context.Context, t *catalog.Table) error {
 	if !t.Secured || !needed && d.Signals == "" && !debezium.Enabled(d.Config, "kafka") {
 		return nil
 	}
-	problem, err := d.RowSecurity(ctx, t.OID)
-	if problem != "" {
-		d.found = append(d.found, plugin.Problem{Key: "database.user", Text: problem, Warning: !needed})
+	restrictions, err := d.Restrictions(ctx, t.OID)
+	for _, r := range restrictions {
+		text := r.String()
+		if !r.Total { // only reading the table tells, which takes too long here
+			text = fmt.Sprintf("row security applies to %s; if it hides any row, the table cannot be read. %s", r.Table, r.Ways())
+		}
+		d.found = append(d.found, plugin.Problem{Key: "database.user", Text: text, Warning: !needed || !r.Total})
 	}
 	return err
 }
