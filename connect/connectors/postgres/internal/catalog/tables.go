@@ -207,4 +207,3 @@ func (v *Survey) IdentityOf(t *Table) string {
 	}
 	return t.Identity
 }
-
