@@ -86,3 +86,14 @@ func TestColumnsThatHideRowsAreNoted(t *testing.T) {
 	my.poller("mode=timestamp", "transaction.fence=false", "query=SELECT * FROM (SELECT id, FROM_UNIXTIME(at) AS at FROM t) AS q").
 		want(false, "1")
 }
+
+func TestOnlyASequenceItselfCountsUp(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"serial", "bigserial", "smallserial", "whole DEFAULT nextval('s')", "numeric(10,0) DEFAULT nextval('s')"} {
+		db := open(t, "postgresql")
+		db.run("CREATE SEQUENCE s", "CREATE SEQUENCE other", "CREATE DOMAIN whole AS int",
+			"CREATE TABLE t (scrambled bigint NOT NULL DEFAULT int8um(nextval('other')), id "+kind+" NOT NULL)",
+			"INSERT INTO t DEFAULT VALUES", "INSERT INTO t DEFAULT VALUES")
+		db.poller("mode=incrementing", "transaction.fence=false").want(false, "-1", "-2") // in the order of id
+	}
+}

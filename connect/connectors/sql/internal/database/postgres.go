@@ -38,11 +38,11 @@ const baseType = `WITH RECURSIVE chain(id, modifier, depth) AS (
 		SELECT t.typbasetype, greatest(modifier, t.typtypmod), depth + 1 FROM chain JOIN pg_type t ON t.oid = id WHERE t.typtype = 'd')
 	SELECT id, modifier FROM chain ORDER BY depth DESC LIMIT 1`
 
-// defaultIsNextval reports whether the default d of a column of the type y is the next number of a sequence; 1574 is the OID of
-// nextval. pg_get_expr would lock the table: a source that has an open statement on it would then queue up behind an ALTER TABLE
-// that waits for that statement, and the server cannot see that deadlock.
-const defaultIsNextval = `coalesce(y.typcategory = 'N' AND d.adbin::text LIKE '%:funcid 1574 %'
-	AND d.adbin::text NOT LIKE '%{OPEXPR %', false)`
+// defaultIsNextval reports whether the default d of a column of the type y is the next number of a sequence: a call of
+// nextval (OID 1574) with nothing around it but implicit casts (format 2). pg_get_expr would lock the table: a source that has an open
+// statement on it would then queue up behind an ALTER TABLE that waits for that statement, and the server cannot see that deadlock.
+const defaultIsNextval = `coalesce(y.typcategory = 'N' AND d.adbin::text ~
+	'^([{](FUNCEXPR [^{]*:funcformat 2 |COERCETODOMAIN |RELABELTYPE )[^{]*)*[{]FUNCEXPR :funcid 1574 ', false)`
 
 // Columns counts only the first indnkeyatts columns of the primary index as its key: the others are those of INCLUDE.
 func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {

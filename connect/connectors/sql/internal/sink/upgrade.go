@@ -20,7 +20,8 @@ import (
 // db.public.orders the former name is public.orders, which can be the table that the changes come from.
 //
 // Offsets alone cannot tell the two apart, because every connector has them after its first batch. So the first task
-// that runs with today's names stores which topics had offsets before it, and later tasks go by that.
+// that runs with today's names stores which topics had offsets before it, and later tasks go by that. Every sink does so,
+// because a later configuration may rename its tables. [sink.replacesKey] uses the history too.
 
 // Keys in the connector's [sinkstate.Store].
 const (
@@ -37,14 +38,8 @@ type history struct {
 	subscribed *regexp.Regexp  // the topics that the connector reads
 }
 
-// needsHistory reports whether earlier releases may have written other tables or other keys. See also [sink.replacesKey].
-func (s *sink) needsHistory() bool { return s.names.renames() || s.keys.mode == recordKey }
-
 // readHistory starts the history with the offsets in the database.
 func (s *sink) readHistory(ctx context.Context, c plugin.Config) error {
-	if !s.needsHistory() {
-		return nil
-	}
 	topics := c.List("topics")
 	for i := range topics {
 		topics[i] = regexp.QuoteMeta(topics[i])
@@ -62,9 +57,6 @@ func (s *sink) readHistory(ctx context.Context, c plugin.Config) error {
 // UseState implements [sinkstate.User]. The offsets are read before the stored history. Offsets of another task of
 // today are therefore never seen without the history that this task stored before it wrote them.
 func (s *sink) UseState(ctx context.Context, store sinkstate.Store) (err error) {
-	if !s.needsHistory() {
-		return nil
-	}
 	h := &s.history
 	h.store = store
 	if !s.once {
@@ -76,7 +68,13 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) (err error) 
 	if err != nil {
 		return err
 	}
-	if stored != "" && len(h.Topics) > 0 { // without offsets the connector starts over, perhaps in another database
+	resumed := h.Topics
+	if stored != "" && len(resumed) == 0 && s.once { // without rows in weir_offsets it goes on from the group's offsets
+		if resumed, err = store.GroupTopics(ctx); err != nil {
+			return err
+		}
+	}
+	if stored != "" && len(resumed) > 0 { // without any offsets the connector starts over
 		return json.Unmarshal([]byte(stored), h)
 	}
 	given, err := store.Get(ctx, sinkstate.UserOffsets)

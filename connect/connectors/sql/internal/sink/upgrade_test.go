@@ -44,6 +44,7 @@ func TestTableNamesAcrossUpgrade(t *testing.T) {
 		"old, a renamed topic":       "+former other start-renamed =former",
 		"old, only dead letters":     "+former offsets start =envelope start =today",
 		"old, with another format":   "+former offsets start-copy start =today",
+		"old, weir_offsets is empty": "+former offsets start =former lost start =former",
 		"old, offsets are gone":      "+former offsets start =former reset start =today offsets start =today",
 	} {
 		for _, once := range []string{"true", "false"} {
@@ -84,6 +85,8 @@ func TestTableNamesAcrossUpgrade(t *testing.T) {
 						state.values[sinkstate.UserOffsets] = "true"
 					case 'r':
 						state.topics = nil
+						fallthrough
+					case 'l':
 						exec("DELETE FROM weir_offsets")
 					case 's':
 						more := map[string]string{"start-copy": "table.name.format=copy", "start-renamed": "topics.regex=db.main.other"}[step]
@@ -92,6 +95,20 @@ func TestTableNamesAcrossUpgrade(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestANewSinkObeysAMappingThatIsAddedLater(t *testing.T) {
+	t.Parallel()
+	e, state := newEventSink(t), &memoryState{values: map[string]string{}}
+	plainSink := []string{"connector.class=JdbcSinkConnector", "exactly.once=false", "pk.mode=record_value", "pk.fields=id", "delete.enabled=false"}
+	useState(t, e.start(plainSink...).Sink, state)
+	e.must(plain(t, `{"id":1}`, `{"id":1}`))
+	state.topics = []string{eventTopic}
+	useState(t, e.start(append(plainSink, "topics.to.tables.mapping="+eventTopic+":mapped")...).Sink, state)
+	e.must(plain(t, `{"id":2}`, `{"id":2}`))
+	if err := e.db.QueryRow("SELECT id FROM mapped WHERE id = 2").Scan(new(int)); err != nil {
+		t.Errorf("%v; the tables are %s", err, e.dump())
 	}
 }
 

@@ -383,6 +383,17 @@ func TestLongBulkPassCommits(t *testing.T) {
 	if b, err := w.step(s); err != nil || b.More || len(b.Records) != 1 || !strings.Contains(w.note, "a stop repeats") {
 		t.Fatal(b, err, w.note)
 	}
+	interrupted, cancel := context.WithCancel(t.Context())
+	cancel()
+	for s.scans[0].pass != nil {
+		b, err := s.Read(interrupted)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if v, _ := b.Records[len(b.Records)-1].Value.Field("value"); s.scans[0].pass == nil && fmt.Sprint(v.Data) != "7" {
+			t.Errorf("the pass ends at %v", v.Data)
+		}
+	}
 }
 
 func TestChosenTables(t *testing.T) {

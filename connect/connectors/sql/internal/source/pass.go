@@ -20,6 +20,10 @@ import (
 // so a large table is not worth a task that stops at the broker's limit.
 const bulkTransaction = 45 * time.Second
 
+// splitGrace is the time that a batch of such a pass has to end when Read is interrupted, as it is after each
+// transaction.boundary.interval.ms. If its statement is cancelled, the pass begins again at its first row.
+const splitGrace = 3 * time.Second
+
 // row holds what the driver returns for a row.
 type row struct {
 	values []any
@@ -71,8 +75,19 @@ func (s *scan) read(ctx context.Context, most int) (b plugin.Batch, err error) {
 	if p == nil {
 		return b, s.failed
 	}
-	stop := context.AfterFunc(ctx, p.cancel)
+	split, filled := p.split, make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		if split {
+			select {
+			case <-filled:
+				return
+			case <-time.After(splitGrace):
+			}
+		}
+		p.cancel()
+	})
 	b, err = s.fill(p, most)
+	close(filled)
 	interrupted := p.cancelled
 	p.cancelled = !stop() || p.cancelled
 	if err == nil {
