@@ -170,3 +170,21 @@ func TestOnlyPoliciesThatHideRowsStopASnapshot(t *testing.T) {
 		x.stop()
 	}
 }
+
+func TestPolicyThatComesDuringTheSnapshotOfASignal(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	user := db.name + "_reader"
+	db.run("CREATE USER "+user+" REPLICATION", "CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a SELECT generate_series(1, 100)",
+		"GRANT SELECT ON a TO "+user, signalTable, "CREATE PUBLICATION "+db.name+" FOR ALL TABLES")
+	t.Cleanup(func() { db.run("DROP OWNED BY "+user, "DROP USER "+user) })
+	x := db.task(config{
+		"database.user": user, "table.include.list": "public.a", "signal.data.collection": "public.signals",
+		"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": 2,
+	}).must()
+	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
+	x.read(2)
+	x.stop()
+	db.run("ALTER TABLE a ENABLE ROW LEVEL SECURITY")
+	x.must().goesOn("INSERT INTO a VALUES (200)", "row security")
+}

@@ -50,3 +50,15 @@ func TestSlotOutlastsUncommittedPosition(t *testing.T) {
 	x.stop()
 	x.must().streams(db, 2)
 }
+
+// TestTableThatMovesIntoAChosenSchema reads changes after the move that were made before it.
+func TestTableThatMovesIntoAChosenSchema(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE SCHEMA staging", "CREATE SCHEMA old", "CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE staging.a (id int PRIMARY KEY)")
+	x := db.task(config{"schema.include.list": "public"}).must()
+	x.streams(db, 1)
+	db.run("INSERT INTO a VALUES (2); INSERT INTO staging.a VALUES (10); ALTER TABLE a SET SCHEMA old; ALTER TABLE staging.a SET SCHEMA public",
+		"INSERT INTO a VALUES (3)")
+	equal(t, printed(x.read(2)), created(2), created(3))
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -30,7 +31,7 @@ func (s *source) fill(ctx context.Context, table *relation, old, cells []change.
 		return fmt.Errorf("unavailable.value.read: %w; with unavailable.value.read=false placeholders stand for such values", s.Explain(err))
 	}
 	if len(rows) == 0 { // it is gone, or hidden
-		return s.checkVisible(ctx, table.told.RelationID)
+		return s.checkVisible(ctx, table)
 	}
 	for i, at := range lacking {
 		if cells[at] = (change.Cell{Kind: change.Null}); rows[0][i] != nil {
@@ -67,4 +68,23 @@ func (r *relation) selectRow(columns []int, old, cells []change.Cell) (statement
 	// A table that inherits from this one can have a row with the same key.
 	order := fmt.Sprintf(" ORDER BY tableoid <> '%d' LIMIT 1", r.told.RelationID)
 	return "SELECT " + strings.Join(names, ", ") + " FROM " + from + " WHERE " + strings.Join(conditions, " AND ") + order, args
+}
+
+// visibleFor is how long the result of checkVisible holds. The check reads the whole of a table that has policies.
+const visibleFor = time.Minute
+
+// checkVisible fails if row security may be why a query found no row.
+func (s *source) checkVisible(ctx context.Context, table *relation) error {
+	if time.Since(table.visible) < visibleFor {
+		return nil
+	}
+	problem, err := client.Ask(ctx, func(ctx context.Context) (string, error) { return s.catalog.RowSecurity(ctx, table.told.RelationID) })
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w; give the user BYPASSRLS, or set unavailable.value.read=false", err)
+	case problem != "":
+		return fmt.Errorf("%s. Or set unavailable.value.read=false", problem)
+	}
+	table.visible = time.Now()
+	return nil
 }

@@ -141,19 +141,31 @@ func (s *source) readPart(ctx context.Context, t *catalog.Published, want reques
 	if err := x.close(); err != nil {
 		return nil, err
 	}
+	if p.ended && want.key != nil {
+		if err := s.refuseHidden(ctx, t); err != nil {
+			return nil, err
+		}
+	}
 	// At the start of a page the insert position is behind its header, where the stream of an idle server never comes.
 	return p, s.db.QueryRow(ctx, `SELECT lsn - CASE WHEN lsn % pg_size_bytes(current_setting('wal_segment_size')) = 40 THEN 40
 		WHEN lsn % current_setting('wal_block_size')::int = 24 THEN 24 ELSE 0 END FROM (SELECT (CASE WHEN pg_is_in_recovery()
 		THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_insert_lsn() END - '0/0')::bigint) now(lsn)`).Scan(&p.point)
 }
 
+// refuseHidden fails a request if row security hides rows. That may read the whole table, so only the first and the last part ask.
+func (s *source) refuseHidden(ctx context.Context, t *catalog.Published) error {
+	problem, err := s.catalog.RowSecurity(ctx, t.OID)
+	if problem != "" {
+		return requestError(problem)
+	}
+	return err
+}
+
 // scanPart begins to read a table behind the last part.
 func (s *source) scanPart(ctx context.Context, t *catalog.Published, want request) (*scan, error) {
-	if want.key == nil { // the check may read the whole table, so only the first part has it
-		if problem, err := s.catalog.RowSecurity(ctx, t.OID); err != nil {
+	if want.key == nil {
+		if err := s.refuseHidden(ctx, t); err != nil {
 			return nil, err
-		} else if problem != "" {
-			return nil, requestError(problem)
 		}
 	}
 	condition, statement := want.condition, ""

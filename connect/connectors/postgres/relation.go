@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/jackc/pglogrepl"
 
@@ -17,10 +18,11 @@ type relation struct {
 	*change.Shape // nil until the first change
 	told          *pglogrepl.RelationMessage
 	chosen        bool
-	checked       uint64 // LSN at which the catalog last said that it is not chosen
-	compared      []bool // by column, see unchanged
-	settled       bool   // an unknown label of an enum is no reason to read the catalog again
-	required      []int  // the columns that are NOT NULL in the shape
+	checked       uint64    // LSN at which the catalog last said that it is not chosen
+	compared      []bool    // by column, see unchanged
+	settled       bool      // an unknown label of an enum is no reason to read the catalog again
+	required      []int     // the columns that are NOT NULL in the shape
+	visible       time.Time // when row security was last found to hide no row
 }
 
 // describe notes how the rows of a table look from now on.
@@ -47,7 +49,7 @@ func (s *source) checkSchema(ctx context.Context, r *relation) error {
 		return nil
 	}
 	schema, err := client.Ask(ctx, func(ctx context.Context) (schema string, err error) {
-		schema, r.checked, err = s.catalog.SchemaOf(ctx, r.told.RelationID)
+		schema, r.checked, err = s.catalog.SchemaOf(ctx, r.told.RelationID, r.told.Namespace)
 		return schema, err
 	})
 	if err == nil && schema != "" && s.reads(schema, r.told.RelationName) {

@@ -347,12 +347,3 @@ func (n *snapshot) ahead(at *cursor, table string) bool {
 	_, chosen := n.find(table)
 	return chosen && (table > at.table || table == at.table && at.key == nil)
 }
-
-// checkVisible fails if row security may be why a query found no row.
-func (s *source) checkVisible(ctx context.Context, oid uint32) error {
-	problem, err := client.Ask(ctx, func(ctx context.Context) (string, error) { return s.catalog.RowSecurity(ctx, oid) })
-	if problem != "" {
-		return fmt.Errorf("%s. Or set unavailable.value.read=false", problem)
-	}
-	return err
-}
