@@ -32,9 +32,22 @@ func newFieldFilter(c plugin.Config) fieldFilter {
 	}
 }
 
+// regexSigns make an entry an expression. A dot alone is a part of a name.
+const regexSigns = `*+?|\[(^${`
+
+// refuseFieldExclusions refuses an expression that would exclude nothing because Go cannot read it.
+func refuseFieldExclusions(value string) string {
+	for _, p := range fieldPatterns(plugin.NewConfig(nil, map[string]string{"": value}).List("")) {
+		if p.topicRegex == nil && strings.ContainsAny(p.topic, regexSigns) || p.fieldRegex == nil && strings.ContainsAny(p.field, regexSigns) {
+			return "want names, or regular expressions in the syntax of RE2, which has no lookahead; write .*_secret for *_secret"
+		}
+	}
+	return ""
+}
+
 func fieldPatterns(entries []string) (patterns []fieldPattern) {
 	regex := func(text string) *regexp.Regexp {
-		if !strings.ContainsAny(text, `*+?|\[(`) { // a dot alone is a part of a name
+		if !strings.ContainsAny(text, regexSigns) {
 			return nil
 		}
 		compiled, _ := wholeMatch(text) // what is not an expression is still a name
@@ -42,7 +55,7 @@ func fieldPatterns(entries []string) (patterns []fieldPattern) {
 	}
 	for _, entry := range entries {
 		topic, field, qualified := strings.Cut(entry, ":")
-		if !qualified {
+		if !qualified || strings.Contains(topic, "(?") { // the colon of (?:a|b)
 			topic, field = "", entry
 		}
 		topic, field = strings.TrimSpace(topic), strings.TrimSpace(field)

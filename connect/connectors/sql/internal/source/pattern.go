@@ -32,9 +32,10 @@ func patterns(c plugin.Config, keys ...string) (all []pattern) {
 
 func (p pattern) isName() bool { return !strings.ContainsAny(p.text, `*+?[](){}|^$\`) }
 
-// names reports whether the pattern begins with the name of a schema.
+// names reports whether the pattern begins with the name of a schema. user.* does not: it is for tables such as user_roles.
 func (p pattern) names(schema string) bool {
-	return strings.EqualFold(p.name.Schema, schema) || strings.HasPrefix(strings.ToLower(p.text), strings.ToLower(schema)+`\.`)
+	return p.name.Name != "*" && strings.EqualFold(p.name.Schema, schema) ||
+		strings.HasPrefix(strings.ToLower(p.text), strings.ToLower(schema)+`\.`)
 }
 
 // matches reports whether the pattern is for a table. home is the MySQL database that the connection is in; its
@@ -61,7 +62,10 @@ func (p pattern) qualified(home string) bool {
 		return true
 	}
 	if p.key == "table.whitelist" || p.key == "table.blacklist" {
-		return p.names(home) && p.name.Name != "*"
+		return p.names(home)
+	}
+	if p.regex.MatchString(home + ".") { // the name of the database alone would decide
+		return false
 	}
 	return strings.HasPrefix(p.text, ".*") || strings.HasPrefix(strings.ToLower(p.text), strings.ToLower(home)+".")
 }
