@@ -25,13 +25,16 @@ func Find(kind, name, value string) (plugin.Key, bool) {
 		return plugin.Key{}, false
 	}
 	if name == "interceptor.classes" && !slices.ContainsFunc(config.SplitList(value), mayChangeRecords) {
-		return plugin.Key{Name: name, Ignored: "these interceptors only report metrics; see /metrics"}, true
+		return plugin.Key{Name: name, Ignored: "these interceptors only report metrics or traces; see /metrics"}, true
 	}
 	return keys[at], true
 }
 
 func mayChangeRecords(interceptor string) bool {
-	return !strings.HasPrefix(interceptor, "io.confluent.monitoring.clients.interceptor.")
+	observers := []string{
+		"io.confluent.monitoring.clients.interceptor.", "io.opentelemetry.instrumentation.kafkaclients.", "io.opentracing.contrib.kafka.",
+	}
+	return !slices.ContainsFunc(observers, func(prefix string) bool { return strings.HasPrefix(interceptor, prefix) })
 }
 
 // Keys returns the properties that only one kind of client has.

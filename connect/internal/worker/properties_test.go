@@ -78,8 +78,9 @@ func TestEveryKeyOfKafkaIsDeclared(t *testing.T) {
 func TestOnlyPropertiesThatProtectStopAWorker(t *testing.T) {
 	t.Parallel()
 	for property, want := range map[string]string{
-		"rest.extension.classes=org.apache.kafka.connect.rest.basic.auth.extension.BasicAuthSecurityRestExtension": "error",
-		"rest.extension.classes=io.debezium.kcrestextension.DebeziumConnectRestExtension":                          "warning",
+		"rest.extension.classes=org.apache.kafka.connect.rest.basic.auth.extension.BasicAuthSecurityRestExtension":   "error",
+		"rest.extension.classes=io.debezium.kcrestextension.DebeziumConnectRestExtension":                            "warning",
+		"producer.interceptor.classes=io.opentelemetry.instrumentation.kafkaclients.v2_6.TracingProducerInterceptor": "warning",
 		"rest.extension.classes=":                          "",
 		"admin.listeners=":                                 "error",
 		"admin.listeners=http://127.0.0.1:1":               "error",

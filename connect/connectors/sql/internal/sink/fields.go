@@ -54,9 +54,12 @@ func fieldPatterns(entries []string) (patterns []fieldPattern) {
 		return compiled
 	}
 	for _, entry := range entries {
-		topic, field, qualified := strings.Cut(entry, ":")
-		if !qualified || strings.Contains(topic, "(?") { // the colon of (?:a|b)
-			topic, field = "", entry
+		topic, field := "", entry
+		for i, r := range entry {
+			if r == ':' && strings.Count(entry[:i], "(") <= strings.Count(entry[:i], ")") { // not the colon of (?:a|b)
+				topic, field = entry[:i], entry[i+1:]
+				break
+			}
 		}
 		topic, field = strings.TrimSpace(topic), strings.TrimSpace(field)
 		patterns = append(patterns, fieldPattern{topic, field, regex(topic), regex(field)})

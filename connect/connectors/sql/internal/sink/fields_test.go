@@ -1,18 +1,24 @@
 package sink
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
 
 func TestAnExclusionExcludesOrIsRefused(t *testing.T) {
 	t.Parallel()
-	for _, entry := range []string{"ssn", "^ssn$", "(?:ssn|pin)", "t:(?:ssn|pin)", "s{2}n", "t.*:ssn"} {
+	for _, entry := range []string{"ssn", "^ssn$", "(?:ssn|pin)", "t:(?:ssn|pin)", "s{2}n", "t.*:ssn", "(?i)T:ssn", "(?:t|u):ssn"} {
 		f := fieldFilter{exclude: fieldPatterns([]string{entry})}
 		if !f.excludes("t", "ssn") || f.excludes("t", "name") || refuseFieldExclusions(entry) != "" {
 			t.Errorf("%s does not exclude ssn alone", entry)
 		}
 	}
 	for _, entry := range []string{"*_secret", "(?!id).*", "*:ssn"} {
-		if refuseFieldExclusions("ssn,"+entry) == "" {
-			t.Errorf("%s is accepted", entry)
+		task := plugin.Task{Config: plugin.NewConfig(nil, map[string]string{"field.exclude.list": "ssn," + entry})}
+		if _, err := Connector().Sink(t.Context(), task); err == nil || !strings.Contains(err.Error(), "RE2") {
+			t.Errorf("%s: %v", entry, err)
 		}
 	}
 }

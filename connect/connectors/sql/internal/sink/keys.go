@@ -101,7 +101,7 @@ func dataKeys() []plugin.Key {
 		{Name: "pk.fields", Aliases: []string{"primary.key.fields"}, Type: plugin.Items, Doc: "Columns of the primary key."},
 		{Name: "fields.whitelist", Type: plugin.Items, Doc: "Fields to write; all if it is empty."},
 		{Name: "field.include.list", Type: plugin.Items, Doc: "Fields to write, each as field or topic:field; all if it is empty."},
-		{Name: "field.exclude.list", Type: plugin.Items, Doc: "Fields to leave out, each as field or topic:field.", Refuse: refuseFieldExclusions},
+		{Name: "field.exclude.list", Type: plugin.Items, Doc: "Fields to leave out, each as field or topic:field."},
 		{Name: "string.output.value.column.name", Default: "record_value", Importance: plugin.Low, Doc: "Column for values without fields."},
 		{
 			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,

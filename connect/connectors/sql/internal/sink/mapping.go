@@ -52,6 +52,9 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 		m.timestampUnit = time.Nanosecond
 	}
 	m.names, problems = newNaming(c, debezium)
+	if why := refuseFieldExclusions(c.String("field.exclude.list")); why != "" {
+		problems = append(problems, plugin.Problem{Key: "field.exclude.list", Text: why})
+	}
 	var err error
 	if m.placeholder, err = changeevent.NewPlaceholder(c.String("unavailable.value.placeholder")); err != nil {
 		problems = append(problems, plugin.Problem{Key: "unavailable.value.placeholder", Text: err.Error(), Warning: true})

@@ -34,7 +34,7 @@ func (p pattern) isName() bool { return !strings.ContainsAny(p.text, `*+?[](){}|
 
 // names reports whether the pattern begins with the name of a schema. user.* does not: it is for tables such as user_roles.
 func (p pattern) names(schema string) bool {
-	return p.name.Name != "*" && strings.EqualFold(p.name.Schema, schema) ||
+	return strings.IndexAny(p.name.Name, "*+?{") != 0 && strings.EqualFold(p.name.Schema, schema) ||
 		strings.HasPrefix(strings.ToLower(p.text), strings.ToLower(schema)+`\.`)
 }
 

@@ -21,6 +21,11 @@ type source struct {
 }
 
 func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
+	for _, key := range []string{"table.blacklist", "table.exclude.list"} { // a stored configuration is not validated again
+		if why := refuseExclusions(t.Config.String(key)); why != "" {
+			return nil, fmt.Errorf("%s: %s", key, why)
+		}
+	}
 	db, err := open(ctx, t.Config)
 	if err != nil {
 		return nil, err
