@@ -156,7 +156,12 @@ func TestKafkaTools(t *testing.T) {
 // TestKafkaToolsForClusters runs those of Kafka's tools that look after several brokers.
 func TestKafkaToolsForClusters(t *testing.T) {
 	onCard(t, "Kafka's tools for clusters", does("topics described, metadata quorum, leader election, reassignment of partitions"))
-	libs, brokers := kafkaLibs(t), rig.Weirs(t, 3, nil)
+	libs := kafkaLibs(t)
+	brokers := rig.Weirs(t, 3, func(f *rig.Fleet) {
+		for _, n := range f.Nodes {
+			n.Set("auto.leader.rebalance.enable=false") // or the controller may leave the tool nothing to elect
+		}
+	})
 	dir := t.TempDir()
 	tool := func(class string, args ...string) string {
 		t.Helper()
