@@ -4,15 +4,17 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// A sink of Confluent's class names tables as every class once did, so it stands in for an earlier release.
+// TestSinkKeepsItsTableUntilOffsetsAreReset begins with the table and the offsets that an earlier release would have left.
 func TestSinkKeepsItsTableUntilOffsetsAreReset(t *testing.T) {
 	b := broker(t)
 	db, url := sqlite(t)
 	u := work(t, b, nil)
 	config := map[string]string{
-		"connector.class": "JdbcSinkConnector", "connection.url": url, "topics": "db.main.orders",
+		"connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "connection.url": url, "topics": "db.main.orders",
 		"auto.create": "true", "exactly.once": "false",
 	}
 	wantRows := func(name, n string) {
@@ -25,19 +27,21 @@ func TestSinkKeepsItsTableUntilOffsetsAreReset(t *testing.T) {
 		u.until("new offsets", func() bool { status, _ := u.ask(method, "/connectors/s/offsets", body); return status == http.StatusOK })
 	}
 	produce(t, b, "db.main.orders", "a")
+	if _, err := db.Exec("CREATE TABLE orders (record_value TEXT); INSERT INTO orders VALUES ('earlier')"); err != nil {
+		t.Fatal(err)
+	}
+	committed := kadm.Offsets{}
+	committed.AddOffset("db.main.orders", 0, 0, -1)
+	u.until("offsets", func() bool { return admin(t, b).CommitAllOffsets(t.Context(), "connect-s", committed) == nil })
 	u.want(http.StatusCreated, "PUT", "/connectors/s/config", config)
-	u.until("offsets", func() bool {
-		return strings.Contains(u.want(http.StatusOK, "GET", "/connectors/s/offsets", nil), "kafka_offset")
-	})
+	wantRows("orders", "2")
 
 	rewind := map[string]any{"offsets": []any{map[string]any{
 		"partition": map[string]any{"kafka_topic": "db.main.orders", "kafka_partition": 0}, "offset": map[string]any{"kafka_offset": 0},
 	}}}
 	whileStopped("PATCH", rewind)
-	config["connector.class"] = "io.debezium.connector.jdbc.JdbcSinkConnector"
-	u.want(http.StatusOK, "PUT", "/connectors/s/config", config)
 	u.ask("PUT", "/connectors/s/resume", nil)
-	wantRows("orders", "2")
+	wantRows("orders", "3")
 
 	whileStopped("DELETE", nil)
 	whileStopped("PATCH", rewind) // offsets that a user gives are not a history
