@@ -11,7 +11,7 @@ type errorCase struct {
 	name  string
 	setup []string
 	bad   string // a value of n that causes the error; 1 and 3 do not
-	fix   string // if the error is the system's, what ends it
+	fix   string // the statement that ends a system error
 }
 
 func postgresErrors() []errorCase {

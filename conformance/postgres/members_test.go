@@ -88,7 +88,7 @@ func TestPublicationThatChanges(t *testing.T) {
 	x.logs("were dropped")
 }
 
-// TestRoutineOfPartitions detaches and drops partitions, which is no loss.
+// TestRoutineOfPartitions detaches and drops partitions, which loses no changes.
 func TestRoutineOfPartitions(t *testing.T) {
 	t.Parallel()
 	db := open(t)

@@ -99,7 +99,7 @@ func TestRestoredFiles(t *testing.T) {
 		x.stop()
 		backup := s.Backup(t)
 		db = db.on(s)
-		x.must() // a restart is no restore
+		x.must() // a restart is not a restore
 		db.run("INSERT INTO a SELECT generate_series(2, 500)")
 		x.read(499)
 		before(x)

@@ -111,7 +111,7 @@ func (s *source) warn(message string, position int64) {
 	s.log.Warn(message, slog.String("file", s.name), slog.Int64("position", position)) //nolint:sloglint // callers pass constants
 }
 
-// open opens the file and goes to the stored position, if that belongs to this file. It reports false if there is no file.
+// open opens the file and goes to the stored position, if that belongs to this file. It reports whether the file exists.
 func (s *source) open() (bool, error) {
 	file, err := s.files.OpenFile(s.name, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {

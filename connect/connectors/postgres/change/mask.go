@@ -42,7 +42,7 @@ func (e *Edit) values(x form) form {
 	if !e.masks() {
 		return x
 	}
-	// What is masked is no longer JSON, a UUID or a label of an enum, so its schema loses the name.
+	// A masked value is not valid JSON, a UUID or an enum label, so its schema loses the name.
 	switch {
 	case x.schema.Kind == plugin.String:
 		x.schema, x.zero = plugin.Schema{Kind: plugin.String, Optional: x.schema.Optional}, e.Apply("")

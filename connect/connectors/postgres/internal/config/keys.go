@@ -65,7 +65,7 @@ func slotKeys() []plugin.Key {
 		{Name: "status.update.interval.ms", Type: plugin.Whole, Default: "10000", Min: new(int64(1)), Importance: plugin.Low, Doc: "How often the server hears from the connector at least."},
 		{
 			Name: "offset.mismatch.strategy", Default: "trust_offset", OneOf: []string{"trust_offset", "trust_slot", "trust_greater_lsn", "no_validation"}, Importance: plugin.Low,
-			Doc: "What happens when the slot is ahead of the connector, so that changes are lost: with trust_offset the task fails, else it goes on behind them.",
+			Doc: "Behaviour when the slot is ahead of the connector, so that changes are lost: with trust_offset the task fails, else it goes on behind them.",
 		},
 	}...)
 }

@@ -1,5 +1,5 @@
 // Package database connects to the database of a JDBC URL, and knows what source and sink both
-// need: how names are written, what columns a table has, and which privileges are missing.
+// need: the quoting of names, the columns of a table, and the missing privileges.
 package database
 
 import (

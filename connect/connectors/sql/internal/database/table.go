@@ -35,7 +35,7 @@ func ParseTables(text string) []Table {
 	return all
 }
 
-// cutTable reads a name from the beginning of text, up to end. What stands in quotes belongs
+// cutTable reads a name from the beginning of text, up to end. Text in quotes belongs
 // to the name as it is; a quote in it is doubled.
 func cutTable(text, end string) (t Table, rest string) {
 	var parts []string

@@ -67,7 +67,7 @@ func kinds() map[string]plugin.Kind {
 	}
 }
 
-// Field chooses the schema of a column. What has none of its own is text.
+// Field chooses the schema of a column. A type without a Connect schema becomes text.
 func (r Decoder) Field(c database.Column) Field {
 	s := &plugin.Schema{Kind: plugin.String, Optional: c.Nullable}
 	f := Field{Column: c, Schema: s}

@@ -62,7 +62,7 @@ func (s *sink) convert(t *table, name string, schema *plugin.Schema, data any) (
 	return s.types.Convert(schema, data, kind)
 }
 
-// sinceEpoch converts a field of timestamp.fields.list. What is not a count is left for the column to read or refuse.
+// sinceEpoch converts a field of timestamp.fields.list. A value that is not a count is left for the column to read or refuse.
 func (m *mapping) sinceEpoch(data any) any {
 	n, ok := changeevent.Integer(data)
 	if text, isText := data.(string); isText {

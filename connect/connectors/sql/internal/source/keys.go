@@ -98,7 +98,7 @@ func tableKeys() []plugin.Key {
 
 func topicKeys() []plugin.Key {
 	return []plugin.Key{
-		{Name: "topic.prefix", Importance: plugin.High, Doc: "What stands before a table's name in its topic; with query, the topic."},
+		{Name: "topic.prefix", Importance: plugin.High, Doc: "Prefix of a table's name in its topic; with query, the topic."},
 		{
 			Name: "poll.interval.ms", Type: plugin.Long, Default: "5000", Min: new(int64(1)), Importance: plugin.High,
 			Doc: "How often a table is queried.",

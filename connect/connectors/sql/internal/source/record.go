@@ -109,7 +109,7 @@ func withOptional(s *plugin.Schema, field int) *plugin.Schema {
 	return &changed
 }
 
-// asText writes a row for a dead letter. What is not UTF-8 is in hexadecimal, so that no byte is lost.
+// asText writes a row for a dead letter. Values that are not UTF-8 are in hexadecimal, so that no byte is lost.
 func asText(fields []decode.Field, values []any) map[string]any {
 	all := make(map[string]any, len(fields))
 	for i := range fields {
