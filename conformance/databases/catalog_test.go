@@ -43,9 +43,10 @@ func TestDomainsAreReadAsTheirBaseTypes(t *testing.T) {
 
 func TestNegativeScale(t *testing.T) {
 	db := open(t, "postgresql")
-	if _, err := db.Exec("CREATE TABLE t (n numeric(5,-2))"); err != nil {
-		t.Skip("PostgreSQL has it from version 15: ", err)
+	if len(db.rows("SELECT 1 WHERE current_setting('server_version_num')::int < 150000")) > 0 {
+		t.Skip("PostgreSQL has negative scales from version 15")
 	}
+	db.run("CREATE TABLE t (n numeric(5,-2))")
 	db.run("INSERT INTO t VALUES (12300)")
 	if got := db.all("t", 1)[0]; got != "Struct{n=12300}" && got != "Struct{n=1.23E+4}" {
 		t.Errorf("%.100s", got)

@@ -38,7 +38,7 @@ func pooler(t *testing.T, db *database) string {
 	t.Helper()
 	const program = "/usr/sbin/pgbouncer"
 	if _, err := os.Stat(program); err != nil {
-		t.Skip("apt-get install pgbouncer")
+		t.Skip("PgBouncer is not installed; .ci/run conformance installs it")
 	}
 	address := rig.FreeAddr(t)
 	_, port, _ := net.SplitHostPort(address)
@@ -236,7 +236,7 @@ func TestSessionsOfMySQLAreStrict(t *testing.T) {
 // MySQL has TLS without any setup, and its first login of a user needs TLS or the server's public key.
 func TestLoginToMySQL(t *testing.T) {
 	if !rig.IsMySQL() {
-		t.Skip("MariaDB has neither by default")
+		t.Skip("it needs MySQL, which .ci/run newer-databases has; MariaDB has neither TLS nor that key by default")
 	}
 	db := open(t, "mariadb")
 	user := "'" + db.name + "'@'127.0.0.1'"
