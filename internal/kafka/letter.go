@@ -29,6 +29,9 @@ func Letter(l *deadletter.Letter, topic string, r *kgo.Record, also deadletter.D
 // [deadletter.Letter.Truncated] names those parts, which keeps the letter from being replayed.
 func LetterWithin(l *deadletter.Letter, topic string, r *kgo.Record, also deadletter.Dialect, limit int) *kgo.Record {
 	out := Letter(l, topic, r, also)
+	if Size(out) <= limit {
+		return out
+	}
 	own := Headers(r)
 	fits := func() bool {
 		out.Headers = RecordHeaders(l.Append(slices.Clip(own), also))

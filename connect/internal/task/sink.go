@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -81,14 +82,12 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 	if s.store, _ = s.sink.(LogStore); s.store == nil {
 		s.store = s.Logs
 	}
-	for started = sync.OnceFunc(started); ; {
+	for {
 		if err := s.consume(ctx, started); !errors.Is(err, errRejoin) {
 			return err
 		}
-		select { // a broker whose metadata is stale needs a moment
-		case <-ctx.Done():
+		if !env.Pause(ctx, env.RealClock(), fetchWait) { // a broker whose metadata is stale needs a moment
 			return nil
-		case <-time.After(fetchWait):
 		}
 	}
 }

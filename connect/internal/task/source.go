@@ -60,17 +60,16 @@ func (s *Source) Run(ctx context.Context, started func()) (err error) {
 	defer cancel()
 	defer func() { err = errors.Join(err, s.close()) }()
 	m := sourcetxn.New(sourcetxn.Config[*kgo.Record]{Interval: s.Interval, Size: kafka.Size, Like: s.like})
-	for next, first := (action{}), true; ; first = false {
-		if next.Kind == sourcetxn.End {
-			return next.Err
-		}
+	var next action
+	for next.Kind != sourcetxn.End {
 		r := s.do(ctx, writing, &next)
-		if first && r.Err == nil {
+		if next.Kind == sourcetxn.Open && r.Err == nil {
 			started()
 		}
 		r.Now, r.Stopping = time.Now(), ctx.Err() != nil
 		next = m.Step(r)
 	}
+	return next.Err
 }
 
 // do carries out an action. writing ends a little later than ctx, so that a task that is stopped can end its transaction.

@@ -66,7 +66,8 @@ func (a attempt) timeout() time.Duration {
 }
 
 // Supervise runs a task until ctx ends. When it fails or panics, tell gets the reason, and it runs again after a pause. run calls
-// started once the task is at work. No failure is final: a database comes back, a table is created, a password is corrected.
+// started when the task is at work; only its first call counts.
+// No failure is final: a database comes back, a table is created, a password is corrected.
 //
 // A task that failed counts as running again only when it has written something or has run for a while, so one that can never
 // succeed stays failed. Calls of tell do not overlap.

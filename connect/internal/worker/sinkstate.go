@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/connect/internal/sinkstate"
-	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -42,9 +41,7 @@ func (s sinkState) Get(ctx context.Context, key string) (value string, err error
 	if err := s.w.known.offsetTable.Refresh(ctx); err != nil {
 		return "", err
 	}
-	s.w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
-		value, _ = o.At(s.connector, statePartition(key))["value"].(string)
-	})
+	value, _ = s.w.ownOffsets().at(s.connector, statePartition(key))["value"].(string)
 	return value, nil
 }
 

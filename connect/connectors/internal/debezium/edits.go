@@ -73,15 +73,17 @@ type edit struct {
 func NewEdits(c plugin.Config) (Edits, error) {
 	var all []edit
 	values := c.All()
+	sized := regexp.MustCompile(`^column\.(truncate\.to|mask\.with)\.(\d{1,9})\.chars$`)
+	salted := regexp.MustCompile(`^column\.mask\.hash\.(v2\.)?([^.]+)\.with\.salt\.(.+)$`)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		var of func(int) *Edit
-		if found := regexp.MustCompile(`^column\.(truncate\.to|mask\.with)\.(\d{1,9})\.chars$`).FindStringSubmatch(name); found != nil {
+		if found := sized.FindStringSubmatch(name); found != nil {
 			n, _ := strconv.Atoi(found[2]) // digits alone
 			if of = truncated(n); found[1] == "mask.with" {
 				of = masked(func(string) string { return strings.Repeat("*", n) }, true)
 			}
 		}
-		if found := regexp.MustCompile(`^column\.mask\.hash\.(v2\.)?([^.]+)\.with\.salt\.(.+)$`).FindStringSubmatch(name); found != nil {
+		if found := salted.FindStringSubmatch(name); found != nil {
 			algorithm := hashes()[strings.ToUpper(found[2])]
 			if algorithm == nil {
 				return nil, fmt.Errorf("%s: want one of %s", name, strings.Join(slices.Sorted(maps.Keys(hashes())), ", "))

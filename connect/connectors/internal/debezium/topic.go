@@ -158,10 +158,7 @@ func (r *topicReader) run(ctx context.Context) {
 			continue
 		}
 		r.warn(err)
-		select {
-		case <-ctx.Done():
-		case <-time.After(checkInterval):
-		}
+		env.Pause(ctx, env.RealClock(), checkInterval)
 	}
 }
 

@@ -53,7 +53,7 @@ func (x *Reader) Read(r *plugin.Record) (Event, error) {
 	e := Event{Source: field(v, "source"), Envelope: true}
 	switch op := field(v, "op").Data; op {
 	case "c", "r", "u":
-		if e.Row = field(v, "after"); !hasFields(e.Row) {
+		if e.Row = field(v, "after"); !HasFields(e.Row) {
 			return e, fmt.Errorf("the change event has op=%v, but no row in its field after", op)
 		}
 	case "d":
@@ -75,7 +75,7 @@ func (x *Reader) unwrap(v plugin.Value) plugin.Value {
 	if v.Schema != x.last {
 		x.last, x.wrapped = v.Schema, x.CloudEvents.MatchString(v.Schema.Name)
 	}
-	if data := field(v, "data"); x.wrapped && hasFields(data) {
+	if data := field(v, "data"); x.wrapped && HasFields(data) {
 		return data
 	}
 	return v
@@ -91,7 +91,7 @@ func isEnvelope(v plugin.Value) bool {
 	if v.Schema != nil && v.Schema.Name != "" {
 		return strings.HasSuffix(v.Schema.Name, ".Envelope")
 	}
-	return len(op) == 1 && (hasFields(field(v, "after")) || hasFields(field(v, "before")) || isSource(field(v, "source")))
+	return len(op) == 1 && (HasFields(field(v, "after")) || HasFields(field(v, "before")) || isSource(field(v, "source")))
 }
 
 func isSource(v plugin.Value) bool { return has(v, "connector") || has(v, "table") }
@@ -123,7 +123,8 @@ func has(v plugin.Value, name string) bool {
 	return ok
 }
 
-func hasFields(v plugin.Value) bool {
+// HasFields reports whether a value is a struct or a JSON object.
+func HasFields(v plugin.Value) bool {
 	switch v.Data.(type) {
 	case plugin.Struct, map[string]any:
 		return true

@@ -121,18 +121,20 @@ func hstore(s *plugin.Schema, data any) (any, error) {
 	} else if !ok {
 		return data, nil
 	}
-	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+	quote := func(text string) string {
+		return `"` + strings.ReplaceAll(strings.ReplaceAll(text, `\`, `\\`), `"`, `\"`) + `"`
+	}
 	items := make([]string, 0, len(pairs))
 	for _, name := range slices.Sorted(maps.Keys(pairs)) {
 		value := "NULL"
 		switch x := pairs[name].(type) {
 		case nil:
 		case string:
-			value = `"` + escape.Replace(x) + `"`
+			value = quote(x)
 		default:
 			return nil, fmt.Errorf("an hstore holds text, not a %T", x)
 		}
-		items = append(items, `"`+escape.Replace(name)+`"=>`+value)
+		items = append(items, quote(name)+"=>"+value)
 	}
 	return strings.Join(items, ","), nil
 }

@@ -281,7 +281,7 @@ func (m *mapping) addKeyFields(r *record, part string, v plugin.Value, wanted fu
 	}
 	for _, name := range r.key {
 		field, ok := v.Field(name)
-		if !ok && name == m.whole && !hasFields(v) {
+		if !ok && name == m.whole && !changeevent.HasFields(v) {
 			field = v
 		}
 		if field.IsNull() {
@@ -290,14 +290,6 @@ func (m *mapping) addKeyFields(r *record, part string, v plugin.Value, wanted fu
 		m.addField(r, name, field)
 	}
 	return nil
-}
-
-func hasFields(v plugin.Value) bool {
-	switch v.Data.(type) {
-	case plugin.Struct, map[string]any:
-		return true
-	}
-	return false
 }
 
 // headerFields returns headers as the fields of a value. The header converter gives a number the narrowest type that
