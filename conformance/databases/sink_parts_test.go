@@ -35,10 +35,14 @@ func TestPartsAreKeptOrFail(t *testing.T) {
 			{"name", "text", []string{"a", strings.Repeat("a", 64)}},
 			{"cents[]", "numeric[]", []string{"{1.25}", "{1.255}"}},
 			{"span", "numrange", []string{"[1.25,)", "empty", "[1,2.255]"}},
+			{"span_multirange", "nummultirange", []string{`{[1.25,2.25), empty, ("3.25",)}`, "{}", "{[1,2),[3,4.255]}"}},
 			{"tstzrange", "tstzrange", []string{`["2026-01-31 10:00:00+02",infinity)`, "(,)"}},
 			{"item", "loose", []string{`(1.25,"a""\\,)",1 day)`, `(,"",)`, "(,NULL,)", "(1.255,,)", "(,abcde ,)", "(,,01:00)"}},
 			{"cart", "loose_cart", []string{`("{""(1.25,a,)""}",t,"\\x00ff")`, `("{""(1.255,a,)""}",,)`}},
 		} {
+			if strings.Contains(c.loose, "multirange") && db.rows("SELECT count(*) AS n FROM pg_type WHERE typtype = 'm'")[0] == "n=0" {
+				continue // PostgreSQL 13
+			}
 			db.run("DROP TABLE IF EXISTS t, weir_offsets", "CREATE TABLE t (id int PRIMARY KEY, c "+c.limited+")")
 			s := db.sink(upserts())
 			for _, text := range c.texts {

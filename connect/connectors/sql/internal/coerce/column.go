@@ -40,6 +40,8 @@ type Column struct {
 	elem      *Column   // of arrays
 	parts     []*Column // the fields of a composite type, or the bounds of a range
 	cut       string    // the last field of an interval that has limits
+
+	multirange bool // its one part is the type of its ranges
 }
 
 // NewColumn returns the column of a description. zone is that of times that have none.

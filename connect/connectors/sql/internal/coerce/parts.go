@@ -7,8 +7,8 @@ import (
 
 // Compound is a type of PostgreSQL that is made of others.
 type Compound struct {
-	Kind  string   // as in pg_type: c for a composite type, r for a range, d for a domain
-	Parts []string // the declared types of its fields, of its bounds, or behind it
+	Kind  string   // as in pg_type: c for a composite type, r for a range, m for a multirange, d for a domain
+	Parts []string // the declared types of its fields, of its bounds, of its ranges, or behind it
 }
 
 // Resolve gives a column of PostgreSQL the parts of its type, so that each goes through the table by itself.
@@ -29,6 +29,8 @@ func (c *Column) Resolve(compounds map[string]Compound) {
 		*c = *c.parts[0]
 	case "r":
 		c.parts = append(c.parts, c.parts[0])
+	case "m":
+		c.multirange = true
 	}
 }
 
@@ -61,6 +63,43 @@ func (c *Column) toParts(text string) (param any, rounded bool, err error) {
 		}
 	}
 	return string(append(out, literal[last])), rounded, nil
+}
+
+// toRanges converts each range in the text of a multirange, such as {[1,2),empty,[5,)}, and keeps what is between them.
+func (c *Column) toRanges(text string) (param any, rounded bool, err error) {
+	var out strings.Builder
+	for {
+		start := strings.IndexAny(text, "([")
+		if start < 0 {
+			return out.String() + text, rounded, nil
+		}
+		end := start + rangeLength(text[start:])
+		part, less, err := c.parts[0].toParts(text[start:end])
+		if err != nil {
+			return nil, false, err
+		}
+		out.WriteString(text[:start])
+		out.Write(AppendText(nil, part))
+		text, rounded = text[end:], rounded || less
+	}
+}
+
+// rangeLength returns the length of the range at the beginning of text, or that of text if the range has no end.
+func rangeLength(text string) int {
+	quoted := false
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case '"':
+			quoted = !quoted
+		case ')', ']':
+			if !quoted {
+				return i + 1
+			}
+		}
+	}
+	return len(text)
 }
 
 // splitParts returns the strings between the commas, and nil where there is nothing.

@@ -25,7 +25,7 @@ Rendered from the table that the JDBC sink uses. [Connect](connect.md) explains 
 
 A float counts by its shortest decimal form. A string in a JSON column is the text of a document. Times in strings are ISO 8601,
 and those without an offset are in ` + "`db.timezone`" + `. Strings for the types in the last row of PostgreSQL and MySQL are parsed by the
-server. The fields of a composite type and the bounds of a range count as columns of their types; those of a multirange are not checked.
+server. The fields of a composite type and the bounds of a range or multirange count as columns of their types.
 An interval fails if its column lacks one of its fields, and keeps the nearest fraction of a second.
 `
 

@@ -187,6 +187,8 @@ func toBinary(c *Column, v value) (any, bool, error) {
 func toOther(c *Column, v value) (any, bool, error) {
 	raw, isBytes := v.data.([]byte)
 	switch {
+	case !isBytes && c.multirange:
+		return c.toRanges(v.numberText())
 	case !isBytes && c.parts != nil:
 		return c.toParts(v.numberText())
 	case !isBytes && c.cut != "":

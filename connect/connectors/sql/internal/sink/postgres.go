@@ -43,7 +43,8 @@ func (p postgres) describe(ctx context.Context, db *database.DB, t *table) error
 	return p.resolveTypes(ctx, db, t)
 }
 
-// resolveTypes finds the parts of the composite types and ranges in a table, at any depth.
+// resolveTypes finds the parts of the composite types, ranges and multiranges in a table, at any depth.
+// to_jsonb reads a column that PostgreSQL 13 does not have.
 func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *table) error {
 	type part struct{ whole, kind, declared string }
 	rows, err := db.QueryContext(ctx, `WITH RECURSIVE part(whole, kind, n, id, modifier) AS (
@@ -51,6 +52,7 @@ func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *table) e
 			UNION SELECT y.oid, y.typtype, p.* FROM part JOIN pg_type y ON y.oid = part.id, LATERAL (
 				SELECT attnum::int, atttypid, atttypmod FROM pg_attribute WHERE attrelid = y.typrelid AND attnum > 0 AND NOT attisdropped
 				UNION ALL SELECT 0, rngsubtype, -1 FROM pg_range WHERE rngtypid = y.oid
+				UNION ALL SELECT 0, rngtypid, -1 FROM pg_range r WHERE y.typtype = 'm' AND to_jsonb(r) ->> 'rngmultitypid' = y.oid::text
 				UNION ALL SELECT 0, y.typbasetype, y.typtypmod WHERE y.typtype = 'd'
 				UNION ALL SELECT 0, y.typelem, -1 WHERE y.typtype = 'b' AND y.typelem <> 0) p)
 		SELECT format_type(whole, NULL), kind::text, format_type(id, modifier) FROM part WHERE kind <> 'b' ORDER BY whole, n`,
