@@ -36,6 +36,23 @@ func TestSchemaThatIsRenamed(t *testing.T) {
 	}
 }
 
+// TestSchemasThatSwapNames has tables that the stream has described before, one of them with a name that was never chosen.
+func TestSchemasThatSwapNames(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE SCHEMA s", "CREATE TABLE s.t (id int PRIMARY KEY)", "CREATE SCHEMA next", "CREATE TABLE next.u (id int PRIMARY KEY)")
+	x := db.task(config{"schema.include.list": "s", "status.update.interval.ms": 100}).must()
+	db.run("INSERT INTO next.u VALUES (10)", "INSERT INTO s.t VALUES (1)")
+	x.read(1)
+	db.run("INSERT INTO next.u VALUES (11)", "INSERT INTO s.t VALUES (2)") // surely after the snapshot
+	x.read(1)
+	db.run("ALTER SCHEMA s RENAME TO old; ALTER SCHEMA next RENAME TO s")
+	x.logs("next.u (now in s), s.t (now in old)")
+	db.run("INSERT INTO old.t VALUES (12)", "INSERT INTO s.u VALUES (3)")
+	got := x.read(1)
+	equal(t, append(printed(got), field(got[0], "source.schema")), created(3), "s")
+}
+
 // TestSlotOutlastsUncommittedPosition closes a task as the worker does when it could not commit a batch without records.
 func TestSlotOutlastsUncommittedPosition(t *testing.T) {
 	t.Parallel()

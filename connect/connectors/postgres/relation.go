@@ -1,9 +1,11 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,6 +25,8 @@ type relation struct {
 	settled       bool      // an unknown label of an enum is no reason to read the catalog again
 	required      []int     // the columns that are NOT NULL in the shape
 	visible       time.Time // when row security was last found to hide no row
+	schema        string    // what the catalog calls its schema, if the stream does not
+	renamed       uint64    // LSN at which it was called so
 }
 
 // describe notes how the rows of a table look from now on.
@@ -53,9 +57,37 @@ func (s *source) checkSchema(ctx context.Context, r *relation) error {
 		return schema, err
 	})
 	if err == nil && schema != "" && s.reads(schema, r.told.RelationName) {
-		r.told.Namespace, r.chosen = schema, true
+		if r.schema != schema {
+			s.warnOfRenames(fmt.Sprintf("%s.%s (now in %s)", r.told.Namespace, r.told.RelationName, schema))
+		}
+		r.told.Namespace, r.chosen, r.schema = schema, true, ""
 	}
 	return err
+}
+
+// checkRenames looks for schemas that have another name than the stream gave them. Nothing tells when they were renamed, so the
+// changes up to now may go by the wrong name, and the later ones get the new one.
+func (s *source) checkRenames(ctx context.Context) error {
+	now, lsn, err := s.catalog.Schemas(ctx, slices.Collect(maps.Keys(s.relations)))
+	var tables []string
+	for oid, schema := range now {
+		r := s.relations[oid]
+		if schema == cmp.Or(r.schema, r.told.Namespace) {
+			continue
+		}
+		r.schema, r.renamed = schema, lsn
+		tables = append(tables, fmt.Sprintf("%s.%s (now in %s)", r.told.Namespace, r.told.RelationName, schema))
+	}
+	s.warnOfRenames(tables...)
+	return err
+}
+
+func (s *source) warnOfRenames(tables ...string) {
+	if slices.Sort(tables); len(tables) > 0 {
+		s.Log.Warn("the schema of tables has another name, and the server does not say since when. Their changes up to now may have been "+
+			"sent or skipped by either name; if the connector's lists choose them, send a signal to read their rows",
+			slog.String("tables", nameList(tables)))
+	}
 }
 
 // table returns the table with an OID, nil for one that is not chosen.
@@ -63,6 +95,9 @@ func (s *source) table(ctx context.Context, oid uint32) (*relation, error) {
 	r := s.relations[oid]
 	if r == nil {
 		return nil, fmt.Errorf("the server sent a change of table %d without its columns", oid)
+	}
+	if r.schema != "" && s.at.last.LSN >= r.renamed {
+		r.told.Namespace, r.chosen, r.Shape, r.schema = r.schema, s.reads(r.schema, r.told.RelationName), nil, ""
 	}
 	if !r.chosen {
 		if err := s.checkSchema(ctx, r); err != nil {

@@ -78,6 +78,9 @@ func (s *source) inspect(ctx context.Context) error {
 	if err := s.checkUsable(now); err != nil { // no stream holds the slot during a snapshot
 		return err
 	}
+	if err := s.checkRenames(ctx); err != nil {
+		return err
+	}
 	if err := s.checkMembers(ctx); err != nil || s.Backlog == nil {
 		return err
 	}

@@ -30,14 +30,25 @@ func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage) (*
 	return t, err
 }
 
+const endOfLog = `(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0')::bigint`
+
+// Schemas returns the present schemas of the tables that still exist, by OID, and the end of the log.
+func (c *Catalog) Schemas(ctx context.Context, oids []uint32) (schemas map[uint32]string, lsn uint64, err error) {
+	err = c.DB.QueryRow(ctx, `SELECT coalesce(json_object_agg(c.oid, n.nspname), '{}'), `+endOfLog+`
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = ANY ($1)`, oids).Scan(&schemas, &lsn)
+	if err != nil {
+		return nil, 0, fmt.Errorf("schemas of tables: %w", err)
+	}
+	return schemas, lsn, nil
+}
+
 // SchemaOf returns the present name of the schema that the stream called told, and the end of the log. The name is "" if the table
 // was dropped, or seems to have moved to another schema instead: its row in the catalog is newer than the schema's, and told still exists.
 func (c *Catalog) SchemaOf(ctx context.Context, oid uint32, told string) (schema string, lsn uint64, err error) {
 	err = c.DB.QueryRow(ctx, `SELECT
 		coalesce((SELECT n.nspname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1
 			AND (age(n.xmin) < age(c.xmin) OR NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = $2))), ''),
-		(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0')::bigint`,
-		oid, told).Scan(&schema, &lsn)
+		`+endOfLog, oid, told).Scan(&schema, &lsn)
 	if err != nil {
 		return "", 0, fmt.Errorf("schema of table %d: %w", oid, err)
 	}
