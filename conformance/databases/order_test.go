@@ -2,6 +2,7 @@ package databases
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 )
@@ -66,6 +67,10 @@ func TestKeyWithNullsIsNotUsed(t *testing.T) {
 		`DO $$ BEGIN IF current_setting('server_version_num')::int >= 180000 THEN
 			EXECUTE 'ALTER TABLE t ADD NOT NULL id NOT VALID'; END IF; END $$`)
 	db.poller("mode=timestamp", "batch.max.rows=1").want(true, "a", "a", "a", "b")
+	if _, _, err := db.poller("mode=incrementing", "incrementing.column.name=id").batch(time.Minute); err == nil ||
+		!strings.Contains(err.Error(), "allows null") {
+		t.Errorf("a column with nulls numbers the rows: %v", err)
+	}
 }
 
 func TestColumnsThatHideRowsAreNoted(t *testing.T) {

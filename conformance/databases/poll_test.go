@@ -385,6 +385,23 @@ func TestKindsOfPostgreSQLTables(t *testing.T) {
 	db.poller("mode=bulk", "table.types=MATERIALIZED VIEW").want(false, "2")
 }
 
+func TestNamesThatBeginWithThePostgreSQLDatabase(t *testing.T) {
+	t.Parallel()
+	db := open(t, "postgresql")
+	db.run("CREATE TABLE t (id serial PRIMARY KEY)", "INSERT INTO t VALUES (1), (2)",
+		"CREATE TABLE secret (id serial PRIMARY KEY)", "INSERT INTO secret VALUES (7)")
+	p := db.poller("mode=incrementing", "table.include.list="+db.name+`\.public\..*`, "table.exclude.list="+db.name+`\.public\.sec.*`)
+	long := db.name + ".public.t"
+	p.offsets[long] = map[string]any{"incrementing": int64(1)}
+	p.want(true, "2")
+	p.idle()
+	if got := fmt.Sprint(p.offsets["public.t"], p.offsets[long]); got != "map[incrementing:2] map[]" {
+		t.Errorf("the offsets are %s", got)
+	}
+	p.set().offsets[long] = map[string]any{"incrementing": int64(0)}
+	p.idle()
+}
+
 func TestRowSecurityIsNoted(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")

@@ -44,9 +44,13 @@ const baseType = `WITH RECURSIVE chain(id, modifier, depth) AS (
 const defaultIsNextval = `coalesce(y.typcategory = 'N' AND d.adbin::text ~
 	'^([{](FUNCEXPR [^{]*:funcformat 2 |COERCETODOMAIN |RELABELTYPE )[^{]*)*[{]FUNCEXPR :funcid 1574 ', false)`
 
+// notValidated reports whether NOT NULL on the attribute a is NOT VALID, as PostgreSQL 18 allows: old rows may have nulls.
+const notValidated = `EXISTS (SELECT FROM pg_constraint
+	WHERE conrelid = a.attrelid AND contype = 'n' AND NOT convalidated AND a.attnum = ANY (conkey))`
+
 // Columns counts only the first indnkeyatts columns of the primary index as its key: the others are those of INCLUDE.
 func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
-	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(base.id, NULL), NOT a.attnotnull,
+	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(base.id, NULL), NOT a.attnotnull OR `+notValidated+`,
 			a.atthasdef OR a.attidentity <> '' OR y.typdefaultbin IS NOT NULL,
 			a.attidentity <> '' OR `+defaultIsNextval+`,
 			coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum), 0), base.modifier,

@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/big"
@@ -9,15 +10,18 @@ import (
 )
 
 // ParseTime reads a time as databases and their clients write it; one without a zone is in UTC.
-func ParseTime(text string) (t time.Time, err error) {
+func ParseTime(text string) (time.Time, error) { return parseIn(text, time.UTC) }
+
+func parseIn(text string, zone *time.Location) (t time.Time, err error) {
 	if len(text) > 10 && text[10] == 'T' {
 		text = text[:10] + " " + text[11:]
 	}
+	text, _, _ = strings.Cut(text, " m=") // the monotonic clock in the text of a Go time
 	for _, layout := range [...]string{
 		time.DateTime, time.DateOnly, time.DateTime + "Z07:00", time.DateTime + "Z07", time.DateTime + "Z0700", time.DateTime + " Z07:00",
-		time.DateTime + " -0700 MST", "2006-01-02 15:04", "2006-01-02 15:04Z07:00",
+		time.DateTime + " -0700 MST", "2006-01-02 15:04", "2006-01-02 15:04Z07:00", time.DateOnly + "Z07:00",
 	} {
-		if t, err = time.Parse(layout, text); err == nil {
+		if t, err = time.ParseInLocation(layout, text, zone); err == nil {
 			return t, nil
 		}
 	}
@@ -52,24 +56,25 @@ func InZone(t time.Time, zone *time.Location) time.Time {
 	return time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone).UTC()
 }
 
-// moment reads a date or a timestamp.
+// moment reads a date or a timestamp. A time.Time from a driver is what a clock showed, if the column has no zone.
 func (r Decoder) moment(f *Field, data any) (any, error) {
 	if t, ok := fromNumber(data); ok {
 		return r.format(f, t.UTC())
 	}
-	t, ok := data.(time.Time)
-	if !ok {
-		text, isText := data.(string)
-		if !isText {
-			text = fmt.Sprint(data)
+	zone := cmp.Or(f.local, time.UTC)
+	if t, ok := data.(time.Time); ok {
+		if _, offset := t.Zone(); zone != time.UTC && offset == 0 {
+			t = InZone(t, zone)
 		}
-		var err error
-		if t, err = ParseTime(text); err != nil {
-			return nil, r.unreadable(text, err)
-		}
+		return r.format(f, t.UTC())
 	}
-	if _, offset := t.Zone(); f.local != nil && f.local != time.UTC && offset == 0 { // SQLite's text may have a zone of its own
-		t = InZone(t, f.local)
+	text, isText := data.(string)
+	if !isText {
+		text = fmt.Sprint(data)
+	}
+	t, err := parseIn(text, zone)
+	if err != nil {
+		return nil, r.unreadable(text, err)
 	}
 	return r.format(f, t.UTC())
 }

@@ -58,8 +58,14 @@ type dialect interface {
 type conn struct {
 	*database.DB
 	dialect
-	home    string // the MySQL database that it is in; its tables have no schema
-	standby bool   // when the role was last asked for
+	location
+	standby bool // when the role was last asked for
+}
+
+// location names the database that a connection is in.
+type location struct {
+	home    string // of MySQL; its tables have no schema
+	catalog string // of PostgreSQL
 }
 
 func open(ctx context.Context, c plugin.Config) (*conn, error) {
@@ -67,18 +73,19 @@ func open(ctx context.Context, c plugin.Config) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	opened := &conn{DB: db}
 	switch db.Kind {
 	case database.PostgreSQL:
-		return &conn{DB: db, dialect: postgres{}}, nil
+		opened.dialect, err = postgres{}, db.QueryRowContext(ctx, "SELECT current_database()").Scan(&opened.catalog)
 	case database.SQLite:
-		return &conn{DB: db, dialect: sqlite{}}, nil
+		opened.dialect = sqlite{}
 	default:
+		opened.dialect, err = &mariadb{}, db.QueryRowContext(ctx, "SELECT coalesce(database(), '')").Scan(&opened.home)
 	}
-	var home sql.NullString
-	if err := db.QueryRowContext(ctx, "SELECT database()").Scan(&home); err != nil {
+	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	return &conn{DB: db, dialect: &mariadb{}, home: home.String}, nil
+	return opened, nil
 }
 
 // queryTime runs a statement that returns a time, in UTC if it is text.

@@ -48,6 +48,7 @@ type pass struct {
 	rows      *sql.Rows
 	began     time.Time
 
+	raw      []string // see withRawTimes
 	fields   []decode.Field
 	numberAt int   // index in a row, -1 for none
 	timesAt  []int // the first that is not null counts
@@ -151,9 +152,13 @@ func (s *scan) run(ctx context.Context, planned *plan) (err error) {
 		}
 		on = p.tx
 	}
+	var statement string
+	if statement, p.raw, err = s.withRawTimes(own, s.statement(planned), p.args); err != nil {
+		return err
+	}
 	if !s.db.Kind.IsMySQL() {
-		p.rows, err = on.QueryContext(own, s.statement(planned), p.args...)
-	} else if p.prepared, err = on.PrepareContext(own, s.statement(planned)); err == nil { // else floats come rounded
+		p.rows, err = on.QueryContext(own, statement, p.args...)
+	} else if p.prepared, err = on.PrepareContext(own, statement); err == nil { // else floats come rounded
 		p.rows, err = p.prepared.QueryContext(own, p.args...)
 	}
 	if err != nil {

@@ -14,11 +14,27 @@ type pattern struct {
 	key, text string
 	name      database.Table
 	regex     *regexp.Regexp // nil if text is not one
+	parts     *regexp.Regexp // see separated; nil if regex is
 }
 
 func newPattern(key, text string) pattern {
 	regex, _ := regexp.Compile("^(?i:" + text + ")$") // it may still be a name
-	return pattern{key: key, text: text, name: database.ParseTable(text), regex: regex}
+	parts, _ := regexp.Compile("^(?i:" + separated(text) + ")$")
+	return pattern{key: key, text: text, name: database.ParseTable(text), regex: regex, parts: parts}
+}
+
+// separated rewrites an expression for a name whose parts are joined by newlines. A single dot matches the newline and .* does
+// not, so the expression has to spell out the parts: user.*_log is not for audit_log in a database that is called user.
+func separated(text string) string {
+	return regexp.MustCompile(`\\.|\[(?:\\.|[^]])+]|\.[*+?{]?`).ReplaceAllStringFunc(text, func(token string) string {
+		switch token {
+		case `\.`, "[.]":
+			return `[.\n]`
+		case ".":
+			return "(?s:.)"
+		}
+		return token
+	})
 }
 
 func patterns(c plugin.Config, keys ...string) (all []pattern) {
@@ -38,36 +54,40 @@ func (p pattern) names(schema string) bool {
 		strings.HasPrefix(strings.ToLower(p.text), strings.ToLower(schema)+`\.`)
 }
 
-// matches reports whether the pattern is for a table. home is the MySQL database that the connection is in; its
-// tables may be given without a schema.
-func (p pattern) matches(t database.Table, home string) bool {
+// matches reports whether the pattern is for a table. The name of the database may be given or left out.
+func (p pattern) matches(t database.Table, in location) bool {
 	if t.Schema == "" {
-		t.Schema = home
+		t.Schema = in.home
 	}
 	switch {
 	case strings.EqualFold(p.name.Name, t.Name) && (p.name.Schema == "" || strings.EqualFold(p.name.Schema, t.Schema)):
 		return true
-	case p.regex == nil:
+	case p.regex == nil || p.parts == nil:
 		return false
 	case p.regex.MatchString(t.Name):
 		return true
+	case t.Schema != in.home:
+		return p.regex.MatchString(t.String()) || in.catalog != "" && p.matchesParts(in.catalog, t.Schema, t.Name)
 	}
-	return (t.Schema != home || p.qualified(home)) && p.regex.MatchString(t.String())
+	return in.home != "" && p.matchesParts(in.home, t.Name)
 }
 
-// qualified reports whether an expression is meant for names with their database. Without this test, order.* would
-// choose every table of a database that is called orders.
-func (p pattern) qualified(home string) bool {
-	if strings.Contains(p.text, `\.`) || strings.Contains(p.text, "[.]") {
+// matchesParts reports whether the expression matches a name that begins with the database. Where it decides what is not read,
+// or how, it may also run across the dots, if it begins like the full name: shop.*secret excludes shop.secret.
+func (p pattern) matchesParts(parts ...string) bool {
+	if p.parts.MatchString(strings.Join(parts, "\n")) {
 		return true
 	}
-	if p.key == "table.whitelist" || p.key == "table.blacklist" {
-		return p.names(home)
-	}
-	if p.regex.MatchString(home + ".") { // the name of the database alone would decide
+	if p.key == "table.whitelist" || p.key == "table.include.list" {
 		return false
 	}
-	return strings.HasPrefix(p.text, ".*") || strings.HasPrefix(strings.ToLower(p.text), strings.ToLower(home)+".")
+	owner := strings.Join(parts[:len(parts)-1], ".")
+	text := strings.ToLower(strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(p.text))
+	if len(parts) == 2 && (p.regex.MatchString(owner+".") || p.key == "table.blacklist" && !p.names(owner)) {
+		return false // the name of the database alone would decide, or the key is for names without it
+	}
+	begins := strings.HasPrefix(text, strings.ToLower(owner)+".") || len(parts) == 2 && strings.HasPrefix(text, ".*")
+	return begins && p.regex.MatchString(strings.Join(parts, "."))
 }
 
 // refuseExclusions refuses an expression that would exclude nothing because Go cannot read it.
@@ -108,9 +128,9 @@ func refuseMapping(value string) string {
 }
 
 // mapped returns the columns that a mapping has for a table, nil for none.
-func mapped(c plugin.Config, key string, t database.Table, home string) []string {
+func mapped(c plugin.Config, key string, t database.Table, in location) []string {
 	for _, item := range c.List(key) {
-		if regex, columns := cutMapping(item); newPattern(key, regex).matches(t, home) {
+		if regex, columns := cutMapping(item); newPattern(key, regex).matches(t, in) {
 			return columns
 		}
 	}

@@ -1,10 +1,12 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/big"
 	"strings"
@@ -60,9 +62,10 @@ func (s *scan) resume(ctx context.Context, stored func(map[string]any) map[strin
 	if end := wholeNumber(offset[endField]); end != nil && s.mode == incrementing {
 		return s.beyondEnd(end)
 	}
-	if offset != nil && s.inHome() && (offset[databaseField] != s.db.home || len(s.unsaved) > 0) {
-		s.saved = maps.Clone(offset)
-		s.saved[databaseField] = s.db.home
+	if offset != nil && (len(s.unsaved) > 0 || s.inHome() && offset[databaseField] != s.db.home) {
+		if s.saved = maps.Clone(offset); s.inHome() {
+			s.saved[databaseField] = s.db.home
+		}
 		s.unsaved = append(s.unsaved, plugin.Position{Partition: s.partition, Offset: s.saved})
 	}
 	return nil
@@ -91,18 +94,20 @@ func (s *scan) inHome() bool {
 
 // load returns the stored offset, nil for none.
 //
-// Confluent's connector keeps that of a MySQL table under database.table, and this one under table. An offset under the
-// long name is moved to the short one, and then marked with its database. So one under the long name is newer than
-// one that has the mark, and is not used beside one that an earlier version has written.
+// Confluent's connector keeps that of a table under a name that begins with the database (in PostgreSQL since pgJDBC 42.7.5), and
+// this one does not. An offset under the long name is moved to the short one, if that has none. In MySQL the short one is then
+// marked with its database, so one under the long name is also newer than one that has the mark.
 func (s *scan) load(stored func(map[string]any) map[string]any) map[string]any {
 	s.saved = stored(s.partition)
-	if s.inHome() {
-		long := map[string]any{"protocol": "1", "table": s.db.home + "." + s.table.Name}
+	if name := cmp.Or(s.db.home, s.db.catalog); s.inHome() || s.db.catalog != "" && s.query == "" && s.mode != bulk {
+		long := map[string]any{"protocol": "1", "table": name + "." + s.table.String()}
 		if offset := stored(long); offset != nil {
 			s.unsaved = []plugin.Position{{Partition: long}}
 			if s.saved == nil || s.saved[databaseField] != nil {
 				return offset
 			}
+			s.notes.log.Warn("a table has two offsets, and the one under the longer name is removed; to set an offset, use the shorter name",
+				slog.String("table", s.what), slog.Any("removed", long["table"]), slog.Any("offset", offset))
 		}
 	}
 	if s.saved != nil || s.query != "" {

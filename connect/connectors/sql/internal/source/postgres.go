@@ -31,12 +31,10 @@ func (postgres) relations(ctx context.Context, db *database.DB, wanted func(stri
 	return slices.DeleteFunc(all, func(r relation) bool { return !wanted(r.Schema) }), err
 }
 
-// uniqueIndexes has none for a table that others inherit from: its indexes do not cover their rows. Since
-// PostgreSQL 18 a column that the catalog calls NOT NULL has nulls while that constraint is NOT VALID.
+// uniqueIndexes has none for a table that others inherit from: its indexes do not cover their rows.
 func (postgres) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
 	rows, err := db.QueryContext(ctx, `SELECT i.indexrelid::text,
-			CASE WHEN i.indcollation[k] = a.attcollation AND o.opcdefault AND m.amname = 'btree' AND NOT EXISTS (SELECT FROM pg_constraint
-				WHERE conrelid = c.oid AND contype = 'n' AND NOT convalidated AND a.attnum = ANY (conkey)) THEN a.attname::text END
+			CASE WHEN i.indcollation[k] = a.attcollation AND o.opcdefault AND m.amname = 'btree' THEN a.attname::text END
 		FROM pg_index i JOIN pg_class c ON c.oid = i.indrelid JOIN pg_namespace n ON n.oid = c.relnamespace
 		CROSS JOIN generate_series(0, i.indnkeyatts - 1) k
 		JOIN pg_opclass o ON o.oid = i.indclass[k] JOIN pg_am m ON m.oid = o.opcmethod

@@ -48,7 +48,8 @@ func (s *scan) learn(ctx context.Context, p *pass) error {
 			s.described = time.Time{}
 		}
 	}
-	p.previous, p.current = newRow(len(types)), newRow(len(types))
+	types = types[len(p.raw):]
+	p.previous, p.current = newRow(len(types)).withRaw(p.raw, types), newRow(len(types)).withRaw(p.raw, types)
 	p.keyAt, p.numberAt = len(types)-len(p.key), -1
 	types = types[:p.keyAt]
 	if s.computesTime() {

@@ -193,7 +193,7 @@ func (s *scan) checkRowSecurity(ctx context.Context) error {
 
 func (s *scan) chooseNumber(ctx context.Context, l *layout) error {
 	name := s.config.String("incrementing.column.name")
-	if names := mapped(s.config, "incrementing.column.mapping", s.table, s.db.home); s.query == "" && names != nil {
+	if names := mapped(s.config, "incrementing.column.mapping", s.table, s.db.location); s.query == "" && names != nil {
 		name = names[0]
 	}
 	if name == "" {
@@ -237,7 +237,7 @@ func otherColumn(c column) error {
 
 func (s *scan) chooseTimes(ctx context.Context, l *layout) error {
 	names := s.config.List("timestamp.column.name")
-	if own := mapped(s.config, "timestamp.columns.mapping", s.table, s.db.home); s.query == "" && own != nil {
+	if own := mapped(s.config, "timestamp.columns.mapping", s.table, s.db.location); s.query == "" && own != nil {
 		names = own
 	}
 	if len(names) == 0 {
@@ -312,8 +312,8 @@ func (s *scan) checkNulls(columns ...column) error {
 	for i, c := range columns {
 		names[i] = c.Name
 	}
-	return fmt.Errorf("column %s of %s allows null, and such rows would be lost; make it NOT NULL, or set validate.non.null=false",
-		strings.Join(names, ", "), s.what)
+	return fmt.Errorf("column %s of %s allows null, and such rows would be lost; make it NOT NULL, "+
+		"with a constraint that is valid for all rows, or set validate.non.null=false", strings.Join(names, ", "), s.what)
 }
 
 func (s *scan) initialNumber() *big.Int { return big.NewInt(s.config.Int("incrementing.initial")) }

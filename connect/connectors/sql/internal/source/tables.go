@@ -21,7 +21,7 @@ type relation struct {
 
 // selection is what a configuration says about tables.
 type selection struct {
-	home      string
+	location
 	scope     func(schema string) bool // where tables are looked for
 	elsewhere bool                     // an item may name a schema outside the scope
 	kinds     []string
@@ -30,7 +30,7 @@ type selection struct {
 }
 
 func newSelection(db *conn, c plugin.Config) *selection {
-	s := &selection{home: db.home, kinds: c.List("table.types"), not: patterns(c, "table.blacklist", "table.exclude.list")}
+	s := &selection{location: db.location, kinds: c.List("table.types"), not: patterns(c, "table.blacklist", "table.exclude.list")}
 	for _, key := range []string{"table.whitelist", "table.include.list"} {
 		if list := patterns(c, key); len(list) > 0 {
 			s.only = append(s.only, list)
@@ -61,7 +61,7 @@ func (s *selection) searches(schema string) bool {
 
 func (s *selection) includes(p pattern, r relation) bool {
 	schema := cmp.Or(r.Schema, s.home)
-	return (s.scope(schema) || p.names(schema)) && p.matches(r.Table, s.home)
+	return (s.scope(schema) || p.names(schema)) && p.matches(r.Table, s.location)
 }
 
 func (s *selection) hasKind(r relation) bool {
@@ -80,7 +80,7 @@ func (s *selection) takes(r relation) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.not, func(p pattern) bool { return p.matches(r.Table, s.home) })
+	return !slices.ContainsFunc(s.not, func(p pattern) bool { return p.matches(r.Table, s.location) })
 }
 
 // chosen lists the tables that a configuration is for, with warnings about what it asks for and is not there. A query
