@@ -400,6 +400,9 @@ func TestNamesThatBeginWithThePostgreSQLDatabase(t *testing.T) {
 	}
 	p.set().offsets[long] = map[string]any{"incrementing": int64(0)}
 	p.idle()
+	p.set().offsets[long] = map[string]any{"incrementing": int64(3)}
+	db.run("INSERT INTO t VALUES (3), (4)")
+	p.want(false, "4")
 }
 
 func TestRowSecurityIsNoted(t *testing.T) {

@@ -68,6 +68,16 @@ func TestSnapshotGoesOn(t *testing.T) {
 }
 
 // TestSnapshotReadsWhatIsPublished compares the tables of a snapshot with the server's own view of each kind of publication.
+func TestNullsFromBeforeAConstraintStayNull(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY, n int DEFAULT 7)", "INSERT INTO a VALUES (1, NULL)")
+	if db.isVersion(18) {
+		db.run("ALTER TABLE a ADD NOT NULL n NOT VALID")
+	}
+	equal(t, printed(db.task(config{}).must().read(1)), "Struct{id=1} r after Struct{id=1}")
+}
+
 func TestSnapshotReadsWhatIsPublished(t *testing.T) {
 	t.Parallel()
 	db := open(t)

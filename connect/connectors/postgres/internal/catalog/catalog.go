@@ -56,6 +56,12 @@ type facts struct {
 	ancestors         []string // of its table
 }
 
+// neverNull is the condition that no row has a null in an attribute. Since PostgreSQL 18, NOT NULL can be NOT VALID.
+func neverNull(attribute string) string {
+	return fmt.Sprintf(`(%[1]s.attnotnull AND NOT EXISTS (SELECT FROM pg_constraint
+		WHERE conrelid = %[1]s.attrelid AND contype = 'n' AND NOT convalidated AND %[1]s.attnum = ANY (conkey)))`, attribute)
+}
+
 // columns returns the columns that a table has now. A publication that the connector has yet to create sends generated
 // columns where it can and must.
 func (c *Catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
@@ -63,10 +69,11 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
 		WITH RECURSIVE other AS (
 			SELECT `+keyOf("i")+` AS keys FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid
 			WHERE i.indrelid = $1 AND i.indisunique AND NOT i.indisprimary AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
-			AND NOT EXISTS (SELECT FROM pg_attribute n WHERE n.attrelid = $1 AND n.attnum = ANY (`+keyOf("i")+`) AND NOT n.attnotnull)
+			AND NOT EXISTS (SELECT FROM pg_attribute n WHERE n.attrelid = $1 AND n.attnum = ANY (`+keyOf("i")+`)
+				AND NOT `+neverNull("n")+`)
 			ORDER BY x.relname LIMIT 1),
 		up(oid) AS (SELECT inhparent FROM pg_inherits WHERE inhrelid = $1 UNION SELECT inhparent FROM pg_inherits JOIN up ON inhrelid = oid)
-		SELECT a.attname, a.atttypid, a.atttypmod, a.attnotnull OR t.typtype = 'd' AND t.typnotnull,
+		SELECT a.attname, a.atttypid, a.atttypmod, `+neverNull("a")+` OR t.typtype = 'd' AND t.typnotnull,
 			CASE a.attgenerated WHEN '' THEN coalesce(pg_get_expr(d.adbin, d.adrelid), '') ELSE '' END,
 			coalesce(col_description(a.attrelid, a.attnum), ''),
 			coalesce(array_position(`+keyOf("p")+`, a.attnum), 0), coalesce(array_position((SELECT keys FROM other), a.attnum), 0),

@@ -11,6 +11,7 @@ type Column struct {
 	Name      string
 	Kind      string // the database's type, in lower case, without its length
 	Nullable  bool
+	OldNulls  bool // it is NOT NULL, but that is not validated for the rows from before
 	Defaulted bool // the database fills it in
 	Auto      bool // it counts up by itself
 	Key       int  // its place in the primary key, from 1; 0 for none

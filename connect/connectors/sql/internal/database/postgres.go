@@ -50,7 +50,7 @@ const notValidated = `EXISTS (SELECT FROM pg_constraint
 
 // Columns counts only the first indnkeyatts columns of the primary index as its key: the others are those of INCLUDE.
 func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
-	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(base.id, NULL), NOT a.attnotnull OR `+notValidated+`,
+	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(base.id, NULL), NOT a.attnotnull, `+notValidated+`,
 			a.atthasdef OR a.attidentity <> '' OR y.typdefaultbin IS NOT NULL,
 			a.attidentity <> '' OR `+defaultIsNextval+`,
 			coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum), 0), base.modifier,
@@ -63,7 +63,8 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 		AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.Name, t.Schema)
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var modifier int
-		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.Defaulted, &c.Auto, &c.Key, &modifier, &c.Generated, &c.Identity, &c.Declared)
+		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.OldNulls, &c.Defaulted, &c.Auto, &c.Key, &modifier,
+			&c.Generated, &c.Identity, &c.Declared)
 		if err != nil {
 			return err
 		}

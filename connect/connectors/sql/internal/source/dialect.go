@@ -64,8 +64,9 @@ type conn struct {
 
 // location names the database that a connection is in.
 type location struct {
-	home    string // of MySQL; its tables have no schema
-	catalog string // of PostgreSQL
+	home      string // of MySQL; its tables have no schema
+	catalog   string // of PostgreSQL
+	schemaToo bool   // a schema has the name of the catalog
 }
 
 func open(ctx context.Context, c plugin.Config) (*conn, error) {
@@ -76,7 +77,8 @@ func open(ctx context.Context, c plugin.Config) (*conn, error) {
 	opened := &conn{DB: db}
 	switch db.Kind {
 	case database.PostgreSQL:
-		opened.dialect, err = postgres{}, db.QueryRowContext(ctx, "SELECT current_database()").Scan(&opened.catalog)
+		opened.dialect, err = postgres{}, db.QueryRowContext(ctx, `SELECT current_database(),
+			EXISTS (SELECT FROM pg_namespace WHERE nspname = current_database())`).Scan(&opened.catalog, &opened.schemaToo)
 	case database.SQLite:
 		opened.dialect = sqlite{}
 	default:
@@ -86,6 +88,15 @@ func open(ctx context.Context, c plugin.Config) (*conn, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 	return opened, nil
+}
+
+// columns reads the catalog. Unlike a sink, a source meets the rows from before a constraint.
+func (c *conn) columns(ctx context.Context, t database.Table) ([]database.Column, error) {
+	columns, err := c.Columns(ctx, c, t)
+	for i := range columns {
+		columns[i].Nullable = columns[i].Nullable || columns[i].OldNulls
+	}
+	return columns, err
 }
 
 // queryTime runs a statement that returns a time, in UTC if it is text.

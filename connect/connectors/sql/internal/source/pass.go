@@ -48,7 +48,7 @@ type pass struct {
 	rows      *sql.Rows
 	began     time.Time
 
-	raw      []string // see withRawTimes
+	types    []*sql.ColumnType // nil for those of rows
 	fields   []decode.Field
 	numberAt int   // index in a row, -1 for none
 	timesAt  []int // the first that is not null counts
@@ -153,7 +153,7 @@ func (s *scan) run(ctx context.Context, planned *plan) (err error) {
 		on = p.tx
 	}
 	var statement string
-	if statement, p.raw, err = s.withRawTimes(own, s.statement(planned), p.args); err != nil {
+	if statement, p.types, err = s.withRawTimes(own, s.statement(planned), p.args); err != nil {
 		return err
 	}
 	if !s.db.Kind.IsMySQL() {

@@ -32,6 +32,14 @@ func separated(text string) string {
 			return `[.\n]`
 		case ".":
 			return "(?s:.)"
+		case `\W`, `\D`:
+			return `[^\n` + strings.ToLower(token) + "]"
+		}
+		if class, negated := strings.CutPrefix(token, "[^"); negated {
+			if class[0] == '-' || class[0] == ']' {
+				class = `\` + class
+			}
+			return `[^\n` + class
 		}
 		return token
 	})
@@ -67,27 +75,29 @@ func (p pattern) matches(t database.Table, in location) bool {
 	case p.regex.MatchString(t.Name):
 		return true
 	case t.Schema != in.home:
-		return p.regex.MatchString(t.String()) || in.catalog != "" && p.matchesParts(in.catalog, t.Schema, t.Name)
+		return p.regex.MatchString(t.String()) || in.catalog != "" && p.matchesParts(in, in.catalog, t.Schema, t.Name)
 	}
-	return in.home != "" && p.matchesParts(in.home, t.Name)
+	return in.home != "" && p.matchesParts(in, in.home, t.Name)
 }
 
 // matchesParts reports whether the expression matches a name that begins with the database. Where it decides what is not read,
 // or how, it may also run across the dots, if it begins like the full name: shop.*secret excludes shop.secret.
-func (p pattern) matchesParts(parts ...string) bool {
-	if p.parts.MatchString(strings.Join(parts, "\n")) {
-		return true
-	}
-	if p.key == "table.whitelist" || p.key == "table.include.list" {
-		return false
-	}
-	owner := strings.Join(parts[:len(parts)-1], ".")
+func (p pattern) matchesParts(in location, parts ...string) bool {
 	text := strings.ToLower(strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(p.text))
-	if len(parts) == 2 && (p.regex.MatchString(owner+".") || p.key == "table.blacklist" && !p.names(owner)) {
-		return false // the name of the database alone would decide, or the key is for names without it
+	begins := func(n int) bool { return strings.HasPrefix(text, strings.ToLower(strings.Join(parts[:n], "."))+".") }
+	switch {
+	case p.parts.MatchString(strings.Join(parts, "\n")):
+		return true
+	case p.key == "table.whitelist", p.key == "table.include.list", !p.regex.MatchString(strings.Join(parts, ".")):
+		return false
+	case p.regex.MatchString(parts[0] + "."): // the name of the database alone would decide
+		return false
+	case len(parts) == 3:
+		return begins(2) || begins(1) && !in.schemaToo
+	case p.key == "table.blacklist":
+		return p.names(parts[0])
 	}
-	begins := strings.HasPrefix(text, strings.ToLower(owner)+".") || len(parts) == 2 && strings.HasPrefix(text, ".*")
-	return begins && p.regex.MatchString(strings.Join(parts, "."))
+	return begins(1) || strings.HasPrefix(text, ".*")
 }
 
 // refuseExclusions refuses an expression that would exclude nothing because Go cannot read it.

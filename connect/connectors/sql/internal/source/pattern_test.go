@@ -46,6 +46,10 @@ func TestExpressionsWithTheNameOfTheDatabase(t *testing.T) {
 		{include, `shop\..*|crm\..*`, "public.orders", postgres, false},
 		{exclude, `shop\.public\.sec.*`, "public.secret", postgres, true},
 		{exclude, `shop\.public.*secret`, "public.secret", postgres, true},
+		{include, `shop\.[^.]+`, "hr.pay", postgres, false},
+		{include, `shop\.[^-_]+|shop\.\D+`, "hr.pay", postgres, false},
+		{exclude, `shop\..*secret`, "public.secret", postgres, true},
+		{exclude, `shop\..*_tmp`, "hr.pay_tmp", location{catalog: "shop", schemaToo: true}, false},
 		{exclude, `shop\..*`, "public.orders", postgres, false},
 	} {
 		if got := newPattern(c.key, c.text).matches(database.ParseTable(c.table), c.in); got != c.want {

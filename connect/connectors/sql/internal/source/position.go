@@ -95,15 +95,16 @@ func (s *scan) inHome() bool {
 // load returns the stored offset, nil for none.
 //
 // Confluent's connector keeps that of a table under a name that begins with the database (in PostgreSQL since pgJDBC 42.7.5), and
-// this one does not. An offset under the long name is moved to the short one, if that has none. In MySQL the short one is then
-// marked with its database, so one under the long name is also newer than one that has the mark.
+// this one does not. An offset under the long name is moved to the short one, if that has none. In PostgreSQL it also replaces
+// one that is behind it, as the driver's upgrade leaves it. In MySQL the short one is marked with its database, so one under the long name
+// is newer than one that has the mark.
 func (s *scan) load(stored func(map[string]any) map[string]any) map[string]any {
 	s.saved = stored(s.partition)
 	if name := cmp.Or(s.db.home, s.db.catalog); s.inHome() || s.db.catalog != "" && s.query == "" && s.mode != bulk {
 		long := map[string]any{"protocol": "1", "table": name + "." + s.table.String()}
 		if offset := stored(long); offset != nil {
 			s.unsaved = []plugin.Position{{Partition: long}}
-			if s.saved == nil || s.saved[databaseField] != nil {
+			if s.saved == nil || s.saved[databaseField] != nil || s.db.catalog != "" && isAhead(offset, s.saved) {
 				return offset
 			}
 			s.notes.log.Warn("a table has two offsets, and the one under the longer name is removed; to set an offset, use the shorter name",
@@ -114,6 +115,16 @@ func (s *scan) load(stored func(map[string]any) map[string]any) map[string]any {
 		return s.saved
 	}
 	return stored(map[string]any{"table": s.table.String()}) // as older connectors wrote it
+}
+
+// isAhead reports whether offset a is after b.
+func isAhead(a, b map[string]any) bool {
+	for _, field := range []string{millisField, nanosField, numberField} {
+		if x, y := wholeNumber(a[field]), wholeNumber(b[field]); x != nil && y != nil && x.Cmp(y) != 0 {
+			return x.Cmp(y) > 0
+		}
+	}
+	return false
 }
 
 // offset writes a position.

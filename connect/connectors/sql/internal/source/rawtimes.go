@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -11,43 +13,29 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 )
 
-// withRawTimes returns a statement that begins each row with the timestamps as SQLite stores them, and the names of their columns.
-// The driver parses such text by the declared type, and returns the same for 10:00Z as for 10:00, which is in db.timezone.
-// The plus sign hides the declared type. SQLite keeps the order of a subquery if the outer query has no join and no ORDER BY.
-func (s *scan) withRawTimes(ctx context.Context, statement string, args []any) (string, []string, error) {
+// withRawTimes returns a statement for the same rows, with timestamps as SQLite stores them, and the columns of the given
+// statement; nil if it is not changed. The driver parses such text by the declared type, and returns the same for 10:00Z as for
+// 10:00, which is in db.timezone. The plus sign hides the declared type. SQLite keeps the order of a subquery if the outer
+// query has no join and no ORDER BY.
+func (s *scan) withRawTimes(ctx context.Context, statement string, args []any) (string, []*sql.ColumnType, error) {
 	if s.db.Kind != database.SQLite || s.db.Zone == time.UTC {
 		return statement, nil, nil
 	}
-	all := "* FROM (" + statement + "\n)"
-	rows, err := s.db.QueryContext(ctx, "SELECT "+all+" LIMIT 0", args...)
+	rows, err := s.db.QueryContext(ctx, statement, args...)
 	if err != nil {
 		return "", nil, err
 	}
 	defer func() { _ = rows.Close() }()
 	types, err := rows.ColumnTypes()
-	var names []string
-	var raw strings.Builder
-	for _, t := range types {
-		if database.IsTimestamp(strings.ToLower(t.DatabaseTypeName())) {
-			names = append(names, t.Name())
-			raw.WriteString("+" + s.db.Quote(t.Name()) + ", ")
-		}
+	isTimestamp := func(t *sql.ColumnType) bool { return database.IsTimestamp(strings.ToLower(t.DatabaseTypeName())) }
+	if err := errors.Join(err, rows.Err()); err != nil || !slices.ContainsFunc(types, isTimestamp) {
+		return statement, nil, err
 	}
-	if names != nil {
-		statement = "SELECT " + raw.String() + all
+	names := make([]string, len(types))
+	for i := range names {
+		names[i] = fmt.Sprint("c", i)
 	}
-	return statement, names, errors.Join(err, rows.Err())
-}
-
-// withRaw returns a row for a result that begins with the raw values of some of its columns, which take their places.
-func (r row) withRaw(names []string, types []*sql.ColumnType) row {
-	first := make([]any, len(names))
-	for i, name := range names {
-		first[i] = new(any)
-		if at := slices.IndexFunc(types, func(t *sql.ColumnType) bool { return t.Name() == name }); at >= 0 {
-			first[i], r.to[at] = r.to[at], first[i]
-		}
-	}
-	r.to = slices.Concat(first, r.to)
-	return r
+	statement = regexp.MustCompile(`;(\s|;|--[^\n']*)*$`).ReplaceAllString(statement, "")
+	const format = "WITH weir_rows(%s) AS (%s\n) SELECT +%s FROM weir_rows"
+	return fmt.Sprintf(format, strings.Join(names, ", "), statement, strings.Join(names, ", +")), types, nil
 }

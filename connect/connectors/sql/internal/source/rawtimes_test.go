@@ -24,6 +24,8 @@ func TestOnlyTimesWithoutAZoneAreInTheZoneOfTheDatabase(t *testing.T) {
 	}
 	for name, config := range map[string]map[string]string{
 		"table": {"mode": incrementing},
+		"limit": {"mode": incrementing, "query.suffix": "LIMIT 1000; -- enough"},
+		"rowid": {"mode": incrementing, "query": "SELECT rowid, at, fine, day FROM t", "incrementing.column.name": "id"},
 		"times": {"mode": timestamp, "timestamp.column.name": "at"},
 		"query": {"mode": incrementing, "query": "SELECT o.* FROM t o -- all", "incrementing.column.name": "o.id"},
 	} {

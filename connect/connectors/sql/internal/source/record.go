@@ -41,15 +41,17 @@ func (s *scan) learn(ctx context.Context, p *pass) error {
 	}
 	var known []database.Column
 	if s.query == "" {
-		if known, err = s.db.Columns(ctx, s.db, s.table); err != nil {
+		if known, err = s.db.columns(ctx, s.table); err != nil {
 			return err
 		}
 		if !slices.Equal(known, s.columns) {
 			s.described = time.Time{}
 		}
 	}
-	types = types[len(p.raw):]
-	p.previous, p.current = newRow(len(types)).withRaw(p.raw, types), newRow(len(types)).withRaw(p.raw, types)
+	if p.types != nil {
+		types = p.types
+	}
+	p.previous, p.current = newRow(len(types)), newRow(len(types))
 	p.keyAt, p.numberAt = len(types)-len(p.key), -1
 	types = types[:p.keyAt]
 	if s.computesTime() {

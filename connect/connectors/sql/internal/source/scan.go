@@ -150,7 +150,7 @@ func (s *scan) readColumns(ctx context.Context) ([]database.Column, error) {
 	if s.query != "" {
 		return s.queryColumns(ctx)
 	}
-	columns, err := s.db.Columns(ctx, s.db, s.table)
+	columns, err := s.db.columns(ctx, s.table)
 	if err != nil || len(columns) > 0 {
 		return columns, err
 	}
