@@ -59,7 +59,7 @@ func (p pattern) isName() bool { return !strings.ContainsAny(p.text, `*+?[](){}|
 // names reports whether the pattern begins with the name of a schema. user.* does not: it is for tables such as user_roles.
 func (p pattern) names(schema string) bool {
 	return strings.IndexAny(p.name.Name, "*+?{") != 0 && strings.EqualFold(p.name.Schema, schema) ||
-		strings.HasPrefix(strings.ToLower(p.text), strings.ToLower(schema)+`\.`)
+		strings.HasPrefix(strings.ToLower(strings.TrimPrefix(p.text, "^")), strings.ToLower(schema)+`\.`)
 }
 
 // matches reports whether the pattern is for a table. The name of the database may be given or left out.
@@ -83,17 +83,21 @@ func (p pattern) matches(t database.Table, in location) bool {
 // matchesParts reports whether the expression matches a name that begins with the database. Where it decides what is not read,
 // or how, it may also run across the dots, if it begins like the full name: shop.*secret excludes shop.secret.
 func (p pattern) matchesParts(in location, parts ...string) bool {
-	text := strings.ToLower(strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(p.text))
+	text := strings.ToLower(strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(strings.TrimPrefix(p.text, "^")))
 	begins := func(n int) bool { return strings.HasPrefix(text, strings.ToLower(strings.Join(parts[:n], "."))+".") }
 	switch {
 	case p.parts.MatchString(strings.Join(parts, "\n")):
 		return true
-	case p.key == "table.whitelist", p.key == "table.include.list", !p.regex.MatchString(strings.Join(parts, ".")):
+	case !p.regex.MatchString(strings.Join(parts, ".")):
+		return false
+	case len(parts) == 3 && begins(2):
+		return true
+	case p.key == "table.whitelist", p.key == "table.include.list":
 		return false
 	case p.regex.MatchString(parts[0] + "."): // the name of the database alone would decide
 		return false
 	case len(parts) == 3:
-		return begins(2) || begins(1) && !in.schemaToo
+		return p.names(parts[0]) && !in.schemaToo || p.key == "table.exclude.list" && strings.HasPrefix(text, ".*.")
 	case p.key == "table.blacklist":
 		return p.names(parts[0])
 	}

@@ -50,6 +50,10 @@ func TestExpressionsWithTheNameOfTheDatabase(t *testing.T) {
 		{include, `shop\.[^-_]+|shop\.\D+`, "hr.pay", postgres, false},
 		{exclude, `shop\..*secret`, "public.secret", postgres, true},
 		{exclude, `shop\..*_tmp`, "hr.pay_tmp", location{catalog: "shop", schemaToo: true}, false},
+		{exclude, `shop.*_archive`, "public.orders_archive", postgres, false},
+		{exclude, `.*\.hr.*`, "hr.pay", postgres, true},
+		{exclude, `^shop\..*secret$`, "public.secret", postgres, true},
+		{include, `shop.public.*`, "public.orders", postgres, true},
 		{exclude, `shop\..*`, "public.orders", postgres, false},
 	} {
 		if got := newPattern(c.key, c.text).matches(database.ParseTable(c.table), c.in); got != c.want {
