@@ -13,6 +13,7 @@ func rooms() map[string]Room {
 			"internal/config":     {},
 			"internal/telemetry":  {},
 			"internal/compress":   {},
+			"internal/appmetrics": {},
 			"internal/deadletter": {Pure: true},
 			"internal/assign":     {Pure: true},
 			"internal/member":     {},

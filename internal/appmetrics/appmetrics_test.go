@@ -1,0 +1,32 @@
+package appmetrics
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+)
+
+func TestHandler(t *testing.T) {
+	t.Parallel()
+	h := Handler([]Metric{{Name: "n_total", Kind: Counter, Help: "Things.", Labels: []string{"a", "b"}}}, func(context.Context) []Sample {
+		return []Sample{{"n_total", []string{"y", "\"\\\n\xff"}, 2}, {"n_total", []string{"x", ""}, 1}}
+	})
+	const want = `# HELP n_total Things.
+# TYPE n_total counter
+n_total{a="x",b=""} 1
+n_total{a="y",b="\"\\\n?"} 2
+`
+	for _, path := range []string{"/metrics", "/app/one"} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+		if got := w.Body.String(); got != want {
+			t.Errorf("%s: got\n%s", path, got)
+		}
+	}
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/metrics", nil))
+	if w.Code != http.StatusMethodNotAllowed {
+		t.Errorf("POST: status %d", w.Code)
+	}
+}
