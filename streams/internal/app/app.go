@@ -198,9 +198,9 @@ func (a *App) cluster(client string) kafka.Cluster {
 func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.Setup, globals *task.GlobalTables) *runtime.Worker {
 	c := &a.config
 	instance := h.process + "-" + strconv.Itoa(i)
-	transactions := ""
+	transactions, timeout := "", time.Duration(0)
 	if c.Guarantee == ExactlyOnceV2 {
-		transactions = c.ApplicationID + "-" + instance
+		transactions, timeout = c.ApplicationID+"-"+instance, c.TransactionTimeout
 	}
 	return runtime.NewWorker(runtime.WorkerOptions{
 		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, Holdings: holdings,
@@ -214,7 +214,7 @@ func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.
 			}, r)
 		},
 		CommitInterval: c.CommitInterval, CacheBytes: max(1, c.CacheBytes/c.Workers), RestoreBytes: c.RestoreBytes / c.Workers,
-		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout,
+		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
 		ErrorPolicy: a.errorPolicy(), OnRestore: c.OnRestore, OnStandby: c.OnStandby, OnChange: func() { poke(a.changed) }, Logger: a.log,
 	})

@@ -65,7 +65,8 @@ type Config struct {
 	// TransactionTimeout is how long a transaction of ExactlyOnceV2 may be open
 	// before the brokers abort it, and so how long readers may wait for one of an
 	// app that is gone. 0 is 10 s. It has to be longer than CommitInterval and
-	// than the work on one record; brokers allow 15 minutes at most by default.
+	// than it takes to write the results of one record: slow work is done before its
+	// transaction opens, and in smaller commits. Brokers allow 15 minutes at most by default.
 	TransactionTimeout time.Duration
 	// ResetToEnd starts partitions without a commit at their end, not at their start.
 	// ResetTo of a source wins over it, and repartition topics are never passed over.

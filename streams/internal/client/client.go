@@ -55,6 +55,7 @@ type Worker struct {
 	sender   *sender // over cl; with transactions over another client, nil before Begin
 	open     bool    // a transaction has begun
 	left     bool    // one is open whose producer was given up, and no other has begun
+	strict   int     // commits for which the outbox stays strict
 	refused  refusals
 	implicit bool          // offsets need not be announced to the transaction
 	restore  *restorer     // nil while nothing restores
@@ -143,7 +144,7 @@ func (w *Worker) Commit(ctx context.Context, offsets []runtime.Offset) error {
 
 func (w *Worker) commit(ctx context.Context, offsets []runtime.Offset) error {
 	if w.open {
-		return w.commitTxn(offsets) //nolint:contextcheck // an answer that nobody awaits is not known: only Kill ends it
+		return w.timedOut(w.commitTxn(offsets)) //nolint:contextcheck // an answer that nobody awaits is not known: only Kill ends it
 	}
 	if !w.transactional() {
 		if err := w.sender.flush(ctx); err != nil {

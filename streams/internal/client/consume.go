@@ -10,17 +10,41 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
 // Poll implements runtime.Log.
 func (w *Worker) Poll(ctx context.Context, wait time.Duration, limit int) ([]runtime.Fetched, error) {
+	if wait > 0 {
+		w.releaseIdle()
+	}
 	w.cl.AllowRebalance()
 	fetches := poll(ctx, w.cl, wait, limit)
 	if err := w.check(fetches); err != nil {
 		return nil, err
 	}
 	return w.polled.convert(fetches), nil
+}
+
+// Probe implements runtime.Log.
+func (w *Worker) Probe(ctx context.Context, tp runtime.TP, from int64) (next, end int64, err error) {
+	ends, err := w.Readable(ctx, []runtime.TP{tp})
+	if err != nil || from >= ends[tp] {
+		return from, ends[tp], err
+	}
+	starts, err := w.Starts(ctx, []runtime.TP{tp})
+	if err != nil {
+		return from, ends[tp], err
+	}
+	for next, end = max(from, starts[tp]), ends[tp]; next < end; {
+		past, err := kafka.PastEmpty(ctx, w.cl, tp.Topic, tp.Partition, next)
+		if err != nil || past <= next {
+			return next, end, err
+		}
+		next = past
+	}
+	return max(from, end), end, nil
 }
 
 // Pause implements runtime.Log.

@@ -23,7 +23,8 @@ type sender struct {
 	slab     slab
 	rotation uint32
 	refused  *refusals // outlive the sender
-	largest  int       // bytes of a record that a batch may have
+	outbox   outbox
+	largest  int // bytes of a record that a batch may have
 }
 
 func newSender(cl *kgo.Client, tracked map[string]bool, refused *refusals) *sender {
@@ -50,14 +51,18 @@ func (w *Worker) Send(o *runtime.Outgoing) error {
 	if err == nil {
 		err = s.failed()
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = s.send(o)
 	}
-	return s.send(o)
+	if err != nil {
+		return w.timedOut(err)
+	}
+	return nil
 }
 
 func (s *sender) send(o *runtime.Outgoing) error {
-	if n := size(o); s.largest > 0 && n > s.largest {
+	n := size(o)
+	if s.largest > 0 && n > s.largest {
 		refused, _ := asRefusal(o.Topic, fmt.Errorf("%w: %d bytes where a batch has at most %d", kerr.MessageTooLarge, n, s.largest))
 		return refused
 	}
@@ -77,8 +82,7 @@ func (s *sender) send(o *runtime.Outgoing) error {
 	if s.refused.has(o.Topic) {
 		return s.alone(s.cl.Context(), r, done)
 	}
-	s.cl.Produce(s.cl.Context(), r, done)
-	return nil
+	return s.produce(r, n, done)
 }
 
 // size returns the bytes of a record without what frames it.
@@ -195,6 +199,7 @@ func (s *sender) failed() error {
 
 // flush waits until everything that was sent is acknowledged.
 func (s *sender) flush(ctx context.Context) error {
+	s.release()
 	if err := s.cl.Flush(ctx); err != nil {
 		return classify(fmt.Errorf("flush: %w", err))
 	}
@@ -203,6 +208,7 @@ func (s *sender) flush(ctx context.Context) error {
 
 // drop forgets what is not sent yet, waits for the rest, and forgets failures.
 func (s *sender) drop(ctx context.Context) error {
+	s.outbox.empty()
 	err := s.cl.AbortBufferedRecords(ctx)
 	s.failure.Store(nil)
 	for _, a := range s.acks {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -83,7 +84,9 @@ func (s *sender) alone(ctx context.Context, r *kgo.Record, done func(*kgo.Record
 		}
 		answer <- refused
 	})
-	if refused := <-answer; refused != nil {
+	refused := <-answer
+	s.outbox.waits.answered(time.Now())
+	if refused != nil {
 		return refused
 	}
 	return s.failed()

@@ -70,6 +70,7 @@ func (w *Worker) sending() (*sender, error) {
 	}
 	w.open = true
 	w.sender.wrote.Store(false)
+	w.sender.outbox.begin(w.strict > 0, time.Now())
 	return w.sender, nil
 }
 
@@ -92,6 +93,7 @@ func (w *Worker) commitTxn(offsets []runtime.Offset) error {
 	if err := w.sender.cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return classify(fmt.Errorf("end: %w", err))
 	}
+	w.countCommit()
 	w.open = false
 	return nil
 }

@@ -193,6 +193,13 @@ func (l *fakeLog) read(from map[TP]int64, paused map[TP]bool, limit int) []Fetch
 	return got
 }
 
+func (c *cluster) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
+	ends, err := c.Ends(ctx, []TP{tp})
+	return from, ends[tp], err
+}
+
+func (*fakeLog) Held() int { return 0 }
+
 func (l *fakeLog) Pause(tps []TP) {
 	for _, tp := range tps {
 		l.paused[tp] = true

@@ -57,7 +57,7 @@ type Fetched struct {
 }
 
 // Log is a Kafka as one worker sees it: a member of the application's group,
-// and a producer. All methods but Subscribe and Kill are for one goroutine at a time.
+// and a producer. All methods but Subscribe, Probe and Kill are for one goroutine at a time.
 //
 // Between two commits lies a unit. At least once, Begin does nothing, Commit waits
 // until everything that was sent is acknowledged and then commits the offsets, and
@@ -77,6 +77,11 @@ type Log interface {
 	Resume(tps []TP)
 	// Seek lets the reading of assigned partitions go on at an offset.
 	Seek(to map[TP]int64)
+	// Probe asks the broker about a partition that is read up to from. It returns the first offset from there on
+	// that may have a record, and where the reading ends for now: no record is to come unless next is below end.
+	Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error)
+	// Held returns the bytes of the records that were sent and wait in memory for the commit.
+	Held() int
 	// Begin opens the unit that the next Commit or Abort ends. After it returned,
 	// no earlier unit of this worker can become committed any more, and what
 	// Committed answers is what the last one came to.
@@ -84,6 +89,7 @@ type Log interface {
 	// Commit ends the unit. Exactly once, it fails unless the worker is still the
 	// member of the group that the partitions were assigned to. After an error
 	// the unit must be aborted. Whether it counts is known after the next Begin.
+	// A transaction that was open for too long fails with a [*TimeoutError], here or in Send.
 	Commit(ctx context.Context, offsets []Offset) error
 	// Abort ends the unit after a failure, and forgets failures of records. An
 	// error is final.

@@ -85,6 +85,7 @@ func (w *Worker) bounds(ctx context.Context, sources, changelogs []TP) (b bounds
 const openTries = 10
 
 func (w *Worker) openSlot(s *slot, b bounds) error {
+	s.opened = time.Now()
 	err := w.openTask(s, b)
 	if errors.Is(err, statestore.ErrInUse) && s.tries < openTries {
 		s.retryAt = time.Now().Add(backoff(s.tries))

@@ -50,6 +50,7 @@ type slot struct {
 	state   state
 	retryAt time.Time
 	tries   int
+	opened  time.Time
 
 	task     *task.Task // nil while opening
 	disk     statestore.DB
@@ -59,45 +60,7 @@ type slot struct {
 	restored int64 // records
 	trials   task.Trials
 	paused   map[TP]bool
-	idle     time.Time // since when it waits for a partition that has more
-}
-
-// idleLimit is how long a task waits for records that the broker seems to have.
-// Compaction can leave a partition whose end no record reaches.
-const idleLimit = 5 * time.Second
-
-// run processes a slice of records, or with eachChange only up to the first that changed
-// something that waits for a commit. It returns false if there is nothing to
-// process for now.
-func (s *slot) run(eachChange bool) (more bool, err error) {
-	begun := time.Now()
-	for i := range slice {
-		if i%16 == 15 && time.Since(begun) > turn {
-			return true, nil // a commit may be due
-		}
-		more, err = s.task.ProcessNext()
-		if err != nil {
-			return false, err
-		}
-		if !more {
-			break
-		}
-		if s.task.CommitRequested() || eachChange && s.task.PendingBytes() > 0 {
-			return true, nil
-		}
-	}
-	if _, retries := s.task.RetryAt(); more || retries || !s.task.Waiting() {
-		s.idle = time.Time{}
-		return more, nil
-	}
-	if s.idle.IsZero() {
-		s.idle = time.Now()
-	} else if time.Since(s.idle) >= idleLimit {
-		s.idle = time.Time{}
-		s.task.GiveUp()
-		return true, nil
-	}
-	return false, nil
+	stalls   map[TP]*stall
 }
 
 // launch lets a restored task run.
@@ -109,10 +72,13 @@ func (w *Worker) launch(s *slot) error {
 		return err
 	}
 	to := map[TP]int64{}
-	s.paused = map[TP]bool{}
+	s.paused, s.stalls = map[TP]bool{}, map[TP]*stall{}
 	for tp, from := range s.starts {
 		to[tp] = from.Offset
 		s.paused[tp] = false
+		if len(s.tps) > 1 && time.Since(s.opened) > firstProbe {
+			s.task.SetEnd(tp, -1, -1) // the end from before a long restore is out of date
+		}
 	}
 	for _, c := range s.task.Changelogs() {
 		w.kafka.Acked(c.TP) // of another life of the task
@@ -152,7 +118,7 @@ func (w *Worker) closeSlot(s *slot) error {
 			errs = append(errs, db.Close())
 		}
 	}
-	s.task, s.disk, s.memory, s.restores, s.idle = nil, nil, nil, nil, time.Time{}
+	s.task, s.disk, s.memory, s.restores, s.stalls = nil, nil, nil, nil, nil
 	s.state = opening
 	return errors.Join(errs...)
 }

@@ -37,14 +37,15 @@ type WorkerOptions struct {
 	Globals       *task.GlobalTables // nil if the topology has none
 	Dial          func(ctx context.Context, r Rebalancer, topics []string) (Log, error)
 
-	CommitInterval time.Duration
-	CacheBytes     int           // pending changes of all tasks that make the worker commit early
-	RestoreBytes   int           // restored changes of all tasks that wait in memory
-	Buffered       int           // messages of a partition that may wait before its fetching pauses
-	PollRecords    int           // messages that one poll may bring
-	StopTimeout    time.Duration // how long the last commit may take
-	ResetToEnd     bool          // where a partition without a commit starts: at its end, else at its start
-	Leave          bool          // leave the group at the stop, instead of keeping the place for a restart
+	CommitInterval     time.Duration
+	TransactionTimeout time.Duration // 0 without transactions
+	CacheBytes         int           // pending changes of all tasks that make the worker commit early
+	RestoreBytes       int           // restored changes of all tasks that wait in memory
+	Buffered           int           // messages of a partition that may wait before its fetching pauses
+	PollRecords        int           // messages that one poll may bring
+	StopTimeout        time.Duration // how long the last commit may take
+	ResetToEnd         bool          // where a partition without a commit starts: at its end, else at its start
+	Leave              bool          // leave the group at the stop, instead of keeping the place for a restart
 
 	AcceptableLag   int64         // offsets that a warm-up may lack when it takes over
 	ProbingInterval time.Duration // between two attempts of a warm-up to take over
@@ -79,21 +80,23 @@ type Worker struct {
 	failures   int              // in a row
 	purge      map[TP]int64
 	fatal      error // of a rebalance, for Run to return
+
+	pace            pace
+	alarm           alarm
+	nextTask        int // index in order of the task whose turn is next
+	nextPunctuation int // the same for punctuations
 }
 
 // NewWorker returns a worker that does nothing yet.
 func NewWorker(o WorkerOptions) *Worker {
 	return &Worker{
-		o: o, log: o.Logger.With(slog.Int("worker", o.Index)),
+		o: o, pace: newPace(&o), log: o.Logger.With(slog.Int("worker", o.Index)),
 		slots: map[TaskID]*slot{}, byTP: map[TP]*slot{}, purge: map[TP]int64{},
 	}
 }
 
 // pollWait bounds a poll, so that a quiet worker looks at its clocks.
 const pollWait = 100 * time.Millisecond
-
-// turn bounds the processing between two polls.
-const turn = 200 * time.Millisecond
 
 // Run joins the group and works until ctx ends, then commits and closes its
 // tasks. It returns nil after a graceful stop.
@@ -112,6 +115,9 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	if failed := (*task.FailureError)(nil); ctx.Err() != nil && errors.Is(err, ctx.Err()) && !errors.As(err, &failed) {
 		err = nil // the end came while it waited for the broker, perhaps in a commit: the last one makes up for it
+	}
+	if ctx.Err() != nil && errors.Is(err, errSlowFlush) { // nothing is lost: the next start repeats it
+		err = w.rewind(ctx, err)
 	}
 	return w.stop(ctx, err)
 }
@@ -181,13 +187,11 @@ func (w *Worker) step(ctx context.Context) error {
 	if err := w.restore(ctx); err != nil {
 		return err
 	}
+	w.awaitSources(ctx)
 	if err := w.process(ctx); err != nil {
 		return err
 	}
-	if err := w.punctuate(); err != nil {
-		return err
-	}
-	if err := w.commitIfDue(ctx); err != nil {
+	if err := w.punctuate(ctx); err != nil {
 		return err
 	}
 	w.throttle()
@@ -247,46 +251,6 @@ func (w *Worker) take(fetched []Fetched) error {
 	return nil
 }
 
-// slice is how many records a task processes before the next one has its turn.
-const slice = 256
-
-// process gives every task its turns until nothing is left, a commit is due or
-// it is time to poll.
-func (w *Worker) process(ctx context.Context) error {
-	until := time.Now().Add(turn)
-	for w.busy = true; w.busy && ctx.Err() == nil; {
-		w.busy = false
-		for _, s := range w.order {
-			if s.state != running {
-				continue
-			}
-			more, err := s.run(w.o.CacheBytes <= 1)
-			if err != nil {
-				return err
-			}
-			w.busy = w.busy || more
-		}
-		if err := w.commitIfDue(ctx); err != nil {
-			return err
-		}
-		if !time.Now().Before(until) {
-			return nil
-		}
-	}
-	return nil
-}
-
-func (w *Worker) punctuate() error {
-	for _, s := range w.order {
-		if s.state == running {
-			if err := s.task.Punctuate(); err != nil {
-				return fmt.Errorf("task %s: punctuate: %w", s.id, err)
-			}
-		}
-	}
-	return nil
-}
-
 // throttle pauses the fetching of partitions that have too much waiting, and
 // resumes it once they are half empty.
 func (w *Worker) throttle() {
@@ -314,18 +278,15 @@ func (w *Worker) throttle() {
 	}
 }
 
-// commitIfDue commits when the interval is over, the cache is full or an
+// maxHeld is how many bytes of records may wait for a commit.
+const maxHeld = 16 << 20
+
+// commitIfDue commits when the interval is over, the cache or the commit is full, or an
 // operator asks for it.
 func (w *Worker) commitIfDue(ctx context.Context) error {
-	due := time.Since(w.lastCommit) >= w.o.CommitInterval
-	bytes := 0
-	for _, s := range w.order {
-		if s.state == running {
-			bytes += s.task.PendingBytes()
-			due = due || s.task.CommitRequested()
-		}
-	}
-	if !due && bytes < w.o.CacheBytes {
+	bytes := w.cachedBytes()
+	due := time.Since(w.lastCommit) >= w.o.CommitInterval || bytes >= w.o.CacheBytes || w.pace.full(bytes) || w.kafka.Held() >= maxHeld
+	if !due && !slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.CommitRequested() }) {
 		return nil
 	}
 	if err := w.applyCopies(); err != nil {
@@ -345,15 +306,15 @@ func (w *Worker) commit(ctx context.Context) error {
 		}
 	}
 	if len(tasks) == 0 {
+		w.pace.steps = 0
 		return nil
 	}
-	var offsets []Offset
-	for _, s := range tasks {
-		if err := s.task.Flush(); err != nil {
-			return err
-		}
-		offsets = append(offsets, s.task.Offsets()...)
+	bytes := w.cachedBytes()
+	offsets, err := w.flush(tasks)
+	if err != nil {
+		return err
 	}
+	flushed := time.Since(w.lastCommit)
 	if err := w.kafka.Commit(ctx, offsets); err != nil {
 		return fmt.Errorf("commit: %w", err)
 	}
@@ -362,6 +323,7 @@ func (w *Worker) commit(ctx context.Context) error {
 			return err
 		}
 	}
+	w.pace.committed(bytes, flushed, time.Since(w.lastCommit))
 	w.failures = 0
 	w.lastCommit = time.Now()
 	for _, o := range offsets {
@@ -370,6 +332,30 @@ func (w *Worker) commit(ctx context.Context) error {
 		}
 	}
 	return w.begin(ctx)
+}
+
+// flush flushes the stores of tasks and returns their offsets. Exactly once, a flush that is too slow is
+// abandoned; at least once that would count its records twice.
+func (w *Worker) flush(tasks []*slot) (offsets []Offset, err error) {
+	var abandon func() error
+	if w.o.TransactionTimeout > 0 && w.pace.mayAbandon() {
+		w.alarm.set(w.pace.slowFlush)
+		defer w.alarm.stop()
+		abandon = func() error {
+			if !w.alarm.rung.Load() || time.Since(w.lastCommit) < w.pace.slowFlush {
+				return nil
+			}
+			w.pace.abandoned()
+			return errSlowFlush
+		}
+	}
+	for _, s := range tasks {
+		if err := s.task.FlushUnless(abandon); err != nil {
+			return nil, err
+		}
+		offsets = append(offsets, s.task.Offsets()...)
+	}
+	return offsets, nil
 }
 
 // begin opens the next unit.
@@ -399,6 +385,11 @@ func backoff(failures int) time.Duration {
 func (w *Worker) rewind(ctx context.Context, cause error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if timeout := (*TimeoutError)(nil); errors.As(cause, &timeout) {
+		if err := w.pace.timedOut(timeout); err != nil {
+			return err
+		}
+	}
 	wait := backoff(w.failures)
 	w.failures++
 	w.log.Warn("tasks start again from their last commit", slog.Any("error", cause), slog.Duration("wait", wait))
@@ -420,7 +411,7 @@ func (w *Worker) reset(ctx context.Context, wait time.Duration) error {
 		s.retryAt = time.Now().Add(wait)
 		w.kafka.Pause(s.tps)
 	}
-	w.busy, w.begun = false, false
+	w.busy, w.begun, w.pace.steps = false, false, 0
 	if err := w.kafka.Abort(ctx); err != nil {
 		return fmt.Errorf("abort: %w", err)
 	}
@@ -436,7 +427,9 @@ func (w *Worker) stop(ctx context.Context, err error) error {
 	defer cancel()
 	w.mu.Lock()
 	if err == nil || errors.As(err, &whole) && whole.Whole {
-		if failed := w.commit(ctx); failed != nil {
+		if failed := w.commit(ctx); errors.Is(failed, errSlowFlush) {
+			w.log.Warn("last commit is left to the next start", slog.Any("error", failed))
+		} else if failed != nil {
 			w.log.Warn("last commit failed", slog.Any("error", failed))
 			err = errors.Join(err, failed)
 		}

@@ -435,12 +435,12 @@ func TestFullQueuesPause(t *testing.T) {
 		// The other partition has a record that never comes, so this one waits.
 		b.locked(func() { b.w.slots[TaskID{}].task.SetEnd(TP{Topic: "in2", Partition: 0}, -1, 5) })
 		b.feed(50)
-		time.Sleep(time.Second)
+		time.Sleep(firstProbe - pollWait)
 		synctest.Wait()
 		if !b.paused() {
 			t.Error("a full queue still fetches")
 		}
-		time.Sleep(idleLimit)
+		time.Sleep(5 * time.Second)
 		synctest.Wait()
 		if b.paused() || b.committed() != 50 {
 			t.Errorf("paused %v, committed %d", b.paused(), b.committed())

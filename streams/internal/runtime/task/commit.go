@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/processor"
 )
 
 // Flush is the first step of a commit: stores hand their changes to the
@@ -28,6 +29,30 @@ func (t *Task) Flush() error {
 		return fmt.Errorf("task %s: %w", t.id, t.broken)
 	}
 	return nil
+}
+
+// FlushUnless is Flush, but it asks stop before each record that it sends, and fails with its error. A nil stop
+// is never asked.
+func (t *Task) FlushUnless(stop func() error) error {
+	if stop != nil {
+		plain := t.o.Collector
+		t.o.Collector = stoppable{plain, stop}
+		defer func() { t.o.Collector = plain }()
+	}
+	return t.Flush()
+}
+
+type stoppable struct {
+	Collector
+	stop func() error
+}
+
+// Send implements Collector.
+func (s stoppable) Send(o *processor.Outgoing) error {
+	if err := s.stop(); err != nil {
+		return err
+	}
+	return s.Collector.Send(o)
 }
 
 // Touched reports whether anything happened since the last commit.

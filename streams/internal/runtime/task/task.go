@@ -289,14 +289,14 @@ func (t *Task) Waiting() bool {
 	return slices.ContainsFunc(t.queues, func(q *queue) bool { return q.len == 0 && !q.drained() })
 }
 
-// GiveUp ends the waiting for every partition that is empty here: the broker
-// has nothing more to give below the end that is known.
-func (t *Task) GiveUp() {
-	for _, q := range t.queues {
-		if q.len == 0 {
-			q.end = max(0, q.next)
-		}
+// Lacks reports whether [Task.Waiting] holds for a partition. It also returns the offset that comes next, and the
+// end of the partition, -1 if that is not known.
+func (t *Task) Lacks(tp TP) (next, end int64, lacks bool) {
+	q := t.queue(tp)
+	if q == nil {
+		return -1, -1, false
 	}
+	return q.next, q.end, q.len == 0 && !q.drained()
 }
 
 // Buffered returns how many messages of a partition wait.

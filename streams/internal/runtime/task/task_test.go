@@ -140,7 +140,7 @@ func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
 	r.put(t, "in", 1, "c", 2)
 	r.SetEnd(in2, -1, 9)
 	step(false)
-	r.GiveUp()
+	r.SetEnd(in2, 9, 9)
 	step(true)
 }
 

@@ -22,8 +22,8 @@ type Counter struct {
 }
 
 // NewCounter returns a counter without hooks.
-func NewCounter(t *testing.T) *Counter {
-	t.Helper()
+func NewCounter(tb testing.TB) *Counter {
+	tb.Helper()
 	b := graph.NewBuilder()
 	err := errors.Join(
 		b.AddSource("source", "in", "in2"),
@@ -33,7 +33,7 @@ func NewCounter(t *testing.T) *Counter {
 		b.AddSink("sink", "out", "count"),
 	)
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	return &Counter{Topology: b.Build()}
 }

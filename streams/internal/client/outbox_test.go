@@ -1,0 +1,150 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+func TestOnlyBurstsLeaveTheOutboxEarly(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		strict bool
+		gap    time.Duration
+		size   int
+		want   int // records that are held; 0 for all
+	}{
+		"fast":   {want: burstRecords},
+		"large":  {gap: time.Second, size: burstBytes / 2, want: 2},
+		"slow":   {gap: time.Millisecond},
+		"strict": {strict: true, size: burstBytes},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var b outbox
+			b.begin(c.strict, time.Now())
+			left := 0
+			for i := 1; i <= 3*burstRecords && left == 0; i++ {
+				time.Sleep(c.gap)
+				if b.add(heldRecord{}, c.size) {
+					left = i
+				}
+			}
+			if left != c.want {
+				t.Errorf("%s: left after %d records, want %d", name, left, c.want)
+			}
+		})
+	}
+}
+
+func TestOutageIsNotTakenForTooMuchWork(t *testing.T) {
+	t.Parallel()
+	for gap, want := range map[time.Duration]bool{time.Second: true, 6 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &Worker{o: Options{TransactionTimeout: 10 * time.Second}, open: true, sender: &sender{}}
+			w.sender.outbox.begin(true, time.Now())
+			w.sender.release()
+			fenced := classify(kerr.InvalidProducerEpoch)
+			if timeout := (*runtime.TimeoutError)(nil); errors.As(w.timedOut(fenced), &timeout) {
+				t.Errorf("a young transaction: %v", timeout)
+			}
+			for range 12 * time.Second / gap {
+				time.Sleep(gap)
+				w.sender.outbox.waits.answered(time.Now())
+			}
+			if timeout := (*runtime.TimeoutError)(nil); !errors.As(w.timedOut(fenced), &timeout) || timeout.Responsive != want {
+				t.Errorf("answers every %s: %+v", gap, timeout)
+			}
+		})
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// transactionalWorker returns a worker on a broker that looks for timeouts often, and has the topic "out".
+func transactionalWorker(t *testing.T, timeout time.Duration) (*Worker, *kadm.Client) {
+	t.Helper()
+	o := options(t)
+	o.Brokers = testcluster.StartWith(t, map[string]string{"transaction.abort.timed.out.transaction.cleanup.interval.ms": "50"})
+	o.TransactionalID, o.TransactionTimeout = "one", timeout
+	cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...))
+	check(t, err)
+	t.Cleanup(cl.Close)
+	adm := kadm.NewClient(cl)
+	_, err = adm.CreateTopics(t.Context(), 1, 1, nil, "out", "a", "b")
+	check(t, err)
+	w, err := Dial(t.Context(), o, &nobody{})
+	check(t, err)
+	t.Cleanup(func() { check(t, w.Close(context.WithoutCancel(t.Context()), false)) })
+	check(t, w.Begin(t.Context()))
+	return w, adm
+}
+
+func TestTimeoutIsNamedAndNotRepeatedOnBroker(t *testing.T) {
+	t.Parallel()
+	ctx, out := t.Context(), runtime.TP{Topic: "out"}
+	w, _ := transactionalWorker(t, time.Second)
+	send := func(n int) {
+		for range n {
+			check(t, w.Send(&runtime.Outgoing{Topic: "out", Value: []byte("v")}))
+		}
+	}
+	send(1)
+	check(t, w.sender.flush(ctx))    // as after a burst
+	for end := int64(0); end == 0; { // until the broker aborts
+		_, err := w.Poll(ctx, 50*time.Millisecond, 1)
+		check(t, err)
+		_, end, err = w.Probe(ctx, out, 0)
+		check(t, err)
+	}
+	err := w.Commit(ctx, nil)
+	if !errors.Is(err, runtime.ErrRetry) || !strings.HasPrefix(err.Error(), "transaction timed out") || strings.Contains(err.Error(), "PRODUCER") {
+		t.Fatalf("commit: %v", err)
+	}
+	check(t, w.Abort(ctx))
+	check(t, w.Begin(ctx))
+	send(2 * burstRecords)
+	if held := w.Held(); held != 2*burstRecords {
+		t.Errorf("%d bytes are held", held)
+	}
+	check(t, w.Commit(ctx, nil))
+	if ends, err := w.Ends(ctx, []runtime.TP{out}); err != nil || ends[out] < 2+2*burstRecords || w.Held() != 0 {
+		t.Errorf("ends %v, %v", ends, err)
+	}
+}
+
+func TestProbeOnBroker(t *testing.T) {
+	t.Parallel()
+	ctx, out := t.Context(), runtime.TP{Topic: "out"}
+	w, adm := transactionalWorker(t, time.Minute)
+	want := func(what string, from, next, end int64) {
+		t.Helper()
+		if n, e, err := w.Probe(ctx, out, from); err != nil || n != next || e != end {
+			t.Errorf("%s: next %d, end %d, %v; want %d and %d", what, n, e, err, next, end)
+		}
+	}
+	check(t, w.cl.ProduceSync(ctx, &kgo.Record{Topic: "out"}, &kgo.Record{Topic: "out"}).FirstErr())
+	want("records", 1, 1, 2)
+	check(t, w.Send(&runtime.Outgoing{Topic: "out"}))
+	check(t, w.sender.flush(ctx))
+	want("an open transaction", 2, 2, 2)
+	var before kadm.Offsets
+	before.AddOffset("out", 0, 2, -1)
+	_, err := adm.DeleteRecords(ctx, before)
+	check(t, err)
+	want("deleted records", 0, 2, 2)
+}

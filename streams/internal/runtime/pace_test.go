@@ -1,0 +1,383 @@
+package runtime
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weirstream/weir/streams/processor"
+)
+
+func (l *vaultLog) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
+	ends, err := l.Readable(ctx, []TP{tp})
+	return from, ends[tp], err
+}
+
+func (*vaultLog) Held() int { return 0 }
+
+const txnTimeout = 10 * time.Second
+
+// timedLog has transactions that time out. They open with their first record, and after a timeout with the commit.
+type timedLog struct {
+	*fakeLog
+	downstream func() time.Duration // of the step before each record to "out"
+	write      time.Duration        // of each record, at the commit
+	outage     atomic.Int32         // commits that find no broker
+	timeouts   atomic.Int32
+	opened     time.Time
+	commits    []time.Time
+}
+
+func (l *timedLog) Send(o *Outgoing) error {
+	if o.Topic == "out" && l.downstream != nil {
+		time.Sleep(l.downstream())
+	}
+	if l.opened.IsZero() && l.timeouts.Load() == 0 {
+		l.opened = time.Now()
+	}
+	return l.fakeLog.Send(o)
+}
+
+func (l *timedLog) Commit(ctx context.Context, offsets []Offset) error {
+	if l.opened.IsZero() {
+		l.opened = time.Now()
+	}
+	time.Sleep(time.Duration(len(l.sent)) * l.write)
+	away := l.outage.Add(-1) >= 0
+	if away {
+		time.Sleep(time.Minute)
+	}
+	if open := time.Since(l.opened); open >= txnTimeout {
+		return &TimeoutError{Open: open, Timeout: txnTimeout, Responsive: l.timeouts.Add(1) > 1 && !away}
+	}
+	l.opened, l.commits = time.Time{}, append(l.commits, time.Now())
+	return l.fakeLog.Commit(ctx, offsets)
+}
+
+func (l *timedLog) Abort(ctx context.Context) error {
+	l.opened = time.Time{}
+	return l.fakeLog.Abort(ctx)
+}
+
+// timed prepares an exactly-once worker with the default times, and a backlog of distinct keys for each task.
+func (b *bench) timed(tasks int32, records int) *timedLog {
+	l := &timedLog{}
+	b.o.CommitInterval, b.o.TransactionTimeout, b.o.StopTimeout = 100*time.Millisecond, txnTimeout, 30*time.Second
+	b.o.Buffered, b.o.PollRecords = 1000, 1000
+	b.o.Dial = func(_ context.Context, r Rebalancer, _ []string) (Log, error) {
+		b.log = newFakeLog(b.cluster, r)
+		l.fakeLog = b.log
+		return l, nil
+	}
+	for p := range tasks {
+		for i := range records {
+			b.cluster.add(TP{Topic: "in", Partition: p}, fmt.Sprint(p, "-", i), "v", int64(i))
+		}
+	}
+	return l
+}
+
+func (b *bench) startTasks(tasks int32) {
+	ctx, stop := context.WithCancel(b.t.Context())
+	b.stop, b.done, b.w = stop, make(chan error, 1), NewWorker(b.o)
+	go func() { b.done <- b.w.Run(ctx) }()
+	synctest.Wait()
+	var tps []TP
+	for p := range tasks {
+		tps = append(tps, TP{Topic: "in", Partition: p}, TP{Topic: "in2", Partition: p})
+	}
+	b.log.assign(b.t.Context(), tps...)
+}
+
+// progress returns the committed records of the slowest task and of all.
+func (b *bench) progress(tasks int32) (least, sum int64) {
+	b.cluster.mu.Lock()
+	defer b.cluster.mu.Unlock()
+	least = unlimited
+	for p := range tasks {
+		n := b.cluster.committed[TP{Topic: "in", Partition: p}].Offset
+		least, sum = min(least, n), sum+n
+	}
+	return least, sum
+}
+
+func (b *bench) wantEachOnce(keys int) {
+	b.t.Helper()
+	results, last := b.cluster.topics[TP{Topic: "out"}], b.cluster.last()
+	if len(results) != keys || len(last) != keys {
+		b.t.Errorf("%d results for %d keys, want %d", len(results), len(last), keys)
+	}
+	for key, n := range last {
+		if n != "1" {
+			b.t.Fatalf("%s was counted %s times", key, n)
+		}
+	}
+}
+
+func takes(d time.Duration) func(processor.Host, *Message) error {
+	return func(processor.Host, *Message) error {
+		time.Sleep(d)
+		return nil
+	}
+}
+
+func TestSlowWorkIsCommitted(t *testing.T) {
+	t.Parallel()
+	const step = 100 * time.Millisecond
+	for name, c := range map[string]struct {
+		tasks    int32
+		records  int
+		slow     func(b *bench, l *timedLog)
+		early    int64 // records of each task that are committed after 25 s
+		timeouts int32
+	}{
+		"many tasks":           {12, 50, func(b *bench, _ *timedLog) { b.prog.Hook = takes(step) }, 12, 0},
+		"most of the timeout":  {3, 5, func(b *bench, _ *timedLog) { b.prog.Hook = takes(6 * time.Second) }, 1, 0},
+		"behind the cache":     {1, 600, func(_ *bench, l *timedLog) { l.downstream = func() time.Duration { return step } }, 120, 0},
+		"most of it, cached":   {2, 5, func(_ *bench, l *timedLog) { l.downstream = func() time.Duration { return 6 * time.Second } }, 0, 0},
+		"too much for a write": {2, 200, func(_ *bench, l *timedLog) { l.write = step / 4 }, 0, 1},
+		"long outage":          {1, 3, func(_ *bench, l *timedLog) { l.outage.Store(5) }, 0, 5},
+		"suddenly slow": {2, 400, func(b *bench, _ *timedLog) {
+			b.prog.Hook = func(_ processor.Host, m *Message) error {
+				time.Sleep(time.Duration(m.Offset/390) * 4 * time.Second)
+				return nil
+			}
+		}, 390, 0},
+		"one result is many": {1, 40, func(_ *bench, l *timedLog) {
+			l.downstream = func() time.Duration {
+				if string(l.sent[len(l.sent)-1].Key) == "0-30" {
+					return time.Minute
+				}
+				return 0
+			}
+		}, 0, 1},
+		"punctuations": {12, 20, func(b *bench, _ *timedLog) {
+			b.prog.Hook = takes(step)
+			b.prog.Init = func(h processor.Host) error {
+				h.Schedule(time.Second, processor.WallClock, func(int64) error {
+					time.Sleep(time.Second)
+					return h.Send(Outgoing{Topic: "ticks"})
+				})
+				return nil
+			}
+		}, 1, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, func(b *bench) {
+				l := b.timed(c.tasks, c.records)
+				c.slow(b, l)
+				b.startTasks(c.tasks)
+				time.Sleep(25 * time.Second)
+				if least, sum := b.progress(c.tasks); least < c.early {
+					b.t.Errorf("a task has committed %d records and all %d, want %d of each", least, sum, c.early)
+				}
+				for range 60 {
+					if least, _ := b.progress(c.tasks); least < int64(c.records) {
+						time.Sleep(6 * time.Second)
+					}
+				}
+				b.end()
+				b.wantEachOnce(int(c.tasks) * c.records)
+				if n := l.timeouts.Load(); n != c.timeouts {
+					b.t.Errorf("%d timeouts, want %d", n, c.timeouts)
+				}
+			})
+		})
+	}
+}
+
+func TestRecordThatDoesNotFitNamesTheTimeout(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(b *bench) {
+		l := b.timed(1, 3)
+		l.write = 6 * time.Second // twice: the result and the changelog
+		b.startTasks(1)
+		if err := <-b.done; err == nil || !strings.Contains(err.Error(), "TransactionTimeout is 10s; raise it") {
+			t.Errorf("ended with %v", err)
+		}
+		b.stop()
+		b.timed(0, 0).write = 4 * time.Second // the same as a longer timeout
+		b.startTasks(1)
+		time.Sleep(2 * time.Minute)
+		b.end()
+		b.wantEachOnce(3)
+	})
+}
+
+func TestStopDoesNotWaitForASlowFlush(t *testing.T) {
+	t.Parallel()
+	for _, interval := range []time.Duration{time.Millisecond, 5 * time.Second} { // during a commit, and before one
+		inBubble(t, func(b *bench) {
+			b.timed(1, 600).downstream = func() time.Duration { return 100 * time.Millisecond }
+			b.o.CommitInterval = interval
+			b.startTasks(1)
+			time.Sleep(time.Second)
+			begun := time.Now()
+			b.end()
+			if took := time.Since(begun); took > txnTimeout {
+				t.Errorf("the stop took %s", took)
+			}
+			b.wantEachOnce(int(b.committed()))
+		})
+	}
+}
+
+func TestSlowRecordsAtLeastOnce(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(b *bench) {
+		l := b.timed(12, 50)
+		b.o.CommitInterval, b.o.TransactionTimeout = time.Second, 0
+		b.prog.Hook = takes(300 * time.Millisecond)
+		b.startTasks(12)
+		time.Sleep(13 * time.Second)
+		begun := time.Now()
+		b.log.revoke(t.Context(), false, TP{Topic: "in"}, TP{Topic: "in2"})
+		b.end()
+		if took := time.Since(begun); took > time.Second || len(l.commits) < 10 {
+			t.Errorf("%d commits; rebalance and stop took %s", len(l.commits), took)
+		}
+	})
+}
+
+func TestLimitsGrowBack(t *testing.T) {
+	t.Parallel()
+	p := newPace(&WorkerOptions{TransactionTimeout: txnTimeout})
+	p.steps = 1 << 20
+	p.committed(10<<20, time.Second, time.Second)
+	if p.full(1 << 40) {
+		t.Fatalf("a fast worker has limits: %+v", p)
+	}
+	p.abandoned()
+	must(t, p.timedOut(&TimeoutError{}))
+	for range 20 {
+		p.steps = p.maxSteps
+		p.committed(min(p.maxBytes, 10<<20), time.Millisecond, time.Millisecond)
+	}
+	if p.steps = 1 << 19; p.full(10 << 20) {
+		t.Errorf("limits stay: %+v", p)
+	}
+}
+
+// distantLog is a broker that may be away for fetches of "in2" and for questions, and whose "in2" may have a tail
+// without records.
+type distantLog struct {
+	*fakeLog
+	away atomic.Bool
+	hang bool // questions get no answer while it is away, instead of an error
+	tail int64
+}
+
+func (l *distantLog) Poll(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error) {
+	l.paused[TP{Topic: "in2"}] = l.away.Load()
+	got, err := l.fakeLog.Poll(ctx, wait, limit)
+	for i := range got {
+		if got[i].TP == (TP{Topic: "in2"}) {
+			got[i].End += l.tail
+		}
+	}
+	return got, err
+}
+
+func (l *distantLog) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
+	switch {
+	case l.away.Load() && l.hang:
+		<-ctx.Done()
+		return 0, 0, ctx.Err()
+	case l.away.Load():
+		return 0, 0, fmt.Errorf("%w: connection refused", ErrRetry)
+	}
+	if next, end, err = l.fakeLog.Probe(ctx, tp, from); next >= end {
+		next += l.tail
+	}
+	return next, end + l.tail, err
+}
+
+type syncText struct {
+	sync.Mutex
+	text strings.Builder
+}
+
+func (s *syncText) Write(p []byte) (int, error) {
+	s.Lock()
+	defer s.Unlock()
+	return s.text.Write(p)
+}
+
+func TestTaskWaitsForRecordsThatTheBrokerHas(t *testing.T) {
+	t.Parallel()
+	for _, hang := range []bool{false, true} {
+		inBubble(t, func(b *bench) {
+			l, logged := &distantLog{hang: hang, tail: 4}, &syncText{}
+			l.away.Store(true)
+			b.o.Logger = slog.New(slog.NewTextHandler(logged, nil))
+			b.o.Dial = func(_ context.Context, r Rebalancer, _ []string) (Log, error) {
+				b.log = newFakeLog(b.cluster, r)
+				l.fakeLog = b.log
+				return l, nil
+			}
+			var order []string
+			b.prog.Hook = func(_ processor.Host, m *Message) error {
+				order = append(order, string(m.Key))
+				return nil
+			}
+			b.cluster.add(TP{Topic: "in2"}, "row", "v", 1)
+			b.cluster.add(TP{Topic: "in"}, "event", "v", 2)
+			b.cluster.add(TP{Topic: "in", Partition: 1}, "other task", "v", 3)
+			b.startTasks(2)
+			time.Sleep(3 * time.Minute)
+			l.away.Store(false)
+			time.Sleep(probeTimeout + 2*maxProbeWait)
+			b.end()
+			if got := strings.Join(order, ", "); got != "other task, row, event" {
+				t.Errorf("processed %s", got)
+			}
+			if at := b.cluster.committed[TP{Topic: "in2"}].Offset; at != 5 {
+				t.Errorf("committed %d, before the end of the empty tail", at)
+			}
+			if text := logged.text.String(); strings.Count(text, "task waits") != 3 || !strings.Contains(text, "the broker cannot be asked") {
+				t.Errorf("logged %s", text)
+			}
+		})
+	}
+}
+
+func TestEndsAreAskedAgainAfterALongRestore(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(b *bench) {
+		l := &distantLog{}
+		b.o.Dial = func(_ context.Context, r Rebalancer, _ []string) (Log, error) {
+			b.log = newFakeLog(b.cluster, r)
+			l.fakeLog = b.log
+			return l, nil
+		}
+		var order []string
+		b.prog.Hook = func(_ processor.Host, m *Message) error {
+			order = append(order, string(m.Key))
+			return nil
+		}
+		b.cluster.add(TP{Topic: changelogTopic}, "k", strings.Repeat("0", 16), 0)
+		b.o.OnRestore = func(e RestoreEvent) {
+			if e.Step == RestoreStart {
+				time.Sleep(time.Minute)
+				b.cluster.add(TP{Topic: "in2"}, "row", "v", 1)
+				b.cluster.add(TP{Topic: "in"}, "event", "v", 2)
+				l.away.Store(true)
+			}
+		}
+		b.startTasks(1)
+		time.Sleep(time.Minute + time.Second)
+		l.away.Store(false)
+		time.Sleep(time.Second)
+		b.end()
+		if got := strings.Join(order, ", "); got != "row, event" {
+			t.Errorf("processed %s", got)
+		}
+	})
+}
