@@ -33,6 +33,7 @@ func metadata(ctx context.Context, cl *kgo.Client, names []string) (*kmsg.Metada
 
 // Created tells which topics exist, also those that a broker does not know yet: a busy Kafka may take many seconds to tell it.
 // The controller is asked by way of a creation that is only checked, and answers those who may create topics.
+// The result is nil if the controller does not answer.
 func Created(ctx context.Context, cl *kgo.Client, names []string) map[string]bool {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.ValidateOnly = true
@@ -44,9 +45,12 @@ func Created(ctx context.Context, cl *kgo.Client, names []string) map[string]boo
 	there := map[string]bool{}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
-		return there
+		return nil
 	}
 	for _, t := range resp.Topics {
+		if kerr.IsRetriable(kerr.ErrorForCode(t.ErrorCode)) {
+			return nil
+		}
 		if t.ErrorCode == kerr.TopicAlreadyExists.Code {
 			there[t.Topic] = true
 		}

@@ -159,11 +159,10 @@ func (a *App) run(ctx context.Context) (err error) {
 
 // drive runs the workers, and what goes on beside them.
 func (a *App) drive(ctx context.Context, workers []*runtime.Worker, admin *client.Admin, globals *task.GlobalTables, setup *runtime.Setup) error {
+	a.checkOutputs(ctx, admin, setup)
 	g, gctx := errgroup.WithContext(ctx)
 	full := a.readGlobals(gctx, g, admin, globals, setup)
-	if a.topology.Graph().Patterned() {
-		g.Go(func() error { return a.discover(gctx, admin, workers) })
-	}
+	g.Go(func() error { return a.discover(gctx, admin, workers) })
 	beside, stop := context.WithCancel(gctx)
 	defer stop()
 	var side sync.WaitGroup

@@ -70,6 +70,7 @@ type Config struct {
 	TransactionTimeout time.Duration
 	// ResetToEnd starts partitions without a commit at their end, not at their start.
 	// ResetTo of a source wins over it, and repartition topics are never passed over.
+	// Nor are partitions that are added after the application first ran.
 	ResetToEnd bool
 	// SessionTimeout is how long the group waits for a worker that is gone. 0 is
 	// 45 s. An app that comes back sooner with its state folder takes its tasks
@@ -104,9 +105,9 @@ type Config struct {
 	// internal topics when they are created, under Kafka's keys.
 	ChangelogConfig   map[string]string
 	RepartitionConfig map[string]string
-	// MetadataMaxAge is how long a topic that appears or is deleted may go unnoticed
+	// MetadataMaxAge is how long a topic that appears may go unnoticed
 	// where a pattern reads it (metadata.max.age.ms). An instance that notices tells
-	// the others. 0 is 5 min.
+	// the others. 0 is 5 min. Topics in use are checked at least every 5 s.
 	MetadataMaxAge time.Duration
 	// PurgeInterval is the time between deletions of processed records from
 	// repartition topics. 0 is 30 s; below 0 never deletes.

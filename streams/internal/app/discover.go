@@ -4,60 +4,107 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/client"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
 func (a *App) setupOptions() runtime.SetupOptions {
 	return runtime.SetupOptions{
 		Replication: a.config.Replication, Repartition: a.config.RepartitionConfig, Changelog: a.config.ChangelogConfig,
-		DeadLetters: a.errorPolicy().DeadLetters, Log: a.log,
+		DeadLetters: a.errorPolicy().DeadLetters, ResetToEnd: a.config.ResetToEnd, Log: a.log,
 	}
 }
 
-// discoverAgain is how long a look that failed waits for the next one: what another
-// instance noticed is not told twice.
-const discoverAgain = 5 * time.Second
+// checkInterval is the time between two checks of the topics in use. It is short because producers send keys to other
+// partitions as soon as a source has grown, where they no longer meet their state.
+const checkInterval = 5 * time.Second
 
-// discover looks now and then, and when another instance has news, which topics the
-// patterns match, and lets the workers go on with those. Topics that do not fit the
-// topology end the app.
+// discover keeps the workers up to date with the topics: it checks those in use, and lists what the patterns match every
+// MetadataMaxAge and when a worker or another instance has noticed a change. Topics that were deleted or no longer fit
+// the topology end the app.
 func (a *App) discover(ctx context.Context, admin runtime.Admin, workers []*runtime.Worker) error {
-	tick := time.NewTicker(a.config.MetadataMaxAge)
-	defer tick.Stop()
-	var again <-chan time.Time
-	for {
+	list, check := time.NewTicker(a.config.MetadataMaxAge), time.NewTicker(checkInterval)
+	defer list.Stop()
+	defer check.Stop()
+	for due := false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-list.C:
+			due = true
 		case <-a.noticed:
-		case <-again:
+			due = true
+		case <-check.C:
 		}
-		again = nil
-		a.mu.Lock()
-		old := a.setup
-		a.mu.Unlock()
-		setup, err := old.Renew(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.setupOptions())
+		changed, err := a.renew(ctx, admin, workers, due)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, runtime.ErrRetry):
-			a.log.Warn("cannot tell which topics there are", slog.Any("error", err))
-			again = time.After(discoverAgain)
-			continue
+		case errors.Is(err, runtime.ErrRetry), errors.Is(err, context.DeadlineExceeded):
+			a.log.Warn("cannot tell which topics there are", slog.Any("error", err)) // and it stays due: a notice comes only once
 		case err != nil:
 			return err
-		case setup == old:
-			continue
+		default:
+			due = changed // a topic of a pattern that was created again takes two steps
 		}
-		a.log.Info("patterns match other topics", slog.Any("topics", setup.Topics))
-		a.mu.Lock()
-		a.setup = setup
-		a.mu.Unlock()
-		for _, w := range workers {
-			w.Adopt(setup)
+	}
+}
+
+// renew hands the workers a new setup if the topics have changed, and reports whether it did.
+func (a *App) renew(ctx context.Context, admin runtime.Admin, workers []*runtime.Worker, due bool) (bool, error) {
+	a.mu.Lock()
+	old := a.setup
+	a.mu.Unlock()
+	if !due {
+		if changed, err := old.Changed(ctx, admin); !changed {
+			return false, err
+		}
+	}
+	setup, err := old.Renew(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.setupOptions())
+	if err != nil || setup == old {
+		return false, err
+	}
+	a.log.Info("source topics have changed", slog.Any("partitions", setup.Partitions))
+	a.mu.Lock()
+	a.setup = setup
+	a.mu.Unlock()
+	for _, w := range workers {
+		w.Adopt(setup)
+	}
+	return true, nil
+}
+
+// checkOutputs warns of output topics that do not exist. That is not an error yet: the topic may be created before the
+// first result, or its branch may never have one. The warning also shows without a Logger, since an app that has no
+// output otherwise gives no hint.
+func (a *App) checkOutputs(ctx context.Context, admin *client.Admin, setup *runtime.Setup) {
+	log := a.log
+	if log.Handler() == slog.DiscardHandler {
+		log = slog.Default().With(slog.String("application", a.config.ApplicationID))
+	}
+	outputs := setup.Layout.Outputs()
+	found, err := admin.Topics(ctx, outputs)
+	if err != nil {
+		if ctx.Err() == nil {
+			log.Warn("cannot check the output topics", slog.Any("error", err))
+		}
+		return
+	}
+	missing := slices.DeleteFunc(outputs, func(topic string) bool { return found[topic].Name != "" })
+	if len(missing) == 0 {
+		return
+	}
+	created := admin.Created(ctx, missing)
+	for _, topic := range missing {
+		switch {
+		case created[topic]:
+		case admin.CreatesTopics():
+			a.log.Info("output topic does not exist; the first result asks the broker to create it", slog.String("topic", topic))
+		default:
+			log.Warn("output topic does not exist: create it, or the app ends at the first result for it", slog.String("topic", topic))
 		}
 	}
 }

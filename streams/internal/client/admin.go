@@ -27,7 +27,7 @@ type offsets struct {
 func (r *offsets) Committed(ctx context.Context, tps []runtime.TP) (map[runtime.TP]runtime.Offset, error) {
 	all, err := r.adm.FetchOffsets(kadm.RequireStable(ctx), r.group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, classify(fmt.Errorf("offsets of group %s: %w", r.group, err))
+		return nil, classifyLookup(fmt.Errorf("offsets of group %s: %w", r.group, err))
 	}
 	committed := map[runtime.TP]runtime.Offset{}
 	for _, tp := range tps {
@@ -37,7 +37,7 @@ func (r *offsets) Committed(ctx context.Context, tps []runtime.TP) (map[runtime.
 			continue
 		}
 		if o.Err != nil {
-			return nil, classify(fmt.Errorf("offset of %s-%d: %w", tp.Topic, tp.Partition, o.Err))
+			return nil, classifyLookup(fmt.Errorf("offset of %s-%d: %w", tp.Topic, tp.Partition, o.Err))
 		}
 		committed[tp] = runtime.Offset{TP: tp, Offset: o.At, Metadata: o.Metadata}
 	}
@@ -73,20 +73,29 @@ func listed(ctx context.Context, tps []runtime.TP, list func(context.Context, ..
 	}
 	all, err := list(ctx, topics...)
 	if err != nil {
-		return nil, classify(err)
+		return nil, classifyLookup(err)
 	}
 	for _, tp := range tps {
 		o, ok := all.Lookup(tp.Topic, tp.Partition)
 		if !ok { // as far as this broker has heard: the topic may be new
 			unknown, _ := all.Lookup(tp.Topic, -1)
-			return nil, fmt.Errorf("%w: topic %s has no partition %d yet: %w", runtime.ErrRetry, tp.Topic, tp.Partition, cmp.Or(unknown.Err, error(kerr.UnknownTopicOrPartition)))
+			o.Err = cmp.Or(unknown.Err, error(kerr.UnknownTopicOrPartition))
 		}
 		if o.Err != nil {
-			return nil, classify(fmt.Errorf("offset of %s-%d: %w", tp.Topic, tp.Partition, o.Err))
+			return nil, classifyLookup(fmt.Errorf("offset of %s-%d: %w", tp.Topic, tp.Partition, o.Err))
 		}
 		offsets[tp] = o.Offset
 	}
 	return offsets, nil
+}
+
+// classifyLookup is classify for a request about offsets. A broker that does not know a topic may only be behind;
+// [runtime.Setup.Renew] finds out whether the topic was deleted.
+func classifyLookup(err error) error {
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) {
+		return fmt.Errorf("%w: %w", runtime.ErrRetry, err)
+	}
+	return classify(err)
 }
 
 // Admin is a [runtime.Admin].
@@ -146,6 +155,27 @@ func (a *Admin) describe(ctx context.Context, names []string, topics map[string]
 // Created implements runtime.Admin.
 func (a *Admin) Created(ctx context.Context, names []string) map[string]bool {
 	return kafka.Created(ctx, a.cl, names)
+}
+
+// Consumed implements runtime.Admin.
+func (a *Admin) Consumed(ctx context.Context) (map[runtime.TP]bool, error) {
+	all, err := a.adm.FetchOffsets(ctx, a.group)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, classifyLookup(fmt.Errorf("offsets of group %s: %w", a.group, err))
+	}
+	consumed := map[runtime.TP]bool{}
+	all.Each(func(o kadm.OffsetResponse) {
+		if o.Err == nil && o.At >= 0 {
+			consumed[runtime.TP{Topic: o.Topic, Partition: o.Partition}] = true
+		}
+	})
+	return consumed, nil
+}
+
+// CreatesTopics reports whether the user's client options ask brokers to create the topics that are written to.
+func (a *Admin) CreatesTopics() bool {
+	creates, _ := a.cl.OptValue(kgo.AllowAutoTopicCreation).(bool)
+	return creates
 }
 
 // Create implements runtime.Admin.

@@ -2,11 +2,15 @@ package client
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,39 +19,61 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// balancer is the group protocol "streams": cooperative, and by task. Its
-// metadata is the consumer protocol's, so that tools can read it, with what the
-// process has state of as user data; the assignment has copies to keep as its own.
+// balancer is the group protocol of streams: cooperative, and by task. Its metadata is the consumer protocol's, so
+// that tools can read it. The user data of a subscription has the member's layout and state, and that of an assignment
+// the copies to keep and the fingerprint of the layout that it was made for.
+//
+// A static member that restarts is handed the assignment of its predecessor without a rebalance (KIP-345, KIP-814).
+// The fingerprint shows whether that assignment still applies.
 type balancer struct {
 	layout  *runtime.Layout
 	process string
+	started int64 // Unix milliseconds
 	wishes  assign.Options
 	worker  runtime.Rebalancer
 	ends    func(tps []runtime.TP) (map[runtime.TP]int64, error)
+	unread  func(topic string, partitions int32) bool
 	noticed func()
 	rejoin  func()
 	log     *slog.Logger
-	joined  bool // a share has come; touched by the group's goroutine only
+	stale   atomic.Bool // the last assignment was rejected, and the next one is on its way
+
+	// Touched by the group's goroutine only.
+	joined      bool   // an assignment has come
+	fingerprint string // of the last subscription
 }
 
-// userData is what a member tells the leader about its process. Members of
-// other versions may leave fields out or add some. Tasks are written as 0_1.
+// legacyBalancer offers the balancer under the protocol name of releases that report no layout. When the first of
+// them joins a group or the last one is replaced, the group's protocol changes, and for that the broker rebalances
+// even if the member is static. Without it, such a release would run a newer member's assignment after a rollback.
+type legacyBalancer struct{ *balancer }
+
+// ProtocolName implements kgo.GroupBalancer.
+func (legacyBalancer) ProtocolName() string { return "streams" }
+
+// userData is what a member tells the leader. Members of other releases may leave fields out or add some. Tasks are
+// written as 0_1.
 type userData struct {
-	Process   string           `json:"process"`
-	State     map[string]int64 `json:"state,omitempty"`
-	Following []string         `json:"following,omitempty"`
+	Process     string               `json:"process"`
+	State       map[string]int64     `json:"state,omitempty"`
+	Following   []string             `json:"following,omitempty"`
+	Started     int64                `json:"started,omitempty"`
+	Layout      []assign.Subtopology `json:"layout,omitempty"`
+	Partitions  map[string]int32     `json:"partitions,omitempty"`
+	Fingerprint string               `json:"fingerprint,omitempty"`
 }
 
 // shareData is what the leader tells a member beside its partitions.
 type shareData struct {
-	Standby []string `json:"standby,omitempty"`
-	Warmup  []string `json:"warmup,omitempty"`
-	Topics  []string `json:"topics,omitempty"` // that patterns match, and not all members know of
-	Moving  bool     `json:"moving,omitempty"` // tasks are nobody's until the next rebalance
+	Standby     []string `json:"standby,omitempty"`
+	Warmup      []string `json:"warmup,omitempty"`
+	Topics      []string `json:"topics,omitempty"`      // that members should look up again
+	Moving      bool     `json:"moving,omitempty"`      // another rebalance has to follow
+	Fingerprint string   `json:"fingerprint,omitempty"` // as the member sent it
 }
 
 // ProtocolName implements kgo.GroupBalancer.
-func (*balancer) ProtocolName() string { return "streams" }
+func (*balancer) ProtocolName() string { return "streams-v2" }
 
 // IsCooperative implements kgo.GroupBalancer.
 func (*balancer) IsCooperative() bool { return true }
@@ -67,10 +93,16 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 		return cmp.Compare(x.Topic, y.Topic)
 	})
 	state, following := b.worker.Holds()
-	data := userData{Process: b.process, State: map[string]int64{}, Following: names(following)}
+	data := userData{
+		Process: b.process, State: map[string]int64{}, Following: names(following), Started: b.started,
+		Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions(),
+	}
 	for id, at := range state {
 		data.State[id.String()] = at
 	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%+v %v %+v", data.Layout, data.Partitions, b.wishes))
+	b.fingerprint = hex.EncodeToString(sum[:12])
+	data.Fingerprint = b.fingerprint
 	if text, err := json.Marshal(data); err == nil {
 		meta.UserData = text
 	}
@@ -87,113 +119,55 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 	var data shareData
 	if text := userDataOf(assignment); len(text) > 0 {
 		if err := json.Unmarshal(text, &data); err != nil {
-			b.log.Warn("the assignment of copies makes no sense", slog.Any("error", err))
+			b.log.Warn("the user data of the assignment cannot be read", slog.Any("error", err))
 		}
 	}
 	if len(data.Topics) > 0 {
 		b.noticed()
 	}
-	// Who gives tasks up joins again to have them handed on. If it was killed before it could, a
-	// static member that comes back gets its former share, and no rebalance is due but by this.
-	if data.Moving && !b.joined {
+	first := !b.joined
+	b.joined = true
+	// An assignment without a fingerprint is from a leader of an older release, or for a predecessor of one. Only a
+	// rebalance shows which, and asking more than once would never end.
+	stale := data.Fingerprint != b.fingerprint && (data.Fingerprint != "" || first)
+	b.stale.Store(stale)
+	// A member that gives up tasks joins again to have them handed on. If it was killed before it could, its
+	// successor has to.
+	if stale || data.Moving && first {
 		b.rejoin()
 	}
-	b.joined = true
-	b.worker.Ordered(b.tasks(list(given)), parsed(data.Standby), parsed(data.Warmup))
+	switch {
+	case stale:
+		b.log.Info("the assignment was made for another topology or partition count; joining the group again")
+		given, data = map[string][]int32{}, shareData{}
+	case data.Fingerprint == "":
+		given, data = b.complete(given), shareData{} // the ids of its copies may be those of another topology
+	}
+	b.worker.Ordered(b.tasks(list(given)), b.copies(data.Standby), b.copies(data.Warmup))
 	return given, nil
 }
 
-// MemberBalancer implements kgo.GroupBalancer.
-func (b *balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
-	c, err := kgo.NewConsumerBalancer(b, members)
-	return c, c.MemberTopics(), err
+// complete returns the partitions that make up whole tasks. A leader of an older release assigns by its own topology.
+func (b *balancer) complete(given map[string][]int32) map[string][]int32 {
+	all, counts := list(given), b.worker.Partitions()
+	var kept, refused []runtime.TP
+	for _, tp := range all {
+		if id, ok := b.layout.Task(tp); ok && len(b.layout.Missing(id, all, counts)) == 0 {
+			kept = append(kept, tp)
+		} else {
+			refused = append(refused, tp)
+		}
+	}
+	if len(refused) > 0 {
+		b.log.Warn("the group's leader runs an older release and another topology; some partitions are not read until it is replaced",
+			slog.Any("partitions", group(refused)))
+	}
+	return group(kept)
 }
 
-// Balance implements kgo.ConsumerBalancerBalance. A topic of a pattern counts once
-// all members know of it, and each has seen that it fits.
-func (b *balancer) Balance(c *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
-	agreed := maps.Clone(topics)
-	c.EachMember(func(_ *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
-		maps.DeleteFunc(agreed, func(topic string, _ int32) bool {
-			return !b.layout.Named(topic) && !slices.Contains(meta.Topics, topic)
-		})
-	})
-	work := b.layout.Work(agreed)
-	byID := map[runtime.TaskID][]runtime.TP{}
-	for _, w := range work {
-		byID[w.ID] = w.Partitions
-	}
-	var members []assign.Member
-	byMember := map[string]*kmsg.JoinGroupResponseMember{}
-	c.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
-		byMember[m.MemberID] = m
-		members = append(members, b.member(m, meta))
-	})
-	p := plan{BalancePlan: c.NewPlan(), shares: assign.Assign(b.toAssign(work, len(members)), members, b.wishes)}
-	for topic := range topics {
-		if _, ok := agreed[topic]; !ok {
-			p.news = append(p.news, topic)
-		}
-	}
-	slices.Sort(p.news)
-	for id, share := range p.shares {
-		for _, task := range share.Active {
-			for _, tp := range byID[task] {
-				p.AddPartition(byMember[id], tp.Topic, tp.Partition)
-			}
-		}
-	}
-	planned := p.partitions()
-	p.AdjustCooperative(c)
-	p.moving = p.partitions() < planned
-	return p
-}
-
-// toAssign returns the tasks with where their changelogs end. If that cannot be
-// told, or there is nobody to choose between, tasks stay where they are.
-func (b *balancer) toAssign(work []runtime.Work, members int) []assign.Task {
-	var logs []runtime.TP
-	for _, w := range work {
-		logs = append(logs, b.layout.Changelogs(w.ID)...)
-	}
-	var ends map[runtime.TP]int64
-	if len(logs) > 0 && members > 1 {
-		var err error
-		if ends, err = b.ends(logs); err != nil {
-			b.log.Warn("tasks are assigned without knowing where changelogs end", slog.Any("error", err))
-		}
-	}
-	tasks := make([]assign.Task, 0, len(work))
-	for _, w := range work {
-		t := assign.Task{ID: w.ID}
-		for _, tp := range b.layout.Changelogs(w.ID) {
-			t.Stateful = true
-			t.End += ends[tp]
-		}
-		tasks = append(tasks, t)
-	}
-	return tasks
-}
-
-func (b *balancer) member(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) assign.Member {
-	member := assign.Member{ID: m.MemberID, Process: m.MemberID, Generation: meta.Generation, State: map[runtime.TaskID]int64{}}
-	var data userData
-	if json.Unmarshal(meta.UserData, &data) == nil && data.Process != "" {
-		member.Process, member.Following = data.Process, parsed(data.Following)
-		for name, at := range data.State {
-			if id, ok := runtime.ParseTaskID(name); ok {
-				member.State[id] = at
-			}
-		}
-	}
-	var owned []runtime.TP
-	for _, t := range meta.OwnedPartitions {
-		for _, p := range t.Partitions {
-			owned = append(owned, runtime.TP{Topic: t.Topic, Partition: p})
-		}
-	}
-	member.Owned = b.tasks(owned)
-	return member
+// copies returns the named tasks that have changelogs.
+func (b *balancer) copies(names []string) []runtime.TaskID {
+	return slices.DeleteFunc(parsed(names), func(id runtime.TaskID) bool { return len(b.layout.Changelogs(id)) == 0 })
 }
 
 // tasks returns the tasks that read partitions, each once.
@@ -206,37 +180,98 @@ func (b *balancer) tasks(tps []runtime.TP) (ids []runtime.TaskID) {
 	return ids
 }
 
-// plan is the partitions of each member, with its copies and news beside them.
-type plan struct {
-	*kgo.BalancePlan
-	shares map[string]assign.Share
-	news   []string // topics that not all members know of
-	moving bool     // partitions wait for their owners to give them up
+// MemberBalancer implements kgo.GroupBalancer.
+func (b *balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
+	c, err := kgo.NewConsumerBalancer(b, members)
+	if err != nil {
+		return nil, nil, err
+	}
+	return c, c.MemberTopics(), nil
 }
 
-func (p plan) partitions() (n int) {
-	for _, topics := range p.AsMemberIDMap() {
-		for _, partitions := range topics {
-			n += len(partitions)
+// drainInterval is the time between rebalances while a replaced version finishes a repartition topic.
+const drainInterval = 2 * time.Second
+
+// Balance implements kgo.ConsumerBalancerBalance.
+func (b *balancer) Balance(c *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
+	var reports []assign.Report
+	p := plan{fingerprints: map[string]string{}}
+	c.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
+		r, fingerprint := report(m.MemberID, meta)
+		reports = append(reports, r)
+		p.members, p.fingerprints[r.ID] = append(p.members, r.ID), fingerprint
+	})
+	p.Result = assign.Balance(reports, assign.Cluster{Partitions: topics, Ends: b.changelogEnds, Unread: b.unread}, b.wishes)
+	if p.Draining {
+		time.AfterFunc(drainInterval, b.rejoin)
+	}
+	return p
+}
+
+// changelogEnds returns where changelogs end. Without them, tasks stay where they are.
+func (b *balancer) changelogEnds(changelogs []assign.Partition) map[assign.Partition]int64 {
+	tps := make([]runtime.TP, len(changelogs))
+	for i, tp := range changelogs {
+		tps[i] = runtime.TP(tp)
+	}
+	found, err := b.ends(tps)
+	if err != nil {
+		b.log.Warn("tasks are assigned without knowing where changelogs end", slog.Any("error", err))
+		return nil
+	}
+	ends := make(map[assign.Partition]int64, len(found))
+	for tp, end := range found {
+		ends[assign.Partition(tp)] = end
+	}
+	return ends
+}
+
+// report reads the subscription of a member.
+func report(member string, meta *kmsg.ConsumerMemberMetadata) (r assign.Report, fingerprint string) {
+	r = assign.Report{ID: member, Process: member, Topics: meta.Topics, Generation: meta.Generation, State: map[runtime.TaskID]int64{}}
+	for _, t := range meta.OwnedPartitions {
+		for _, p := range t.Partitions {
+			r.Owned = append(r.Owned, assign.Partition{Topic: t.Topic, Partition: p})
 		}
 	}
-	return n
+	var data userData
+	if json.Unmarshal(meta.UserData, &data) != nil || data.Process == "" {
+		return r, ""
+	}
+	r.Process, r.Following, r.Started, r.Layout, r.Partitions = data.Process, parsed(data.Following), data.Started, data.Layout, data.Partitions
+	for name, at := range data.State {
+		if id, ok := runtime.ParseTaskID(name); ok {
+			r.State[id] = at
+		}
+	}
+	return r, data.Fingerprint
+}
+
+// plan is the result of a rebalance on its way to the members.
+type plan struct {
+	assign.Result
+	members      []string
+	fingerprints map[string]string
 }
 
 // IntoSyncAssignment implements kgo.IntoSyncAssignment.
-func (p plan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignment {
-	all := p.BalancePlan.IntoSyncAssignment()
-	for i := range all {
-		share := p.shares[all[i].MemberID]
-		if len(share.Standby)+len(share.Warmup)+len(p.news) == 0 && !p.moving {
-			continue
+func (p plan) IntoSyncAssignment() (all []kmsg.SyncGroupRequestGroupAssignment) {
+	for _, member := range p.members {
+		a := p.Members[member]
+		body := kmsg.NewConsumerMemberAssignment()
+		slices.SortStableFunc(a.Partitions, func(x, y assign.Partition) int { return cmp.Compare(x.Topic, y.Topic) })
+		for _, tp := range a.Partitions {
+			if n := len(body.Topics); n == 0 || body.Topics[n-1].Topic != tp.Topic {
+				body.Topics = append(body.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: tp.Topic})
+			}
+			last := &body.Topics[len(body.Topics)-1]
+			last.Partitions = append(last.Partitions, tp.Partition)
 		}
-		if text, err := json.Marshal(shareData{names(share.Standby), names(share.Warmup), p.news, p.moving}); err == nil {
-			body := all[i].MemberAssignment
-			body = body[:len(body)-4] // user data comes last, and the plan has none
-			body = binary.BigEndian.AppendUint32(body, uint32(len(text)))
-			all[i].MemberAssignment = append(body, text...)
+		data := shareData{names(a.Standby), names(a.Warmup), p.News, p.Moving || p.Draining, p.fingerprints[member]}
+		if text, err := json.Marshal(data); err == nil {
+			body.UserData = text
 		}
+		all = append(all, kmsg.SyncGroupRequestGroupAssignment{MemberID: member, MemberAssignment: body.AppendTo(nil)})
 	}
 	return all
 }

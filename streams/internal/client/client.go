@@ -32,7 +32,7 @@ type Options struct {
 	Process        string // of the worker, shared by workers with one state directory
 	Layout         *runtime.Layout
 	Topics         []string // to read, at first
-	Noticed        func()   // members read different topics, or one was deleted; called from any goroutine, does not wait
+	Noticed        func()   // a topic may have appeared, grown or been deleted; called from any goroutine, does not wait
 	Assign         assign.Options
 	Changelogs     []string // topics whose acknowledged offsets count
 	ResetToEnd     bool     // after a loss of records on the broker, go on near the last one instead of at the start
@@ -103,13 +103,15 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 	if o.ResetToEnd {
 		reset = kgo.RewindOffset(time.Minute)
 	}
+	b := &balancer{
+		layout: o.Layout, process: o.Process, started: time.Now().UnixMilli(), wishes: o.Assign, worker: r,
+		ends: w.ends, unread: w.unread, noticed: o.Noticed, rejoin: w.rejoin, log: o.Logger,
+	}
+	w.member.stale = b.stale.Load
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(o.Group),
 		kgo.ConsumeTopics(o.Topics...),
-		kgo.Balancers(&balancer{
-			layout: o.Layout, process: o.Process, wishes: o.Assign, worker: r,
-			ends: w.ends, noticed: o.Noticed, rejoin: w.rejoin, log: o.Logger,
-		}),
+		kgo.Balancers(b, legacyBalancer{b}),
 		kgo.SessionTimeout(o.SessionTimeout),
 		kgo.RebalanceTimeout(rebalanceTimeout),
 		kgo.BlockRebalanceOnPoll(),
@@ -225,6 +227,8 @@ func (w *Worker) Subscribe(topics []string) {
 	have := w.cl.GetConsumeTopics()
 	w.cl.AddConsumeTopics(slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return slices.Contains(have, t) })...)
 	w.cl.PurgeTopicsFromConsuming(slices.DeleteFunc(have, func(t string) bool { return slices.Contains(topics, t) })...)
+	w.cl.ForceMetadataRefresh()
+	w.Rejoin() // to report the new partition counts
 }
 
 // Rejoin implements runtime.Log.
@@ -245,6 +249,22 @@ func (w *Worker) ends(tps []runtime.TP) (map[runtime.TP]int64, error) {
 	ctx, cancel := context.WithTimeout(w.cl.Context(), endsWait)
 	defer cancel()
 	return w.Ends(ctx, tps)
+}
+
+// unread reports whether a topic may have records that the group has not committed. It asks while the group waits.
+func (w *Worker) unread(topic string, partitions int32) bool {
+	<-w.dialled
+	ctx, cancel := context.WithTimeout(w.cl.Context(), endsWait)
+	defer cancel()
+	tps := make([]runtime.TP, partitions)
+	for p := range partitions {
+		tps[p] = runtime.TP{Topic: topic, Partition: p}
+	}
+	committed, err1 := w.Committed(ctx, tps)
+	starts, err2 := w.Starts(ctx, tps)
+	ends, err3 := w.Ends(ctx, tps)
+	return errors.Join(err1, err2, err3) != nil ||
+		slices.ContainsFunc(tps, func(tp runtime.TP) bool { return max(committed[tp].Offset, starts[tp]) < ends[tp] })
 }
 
 // Kill implements runtime.Log.

@@ -186,7 +186,7 @@ func TestBalancerAssignsWholeTasks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(topics) != 2 || one.ProtocolName() != "streams" || !one.IsCooperative() {
+	if len(topics) != 2 || (legacyBalancer{one}).ProtocolName() != "streams" || !one.IsCooperative() {
 		t.Errorf("topics %v", topics)
 	}
 	got := map[string]map[string][]int32{}
@@ -259,6 +259,7 @@ func TestBalancerTellsOfCopies(t *testing.T) {
 				t.Fatal(err)
 			}
 			members := map[string]*balancer{"m1": b, "m2": of("p2", fresh)}
+			members["m2"].fingerprint = b.fingerprint
 			for _, a := range balance(t, g, map[string]int32{"a": 2}) {
 				if _, err := members[a.MemberID].ParseSyncAssignment(a.MemberAssignment); err != nil {
 					t.Fatal(err)
@@ -287,7 +288,7 @@ func TestBalancerTellsOfCopies(t *testing.T) {
 
 func TestCopiesThatMakeNoSense(t *testing.T) {
 	n := &nobody{}
-	b := &balancer{layout: stateful(t), worker: n, log: slog.New(slog.DiscardHandler)}
+	b := &balancer{layout: stateful(t), worker: n, joined: true, log: slog.New(slog.DiscardHandler)}
 	given := kmsg.NewConsumerMemberAssignment()
 	for _, data := range []string{"", "{", `{"standby":["x"],"new":1}`} {
 		given.UserData = []byte(data)
@@ -311,7 +312,7 @@ func TestCopiesThatMakeNoSense(t *testing.T) {
 	}
 	meta := kmsg.NewConsumerMemberMetadata()
 	meta.UserData = []byte(`{"process":"p","state":{"0_1":5,"x":7}}`)
-	m := b.member(&kmsg.JoinGroupResponseMember{MemberID: "m"}, &meta)
+	m, _ := report("m", &meta)
 	if diff := cmp.Diff(map[runtime.TaskID]int64{{Partition: 1}: 5}, m.State); diff != "" || m.Process != "p" {
 		t.Error(m.Process, diff)
 	}
@@ -350,6 +351,7 @@ func TestTopicsOfPatternsCountOnceAllKnow(t *testing.T) {
 		}
 		var got []string
 		for _, a := range balance(t, g, counts) {
+			b.JoinGroupMetadata(map[string][]string{"m1": tc.mine, "m2": tc.theirs}[a.MemberID], nil, 1)
 			given, err := b.ParseSyncAssignment(a.MemberAssignment)
 			if err != nil {
 				t.Fatal(err)
@@ -385,7 +387,7 @@ func TestMoveTakesTwoRounds(t *testing.T) {
 			t.Errorf("%s gets %v before it was revoked", a.MemberID, plan)
 		}
 		rejoined := 0
-		restarted := &balancer{layout: layout(t), worker: &nobody{}, rejoin: func() { rejoined++ }}
+		restarted := &balancer{layout: layout(t), worker: &nobody{}, fingerprint: b.fingerprint, rejoin: func() { rejoined++ }}
 		for range 2 {
 			if _, err := restarted.ParseSyncAssignment(a.MemberAssignment); err != nil || rejoined != 1 {
 				t.Errorf("%s comes back in the middle of a move and joins %d times again: %v", a.MemberID, rejoined, err)
@@ -404,6 +406,8 @@ func (*nobody) Assigned(context.Context, []runtime.TP) {}
 func (*nobody) Revoked(context.Context, []runtime.TP)  {}
 func (*nobody) Lost(context.Context, []runtime.TP)     {}
 
+func (*nobody) Partitions() map[string]int32 { return nil }
+
 func (n *nobody) Holds() (state map[runtime.TaskID]int64, following []runtime.TaskID) {
 	return n.state, n.standby
 }
@@ -416,7 +420,7 @@ func options(t *testing.T) Options {
 	t.Helper()
 	return Options{
 		Cluster: kafka.Cluster{Brokers: []string{"127.0.0.1:1"}, ClientID: "c", Logger: slog.New(slog.DiscardHandler)}, Group: "g", Instance: "i", Process: "p", Layout: layout(t), Topics: []string{"a", "b"},
-		Changelogs: []string{"log"}, ResetToEnd: true, SessionTimeout: 45e9,
+		Noticed: func() {}, Changelogs: []string{"log"}, ResetToEnd: true, SessionTimeout: 45e9,
 	}
 }
 

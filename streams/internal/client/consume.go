@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -102,11 +101,8 @@ func (w *Worker) check(fetches kgo.Fetches) error {
 			continue
 		}
 		if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) {
-			if !w.o.Layout.Named(e.Topic) {
-				w.o.Noticed() // of a pattern
-				continue
-			}
-			err = fmt.Errorf("topic %s was deleted: %w", e.Topic, err)
+			w.o.Noticed() // the app finds out whether the topic was deleted or the broker is behind
+			continue
 		}
 		return err
 	}

@@ -19,6 +19,7 @@ type membership struct {
 	worker runtime.Rebalancer
 	held   map[runtime.TP]bool // touched by the callbacks of the group only, of which one runs at a time
 	member atomic.Pointer[string]
+	stale  func() bool // reports whether the balancer rejected the last assignment
 }
 
 // renew takes the partitions away and gives them back if they were out of the worker's hands: their tasks go on where the
@@ -36,6 +37,9 @@ func (m *membership) renew(ctx context.Context, cl *kgo.Client) {
 
 func (m *membership) assigned(ctx context.Context, cl *kgo.Client, tps map[string][]int32) {
 	m.renew(ctx, cl)
+	if m.stale() {
+		return // an empty assignment would make the worker ready
+	}
 	for _, tp := range list(tps) {
 		m.held[tp] = true
 	}

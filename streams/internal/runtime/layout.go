@@ -5,12 +5,14 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/weirstream/weir/streams/internal/assign"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
 // Layout tells which partitions belong to which task. It is never changed.
 type Layout struct {
 	graph      *graph.Topology
+	app        string
 	topics     map[string]int // topic that is read by name → sub-topology
 	changelogs [][]string     // topics, by sub-topology
 }
@@ -23,7 +25,7 @@ type Work struct {
 
 // NewLayout returns the layout of an application.
 func NewLayout(app string, g *graph.Topology) *Layout {
-	l := &Layout{graph: g, topics: map[string]int{}}
+	l := &Layout{graph: g, app: app, topics: map[string]int{}}
 	for i := range g.Subtopologies {
 		for _, topic := range g.Subtopologies[i].SourceTopics(app) {
 			l.topics[topic] = i
@@ -54,6 +56,64 @@ func (l *Layout) Task(tp TP) (TaskID, bool) {
 		}
 	}
 	return TaskID{Subtopology: sub, Partition: tp.Partition}, ok
+}
+
+// Missing returns the topics that a task reads by name and whose partition is not among those assigned, given the
+// partition counts. A topic with too few partitions has no part in the task.
+func (l *Layout) Missing(id TaskID, assigned []TP, partitions map[string]int32) (topics []string) {
+	for topic, sub := range l.topics {
+		if sub == id.Subtopology && id.Partition < partitions[topic] && !slices.Contains(assigned, TP{Topic: topic, Partition: id.Partition}) {
+			topics = append(topics, topic)
+		}
+	}
+	slices.Sort(topics)
+	return topics
+}
+
+// Subtopologies returns the layout as a member with this subscription reports it to its group.
+func (l *Layout) Subtopologies(subscription []string) (all []assign.Subtopology) {
+	for i := range l.graph.Subtopologies {
+		sub := &l.graph.Subtopologies[i]
+		if sub.Global != nil {
+			continue
+		}
+		s := assign.Subtopology{ID: i, Sources: sub.SourceTopics(l.app), Changelogs: l.changelogs[i]}
+		for _, n := range sub.Nodes {
+			if n.Pattern != nil {
+				s.Patterns = append(s.Patterns, n.Pattern.String())
+			}
+		}
+		for _, topic := range subscription {
+			if id, ok := l.Task(TP{Topic: topic}); ok && id.Subtopology == i && !l.Named(topic) {
+				s.Matched = append(s.Matched, topic)
+			}
+		}
+		for _, name := range sub.Outlets {
+			s.Writes = append(s.Writes, graph.RepartitionTopic(l.app, name))
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// Outputs returns the user topics that sinks write by name, sorted.
+func (l *Layout) Outputs() (topics []string) {
+	for i := range l.graph.Subtopologies {
+		for _, n := range l.graph.Subtopologies[i].Nodes {
+			if n.Kind == graph.Sink {
+				topics = append(topics, n.Topics...)
+			}
+		}
+	}
+	slices.Sort(topics)
+	return slices.DeleteFunc(slices.Compact(topics), func(name string) bool { return name == "" || l.repartition(name) })
+}
+
+// repartition reports whether a name in the graph is that of a repartition topic.
+func (l *Layout) repartition(name string) bool {
+	return slices.ContainsFunc(l.graph.Subtopologies, func(s graph.Subtopology) bool {
+		return slices.ContainsFunc(s.Repartitions, func(r graph.Repartition) bool { return r.Name == name })
+	})
 }
 
 // Changelogs returns the changelog partitions of a task; none of one that does not

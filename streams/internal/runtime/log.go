@@ -38,7 +38,10 @@ type Admin interface {
 	// AllTopics describes every topic.
 	AllTopics(ctx context.Context) (map[string]Topic, error)
 	// Created tells which topics exist, also those that [Admin.Topics] does not show yet.
+	// It returns nil if the controller does not answer.
 	Created(ctx context.Context, names []string) map[string]bool
+	// Consumed returns the partitions for which the group has committed an offset.
+	Consumed(ctx context.Context) (map[TP]bool, error)
 	// Create creates topics; one that exists already is not an error. A
 	// replication factor of -1 is the default of the cluster.
 	Create(ctx context.Context, topics []Topic, replication int16) error
@@ -94,8 +97,8 @@ type Log interface {
 	// Abort ends the unit after a failure, and forgets failures of records. An
 	// error is final.
 	Abort(ctx context.Context) error
-	// Subscribe changes which topics the member reads, from any goroutine. It must
-	// not be called while the worker is kept from a rebalance.
+	// Subscribe changes which topics the member reads and joins the group again, from
+	// any goroutine. It must not be called while the worker is kept from a rebalance.
 	Subscribe(topics []string)
 	// Rejoin asks the group to assign anew, with what the worker holds by now. It
 	// does not wait.
@@ -121,11 +124,14 @@ type Log interface {
 // Rebalancer is told by a [Log] which partitions its worker has. The calls come
 // one at a time, from any goroutine, during Poll or Close.
 //
-// Holds and Ordered come from any goroutine at any time, and do not wait.
+// Holds, Partitions and Ordered come from any goroutine at any time, and do not wait.
 type Rebalancer interface {
 	// Holds returns what the process of the worker has state of, as
 	// assign.Member has it, and the tasks that the worker keeps copies of.
 	Holds() (state map[TaskID]int64, following []TaskID)
+	// Partitions returns the partition counts of the topics that the worker reads, as far as
+	// they were checked against the topology. The map is never changed.
+	Partitions() map[string]int32
 	// Ordered tells which tasks the worker is to run, once they are assigned, and
 	// which ones it is to keep copies of.
 	Ordered(active, standby, warmup []TaskID)

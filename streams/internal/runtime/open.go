@@ -17,7 +17,7 @@ func (w *Worker) open(ctx context.Context) error {
 	var due []*slot
 	var sources, changelogs []TP
 	for _, s := range w.order {
-		if s.state == opening && !time.Now().Before(s.retryAt) {
+		if s.state == opening && !time.Now().Before(s.retryAt) && w.complete(s) {
 			due = append(due, s)
 			sources = append(sources, s.tps...)
 			changelogs = append(changelogs, w.o.Setup.Layout.Changelogs(s.id)...)
@@ -45,6 +45,21 @@ func (w *Worker) open(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// complete reports whether a task has all its sources. One that does not waits for the next assignment: a join would
+// miss its other side.
+func (w *Worker) complete(s *slot) bool {
+	missing := w.o.Setup.Layout.Missing(s.id, s.tps, w.o.Setup.Partitions)
+	if s.standby || len(missing) == 0 {
+		s.incomplete = false
+		return true
+	}
+	if !s.incomplete {
+		w.log.Warn("task waits for the rest of its sources", slog.String("task", s.id.String()), slog.Any("topics", missing))
+	}
+	s.incomplete, s.retryAt = true, time.Now().Add(pollWait)
+	return false
 }
 
 // bounds are what a task needs to know to open.
@@ -110,7 +125,7 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 		}
 		if !known {
 			c = Offset{TP: tp, Offset: b.starts[tp], Metadata: c.Metadata}
-			if w.latest(tp, s.id) {
+			if w.latest(tp, s.id) && (b.committed[tp].Offset >= 0 || !w.o.Setup.Added[tp]) {
 				c.Offset = b.readable[tp]
 			}
 		}

@@ -2,12 +2,14 @@ package runtime
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
+
+// Partitions implements Rebalancer.
+func (w *Worker) Partitions() map[string]int32 { return w.setup.Load().Partitions }
 
 // Assigned implements Rebalancer. The tasks open at the next step of Run: a
 // restore may take long, and a rebalance must not.
@@ -17,7 +19,7 @@ func (w *Worker) Assigned(ctx context.Context, tps []TP) {
 	for _, tp := range tps {
 		id, ok := w.o.Setup.Layout.Task(tp)
 		if !ok {
-			w.fatal = fmt.Errorf("the group assigns %s-%d, which no task reads: do its members run the same topology", tp.Topic, tp.Partition)
+			w.log.Warn("an assigned partition is ignored: no task reads it", slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)))
 			continue
 		}
 		s := w.slots[id]
@@ -32,7 +34,9 @@ func (w *Worker) Assigned(ctx context.Context, tps []TP) {
 			w.closeDirty(s)
 			w.kafka.Pause(s.tps)
 		}
-		s.tps = append(s.tps, tp)
+		if w.byTP[tp] != s {
+			s.tps = append(s.tps, tp)
+		}
 		w.byTP[tp] = s
 	}
 	if len(tps) > 0 {
@@ -44,7 +48,7 @@ func (w *Worker) Assigned(ctx context.Context, tps []TP) {
 
 // Revoked implements Rebalancer: it commits what the tasks did and closes them. A
 // task that keeps partitions, as the topic of others is gone, starts again with
-// those.
+// those, provided that they are all it needs.
 func (w *Worker) Revoked(ctx context.Context, tps []TP) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -23,6 +23,7 @@ type SetupOptions struct {
 	Repartition map[string]string // topic configuration over the defaults
 	Changelog   map[string]string
 	DeadLetters string // topic; empty for none
+	ResetToEnd  bool
 	Log         *slog.Logger
 }
 
@@ -35,6 +36,10 @@ type Setup struct {
 	Repartitions []string          // topics
 	Globals      []TP              // what every instance reads whole
 	TopicIDs     map[string]string // of the changelogs and global tables, where the broker has ids
+	Partitions   map[string]int32  // of Topics
+	Added        map[TP]bool       // partitions that appeared after the application began to read: never read from their end
+
+	known map[string]Topic // Topics and Changelogs as the cluster showed them
 }
 
 // shown is how long a source topic is waited for: the brokers of a cluster do not
@@ -49,6 +54,9 @@ func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 	late := time.Now().Add(shown)
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		s, err := prepare(ctx, admin, app, g, o)
+		if err == nil {
+			return s, s.findAdded(ctx, admin, g, o)
+		}
 		if !errors.Is(err, graph.ErrNoTopic) {
 			return s, err
 		}
@@ -87,6 +95,9 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 		t, ok := sources[topic]
 		return t.Partitions, ok
 	})
+	if errors.Is(err, graph.ErrCopartition) {
+		return nil, fmt.Errorf("%w: give these topics the same number of partitions, or call Repartition on one side", err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -95,10 +106,11 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 	if err != nil {
 		return nil, err
 	}
-	s := &Setup{Layout: NewLayout(app, g), TopicIDs: map[string]string{}}
+	s := &Setup{Layout: NewLayout(app, g), TopicIDs: map[string]string{}, Added: map[TP]bool{}, known: map[string]Topic{}}
+	maps.Copy(s.known, there)
 	counts := map[string]int32{}
 	for _, name := range bound.Sources() {
-		counts[name] = sources[name].Partitions
+		counts[name], s.known[name] = sources[name].Partitions, sources[name]
 	}
 	for _, t := range plan.Repartitions {
 		counts[t.Name] = there[t.Name].Partitions
@@ -110,7 +122,7 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 			s.TopicIDs[t.Name] = id
 		}
 	}
-	s.Topics = slices.Sorted(maps.Keys(counts))
+	s.Topics, s.Partitions = slices.Sorted(maps.Keys(counts)), counts
 	s.Work = s.Layout.Work(counts)
 	if err := deadLetters(ctx, admin, counts, o); err != nil {
 		return nil, err
@@ -139,19 +151,6 @@ func bind(ctx context.Context, admin Admin, app string, g *graph.Topology, o Set
 	}
 	bound, err := g.Bind(app, names)
 	return bound, topics, err
-}
-
-// Renew is [Prepare] if patterns match other topics by now; else it returns s.
-func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*Setup, error) {
-	bound, _, err := bind(ctx, admin, app, g, o)
-	if err != nil {
-		return nil, err
-	}
-	have := func(topic string) bool { return slices.Contains(s.Topics, topic) }
-	if now := bound.Sources(); len(now)+len(s.Repartitions) == len(s.Topics) && !slices.ContainsFunc(now, func(t string) bool { return !have(t) }) {
-		return s, nil
-	}
-	return Prepare(ctx, admin, app, g, o)
 }
 
 // deadLetters creates the dead-letter topic if it is missing. One that exists is
@@ -255,7 +254,8 @@ func compare(wanted []Topic, there map[string]Topic) (missing []Topic, err error
 		}
 	}
 	if len(bad) > 0 {
-		return nil, fmt.Errorf("%w: %s: reset the application or give it another id", ErrPartitions, strings.Join(bad, "; "))
+		return nil, fmt.Errorf("%w: %s. Internal topics follow the partition count of the sources, and their keys cannot move: "+
+			"reset the application (weir streams reset) or give it another id", ErrPartitions, strings.Join(bad, "; "))
 	}
 	return missing, nil
 }

@@ -52,6 +52,8 @@ type slot struct {
 	tries   int
 	opened  time.Time
 
+	incomplete bool // some of its sources are not assigned
+
 	task     *task.Task // nil while opening
 	disk     statestore.DB
 	memory   statestore.DB

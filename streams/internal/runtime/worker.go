@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstream/weir/statestore"
@@ -64,6 +65,7 @@ type Worker struct {
 	log *slog.Logger
 
 	orders orders
+	setup  atomic.Pointer[Setup] // the last one adopted, for callers that cannot wait for mu
 
 	// mu is held by whoever works on the tasks: Run, but not while it polls; a
 	// rebalance; a query.
@@ -126,6 +128,7 @@ func (w *Worker) Run(ctx context.Context) error {
 func (w *Worker) dial(ctx context.Context) (Log, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.setup.Store(w.o.Setup)
 	kafka, err := w.o.Dial(ctx, w, w.o.Setup.Topics)
 	if err != nil {
 		return nil, err
@@ -142,6 +145,7 @@ func (w *Worker) dial(ctx context.Context) (Log, error) {
 func (w *Worker) Adopt(s *Setup) {
 	w.mu.Lock()
 	w.o.Setup = s
+	w.setup.Store(s)
 	kafka := w.kafka
 	w.mu.Unlock()
 	if kafka != nil {

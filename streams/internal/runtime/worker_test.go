@@ -273,10 +273,10 @@ func TestDialAndStartFailures(t *testing.T) {
 	inBubble(t, func(b *bench) {
 		b.start()
 		b.log.assign(b.t.Context(), TP{Topic: "foreign", Partition: 0})
-		if err := <-b.done; err == nil || !strings.Contains(err.Error(), "foreign-0") {
-			t.Errorf("ended with %v", err)
-		}
-		b.stop()
+		b.feed(3)
+		time.Sleep(2 * time.Second)
+		b.wantCounts("1", "1", "1")
+		b.end()
 	})
 }
 
@@ -550,6 +550,14 @@ func (a *admin) Created(_ context.Context, names []string) map[string]bool {
 		_, there[n] = a.names[n]
 	}
 	return there
+}
+
+func (a *admin) Consumed(context.Context) (map[TP]bool, error) {
+	found := map[TP]bool{}
+	for tp := range a.committed {
+		found[tp] = true
+	}
+	return found, nil
 }
 
 func (a *admin) Create(_ context.Context, topics []Topic, rf int16) error {

@@ -1,0 +1,275 @@
+package assign
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Subtopology is what the tasks of one sub-topology read and write, as a member reports it. Two versions of an
+// application can share the tasks of a sub-topology if everything but the ID and the matched topics is equal.
+type Subtopology struct {
+	ID         int      `json:"id"`
+	Sources    []string `json:"sources,omitempty"`    // read by name, repartition topics included
+	Patterns   []string `json:"patterns,omitempty"`   // expressions
+	Matched    []string `json:"matched,omitempty"`    // topics that the member knows to match them
+	Changelogs []string `json:"changelogs,omitempty"` // topics
+	Writes     []string `json:"writes,omitempty"`     // repartition topics
+}
+
+func (s *Subtopology) key() string {
+	return fmt.Sprintf("%q", [][]string{s.Sources, s.Patterns, sorted(s.Changelogs), sorted(s.Writes)})
+}
+
+func (s *Subtopology) topics() []string { return slices.Concat(s.Sources, s.Matched) }
+
+// conflicts reports whether two sub-topologies must not run at the same time.
+func (s *Subtopology) conflicts(other *Subtopology) bool {
+	return overlap(s.topics(), other.topics()) || overlap(s.Changelogs, other.Changelogs)
+}
+
+// pool is a sub-topology and the members that can run it.
+type pool struct {
+	Subtopology
+	members []*Report
+	ids     map[string][]int // by member: its own numbers for the sub-topology; several only beside members without a layout
+}
+
+func (p *pool) add(r *Report, ids ...int) {
+	p.members = append(p.members, r)
+	p.ids[r.ID] = ids
+}
+
+// running reports whether a member of the pool has one of its partitions.
+func (p *pool) running() bool {
+	topics := p.topics()
+	return slices.ContainsFunc(p.members, func(r *Report) bool {
+		return slices.ContainsFunc(r.Owned, func(tp Partition) bool { return slices.Contains(topics, tp.Topic) })
+	})
+}
+
+// version is the members that report the same layout.
+type version struct {
+	pools     []*pool
+	processes map[string]bool
+	started   int64 // of its oldest member
+}
+
+func (v *version) reads(topic string) bool {
+	return slices.ContainsFunc(v.pools, func(p *pool) bool { return slices.Contains(p.topics(), topic) })
+}
+
+func (v *version) writers(topic string) []*pool {
+	return slices.DeleteFunc(slices.Clone(v.pools), func(p *pool) bool { return !slices.Contains(p.Writes, topic) })
+}
+
+// versions groups the members by layout, the preferred version first: the one with the most instances, so that at
+// least half of them work, and of two equally large ones the newer.
+func (b *balance) versions() []*version {
+	pools, byKey := map[string]*pool{}, map[string]*version{}
+	var all []*version
+	for _, r := range b.reports {
+		var own []*pool
+		var keys []string
+		for _, s := range r.Layout {
+			p := pools[s.key()]
+			if p == nil {
+				p = &pool{Subtopology: s, ids: map[string][]int{}}
+				pools[s.key()] = p
+			}
+			b.agree(p, s.Matched)
+			p.add(r, s.ID)
+			own, keys = append(own, p), append(keys, s.key())
+		}
+		key := fmt.Sprint(sorted(keys))
+		v := byKey[key]
+		if v == nil {
+			v = &version{pools: own, processes: map[string]bool{}, started: r.Started}
+			byKey[key], all = v, append(all, v)
+		}
+		v.processes[r.Process], v.started = true, min(v.started, r.Started)
+	}
+	slices.SortStableFunc(all, func(x, y *version) int {
+		return cmp.Or(cmp.Compare(len(y.processes), len(x.processes)), cmp.Compare(y.started, x.started))
+	})
+	return all
+}
+
+// agree keeps the matched topics that one more member knows too. A topic of a pattern counts once all members of the
+// pool have checked that it fits.
+func (b *balance) agree(p *pool, matched []string) {
+	var both []string
+	for _, topic := range sorted(slices.Concat(p.Matched, matched)) {
+		if slices.Contains(p.Matched, topic) && slices.Contains(matched, topic) {
+			both = append(both, topic)
+		} else {
+			b.news[topic] = true
+		}
+	}
+	p.Matched = both
+}
+
+// choose returns the sub-topologies to run, of which no two share a source or a changelog: those of the preferred
+// version, and those of the other versions that do not conflict with them.
+func (b *balance) choose() []*pool {
+	versions := b.versions()
+	var draining, rest []*pool
+	for _, v := range versions[1:] {
+		replaced := v.replaced(slices.Concat(versions[0].pools, rest))
+		for _, p := range v.pools {
+			if !replaced[p] {
+				rest = append(rest, p)
+			} else if b.drains(p, v, versions[0]) {
+				draining = append(draining, p)
+			}
+		}
+	}
+	b.result.Draining = len(draining) > 0
+	return compatible(slices.Concat(draining, versions[0].pools, rest))
+}
+
+// compatible drops each pool that conflicts with an earlier one.
+func compatible(pools []*pool) (kept []*pool) {
+	for _, p := range pools {
+		if !slices.ContainsFunc(kept, func(k *pool) bool { return k == p || k.conflicts(&p.Subtopology) }) {
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}
+
+// replaced returns the pools of a version that conflict with preferred ones, and those upstream of them, which would
+// write to a repartition topic that has no reader.
+func (v *version) replaced(preferred []*pool) map[*pool]bool {
+	replaced := map[*pool]bool{}
+	var mark func(p *pool)
+	mark = func(p *pool) {
+		if replaced[p] || slices.Contains(preferred, p) {
+			return
+		}
+		replaced[p] = true
+		for _, topic := range p.Sources {
+			for _, writer := range v.writers(topic) {
+				mark(writer)
+			}
+		}
+	}
+	for _, p := range v.pools {
+		if slices.ContainsFunc(preferred, func(other *pool) bool { return other.conflicts(&p.Subtopology) }) {
+			mark(p)
+		}
+	}
+	return replaced
+}
+
+// drains reports whether a replaced pool keeps running for now, because it has not finished a repartition topic that
+// the preferred version does not read. A pool that moves new input into such a topic would never finish.
+func (b *balance) drains(p *pool, own, preferred *version) bool {
+	retired := func(topic string) bool { return len(own.writers(topic)) > 0 && !preferred.reads(topic) }
+	input := slices.ContainsFunc(p.topics(), func(topic string) bool { return !retired(topic) })
+	if !p.running() || input && slices.ContainsFunc(p.Writes, retired) {
+		return false
+	}
+	return slices.ContainsFunc(p.Sources, func(topic string) bool {
+		return retired(topic) &&
+			(slices.ContainsFunc(own.writers(topic), (*pool).running) || b.cluster.Unread(topic, b.count(p, topic)))
+	})
+}
+
+// chooseLegacy is choose for a group with members that report no layout. These run whatever they are given, even the
+// assignment of the member that they replace in a rollback, so only their tasks are assigned, to any member that has
+// the same ones.
+func (b *balance) chooseLegacy() []*pool {
+	bySubscription := map[string][]*Report{}
+	for _, r := range b.reports {
+		if r.Layout == nil {
+			key := fmt.Sprint(r.Topics)
+			bySubscription[key] = append(bySubscription[key], r)
+		}
+	}
+	keys := slices.Sorted(maps.Keys(bySubscription))
+	slices.SortStableFunc(keys, func(x, y string) int { return len(bySubscription[y]) - len(bySubscription[x]) })
+	var pools []*pool
+	for _, key := range keys {
+		legacy := bySubscription[key]
+		for _, topics := range b.infer(legacy) {
+			pools = append(pools, b.legacyPool(topics, legacy))
+		}
+	}
+	return compatible(pools)
+}
+
+// infer splits the subscription of members without a layout into sets of topics, none of which splits a task. Two
+// topics are known to be of different tasks if one such member has a partition of the first, and another member the
+// same partition of the second. All others stay together.
+func (b *balance) infer(legacy []*Report) [][]string {
+	apart := func(x, y string) bool {
+		return slices.ContainsFunc(legacy, func(r *Report) bool {
+			return slices.ContainsFunc(r.Owned, func(tp Partition) bool {
+				other := b.owner[Partition{y, tp.Partition}]
+				return tp.Topic == x && b.owner[tp] == r && other != nil && other != r
+			})
+		})
+	}
+	var sets [][]string
+	for _, topic := range legacy[0].Topics {
+		set := []string{topic}
+		sets = slices.DeleteFunc(sets, func(other []string) bool {
+			together := slices.ContainsFunc(other, func(t string) bool { return !apart(t, topic) && !apart(topic, t) })
+			if together {
+				set = append(set, other...)
+			}
+			return together
+		})
+		sets = append(sets, sorted(set))
+	}
+	return sets
+}
+
+// legacyPool returns the pool of a set of topics that members without a layout read.
+func (b *balance) legacyPool(topics []string, legacy []*Report) *pool {
+	p := &pool{Subtopology: Subtopology{Sources: topics}, ids: map[string][]int{}}
+	var guess []int // the numbers that the members without a layout probably use, to find their state
+	for _, r := range b.reports {
+		subs := covering(r.Layout, topics, legacy[0].Topics)
+		if len(subs) == 0 {
+			continue
+		}
+		guess = nil
+		for _, s := range subs {
+			guess, p.Changelogs = append(guess, s.ID), sorted(slices.Concat(p.Changelogs, s.Changelogs))
+		}
+		p.add(r, guess...)
+	}
+	for _, r := range legacy {
+		p.add(r, guess...)
+	}
+	return p
+}
+
+// covering returns the sub-topologies that together read exactly these topics and write only to topics that are read;
+// nil if the layout has no such set.
+func covering(layout []Subtopology, topics, read []string) (subs []Subtopology) {
+	var covered []string
+	for _, s := range layout {
+		if !overlap(s.topics(), topics) {
+			continue
+		}
+		if slices.ContainsFunc(s.Writes, func(topic string) bool { return !slices.Contains(read, topic) }) {
+			return nil
+		}
+		subs, covered = append(subs, s), append(covered, s.topics()...)
+	}
+	if !slices.Equal(sorted(covered), topics) {
+		return nil
+	}
+	return subs
+}
+
+func overlap(x, y []string) bool {
+	return slices.ContainsFunc(x, func(s string) bool { return slices.Contains(y, s) })
+}
+
+// sorted returns a sorted copy without duplicates.
+func sorted(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }

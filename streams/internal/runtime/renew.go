@@ -1,0 +1,195 @@
+package runtime
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+// ErrDeleted means that a topic was deleted while the application used it.
+var ErrDeleted = errors.New("topic was deleted while the application was running")
+
+// Changed reports whether a topic of the setup seems to have grown or to have been deleted. It costs one small request.
+func (s *Setup) Changed(ctx context.Context, admin Admin) (bool, error) {
+	now, err := admin.Topics(ctx, slices.Sorted(maps.Keys(s.known)))
+	if err != nil {
+		return false, fmt.Errorf("describe topics: %w", err)
+	}
+	for name, was := range s.known {
+		if is, ok := now[name]; !ok || recreated(was, is) || is.Partitions > was.Partitions {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func recreated(was, is Topic) bool { return was.ID != "" && is.ID != "" && was.ID != is.ID }
+
+// Renew is [Prepare] for a running application. It returns s if the topics are as they were, and another setup if a
+// source has grown or patterns match other topics. Topics that no longer fit are the error that a start gives, and a
+// deleted topic is an [ErrDeleted], unless only a pattern read it.
+func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*Setup, error) {
+	if err := s.checkDeleted(ctx, admin); err != nil {
+		return nil, err
+	}
+	next, err := prepare(ctx, monotonic{admin, s}, app, g, o)
+	if errors.Is(err, graph.ErrNoTopic) { // no topic matches a pattern, or this broker is behind
+		next, err = Prepare(ctx, monotonic{admin, s}, app, g, o)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Concat(s.Changelogs, s.Repartitions) {
+		if was, is := s.known[name].Partitions, next.known[name].Partitions; was > 0 && is > was {
+			return nil, fmt.Errorf("%w: internal topic %s grew from %d to %d partitions while the application was running, "+
+				"so keys no longer meet their state: reset the application (weir streams reset), or start it again to accept that",
+				ErrPartitions, name, was, is)
+		}
+	}
+	if maps.Equal(s.Partitions, next.Partitions) {
+		return s, nil
+	}
+	maps.Copy(next.Added, s.Added)
+	for topic, n := range next.Partitions {
+		for p := s.Partitions[topic]; p < n; p++ {
+			next.Added[TP{Topic: topic, Partition: p}] = true
+		}
+	}
+	return next, nil
+}
+
+// required reports whether the application cannot run without a topic of the setup.
+func (s *Setup) required(topic string) bool {
+	return s.Layout.Named(topic) || slices.Contains(s.Changelogs, topic)
+}
+
+// checkDeleted returns an error if a required topic is gone or has another id. One answer proves nothing, as the broker
+// may be behind: every answer has to say so for a while, and the controller must not contradict them.
+func (s *Setup) checkDeleted(ctx context.Context, admin Admin) error {
+	suspects := slices.DeleteFunc(slices.Sorted(maps.Keys(s.known)), func(name string) bool { return !s.required(name) })
+	for late := time.Now().Add(shown); len(suspects) > 0; {
+		now, err := admin.Topics(ctx, suspects)
+		if err != nil {
+			return fmt.Errorf("describe topics: %w", err)
+		}
+		suspects = slices.DeleteFunc(suspects, func(name string) bool {
+			is, ok := now[name]
+			return ok && !recreated(s.known[name], is)
+		})
+		if len(suspects) == 0 {
+			break
+		}
+		if time.Now().After(late) {
+			return s.confirmDeleted(ctx, admin, suspects, now)
+		}
+		if err := sleep(ctx, shown/10); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Setup) confirmDeleted(ctx context.Context, admin Admin, suspects []string, now map[string]Topic) error {
+	exists := admin.Created(ctx, suspects)
+	var errs []error
+	for _, name := range suspects {
+		if _, again := now[name]; again {
+			errs = append(errs, fmt.Errorf("%w: %s, which was then created again: %s", ErrDeleted, name, s.remedy(name)))
+		} else if exists != nil && !exists[name] {
+			errs = append(errs, fmt.Errorf("%w: %s: %s", ErrDeleted, name, s.remedy(name)))
+		}
+	}
+	if len(errs) == 0 {
+		return fmt.Errorf("%w: a broker does not know the topics %v, and the controller does not confirm their deletion", ErrRetry, suspects)
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Setup) remedy(topic string) string {
+	const reset = "reset the application (weir streams reset) to compute the results again from the sources"
+	switch {
+	case slices.Contains(s.Changelogs, topic):
+		return "start the application again to go on with an empty store, or " + reset
+	case slices.Contains(s.Repartitions, topic):
+		return "start the application again to go on without the records that were unread, or " + reset
+	default:
+		return "make sure that this source topic exists, and start the application again"
+	}
+}
+
+// monotonic is an Admin that never shows less than a setup already knows, whichever broker answers. A lagging broker
+// can then neither take partitions away nor cause an internal topic to be created again.
+type monotonic struct {
+	Admin
+	setup *Setup
+}
+
+// Topics implements Admin.
+func (m monotonic) Topics(ctx context.Context, names []string) (map[string]Topic, error) {
+	topics, err := m.Admin.Topics(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	m.correct(topics, names)
+	return topics, nil
+}
+
+// AllTopics implements Admin.
+func (m monotonic) AllTopics(ctx context.Context) (map[string]Topic, error) {
+	topics, err := m.Admin.AllTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m.correct(topics, m.setup.Topics)
+	return topics, nil
+}
+
+func (m monotonic) correct(topics map[string]Topic, names []string) {
+	for _, name := range names {
+		was, known := m.setup.known[name]
+		is, ok := topics[name]
+		switch same := ok && !recreated(was, is); {
+		case !known:
+		case same:
+			is.Partitions = max(is.Partitions, was.Partitions)
+			topics[name] = is
+		case m.setup.required(name):
+			topics[name] = was
+		default:
+			delete(topics, name) // of a pattern: its readers let go of it first, and the next Renew finds it as a new topic
+		}
+	}
+}
+
+// findAdded finds the partitions that were added while the application was stopped, if any source is read from its end.
+// A task commits its start offsets, so they are the partitions without a commit after an unbroken run of those with one.
+func (s *Setup) findAdded(ctx context.Context, admin Admin, g *graph.Topology, o SetupOptions) error {
+	if !o.ResetToEnd && !slices.ContainsFunc(g.Subtopologies, func(sub graph.Subtopology) bool {
+		return slices.ContainsFunc(sub.Nodes, func(n graph.Node) bool { return n.Reset == graph.Latest })
+	}) {
+		return nil
+	}
+	consumed, err := admin.Consumed(ctx)
+	for failures := 0; errors.Is(err, ErrRetry) && sleep(ctx, backoff(failures)) == nil; failures++ {
+		consumed, err = admin.Consumed(ctx)
+	}
+	if err != nil {
+		return errors.Join(err, ctx.Err())
+	}
+	count, end := map[string]int32{}, map[string]int32{}
+	for tp := range consumed {
+		count[tp.Topic]++
+		end[tp.Topic] = max(end[tp.Topic], tp.Partition+1)
+	}
+	for topic, n := range count {
+		for p := n; n == end[topic] && p < s.Partitions[topic]; p++ {
+			s.Added[TP{Topic: topic, Partition: p}] = true
+		}
+	}
+	return nil
+}
