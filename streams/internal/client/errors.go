@@ -28,6 +28,9 @@ func classify(err error) error {
 			return err
 		}
 	}
+	if remedy := remedyFor(err); remedy != "" {
+		return fmt.Errorf("%w; %s", err, remedy)
+	}
 	if kafka.Final(err) {
 		return err
 	}
