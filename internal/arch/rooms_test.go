@@ -79,7 +79,7 @@ func rooms() map[string]Room {
 		map[string]Room{
 			"streams":                           {May: []string{"streams/internal/...", "streams/processor", "streams/serde", "statestore", "statestore/pebble"}},
 			"streams/internal/gather":           {May: []string{"statestore"}},
-			"streams/internal/app":              {May: []string{"internal/kafka", "streams/internal/gather", "streams/internal/assign", "streams/internal/client", "streams/internal/graph", "streams/internal/runtime", "streams/internal/runtime/task", "streams/processor", "statestore", "statestore/pebble"}},
+			"streams/internal/app":              {May: []string{"internal/kafka", "streams/internal/gather", "streams/internal/assign", "streams/internal/client", "streams/internal/graph", "streams/internal/runtime", "streams/internal/runtime/task", "streams/processor", "statestore", "statestore/leveldb", "statestore/pebble"}},
 			"streams/internal/build":            {May: []string{"streams/internal/graph", "streams/internal/op", "streams/internal/window", "streams/internal/wiring", "streams/serde"}},
 			"streams/internal/op":               {May: []string{"streams/processor", "streams/serde", "statestore"}},
 			"streams/internal/joins":            {May: []string{"streams/internal/op", "streams/processor", "streams/serde", "statestore"}},

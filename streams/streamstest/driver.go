@@ -218,7 +218,7 @@ func (d *Driver) reader(topic string) (*part, error) {
 // update puts a record into its global table.
 func (d *Driver) update(m processor.Message) error {
 	d.offsets[m.Topic]++
-	return d.global.Apply([]processor.Message{m}, m.Topic, d.offsets[m.Topic])
+	return d.global.Apply(task.TP{Topic: m.Topic}, []processor.Message{m}, d.offsets[m.Topic])
 }
 
 // AdvanceWallClock moves the wall clock and fires what was scheduled on it: once

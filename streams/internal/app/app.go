@@ -219,22 +219,6 @@ func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.
 	})
 }
 
-// holdings reads how far the state of each task is that the folder has. What
-// cannot be read counts as none until a task opens it, and stays.
-func (a *App) holdings(h *home, setup *runtime.Setup) (*runtime.Holdings, error) {
-	stored, err := h.stored()
-	if err != nil {
-		return nil, err
-	}
-	holdings := runtime.NewHoldings()
-	for _, id := range stored {
-		if err := holdings.Read(id, h, setup); err != nil {
-			a.log.Warn("cannot tell how far state is", slog.Any("error", err))
-		}
-	}
-	return holdings, nil
-}
-
 // errorPolicy is what happens to records that fail.
 func (a *App) errorPolicy() task.ErrorPolicy {
 	c := &a.config

@@ -106,7 +106,8 @@ func (h *home) cleanUp() error {
 		return fmt.Errorf("state directory: %w", err)
 	}
 	for _, e := range entries {
-		_, task := runtime.ParseTaskID(e.Name())
+		of, _, _ := strings.Cut(e.Name(), formerEngine)
+		_, task := runtime.ParseTaskID(of)
 		switch {
 		case !e.IsDir():
 		case strings.HasPrefix(e.Name(), deleted):
@@ -131,11 +132,12 @@ func (a *App) CleanUp() error {
 }
 
 func (a *App) openHome() (*home, error) {
-	h, err := openHome(env.RealFS(), filepath.Join(a.config.StateDir, a.config.ApplicationID), a.config.Engine)
+	dir := filepath.Join(a.config.StateDir, a.config.ApplicationID)
+	h, err := openHome(env.RealFS(), dir, a.config.Engine)
 	if err == nil {
 		h.gathers = a.gathers(gather.NewPool(a.config.RestoreBytes))
 	}
-	return h, err
+	return h, explain(dir, err)
 }
 
 // gathers returns the pool for the tasks whose changelogs can bring back every change of

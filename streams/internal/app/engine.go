@@ -4,8 +4,20 @@ package app
 
 import (
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/statestore/leveldb"
 	"github.com/weirstream/weir/statestore/pebble"
 )
 
 // defaultEngine keeps persistent stores in Pebble.
 func defaultEngine() statestore.Engine { return pebble.New(pebble.Options{}) }
+
+// builtinEngine returns the engine with a name, or nil: after a change of Config.Engine
+// it reads the stores that no changelog can restore.
+func builtinEngine(name string) statestore.Engine {
+	for _, e := range []statestore.Engine{defaultEngine(), leveldb.New(leveldb.Options{})} {
+		if e.Name() == name {
+			return e
+		}
+	}
+	return nil
+}

@@ -95,8 +95,6 @@ func identityIn(f env.File) (string, error) {
 	return id, f.Sync()
 }
 
-func (h *home) task(id processor.TaskID) string { return filepath.Join(h.dir, id.String()) }
-
 // Open implements runtime.Databases.
 func (h *home) Open(id processor.TaskID) (statestore.DB, error) {
 	h.mu.Lock()
@@ -107,7 +105,7 @@ func (h *home) Open(id processor.TaskID) (statestore.DB, error) {
 	}
 	u.n++
 	h.mu.Unlock()
-	db, err := h.engine.Open(h.task(id))
+	db, err := h.open(id.String())
 	if err != nil {
 		h.mu.Lock()
 		u.n--
@@ -124,7 +122,7 @@ func (h *home) Open(id processor.TaskID) (statestore.DB, error) {
 
 // openGlobal opens the database of the global tables.
 func (h *home) openGlobal() (statestore.DB, error) {
-	return h.engine.Open(filepath.Join(h.dir, globalDir))
+	return h.open(globalDir)
 }
 
 // Wipe implements runtime.Databases.
@@ -138,17 +136,14 @@ func (h *home) Wipe(id processor.TaskID) error {
 
 // stored returns the tasks that have a folder.
 func (h *home) stored() ([]processor.TaskID, error) {
-	entries, err := h.fs.ReadDir(h.dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("state directory: %w", err)
-	}
+	names, err := h.directories()
 	var ids []processor.TaskID
-	for _, e := range entries {
-		if id, ok := runtime.ParseTaskID(e.Name()); ok && e.IsDir() {
+	for _, name := range names {
+		if id, ok := runtime.ParseTaskID(name); ok {
 			ids = append(ids, id)
 		}
 	}
-	return ids, nil
+	return ids, err
 }
 
 // Close gives the folder free.

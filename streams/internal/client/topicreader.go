@@ -2,7 +2,11 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
@@ -11,14 +15,20 @@ import (
 type TopicReader struct {
 	*offsets
 
-	o Options
-	r *restorer // nil before Begin
+	admin *Admin
+	o     Options
+	r     *restorer // nil before Begin
 }
 
 // NewTopicReader returns a reader with the brokers, id, guarantee and logger of
 // o, which asks for offsets through a. It connects when it begins.
 func NewTopicReader(o Options, a *Admin) *TopicReader {
-	return &TopicReader{offsets: &offsets{adm: a.adm, group: a.group, committed: o.TransactionalID != ""}, o: o}
+	return &TopicReader{offsets: &offsets{adm: a.adm, group: a.group, committed: o.TransactionalID != ""}, admin: a, o: o}
+}
+
+// Topics implements runtime.TopicReader.
+func (t *TopicReader) Topics(ctx context.Context, names []string) (map[string]runtime.Topic, error) {
+	return t.admin.Topics(ctx, names)
 }
 
 // Begin implements runtime.TopicReader: it starts anew each time.
@@ -34,7 +44,11 @@ func (t *TopicReader) Begin(ctx context.Context, from map[runtime.TP]int64) erro
 
 // Poll implements runtime.TopicReader.
 func (t *TopicReader) Poll(ctx context.Context, wait time.Duration, limit int) ([]runtime.Fetched, error) {
-	return t.r.poll(ctx, wait, limit)
+	fetched, err := t.r.poll(ctx, wait, limit)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) { // it may be created again
+		err = fmt.Errorf("%w: %w", runtime.ErrRetry, err)
+	}
+	return fetched, err
 }
 
 // Close ends the connections.

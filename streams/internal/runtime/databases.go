@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/weirstream/weir/statestore"
@@ -11,28 +12,23 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
-// openTask opens database and stores. A database that does not fit the
-// changelogs is wiped, and filled from them again, unless it has a store that no
-// changelog could bring back.
+// openTask opens databases and stores. A store whose rows do not fit the cluster is
+// emptied, to be restored. A database that is damaged is wiped, unless it has a store
+// that no changelog could bring back.
 func (w *Worker) openTask(s *slot, b bounds) error {
 	for wiped := false; ; wiped = true {
-		err := w.tryOpen(s)
+		err := w.tryOpen(s, b)
 		if err == nil {
-			err = stale(s.task, b)
-		}
-		switch {
-		case err == nil:
 			return nil
-		case wiped, !errors.Is(err, task.ErrStale) && !errors.Is(err, statestore.ErrChanged) && !errors.Is(err, statestore.ErrCorrupt):
-			w.closeDirty(s)
+		}
+		w.closeDirty(s)
+		if wiped || !errors.Is(err, statestore.ErrChanged) && !errors.Is(err, statestore.ErrCorrupt) {
 			return err
 		}
 		if store := irreplaceable(&w.o.Program.Graph().Subtopologies[s.id.Subtopology]); store != "" {
-			w.closeDirty(s)
 			return fmt.Errorf("nothing is deleted, as store %s has no changelog to come back from; App.CleanUp begins without its content: %w", store, err)
 		}
 		w.log.Warn("state is wiped and restored from its changelogs", slog.String("task", s.id.String()), slog.Any("error", err))
-		w.closeDirty(s)
 		if err := w.o.Databases.Wipe(s.id); err != nil {
 			return fmt.Errorf("wipe: %w", err)
 		}
@@ -50,7 +46,7 @@ func irreplaceable(sub *graph.Subtopology) string {
 	return ""
 }
 
-func (w *Worker) tryOpen(s *slot) error {
+func (w *Worker) tryOpen(s *slot, b bounds) error {
 	sub := &w.o.Program.Graph().Subtopologies[s.id.Subtopology]
 	var err error
 	for i := range sub.Stores {
@@ -63,6 +59,10 @@ func (w *Worker) tryOpen(s *slot) error {
 		if err != nil {
 			return err
 		}
+	}
+	// The memory of a promoted standby has rows too.
+	if err := errors.Join(w.fit(s, s.disk, true, b), w.fit(s, s.memory, false, b)); err != nil {
+		return err
 	}
 	topics := make([]string, 0, len(s.tps))
 	for _, tp := range s.tps {
@@ -80,16 +80,31 @@ func (w *Worker) tryOpen(s *slot) error {
 // Kafka Streams: a look walks a store.
 const emitInterval = time.Second
 
-// stale says that a store is not what its changelog leads to: it knows of
-// records that are not there, or lacks some that are there no more. A store that
-// forgets with time lacks nothing that its changelog forgot with time.
-func stale(t *task.Task, b bounds) error {
-	for _, c := range t.Changelogs() {
-		start, end := b.starts[c.TP], b.ends[c.TP]
-		if c.Position > end || c.Position >= 0 && c.Position < start && !c.Expires {
-			return fmt.Errorf("%w: %s-%d has offsets %d to %d, the state is at %d",
-				task.ErrStale, c.Topic, c.Partition, start, end, c.Position)
-		}
+// fit empties the stores in one database of a task that do not fit the cluster.
+func (w *Worker) fit(s *slot, db statestore.DB, persistent bool, b bounds) error {
+	if db == nil {
+		return nil
 	}
-	return nil
+	c := &task.Cluster{
+		ApplicationID: w.o.ApplicationID, Partition: s.id.Partition, TopicIDs: w.o.Setup.TopicIDs,
+		Starts: b.starts, Ends: b.ends, Sources: map[string]task.Source{},
+	}
+	for _, tp := range s.tps {
+		next := b.starts[tp]
+		if o, ok := b.committed[tp]; ok && o.Offset >= 0 {
+			next = o.Offset
+		} else if w.latest(tp, s.id) {
+			next = b.readable[tp]
+		}
+		c.Sources[tp.Topic] = task.Source{Start: b.starts[tp], Next: next}
+	}
+	stores := slices.DeleteFunc(slices.Clone(w.o.Program.Graph().Subtopologies[s.id.Subtopology].Stores), func(store graph.Store) bool {
+		return store.Persistent != persistent
+	})
+	dropped, err := task.Fit(db, stores, c)
+	for store, why := range dropped {
+		w.log.Warn("local rows of a store are deleted; it is restored if it has a changelog",
+			slog.String("task", s.id.String()), slog.String("store", store), slog.String("reason", why))
+	}
+	return err
 }

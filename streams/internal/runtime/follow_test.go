@@ -335,22 +335,12 @@ func TestCopiesAreTold(t *testing.T) {
 func TestHoldingsAreReadFromTheDatabases(t *testing.T) {
 	prog := tasktest.NewCounter(t)
 	setup := &Setup{Layout: NewLayout("app", prog.Topology), TopicIDs: map[string]string{changelogTopic: "id"}}
-	dbs := &databases{}
-	for partition, key := range map[int32]string{0: changelogTopic + "@id", 1: changelogTopic} {
-		db, err := dbs.Open(TaskID{Partition: partition})
-		must(t, err)
-		must(t, db.Apply(&statestore.Batch{}, map[string]int64{key: 42}))
-	}
 	h := NewHoldings()
-	for _, id := range []TaskID{{}, {Partition: 1}, {Subtopology: 8}} {
-		must(t, h.Read(id, dbs, setup))
+	for id, key := range map[TaskID]string{{}: changelogTopic + "@id", {Partition: 1}: changelogTopic, {Subtopology: 8}: changelogTopic + "@id"} {
+		h.Note(id, map[string]int64{key: 42}, setup)
 	}
 	if diff := cmp.Diff(map[TaskID]int64{{}: 42}, h.State()); diff != "" {
 		t.Error(diff)
-	}
-	dbs.inUse = 1
-	if err := h.Read(TaskID{}, dbs, setup); !errors.Is(err, statestore.ErrInUse) {
-		t.Errorf("got %v", err)
 	}
 	if len(setup.Layout.Changelogs(TaskID{Subtopology: -1})) > 0 {
 		t.Error("a task that cannot be has changelogs")

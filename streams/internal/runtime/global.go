@@ -5,121 +5,190 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
-	"strings"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
 // TopicReader reads partitions outside of any group.
 type TopicReader interface {
 	Offsets
+	// Topics describes those of the named topics that exist.
+	Topics(ctx context.Context, names []string) (map[string]Topic, error)
 	// Begin starts to read partitions from the given offsets, and no others.
 	Begin(ctx context.Context, from map[TP]int64) error
 	// Poll returns records of those partitions, after at most wait.
 	Poll(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error)
 }
 
+const (
+	globalRecords = 8192            // that one step reads
+	globalCheck   = 2 * time.Second // between two checks for new partitions and topic ids
+	globalMissing = time.Minute     // that a deleted topic has to be created again
+)
+
+// errGlobalsChanged says that a topic is not the one whose reading began.
+var errGlobalsChanged = errors.New("the topic of a global table has changed")
+
+// globalReader keeps global tables current.
+type globalReader struct {
+	tables  *task.GlobalTables
+	kafka   TopicReader
+	log     *slog.Logger
+	names   []string
+	topics  map[string]Topic // as they were when the reading began
+	missing time.Time        // since when the brokers say that one does not exist
+}
+
 // ReadGlobals reads the topics of global tables into them until ctx ends. Once it has
-// all that could be read when it began, it calls ready.
+// all that could be read when it began, it calls ready. It follows topics that get more
+// partitions or are created again.
 func ReadGlobals(ctx context.Context, t *task.GlobalTables, kafka TopicReader, setup *Setup, log *slog.Logger, ready func()) error {
+	r := &globalReader{tables: t, kafka: kafka, log: log, topics: map[string]Topic{}}
+	for _, tp := range setup.Globals {
+		r.topics[tp.Topic] = Topic{ID: setup.TopicIDs[tp.Topic], Partitions: max(r.topics[tp.Topic].Partitions, tp.Partition+1)}
+	}
+	r.names = slices.Sorted(maps.Keys(r.topics))
 	for failures := 0; ; failures++ {
 		begun := time.Now()
-		err := readGlobals(ctx, t, kafka, setup, ready)
-		if ctx.Err() != nil {
+		err := r.read(ctx, ready)
+		switch {
+		case ctx.Err() != nil:
 			return nil //nolint:nilerr // it was told to end
-		}
-		if !errors.Is(err, ErrRetry) {
+		case errors.Is(err, errGlobalsChanged):
+			failures = -1
+			continue
+		case !errors.Is(err, ErrRetry):
 			return fmt.Errorf("global tables: %w", err)
-		}
-		if time.Since(begun) > time.Minute { // it worked in between
+		case time.Since(begun) > time.Minute: // it worked in between
 			failures = 0
 		}
 		log.Warn("reading of global tables starts again", slog.Any("error", err))
 		select {
 		case <-ctx.Done():
-		case <-time.After(backoff(failures)):
+		case <-time.After(min(backoff(failures), globalCheck)):
 		}
 	}
 }
 
-func readGlobals(ctx context.Context, t *task.GlobalTables, kafka TopicReader, setup *Setup, ready func()) error {
-	next, ends, err := beginGlobals(ctx, t, kafka, setup)
+func (r *globalReader) read(ctx context.Context, ready func()) error {
+	behind, err := r.begin(ctx)
 	if err != nil {
 		return err
 	}
-	if err := kafka.Begin(ctx, next); err != nil {
-		return err
-	}
-	behind := len(ends)
-	for tp, end := range ends {
-		if next[tp] >= end {
-			behind--
-			delete(ends, tp)
-		}
-	}
-	for told := false; ctx.Err() == nil; {
-		if behind == 0 && !told {
+	for told, checked := false, time.Now(); ctx.Err() == nil; {
+		if len(behind) == 0 && !told {
 			told = true
 			ready()
 		}
-		fetched, err := kafka.Poll(ctx, pollWait, globalRecords)
-		if err != nil {
+		if err := r.step(ctx, behind); err != nil {
 			return err
 		}
-		for i := range fetched {
-			f := &fetched[i]
-			if err := t.Apply(f.Messages, setup.position(f.TP), f.Next); err != nil {
+		if time.Since(checked) >= globalCheck {
+			if err := r.check(ctx); err != nil {
 				return err
 			}
-			if end, ok := ends[f.TP]; ok && f.Next >= end {
-				behind--
-				delete(ends, f.TP)
-			}
+			checked = time.Now()
 		}
 	}
 	return nil
 }
 
-// globalRecords bounds what one step reads.
-const globalRecords = 8192
-
-// beginGlobals returns where the reading of each partition goes on, and how far it can
-// go for now. Rows of a topic that was made anew, or was cut since, go.
-func beginGlobals(ctx context.Context, t *task.GlobalTables, kafka TopicReader, setup *Setup) (next, readable map[TP]int64, err error) {
-	starts, err := kafka.Starts(ctx, setup.Globals)
+// step applies what one poll brings, and removes the partitions from behind that have
+// reached their end.
+func (r *globalReader) step(ctx context.Context, behind map[TP]int64) error {
+	fetched, err := r.kafka.Poll(ctx, pollWait, globalRecords)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read starts: %w", err)
+		return err
 	}
-	ends, err := kafka.Ends(ctx, setup.Globals)
-	if err == nil {
-		readable, err = kafka.Readable(ctx, setup.Globals)
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("read ends: %w", err)
-	}
-	positions, err := t.Positions()
-	if err != nil {
-		return nil, nil, err
-	}
-	stale := map[string]bool{}
-	for _, tp := range setup.Globals {
-		at, known := positions[setup.position(tp)]
-		stale[tp.Topic] = stale[tp.Topic] || !known || at < starts[tp] || at > ends[tp]
-	}
-	next = map[TP]int64{}
-	for _, tp := range setup.Globals {
-		next[tp] = positions[setup.position(tp)]
-		if stale[tp.Topic] {
-			next[tp] = starts[tp]
+	for i := range fetched {
+		f := &fetched[i]
+		if f.Next < 0 {
+			continue
 		}
-		positions[setup.position(tp)] = next[tp]
+		if err := r.tables.Apply(f.TP, f.Messages, f.Next); err != nil {
+			return err
+		}
+		if f.Next >= behind[f.TP] {
+			delete(behind, f.TP)
+		}
 	}
-	return next, readable, t.Wipe(stale, positions)
+	return nil
 }
 
-// position is the name of a partition of a global table in the database.
-func (s *Setup) position(tp TP) string {
-	return strings.Join([]string{tp.Topic, strconv.Itoa(int(tp.Partition)), s.TopicIDs[tp.Topic]}, "/")
+// check asks for the topics, and returns errGlobalsChanged if one has another id or more
+// partitions. Fewer partitions are the answer of a broker that lags.
+func (r *globalReader) check(ctx context.Context) error {
+	now, err := r.kafka.Topics(ctx, r.names)
+	if err != nil {
+		r.missing = time.Time{}
+		return fmt.Errorf("describe topics: %w", err)
+	}
+	for _, name := range r.names {
+		if _, ok := now[name]; !ok {
+			return r.lacks(name)
+		}
+	}
+	r.missing = time.Time{}
+	for name, t := range now {
+		if was := r.topics[name]; t.ID != was.ID || t.Partitions > was.Partitions {
+			r.log.Info("the topic of a global table has changed", slog.String("topic", name),
+				slog.Int("partitions", int(t.Partitions)), slog.Bool("created_again", t.ID != was.ID))
+			r.topics[name], err = t, errGlobalsChanged
+		}
+	}
+	return err
+}
+
+// lacks returns the error for a topic that does not exist: at first one to retry.
+func (r *globalReader) lacks(topic string) error {
+	if r.missing.IsZero() {
+		r.missing = time.Now()
+	}
+	if time.Since(r.missing) < globalMissing {
+		return fmt.Errorf("%w: topic %s does not exist; its table keeps the rows that it has", ErrRetry, topic)
+	}
+	return fmt.Errorf("%w: %s was deleted: create it again, or remove its global table from the topology", graph.ErrNoTopic, topic)
+}
+
+// begin starts the reading, and returns the ends of the partitions that have not reached them.
+func (r *globalReader) begin(ctx context.Context) (behind map[TP]int64, err error) {
+	if err := r.check(ctx); err != nil && !errors.Is(err, errGlobalsChanged) {
+		return nil, err
+	}
+	var tps []TP
+	ids := map[string]string{}
+	for name, t := range r.topics {
+		ids[name] = t.ID
+		for p := range t.Partitions {
+			tps = append(tps, TP{Topic: name, Partition: p})
+		}
+	}
+	starts, err := r.kafka.Starts(ctx, tps)
+	if err != nil {
+		return nil, fmt.Errorf("read starts: %w", err)
+	}
+	ends, err := r.kafka.Ends(ctx, tps)
+	if err == nil {
+		behind, err = r.kafka.Readable(ctx, tps)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read ends: %w", err)
+	}
+	next, dropped, err := r.tables.Fit(ids, starts, ends)
+	if err != nil {
+		return nil, err
+	}
+	for _, topic := range dropped {
+		r.log.Warn("local rows of a global table are deleted: its topic was created again, was cut, or is no longer read",
+			slog.String("topic", topic))
+	}
+	maps.DeleteFunc(behind, func(tp TP, end int64) bool { return next[tp] >= end })
+	if len(behind) > 0 {
+		r.log.Info("global tables are read", slog.Int("partitions", len(behind)))
+	}
+	return behind, r.kafka.Begin(ctx, next)
 }

@@ -26,6 +26,16 @@ type topicOf struct {
 	fails int   // how often Poll fails before it works
 	done  context.CancelFunc
 	began []map[TP]int64
+	id    string
+	idle  func() // in place of done
+	gone  bool
+}
+
+func (f *topicOf) Topics(context.Context, []string) (map[string]Topic, error) {
+	if f.gone {
+		return nil, nil
+	}
+	return map[string]Topic{"g": {ID: f.id, Partitions: int32(max(1, len(f.log)))}}, nil
 }
 
 func (f *topicOf) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
@@ -64,6 +74,10 @@ func (f *topicOf) Poll(context.Context, time.Duration, int) ([]Fetched, error) {
 			f.from[tp]++
 			return []Fetched{{TP: tp, Messages: f.log[tp][at : at+1], Next: at + 1, End: int64(len(f.log[tp]))}}, nil
 		}
+	}
+	if f.idle != nil {
+		f.idle()
+		return nil, nil
 	}
 	f.done()
 	return nil, nil
@@ -112,7 +126,7 @@ func TestGlobalTablesFollowTheirTopic(t *testing.T) {
 		return m
 	}
 	setup := &Setup{Globals: []TP{p0, p1}, TopicIDs: map[string]string{"g": "one"}}
-	f := &topicOf{fails: 1, log: map[TP][]Message{
+	f := &topicOf{id: "one", fails: 1, log: map[TP][]Message{
 		p0: {row("a", "1", 1), row("a", "2", 2), row("", "x", 3)},
 		p1: {row("b", "1", 1), row("c", "1", 1), row("b", "", 4)},
 	}}
@@ -138,7 +152,7 @@ func TestGlobalTablesFollowTheirTopic(t *testing.T) {
 	if diff := cmp.Diff([]map[TP]int64{{p0: 3, p1: 3}}, f.began); diff != "" {
 		t.Errorf("the second start read again: %s", diff)
 	}
-	setup.TopicIDs["g"] = "two"
+	f.id = "two"
 	f.log = map[TP][]Message{p0: {row("a", "9", 9)}}
 	if diff := cmp.Diff(map[string]string{"a": "9@9"}, follow()); diff != "" {
 		t.Error(diff)
@@ -162,7 +176,7 @@ func TestGlobalTablesThatFail(t *testing.T) {
 		t.Error("a table of a topology without any was opened")
 	}
 	var batch statestore.Batch
-	batch.Put([]byte("rows\x00k"), []byte("short"))
+	batch.Put([]byte("\x01g\x00k"), []byte("short"))
 	if err := db.Apply(&batch, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -199,9 +213,9 @@ func TestGlobalTablesOfKilledStarts(t *testing.T) {
 		p1: {{Topic: "g", Key: []byte("b"), Value: []byte("2")}},
 	}}
 	for _, tp := range []TP{p1, p0} { // each start is killed when it has read one partition
-		_, _, err := beginGlobals(ctx, tables, f, setup)
+		_, _, err := tables.Fit(nil, map[TP]int64{p0: 0, p1: 0}, map[TP]int64{p0: 1, p1: 1})
 		must(t, err)
-		must(t, tables.Apply(f.log[tp], setup.position(tp), 1))
+		must(t, tables.Apply(tp, f.log[tp], 1))
 	}
 	must(t, ReadGlobals(ctx, tables, f, setup, slog.New(slog.DiscardHandler), func() {}))
 	if diff := cmp.Diff(map[string]string{"a": "1@0", "b": "2@0"}, rowsOfGlobal(t, tables, "a", "b")); diff != "" {

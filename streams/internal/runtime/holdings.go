@@ -1,7 +1,6 @@
 package runtime
 
 import (
-	"fmt"
 	"maps"
 	"strconv"
 	"strings"
@@ -38,29 +37,14 @@ func (h *Holdings) State() map[TaskID]int64 {
 	return maps.Clone(h.at)
 }
 
-// Read notes how far the database of a task is that nobody has open.
-func (h *Holdings) Read(id TaskID, dbs Databases, setup *Setup) error {
-	changelogs := setup.Layout.Changelogs(id)
-	if len(changelogs) == 0 {
-		return nil
-	}
-	db, err := dbs.Open(id)
-	if err != nil {
-		return fmt.Errorf("state of task %s: %w", id, err)
-	}
-	positions, err := db.Position()
-	if closed := db.Close(); err == nil {
-		err = closed
-	}
-	if err != nil {
-		return fmt.Errorf("state of task %s: %w", id, err)
-	}
+// Note sets how far a task is from the positions of its database. Only those in the
+// changelogs that it has now count.
+func (h *Holdings) Note(id TaskID, positions task.Positions, setup *Setup) {
 	at := int64(0)
-	for _, tp := range changelogs {
+	for _, tp := range setup.Layout.Changelogs(id) {
 		at += positions[task.PositionKey(tp.Topic, setup.TopicIDs)]
 	}
 	h.Set(id, at)
-	return nil
 }
 
 // ParseTaskID reads what TaskID.String returns, and nothing else.

@@ -16,7 +16,6 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -360,12 +359,22 @@ func TestStateThatDoesNotFitIsWiped(t *testing.T) {
 				breaks(b.cluster)
 				b.start()
 				b.end()
-				if b.disk.wiped != 1 {
-					t.Errorf("wiped %d times", b.disk.wiped)
+				if rows := rowsOnDisk(t, b.disk.dbs[TaskID{}], 1); rows != 0 {
+					t.Errorf("%d rows are left", rows)
 				}
 			})
 		})
 	}
+}
+
+// rowsOnDisk counts the rows of the store with an id.
+func rowsOnDisk(t *testing.T, db statestore.DB, id byte) (rows int) {
+	t.Helper()
+	for _, err := range db.Range([]byte{0, 0, 0, id}, []byte{0, 0, 0, id + 1}, statestore.Ascending) {
+		must(t, err)
+		rows++
+	}
+	return rows
 }
 
 // A store without a changelog would be lost for good.
@@ -375,9 +384,10 @@ func TestStateThatCannotComeBackIsKept(t *testing.T) {
 		b.feed(30)
 		b.start()
 		b.end()
-		b.cluster.topics[TP{Topic: changelogTopic, Partition: 0}] = nil
+		stores := b.prog.Topology.Subtopologies[0].Stores
+		stores[len(stores)-1].Timestamped = true
 		b.start()
-		if err := <-b.done; !errors.Is(err, task.ErrStale) || !strings.Contains(err.Error(), "only here") {
+		if err := <-b.done; !errors.Is(err, statestore.ErrChanged) || !strings.Contains(err.Error(), "only here") {
 			t.Errorf("ended with %v", err)
 		}
 		if b.disk.wiped != 0 {

@@ -137,6 +137,9 @@ func (t *Task) applyTo(db statestore.DB, persistent bool, into func(statestore.D
 			positions[s.key] = s.position
 		}
 	}
+	if persistent {
+		t.describeUnlogged(positions)
+	}
 	if batch.Len() == 0 && len(positions) == 0 {
 		return nil
 	}

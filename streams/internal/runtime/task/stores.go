@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 
@@ -22,6 +21,7 @@ type storeState struct {
 	key      string // of its position in the database
 	position int64  // offset of the next changelog record to restore; -1 for none
 	saved    int64  // position as the database has it
+	relog    *relog // nil unless the store has rows that its changelog lacks
 }
 
 // Changelog is one changelog that a task restores a store from.
@@ -29,14 +29,9 @@ type Changelog struct {
 	Store string
 	TP
 	Position int64 // offset of the first record that the store lacks; -1 for all
-	Expires  bool  // old records leave store and changelog
 }
 
 func (t *Task) openStores() error {
-	positions, err := t.positions()
-	if err != nil {
-		return err
-	}
 	for _, desc := range flushOrder(t.sub) {
 		s := &storeState{desc: desc, topic: graph.ChangelogTopic(t.o.ApplicationID, desc.Name), position: -1, saved: -1}
 		s.key = PositionKey(s.topic, t.o.TopicIDs)
@@ -47,9 +42,11 @@ func (t *Task) openStores() error {
 		if db == nil {
 			return fmt.Errorf("no database for store %s", desc.Name)
 		}
-		if err := s.find(positions); err != nil {
+		err := s.find(db)
+		if err != nil {
 			return err
 		}
+		t.relogging = t.relogging || s.relog != nil
 		var log statestore.Changelog
 		if desc.Logged {
 			log = changelog{t, s}
@@ -81,21 +78,6 @@ func spec(desc *graph.Store) statestore.Spec {
 	}
 }
 
-func (t *Task) positions() (map[string]int64, error) {
-	all := map[string]int64{}
-	for _, db := range []statestore.DB{t.o.Disk, t.o.Memory} { // a changelog is in one of them
-		if db == nil {
-			continue
-		}
-		positions, err := db.Position()
-		if err != nil {
-			return nil, fmt.Errorf("read changelog positions: %w", err)
-		}
-		maps.Copy(all, positions)
-	}
-	return all, nil
-}
-
 // PositionKey is under which a database keeps the position of a changelog.
 func PositionKey(topic string, ids map[string]string) string {
 	if id := ids[topic]; id != "" {
@@ -119,20 +101,23 @@ func (t *Task) Held(lasting bool) (sum int64) {
 	return sum
 }
 
-// find sets the position of a store. A position of another topic of
-// the same name means that the store holds what that one held.
-func (s *storeState) find(positions map[string]int64) error {
+// find sets the position of a store from the database that has its rows. A position in
+// another topic of the same name means that [Fit] was not called.
+func (s *storeState) find(db statestore.DB) error {
 	if !s.desc.Logged {
 		return nil
 	}
-	if p, ok := positions[s.key]; ok {
-		s.position, s.saved = p, p
-		return nil
+	p, err := ReadPositions(db)
+	if err != nil {
+		return err
 	}
-	for key := range positions {
-		if topic, _, _ := strings.Cut(key, "@"); topic == s.topic {
-			return fmt.Errorf("%w: %s was made anew", ErrStale, s.topic)
-		}
+	if p.has(unloggedKey + s.desc.Name) {
+		s.relog = &relog{deleted: map[string]struct{}{}}
+	}
+	if at, ok := p[s.key]; ok {
+		s.position, s.saved = at, at
+	} else if len(p.changelogKeys(s.topic)) > 0 {
+		return fmt.Errorf("%w: %s was created again", ErrStale, s.topic)
 	}
 	return nil
 }
@@ -142,11 +127,14 @@ func (s *storeState) find(positions map[string]int64) error {
 func (t *Task) Changelogs() []Changelog {
 	var logs []Changelog
 	for _, s := range t.stores {
-		if s.desc.Logged {
-			logs = append(logs, Changelog{
-				Store: s.desc.Name, TP: TP{s.topic, t.id.Partition}, Position: s.position, Expires: s.desc.Kind == graph.Window || s.desc.Kind == graph.Session,
-			})
+		if !s.desc.Logged {
+			continue
 		}
+		c := Changelog{Store: s.desc.Name, TP: TP{s.topic, t.id.Partition}, Position: s.position}
+		if s.relog != nil { // it needs the keys that the changelog has
+			c.Position = -1
+		}
+		logs = append(logs, c)
 	}
 	return logs
 }
@@ -163,6 +151,9 @@ func (t *Task) Restore(topic string, records []processor.Message, next int64) er
 	for j := range records {
 		r := &records[j]
 		if r.Offset < s.position {
+			if s.relog != nil && s.desc.Kind != graph.Versioned && r.Value != nil {
+				s.relog.deleted[string(r.Key)] = struct{}{}
+			}
 			continue
 		}
 		if err := s.store.Restore(r.Key, r.Value, r.Timestamp); err != nil {
@@ -228,6 +219,9 @@ type changelog struct {
 
 // Log implements statestore.Changelog.
 func (c changelog) Log(_ string, key, value []byte, timestamp int64) error {
+	if c.s.relog != nil {
+		delete(c.s.relog.deleted, string(key))
+	}
 	if timestamp < 0 {
 		if timestamp = c.t.time; timestamp < 0 {
 			timestamp = c.t.Now().UnixMilli()

@@ -67,6 +67,8 @@ type Task struct {
 	stream agenda
 	wall   agenda
 	places int
+
+	relogging bool // a store may have rows that its changelog lacks
 }
 
 // New opens the stores of a task. Nothing runs yet.
@@ -169,6 +171,15 @@ func (t *Task) Resume(from Offset, committed bool) {
 // nothing to run now. A message that fails stays where it is, for another try or
 // for the next task to find.
 func (t *Task) ProcessNext() (bool, error) {
+	if t.relogging {
+		if more, err := t.relogNext(); more || err != nil {
+			return more, err
+		}
+	}
+	return t.processNext()
+}
+
+func (t *Task) processNext() (bool, error) {
 	if _, waits := t.RetryAt(); waits {
 		return false, nil
 	}

@@ -1,0 +1,81 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"syscall"
+
+	"github.com/weirstream/weir/statestore"
+)
+
+// open opens the database in one directory of the home.
+func (h *home) open(name string) (statestore.DB, error) {
+	dir := filepath.Join(h.dir, name)
+	db, err := h.engine.Open(dir)
+	if err != nil {
+		return nil, h.explain(err)
+	}
+	if err := h.recordEngine(dir); err != nil {
+		return nil, h.explain(errors.Join(err, db.Close()))
+	}
+	return explainedDB{db, h.dir}, nil
+}
+
+func (h *home) explain(err error) error { return explain(h.dir, err) }
+
+// diskError is a failure of the state directory, with its remedy.
+type diskError struct {
+	advice string
+	cause  error
+}
+
+// Error implements error.
+func (e *diskError) Error() string { return e.advice + ": " + e.cause.Error() }
+
+// Unwrap returns the error of the file system.
+func (e *diskError) Unwrap() error { return e.cause }
+
+// explain adds cause and remedy to the errors of a file system that have a known one.
+func explain(dir string, err error) error {
+	if err == nil {
+		return nil
+	}
+	var advice string
+	switch explained := (*diskError)(nil); {
+	case errors.As(err, &explained):
+		return err
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT), errors.Is(err, syscall.EFBIG):
+		advice = "the disk of state directory %s is full; free space there or set Config.StateDir to a larger disk, and start again"
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
+		advice = "state directory %s is not writable; allow this user to write there or set another Config.StateDir, and start again"
+	case errors.Is(err, fs.ErrNotExist):
+		advice = "files of state directory %s were removed; keep cleaners of temporary files away from Config.StateDir, " +
+			"delete what is left of it, and start again to restore the state"
+	case errors.Is(err, syscall.EIO):
+		advice = "the disk of state directory %s fails; repair it or set another Config.StateDir, and start again"
+	default:
+		return err
+	}
+	return &diskError{advice: fmt.Sprintf(advice, dir), cause: err}
+}
+
+// explainedDB explains the errors of writes.
+type explainedDB struct {
+	statestore.DB
+	dir string
+}
+
+// Apply implements statestore.DB.
+func (d explainedDB) Apply(b *statestore.Batch, positions map[string]int64) error {
+	return explain(d.dir, d.DB.Apply(b, positions))
+}
+
+// Load implements statestore.DB.
+func (d explainedDB) Load(b *statestore.Batch, positions map[string]int64) error {
+	return explain(d.dir, d.DB.Load(b, positions))
+}
+
+// Close implements statestore.DB.
+func (d explainedDB) Close() error { return explain(d.dir, d.DB.Close()) }

@@ -1,0 +1,102 @@
+package task
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+func globalsOf(t *testing.T, db statestore.DB, tables ...graph.Global) *GlobalTables {
+	t.Helper()
+	b := graph.NewBuilder()
+	for _, g := range tables {
+		must(t, b.AddGlobal("source-"+g.Topic, "table-"+g.Topic, g))
+	}
+	return NewGlobalTables(b.Build(), db)
+}
+
+func globalRow(t *testing.T, tables *GlobalTables, store, key string) string {
+	t.Helper()
+	rows, err := tables.Rows(store)
+	must(t, err)
+	value, _, _, err := rows.Get(nil, []byte(key))
+	must(t, err)
+	return string(value)
+}
+
+// Whatever names, topics and clusters a database has seen, a table has the rows of its
+// topic and no others.
+func TestGlobalTablesHaveTheRowsOfTheirTopics(t *testing.T) {
+	t.Parallel()
+	db, err := statestore.Memory().Open("")
+	must(t, err)
+	random := rand.New(rand.NewPCG(1, 2))
+	topics, stores := []string{"a", "b", "c"}, []string{"x", "y", "z"}
+	for range 200 {
+		id := []string{"1", "2"}[random.IntN(2)]
+		var wanted []graph.Global
+		starts, ends, ids := map[TP]int64{}, map[TP]int64{}, map[string]string{}
+		names := random.Perm(3)
+		for i, topic := range random.Perm(3)[:1+random.IntN(3)] {
+			wanted = append(wanted, graph.Global{Topic: topics[topic], Store: stores[names[i]]})
+			starts[TP{topics[topic], 0}], ends[TP{topics[topic], 0}], ids[topics[topic]] = 0, 1, id
+		}
+		tables := globalsOf(t, db, wanted...)
+		next, _, err := tables.Fit(ids, starts, ends)
+		must(t, err)
+		for tp, at := range next {
+			if at == 0 {
+				must(t, tables.Apply(tp, []processor.Message{{Key: []byte(tp.Topic + id), Value: []byte("v")}}, 1))
+			}
+		}
+		for _, g := range wanted {
+			for _, key := range []string{"a1", "a2", "b1", "b2", "c1", "c2"} {
+				if got := globalRow(t, tables, g.Store, key); (got == "v") != (key == g.Topic+id) {
+					t.Fatalf("table of %s on cluster %s has %q for %s", g.Topic, id, got, key)
+				}
+			}
+		}
+		rows := 0
+		for range db.Range(nil, nil, statestore.Ascending) {
+			rows++
+		}
+		if rows != len(wanted) {
+			t.Fatalf("%d rows are kept for %d tables", rows, len(wanted))
+		}
+	}
+}
+
+func TestGlobalTablesOfEarlierReleases(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		store     string
+		start     int64
+		positions map[string]int64
+		want      string
+	}{
+		"emptied by a new name":    {"former", 0, map[string]int64{"a/0/1": 5}, ""},
+		"read again":               {"x", 0, map[string]int64{"a/0/1": 5}, ""},
+		"topic has lost records":   {"x", 3, map[string]int64{"a/0/1": 5}, "v"},
+		"perhaps of another topic": {"x", 3, map[string]int64{"a/0/1": 5, "b/0/1": 5}, ""},
+	} {
+		db, err := statestore.Memory().Open("")
+		must(t, err)
+		var b statestore.Batch
+		b.Put([]byte(c.store+"\x00k"), []byte("12345678v"))
+		must(t, db.Apply(&b, c.positions))
+		tables, tp := globalsOf(t, db, graph.Global{Topic: "a", Store: "x"}), TP{"a", 0}
+		next, _, err := tables.Fit(map[string]string{"a": "1"}, map[TP]int64{tp: c.start}, map[TP]int64{tp: 5})
+		must(t, err)
+		if got := globalRow(t, tables, "x", "k"); got != c.want || next[tp] != c.start {
+			t.Errorf("%s: row %q, read from %d", name, got, next[tp])
+		}
+		positions, err := db.Position()
+		must(t, err)
+		if _, left, _ := db.Get(nil, []byte(c.store+"\x00k")); left || positions["a/0/1"] >= 0 {
+			t.Errorf("%s: a rollback would not read the topic again: %v", name, positions)
+		}
+	}
+}
