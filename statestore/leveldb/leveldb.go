@@ -61,6 +61,8 @@ func (e engine) Open(dir string) (statestore.DB, error) {
 		Filter:                 filter.NewBloomFilter(10),
 		OpenFilesCacheCapacity: e.options.MaxOpenFiles,
 		WriteBuffer:            e.options.MemTableBytes,
+		// A transaction that fails keeps goleveldb's write lock, and Close would wait for it for ever.
+		DisableLargeBatchTransaction: true,
 	})
 	switch {
 	case errors.Is(err, storage.ErrLocked), errors.Is(err, syscall.EAGAIN):
@@ -119,6 +121,7 @@ func closedOr(what string, err error) error {
 type db struct {
 	leveldb *leveldb.DB
 	closed  atomic.Bool
+	failed  atomic.Pointer[error] // of a write: the log may end in half a record, which nothing must follow
 }
 
 // Get implements statestore.Reader.
@@ -133,6 +136,9 @@ func (d *db) Range(from, to []byte, order statestore.Order) iter.Seq2[statestore
 
 // Apply implements statestore.DB.
 func (d *db) Apply(b *statestore.Batch, positions map[string]int64) error {
+	if err := d.failed.Load(); err != nil {
+		return *err
+	}
 	batch := leveldb.MakeBatch(b.Size() + 24*b.Len())
 	var earlier [][]byte // keys that the batch has set so far
 	for op := range b.Ops() {
@@ -153,7 +159,9 @@ func (d *db) Apply(b *statestore.Batch, positions map[string]int64) error {
 		return err
 	}
 	if err := d.leveldb.Write(batch, &opt.WriteOptions{}); err != nil {
-		return closedOr("apply", err)
+		failure := closedOr("apply", err)
+		d.failed.Store(&failure)
+		return failure
 	}
 	return nil
 }
@@ -200,6 +208,10 @@ const syncedKey = "\xffc"
 func (d *db) Close() error {
 	if d.closed.Swap(true) {
 		return nil
+	}
+	if err := d.failed.Load(); err != nil {
+		_ = d.leveldb.Close() // it can only repeat the failure
+		return *err
 	}
 	err := errors.Join(
 		d.leveldb.Put([]byte(syncedKey), nil, &opt.WriteOptions{Sync: true}),

@@ -37,7 +37,7 @@ func (d *db) Load(b *statestore.Batch, positions map[string]int64) error {
 	if !b.Sort() {
 		return d.Apply(b, nil)
 	}
-	if err := d.load(b); err != nil {
+	if err := d.files.run(func() error { return d.load(b) }); err != nil {
 		return fmt.Errorf("pebble load: %w", err)
 	}
 	return nil
@@ -63,7 +63,7 @@ func (d *db) load(b *statestore.Batch) error {
 	}
 	if err != nil { // perhaps the disk is full
 		for _, name := range names {
-			_ = d.options.FS.Remove(name) // it may not be there
+			_ = d.files.FS.Remove(name) // it may not be there
 		}
 	}
 	return err
@@ -71,7 +71,7 @@ func (d *db) load(b *statestore.Batch) error {
 
 // writeTable writes a table with sorted rows, and syncs it.
 func (d *db) writeTable(name string, rows iter.Seq[statestore.Op]) (err error) {
-	file, err := d.options.FS.Create(name, vfs.WriteCategoryUnspecified)
+	file, err := d.files.FS.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}

@@ -8,9 +8,13 @@
 //
 // What a restore loads goes past log and memtable, as sorted tables that are on
 // disk before the DB knows of them.
+//
+// Once the disk has failed, as when it is full, every write and Close return its
+// error. The files stay as after a crash, and the DB can be opened again.
 package pebble
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -91,12 +95,13 @@ func (e *engine) Open(dir string) (statestore.DB, error) {
 		return nil, lockError(dir, err)
 	}
 	cache, memTable := e.acquire()
+	files := newGuard(o.FS)
 	po := &pebble.Options{
 		Cache:                       cache,
-		FS:                          looseFS{o.FS},
+		FS:                          looseFS{files},
 		FormatMajorVersion:          pebble.FormatNewest,
 		Lock:                        lock,
-		EventListener:               listener(o.Logger),
+		EventListener:               listener(o.Logger, files),
 		Logger:                      logger{o.Logger},
 		MaxOpenFiles:                o.MaxOpenFiles,
 		MemTableSize:                memTable,
@@ -106,21 +111,39 @@ func (e *engine) Open(dir string) (statestore.DB, error) {
 	for i := range po.Levels {
 		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
-	inner, err := openInner(dir, po)
+	var inner *pebble.DB
+	err = files.run(func() (err error) {
+		inner, err = openInner(dir, po)
+		return err
+	})
 	if err != nil {
+		close(files.closing)
+		if inner != nil {
+			err = errors.Join(err, inner.Close())
+		}
 		e.release()
 		return nil, errors.Join(fmt.Errorf("open state directory %s: %w", dir, err), lock.Close())
 	}
 	po.EnsureDefaults()
-	return &db{reader: reader{inner: inner}, pebble: inner, dir: dir, options: po, loadBytes: o.LoadBytes, lock: lock, release: e.release}, nil
+	return &db{
+		reader: reader{inner: inner}, pebble: inner, dir: dir, files: files, options: po, loadBytes: o.LoadBytes, lock: lock, release: e.release,
+	}, nil
 }
 
 // listener reports damaged files. Without one Pebble would end the process; the
-// read that found the damage returns an error, which is enough.
-func listener(to *slog.Logger) *pebble.EventListener {
-	return &pebble.EventListener{DataCorruption: func(i pebble.DataCorruptionInfo) {
-		to.Error("state file is damaged", slog.String("path", i.Path), slog.Any("error", i.Details))
-	}}
+// read that found the damage returns an error, which is enough. A compaction that
+// fails is a failure of the DB: it would be retried for ever, until writes wait for it.
+func listener(to *slog.Logger, files *guard) *pebble.EventListener {
+	return &pebble.EventListener{
+		DataCorruption: func(i pebble.DataCorruptionInfo) {
+			to.Error("state file is damaged", slog.String("path", i.Path), slog.Any("error", i.Details))
+		},
+		CompactionEnd: func(i pebble.CompactionInfo) {
+			if !errors.Is(i.Err, pebble.ErrCancelledCompaction) && !errors.Is(i.Err, pebble.ErrClosed) {
+				_ = files.fail(i.Err) // the next write returns it
+			}
+		},
+	}
 }
 
 // The sizes of a memtable that is a share of the cache.
@@ -232,6 +255,7 @@ type db struct {
 	reader
 	pebble  *pebble.DB
 	dir     string
+	files   *guard
 	options *pebble.Options // with defaults
 	lock    *pebble.Lock
 	release func()
@@ -245,7 +269,7 @@ func (d *db) Apply(b *statestore.Batch, positions map[string]int64) error {
 	if d.closed.Load() {
 		return statestore.ErrClosed
 	}
-	if err := d.apply(b, positions); err != nil {
+	if err := d.files.run(func() error { return d.apply(b, positions) }); err != nil {
 		return fmt.Errorf("pebble apply: %w", err)
 	}
 	return nil
@@ -291,7 +315,10 @@ func (d *db) Close() error {
 	if d.closed.Swap(true) {
 		return nil
 	}
-	err := errors.Join(d.pebble.Flush(), d.pebble.Close(), d.lock.Close())
+	flushed := d.files.run(d.pebble.Flush)
+	close(d.files.closing)
+	err := errors.Join(d.pebble.Close(), d.lock.Close())
+	err = errors.Join(cmp.Or(flushed, d.files.err()), err)
 	d.release()
 	if err != nil {
 		return fmt.Errorf("pebble close: %w", err)
@@ -312,8 +339,8 @@ func (l logger) Errorf(format string, args ...any) {
 	l.to.Error("pebble", slog.Any("message", lazy{format, args}))
 }
 
-// Fatalf implements pebble.Logger. Pebble calls it when its files can no longer
-// be trusted, and must not get control back.
+// Fatalf implements pebble.Logger. Pebble calls it when one of its invariants is
+// broken, and must not get control back. Errors of the disk do not get here: see guard.
 func (l logger) Fatalf(format string, args ...any) {
 	l.Errorf(format, args...)
 	panic("bug: pebble: " + fmt.Sprintf(format, args...))
