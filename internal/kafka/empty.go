@@ -13,16 +13,52 @@ import (
 // compaction may leave: the client does not tell of such batches, so whoever waits for the end of a
 // partition would wait for ever. It returns next if there is a record, or if nobody knows yet.
 func PastEmpty(ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64) (int64, error) {
+	past, _, err := Tail(ctx, cl, topic, partition, next, true)
+	return past, err
+}
+
+// Tail is [PastEmpty] for a reader of committed records, to which aborted ones are none,
+// or of all. It also returns the high watermark, or -1 if nobody knows yet.
+func Tail(ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64, committed bool) (past, end int64, err error) {
+	raw, err := fetchAt(ctx, cl, topic, partition, next, committed)
+	if raw == nil {
+		return next, -1, err
+	}
+	readable, isolation := raw.HighWatermark, kgo.ReadUncommitted()
+	if committed {
+		readable, isolation = raw.LastStableOffset, kgo.ReadCommitted()
+	}
+	read, after := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
+		KeepControlRecords: true, Offset: next, IsolationLevel: isolation, Topic: topic, Partition: partition,
+	}, raw, kgo.DefaultDecompressor(), nil)
+	switch {
+	case read.Err != nil || len(read.Records) > 0: // the reader gets them, or meets the batch that cannot be read
+	case after > next:
+		next = after
+	case len(raw.RecordBatches) == 0 && readable > next:
+		next = readable
+	}
+	return next, raw.HighWatermark, nil
+}
+
+// fetchAt fetches from the leader of a partition without waiting. Without an answer that
+// counts it returns nil, and the caller asks again.
+func fetchAt(
+	ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64, committed bool,
+) (*kmsg.FetchResponseTopicPartition, error) {
 	topics, err := kadm.NewClient(cl).ListTopicsWithInternal(ctx, topic)
 	if err != nil {
-		return next, err
+		return nil, err
 	}
 	leader, ok := topics[topic].Partitions[partition]
 	if !ok || leader.Leader < 0 {
-		return next, nil // there will be one
+		return nil, nil // there will be one
 	}
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MaxBytes, req.IsolationLevel, req.SessionEpoch = 100, 1<<20, 1, -1
+	req.MaxWaitMillis, req.MaxBytes, req.SessionEpoch = 100, 1<<20, -1
+	if committed {
+		req.IsolationLevel = 1
+	}
 	of, part := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
 	of.Topic, of.TopicID = topic, topics[topic].ID
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = partition, next, 1<<20
@@ -30,23 +66,11 @@ func PastEmpty(ctx context.Context, cl *kgo.Client, topic string, partition int3
 	req.Topics = append(req.Topics, of)
 	answer, err := cl.Broker(int(leader.Leader)).Request(ctx, req)
 	if err != nil {
-		return next, fmt.Errorf("read %s-%d: %w", topic, partition, err)
+		return nil, fmt.Errorf("read %s-%d: %w", topic, partition, err)
 	}
 	resp, ok := answer.(*kmsg.FetchResponse)
 	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		return next, nil // it is asked again
+		return nil, nil
 	}
-	raw := &resp.Topics[0].Partitions[0]
-	stable := raw.LastStableOffset
-	read, after := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
-		KeepControlRecords: true, Offset: next, IsolationLevel: kgo.ReadCommitted(), Topic: topic, Partition: partition,
-	}, raw, kgo.DefaultDecompressor(), nil)
-	switch {
-	case read.Err != nil || len(read.Records) > 0: // they are on their way
-	case after > next:
-		return after, nil
-	case len(raw.RecordBatches) == 0 && stable > next:
-		return stable, nil
-	}
-	return next, nil //nolint:nilerr // a batch that cannot be read is met again by the reader, which tells
+	return &resp.Topics[0].Partitions[0], nil
 }

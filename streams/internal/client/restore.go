@@ -8,14 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
 // restorer reads changelogs, with a client of its own that is in no group.
 type restorer struct {
-	cl      *kgo.Client
-	polled  polled
-	reading map[runtime.TP]bool
+	cl     *kgo.Client
+	polled polled
+	tails  tails
 }
 
 // newRestorer makes the client of a restorer, whose id is that of o with a
@@ -35,8 +36,11 @@ func newRestorer(ctx context.Context, o *Options, suffix string) (*restorer, err
 	if err != nil {
 		return nil, err
 	}
-	r := &restorer{cl: cl, reading: map[runtime.TP]bool{}}
-	r.polled.committed = o.TransactionalID != ""
+	r, committed := &restorer{cl: cl}, o.TransactionalID != ""
+	r.polled.committed, r.tails.of = committed, map[runtime.TP]*tail{}
+	r.tails.ask = func(ctx context.Context, tp runtime.TP, next int64) (past, end int64, err error) {
+		return kafka.Tail(ctx, cl, tp.Topic, tp.Partition, next, committed)
+	}
 	return r, nil
 }
 
@@ -47,7 +51,7 @@ func (r *restorer) begin(from map[runtime.TP]int64) {
 			offsets[tp.Topic] = map[int32]kgo.Offset{}
 		}
 		offsets[tp.Topic][tp.Partition] = kgo.NewOffset().At(at)
-		r.reading[tp] = true
+		r.tails.begin(tp, at)
 	}
 	r.cl.AddConsumePartitions(offsets)
 }
@@ -60,7 +64,12 @@ func (r *restorer) poll(ctx context.Context, wait time.Duration, limit int) ([]r
 		}
 		return nil, classify(fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err))
 	}
-	return r.polled.convert(fetches), nil
+	return r.tails.follow(r.cl.Context(), r.polled.convert(fetches)), nil //nolint:contextcheck // a question outlasts the poll
+}
+
+func (r *restorer) close() {
+	r.cl.Close()
+	r.tails.asking.Wait()
 }
 
 // Restore implements runtime.Log.
@@ -89,9 +98,9 @@ func (w *Worker) EndRestore(tps []runtime.TP) {
 		return
 	}
 	for _, tp := range tps {
-		delete(w.restore.reading, tp)
+		delete(w.restore.tails.of, tp)
 	}
-	if len(w.restore.reading) == 0 {
+	if len(w.restore.tails.of) == 0 {
 		w.closeRestore()
 		return
 	}
@@ -100,7 +109,7 @@ func (w *Worker) EndRestore(tps []runtime.TP) {
 
 func (w *Worker) closeRestore() {
 	if w.restore != nil {
-		w.restore.cl.Close()
+		w.restore.close()
 		w.restore = nil
 	}
 }

@@ -54,7 +54,7 @@ func (t *TopicReader) Poll(ctx context.Context, wait time.Duration, limit int) (
 // Close ends the connections.
 func (t *TopicReader) Close() {
 	if t.r != nil {
-		t.r.cl.Close()
+		t.r.close()
 		t.r = nil
 	}
 }

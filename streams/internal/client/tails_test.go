@@ -1,0 +1,49 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+func TestOnlyTheBrokerEndsATailWithoutRecords(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tp, asked := runtime.TP{Topic: "log"}, 0
+		past, err := int64(0), errors.New("away")
+		tails := &tails{of: map[runtime.TP]*tail{}, ask: func(_ context.Context, _ runtime.TP, next int64) (int64, int64, error) {
+			asked++
+			return max(next, past), 9, err
+		}}
+		reached := func(after time.Duration) (next int64) {
+			for end := time.Now().Add(after); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+				for _, f := range tails.follow(t.Context(), nil) {
+					next = f.Next
+				}
+			}
+			synctest.Wait()
+			return next
+		}
+		tails.begin(tp, 0)
+		tails.follow(t.Context(), []runtime.Fetched{{TP: tp, Next: 5, End: 9}})
+		if next := reached(time.Minute); next != 0 {
+			t.Errorf("went to %d without the broker", next)
+		}
+		err = nil
+		if next := reached(time.Minute); next != 0 {
+			t.Errorf("went to %d past records", next)
+		}
+		past = 9
+		if next := reached(2 * lastTailWait); next != 9 {
+			t.Errorf("went to %d, want the end", next)
+		}
+		asked = 0
+		if reached(time.Minute); asked > 2 {
+			t.Errorf("asked %d times about a partition at its end", asked)
+		}
+	})
+}
