@@ -167,6 +167,7 @@ func (a *App) drive(ctx context.Context, workers []*runtime.Worker, admin *clien
 	defer stop()
 	var side sync.WaitGroup
 	side.Go(func() { a.watch(beside) })
+	side.Go(func() { a.keepChangelogs(beside, admin, setup) })
 	if a.config.PurgeInterval > 0 {
 		side.Go(func() { a.purge(beside, admin) })
 	}

@@ -40,6 +40,8 @@ type Setup struct {
 	Added        map[TP]bool       // partitions that appeared after the application began to read: never read from their end
 
 	known map[string]Topic // Topics and Changelogs as the cluster showed them
+
+	changelogConfig map[string]string // over that of each store
 }
 
 // shown is how long a source topic is waited for: the brokers of a cluster do not
@@ -123,7 +125,7 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 		}
 	}
 	s.Topics, s.Partitions = slices.Sorted(maps.Keys(counts)), counts
-	s.Work = s.Layout.Work(counts)
+	s.Work, s.changelogConfig = s.Layout.Work(counts), o.Changelog
 	if err := deadLetters(ctx, admin, counts, o); err != nil {
 		return nil, err
 	}

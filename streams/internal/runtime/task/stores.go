@@ -22,6 +22,8 @@ type storeState struct {
 	position int64  // offset of the next changelog record to restore; -1 for none
 	saved    int64  // position as the database has it
 	relog    *relog // nil unless the store has rows that its changelog lacks
+
+	retention int64 // of its changelog, in milliseconds; 0 if there is none to warn of
 }
 
 // Changelog is one changelog that a task restores a store from.
@@ -35,6 +37,7 @@ func (t *Task) openStores() error {
 	for _, desc := range flushOrder(t.sub) {
 		s := &storeState{desc: desc, topic: graph.ChangelogTopic(t.o.ApplicationID, desc.Name), position: -1, saved: -1}
 		s.key = PositionKey(s.topic, t.o.TopicIDs)
+		s.retention = changelogRetention(&desc, t.o.ChangelogConfig)
 		db := t.o.Memory
 		if desc.Persistent {
 			db = t.o.Disk

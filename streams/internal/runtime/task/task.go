@@ -33,6 +33,8 @@ type Options struct {
 	EmitInterval  time.Duration     // see [processor.Host]
 	Batch         *statestore.Batch // lent for what the task applies; nil is one of its own
 	Wait          bool              // do not choose a record while another partition has data that was not fetched yet
+
+	ChangelogConfig map[string]string // over that of each store
 }
 
 // Task is one instance of a sub-topology: operators, queues and stores. It

@@ -1,0 +1,79 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+// topicConfigs reads and changes the configuration of topics.
+type topicConfigs interface {
+	Configs(ctx context.Context, topic string) (map[string]string, error)
+	SetConfig(ctx context.Context, topic, key, value string) error
+}
+
+// retentionRetry is the wait after the brokers could not be asked.
+const retentionRetry = 10 * time.Second
+
+// keepChangelogs lets the changelogs that exist keep records for as long as their stores
+// do, which may be longer than when they were created. It never shortens a time: an
+// operator may have raised it, and a rollback needs it.
+func (a *App) keepChangelogs(ctx context.Context, admin topicConfigs, setup *runtime.Setup) {
+	for _, sub := range a.topology.Graph().Subtopologies {
+		for i := range sub.Stores {
+			topic := sub.Stores[i].Changelog(a.config.ApplicationID)
+			if sub.Stores[i].Kind == graph.KeyValue || !slices.Contains(setup.Changelogs, topic.Name) {
+				continue
+			}
+			maps.Copy(topic.Config, a.setupOptions().Changelog)
+			key := "retention.ms"
+			if sub.Stores[i].Kind == graph.Versioned {
+				key = "min.compaction.lag.ms"
+			}
+			for a.raise(ctx, admin, topic.Name, key, topic.Config[key]) {
+				select {
+				case <-ctx.Done():
+					return
+				case <-time.After(retentionRetry):
+				}
+			}
+		}
+	}
+}
+
+// raise sets a time of a topic if it is shorter than wanted, and reports whether to try again.
+func (a *App) raise(ctx context.Context, admin topicConfigs, topic, key, wanted string) (retry bool) {
+	configs, err := admin.Configs(ctx, topic)
+	if err == nil && millis(configs[key]) >= millis(wanted) {
+		return false
+	}
+	if err == nil {
+		err = admin.SetConfig(ctx, topic, key, wanted)
+	}
+	log := a.log.With(slog.String("topic", topic), slog.String("key", key), slog.String("is", configs[key]), slog.String("needed", wanted))
+	switch {
+	case err == nil:
+		log.Info("a changelog now keeps records for as long as its store")
+	case ctx.Err() == nil:
+		log.Warn("a changelog may delete records that its store still needs: set the key of the topic to the needed value, "+
+			"or allow this application DescribeConfigs and AlterConfigs on it", slog.Any("error", err))
+	}
+	return errors.Is(err, runtime.ErrRetry)
+}
+
+// millis reads a time of a topic's configuration. A negative one, or none, has no limit.
+func millis(value string) int64 {
+	n, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || n < 0 {
+		return math.MaxInt64
+	}
+	return n
+}

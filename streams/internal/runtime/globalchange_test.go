@@ -1,0 +1,57 @@
+package runtime
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
+)
+
+func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := graph.NewBuilder()
+		must(t, b.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
+		db, err := statestore.Memory().Open("")
+		must(t, err)
+		tables := task.NewGlobalTables(b.Build(), db)
+		p0, p1 := TP{Topic: "g", Partition: 0}, TP{Topic: "g", Partition: 1}
+		row := func(key string) []Message { return []Message{{Key: []byte(key), Value: []byte("v")}} }
+		f := &topicOf{id: "one", log: map[TP][]Message{p0: row("a")}}
+		has := func(want map[string]string) {
+			if diff := cmp.Diff(want, rowsOfGlobal(t, tables, "a", "b", "c")); diff != "" {
+				t.Error(diff)
+			}
+		}
+		steps := []func(){
+			func() { f.log[p1] = row("b") },
+			func() {
+				has(map[string]string{"a": "v@0", "b": "v@0"})
+				if last := f.began[len(f.began)-1]; last[p0] != 1 {
+					t.Errorf("a new partition made it read from %v", last)
+				}
+				f.id, f.log = "two", map[TP][]Message{p0: row("c")}
+			},
+			func() {
+				has(map[string]string{"c": "v@0"})
+				f.gone = true
+			},
+		}
+		f.idle = func() {
+			steps[0]()
+			steps = steps[1:]
+			time.Sleep(globalCheck)
+		}
+		err = ReadGlobals(t.Context(), tables, f, &Setup{Globals: []TP{p0}}, slog.New(slog.DiscardHandler), func() {})
+		if !errors.Is(err, graph.ErrNoTopic) || len(steps) > 0 {
+			t.Errorf("ended with %v, %d steps early", err, len(steps))
+		}
+	})
+}

@@ -1,0 +1,38 @@
+package task
+
+import (
+	"log/slog"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+// changelogRetention returns for how many milliseconds the changelog of a store keeps a
+// record, by the record's timestamp; 0 is for ever.
+func changelogRetention(s *graph.Store, overrides map[string]string) int64 {
+	config := s.Changelog("").Config
+	maps.Copy(config, overrides)
+	ms, err := strconv.ParseInt(config["retention.ms"], 10, 64)
+	if err != nil || !s.Logged || !strings.Contains(config["cleanup.policy"], "delete") || config["message.timestamp.type"] != "CreateTime" {
+		return 0
+	}
+	return max(ms, 0)
+}
+
+// warnOfExpiry warns, once for each store, if the task works on records so old that the
+// brokers delete what it writes to a changelog: they go by the clock, the store by stream time.
+func (t *Task) warnOfExpiry() {
+	for _, s := range t.stores {
+		if s.retention == 0 || t.time < 0 || s.store.Writes() == 0 || t.Now().UnixMilli()-t.time <= s.retention {
+			continue
+		}
+		t.log.Warn("records are older than the retention of a changelog, so a restore will lack their windows: "+
+			"give the store TopicConfig with a longer retention.ms, or -1, while old data is processed",
+			slog.String("store", s.desc.Name), slog.String("topic", s.topic),
+			slog.Time("stream_time", time.UnixMilli(t.time)), slog.Int64("retention_ms", s.retention))
+		s.retention = 0
+	}
+}
