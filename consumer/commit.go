@@ -238,6 +238,7 @@ func (s *session) counts(ctx context.Context, commits []flow.Commit) (bool, erro
 	if err != nil {
 		return false, fmt.Errorf("offsets of the group: %w", err)
 	}
+	counts := false
 	for _, c := range commits {
 		s.mu.Lock()
 		gone := c.Gone()
@@ -249,7 +250,10 @@ func (s *session) counts(ctx context.Context, commits []flow.Commit) (bool, erro
 		if ok && o.Err != nil {
 			return false, fmt.Errorf("offset of %s-%d: %w", c.Topic, c.Partition, o.Err)
 		}
-		return ok && (o.At > c.Next || o.At == c.Next && o.Metadata == c.Metadata), nil
+		// One partition is no proof: an earlier commit whose response was lost may have said the same about it.
+		if counts = ok && (o.At > c.Next || o.At == c.Next && o.Metadata == c.Metadata); !counts {
+			break
+		}
 	}
-	return false, nil
+	return counts, nil
 }

@@ -48,10 +48,19 @@ type Config struct {
 	Order Order
 	// Workers is how many handlers run at a time. 0 is 16.
 	Workers int
-	// Retries are the waits before a record that failed is tried again; there is one more try than waits. Nil is
-	// 1 s, 10 s and 1 min; an empty slice tries once. While most records fail for one reason, the last
-	// try is repeated, so that an outage does not empty a topic into the dead letters.
+	// Retries are the waits before a record that failed is retried; there is one more attempt than waits. Nil is
+	// 1 s, 10 s and 1 min; an empty slice means one attempt. Attempts and waits survive restarts and rebalances.
+	//
+	// A record that has used its attempts is a dead letter if a record that began after it has succeeded. Without that
+	// evidence at most 10 in a row are. Further ones are retried until some record succeeds, so that an outage does not
+	// empty a topic into the dead letters; see [Stats.Suspended].
 	Retries []time.Duration
+	// HandlerTimeout ends the context of an attempt, middleware included, after this time. 0 is no timeout. The
+	// handler's result still decides: an error is a failed attempt, and nil is a success. A handler that ignores
+	// its context keeps its worker, and the records that must follow it wait until it returns.
+	HandlerTimeout time.Duration
+	// Middleware wraps the handler. The first one is the outermost.
+	Middleware []Middleware
 	// ExactlyOnce makes what handlers write to their Output, retries, dead letters and progress one transaction.
 	// Whoever reads them has to read only what is committed. What a handler does elsewhere may happen again.
 	ExactlyOnce bool
@@ -99,8 +108,8 @@ func (c Config) withDefaults() (Config, error) {
 		return bad("Order", "is unknown")
 	case c.Workers < 0, c.MaxRecords < 0, c.MaxBytes < 0, c.CommitInterval < 0, c.SessionTimeout < 0, c.StopTimeout < 0:
 		return bad("Workers, MaxRecords, MaxBytes, CommitInterval, SessionTimeout and StopTimeout", "must not be negative")
-	case slices.ContainsFunc(c.Retries, func(d time.Duration) bool { return d < 0 }):
-		return bad("Retries", "must not be negative")
+	case slices.ContainsFunc(c.Retries, func(d time.Duration) bool { return d < 0 }), c.HandlerTimeout < 0:
+		return bad("Retries and HandlerTimeout", "must not be negative")
 	}
 	for _, own := range []string{deadletter.RetryTopic(c.Group), deadletter.Topic(c.Group)} {
 		if slices.Contains(c.Topics, own) {

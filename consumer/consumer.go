@@ -25,12 +25,12 @@ import (
 //
 // A nil error means that the record is done: the records sent to out count, and the record does not come
 // again, except at least once after a crash. With any other error, and after a panic, what was sent
-// to out is dropped, and the record is tried again as [Config.Retries] says. After the last try, or at once if the
-// error is [Dead], it goes to the dead letters.
+// to out is dropped, and the record is tried again as [Config.Retries] or [RetryAfter] says. After the last attempt,
+// or at once if the error is [Dead], it goes to the dead letters.
 //
 // ctx ends when the partition belongs to another member of the group, or when the time to stop is
-// over; a record that fails after that was not tried. r is the handler's to keep and to change, but for the
-// bytes that it shares with the next try; out is not.
+// over; a record that fails after that was not tried. It also ends at [Config.HandlerTimeout], and that attempt counts.
+// r is the handler's to keep and to change, but for the bytes that it shares with the next try; out is not.
 type Handler func(ctx context.Context, r *Record, out *Output) error
 
 // Run handles records until ctx ends. It is [New] and [Consumer.Run] in one.
@@ -61,6 +61,9 @@ func New(config Config, handle Handler) (*Consumer, error) {
 	}
 	if handle == nil {
 		return nil, fmt.Errorf("%w: there is no handler", ErrConfig)
+	}
+	if handle, err = config.wrap(handle); err != nil {
+		return nil, err
 	}
 	return &Consumer{config: config, handle: handle}, nil
 }

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -105,4 +108,89 @@ func ExampleNew() {
 	// Output:
 	// error: <nil>
 	// orders: 3
+}
+
+// A service that limits requests says when to come back.
+func ExampleRetryAfter() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	brokers, end := demo(ctx, "orders")
+	defer end()
+
+	config := consumer.Config{Brokers: brokers, Group: "shipping", Topics: []string{"orders"}, Logger: slog.New(slog.DiscardHandler)}
+	err := consumer.Run(ctx, config, func(ctx context.Context, r *consumer.Record, _ *consumer.Output) error {
+		if string(r.Value) != "salt" {
+			return nil
+		}
+		if consumer.Attempt(ctx) == 1 {
+			return consumer.RetryAfter(errors.New("429 Too Many Requests"), 20*time.Millisecond)
+		}
+		fmt.Println("salt is shipped at attempt", consumer.Attempt(ctx))
+		stop()
+		return nil
+	})
+	fmt.Println("error:", err)
+	// Output:
+	// salt is shipped at attempt 2
+	// error: <nil>
+}
+
+// Middleware sees every attempt, and what the timeout does to it.
+func ExampleMiddleware() {
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	brokers, end := demo(ctx, "orders")
+	defer end()
+
+	trace := func(next consumer.Handler) consumer.Handler {
+		return func(ctx context.Context, r *consumer.Record, out *consumer.Output) error {
+			err := next(ctx, r, out)
+			fmt.Printf("offset %d, attempt %d: %v\n", r.Offset, consumer.Attempt(ctx), err)
+			return err
+		}
+	}
+	config := consumer.Config{
+		Brokers: brokers, Group: "shipping", Topics: []string{"orders"},
+		HandlerTimeout: 50 * time.Millisecond,
+		Middleware:     []consumer.Middleware{trace},
+	}
+	config.Retries, config.Logger = []time.Duration{0}, slog.New(slog.DiscardHandler)
+	err := consumer.Run(ctx, config, func(ctx context.Context, r *consumer.Record, _ *consumer.Output) error {
+		switch {
+		case string(r.Value) == "tea" && consumer.Attempt(ctx) == 1:
+			<-ctx.Done() // a request that gets no response
+			return ctx.Err()
+		case string(r.Value) == "salt":
+			stop()
+		}
+		return nil
+	})
+	fmt.Println("error:", err)
+	// Output:
+	// offset 0, attempt 1: context deadline exceeded
+	// offset 0, attempt 2: <nil>
+	// offset 1, attempt 1: <nil>
+	// offset 2, attempt 1: <nil>
+	// error: <nil>
+}
+
+// The metrics go on a server of the program's own.
+func ExampleConsumer_Handler() {
+	c, err := consumer.New(consumer.Config{Brokers: []string{"localhost:9092"}, Group: "shipping", Topics: []string{"orders"}},
+		func(context.Context, *consumer.Record, *consumer.Output) error { return nil })
+	if err != nil {
+		log.Fatal(err)
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/metrics", c.Handler())
+
+	response := httptest.NewRecorder()
+	mux.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	for line := range strings.Lines(response.Body.String()) {
+		if strings.HasPrefix(line, "weir_consumer_suspended_records") {
+			fmt.Print(line)
+		}
+	}
+	// Output:
+	// weir_consumer_suspended_records{group="shipping"} 0
 }

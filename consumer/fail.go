@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -23,12 +24,10 @@ type verdict struct {
 	due   time.Time
 }
 
-// judging is what decisions about failures have in common.
+// judging limits what is logged about failures.
 type judging struct {
-	mu     sync.Mutex
-	window deadletter.Window
-	passed int64 // how many records had been handled at the last failure
-	told   map[string]*telling
+	mu   sync.Mutex
+	told map[string]*telling
 }
 
 // telling is what was logged of failures of one kind.
@@ -38,8 +37,6 @@ type telling struct {
 }
 
 const (
-	// mostAlike is the share of the last records, in percent, that may fail for one reason and become dead letters.
-	mostAlike = 50
 	// tellAgain is the time between two lines in the log about failures of one kind.
 	tellAgain = 10 * time.Second
 	// mostTold bounds the kinds that are remembered.
@@ -48,63 +45,68 @@ const (
 	shortWait = time.Second
 )
 
-// judge decides about a record that failed.
-func (s *session) judge(ctx context.Context, it *flow.Item, err error) verdict {
+// judge decides about a record whose attempt failed.
+func (s *session) judge(ctx context.Context, w *worker, it *flow.Item, err error) verdict {
 	now := time.Now()
 	if ctx.Err() != nil { // it was told to stop
 		return verdict{again: true, due: now}
 	}
-	past := it.Past
-	if past == nil {
-		past = &flow.Past{}
-		it.Past = past
-	}
-	if past.Failures++; past.Failures == 1 {
-		past.FirstFailed = now
-	}
-	past.Results = nil
 	why, dead := failure(err)
-	share := s.judging.fail(s.handled(), deadletter.Fingerprint(why))
-	waits := s.c.Retries
-	switch {
-	case !dead && past.Failures <= len(waits):
-		wait := waits[past.Failures-1]
-		s.tell(slog.LevelInfo, "record failed and is tried again", it, &why, now)
-		if s.c.Order == Unordered && wait >= shortWait && s.topics.delays(wait) {
-			return verdict{outcome: flow.Retried, results: []*Record{retryOf(s.topics.retry, it, wait)}}
-		}
-		return verdict{again: true, due: now.Add(wait)}
-	case !dead && share > mostAlike:
-		s.tell(slog.LevelWarn, "most records fail for one reason; they are tried again until some do not, and no dead letters are written", it, &why, now)
-		wait := shortWait
-		if len(waits) > 0 {
-			wait = max(wait, waits[len(waits)-1])
-		}
-		return verdict{again: true, due: now.Add(wait)}
+	attempt := flow.Attempt{Began: w.began, Dead: dead}
+	if asked := (*retryAfterError)(nil); errors.As(err, &asked) {
+		attempt.Asked, attempt.After = true, asked.wait
 	}
-	s.tell(slog.LevelWarn, "record failed and goes to the dead letters", it, &why, now)
-	return verdict{outcome: flow.Buried, results: []*Record{s.letter(it, why)}}
-}
+	timedOut := errors.As(err, new(*timeoutError))
 
-// handled returns how many records went well.
-func (s *session) handled() int64 {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.flow.Handled() - s.retried - s.buried
+	s.flow.Succeeded(w.succeeded)
+	decision, success := s.flow.Fail(it, attempt, now), s.flow.LastSuccess()
+	s.advance(now)
+	s.failures++
+	if timedOut {
+		s.timeouts++
+	}
+	if decision == flow.Suspend {
+		s.outage = why.Message
+	}
+	s.mu.Unlock()
+
+	switch decision {
+	case flow.DeadLetter:
+		s.tell(slog.LevelWarn, "record failed and goes to the dead letters", it, &why, now)
+		return verdict{outcome: flow.Buried, results: []*Record{s.letter(it, why)}}
+	case flow.Suspend:
+		s.tell(slog.LevelWarn, s.c.outageAdvice(), it, &why, now)
+	case flow.Retry:
+		s.tell(slog.LevelInfo, "record failed and is tried again", it, &why, now)
+		if wait := it.Past.Due.Sub(now); s.c.Order == Unordered && wait >= shortWait && s.topics.delays(wait) {
+			return verdict{outcome: flow.Retried, results: []*Record{retryOf(s.topics.retry, it, wait, success)}}
+		}
+	}
+	return verdict{again: true, due: it.Past.Due}
 }
 
-// fail notes a failure, and returns the share of its kind among the last records.
-func (j *judging) fail(handled int64, fingerprint string) int {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.window.Pass(int(handled - j.passed))
-	j.passed = handled
-	return j.window.Fail(fingerprint)
+// outageAdvice says why records are suspended, and how to go on.
+func (c *Config) outageAdvice() string {
+	behind := "later records are still tried, as far as MaxRecords and MaxBytes allow"
+	switch c.Order {
+	case PerKey:
+		behind = "records with other keys are still tried, as far as MaxRecords and MaxBytes allow"
+	case PerPartition:
+		behind = "with PerPartition no later record of their partitions can be tried"
+	case Unordered:
+	}
+	return fmt.Sprintf("the consumer waits: %d records in a row became dead letters and no later one has succeeded, "+
+		"which looks like an outage; records that have used their attempts are retried until some record succeeds, and %s; "+
+		"if the records themselves are bad, fix the handler or return consumer.Dead for them", flow.MaxUnproven, behind)
 }
 
 // failure says what a handler's error tells, and whether trying again is no use.
 func failure(err error) (_ deadletter.Error, dead bool) {
 	root, dead := cause(err)
+	if asked := (*retryAfterError)(nil); !dead && errors.As(err, &asked) { // the class is that of the handler's own error
+		root = asked.error
+	}
 	e := deadletter.Error{Class: deadletter.Class(root), Message: err.Error()}
 	if panicked := (*panicError)(nil); errors.As(err, &panicked) {
 		e.Stack = string(panicked.stack)
@@ -139,7 +141,7 @@ func (s *session) tell(level slog.Level, message string, it *flow.Item, why *dea
 	if why.Stack != "" {
 		attrs = append(attrs, slog.String("stack", why.Stack))
 	}
-	s.c.Logger.LogAttrs(s.life, level, message, attrs...) //nolint:sloglint // the callers have literals
+	s.c.Logger.LogAttrs(s.life, level, message, attrs...) //nolint:sloglint // the messages are fixed
 }
 
 // tell reports whether a failure should be logged, and how many of its kind were not since the last one.

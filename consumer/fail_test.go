@@ -317,40 +317,6 @@ func TestHandlersMayChangeTheirRecord(t *testing.T) {
 	}
 }
 
-// An outage is in no record: a topic is not emptied into the dead letters while it lasts.
-func TestOutage(t *testing.T) {
-	c := newCluster(t)
-	c.topic(1, "in")
-	c.fill(1, 2000, 2000)
-	config := c.config("in")
-	config.Retries = []time.Duration{}
-	var mu sync.Mutex
-	tries, down := 0, true
-	r := c.run(config, func(_ context.Context, r *Record, _ *Output) error {
-		mu.Lock()
-		defer mu.Unlock()
-		if tries++; down {
-			return fmt.Errorf("record %s: connection refused", r.Value)
-		}
-		return nil
-	})
-	c.until("all were tried", func() bool { mu.Lock(); defer mu.Unlock(); return tries >= 2000 })
-	if dead := r.Stats().Dead; dead < 90 || dead > 110 {
-		t.Errorf("%d records are dead, want those that said nothing yet", dead)
-	}
-	mu.Lock()
-	down = false
-	mu.Unlock()
-	c.caughtUp("in")
-	if dead := r.Stats().Dead; dead > 110 {
-		t.Errorf("%d records are dead in the end", dead)
-	}
-	r.end()
-	if !strings.Contains(c.logged.String(), "most records fail for one reason") {
-		t.Errorf("nobody is told:\n%s", c.logged)
-	}
-}
-
 func TestDead(t *testing.T) {
 	if Dead(nil) != nil {
 		t.Error("Dead(nil) is an error")

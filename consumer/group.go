@@ -93,6 +93,7 @@ func (s *session) comeAnew(ctx context.Context, member string) {
 func (s *session) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.advance(time.Now())
 	for _, g := range resp.Groups {
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {

@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -31,7 +32,8 @@ func (o *Output) take() []*Record {
 	return records
 }
 
-// Dead marks an error after which there is no use in trying again: the record goes to the dead letters.
+// Dead marks an error after which there is no use in trying again: the record goes to the dead letters at once,
+// also during an outage.
 // Dead(nil) is nil.
 func Dead(err error) error {
 	if err == nil {
@@ -45,6 +47,24 @@ type deadError struct{ error }
 // Unwrap returns the error that was marked.
 func (e *deadError) Unwrap() error { return e.error }
 
+// RetryAfter marks an error whose record is retried after wait, in place of the wait that [Config.Retries] has for this
+// attempt. The attempt counts like any other, so after the last one the record is a dead letter. The result is an error
+// even if err is nil. [Dead] takes precedence.
+func RetryAfter(err error, wait time.Duration) error {
+	if err == nil {
+		err = errors.New("the handler asked for a retry")
+	}
+	return &retryAfterError{err, max(wait, 0)}
+}
+
+type retryAfterError struct {
+	error
+	wait time.Duration
+}
+
+// Unwrap returns the error that was marked.
+func (e *retryAfterError) Unwrap() error { return e.error }
+
 // cause returns the error that a handler marked as dead, or else err.
 func cause(err error) (_ error, dead bool) {
 	if marked := (*deadError)(nil); errors.As(err, &marked) {
@@ -56,7 +76,7 @@ func cause(err error) (_ error, dead bool) {
 type attemptKey struct{}
 
 // Attempt returns which try of its record a handler is called for, by the context that it was given: 1 for the
-// first.
+// first. The count continues after a restart or a rebalance.
 func Attempt(ctx context.Context) int {
 	if n, ok := ctx.Value(attemptKey{}).(int); ok {
 		return n

@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -14,8 +16,8 @@ import (
 )
 
 // retryOf returns the copy of a record that failed which comes back to the group after a wait. Behind the record's own
-// headers it says where the record was read first, and how often it was tried.
-func retryOf(topic string, it *flow.Item, wait time.Duration) *Record {
+// headers it says where the record was read first, and how often it was tried. success is the member's last one.
+func retryOf(topic string, it *flow.Item, wait time.Duration, success flow.Tick) *Record {
 	l := deadletter.Letter{
 		Origin: origin(it.Record), Attempts: int32(it.Past.Failures), FirstFailedAt: it.Past.FirstFailed.UnixMilli(),
 		Replays: it.Past.Replays, ReplayedFrom: it.Past.ReplayedFrom,
@@ -25,7 +27,33 @@ func retryOf(topic string, it *flow.Item, wait time.Duration) *Record {
 	for i, h := range own {
 		own[i].Key = tiers.Keep(h.Key)
 	}
-	return delay.After(&Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: withLetter(own, &l)}, wait)
+	evidence := kgo.RecordHeader{Key: evidenceHeader, Value: fmt.Appendf(nil, evidenceFormat, it.Past.First, it.Past.Proven, success)}
+	return delay.After(&Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: append(withLetter(own, &l), evidence)}, wait)
+}
+
+// A retry may come back to a member that reads only the retry topic, and so never sees a record succeed. This header gives it
+// what the guard against outages needs: when the record's first attempt began, whether there is evidence against it, and
+// when the sender's last success began, which is the evidence against earlier retries.
+const (
+	evidenceHeader = "retry.evidence"
+	evidenceFormat = "%d %t %d"
+)
+
+// readEvidence completes the past of a record from the retry topic, and returns its sender's last success.
+func readEvidence(headers []kgo.RecordHeader, past *flow.Past) (success flow.Tick) {
+	for _, h := range slices.Backward(headers) {
+		if h.Key == firstOfLetter {
+			break
+		}
+		if h.Key != evidenceHeader {
+			continue
+		}
+		if _, err := fmt.Sscanf(string(h.Value), evidenceFormat, &past.First, &past.Proven, &success); err == nil {
+			return success
+		}
+	}
+	past.First, past.Proven = math.MaxInt64, false // version 21819a6 wrote it: only successes from now on are evidence
+	return 0
 }
 
 func withLetter(own []kgo.RecordHeader, l *deadletter.Letter) []kgo.RecordHeader {
@@ -60,11 +88,29 @@ func origin(r *Record) deadletter.Origin {
 // firstOfLetter is the header with which the letter of a record in the retry topic begins.
 const firstOfLetter = "dlq.origin.topic"
 
-// unwrapAll unwraps what was read in the retry topic, but for what was before.
-func unwrapAll(items []*flow.Item) {
+// unwrapAll unwraps the records of the retry topic that are taken for the first time, under the lock. Ticks of other
+// members count as now at the latest, as their clocks may be ahead.
+func (s *session) unwrapAll(items []*flow.Item, now flow.Tick) {
 	for _, it := range items {
-		if it.Past == nil {
-			it.Record, it.Past = unwrap(it.Record)
+		inherited := it.Past
+		if inherited != nil && !inherited.Inherited {
+			continue
+		}
+		headers := it.Record.Headers
+		record, past := unwrap(it.Record)
+		if it.Record = record; past != nil {
+			s.flow.Succeeded(min(readEvidence(headers, past), now-1))
+			past.First = min(past.First, now)
+		}
+		switch {
+		case inherited == nil:
+			it.Past = past
+		case past != nil: // the commit knows of the attempts since it came back
+			inherited.Failures = max(inherited.Failures, past.Failures)
+			inherited.Replays, inherited.ReplayedFrom = past.Replays, past.ReplayedFrom
+			fallthrough
+		default:
+			inherited.Inherited = false
 		}
 	}
 }

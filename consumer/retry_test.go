@@ -21,7 +21,7 @@ func TestRetriesOfRecordsThatHaveWaited(t *testing.T) {
 	}
 	now := first
 	for try := 1; try < 4; try++ {
-		sent := retryOf("group.retry", &flow.Item{Record: now, Past: &flow.Past{Failures: try, FirstFailed: time.UnixMilli(9)}}, time.Minute)
+		sent := retryOf("group.retry", &flow.Item{Record: now, Past: &flow.Past{Failures: try, FirstFailed: time.UnixMilli(9)}}, time.Minute, 0)
 		var h delay.Headers
 		back := &Record{Topic: "group.retry", Value: sent.Value} // as the delay service sends it on
 		back.Headers = slices.DeleteFunc(slices.Clone(sent.Headers), func(one kgo.RecordHeader) bool { return h.Take(one.Key, one.Value) })

@@ -154,7 +154,7 @@ func (s *session) refused(it *flow.Item, err error) (waits bool, _ error) {
 		s.c.Logger.Warn("a record cannot wait in the delay topics; it waits in memory", slog.String("record", place(it.Record)), slog.Any("error", err))
 		past.Results = nil
 		s.mu.Lock()
-		s.flow.Wait(it, time.Now().Add(s.c.Retries[min(past.Failures, len(s.c.Retries))-1]))
+		s.flow.Wait(it, past.Due)
 		s.after()
 		return true, nil
 	case flow.Buried:
@@ -169,9 +169,11 @@ func (s *session) refused(it *flow.Item, err error) (waits bool, _ error) {
 	}
 	why, _ := failure(err)
 	why.Message = "an output was refused: " + why.Message
+	s.mu.Lock() // a commit reads them
 	if past.Failures++; past.FirstFailed.IsZero() {
 		past.FirstFailed = time.Now()
 	}
+	s.mu.Unlock()
 	s.tell(slog.LevelWarn, "an output was refused; its record goes to the dead letters", it, &why, time.Now())
 	past.Outcome, past.Results = flow.Buried, []*Record{s.letter(it, why)}
 	s.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -46,6 +47,10 @@ type session struct {
 	pace    flow.Pace
 	longest time.Duration // that a handler has been at its record
 
+	failures, timeouts int64
+	outage             string       // the error of the record that was suspended last
+	clock              atomic.Int64 // the latest tick of the flow, for workers to read without the lock
+
 	steering   sync.Mutex // orders what the client is told about paused partitions
 	committing sync.Mutex
 	exactly    exactly
@@ -56,7 +61,7 @@ type session struct {
 func newSession(ctx context.Context, c *Config, handle Handler, t *topics) *session {
 	s := &session{
 		c: c, handle: handle, topics: t, room: make(chan struct{}, 1), full: make(chan struct{}, 1),
-		flow: flow.New(flow.Options{Order: c.order(), Records: c.MaxRecords, Bytes: c.MaxBytes, Hold: c.ExactlyOnce}),
+		flow: flow.New(flow.Options{Order: c.order(), Records: c.MaxRecords, Bytes: c.MaxBytes, Hold: c.ExactlyOnce, Retries: c.Retries}),
 	}
 	s.life, s.kill = context.WithCancel(context.WithoutCancel(ctx))
 	s.work.L, s.calm.L = &s.mu, &s.mu
@@ -163,6 +168,13 @@ func (s *session) pause(paused bool) {
 	defer s.mu.Unlock()
 	s.paused = paused
 	s.work.Broadcast()
+}
+
+// advance moves the clock on, under the lock. Attempts that begin from now on are later than all before.
+func (s *session) advance(now time.Time) flow.Tick {
+	tick := s.flow.Advance(now)
+	s.clock.Store(int64(tick))
+	return tick
 }
 
 // after ends a change of the flow: it unlocks it and tells those whom the change concerns.

@@ -182,11 +182,14 @@ func (p *preparation) tiers(ctx context.Context, t *topics, there map[string]int
 	if p.c.Order != Unordered {
 		return
 	}
+	for _, tier := range tiers.Tiers() { // RetryAfter may ask for any of them
+		if there[tier.Topic] > 0 {
+			t.waiting[tier.Topic] = true
+		}
+	}
 	missing := ""
 	for _, wait := range p.c.Retries {
-		if tier := tiers.TierFor(wait); wait >= shortWait && there[tier] > 0 {
-			t.waiting[tier] = true
-		} else if wait >= shortWait {
+		if tier := tiers.TierFor(wait); wait >= shortWait && !t.waiting[tier] {
 			missing = tier
 		}
 	}

@@ -49,12 +49,21 @@ func (s *session) lookAt(now time.Time) {
 		s.relieve(w)
 		took := now.Sub(w.since)
 		s.longest = max(s.longest, took)
-		if took >= max(hangs, 2*w.told) {
+		if took >= max(s.c.overdue(), 2*w.told) {
 			w.told = took
-			s.c.Logger.Warn("a handler does not come back", slog.String("record", place(w.items[w.from].Record)), slog.Duration("for", took.Round(time.Second)))
+			s.c.Logger.Warn("a handler does not come back; records that must follow it wait until it does",
+				slog.String("record", place(w.items[w.from].Record)), slog.Duration("for", took.Round(time.Second)))
 		}
 	}
 	s.after()
+}
+
+// overdue is how long a handler works on one record before the log names it.
+func (c *Config) overdue() time.Duration {
+	if c.HandlerTimeout > 0 {
+		return c.HandlerTimeout + lastWait
+	}
+	return hangs
 }
 
 // relieve gives what a worker took and did not begin to others, as it takes long with one record. What it has done
@@ -67,6 +76,9 @@ func (s *session) relieve(w *worker) {
 	current := int(at) - 1
 	if current >= w.end { // it is about to report
 		return
+	}
+	if current > w.from {
+		s.flow.Succeeded(w.taken)
 	}
 	s.flow.Finish(w.items[w.from:current])
 	s.flow.Return(w.items[at:w.end])
@@ -112,6 +124,15 @@ type Stats struct {
 	Handled    int64 // records that went well
 	Retried    int64 // records that failed and were sent to the delay topics
 	Dead       int64 // records that became dead letters
+	Failures   int64 // attempts that failed
+	Timeouts   int64 // of those, the ones that exceeded Config.HandlerTimeout
+
+	// Retrying is how many records in memory have failed and are not done.
+	Retrying int
+	// Suspended is how many of them have used their attempts and wait for the end of what looks like an outage.
+	Suspended int
+	// Waiting says why they wait and how to go on, with the last error. It is empty while Suspended is 0.
+	Waiting string
 
 	Arriving float64 // records a second that are written to the partitions, about
 	Handling float64 // records a second that are handled, about
@@ -127,7 +148,13 @@ func (s *session) stats() Stats {
 	defer s.mu.Unlock()
 	now := time.Now()
 	lag := s.flow.Lag()
+	retrying, suspended := s.flow.Failing()
+	waiting := ""
+	if suspended > 0 {
+		waiting = s.c.outageAdvice() + "; last error: " + s.outage
+	}
 	return Stats{
+		Failures: s.failures, Timeouts: s.timeouts, Retrying: retrying, Suspended: suspended, Waiting: waiting,
 		Partitions: len(s.flow.Parts()), Lag: lag, Handled: s.flow.Handled() - s.retried - s.buried, Retried: s.retried, Dead: s.buried,
 		Arriving: s.pace.Arriving, Handling: s.pace.Handling, CaughtUp: s.pace.CaughtUp(now, lag),
 		InMemory: s.flow.Records(), Longest: s.longest,

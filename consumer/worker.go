@@ -21,6 +21,10 @@ type worker struct {
 	most      int          // that it takes
 	out       Output
 
+	taken     flow.Tick // when it took the items; under the lock
+	began     flow.Tick // of its current attempt
+	succeeded flow.Tick // when its last successful attempt began
+
 	seen  int32     // at, when the watcher looked last
 	run   uint64    // counts what it took
 	last  uint64    // run, when the watcher looked last
@@ -66,6 +70,7 @@ func (s *session) serve(w *worker) {
 // flow, as quick handlers keep it busy.
 func (s *session) take(w *worker) bool {
 	s.mu.Lock()
+	s.flow.Succeeded(w.succeeded)
 	s.flow.Finish(w.items[w.from:w.end])
 	w.items, w.from, w.end = w.items[:0], 0, 0
 	for told := false; !s.stopped; told = !told {
@@ -74,8 +79,9 @@ func (s *session) take(w *worker) bool {
 		}
 		switch {
 		case len(w.items) > 0:
+			w.taken = s.advance(time.Now())
 			if w.items[0].Part().Topic == s.topics.retry {
-				unwrapAll(w.items)
+				s.unwrapAll(w.items, w.taken)
 			}
 			w.end = len(w.items)
 			w.run++
@@ -103,7 +109,11 @@ func (s *session) handleAll(w *worker) {
 		if i >= len(w.items) {
 			break
 		}
+		w.began = flow.Tick(s.clock.Load())
 		err := s.call(ctx, w.items[i], &w.out)
+		if err == nil {
+			w.succeeded = w.began
+		}
 		if (err != nil || len(w.out.records) > 0) && !s.report(ctx, w, i, err) {
 			return
 		}
@@ -188,7 +198,7 @@ func (s *session) report(ctx context.Context, w *worker, i int, err error) bool 
 	it, results := w.items[i], w.out.take()
 	v := verdict{results: results}
 	if err != nil {
-		v = s.judge(ctx, it, err)
+		v = s.judge(ctx, w, it, err)
 	}
 	if v.again {
 		s.mu.Lock()
@@ -205,6 +215,7 @@ func (s *session) report(ctx context.Context, w *worker, i int, err error) bool 
 	it.Past.Outcome, it.Past.Results = v.outcome, v.results
 	if s.c.ExactlyOnce {
 		s.mu.Lock()
+		s.flow.Succeeded(w.succeeded)
 		s.flow.Finish(w.items[w.from : i+1])
 		w.from = i + 1
 		s.count(v.outcome)
@@ -214,6 +225,7 @@ func (s *session) report(ctx context.Context, w *worker, i int, err error) bool 
 	// Outputs are on their way before the next record of the key begins, so they keep the order.
 	p := s.send(it)
 	s.mu.Lock()
+	s.flow.Succeeded(w.succeeded)
 	s.flow.Finish(w.items[w.from:i])
 	s.flow.Sent(it)
 	w.from = i + 1

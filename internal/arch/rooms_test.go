@@ -153,7 +153,7 @@ func rooms() map[string]Room {
 			"internal/kafka":             {May: []string{"internal/deadletter"}},
 			"internal/testcluster":       {May: []string{"broker", "internal/testkit"}},
 			"internal/testkit":           {},
-			"consumer":                   {May: []string{"consumer/internal/flow", "delay", "internal/delay", "internal/kafka"}},
+			"consumer":                   {May: []string{"consumer/internal/flow", "delay", "internal/appmetrics", "internal/delay", "internal/kafka"}},
 			"consumer/internal/flow":     {Pure: true},
 		},
 		map[string]Room{

@@ -35,6 +35,8 @@ type Options struct {
 	Bytes   int // in memory at most
 	// Hold keeps records until their progress is committed: what they lead to is sent with that.
 	Hold bool
+	// Retries are the waits between the attempts of a record.
+	Retries []time.Duration
 }
 
 // Flow is what a consumer has in memory.
@@ -44,6 +46,8 @@ type Flow struct {
 	parts   map[Place]*Part
 	turns   turns // partitions that may have something to take
 	waits   waits
+	guard   guard
+	probes  probes
 	free    *block
 	records int
 	bytes   int
@@ -78,8 +82,10 @@ func (f *Flow) Part(at Place) *Part { return f.parts[at] }
 func (f *Flow) Begin(at Place, next int64, metadata string) {
 	if p := f.parts[at]; p != nil && p.next < 0 {
 		p.next, p.committed, p.metadata = next, next, metadata
-		p.before = decode(next, metadata)
+		m := decode(next, metadata)
+		p.before, p.inherited, p.began = m.spans, m.failures, f.guard.clock
 		p.gaps = len(p.before) > 0
+		f.guard.inherit(m.unproven)
 	}
 }
 
@@ -147,6 +153,9 @@ func (f *Flow) look(p *Part, alone bool) *Item {
 		}
 		it := p.window.append(f)
 		*it = Item{Record: r, Offset: r.Offset, part: p, size: int32(sizeOf(r))}
+		if len(p.inherited) > 0 {
+			it.Past = p.inherits(r.Offset)
+		}
 		switch {
 		case p.skips(r.Offset):
 			f.unload(it)
@@ -154,6 +163,11 @@ func (f *Flow) look(p *Part, alone bool) *Item {
 			continue
 		case r.Attrs.IsControl(): // the end of a transaction: there is nothing to handle
 			f.done(it)
+			continue
+		case it.Past != nil:
+			p.open++
+			f.link(it)
+			f.Wait(it, it.Past.Due)
 			continue
 		}
 		if p.open++; alone || f.link(it) {
@@ -221,6 +235,9 @@ func (f *Flow) Take(buf []*Item, most int) []*Item {
 	if f.scarce(f.outputs) { // nobody knows what more they lead to
 		most = 1
 	}
+	if f.guard.failure > f.guard.success { // a batch would be returned at its first failure, and begin after the records behind it
+		most = 1
+	}
 	for len(buf) == from {
 		p := f.turns.pop()
 		if p == nil {
@@ -245,7 +262,7 @@ func (f *Flow) Take(buf []*Item, most int) []*Item {
 
 // pick appends records of a partition that one worker may handle, until buf has most.
 func (f *Flow) pick(p *Part, buf []*Item, most int) []*Item {
-	from, alone := len(buf), p.open == 0
+	from, alone := len(buf), p.open == 0 && len(p.inherited) == 0
 	if !alone {
 		f.share(p)
 	}
@@ -261,7 +278,7 @@ func (f *Flow) pick(p *Part, buf []*Item, most int) []*Item {
 		if it == nil {
 			break
 		}
-		for it != nil && len(buf) < most && it.Offset <= last { // with those of its key
+		for it != nil && len(buf) < most && it.Offset <= last && it.state != waiting { // with those of its key
 			it.state = picked
 			buf = append(buf, it)
 			it = it.after
@@ -331,6 +348,7 @@ func (f *Flow) Settle(it *Item) {
 // release lets the next record of a key go.
 func (f *Flow) release(it *Item) {
 	it.part.open--
+	it.suspend(false)
 	if it.key == 0 {
 		return
 	}
@@ -357,7 +375,10 @@ func (f *Flow) done(it *Item) {
 func (f *Flow) unload(it *Item) {
 	f.lighten(it)
 	f.count(it.part, -1, rest-int(it.size))
-	it.state, it.Record, it.Past = passed, nil, nil
+	if it.failed {
+		it.part.failing--
+	}
+	it.state, it.Record, it.Past, it.failed = passed, nil, nil, false
 }
 
 // pass moves the progress of a partition on.
@@ -368,38 +389,4 @@ func (f *Flow) pass(p *Part) {
 		p.window.shift(f)
 	}
 	f.eased(p)
-}
-
-// Wait puts off a record that failed until a time. Later ones of its key wait too, unless it was
-// handled before.
-func (f *Flow) Wait(it *Item, due time.Time) {
-	f.share(it.part)
-	switch it.state {
-	case taken:
-		it.part.taken--
-	case sent:
-		it.part.sent--
-		it.part.open++
-	case done: // with Hold, and what it leads to was refused
-		it.part.open++
-	case blocked, ready, picked, waiting, passed:
-	}
-	it.state = waiting
-	if !it.part.gone {
-		f.lighten(it)
-		f.eased(it.part)
-		f.waits.push(wait{due, it})
-	}
-}
-
-// Wake makes records ready whose time has come, and reports whether there were any.
-func (f *Flow) Wake(now time.Time) (any bool) {
-	for len(f.waits) > 0 && !f.waits[0].due.After(now) {
-		it := f.waits.pop()
-		if !it.part.gone {
-			f.push(it)
-			any = true
-		}
-	}
-	return any
 }

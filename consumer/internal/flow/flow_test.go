@@ -218,7 +218,7 @@ func (w *world) commit(succeeds bool) {
 	results := load.Items
 	tell := func(c Commit) map[int]bool {
 		safe := map[int]bool{}
-		for _, s := range append([]span{{0, c.Next}}, decode(c.Next, c.Metadata)...) {
+		for _, s := range append([]span{{0, c.Next}}, decode(c.Next, c.Metadata).spans...) {
 			for offset := s.from; offset < s.to; offset++ {
 				safe[int(offset)] = true
 			}
@@ -483,12 +483,12 @@ func TestManyGaps(t *testing.T) {
 
 func TestForeignMetadata(t *testing.T) {
 	for _, text := range []string{"", "some-member", mark, mark + "?", mark + "gA", mark + "AQ", mark + "/////////////////w"} {
-		if spans := decode(5, text); len(spans) > 0 {
+		if spans := decode(5, text).spans; len(spans) > 0 {
 			t.Errorf("%q: %v", text, spans)
 		}
 	}
 	want := []span{{7, 9}, {100, 1 << 30}}
-	if got := decode(5, encode(5, want)); !slices.Equal(got, want) {
+	if got := decode(5, metadata{spans: want}.encode(5)).spans; !slices.Equal(got, want) {
 		t.Errorf("%v", got)
 	}
 }

@@ -28,6 +28,10 @@ type Part struct {
 	open           int     // in the window and not handled
 	alone          []*Item // what a worker took when nothing else was open; not linked by key
 
+	failing, suspended int       // records with these flags
+	inherited          []failure // from the previous owner, as far as they are not read
+	began              Tick      // when the partition came
+
 	next      int64  // offset up to which all is done; -1 is unknown
 	committed int64  // what was committed last
 	metadata  string // with it
@@ -55,6 +59,9 @@ type Item struct {
 	size    int32
 	state   state
 	follows bool // one of its key that is not handled yet
+
+	failed    bool // it has waited here after a failure; the commits describe it by its Past
+	suspended bool // it has used its attempts, and waits for the end of an outage
 }
 
 // Part returns the partition of an item.

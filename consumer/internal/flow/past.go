@@ -24,6 +24,11 @@ type Past struct {
 	Replays      int32     // how often it came back from the dead letters
 	ReplayedFrom string
 
+	Due       time.Time // of the next attempt
+	First     Tick      // when the first attempt began
+	Proven    bool      // before its current attempt, one that began after First had succeeded
+	Inherited bool      // this comes from a commit, and the record has not been taken since
+
 	Outcome Outcome
 	Results []*kgo.Record // what it leads to, to be sent
 	size    int           // of the results, as it was counted

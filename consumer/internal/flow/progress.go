@@ -1,12 +1,16 @@
 package flow
 
-import "math"
+import (
+	"math"
+	"slices"
+	"strings"
+)
 
 // Commit is the progress of a partition.
 type Commit struct {
 	*Part
 	Next     int64   // all before it is done
-	Metadata string  // tells what is done behind it
+	Metadata string  // says what is done behind it, and what has failed
 	items    []*Item // that are held until it is committed
 }
 
@@ -32,7 +36,7 @@ func (l *Load) takes(it *Item) bool {
 func (f *Flow) Progress(load *Load) (commits []Commit) {
 	for _, p := range f.parts {
 		a := account{f: f, p: p, load: load, next: p.next}
-		if c := a.commit(); c.Next > p.committed || c.Metadata != p.metadata {
+		if c := a.commit(); c.Next >= 0 && (c.Next > p.committed || c.Metadata != p.metadata) {
 			commits = append(commits, c)
 		}
 	}
@@ -77,7 +81,8 @@ func (a *account) commit() Commit {
 			}
 		}
 	}
-	return Commit{Part: p, Next: a.next, Metadata: encode(a.next, a.spans), items: a.items}
+	m := metadata{spans: a.spans, failures: a.f.failures(p, a.next), unproven: len(a.f.guard.unproven)}
+	return Commit{Part: p, Next: a.next, Metadata: m.encode(a.next), items: a.items}
 }
 
 // kept counts the spans of what was committed behind gaps. They have to stay in the metadata.
@@ -142,7 +147,7 @@ func (f *Flow) Committed(commits []Commit) {
 		if p.gone {
 			continue
 		}
-		p.committed, p.metadata, p.gaps = c.Next, c.Metadata, c.Metadata != ""
+		p.committed, p.metadata, p.gaps = c.Next, c.Metadata, strings.HasPrefix(c.Metadata, mark)
 		for _, it := range c.items {
 			f.unload(it)
 		}
@@ -181,6 +186,7 @@ func (f *Flow) Drop(p *Part) {
 	p.gone = true
 	p.ready, p.unseen, p.alone = queue{}, unseen{}, nil
 	delete(f.parts, p.Place)
+	f.probes.items = slices.DeleteFunc(f.probes.items, func(it *Item) bool { return it.part == p })
 	f.records -= p.records
 	f.bytes -= p.bytes
 	f.outputs -= p.outputs
