@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 func testSet(t *testing.T) *config.Set {
@@ -81,10 +82,11 @@ func TestNewSetRefusesTwinsAndBadDefaults(t *testing.T) {
 
 func TestResolveTakesTheFirstLayer(t *testing.T) {
 	s := testSet(t)
-	file, err := config.ParseFile("server.properties", []byte("node.id=1\nlog.retention.ms = 5\nnum.io.threads=4\n# a comment\n"))
+	values, err := textfile.Properties("server.properties", []byte("node.id=1\nlog.retention.ms = 5\nnum.io.threads=4\n# a comment\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	file := config.Layer{Origin: "server.properties", Values: values}
 	env := s.ParseEnv([]string{
 		"WEIR_NODE_ID=2", "KAFKA_NODE_ID=9", "KAFKA_LOG_RETENTION_MS=6", "WEIR_DURABILITY=pagecache", "CLUSTER_ID=abc",
 		"KAFKA_HEAP_OPTS=-Xmx1g", "KAFKA_JMX_PORT=1", "WEIR_CASES=x", "KAFKA_NO_SUCH=1", "HOME=/", "broken",
@@ -136,26 +138,6 @@ func TestServicesAreNoConfiguration(t *testing.T) {
 	for _, mistake := range []string{"WEIR_PORT=9092", "WEIR_PORT_9092=tcp", "WEIR_SERVICE=weir", "WEIR_HOST=tcp://10.0.0.1:9092", "WEIR_NODE_IDD=tcp://x"} {
 		if _, _, err := s.Resolve(s.ParseEnv([]string{mistake})...); err == nil {
 			t.Errorf("%s was taken", mistake)
-		}
-	}
-}
-
-func TestParseFileKnowsHowWindowsSavesText(t *testing.T) {
-	layer, err := config.ParseFile("f", []byte("\xef\xbb\xbfnode.id=1\r\nbroker.id=2\r\n"))
-	if err != nil || layer.Values["node.id"] != "1" || layer.Values["broker.id"] != "2" {
-		t.Errorf("UTF-8 with a byte order mark: %v, %v", layer.Values, err)
-	}
-	for _, text := range []string{"\xff\xfen\x00o\x00", "\xfe\xff\x00n\x00o", "n\x00o\x00", "\x00n\x00o"} {
-		if _, err := config.ParseFile("f", []byte(text)); err == nil || err.Error() != "f: it is UTF-16; save it as UTF-8" {
-			t.Errorf("%q: %v", text, err)
-		}
-	}
-}
-
-func TestParseFileRefusesBinaryAndBadEscapes(t *testing.T) {
-	for _, text := range []string{"a=\x00b", "a=\\u12"} {
-		if _, err := config.ParseFile("f", []byte(text)); err == nil {
-			t.Errorf("%q was taken", text)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // FuzzParseFile: a properties file is parsed and resolved without a panic, and what is set is text
@@ -27,11 +28,11 @@ func FuzzParseFile(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		layer, err := config.ParseFile("f", text)
+		values, err := textfile.Properties("f", text)
 		if err != nil {
 			return
 		}
-		set, _, _ := keys.Resolve(layer)
+		set, _, _ := keys.Resolve(config.Layer{Values: values})
 		for name, value := range set {
 			if err := keys.Check(name, value.Text); err != nil || !utf8.ValidString(value.Text) {
 				t.Errorf("%s=%q was taken: %v", name, value.Text, err)

@@ -1,15 +1,12 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/magiconair/properties"
 )
 
 // Layer is one origin of values, for example a file, the environment or the
@@ -65,38 +62,17 @@ func (s *Set) Resolve(layers ...Layer) (set map[string]Value, warnings []string,
 	return set, warnings, errors.Join(errs...)
 }
 
-// ParseFile reads the text of a Java properties file. ${} is not expanded; the
-// last of two lines with one name counts, as in Java.
-func ParseFile(name string, text []byte) (Layer, error) {
-	text = bytes.TrimPrefix(text, []byte("\uFEFF")) // editors on Windows mark UTF-8
-	if isUTF16(text) {
-		return Layer{}, fmt.Errorf("%s: it is UTF-16; save it as UTF-8", name)
-	}
-	if bytes.IndexByte(text, 0) >= 0 {
-		return Layer{}, fmt.Errorf("%s: not a properties file: it holds binary data", name)
-	}
-	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	p, err := loader.LoadBytes(text)
-	if err != nil {
-		return Layer{}, fmt.Errorf("%s: %w", name, err)
-	}
-	return Layer{Origin: name, Values: p.Map()}, nil
-}
+// The variables that tell the commands which cluster to use. A broker ignores them.
+const (
+	EnvBrokers       = "WEIR_BROKERS"
+	EnvCommandConfig = "WEIR_COMMAND_CONFIG"
+)
 
-// isUTF16 tells whether text begins with the byte order mark of UTF-16, or with two ASCII letters in it.
-func isUTF16(text []byte) bool {
-	if len(text) < 4 {
-		return false
-	}
-	high, low := text[0] == 0 && text[2] == 0, text[1] == 0 && text[3] == 0
-	return high != low || bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff})
-}
-
-// envOwn are the variables that are not keys: WEIR_CASES belongs to the
-// conformance runner, the others to Kafka's start scripts and the JVM.
+// envOwn are the variables that are not keys: those of the commands, WEIR_CASES of the
+// conformance runner, and those of Kafka's start scripts and the JVM.
 func envOwn(name string) bool {
 	switch name {
-	case "WEIR_CASES", "KAFKA_OPTS", "KAFKA_HEAP_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS":
+	case EnvBrokers, EnvCommandConfig, "WEIR_CASES", "KAFKA_OPTS", "KAFKA_HEAP_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS":
 		return true
 	}
 	return strings.HasPrefix(name, "KAFKA_JMX_")

@@ -51,11 +51,13 @@ func TestTrustStoresThatJavaReads(t *testing.T) {
 	a.cert, a.key = a.sign("ca")
 	own, key := a.sign("client")
 	files := stores(t, a.cert, own, key)
+	files["bom.pem"] = append([]byte("\uFEFF"), files["trust.pem"]...)
 	oneLine := strings.ReplaceAll(string(files["trust.pem"]), "\n", " ")
 	for name, values := range map[string]map[string]string{
 		"JKS without a password": {"ssl.truststore.location": "trust.jks"},
 		"a key store in JKS":     {"ssl.truststore.location": "own.jks"},
 		"a key store in PKCS12":  {"ssl.truststore.location": "own.p12", "ssl.truststore.password": "changeit"},
+		"PEM with a BOM":         {"ssl.truststore.location": "bom.pem"},
 		"PEM on one line":        {"ssl.truststore.certificates": oneLine + oneLine},
 	} {
 		certs, err := props{values, func(name string) ([]byte, error) { return files[name], nil }}.trusted()

@@ -13,6 +13,8 @@ import (
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"software.sslmate.com/src/go-pkcs12"
+
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // tls reads whom to trust and who we are. Stores are PEM, PKCS12 or JKS; which, their
@@ -111,10 +113,16 @@ func (p props) store(inline, location string) ([]byte, error) {
 		return nil, nil
 	}
 	raw, err := p.read(name)
-	if err == nil && len(raw) == 0 {
-		err = fmt.Errorf("%s is empty", name)
+	if err != nil {
+		return nil, err
 	}
-	return raw, err
+	if len(raw) == 0 {
+		return nil, fmt.Errorf("%s is empty", name)
+	}
+	if raw, err = textfile.Certificates(raw); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return raw, nil
 }
 
 // inlinePEM puts back the line breaks around the markers of PEM, which the continued lines of a properties file lose.

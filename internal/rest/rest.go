@@ -12,6 +12,8 @@ import (
 	"maps"
 	"net/http"
 	"time"
+
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // WriteTimeout is how long a client may take to read a response.
@@ -136,10 +138,21 @@ func Read(r *http.Request, limit int64, into any) error {
 	if err := Buffer(r, limit); err != nil {
 		return err
 	}
-	d := json.NewDecoder(r.Body)
+	text, err := io.ReadAll(r.Body)
+	if err == nil {
+		text, err = textfile.UTF8(text) // curl sends a file as the editor saved it
+	}
+	if err != nil {
+		return Errorf(http.StatusBadRequest, "the body cannot be read: %v", err)
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	d.DisallowUnknownFields()
-	if err := d.Decode(into); err != nil {
+	err = d.Decode(into)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok && bytes.ContainsAny(text[max(0, syntax.Offset-1):syntax.Offset], "/#`") {
+		return Errorf(http.StatusBadRequest, "the body has a comment at byte %d, which JSON does not allow; remove it", syntax.Offset)
+	}
+	if err != nil {
 		return Errorf(http.StatusBadRequest, "the body is no JSON that fits: %v", err)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // Source reads the lines of a file, and those that are added to it.
@@ -66,8 +67,8 @@ type source struct {
 	// rotated means that another file has the name, and drained that this one was read to its end since.
 	rotated, drained bool
 
-	idle                                      int // polls since the file last grew
-	warnedMissing, warnedPartial, warnedBytes bool
+	idle                                                   int // polls since the file last grew
+	warnedMissing, warnedPartial, warnedBytes, warnedBlank bool
 }
 
 const (
@@ -218,6 +219,10 @@ func (s *source) nextBatch() (plugin.Batch, error) {
 	if !s.warnedBytes && !utf8.ValidString(text) {
 		s.warnedBytes = true
 		s.warn("the file has bytes that are not UTF-8, which converters may replace; save it as UTF-8", s.sent.end)
+	}
+	if !s.warnedBlank && end == len(s.buffer) && textfile.EndsWithBlankLine([]byte(text)) {
+		s.warnedBlank = true // the file may grow, so no line is known to be the last
+		s.warn("the file ends with an empty line, which is sent as a record like any other line", s.sent.end+int64(end))
 	}
 	s.sent, s.buffer, s.adopted = s.sent.after(s.buffer[:end]), s.buffer[end:], false
 	return plugin.Batch{Records: s.records(text), Positions: []plugin.Position{{Partition: s.partition, Offset: s.sent.offset()}}}, nil

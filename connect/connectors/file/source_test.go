@@ -209,6 +209,15 @@ func TestEncodings(t *testing.T) {
 	}
 }
 
+func TestAnEmptyLastLineIsReported(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := follow(t, "a\r\n\r\n", nil)
+		f.expect("a", "")
+		f.expectLog("ends with an empty line")
+	})
+}
+
 func TestOtherEncodingsAreReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // Source looks up what it is asked for, by path and key.
@@ -70,11 +71,11 @@ func (m Machine) file(allowed []string) Source {
 		if err != nil {
 			return "", err
 		}
-		layer, err := config.ParseFile(path, text)
+		values, err := textfile.Properties(path, text)
 		if err != nil {
 			return "", err
 		}
-		value, ok := layer.Values[key]
+		value, ok := values[key]
 		if !ok {
 			return "", fmt.Errorf("%s has no key %s", path, key)
 		}
@@ -88,7 +89,13 @@ func (m Machine) directory(allowed []string) Source {
 			return "", fmt.Errorf("%s is no name of a file in %s", key, path)
 		}
 		text, err := m.read(filepath.Join(path, key), allowed)
-		return string(text), err
+		if err != nil {
+			return "", err
+		}
+		if text, err = textfile.UTF8(text); err != nil {
+			return "", fmt.Errorf("%s: %w", filepath.Join(path, key), err)
+		}
+		return string(textfile.TrimEnd(text)), nil // echo and editors end a password with a line feed
 	}
 }
 

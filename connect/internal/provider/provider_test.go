@@ -10,6 +10,7 @@ func TestResolve(t *testing.T) {
 	m := Machine{
 		ReadFile: func(name string) ([]byte, error) {
 			files := map[string]string{"/run/db.properties": "password=s3cret\nuser=me", "/run/token": "abc"}
+			files["/run/saved"], files["/run/wide"] = "\uFEFFabc\r\n\r\n", "\xff\xfea\x00"
 			if text, ok := files[name]; ok {
 				return []byte(text), nil
 			}
@@ -27,7 +28,7 @@ func TestResolve(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"${file:/run/db.properties:password}": "s3cret", "a ${dir:/run:token} b": "a abc b", "${env:DB_NAME}": "value of DB_NAME",
-		"${topic}": "${topic}", "${other:x:y}": "${other:x:y}", "plain": "plain",
+		"${topic}": "${topic}", "${other:x:y}": "${other:x:y}", "plain": "plain", "${dir:/run:saved}": "abc",
 	} {
 		if got, err := set.Resolve(map[string]string{"k": text}); err != nil || got["k"] != want {
 			t.Errorf("%s: got %q, %v", text, got["k"], err)
@@ -35,6 +36,7 @@ func TestResolve(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"${file:/run/db.properties:no}": "has no key no", "${file:/etc/passwd:x}": "allowed.paths", "${file:/run/../etc/passwd:x}": "allowed.paths",
+		"${dir:/run:wide}":          "UTF-16",
 		"${dir:/run:../etc/passwd}": "no name of a file", "${env:HOME}": "allowlist.pattern", "${env:DB}": "allowlist.pattern", "${dir:/run:gone}": "no such file",
 	} {
 		if _, err := set.Resolve(map[string]string{"k": text}); err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "k: ") {

@@ -50,7 +50,7 @@ func loadCommand(c *cli.CLI, use, short string, l *bench.Load, run func(context.
 		},
 	}
 	f := cmd.Flags()
-	f.StringVarP(&l.Addr, "broker", "b", "127.0.0.1:9092", "host:port of the broker")
+	f.StringVarP(&l.Addr, "broker", "b", cli.DefaultBroker(), "host:port of the broker; or set WEIR_BROKERS")
 	f.IntVar(&l.PID, "pid", 0, "process of the broker, for its CPU time and memory")
 	f.StringVarP(&l.Topic, "topic", "t", "bench", "topic to delete and make")
 	f.IntVar(&l.Value, "value", 100, "bytes of a record's value")

@@ -9,6 +9,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // Streams are the standard streams of one run, replaced in tests.
@@ -29,6 +31,15 @@ type CLI struct {
 // Say tells people something beside the result.
 func (s Streams) Say(format string, args ...any) {
 	_, _ = fmt.Fprintf(s.Err, format, args...) // without standard error there is nobody to tell
+}
+
+// RecordValue returns the contents of a file as the value of a record, and warns about what an editor may have added.
+func (s Streams) RecordValue(file string, raw []byte) []byte {
+	value, warnings := textfile.RecordValue(raw)
+	for _, warning := range warnings {
+		s.Say("warning: %s: %s\n", file, warning)
+	}
+	return value
 }
 
 // Typed says that somebody sits before the command, rather than a script.

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,37 +19,75 @@ import (
 
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/textfile"
+)
+
+const (
+	defaultBroker = "127.0.0.1:9092"
+	bootstrapKey  = "bootstrap.servers"
 )
 
 // BrokersFlag adds --brokers and --command-config to a command that speaks to a cluster.
 func (c *CLI) BrokersFlag(cmds ...*cobra.Command) {
 	for _, cmd := range cmds {
-		cmd.Flags().StringSliceVarP(&c.brokers, "brokers", "b", []string{"127.0.0.1:9092"}, "host:port of brokers to start from")
-		cmd.Flags().StringVar(&c.reach, "command-config", "", "a file with Kafka's client properties, for TLS and logins: security.protocol, sasl.*, ssl.*")
+		cmd.Flags().StringSliceVarP(&c.brokers, "brokers", "b", []string{defaultBroker},
+			"host:port of brokers to start from; or set "+config.EnvBrokers)
+		cmd.Flags().StringVar(&c.reach, "command-config", "",
+			"a file with Kafka's client properties, for TLS and logins: security.protocol, sasl.*, ssl.*; or set "+config.EnvCommandConfig)
 	}
 	c.callers = append(c.callers, cmds...)
 }
 
-// Properties are those of the clients of a command. --brokers wins over the bootstrap.servers of
-// the file.
-func (c *CLI) Properties() (map[string]string, error) {
+// DefaultBroker returns the address for a command that takes a single broker and was given none.
+func DefaultBroker() string {
+	return append(config.SplitList(os.Getenv(config.EnvBrokers)), defaultBroker)[0]
+}
+
+// Properties returns the properties for the clients of a command.
+func (c *CLI) Properties() (map[string]string, error) { return c.PropertiesWith(nil) }
+
+// PropertiesWith is [CLI.Properties] for a command that has a properties file of its own. The order is --brokers,
+// --command-config, own, WEIR_BROKERS, WEIR_COMMAND_CONFIG; the first wins. If own names brokers the environment is not used,
+// because its credentials may be those of another cluster.
+func (c *CLI) PropertiesWith(own map[string]string) (map[string]string, error) {
 	properties := map[string]string{}
-	if c.reach != "" {
-		text, err := os.ReadFile(c.reach)
-		if err != nil {
-			return nil, fmt.Errorf("--command-config: %w", err)
+	if own[bootstrapKey] == "" {
+		if !c.given("command-config") {
+			if err := loadProperties(properties, config.EnvCommandConfig, os.Getenv(config.EnvCommandConfig)); err != nil {
+				return nil, err
+			}
 		}
-		layer, err := config.ParseFile(c.reach, text)
-		if err != nil {
-			return nil, err
+		if brokers := config.SplitList(os.Getenv(config.EnvBrokers)); len(brokers) > 0 {
+			properties[bootstrapKey] = strings.Join(brokers, ",")
 		}
-		properties = layer.Values
 	}
-	named := slices.ContainsFunc(c.callers, func(cmd *cobra.Command) bool { return cmd.Flags().Changed("brokers") })
-	if named || properties["bootstrap.servers"] == "" {
-		properties["bootstrap.servers"] = strings.Join(c.brokers, ",")
+	maps.Copy(properties, own)
+	if err := loadProperties(properties, "--command-config", c.reach); err != nil {
+		return nil, err
+	}
+	if c.given("brokers") || properties[bootstrapKey] == "" {
+		properties[bootstrapKey] = strings.Join(c.brokers, ",")
 	}
 	return properties, nil
+}
+
+// given reports whether a flag of [CLI.BrokersFlag] is on the command line.
+func (c *CLI) given(flag string) bool {
+	return slices.ContainsFunc(c.callers, func(cmd *cobra.Command) bool { return cmd.Flags().Changed(flag) })
+}
+
+// loadProperties adds the properties of a file, if one is named. origin is the flag or variable that names it.
+func loadProperties(into map[string]string, origin, file string) error {
+	if file == "" {
+		return nil
+	}
+	text, err := os.ReadFile(filepath.Clean(file))
+	if err != nil {
+		return fmt.Errorf("%s: %w", origin, err)
+	}
+	values, err := textfile.Properties(file, text)
+	maps.Copy(into, values)
+	return err
 }
 
 // Cluster is the Kafka that a command speaks to.
@@ -58,6 +98,9 @@ func (c *CLI) Cluster() (kafka.Cluster, error) {
 	}
 	cluster, err := kafka.FromProperties(properties, os.ReadFile)
 	if err != nil {
+		if c.reach == "" && os.Getenv(config.EnvCommandConfig) != "" {
+			return cluster, fmt.Errorf("%s: %w", config.EnvCommandConfig, err)
+		}
 		return cluster, fmt.Errorf("--command-config: %w", err)
 	}
 	cluster.ClientID = cmp.Or(cluster.ClientID, "weir")
@@ -88,7 +131,11 @@ func (c *CLI) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) 
 	defer cancel()
 	if err := reach(limited, client, cluster.Brokers); err != nil {
 		client.Close()
-		return nil, fmt.Errorf("no broker answers at %s: %w; start one with: weir server, or name another with --brokers", strings.Join(cluster.Brokers, ","), err)
+		at := strings.Join(cluster.Brokers, ",")
+		if !c.given("brokers") && slices.Equal(cluster.Brokers, config.SplitList(os.Getenv(config.EnvBrokers))) {
+			at += " (from " + config.EnvBrokers + ")"
+		}
+		return nil, fmt.Errorf("no broker answers at %s: %w; start one with: weir server, or name another with --brokers", at, err)
 	}
 	return client, nil
 }

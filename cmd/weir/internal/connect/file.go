@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // connectorFile is the configuration of a connector as a user saved it.
@@ -46,10 +46,13 @@ func (c *commands) warn(about string, warnings []string) {
 
 // parseConnector reads JSON, flat or with name and config, or properties.
 func parseConnector(path string, text []byte) (*connectorFile, error) {
-	text = bytes.TrimPrefix(text, []byte("\uFEFF"))
+	text, err := textfile.Normalize(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	f := &connectorFile{values: map[string]string{}}
 	plain := blankComments(text)
-	parse := f.parseProperties // which also explains UTF-16 and binary files
+	parse := f.parseProperties // which also explains binary files
 	if regexp.MustCompile(`^\s*(\[\s*)?\{`).Match(plain) && bytes.IndexByte(text, 0) < 0 {
 		parse, text = f.parseJSON, plain
 	}
@@ -70,11 +73,11 @@ func parseConnector(path string, text []byte) (*connectorFile, error) {
 }
 
 func (f *connectorFile) parseProperties(path string, text []byte) error {
-	layer, err := config.ParseFile(path, text)
+	values, err := textfile.Properties(path, text)
 	if err != nil {
 		return err
 	}
-	f.values = layer.Values
+	f.values = values
 	if f.values["connector.class"] == "" && regexp.MustCompile(`"connector\.class"\s*:`).Match(text) {
 		start := len(text) - len(bytes.TrimLeft(blankComments(text), " \t\r\n"))
 		return fmt.Errorf("%s:%d: the file has JSON, which must begin with {; remove the text in front of it", path, lineOf(text, start))

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/connect"
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 func connectWorker(c *commands) *cobra.Command {
@@ -22,19 +23,28 @@ func connectWorker(c *commands) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "worker [FILE]", Short: "Run a worker that shares connectors with others", Args: cli.Args(cobra.MaximumNArgs(1)),
 		Long: "Runs a worker with the properties of a file, as Kafka Connect's distributed workers have\n" +
-			"them. Without a file it works for the broker at 127.0.0.1:9092 and has its REST API at\n127.0.0.1:8083.",
+			"them. Without a file it has its REST API at 127.0.0.1:8083. --brokers and --command-config win\n" +
+			"over the file; WEIR_BROKERS and WEIR_COMMAND_CONFIG are used if it has no bootstrap.servers.",
 		RunE: func(cmd *cobra.Command, files []string) error {
-			properties := map[string]string{}
+			var own map[string]string
 			if len(files) > 0 {
 				text, err := os.ReadFile(filepath.Clean(files[0]))
 				if err != nil {
 					return err
 				}
-				layer, err := config.ParseFile(files[0], text)
+				values, err := textfile.Properties(files[0], text)
 				if err != nil {
 					return err
 				}
-				properties = layer.Values
+				own = values
+			}
+			properties, err := c.PropertiesWith(own)
+			if err != nil {
+				return err
+			}
+			delete(properties, "group.id") // that of the client properties is a consumer's
+			if group, ok := own["group.id"]; ok {
+				properties["group.id"] = group
 			}
 			return c.work(cmd.Context(), level, connect.Config{Properties: properties}, func(url string) {
 				c.Say("the worker listens on %s\n  %s connect plugins --url %s\n", url, os.Args[0], url)
@@ -43,6 +53,7 @@ func connectWorker(c *commands) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
 	cli.HostsFlag(cmd, &c.hosts)
+	c.BrokersFlag(cmd)
 	return cmd
 }
 

@@ -46,7 +46,7 @@ func edit(d *letters) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				change["value"] = bytesJSON(text)
+				change["value"] = bytesJSON(d.cli.RecordValue(f.file, text))
 			}
 			where := choice{letters: names}
 			if err := d.open(cmd.Context(), where.read()); err != nil {

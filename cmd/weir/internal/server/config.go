@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 const adminKey = "weir.admin.listener"
@@ -93,8 +94,8 @@ func (f *serverFlags) layers(keys *config.Set, environ []string) ([]config.Layer
 	if err != nil {
 		return nil, fmt.Errorf("--config: %w; name a properties file that can be read", err)
 	}
-	file, err := config.ParseFile(f.file, text)
-	return append(layers, file), err
+	values, err := textfile.Properties(f.file, text)
+	return append(layers, config.Layer{Origin: f.file, Values: values}), err
 }
 
 func resolve(keys *config.Set, layers ...config.Layer) (values map[string]string, warnings []string, err error) {

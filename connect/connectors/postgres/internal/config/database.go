@@ -11,6 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // address returns the URL of the database.
@@ -38,7 +41,7 @@ func session() map[string]string {
 func (s *Settings) Dial(ctx context.Context, name string) (*pgx.Conn, error) {
 	c, err := pgx.ParseConfig(s.address())
 	if err != nil {
-		return nil, errors.New("database.*: the files of TLS cannot be read, or a value has letters that no address has")
+		return nil, s.addressError()
 	}
 	maps.Copy(c.RuntimeParams, session())
 	c.RuntimeParams["application_name"] = name
@@ -53,6 +56,15 @@ func (s *Settings) Dial(ctx context.Context, name string) (*pgx.Conn, error) {
 		}
 	}
 	return conn, nil
+}
+
+// addressError stands in for the error of pgx, which quotes the address with its secrets.
+func (s *Settings) addressError() error {
+	read := func(name string) ([]byte, error) { return env.ReadFile(env.RealFS(), name) }
+	if err := textfile.CheckCertificates(read, s.property("sslrootcert"), s.property("sslcert"), s.property("sslkey")); err != nil {
+		return err
+	}
+	return errors.New("database.*: the files of TLS cannot be read, or a value has letters that no address has")
 }
 
 // statements are those that begin each connection.
@@ -70,7 +82,7 @@ func (s *Settings) statements() []string {
 func (s *Settings) Replicate(ctx context.Context, name string) (*pgconn.PgConn, error) {
 	c, err := pgconn.ParseConfig(s.address())
 	if err != nil {
-		return nil, errors.New("database.*: the files of TLS cannot be read, or a value has letters that no address has")
+		return nil, s.addressError()
 	}
 	maps.Copy(c.RuntimeParams, session())
 	c.RuntimeParams["application_name"], c.RuntimeParams["replication"] = name, "database"

@@ -15,6 +15,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // postgresTarget translates the parameters of pgJDBC.
@@ -40,7 +43,9 @@ func postgresTarget(u *jdbcURL, p *params, log *slog.Logger) target {
 			dsn.RawQuery = strings.ReplaceAll(settings.Encode(), "+", "%20")
 			c, err := pgx.ParseConfig(dsn.String())
 			if err != nil {
-				p.fail(param{key: "connection.url"}, cmp.Or(errors.Unwrap(err), err).Error())
+				read := func(name string) ([]byte, error) { return env.ReadFile(env.RealFS(), name) }
+				cause := textfile.CheckCertificates(read, settings.Get("sslrootcert"))
+				p.fail(param{key: "connection.url"}, cmp.Or(cause, errors.Unwrap(err), err).Error())
 				return t
 			}
 			c.Password, c.ConnectTimeout, c.OnNotice = cmp.Or(p.get("password"), c.Password), timeout, notices.add

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // The levels of TLS, by PostgreSQL's names.
@@ -60,7 +61,14 @@ func readFile(location string) ([]byte, error) {
 			return nil, fmt.Errorf("%s locations cannot be read; name a file on the worker", java)
 		}
 	}
-	return env.ReadFile(env.RealFS(), filePath(location))
+	raw, err := env.ReadFile(env.RealFS(), filePath(location))
+	if err != nil {
+		return nil, err
+	}
+	if raw, err = textfile.Certificates(raw); err != nil {
+		return nil, fmt.Errorf("%s: %w", location, err)
+	}
+	return raw, nil
 }
 
 // filePath returns the path in a file: URL, or a plain path as it is.
