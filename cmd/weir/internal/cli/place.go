@@ -2,7 +2,10 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -23,11 +26,42 @@ func ParsePlace(flag, text string) (Place, error) {
 	case err == nil && n >= 0:
 		return Place{Offset: n}, nil
 	}
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return Place{}, Usagef("%s %s: want start, end, an offset or a time such as 2026-01-02T15:04:05Z", flag, text)
+	at, ok := ParseTime(text, time.Now())
+	if !ok {
+		return Place{}, Usagef("%s %s: want start, end, an offset or %s", flag, text, TimeForms)
+	}
+	if at.UnixMilli() < 0 { // ListOffsets gives negative timestamps other meanings
+		return Place{Start: true}, nil
 	}
 	return Place{After: at}, nil
+}
+
+// TimeForms describes what [ParseTime] reads, for help and errors.
+const TimeForms = "a time such as -5m, -2d, 2026-01-02T15:04:05Z (UTC without a zone) or @1767366245000"
+
+// ParseTime reads a time: a signed duration from now, a date with or without a time, or @ and a Unix time.
+func ParseTime(text string, now time.Time) (time.Time, bool) {
+	if text == "now" {
+		return now, true
+	}
+	if digits, ok := strings.CutPrefix(text, "@"); ok {
+		n, err := strconv.ParseUint(digits, 10, 43)
+		if len(digits) == 10 { // the seconds of date +%s; as milliseconds they would be in 1970
+			n *= 1000
+		}
+		return time.UnixMilli(int64(n)), err == nil
+	}
+	if m := regexp.MustCompile(`^([+-])(?:(\d{1,4})d)?(\d.*[a-z])?$`).FindStringSubmatch(text); m != nil && len(text) > 1 {
+		days, _ := strconv.Atoi(m[2]) // 0 if there are none
+		d, err := time.ParseDuration(fmt.Sprintf("%s%dh%s", m[1], 24*days, m[3]))
+		return now.Add(d), err == nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+			return at, true
+		}
+	}
+	return time.Time{}, false
 }
 
 // Offsets returns the place in each partition of topics; an offset that a partition

@@ -163,7 +163,7 @@ func groupReset(c *cli.CLI) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; without it every topic the group has offsets of")
-	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, or a time such as 2026-01-02T15:04:05Z")
+	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, or "+cli.TimeForms)
 	cmd.Flags().BoolVar(&execute, "execute", false, "do it; without it the command only shows what it would do")
 	if err := cmd.MarkFlagRequired("to"); err != nil {
 		panic("bug: " + err.Error())

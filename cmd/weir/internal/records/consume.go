@@ -2,163 +2,190 @@ package records
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
+	"strconv"
 	"syscall"
-	"unicode/utf8"
+	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
+// The values of --isolation-level, as Kafka's clients spell them.
+const (
+	readCommitted   = "read_committed"
+	readUncommitted = "read_uncommitted"
+)
+
 type consumeFlags struct {
-	group, from, format string
-	isolation           string
-	count               int64
-	exit                bool
-	at                  cli.Place // what from says
+	group, from, until string
+	format             string
+	keyType, valueType string
+	isolation          string
+	partitions         []int32
+	count, last        int64
+	exit               bool
+
+	start   cli.Place // what from says
+	endTime time.Time // what until says; zero without it
 }
+
+const consumeHelp = `Prints the committed records of topics, and waits for more unless --exit or --until is given.
+
+The verbs of --format:
+  %k key    %v value    %t topic    %p partition    %o offset    %h headers
+  %d timestamp in milliseconds    %d{iso} timestamp as 2026-01-02T15:04:05.000Z
+  %k{hex}, %v{hex}, %v{base64}    %K and %V lengths
+
+The types of --key-type and --value-type:
+  string, hex, int32, int64, float64   numbers are big-endian, as Kafka's serializers write them
+  windowed, windowed:TYPE              a key in a time window, printed as KEY@START
+  session, session:TYPE                a key in a session, printed as KEY@START/END
+
+With -o json each record is one line, which weir produce --input json reads back.`
 
 // Consume returns weir consume.
 func Consume(c *cli.CLI) *cobra.Command {
 	var f consumeFlags
 	cmd := &cobra.Command{
-		Use: "consume TOPIC...", Short: "Print records", Args: cli.Args(cobra.MinimumNArgs(1)),
-		Example: "  weir consume greetings --exit -f '%k %v\\n'",
+		Use: "consume TOPIC...", Short: "Print records", Long: consumeHelp, Args: cli.Args(cobra.MinimumNArgs(1)),
+		Example: `  weir consume greetings --exit -f '%k %v\n'
+  weir consume orders --partition 2 --last 10 --exit
+  weir consume orders --from -1h --until -5m -f '%d{iso} %v\n'
+  weir consume counts --key-type windowed --value-type int64 -f '%k %v\n'`,
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			show, err := f.printer(c)
-			if err != nil {
+			if err := errors.Join(f.parseRange(cmd.Flags().Changed), f.check()); err != nil {
 				return err
 			}
-			opts, err := f.options(topics)
-			if err != nil {
-				return err
-			}
-			client, err := c.Client(cmd.Context(), opts...)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			ends, err := f.ends(cmd.Context(), c, kadm.NewClient(client), topics)
-			if err != nil {
-				return err
-			}
-			if !f.exit && c.Typed() {
-				c.Say("waiting for records; Ctrl-C ends\n")
-			}
-			ctx, stop := whileRead(cmd.Context(), c)
-			defer stop()
-			return f.consume(ctx, client, ends, show)
+			return f.run(cmd.Context(), c, topics)
 		},
 	}
 	c.BrokersFlag(cmd)
-	cmd.Flags().StringVarP(&f.group, "group", "g", "", "consume as a member of this group and commit")
-	cmd.Flags().StringVar(&f.from, "from", "start", "start, end, an offset, or a time such as 2026-01-02T15:04:05Z")
-	cmd.Flags().Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 goes on")
-	cmd.Flags().BoolVarP(&f.exit, "exit", "e", false, "stop at the end that each partition had at the start")
-	cmd.Flags().StringVar(&f.isolation, "isolation-level", readCommitted,
+	flags := cmd.Flags()
+	flags.StringVarP(&f.group, "group", "g", "", "consume as a member of this group and commit")
+	flags.StringVar(&f.from, "from", "start", "start, end, an offset, or "+cli.TimeForms)
+	flags.StringVar(&f.until, "until", "", "an end time, written as for --from: each partition stops before its first record at or after it")
+	flags.Int64Var(&f.last, "last", 0, "begin with the last N records of each partition; the same as --from -N")
+	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "only this partition, or several with commas")
+	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 goes on")
+	flags.BoolVarP(&f.exit, "exit", "e", false, "stop at the end that each partition had at the start")
+	flags.StringVar(&f.isolation, "isolation-level", readCommitted,
 		"read_committed, or read_uncommitted to print the records of aborted and open transactions too")
-	cmd.Flags().StringVarP(&f.format, "format", "f", "%v\\n", "%k key, %v value, %t topic, %p partition, %o offset, %h headers; without it '%v\\n'")
-	cmd.Flags().Lookup("format").DefValue = "" // the help would escape it once more
+	flags.StringVar(&f.keyType, "key-type", "string", "print keys as int32, int64, float64, hex, windowed or session")
+	flags.StringVar(&f.valueType, "value-type", "string", "print values as int32, int64, float64 or hex")
+	flags.StringVarP(&f.format, "format", "f", "%v\\n", "%k key, %v value, %d timestamp and the other verbs above; without it '%v\\n'")
+	flags.Lookup("format").DefValue = "" // the help would escape it once more
 	return cmd
 }
 
-func (f *consumeFlags) options(topics []string) ([]kgo.Opt, error) {
-	if f.count < 0 {
-		return nil, cli.Usagef("--count %d: want 0 or more", f.count)
+// parseRange reads --from, --last and --until.
+func (f *consumeFlags) parseRange(given func(flag string) bool) (err error) {
+	if given("last") && (f.last < 1 || given("from")) {
+		return cli.Usagef("--last %d: want 1 or more, and no --from", f.last)
 	}
-	var err error
-	if f.at, err = cli.ParsePlace("--from", f.from); err != nil {
-		return nil, err
+	if n, err := strconv.ParseInt(f.from, 10, 63); err == nil && n < 0 { // as in kcat and rpk
+		f.last, f.from = -n, "start"
 	}
-	offset := kgo.NewOffset().At(f.at.Offset)
+	if f.start, err = cli.ParsePlace("--from", f.from); err != nil || !given("until") {
+		return err
+	}
+	var ok bool
+	if f.endTime, ok = cli.ParseTime(f.until, time.Now()); !ok {
+		return cli.Usagef("--until %s: want %s", f.until, cli.TimeForms)
+	}
+	if !f.endTime.After(f.start.After) {
+		return cli.Usagef("--until %s: want a time after --from %s", f.until, f.from)
+	}
+	f.exit = f.exit || !f.endTime.After(time.Now())
+	return nil
+}
+
+func (f *consumeFlags) check() error {
 	switch {
-	case f.at.Start:
+	case f.count < 0:
+		return cli.Usagef("--count %d: want 0 or more", f.count)
+	case f.isolation != readCommitted && f.isolation != readUncommitted:
+		return cli.Usagef("--isolation-level %s: want %s or %s", f.isolation, readCommitted, readUncommitted)
+	case f.group != "" && (f.last > 0 || len(f.partitions) > 0):
+		return cli.Usagef("--group chooses the partitions and their offsets itself; leave it out to use --last or --partition")
+	}
+	return nil
+}
+
+func (f *consumeFlags) run(ctx context.Context, c *cli.CLI, topics []string) error {
+	show, err := f.printer(c)
+	if err != nil {
+		return err
+	}
+	admin, err := c.Client(ctx) // the consumer's own connections are busy with fetches that wait
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	ranges, err := newRanges(ctx, f, admin, topics)
+	if err != nil {
+		return err
+	}
+	client, err := c.Client(ctx, f.options(ranges)...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if !f.exit && c.Typed() {
+		c.Say("waiting for records; Ctrl-C ends\n")
+	}
+	ctx, stop := whileRead(ctx, c)
+	defer stop()
+	err = f.consume(ctx, client, ranges, show)
+	ranges.reportOpenTransactions(c)
+	return err
+}
+
+func (f *consumeFlags) isolationLevel() kgo.IsolationLevel {
+	if f.isolation == readCommitted {
+		return kgo.ReadCommitted()
+	}
+	return kgo.ReadUncommitted()
+}
+
+func (f *consumeFlags) options(ranges *ranges) []kgo.Opt {
+	offset := kgo.NewOffset().At(f.start.Offset)
+	switch {
+	case f.start.Start:
 		offset = kgo.NewOffset().AtStart()
-	case f.at.End:
+	case f.start.End:
 		offset = kgo.NewOffset().AtEnd()
-	case !f.at.After.IsZero():
-		offset = kgo.NewOffset().AfterMilli(f.at.After.UnixMilli())
+	case !f.start.After.IsZero():
+		offset = kgo.NewOffset().AfterMilli(f.start.After.UnixMilli())
 	}
 	// With the control records of transactions the last offset of a partition is seen.
-	opts := []kgo.Opt{kgo.ConsumeTopics(topics...), kgo.KeepControlRecords()}
-	opts = append(opts, kgo.ConsumeResetOffset(offset))
-	switch f.isolation {
-	case readCommitted:
-		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	case readUncommitted:
-	default:
-		return nil, cli.Usagef("--isolation-level %s: want %s or %s", f.isolation, readCommitted, readUncommitted)
-	}
+	opts := []kgo.Opt{kgo.KeepControlRecords(), kgo.ConsumeResetOffset(offset), kgo.FetchIsolationLevel(f.isolationLevel())}
 	if f.group != "" {
 		opts = append(opts, kgo.ConsumerGroup(f.group), kgo.DisableAutoCommit())
 	}
-	return opts, nil
-}
-
-// jsonRecord is one record for programs; bytes that are not UTF-8 go by base64.
-type jsonRecord struct {
-	Topic       string            `json:"topic"`
-	Partition   int32             `json:"partition"`
-	Offset      int64             `json:"offset"`
-	Timestamp   int64             `json:"timestamp_ms"`
-	Key         *string           `json:"key"`
-	KeyBase64   []byte            `json:"key_base64,omitempty"`
-	Value       *string           `json:"value"`
-	ValueBase64 []byte            `json:"value_base64,omitempty"`
-	Headers     map[string]string `json:"headers,omitempty"`
-}
-
-func toJSON(r *kgo.Record) jsonRecord {
-	j := jsonRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli()}
-	j.Key, j.KeyBase64 = textOrBytes(r.Key)
-	j.Value, j.ValueBase64 = textOrBytes(r.Value)
-	for _, h := range r.Headers {
-		if j.Headers == nil {
-			j.Headers = map[string]string{}
+	if f.group != "" || !ranges.located && len(f.partitions) == 0 {
+		return append(opts, kgo.ConsumeTopics(ranges.topics...))
+	}
+	offsets := map[string]map[int32]kgo.Offset{}
+	for tp, r := range ranges.partitions {
+		if r.next >= r.end {
+			continue
 		}
-		j.Headers[h.Key] = string(h.Value)
+		if offsets[tp.topic] == nil {
+			offsets[tp.topic] = map[int32]kgo.Offset{}
+		}
+		if ranges.located {
+			offset = kgo.NewOffset().At(r.next)
+		}
+		offsets[tp.topic][tp.partition] = offset
 	}
-	return j
-}
-
-func textOrBytes(b []byte) (*string, []byte) {
-	if b == nil {
-		return nil, nil
-	}
-	if !utf8.Valid(b) {
-		return nil, b
-	}
-	text := string(b)
-	return &text, nil
-}
-
-// printer returns what is done with each record.
-func (f *consumeFlags) printer(c *cli.CLI) (func(*kgo.Record) error, error) {
-	if c.JSON() {
-		enc := json.NewEncoder(c.Out)
-		enc.SetEscapeHTML(false)
-		return func(r *kgo.Record) error { return enc.Encode(toJSON(r)) }, nil
-	}
-	layout := strings.ReplaceAll(f.format, "%h", "%h{%k=%v }")
-	formatter, err := kgo.NewRecordFormatter(layout)
-	if err != nil {
-		return nil, cli.Usagef("--format: %w", err)
-	}
-	var line []byte
-	return func(r *kgo.Record) error {
-		line = formatter.AppendRecord(line[:0], r)
-		_, err := c.Out.Write(line)
-		return err
-	}, nil
+	return append(opts, kgo.ConsumePartitions(offsets))
 }
 
 // whileRead returns a context that ends when nobody reads the output any more, as behind head. A member of a group has to
@@ -176,36 +203,77 @@ func whileRead(ctx context.Context, c *cli.CLI) (context.Context, context.Cancel
 	return ctx, stop
 }
 
+// A reader that has an end and gets nothing for a while asks whether anything is left. The timeout only says when to ask.
+const (
+	minIdle = 100 * time.Millisecond
+	maxIdle = 2 * time.Second
+)
+
 // consume prints records until the count, the ends or the context is reached, or nobody reads them.
-func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ends endOffsets, show func(*kgo.Record) error) error {
+func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *ranges, show func(*kgo.Record) error) error {
 	var printed int64
-	for !f.done(printed, ends) {
-		fetches := client.PollRecords(ctx, f.pollSize(printed))
+	for idle := minIdle; !ranges.done() && (f.count == 0 || printed < f.count); {
+		records, err := poll(ctx, client, f.pollSize(printed), idle)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // an interrupt is how people stop consuming
 		}
-		if err := fetchError(fetches); err != nil {
+		if err != nil {
 			return err
 		}
-		written, err := writeAll(fetches.Records(), show)
-		for _, r := range written {
-			ends.reached(r)
-			if !r.Attrs.IsControl() {
-				printed++
+		if len(records) == 0 {
+			idle = min(2*idle, maxIdle)
+			ranges.skipEmptyTails(ctx)
+		} else {
+			idle = minIdle
+		}
+		n, err := f.deliver(ctx, client, ranges.admit(client, records), show)
+		if printed += n; err != nil {
+			if errors.Is(err, errUnread) {
+				return nil
 			}
-		}
-		unread := errors.Is(err, syscall.EPIPE)
-		if unread {
-			err = nil
-		}
-		if f.group != "" {
-			err = errors.Join(err, commit(ctx, client, written))
-		}
-		if unread || err != nil {
 			return err
 		}
+		ranges.endAtEndTime(ctx)
 	}
 	return nil
+}
+
+// poll returns up to n records, or none after the timeout.
+func poll(ctx context.Context, client *kgo.Client, n int, timeout time.Duration) ([]*kgo.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	fetches := client.PollRecords(ctx, n)
+	var errs []error
+	fetches.EachError(func(topic string, partition int32, err error) {
+		if !errors.Is(err, context.DeadlineExceeded) {
+			errs = append(errs, fmt.Errorf("%s-%d: %w", topic, partition, err))
+		}
+	})
+	return fetches.Records(), errors.Join(errs...)
+}
+
+var errUnread = errors.New("nobody reads the output")
+
+// deliver prints records, commits those that were written, and returns how many were printed.
+func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records []*kgo.Record, show func(*kgo.Record) error) (int64, error) {
+	written, err := writeAll(records, show)
+	var printed int64
+	for _, r := range written {
+		if !r.Attrs.IsControl() {
+			printed++
+		}
+	}
+	unread := errors.Is(err, syscall.EPIPE)
+	if unread {
+		err = nil
+	}
+	if f.group != "" {
+		err = errors.Join(err, commit(ctx, client, written))
+	}
+	if unread && err == nil {
+		err = errUnread
+	}
+	return printed, err
 }
 
 // writeAll shows records, and returns those before the first that cannot be written.
@@ -241,71 +309,4 @@ func (f *consumeFlags) pollSize(printed int64) int {
 		return 1000
 	}
 	return int(min(1000, f.count-printed))
-}
-
-func fetchError(fetches kgo.Fetches) error {
-	var errs []error
-	fetches.EachError(func(topic string, partition int32, err error) {
-		errs = append(errs, fmt.Errorf("%s-%d: %w", topic, partition, err))
-	})
-	return errors.Join(errs...)
-}
-
-// endOffsets are the ends still to be reached, by topic and partition.
-type endOffsets map[string]map[int32]int64
-
-// ends checks that the topics exist and returns the end offsets to stop at, or nil
-// without --exit. A partition of which nothing is to be read has none.
-func (f *consumeFlags) ends(ctx context.Context, c *cli.CLI, adm *kadm.Client, topics []string) (endOffsets, error) {
-	if _, err := cli.Existing(ctx, adm, topics); err != nil {
-		return nil, err
-	}
-	if !f.exit {
-		return nil, nil
-	}
-	at, listed, err := f.at.Offsets(ctx, adm, topics)
-	if err != nil {
-		return nil, err
-	}
-	var committed kadm.OffsetResponses
-	if f.group != "" {
-		if committed, err = adm.FetchOffsets(ctx, f.group); err != nil {
-			return nil, fmt.Errorf("group %s: %w", f.group, err)
-		}
-	}
-	starts, out := endOffsets{}, endOffsets{}
-	listed.Each(func(end kadm.ListedOffset) {
-		from, _ := at.Lookup(end.Topic, end.Partition)
-		if o, ok := committed.Lookup(end.Topic, end.Partition); ok && o.At >= 0 {
-			from.Offset = o.At
-		}
-		if end.Offset <= from.Offset {
-			return
-		}
-		if out[end.Topic] == nil {
-			starts[end.Topic], out[end.Topic] = map[int32]int64{}, map[int32]int64{}
-		}
-		starts[end.Topic][end.Partition], out[end.Topic][end.Partition] = from.Offset, end.Offset
-	})
-	if f.isolation == readCommitted && len(out) > 0 {
-		err = stopAtOpenTransactions(ctx, c, starts, out, topics)
-	}
-	return out, err
-}
-
-func (e endOffsets) reached(r *kgo.Record) {
-	if end, ok := e[r.Topic][r.Partition]; ok && r.Offset+1 >= end {
-		e.remove(r.Topic, r.Partition)
-	}
-}
-
-func (e endOffsets) remove(topic string, partition int32) {
-	delete(e[topic], partition)
-	if len(e[topic]) == 0 {
-		delete(e, topic)
-	}
-}
-
-func (f *consumeFlags) done(printed int64, ends endOffsets) bool {
-	return f.count > 0 && printed >= f.count || f.exit && len(ends) == 0
 }

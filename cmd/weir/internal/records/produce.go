@@ -2,12 +2,10 @@
 package records
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"sync"
 	"time"
@@ -23,24 +21,38 @@ import (
 // deliveryTimeout is how long a record may stay without an answer.
 const deliveryTimeout = 30 * time.Second
 
-// maxLine bounds one line of input, and so one record.
-const maxLine = 64 << 20
-
 type produceFlags struct {
 	key, codec, acks string
 	headers          []string
 	partition        int32
 	tombstone        bool
+	input            string
+	keepPartition    bool // records go to the partition that their JSON names
 }
+
+// The values of --input.
+const (
+	inputText = "text"
+	inputJSON = "json"
+)
+
+const produceHelp = `Produces each line of standard input as a record. A byte order mark, the CR of CRLF and blank lines
+at the end are left out.
+
+With --input json each line is a record as weir consume -o json prints it. Key, value, headers and
+timestamp are kept byte for byte. So is the partition, if the topic has it and --partition is not given.`
 
 // Produce returns weir produce.
 func Produce(c *cli.CLI) *cobra.Command {
 	var f produceFlags
 	cmd := &cobra.Command{
 		Use: "produce TOPIC", Short: "Produce each line of standard input as a record", Args: cli.Args(cobra.ExactArgs(1)),
-		Example: "  echo 'user1:hello' | weir produce greetings --key :",
+		Long: produceHelp,
+		Example: "  echo 'user1:hello' | weir produce greetings --key :\n" +
+			"  weir consume orders --exit -o json | weir produce copy --input json",
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			opts, err := f.options(topics[0])
+			f.keepPartition = f.input == inputJSON && !cmd.Flags().Changed("partition")
+			opts, err := f.options(c, topics[0])
 			if err != nil {
 				return err
 			}
@@ -62,7 +74,7 @@ func Produce(c *cli.CLI) *cobra.Command {
 			if c.Typed() {
 				c.Say("each line is a record; Ctrl-D ends\n")
 			}
-			p := producing{flags: &f, headers: headers, client: client}
+			p := producing{cli: c, flags: &f, headers: headers, client: client}
 			sent, err := p.lines(cmd.Context(), c.In)
 			if errors.Is(err, kerr.MessageTooLarge) {
 				err = fmt.Errorf("%w; topic %s takes %d bytes before compression; raise that with: weir topic alter %[2]s -c max.message.bytes=N", err, topics[0], limit())
@@ -85,6 +97,7 @@ func Produce(c *cli.CLI) *cobra.Command {
 		},
 	}
 	c.BrokersFlag(cmd)
+	cmd.Flags().StringVarP(&f.input, "input", "i", inputText, "text, or json for the lines of weir consume -o json")
 	cmd.Flags().StringVarP(&f.key, "key", "k", "", "text between key and value of a line; without it records have no key")
 	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "name=value on every record, repeatable")
 	cmd.Flags().StringVarP(&f.codec, "codec", "z", "none", "compression: none, gzip, snappy, lz4 or zstd")
@@ -94,7 +107,7 @@ func Produce(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-func (f *produceFlags) options(topic string) ([]kgo.Opt, error) {
+func (f *produceFlags) options(c *cli.CLI, topic string) ([]kgo.Opt, error) {
 	codecs := map[string]kgo.CompressionCodec{
 		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
 		"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
@@ -105,7 +118,17 @@ func (f *produceFlags) options(topic string) ([]kgo.Opt, error) {
 	}
 	opts := []kgo.Opt{
 		kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(codec), kgo.AllowAutoTopicCreation(),
-		kgo.RecordDeliveryTimeout(deliveryTimeout), kgo.UnknownTopicRetries(20),
+		kgo.UnknownTopicRetries(20),
+	}
+	switch {
+	case f.input == inputText:
+		opts = append(opts, kgo.RecordDeliveryTimeout(deliveryTimeout))
+	case f.input != inputJSON:
+		return nil, cli.Usagef("--input %s: want text or json", f.input)
+	case f.key != "" || f.tombstone:
+		return nil, cli.Usagef("--input json has keys and null values in its lines; leave out --key and --tombstone")
+	case f.keepPartition:
+		opts = append(opts, kgo.RecordPartitioner(originalPartitioner(c)))
 	}
 	switch f.acks {
 	case "all":
@@ -120,6 +143,26 @@ func (f *produceFlags) options(topic string) ([]kgo.Opt, error) {
 		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}
 	return opts, nil
+}
+
+// originalPartitioner keeps the partition of a record if the topic has it. Other records go by key; those without a key stay
+// together with the rest of their partition, and so in order.
+func originalPartitioner(c *cli.CLI) kgo.Partitioner {
+	return kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
+		byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
+		var warn sync.Once
+		return func(r *kgo.Record, n int) int {
+			if int(r.Partition) >= n {
+				warn.Do(func() {
+					c.Say("warning: topic %s has no partition %d; records of partitions that it lacks are placed by key\n", topic, r.Partition)
+				})
+			}
+			if r.Partition < 0 || int(r.Partition) >= n && r.Key != nil {
+				return byKey.Partition(r, n)
+			}
+			return int(r.Partition) % n
+		}
+	})
 }
 
 func (f *produceFlags) recordHeaders() ([]kgo.RecordHeader, error) {
@@ -156,102 +199,4 @@ func maxBatch(ctx context.Context, c *cli.CLI, topic string) int32 {
 		}
 	}
 	return defaultMaxBatch
-}
-
-// producing turns lines into records of one topic.
-type producing struct {
-	flags   *produceFlags
-	headers []kgo.RecordHeader
-	client  *kgo.Client
-	read    int // lines
-
-	mu     sync.Mutex // guards all below
-	sent   int64
-	failed error // the failure of the first line that has one
-	at     int   // that line
-}
-
-// lines sends each line until one cannot be sent, and waits until all before it are acknowledged or
-// refused. The error names the line.
-func (p *producing) lines(ctx context.Context, in io.Reader) (int64, error) {
-	scan := bufio.NewScanner(in)
-	scan.Buffer(make([]byte, 64<<10), maxLine)
-	for p.ok() && scan.Scan() {
-		p.read++
-		line := p.read
-		record, err := p.record(scan.Bytes())
-		if err != nil {
-			p.answered(line, err)
-			break
-		}
-		p.client.Produce(ctx, record, func(_ *kgo.Record, err error) { p.answered(line, err) })
-	}
-	if err := scan.Err(); errors.Is(err, bufio.ErrTooLong) {
-		p.answered(p.read+1, fmt.Errorf("longer than %d bytes", maxLine))
-	} else if err != nil {
-		p.answered(p.read+1, err)
-	}
-	err := p.client.Flush(ctx)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.failed != nil {
-		err = fmt.Errorf("line %d: %w", p.at, p.failed)
-	}
-	return p.sent, err
-}
-
-// record makes a record of the line that was read last.
-func (p *producing) record(line []byte) (*kgo.Record, error) {
-	if p.read == 1 {
-		var err error
-		if line, err = unmarked(line); err != nil {
-			return nil, err
-		}
-	}
-	return p.flags.record(bytes.Clone(line), p.headers)
-}
-
-// unmarked returns the first line without the mark that editors on Windows put in front of UTF-8. It refuses UTF-16, which
-// has such a mark, too, or begins with two letters of which each has a zero byte beside it; other bytes may be a record.
-func unmarked(line []byte) ([]byte, error) {
-	letters := func(at int) bool {
-		text := func(b byte) bool { return b >= ' ' && b <= '~' || b == '\t' || b == '\r' }
-		return len(line) >= 4 && text(line[at]) && text(line[at+2]) && line[1-at] == 0 && line[3-at] == 0
-	}
-	if bytes.HasPrefix(line, []byte{0xff, 0xfe}) || bytes.HasPrefix(line, []byte{0xfe, 0xff}) || letters(0) || letters(1) {
-		return nil, errors.New("it is UTF-16; save it as UTF-8")
-	}
-	return bytes.TrimPrefix(line, []byte("\uFEFF")), nil
-}
-
-func (p *producing) ok() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.failed == nil
-}
-
-func (p *producing) answered(line int, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case err == nil:
-		p.sent++
-	case p.failed == nil || line < p.at:
-		p.failed, p.at = err, line
-	}
-}
-
-func (f *produceFlags) record(line []byte, headers []kgo.RecordHeader) (*kgo.Record, error) {
-	r := &kgo.Record{Value: line, Headers: headers, Partition: max(f.partition, 0)}
-	if f.key != "" {
-		key, value, ok := bytes.Cut(line, []byte(f.key))
-		if !ok {
-			return nil, fmt.Errorf("%.40q has no %q between key and value", line, f.key)
-		}
-		r.Key, r.Value = key, value
-	}
-	if f.tombstone && len(r.Value) == 0 {
-		r.Value = nil
-	}
-	return r, nil
 }

@@ -1,0 +1,178 @@
+package records
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/textfile"
+)
+
+// maxLine bounds one line of input, and so one record.
+const maxLine = 64 << 20
+
+// producing turns lines into records of one topic.
+type producing struct {
+	cli     *cli.CLI
+	flags   *produceFlags
+	headers []kgo.RecordHeader
+	client  *kgo.Client
+	read    int      // lines
+	hasText bool     // a line that is not blank was read
+	blanks  [][]byte // the blank lines since then; they are records only if text follows
+
+	mu     sync.Mutex // guards all below
+	sent   int64
+	failed error // the failure of the first line that has one
+	at     int   // that line
+}
+
+// lines sends each line until one cannot be sent, and waits until all before it are acknowledged or
+// refused. The error names the line.
+func (p *producing) lines(ctx context.Context, in io.Reader) (int64, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if p.flags.input == inputJSON {
+		go p.failWhenStalled(ctx, cancel)
+	}
+	scan := bufio.NewScanner(in)
+	scan.Buffer(make([]byte, 64<<10), maxLine)
+	for p.ok() && scan.Scan() {
+		p.read++
+		p.line(ctx, bytes.Clone(scan.Bytes()))
+	}
+	if err := scan.Err(); errors.Is(err, bufio.ErrTooLong) {
+		p.answered(p.read+1, fmt.Errorf("longer than %d bytes", maxLine))
+	} else if err != nil {
+		p.answered(p.read+1, err)
+	}
+	err := p.client.Flush(ctx)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case errors.Is(context.Cause(ctx), kgo.ErrRecordTimeout):
+		err = kgo.ErrRecordTimeout
+	case p.failed != nil:
+		err = fmt.Errorf("line %d: %w", p.at, p.failed)
+	case len(p.blanks) > 0:
+		p.cli.Say("the empty lines at the end, from line %d on, are not sent\n", p.read-len(p.blanks)+1)
+	}
+	return p.sent, err
+}
+
+// failWhenStalled cancels ctx if records wait and none is acknowledged for deliveryTimeout. The client's own timeout counts from
+// the timestamp of a record, so it would fail every copy of an old one at once.
+func (p *producing) failWhenStalled(ctx context.Context, cancel context.CancelCauseFunc) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	var sent int64
+	for progress := time.Now(); time.Since(progress) < deliveryTimeout; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		waiting := p.client.BufferedProduceRecords() > 0
+		p.mu.Lock()
+		if !waiting || p.sent != sent {
+			sent, progress = p.sent, time.Now()
+		}
+		p.mu.Unlock()
+	}
+	cancel(kgo.ErrRecordTimeout)
+}
+
+// line handles the line that was read last.
+func (p *producing) line(ctx context.Context, text []byte) {
+	if p.read == 1 {
+		var err error
+		if text, err = p.firstLine(text); err != nil {
+			p.answered(1, err)
+			return
+		}
+	}
+	if p.flags.input == inputJSON {
+		text = textfile.TrimBOM(text)
+	}
+	if !textfile.IsBlank(text) {
+		for i, blank := range p.blanks {
+			p.send(ctx, p.read-len(p.blanks)+i, blank)
+		}
+		p.hasText, p.blanks = true, nil
+		p.send(ctx, p.read, text)
+		return
+	}
+	switch {
+	case p.flags.input == inputJSON, !bytes.Contains(text, []byte(p.flags.key)): // it cannot be a record
+	case !p.hasText, p.flags.tombstone, p.cli.Typed(): // no editor has added it
+		p.send(ctx, p.read, text)
+	default:
+		p.blanks = append(p.blanks, text)
+	}
+}
+
+func (p *producing) firstLine(text []byte) ([]byte, error) {
+	text, err := textfile.UTF8(text)
+	consumed := regexp.MustCompile(`^\{"topic":"[^"]+","partition":\d+,"offset":\d+,"timestamp_ms":`)
+	if p.flags.input == inputText && consumed.Match(text) {
+		p.cli.Say("warning: each line is sent as a value; to copy the records of weir consume -o json, add --input json\n")
+	}
+	return text, err
+}
+
+func (p *producing) send(ctx context.Context, line int, text []byte) {
+	record, err := p.flags.record(text)
+	if err != nil {
+		p.answered(line, err)
+		return
+	}
+	record.Headers = append(record.Headers, p.headers...)
+	if !p.flags.keepPartition {
+		record.Partition = max(p.flags.partition, 0)
+	}
+	p.client.Produce(ctx, record, func(_ *kgo.Record, err error) { p.answered(line, err) })
+}
+
+func (p *producing) ok() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.failed == nil
+}
+
+func (p *producing) answered(line int, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case err == nil:
+		p.sent++
+	case p.failed == nil || line < p.at:
+		p.failed, p.at = err, line
+	}
+}
+
+func (f *produceFlags) record(line []byte) (*kgo.Record, error) {
+	if f.input == inputJSON {
+		return fromJSON(line)
+	}
+	r := &kgo.Record{Value: line}
+	if f.key != "" {
+		key, value, ok := bytes.Cut(line, []byte(f.key))
+		if !ok {
+			return nil, fmt.Errorf("%.40q has no %q between key and value", line, f.key)
+		}
+		r.Key, r.Value = key, value
+	}
+	if f.tombstone && len(r.Value) == 0 {
+		r.Value = nil
+	}
+	return r, nil
+}

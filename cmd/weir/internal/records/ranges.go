@@ -1,0 +1,278 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+)
+
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+// noEnd is the end of a partition that is followed.
+const noEnd = math.MaxInt64
+
+// offsetRange is what is left to print of one partition.
+type offsetRange struct {
+	scanner
+	next, end int64
+	seeking   bool // no record at or after the time of --from was seen yet
+	blocked   bool // an open transaction begins at end, and hides the offsets from there on
+}
+
+// ranges decides which records consume prints, and when it has printed all.
+type ranges struct {
+	flags      *consumeFlags
+	admin      *kadm.Client
+	topics     []string
+	partitions map[topicPartition]*offsetRange
+	located    bool // the first offsets are set
+	bounded    bool // the ends are set
+}
+
+// newRanges checks that the topics and partitions exist, and finds the offsets that the flags describe.
+func newRanges(ctx context.Context, f *consumeFlags, client *kgo.Client, topics []string) (*ranges, error) {
+	rs := &ranges{flags: f, admin: kadm.NewClient(client), topics: topics, partitions: map[topicPartition]*offsetRange{}}
+	details, err := cli.Existing(ctx, rs.admin, topics)
+	if err != nil {
+		return nil, err
+	}
+	for _, topic := range topics {
+		chosen := f.partitions
+		if len(chosen) == 0 {
+			chosen = details[topic].Partitions.Numbers()
+		}
+		for _, partition := range chosen {
+			if n := len(details[topic].Partitions); partition < 0 || int(partition) >= n {
+				return nil, fmt.Errorf("topic %s has no partition %d; want 0 to %d", topic, partition, n-1)
+			}
+			tp := topicPartition{topic, partition}
+			rs.partitions[tp] = &offsetRange{
+				scanner: scanner{topicPartition: tp, client: client, committed: f.isolation == readCommitted, metadata: details[topic]},
+				end:     noEnd, seeking: !f.start.After.IsZero() && f.group == "",
+			}
+		}
+	}
+	if !f.exit && f.last == 0 && f.endTime.IsZero() {
+		return rs, nil
+	}
+	rs.located = true
+	return rs, rs.locate(ctx)
+}
+
+// locate sets the first offsets, and with --exit the ends.
+func (rs *ranges) locate(ctx context.Context) error {
+	f := rs.flags
+	if err := rs.setStarts(ctx); err != nil || !f.exit && f.last == 0 {
+		return err
+	}
+	if err := rs.setEnds(ctx); err != nil {
+		return err
+	}
+	if f.last > 0 {
+		if err := rs.keepLast(ctx); err != nil {
+			return err
+		}
+	}
+	if rs.bounded = f.exit; !f.exit {
+		for _, r := range rs.partitions {
+			r.end, r.blocked = noEnd, false
+		}
+	}
+	return nil
+}
+
+// list returns the offset of each chosen partition. Other partitions may be offline.
+func (rs *ranges) list(ctx context.Context, list listOffsets) (map[topicPartition]int64, error) {
+	listed, err := list(ctx, rs.topics...)
+	offsets := map[topicPartition]int64{}
+	for tp := range rs.partitions {
+		o, ok := listed.Lookup(tp.topic, tp.partition)
+		if !ok || o.Err != nil {
+			return nil, fmt.Errorf("offsets of %s-%d: %w", tp.topic, tp.partition, cmp.Or(o.Err, err, errors.New("the broker has none")))
+		}
+		offsets[tp] = o.Offset
+	}
+	return offsets, nil
+}
+
+type listOffsets func(context.Context, ...string) (kadm.ListedOffsets, error)
+
+func (rs *ranges) after(t time.Time) listOffsets {
+	return func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+		return rs.admin.ListOffsetsAfterMilli(ctx, max(0, t.UnixMilli()), topics...)
+	}
+}
+
+func (rs *ranges) setStarts(ctx context.Context) error {
+	start, list := rs.flags.start, listOffsets(rs.admin.ListStartOffsets)
+	if start.End {
+		list = rs.admin.ListEndOffsets
+	} else if !start.After.IsZero() {
+		list = rs.after(start.After)
+	}
+	offsets, err := rs.list(ctx, list)
+	if err != nil {
+		return err
+	}
+	for tp, r := range rs.partitions {
+		r.next = max(offsets[tp], start.Offset)
+	}
+	return rs.eachCommit(ctx, func(r *offsetRange, offset int64) { r.next = offset })
+}
+
+// eachCommit calls f with the committed offsets of --group.
+func (rs *ranges) eachCommit(ctx context.Context, f func(r *offsetRange, offset int64)) error {
+	if rs.flags.group == "" {
+		return nil
+	}
+	committed, err := rs.admin.FetchOffsets(ctx, rs.flags.group)
+	if err != nil {
+		return fmt.Errorf("group %s: %w", rs.flags.group, err)
+	}
+	for tp, r := range rs.partitions {
+		if o, ok := committed.Lookup(tp.topic, tp.partition); ok && o.Err == nil && o.At >= 0 {
+			f(r, o.At)
+		}
+	}
+	return nil
+}
+
+// setEnds limits each partition to what can be read now, so that the command never waits for a transaction.
+func (rs *ranges) setEnds(ctx context.Context) error {
+	ends, err := rs.list(ctx, rs.admin.ListEndOffsets)
+	stable := ends
+	if err == nil && rs.flags.isolation == readCommitted {
+		stable, err = rs.list(ctx, rs.admin.ListCommittedOffsets)
+	}
+	if err != nil {
+		return err
+	}
+	for tp, r := range rs.partitions {
+		if r.end == noEnd {
+			r.end, r.blocked = min(ends[tp], stable[tp]), max(stable[tp], r.next) < ends[tp]
+		}
+	}
+	return nil
+}
+
+// keepLast moves the first offsets to the last records before the ends, or before --until.
+func (rs *ranges) keepLast(ctx context.Context) (err error) {
+	var candidates map[topicPartition]int64
+	if !rs.flags.endTime.IsZero() {
+		if candidates, err = rs.list(ctx, rs.after(rs.flags.endTime)); err != nil {
+			return err
+		}
+	}
+	for tp, r := range rs.partitions {
+		end := r.end
+		if from, ok := candidates[tp]; ok { // it may be the offset of a marker or of an aborted record
+			if end, err = r.first(ctx, from, end, rs.tooLate); err != nil {
+				return err
+			}
+		}
+		if r.next, err = r.last(ctx, r.next, end, rs.flags.last); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tooLate reports whether a record ends its partition because of --until. A marker never does: it has the time of the broker,
+// while the records around it may have much older event times.
+func (rs *ranges) tooLate(r *kgo.Record) bool {
+	return !rs.flags.endTime.IsZero() && !r.Attrs.IsControl() && r.Timestamp.UnixMilli() >= rs.flags.endTime.UnixMilli()
+}
+
+// admit returns the records and markers that are in range, and pauses the partitions that are past their end.
+func (rs *ranges) admit(client *kgo.Client, records []*kgo.Record) []*kgo.Record {
+	admitted := records[:0]
+	past := map[string][]int32{}
+	for _, record := range records {
+		r := rs.partitions[topicPartition{record.Topic, record.Partition}]
+		switch {
+		case r == nil: // the partition was added after the start
+			if !rs.bounded && !rs.tooLate(record) {
+				admitted = append(admitted, record)
+			}
+		case rs.advance(r, record):
+			admitted = append(admitted, record)
+		case r.next >= r.end && !slices.Contains(past[r.topic], r.partition):
+			past[r.topic] = append(past[r.topic], r.partition)
+		}
+	}
+	if len(past) > 0 {
+		client.PauseFetchPartitions(past)
+	}
+	return admitted
+}
+
+// advance moves r past a record, and reports whether the record is in range.
+func (rs *ranges) advance(r *offsetRange, record *kgo.Record) bool {
+	if record.Offset < r.end && rs.tooLate(record) {
+		r.end, r.blocked = record.Offset, false
+	}
+	r.next = record.Offset + 1
+	// The broker's search by time stops at markers and aborted records too.
+	r.seeking = r.seeking && (record.Attrs.IsControl() || record.Timestamp.UnixMilli() < rs.flags.start.After.UnixMilli())
+	return record.Offset < r.end && !r.seeking
+}
+
+// endAtEndTime sets the ends once a time of --until that was in the future has come. After an error the next call tries again.
+func (rs *ranges) endAtEndTime(ctx context.Context) {
+	if until := rs.flags.endTime; !rs.bounded && !until.IsZero() && !until.After(time.Now()) {
+		rs.bounded = rs.setEnds(ctx) == nil
+	}
+}
+
+// skipEmptyTails finishes the partitions that have no record left for this consumer. The client gives no sign of aborted records
+// or of what compaction has removed, so the broker is asked. After an error the next call tries again.
+func (rs *ranges) skipEmptyTails(ctx context.Context) {
+	if !rs.bounded {
+		return
+	}
+	// Other members of the group read some of the partitions.
+	if rs.eachCommit(ctx, func(r *offsetRange, offset int64) { r.next = max(r.next, offset) }) != nil {
+		return
+	}
+	for _, r := range rs.partitions {
+		next, err := r.first(ctx, r.next, r.end, func(*kgo.Record) bool { return true })
+		if err != nil || next < r.end {
+			return // the command cannot end yet, whatever the other partitions have
+		}
+		r.next = max(r.next, r.end)
+	}
+}
+
+func (rs *ranges) done() bool {
+	for _, r := range rs.partitions {
+		if r.next < r.end {
+			return false
+		}
+	}
+	return true
+}
+
+// reportOpenTransactions names the partitions that were read up to an open transaction.
+func (rs *ranges) reportOpenTransactions(c *cli.CLI) {
+	for _, r := range slices.SortedFunc(maps.Values(rs.partitions), func(a, b *offsetRange) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+	}) {
+		if r.blocked && r.next >= r.end {
+			c.Say("%s-%d: stopping at offset %d, where an open transaction begins; --isolation-level %s shows the records from there on\n",
+				r.topic, r.partition, r.end, readUncommitted)
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package main
+
+import (
+	"context"
+	endian "encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/testcluster"
+)
+
+// shell runs commands in this process against one broker.
+type shell struct {
+	*testing.T
+	addr string
+}
+
+// run returns the standard output and error of a command that must end by itself.
+func (s shell) run(in, args string) (string, string) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), 30*time.Second)
+	defer cancel()
+	var out, said strings.Builder
+	cli.Run(ctx, strings.Fields(args+" -b "+s.addr), cli.Streams{In: strings.NewReader(in), Out: &out, Err: &said}, commands)
+	if ctx.Err() != nil {
+		s.Fatalf("%s does not end; it has printed %q and %q", args, &out, &said)
+	}
+	return out.String(), said.String()
+}
+
+func (s shell) expect(in, args, want, says string) {
+	s.Helper()
+	if out, said := s.run(in, args); out != want || !strings.Contains(said, says) || (says == "") != (said == "") {
+		s.Errorf("%s prints %q and says %q; want %q and %q", args, out, said, want, says)
+	}
+}
+
+func (s shell) check(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s shell) producer(opts ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	s.check(err)
+	s.Cleanup(client.Close)
+	return client
+}
+
+// TestConsumeRanges uses event times that are much older than the markers between them.
+func TestConsumeRanges(t *testing.T) {
+	t.Parallel()
+	s := shell{t, shared(t)}
+	s.run("", "topic create t -p 3")
+	client := s.producer(kgo.TransactionalID("id"), kgo.DefaultProduceTopic("t"))
+	base := time.Now().Add(-time.Hour).Truncate(time.Second)
+	for i, values := range []string{"ab", "XY", "c", "Z", "de", "UVW", ""} { // capitals are aborted; the last waits for the markers
+		s.check(client.BeginTransaction())
+		for _, v := range values {
+			r := &kgo.Record{Value: []byte{byte(v)}, Timestamp: base.Add(time.Duration(i) * 10 * time.Minute)}
+			s.check(client.ProduceSync(t.Context(), r).FirstErr())
+		}
+		if values == "" {
+			s.check(client.ProduceSync(t.Context(), &kgo.Record{Partition: 1, Value: []byte("!"), Timestamp: base}).FirstErr())
+		}
+		s.check(client.EndTransaction(t.Context(), values == strings.ToLower(values)))
+	}
+	for flags, want := range map[string]string{
+		"-e --last 1": "e", "-e --last 3": "cde", "-e --from -4": "bcde", "-e --last 99": "abcde", "--last 2 -n 2": "de",
+		"-e --last 4 --isolation-level read_uncommitted": "eUVW",
+		"-e --from -45m": "cde", "-e --from -5m": "", "--until -25m": "abc", "--from -55m --until -25m": "c",
+		"--until -25m --last 2": "bc", "--until 2001-01-01": "", "--until +200ms": "abcde", "-e --from 99": "",
+		fmt.Sprintf("--until @%d", base.UnixMilli()): "", fmt.Sprintf("--until @%d", base.UnixMilli()+1): "ab",
+	} {
+		s.expect("", "consume t -p 0,2 -f %v "+flags, want, "")
+	}
+	s.expect("", "consume t -p 1 -n 1 -f %v%%h%d,%d{iso}", fmt.Sprintf("!%%h%d,%s", base.UnixMilli(), base.UTC().Format("2006-01-02T15:04:05.000Z")), "")
+	for flags, says := range map[string]string{
+		"-p 3": "has no partition 3; want 0 to 2", "-p 0 -g g": "--group chooses", "--last 0": "want 1 or more",
+		"--last 1 --from 1": "no --from", "--until 5": "want a time", "--from -1m --until -2m": "after --from", "--key-type u8": "want string",
+	} {
+		s.expect("", "consume t "+flags, "", says)
+	}
+	if out, _ := s.run("", "consume t -g g --until -25m -f %v"); strings.ReplaceAll(out, "!", "") != "abc" {
+		t.Errorf("a group reads %q", out)
+	}
+	if out, _ := s.run("", "consume t -g g -e -f %v"); strings.ReplaceAll(out, "!", "") != "de" {
+		t.Errorf("the group goes on with %q; it must not commit what --until has held back", out)
+	}
+}
+
+// TestConsumeEndsAtATailWithoutRecords appends a batch as compaction leaves it when all its records are gone.
+func TestConsumeEndsAtATailWithoutRecords(t *testing.T) {
+	t.Parallel()
+	s, dir := shell{T: t}, t.TempDir()
+	brokers, stop, err := testcluster.Broker(t.Context(), dir)
+	s.check(err)
+	s.addr = brokers[0]
+	s.run("a\nb\n", "produce t")
+	s.check(stop())
+	now := time.Now().UnixMilli()
+	batch := (&kmsg.RecordBatch{
+		FirstOffset: 2, Length: 49, Magic: 2, LastOffsetDelta: 4, FirstTimestamp: now, MaxTimestamp: now,
+		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
+	}).AppendTo(nil)
+	endian.BigEndian.PutUint32(batch[17:], crc32.Checksum(batch[21:], crc32.MakeTable(crc32.Castagnoli)))
+	s.check(filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, "/t-0/00000000000000000000.log") {
+			return err
+		}
+		log, _ := os.ReadFile(path)
+		return os.WriteFile(path, append(log, batch...), 0o600)
+	}))
+	brokers, stop, err = testcluster.Broker(t.Context(), dir)
+	s.check(err)
+	defer func() { s.check(stop()) }()
+	s.addr = brokers[0]
+	for flags, want := range map[string]string{"": "ab", "--last 1": "b", "--from 3": "", "--isolation-level read_uncommitted": "ab", "-g g": "ab"} {
+		s.expect("", "consume t -e -f %v "+flags, want, "")
+	}
+	s.run("c\n", "produce t")
+	s.expect("", "consume t -e --last 2 -f %o%v", "1b7c", "")
+}
+
+func TestConsumeDecodes(t *testing.T) {
+	t.Parallel()
+	s := shell{t, shared(t)}
+	long := func(n int64) string { return string(endian.BigEndian.AppendUint64(nil, uint64(n))) }
+	client := s.producer(kgo.AllowAutoTopicCreation())
+	const second = "1970-01-01T00:00:0%d.000Z"
+	for i, c := range []struct{ key, value, flags, want, says string }{
+		{"\xff\xff\xff\xfe", long(-3), "--key-type int32 --value-type int64", "-2=-3", ""},
+		{"a", long(int64(math.Float64bits(1234567.5))), "--key-type hex --value-type float64", "61=1234567.5", ""},
+		{"a" + long(1000), "v", "--key-type windowed", fmt.Sprintf("a@"+second+"=v", 1), ""},
+		{long(7) + long(2000) + long(1000), "v", "--key-type session:int64", fmt.Sprintf("7@"+second+"/"+second+"=v", 1, 2), ""},
+		{"a", "v", "--value-type int64", "", "offset 0: --value-type int64 does not fit"},
+		{"a long plain key", "v", "--key-type windowed", "", "does not end with a time"},
+	} {
+		topic := fmt.Sprint("t", i)
+		s.run("", "topic create "+topic)
+		s.check(client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte(c.key), Value: []byte(c.value)}).FirstErr())
+		s.expect("", "consume -e -f %k=%v "+topic+" "+c.flags, c.want, c.says)
+	}
+	if out, _ := s.run("", "consume t0 -e -o json --value-type int64"); !strings.HasSuffix(out, `"//////////0=","value_text":"-3"}`+"\n") {
+		t.Errorf("JSON must have the bytes and the text: %s", out)
+	}
+}
+
+func TestProduceReadsWhatConsumeWrote(t *testing.T) {
+	t.Parallel()
+	s := shell{t, shared(t)}
+	s.run("", "topic create from to -p 2")
+	s.run("", "topic create one")
+	headers := []kgo.RecordHeader{{Key: "b", Value: []byte{0xff}}, {Key: "a"}, {Key: "b", Value: []byte{}}}
+	s.check(s.producer(kgo.DefaultProduceTopic("from")).ProduceSync(t.Context(),
+		&kgo.Record{Partition: 1, Key: []byte{}, Headers: headers, Timestamp: time.Now().Add(-time.Hour)}, // older than the timeout
+		&kgo.Record{Partition: 1, Value: []byte{}},
+		&kgo.Record{Key: []byte{0xff, 0}, Value: []byte("\uFEFFa\r\n")},
+	).FirstErr())
+	dump := func(topic string) []string {
+		out, _ := s.run("", "consume -e -o json "+topic)
+		return slices.Sorted(strings.Lines(strings.ReplaceAll(out, `"topic":"`+topic, `"topic":"t`)))
+	}
+	want := dump("from")
+	lines := strings.Join(want, "")
+	s.expect("\uFEFF"+strings.ReplaceAll(lines, "\n", "\r\n \r\n"), "produce to --input json", "", "3 records")
+	if got := dump("to"); !slices.Equal(got, want) || !strings.Contains(lines, `{"key":"a","value":null},{"key":"b","value":""}]`) {
+		t.Errorf("the copy is\n%s, the original\n%s", got, want)
+	}
+	s.expect(lines, "produce one --input json", "", "no partition 1; records of partitions that it lacks are placed by key\n3 records")
+	s.expect(lines, "produce one", "", "add --input json")
+	s.expect(lines, "produce one --input json -k :", "", "leave out --key")
+	s.expect(lines, "produce one --input xml", "", "want text or json")
+	s.expect("{}\n\n[]\n", "produce one --input json", "", "line 3: ")
+}
+
+func TestProduceAndBlankLines(t *testing.T) {
+	t.Parallel()
+	s := shell{t, shared(t)}
+	for i, c := range []struct{ in, flags, want, says string }{
+		{"\na:1\r\n \r\nb:\r\n\r\n\t", "-k :", "a=1,b=,", "2 records"},
+		{"a\n\n \nb\n\n  \n", "", "=a,=,= ,=b,", "from line 5 on, are not sent\n4 records"},
+		{"\n", "", "=,", "1 record"},
+		{"a\n\n", "--tombstone", "=a,=,", "2 records"},
+	} {
+		topic := fmt.Sprint("t", i)
+		s.run("", "topic create "+topic)
+		s.expect(c.in, "produce "+topic+" "+c.flags, "", c.says)
+		s.expect("", "consume -e -f %k=%v, "+topic, c.want, "")
+	}
+}
