@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // view is one request of a log line.
@@ -20,7 +22,7 @@ type parser struct {
 	columns []string // of a W3C log, as its last #Fields line has named them
 }
 
-// errDirective is a line that tells about the log and is no request.
+// errDirective is a line that is not meant to be a request: it describes the log, or is blank.
 var errDirective = errors.New("a directive")
 
 // prefix is what a log daemon (RFC 3164 and 5424) or Kubernetes writes in front of a line.
@@ -28,6 +30,9 @@ var prefix = regexp.MustCompile(`^(?:<\d+>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\
 
 // parse returns the request of a line, or why it has none.
 func (p *parser) parse(line []byte) (view, error) {
+	if textfile.IsBlank(line) {
+		return view{}, errDirective
+	}
 	// Archives, coloured text and the line ends of old Macs would pass for parts of an address.
 	if bytes.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' }) {
 		return view{}, errors.New("it has control characters in it; want plain text, with each request on a line of its own")

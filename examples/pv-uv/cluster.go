@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,6 +41,21 @@ func (p *program) createTopics(ctx context.Context, partitions int32) error {
 	return nil
 }
 
+// newestView returns the time of the newest record in the topic of views, or the zero time.
+func (p *program) newestView(ctx context.Context, client *kgo.Client) (newest time.Time, err error) {
+	offsets, err := kadm.NewClient(client).ListMaxTimestampOffsets(ctx, p.names.views)
+	if err != nil {
+		return newest, fmt.Errorf("find the newest record of %s: %w", p.names.views, err)
+	}
+	// The partitions of a topic that was created a moment ago may answer with an error. They are empty.
+	offsets.Each(func(o kadm.ListedOffset) {
+		if at := time.UnixMilli(o.Timestamp); o.Err == nil && at.After(newest) {
+			newest = at
+		}
+	})
+	return newest, nil
+}
+
 // sayRestored says how much state had to be read back from the brokers.
 func (p *program) sayRestored(app *streams.App) {
 	records := int64(0)
@@ -62,6 +78,9 @@ func (p *program) show(ctx context.Context, parts *errgroup.Group) {
 		url <- ""
 	} else {
 		parts.Go(func() error {
+			if p.input == "" { // so that the first look at the page finds a full chart
+				p.tally.awaitWindows(ctx, pastWindows)
+			}
 			return p.tally.web(ctx, p.http, func(at string) {
 				say(p.stderr, "charts are at %s\n", at)
 				url <- at

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // lineHeader carries the number of the line that a record was made from. It is
@@ -62,7 +65,7 @@ func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err err
 		return 0, 0, err
 	}
 	defer func() { _ = lines.Close() }()
-	pace := newPacer(f.rate)
+	pace := newPacer(f.rate, in.backlog)
 	var log parser
 	err = eachLine(lines, func(number int64, line []byte) error {
 		v, err := log.parse(line)
@@ -71,7 +74,8 @@ func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err err
 		}
 		if err != nil {
 			if bad++; bad == 1 {
-				f.firstBad(notValid(number, line, err))
+				_, encoding := textfile.UTF8(line) // standard input was not checked before
+				f.firstBad(notValid(number, line, cmp.Or(encoding, err)))
 			}
 			return nil
 		}
@@ -82,7 +86,7 @@ func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err err
 				return err
 			}
 			f.send(ctx, cancel, number, partition, v)
-			pace.wait(ctx)
+			pace.wait(ctx, number)
 		}
 		if err := f.commit(ctx, commitEvery); err != nil {
 			return err
@@ -211,19 +215,20 @@ func (f *feeder) lookBack(ctx context.Context, back int64, open map[int32]int64,
 
 // pacer lets through rate lines a second; 0 lets all through.
 type pacer struct {
+	from  int64 // the first line that has to wait
 	every time.Duration
 	next  time.Time
 }
 
-func newPacer(rate int) *pacer {
+func newPacer(rate int, from int64) *pacer {
 	if rate <= 0 {
 		return &pacer{}
 	}
-	return &pacer{every: time.Second / time.Duration(rate), next: time.Now()}
+	return &pacer{from: from, every: time.Second / time.Duration(rate), next: time.Now()}
 }
 
-func (p *pacer) wait(ctx context.Context) {
-	if p.every == 0 {
+func (p *pacer) wait(ctx context.Context, line int64) {
+	if p.every == 0 || line < p.from {
 		return
 	}
 	p.next = p.next.Add(p.every)

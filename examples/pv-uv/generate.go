@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -13,18 +14,47 @@ const generatedLines = 20_000
 
 // generated is the bundled traffic: visitors who come, read a few pages with
 // pauses between them and leave; popular pages, robots and a few broken lines.
-// With -once it is the same on every run; otherwise it goes on with the clock.
-func generated(o options) source {
-	s := source{name: "generated traffic", fingerprint: "generated", live: !o.once}
+// With -once it is the same on every run; otherwise it goes on with the clock,
+// after a line for each of the times in past.
+func generated(o options, past []time.Time) source {
+	s := source{name: "generated traffic", fingerprint: "generated", live: !o.once, backlog: int64(len(past))}
 	s.open = func() (io.ReadCloser, error) {
 		g := &generator{rng: random(2015), now: time.Date(2015, 5, 17, 10, 5, 0, 0, time.UTC), left: generatedLines}
 		if s.live {
-			g.rng, g.left, g.clock = random(uint64(time.Now().UnixNano())), -1, time.Now
+			g.rng, g.left, g.clock, g.past = random(uint64(time.Now().UnixNano())), -1, time.Now, past
 		}
 		return io.NopCloser(g), nil
 	}
 	return s
 }
+
+// The chart begins with so many windows of generated traffic. Each has at most about maxPastLines, to be counted in a moment.
+const (
+	pastWindows  = 30
+	maxPastLines = 600
+)
+
+// pastTraffic returns the times of made-up requests in the windows up to now, but none before since. The newest come first, so
+// that the chart shows the current window at once. Their number rises and falls around the rate.
+func pastTraffic(o options, since, now time.Time) (times []time.Time) {
+	lines := float64(maxPastLines)
+	if o.rate > 0 {
+		lines = min(lines, float64(o.rate)*o.window.Seconds())
+	}
+	rng := random(uint64(now.UnixNano()))
+	for age := 0.0; age < pastWindows; { // in windows
+		age += rng.ExpFloat64() / (lines * (0.75 + 0.25*math.Cos(age/3) + 0.08*math.Sin(age*1.3)))
+		at := now.Add(-time.Duration(min(age*float64(o.window), float64(maxPast))))
+		if !at.After(since) || now.Sub(at) >= maxPast {
+			break
+		}
+		times = append(times, at)
+	}
+	return times
+}
+
+// maxPast keeps the past of very long windows after 1970.
+const maxPast = 10 * 365 * 24 * time.Hour
 
 func random(seed uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 5)) //nolint:gosec // traffic is no secret
@@ -35,6 +65,7 @@ type generator struct {
 	rng   *rand.Rand
 	now   time.Time
 	clock func() time.Time // nil: time passes with the lines
+	past  []time.Time      // the times of the next lines; the clock is used after them
 	left  int              // lines to go; negative has no end
 	line  []byte           // what is not read yet
 }
@@ -54,9 +85,12 @@ func (g *generator) Read(p []byte) (int, error) {
 }
 
 func (g *generator) next() []byte {
-	if g.clock != nil {
+	switch {
+	case len(g.past) > 0:
+		g.now, g.past = g.past[0], g.past[1:]
+	case g.clock != nil:
 		g.now = g.clock()
-	} else {
+	default:
 		g.now = g.now.Add(time.Duration(g.rng.ExpFloat64() * float64(120*time.Millisecond)))
 	}
 	if g.rng.IntN(500) == 0 {

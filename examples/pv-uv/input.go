@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/weirstream/weir/internal/textfile"
 )
 
 // maxLine is the longest line that can be valid; a longer one is counted as bad.
@@ -23,6 +25,7 @@ type source struct {
 	name        string
 	fingerprint string
 	live        bool
+	backlog     int64 // lines at the start that are fed at once, whatever the rate
 	open        func() (io.ReadCloser, error)
 }
 
@@ -31,7 +34,7 @@ type source struct {
 func openSource(ctx context.Context, o options, stdin io.Reader) (source, error) {
 	switch {
 	case o.input == "":
-		return generated(o), nil
+		return generated(o, nil), nil
 	case o.input == "-" && !o.once:
 		return source{name: "standard input", fingerprint: "stdin", live: true, open: func() (io.ReadCloser, error) {
 			return io.NopCloser(stdin), nil
@@ -124,8 +127,8 @@ func checked(name string, open func() (io.ReadCloser, error)) (source, error) {
 	if n == 0 {
 		return source{}, fmt.Errorf("-input %s: it is empty; name an access log", name)
 	}
-	if utf16(head[:n]) {
-		return source{}, fmt.Errorf("-input %s: it is UTF-16; save it as UTF-8", name)
+	if _, err := textfile.UTF8(head[:n]); err != nil {
+		return source{}, fmt.Errorf("-input %s: %w", name, err)
 	}
 	if archive(head[:n]) {
 		return source{}, fmt.Errorf("-input %s: %w", name, errBinary)
@@ -148,15 +151,6 @@ func archive(head []byte) bool {
 	return err == nil || bytes.HasPrefix(head, []byte("PK\x03\x04"))
 }
 
-// utf16 tells whether text begins as UTF-16 does, with a byte order mark or with two letters.
-func utf16(text []byte) bool {
-	if len(text) < 4 {
-		return false
-	}
-	high, low := text[0] == 0 && text[2] == 0, text[1] == 0 && text[3] == 0
-	return high != low || bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff})
-}
-
 // readable returns nil if a line is a request, or what is wrong with the first that should be one.
 func readable(open func() (io.ReadCloser, error)) error {
 	in, err := open()
@@ -172,7 +166,7 @@ func readable(open func() (io.ReadCloser, error)) error {
 		if err == nil {
 			return found
 		}
-		if first == nil && !errors.Is(err, errDirective) && len(bytes.TrimSpace(line)) > 0 {
+		if first == nil && !errors.Is(err, errDirective) {
 			first = notValid(number, line, err)
 		}
 		return nil
@@ -196,11 +190,11 @@ func notValid(number int64, line []byte, err error) error {
 // bare returns a line without its end, and without the byte order mark of Windows. That is in front of
 // the first line, and of others where files were joined.
 func bare(line []byte) []byte {
-	return bytes.TrimPrefix(bytes.TrimRight(line, "\r\n"), []byte("\uFEFF"))
+	return textfile.TrimBOM(bytes.TrimRight(line, "\r\n"))
 }
 
 // eachLine calls f with every line, numbered from 0, without its end. A line
-// longer than maxLine is given as nil.
+// longer than maxLine is replaced by a note that says so.
 func eachLine(in io.Reader, f func(number int64, line []byte) error) error {
 	lines := bufio.NewReaderSize(in, maxLine)
 	for number := int64(0); ; number++ {
@@ -209,7 +203,7 @@ func eachLine(in io.Reader, f func(number int64, line []byte) error) error {
 			for errors.Is(err, bufio.ErrBufferFull) {
 				_, err = lines.ReadSlice('\n')
 			}
-			line = nil
+			line = []byte("(a line of more than 1 MiB)")
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err

@@ -116,6 +116,13 @@ func (p *program) feed(ctx context.Context, partitions int, app *streams.App) er
 		return err
 	}
 	defer client.Close()
+	if p.input == "" && !p.once {
+		since, err := p.newestView(ctx, client) // an earlier run has made the traffic up to then
+		if err != nil {
+			return ignoreEnd(ctx, err)
+		}
+		p.in = generated(p.options, pastTraffic(p.options, since, time.Now()))
+	}
 	f := &feeder{
 		client: client, topic: p.names.views, partitions: partitions, rate: p.rate,
 		firstBad: func(err error) { say(p.stderr, "%s: not counted: %v\n", p.in.name, err) },

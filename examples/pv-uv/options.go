@@ -38,7 +38,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	f.StringVar(&o.uv, "uv", "exact", "how unique visitors are counted: exact or hll")
 	f.TextVar(&o.guarantee, "guarantee", streams.ExactlyOnceV2, "at_least_once or exactly_once_v2: how often a view counts after a crash")
 	f.StringVar(&o.data, "data", "", "folder for the data, used again by the next run; without it one in the user's data directory")
-	f.IntVar(&o.rate, "rate", -1, "lines a second; 0 has no limit; without it 50 for generated live traffic and no limit otherwise")
+	f.IntVar(&o.rate, "rate", -1, "lines a second; 0 has no limit; without it 10 for generated live traffic and no limit otherwise")
 	f.StringVar(&o.http, "http", "127.0.0.1:0", "address of the page with charts, or off")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -61,7 +61,7 @@ func (o *options) check(rest []string) error {
 	if o.rate < 0 {
 		o.rate = 0
 		if o.input == "" && !o.once {
-			o.rate = 50
+			o.rate = 10
 		}
 	}
 	if o.data != "" {

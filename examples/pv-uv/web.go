@@ -21,6 +21,8 @@ var assets embed.FS
 type snapshot struct {
 	Windows []outputLine `json:"windows"`
 	Top     []outputLine `json:"top"`
+	Starts  []int64      `json:"starts_ms"` // of Windows, whose own times are cut to seconds
+	Size    int64        `json:"window_ms"`
 }
 
 // shownWindows and shownPages bound a snapshot.
@@ -30,14 +32,15 @@ const (
 )
 
 func (t *tally) snapshot() snapshot {
-	s := snapshot{Windows: []outputLine{}, Top: []outputLine{}}
+	s := snapshot{Windows: []outputLine{}, Top: []outputLine{}, Starts: []int64{}, Size: t.window.Milliseconds()}
 	rows := t.sorted()
 	for _, r := range rows {
 		if r.page == total {
-			s.Windows = append(s.Windows, newOutputLine(r, t.get(r)))
+			s.Windows, s.Starts = append(s.Windows, newOutputLine(r, t.get(r))), append(s.Starts, r.window)
 		}
 	}
-	s.Windows = s.Windows[max(0, len(s.Windows)-shownWindows):]
+	first := max(0, len(s.Windows)-shownWindows)
+	s.Windows, s.Starts = s.Windows[first:], s.Starts[first:]
 	if len(s.Windows) == 0 {
 		return s
 	}
@@ -52,11 +55,24 @@ func (t *tally) snapshot() snapshot {
 	return s
 }
 
+// awaitWindows waits until the tally has n windows, but no longer than a few seconds.
+func (t *tally) awaitWindows(ctx context.Context, n int) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for len(t.snapshot().Windows) < n {
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // web serves the page with charts until ctx ends; it says where on ready.
 func (t *tally) web(ctx context.Context, addr string, ready func(url string)) error {
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
 	if err != nil {
-		return fmt.Errorf("-http %s: %w; choose another address, or -http off", addr, err)
+		return ignoreEnd(ctx, fmt.Errorf("-http %s: %w; choose another address, or -http off", addr, err))
 	}
 	static, err := fs.Sub(assets, "assets")
 	if err != nil {
@@ -79,7 +95,7 @@ func (t *tally) web(ctx context.Context, addr string, ready func(url string)) er
 	return nil
 }
 
-// events sends a snapshot every second (Server-Sent Events).
+// events sends a snapshot every second (Server-Sent Events), and more often at first, while the chart fills.
 func (t *tally) events(ctx context.Context, w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	flusher, ok := w.(http.Flusher)
@@ -87,9 +103,7 @@ func (t *tally) events(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		http.Error(w, "streaming is not possible here", http.StatusNotImplemented)
 		return
 	}
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
+	for interval := 100 * time.Millisecond; ; interval = min(interval*5/4, time.Second) {
 		text, err := json.Marshal(t.snapshot())
 		if err != nil {
 			return
@@ -99,7 +113,7 @@ func (t *tally) events(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		}
 		flusher.Flush()
 		select {
-		case <-ticker.C:
+		case <-time.After(interval):
 		case <-r.Context().Done():
 			return
 		case <-ctx.Done():
