@@ -34,6 +34,7 @@ func derive[K, V, V2 any](t *Table[K, V], d derived[K, V, V2]) *Table[K, V2] {
 	if st.Bad {
 		return &Table[K, V2]{}
 	}
+	t.b.Graph.KeepKeys(st.Name)
 	if d.quiet { // old values that cost no store tell what is nothing new
 		state.Old = t.view.tell(st, false)
 	}

@@ -66,6 +66,7 @@ func group[K, V any](check *build.Step, s *Stream[K, V]) *Grouped[K, V] {
 	o := check.Options
 	if o.Has(build.Named) {
 		check.Check(graph.Legal(o.Name))
+		s.b.Given(o.Name)
 	}
 	var err error
 	s.value, err = build.PickSerde(o.Value, s.value)

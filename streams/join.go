@@ -26,7 +26,8 @@ import (
 //
 // Options: [Named], [Store] as the base of the names of the stores, [InMemory],
 // [NoChangelog], [TopicConfig], [KeySerde], [ValueSerde] of left, [OtherSerde]
-// of right.
+// of right. Store with the generated name of one of the stores, as an earlier
+// version of the program had it, keeps that store and the others of its join.
 func Join[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key K, left L, right R) O, w JoinWindows, opts ...Option) *Stream[K, O] {
 	return joinStreams(left, right, joiner[K, L, R, O]{both: join, nilFunc: join == nil}, w, opts)
 }
@@ -169,15 +170,16 @@ func (j *joined[K, L, R, O]) names() {
 	if j.Options.Has(build.Store) {
 		left.Store, right.Store, waiting = j.Options.Store+thisSuffix, j.Options.Store+otherSuffix, j.Options.Store+shared
 	}
-	left.Store += "-store"
-	right.Store += "-store"
+	stores := [3]string{left.Store + "-store", right.Store + "-store", waiting + "-store"}
+	j.FormerJoinStores(&stores, this, other)
+	left.Store, right.Store = stores[0], stores[1]
 	j.op = &joins.Streams[K, L, R, O]{
 		Left: left, Right: right, Key: j.l.key, Both: j.both, LeftAlone: j.left, RightAlone: j.right,
 	}
 	j.op.Before, j.op.After, j.op.Grace = window.Reach(j.windows)
 	j.op.Stay = window.Stay(j.windows)
 	if j.left != nil && !window.IsEager(j.windows) {
-		j.op.Waiting = waiting + "-store"
+		j.op.Waiting = stores[2]
 	}
 }
 

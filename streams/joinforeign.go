@@ -17,7 +17,8 @@ import (
 // are kept, to be read and queried. Options: those of [Table.Filter] and
 // [PartitionForeignBy]; [Named] also
 // names two internal topics, "<application>-<name>-subscription-registration-topic"
-// and "<application>-<name>-subscription-response-topic".
+// and "<application>-<name>-subscription-response-topic". Named with a generated
+// name of an earlier version of the join keeps its store and both of its topics.
 //
 //	left         --a:x1----b:x2--------------a gone-->
 //	right        -------x:R-----------x:S----------->
@@ -59,6 +60,7 @@ func nameForeign(st *build.Step) (n foreignNodes) {
 	n.responseSink = name("-subscription-response-sink", "KTABLE-SINK")
 	n.responseSource = name("-subscription-response-source", "KTABLE-SOURCE")
 	n.resolve = name("-subscription-response-resolver", fk+"SUBSCRIPTION-RESPONSE-RESOLVER-PROCESSOR")
+	st.FormerForeignNames(&n.registration, &n.store, &n.response)
 	return n
 }
 

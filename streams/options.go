@@ -47,8 +47,11 @@ func collect(opts []Option) *build.Options {
 func Named(name string) Option { return option{build.Named, func(o *build.Options) { o.Name = name }} }
 
 // Store gives the store of an aggregation or a table its name, and with it the
-// changelog topic.
-func Store(name string) Option { return option{build.Store, func(o *build.Options) { o.Store = name }} }
+// changelog topic. A name that an earlier version of the program generated keeps the
+// topics of that version; [ErrIncompatibleTopology] prints it.
+func Store(name string) Option {
+	return option{build.Store, func(o *build.Options) { o.Store, o.Stores = name, append(o.Stores, name) }}
+}
 
 // KeySerde says how to encode the keys of a stream where the operator needs
 // them as bytes. The default is the serde that the stream was read or grouped

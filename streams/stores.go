@@ -104,6 +104,7 @@ func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value s
 	desc := o.KeyValue(name)
 	desc.Timestamped = false
 	shape(st, &desc)
+	b.Given(name)
 	st.AddStore(desc)
 	return ref[K, V]{b: b, name: name, key: key, value: value}
 }

@@ -44,7 +44,7 @@ func UntilWindowCloses(b Buffer) Suppressed { return window.UntilWindowCloses(b)
 
 // Suppress holds changes of the table back, and lets only the last one of a key
 // go on. The rows of the table are kept, and what waits has a changelog. Options:
-// [Named], [NoChangelog], [TopicConfig].
+// [Named], [Store], [NoChangelog], [TopicConfig].
 //
 //	table                     --a[0,10):1@1--a[0,10):2@8--a[10,20):1@12-->
 //	Suppress (until closed)   ----------------------------a[0,10):2@8---->
@@ -53,13 +53,16 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 		return &Table[K, V]{}
 	}
 	b, o := t.b, collect(opts)
-	st := b.Next("KTABLE-SUPPRESS", o, build.Named|build.NoChangelog|build.TopicConfig)
+	st := b.Next("KTABLE-SUPPRESS", o, build.Named|build.Store|build.NoChangelog|build.TopicConfig)
 	store := o.Name + "-store"
 	if o.Has(build.Named) {
 		b.Index-- // a named suppression takes no number
 	} else {
 		store = b.Generate("KTABLE-SUPPRESS-STATE-STORE")
-		st.NeedStoreName(false)
+		st.NeedStoreName(o.Has(build.Store))
+	}
+	if o.Has(build.Store) {
+		store = o.Store
 	}
 	by, err := suppression[K](b, t.out.Name, s)
 	st.Check(err)
@@ -74,6 +77,7 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	if st.Bad {
 		return &Table[K, V]{}
 	}
+	b.Graph.KeepKeys(st.Name)
 	t.view.tell(st, true) // while a row waits, readers get the one that it replaces
 	out := &flow[K, op.Change[V]]{Name: st.Name}
 	state := op.State[K, V]{Operator: st.Name, Store: store, Key: key, Value: value}

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/client"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/upgrade"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -64,8 +65,9 @@ type App struct {
 	config   Config
 	log      *slog.Logger
 	ready    chan struct{}
-	changed  chan struct{} // capacity 1: something about a worker changed
-	noticed  chan struct{} // capacity 1: other instances read more topics
+	changed  chan struct{}  // capacity 1: something about a worker changed
+	noticed  chan struct{}  // capacity 1: other instances read more topics
+	guard    *upgrade.Guard // set before the workers are made
 
 	turn    sync.Mutex // changes of the state come one after another
 	mu      sync.Mutex
@@ -90,9 +92,9 @@ func New(topology task.Program, cfg Config) (*App, error) {
 
 // Run creates the internal topics, joins the group and processes until ctx
 // ends; then it commits, closes the tasks and returns nil. A missing source
-// topic, internal topics that do not fit, a state directory in use, and a
-// record that fails are errors. The brokers may be away, for however long,
-// once the app has begun.
+// topic, internal topics that do not fit, a topology that does not fit the data
+// of the previous one, a state directory in use, and a record that fails are
+// errors. The brokers may be away, for however long, once the app has begun.
 func (a *App) Run(ctx context.Context) error {
 	if err := a.begin(); err != nil {
 		return err
@@ -131,6 +133,13 @@ func (a *App) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer admin.Close()
+	if a.guard, err = a.newGuard(ctx, h); err != nil {
+		return err
+	}
+	defer a.guard.Close()
+	if err := a.guard.Check(ctx); err != nil {
+		return err
+	}
 	setup, err := runtime.Prepare(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.setupOptions())
 	if err != nil {
 		return err
@@ -189,6 +198,14 @@ func (a *App) drive(ctx context.Context, workers []*runtime.Worker, admin *clien
 	return err
 }
 
+func (a *App) newGuard(ctx context.Context, h *home) (*upgrade.Guard, error) {
+	c := &a.config
+	return upgrade.NewGuard(ctx, a.topology.Graph(), upgrade.Options{
+		ApplicationID: c.ApplicationID, Cluster: a.cluster("topology"), Process: h.process,
+		Accept: c.AcceptChanges, Replication: c.Replication, ChangelogConfig: c.ChangelogConfig, SessionTimeout: c.SessionTimeout,
+	})
+}
+
 // cluster is how one client of the app reaches Kafka.
 func (a *App) cluster(client string) kafka.Cluster {
 	c := &a.config
@@ -204,7 +221,8 @@ func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.
 	}
 	return runtime.NewWorker(runtime.WorkerOptions{
 		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, Holdings: holdings,
-		Dial: func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
+		BeforeOpen: a.guard.BeforeOpen,
+		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,
 				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, Noticed: func() { poke(a.noticed) },
@@ -212,7 +230,7 @@ func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.
 				SessionTimeout:  c.SessionTimeout,
 				TransactionalID: transactions, TransactionTimeout: c.TransactionTimeout,
 			}, r)
-		},
+		}),
 		CommitInterval: c.CommitInterval, CacheBytes: max(1, c.CacheBytes/c.Workers), RestoreBytes: c.RestoreBytes / c.Workers,
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,

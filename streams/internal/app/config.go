@@ -28,7 +28,8 @@ var ErrConfig = errors.New("bad streams configuration")
 // required; the zero value of every other field is a working default.
 type Config struct {
 	// ApplicationID is the consumer group and the prefix of internal topics.
-	// Apps with the same id share the work, and must have the same topology.
+	// Apps with the same id share the work, and must have the same topology but for
+	// the time of a deploy.
 	ApplicationID string
 	// Brokers are host:port addresses to start from.
 	Brokers []string
@@ -112,6 +113,12 @@ type Config struct {
 	// PurgeInterval is the time between deletions of processed records from
 	// repartition topics. 0 is 30 s; below 0 never deletes.
 	PurgeInterval time.Duration
+
+	// AcceptChanges lets the app start although its topology does not fit the data of
+	// the previous one. Each element is the ID of one change, as the refusal prints it
+	// together with what accepting does: some changes delete a changelog. An ID accepts
+	// no other change, so it can stay in the program.
+	AcceptChanges []string
 
 	// Engine keeps persistent stores. Nil is Pebble.
 	Engine statestore.Engine

@@ -27,6 +27,8 @@ type Builder struct {
 
 	patterns map[string]*wiring.Source // by expression
 	errs     []error
+	given    []string // names from the program that have the form of generated ones
+	declared int      // stores and repartition topics
 }
 
 // New returns a topology without operators.

@@ -3,6 +3,7 @@ package build
 import (
 	"errors"
 	"fmt"
+	"go/token"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -34,15 +35,27 @@ var (
 // Caller returns the file and line of the nearest call from outside package
 // streams and this one.
 func Caller() string {
+	_, pos := caller()
+	return pos
+}
+
+// caller is [Caller] with the name of the function of the DSL that was called. That is
+// the innermost exported one, which is the same for a function and its chained form.
+func caller() (function, pos string) {
 	const library = "github.com/weirstream/weir/streams"
-	pcs := make([]uintptr, 16)
+	pcs := make([]uintptr, 24)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])
 	for {
 		f, more := frames.Next()
 		inside := (strings.HasPrefix(f.Function, library+".") || strings.HasPrefix(f.Function, library+"/internal/build.")) &&
 			!strings.HasSuffix(f.File, "_test.go")
 		if !inside || !more {
-			return fmt.Sprintf("%s:%d", filepath.Base(f.File), f.Line)
+			return function, fmt.Sprintf("%s:%d", filepath.Base(f.File), f.Line)
+		}
+		name := strings.TrimSuffix(f.Function, "[...]")
+		name = name[strings.LastIndexByte(name, '.')+1:]
+		if function == "" && token.IsExported(name) && strings.HasPrefix(f.Function, library+".") {
+			function = name
 		}
 	}
 }

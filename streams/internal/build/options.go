@@ -57,8 +57,9 @@ type Options struct {
 	Set         Setting
 	Name        string
 	Store       string
-	Key, Value  any // serdes
-	Other       any // serde of the values of the right side
+	Stores      []string // all that were given, of which Store is the last
+	Key, Value  any      // serdes
+	Other       any      // serde of the values of the right side
 	Retention   time.Duration
 	TopicConfig map[string]string
 	Partitions  int32

@@ -14,12 +14,16 @@ type Step struct {
 	Name    string // of the operator, or of the call while it has none
 	Options *Options
 	Bad     bool // something was wrong
+
+	call, pos string // of the DSL, if known: a table declares its store during a later call
 }
 
 // Next starts an operator: it takes the next number even if a name is given, so
 // that naming one operator does not rename others.
 func (b *Builder) Next(prefix string, o *Options, allowed Setting) *Step {
 	s := &Step{Builder: b, Options: o, Name: b.Generate(prefix)}
+	s.call, s.pos = caller()
+	b.Given(o.Name, o.Store)
 	if o.Has(Named) {
 		s.Name = o.Name
 		s.Check(graph.Legal(o.Name))

@@ -59,6 +59,7 @@ func (s *Step) AddStore(st graph.Store) {
 	s.Check(graph.Legal(st.Name))
 	s.Need(st.RetentionMs >= 0, "the history of the store is negative")
 	if !s.Bad {
+		st.Origin = s.origin(st.Name)
 		s.Check(s.Builder.Graph.AddStore(st))
 	}
 }

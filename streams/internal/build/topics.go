@@ -26,12 +26,13 @@ func (b *Builder) Route(base string) Route {
 
 // Reroute adds what r names behind a node.
 func (s *Step) Reroute(r Route, base, parent string) {
-	s.Need(!generated(base) || !s.Builder.RequireNames, "%w: of the repartition topic; give one with Named", ErrUnnamed)
+	origin := s.origin(r.Topic)
+	s.Need(!generated(base) || !origin.Generated || !s.Builder.RequireNames, "%w: of the repartition topic; give one with Named", ErrUnnamed)
 	if s.Bad {
 		return
 	}
 	for _, err := range []error{
-		s.Builder.Graph.AddRepartition(graph.Repartition{Name: r.Topic, Partitions: s.Options.Partitions}),
+		s.Builder.Graph.AddRepartition(graph.Repartition{Name: r.Topic, Partitions: s.Options.Partitions, Origin: origin}),
 		s.Builder.Graph.AddProcessor(r.Filter, parent),
 		s.Builder.Graph.AddSink(r.Sink, r.Topic, r.Filter),
 		s.Builder.Graph.AddSource(r.Source, r.Topic),
@@ -72,7 +73,7 @@ func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.F
 	}
 	b := st.Builder
 	for _, err := range []error{
-		b.Graph.AddRepartition(graph.Repartition{Name: h.Topic}),
+		b.Graph.AddRepartition(graph.Repartition{Name: h.Topic, Changes: true, Origin: st.origin(h.Topic)}),
 		b.Graph.AddSink(h.Sink, h.Topic, h.Parents...),
 		b.Graph.AddSource(h.Source, h.Topic),
 	} {

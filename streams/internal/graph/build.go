@@ -95,8 +95,13 @@ func (b *Builder) Connect(node, store string) error {
 	if n == nil {
 		return fmt.Errorf("no operator is named %s", node)
 	}
-	if _, ok := b.stores[store]; !ok {
+	s, ok := b.stores[store]
+	if !ok {
 		return fmt.Errorf("no store is named %s", store)
+	}
+	if s.Origin.Node == "" {
+		s.Origin.Node = node
+		b.stores[store] = s
 	}
 	if !slices.Contains(n.Stores, store) {
 		n.Stores = append(n.Stores, store)
@@ -146,6 +151,9 @@ func (b *Builder) AddGlobal(source, table string, g Global) error {
 	b.globals[table] = g
 	return nil
 }
+
+// KeepKeys says that a node is a table with the keys of its parent.
+func (b *Builder) KeepKeys(node string) { b.nodes[node].KeepsKeys = true }
 
 // TakeNullKeys says that a node makes something of records without a key.
 func (b *Builder) TakeNullKeys(node string) { b.nullKeys[node] = true }
@@ -238,7 +246,7 @@ func (b *Builder) cut(id int, names []string) Subtopology {
 		}
 		s.Nodes = append(s.Nodes, Node{
 			Name: n.Name, Kind: n.Kind, Topics: slices.Clone(n.Topics), Pattern: n.Pattern, Reset: n.Reset, Stores: slices.Clone(n.Stores),
-			Parents: slices.Clone(n.Parents), Children: slices.Clone(n.Children),
+			Parents: slices.Clone(n.Parents), Children: slices.Clone(n.Children), KeepsKeys: n.KeepsKeys,
 		})
 		for _, st := range n.Stores {
 			if !stores[st] {

@@ -34,6 +34,8 @@ type Node struct {
 	Stores   []string // the stores that the node is connected to
 	Parents  []string // in the order in which they were connected
 	Children []string
+
+	KeepsKeys bool // a table with the keys of its parent, which is a table too
 }
 
 // Reset is where a source begins to read a partition that has no commit.
@@ -74,12 +76,26 @@ type Store struct {
 	Held             bool              // window and session stores: rows stay until the operator drops them
 	SegmentMs        int64             // window and session stores: the span of time that is found as one; 0 chooses
 	TopicConfig      map[string]string // of the changelog, over the defaults; nil for none
+	Sliding          bool              // window stores: windows begin or end at a record
+	Origin           Origin
+}
+
+// Origin says how a store or a repartition topic was declared, so that it can be
+// recognised in another version of the program.
+type Origin struct {
+	Call      string // the function of the DSL, such as Count
+	Pos       string // file:line of that call
+	Order     int    // among all stores and repartition topics
+	Generated bool   // the name has a running number that the program did not give
+	Node      string // of a store: the first node that uses it
 }
 
 // Repartition is a topic through which records go to the task of their key.
 type Repartition struct {
 	Name       string // without the application id, with "-repartition"
 	Partitions int32  // 0: as many as the largest topic upstream
+	Changes    bool   // has changes of a table, not records of a stream
+	Origin     Origin
 }
 
 // Subtopology is a part of the topology whose nodes share tasks: nodes are in

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+
+	"github.com/weirstream/weir/internal/topology"
 )
 
 // Pattern chooses topics: those whose whole name matches an expression.
@@ -88,7 +90,7 @@ func (t *Topology) Bind(app string, topics []string) (*Topology, error) {
 	if !t.Patterned() {
 		return t, nil
 	}
-	own := map[string]bool{}
+	own := map[string]bool{app + topology.TopicSuffix: true}
 	for i := range t.Subtopologies {
 		for _, r := range t.Subtopologies[i].Repartitions {
 			own[RepartitionTopic(app, r.Name)] = true

@@ -78,6 +78,11 @@ func (w *Worker) bounds(ctx context.Context, sources, changelogs []TP) (b bounds
 			return b, fmt.Errorf("begin: %w", err)
 		}
 	}
+	if len(sources) > 0 && w.o.BeforeOpen != nil {
+		if err := w.o.BeforeOpen(ctx); err != nil {
+			return b, err
+		}
+	}
 	if len(sources) > 0 {
 		if b.committed, err = w.kafka.Committed(ctx, sources); err != nil {
 			return b, fmt.Errorf("read commits: %w", err)

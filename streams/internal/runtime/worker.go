@@ -37,6 +37,7 @@ type WorkerOptions struct {
 	Holdings      *Holdings          // of the process
 	Globals       *task.GlobalTables // nil if the topology has none
 	Dial          func(ctx context.Context, r Rebalancer, topics []string) (Log, error)
+	BeforeOpen    func(ctx context.Context) error // called before active tasks open; an error keeps them closed; may be nil
 
 	CommitInterval     time.Duration
 	TransactionTimeout time.Duration // 0 without transactions

@@ -107,7 +107,7 @@ func Slides(w Windows) bool { return w.shape == sliding }
 // Store describes the store of an aggregation over windows, and returns how long
 // it has to keep its rows.
 func Store(w Windows, s *graph.Store, emit EmitStrategy) (least time.Duration) {
-	s.Kind, s.WindowSizeMs = graph.Window, Millis(w.size)
+	s.Kind, s.WindowSizeMs, s.Sliding = graph.Window, Millis(w.size), w.shape == sliding
 	least = w.size
 	if w.shape == sliding {
 		least = Sum(w.size, w.size)

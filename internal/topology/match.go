@@ -1,0 +1,129 @@
+package topology
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+)
+
+// RepartitionStep stands in an [Entry.Path] where records pass through an internal topic.
+const RepartitionStep = "repartition"
+
+// match pairs each entry of the old topology with the entry of the new one that
+// continues it. A name that the program gives claims its topic. The other entries are
+// paired by their places in the topology, the most similar ones first.
+func match(old, next Snapshot) map[*Entry]*Entry {
+	successor, taken := map[*Entry]*Entry{}, map[*Entry]bool{}
+	var olds, news []*Entry
+	for i := range next.Entries {
+		n := &next.Entries[i]
+		if o := old.find(n); o != nil && !n.Generated {
+			successor[o] = n
+		} else {
+			news = append(news, n)
+		}
+	}
+	for i := range old.Entries {
+		if o := &old.Entries[i]; !o.Removed && successor[o] == nil {
+			olds = append(olds, o)
+		}
+	}
+	type pair struct {
+		old, next *Entry
+		score     int
+	}
+	var pairs []pair
+	for _, o := range olds {
+		rivals, candidates := compatibleWith(o, olds), compatibleWith(o, news)
+		for i, n := range candidates {
+			if o.Name == n.Name || similar(o, n) {
+				pairs = append(pairs, pair{o, n, score(o, n, len(rivals) == len(candidates) && rivals[i] == o)})
+			}
+		}
+	}
+	slices.SortStableFunc(pairs, func(a, b pair) int { return cmp.Compare(b.score, a.score) })
+	for _, p := range pairs {
+		if successor[p.old] == nil && !taken[p.next] {
+			successor[p.old], taken[p.next] = p.next, true
+		}
+	}
+	return successor
+}
+
+// compatibleWith returns the entries that could hold the records of e.
+func compatibleWith(e *Entry, entries []*Entry) []*Entry {
+	return slices.DeleteFunc(slices.Clone(entries), func(other *Entry) bool {
+		return !related(e, other) || !readable(e, other)
+	})
+}
+
+// related reports whether two entries belong to the same kind of operator on the same input.
+func related(a, b *Entry) bool {
+	if a.Repartition != b.Repartition || a.Operator != b.Operator {
+		return false
+	}
+	return overlap(a.Sources, b.Sources) || len(a.Patterns) > 0 && len(b.Patterns) > 0 ||
+		matchesAny(a.Patterns, b.Sources) || matchesAny(b.Patterns, a.Sources)
+}
+
+// readable reports whether the records of old mean the same to next. A versioned store
+// takes the rows of a key-value store as their first versions.
+func readable(old, next *Entry) bool {
+	return old.Shape() == next.Shape() || old.Kind == KeyValue && next.Kind == Versioned
+}
+
+// similar tells an entry that moved from one that was removed while another was added:
+// it leads to the same output, or operators were only added or only removed before it.
+func similar(a, b *Entry) bool {
+	return sameOutput(a, b) || hops(a.Path) == hops(b.Path) && (subsequence(a.Path, b.Path) || subsequence(b.Path, a.Path))
+}
+
+// sameOutput reports whether nothing downstream tells two entries apart.
+func sameOutput(a, b *Entry) bool {
+	return len(a.Sinks) == 0 || len(b.Sinks) == 0 || overlap(a.Sinks, b.Sinks)
+}
+
+// score ranks a pair. Each criterion outweighs all that follow it. A generated name is
+// the weakest, because it passes from one operator to another so easily.
+func score(a, b *Entry, sameOrder bool) int {
+	total := 0
+	for _, same := range []bool{
+		overlap(a.Sinks, b.Sinks), slices.Equal(a.Sinks, b.Sinks), slices.Equal(a.Sources, b.Sources),
+		slices.Equal(a.Path, b.Path), sameOrder, a.Name == b.Name,
+	} {
+		total *= 2
+		if same {
+			total++
+		}
+	}
+	return total
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
+}
+
+func matchesAny(patterns, topics []string) bool {
+	return slices.ContainsFunc(patterns, func(p string) bool {
+		expr, err := regexp.Compile(`^(?:` + p + `)$`)
+		return err == nil && slices.ContainsFunc(topics, expr.MatchString)
+	})
+}
+
+func hops(path []string) (n int) {
+	for _, step := range path {
+		if step == RepartitionStep {
+			n++
+		}
+	}
+	return n
+}
+
+func subsequence(short, long []string) bool {
+	for _, step := range long {
+		if len(short) > 0 && short[0] == step {
+			short = short[1:]
+		}
+	}
+	return len(short) == 0
+}

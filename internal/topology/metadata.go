@@ -1,0 +1,71 @@
+package topology
+
+import (
+	"bytes"
+	"compress/flate"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"io"
+)
+
+// An application that may not have a topic for its snapshot appends it to the metadata
+// of its committed offsets. That metadata is base64 of a version, a time and, if there
+// are any, a count and that many marks. The trailer begins like a mark that is longer
+// than the metadata, where readers that do not use the count stop.
+const (
+	trailerStart = "\xff\xff\xff\xff"
+	trailerEnd   = "WTOP" // after the length of the compressed snapshot
+	withoutMarks = 9      // bytes of version and time
+	maxMetadata  = 4096   // the default of offset.metadata.max.bytes
+	maxSnapshot  = 4 << 20
+)
+
+// Trailer returns the snapshot in the form that [Attach] takes.
+func (s Snapshot) Trailer() []byte {
+	var text, packed bytes.Buffer
+	w, err := flate.NewWriter(&packed, flate.BestCompression)
+	if err != nil || json.Compact(&text, s.Encode()) != nil {
+		panic("bug: cannot compress a snapshot")
+	}
+	_, _ = w.Write(text.Bytes()) // a buffer does not fail
+	_ = w.Close()
+	out := append([]byte(trailerStart), packed.Bytes()...)
+	return append(binary.BigEndian.AppendUint32(out, uint32(packed.Len())), trailerEnd...)
+}
+
+// Attach appends a trailer to the metadata of an offset. If brokers would refuse the
+// result, it returns the metadata as it is, and false.
+func Attach(metadata string, trailer []byte) (string, bool) {
+	b, err := base64.StdEncoding.DecodeString(metadata)
+	if err != nil || len(b) < withoutMarks {
+		return metadata, false
+	}
+	if len(b) == withoutMarks {
+		b = binary.BigEndian.AppendUint32(b, 0)
+	}
+	if base64.StdEncoding.EncodedLen(len(b)+len(trailer)) > maxMetadata {
+		return metadata, false
+	}
+	return base64.StdEncoding.EncodeToString(append(b, trailer...)), true
+}
+
+// Attached returns the snapshot in the metadata of an offset, if there is one.
+func Attached(metadata string) (Snapshot, bool) {
+	b, err := base64.StdEncoding.DecodeString(metadata)
+	b, ok := bytes.CutSuffix(b, []byte(trailerEnd))
+	if err != nil || !ok || len(b) < 4 {
+		return Snapshot{}, false
+	}
+	end := len(b) - 4
+	size := int64(binary.BigEndian.Uint32(b[end:]))
+	if size > int64(end) {
+		return Snapshot{}, false
+	}
+	text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(b[end-int(size):end])), maxSnapshot))
+	if err != nil {
+		return Snapshot{}, false
+	}
+	s, err := Decode(text)
+	return s, err == nil
+}

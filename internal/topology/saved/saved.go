@@ -1,0 +1,234 @@
+// Package saved reads and writes the topology snapshot of a stream application in its
+// cluster, and finds out whether the topics of a snapshot have data.
+package saved
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/topology"
+)
+
+// App is a stream application in a cluster.
+type App struct {
+	ID      string
+	Cluster kafka.Cluster // for readers and writers
+	Client  *kgo.Client   // for all other requests
+}
+
+// key is that of the snapshot in its topic.
+const key = "topology"
+
+// Topic returns the name of the topic with the snapshot.
+func (a *App) Topic() string { return a.ID + topology.TopicSuffix }
+
+// Denied reports whether an error says that the application may not have or use a topic.
+func Denied(err error) bool {
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
+		errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidTopicException)
+}
+
+// Load returns the latest snapshot of those in the topic and in the committed offsets.
+// Its revision is 0 if there is none.
+func (a *App) Load(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
+	if s, err = a.read(ctx); err != nil && !Denied(err) {
+		return s, false, fmt.Errorf("read topic %s: %w", a.Topic(), err)
+	}
+	inTopic = s.Revision > 0
+	offsets, err := a.Offsets(ctx)
+	offsets.Each(func(o kadm.OffsetResponse) {
+		if attached, ok := topology.Attached(o.Metadata); ok && attached.Revision > s.Revision {
+			s, inTopic = attached, false
+		}
+	})
+	return s, inTopic, err
+}
+
+func (a *App) read(ctx context.Context) (topology.Snapshot, error) {
+	if _, exists, err := a.TopicID(ctx, a.Topic()); err != nil || !exists {
+		return topology.Snapshot{}, err
+	}
+	ends, err := listed(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
+	if err != nil {
+		return topology.Snapshot{}, err
+	}
+	var last []byte
+	err = kafka.ReadPartition(ctx, a.Cluster, a.Topic(), 0, 0, ends[a.Topic()][0].Offset, func(r *kgo.Record) {
+		if string(r.Key) == key {
+			last = r.Value
+		}
+	})
+	if err != nil || last == nil {
+		return topology.Snapshot{}, err
+	}
+	s, err := topology.Decode(last)
+	if err != nil {
+		return s, fmt.Errorf("%w; use the version of Weir that wrote it, or delete the topic to start without a check", err)
+	}
+	return s, nil
+}
+
+// Save writes a snapshot to the topic, which it creates if it is missing.
+func (a *App) Save(ctx context.Context, s topology.Snapshot, replicas int16) error {
+	_, err := kafka.EnsureTopic(ctx, a.Client, kafka.Topic{
+		Name: a.Topic(), Partitions: 1, Replicas: replicas, Configs: map[string]*string{"cleanup.policy": kadm.StringPtr("compact")},
+	})
+	if err != nil {
+		return err
+	}
+	// A client of its own ends with ctx, even while the record is in flight.
+	cl, err := a.Cluster.Client(ctx, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+	if err != nil {
+		return err
+	}
+	closeClient := sync.OnceFunc(cl.Close)
+	defer closeClient()
+	defer context.AfterFunc(ctx, closeClient)()
+	if err := cl.ProduceSync(ctx, &kgo.Record{Topic: a.Topic(), Key: []byte(key), Value: s.Encode()}).FirstErr(); err != nil {
+		return fmt.Errorf("write topic %s: %w", a.Topic(), err)
+	}
+	return nil
+}
+
+// Offsets returns the committed offsets of the application's group.
+func (a *App) Offsets(ctx context.Context) (kadm.OffsetResponses, error) {
+	offsets, err := kadm.NewClient(a.Client).FetchOffsets(ctx, a.ID)
+	if err == nil {
+		err = offsets.Error()
+	}
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("offsets of group %s: %w", a.ID, err)
+	}
+	return offsets, nil
+}
+
+// Members returns the members of the application's group. A static member stays one
+// for its session timeout after it has stopped.
+func (a *App) Members(ctx context.Context) ([]kadm.DescribedGroupMember, error) {
+	groups, err := kadm.NewClient(a.Client).DescribeGroups(ctx, a.ID)
+	if err == nil {
+		err = groups.Error()
+	}
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("describe group %s: %w", a.ID, err)
+	}
+	return groups[a.ID].Members, nil
+}
+
+// TopicID returns the id of a topic, and whether the topic exists.
+func (a *App) TopicID(ctx context.Context, topic string) (id [16]byte, exists bool, err error) {
+	found, err := kafka.DescribeTopics(ctx, a.Client, []string{topic})
+	switch {
+	case err != nil:
+		return id, false, err
+	case len(found) != 1 || found[0].ErrorCode == kerr.UnknownTopicOrPartition.Code:
+		return id, false, nil
+	case !kafka.Exists(&found[0]):
+		return id, false, kerr.ErrorForCode(found[0].ErrorCode)
+	}
+	return found[0].TopicID, true, nil
+}
+
+// Delete deletes the topic with an id, and not a later one of the same name, and waits
+// until a broker shows that. A topic that is gone already is not an error.
+func (a *App) Delete(ctx context.Context, topic string, id [16]byte) error {
+	req, t := kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewDeleteTopicsRequestTopic()
+	if t.TopicID = id; id == [16]byte{} { // a broker without topic ids
+		t.Topic = &topic
+	}
+	req.Topics, req.TopicNames = append(req.Topics, t), []string{topic}
+	resp, err := req.RequestWith(ctx, a.Client)
+	if err == nil && len(resp.Topics) == 1 {
+		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	}
+	if err != nil && !errors.Is(err, kerr.UnknownTopicID) && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return fmt.Errorf("delete topic %s: %w", topic, err)
+	}
+	for {
+		if now, exists, err := a.TopicID(ctx, topic); err != nil || !exists || now != id {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("wait for the deletion of topic %s: %w", topic, ctx.Err())
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// Configure sets keys of the configuration of a topic.
+func (a *App) Configure(ctx context.Context, topic string, config map[string]string) error {
+	var set []kadm.AlterConfig
+	for name, value := range config {
+		set = append(set, kadm.AlterConfig{Name: name, Value: &value})
+	}
+	results, err := kadm.NewClient(a.Client).AlterTopicConfigs(ctx, set, topic)
+	if err == nil && len(results) == 1 {
+		err = results[0].Err
+	}
+	if err != nil {
+		return fmt.Errorf("configure topic %s: %w", topic, err)
+	}
+	return nil
+}
+
+// HasData reports whether the changelog of an entry has a committed record, or its
+// repartition topic one that the group has not read. It waits for open transactions.
+func (a *App) HasData(ctx context.Context, e *topology.Entry) (bool, error) {
+	topic, adm := e.Topic(a.ID), kadm.NewClient(a.Client)
+	if _, exists, err := a.TopicID(ctx, topic); err != nil || !exists {
+		return false, err
+	}
+	var committed kadm.OffsetResponses
+	starts, err := listed(adm.ListStartOffsets(ctx, topic))
+	if err == nil && e.Repartition {
+		committed, err = a.Offsets(ctx)
+	}
+	if err != nil {
+		return false, err
+	}
+	ends, err := listed(adm.ListEndOffsets(ctx, topic))
+	if err != nil {
+		return false, err
+	}
+	for partition, end := range ends[topic] {
+		from := starts[topic][partition].Offset
+		if o, ok := committed.Lookup(topic, partition); ok && o.At <= end.Offset {
+			from = max(from, o.At)
+		}
+		if found, err := a.hasRecord(ctx, topic, partition, from, end.Offset); found || err != nil {
+			return found, err
+		}
+	}
+	return false, nil
+}
+
+// hasRecord reads, because offsets alone count markers and aborted records too.
+func (a *App) hasRecord(ctx context.Context, topic string, partition int32, from, to int64) (found bool, err error) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	err = kafka.ReadPartition(ctx, a.Cluster, topic, partition, from, to, func(*kgo.Record) {
+		found = true
+		stop()
+	})
+	if found {
+		return true, nil
+	}
+	return false, err
+}
+
+func listed(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+	if err == nil {
+		err = offsets.Error()
+	}
+	return offsets, err
+}

@@ -1,0 +1,170 @@
+// Package topology is what a stream application remembers of the topology that its
+// data belongs to, and decides which changes of it would give wrong results.
+//
+// A [Snapshot] has one [Entry] for each internal topic. [Compare] matches the entries
+// of two snapshots and returns what changed. Whether a change matters depends on the
+// records in the topics, which is for the caller to find out.
+package topology
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// format changes only when older readers must not use a snapshot. Fields may be added without it.
+const format = 1
+
+// Snapshot describes the internal topics of an application.
+type Snapshot struct {
+	Format   int     `json:"format"`
+	Revision int64   `json:"revision,omitempty"` // counts the saves
+	Entries  []Entry `json:"entries"`            // in the order of declaration, then the removed ones
+}
+
+// The kinds of entry. Each has its own format of records.
+const (
+	KeyValue      = "key-value"
+	Versioned     = "versioned"
+	Window        = "window"
+	Sliding       = "sliding window"
+	Session       = "session"
+	Join          = "join window"
+	Suppression   = "suppression"
+	Subscriptions = "foreign-key subscription"
+	Responses     = "foreign-key response"
+	Stream        = "stream"
+	Table         = "table"
+)
+
+// Entry is a store with a changelog, or a repartition topic.
+type Entry struct {
+	Name        string `json:"name"` // without the application id
+	Repartition bool   `json:"repartition,omitempty"`
+	Generated   bool   `json:"generated,omitempty"` // the name has a running number that the program did not give
+	Kind        string `json:"kind"`
+	Window      string `json:"window,omitempty"` // the size, as in "1m0s"
+
+	// Config has the keys of a changelog's configuration that say how long records stay.
+	Config map[string]string `json:"config,omitempty"`
+
+	// The place in the topology identifies an entry whose name is generated.
+	Operator string   `json:"operator"`           // the function of the DSL, such as Count
+	Sources  []string `json:"sources,omitempty"`  // user topics upstream, sorted
+	Patterns []string `json:"patterns,omitempty"` // of the sources upstream, sorted
+	Path     []string `json:"path,omitempty"`     // the nodes upstream, without their numbers
+	Sinks    []string `json:"sinks,omitempty"`    // user topics downstream, sorted
+
+	// Removed entries belong to earlier topologies. Their topics may still have records.
+	Removed bool `json:"removed,omitempty"`
+	// RenamedTo is set if the entry was renamed while its topic had no data, at RenamedAt
+	// in milliseconds since the epoch. An old instance may have written to it since.
+	RenamedTo string `json:"renamed_to,omitempty"`
+	RenamedAt int64  `json:"renamed_at,omitempty"`
+
+	Pos string `json:"-"` // file and line of the operator, if it is in this program
+}
+
+// Topic returns the topic of the entry in an application.
+func (e *Entry) Topic(app string) string {
+	if e.Repartition {
+		return app + "-" + e.Name
+	}
+	return app + "-" + e.Name + "-changelog"
+}
+
+// Shape describes kind and window size for people.
+func (e *Entry) Shape() string {
+	if e.Window == "" {
+		return e.Kind
+	}
+	return e.Kind + " of " + e.Window
+}
+
+// TopicSuffix follows the application id in the name of the topic with its snapshot.
+const TopicSuffix = "-weir-topology"
+
+// Encode returns the snapshot as indented JSON.
+func (s Snapshot) Encode() []byte {
+	s.Format, s.Entries = format, append([]Entry{}, s.Entries...)
+	text, err := json.MarshalIndent(s, "", "  ")
+	if err != nil {
+		panic("bug: " + err.Error())
+	}
+	return append(text, '\n')
+}
+
+// ErrFormat means that bytes are not a snapshot that this version can read.
+var ErrFormat = errors.New("not a topology snapshot")
+
+// Decode reads what [Snapshot.Encode] wrote.
+func Decode(text []byte) (Snapshot, error) {
+	var s Snapshot
+	if err := json.Unmarshal(text, &s); err != nil {
+		return Snapshot{}, fmt.Errorf("%w: %w", ErrFormat, err)
+	}
+	if s.Format != format {
+		return Snapshot{}, fmt.Errorf("%w: it has format %d, and this version of Weir reads format %d", ErrFormat, s.Format, format)
+	}
+	return s, nil
+}
+
+// renameWatch is how long the old topic of a renamed entry is checked for late records.
+// It is longer than a deploy, and shorter than the 7 days for which brokers keep the
+// offsets that tell which records of a repartition topic were read.
+const renameWatch = 3 * 24 * time.Hour
+
+// Next returns the snapshot to save when the topology next takes over from s. It keeps
+// the entries that next lacks. unconfirmed are the findings that passed only because
+// their topics had no data.
+func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snapshot {
+	out := Snapshot{Revision: s.Revision + 1, Entries: slices.Clone(next.Entries)}
+	for _, old := range s.Entries {
+		if next.find(&old) != nil {
+			continue
+		}
+		since := now.UnixMilli()
+		if old.RenamedTo != "" {
+			since = old.RenamedAt
+		}
+		old.Removed, old.RenamedTo, old.RenamedAt = true, "", 0
+		for i := range unconfirmed {
+			if f := &unconfirmed[i]; f.RenamedTo != "" && sameTopic(&f.Old, &old) {
+				old.RenamedTo, old.RenamedAt = f.RenamedTo, since
+			}
+		}
+		out.Entries = append(out.Entries, old)
+	}
+	return out
+}
+
+// Reconfigured returns, by topic, the configuration that next changes in changelogs of s.
+func (s Snapshot) Reconfigured(next Snapshot, app string) map[string]map[string]string {
+	changed := map[string]map[string]string{}
+	for i := range next.Entries {
+		n := &next.Entries[i]
+		if old := s.find(n); old != nil {
+			config := maps.Clone(n.Config)
+			maps.DeleteFunc(config, func(key, value string) bool { return old.Config[key] == value })
+			if len(config) > 0 {
+				changed[n.Topic(app)] = config
+			}
+		}
+	}
+	return changed
+}
+
+// find returns the entry with the topic of e, or nil.
+func (s Snapshot) find(e *Entry) *Entry {
+	for i := range s.Entries {
+		if sameTopic(&s.Entries[i], e) {
+			return &s.Entries[i]
+		}
+	}
+	return nil
+}
+
+func sameTopic(a, b *Entry) bool { return a.Name == b.Name && a.Repartition == b.Repartition }

@@ -1,0 +1,61 @@
+package build
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+// Given notes names that the program chose. One that looks generated keeps the topics
+// of an earlier version of the program, and does not change with the numbering.
+func (b *Builder) Given(names ...string) {
+	for _, name := range names {
+		if topology.Numbered(name) {
+			b.given = append(b.given, name)
+		}
+	}
+}
+
+// origin describes the declaration of a store or repartition topic of the operator.
+func (s *Step) origin(name string) graph.Origin {
+	b, call, pos := s.Builder, s.call, s.pos
+	if call == "" {
+		call, pos = caller()
+	}
+	b.Given(s.Options.Name, s.Options.Store)
+	b.declared++
+	given := slices.ContainsFunc(b.given, func(given string) bool { return strings.HasPrefix(name, given) })
+	return graph.Origin{
+		Call: strings.TrimPrefix(strings.TrimPrefix(call, "Left"), "Outer"), // all kinds of a join keep the same records
+		Pos:  pos, Order: b.declared, Generated: topology.Numbered(name) && !given,
+	}
+}
+
+// FormerJoinStores replaces the names of the left, right and shared stores of a join of
+// streams if the options have generated names of an earlier version. Stores that are not
+// named get the same number; this and other are the words in their generated names.
+func (s *Step) FormerJoinStores(stores *[3]string, this, other string) {
+	_, n, ok := topology.JoinStore(s.Options.Store)
+	if !ok {
+		return
+	}
+	const format = "KSTREAM-%s-%010d-store"
+	*stores = [3]string{fmt.Sprintf(format, this, n), fmt.Sprintf(format, other, n+1), fmt.Sprintf(format, "OUTERSHARED", n)}
+	for _, name := range s.Options.Stores {
+		if i, _, ok := topology.JoinStore(name); ok {
+			stores[i] = strings.TrimSuffix(name, "-store") + "-store"
+		}
+	}
+	s.Builder.Given(stores[:]...)
+}
+
+// FormerForeignNames is [Step.FormerJoinStores] for the store and the topics of a foreign-key join.
+func (s *Step) FormerForeignNames(registration, store, response *string) {
+	if r, st, resp, ok := topology.ForeignNames(s.Options.Name); ok {
+		*registration, *store, *response = r, st, resp
+		s.Builder.Given(r, st, resp)
+	}
+}

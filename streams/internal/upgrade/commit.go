@@ -1,0 +1,63 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+// Dialer is [runtime.WorkerOptions.Dial].
+type Dialer = func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error)
+
+// Dial lets the commits of a worker carry the topology if its topic cannot be used.
+func (g *Guard) Dial(dial Dialer) Dialer {
+	return func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
+		log, err := dial(ctx, r, topics)
+		if err != nil {
+			return nil, err
+		}
+		return &attaching{log, g}, nil
+	}
+}
+
+type attaching struct {
+	runtime.Log
+	g *Guard
+}
+
+// Commit implements runtime.Log. Every offset gets the snapshot, because each commit
+// replaces the metadata, and any partition may be the only one that has records.
+func (a *attaching) Commit(ctx context.Context, offsets []runtime.Offset) error {
+	trailer := a.g.trailer.Load()
+	if trailer == nil {
+		return a.Log.Commit(ctx, offsets)
+	}
+	offsets = slices.Clone(offsets)
+	for i := range offsets {
+		var fits bool
+		if offsets[i].Metadata, fits = topology.Attach(offsets[i].Metadata, *trailer); !fits {
+			a.g.warnTooLarge()
+		}
+	}
+	err := a.Log.Commit(ctx, offsets)
+	if errors.Is(err, kerr.OffsetMetadataTooLarge) { // the brokers allow less than the default
+		a.g.trailer.Store(nil)
+		a.g.warnTooLarge()
+		return fmt.Errorf("%w: the topology does not fit into the metadata of a commit", runtime.ErrRetry)
+	}
+	return err
+}
+
+func (g *Guard) warnTooLarge() {
+	g.tooLarge.Do(func() {
+		g.log.Warn("the topology is too large to be saved with the offsets, so the next deploy is not checked: "+
+			"let the app create, read and write this topic, and no pattern match it", slog.String("topic", g.app.Topic()))
+	})
+}

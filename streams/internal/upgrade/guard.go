@@ -1,0 +1,315 @@
+// Package upgrade keeps an application from running on data that its topology would
+// misread or leave behind.
+//
+// A [Guard] compares the topology with the saved one twice. The check at the start
+// changes nothing unless it passes, so a refused instance does not disturb those that
+// run. The second check comes when the instance is about to open its first task, since
+// an old instance may have written in between, and only then is the topology saved.
+package upgrade
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/topology/saved"
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+// Options is what a [Guard] needs. All fields but Accept and ChangelogConfig are required.
+type Options struct {
+	ApplicationID   string
+	Cluster         kafka.Cluster // with a logger
+	Process         string        // the instance ids of this process begin with it
+	Accept          []string      // ids of changes
+	Replication     int16
+	ChangelogConfig map[string]string // overrides what the topology says
+	SessionTimeout  time.Duration
+}
+
+// Guard checks and saves the topology of one running instance.
+type Guard struct {
+	o        Options
+	app      *saved.App
+	log      *slog.Logger
+	next     topology.Snapshot
+	noTopic  bool                   // a pattern matches the topic, and releases that do not know it would read it
+	trailer  atomic.Pointer[[]byte] // for the metadata of commits, if the topic cannot be used
+	tooLarge sync.Once
+
+	mu    sync.Mutex
+	saved *topology.Snapshot // nil before the first task opens
+}
+
+// NewGuard returns a guard, which connects at its first request.
+func NewGuard(ctx context.Context, g *graph.Topology, o Options) (*Guard, error) {
+	cl, err := o.Cluster.Client(context.WithoutCancel(ctx))
+	if err != nil {
+		return nil, err
+	}
+	app := &saved.App{ID: o.ApplicationID, Cluster: o.Cluster, Client: cl}
+	matched := slices.ContainsFunc(g.Subtopologies, func(s graph.Subtopology) bool {
+		_, reads := s.Source(app.Topic())
+		return reads || slices.Contains(s.Sinks, app.Topic())
+	})
+	return &Guard{o: o, app: app, log: o.Cluster.Logger, next: Snapshot(g), noTopic: matched}, nil
+}
+
+// Close ends the connections.
+func (g *Guard) Close() { g.app.Client.Close() }
+
+const (
+	attemptTimeout = 30 * time.Second
+	maxBackoff     = 2 * time.Second
+)
+
+// Check returns a [*topology.Error] if the topology does not fit the data. Otherwise it
+// deletes the topics of accepted changes that need it, so it comes before topics are created.
+func (g *Guard) Check(ctx context.Context) error {
+	if _, _, err := g.app.TopicID(ctx, g.app.Topic()); err != nil && !saved.Denied(err) {
+		return fmt.Errorf("describe topic %s: %w", g.app.Topic(), err) // a wrong address is not retried
+	}
+	stopDeadline := time.Now().Add(g.o.SessionTimeout + 2*maxBackoff)
+	for wait := 50 * time.Millisecond; ; wait = min(2*wait, maxBackoff) {
+		err := g.attempt(ctx, g.checkAtStart)
+		if !errors.Is(err, runtime.ErrRetry) {
+			return err
+		}
+		if running := (*runningError)(nil); errors.As(err, &running) && time.Now().After(stopDeadline) {
+			return running
+		}
+		g.log.Warn("cannot check the topology yet", slog.Any("error", err))
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(wait):
+		}
+	}
+}
+
+// attempt runs f with a timeout, and marks the errors that may pass as [runtime.ErrRetry].
+func (g *Guard) attempt(ctx context.Context, f func(context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	err := f(limited)
+	running := (*runningError)(nil)
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.As(err, &running):
+	case errors.Is(err, topology.ErrIncompatible), errors.Is(err, topology.ErrFormat), final(err):
+		return err
+	}
+	return fmt.Errorf("%w: %w", runtime.ErrRetry, err)
+}
+
+// result is the outcome of a comparison that refuses nothing.
+type result struct {
+	old         topology.Snapshot
+	inTopic     bool
+	unconfirmed []topology.Finding  // their topics have no data
+	passed      []topology.Finding  // accepted or allowed, with data
+	delete      map[string][16]byte // topic ids
+}
+
+// compare loads the saved topology and compares this one with it.
+func (g *Guard) compare(ctx context.Context) (*result, error) {
+	old, inTopic, err := g.app.Load(ctx)
+	for err == nil {
+		r, refusal := g.evaluate(ctx, old)
+		if refusal != nil && !errors.Is(refusal, topology.ErrIncompatible) {
+			return nil, refusal
+		}
+		if r.inTopic = inTopic; refusal == nil && len(r.delete) == 0 {
+			return r, nil
+		}
+		// The data may be that of an instance of this topology which has saved it since.
+		if old, inTopic, err = g.app.Load(ctx); err == nil && old.Revision == r.old.Revision {
+			return r, refusal
+		}
+	}
+	return nil, err
+}
+
+// evaluate looks at the data behind each change from old.
+func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot) (*result, error) {
+	r := &result{old: old, delete: map[string][16]byte{}}
+	var refused []topology.Change
+	for _, f := range topology.Compare(old, g.next, time.Now()) {
+		topic, accepted := f.Old.Topic(g.app.ID), f.Allowed || slices.Contains(g.o.Accept, f.ID)
+		id, _, err := g.app.TopicID(ctx, topic)
+		data := false
+		if err == nil {
+			data, err = g.app.HasData(ctx, &f.Old)
+		}
+		if saved.Denied(err) { // the rights have gone with the old name, but not the data
+			f.Description += " (assumed, as this user may not read topic " + topic + ")"
+			data, err = true, nil
+		}
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("look for records in topic %s: %w", topic, err)
+		case !data && !accepted:
+			r.unconfirmed = append(r.unconfirmed, f)
+		case !data:
+		case !accepted:
+			refused = append(refused, f.Change)
+		default:
+			r.passed = append(r.passed, f)
+			if f.Delete {
+				r.delete[topic] = id
+			}
+		}
+	}
+	if len(refused) > 0 {
+		return r, &topology.Error{ApplicationID: g.app.ID, Changes: refused}
+	}
+	return r, nil
+}
+
+func (g *Guard) checkAtStart(ctx context.Context) error {
+	r, err := g.compare(ctx)
+	if err != nil {
+		return err
+	}
+	if len(r.delete) > 0 {
+		if err := g.deleteTopics(ctx, r); err != nil {
+			return err
+		}
+	}
+	for _, f := range r.passed {
+		g.log.Warn("the topology changed, and data of the previous one is affected",
+			slog.String("change", f.Description), slog.String("effect", f.Effect))
+	}
+	return nil
+}
+
+// runningError says that a topic cannot be deleted because other instances may use it.
+type runningError struct{ topics []string }
+
+func (e *runningError) Error() string {
+	return fmt.Sprintf("%v: an accepted change deletes %s, which other instances still use: stop all of them, then start this version",
+		topology.ErrIncompatible, strings.Join(e.topics, ", "))
+}
+
+func (e *runningError) Unwrap() error { return topology.ErrIncompatible }
+
+// deleteTopics deletes the topics of accepted changes, unless another instance could go
+// on writing records of the old topology to their successors.
+func (g *Guard) deleteTopics(ctx context.Context, r *result) error {
+	members, err := g.app.Members(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(members, func(m kadm.DescribedGroupMember) bool { // this process has the lock of its state directory
+		return m.InstanceID == nil || !strings.HasPrefix(*m.InstanceID, g.o.Process)
+	}) {
+		return &runningError{slices.Sorted(maps.Keys(r.delete))}
+	}
+	for topic, id := range r.delete {
+		if err := g.app.Delete(ctx, topic, id); saved.Denied(err) {
+			return fmt.Errorf("%w; allow this user to delete it, or delete it and create it again", err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// BeforeOpen is [runtime.WorkerOptions.BeforeOpen]. The first call checks again and
+// saves the topology. Later calls check the old topics of recent renamings, to which the
+// instance that gave the tasks up may have written.
+func (g *Guard) BeforeOpen(ctx context.Context) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.attempt(ctx, func(ctx context.Context) error {
+		if g.saved != nil {
+			_, err := g.evaluate(ctx, *g.saved)
+			return err
+		}
+		r, err := g.compare(ctx)
+		if err != nil {
+			return err
+		}
+		if len(r.delete) > 0 {
+			return fmt.Errorf("%w: an instance of the previous topology wrote to %s during this start: stop all instances, then start this version",
+				topology.ErrIncompatible, strings.Join(slices.Sorted(maps.Keys(r.delete)), ", "))
+		}
+		if err := g.reconfigure(ctx, r.old); err != nil {
+			return err
+		}
+		return g.save(ctx, r)
+	})
+}
+
+// reconfigure gives existing changelogs the retention that their stores need now.
+// Otherwise a store with a longer grace would lose rows at its next restore.
+func (g *Guard) reconfigure(ctx context.Context, old topology.Snapshot) error {
+	for topic, config := range old.Reconfigured(g.next, g.app.ID) {
+		for key := range g.o.ChangelogConfig {
+			delete(config, key)
+		}
+		if len(config) == 0 {
+			continue
+		}
+		err := g.app.Configure(ctx, topic, config)
+		if err != nil && !kafka.Final(err) {
+			return err
+		}
+		if err != nil {
+			g.log.Warn("a changelog keeps the retention of the previous topology: change its configuration by hand",
+				slog.Any("config", config), slog.Any("error", err))
+		}
+	}
+	return nil
+}
+
+// save makes this topology the saved one. An application that has never had an internal
+// topic saves nothing.
+func (g *Guard) save(ctx context.Context, r *result) error {
+	s := r.old.Next(g.next, r.unconfirmed, time.Now())
+	same := s
+	same.Revision = r.old.Revision
+	unchanged := bytes.Equal(same.Encode(), r.old.Encode())
+	if len(s.Entries) == 0 || unchanged && r.inTopic {
+		g.saved = &s
+		return nil
+	}
+	var err error
+	if !g.noTopic {
+		err = g.app.Save(ctx, s, g.o.Replication)
+	}
+	switch {
+	case g.noTopic, saved.Denied(err):
+		g.log.Info("the topology is saved with the committed offsets, and expires with them", slog.String("unusable_topic", g.app.Topic()))
+		trailer := s.Trailer()
+		g.trailer.Store(&trailer)
+	case err != nil:
+		return fmt.Errorf("save the topology: %w", err)
+	}
+	g.saved = &s
+	return nil
+}
+
+// final reports whether a retry cannot help. A topic that was unknown may be known to
+// the next broker, and one that is gone is not asked about again.
+func final(err error) bool {
+	unknown := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
+	return kafka.Final(err) && !unknown || errors.Is(err, kerr.TopicDeletionDisabled)
+}

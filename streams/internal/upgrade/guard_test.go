@@ -1,0 +1,370 @@
+package upgrade_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/upgrade"
+	"github.com/weirstream/weir/streams/serde"
+)
+
+// version is a program that counts the records of "in" by key.
+type version struct {
+	filter    bool
+	rekey     bool
+	window    time.Duration
+	grace     time.Duration
+	store     string
+	stateless bool
+	accept    []string
+}
+
+func (v version) build(t *testing.T) *streams.Topology {
+	t.Helper()
+	b := streams.NewBuilder()
+	s := streams.From(b, "in", serde.String(), serde.String())
+	if v.filter {
+		s = s.Filter(func(_, _ string) bool { return true })
+	}
+	if v.rekey {
+		s = streams.SelectKey(s, func(k, _ string) string { return k })
+	}
+	var opts []streams.Option
+	if v.store != "" {
+		opts = append(opts, streams.Store(v.store))
+	}
+	switch {
+	case v.stateless:
+		s.To("out", serde.String(), serde.String())
+	case v.window > 0:
+		counts := streams.GroupByKey(s).WindowedBy(streams.Tumbling(v.window).Grace(v.grace)).Count(opts...).ToStream()
+		streams.SelectKey(counts, func(k streams.Windowed[string], _ int64) string { return k.Key }).To("out", serde.String(), serde.JSON[int64]())
+	default:
+		streams.GroupByKey(s).Count(opts...).ToStream().To("out", serde.String(), serde.JSON[int64]())
+	}
+	built, err := b.Build()
+	must(t, err)
+	return built
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// site is a broker with the application "app".
+type site struct {
+	t       *testing.T
+	cluster kafka.Cluster // as the application reaches it
+	cl      *kgo.Client
+	adm     *kadm.Client
+	dir     string
+	at      time.Time // of all records: the start of an hour, so that all windows begin there
+	outputs int64
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	return siteOn(t, testcluster.Start(t))
+}
+
+func siteOn(t *testing.T, brokers []string, opts ...kgo.Opt) *site {
+	t.Helper()
+	s := &site{t: t, dir: t.TempDir(), at: time.Now().Truncate(time.Hour)}
+	s.cluster = kafka.Cluster{Brokers: brokers, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Options: opts}
+	s.cl = s.client()
+	s.adm = kadm.NewClient(s.cl)
+	s.create("in", "out")
+	return s
+}
+
+func (s *site) client(opts ...kgo.Opt) *kgo.Client {
+	s.t.Helper()
+	cl, err := s.cluster.Client(context.WithoutCancel(s.t.Context()), opts...)
+	must(s.t, err)
+	s.t.Cleanup(cl.Close)
+	return cl
+}
+
+func (s *site) create(topics ...string) {
+	s.t.Helper()
+	created, err := s.adm.CreateTopics(s.t.Context(), 1, 1, nil, topics...)
+	must(s.t, errors.Join(err, created.Error()))
+}
+
+func (s *site) put(topic string) {
+	s.t.Helper()
+	must(s.t, s.cl.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v"), Timestamp: s.at}).FirstErr())
+}
+
+func (s *site) topics() []string {
+	s.t.Helper()
+	found, err := kafka.DescribeTopics(s.t.Context(), s.cl, nil)
+	must(s.t, err)
+	var names []string
+	for _, t := range found {
+		if !t.IsInternal {
+			names = append(names, *t.Topic)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// start runs a version until it is ready, or returns its error.
+func (s *site) start(v version, dir string) (stop func(), err error) {
+	s.t.Helper()
+	app, err := streams.NewApp(v.build(s.t), streams.Config{
+		ApplicationID: "app", Brokers: s.cluster.Brokers, ClientOptions: s.cluster.Options, Logger: s.cluster.Logger, StateDir: dir,
+		Guarantee: streams.ExactlyOnceV2, CommitInterval: 10 * time.Millisecond, LeaveOnStop: true, AcceptChanges: v.accept,
+	})
+	must(s.t, err)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(s.t.Context()))
+	done := make(chan error, 1)
+	go func() { done <- app.Run(ctx) }()
+	select {
+	case err := <-done:
+		cancel()
+		return nil, err
+	case <-app.Ready():
+	}
+	stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-done; err != nil {
+			s.t.Error(err)
+		}
+	})
+	s.t.Cleanup(stop)
+	return stop, nil
+}
+
+// count sends a record to the running application, and checks the result.
+func (s *site) count(want string) {
+	s.t.Helper()
+	s.put("in")
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	defer cancel()
+	reader := s.client(kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"out": {0: kgo.NewOffset().At(s.outputs)}}))
+	fetches := reader.PollRecords(ctx, 1)
+	must(s.t, fetches.Err())
+	r := fetches.Records()[0]
+	if s.outputs = r.Offset + 1; string(r.Value) != want {
+		s.t.Fatalf("got %s, want %s", r.Value, want)
+	}
+}
+
+// deploy runs a version for one record.
+func (s *site) deploy(v version, want string) {
+	s.t.Helper()
+	stop, err := s.start(v, s.dir)
+	must(s.t, err)
+	s.count(want)
+	stop()
+}
+
+// refused returns the ids of the changes for which a version does not start.
+func (s *site) refused(v version) []string {
+	s.t.Helper()
+	before := s.topics()
+	_, err := s.start(v, s.t.TempDir())
+	if after := s.topics(); !slices.Equal(before, after) {
+		s.t.Errorf("a refused start changed the topics from %v to %v", before, after)
+	}
+	return ids(s.t, err)
+}
+
+func ids(t *testing.T, err error) (ids []string) {
+	t.Helper()
+	var refusal *streams.UpgradeError
+	if !errors.As(err, &refusal) || !strings.Contains(err.Error(), "weir streams reset app") {
+		t.Fatalf("got %v, want a refusal", err)
+	}
+	for _, c := range refusal.Changes {
+		ids = append(ids, c.ID)
+	}
+	return ids
+}
+
+// guard returns the guard of an instance that has no workers.
+func (s *site) guard(v version) *upgrade.Guard {
+	s.t.Helper()
+	g, err := upgrade.NewGuard(s.t.Context(), v.build(s.t).Graph(), upgrade.Options{
+		ApplicationID: "app", Cluster: s.cluster, Process: "guard", Accept: v.accept, Replication: -1, SessionTimeout: -time.Hour,
+	})
+	must(s.t, err)
+	s.t.Cleanup(g.Close)
+	return g
+}
+
+func (s *site) save(v version) *upgrade.Guard {
+	s.t.Helper()
+	g := s.guard(v)
+	must(s.t, g.Check(s.t.Context()))
+	must(s.t, g.BeforeOpen(s.t.Context()))
+	return g
+}
+
+const firstStore = "KSTREAM-AGGREGATE-STATE-STORE-0000000001"
+
+func TestARenamedStoreIsRefusedThenKeptOrAccepted(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	stop, err := s.start(version{}, s.dir)
+	must(t, err)
+	s.count("1")
+	s.refused(version{filter: true})
+	s.count("2")
+	stop()
+	s.deploy(version{filter: true, store: firstStore}, "3")
+	accept := s.refused(version{filter: true})
+	s.deploy(version{filter: true, accept: accept}, "1")
+	s.save(version{filter: true})
+	s.refused(version{accept: accept}) // the rollback would leave the new counts behind
+}
+
+func TestAnAcceptedWindowSizeStartsEmpty(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	stop, err := s.start(version{store: "s", window: time.Minute}, s.dir)
+	must(t, err)
+	s.count("1")
+	next := version{store: "s", window: time.Hour}
+	next.accept = s.refused(next)
+	if err := s.guard(next).Check(t.Context()); !errors.Is(err, streams.ErrIncompatibleTopology) || !strings.Contains(err.Error(), "stop all") {
+		t.Fatalf("beside a running instance: %v", err)
+	}
+	s.count("2")
+	stop()
+	s.deploy(next, "1")
+	s.deploy(next, "2")
+}
+
+func TestARemovedStoreIsRemembered(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.save(version{stateless: true})
+	if got := s.topics(); len(got) != 2 {
+		t.Fatalf("a stateless app made topics: %v", got)
+	}
+	s.save(version{store: "s", window: time.Minute})
+	s.create("app-s-changelog")
+	s.put("app-s-changelog")
+	s.save(version{stateless: true})
+	s.save(version{store: "other"})
+	s.refused(version{store: "s", window: time.Hour})
+	s.save(version{store: "s", window: time.Minute, grace: 23*time.Hour + 59*time.Minute})
+	configs, err := s.adm.DescribeTopicConfigs(t.Context(), "app-s-changelog")
+	must(t, err)
+	if !slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "retention.ms" && c.MaybeValue() == "172800000" }) {
+		t.Error("the changelog does not have the retention that the longer grace needs")
+	}
+}
+
+func TestOnlyCommittedUnreadRecordsAreData(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	const store = "app-KSTREAM-AGGREGATE-STATE-STORE-0000000002"
+	s.save(version{rekey: true})
+	s.create(store+"-changelog", store+"-repartition")
+	cl := s.client(kgo.TransactionalID("old"))
+	write := func(topic string, end kgo.TransactionEndTry) {
+		must(t, cl.BeginTransaction())
+		must(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("k")}).FirstErr())
+		must(t, cl.EndTransaction(t.Context(), end))
+	}
+	write(store+"-changelog", kgo.TryAbort)
+	write(store+"-repartition", kgo.TryCommit)
+	next := version{rekey: true, filter: true}
+	if got := s.refused(next); len(got) != 1 || !strings.Contains(got[0], "-repartition@") {
+		t.Fatalf("refused for %v", got)
+	}
+	read := kadm.Offsets{}
+	read.AddOffset(store+"-repartition", 0, 1, -1) // before the marker
+	must(t, s.adm.CommitAllOffsets(t.Context(), "app", read))
+	s.save(next)
+}
+
+func TestLateRecordsOfAnOldInstanceAreNoticed(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.save(version{})
+	s.create("app-" + firstStore + "-changelog")
+	next := version{filter: true}
+	joining := s.guard(next)
+	must(t, joining.Check(t.Context()))
+	running := s.save(next)
+	s.put("app-" + firstStore + "-changelog")
+	ids(t, joining.BeforeOpen(t.Context()))
+	ids(t, running.BeforeOpen(t.Context()))
+	next.accept = s.refused(next)
+	s.save(next)
+	s.save(version{filter: true})
+}
+
+func TestLateRecordsAreNotDeletedUnderAnOldInstance(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	old, next := version{store: "s"}, version{store: "s", window: time.Hour}
+	s.save(old)
+	s.create("app-s-changelog")
+	var refusal *streams.UpgradeError
+	if !errors.As(next.build(t).CheckUpgrade(old.build(t).Snapshot()), &refusal) {
+		t.Fatal("not refused")
+	}
+	next.accept = []string{refusal.Changes[0].ID}
+	joining := s.guard(next)
+	must(t, joining.Check(t.Context()))
+	s.put("app-s-changelog")
+	if err := joining.BeforeOpen(t.Context()); !errors.Is(err, streams.ErrIncompatibleTopology) {
+		t.Fatal(err)
+	}
+	s.save(next)
+}
+
+func TestInstancesStartAtOnce(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	var all sync.WaitGroup
+	for range 3 {
+		g := s.guard(version{})
+		all.Go(func() {
+			if err := errors.Join(g.Check(t.Context()), g.BeforeOpen(t.Context())); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	s.create("app-" + firstStore + "-changelog")
+	s.put("app-" + firstStore + "-changelog")
+	s.refused(version{filter: true})
+}
+
+func TestAnUnreadableSnapshotNamesTheWayOut(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	topic := "app" + topology.TopicSuffix
+	s.create(topic)
+	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("topology"), Value: []byte(`{"format":2}`)}).FirstErr())
+	if err := s.guard(version{}).Check(t.Context()); !errors.Is(err, topology.ErrFormat) || !strings.Contains(err.Error(), "delete the topic") {
+		t.Fatal(err)
+	}
+	_, err := s.adm.DeleteTopic(t.Context(), topic)
+	must(t, err)
+	s.save(version{})
+}

@@ -1,0 +1,202 @@
+package upgrade
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+// Snapshot describes the stores with a changelog and the repartition topics of a topology.
+func Snapshot(g *graph.Topology) topology.Snapshot {
+	x := newIndex(g)
+	type declared struct {
+		topology.Entry
+		order int
+	}
+	var all []declared
+	add := func(e topology.Entry, o graph.Origin, node string) {
+		e.Generated, e.Operator, e.Pos = o.Generated, o.Call, o.Pos
+		x.upstream(node, &e, map[string]bool{})
+		x.downstream(node, &e, map[string]bool{})
+		for _, list := range []*[]string{&e.Sources, &e.Patterns, &e.Sinks} {
+			slices.Sort(*list)
+			*list = slices.Compact(*list)
+		}
+		all = append(all, declared{e, o.Order})
+	}
+	for i := range g.Subtopologies {
+		sub := &g.Subtopologies[i]
+		for j := range sub.Stores {
+			if s := &sub.Stores[j]; s.Logged {
+				kind, window := x.shape(s)
+				add(topology.Entry{Name: s.Name, Kind: kind, Window: window, Config: retention(s)}, s.Origin, s.Origin.Node)
+			}
+		}
+		for _, r := range sub.Repartitions {
+			add(topology.Entry{Name: r.Name, Repartition: true, Kind: topicKind(&r)}, r.Origin, x.writers[r.Name])
+		}
+	}
+	slices.SortStableFunc(all, func(a, b declared) int { return cmp.Compare(a.order, b.order) })
+	var s topology.Snapshot
+	for i := range all {
+		s.Entries = append(s.Entries, all[i].Entry)
+	}
+	return s
+}
+
+// index finds the parts of a topology across its sub-topologies.
+type index struct {
+	nodes            map[string]*graph.Node
+	stores           map[string]*graph.Store // by the node that writes them
+	writers, readers map[string]string       // of repartition topics
+}
+
+func newIndex(g *graph.Topology) *index {
+	x := &index{map[string]*graph.Node{}, map[string]*graph.Store{}, map[string]string{}, map[string]string{}}
+	for i := range g.Subtopologies {
+		sub := &g.Subtopologies[i]
+		for j := range sub.Stores {
+			x.stores[sub.Stores[j].Origin.Node] = &sub.Stores[j]
+		}
+		for j := range sub.Nodes {
+			n := &sub.Nodes[j]
+			x.nodes[n.Name] = n
+			switch {
+			case len(n.Topics) != 1:
+			case n.Kind == graph.Sink && slices.Contains(sub.Outlets, n.Topics[0]):
+				x.writers[n.Topics[0]] = n.Name
+			case n.Kind == graph.Source && !slices.Contains(sub.Sources, n.Topics[0]):
+				x.readers[n.Topics[0]] = n.Name
+			}
+		}
+	}
+	return x
+}
+
+var number = regexp.MustCompile(`-\d{10}`)
+
+// upstream adds the sources of a node and the path from them to e.
+func (x *index) upstream(name string, e *topology.Entry, seen map[string]bool) {
+	n := x.nodes[name]
+	if n == nil || seen[name] {
+		return
+	}
+	seen[name] = true
+	for _, parent := range n.Parents {
+		x.upstream(parent, e, seen)
+	}
+	switch {
+	case n.Kind == graph.Sink:
+	case n.Kind == graph.Processor:
+		if !x.guardsRepartition(n) {
+			e.Path = append(e.Path, number.ReplaceAllString(name, ""))
+		}
+	case n.Pattern != nil:
+		e.Patterns = append(e.Patterns, n.Pattern.String())
+	case x.writers[n.Topics[0]] != "":
+		x.upstream(x.writers[n.Topics[0]], e, seen)
+		e.Path = append(e.Path, topology.RepartitionStep)
+	default:
+		e.Sources = append(e.Sources, n.Topics...)
+	}
+}
+
+// guardsRepartition reports whether n only feeds a repartition topic, as the filter of
+// null keys does, whose name changes with that of the topic.
+func (x *index) guardsRepartition(n *graph.Node) bool {
+	if len(n.Children) != 1 {
+		return false
+	}
+	child := x.nodes[n.Children[0]]
+	return child.Kind == graph.Sink && x.writers[child.Topics[0]] == child.Name
+}
+
+// downstream adds the output topics that a node leads to.
+func (x *index) downstream(name string, e *topology.Entry, seen map[string]bool) {
+	n := x.nodes[name]
+	if n == nil || seen[name] {
+		return
+	}
+	seen[name] = true
+	for _, child := range n.Children {
+		x.downstream(child, e, seen)
+	}
+	switch {
+	case n.Kind != graph.Sink:
+	case x.writers[n.Topics[0]] == name:
+		x.downstream(x.readers[n.Topics[0]], e, seen)
+	default:
+		e.Sinks = append(e.Sinks, n.Topics[0])
+	}
+}
+
+// shape returns the kind of a store and its window size.
+func (x *index) shape(s *graph.Store) (kind, window string) {
+	switch {
+	case s.Kind == graph.Versioned:
+		return topology.Versioned, x.keyWindow(s.Origin.Node)
+	case s.Kind == graph.Session:
+		return topology.Session, ""
+	case s.Kind == graph.Window && s.RetainDuplicates:
+		return topology.Join, size(s.WindowSizeMs)
+	case s.Kind == graph.Window && s.Sliding:
+		return topology.Sliding, size(s.WindowSizeMs)
+	case s.Kind == graph.Window:
+		return topology.Window, size(s.WindowSizeMs)
+	case s.Origin.Call == "Suppress":
+		return topology.Suppression, x.keyWindow(s.Origin.Node)
+	case s.Origin.Call == "JoinForeign" && x.nodes[x.nodes[s.Origin.Node].Parents[0]].Kind == graph.Source:
+		return topology.Subscriptions, ""
+	}
+	return topology.KeyValue, x.keyWindow(s.Origin.Node)
+}
+
+// keyWindow returns the windows in the keys of a table that is derived from a windowed
+// aggregation. Such a key has only the start of its window, so the size matters too.
+func (x *index) keyWindow(node string) string {
+	for n := x.nodes[node]; n != nil && n.KeepsKeys; {
+		n = x.nodes[n.Parents[0]]
+		owner := n.Name
+		if len(n.Parents) > 0 && len(n.Stores) == 0 && !n.KeepsKeys { // a cogroup merges the nodes that write its store
+			owner = n.Parents[0]
+		}
+		if s := x.stores[owner]; s != nil && !s.RetainDuplicates && (s.Kind == graph.Window || s.Kind == graph.Session) {
+			kind, window := x.shape(s)
+			return strings.TrimSpace(window + " " + kind + "s")
+		}
+	}
+	return ""
+}
+
+func retention(s *graph.Store) map[string]string {
+	config := s.Changelog("").Config
+	maps.DeleteFunc(config, func(key, _ string) bool {
+		return key != "cleanup.policy" && key != "retention.ms" && key != "min.compaction.lag.ms"
+	})
+	return config
+}
+
+func size(ms int64) string {
+	if ms > int64(time.Duration(graph.Forever)/time.Millisecond) {
+		return "unlimited size"
+	}
+	return (time.Duration(ms) * time.Millisecond).String()
+}
+
+func topicKind(r *graph.Repartition) string {
+	switch {
+	case r.Origin.Call != "JoinForeign" && r.Changes:
+		return topology.Table
+	case r.Origin.Call != "JoinForeign":
+		return topology.Stream
+	case strings.HasSuffix(r.Name, "-response-topic"), strings.Contains(r.Name, "-SUBSCRIPTION-RESPONSE-"):
+		return topology.Responses
+	}
+	return topology.Subscriptions
+}
