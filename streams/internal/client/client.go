@@ -139,7 +139,7 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 func (w *Worker) Commit(ctx context.Context, offsets []runtime.Offset) error {
 	err := w.commit(ctx, offsets)
 	if err == nil {
-		w.refused.forget()
+		w.refused.committed()
 	}
 	return err
 }

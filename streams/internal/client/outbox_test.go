@@ -148,3 +148,16 @@ func TestProbeOnBroker(t *testing.T) {
 	check(t, err)
 	want("deleted records", 0, 2, 2)
 }
+
+func TestRecordsGoOneByOneUntilTheRefusedUnitIsRepeated(t *testing.T) {
+	t.Parallel()
+	f := refusals{sent: 5}
+	f.add("out")
+	f.aborted()
+	for i, want := range []bool{true, true, false} {
+		f.sent = 2
+		if f.committed(); f.has("out") != want {
+			t.Errorf("after commit %d: one by one is %v", i+1, !want)
+		}
+	}
+}

@@ -52,6 +52,7 @@ func (w *Worker) Send(o *runtime.Outgoing) error {
 		err = s.failed()
 	}
 	if err == nil {
+		w.refused.sent++
 		err = s.send(o)
 	}
 	if err != nil {

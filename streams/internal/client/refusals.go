@@ -13,11 +13,15 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// refusals are the topics of which the broker refused records since the last
-// commit. A batch is refused whole, and the client gives up what waits behind it:
+// refusals are the topics of which the broker has refused records.
+// A batch is refused whole, and the client gives up what waits behind it:
 // only a record that is sent alone tells whether it is the one. So the unit is
-// made again, with the records to these topics one by one.
+// made again, with the records to these topics one by one. That is slow, so it
+// may take several commits.
 type refusals struct {
+	sent   int // records since the last commit or abort
+	repeat int // records of the refused unit that are not committed yet
+
 	mu     sync.Mutex
 	topics map[string]bool
 }
@@ -37,10 +41,24 @@ func (f *refusals) has(topic string) bool {
 	return f.topics[topic]
 }
 
-func (f *refusals) forget() {
+// aborted notes how many records are made again, if some were refused.
+func (f *refusals) aborted() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	clear(f.topics)
+	if len(f.topics) > 0 {
+		f.repeat = max(f.repeat, f.sent)
+	}
+	f.sent = 0
+}
+
+// committed forgets the topics once as many records are committed as the refused unit had.
+func (f *refusals) committed() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.repeat, f.sent = max(0, f.repeat-f.sent), 0
+	if f.repeat == 0 {
+		clear(f.topics)
+	}
 }
 
 // refusal is an answer that a record gets again however often it is sent.

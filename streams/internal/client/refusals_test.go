@@ -58,7 +58,7 @@ func TestRefusedBatchNamesNoRecord(t *testing.T) {
 	if !s.refused.has("out") || s.refused.has("other") {
 		t.Error("the wrong topics are suspected")
 	}
-	s.refused.forget()
+	s.refused.committed()
 	if s.refused.has("out") {
 		t.Error("suspected after a commit")
 	}

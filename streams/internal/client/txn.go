@@ -137,6 +137,7 @@ func (w *Worker) persist(ctx context.Context, f func() error) error {
 // Abort implements runtime.Log. With transactions it gives the producer up,
 // and Begin makes another.
 func (w *Worker) Abort(ctx context.Context) error {
+	w.refused.aborted()
 	if !w.transactional() {
 		return w.sender.drop(ctx)
 	}

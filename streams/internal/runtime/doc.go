@@ -14,6 +14,10 @@
 // changelogs and offsets, so a crash has either all of them or none. Nothing of a
 // unit is in a database before it is committed, so no crash makes one unusable.
 //
+// No commit falls into the work on a record or into a flush, and either may be slow. So tasks take short
+// turns (process.go), a slow flush or a timeout makes the next commits smaller (pace.go), and the log
+// opens a transaction as late as it can.
+//
 // A worker keeps copies of tasks that run elsewhere too: a slot that reads the
 // changelogs into a database of the same kind, and never processes. When the group
 // assigns the task here, the copy becomes the task, and its position is where the

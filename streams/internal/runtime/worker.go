@@ -355,7 +355,9 @@ func (w *Worker) flush(tasks []*slot) (offsets []Offset, err error) {
 		}
 	}
 	for _, s := range tasks {
-		if err := s.task.FlushUnless(abandon); err != nil {
+		if err := s.task.FlushUnless(abandon); errors.Is(err, errSlowFlush) {
+			return nil, errSlowFlush // it is about all tasks, not the store at which it struck
+		} else if err != nil {
 			return nil, err
 		}
 		offsets = append(offsets, s.task.Offsets()...)
