@@ -37,7 +37,7 @@ func (w *Worker) Probe(ctx context.Context, tp runtime.TP, from int64) (next, en
 		return from, ends[tp], err
 	}
 	for next, end = max(from, starts[tp]), ends[tp]; next < end; {
-		past, err := kafka.PastEmpty(ctx, w.cl, tp.Topic, tp.Partition, next)
+		past, _, err := kafka.Tail(ctx, w.cl, tp.Topic, tp.Partition, next, w.transactional())
 		if err != nil || past <= next {
 			return next, end, err
 		}
