@@ -112,7 +112,8 @@ func TestTimeoutIsNamedAndNotRepeatedOnBroker(t *testing.T) {
 		check(t, err)
 	}
 	err := w.Commit(ctx, nil)
-	if !errors.Is(err, runtime.ErrRetry) || !strings.HasPrefix(err.Error(), "transaction timed out") || strings.Contains(err.Error(), "PRODUCER") {
+	if !errors.Is(err, runtime.ErrRetry) || !strings.HasPrefix(err.Error(), "transaction timed out") ||
+		strings.Contains(err.Error(), "PRODUCER") {
 		t.Fatalf("commit: %v", err)
 	}
 	check(t, w.Abort(ctx))
