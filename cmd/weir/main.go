@@ -24,6 +24,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/pages"
 	"github.com/weirstream/weir/cmd/weir/internal/records"
 	"github.com/weirstream/weir/cmd/weir/internal/server"
+	"github.com/weirstream/weir/cmd/weir/internal/streams"
 	"github.com/weirstream/weir/cmd/weir/internal/topic"
 	"github.com/weirstream/weir/cmd/weir/internal/txn"
 )
@@ -49,6 +50,7 @@ func commands(c *cli.CLI) []*cobra.Command {
 		records.Consume(c),
 		group.Command(c),
 		txn.Command(c),
+		streams.Command(c),
 		connect.Command(c),
 		dlq.Command(c),
 		alerts.Command(c),

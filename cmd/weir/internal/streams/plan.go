@@ -1,0 +1,165 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/topology/saved"
+)
+
+// plan is what a reset does. It is also the JSON output.
+type plan struct {
+	Application string      `json:"application"`
+	DryRun      bool        `json:"dry_run"`
+	Members     int         `json:"members"`
+	Delete      []topicRow  `json:"delete_topics"` // the saved topology last, so that a reset that failed can be repeated
+	Keep        []topicRow  `json:"keep_topics"`
+	Unsure      []topicRow  `json:"undecided_topics"`
+	Offsets     []offsetRow `json:"offsets"`
+
+	target kadm.Offsets
+}
+
+type topicRow struct {
+	Topic  string `json:"topic"`
+	Reason string `json:"reason"`
+
+	id [16]byte
+}
+
+type offsetRow struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+}
+
+// makePlan changes nothing.
+func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to cli.Place) (*plan, error) {
+	adm := kadm.NewClient(app.Client)
+	topics, err := adm.ListTopics(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list topics: %w", err)
+	}
+	e, err := gather(ctx, app, topics.Names())
+	if err != nil {
+		return nil, err
+	}
+	members, err := app.Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{
+		Application: app.ID, DryRun: o.dryRun, Members: len(members),
+		Delete: []topicRow{}, Keep: []topicRow{}, Unsure: []topicRow{}, Offsets: []offsetRow{},
+	}
+	p.addTopics(topics, e, o)
+	if len(p.Delete)+len(p.Unsure)+len(e.read)+len(members) == 0 {
+		return nil, fmt.Errorf("application %s has no internal topics and no offsets; weir group list shows the ids that are in use", app.ID)
+	}
+	inputs := p.inputs(topics, e)
+	if len(inputs) == 0 {
+		return p, nil
+	}
+	at, _, err := to.Offsets(ctx, adm, inputs)
+	if err != nil {
+		return nil, err
+	}
+	p.target = at.Offsets()
+	for _, o := range p.target.Sorted() {
+		p.Offsets = append(p.Offsets, offsetRow{o.Topic, o.Partition, o.At})
+	}
+	return p, nil
+}
+
+func (p *plan) addTopics(topics kadm.TopicDetails, e *evidence, o *resetOptions) {
+	for _, t := range topics.Sorted() {
+		if !looksInternal(e.app, t.Topic) {
+			continue
+		}
+		v, reason := e.classify(t.Topic)
+		switch {
+		case slices.Contains(o.keep, t.Topic):
+			v, reason = keep, "--keep-topic"
+		case slices.Contains(o.remove, t.Topic):
+			v, reason = remove, "--delete-topic"
+		}
+		list := map[verdict]*[]topicRow{keep: &p.Keep, remove: &p.Delete, unsure: &p.Unsure}[v]
+		*list = append(*list, topicRow{t.Topic, reason, t.ID})
+	}
+	// A changelog that stays keeps its description.
+	if t, ok := topics[e.app+topology.TopicSuffix]; ok && !slices.ContainsFunc(e.snapshot.Entries, func(entry topology.Entry) bool {
+		return slices.Contains(o.keep, entry.Topic(e.app))
+	}) {
+		p.Delete = append(p.Delete, topicRow{t.Topic, "the saved topology", t.ID})
+	}
+}
+
+// inputs returns the topics whose offsets move. The saved topology names those whose offsets have expired.
+func (p *plan) inputs(topics kadm.TopicDetails, e *evidence) []string {
+	inputs := slices.Clone(e.read)
+	for i := range e.snapshot.Entries {
+		if entry := &e.snapshot.Entries[i]; !entry.Removed {
+			inputs = append(inputs, entry.Sources...)
+		}
+	}
+	slices.Sort(inputs)
+	return slices.DeleteFunc(slices.Compact(inputs), func(topic string) bool {
+		return !topics.Has(topic) || slices.ContainsFunc(p.Delete, func(t topicRow) bool { return t.Topic == topic })
+	})
+}
+
+func gather(ctx context.Context, app *saved.App, topics []string) (*evidence, error) {
+	adm := kadm.NewClient(app.Client)
+	snapshot, _, err := app.Load(ctx)
+	if err != nil && !errors.Is(err, topology.ErrFormat) { // a reset is a way past one that cannot be read
+		return nil, err
+	}
+	offsets, err := app.Offsets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := adm.ListGroups(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list groups: %w", err)
+	}
+	e := &evidence{app: app.ID, snapshot: snapshot, read: slices.Sorted(maps.Keys(offsets)), otherApps: groups.Groups()}
+	var candidates []string
+	for _, topic := range topics {
+		if other, ok := strings.CutSuffix(topic, topology.TopicSuffix); ok {
+			e.otherApps = append(e.otherApps, other)
+		}
+		if looksInternal(app.ID, topic) {
+			candidates = append(candidates, topic)
+		}
+	}
+	e.byApp, err = createdByApps(ctx, adm, candidates)
+	return e, err
+}
+
+// createdByApps finds the topics that set message.timestamp.type, as Weir and Kafka
+// Streams do for all internal topics.
+func createdByApps(ctx context.Context, adm *kadm.Client, topics []string) (map[string]bool, error) {
+	configs, err := adm.DescribeTopicConfigs(ctx, topics...)
+	if err != nil {
+		return nil, fmt.Errorf("describe topic configurations: %w", err)
+	}
+	found := map[string]bool{}
+	for _, t := range configs {
+		if t.Err != nil {
+			return nil, fmt.Errorf("describe the configuration of topic %s: %w", t.Name, t.Err)
+		}
+		found[t.Name] = slices.ContainsFunc(t.Configs, func(c kadm.Config) bool {
+			return c.Key == "message.timestamp.type" && c.Source == kmsg.ConfigSourceDynamicTopicConfig
+		})
+	}
+	return found, nil
+}

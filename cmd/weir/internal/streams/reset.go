@@ -1,0 +1,183 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/topology/saved"
+)
+
+type resetOptions struct {
+	dryRun, force bool
+	to            string
+	rejoinWait    time.Duration
+	remove, keep  []string
+}
+
+const resetHelp = `Deletes the changelogs, the repartition topics and the saved topology of an application, and moves
+its offsets in the input topics to the start. Output and dead-letter topics stay, so they get the results again.
+
+Stop all instances first. One that has stopped stays in the group for its session timeout, 45 s by default;
+--force removes it.
+
+State directories can stay: an instance notices the new changelogs and discards its copy. Only a store
+without a changelog needs App.CleanUp, or the deletion of the directory.`
+
+func reset(c *cli.CLI) *cobra.Command {
+	var o resetOptions
+	cmd := &cobra.Command{
+		Use: "reset APP", Short: "Delete the state of an application, so that it processes its input again", Long: resetHelp,
+		Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			to, err := cli.ParsePlace("--to", o.to)
+			if err != nil {
+				return err
+			}
+			for _, topic := range slices.Concat(o.remove, o.keep) {
+				if !looksInternal(args[0], topic) {
+					return cli.Usagef("%s is not the name of an internal topic of %s", topic, args[0])
+				}
+			}
+			return withApp(cmd.Context(), c, args[0], func(app *saved.App) error { return runReset(cmd.Context(), c, app, &o, to) })
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&o.dryRun, "dry-run", false, "show what would be done, and change nothing")
+	f.BoolVar(&o.force, "force", false, "remove stopped instances from the group instead of waiting for their session timeout")
+	f.DurationVar(&o.rejoinWait, "rejoin-wait", 5*time.Second, "with --force: how long a running instance has to rejoin, which stops the reset")
+	f.StringVar(&o.to, "to", "start", "where to read the input: start, end, an offset, or a time such as 2026-01-02T15:04:05Z")
+	f.StringSliceVar(&o.remove, "delete-topic", nil, "an internal topic to delete, if the command cannot tell whose it is")
+	f.StringSliceVar(&o.keep, "keep-topic", nil, "a topic to keep although it looks like an internal one")
+	return cmd
+}
+
+func runReset(ctx context.Context, c *cli.CLI, app *saved.App, o *resetOptions, to cli.Place) error {
+	p, err := makePlan(ctx, app, o, to)
+	if err != nil {
+		return err
+	}
+	obstacle := p.obstacle(o)
+	if o.dryRun {
+		if obstacle != nil {
+			c.Say("%v\n", obstacle)
+		}
+		defer c.Say("dry run: nothing was changed\n")
+		return p.print(c)
+	}
+	if obstacle != nil {
+		return obstacle
+	}
+	if p.Members > 0 {
+		if err := removeMembers(ctx, app, o.rejoinWait); err != nil {
+			return err
+		}
+	}
+	if err := p.apply(ctx, app); err != nil {
+		return err
+	}
+	defer c.Say("application %s was reset; state directories can stay, but stores without a changelog need App.CleanUp\n", app.ID)
+	return p.print(c)
+}
+
+// obstacle returns why the plan cannot be applied, or nil.
+func (p *plan) obstacle(o *resetOptions) error {
+	var errs []error
+	if p.Members > 0 && !o.force {
+		errs = append(errs, fmt.Errorf("group %s has members (%d): stop all instances first; "+
+			"if they have stopped, wait for their session timeout (45 s by default) or add --force", p.Application, p.Members))
+	}
+	if len(p.Unsure) > 0 {
+		var names []string
+		for _, t := range p.Unsure {
+			names = append(names, t.Topic)
+		}
+		errs = append(errs, fmt.Errorf("%s has no saved topology, and some topics may belong to an application with a longer id: "+
+			"add --delete-topic %s if they are its own, and name the others with --keep-topic", p.Application, strings.Join(names, ",")))
+	}
+	return errors.Join(errs...)
+}
+
+// removeMembers empties the group. The broker cannot tell a stopped static member from
+// a running one, but one that runs rejoins after its next heartbeat.
+func removeMembers(ctx context.Context, app *saved.App, wait time.Duration) error {
+	members, err := app.Members(ctx)
+	if err != nil || len(members) == 0 {
+		return err
+	}
+	req := kmsg.NewPtrLeaveGroupRequest()
+	req.Group = app.ID
+	for i := range members {
+		m := kmsg.NewLeaveGroupRequestMember()
+		m.MemberID, m.InstanceID = members[i].MemberID, members[i].InstanceID
+		req.Members = append(req.Members, m)
+	}
+	resp, err := req.RequestWith(ctx, app.Client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return fmt.Errorf("remove the members of group %s: %w", app.ID, err)
+	}
+	for deadline := time.Now().Add(wait); ; {
+		if members, err = app.Members(ctx); len(members) > 0 {
+			return fmt.Errorf("an instance of %s still runs on %s: stop it first; nothing was deleted", app.ID, members[0].ClientHost)
+		}
+		if err != nil || !time.Now().Before(deadline) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(min(wait, 250*time.Millisecond)):
+		}
+	}
+}
+
+// apply moves the offsets first, because the broker refuses that if an instance has joined meanwhile.
+func (p *plan) apply(ctx context.Context, app *saved.App) error {
+	const repeat = "the reset is incomplete: repeat it before you start the application"
+	if len(p.target) > 0 {
+		committed, err := kadm.NewClient(app.Client).CommitOffsets(ctx, app.ID, p.target)
+		if err == nil {
+			err = committed.Error()
+		}
+		if errors.Is(err, kerr.UnknownMemberID) {
+			return fmt.Errorf("an instance of %s has just started: stop it first; nothing was deleted", app.ID)
+		}
+		if err != nil {
+			return fmt.Errorf("commit offsets: %w\n%s", err, repeat)
+		}
+	}
+	for _, t := range p.Delete {
+		if err := app.Delete(ctx, t.Topic, t.id); err != nil {
+			return fmt.Errorf("%w\n%s", err, repeat)
+		}
+	}
+	return nil
+}
+
+func (p *plan) print(c *cli.CLI) error {
+	var rows [][]string
+	add := func(action string, topics []topicRow) {
+		for _, t := range topics {
+			rows = append(rows, []string{action, t.Topic, t.Reason})
+		}
+	}
+	add("delete", p.Delete)
+	add("keep", p.Keep)
+	add("undecided", p.Unsure)
+	for _, o := range p.Offsets {
+		rows = append(rows, []string{"move offset", o.Topic, fmt.Sprintf("partition %d to %d", o.Partition, o.Offset)})
+	}
+	return c.Print(p, []string{"ACTION", "TOPIC", "DETAIL"}, rows)
+}

@@ -1,0 +1,194 @@
+package streams_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	command "github.com/weirstream/weir/cmd/weir/internal/streams"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/serde"
+)
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	m.Run()
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+type site struct {
+	t       *testing.T
+	brokers []string
+	cl      *kgo.Client
+	adm     *kadm.Client
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	s := &site{t: t, brokers: testcluster.Start(t)}
+	var err error
+	s.cl, err = kgo.NewClient(kgo.SeedBrokers(s.brokers...))
+	must(t, err)
+	t.Cleanup(s.cl.Close)
+	s.adm = kadm.NewClient(s.cl)
+	s.create(nil, "in", "out")
+	return s
+}
+
+func (s *site) create(config map[string]*string, topics ...string) {
+	s.t.Helper()
+	created, err := s.adm.CreateTopics(s.t.Context(), 1, 1, config, topics...)
+	must(s.t, errors.Join(err, created.Error()))
+}
+
+func (s *site) wantTopics(want ...string) {
+	s.t.Helper()
+	found, err := kafka.DescribeTopics(s.t.Context(), s.cl, nil)
+	must(s.t, err)
+	var got []string
+	for _, t := range found {
+		if strings.HasPrefix(*t.Topic, "app") {
+			got = append(got, *t.Topic)
+		}
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		s.t.Fatalf("got topics %v, want %v", got, want)
+	}
+}
+
+// weir runs weir streams, and checks the exit code and a text in either output.
+func (s *site) weir(code int, want string, args ...string) []byte {
+	s.t.Helper()
+	var out, errs bytes.Buffer
+	args = slices.Concat([]string{"streams"}, args, []string{"-b", s.brokers[0]})
+	got := cli.Run(s.t.Context(), args, cli.Streams{Out: &out, Err: &errs}, func(c *cli.CLI) []*cobra.Command {
+		return []*cobra.Command{command.Command(c)}
+	})
+	if got != code || !strings.Contains(out.String()+errs.String(), want) {
+		s.t.Fatalf("%v: exit code %d, want %d and %q:\n%s%s", args, got, code, want, &out, &errs)
+	}
+	return out.Bytes()
+}
+
+// counter counts the values of "in" in windows, and reports each count.
+func counter(t *testing.T, size time.Duration, counts chan<- int64) *streams.Topology {
+	t.Helper()
+	b := streams.NewBuilder()
+	streams.GroupBy(streams.From(b, "in", serde.String(), serde.String()), func(_, v string) string { return v }, serde.String()).
+		WindowedBy(streams.Tumbling(size)).Count(streams.Store("by-value")).
+		ToStream().ForEach(func(_ streams.Windowed[string], n int64) { counts <- n })
+	built, err := b.Build()
+	must(t, err)
+	return built
+}
+
+// start runs the application "app" until it has its first count, which must be 1.
+func (s *site) start(size time.Duration, dir string) (stop func()) {
+	s.t.Helper()
+	counts := make(chan int64, 8)
+	app, err := streams.NewApp(counter(s.t, size, counts), streams.Config{
+		ApplicationID: "app", Brokers: s.brokers, StateDir: dir, CommitInterval: 10 * time.Millisecond,
+		ClientOptions: []kgo.Opt{kgo.HeartbeatInterval(50 * time.Millisecond)},
+	})
+	must(s.t, err)
+	ctx, cancel := context.WithCancel(s.t.Context())
+	done := make(chan error, 1)
+	go func() { done <- app.Run(ctx) }()
+	select {
+	case err := <-done:
+		s.t.Fatal(err)
+	case n := <-counts:
+		if n != 1 {
+			s.t.Errorf("counted %d", n)
+		}
+	}
+	return func() {
+		cancel()
+		must(s.t, <-done)
+	}
+}
+
+func TestAResetApplicationStartsOverOnItsOldDirectory(t *testing.T) {
+	t.Parallel()
+	s, dir := newSite(t), t.TempDir()
+	s.weir(1, "has no internal topics and no offsets", "reset", "app")
+	s.weir(1, "has no saved topology", "describe", "app")
+	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("v")}).FirstErr())
+	stop := s.start(time.Minute, dir)
+	s.weir(1, "stop all instances first", "reset", "app")
+	s.weir(1, "still runs", "reset", "app", "--force", "--rejoin-wait", "1m")
+	stop()
+
+	s.weir(0, "window of 1m0s", "describe", "app")
+	snapshot := s.weir(0, "", "describe", "app", "-o", "json")
+	if err := counter(t, time.Hour, nil).CheckUpgrade(snapshot); !errors.Is(err, streams.ErrIncompatibleTopology) {
+		t.Errorf("the described topology gives %v", err)
+	}
+	var plan struct {
+		Delete  []struct{ Topic string } `json:"delete_topics"`
+		Offsets []struct{ Topic string }
+	}
+	must(t, json.Unmarshal(s.weir(0, "nothing was changed", "reset", "app", "--dry-run", "-o", "json"), &plan))
+	if len(plan.Delete) != 3 || len(plan.Offsets) != 1 || plan.Offsets[0].Topic != "in" {
+		t.Errorf("plan %+v", plan)
+	}
+	s.wantTopics("app-by-value-changelog", "app-by-value-repartition", "app-weir-topology")
+
+	for _, size := range []time.Duration{time.Minute, time.Hour} { // with local state that would fit, and past a refusal
+		s.weir(0, "partition 0 to 0", "reset", "app", "--force", "--rejoin-wait", "0s")
+		s.wantTopics()
+		s.start(size, dir)()
+	}
+}
+
+func TestAResetWithoutASavedTopologyDeletesOnlyItsOwnTopics(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.create(map[string]*string{"message.timestamp.type": kadm.StringPtr("CreateTime")},
+		"app-counts-changelog", "app-KSTREAM-JOINTHIS-0000000004-store-changelog", "app-in-STATE-STORE-0000000000-changelog",
+		"app-by-word-repartition", "app-by-word-changelog", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic",
+		"app-2-counts-changelog", "app-3-counts-changelog", "app-3-weir-topology", "app-idle-counts-changelog", "app-word-counts-changelog",
+		"app-idle-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic", "app-input-changelog", "apple-counts-changelog")
+	s.create(nil, "app-audit-changelog", "app-events")
+	for group, topics := range map[string][]string{"app": {"in", "app-by-word-repartition", "app-input-changelog"}, "app-2": {"in"}} {
+		offsets := kadm.Offsets{}
+		for _, topic := range topics {
+			offsets.AddOffset(topic, 0, 7, -1)
+		}
+		must(t, s.adm.CommitAllOffsets(t.Context(), group, offsets))
+	}
+	const idle = "app-idle-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic,app-idle-counts-changelog"
+	s.weir(2, "not the name of an internal topic", "reset", "app", "--delete-topic", "in")
+	s.weir(2, "--to", "reset", "app", "--to", "yesterday")
+	s.weir(1, "--delete-topic "+idle+",app-word-counts-changelog", "reset", "app")
+	s.weir(0, "belongs to application app-2", "reset", "app", "--delete-topic", "app-word-counts-changelog", "--keep-topic", idle)
+	s.wantTopics("app-2-counts-changelog", "app-3-counts-changelog", "app-3-weir-topology", "app-audit-changelog", "app-events",
+		"app-idle-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic", "app-idle-counts-changelog", "app-input-changelog",
+		"apple-counts-changelog")
+	for group, want := range map[string]int64{"app": 0, "app-2": 7} {
+		offsets, err := s.adm.FetchOffsets(t.Context(), group)
+		must(t, err)
+		if _, stale := offsets["app-by-word-repartition"]; offsets["in"][0].At != want || stale {
+			t.Errorf("offsets of %s: %v", group, offsets)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+// Package streams has the commands for stream applications.
+package streams
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/topology/saved"
+)
+
+// Command returns weir streams.
+func Command(c *cli.CLI) *cobra.Command {
+	cmds := []*cobra.Command{describe(c), reset(c)}
+	c.BrokersFlag(cmds...)
+	return cli.Group("streams", "Describe and reset stream applications", cmds...)
+}
+
+func withApp(ctx context.Context, c *cli.CLI, id string, f func(*saved.App) error) error {
+	if id == "" {
+		return cli.Usagef("the application id is empty")
+	}
+	cluster, err := c.Cluster()
+	if err != nil {
+		return err
+	}
+	cl, err := c.Client(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	return f(&saved.App{ID: id, Cluster: cluster, Client: cl})
+}
+
+func describe(c *cli.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "describe APP", Short: "Show the saved topology of an application", Args: cli.Args(cobra.ExactArgs(1)),
+		Long: "Shows the stores and repartition topics that an application has saved.\nThe output of -o json is a snapshot for Topology.CheckUpgrade.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withApp(cmd.Context(), c, args[0], func(app *saved.App) error {
+				s, _, err := app.Load(cmd.Context())
+				if err != nil {
+					return err
+				}
+				if s.Revision == 0 {
+					return fmt.Errorf("application %s has no saved topology; one with stores or repartition topics saves it when it runs", app.ID)
+				}
+				var rows [][]string
+				for i := range s.Entries {
+					e, state := &s.Entries[i], "in use"
+					if e.Removed {
+						state = "removed"
+					}
+					rows = append(rows, []string{e.Topic(app.ID), e.Operator, e.Shape(), strings.Join(slices.Concat(e.Sources, e.Patterns), ","), state})
+				}
+				return c.Print(s, []string{"TOPIC", "OPERATOR", "KIND", "SOURCES", "STATE"}, rows)
+			})
+		},
+	}
+}

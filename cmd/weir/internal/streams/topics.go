@@ -1,0 +1,86 @@
+package streams
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/topology"
+)
+
+// evidence is what the cluster tells about the topics whose names begin with an application id.
+type evidence struct {
+	app       string
+	snapshot  topology.Snapshot
+	read      []string        // topics of which the group has offsets
+	otherApps []string        // groups, and applications with a saved topology
+	byApp     map[string]bool // topics with the configuration that applications create them with
+}
+
+type verdict int
+
+const (
+	keep verdict = iota
+	remove
+	unsure
+)
+
+var (
+	internalSuffix = regexp.MustCompile(`-(changelog|repartition|subscription-(registration|response)-topic)$`)
+	foreignTopic   = regexp.MustCompile(`-KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d{10}-topic$`)
+	generatedName  = regexp.MustCompile(`^(KSTREAM|KTABLE|COGROUPKSTREAM)-[A-Z-]+-\d{10}`)
+	tableStore     = regexp.MustCompile(`^(.*)-STATE-STORE-\d{10}$`)
+)
+
+// looksInternal reports whether the name of a topic is one that the application could have made.
+func looksInternal(app, topic string) bool {
+	rest, ok := strings.CutPrefix(topic, app)
+	return ok && strings.HasPrefix(rest, "-") && (internalSuffix.MatchString(rest) || foreignTopic.MatchString(rest))
+}
+
+// classify decides whether a topic that looks internal belongs to the application. A
+// name alone does not tell: shop-eu-totals-changelog may be the store eu-totals of the
+// application shop, the store totals of shop-eu, or a topic of the user.
+func (e *evidence) classify(topic string) (v verdict, reason string) {
+	for i := range e.snapshot.Entries {
+		entry := &e.snapshot.Entries[i]
+		if entry.Topic(e.app) == topic {
+			return remove, "in the saved topology"
+		}
+		if slices.Contains(entry.Sources, topic) || slices.Contains(entry.Sinks, topic) {
+			return keep, "input or output of the application"
+		}
+	}
+	for _, other := range e.otherApps {
+		if len(other) > len(e.app) && looksInternal(other, topic) && !e.readsRepartition(topic) {
+			return keep, "belongs to application " + other
+		}
+	}
+	switch {
+	case !e.byApp[topic]:
+		return keep, "not created by a stream application"
+	case e.readsRepartition(topic):
+		return remove, "repartition topic that the application reads"
+	case slices.Contains(e.read, topic):
+		return keep, "input of the application"
+	case e.unambiguous(topic):
+		return remove, "named after the application"
+	case e.snapshot.Revision > 0:
+		return keep, "not in the saved topology"
+	}
+	return unsure, "may belong to an application whose id begins with " + e.app + "-"
+}
+
+// unambiguous reports whether the name of a topic leaves no room for a longer application
+// id, or follows from a topic that the application reads.
+func (e *evidence) unambiguous(topic string) bool {
+	name := strings.TrimPrefix(internalSuffix.ReplaceAllString(topic[len(e.app):], ""), "-")
+	table := tableStore.FindStringSubmatch(name)
+	return !strings.Contains(name, "-") || generatedName.MatchString(name) ||
+		table != nil && slices.Contains(e.read, table[1]) || slices.Contains(e.read, e.app+"-"+name+"-repartition")
+}
+
+// readsRepartition reports whether the application reads a topic that is not a changelog.
+func (e *evidence) readsRepartition(topic string) bool {
+	return e.byApp[topic] && slices.Contains(e.read, topic) && !strings.HasSuffix(topic, "-changelog")
+}

@@ -1,0 +1,125 @@
+package upgrade_test
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/upgrade"
+	"github.com/weirstream/weir/streams/serde"
+)
+
+// deniedConn stands for a Kafka whose ACLs lack one topic, since Weir's broker has no ACLs.
+// It makes the name invalid, and changes the broker's error to TOPIC_AUTHORIZATION_FAILED.
+type deniedConn struct {
+	net.Conn
+	topic string
+}
+
+func (c deniedConn) invalid() string { return "!" + c.topic[1:] }
+
+func (c deniedConn) Write(b []byte) (int, error) {
+	return c.Conn.Write(bytes.ReplaceAll(b, []byte(c.topic), []byte(c.invalid())))
+}
+
+func (c deniedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if i := bytes.Index(b[:n], []byte(c.invalid())); i >= 3 {
+		copy(b[i:], c.topic)
+		if code := b[i-3 : i-1]; code[0] == 0 && (code[1] == 3 || code[1] == 17) { // in metadata, before the length of the name
+			code[1] = 29
+		}
+	}
+	return n, err
+}
+
+func deny(topic string) kgo.Opt {
+	return kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return deniedConn{conn, topic}, nil
+	})
+}
+
+func TestWithoutTheRightToItsTopicAnAppIsStillProtected(t *testing.T) {
+	t.Parallel()
+	s := siteOn(t, testcluster.Start(t), deny("app"+topology.TopicSuffix))
+	s.deploy(version{store: "s", window: time.Minute}, "1")
+	s.deploy(version{store: "other"}, "1")
+	s.refused(version{store: "s", window: time.Hour})
+	offsets, err := s.adm.FetchOffsets(t.Context(), "app")
+	must(t, err)
+	if m := task.DecodeMetadata(offsets["in"][0].Metadata); m.Time != s.at.UnixMilli() {
+		t.Errorf("the metadata of the commit reads as %+v", m)
+	}
+	if slices.Contains(s.topics(), "app"+topology.TopicSuffix) {
+		t.Fatal("the topic was not denied")
+	}
+
+	s.cluster.Options = nil // with the right, the topology moves to its topic and outlives the offsets
+	s.save(version{store: "other"})
+	_, err = s.adm.DeleteGroup(t.Context(), "app")
+	must(t, err)
+	s.refused(version{store: "s", window: time.Hour})
+}
+
+func TestAnOldTopicThatMayNotBeReadCountsAsData(t *testing.T) {
+	t.Parallel()
+	s := siteOn(t, testcluster.Start(t), deny("app-"+firstStore+"-changelog"))
+	s.save(version{})
+	s.save(version{filter: true, accept: s.refused(version{filter: true})})
+}
+
+func TestBrokersWithLittleRoomForMetadataDoNotStopTheApp(t *testing.T) {
+	t.Parallel()
+	s := siteOn(t, testcluster.StartWith(t, map[string]string{"offset.metadata.max.bytes": "64"}), deny("app"+topology.TopicSuffix))
+	s.deploy(version{}, "1")
+}
+
+// A release without saved topologies would read the topic after a rollback.
+func TestNoTopicIsMadeThatAPatternMatches(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	b := streams.NewBuilder()
+	streams.GroupByKey(streams.FromPattern(b, regexp.MustCompile("app.*"), serde.String(), serde.String())).Count()
+	built, err := b.Build()
+	must(t, err)
+	g, err := upgrade.NewGuard(t.Context(), built.Graph(), upgrade.Options{ApplicationID: "app", Cluster: s.cluster, Replication: -1})
+	must(t, err)
+	defer g.Close()
+	must(t, g.BeforeOpen(t.Context()))
+	if got := s.topics(); len(got) != 2 {
+		t.Errorf("topics %v", got)
+	}
+	bound, err := built.Graph().Bind("app", []string{"app-in", "app" + topology.TopicSuffix}) // made by a version without the pattern
+	must(t, err)
+	if got := bound.Sources(); !slices.Equal(got, []string{"app-in"}) {
+		t.Errorf("the pattern reads %v", got)
+	}
+}
+
+func TestASnapshotSurvivesAResetOfOffsets(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.deploy(version{}, "1")
+	start := kadm.Offsets{}
+	start.AddOffset("in", 0, 0, -1)
+	must(t, s.adm.CommitAllOffsets(t.Context(), "app", start))
+	if got := s.refused(version{filter: true}); !strings.HasPrefix(got[0], firstStore) {
+		t.Error(got)
+	}
+}
