@@ -205,7 +205,7 @@ func commandRooms() map[string]Room {
 		c + "cluster":      {May: []string{c + "cli", c + "localcluster", "internal/dirstatus"}},
 		c + "connect":      {May: []string{c + "cli", "connect", "internal/rest"}},
 		c + "delay":        {May: []string{c + "cli", "delay/service", "internal/delay", "internal/delaytopics", "internal/kafka", "internal/rest"}},
-		c + "dlq":          {May: []string{c + "cli", "deadletter", "internal/rest"}},
+		c + "dlq":          {May: []string{c + "cli", "deadletter", "internal/deadletter", "internal/rest"}},
 		c + "group":        {May: []string{c + "cli"}},
 		c + "localcluster": {},
 		c + "log":          {May: []string{"broker/logdir", c + "cli"}},

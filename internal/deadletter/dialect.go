@@ -2,7 +2,9 @@ package deadletter
 
 import (
 	"encoding/binary"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // Dialect is a set of header names.
@@ -15,6 +17,9 @@ const (
 	Connect                // Kafka Connect, KIP-298: __connect.errors.*
 	Share                  // share groups, KIP-1191: __dlq.errors.*
 	Spring                 // Spring for Apache Kafka: kafka_dlt-*, numbers in binary
+
+	SpringRetry // Spring's retry topics (@RetryableTopic): kafka_original-*, kafka_exception-*
+	Watermill   // Watermill's poison queue: *_poisoned
 )
 
 // String returns the name of the dialect.
@@ -28,8 +33,10 @@ func (d Dialect) String() string {
 		return "connect"
 	case Share:
 		return "share"
-	case Spring:
+	case Spring, SpringRetry:
 		return "spring"
+	case Watermill:
+		return "watermill"
 	default:
 		return "dialect(" + strconv.Itoa(int(d)) + ")"
 	}
@@ -41,6 +48,7 @@ type column struct {
 	field  func(*Letter) any // *string, *int32 or *int64
 	absent int64             // number that is not written
 	binary bool              // big endian, as wide as the field; else decimal text
+	first  bool              // of repeated headers the first counts, not the last
 }
 
 // write returns the header value of a letter; not ok if it has none.
@@ -84,6 +92,8 @@ func (c *column) number(value []byte, bits int) (int64, bool) {
 		return n, err == nil
 	}
 	switch {
+	case len(value) == 1 && c.name == springAttempts: // as older versions of Spring write it
+		return int64(value[0]), true
 	case len(value) != bits/8:
 		return 0, false
 	case bits == 32:
@@ -144,6 +154,15 @@ func columns(d Dialect) []column {
 		}
 	case Spring:
 		return springColumns()
+	case SpringRetry:
+		return springRetryColumns()
+	case Watermill:
+		return []column{
+			{name: "reason_poisoned", field: message},
+			{name: "topic_poisoned", field: topic},
+			{name: "handler_poisoned", field: component},
+			{name: "subscriber_poisoned", field: operator},
+		}
 	case Weir:
 		return weirColumns()
 	}
@@ -190,7 +209,7 @@ func springColumns() []column {
 		{name: "kafka_dlt-original-offset", field: offset, absent: -1, binary: true},
 		{name: "kafka_dlt-original-timestamp", field: timestamp, absent: -1, binary: true},
 		{name: "kafka_dlt-original-timestamp-type", field: timestampType},
-		{name: "kafka_dlt-original-consumer-group", field: component},
+		{name: springGroup, field: component},
 		{name: "kafka_dlt-key-exception-fqcn", field: class},
 		{name: "kafka_dlt-key-exception-message", field: message},
 		{name: "kafka_dlt-key-exception-stacktrace", field: stack},
@@ -198,8 +217,67 @@ func springColumns() []column {
 		{name: "kafka_dlt-exception-cause-fqcn", field: class},
 		{name: "kafka_dlt-exception-message", field: message},
 		{name: "kafka_dlt-exception-stacktrace", field: stack},
-		{name: "retry_topic-attempts", field: attempts, binary: true},
+		{name: springAttempts, field: attempts, binary: true},
 	}
+}
+
+// The headers that both of Spring's dialects have.
+const (
+	springGroup    = "kafka_dlt-original-consumer-group"
+	springAttempts = "retry_topic-attempts"
+)
+
+// springRetryColumns are those of springColumns without "dlt-". A record passes several retry topics, and an application may
+// have each of them append its own origin; the first one is the topic that the application subscribed to.
+func springRetryColumns() []column {
+	return []column{
+		{name: "kafka_original-topic", field: topic, first: true},
+		{name: "kafka_original-partition", field: partition, absent: -1, binary: true, first: true},
+		{name: "kafka_original-offset", field: offset, absent: -1, binary: true, first: true},
+		{name: "kafka_original-timestamp", field: timestamp, absent: -1, binary: true, first: true},
+		{name: "kafka_original-timestamp-type", field: timestampType, first: true},
+		{name: springGroup, field: component, first: true},
+		{name: "kafka_key-exception-fqcn", field: class},
+		{name: "kafka_key-exception-message", field: message},
+		{name: "kafka_key-exception-stacktrace", field: stack},
+		{name: "kafka_exception-fqcn", field: class},
+		{name: "kafka_exception-cause-fqcn", field: class},
+		{name: "kafka_exception-message", field: message},
+		{name: "kafka_exception-stacktrace", field: stack},
+		{name: springAttempts, field: attempts, binary: true},
+	}
+}
+
+// ambiguous reports whether a header does not tell which of Spring's dialects a dead letter is in.
+func ambiguous(name string) bool {
+	return name == springGroup || strings.HasPrefix(name, "retry_topic-")
+}
+
+// lastDialect returns the dialect of the last header that has one.
+func lastDialect(headers []Header) (d Dialect, ok bool) {
+	for _, h := range slices.Backward(headers) {
+		found, known := dialectOf(h.Key)
+		switch {
+		case !known:
+		case ambiguous(h.Key):
+			d, ok = Spring, true
+		case ok && found != SpringRetry:
+			return Spring, true
+		default:
+			return found, true
+		}
+	}
+	return d, ok
+}
+
+// find returns the value of the column's header.
+func (c *column) find(headers []Header) (value []byte, ok bool) {
+	for _, h := range headers {
+		if h.Key == c.name && (!ok || !c.first) {
+			value, ok = h.Value, true
+		}
+	}
+	return value, ok
 }
 
 // dialectOf returns whose header a name is. It is asked for each header of each letter, so it looks
@@ -226,8 +304,15 @@ func dialectOf(name string) (Dialect, bool) {
 	case "kafka_dlt-original-topic", "kafka_dlt-original-partition", "kafka_dlt-original-offset", "kafka_dlt-original-timestamp",
 		"kafka_dlt-original-timestamp-type", "kafka_dlt-original-consumer-group", "kafka_dlt-key-exception-fqcn", "kafka_dlt-key-exception-message",
 		"kafka_dlt-key-exception-stacktrace", "kafka_dlt-exception-fqcn", "kafka_dlt-exception-cause-fqcn", "kafka_dlt-exception-message",
-		"kafka_dlt-exception-stacktrace", "retry_topic-attempts":
+		"kafka_dlt-exception-stacktrace", springAttempts:
 		return Spring, true
+	case "kafka_original-topic", "kafka_original-partition", "kafka_original-offset", "kafka_original-timestamp",
+		"kafka_original-timestamp-type", "kafka_key-exception-fqcn", "kafka_key-exception-message", "kafka_key-exception-stacktrace",
+		"kafka_exception-fqcn", "kafka_exception-cause-fqcn", "kafka_exception-message", "kafka_exception-stacktrace",
+		"retry_topic-original-timestamp", "retry_topic-backoff-timestamp": // a replay with these two would time out or back off
+		return SpringRetry, true
+	case "reason_poisoned", "topic_poisoned", "handler_poisoned", "subscriber_poisoned":
+		return Watermill, true
 	}
 	return 0, false
 }

@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -15,15 +16,36 @@ func Class(err error) string {
 	class := ""
 	for ; err != nil; err = cause(err) {
 		name := fmt.Sprintf("%T", err)
-		switch name {
-		case "*errors.errorString", "*errors.joinError", "*fmt.wrapError", "*fmt.wrapErrors":
-			if class != "" {
-				continue
-			}
+		if class == "" || !plainClass(name) {
+			class = name
 		}
-		class = name
 	}
 	return class
+}
+
+// plainClass reports whether a class is one of Go's types for errors that are only text.
+func plainClass(class string) bool {
+	switch class {
+	case "*errors.errorString", "*errors.joinError", "*fmt.wrapError", "*fmt.wrapErrors":
+		return true
+	}
+	return false
+}
+
+// Type returns the class for display, or "" if it says nothing about the failure. That includes the unexported types of
+// other packages named errors, such as *errors.fundamental.
+func (e Error) Type() string {
+	name, ok := strings.CutPrefix(e.Class, "*errors.")
+	if plainClass(e.Class) || ok && name != "" && name[0] >= 'a' {
+		return ""
+	}
+	return e.Class
+}
+
+// Title returns one line that names a failure: the first line of its message, or else its type.
+func (e Error) Title() string {
+	line, _, _ := strings.Cut(strings.TrimSpace(e.Message), "\n")
+	return cmp.Or(strings.TrimSpace(line), e.Type(), "no reason given")
 }
 
 // cause returns what an error wraps, nil for nothing.

@@ -4,8 +4,8 @@
 // A dead letter is the record that failed, key, value and headers as they came,
 // with the headers of a [Letter] behind its own. Weir's own names begin with
 // "dlq."; those of the system whose part the writer plays are written beside them,
-// and [Read] knows the names of Kafka Connect, Kafka Streams, share groups and
-// Spring too. Where a name comes twice the last one counts: a record that failed
+// and [Read] knows the names of Kafka Connect, Kafka Streams, share groups,
+// Spring and Watermill too. Where a name comes twice the last one counts: a record that failed
 // again was given a second set.
 package deadletter
 
@@ -124,11 +124,7 @@ func (l *Letter) appendAs(dst []Header, d Dialect) []Header {
 // those of the header that was added last. It is not ok if there is none. A header
 // that makes no sense counts as absent.
 func Read(headers []Header) (l Letter, d Dialect, ok bool) {
-	for _, h := range slices.Backward(headers) {
-		if d, ok = dialectOf(h.Key); ok {
-			break
-		}
-	}
+	d, ok = lastDialect(headers)
 	l.Origin = Nowhere()
 	if !ok {
 		return l, 0, false
@@ -142,11 +138,8 @@ func Read(headers []Header) (l Letter, d Dialect, ok bool) {
 		}
 	}
 	for _, c := range columns(d) {
-		for _, h := range slices.Backward(headers) {
-			if h.Key == c.name {
-				c.read(&l, h.Value)
-				break
-			}
+		if value, ok := c.find(headers); ok {
+			c.read(&l, value)
 		}
 	}
 	return l, d, true

@@ -110,9 +110,9 @@ func TestDialects(t *testing.T) {
 
 // TestNames holds the names that are known to those that are written.
 func TestNames(t *testing.T) {
-	for d := Weir; d <= Spring; d++ {
+	for d := Weir; d <= Watermill; d++ {
 		for _, c := range columns(d) {
-			if got, ok := dialectOf(c.name); !ok || got != d {
+			if got, ok := dialectOf(c.name); !ok || got != d && !ambiguous(c.name) {
 				t.Errorf("%s is of %s, %v; want %s", c.name, got, ok, d)
 			}
 		}

@@ -9,6 +9,8 @@ import (
 // Kind is a kind of failure: all letters with one fingerprint.
 type Kind struct {
 	Fingerprint string   `json:"fingerprint"`
+	Title       string   `json:"title"`          // for display
+	Type        string   `json:"type,omitempty"` // the class, if it says something
 	Class       string   `json:"class"`
 	Message     string   `json:"message"` // of the newest letter
 	Letters     int      `json:"letters"`
@@ -51,6 +53,7 @@ func (x *Index) Group(f *Filter, spans int) Kinds {
 			at[e.Letter.Fingerprint] = i
 			all.Groups = append(all.Groups, Kind{
 				Fingerprint: e.Letter.Fingerprint, Class: e.Letter.Error.Class, Message: e.Letter.Error.Message,
+				Title: e.Letter.Error.Title(), Type: e.Letter.Error.Type(),
 				Last: e.Time, Sample: e.Place, Over: make([]int, spans), Topics: []string{}, Components: []string{}, Groups: []string{},
 			})
 		}

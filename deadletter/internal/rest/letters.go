@@ -55,6 +55,8 @@ type letterJSON struct {
 	ID           string      `json:"id,omitempty"`
 	WrittenBy    string      `json:"written_by"`
 	Kind         string      `json:"kind"`
+	Title        string      `json:"title"`          // for display
+	Type         string      `json:"type,omitempty"` // the class, if it says something
 	Class        string      `json:"class"`
 	Message      string      `json:"message"`
 	Component    string      `json:"component"`
@@ -75,6 +77,7 @@ func showLetter(l *index.Found) letterJSON {
 	x := &l.Letter
 	return letterJSON{
 		Letter: l.Place, Seq: l.Seq, Time: l.Time, State: l.Fate.State, StateTime: l.Fate.At, To: l.Fate.To, ID: x.ID, WrittenBy: l.Dialect,
+		Title: x.Error.Title(), Type: x.Error.Type(),
 		Kind: x.Fingerprint, Class: x.Error.Class, Message: x.Error.Message, Component: x.Component, Task: x.Task, Stage: x.Stage, Operator: x.Operator,
 		Group: x.Group, Origin: originJSON{x.Origin.Topic, x.Origin.Partition, x.Origin.Offset, x.Origin.Timestamp},
 		Attempts: x.Attempts, Replays: x.Replays, ReplayedFrom: x.ReplayedFrom, FirstFailed: x.FirstFailedAt, Size: l.Size, Key: octets{b: []byte(l.Key)},

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/deadletter"
 )
 
 // letterRow is what lists say of a letter.
@@ -34,19 +35,18 @@ type letterRow struct {
 }
 
 func (l *letterRow) cells() []string {
-	from := ""
-	if l.Origin.Topic != "" {
+	from := l.Origin.Topic
+	if from != "" && l.Origin.Partition >= 0 {
 		from = fmt.Sprintf("%s/%d/%d", l.Origin.Topic, l.Origin.Partition, l.Origin.Offset)
 	}
-	return []string{l.Letter, stamp(l.Time), l.State, from, plain(l.Key), short(firstLine(l.Message), 80)}
+	return []string{l.Letter, stamp(l.Time), l.State, from, plain(l.Key), title(l.Class, l.Message)}
 }
 
 func letterHeader() []string { return []string{"LETTER", "TIME", "STATE", "FROM", "KEY", "WHY"} }
 
-// firstLine returns a text up to its first line break.
-func firstLine(text string) string {
-	line, _, _ := strings.Cut(text, "\n")
-	return line
+// title names a failure in a table. It is computed here because an older server does not send it.
+func title(class, message string) string {
+	return short(deadletter.Error{Class: class, Message: message}.Title(), 80)
 }
 
 func stamp(ms int64) string {
@@ -229,7 +229,8 @@ func groups(d *letters) *cobra.Command {
 			rows := [][]string{}
 			for _, g := range all.seen.Groups {
 				rows = append(rows, []string{
-					g.Fingerprint, fmt.Sprint(g.Letters), fmt.Sprint(g.Quarantined), stamp(g.Last), strings.Join(g.Components, ","), short(firstLine(g.Message), 80),
+					g.Fingerprint, fmt.Sprint(g.Letters), fmt.Sprint(g.Quarantined), stamp(g.Last), strings.Join(g.Components, ","),
+					title(g.Class, g.Message),
 				})
 			}
 			if !d.cli.JSON() {
@@ -296,7 +297,7 @@ func (l *wholeLetter) rows() [][]string {
 	if l.Group != "" {
 		rows = append(rows, []string{"taken back by", l.Group})
 	}
-	rows = append(rows, []string{"kind", l.Kind}, []string{"tries", fmt.Sprint(l.Attempts)}, []string{"came back", fmt.Sprint(l.Replays)}, []string{"error", l.Class})
+	rows = append(rows, []string{"kind", l.Kind}, []string{"tries", fmt.Sprint(l.Attempts)}, []string{"came back", fmt.Sprint(l.Replays)})
 	lines := func(name, text string) {
 		for line := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n") {
 			rows = append(rows, []string{name, line})
@@ -304,6 +305,9 @@ func (l *wholeLetter) rows() [][]string {
 		}
 	}
 	lines("why", l.Message)
+	if name := (deadletter.Error{Class: l.Class}).Type(); name != "" {
+		rows = append(rows, []string{"error type", name})
+	}
 	if l.Stack != "" {
 		lines("stack", l.Stack)
 	}
