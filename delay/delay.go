@@ -48,8 +48,8 @@ func wait(r *kgo.Record, d time.Duration, name string, value int64) *kgo.Record 
 	return out
 }
 
-// WithID returns a record that can be cancelled by its id while it waits. Of records with the same id and
-// the same key only the last one is sent. r stays as it is; key, value and headers are shared.
+// WithID returns a record that can be cancelled by its id while it waits. It replaces a record that waits
+// under the same id, whatever the key, partition or tier of that one. r stays as it is; key, value and headers are shared.
 func WithID(r *kgo.Record, id string) *kgo.Record {
 	out := *r
 	out.Headers = append(slices.Clip(slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {

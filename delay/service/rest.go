@@ -41,7 +41,7 @@ type overview struct {
 	Tiers   []tier  `json:"tiers"`             // from the shortest delay to the longest
 	Late    late    `json:"late.ms"`           // of what this service has sent
 	Missing []int32 `json:"missing,omitempty"` // partitions that no service works for at the moment
-	// Warnings name topics that look like tiers and are none, and say what to do.
+	// Warnings name topics that look like tiers and headers that look like ours but are not, and say what to do.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -67,6 +67,8 @@ func (s *Service) tell(r *http.Request) (any, error) {
 		all.Tiers = append(all.Tiers, tier{TierStatus: owner.TierStatus{Topic: t.Topic}, Delay: t.Delay.Milliseconds(), Target: t.Target})
 	}
 	for _, a := range answers {
+		fresh := slices.DeleteFunc(a.Warnings, func(w string) bool { return slices.Contains(all.Warnings, w) })
+		all.Warnings = append(all.Warnings, fresh...)
 		if a.Status == nil {
 			continue
 		}
@@ -99,6 +101,9 @@ func (s *Service) list(r *http.Request) (any, error) {
 			n, err := strconv.ParseInt(text, 10, 64)
 			if err != nil {
 				return nil, rest.Errorf(http.StatusBadRequest, "%s=%s: want milliseconds since 1970", name, text)
+			}
+			if err := delay.CheckTime(name, n); err != nil {
+				return nil, rest.Errorf(http.StatusBadRequest, "%v", err)
 			}
 			*to = n
 		}
@@ -245,11 +250,15 @@ func (s *Service) move(r *http.Request) (any, error) {
 		return nil, rest.Errorf(http.StatusBadRequest, `want {"until": MILLISECONDS SINCE 1970} or {"ms": MILLISECONDS FROM NOW}`)
 	}
 	now := s.machine.Clock.Now().UnixMilli()
-	until := int64(0)
+	var until int64
+	var err error
 	if to.Until != nil {
-		until = *to.Until
+		until, err = *to.Until, delay.CheckTime("until", *to.Until)
 	} else {
-		until = now + min(max(*to.MS, 0), 2*delay.MaxDelay.Milliseconds())
+		until, err = now+min(max(*to.MS, 0), 2*delay.MaxDelay.Milliseconds()), delay.CheckDelay("ms", *to.MS)
+	}
+	if err != nil {
+		return nil, rest.Errorf(http.StatusBadRequest, "%v", err)
 	}
 	if until-max(0, now) > delay.MaxDelay.Milliseconds() {
 		return nil, rest.Errorf(http.StatusBadRequest, "that is more than a hundred years away; times are in milliseconds")

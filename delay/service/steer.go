@@ -158,9 +158,12 @@ const (
 	lookAgain = time.Second
 )
 
+// indexMemory is the cache and the memtables of all indexes together. Records are read once and in order, so more cache gains little.
+const indexMemory = 32 << 20
+
 // steer runs this service's share of the timelines until ctx ends.
 func (s *Service) steer(ctx context.Context, dir string) {
-	engine := pebble.New(pebble.Options{CacheBytes: 64 << 20, Logger: s.log})
+	engine := pebble.New(pebble.Options{CacheBytes: indexMemory, Logger: s.log})
 	crew := member.Crew{}
 	look := make(chan struct{}, 1)
 	timer := s.machine.Clock.AfterFunc(lookEvery, func() {
@@ -215,6 +218,11 @@ type job struct {
 	done  chan struct{}
 }
 
+// outdated reports whether the job's logs or the number of partitions, all of which its owner has to ask, have changed.
+func (j *job) outdated(p *plan) bool {
+	return int(j.owner.Partitions) != len(p.logs) || !slices.Equal(j.logs, p.logs[j.owner.Partition])
+}
+
 // reconcile stops timelines that are others' now, or that have other logs, and starts those that are missing.
 func (s *Service) reconcile(ctx context.Context, crew member.Crew, p *plan, dir string, engine statestore.Engine) {
 	var work []string
@@ -227,12 +235,12 @@ func (s *Service) reconcile(ctx context.Context, crew member.Crew, p *plan, dir 
 		mine[int32(n)] = true
 	}
 	for n, j := range s.jobs {
-		if !mine[n] || !slices.Equal(j.logs, p.logs[n]) {
+		if !mine[n] || j.outdated(p) {
 			j.stop()
 		}
 	}
 	for n, j := range s.jobs {
-		if !mine[n] || !slices.Equal(j.logs, p.logs[n]) {
+		if !mine[n] || j.outdated(p) {
 			<-j.done
 			delete(s.jobs, n)
 		}

@@ -146,7 +146,7 @@ func (h *Headers) due(t Tier, written int64) (int64, error) {
 		case err != nil:
 			return 0, fmt.Errorf("%s=%q: want milliseconds since 1970", HeaderUntil, h.until.value)
 		case at > max(written, 0)+MaxDelay.Milliseconds():
-			return 0, fmt.Errorf("%s=%d is more than a hundred years away; want milliseconds since 1970", HeaderUntil, at)
+			return 0, fmt.Errorf("%s=%d is more than a hundred years away%s; want milliseconds since 1970", HeaderUntil, at, finerUnit(at))
 		}
 		return max(at, 0), nil
 	}

@@ -69,11 +69,14 @@ func newTable(ctx context.Context, c Cluster, topic string, apply func(*kgo.Reco
 
 // ReadPartition hands over what is committed in one partition between two offsets, in order and perhaps
 // some records behind them too. It returns when all calls of f have. An offset that the partition has lost counts as its first one.
-func ReadPartition(ctx context.Context, c Cluster, topic string, partition int32, from, to int64, f func(*kgo.Record)) error {
+func ReadPartition(
+	ctx context.Context, c Cluster, topic string, partition int32, from, to int64, f func(*kgo.Record), opts ...kgo.Opt,
+) error {
 	if from >= to {
 		return nil
 	}
-	t, life, err := newTable(ctx, c, topic, f, kgo.FetchMaxBytes(readAhead), kgo.FetchMaxPartitionBytes(readAhead))
+	opts = append([]kgo.Opt{kgo.FetchMaxBytes(readAhead), kgo.FetchMaxPartitionBytes(readAhead)}, opts...)
+	t, life, err := newTable(ctx, c, topic, f, opts...)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ const (
 // known tells whether an operation can be a command.
 func known(op delay.Op) bool {
 	switch op {
-	case delay.Cancel, delay.Move, delay.Fire, timeline.Pause, timeline.Resume, List, Tell, meet, met:
+	case delay.Cancel, delay.Move, delay.Fire, timeline.Pause, timeline.Resume, timeline.Resolve, List, Tell, meet, met:
 		return true
 	case delay.Schedule:
 	}

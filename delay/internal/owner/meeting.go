@@ -9,12 +9,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/delay/internal/timeline"
 	"github.com/weirstream/weir/internal/delay"
 )
 
-// What owners say to one another, among the commands.
+// The request and the response of a round of the [barrier], among the commands.
 const (
-	meet delay.Op = "meet" // an owner begins, and asks whether the others have passed on all commands in their tiers
+	meet delay.Op = "meet" // have the others passed on all commands and claims of their tiers?
 	met  delay.Op = "met"  // one of them has
 )
 
@@ -24,44 +25,56 @@ type Met struct {
 	Next      int64 `json:"next"`
 }
 
-// meeting keeps an owner that begins from sending what is overdue. It may have been cancelled or moved while nobody worked for
-// the partition, by a record in a tier of any partition.
+// meeting keeps an owner that begins from sending what is overdue until its first round is complete. It may have been cancelled
+// or moved while nobody worked for the partition, by a record in a tier of any partition.
 type meeting struct {
-	asked   int64            // offset of the question
-	ends    map[uint32]int64 // of the logs when it was asked
-	missing map[int32]bool   // partitions that have not answered
-	until   time.Time        // when the owner waits no more
+	ends  map[uint32]int64 // of the logs when it was asked
+	until time.Time        // when the owner waits no more
 }
 
 // patience is how long an owner waits for the others, of which some may not run, from when it has read its own tiers.
+// After that it sends the records that have no id.
 const patience = 10 * time.Second
 
-// meet asks the owners of all partitions, this one too.
+// meet publishes the claims that an earlier version has left out, and starts the first round.
 func (o *Owner) meet(ctx context.Context) error {
-	ends, err := o.ends(ctx)
+	o.barrier, o.stall = newBarrier(), stall{}
+	if err := o.tl.Announce(o.now(), func(s *timeline.Step) error { return o.commit(ctx, s, nil) }); err != nil {
+		return err
+	}
+	ends, err := o.ends(ctx, false)
 	if err != nil {
 		return err
 	}
-	question, err := Command{Op: meet}.Record()
-	if err != nil {
+	if err := o.startRound(ctx); err != nil {
 		return err
 	}
-	if err := o.say(ctx, []*kgo.Record{question}); err != nil {
-		return err
-	}
-	ends[o.Commands] = question.Offset + 1
-	o.meeting = meeting{asked: question.Offset, ends: ends, missing: map[int32]bool{}, until: o.Clock.Now().Add(patience)}
-	for n := range max(o.Partitions, o.Partition+1) {
-		o.meeting.missing[n] = true
-	}
+	ends[o.Commands] = o.barrier.pending.offset + 1
+	o.meeting = meeting{ends: ends, until: o.Clock.Now().Add(patience)}
 	return nil
 }
 
-// hears notes an answer.
-func (m *meeting) hears(a *Met) {
-	if a != nil && a.Next > m.asked {
-		delete(m.missing, a.Partition)
+// startRound asks the owners of all partitions, this one too, unless a round is in flight.
+func (o *Owner) startRound(ctx context.Context) error {
+	if o.barrier.pending != nil {
+		return nil
 	}
+	now, taken := o.now(), map[uint32]int64{}
+	for log := range o.tl.Progress().Logs { // includes deleted tiers
+		taken[log] = o.tl.Next(log)
+	}
+	for _, l := range o.Logs {
+		taken[l.Number] = o.tl.Next(l.Number)
+	}
+	request, err := Command{Op: meet, Stable: o.barrier.started > 0}.Record()
+	if err != nil {
+		return err
+	}
+	if err := o.say(ctx, []*kgo.Record{request}); err != nil {
+		return err
+	}
+	o.barrier.begin(now, request.Offset, taken, max(o.Partitions, o.Partition+1))
+	return nil
 }
 
 // reads gives an owner more time that gets on with what was there when it began.
@@ -73,15 +86,101 @@ func (m *meeting) reads(log uint32, from int64, now time.Time) {
 
 // meets returns how much longer nothing is sent.
 func (o *Owner) meets() time.Duration {
-	m := &o.meeting
-	if len(m.missing) == 0 {
-		return 0
-	}
-	if wait := m.until.Sub(o.Clock.Now()); wait > 0 {
+	if wait := o.meeting.until.Sub(o.Clock.Now()); wait > 0 && o.barrier.done.number == 0 {
 		return wait
 	}
-	o.Log.Warn("partitions do not answer; what is overdue is sent, though commands may wait there",
-		slog.Int("partition", int(o.Partition)), slog.Any("silent", slices.Sorted(maps.Keys(m.missing))))
-	m.missing = nil
+	if r := o.barrier.pending; o.barrier.age(o.now()) >= patience.Milliseconds() && !r.warned {
+		r.warned = true
+		o.Log.Warn("partitions do not respond; records with a delay.id wait for them, because a replacement or cancel may be there",
+			slog.Int("partition", int(o.Partition)), slog.Any("silent", slices.Sorted(maps.Keys(r.missing))))
+	}
 	return 0
+}
+
+// scanLimit bounds how many records one scan of the index reads.
+const scanLimit = 100_000
+
+// stall tracks records that are ready, but behind one that is not cleared.
+type stall struct {
+	nextLookahead, nextScan int64 // earliest times of the next scans
+
+	behind timeline.Key // the first ready record at the last scan
+	since  int64        // when that was first seen; 0 if there was none
+}
+
+// find returns the key of the first record due between two times that is cleared, or that is not.
+func (o *Owner) find(from, to int64, cleared bool) (k timeline.Key, ok bool, err error) {
+	seen := 0
+	for e, err := range timeline.Between(o.db, timeline.Key{Due: from}, to+1) {
+		if err != nil || o.barrier.cleared(e.Key, e.ID, e.When()) == cleared {
+			return e.Key, err == nil, err
+		}
+		if seen++; seen == scanLimit {
+			break
+		}
+	}
+	return k, false, nil
+}
+
+// prepareRound starts a round if a record that is due soon needs one. due is when the first record is. It returns how many
+// milliseconds may pass before the next call.
+func (o *Owner) prepareRound(ctx context.Context, now, due int64) (int64, error) {
+	switch {
+	case !o.tl.HasIDs():
+		return idle.Milliseconds(), nil
+	case due-lookahead > now:
+		return due - lookahead - now, nil
+	case o.barrier.pending != nil || now < o.stall.nextLookahead:
+		return scanInterval, nil
+	}
+	o.stall.nextLookahead = now + scanInterval
+	_, needed, err := o.find(now, now+lookahead, false)
+	if needed {
+		err = o.startRound(ctx)
+	}
+	return scanInterval, err
+}
+
+// next returns the step that sends up to n due records, or nil if they wait for a round. Normally a record that is not
+// cleared stops the timeline for the few milliseconds that its round takes, which keeps the order. If that holds up ready
+// records for too long, the step includes it, and [Owner.prepare] defers it.
+func (o *Owner) next(ctx context.Context, now, due int64, n int) (*timeline.Step, error) {
+	s, err := o.tl.FireWhile(now, n, batchBytes, o.barrier.cleared)
+	if s != nil || err != nil {
+		return s, err
+	}
+	if err := o.startRound(ctx); err != nil {
+		return nil, err
+	}
+	st := &o.stall
+	if now < st.nextScan {
+		return nil, nil
+	}
+	behind, ok, err := o.find(due, now, true)
+	switch {
+	case !ok:
+		st.since = 0
+	case st.since == 0 || behind != st.behind:
+		st.behind, st.since = behind, now
+	}
+	if ok && max(now-st.since, o.barrier.age(now)) >= stallTimeout {
+		return o.tl.Fire(now, n, batchBytes)
+	}
+	st.nextScan = now + scanInterval
+	return nil, err
+}
+
+// commandRetention is how long the command topic keeps what all owners have applied, in milliseconds. It leaves the owner
+// of a new partition time to start.
+const commandRetention = 60 * 60 * 1000
+
+// obsoleteCommands returns an offset before which the command topic can be deleted, or 0. Claims and rounds would otherwise
+// fill it for a month. Every owner commits its position with its response, so none needs what precedes a completed round.
+// While the service is paused nothing is deleted: a new partition has to find that command.
+func (o *Owner) obsoleteCommands(now int64) (offset int64) {
+	if o.tl.Progress().Paused || o.trim.offset > 0 && now-o.trim.at < commandRetention {
+		return 0
+	}
+	offset, o.trim.offset, o.trim.at = o.trim.offset, o.barrier.done.offset, now
+	return offset
 }

@@ -37,6 +37,10 @@ const warm = 9 * time.Minute
 // the others then wait for its end: their records, or the answers that an owner needs before it sends anything.
 const fetchWait = 500 * time.Millisecond
 
+// fetchBytes bounds a fetch, and with it the memory of an owner that has a backlog. The client decodes a whole response at once,
+// and a small record that takes 10 compressed bytes there takes 400 as a kgo.Record. A larger batch is still fetched whole.
+const fetchBytes = 256 << 10
+
 // open fences the owner before this one, and brings the timeline to where that one left it.
 func (o *Owner) open(ctx context.Context) error {
 	o.orders = nil
@@ -57,7 +61,8 @@ func (o *Owner) open(ctx context.Context) error {
 	}
 	if o.cl, err = o.Cluster.Client(context.WithoutCancel(ctx),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.FetchMaxWait(fetchWait), kgo.FetchMaxBytes(4<<20), kgo.FetchMaxPartitionBytes(1<<20), kgo.ConnIdleTimeout(warm)); err != nil {
+		kgo.FetchMaxWait(fetchWait), kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes),
+		kgo.ConnIdleTimeout(warm)); err != nil {
 		return err
 	}
 	o.adm = kadm.NewClient(o.cl)
@@ -174,7 +179,7 @@ func (o *Owner) learn(ctx context.Context) error {
 		if some = append(some, timeline.Record{Key: r.Key, Value: r.Value}); len(some) == batchRecords {
 			learn()
 		}
-	})
+	}, kgo.FetchMaxBytes(fetchBytes))
 	if learn(); err != nil || failed != nil {
 		return errors.Join(err, failed)
 	}
@@ -202,7 +207,7 @@ func (o *Owner) recall(ctx context.Context, l Log, start int64) error {
 		if len(some) == batchRecords {
 			recall(r.Offset + 1)
 		}
-	})
+	}, kgo.FetchMaxBytes(fetchBytes))
 	if err == nil && len(some) > 0 {
 		recall(to)
 	}

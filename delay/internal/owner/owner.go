@@ -66,11 +66,17 @@ type Owner struct {
 	tl      *timeline.Timeline
 	orders  []order // commands that wait until all before them was read
 	meeting meeting
+	barrier barrier
+	stall   stall
+	unknown []string              // headers that were reported
 	starts  map[uint32]int64      // where the logs begin
 	cuts    chan map[uint32]int64 // tells where they begin after a cut, nil while none is under way
 	index   string                // the folder of the index in use, "" for one that has none
 
-	brake brake
+	brake     brake
+	endsRetry time.Time // see findEnds
+
+	trim struct{ offset, at int64 } // of the command topic: see obsoleteCommands
 
 	overdue struct{ since, until int64 } // records that were put off: since when the first of them is due, until when the last one waits
 
@@ -81,6 +87,7 @@ type Owner struct {
 // New returns an owner that does not work yet.
 func New(o Options) *Owner {
 	own := &Owner{Options: o, tiers: map[uint32]delay.Tier{}, large: map[string]bool{}, numbers: map[string]uint32{delay.CommandTopic: o.Commands}, brake: brake{rate: o.CatchUp}}
+	own.barrier = newBarrier()
 	own.targets = targets{clock: func() time.Time { return time.UnixMilli(own.now()) }, fails: map[string]time.Time{}}
 	for _, l := range o.Logs {
 		own.tiers[l.Number], own.numbers[l.Tier.Topic] = l.Tier, l.Number
@@ -152,6 +159,9 @@ func (o *Owner) loop(ctx, work context.Context, fetched <-chan kgo.Fetches) erro
 		if err != nil {
 			return err
 		}
+		if len(o.orders) > 0 {
+			wait = min(wait, endsBackoff)
+		}
 		if wait > 0 {
 			timer.Reset(wait)
 		} else {
@@ -162,6 +172,7 @@ func (o *Owner) loop(ctx, work context.Context, fetched <-chan kgo.Fetches) erro
 		case f := <-fetched:
 			err = o.take(work, f)
 		case <-wake:
+			err = o.obey(work)
 		case <-chores:
 			if err = o.chores(work); err == nil && o.cuts == nil {
 				o.cut(cutting)
@@ -210,13 +221,15 @@ func (o *Owner) fire(ctx context.Context) (time.Duration, error) {
 	now := o.now()
 	due, any, err := o.tl.Due()
 	o.publish(due, any)
+	o.barrier.deferral.expire(now, due, any)
 	switch {
 	case err != nil:
 		return 0, err
 	case !any || o.tl.Progress().Paused:
 		return idle, nil
-	case due > now:
-		return min(idle, time.Duration(due-now)*time.Millisecond), nil
+	}
+	if wait, err := o.prepareRound(ctx, now, due); err != nil || due > now {
+		return time.Duration(min(idle.Milliseconds(), wait, max(due-o.now(), 0))) * time.Millisecond, err
 	}
 	if wait := o.meets(); wait > 0 {
 		return wait, nil
@@ -229,9 +242,10 @@ func (o *Owner) fire(ctx context.Context) (time.Duration, error) {
 		}
 		defer func() { o.brake.passed(n) }()
 	}
-	s, err := o.tl.Fire(now, n, batchBytes)
+	s, err := o.next(ctx, now, due, n)
 	if s == nil || err != nil {
-		return idle, err
+		n = 0
+		return scanInterval * time.Millisecond, err
 	}
 	n = len(s.Send)
 	return 0, o.commit(ctx, s, nil)
@@ -262,6 +276,9 @@ func (o *Owner) cut(ctx context.Context) {
 			until[l.Number] = at
 		}
 	}
+	if at := o.obsoleteCommands(o.now()); at > 0 {
+		all.Add(kadm.Offset{Topic: delay.CommandTopic, At: at, LeaderEpoch: -1})
+	}
 	if len(all) == 0 {
 		return
 	}
@@ -275,7 +292,7 @@ func (o *Owner) cut(ctx context.Context) {
 		if err != nil {
 			until = nil
 			if ctx.Err() == nil {
-				o.Log.Warn("records that were sent cannot be deleted from their tiers", slog.Any("error", err))
+				o.Log.Warn("cannot delete finished records from the tiers or from __delay_commands", slog.Any("error", err))
 			}
 		}
 		done <- until

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -38,6 +39,11 @@ func (o *Owner) commit(ctx context.Context, s *timeline.Step, others []*kgo.Reco
 	if err != nil {
 		return err
 	}
+	claims, err := o.claims(s)
+	if err != nil {
+		return err
+	}
+	others = append(claims, others...) // before the response to a round, which promises them
 	for {
 		own, err := o.own(s)
 		if err != nil {
@@ -60,6 +66,31 @@ func (o *Owner) commit(ctx context.Context, s *timeline.Step, others []*kgo.Reco
 	}
 }
 
+// claimsPerRecord keeps a record with claims far below the size limit of a topic.
+const claimsPerRecord = 5000
+
+// claims returns the records that publish the claims of a step.
+func (o *Owner) claims(s *timeline.Step) (records []*kgo.Record, err error) {
+	for some := range slices.Chunk(s.Claims, claimsPerRecord) {
+		r, err := Command{Op: timeline.Resolve, Claims: timeline.AppendClaims(nil, some), From: o.Partition}.Record()
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, r)
+	}
+	return records, nil
+}
+
+// request returns what a record that is due asks for, or why it is a dead letter.
+func (o *Owner) request(e *timeline.Entry, r *kgo.Record) (delay.Request, error) {
+	headers := headersOf(r)
+	want, err := headers.Read(o.tier(e.Log), e.Written)
+	if err == nil && (want.Op != delay.Schedule || e.When() == want.Due) { // a move has replaced the time in the headers
+		err = headers.CheckUnits(want)
+	}
+	return want, err
+}
+
 // own returns the timeline's own records.
 func (o *Owner) own(s *timeline.Step) ([]*kgo.Record, error) {
 	records, err := s.Records()
@@ -70,7 +101,8 @@ func (o *Owner) own(s *timeline.Step) ([]*kgo.Record, error) {
 	return own, err
 }
 
-// prepare finds out where each record of a step goes. Those whose target is offline go back into the timeline.
+// prepare finds out where each record of a step goes. Those whose target is offline go back into the timeline,
+// and so do those that the barrier defers.
 func (o *Owner) prepare(ctx context.Context, s *timeline.Step, now int64) ([]*sending, error) {
 	type wish struct {
 		record kgo.Record
@@ -83,7 +115,7 @@ func (o *Owner) prepare(ctx context.Context, s *timeline.Step, now int64) ([]*se
 		if err := unpack(e.Data, &w.record); err != nil {
 			return nil, err
 		}
-		if w.want, w.wrong = headersOf(&w.record).Read(o.tier(e.Log), e.Written); w.wrong == nil {
+		if w.want, w.wrong = o.request(e, &w.record); w.wrong == nil {
 			topics[w.want.Topic] = max(topics[w.want.Topic], w.want.Partition)
 		}
 	}
@@ -97,8 +129,15 @@ func (o *Owner) prepare(ctx context.Context, s *timeline.Step, now int64) ([]*se
 		if w.wrong == nil {
 			offline, w.wrong = o.targets.check(w.want.Topic, w.want.Partition)
 		}
+		until, deferred := int64(0), false
+		if e.Due != noTime && !e.Invalid {
+			until, deferred = o.barrier.defers(now, e, w.record.Key, s.Arrived)
+		}
 		if offline {
-			if err := o.putOff(s, e, o.targets.rests(w.want.Topic)); err != nil {
+			until = max(until, o.targets.rests(w.want.Topic))
+		}
+		if offline || deferred {
+			if err := o.putOff(s, e, until); err != nil {
 				return nil, err
 			}
 			continue
@@ -255,6 +294,6 @@ func (o *Owner) count(all []*sending) {
 			continue
 		}
 		o.Counts.Sent.Add(1)
-		o.Counts.Late.Observe(now - one.entry.When())
+		o.Counts.Late.Observe(now - max(one.entry.When(), one.entry.Written)) // a time that was past when it was written means "now"
 	}
 }

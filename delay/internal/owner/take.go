@@ -5,10 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
+	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
 	"github.com/weirstream/weir/internal/delay"
@@ -24,6 +27,10 @@ type Command struct {
 
 	Filter *Filter `json:"filter,omitempty"` // of a list
 	Met    *Met    `json:"met,omitempty"`    // of an answer to another owner
+	Stable bool    `json:"stable,omitempty"` // of a round: do not wait for open transactions in the tiers
+
+	Claims []byte `json:"claims,omitempty"` // see timeline.AppendClaims
+	From   int32  `json:"from,omitempty"`   // the partition of the claims
 
 	By *Source `json:"by,omitempty"` // nil for one that was not written to a tier
 }
@@ -43,13 +50,16 @@ type Answer struct {
 	Messages  []Message       `json:"messages,omitempty"`
 	Last      *timeline.Key   `json:"last,omitempty"` // that a list has looked at, nil if it has seen all
 	Status    *Status         `json:"status,omitempty"`
+	Warnings  []string        `json:"warnings,omitempty"`
 }
 
 // order is some commands, and what has to be taken before them.
 type order struct {
 	commands []Command
 	next     int64
-	ends     map[uint32]int64
+	bound    bool             // by what was written to the tiers before
+	stable   bool             // but not by open transactions
+	ends     map[uint32]int64 // of the tiers, if it is bound; nil until they are known
 }
 
 // noTime is the due time of a record whose headers make no sense. It is never waited for, and the record is looked at
@@ -62,9 +72,16 @@ func read(l Log, r *kgo.Record) (timeline.Entry, delay.Op, delay.Request) {
 	e := timeline.Entry{Key: timeline.Key{Due: noTime, Log: l.Number, Offset: r.Offset}, Written: r.Timestamp.UnixMilli()}
 	tier := l.Tier
 	tier.Target = "any"
-	want, err := headersOf(r).Read(tier, e.Written)
+	headers := headersOf(r)
+	want, err := headers.Read(tier, e.Written)
 	if err == nil {
-		e.Due, e.ID = want.Due, timeline.NewID(want.ID)
+		err = headers.CheckUnits(want)
+		switch {
+		case err == nil:
+			e.Due, e.ID = want.Due, timeline.NewID(want.ID)
+		case want.Op == delay.Schedule: // it keeps the key under which a version without this check may have taken it
+			e.Due, e.Invalid = want.Due, true
+		}
 	}
 	if err != nil || want.Op == delay.Schedule {
 		e.Data = pack(make([]byte, 0, 16+len(r.Key)+len(r.Value)+64*len(r.Headers)), r)
@@ -99,7 +116,7 @@ func (o *Owner) take(ctx context.Context, fetches kgo.Fetches) error {
 		}
 		number, after := o.numbers[p.Topic], p.Records[len(p.Records)-1].Offset+1
 		if p.Topic == delay.CommandTopic {
-			failed = o.hear(ctx, p.Records, after)
+			o.hear(ctx, p.Records, after)
 			return
 		}
 		o.meeting.reads(number, o.tl.Next(number), o.Clock.Now())
@@ -109,6 +126,7 @@ func (o *Owner) take(ctx context.Context, fetches kgo.Fetches) error {
 			if r.Attrs.IsControl() {
 				continue
 			}
+			o.checkHeaders(r)
 			e, op, want := read(l, r)
 			if op == delay.Schedule {
 				some = append(some, e)
@@ -147,8 +165,8 @@ func (c Command) Record() (*kgo.Record, error) {
 }
 
 // hear notes commands. They mean what was written before them, so that has to be read first.
-func (o *Owner) hear(ctx context.Context, records []*kgo.Record, next int64) error {
-	heard, bound := order{next: next}, false // by what was written before
+func (o *Owner) hear(ctx context.Context, records []*kgo.Record, next int64) {
+	heard := order{next: next, stable: true}
 	for _, r := range records {
 		var c Command
 		if r.Attrs.IsControl() || json.Unmarshal(r.Value, &c) != nil || !known(c.Op) { // nobody waits for the answer to what makes no sense
@@ -157,31 +175,70 @@ func (o *Owner) hear(ctx context.Context, records []*kgo.Record, next int64) err
 		if c.Raw != nil {
 			c.ID = string(c.Raw)
 		}
-		heard.commands, bound = append(heard.commands, c), bound || c.Op != met
-	}
-	if bound {
-		var err error
-		if heard.ends, err = o.ends(ctx); err != nil {
-			return err
+		heard.commands = append(heard.commands, c)
+		if c.Op != met && c.Op != timeline.Resolve {
+			heard.bound, heard.stable = true, heard.stable && c.Stable
 		}
 	}
-	o.orders = append(o.orders, heard)
-	return nil
+	o.findEnds(ctx, &heard)
+	if o.orders = append(o.orders, heard); len(o.orders) == maxOrders {
+		o.cl.PauseFetchTopics(delay.CommandTopic)
+	}
 }
 
-// ends returns where the logs of the tiers end.
-func (o *Owner) ends(ctx context.Context) (map[uint32]int64, error) {
-	topics, all := make([]string, 0, len(o.Logs)), map[uint32]int64{}
-	for _, l := range o.Logs {
-		topics = append(topics, l.Tier.Topic)
+const (
+	// maxOrders bounds the fetches of commands that wait in memory. While this owner reads a backlog, the others may
+	// publish millions of claims.
+	maxOrders = 16
+	// endsTimeout bounds the request for the ends of the tiers, and endsBackoff is the pause after it has failed.
+	endsTimeout, endsBackoff = 3 * time.Second, 2 * time.Second
+)
+
+// findEnds reports whether it is known what has to be read before some commands. A failure does not stop the owner: while one
+// tier is offline, the records of the others are still sent.
+func (o *Owner) findEnds(ctx context.Context, commands *order) bool {
+	if !commands.bound || commands.ends != nil {
+		return true
 	}
-	ends, err := listed(o.adm.ListEndOffsets(ctx, topics...))
+	if o.Clock.Now().Before(o.endsRetry) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
+	defer cancel()
+	var err error
+	if commands.ends, err = o.ends(ctx, commands.stable); err != nil {
+		o.endsRetry = o.Clock.Now().Add(endsBackoff)
+		o.Log.Warn("commands wait for a tier; retrying", slog.Int("partition", int(o.Partition)), slog.Any("error", err))
+	}
+	return err == nil
+}
+
+// ends returns where this partition of each tier ends; with stable, where its first open transaction begins. It asks for no other
+// partition, so that one without a leader does not stop this owner.
+func (o *Owner) ends(ctx context.Context, stable bool) (map[uint32]int64, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	if stable {
+		req.IsolationLevel = 1
+	}
+	for _, l := range o.Logs {
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.Timestamp = o.Partition, -1
+		t := kmsg.NewListOffsetsRequestTopic()
+		t.Topic, t.Partitions = l.Tier.Topic, append(t.Partitions, p)
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, o.cl)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("list offsets: %w", err)
 	}
-	for _, l := range o.Logs {
-		end, _ := ends.Lookup(l.Tier.Topic, o.Partition)
-		all[l.Number] = end.Offset
+	all := map[uint32]int64{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return nil, fmt.Errorf("list offsets of %s-%d: %w", t.Topic, p.Partition, err)
+			}
+			all[o.numbers[t.Topic]] = p.Offset
+		}
 	}
 	return all, nil
 }
@@ -189,13 +246,19 @@ func (o *Owner) ends(ctx context.Context) (map[uint32]int64, error) {
 // obey carries out the commands whose turn it is.
 func (o *Owner) obey(ctx context.Context) error {
 	for len(o.orders) > 0 {
+		if !o.findEnds(ctx, &o.orders[0]) {
+			return nil
+		}
 		first := o.orders[0]
 		for log, end := range first.ends {
 			if o.tl.Next(log) < end {
 				return nil
 			}
 		}
-		o.orders = o.orders[1:]
+		o.orders[0] = order{}
+		if o.orders = o.orders[1:]; len(o.orders) == maxOrders-1 {
+			o.cl.ResumeFetchTopics(delay.CommandTopic)
+		}
 		if err := o.carryOut(ctx, first); err != nil {
 			return err
 		}
@@ -215,7 +278,11 @@ func (o *Owner) carryOut(ctx context.Context, all order) error {
 			questions = append(questions, c)
 			continue
 		case met:
-			o.meeting.hears(c.Met)
+			o.barrier.respond(c.Met)
+			continue
+		case timeline.Resolve:
+			claims := timeline.ParseClaims(c.Claims, c.From, o.Partition)
+			orders, asks = append(orders, claims...), append(asks, make([]string, len(claims))...)
 			continue
 		case meet:
 			answer, err := Command{Op: met, Met: &Met{o.Partition, all.next}}.Record()
@@ -226,23 +293,14 @@ func (o *Owner) carryOut(ctx context.Context, all order) error {
 			continue
 		case delay.Schedule, delay.Cancel, delay.Move, delay.Fire:
 		}
-		one := timeline.Command{Op: c.Op, ID: timeline.NewID(c.ID), Due: c.Due}
-		if c.By != nil {
-			one.By = &timeline.Source{Written: c.By.Written}
-			if c.By.Partition == o.Partition { // offsets of others tell nothing about those here
-				one.By.Here, one.By.Log, one.By.Offset = true, c.By.Log, c.By.Offset
-			}
-		}
-		orders, asks = append(orders, one), append(asks, c.Ask)
+		orders, asks = append(orders, c.in(o.Partition)), append(asks, c.Ask)
 	}
 	s, err := o.tl.Obey(o.now(), orders, map[uint32]timeline.Log{o.Commands: {Topic: delay.CommandTopic, Next: all.next}})
 	if err != nil {
 		return err
 	}
 	for i, r := range s.Answers {
-		if orders[i].Op == delay.Cancel {
-			o.Counts.cancelled(r)
-		}
+		o.obeyed(&orders[i], r)
 		if answers, err = o.answer(answers, asks[i], Answer{Result: r}); err != nil {
 			return err
 		}
@@ -251,6 +309,30 @@ func (o *Owner) carryOut(ctx context.Context, all order) error {
 		return err
 	}
 	return o.reply(ctx, questions)
+}
+
+// in returns the command for the timeline of a partition.
+func (c Command) in(partition int32) timeline.Command {
+	one := timeline.Command{Op: c.Op, ID: timeline.NewID(c.ID), Due: c.Due}
+	if c.By != nil {
+		one.By = &timeline.Source{Written: c.By.Written}
+		if c.By.Partition == partition { // offsets of others tell nothing about those here
+			one.By.Here, one.By.Log, one.By.Offset = true, c.By.Log, c.By.Offset
+		}
+	}
+	return one
+}
+
+// obeyed notes the result of a command.
+func (o *Owner) obeyed(c *timeline.Command, r timeline.Result) {
+	switch now := o.now(); {
+	case c.Op == delay.Cancel:
+		o.Counts.cancelled(r)
+	case r == timeline.Moved:
+		o.barrier.move(c.ID, now, c.Due)
+	case r == timeline.Fired:
+		o.barrier.move(c.ID, now, now)
+	}
 }
 
 // reply answers questions.
@@ -265,7 +347,7 @@ func (o *Owner) reply(ctx context.Context, questions []Command) error {
 			var due int64
 			var waits bool
 			due, waits, err = o.tl.Due()
-			a.Status = o.state(due, waits)
+			a.Status, a.Warnings = o.state(due, waits), o.warnings()
 		}
 		if err == nil {
 			answers, err = o.answer(answers, questions[i].Ask, a)

@@ -10,6 +10,11 @@ import (
 // Fire returns the step that sends what is due, in order: so many records at most, and hardly more than so many
 // bytes. It is nil if nothing is due.
 func (t *Timeline) Fire(now int64, records int, bytes int) (*Step, error) {
+	return t.FireWhile(now, records, bytes, func(Key, ID, int64) bool { return true })
+}
+
+// FireWhile is like Fire, but stops before the first record with an id that is not ready.
+func (t *Timeline) FireWhile(now int64, records int, bytes int, ready func(k Key, id ID, when int64) bool) (*Step, error) {
 	s := t.begin(now)
 	var room []byte // all rows, one after another: one allocation serves many
 	for p, err := range t.db.Range(entryKey(t.front), entryKey(Key{Due: now + 1}), statestore.Ascending) {
@@ -24,6 +29,9 @@ func (t *Timeline) Fire(now int64, records int, bytes int) (*Step, error) {
 		e, err := parseEntry(p.Key, row)
 		if err != nil {
 			return nil, err
+		}
+		if e.ID != (ID{}) && !ready(e.Key, e.ID, e.When()) {
+			break
 		}
 		s.Send = append(s.Send, e)
 		if bytes -= len(row); len(s.Send) >= records || bytes <= 0 {

@@ -101,6 +101,7 @@ type Entry struct {
 	Asked   int64 // when it was due before it was put off, 0 if it was not
 	ID      ID
 	Data    []byte // the shell's own
+	Invalid bool   // of an arrival: it is a dead letter at once, whatever its key says
 
 	noted bool // it has a note
 }

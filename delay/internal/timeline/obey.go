@@ -17,6 +17,8 @@ type Command struct {
 	// By is the record of a tier that the command comes from. It means what was written before it, whatever
 	// came since. Without one the command means what waits now.
 	By *Source
+
+	tie int // of a claim: positive if it wins over a record of the same millisecond
 }
 
 // Source is where and when a command was written.
@@ -47,6 +49,9 @@ func (s *Step) obey(c *Command) (Result, error) {
 		s.matter = s.matter || s.Progress.Paused != (c.Op == Pause)
 		s.Progress.Paused = c.Op == Pause
 		return Result(c.Op), nil
+	}
+	if c.Op == Resolve {
+		return Unknown, s.resolve(c)
 	}
 	r, err := s.id(c.ID)
 	switch {

@@ -12,6 +12,8 @@ import (
 type Step struct {
 	Send     []Entry  // in order
 	Answers  []Result // to commands, in their order
+	Arrived  bool     // what it sends was read just now, and has not waited
+	Claims   []Claim  // for the other partitions
 	Progress Progress
 
 	t      *Timeline
@@ -27,7 +29,9 @@ type Step struct {
 }
 
 // Silent tells whether nobody else needs to know of the step. It needs no transaction then.
-func (s *Step) Silent() bool { return len(s.Send) == 0 && len(s.notes) == 0 && !s.matter }
+func (s *Step) Silent() bool {
+	return len(s.Send) == 0 && len(s.Claims) == 0 && len(s.notes) == 0 && !s.matter
+}
 
 // read notes up to where logs were read. The next commit tells of all that was read until then: what is sent
 // rests on it.

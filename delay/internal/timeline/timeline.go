@@ -34,6 +34,7 @@ type Timeline struct {
 	front Key // nothing waits before it
 	logs  map[uint32]*tally
 
+	hasIDs  bool      // the index has had a row for an id since it was opened
 	learned *Progress // the last one among the records that were learned
 }
 
@@ -51,6 +52,9 @@ type Progress struct {
 	Sent   Key            `json:"sent"` // the last record sent; see the package
 	Logs   map[uint32]Log `json:"logs"`
 	Paused bool           `json:"paused,omitempty"`
+	// Claimed is set once the ids of all waiting records have been claimed. A version without claims drops the field
+	// when it writes the progress, which tells its successor to claim them again.
+	Claimed bool `json:"claimed,omitempty"`
 }
 
 // Log is how far a log was read.
@@ -81,6 +85,10 @@ func Open(db statestore.DB) (*Timeline, error) {
 			return nil, err
 		}
 		t.tallyOf(log).add(bucket, c)
+	}
+	for _, err := range db.Range([]byte{idRows}, []byte{idRows + 1}, statestore.Ascending) {
+		t.hasIDs = true
+		return t, err
 	}
 	return t, nil
 }
@@ -156,7 +164,7 @@ func (t *Timeline) apply(s *Step, at position) error {
 	for place, c := range s.counts {
 		t.tallyOf(place.log).add(place.bucket, c)
 	}
-	t.at, t.front = at, s.front
+	t.at, t.front, t.hasIDs = at, s.front, t.hasIDs || len(s.ids) > 0
 	return nil
 }
 

@@ -1,0 +1,75 @@
+package delay
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/delay"
+
+	"github.com/weirstream/weir/conformance/rig"
+)
+
+// TestIDsWithKilledOwners writes each id twice, to random partitions of two tiers, while one of two services is killed. The
+// first record is due during the outage, and never arrives. The second arrives once, unless it is cancelled.
+func TestIDsWithKilledOwners(t *testing.T) {
+	onBoth(t, func(t *testing.T, c *rig.Cluster) {
+		const n, cancelled = 300, 50
+		victim := serve(t, c)
+		serve(t, c)
+		cl := c.Client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ConsumeTopics(target),
+			kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+		defer cl.Close()
+		write := func(tier string, from, to int, record func(id string) *kgo.Record) {
+			var all []*kgo.Record
+			for i := from; i < to; i++ {
+				r := record(fmt.Sprint(i))
+				r.Topic, r.Partition = tier, rand.Int32N(4)
+				all = append(all, r)
+			}
+			if err := cl.ProduceSync(t.Context(), all...).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * time.Millisecond) // the next ones have a later time
+		}
+		after := func(value string, wait time.Duration) func(string) *kgo.Record {
+			return func(id string) *kgo.Record {
+				return delay.WithID(delay.After(&kgo.Record{Topic: target, Value: []byte(value + " " + id)}, wait), id)
+			}
+		}
+		const wait = 4 * time.Second
+		began := time.Now()
+		write("delay-5min", 0, n, after("old", wait))
+		victim.Kill()
+		write("delay-1min", 0, n/2, after("new", wait))
+		write("delay-1min", n/2, n, after("new", 0))
+		write("delay-1h", 0, cancelled, delay.Cancel)
+		if time.Since(began) > wait-time.Second {
+			t.Skip("the machine is too slow: the first records were due before they were replaced")
+		}
+		time.Sleep(wait)
+		victim.Start()
+		missing := map[string]bool{}
+		for i := cancelled; i < n; i++ {
+			missing[fmt.Sprint("new ", i)] = true
+		}
+		for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
+			ctx, cancel := context.WithDeadline(t.Context(), end)
+			cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+				if !missing[string(r.Value)] {
+					t.Errorf("%s arrives, but is replaced, cancelled or delivered", r.Value)
+				}
+				if delete(missing, string(r.Value)); len(missing) == 0 {
+					end = time.Now().Add(time.Second) // for those that must not come
+				}
+			})
+			cancel()
+		}
+		if len(missing) > 0 {
+			t.Errorf("%d records are lost", len(missing))
+		}
+	})
+}

@@ -1,0 +1,138 @@
+package owner
+
+import (
+	"hash/maphash"
+	"maps"
+
+	"github.com/weirstream/weir/delay/internal/timeline"
+)
+
+// All in milliseconds.
+const (
+	// validFor is how long after its start a round clears records. It lets a round run ahead of the due time, so that it
+	// adds no lateness. The price is that a replacement written later than that races with the record it replaces.
+	validFor = 500
+	// lookahead is how long before a record is due its round starts, and scanInterval how often the index is checked for that.
+	lookahead, scanInterval = 250, 100
+	// stallTimeout is how long a record that is not cleared may hold up others before it is deferred.
+	stallTimeout = 750
+	// minDeferral and maxDeferral bound how long a record is deferred at a time.
+	minDeferral, maxDeferral = 20, 5000
+)
+
+// barrier decides when a record with an id may be sent. A record that replaces or cancels it may be in any partition, whose
+// owner may be slow or dead. So an owner runs rounds: it writes a request to the command topic, and every owner responds there
+// after it has published the claims and commands of all that its tiers held by then. The topic has one partition, so the
+// owner has applied those by the time it reads the last response.
+//
+// A completed round clears the records that were taken before it started and are due at most validFor after that.
+// Records without an id need no round.
+type barrier struct {
+	done    round  // the last one completed
+	pending *round // nil if none is in flight
+	started int64  // number of rounds
+
+	// moved has ids whose records were moved or fired since, with the first round that clears them.
+	moved map[timeline.ID]int64
+
+	deferral deferral
+}
+
+// round is one request to all owners.
+type round struct {
+	number  int64
+	start   int64            // in milliseconds since 1970
+	offset  int64            // of the request
+	taken   map[uint32]int64 // how far each log had been read
+	missing map[int32]bool   // partitions that have not responded
+	warned  bool
+}
+
+func newBarrier() barrier {
+	return barrier{moved: map[timeline.ID]int64{}, deferral: deferral{keys: map[uint64]int64{}, seed: maphash.MakeSeed()}}
+}
+
+// begin starts a round whose request is at an offset.
+func (b *barrier) begin(now, offset int64, taken map[uint32]int64, partitions int32) {
+	b.started++
+	b.pending = &round{number: b.started, start: now, offset: offset, taken: taken, missing: map[int32]bool{}}
+	for n := range partitions {
+		b.pending.missing[n] = true
+	}
+}
+
+// respond applies the response of an owner.
+func (b *barrier) respond(m *Met) {
+	if m == nil || b.pending == nil || m.Next <= b.pending.offset {
+		return
+	}
+	if delete(b.pending.missing, m.Partition); len(b.pending.missing) == 0 {
+		b.done, b.pending = *b.pending, nil
+		maps.DeleteFunc(b.moved, func(_ timeline.ID, number int64) bool { return number <= b.done.number })
+	}
+}
+
+// move notes a new due time, which rounds that have started must not clear: the command also moves an older record
+// with the same id whose replacement has not been claimed yet.
+func (b *barrier) move(id timeline.ID, now, due int64) {
+	if due <= now+validFor {
+		b.moved[id] = b.started + 1
+	}
+}
+
+// cleared reports whether a record may be sent once it is due.
+func (b *barrier) cleared(k timeline.Key, id timeline.ID, when int64) bool {
+	return id == (timeline.ID{}) || k.Offset < b.done.taken[k.Log] && when <= b.done.start+validFor && b.moved[id] == 0
+}
+
+// age returns how long the round in flight has taken so far.
+func (b *barrier) age(now int64) int64 {
+	if b.pending == nil {
+		return 0
+	}
+	return now - b.pending.start
+}
+
+// deferral keeps the order when a record that is not cleared is put back into the timeline. Such records wait until one
+// common time, and so do the later records that have an id or one of their keys.
+type deferral struct {
+	until int64            // the common time
+	from  int64            // records of the timeline that are due before it are ahead of the deferred ones
+	keys  map[uint64]int64 // by hash: until when the last record of a key was deferred
+	seed  maphash.Seed
+}
+
+// expire forgets the keys whose records have been sent. first is when the first record of the timeline is due, if one waits.
+func (d *deferral) expire(now, first int64, waits bool) {
+	if now >= d.until && len(d.keys) > 0 {
+		maps.DeleteFunc(d.keys, func(_ uint64, until int64) bool { return !waits || until < first })
+	}
+}
+
+// defers reports whether a record that is due has to wait instead of being sent now, and until when. arrived is set for
+// one that is sent as it is read, without having been in the timeline.
+func (b *barrier) defers(now int64, e *timeline.Entry, key []byte, arrived bool) (until int64, deferred bool) {
+	d := &b.deferral
+	switch {
+	case !b.cleared(e.Key, e.ID, e.When()):
+		if now >= d.until {
+			d.until, d.from = now+min(max(b.age(now)/2, minDeferral), maxDeferral), now+1
+		}
+		if !arrived {
+			d.from = 0
+		}
+		until, deferred = d.until, true
+	case e.ID != (timeline.ID{}):
+		until, deferred = d.until, now < d.until && e.Due >= d.from
+	case key != nil && len(d.keys) > 0:
+		until, deferred = d.keys[maphash.Bytes(d.seed, key)]
+		deferred = deferred && (arrived || now < until && e.Due >= d.from)
+	}
+	if !deferred {
+		return 0, false
+	}
+	if key != nil {
+		d.keys[maphash.Bytes(d.seed, key)] = until
+	}
+	return until, true
+}

@@ -1,0 +1,74 @@
+package owner
+
+import (
+	"testing"
+
+	"github.com/weirstream/weir/delay/internal/timeline"
+)
+
+func TestARoundClearsOnlyWhatPrecedesIt(t *testing.T) {
+	t.Parallel()
+	b, id, moved := newBarrier(), timeline.ID{1}, timeline.ID{2}
+	at := func(offset int64) timeline.Key { return timeline.Key{Log: 1, Offset: offset} }
+	b.begin(1000, 7, map[uint32]int64{1: 5}, 2)
+	b.move(moved, 1001, 1001)
+	b.respond(&Met{Partition: 0, Next: 8})
+	b.respond(&Met{Partition: 1, Next: 7}) // to an earlier request
+	if b.cleared(at(4), id, 1000) || !b.cleared(at(4), timeline.ID{}, 1000) {
+		t.Error("before all have responded, exactly the records without an id are cleared")
+	}
+	b.respond(&Met{Partition: 1, Next: 9})
+	for name, ok := range map[string]bool{
+		"taken before":    b.cleared(at(4), id, 1000+validFor),
+		"taken later":     !b.cleared(at(5), id, 1000),
+		"due much later":  !b.cleared(at(4), id, 1001+validFor),
+		"moved meanwhile": !b.cleared(at(3), moved, 1001),
+	} {
+		if !ok {
+			t.Errorf("wrong for a record that was %s", name)
+		}
+	}
+	b.begin(1002, 10, map[uint32]int64{1: 5}, 1)
+	b.respond(&Met{Partition: 0, Next: 11})
+	if !b.cleared(at(3), moved, 1001) || len(b.moved) > 0 {
+		t.Error("the next round does not clear a moved record")
+	}
+}
+
+func TestDeferralKeepsTheOrderOfAKey(t *testing.T) {
+	t.Parallel()
+	b, plain, key := newBarrier(), &timeline.Entry{Key: timeline.Key{Due: 1000}}, []byte("k")
+	until, deferred := b.defers(1000, &timeline.Entry{ID: timeline.ID{1}}, key, false)
+	if !deferred || until <= 1000 {
+		t.Fatal(until, deferred)
+	}
+	if _, deferred := b.defers(1000, plain, []byte("other"), false); deferred {
+		t.Error("another key is held up")
+	}
+	if got, deferred := b.defers(1000, plain, key, false); !deferred || got != until {
+		t.Error("the same key overtakes from the timeline")
+	}
+	b.deferral.expire(until+1, until, true)
+	if got, deferred := b.defers(until+1, plain, key, true); !deferred || got != until {
+		t.Error("the same key overtakes as it arrives")
+	}
+	b.deferral.expire(until+1, 0, false)
+	if _, deferred := b.defers(until+1, plain, key, true); deferred {
+		t.Error("the key is held up after its records were sent")
+	}
+}
+
+func TestCommandsAreDeletedAnHourAfterARound(t *testing.T) {
+	t.Parallel()
+	o := waiting(t)
+	o.barrier.done.offset = 5
+	first := o.obsoleteCommands(1)
+	o.barrier.done.offset = 9
+	if early, late := o.obsoleteCommands(commandRetention), o.obsoleteCommands(1+commandRetention); first != 0 || early != 0 || late != 5 {
+		t.Error(first, early, late)
+	}
+	s, err := o.tl.Obey(1, []timeline.Command{{Op: timeline.Pause}}, nil)
+	if err != nil || o.tl.Apply(s, 1) != nil || o.obsoleteCommands(3*commandRetention) != 0 {
+		t.Error("the command to pause may be deleted", err)
+	}
+}

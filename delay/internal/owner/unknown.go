@@ -1,0 +1,40 @@
+package owner
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/delay"
+)
+
+// maxUnknownHeaders bounds how many names an owner reports.
+const maxUnknownHeaders = 10
+
+// checkHeaders warns once of each header that looks like one of the delay service but is not. The record is still
+// delivered: the header may be the application's own.
+func (o *Owner) checkHeaders(r *kgo.Record) {
+	for _, h := range r.Headers {
+		if !delay.Unknown(h.Key) || len(o.unknown) == maxUnknownHeaders || slices.Contains(o.unknown, h.Key) {
+			continue
+		}
+		o.unknown = append(o.unknown, h.Key)
+		o.Log.Warn("unknown delay header", slog.String("warning", unknownHeader(h.Key)), slog.String("topic", r.Topic),
+			slog.Int("partition", int(r.Partition)), slog.Int64("offset", r.Offset))
+	}
+}
+
+func unknownHeader(name string) string {
+	return fmt.Sprintf("the header %.60q has no effect, and is delivered with its record; the delay service reads %s, %s, %s, %s, %s and %s",
+		name, delay.HeaderMS, delay.HeaderUntil, delay.HeaderTopic, delay.HeaderPartition, delay.HeaderID, delay.HeaderOp)
+}
+
+// warnings returns what users should know about the records that this owner has read.
+func (o *Owner) warnings() (all []string) {
+	for _, name := range o.unknown {
+		all = append(all, unknownHeader(name))
+	}
+	return all
+}

@@ -1,0 +1,159 @@
+package timeline
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+// partitions is the model of several timelines that exchange claims through one log, in any interleaving.
+type partitions struct {
+	t      *testing.T
+	rng    *rand.Rand
+	worlds []*world // only their logs, state and disks are used
+	claims []claimBatch
+}
+
+type claimBatch struct {
+	from int32
+	data []byte
+}
+
+// commit commits a step of partition n, or aborts it; the owner may die before or after.
+func (p *partitions) commit(n int, s *Step) {
+	p.worlds[n].commit(s, false, func() {
+		if len(s.Claims) > 0 {
+			p.claims = append(p.claims, claimBatch{int32(n), AppendClaims(nil, s.Claims)})
+		}
+	})
+}
+
+// take reads some records of a log. With old it acts as the version that had no claims.
+func (p *partitions) take(n int, log uint32, old bool) {
+	w := p.worlds[n]
+	from := w.tl.Next(log)
+	to := min(from+1+p.rng.Int64N(4), int64(len(w.logs[log])))
+	var some []Entry
+	for _, r := range w.logs[log][from:to] {
+		some = append(some, r.e)
+	}
+	s, err := w.tl.Take(w.now, some, map[uint32]Log{log: {"", to}})
+	w.must(err)
+	if old {
+		s.Claims, s.Progress.Claimed, s.matter = nil, false, true
+		s.next[askLog], s.Progress.Logs[askLog] = Log{"", int64(len(p.claims))}, Log{"", int64(len(p.claims))} // it skips them
+	}
+	p.commit(n, s)
+}
+
+// resolve applies the next batch of claims, if there is one.
+func (p *partitions) resolve(n int) {
+	w := p.worlds[n]
+	at := w.tl.Next(askLog)
+	if at == int64(len(p.claims)) {
+		return
+	}
+	s, err := w.tl.Obey(w.now, ParseClaims(p.claims[at].data, p.claims[at].from, int32(n)), map[uint32]Log{askLog: {"", at + 1}})
+	w.must(err)
+	p.commit(n, s)
+}
+
+// work does one thing that the owner of partition n does.
+func (p *partitions) work(n int) {
+	w := p.worlds[n]
+	w.must(w.tl.Announce(w.now, func(s *Step) error { p.commit(n, s); return nil }))
+	if p.rng.IntN(2) == 0 {
+		p.take(n, uint32(p.rng.IntN(len(w.logs))), false)
+	} else {
+		p.resolve(n)
+	}
+}
+
+func (p *partitions) settled() bool {
+	for _, w := range p.worlds {
+		if w.behind() || w.tl.Next(askLog) < int64(len(p.claims)) || !w.tl.Progress().Claimed {
+			return false
+		}
+	}
+	return true
+}
+
+// TestOnlyTheNewestRecordOfAnIDWaits writes few ids to any tier of three partitions, while owners die, lose their indexes and
+// are replaced by the version without claims. Once all claims are applied, exactly the newest record of each id waits.
+func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
+	t.Parallel()
+	for seed := range seeds(*begin, *runs/8) {
+		p := &partitions{t: t, rng: rand.New(rand.NewPCG(seed, 2))}
+		p.worlds = []*world{newWorld(t, seed), newWorld(t, seed), newWorld(t, seed)}
+		newest, written := map[ID]int64{}, int64(1)
+		for range 200 {
+			n := p.rng.IntN(len(p.worlds))
+			w, log := p.worlds[n], uint32(p.rng.IntN(3))
+			switch choice := p.rng.IntN(100); {
+			case choice < 30:
+				written += p.rng.Int64N(2) // some share a millisecond
+				key := Key{Due: w.now + 1 + p.rng.Int64N(100), Log: log, Offset: int64(len(w.logs[log]))}
+				e := Entry{Key: key, Written: written, ID: ID{1 + byte(p.rng.IntN(12))}}
+				w.logs[log], newest[e.ID] = append(w.logs[log], &record{e: e}), written
+			case choice < 40:
+				p.take(n, log, true)
+			case choice < 44:
+				w.disk = newDisk(t)
+				w.open()
+			default:
+				p.work(n)
+			}
+		}
+		for !p.settled() {
+			p.work(p.rng.IntN(len(p.worlds)))
+		}
+		for _, w := range p.worlds {
+			for e, err := range Between(w.disk, Key{}, 1<<60) {
+				if w.must(err); e.Written != newest[e.ID] {
+					t.Fatalf("seed %d: id %d waits as written at %d, want %d (0 for no second one)", seed, e.ID[0], e.Written, newest[e.ID])
+				}
+				delete(newest, e.ID)
+			}
+		}
+		if len(newest) > 0 {
+			t.Fatalf("seed %d: lost: %v", seed, newest)
+		}
+	}
+}
+
+// TestAClockThatGoesBackLosesNoID has a replacement with an earlier time than its predecessor, whose claim has dropped a
+// record of another partition. The claim of that record must not drop the replacement.
+func TestAClockThatGoesBackLosesNoID(t *testing.T) {
+	t.Parallel()
+	w, id := newWorld(t, 1), ID{1}
+	for offset, written := range []int64{10, 8} {
+		s, err := w.tl.Take(1, []Entry{{Key: Key{Due: 100, Offset: int64(offset)}, Written: written, ID: id}}, nil)
+		w.must(err)
+		w.must(w.tl.Apply(s, 1))
+	}
+	s, err := w.tl.Obey(1, ParseClaims(AppendClaims(nil, []Claim{{id, 9}}), 1, 0), nil)
+	w.must(err)
+	w.must(w.tl.Apply(s, 1))
+	if e, err := Find(w.disk, id); e == nil || e.Offset != 1 {
+		t.Errorf("%+v waits, %v", e, err)
+	}
+}
+
+// TestAnInvalidRecordIsSentOnce though its key says that it waits for decades.
+func TestAnInvalidRecordIsSentOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1)
+	e := Entry{Key: Key{Due: 1 << 42}, Invalid: true}
+	w.logs[0] = []*record{{e: e}}
+	for committed := false; !committed; {
+		s, err := w.tl.Take(w.now, []Entry{e}, map[uint32]Log{0: {"", 1}})
+		if err != nil || len(s.Send) != 1 {
+			t.Fatal(s, err)
+		}
+		committed = w.commit(s, false, func() {})
+	}
+	w.disk = newDisk(t)
+	w.open()
+	if n, _ := w.tl.Waiting(0); n != 0 {
+		t.Error("it waits in a rebuilt index")
+	}
+}
