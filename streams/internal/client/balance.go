@@ -127,9 +127,15 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 	}
 	first := !b.joined
 	b.joined = true
-	// An assignment without a fingerprint is from a leader of an older release, or for a predecessor of one. Only a
-	// rebalance shows which, and asking more than once would never end.
-	stale := data.Fingerprint != b.fingerprint && (data.Fingerprint != "" || first)
+	stale := data.Fingerprint != b.fingerprint
+	var refused []runtime.TP
+	if data.Fingerprint == "" {
+		// From a leader of an older release, or for a predecessor of one. Whole tasks can run until the last such member
+		// is replaced, which is a rebalance. Asking for one helps at most once, as that leader would answer the same.
+		given, refused = b.complete(given)
+		stale = first && len(refused) > 0
+		data.Standby, data.Warmup = nil, nil // the ids may be those of another topology
+	}
 	b.stale.Store(stale)
 	// A member that gives up tasks joins again to have them handed on. If it was killed before it could, its
 	// successor has to.
@@ -140,17 +146,18 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 	case stale:
 		b.log.Info("the assignment was made for another topology or partition count; joining the group again")
 		given, data = map[string][]int32{}, shareData{}
-	case data.Fingerprint == "":
-		given, data = b.complete(given), shareData{} // the ids of its copies may be those of another topology
+	case len(refused) > 0:
+		b.log.Warn("the group's leader runs an older release and another topology; some partitions are not read until it is replaced",
+			slog.Any("partitions", group(refused)))
 	}
 	b.worker.Ordered(b.tasks(list(given)), b.copies(data.Standby), b.copies(data.Warmup))
 	return given, nil
 }
 
-// complete returns the partitions that make up whole tasks. A leader of an older release assigns by its own topology.
-func (b *balancer) complete(given map[string][]int32) map[string][]int32 {
+// complete separates the partitions that make up whole tasks from the rest.
+func (b *balancer) complete(given map[string][]int32) (whole map[string][]int32, refused []runtime.TP) {
 	all, counts := list(given), b.worker.Partitions()
-	var kept, refused []runtime.TP
+	var kept []runtime.TP
 	for _, tp := range all {
 		if id, ok := b.layout.Task(tp); ok && len(b.layout.Missing(id, all, counts)) == 0 {
 			kept = append(kept, tp)
@@ -158,11 +165,7 @@ func (b *balancer) complete(given map[string][]int32) map[string][]int32 {
 			refused = append(refused, tp)
 		}
 	}
-	if len(refused) > 0 {
-		b.log.Warn("the group's leader runs an older release and another topology; some partitions are not read until it is replaced",
-			slog.Any("partitions", group(refused)))
-	}
-	return group(kept)
+	return group(kept), refused
 }
 
 // copies returns the named tasks that have changelogs.

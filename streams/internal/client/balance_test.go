@@ -1,0 +1,74 @@
+package client
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+// counted is a worker that knows partition counts.
+type counted struct {
+	nobody
+	counts map[string]int32
+}
+
+func (c *counted) Partitions() map[string]int32 { return c.counts }
+
+func TestAssignmentIsVerified(t *testing.T) {
+	t.Parallel()
+	given := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{
+		{Topic: "a", Partitions: []int32{0, 1, 2}}, {Topic: "b", Partitions: []int32{0}}, {Topic: "removed", Partitions: []int32{0}},
+	}}
+	for name, tc := range map[string]struct {
+		data    string
+		want    map[string][]int32 // the second time
+		rejoins int
+	}{
+		"for another layout":    {data: `{"fingerprint":"other"}`, want: map[string][]int32{}, rejoins: 2},
+		"from an older release": {data: `{"standby":["7_0"]}`, want: map[string][]int32{"a": {0, 2}, "b": {0}}, rejoins: 1},
+	} {
+		rejoins, worker := 0, &counted{counts: map[string]int32{"a": 3, "b": 2}}
+		b := &balancer{layout: layout(t), worker: worker, rejoin: func() { rejoins++ }, log: slog.New(slog.DiscardHandler)}
+		given.UserData = []byte(tc.data)
+		for _, want := range []map[string][]int32{{}, tc.want} {
+			b.JoinGroupMetadata([]string{"a", "b"}, nil, 1)
+			got, err := b.ParseSyncAssignment(given.AppendTo(nil))
+			if diff := cmp.Diff(want, got); diff != "" || err != nil || len(worker.standby) > 0 {
+				t.Errorf("%s: %v, copies %v: %s", name, err, worker.standby, diff)
+			}
+		}
+		if rejoins != tc.rejoins {
+			t.Errorf("%s: joined %d times again", name, rejoins)
+		}
+	}
+}
+
+func TestLastingErrorsNameARemedy(t *testing.T) {
+	t.Parallel()
+	for cause, remedy := range map[error]string{
+		&tls.CertificateVerificationError{Err: errors.New("expired")}: "ssl.*",
+		kerr.UnknownTopicID:             "create it",
+		kerr.GroupAuthorizationFailed:   "grant",
+		kerr.IllegalSaslState:           "sasl.*",
+		kerr.InconsistentGroupProtocol:  "another id",
+		kerr.InvalidSessionTimeout:      "SessionTimeout",
+		kerr.UnsupportedCompressionType: "ClientOptions",
+	} {
+		err := classify(fmt.Errorf("request: %w", cause))
+		if errors.Is(err, runtime.ErrRetry) || !errors.Is(err, cause) || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("got %v, want a final error with %q", err, remedy)
+		}
+	}
+	if err := classifyLookup(kerr.TopicAuthorizationFailed); errors.Is(err, runtime.ErrRetry) {
+		t.Errorf("got %v", err)
+	}
+}
