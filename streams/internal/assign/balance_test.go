@@ -171,7 +171,10 @@ func TestVersionsShareTheSubtopologiesThatTheyHaveInCommon(t *testing.T) {
 func TestRenamedRepartitionTopicIsFinishedFirst(t *testing.T) {
 	t.Parallel()
 	through := func(topic string) []Subtopology {
-		return []Subtopology{{Sources: []string{"in"}, Writes: []string{topic}}, {ID: 1, Sources: []string{topic}, Changelogs: []string{"log"}}}
+		return []Subtopology{
+			{Sources: []string{"in"}, Writes: []string{topic}},
+			{ID: 1, Sources: []string{topic}, Changelogs: []string{"log"}},
+		}
 	}
 	s := &simulation{t: t, counts: map[string]int32{"in": 1, "old": 1, "new": 1}, unread: map[string]bool{}}
 	s.start(0, through("old"), false)

@@ -241,7 +241,8 @@ func report(member string, meta *kmsg.ConsumerMemberMetadata) (r assign.Report, 
 	if json.Unmarshal(meta.UserData, &data) != nil || data.Process == "" {
 		return r, ""
 	}
-	r.Process, r.Following, r.Started, r.Layout, r.Partitions = data.Process, parsed(data.Following), data.Started, data.Layout, data.Partitions
+	r.Process, r.Following, r.Started = data.Process, parsed(data.Following), data.Started
+	r.Layout, r.Partitions = data.Layout, data.Partitions
 	for name, at := range data.State {
 		if id, ok := runtime.ParseTaskID(name); ok {
 			r.State[id] = at

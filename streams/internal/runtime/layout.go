@@ -62,7 +62,8 @@ func (l *Layout) Task(tp TP) (TaskID, bool) {
 // partition counts. A topic with too few partitions has no part in the task.
 func (l *Layout) Missing(id TaskID, assigned []TP, partitions map[string]int32) (topics []string) {
 	for topic, sub := range l.topics {
-		if sub == id.Subtopology && id.Partition < partitions[topic] && !slices.Contains(assigned, TP{Topic: topic, Partition: id.Partition}) {
+		tp := TP{Topic: topic, Partition: id.Partition}
+		if sub == id.Subtopology && id.Partition < partitions[topic] && !slices.Contains(assigned, tp) {
 			topics = append(topics, topic)
 		}
 	}

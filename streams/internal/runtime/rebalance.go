@@ -19,7 +19,7 @@ func (w *Worker) Assigned(ctx context.Context, tps []TP) {
 	for _, tp := range tps {
 		id, ok := w.o.Setup.Layout.Task(tp)
 		if !ok {
-			w.log.Warn("an assigned partition is ignored: no task reads it", slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)))
+			w.log.Warn("an assigned partition is ignored: no task reads it", slog.Any("partition", tp))
 			continue
 		}
 		s := w.slots[id]
