@@ -155,7 +155,15 @@ func await(t *testing.T, what string, instances ...*instance) {
 		}
 		return len(runs) == 6 && most-least <= 1 && (len(follows) == 3 || len(instances) == 1)
 	}
-	for tick := time.NewTicker(50 * time.Millisecond); !settled(); <-tick.C {
+	// The instances are asked one after another, so a task that moves meanwhile shows twice. Two equal answers rule that out.
+	stable := func() bool {
+		if !settled() {
+			return false
+		}
+		ran, followed := runs, follows
+		return settled() && maps.Equal(ran, runs) && maps.Equal(followed, follows)
+	}
+	for tick := time.NewTicker(50 * time.Millisecond); !stable(); <-tick.C {
 		if time.Since(begun) > time.Minute {
 			t.Fatalf("%s: tasks run on %v, standbys on %v", what, runs, follows)
 		}
