@@ -87,7 +87,8 @@ func TestConsumeRanges(t *testing.T) {
 	} {
 		s.expect("", "consume t -p 0,2 -f %v "+flags, want, "")
 	}
-	s.expect("", "consume t -p 1 -n 1 -f %v%%h%d,%d{iso}", fmt.Sprintf("!%%h%d,%s", base.UnixMilli(), base.UTC().Format("2006-01-02T15:04:05.000Z")), "")
+	times := fmt.Sprintf("%d,%s", base.UnixMilli(), base.UTC().Format("2006-01-02T15:04:05.000Z"))
+	s.expect("", "consume t -p 1 -n 1 -f %v%%h%d,%d{iso}", "!%h"+times, "")
 	for flags, says := range map[string]string{
 		"-p 3": "has no partition 3; want 0 to 2", "-p 0 -g g": "--group chooses", "--last 0": "want 1 or more",
 		"--last 1 --from 1": "no --from", "--until 5": "want a time", "--from -1m --until -2m": "after --from", "--key-type u8": "want string",
@@ -128,7 +129,9 @@ func TestConsumeEndsAtATailWithoutRecords(t *testing.T) {
 	s.check(err)
 	defer func() { s.check(stop()) }()
 	s.addr = brokers[0]
-	for flags, want := range map[string]string{"": "ab", "--last 1": "b", "--from 3": "", "--isolation-level read_uncommitted": "ab", "-g g": "ab"} {
+	for flags, want := range map[string]string{
+		"": "ab", "--last 1": "b", "--from 3": "", "--isolation-level read_uncommitted": "ab", "-g g": "ab",
+	} {
 		s.expect("", "consume t -e -f %v "+flags, want, "")
 	}
 	s.run("c\n", "produce t")
@@ -193,6 +196,7 @@ func TestProduceAndBlankLines(t *testing.T) {
 	for i, c := range []struct{ in, flags, want, says string }{
 		{"\na:1\r\n \r\nb:\r\n\r\n\t", "-k :", "a=1,b=,", "2 records"},
 		{"a\n\n \nb\n\n  \n", "", "=a,=,= ,=b,", "from line 5 on, are not sent\n4 records"},
+		{"a\rb\r", "", "=a\rb,", "only LF and CRLF end a line"},
 		{"\n", "", "=,", "1 record"},
 		{"a\n\n", "--tombstone", "=a,=,", "2 records"},
 	} {

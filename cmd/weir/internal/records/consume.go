@@ -210,7 +210,7 @@ const (
 )
 
 // consume prints records until the count, the ends or the context is reached, or nobody reads them.
-func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *ranges, show func(*kgo.Record) error) error {
+func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *ranges, show printFunc) error {
 	var printed int64
 	for idle := minIdle; !ranges.done() && (f.count == 0 || printed < f.count); {
 		records, err := poll(ctx, client, f.pollSize(printed), idle)
@@ -255,7 +255,7 @@ func poll(ctx context.Context, client *kgo.Client, n int, timeout time.Duration)
 var errUnread = errors.New("nobody reads the output")
 
 // deliver prints records, commits those that were written, and returns how many were printed.
-func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records []*kgo.Record, show func(*kgo.Record) error) (int64, error) {
+func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records []*kgo.Record, show printFunc) (int64, error) {
 	written, err := writeAll(records, show)
 	var printed int64
 	for _, r := range written {
@@ -277,7 +277,7 @@ func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records 
 }
 
 // writeAll shows records, and returns those before the first that cannot be written.
-func writeAll(records []*kgo.Record, show func(*kgo.Record) error) ([]*kgo.Record, error) {
+func writeAll(records []*kgo.Record, show printFunc) ([]*kgo.Record, error) {
 	for i, r := range records {
 		if r.Attrs.IsControl() {
 			continue

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -125,6 +126,9 @@ func (p *producing) firstLine(text []byte) ([]byte, error) {
 	consumed := regexp.MustCompile(`^\{"topic":"[^"]+","partition":\d+,"offset":\d+,"timestamp_ms":`)
 	if p.flags.input == inputText && consumed.Match(text) {
 		p.cli.Say("warning: each line is sent as a value; to copy the records of weir consume -o json, add --input json\n")
+	}
+	if bytes.ContainsRune(text, '\r') && utf8.Valid(text) {
+		p.cli.Say("warning: line 1 has a CR inside; only LF and CRLF end a line\n")
 	}
 	return text, err
 }

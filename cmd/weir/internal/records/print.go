@@ -18,8 +18,10 @@ import (
 
 const isoMillis = "2006-01-02T15:04:05.000Z"
 
-// printer returns what is done with each record.
-func (f *consumeFlags) printer(c *cli.CLI) (func(*kgo.Record) error, error) {
+// printFunc prints one record.
+type printFunc func(*kgo.Record) error
+
+func (f *consumeFlags) printer(c *cli.CLI) (printFunc, error) {
 	key, errKey := parseType("--key-type", f.keyType)
 	value, errValue := parseType("--value-type", f.valueType)
 	if err := errors.Join(errKey, errValue); err != nil {

@@ -1,0 +1,42 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+)
+
+func TestOldRecordsGetTheWholeTimeout(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := &cli.CLI{Streams: cli.Streams{Err: io.Discard}}
+		f := &produceFlags{input: inputJSON, codec: "none", acks: "all", partition: -1}
+		opts, err := f.options(c, "t")
+		if err != nil {
+			t.Fatal(err)
+		}
+		hang := func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		client, err := kgo.NewClient(append(opts, kgo.Dialer(hang))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		p, start := producing{cli: c, flags: f, client: client}, time.Now()
+		_, err = p.lines(t.Context(), strings.NewReader(`{"timestamp_ms":1,"value":"v"}`))
+		if !errors.Is(err, kgo.ErrRecordTimeout) || time.Since(start) < deliveryTimeout {
+			t.Errorf("%v after %s", err, time.Since(start))
+		}
+	})
+}
