@@ -86,6 +86,9 @@ func (d *deploys) run(words []string) (count int64) {
 	if slices.Contains(words, "leveldb") {
 		c.Engine = leveldb.New(leveldb.Options{})
 	}
+	if slices.Contains(words, "exactly") {
+		c.Guarantee = streams.ExactlyOnceV2
+	}
 	if slices.Contains(words, "elsewhere") {
 		c.StateDir = d.t.TempDir()
 	}
@@ -129,6 +132,7 @@ func TestCountsSurviveDeploys(t *testing.T) {
 		"unlogged, unlogged reset, unlogged alone, unlogged alone reset",
 		"disk, leveldb, disk, leveldb",
 		"disk, removed, disk",
+		"exactly, exactly unlogged, exactly, exactly elsewhere, exactly",
 		"unlogged, removed, unlogged, disk, elsewhere",
 		"disk, renumbered, disk, reset",
 		"unlogged, unlogged renumbered, unlogged, unlogged leveldb, unlogged",

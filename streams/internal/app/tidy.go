@@ -129,9 +129,12 @@ func (a *App) tidy(h *home, name string, id processor.TaskID, former string, not
 }
 
 // unreadable deals with a directory that cannot be read. That of a task is left to the
-// task, which may never come here.
+// task, which may never come here, unless the disk is at fault and a store may have to move.
 func (a *App) unreadable(h *home, name string, former bool, err error) error {
+	disk := (*diskError)(nil)
 	switch {
+	case a.unlogged() && errors.As(h.explain(err), &disk) && !errors.Is(err, fs.ErrNotExist):
+		return disk
 	case !former:
 		a.log.Warn("cannot tell how far state is", slog.String("task", name), slog.Any("error", err))
 		return nil

@@ -88,7 +88,7 @@ func (r *globalReader) read(ctx context.Context, ready func()) error {
 			return err
 		}
 		if time.Since(checked) >= globalCheck {
-			if err := r.check(ctx); err != nil {
+			if err := r.recheck(ctx); err != nil {
 				return err
 			}
 			checked = time.Now()
@@ -119,14 +119,24 @@ func (r *globalReader) step(ctx context.Context, behind map[TP]int64) error {
 	return nil
 }
 
-// check asks for the topics, and returns errGlobalsChanged if one has another id or more
-// partitions. Fewer partitions are the answer of a broker that lags.
-func (r *globalReader) check(ctx context.Context) error {
+// recheck compares the topics while they are read. A broker that does not answer must not
+// hold up the records of the others, and is asked again soon.
+func (r *globalReader) recheck(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, globalCheck)
+	defer cancel()
 	now, err := r.kafka.Topics(ctx, r.names)
-	if err != nil {
-		r.missing = time.Time{}
-		return fmt.Errorf("describe topics: %w", err)
+	switch {
+	case err == nil:
+		return r.compare(now)
+	case errors.Is(err, ErrRetry), errors.Is(err, context.DeadlineExceeded):
+		return nil
 	}
+	return fmt.Errorf("describe topics: %w", err)
+}
+
+// compare returns errGlobalsChanged if a topic has another id or more partitions. Fewer
+// partitions are the answer of a broker that lags.
+func (r *globalReader) compare(now map[string]Topic) (err error) {
 	for _, name := range r.names {
 		if _, ok := now[name]; !ok {
 			return r.lacks(name)
@@ -156,7 +166,12 @@ func (r *globalReader) lacks(topic string) error {
 
 // begin starts the reading, and returns the ends of the partitions that have not reached them.
 func (r *globalReader) begin(ctx context.Context) (behind map[TP]int64, err error) {
-	if err := r.check(ctx); err != nil && !errors.Is(err, errGlobalsChanged) {
+	now, err := r.kafka.Topics(ctx, r.names)
+	if err != nil {
+		r.missing = time.Time{}
+		return nil, fmt.Errorf("describe topics: %w", err)
+	}
+	if err := r.compare(now); err != nil && !errors.Is(err, errGlobalsChanged) {
 		return nil, err
 	}
 	var tps []TP

@@ -115,17 +115,19 @@ func Fit(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string
 		if !s.Logged || dropped[s.Name] != "" {
 			continue
 		}
-		if why, err := c.misfit(db, s, p, slices.Contains(present, s.Name)); err != nil {
+		why, err := c.misfit(db, s, p, slices.Contains(present, s.Name))
+		if err != nil {
 			return nil, err
-		} else if why != "" {
+		}
+		if why != "" {
 			dropped[s.Name] = why
 		}
 	}
-	return dropped, c.apply(db, stores, p, present, dropped, notes)
+	return dropped, c.apply(db, stores, p, notes, present, dropped)
 }
 
 // apply deletes stores, and marks those whose changelog will not have all of their rows.
-func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p Positions, present []string, dropped map[string]string, notes Positions) error {
+func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, notes Positions, present []string, dropped map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(dropped)) {
 		if err := p.drop(db, c.ApplicationID, name); err != nil {
 			return err

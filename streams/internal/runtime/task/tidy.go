@@ -68,7 +68,7 @@ func (t *Tidy) store(db statestore.DB, p Positions, here int, name string) (stay
 		t.Log.Info("a store without a changelog moves to another task or engine", store, slog.Int("subtopology", owner))
 		return false, t.With(owner, func(to statestore.DB) error { return t.move(to, db, p, name) })
 	case !unused:
-		t.Log.Warn("the topology no longer has a persistent store without a changelog; its rows are kept for a rollback, then deleted at a start",
+		t.Log.Warn("a store without a changelog is no longer used; its rows are kept for a rollback, then deleted at a start",
 			store, slog.Duration("kept", keepUnused))
 		return true, db.Apply(&statestore.Batch{}, Positions{unusedKey + name: t.Now.Unix()})
 	case t.Now.Sub(time.Unix(since, 0)) < keepUnused:

@@ -1,0 +1,108 @@
+package task
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// storedDB returns a database with stores and positions.
+func storedDB(t *testing.T, positions Positions, stores ...string) statestore.DB {
+	t.Helper()
+	db := memory(t)
+	for _, name := range stores {
+		_, err := statestore.Open(db, statestore.Spec{Name: name}, nil)
+		must(t, err)
+	}
+	must(t, db.Apply(&statestore.Batch{}, positions))
+	return db
+}
+
+// Store l has a changelog with id 1 and offsets 3 to 10; store u has none.
+func TestRowsThatDoNotFitAreDropped(t *testing.T) {
+	t.Parallel()
+	const same, other, in = "app-l-changelog@1", "app-l-changelog@2", sourceKey + "in"
+	const standby = -1
+	for name, c := range map[string]struct {
+		positions Positions
+		committed []int64 // of one opening after another
+		want      string
+	}{
+		"fits":                               {Positions{same: 5, in: 7}, []int64{9}, ""},
+		"ahead of the changelog":             {Positions{same: 11, in: 7}, []int64{7}, "l"},
+		"behind its start":                   {Positions{same: 2, in: 7}, []int64{7}, "l"},
+		"offsets alone were reset":           {Positions{same: 5, in: 7}, []int64{0}, ""},
+		"changelog alone was deleted":        {Positions{other: 5, in: 7}, []int64{7}, "l"},
+		"reset":                              {Positions{other: 5, in: 7}, []int64{0}, "l u"},
+		"reset, and another instance ran":    {Positions{other: 5, in: 7}, []int64{9}, "l u"},
+		"reset, first seen by a standby":     {Positions{other: 5, in: 7}, []int64{standby, 9}, "l u"},
+		"reset of an earlier release":        {Positions{other: 5}, []int64{0}, "l u"},
+		"earlier release, changelog deleted": {Positions{other: 5}, []int64{7}, "l"},
+		"logging is on again":                {Positions{same: 9, unloggedKey + "l": 1, in: 6}, []int64{7}, ""},
+		"killed while it logs its rows":      {Positions{same: 5, unloggedKey + "l": 1, in: 7}, []int64{7}, ""},
+		"logged elsewhere meanwhile":         {Positions{same: 5, unloggedKey + "l": 1, in: 7}, []int64{9}, "l"},
+		"unlogged rows at a standby":         {Positions{same: 9, unloggedKey + "l": 1, in: 7}, []int64{standby}, "l"},
+	} {
+		db, all := storedDB(t, c.positions, "l", "u"), map[string]string{}
+		for _, committed := range c.committed {
+			log := TP{Topic: "app-l-changelog"}
+			cluster := &Cluster{
+				ApplicationID: "app", TopicIDs: map[string]string{log.Topic: "1"}, Starts: map[TP]int64{log: 3}, Ends: map[TP]int64{log: 10},
+			}
+			if committed != standby {
+				cluster.Sources = map[string]Source{"in": {Next: committed}}
+			}
+			dropped, err := Fit(db, []graph.Store{{Name: "l", Persistent: true, Logged: true}, {Name: "u", Persistent: true}}, cluster)
+			must(t, err)
+			maps.Copy(all, dropped)
+		}
+		left, err := ReadPositions(db)
+		must(t, err)
+		if got := strings.Join(slices.Sorted(maps.Keys(all)), " "); got != c.want || all["l"] != "" && len(left.of("app", "l")) > 0 {
+			t.Errorf("%s: dropped %q, want %q; positions %v", name, got, c.want, left)
+		}
+	}
+}
+
+func TestUnusedRowsGoAtOnceOrAfterAWeek(t *testing.T) {
+	t.Parallel()
+	db := storedDB(t, Positions{"app-l-changelog@1": 5, unloggedKey + "u": 1}, "l", "u")
+	tidy := Tidy{ApplicationID: "app", Topology: graph.NewBuilder().Build(), Log: slog.New(slog.DiscardHandler)}
+	for i, want := range []int{1, 1, 0} {
+		tidy.Now = time.Unix(1, 0).Add(time.Duration(i) * keepUnused / 2)
+		if left, err := tidy.Run(db, 0); err != nil || left != want {
+			t.Errorf("start %d leaves %d stores, want %d: %v", i, left, want, err)
+		}
+	}
+}
+
+// The changelog has a and b; without it b was deleted and a changed.
+func TestRowsWrittenWithoutAChangelogAreLogged(t *testing.T) {
+	t.Parallel()
+	const topic = "app-counts-changelog"
+	r := newRig(t, func(*rig) {})
+	must(t, r.Restore(topic, []processor.Message{{Offset: 1, Key: []byte("a"), Value: []byte{7: 7}}}, 2))
+	must(t, r.Load())
+	must(t, r.Close())
+	must(t, r.db.Apply(&statestore.Batch{}, Positions{unloggedKey + "counts": 1}))
+	r.open(t)
+	if from := r.Changelogs()[0].Position; from != -1 {
+		t.Errorf("the changelog is read from %d", from)
+	}
+	must(t, r.Restore(topic, []processor.Message{{Key: []byte("b"), Value: []byte{7: 1}}, {Offset: 1, Key: []byte("a"), Value: []byte{7: 1}}}, 2))
+	r.drain(t)
+	if !slices.Equal(r.out.out, []string{topic + ":a=#", topic + ":b=#"}) {
+		t.Errorf("sent %q", r.out.out)
+	}
+	must(t, r.Applied(map[string]int64{topic: 3}))
+	if p, err := ReadPositions(r.db); err != nil || !p.restorable("app", "counts") {
+		t.Errorf("positions %v, %v", p, err)
+	}
+}
