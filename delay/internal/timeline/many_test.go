@@ -17,7 +17,7 @@ var pending = flag.Int("pending", 100_000, "how many records wait in TestManyWai
 // TestManyWait lets many records wait, sends those of a second, and says what memory that takes. With -pending 10000000 it has
 // to be at most 150 MB.
 func TestManyWait(t *testing.T) {
-	db, err := pebble.New(pebble.Options{CacheBytes: 64 << 20}).Open(t.TempDir())
+	db, err := pebble.New(pebble.Options{CacheBytes: 32 << 20}).Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
