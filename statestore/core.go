@@ -26,6 +26,9 @@ type store struct {
 	listen func(key []byte, old, now version) error
 	closed bool
 
+	observer observer // nil if the changelog is not one
+	checked  bool     // the observer may have logged a change since the last flush
+
 	now, flushed, applied mark
 
 	memoKey []byte // the last key that was read from the DB, and its row
@@ -50,6 +53,7 @@ func Open(db DB, spec Spec, log Changelog) (Store, error) {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
 	s := &store{spec: spec, layout: newLayout(spec, id), db: db, log: log, pend: newOverlay()}
+	s.observer, _ = log.(observer)
 	if s.applied, err = s.readMark(); err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
@@ -151,7 +155,7 @@ func (s *store) Flush() error {
 		// the changelog it may have moved the time of the store.
 		unseen := s.spec.Cached && !old.live && !now.live
 		s.keyBuf = append(s.keyBuf[:0], e.key...)
-		if !unseen || s.spec.Kind != KindKeyValue {
+		if !unseen || s.spec.Kind != KindKeyValue || s.checked {
 			if err := s.logChange(s.keyBuf, now); err != nil {
 				return s.fail(fmt.Errorf("changelog: %w", err))
 			}
@@ -159,11 +163,11 @@ func (s *store) Flush() error {
 		if unseen || s.listen == nil {
 			continue
 		}
-		if err := s.listen(s.keyBuf, old, now); err != nil {
+		if err := s.notify(s.keyBuf, old, now, e.origin); err != nil {
 			return fmt.Errorf("flush store %s: %w", s.spec.Name, err)
 		}
 	}
-	s.flushed = s.now
+	s.flushed, s.checked = s.now, false
 	return nil
 }
 
@@ -171,18 +175,11 @@ func (s *store) logChange(row []byte, v version) error {
 	if !s.spec.Logged || s.spec.Kind == KindVersioned {
 		return nil
 	}
-	key, at, err := s.layout.parse(s.rowBuf[:0], row)
+	key, value, err := s.logRecord(s.rowBuf[:0], row, v)
 	if err != nil {
 		return err
 	}
-	key = s.layout.appendLogTail(key, at)
 	s.rowBuf = key
-	var value []byte
-	if v.live {
-		if value = s.plain(v.row); value == nil {
-			value = []byte{}
-		}
-	}
 	return s.log.Log(s.spec.Name, key, value, v.time)
 }
 
@@ -405,7 +402,15 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 	if err := s.settle(); err != nil {
 		return err
 	}
-	return s.pend.set(key, row, live, at, s.spec.Cached, s.before)
+	origin, err := s.announce(key, version{row: row, live: live, time: at})
+	if err != nil {
+		return err
+	}
+	if err := s.pend.set(key, row, live, at, s.spec.Cached, s.before); err != nil {
+		return err
+	}
+	s.pend.last.origin = origin
+	return nil
 }
 
 // before returns the row in the DB, to keep.

@@ -21,7 +21,8 @@ type entry struct {
 	old        version // before the first write since the last flush, if the store is cached
 	done       version // flushed and not handed out
 	hasDone    bool
-	dirty      bool // cur was not flushed
+	dirty      bool   // cur was not flushed
+	origin     uint64 // the observer's tag for the last change
 	prev, next *entry
 }
 

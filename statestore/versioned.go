@@ -108,6 +108,9 @@ func (s *store) asOf(key []byte, at int64) (value []byte, when span, ok bool, er
 
 // putLogged puts a version and keeps it for the changelog.
 func (s *store) putLogged(key, cell []byte, kind OpKind, at int64) (until int64, stored bool, err error) {
+	if err := s.announceVersion(key, cell, kind, at); err != nil {
+		return 0, false, err
+	}
 	until, stored, err = s.putVersion(key, cell, kind == OpPut, at, s.set)
 	if stored && err == nil && s.spec.Logged {
 		add(&s.puts, kind, key, cell)

@@ -54,7 +54,7 @@ func reroute[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream[K, 
 		if b.Graph.NullKeysCount(r.Filter) {
 			return write, nil
 		}
-		return op.DropNullKeys(a.Env, write), nil
+		return op.DropNullKeys(a.Env, r.Filter, write), nil
 	})
 	out := &flow[K, V]{Name: r.Source}
 	wiring.Feed(b.Sources[r.Topic], out, s.key, s.value)

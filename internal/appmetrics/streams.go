@@ -2,16 +2,16 @@ package appmetrics
 
 // The names of the metrics of a streams app.
 const (
-	StreamsState      = "weir_streams_state"
-	StreamsTasks      = "weir_streams_tasks"
-	StreamsProcessed  = "weir_streams_processed_records_total"
-	StreamsCommits    = "weir_streams_commits_total"
-	StreamsLag        = "weir_streams_lag"
-	StreamsRestored   = "weir_streams_restored_records_total"
-	StreamsUnrestored = "weir_streams_restore_remaining"
-	StreamsErrors     = "weir_streams_errors_total"
-	StreamsDropped    = "weir_streams_dropped_records_total"
-	StreamsMisses     = "weir_streams_join_misses_total"
+	StreamsState      = "streams_state"
+	StreamsTasks      = "streams_tasks"
+	StreamsProcessed  = "streams_processed_records_total"
+	StreamsCommits    = "streams_commits_total"
+	StreamsLag        = "streams_lag"
+	StreamsRestored   = "streams_restored_records_total"
+	StreamsUnrestored = "streams_restore_remaining"
+	StreamsErrors     = "streams_errors_total"
+	StreamsDropped    = "streams_dropped_records_total"
+	StreamsMisses     = "streams_join_misses_total"
 )
 
 // Streams returns the metrics of a streams app.

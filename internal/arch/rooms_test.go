@@ -80,7 +80,7 @@ func rooms() map[string]Room {
 		map[string]Room{
 			"streams":                           {May: []string{"internal/topology", "streams/internal/...", "streams/processor", "streams/serde", "statestore", "statestore/pebble"}},
 			"streams/internal/gather":           {May: []string{"statestore"}},
-			"streams/internal/app":              {May: []string{"streams/internal/upgrade", "internal/kafka", "streams/internal/gather", "streams/internal/assign", "streams/internal/client", "streams/internal/graph", "streams/internal/runtime", "streams/internal/runtime/task", "streams/processor", "statestore", "statestore/leveldb", "statestore/pebble"}},
+			"streams/internal/app":              {May: []string{"internal/appmetrics", "streams/internal/upgrade", "internal/kafka", "streams/internal/gather", "streams/internal/assign", "streams/internal/client", "streams/internal/graph", "streams/internal/runtime", "streams/internal/runtime/task", "streams/processor", "statestore", "statestore/leveldb", "statestore/pebble"}},
 			"streams/internal/build":            {May: []string{"internal/topology", "streams/internal/graph", "streams/internal/op", "streams/internal/window", "streams/internal/wiring", "streams/serde"}},
 			"streams/internal/op":               {May: []string{"streams/processor", "streams/serde", "statestore"}},
 			"streams/internal/joins":            {May: []string{"streams/internal/op", "streams/processor", "streams/serde", "statestore"}},
@@ -209,7 +209,7 @@ func commandRooms() map[string]Room {
 		c + "group":        {May: []string{c + "cli"}},
 		c + "localcluster": {},
 		c + "log":          {May: []string{"broker/logdir", c + "cli"}},
-		c + "pages":        {May: []string{"broker", c + "cli"}},
+		c + "pages":        {May: []string{"broker", c + "cli", "internal/appmetrics"}},
 		c + "records":      {May: []string{c + "cli", "streams/serde"}},
 		c + "server":       {May: []string{"broker", c + "cli", c + "connect", c + "delay", c + "dlq"}},
 		c + "streams":      {May: []string{c + "cli", "internal/topology", "internal/topology/saved"}},

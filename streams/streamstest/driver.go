@@ -295,6 +295,9 @@ func (d *Driver) run(p *part, first func() error) {
 		m := p.waiting[i]
 		d.err = p.task.Enqueue(&m)
 	}
+	if _, waits := p.task.RetryAt(); d.err == nil && !waits {
+		d.run(p, func() error { return nil })
+	}
 }
 
 // mark is how much was sent at a commit.

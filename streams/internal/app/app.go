@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -76,6 +77,8 @@ type App struct {
 	setup   *runtime.Setup
 	admin   *client.Admin
 	workers []*runtime.Worker
+
+	metrics metrics
 }
 
 // New checks the configuration. It does not connect and touches no file.
@@ -234,6 +237,7 @@ func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.
 		CommitInterval: c.CommitInterval, CacheBytes: max(1, c.CacheBytes/c.Workers), RestoreBytes: c.RestoreBytes / c.Workers,
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
+		Counters:    a.metrics.counter,
 		ErrorPolicy: a.errorPolicy(), OnRestore: c.OnRestore, OnStandby: c.OnStandby, OnChange: func() { poke(a.changed) }, Logger: a.log,
 	})
 }
@@ -293,6 +297,7 @@ func (a *App) status() (tasks []runtime.TaskStatus, ready bool) {
 		tasks = append(tasks, t...)
 		ready = ready && ok
 	}
+	a.metrics.tasks.set(slices.Clone(tasks))
 	return tasks, ready
 }
 

@@ -156,7 +156,7 @@ type Config struct {
 	// OnState is told of every change of the app's state, in order, from one
 	// goroutine; while it runs, later changes wait.
 	OnState func(old, now State)
-	// Logger is where the app logs. Nil discards.
+	// Logger is where the app logs. Nil sends warnings and errors to slog.Default(); slog.DiscardHandler silences it.
 	Logger *slog.Logger
 	// ClientProperties say how to reach a Kafka that asks for TLS or a login, as the
 	// client.properties of Kafka's own tools do: security.protocol, sasl.* and ssl.*.
@@ -232,7 +232,7 @@ func (c Config) filled() Config {
 		c.Engine = defaultEngine()
 	}
 	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
+		c.Logger = slog.New(warnings{slog.Default().Handler()})
 	}
 	return c
 }

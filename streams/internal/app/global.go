@@ -23,7 +23,9 @@ func (a *App) openGlobals(h *home) (*task.GlobalTables, statestore.DB, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("open global tables: %w", err)
 	}
-	return task.NewGlobalTables(g, db), db, nil
+	tables := task.NewGlobalTables(g, db)
+	tables.OnNullKey = a.dropGlobal
+	return tables, db, nil
 }
 
 // readGlobals keeps the global tables current on a goroutine of g. The channel is

@@ -46,14 +46,32 @@ type ack struct {
 const run = 128
 
 // Send implements runtime.Collector.
-func (w *Worker) Send(o *runtime.Outgoing) error {
+func (w *Worker) Send(o *runtime.Outgoing) error { return w.send(o, false) }
+
+// SendSync implements task.SyncCollector.
+func (w *Worker) SendSync(o *runtime.Outgoing) error { return w.send(o, true) }
+
+// framing is more than a batch of one record needs besides key and value.
+const framing = 256
+
+// Limits implements task.SyncCollector.
+func (w *Worker) Limits(topic string) (size int, refused bool) {
+	cl := w.cl
+	if w.sender != nil {
+		cl = w.sender.cl
+	}
+	most, _ := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32)
+	return int(most) - framing - len(topic), w.refused.has(topic)
+}
+
+func (w *Worker) send(o *runtime.Outgoing, wait bool) error {
 	s, err := w.sending()
 	if err == nil {
 		err = s.failed()
 	}
 	if err == nil {
 		w.refused.sent++
-		err = s.send(o)
+		err = s.send(o, wait)
 	}
 	if err != nil {
 		return w.timedOut(err)
@@ -61,7 +79,7 @@ func (w *Worker) Send(o *runtime.Outgoing) error {
 	return nil
 }
 
-func (s *sender) send(o *runtime.Outgoing) error {
+func (s *sender) send(o *runtime.Outgoing, wait bool) error {
 	n := size(o)
 	if s.largest > 0 && n > s.largest {
 		refused, _ := asRefusal(o.Topic, fmt.Errorf("%w: %d bytes where a batch has at most %d", kerr.MessageTooLarge, n, s.largest))
@@ -80,7 +98,7 @@ func (s *sender) send(o *runtime.Outgoing) error {
 	if s.tracked[o.Topic] {
 		done = s.ack(runtime.TP{Topic: o.Topic, Partition: o.Partition}).done
 	}
-	if s.refused.has(o.Topic) {
+	if wait || s.refused.has(o.Topic) {
 		return s.alone(s.cl.Context(), r, done)
 	}
 	return s.produce(r, n, done)
@@ -184,7 +202,7 @@ func (s *sender) done(r *kgo.Record, err error) {
 		err = c.err // the record would fail again
 	} else if _, ok := asRefusal(r.Topic, err); ok {
 		s.refused.add(r.Topic)
-		err = fmt.Errorf("%w: a record to %s was refused, which one shows when they go one by one: %w", runtime.ErrRetry, r.Topic, err)
+		err = fmt.Errorf("%w: a record to %s was refused, which one shows when they go one by one: %w", runtime.ErrRewind, r.Topic, err)
 	} else {
 		err = classify(fmt.Errorf("send to %s: %w", r.Topic, err))
 	}

@@ -78,7 +78,7 @@ func offline(t *testing.T, opts ...kgo.Opt) *sender {
 
 func TestLargerThanABatchIsRefusedAtOnce(t *testing.T) {
 	s := offline(t, kgo.ProducerBatchMaxBytes(2000))
-	err := s.send(&runtime.Outgoing{Topic: "out", Partition: 0, Key: make([]byte, 500), Headers: []runtime.Header{{Key: "h", Value: make([]byte, 1500)}}})
+	err := s.send(&runtime.Outgoing{Topic: "out", Partition: 0, Key: make([]byte, 500), Headers: []runtime.Header{{Key: "h", Value: make([]byte, 1500)}}}, false)
 	if !errors.Is(err, runtime.ErrRefused) || !errors.Is(err, kerr.MessageTooLarge) || !strings.Contains(err.Error(), "2001 bytes") {
 		t.Errorf("got %v", err)
 	}

@@ -83,7 +83,7 @@ func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], 
 	hash, aims := f.hasher(), f.aims(extract)
 	return func(r processor.Record[K, op.Change[L]]) (err error) {
 		if latest && r.Value.Late {
-			e.Drop(op.Late)
+			e.Drop(name, op.Outdated)
 			return nil
 		}
 		if r.NullValue && !r.Value.HasOld {
@@ -114,7 +114,7 @@ func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], 
 		case a.hasKey || f.Outer:
 			return send(a.to, a.hasKey, arrive)
 		case !r.NullValue:
-			e.Drop(NullForeignKey)
+			e.Drop(name, op.NullForeignKey)
 		}
 		return nil
 	}
@@ -186,7 +186,7 @@ func Receive[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], ne
 	return func(r processor.Record[KF, Subscription[K]]) error {
 		if r.NullKey {
 			if r.Value.instruction != tellAnyway {
-				e.Drop(op.NullKey)
+				e.Drop(name, op.NullKey)
 				return nil
 			}
 			return next(r)
@@ -212,6 +212,8 @@ func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next o
 			}
 			if a.hasValue {
 				r.Timestamp = max(r.Timestamp, at)
+			} else if sub.instruction == tellIfPresent || sub.instruction == tellAnyway {
+				e.Miss(name, op.NoRowYet)
 			}
 		}
 		switch sub.instruction {
@@ -237,7 +239,7 @@ func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], la
 	}
 	return func(r processor.Record[KF, op.Change[R]]) error {
 		if latest && r.Value.Late {
-			e.Drop(op.Late)
+			e.Drop(name, op.Outdated)
 			return nil
 		}
 		e.Enter(name)
@@ -290,6 +292,3 @@ func Resolve[K, L, KF, R, VR any](e *op.Env, name string, f Foreign[K, L, KF, R]
 
 // AnswerPartition returns where an answer goes.
 func AnswerPartition[R any](a Answer[R]) int32 { return a.partition }
-
-// NullForeignKey is the reason for dropping a row that points nowhere.
-const NullForeignKey = "null_foreign_key"

@@ -40,10 +40,10 @@ type selfJoin[K, V, O any] struct {
 func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
 	switch {
 	case r.NullKey:
-		s.env.Drop(op.NullKey)
+		s.env.Drop(s.Side.Join, op.NullKey)
 		return nil
 	case r.NullValue:
-		s.env.Drop(op.NullValue)
+		s.env.Drop(s.Side.Join, op.NullValue)
 		return nil
 	}
 	s.stream = max(s.stream, r.Timestamp)
@@ -51,7 +51,10 @@ func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
 		return op.Fail(s.Side.Join, processor.Process, err)
 	}
 	s.env.Enter(s.Side.Window)
-	_, err := s.rows.Put(r.Key, r.Timestamp, r.Value, r.Timestamp)
+	stored, err := s.rows.Put(r.Key, r.Timestamp, r.Value, r.Timestamp)
+	if err == nil && !stored {
+		s.env.Drop(s.Side.Join, op.Late)
+	}
 	return op.Fail(s.Side.Window, processor.Process, err)
 }
 

@@ -52,8 +52,8 @@ func (j Streams[K, L, R, O]) Open(e *op.Env, next op.Next[K, O]) (left op.Next[K
 	}
 	if j.Waiting != "" {
 		p.topic = op.Changelog(e.ApplicationID(), j.Waiting)
-		p.leftRow = goOn(j.Left.Value, p.topic, j.LeftAlone, next)
-		p.rightRow = goOn(j.Right.Value, p.topic, j.RightAlone, next)
+		p.leftRow = goOn(e, j.Left, j.Key, p.topic, j.LeftAlone, next)
+		p.rightRow = goOn(e, j.Right, j.Key, p.topic, j.RightAlone, next)
 		if err := p.open(j.Waiting, j.Key); err != nil {
 			return nil, nil, op.Fail(j.Left.Join, processor.Process, err)
 		}
@@ -93,7 +93,10 @@ func (s *joinSide[K, V, W, O]) process(r processor.Record[K, V]) error {
 		return nil
 	}
 	s.env.Enter(s.side.Window)
-	_, err := s.own.Put(r.Key, r.Timestamp, r.Value, r.Timestamp)
+	stored, err := s.own.Put(r.Key, r.Timestamp, r.Value, r.Timestamp)
+	if err == nil && !stored {
+		s.env.Drop(s.side.Join, op.Late)
+	}
 	return op.Fail(s.side.Window, processor.Process, err)
 }
 
@@ -103,10 +106,10 @@ func (s *joinSide[K, V, W, O]) join(r *processor.Record[K, V]) error {
 	p.clock.Keep()
 	switch {
 	case r.NullKey && (r.NullValue || s.alone == nil):
-		s.env.Drop(op.NullKey)
+		s.env.Drop(s.side.Join, op.NullKey)
 		return nil
 	case r.NullValue:
-		s.env.Drop(op.NullValue)
+		s.env.Drop(s.side.Join, op.NullValue)
 		return nil
 	case r.NullKey:
 		return s.goAlone(r)
@@ -116,10 +119,18 @@ func (s *joinSide[K, V, W, O]) join(r *processor.Record[K, V]) error {
 			return err
 		}
 	}
-	met, err := s.meet(r)
-	switch {
-	case err != nil || met || s.alone == nil:
+	if met, err := s.meet(r); err != nil || met {
 		return err
+	}
+	return s.missed(r, now)
+}
+
+// missed takes a record that has met none, at a stream time.
+func (s *joinSide[K, V, W, O]) missed(r *processor.Record[K, V], now int64) error {
+	switch p := s.pending; {
+	case s.alone == nil: // an inner join does not note which records were met, so this is all that it knows
+		s.env.Miss(s.side.Join, op.NoPartnerYet)
+		return nil
 	case p.rows == nil || max(0, r.Timestamp+s.after) < now:
 		return s.goAlone(r)
 	default:
@@ -156,5 +167,6 @@ func (s *joinSide[K, V, W, O]) meet(r *processor.Record[K, V]) (met bool, err er
 // goAlone sends a record on without a match.
 func (s *joinSide[K, V, W, O]) goAlone(r *processor.Record[K, V]) error {
 	s.env.Enter(s.side.Join)
+	s.env.Miss(s.side.Join, op.NoPartner)
 	return s.next(op.WithValue(*r, s.alone(r.Key, r.Value)))
 }

@@ -20,12 +20,12 @@ func (j Table[K, V, KT, VT, O]) Open(e *op.Env, next op.Next[K, O]) op.Next[K, V
 	return func(r processor.Record[K, V]) error {
 		e.Enter(j.Operator)
 		if r.NullValue {
-			e.Drop(op.NullValue)
+			e.Drop(j.Operator, op.NullValue)
 			return nil
 		}
 		key, ok := j.Key(&r)
 		if !ok && j.Alone == nil {
-			e.Drop(op.NullKey)
+			e.Drop(j.Operator, op.NullKey)
 			return nil
 		}
 		var row VT
@@ -35,14 +35,13 @@ func (j Table[K, V, KT, VT, O]) Open(e *op.Env, next op.Next[K, O]) op.Next[K, V
 				return op.Fail(j.Operator, processor.Process, err)
 			}
 		}
-		switch {
-		case ok:
+		if ok {
 			return next(op.WithValue(r, j.Both(r.Key, r.Value, row)))
-		case j.Alone != nil:
-			return next(op.WithValue(r, j.Alone(r.Key, r.Value)))
-		default:
+		}
+		if e.Miss(j.Operator, op.NoRow); j.Alone == nil {
 			return nil
 		}
+		return next(op.WithValue(r, j.Alone(r.Key, r.Value)))
 	}
 }
 

@@ -49,14 +49,14 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, alone, bare bool, rows 
 	}
 	return func(r processor.Record[K, op.Change[V]]) error {
 		if s.Latest && r.Value.Late {
-			e.Drop(op.Late)
+			e.Drop(s.Operator, op.Outdated)
 			return nil
 		}
 		e.Enter(s.Operator)
-		other, at, has, err := rows(r.Key, asOf)
+		other, at, has, err := partner(e, s.Operator, rows, &r, asOf)
 		switch {
 		case err != nil:
-			return op.Fail(s.Operator, processor.Process, err)
+			return err
 		case has:
 			r.Timestamp = max(r.Timestamp, at)
 		case !alone, r.NullValue && !r.Value.HasOld:
@@ -77,6 +77,15 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, alone, bare bool, rows 
 		}
 		return next(op.Changed(r, c, ok))
 	}
+}
+
+// partner returns the row of the other table that a change meets, and counts a miss if a new row has none.
+func partner[K, V, VO any](e *op.Env, name string, rows op.Lookup[K, VO], r *processor.Record[K, V], asOf int64) (VO, int64, bool, error) {
+	other, at, has, err := rows(r.Key, asOf)
+	if err == nil && !has && !r.NullValue {
+		e.Miss(name, op.NoRowYet)
+	}
+	return other, at, has, op.Fail(name, processor.Process, err)
 }
 
 // Joined returns the lookup of a join that is not kept: it joins when it is

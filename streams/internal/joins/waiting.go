@@ -149,16 +149,23 @@ func (p *pending[K]) releaseRow(operator string, w waiter[K], values [][]byte) (
 }
 
 // goOn returns what sends a value that waited on without a match.
-func goOn[K, V, O any](values serde.Serde[V], topic string, alone func(K, V) O, next op.Next[K, O]) func(w waiter[K], value []byte) error {
+func goOn[K, V, O any](
+	e *op.Env, side Side[K, V], key serde.Serde[K], topic string, alone func(K, V) O, next op.Next[K, O],
+) func(w waiter[K], value []byte) error {
+	result := &op.Result[K, V]{Operator: side.Join, Topic: topic, Key: key, Value: side.Value}
 	return func(w waiter[K], value []byte) error {
 		if alone == nil || len(value) == 0 || value[0] != sideOf(w.left) {
 			return fmt.Errorf("a value that waits for a match: %w", statestore.ErrCorrupt)
 		}
-		v, err := values.Decode(topic, value[1:])
+		v, err := side.Value.Decode(topic, value[1:])
 		if err != nil {
 			return err
 		}
-		return next(processor.Record[K, O]{Key: w.key, Value: alone(w.key, v), Timestamp: w.at})
+		result.Record = processor.Record[K, V]{Key: w.key, Value: v, Timestamp: w.at}
+		return result.Emit(e, func() error {
+			e.Miss(side.Join, op.NoPartner)
+			return next(processor.Record[K, O]{Key: w.key, Value: alone(w.key, v), Timestamp: w.at})
+		})
 	}
 }
 

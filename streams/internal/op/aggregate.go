@@ -8,10 +8,10 @@ func Aggregate[K, V, A any](e *Env, operator string, table *Rows[K, A], fold Fol
 	return func(r processor.Record[K, V]) error {
 		switch {
 		case r.NullKey:
-			e.Drop(NullKey)
+			e.Drop(operator, NullKey)
 			return nil
 		case r.NullValue:
-			e.Drop(NullValue)
+			e.Drop(operator, NullValue)
 			return nil
 		}
 		e.Enter(operator)
@@ -37,7 +37,7 @@ func Table[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next[K, V]
 	if s.Store == "" {
 		return func(r processor.Record[K, V]) error {
 			if r.NullKey {
-				e.Drop(NullKey)
+				e.Drop(s.Operator, NullKey)
 				return nil
 			}
 			return next(processor.Record[K, Change[V]]{
@@ -52,7 +52,7 @@ func Table[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next[K, V]
 	}
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
-			e.Drop(NullKey)
+			e.Drop(s.Operator, NullKey)
 			return nil
 		}
 		e.Enter(s.Operator)

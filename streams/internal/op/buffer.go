@@ -36,9 +36,10 @@ type tree interface {
 
 // place orders the rows of a buffer.
 type place struct {
-	at   int64
-	key  string
-	size int64
+	at     int64
+	key    string
+	size   int64
+	origin uint64
 }
 
 func (p place) before(q place) bool {
@@ -54,6 +55,7 @@ type waiting struct {
 	time       int64  // of its record
 	now, prior []byte // prior is what was there when it began to wait
 	headers    []processor.Header
+	origin     uint64 // of its last change; not stored, so 0 after a restart
 }
 
 func openWaiting(e *Env, store string) (statestore.KeyValue[string, waiting], error) {
@@ -90,7 +92,7 @@ func (b *buffer) put(key string, w waiting) error {
 
 // enter gives a row its place, or counts its new size.
 func (b *buffer) enter(key string, w *waiting) {
-	p := place{at: w.at, key: key}
+	p := place{at: w.at, key: key, origin: w.origin}
 	if b.sized {
 		b.buf, _ = waitingCodec{}.Append(b.buf[:0], *w)
 		p.size = int64(len(key) + len(b.buf))
@@ -120,6 +122,7 @@ func (b *buffer) next(due, rows, bytes int64, early bool) (key string, w waiting
 	if err == nil && !ok {
 		err = fmt.Errorf("a row that waits is not in the buffer: %w", statestore.ErrCorrupt)
 	}
+	w.origin = first.origin
 	return first.key, w, err == nil, err
 }
 

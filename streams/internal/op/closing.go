@@ -30,6 +30,7 @@ type closing[K, V any] struct {
 	expire   func(before int64) error
 	next     Next[serde.Windowed[K], Change[V]]
 	rows     []closedRow[K, V]
+	result   *Result[K, V]
 }
 
 type closedRow[K, V any] struct {
@@ -41,7 +42,7 @@ type closedRow[K, V any] struct {
 func newClosing[K, V any](e *Env, s State[K, V], retain int64, read func(from, to int64, add func(serde.Windowed[K], row[V]) error) error, expire func(int64) error, next Next[serde.Windowed[K], Change[V]]) *closing[K, V] {
 	c := &closing[K, V]{
 		e: e, operator: s.Operator, mark: s.Store, key: s.Key, topic: Changelog(e.ApplicationID(), s.Store),
-		retain: retain, last: -1, read: read, expire: expire, next: next,
+		retain: retain, last: -1, read: read, expire: expire, next: next, result: newWindowResult(e, s),
 	}
 	if last, ok := e.Remembered(s.Store); ok {
 		c.last = last
@@ -75,7 +76,9 @@ func (c *closing[K, V]) emit(closeTime, latest int64) error {
 	for len(c.rows) > 0 {
 		r := c.rows[0]
 		c.rows = c.rows[1:]
-		if err := forward(c.next, r.key, r.row, row[V]{}, nil); err != nil {
+		c.result.set(r.key.Key, r.row, nil)
+		c.result.start, c.result.end = r.key.Start, r.key.End
+		if err := c.result.Emit(c.e, func() error { return forward(c.next, r.key, r.row, row[V]{}, nil) }); err != nil {
 			return err
 		}
 	}

@@ -38,6 +38,7 @@ type delay[K, V any] struct {
 	oldest   int64  // of what is held; MaxInt64 for nothing
 	count    uint32 // of the next row
 	next     Next[K, V]
+	result   *Result[K, V]
 }
 
 // held is the place of a record that is held back.
@@ -61,6 +62,7 @@ func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 	topic := Changelog(e.ApplicationID(), d.Store)
 	p := &delay[K, V]{
 		e: e, operator: d.Operator, clock: OpenClock(e, d.Store), grace: d.Grace, oldest: math.MaxInt64, next: next,
+		result: &Result[K, V]{Operator: d.Operator, Topic: topic, Key: d.Key, Value: d.Value},
 	}
 	p.rows, err = statestore.AsKeyValue(raw, heldCodec[K]{codec[K]{d.Key, topic}}, heldValueCodec[V]{codec[V]{d.Value, topic}})
 	if err != nil {
@@ -113,12 +115,10 @@ func (p *delay[K, V]) release(to int64) error {
 		if err := p.rows.DeleteAt(r.Key, r.Key.at); err != nil {
 			return err
 		}
-		if err := p.next(processor.Record[K, V]{
-			Key: r.Key.key, Value: r.Value.value, Timestamp: r.Key.at, Headers: r.Value.headers,
-		}); err != nil {
+		p.result.set(r.Key.key, row[V]{value: r.Value.value, ok: true, at: r.Key.at}, r.Value.headers)
+		if err := p.result.Emit(p.e, func() error { return p.next(p.result.Record) }); err != nil {
 			return err
 		}
-		p.e.Enter(p.operator)
 	}
 	p.oldest = math.MaxInt64
 	return nil

@@ -30,11 +30,26 @@ type Change[V any] struct {
 // Env is what the operators of one task share.
 type Env struct {
 	processor.Host
-	current string // operator whose code runs, for errors
+	current     string    // operator whose code runs, for errors
+	tracker     tracker   // nil if the host is not one
+	emitting    describer // nil unless a result is on its way that was held back
+	punctuating bool
 }
 
 // NewEnv returns the environment of a task.
-func NewEnv(h processor.Host) *Env { return &Env{Host: h} }
+func NewEnv(h processor.Host) *Env {
+	e := &Env{Host: h}
+	if t, ok := h.(tracker); ok {
+		e.tracker = t
+		t.TrackResults(func() (*processor.Message, string, uint64) {
+			if e.emitting == nil {
+				return nil, "", 0
+			}
+			return e.emitting.describe()
+		})
+	}
+	return e
+}
 
 // Enter notes which operator calls user code or a store next, so that a panic
 // can be told where it came from.
@@ -59,6 +74,8 @@ func (e *Env) Guard(err *error) {
 // operator.
 func (e *Env) Schedule(operator string, every time.Duration, t processor.PunctuationType, f func(now int64) error) (cancel func()) {
 	return e.Host.Schedule(every, t, func(now int64) (err error) {
+		e.punctuating = true
+		defer func() { e.punctuating = false }()
 		defer e.Guard(&err)
 		e.Enter(operator)
 		return Fail(operator, processor.Process, f(now))

@@ -101,7 +101,7 @@ func Regroup[K, V, K2, V2 any](e *Env, name string, f func(K, V) (K2, V2), key s
 	}
 	return func(r processor.Record[K, Change[V]]) error {
 		if latest && r.Value.Late {
-			e.Drop(Late)
+			e.Drop(name, Outdated)
 			return nil
 		}
 		e.Enter(name)
@@ -149,8 +149,12 @@ func AggregateSwaps[K, V, A any](e *Env, s State[K, A], g Regrouped[K, V, A], ne
 		return nil, err
 	}
 	return func(r processor.Record[K, Swap[V]]) error {
-		if r.NullKey || r.NullValue {
-			e.Drop(NullKey)
+		switch {
+		case r.NullKey:
+			e.Drop(s.Operator, NullKey)
+			return nil
+		case r.NullValue:
+			e.Drop(s.Operator, NullValue)
 			return nil
 		}
 		e.Enter(s.Operator)

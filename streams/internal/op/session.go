@@ -45,7 +45,7 @@ func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Se
 	var touched []statestore.Row[K, A]
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
-			e.Drop(NullKey)
+			e.Drop(operator, NullKey)
 			return nil
 		}
 		streamTime := rows.clock.Observe(r.Timestamp)
@@ -68,7 +68,7 @@ func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Se
 			start, end = min(start, s.Start), max(end, s.End)
 		}
 		if end < closed {
-			e.Drop(Late)
+			e.Drop(operator, Late)
 			return nil
 		}
 		if err := fold.span(e, operator, rows, &r, touched, start, end, join); err != nil {
@@ -136,7 +136,7 @@ func OpenSessions[K, V any](e *Env, s State[K, V], next Next[serde.Windowed[K], 
 	t := &SessionRows[K, V]{e: e, operator: s.Operator, clock: OpenClock(e, timeOf(s.Store)), store: store, cached: spec.Cached, next: next}
 	if spec.Cached {
 		t.notes = newNoted(e, s, true)
-		err = store.OnFlush(onFlush(e, s.Operator, t.notes, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
+		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.notes, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
 			return serde.Windowed[K]{Key: c.Key, Start: c.Start, End: c.End}
 		}))
 	}
@@ -172,7 +172,7 @@ func (t *SessionRows[K, V]) put(key K, start, end int64, now, old row[V], h []pr
 		err = t.notes.note(key, start, end, h)
 	}
 	if err == nil && !stored {
-		t.e.Drop(Late)
+		t.e.Drop(t.operator, Late)
 	}
 	if err != nil || !stored || t.closing != nil || t.cached {
 		return Fail(t.operator, processor.Process, err)

@@ -17,15 +17,15 @@ func Slide[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], diff, g
 	return func(r processor.Record[K, V]) error {
 		switch {
 		case r.NullKey:
-			e.Drop(NullKey)
+			e.Drop(operator, NullKey)
 			return nil
 		case r.NullValue:
-			e.Drop(NullValue)
+			e.Drop(operator, NullValue)
 			return nil
 		}
 		streamTime := rows.clock.Observe(r.Timestamp)
 		if w.closed = before(streamTime, grace); r.Timestamp+1+diff <= w.closed {
-			e.Drop(Late)
+			e.Drop(operator, Late)
 			return nil
 		}
 		if err := w.process(&r, streamTime-diff); err != nil {
@@ -198,7 +198,7 @@ func (w *slider[K, V, A]) right(r *processor.Record[K, V], later row[A]) error {
 // update folds a record into the row of a window, unless that is closed.
 func (w *slider[K, V, A]) update(r *processor.Record[K, V], start int64, from row[A]) error {
 	if start+w.diff < w.closed {
-		w.e.Drop(Late)
+		w.e.Drop(w.operator, Late)
 		return nil
 	}
 	w.e.Enter(w.operator)

@@ -94,20 +94,19 @@ func forward[K, V any](next Next[K, Change[V]], key K, now, old row[V], h []proc
 // onFlush forwards the changes that a cached store held back, with the headers that
 // were noted. A row that came and went between two flushes was never seen and is
 // not shown.
-func onFlush[K, KR, V any](e *Env, operator string, notes *noted[K], next Next[KR, Change[V]], key func(*statestore.Change[K, V]) KR) func(statestore.Change[K, V]) error {
-	return func(c statestore.Change[K, V]) (err error) {
+func onFlush[K, KR, V any](e *Env, result *Result[K, V], notes *noted[K], next Next[KR, Change[V]], key func(*statestore.Change[K, V]) KR) func(statestore.Change[K, V]) error {
+	return func(c statestore.Change[K, V]) error {
 		headers, err := notes.take(c.Key, c.Start, c.End)
 		if err != nil {
-			return Fail(operator, processor.Process, err)
+			return Fail(result.Operator, processor.Process, err)
 		}
 		if !c.HasOld && !c.HasNew {
 			return nil
 		}
-		defer func() { err = e.Handle(err) }()
-		defer e.Guard(&err)
-		e.Enter(operator)
-		return forward(next, key(&c),
-			row[V]{value: c.New, ok: c.HasNew, at: c.Timestamp}, row[V]{value: c.Old, ok: c.HasOld}, headers)
+		now := row[V]{value: c.New, ok: c.HasNew, at: c.Timestamp}
+		result.set(c.Key, now, headers)
+		result.start, result.end = c.Start, c.End
+		return result.Emit(e, func() error { return forward(next, key(&c), now, row[V]{value: c.Old, ok: c.HasOld}, headers) })
 	}
 }
 
@@ -136,7 +135,7 @@ func OpenTable[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (*Rows[
 	t.kv, err = OpenKeyValue(e, s.Store, s.Key, s.Value)
 	if err == nil && raw.Spec().Cached {
 		t.next, t.notes = nil, newNoted(e, s, false)
-		err = t.kv.OnFlush(onFlush(e, s.Operator, t.notes, next, func(c *statestore.Change[K, V]) K { return c.Key }))
+		err = t.kv.OnFlush(onFlush(e, newResult(e, s), t.notes, next, func(c *statestore.Change[K, V]) K { return c.Key }))
 	}
 	return t, Fail(s.Operator, processor.Process, err)
 }
@@ -180,7 +179,7 @@ func (t *Rows[K, V]) put(key K, now, old row[V], h []processor.Header) error {
 	case err != nil:
 		return Fail(t.operator, processor.Process, err)
 	case !stored:
-		t.e.Drop(Late)
+		t.e.Drop(t.operator, Late)
 		return nil
 	case t.next == nil:
 		return nil
@@ -191,15 +190,16 @@ func (t *Rows[K, V]) put(key K, now, old row[V], h []processor.Header) error {
 }
 
 func (t *Rows[K, V]) set(key K, now row[V], h []processor.Header) error {
-	if t.notes != nil {
-		if err := t.notes.note(key, 0, 0, h); err != nil {
-			return err
-		}
+	var err error
+	if now.ok {
+		err = t.kv.PutAt(key, now.value, now.at)
+	} else {
+		err = t.kv.DeleteAt(key, now.at)
 	}
-	if !now.ok {
-		return t.kv.DeleteAt(key, now.at)
+	if err != nil || t.notes == nil {
+		return err
 	}
-	return t.kv.PutAt(key, now.value, now.at)
+	return t.notes.note(key, 0, 0, h)
 }
 
 // add puts a version. It is late if there is a newer one.

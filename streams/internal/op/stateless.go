@@ -119,16 +119,17 @@ func Split[K, V any](e *Env, name string, cases []Case[K, V]) Next[K, V] {
 				return cases[i].Next(r)
 			}
 		}
+		e.Drop(name, NoBranch)
 		return nil
 	}
 }
 
 // DropNullKeys stands before a repartition topic, where a record without a key
 // has no partition to go to.
-func DropNullKeys[K, V any](e *Env, next Next[K, V]) Next[K, V] {
+func DropNullKeys[K, V any](e *Env, name string, next Next[K, V]) Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
-			e.Drop(NullKey)
+			e.Drop(name, NullKey)
 			return nil
 		}
 		return next(r)
@@ -144,10 +145,3 @@ func ToStream[K, V any](next Next[K, V]) Next[K, Change[V]] {
 		})
 	}
 }
-
-// The reasons for dropping a record, as the metric labels them.
-const (
-	NullKey   = "null_key"
-	NullValue = "null_value"
-	Late      = "late"
-)

@@ -30,7 +30,7 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	topic := Changelog(e.ApplicationID(), s.Store)
 	return (&suppressor[K, V]{
 		e: e, operator: s.Operator, key: codec[K]{s.Key, topic}, value: codec[V]{s.Value, topic},
-		by: by, buffer: b, clock: OpenClock(e, timeOf(s.Store)), next: next,
+		by: by, buffer: b, clock: OpenClock(e, timeOf(s.Store)), next: next, result: newResult(e, s),
 	}).process, nil
 }
 
@@ -43,6 +43,7 @@ type suppressor[K, V any] struct {
 	buffer   *buffer
 	clock    *Clock
 	next     Next[K, Change[V]]
+	result   *Result[K, V]
 }
 
 func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {
@@ -81,7 +82,7 @@ func (s *suppressor[K, V]) hold(r *processor.Record[K, Change[V]]) error {
 	if err != nil {
 		return err
 	}
-	w.time, w.headers = r.Timestamp, r.Headers
+	w.time, w.headers, w.origin = r.Timestamp, r.Headers, s.e.origin()
 	return s.buffer.put(key, w)
 }
 
@@ -109,7 +110,9 @@ func (s *suppressor[K, V]) emit(key string, w *waiting) error {
 	if err != nil || s.by.Final && !now.ok {
 		return Fail(s.operator, processor.Process, err)
 	}
-	return forward(s.next, k, now, prior, w.headers)
+	s.result.set(k, now, w.headers)
+	s.result.origin = w.origin
+	return s.result.Emit(s.e, func() error { return forward(s.next, k, now, prior, w.headers) })
 }
 
 func decodeRow[V any](c codec[V], value []byte, at int64) (r row[V], err error) {

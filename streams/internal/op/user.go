@@ -26,7 +26,7 @@ func NewUser[KI, VI, KO, VO any](e *Env, name string, stores []string, p process
 // Init initialises the processor.
 func (u *User[KI, VI, KO, VO]) Init() error {
 	u.e.Enter(u.name)
-	return Fail(u.name, processor.Process, u.p.Init(userContext[KO, VO]{u.e, u.name, u.stores, u.next}))
+	return Fail(u.name, processor.Process, u.p.Init(newUserContext(u.e, u.name, u.stores, u.next)))
 }
 
 // Process hands one record to the processor.
@@ -47,10 +47,22 @@ type userContext[K, V any] struct {
 	name   string
 	stores []string
 	next   Next[K, V]
+	result *Result[K, V] // what a punctuation forwards
 }
+
+func newUserContext[K, V any](e *Env, name string, stores []string, next Next[K, V]) userContext[K, V] {
+	return userContext[K, V]{Env: e, name: name, stores: stores, next: next, result: &Result[K, V]{Operator: name}}
+}
+
+// Drop counts a record that the processor drops.
+func (c userContext[K, V]) Drop(reason string) { c.drop(c.name, reason, "") }
 
 // Forward hands r to the operators downstream.
 func (c userContext[K, V]) Forward(r processor.Record[K, V]) error {
+	if c.punctuating && c.emitting == nil {
+		c.result.Record = r
+		return c.result.Emit(c.Env, func() error { return c.next(c.result.Record) })
+	}
 	err := c.next(r)
 	c.Enter(c.name)
 	return err
@@ -82,7 +94,7 @@ type Fixed[K, V, V2 any] struct {
 
 // NewFixed returns the operator for p, which may open only these stores.
 func NewFixed[K, V, V2 any](e *Env, name string, stores []string, p processor.FixedProcessor[K, V, V2], next Next[K, V2]) *Fixed[K, V, V2] {
-	return &Fixed[K, V, V2]{user: userContext[K, V2]{e, name, stores, next}, p: p}
+	return &Fixed[K, V, V2]{user: newUserContext(e, name, stores, next), p: p}
 }
 
 // Init initialises the processor.

@@ -51,7 +51,7 @@ func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Wind
 	}
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
-			e.Drop(NullKey)
+			e.Drop(operator, NullKey)
 			return nil
 		}
 		streamTime := rows.clock.Observe(r.Timestamp)
@@ -61,7 +61,7 @@ func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Wind
 		}
 		for start := w.first(r.Timestamp); start <= r.Timestamp; start += w.Advance {
 			if start+w.Size <= closed {
-				e.Drop(Late)
+				e.Drop(operator, Late)
 				continue
 			}
 			if err := update(e, operator, rows, &r, start, fold); err != nil {
@@ -78,9 +78,10 @@ func endless[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], start
 	return func(r processor.Record[K, V]) error {
 		switch {
 		case r.NullKey:
-			e.Drop(NullKey)
+			e.Drop(operator, NullKey)
 			return nil
 		case r.Timestamp < start:
+			e.Drop(operator, BeforeStart)
 			return nil
 		}
 		return update(e, operator, rows, &r, start, fold)
@@ -141,7 +142,7 @@ func OpenWindows[K, V any](e *Env, s State[K, V], size int64, inclusive bool, ne
 	}
 	if spec.Cached {
 		t.notes = newNoted(e, s, false)
-		err = store.OnFlush(onFlush(e, s.Operator, t.notes, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
+		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.notes, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
 			return t.key(c.Key, c.Start)
 		}))
 	}
@@ -205,7 +206,7 @@ func (t *WindowRows[K, V]) put(key K, start int64, now row[V], h []processor.Hea
 		err = t.notes.note(key, start, 0, h)
 	}
 	if err == nil && !stored {
-		t.e.Drop(Late)
+		t.e.Drop(t.operator, Late)
 	}
 	if err != nil || !stored || t.closing != nil || t.cached {
 		return Fail(t.operator, processor.Process, err)

@@ -71,8 +71,8 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 	s.task, err = task.New(w.o.Program, s.id, task.Options{
 		ApplicationID: w.o.ApplicationID, Sources: topics, Disk: s.disk, Memory: s.memory,
 		TopicIDs: w.o.Setup.TopicIDs, Globals: w.o.Globals, Collector: w.kafka, Now: time.Now, Logger: w.log,
-		ErrorPolicy: w.o.ErrorPolicy, Trials: s.trials, OnDrop: w.o.OnDrop, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
 		ChangelogConfig: w.o.Setup.changelogConfig,
+		ErrorPolicy:     w.o.ErrorPolicy, Trials: s.trials, Counters: w.o.Counters, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
 	})
 	return err
 }

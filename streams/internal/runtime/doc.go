@@ -49,6 +49,8 @@ type (
 var (
 	// ErrRetry is [task.ErrRetry].
 	ErrRetry = task.ErrRetry
+	// ErrRewind is [task.ErrRewind].
+	ErrRewind = task.ErrRewind
 	// ErrRefused is [task.ErrRefused].
 	ErrRefused = task.ErrRefused
 )

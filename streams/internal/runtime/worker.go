@@ -26,7 +26,7 @@ type Databases interface {
 	Wipe(id TaskID) error
 }
 
-// WorkerOptions is what a worker needs. All fields but OnRestore, OnStandby, OnDrop
+// WorkerOptions is what a worker needs. All fields but OnRestore, OnStandby, Counters
 // and those of the policy are required.
 type WorkerOptions struct {
 	Index         int // of the worker in its process
@@ -55,7 +55,7 @@ type WorkerOptions struct {
 	task.ErrorPolicy
 	OnRestore func(e RestoreEvent) // nil for nobody; called from the worker, must not call back
 	OnStandby func(e StandbyEvent) // the same
-	OnDrop    func(id TaskID, reason string)
+	Counters  task.Counters
 	OnChange  func() // the state of the worker or of a task changed; called from the worker, must not call back
 	Logger    *slog.Logger
 }
@@ -397,9 +397,14 @@ func (w *Worker) rewind(ctx context.Context, cause error) error {
 			return err
 		}
 	}
-	wait := backoff(w.failures)
-	w.failures++
-	w.log.Warn("tasks start again from their last commit", slog.Any("error", cause), slog.Duration("wait", wait))
+	var wait time.Duration
+	if errors.Is(cause, task.ErrRewind) {
+		w.log.Info("tasks start again from their last commit", slog.Any("error", cause))
+	} else {
+		wait = backoff(w.failures)
+		w.failures++
+		w.log.Warn("tasks start again from their last commit", slog.Any("error", cause), slog.Duration("wait", wait))
+	}
 	err := w.reset(ctx, wait)
 	w.o.OnChange()
 	return err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -27,9 +28,6 @@ type Times struct {
 	Invalid InvalidTime
 }
 
-// invalidTime is the reason for dropping a record without a time.
-const invalidTime = "invalid_timestamp"
-
 var (
 	errNegativeTime = errors.New("negative timestamp")
 	errNoTime       = errors.New("no record of the partition had a time before")
@@ -49,7 +47,7 @@ func (t *task) Timestamp(m *processor.Message, partitionTime int64) (int64, erro
 	case LogAndSkip:
 		t.env.Logger().Warn("record dropped: its time is not known", slog.String("topic", m.Topic),
 			slog.Int("partition", int(m.Partition)), slog.Int64("offset", m.Offset), slog.Any("error", err))
-		t.env.Drop(invalidTime)
+		t.env.Drop(in.name, op.InvalidTime)
 		return 0, processor.ErrSkip
 	case UsePartitionTime:
 		if partitionTime >= 0 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/appmetrics"
 	"github.com/weirstream/weir/internal/config"
 )
 
@@ -77,6 +78,11 @@ func metricsPage() string {
 	b.WriteString("# Metrics\n\nRendered from the registry. `/metrics` on the admin listener shows these beside the usual\nfigures of the Go runtime and the process. Rates move every five seconds and decay as\nKafka's meters do.\n\n| metric | kind | labels | meaning |\n|---|---|---|---|\n")
 	for _, m := range broker.Metrics() {
 		slices.Sort(m.Labels)
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)
+	}
+	b.WriteString("\n## Streams\n\n`App.Handler` of a [streams app](streams.md) serves these.\n\n")
+	b.WriteString("| metric | kind | labels | meaning |\n|---|---|---|---|\n")
+	for _, m := range appmetrics.Streams() {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)
 	}
 	return b.String()

@@ -113,7 +113,7 @@ func (t *Task) Applied(acked map[string]int64) error {
 	}
 	t.touched = false
 	t.warnOfExpiry()
-	delete(t.o.Trials, nowhere())
+	t.committed()
 	return nil
 }
 

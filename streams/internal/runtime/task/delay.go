@@ -91,41 +91,14 @@ func (t *Task) back(m *processor.Message) {
 	}
 }
 
-// delayed does as the handler says that answers [Delay]. The record did it if it is done. A record that did something
-// before it failed takes the task back first: what it did would count twice.
-func (t *Task) delayed(tr *trial, e *ErrorEvent, err error, acted bool) (done bool, _ error) {
+// delayable returns why a record cannot be delayed, or nil.
+func (t *Task) delayable(e *ErrorEvent) error {
 	switch {
 	case e.Message == nil:
-		return false, fmt.Errorf("only a record that was read can come again: %w", err)
+		return errors.New("only a record that was read can come again: let OnError give another answer than Delay if Message is nil")
 	case !t.returns(e.Topic):
-		return false, fmt.Errorf("records of %s cannot come again: their source has to read %s too: %w", e.Topic, t.retry, err)
-	case acted:
-		tr.later = true
-		return false, fmt.Errorf("%w: task %s: %s: %w", ErrRetry, t.id, e.place(), err)
+		return fmt.Errorf("records of %s cannot come again: their source has to read %s too", e.Topic, t.retry)
+	default:
+		return nil
 	}
-	if unsent := t.postpone(e.Message, tr); unsent != nil {
-		return false, fmt.Errorf("%w; %w", unsent, err)
-	}
-	return true, nil
-}
-
-// later sends the head of a queue away if it is to come later. It did something before it failed, so the task went back to
-// its last commit.
-func (t *Task) later(q *queue) (bool, error) {
-	if len(t.o.Trials) == 0 {
-		return false, nil
-	}
-	tr := t.o.Trials[placeOf(q.first())]
-	if tr == nil || !tr.later {
-		return false, nil
-	}
-	if err := t.postpone(q.first(), tr); err != nil {
-		if errors.Is(err, ErrRetry) {
-			return false, fmt.Errorf("task %s: %w", t.id, err)
-		}
-		return false, &FailureError{fmt.Errorf("task %s: %w", t.id, err), false}
-	}
-	t.passed(q.first())
-	q.pop()
-	return true, nil
 }

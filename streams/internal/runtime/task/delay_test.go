@@ -81,6 +81,8 @@ func TestDelayedRecordsComeAgain(t *testing.T) {
 	if l.Origin.Topic != "in" || l.Origin.Offset != 7 || l.Origin.Timestamp != 5 || l.Attempts != 3 || l.Group != "app" || len(own) != len(want) {
 		t.Errorf("the letter says %+v, and has %v", l, own)
 	}
+	must(t, r.Flush())
+	must(t, r.Applied(nil))
 	if _, waits := r.RetryAt(); waits || len(r.o.Trials) != 0 {
 		t.Errorf("%d trials are left", len(r.o.Trials))
 	}

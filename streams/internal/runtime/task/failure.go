@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -8,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/internal/deadletter"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -16,6 +16,10 @@ import (
 // ErrRefused means that the broker takes a record neither now nor later. Nothing
 // else of the unit is touched by it.
 var ErrRefused = errors.New("record refused")
+
+// ErrRewind is an [ErrRetry] that a single record causes. Brokers and network are well, so the worker goes back to its last
+// commit without a backoff.
+var ErrRewind = fmt.Errorf("%w of a record", ErrRetry)
 
 // Decision is the answer of an [ErrorHandler].
 type Decision int
@@ -29,15 +33,36 @@ const (
 	Delay                      // let the record come again later and go on
 )
 
+// label returns the decision as metrics name it. One that is unknown fails.
+func (d Decision) label() string {
+	switch d {
+	case Continue:
+		return "continue"
+	case Retry:
+		return "retry"
+	case DeadLetter:
+		return "dead_letter"
+	case Delay:
+		return "delay"
+	default:
+		return "fail"
+	}
+}
+
 // ErrorEvent is a record that failed.
 type ErrorEvent struct {
 	Task      processor.TaskID
-	Topic     string // empty if no record was being processed, as in a punctuation
+	Topic     string // empty if there is no record to name, as in a punctuation
 	Partition int32
 	Offset    int64
 	// Message is the record as it was read, except that its time is the extracted
 	// one; nil if there is none. It is valid during the call.
 	Message *processor.Message
+	// Result reports that Message is not a record that was read, but a result that an operator emitted later: from a cache,
+	// a suppression, a window that closed, a join that waited, or a punctuation. Key and value are encoded as in the
+	// operator's store, the key without its window. Topic, Partition and Offset are those of the record that last changed
+	// the result, or where that is not known, of the one that released it.
+	Result bool
 	// Err has the operator, the stage and the cause.
 	Err *processor.Error
 	// Attempts is how often the record was tried, this time included.
@@ -54,8 +79,13 @@ func (e *ErrorEvent) place() string {
 	return fmt.Sprintf("%s-%d at offset %d", e.Topic, e.Partition, e.Offset)
 }
 
-// where is the place of the record.
-func (e *ErrorEvent) where() place { return place{TP{e.Topic, e.Partition}, e.Offset} }
+// read reports whether the event is about a record that was read.
+func (e *ErrorEvent) read() bool { return e.Message != nil && !e.Result }
+
+func (e *ErrorEvent) attrs() []any {
+	attrs := []any{slog.String("operator", e.Err.Operator), slog.String("stage", e.Err.Stage.String()), slog.Int("attempts", e.Attempts)}
+	return append(append(attrs, example(e.Message)...), slog.Any("error", e.Err.Err))
+}
 
 // ErrorHandler decides about a record that could not be read, processed or
 // sent. It is called from the goroutine that drives the task.
@@ -79,60 +109,44 @@ type FailureError struct {
 // Unwrap returns the error.
 func (f *FailureError) Unwrap() error { return f.error }
 
-// Trials are the messages of a task that failed and are not done. They outlive the
-// task when it starts again from its last commit.
-type Trials map[place]*trial
-
-// place is where a message was read; what belongs to none is nowhere.
-type place struct {
-	TP
-	offset int64
+// failure is a failure while it is handled.
+type failure struct {
+	ErrorEvent
+	trial *trial
+	err   error               // Err, with what was wrapped around it
+	sent  *processor.Outgoing // that the broker refused; nil for another failure
+	acted bool                // there are effects that another attempt would repeat
+	undo  bool                // and they must not stay, even if the task goes on
 }
 
-func nowhere() place { return place{TP{Partition: -1}, -1} }
-
-// trial is a message that failed.
-type trial struct {
-	failures int
-	first    time.Time          // failure
-	due      time.Time          // for the next try
-	apart    bool               // it did something before it failed, so it is tried at the start of a unit
-	later    bool               // it comes again over the delay topics, and is not tried here
-	before   *deadletter.Letter // what the message said that came again; nil for one that comes first
-}
-
-// failed counts a failure of a message, nil for none.
-func (t *Task) failed(m *processor.Message, cause *processor.Error) (*trial, ErrorEvent) {
-	at := nowhere()
-	if m != nil {
+// failed describes a failure. If an operator is emitting a result that it had held back, the failure is that result's;
+// otherwise it is that of m, which may be nil.
+func (t *Task) failed(m *processor.Message, cause *processor.Error, err error) *failure {
+	f := &failure{ErrorEvent: ErrorEvent{Task: t.id, Err: cause}, err: err}
+	at := named("")
+	if result, name, ok := t.result(); ok {
+		m, at, f.Result = result, named(name), true
+		f.Err = &processor.Error{Operator: cause.Operator, Stage: cause.Stage, Err: fmt.Errorf("%s: %w", name, cause.Err), Stack: cause.Stack}
+		f.err = fmt.Errorf("%s: %w", name, err)
+	} else if m != nil {
 		at = placeOf(m)
 	}
-	tr := t.o.Trials[at]
-	if tr == nil {
-		tr = &trial{first: t.Now()}
-		t.o.Trials[at] = tr
+	f.Message, f.Partition, f.Offset = m, -1, -1
+	if m != nil {
+		f.Topic, f.Partition, f.Offset = m.Topic, m.Partition, m.Offset
 	}
-	tr.failures++
-	return tr, ErrorEvent{
-		Task: t.id, Topic: at.Topic, Partition: at.Partition, Offset: at.offset, Message: m, Err: cause,
-		Attempts: tr.failures, FirstFailed: tr.first,
-	}
-}
-
-func placeOf(m *processor.Message) place { return place{TP{m.Topic, m.Partition}, m.Offset} }
-
-// passed forgets that a message failed: it is done.
-func (t *Task) passed(m *processor.Message) {
-	if len(t.o.Trials) > 0 {
-		delete(t.o.Trials, placeOf(m))
-	}
+	f.trial = t.trial(at)
+	return f
 }
 
 // handled asks the handler about the failure of a message, nil for none, and does
-// as it says. It returns true if the message has to stay for another try, and an
-// error if the task cannot go on. acted tells whether the message did anything
+// as it says. It returns true if the message has to stay for another attempt, and an
+// error if the task cannot go on. acted says whether the message did anything
 // before it failed.
 func (t *Task) handled(m *processor.Message, err error, acted bool) (again bool, _ error) {
+	if decided := (*FailureError)(nil); errors.As(cmp.Or(t.broken, err), &decided) {
+		return false, decided
+	}
 	if t.broken != nil {
 		return false, fmt.Errorf("task %s: %w", t.id, t.broken)
 	}
@@ -143,62 +157,137 @@ func (t *Task) handled(m *processor.Message, err error, acted bool) (again bool,
 	if !errors.As(err, &cause) {
 		return false, fmt.Errorf("task %s: %w", t.id, err)
 	}
-	tr, e := t.failed(m, cause)
-	return t.decide(tr, &e, nil, err, acted)
+	f := t.failed(m, cause, err)
+	if refused := (*changeError)(nil); errors.As(err, &refused) {
+		f.undo = refused.undo && f.read()
+	}
+	f.acted = acted || f.undo
+	return t.decide(f)
 }
 
-// decide does what the handler says about a failure, which may be that of sending
-// o. An error of it is final for the task.
-func (t *Task) decide(tr *trial, e *ErrorEvent, o *processor.Outgoing, err error, acted bool) (again bool, _ error) {
-	attrs := []any{
-		slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Int64("offset", e.Offset),
-		slog.String("operator", e.Err.Operator), slog.String("stage", e.Err.Stage.String()), slog.Int("attempts", e.Attempts), slog.Any("error", e.Err.Err),
-	}
-	decision, panicked := t.ask(*e, err)
-	err = errors.Join(err, panicked)
-	switch decision {
-	case Continue:
-		t.dropped++
-		t.log.Warn("record dropped", attrs...)
-		return false, nil
-	case DeadLetter:
-		unwritten := t.bury(e, o)
-		if errors.Is(unwritten, ErrRetry) {
-			return false, fmt.Errorf("task %s: %w", t.id, unwritten)
-		}
-		if unwritten != nil {
-			err = fmt.Errorf("%w; %w", unwritten, err)
-			break
-		}
-		t.dropped++
-		t.log.Warn("record written to the dead letters", append(attrs, slog.String("letters", t.o.DeadLetters))...)
-		return false, nil
-	case Retry:
-		if e.Attempts > t.o.Retries {
-			err = fmt.Errorf("given up after %d attempts: %w", e.Attempts, err)
-			break
-		}
-		wait := t.o.Backoff << min(e.Attempts-1, 6)
-		tr.due = t.Now().Add(wait)
-		t.log.Warn("record is tried again", append(attrs, slog.Duration("wait", wait))...)
-		if !acted {
-			return true, nil
-		}
-		tr.apart = true
-		return false, fmt.Errorf("%w: task %s: %s: %w", ErrRetry, t.id, e.place(), err)
-	case Delay:
-		var done bool
-		if done, err = t.delayed(tr, e, err, acted); done || errors.Is(err, ErrRetry) {
-			t.log.Warn("record comes again later", append(attrs, slog.Duration("wait", t.o.Delay))...)
+// decide does what the handler says about a failure. An error of it is final for the task.
+func (t *Task) decide(f *failure) (again bool, _ error) {
+	decision := t.decision(f)
+	var err error
+	switch {
+	case decision == Retry && f.Attempts > t.o.Retries:
+		err = fmt.Errorf("given up after %d attempts", f.Attempts)
+	case decision == Retry:
+		return t.retryAfter(f, t.o.Backoff<<min(f.Attempts-1, 6))
+	case decision == Delay && f.Result: // no source could read it back
+		return t.retryAfter(f, t.o.Delay)
+	case decision == Continue, decision == DeadLetter, decision == Delay:
+		if err = t.goOn(f, decision); err == nil || errors.Is(err, ErrRetry) {
 			return false, err
 		}
-	case Fail:
 	}
-	if e.Err.Stack != nil {
-		attrs = append(attrs, slog.String("stack", string(e.Err.Stack)))
+	if err != nil {
+		f.err = fmt.Errorf("%w; %w", err, f.err)
+	}
+	attrs := f.attrs()
+	if f.Err.Stack != nil {
+		attrs = append(attrs, slog.String("stack", string(f.Err.Stack)))
 	}
 	t.log.Error("record failed", attrs...)
-	return false, &FailureError{fmt.Errorf("task %s: %s: %w", t.id, e.place(), err), !acted && t.broken == nil}
+	return false, &FailureError{fmt.Errorf("task %s: %s: %w", t.id, f.place(), f.err), !f.acted && t.broken == nil}
+}
+
+// decision returns the decision about a failure: the one that a rewind has undone, if there is one, or else a new one.
+func (t *Task) decision(f *failure) Decision {
+	tr := f.trial
+	decision, known := tr.recall(t, f.Err)
+	if !known {
+		tr.failures++
+	}
+	f.Attempts, f.FirstFailed = tr.failures, tr.first
+	if known {
+		return decision
+	}
+	decision, panicked := t.ask(f.ErrorEvent, f.err)
+	if panicked != nil {
+		f.err = errors.Join(f.err, panicked)
+	}
+	t.counter(Series{Errors, f.Err.Operator, decision.label()}).Add(1)
+	switch {
+	case decision == Continue:
+		t.log.Warn("record dropped", f.attrs()...)
+		t.countDrop(f.Err.Operator, skippedByHandler)
+	case decision == DeadLetter:
+		t.log.Warn("record goes to the dead letters", append(f.attrs(), slog.String("letters", t.o.DeadLetters))...)
+		t.countDrop(f.Err.Operator, deadLettered)
+	case decision == Delay && !f.Result:
+		t.log.Warn("record comes again later", append(f.attrs(), slog.Duration("wait", t.o.Delay))...)
+	default:
+		return decision
+	}
+	tr.answers = append(tr.answers, answer{f.Err.Operator, f.Err.Stage, decision, t})
+	return decision
+}
+
+// retryAfter lets the task stand still until the next attempt.
+func (t *Task) retryAfter(f *failure, wait time.Duration) (again bool, _ error) {
+	f.trial.due = t.Now().Add(wait)
+	t.retryAt = f.trial.due
+	t.log.Warn("record is tried again", append(f.attrs(), slog.Duration("wait", wait))...)
+	if !f.acted {
+		return true, nil
+	}
+	if t.current != nil {
+		t.trial(placeOf(t.current)).apart = true
+	}
+	return false, t.rewind(f)
+}
+
+func (t *Task) rewind(f *failure) error {
+	return fmt.Errorf("%w: task %s: %s: %w", ErrRewind, t.id, f.place(), f.err)
+}
+
+// goOn carries out a decision to go on without what failed. If the message has effects that must not stay, such as those that
+// a delayed one would have twice, the task first goes back to its last commit, and [Task.skipped] does the rest.
+func (t *Task) goOn(f *failure, decision Decision) error {
+	if decision == Delay {
+		if err := t.delayable(&f.ErrorEvent); err != nil {
+			return err
+		}
+	}
+	if f.undo || decision == Delay && f.acted {
+		f.trial.skip = &skip{decision, f.ErrorEvent}
+		f.trial.skip.event.Message = nil
+		return t.rewind(f)
+	}
+	switch decision {
+	case DeadLetter:
+		return t.deadLetter(f)
+	case Delay:
+		return t.postpone(f.Message, f.trial)
+	default:
+		return nil
+	}
+}
+
+// skipped takes the head of a queue away unprocessed, if that was decided before the task went back to its last commit.
+func (t *Task) skipped(q *queue) (bool, error) {
+	if len(t.o.Trials) == 0 {
+		return false, nil
+	}
+	m := q.first()
+	tr := t.o.Trials[placeOf(m)]
+	if tr == nil || tr.skip == nil {
+		return false, nil
+	}
+	f := &failure{ErrorEvent: tr.skip.event, trial: tr}
+	f.Message = m
+	if err := t.goOn(f, tr.skip.decision); err != nil {
+		err = fmt.Errorf("task %s: %s: %w; %w", t.id, f.place(), err, f.Err)
+		if errors.Is(err, ErrRetry) {
+			return false, err
+		}
+		return false, &FailureError{err, false}
+	}
+	t.touched = true
+	t.passed(m)
+	q.pop()
+	return true, nil
 }
 
 // ask calls the handler. One that panics has decided to fail.
@@ -214,25 +303,30 @@ func (t *Task) ask(e ErrorEvent, err error) (d Decision, panicked error) {
 	return t.o.OnError(e), nil
 }
 
-// Handle implements processor.Host: what fails while stores are flushed, or in a
-// punctuation, belongs to no message. All of the unit is made again to try it
-// again.
+// Handle implements processor.Host: what fails in a punctuation, or while a result is emitted that
+// was held back, is not the failure of a message. All of the unit is made again to try it again.
 func (t *Task) Handle(err error) error {
 	if err == nil {
 		return nil
 	}
-	if _, err = t.handled(nil, err, true); err != nil && errors.Is(err, ErrRetry) {
-		return t.fail(err)
+	cause := (*processor.Error)(nil)
+	panicked := errors.As(err, &cause) && cause.Stack != nil
+	if _, err = t.handled(nil, err, true); t.o.OnError == nil && !panicked {
+		return err // nobody has decided, so a processor upstream may still deal with it
 	}
-	return err
+	return t.fail(err)
 }
 
 // refused asks the handler about a record that the broker refuses. It returns
 // nil if the rest of the message's work goes on.
 func (t *Task) refused(o *processor.Outgoing, err error) error {
-	named := &processor.Error{Operator: t.sink(o.Topic), Stage: processor.Produce, Err: err}
-	tr, e := t.failed(t.current, named)
-	_, err = t.decide(tr, &e, o, named, true)
+	cause := &processor.Error{Operator: t.sink(o.Topic), Stage: processor.Produce, Err: err}
+	f := t.failed(t.current, cause, cause)
+	f.sent, f.acted = o, true
+	if f.Result {
+		f.Message.Key, f.Message.Value, f.Message.Headers = o.Key, o.Value, o.Headers
+	}
+	_, err = t.decide(f)
 	return t.fail(err)
 }
 
@@ -245,27 +339,6 @@ func (t *Task) sink(topic string) string {
 		}
 	}
 	return topic
-}
-
-// RetryAt returns when a message of the task is tried again, and false if none
-// waits for it. Until then the task stands still, so that records keep their order.
-func (t *Task) RetryAt() (time.Time, bool) {
-	var at time.Time
-	for _, tr := range t.o.Trials {
-		if tr.due.After(at) {
-			at = tr.due
-		}
-	}
-	return at, at.After(t.Now())
-}
-
-// apart reports whether a commit has to come before m is tried again.
-func (t *Task) apart(m *processor.Message) bool {
-	if len(t.o.Trials) == 0 || !t.Touched() {
-		return false
-	}
-	tr := t.o.Trials[placeOf(m)]
-	return tr != nil && tr.apart
 }
 
 // acts counts what the task did that another try would do again.

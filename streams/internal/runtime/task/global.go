@@ -25,6 +25,9 @@ type GlobalTables struct {
 	topics map[string]string // by store
 	ids    map[string]string // by topic
 	batch  statestore.Batch
+
+	// OnNullKey is told of each record that is left out for lack of a key; nil for nobody.
+	OnNullKey func(m *processor.Message)
 }
 
 // NewGlobalTables returns the global tables of a topology. The database stays
@@ -63,6 +66,9 @@ func (t *GlobalTables) Apply(tp TP, records []processor.Message, next int64) err
 	for i := range records {
 		m := &records[i]
 		if m.Key == nil {
+			if t.OnNullKey != nil {
+				t.OnNullKey(m)
+			}
 			continue
 		}
 		key = append(key[:prefix], m.Key...)

@@ -31,17 +31,13 @@ func (t *Task) Global(store string) (processor.GlobalRows, error) { return t.o.G
 
 // Send implements processor.Host.
 func (t *Task) Send(o processor.Outgoing) error {
-	err := t.collect(&o)
+	t.touched = true
+	t.acted++
+	err := t.o.Collector.Send(&o)
 	if errors.Is(err, ErrRefused) {
 		return t.refused(&o, err)
 	}
 	return t.fail(err)
-}
-
-func (t *Task) collect(o *processor.Outgoing) error {
-	t.touched = true
-	t.acted++
-	return t.o.Collector.Send(o)
 }
 
 // StreamTime implements processor.Host.
@@ -79,14 +75,6 @@ func (t *Task) RequestCommit() { t.asked = true }
 // CommitRequested reports whether an operator asked for a commit since the last
 // one.
 func (t *Task) CommitRequested() bool { return t.asked }
-
-// Drop implements processor.Host.
-func (t *Task) Drop(reason string) {
-	t.dropped++
-	if t.o.OnDrop != nil {
-		t.o.OnDrop(t.id, reason)
-	}
-}
 
 // Logger implements processor.Host.
 func (t *Task) Logger() *slog.Logger { return t.log }

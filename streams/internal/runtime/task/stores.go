@@ -50,11 +50,7 @@ func (t *Task) openStores() error {
 			return err
 		}
 		t.relogging = t.relogging || s.relog != nil
-		var log statestore.Changelog
-		if desc.Logged {
-			log = changelog{t, s}
-		}
-		if s.store, err = statestore.Open(watchedDB{db, t}, spec(&desc), log); err != nil {
+		if s.store, err = statestore.Open(watchedDB{db, t}, spec(&desc), newChangelog(t, s)); err != nil {
 			return fmt.Errorf("open store %s: %w", desc.Name, err)
 		}
 		t.stores = append(t.stores, s)
@@ -212,31 +208,6 @@ func flushOrder(sub *graph.Subtopology) []graph.Store {
 	return slices.SortedFunc(slices.Values(sub.Stores), func(a, b graph.Store) int {
 		return cmp.Or(cmp.Compare(first[a.Name], first[b.Name]), strings.Compare(a.Name, b.Name))
 	})
-}
-
-// changelog sends the changes of one store.
-type changelog struct {
-	t *Task
-	s *storeState
-}
-
-// Log implements statestore.Changelog.
-func (c changelog) Log(_ string, key, value []byte, timestamp int64) error {
-	if c.s.relog != nil {
-		delete(c.s.relog.deleted, string(key))
-	}
-	if timestamp < 0 {
-		if timestamp = c.t.time; timestamp < 0 {
-			timestamp = c.t.Now().UnixMilli()
-		}
-	}
-	err := c.t.collect(&processor.Outgoing{
-		Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp,
-	})
-	if err != nil {
-		return c.t.fail(fmt.Errorf("send to %s: %w", c.s.topic, err)) // a store without its changelog is nobody's to decide about
-	}
-	return nil
 }
 
 // watchedDB tells the task of errors, which no error handler may wave through.

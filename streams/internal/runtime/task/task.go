@@ -29,6 +29,7 @@ type Options struct {
 	Logger        *slog.Logger     // nil discards
 	ErrorPolicy                    // nil OnError fails
 	Trials        Trials           // what an earlier life of the task left; nil is none
+	Counters      Counters         // nil counts for the task alone
 	OnDrop        func(id processor.TaskID, reason string)
 	EmitInterval  time.Duration     // see [processor.Host]
 	Batch         *statestore.Batch // lent for what the task applies; nil is one of its own
@@ -64,6 +65,17 @@ type Task struct {
 	marks     map[string]int64 // what operators remember
 	acted     uint64           // times that operators sent, remembered or scheduled
 
+	retryAt  time.Time // until which the task stands still; zero if it does not
+	failures int       // since the last commit
+	last     place     // of the message that was done last
+	flushing uint64    // origin of the row that is flushed; 0 for none
+	emitting func() (m *processor.Message, name string, origin uint64)
+
+	largestLetter int // bytes of the largest dead letter that was accepted
+
+	counters      map[Series]Counter
+	done, commits Counter
+
 	stores []*storeState // upstream first
 	broken error         // first error of a database or the collector: never the user's to handle
 	stream agenda
@@ -93,6 +105,8 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 		t.o.Logger = slog.New(slog.DiscardHandler)
 	}
 	t.log = t.o.Logger.With(slog.String("task", id.String()))
+	t.retryAt = t.o.Trials.due()
+	t.startCounting()
 	topics := o.Sources
 	if topics == nil {
 		topics = t.sub.SourceTopics(o.ApplicationID)
@@ -197,7 +211,7 @@ func (t *Task) processNext() (bool, error) {
 		t.asked = true
 		return false, nil
 	}
-	if gone, err := t.later(q); gone || err != nil {
+	if gone, err := t.skipped(q); gone || err != nil {
 		return gone, err
 	}
 	t.time = max(t.time, m.Timestamp)
@@ -251,7 +265,9 @@ var errAgain = errors.New("tried again")
 func (t *Task) stamp(q *queue) error {
 	for q.len > 0 && !q.stamped {
 		m := q.first()
+		t.current = m
 		at, err := t.operators.Timestamp(m, q.time)
+		t.current = nil
 		if err == nil {
 			q.came, m.Timestamp, q.stamped = m.Timestamp, at, true
 			return nil

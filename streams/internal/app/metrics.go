@@ -1,0 +1,193 @@
+package app
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstream/weir/internal/appmetrics"
+	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
+)
+
+// Handler serves the metrics of the app in the text format of Prometheus, at /metrics or wherever it is mounted. It works
+// before Run and after it. A scrape waits 250 ms at most for busy workers and for the brokers, and then reports the tasks and
+// the lag that were last known.
+func (a *App) Handler() http.Handler { return appmetrics.Handler(appmetrics.Streams(), a.samples) }
+
+const (
+	scrapeWait = 250 * time.Millisecond
+	lagTimeout = 10 * time.Second
+)
+
+// metrics is what an app has counted, and what it last knew of its tasks.
+type metrics struct {
+	mu       sync.Mutex
+	counters map[task.Series]*counter
+
+	tasks latest[[]runtime.TaskStatus]
+	lag   latest[map[TopicPartition]int64]
+}
+
+// counter fills a cache line, so that workers do not slow each other down.
+type counter struct {
+	atomic.Int64
+	_ [56]byte
+}
+
+// counter implements task.Counters.
+func (m *metrics) counter(s task.Series) task.Counter {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.counters == nil {
+		m.counters = map[task.Series]*counter{}
+	}
+	if m.counters[s] == nil && s.Measure == task.Drops && len(m.counters) >= task.MaxSeries {
+		s.Reason = "other"
+	}
+	if m.counters[s] == nil {
+		m.counters[s] = new(counter)
+	}
+	return m.counters[s]
+}
+
+// dropGlobal counts a record that a global table leaves out for lack of a key. The table is named by its store.
+func (a *App) dropGlobal(m *runtime.Message) {
+	const reason = "null_key"
+	for _, table := range a.topology.Graph().Globals() {
+		if table.Topic == m.Topic && a.metrics.counter(task.Series{Measure: task.Drops, Of: table.Store, Reason: reason}).Add(1) == 1 {
+			a.log.Warn(task.FirstDrop, task.Example(table.Store, reason, "a table needs keys: produce the records with one", m)...)
+		}
+	}
+}
+
+// latest is a value that may take long to read.
+type latest[T any] struct {
+	mu      sync.Mutex
+	value   T
+	reading chan struct{} // closed when the read ends; nil if none is under way
+}
+
+func (l *latest[T]) set(v T) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.value = v
+}
+
+func (l *latest[T]) get() T {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.value
+}
+
+// refresh starts read, which sets the value, unless an earlier one is still under way. The channel is closed when it ends.
+func (l *latest[T]) refresh(read func()) <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reading == nil {
+		l.reading = make(chan struct{})
+		go func() {
+			read()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			close(l.reading)
+			l.reading = nil
+		}()
+	}
+	return l.reading
+}
+
+// refreshMetrics reads tasks and lag, and waits a little for both. What takes longer is there for the next scrape.
+func (a *App) refreshMetrics(ctx context.Context) {
+	tasks := a.metrics.tasks.refresh(func() { a.status() })
+	lag := a.metrics.lag.refresh(func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lagTimeout)
+		defer cancel()
+		if lag, err := a.Lag(ctx); err == nil { // otherwise the brokers are away, which the workers report
+			a.metrics.lag.set(lag)
+		}
+	})
+	wait, cancel := context.WithTimeout(ctx, scrapeWait)
+	defer cancel()
+	for _, done := range []<-chan struct{}{tasks, lag} {
+		select {
+		case <-done:
+		case <-wait.Done():
+		}
+	}
+}
+
+// scrape collects the samples of an app.
+type scrape struct {
+	application string
+	samples     []appmetrics.Sample
+}
+
+func (s *scrape) add(name string, value int64, labels ...string) {
+	s.samples = append(s.samples, appmetrics.Sample{Name: name, Labels: append([]string{s.application}, labels...), Value: value})
+}
+
+func (a *App) samples(ctx context.Context) []appmetrics.Sample {
+	a.refreshMetrics(ctx)
+	s := &scrape{application: a.config.ApplicationID}
+	now := a.State()
+	for state := Created; state <= Failed; state++ {
+		value := int64(0)
+		if state == now {
+			value = 1
+		}
+		s.add(appmetrics.StreamsState, value, state.String())
+	}
+	s.addTasks(a.metrics.tasks.get(), a.metrics.lag.get())
+	s.addCounters(&a.metrics)
+	return s.samples
+}
+
+func (s *scrape) addTasks(tasks []runtime.TaskStatus, lag map[TopicPartition]int64) {
+	counts := map[[2]string]int64{{"active", "running"}: 0}
+	seen := map[runtime.TaskID]bool{} // workers are asked in turn, so a task that moves may show twice
+	for i := range tasks {
+		t := &tasks[i]
+		if seen[t.ID] {
+			continue
+		}
+		seen[t.ID] = true
+		s.add(appmetrics.StreamsRestored, t.Restored, t.ID.String())
+		s.add(appmetrics.StreamsUnrestored, t.Unrestored, t.ID.String())
+		if t.Standby {
+			counts[[2]string{"standby", t.State}]++
+			continue
+		}
+		counts[[2]string{"active", t.State}]++
+		for _, tp := range t.Partitions {
+			if n, ok := lag[tp]; ok {
+				s.add(appmetrics.StreamsLag, n, tp.Topic, strconv.Itoa(int(tp.Partition)))
+			}
+		}
+	}
+	for labels, n := range counts {
+		s.add(appmetrics.StreamsTasks, n, labels[0], labels[1])
+	}
+}
+
+func (s *scrape) addCounters(m *metrics) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for series, c := range m.counters {
+		switch series.Measure {
+		case task.Processed:
+			s.add(appmetrics.StreamsProcessed, c.Load(), series.Of)
+		case task.Commits:
+			s.add(appmetrics.StreamsCommits, c.Load(), series.Of)
+		case task.Errors:
+			s.add(appmetrics.StreamsErrors, c.Load(), series.Of, series.Reason)
+		case task.Drops:
+			s.add(appmetrics.StreamsDropped, c.Load(), series.Of, series.Reason)
+		case task.Misses:
+			s.add(appmetrics.StreamsMisses, c.Load(), series.Of, series.Reason)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package runtime
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// TestEachFailureCostsOneQuestion lets a run of records fail, before or after an effect, with a random decision for each.
+// The handler is asked once about each, there is one rewind for each at most, and no rewind waits.
+func TestEachFailureCostsOneQuestion(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(8) {
+		synctest.Test(t, func(t *testing.T) { failInARow(t, seed) })
+	}
+}
+
+func failInARow(t *testing.T, seed uint64) {
+	const n = 24
+	rng, exactlyOnce := rand.New(rand.NewPCG(seed, 1)), seed%2 == 0
+	decisions, total := make([]task.Decision, n), map[task.Decision]int{}
+	var batch []Message
+	for i := range decisions {
+		if decisions[i] = task.Delay; seed >= 2 {
+			decisions[i] = []task.Decision{task.Continue, task.Retry, task.DeadLetter, task.Delay}[rng.IntN(4)]
+		}
+		total[decisions[i]]++
+		batch = append(batch, Message{Topic: "in", Key: []byte("k"), Value: fmt.Append(nil, seed < 2 || rng.IntN(2) == 0)})
+	}
+	b := graph.NewBuilder()
+	must(t, errors.Join(b.AddSource("source", "in", "app.retry"), b.AddProcessor("count", "source"),
+		b.AddStore(graph.Store{Name: "counts", Timestamped: true, Logged: true, Cached: true, Persistent: true}), b.Connect("count", "counts")))
+	asked, starts := make([]int, n), 0
+	var begun, ended time.Time
+	prog := &tasktest.Counter{Topology: b.Build(), Init: func(processor.Host) error { starts++; return nil }}
+	prog.Hook = func(h processor.Host, m *Message) error {
+		if begun.IsZero() {
+			begun = time.Now()
+		}
+		if m.Offset == n {
+			ended = time.Now()
+			return nil
+		}
+		if string(m.Value) == "true" {
+			h.Remember("effect", m.Offset)
+		}
+		if decisions[m.Offset] == task.Retry && asked[m.Offset] > 0 {
+			return nil
+		}
+		return errors.New("the other system is down")
+	}
+	tr := NewTrial(t, prog, exactlyOnce)
+	tr.o.CommitInterval = 30 * time.Second
+	tr.o.ErrorPolicy = task.ErrorPolicy{Retries: 1, Backoff: time.Millisecond, DeadLetters: "dlq.app", Delay: time.Minute}
+	tr.o.OnError = func(e task.ErrorEvent) task.Decision {
+		asked[e.Offset]++
+		return decisions[e.Offset]
+	}
+	tr.Play(0, append(batch, Message{Topic: "in", Key: []byte("last")}))
+	for offset, times := range asked {
+		if times != 1 {
+			t.Errorf("seed %d: asked %d times about offset %d", seed, times, offset)
+		}
+	}
+	if starts-1 > total[task.Retry]+total[task.Delay] || ended.IsZero() || ended.Sub(begun) > 3*n*pollWait {
+		t.Errorf("seed %d: %d rewinds in %v for %v", seed, starts-1, ended.Sub(begun), total)
+	}
+	delayed, dead := len(tr.Read(delay.TierFor(time.Minute))), len(tr.Read("dlq.app"))
+	right := func(got, want int) bool { return got == want || !exactlyOnce && want < got && got <= 2*want }
+	if !right(delayed, total[task.Delay]) || !right(dead, total[task.DeadLetter]) {
+		t.Errorf("seed %d: %d delayed and %d dead letters for %v", seed, delayed, dead, total)
+	}
+}

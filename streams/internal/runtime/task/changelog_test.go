@@ -1,0 +1,67 @@
+package task
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// answering is a collector that gives every answer at once.
+type answering struct{ *picky }
+
+func (a answering) SendSync(o *processor.Outgoing) error { return a.Send(o) }
+func (a answering) Limits(string) (int, bool)            { return 1 << 20, false }
+
+// A row may be refused although larger ones are accepted, since limits apply after compression.
+func TestRowThatAFlushCannotLogIsCheckedAfterARewind(t *testing.T) {
+	t.Parallel()
+	var asked []string
+	r, out := newFailing(t, func(e ErrorEvent) Decision {
+		asked = append(asked, fmt.Sprintf("%s at %d", e.Message.Key, e.Offset))
+		return Continue
+	})
+	out.refuse = func(o *processor.Outgoing) bool {
+		return strings.HasSuffix(o.Topic, "-changelog") && string(o.Key) == "b"
+	}
+	r.o.Collector = answering{out}
+	flush := func() error {
+		must(t, r.Close())
+		r.open(t)
+		out.sent = nil
+		r.put(t, "in", 0, "a", 1)
+		r.put(t, "in", 1, "b", 1)
+		r.drain(t)
+		return r.Flush()
+	}
+	if err := flush(); !errors.Is(err, ErrRewind) {
+		t.Fatalf("first flush: %v", err)
+	}
+	must(t, flush())
+	if fmt.Sprint(asked) != "[b at 1]" || len(out.sent) != 2 || string(out.sent[1].Key) != "a" {
+		t.Errorf("asked about %v, sent %v", asked, out.sent)
+	}
+	must(t, r.Applied(nil))
+	if len(r.o.Trials) != 0 {
+		t.Errorf("%d trials are left", len(r.o.Trials))
+	}
+}
+
+func TestFailuresBoundTheirMemoryByACommit(t *testing.T) {
+	t.Parallel()
+	r, _ := newFailing(t, func(ErrorEvent) Decision { return Continue })
+	for i := range int64(maxFailures) {
+		if r.CommitRequested() {
+			t.Fatalf("a commit after %d failures", i)
+		}
+		m := bad("bad")
+		m.Offset = i
+		must(t, r.Enqueue(m))
+		r.drain(t)
+	}
+	if !r.CommitRequested() {
+		t.Error("no commit is requested")
+	}
+}
