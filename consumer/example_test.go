@@ -187,10 +187,10 @@ func ExampleConsumer_Handler() {
 	response := httptest.NewRecorder()
 	mux.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	for line := range strings.Lines(response.Body.String()) {
-		if strings.HasPrefix(line, "weir_consumer_suspended_records") {
+		if strings.HasPrefix(line, "consumer_suspended_records") {
 			fmt.Print(line)
 		}
 	}
 	// Output:
-	// weir_consumer_suspended_records{group="shipping"} 0
+	// consumer_suspended_records{group="shipping"} 0
 }

@@ -30,7 +30,7 @@ func TestHandlerTimeout(t *testing.T) {
 	if l.Attempts != 3 || !strings.Contains(l.Error.Message, "HandlerTimeout of 1ms") || r.Stats().Timeouts != 3 {
 		t.Errorf("the dead letter says %+v, and the stats %+v", l, r.Stats())
 	}
-	for _, want := range []string{`weir_consumer_timeouts_total{group="group"} 3`, `weir_consumer_dead_letters_total{group="group"} 1`} {
+	for _, want := range []string{`consumer_timeouts_total{group="group"} 3`, `consumer_dead_letters_total{group="group"} 1`} {
 		if text := scrape(t, r.Consumer, "/metrics"); !strings.Contains(text, want) {
 			t.Errorf("the metrics lack %s:\n%s", want, text)
 		}

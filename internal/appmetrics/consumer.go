@@ -2,17 +2,17 @@ package appmetrics
 
 // The names of the metrics of a consumer.
 const (
-	ConsumerHandled     = "weir_consumer_handled_total"
-	ConsumerFailures    = "weir_consumer_failures_total"
-	ConsumerTimeouts    = "weir_consumer_timeouts_total"
-	ConsumerDelayed     = "weir_consumer_delayed_retries_total"
-	ConsumerDeadLetters = "weir_consumer_dead_letters_total"
-	ConsumerPartitions  = "weir_consumer_partitions"
-	ConsumerLag         = "weir_consumer_lag"
-	ConsumerBuffered    = "weir_consumer_buffered_records"
-	ConsumerRetrying    = "weir_consumer_retrying_records"
-	ConsumerSuspended   = "weir_consumer_suspended_records"
-	ConsumerLongest     = "weir_consumer_longest_handler_seconds"
+	ConsumerHandled     = "consumer_handled_total"
+	ConsumerFailures    = "consumer_failures_total"
+	ConsumerTimeouts    = "consumer_timeouts_total"
+	ConsumerDelayed     = "consumer_delayed_retries_total"
+	ConsumerDeadLetters = "consumer_dead_letters_total"
+	ConsumerPartitions  = "consumer_partitions"
+	ConsumerLag         = "consumer_lag"
+	ConsumerBuffered    = "consumer_buffered_records"
+	ConsumerRetrying    = "consumer_retrying_records"
+	ConsumerSuspended   = "consumer_suspended_records"
+	ConsumerLongest     = "consumer_longest_handler_seconds"
 )
 
 // Consumer returns the metrics of a consumer.

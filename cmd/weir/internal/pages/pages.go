@@ -81,9 +81,15 @@ func metricsPage() string {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)
 	}
 	b.WriteString("\n## Streams\n\n`App.Handler` of a [streams app](streams.md) serves these.\n\n")
-	b.WriteString("| metric | kind | labels | meaning |\n|---|---|---|---|\n")
-	for _, m := range appmetrics.Streams() {
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)
-	}
+	writeAppMetrics(&b, appmetrics.Streams())
+	b.WriteString("\n## Consumers\n\n`Consumer.Handler` of a [consumer](consumer.md) serves these.\n\n")
+	writeAppMetrics(&b, appmetrics.Consumer())
 	return b.String()
+}
+
+func writeAppMetrics(b *strings.Builder, metrics []appmetrics.Metric) {
+	b.WriteString("| metric | kind | labels | meaning |\n|---|---|---|---|\n")
+	for _, m := range metrics {
+		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)
+	}
 }
