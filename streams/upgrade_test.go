@@ -132,7 +132,8 @@ func TestTheFixOfARenamingKeepsTheTopics(t *testing.T) {
 				Suppress(streams.UntilWindowCloses(streams.Unbounded()), e.options("Suppress", "")...)
 		},
 		"cogroup": func(e *edition) {
-			streams.Cogroup(streams.GroupByKey(e.rekeyed("in")), first).Aggregate(func() string { return "" }, serde.String(), e.options("Aggregate", "")...)
+			streams.Cogroup(streams.GroupByKey(e.rekeyed("in")), first).
+				Aggregate(func() string { return "" }, serde.String(), e.options("Aggregate", "")...)
 		},
 		"repartition": func(e *edition) { e.from("in").Repartition(e.options("Repartition", "")...) },
 		"to table": func(e *edition) {
@@ -158,7 +159,8 @@ func TestTheFixOfARenamingKeepsTheTopics(t *testing.T) {
 			streams.JoinTable(s, rows, first, append(e.options("JoinTable", ""), streams.Grace(time.Second))...)
 		},
 		"foreign key": func(e *edition) {
-			streams.JoinForeign(e.table("left"), e.table("right"), func(_, v string) (string, bool) { return v, true }, first, e.options("JoinForeign", "")...)
+			foreign := func(_, v string) (string, bool) { return v, true }
+			streams.JoinForeign(e.table("left"), e.table("right"), foreign, first, e.options("JoinForeign", "")...)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -202,9 +204,13 @@ func TestWhichChangesAreRefused(t *testing.T) {
 			}
 		}
 	}
-	windows := func(w streams.Windows, opts ...streams.Option) program { return func(e *edition) { e.windows(w, opts...) } }
+	windows := func(w streams.Windows, opts ...streams.Option) program {
+		return func(e *edition) { e.windows(w, opts...) }
+	}
 	sessions := func(gap time.Duration) program {
-		return func(e *edition) { streams.GroupByKey(e.from("in")).WindowedBySession(streams.Sessions(gap)).Count(named) }
+		return func(e *edition) {
+			streams.GroupByKey(e.from("in")).WindowedBySession(streams.Sessions(gap)).Count(named)
+		}
 	}
 	join := func(w streams.JoinWindows) program {
 		return func(e *edition) { streams.Join(e.from("a"), e.from("b"), func(k, _, _ string) string { return k }, w) }
@@ -284,5 +290,42 @@ func TestAKeptNameIsAName(t *testing.T) {
 	streams.GroupByKey(e.rekeyed("in")).Count(streams.Store("KSTREAM-AGGREGATE-STATE-STORE-0000000002"))
 	if _, err := e.b.Build(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestTheFixOfAReusedName(t *testing.T) {
+	t.Parallel()
+	deployed := editionOf(t, 0, nil, func(e *edition) { e.count("a", "x") }).Snapshot()
+	inFront := func(added, kept []streams.Option) *streams.Topology {
+		return editionOf(t, 0, nil, func(e *edition) {
+			e.count("b", "y", added...)
+			e.count("a", "x", kept...)
+		})
+	}
+	e := &edition{}
+	for _, c := range refusedChanges(t, inFront(nil, nil).CheckUpgrade(deployed)) {
+		e.fixes = append(e.fixes, c.Fix)
+	}
+	if err := inFront([]streams.Option{streams.Store("new")}, e.options("Count", "")).CheckUpgrade(deployed); err != nil {
+		t.Errorf("after %q: %v", e.fixes, err)
+	}
+}
+
+// The kind of a join is in the generated name of its right store.
+func TestAJoinThatBecomesALeftJoinCanKeepItsStores(t *testing.T) {
+	t.Parallel()
+	within := streams.Within(time.Minute)
+	deployed := editionOf(t, 0, nil, func(e *edition) {
+		streams.Join(e.from("a"), e.from("b"), func(k, _, _ string) string { return k }, within)
+	})
+	left := func(e *edition) {
+		streams.LeftJoin(e.from("a"), e.from("b"), func(k, _ string, _ *string) string { return k }, within, e.options("Join", "")...)
+	}
+	changes := refusedChanges(t, editionOf(t, 0, nil, left).CheckUpgrade(deployed.Snapshot()))
+	fixed := internalNames(t, editionOf(t, 0, []string{changes[0].Fix}, left))
+	for _, name := range internalNames(t, deployed) {
+		if !slices.Contains(fixed, name) {
+			t.Errorf("%s is not among %v", name, fixed)
+		}
 	}
 }

@@ -51,7 +51,8 @@ func (v version) build(t *testing.T) *streams.Topology {
 		s.To("out", serde.String(), serde.String())
 	case v.window > 0:
 		counts := streams.GroupByKey(s).WindowedBy(streams.Tumbling(v.window).Grace(v.grace)).Count(opts...).ToStream()
-		streams.SelectKey(counts, func(k streams.Windowed[string], _ int64) string { return k.Key }).To("out", serde.String(), serde.JSON[int64]())
+		streams.SelectKey(counts, func(k streams.Windowed[string], _ int64) string { return k.Key }).
+			To("out", serde.String(), serde.JSON[int64]())
 	default:
 		streams.GroupByKey(s).Count(opts...).ToStream().To("out", serde.String(), serde.JSON[int64]())
 	}
@@ -246,7 +247,8 @@ func TestAnAcceptedWindowSizeStartsEmpty(t *testing.T) {
 	s.count("1")
 	next := version{store: "s", window: time.Hour}
 	next.accept = s.refused(next)
-	if err := s.guard(next).Check(t.Context()); !errors.Is(err, streams.ErrIncompatibleTopology) || !strings.Contains(err.Error(), "stop all") {
+	err = s.guard(next).Check(t.Context())
+	if !errors.Is(err, streams.ErrIncompatibleTopology) || !strings.Contains(err.Error(), "stop all") {
 		t.Fatalf("beside a running instance: %v", err)
 	}
 	s.count("2")
@@ -361,10 +363,11 @@ func TestAnUnreadableSnapshotNamesTheWayOut(t *testing.T) {
 	topic := "app" + topology.TopicSuffix
 	s.create(topic)
 	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("topology"), Value: []byte(`{"format":2}`)}).FirstErr())
-	if err := s.guard(version{}).Check(t.Context()); !errors.Is(err, topology.ErrFormat) || !strings.Contains(err.Error(), "delete the topic") {
+	err := s.guard(version{}).Check(t.Context())
+	if !errors.Is(err, topology.ErrFormat) || !strings.Contains(err.Error(), "delete the topic") {
 		t.Fatal(err)
 	}
-	_, err := s.adm.DeleteTopic(t.Context(), topic)
+	_, err = s.adm.DeleteTopic(t.Context(), topic)
 	must(t, err)
 	s.save(version{})
 }

@@ -54,7 +54,7 @@ func reset(c *cli.CLI) *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVar(&o.dryRun, "dry-run", false, "show what would be done, and change nothing")
 	f.BoolVar(&o.force, "force", false, "remove stopped instances from the group instead of waiting for their session timeout")
-	f.DurationVar(&o.rejoinWait, "rejoin-wait", 5*time.Second, "with --force: how long a running instance has to rejoin, which stops the reset")
+	f.DurationVar(&o.rejoinWait, "rejoin-wait", 5*time.Second, "with --force: how long to watch for running instances that rejoin")
 	f.StringVar(&o.to, "to", "start", "where to read the input: start, end, an offset, or a time such as 2026-01-02T15:04:05Z")
 	f.StringSliceVar(&o.remove, "delete-topic", nil, "an internal topic to delete, if the command cannot tell whose it is")
 	f.StringSliceVar(&o.keep, "keep-topic", nil, "a topic to keep although it looks like an internal one")

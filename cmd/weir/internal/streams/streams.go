@@ -39,7 +39,8 @@ func withApp(ctx context.Context, c *cli.CLI, id string, f func(*saved.App) erro
 func describe(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe APP", Short: "Show the saved topology of an application", Args: cli.Args(cobra.ExactArgs(1)),
-		Long: "Shows the stores and repartition topics that an application has saved.\nThe output of -o json is a snapshot for Topology.CheckUpgrade.",
+		Long: "Shows the stores and repartition topics that an application has saved.\n" +
+			"The output of -o json is a snapshot for Topology.CheckUpgrade.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withApp(cmd.Context(), c, args[0], func(app *saved.App) error {
 				s, _, err := app.Load(cmd.Context())
