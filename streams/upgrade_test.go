@@ -238,6 +238,9 @@ func TestWhichChangesAreRefused(t *testing.T) {
 		"gap":                         {sessions(time.Second), sessions(time.Hour), 0, ""},
 		"to versioned":                {count(named), count(named, streams.Versioned(time.Hour)), 0, ""},
 		"new size under a new name":   {windows(minute), windows(hour), 1, ""},
+		"named store replaced by one with other keys": {count(named), func(e *edition) {
+			streams.GroupByKey(e.rekeyed("a")).Count().ToStream().To("x", serde.String(), serde.Int64())
+		}, 0, ""},
 		"source added": {counts("ax"), func(e *edition) {
 			streams.GroupByKey(streams.FromPattern(e.b, regexp.MustCompile("a|b"), serde.String(), serde.String())).Count()
 		}, 0, ""},

@@ -74,8 +74,12 @@ func readable(old, next *Entry) bool {
 
 // similar tells an entry that moved from one that was removed while another was added:
 // it leads to the same output, or operators were only added or only removed before it.
+// Numbering never changes a given name, so with one the grouping must be the same too.
 func similar(a, b *Entry) bool {
-	return sameOutput(a, b) || hops(a.Path) == hops(b.Path) && (subsequence(a.Path, b.Path) || subsequence(b.Path, a.Path))
+	if hops(a.Path) != hops(b.Path) {
+		return a.Generated && b.Generated && sameOutput(a, b)
+	}
+	return sameOutput(a, b) || subsequence(a.Path, b.Path) || subsequence(b.Path, a.Path)
 }
 
 // sameOutput reports whether nothing downstream tells two entries apart.
