@@ -67,7 +67,8 @@ func (w *wordCount) appOf(b *builder, change func(*streams.Config)) *streams.App
 func (w *wordCount) putValues(values ...string) {
 	w.t.Helper()
 	for _, v := range values {
-		if err := w.cl.ProduceSync(w.t.Context(), &kgo.Record{Topic: w.prefix + "-lines", Key: []byte("a"), Value: []byte(v)}).FirstErr(); err != nil {
+		r := &kgo.Record{Topic: w.prefix + "-lines", Key: []byte("a"), Value: []byte(v)}
+		if err := w.cl.ProduceSync(w.t.Context(), r).FirstErr(); err != nil {
 			w.t.Fatal(err)
 		}
 	}

@@ -85,7 +85,8 @@ func TestDropsAndMissesOnBroker(t *testing.T) {
 		series("errors", "peek", "continue", "2"), series("join_misses", "table", "no_row", "4"),
 		series("join_misses", "global", "no_row", "4"), series("join_misses", "streams.*", "no_partner_yet", "4"),
 		series("join_misses", "tables.*", "no_row_yet", "[2-4]"), series("join_misses", "foreign.*", "no_row_yet", "[2-4]"),
-		`^streams_state\{.*state="stopped"\} 1$`, `^streams_processed_records_total\{.*task="0_0"\} [1-9]`, `^streams_commits_total\{.*task="0_0"\} [1-9]`)
+		`^streams_state\{.*state="stopped"\} 1$`,
+		`^streams_processed_records_total\{.*task="0_0"\} [1-9]`, `^streams_commits_total\{.*task="0_0"\} [1-9]`)
 	wantLines(t, log.String(),
 		`WARN.*operator=count reason=null_key topic=in partition=0 offset=1 key=null .*SelectKey`,
 		`WARN.*operator=window reason=late topic=in partition=0 offset=2 key=late .*grace`,

@@ -63,6 +63,7 @@ func heldResults() map[string]struct {
 	const ms = time.Millisecond
 	byKey := func(b *builder) *streams.Grouped[string, string] { return streams.GroupByKey(from(b, "in")) }
 	first := func(a, _ string) string { return a }
+	left := func(_, l string, _ *string) string { return l }
 	return map[string]struct {
 		build  func(b *builder, failing func() bool)
 		value  string
@@ -86,11 +87,11 @@ func heldResults() map[string]struct {
 			failBad(byKey(b).WindowedBySession(streams.Sessions(10*ms)).EmitStrategy(streams.OnWindowClose).Reduce(first).ToStream(), f)
 		}, "x", 2},
 		"outer join": {func(b *builder, f func() bool) {
-			failBad(streams.LeftJoin(from(b, "in"), from(b, "other"), func(_, l string, _ *string) string { return l }, streams.Within(10*ms)), f)
+			failBad(streams.LeftJoin(from(b, "in"), from(b, "other"), left, streams.Within(10*ms)), f)
 		}, "x", 2},
 		"join with grace": {func(b *builder, f func() bool) {
 			rows := streams.TableFrom(b, "other", str, str, streams.Store("rows"), streams.Versioned(time.Hour))
-			failBad(streams.LeftJoinTable(from(b, "in"), rows, func(_, l string, _ *string) string { return l }, streams.Grace(10*ms)), f)
+			failBad(streams.LeftJoinTable(from(b, "in"), rows, left, streams.Grace(10*ms)), f)
 		}, "x", 2},
 		"punctuation": {func(b *builder, f func() bool) {
 			failBad(streams.Process(from(b, "in"), func() streams.Processor[string, string, string, string] { return &ticker{} }), f)
@@ -110,10 +111,12 @@ func TestFailedResultKeepsItsRecord(t *testing.T) {
 	for name, test := range heldResults() {
 		t.Run(name, func(t *testing.T) {
 			var asked []string
-			d := start(t, func(b *builder) { test.build(b, func() bool { return true }) }, streamstest.OnError(func(e streams.ErrorEvent) streams.Decision {
-				asked = append(asked, fmt.Sprintf("%s=%s from %s-%d at %d, %t", e.Message.Key, e.Message.Value, e.Topic, e.Partition, e.Offset, e.Result))
-				return streams.DeadLetter
-			}))
+			d := start(t, func(b *builder) { test.build(b, func() bool { return true }) },
+				streamstest.OnError(func(e streams.ErrorEvent) streams.Decision {
+					m := e.Message
+					asked = append(asked, fmt.Sprintf("%s=%s from %s-%d at %d, %t", m.Key, m.Value, e.Topic, e.Partition, e.Offset, e.Result))
+					return streams.DeadLetter
+				}))
 			in := streamstest.Input(d, "in", str, str)
 			for i, key := range []string{"bad", "good", "later"} {
 				if err := in.Pipe(key, "x", []int64{1, 2, 100}[i]); err != nil {
@@ -160,10 +163,11 @@ func TestFailedResultIsTriedAgain(t *testing.T) {
 		}
 		for _, decision := range []streams.Decision{streams.Retry, streams.Delay} {
 			var attempts []int
-			d := start(t, func(b *builder) { test.build(b, func() bool { return len(attempts) < 3 }) }, streamstest.OnError(func(e streams.ErrorEvent) streams.Decision {
-				attempts = append(attempts, e.Attempts)
-				return decision
-			}))
+			d := start(t, func(b *builder) { test.build(b, func() bool { return len(attempts) < 3 }) },
+				streamstest.OnError(func(e streams.ErrorEvent) streams.Decision {
+					attempts = append(attempts, e.Attempts)
+					return decision
+				}))
 			in := streamstest.Input(d, "in", str, str)
 			_, _, _ = in.Pipe("bad", "x", 1), in.Pipe("good", "x", 2), in.Pipe("later", "x", 100) // the driver keeps an error
 			for range 3 {

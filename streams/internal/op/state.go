@@ -94,7 +94,9 @@ func forward[K, V any](next Next[K, Change[V]], key K, now, old row[V], h []proc
 // onFlush forwards the changes that a cached store held back, with the headers that
 // were noted. A row that came and went between two flushes was never seen and is
 // not shown.
-func onFlush[K, KR, V any](e *Env, result *Result[K, V], notes *noted[K], next Next[KR, Change[V]], key func(*statestore.Change[K, V]) KR) func(statestore.Change[K, V]) error {
+func onFlush[K, KR, V any](
+	e *Env, result *Result[K, V], notes *noted[K], next Next[KR, Change[V]], key func(*statestore.Change[K, V]) KR,
+) func(statestore.Change[K, V]) error {
 	return func(c statestore.Change[K, V]) error {
 		headers, err := notes.take(c.Key, c.Start, c.End)
 		if err != nil {

@@ -3,6 +3,7 @@ package runtime
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -38,7 +39,8 @@ func failInARow(t *testing.T, seed uint64) {
 	}
 	b := graph.NewBuilder()
 	must(t, errors.Join(b.AddSource("source", "in", "app.retry"), b.AddProcessor("count", "source"),
-		b.AddStore(graph.Store{Name: "counts", Timestamped: true, Logged: true, Cached: true, Persistent: true}), b.Connect("count", "counts")))
+		b.AddStore(graph.Store{Name: "counts", Timestamped: true, Logged: true, Cached: true, Persistent: true}),
+		b.Connect("count", "counts")))
 	asked, starts := make([]int, n), 0
 	var begun, ended time.Time
 	prog := &tasktest.Counter{Topology: b.Build(), Init: func(processor.Host) error { starts++; return nil }}
@@ -80,3 +82,10 @@ func failInARow(t *testing.T, seed uint64) {
 		t.Errorf("seed %d: %d delayed and %d dead letters for %v", seed, delayed, dead, total)
 	}
 }
+
+// The fake brokers accept records of any size, and answer at once.
+
+func (l *vaultLog) SendSync(o *Outgoing) error { return l.Send(o) }
+func (l *vaultLog) Limits(string) (int, bool)  { return math.MaxInt, false }
+func (l *fakeLog) SendSync(o *Outgoing) error  { return l.Send(o) }
+func (l *fakeLog) Limits(string) (int, bool)   { return math.MaxInt, false }

@@ -69,6 +69,7 @@ type Fetched struct {
 // reads only what is committed, as Poll and Restored do.
 type Log interface {
 	task.Collector
+	task.SyncCollector
 	Offsets
 	// Poll returns records of the partitions that are assigned and not paused,
 	// after at most wait; zero takes what is there. From its return to the next

@@ -49,9 +49,9 @@ type changelog struct {
 
 func newChangelog(t *Task, s *storeState) *changelog {
 	c := &changelog{t: t, s: s, earliest: math.MinInt64, latest: -1}
-	if p, ok := t.o.Collector.(SyncCollector); ok && s.desc.Logged {
-		c.sync = p
-		if c.size, c.strict = p.Limits(s.topic); c.strict {
+	if t.sync != nil && s.desc.Logged {
+		c.sync = t.sync
+		if c.size, c.strict = t.sync.Limits(s.topic); c.strict {
 			c.size, c.earliest = 0, math.MaxInt64
 		}
 		c.suspects = t.o.Trials[named(s.topic)] != nil

@@ -59,11 +59,10 @@ func (t *Task) sendDeadLetter(o *processor.Outgoing) error {
 	for _, h := range o.Headers {
 		size += len(h.Key) + len(h.Value)
 	}
-	c, ok := t.o.Collector.(SyncCollector)
-	if !ok || size <= t.largestLetter {
+	if t.sync == nil || size <= t.largestLetter {
 		return t.o.Collector.Send(o)
 	}
-	err := c.SendSync(o)
+	err := t.sync.SendSync(o)
 	if err == nil {
 		t.largestLetter = size
 	}

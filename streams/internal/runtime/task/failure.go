@@ -126,8 +126,9 @@ func (t *Task) failed(m *processor.Message, cause *processor.Error, err error) *
 	at := named("")
 	if result, name, ok := t.result(); ok {
 		m, at, f.Result = result, named(name), true
-		f.Err = &processor.Error{Operator: cause.Operator, Stage: cause.Stage, Err: fmt.Errorf("%s: %w", name, cause.Err), Stack: cause.Stack}
-		f.err = fmt.Errorf("%s: %w", name, err)
+		withName := *cause
+		withName.Err = fmt.Errorf("%s: %w", name, cause.Err)
+		f.Err, f.err = &withName, fmt.Errorf("%s: %w", name, err)
 	} else if m != nil {
 		at = placeOf(m)
 	}

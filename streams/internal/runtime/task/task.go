@@ -71,7 +71,8 @@ type Task struct {
 	flushing uint64    // origin of the row that is flushed; 0 for none
 	emitting func() (m *processor.Message, name string, origin uint64)
 
-	largestLetter int // bytes of the largest dead letter that was accepted
+	sync          SyncCollector // the collector; nil if it is not one
+	largestLetter int           // bytes of the largest dead letter that was accepted
 
 	counters      map[Series]Counter
 	done, commits Counter
@@ -107,6 +108,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 	t.log = t.o.Logger.With(slog.String("task", id.String()))
 	t.retryAt = t.o.Trials.due()
 	t.startCounting()
+	t.sync, _ = o.Collector.(SyncCollector)
 	topics := o.Sources
 	if topics == nil {
 		topics = t.sub.SourceTopics(o.ApplicationID)
