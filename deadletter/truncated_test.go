@@ -26,3 +26,23 @@ func TestATruncatedLetterIsReplayedOnlyWhenItIsWholeAgain(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 }
+
+func TestARefusedResultIsReplayedOnlyToAnotherTopic(t *testing.T) {
+	o := newOffice(t)
+	for _, topic := range []string{"dlq.billing", "billing.retry", "orders", "totals"} {
+		o.topic(topic, 1)
+	}
+	result := letter(&kgo.Record{Topic: "orders", Value: []byte("42")}, "refused by totals")
+	result.Headers = append(result.Headers, kgo.RecordHeader{Key: "dlq.truncated", Value: []byte("input")})
+	o.put(result)
+	held := object{"states": []string{"quarantined"}}
+	for _, r := range []object{{"filter": held}, {"filter": held, "to_origin": true}, {"filter": held, "to_topic": "orders"}} {
+		o.refused("POST", "/api/replays", r, http.StatusConflict, "--to-topic")
+	}
+	if p := o.replay(object{"filter": held, "to_topic": "totals"}); p.Sent != 1 {
+		t.Fatalf("%+v", p)
+	}
+	if got := o.records("totals"); len(got) != 1 || string(got[0].Value) != "42" {
+		t.Errorf("%v", got)
+	}
+}

@@ -68,6 +68,8 @@ const (
 	Key     Parts = "key"
 	Value   Parts = "value"
 	Headers Parts = "headers"
+	// Input is the whole record at the origin. The letter has an output of that record instead, complete and as it was to be sent.
+	Input Parts = "input"
 )
 
 // With returns the set with one more part.

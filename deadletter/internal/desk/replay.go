@@ -51,7 +51,7 @@ func (d *Desk) carryOut(ctx context.Context, r *Replay, plan *Plan, j *Job) erro
 	}
 	taken := 0
 	err := d.matching(ctx, &r.Filter, plan.spans, func(e *index.Entry, fate index.Fate, letter *kgo.Record) error {
-		if !slices.Contains(r.Filter.States, fate.State) || r.target(&e.Letter) == "" || e.Letter.Truncated != "" {
+		if !slices.Contains(r.Filter.States, fate.State) || r.target(&e.Letter) == "" || r.incomplete(e) != nil {
 			return nil
 		}
 		if r.Limit > 0 && taken == r.Limit {

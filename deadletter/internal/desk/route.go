@@ -70,6 +70,21 @@ func (r *Replay) target(l *deadletter.Letter) string {
 	return ""
 }
 
+// incomplete returns an error if a letter lacks what the target of the replay needs.
+func (r *Replay) incomplete(e *index.Entry) error {
+	l := &e.Letter
+	switch missing := l.Truncated.Without(deadletter.Input); {
+	case missing != "":
+		return rest.Errorf(http.StatusConflict, "letter %s does not hold its whole record (truncated: %s); "+
+			"edit it to put that back, or leave it out", e.Place, missing)
+	case l.Truncated != "" && (r.ToTopic == "" || r.ToTopic == l.Origin.Topic):
+		return rest.Errorf(http.StatusConflict, "letter %s holds a result that a broker refused, not the record of %s that led to it; "+
+			"send it to the topic that its error names (--to-topic TOPIC), or leave it out", e.Place, l.Origin.Topic)
+	default:
+		return nil
+	}
+}
+
 // Plan is what a replay would do.
 type Plan struct {
 	Letters     int      `json:"letters"`
@@ -121,9 +136,8 @@ func (d *Desk) plan(ctx context.Context, r *Replay) (*Plan, error) {
 		}
 		p.Letters++
 		l := &e.Letter
-		if l.Truncated != "" {
-			return rest.Errorf(http.StatusConflict, "letter %s does not hold its whole record (truncated: %s); "+
-				"edit it to put that back, or leave it out", e.Place, l.Truncated)
+		if err := r.incomplete(e); err != nil {
+			return err
 		}
 		topic := r.target(l)
 		if topic == "" {

@@ -34,8 +34,12 @@ func (t *Task) deadLetter(f *failure) error {
 	if before := f.trial.before; before != nil {
 		d.letter.Replays, d.letter.ReplayedFrom = before.Replays, before.ReplayedFrom
 	}
-	if f.Result && f.Topic != "" {
-		d.truncated(deadletter.Value) // it lacks the value of its origin: a replay must not send a result to an input topic
+	if f.Result && f.Topic != "" { // a replay must not send a result to an input topic
+		if f.sent != nil {
+			d.truncated(deadletter.Input)
+		} else {
+			d.truncated(deadletter.Value)
+		}
 	}
 	t.touched = true
 	for {

@@ -377,3 +377,20 @@ func TestRefusedAtFlush(t *testing.T) {
 		t.Errorf("letter %+v", l)
 	}
 }
+
+// A refused result is complete, so its dead letter can be replayed to the output topic; it lacks only its input.
+func TestRefusedResultLacksOnlyItsInput(t *testing.T) {
+	r, out := newFailing(t, func(ErrorEvent) Decision { return DeadLetter })
+	out.refuse = func(o *processor.Outgoing) bool { return o.Topic == "out" }
+	r.put(t, "in", 0, "a", 1)
+	r.drain(t)
+	r.TrackResults(func() (*processor.Message, string, uint64) { return &processor.Message{}, "result", 0 })
+	must(t, r.Flush())
+	letters := out.letters()
+	if len(letters) != 1 || string(letters[0].Key) != "a" || string(letters[0].Value) != "1" {
+		t.Fatalf("letters %v", letters)
+	}
+	if l, _ := tasktest.Letter(t, letters[0].Headers); l.Origin.Topic != "in" || l.Origin.Offset != 0 || l.Truncated != "input" {
+		t.Errorf("letter %+v", l)
+	}
+}
