@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 )
@@ -47,9 +46,6 @@ type Entry struct {
 	Generated   bool   `json:"generated,omitempty"` // the name has a running number that the program did not give
 	Kind        string `json:"kind"`
 	Window      string `json:"window,omitempty"` // the size, as in "1m0s"
-
-	// Config has the keys of a changelog's configuration that say how long records stay.
-	Config map[string]string `json:"config,omitempty"`
 
 	// The place in the topology identifies an entry whose name is generated.
 	Operator string   `json:"operator"`           // the function of the DSL, such as Count
@@ -139,22 +135,6 @@ func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snap
 		out.Entries = append(out.Entries, old)
 	}
 	return out
-}
-
-// Reconfigured returns, by topic, the configuration that next changes in changelogs of s.
-func (s Snapshot) Reconfigured(next Snapshot, app string) map[string]map[string]string {
-	changed := map[string]map[string]string{}
-	for i := range next.Entries {
-		n := &next.Entries[i]
-		if old := s.find(n); old != nil {
-			config := maps.Clone(n.Config)
-			maps.DeleteFunc(config, func(key, value string) bool { return old.Config[key] == value })
-			if len(config) > 0 {
-				changed[n.Topic(app)] = config
-			}
-		}
-	}
-	return changed
 }
 
 // find returns the entry with the topic of e, or nil.

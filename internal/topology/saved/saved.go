@@ -165,22 +165,6 @@ func (a *App) Delete(ctx context.Context, topic string, id [16]byte) error {
 	}
 }
 
-// Configure sets keys of the configuration of a topic.
-func (a *App) Configure(ctx context.Context, topic string, config map[string]string) error {
-	var set []kadm.AlterConfig
-	for name, value := range config {
-		set = append(set, kadm.AlterConfig{Name: name, Value: &value})
-	}
-	results, err := kadm.NewClient(a.Client).AlterTopicConfigs(ctx, set, topic)
-	if err == nil && len(results) == 1 {
-		err = results[0].Err
-	}
-	if err != nil {
-		return fmt.Errorf("configure topic %s: %w", topic, err)
-	}
-	return nil
-}
-
 // HasData reports whether the changelog of an entry has a committed record, or its
 // repartition topic one that the group has not read. It waits for open transactions.
 func (a *App) HasData(ctx context.Context, e *topology.Entry) (bool, error) {

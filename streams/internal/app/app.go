@@ -205,7 +205,7 @@ func (a *App) newGuard(ctx context.Context, h *home) (*upgrade.Guard, error) {
 	c := &a.config
 	return upgrade.NewGuard(ctx, a.topology.Graph(), upgrade.Options{
 		ApplicationID: c.ApplicationID, Cluster: a.cluster("topology"), Process: h.process,
-		Accept: c.AcceptChanges, Replication: c.Replication, ChangelogConfig: c.ChangelogConfig, SessionTimeout: c.SessionTimeout,
+		Accept: c.AcceptChanges, Replication: c.Replication, SessionTimeout: c.SessionTimeout,
 	})
 }
 

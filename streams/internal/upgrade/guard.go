@@ -30,15 +30,14 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// Options is what a [Guard] needs. All fields but Accept and ChangelogConfig are required.
+// Options is what a [Guard] needs. All fields but Accept are required.
 type Options struct {
-	ApplicationID   string
-	Cluster         kafka.Cluster // with a logger
-	Process         string        // the instance ids of this process begin with it
-	Accept          []string      // ids of changes
-	Replication     int16
-	ChangelogConfig map[string]string // overrides what the topology says
-	SessionTimeout  time.Duration
+	ApplicationID  string
+	Cluster        kafka.Cluster // with a logger
+	Process        string        // the instance ids of this process begin with it
+	Accept         []string      // ids of changes
+	Replication    int16
+	SessionTimeout time.Duration
 }
 
 // Guard checks and saves the topology of one running instance.
@@ -251,33 +250,8 @@ func (g *Guard) BeforeOpen(ctx context.Context) error {
 			return fmt.Errorf("%w: an instance of the previous topology wrote to %s during this start: stop all instances, then start this version",
 				topology.ErrIncompatible, strings.Join(slices.Sorted(maps.Keys(r.delete)), ", "))
 		}
-		if err := g.reconfigure(ctx, r.old); err != nil {
-			return err
-		}
 		return g.save(ctx, r)
 	})
-}
-
-// reconfigure gives existing changelogs the retention that their stores need now.
-// Otherwise a store with a longer grace would lose rows at its next restore.
-func (g *Guard) reconfigure(ctx context.Context, old topology.Snapshot) error {
-	for topic, config := range old.Reconfigured(g.next, g.app.ID) {
-		for key := range g.o.ChangelogConfig {
-			delete(config, key)
-		}
-		if len(config) == 0 {
-			continue
-		}
-		err := g.app.Configure(ctx, topic, config)
-		if err != nil && !kafka.Final(err) {
-			return err
-		}
-		if err != nil {
-			g.log.Warn("a changelog keeps the retention of the previous topology: change its configuration by hand",
-				slog.Any("config", config), slog.Any("error", err))
-		}
-	}
-	return nil
 }
 
 // save makes this topology the saved one. An application that has never had an internal

@@ -270,12 +270,7 @@ func TestARemovedStoreIsRemembered(t *testing.T) {
 	s.save(version{stateless: true})
 	s.save(version{store: "other"})
 	s.refused(version{store: "s", window: time.Hour})
-	s.save(version{store: "s", window: time.Minute, grace: 23*time.Hour + 59*time.Minute})
-	configs, err := s.adm.DescribeTopicConfigs(t.Context(), "app-s-changelog")
-	must(t, err)
-	if !slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "retention.ms" && c.MaybeValue() == "172800000" }) {
-		t.Error("the changelog does not have the retention that the longer grace needs")
-	}
+	s.save(version{store: "s", window: time.Minute, grace: time.Hour})
 }
 
 func TestOnlyCommittedUnreadRecordsAreData(t *testing.T) {

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"cmp"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,7 +34,7 @@ func Snapshot(g *graph.Topology) topology.Snapshot {
 		for j := range sub.Stores {
 			if s := &sub.Stores[j]; s.Logged {
 				kind, window := x.shape(s)
-				add(topology.Entry{Name: s.Name, Kind: kind, Window: window, Config: retention(s)}, s.Origin, s.Origin.Node)
+				add(topology.Entry{Name: s.Name, Kind: kind, Window: window}, s.Origin, s.Origin.Node)
 			}
 		}
 		for _, r := range sub.Repartitions {
@@ -172,14 +171,6 @@ func (x *index) keyWindow(node string) string {
 		}
 	}
 	return ""
-}
-
-func retention(s *graph.Store) map[string]string {
-	config := s.Changelog("").Config
-	maps.DeleteFunc(config, func(key, _ string) bool {
-		return key != "cleanup.policy" && key != "retention.ms" && key != "min.compaction.lag.ms"
-	})
-	return config
 }
 
 func size(ms int64) string {
