@@ -72,8 +72,29 @@ func Compare(saved, next Snapshot, now time.Time) []Finding {
 			found = append(found, renamed(old, moved))
 		}
 		found = append(found, inherited(old, heir, moved, continued[heir])...)
+		if moved == nil && heir == nil {
+			found = append(found, returned(old, saved, next, continued)...)
+		}
 	}
 	return found
+}
+
+// returned finds a store that was removed earlier and is back under a new name. It starts
+// empty, like any added store: the old rows lack what happened while it was away.
+func returned(old *Entry, saved, next Snapshot, continued map[*Entry]bool) []Finding {
+	if !old.Removed || old.Repartition {
+		return nil
+	}
+	for i := range next.Entries {
+		if n := &next.Entries[i]; !continued[n] && saved.find(n) == nil && related(old, n) && readable(old, n) && similar(old, n) {
+			return []Finding{{Old: *old, Allowed: true, Change: Change{
+				Description: fmt.Sprintf("%s: %s, was removed earlier, and is back as %s", place(n), withData(old), n.Name),
+				Fix:         keepName(old, n),
+				Effect:      "the store starts empty",
+			}}}
+		}
+	}
+	return nil
 }
 
 // inherited looks at the topic of old. heir has its name now, and moved continues it;
@@ -81,8 +102,8 @@ func Compare(saved, next Snapshot, now time.Time) []Finding {
 func inherited(old, heir, moved *Entry, heirContinues bool) []Finding {
 	if heir == nil {
 		if moved == nil && old.Repartition && !old.Removed {
-			text := fmt.Sprintf("repartition topic %s was removed, and its unread records are not processed", old.Name)
-			return []Finding{{Old: *old, Allowed: true, Change: Change{Description: text}}}
+			change := Change{Description: withData(old) + ", and was removed", Effect: "the unread records are not processed"}
+			return []Finding{{Old: *old, Allowed: true, Change: change}}
 		}
 		return nil
 	}

@@ -7,6 +7,7 @@
 package topology
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -135,6 +136,12 @@ func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snap
 		out.Entries = append(out.Entries, old)
 	}
 	return out
+}
+
+// Describes reports whether s, without its removed entries, is the topology next.
+func (s Snapshot) Describes(next Snapshot) bool {
+	current := slices.DeleteFunc(slices.Clone(s.Entries), func(e Entry) bool { return e.Removed })
+	return bytes.Equal(Snapshot{Entries: current}.Encode(), Snapshot{Entries: next.Entries}.Encode())
 }
 
 // find returns the entry with the topic of e, or nil.

@@ -49,7 +49,7 @@ func TestTheGeneratedNameOfARemovedStore(t *testing.T) {
 		"another input":           {counts("1", "in2", "out"), true},
 		"another output":          {counts("1", "in", "out2"), true},
 	} {
-		if got := topology.Compare(saved, c.next, now); (len(got) > 0) != c.refused {
+		if got := topology.Compare(saved, c.next, now); (len(got) > 0 && !got[0].Allowed) != c.refused {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -5,6 +5,7 @@
 // changes nothing unless it passes, so a refused instance does not disturb those that
 // run. The second check comes when the instance is about to open its first task, since
 // an old instance may have written in between, and only then is the topology saved.
+// While two versions run, the saved topology is that of the last instance to open tasks.
 package upgrade
 
 import (
@@ -50,8 +51,9 @@ type Guard struct {
 	trailer  atomic.Pointer[[]byte] // for the metadata of commits, if the topic cannot be used
 	tooLarge sync.Once
 
-	mu    sync.Mutex
-	saved *topology.Snapshot // nil before the first task opens
+	mu       sync.Mutex
+	saved    *topology.Snapshot // nil before the first task opens
+	attached int64              // the revision of the last trailer
 }
 
 // NewGuard returns a guard, which connects at its first request.
@@ -73,6 +75,7 @@ func (g *Guard) Close() { g.app.Client.Close() }
 
 const (
 	attemptTimeout = 30 * time.Second
+	resaveTimeout  = 3 * time.Second // tasks wait for it
 	maxBackoff     = 2 * time.Second
 )
 
@@ -151,7 +154,7 @@ func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot) (*result, e
 	r := &result{old: old, delete: map[string][16]byte{}}
 	var refused []topology.Change
 	for _, f := range topology.Compare(old, g.next, time.Now()) {
-		topic, accepted := f.Old.Topic(g.app.ID), f.Allowed || slices.Contains(g.o.Accept, f.ID)
+		topic, accepted := f.Old.Topic(g.app.ID), g.accepts(f)
 		id, _, err := g.app.TopicID(ctx, topic)
 		data := false
 		if err == nil {
@@ -193,8 +196,11 @@ func (g *Guard) checkAtStart(ctx context.Context) error {
 		}
 	}
 	for _, f := range r.passed {
-		g.log.Warn("the topology changed, and data of the previous one is affected",
-			slog.String("change", f.Description), slog.String("effect", f.Effect))
+		log := g.log.With(slog.String("change", f.Description), slog.String("effect", f.Effect))
+		if f.Allowed && f.Fix != "" {
+			log = log.With(slog.String("to_keep_the_data", f.Fix))
+		}
+		log.Warn("the topology changed, and data of an earlier one is affected")
 	}
 	return nil
 }
@@ -233,14 +239,20 @@ func (g *Guard) deleteTopics(ctx context.Context, r *result) error {
 
 // BeforeOpen is [runtime.WorkerOptions.BeforeOpen]. The first call checks again and
 // saves the topology. Later calls check the old topics of recent renamings, to which the
-// instance that gave the tasks up may have written.
+// instance that gave the tasks up may have written, and save again if that instance
+// saved another topology.
 func (g *Guard) BeforeOpen(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.attempt(ctx, func(ctx context.Context) error {
 		if g.saved != nil {
-			_, err := g.evaluate(ctx, *g.saved)
-			return err
+			if _, err := g.evaluate(ctx, *g.saved); err != nil {
+				return err
+			}
+			if err := g.resave(ctx); err != nil && ctx.Err() == nil {
+				g.log.Warn("cannot make sure that the saved topology is this one; the next rebalance or start tries again", slog.Any("error", err))
+			}
+			return nil
 		}
 		r, err := g.compare(ctx)
 		if err != nil {
@@ -265,7 +277,35 @@ func (g *Guard) save(ctx context.Context, r *result) error {
 		g.saved = &s
 		return nil
 	}
-	var err error
+	if err := g.write(ctx, s); err != nil {
+		return err
+	}
+	g.saved = &s
+	return nil
+}
+
+// resave replaces the topology of another version, such as a canary that has stopped.
+// It refuses nothing, and leaves g.saved alone, so that it never ends a running instance.
+// Renamings are recorded as unconfirmed, so the next start looks at their data.
+func (g *Guard) resave(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, resaveTimeout)
+	defer cancel()
+	old, _, err := g.app.Load(ctx)
+	// A later revision waits for the next commit, or the brokers have refused it as too large.
+	if err != nil || old.Describes(g.next) || old.Revision < g.attached {
+		return err
+	}
+	now := time.Now()
+	unconfirmed := slices.DeleteFunc(topology.Compare(old, g.next, now), g.accepts)
+	return g.write(ctx, old.Next(g.next, unconfirmed, now))
+}
+
+func (g *Guard) accepts(f topology.Finding) bool {
+	return f.Allowed || slices.Contains(g.o.Accept, f.ID)
+}
+
+// write puts a snapshot into the topic, or else into the commits that follow.
+func (g *Guard) write(ctx context.Context, s topology.Snapshot) (err error) {
 	if !g.noTopic {
 		err = g.app.Save(ctx, s, g.o.Replication)
 	}
@@ -274,10 +314,10 @@ func (g *Guard) save(ctx context.Context, r *result) error {
 		g.log.Info("the topology is saved with the committed offsets, and expires with them", slog.String("unusable_topic", g.app.Topic()))
 		trailer := s.Trailer()
 		g.trailer.Store(&trailer)
+		g.attached = s.Revision
 	case err != nil:
 		return fmt.Errorf("save the topology: %w", err)
 	}
-	g.saved = &s
 	return nil
 }
 
