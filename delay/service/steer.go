@@ -113,6 +113,9 @@ func (s *Service) draw(ctx context.Context) (*plan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look at the tiers: %w", err)
 	}
+	if err := s.ensureCommands(ctx, found); err != nil {
+		return nil, err
+	}
 	p := &plan{commands: owner.Number(delay.CommandTopic, found[delay.CommandTopic].ID)}
 	for _, t := range list {
 		d, ok := found[t.Topic]
@@ -131,6 +134,21 @@ func (s *Service) draw(ctx context.Context) (*plan, error) {
 		}
 	}
 	return p, s.grow(ctx, found[delay.StateTopic], len(p.logs))
+}
+
+// ensureCommands returns an error unless the command topic exists. If that was deleted it creates it for the next attempt,
+// because no record with an id is sent without it.
+func (s *Service) ensureCommands(ctx context.Context, found kadm.TopicDetails) error {
+	d, ok := found[delay.CommandTopic]
+	if !ok || errors.Is(d.Err, kerr.UnknownTopicOrPartition) {
+		if d.Err = delaytopics.Create(ctx, s.cl, nil, delaytopics.Form{Partitions: partitions, Replicas: -1}); d.Err == nil {
+			d.Err = errors.New("it was deleted and has been created again; repeat the commands that were not answered")
+		}
+	}
+	if d.Err != nil {
+		return fmt.Errorf("topic %s: %w", delay.CommandTopic, d.Err)
+	}
+	return nil
 }
 
 // grow gives each timeline a partition for what it keeps.
@@ -195,7 +213,7 @@ func (s *Service) steer(ctx context.Context, dir string) {
 			continue
 		}
 		timer.Reset(lookEvery)
-		s.plan.Store(p)
+		s.setPlan(p)
 		s.reconcile(ctx, crew, p, dir, engine)
 		if lookForStrays {
 			strays, lookForStrays = s.warn(ctx, strays), false
@@ -210,6 +228,14 @@ func (s *Service) steer(ctx context.Context, dir string) {
 	}
 }
 
+// setPlan publishes a plan.
+func (s *Service) setPlan(p *plan) {
+	if old := s.plan.Load(); old != nil && old.commands != p.commands {
+		s.cl.PurgeTopicsFromClient(delay.CommandTopic) // the client would keep writing to the id of the deleted topic
+	}
+	s.plan.Store(p)
+}
+
 // job is a timeline at work.
 type job struct {
 	owner *owner.Owner
@@ -218,9 +244,9 @@ type job struct {
 	done  chan struct{}
 }
 
-// outdated reports whether the job's logs or the number of partitions, all of which its owner has to ask, have changed.
+// outdated reports whether the job's logs, the command topic or the number of partitions, all of which its owner has to ask, have changed.
 func (j *job) outdated(p *plan) bool {
-	return int(j.owner.Partitions) != len(p.logs) || !slices.Equal(j.logs, p.logs[j.owner.Partition])
+	return int(j.owner.Partitions) != len(p.logs) || j.owner.Commands != p.commands || !slices.Equal(j.logs, p.logs[j.owner.Partition])
 }
 
 // reconcile stops timelines that are others' now, or that have other logs, and starts those that are missing.

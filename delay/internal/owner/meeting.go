@@ -39,6 +39,9 @@ const patience = 10 * time.Second
 // meet publishes the claims that an earlier version has left out, and starts the first round.
 func (o *Owner) meet(ctx context.Context) error {
 	o.barrier, o.stall = newBarrier(), stall{}
+	if o.tl.Next(o.Commands) == 0 { // a new command topic: the others may not have read the claims in the old one
+		o.tl.ForgetClaims()
+	}
 	if err := o.tl.Announce(o.now(), func(s *timeline.Step) error { return o.commit(ctx, s, nil) }); err != nil {
 		return err
 	}
@@ -97,8 +100,9 @@ func (o *Owner) meets() time.Duration {
 	return 0
 }
 
-// scanLimit bounds how many records one scan of the index reads.
-const scanLimit = 100_000
+// scanLimit bounds how many records one scan of the index reads, and scanRate how many the scans for ready records read in a
+// millisecond on average. More would slow down the round that they wait for.
+const scanLimit, scanRate = 100_000, 50
 
 // stall tracks records that are ready, but behind one that is not cleared.
 type stall struct {
@@ -108,18 +112,17 @@ type stall struct {
 	since  int64        // when that was first seen; 0 if there was none
 }
 
-// find returns the key of the first record due between two times that is cleared, or that is not.
-func (o *Owner) find(from, to int64, cleared bool) (k timeline.Key, ok bool, err error) {
-	seen := 0
+// find returns the key of the first record due between two times that is cleared, or that is not, and how many precede it.
+func (o *Owner) find(from, to int64, cleared bool) (k timeline.Key, ok bool, seen int64, err error) {
 	for e, err := range timeline.Between(o.db, timeline.Key{Due: from}, to+1) {
 		if err != nil || o.barrier.cleared(e.Key, e.ID, e.When()) == cleared {
-			return e.Key, err == nil, err
+			return e.Key, err == nil, seen, err
 		}
 		if seen++; seen == scanLimit {
 			break
 		}
 	}
-	return k, false, nil
+	return k, false, seen, nil
 }
 
 // prepareRound starts a round if a record that is due soon needs one. due is when the first record is. It returns how many
@@ -134,7 +137,7 @@ func (o *Owner) prepareRound(ctx context.Context, now, due int64) (int64, error)
 		return scanInterval, nil
 	}
 	o.stall.nextLookahead = now + scanInterval
-	_, needed, err := o.find(now, now+lookahead, false)
+	_, needed, _, err := o.find(now, now+lookahead, false)
 	if needed {
 		err = o.startRound(ctx)
 	}
@@ -156,7 +159,7 @@ func (o *Owner) next(ctx context.Context, now, due int64, n int) (*timeline.Step
 	if now < st.nextScan {
 		return nil, nil
 	}
-	behind, ok, err := o.find(due, now, true)
+	behind, ok, seen, err := o.find(due, now, true)
 	switch {
 	case !ok:
 		st.since = 0
@@ -166,7 +169,7 @@ func (o *Owner) next(ctx context.Context, now, due int64, n int) (*timeline.Step
 	if ok && max(now-st.since, o.barrier.age(now)) >= stallTimeout {
 		return o.tl.Fire(now, n, batchBytes)
 	}
-	st.nextScan = now + scanInterval
+	st.nextScan = o.now() + max(scanInterval, seen/scanRate)
 	return nil, err
 }
 

@@ -88,6 +88,9 @@ func (t *Timeline) Announce(now int64, commit func(*Step) error) error {
 	return nil
 }
 
+// ForgetClaims makes the next [Timeline.Announce] claim all ids again.
+func (t *Timeline) ForgetClaims() { t.at.Said.Claimed = false }
+
 // claimFrom claims some ids, and returns the row to continue with, or nil after the last.
 func (s *Step) claimFrom(from []byte) ([]byte, error) {
 	for p, err := range s.t.db.Range(from, []byte{idRows + 1}, statestore.Ascending) {

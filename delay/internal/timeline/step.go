@@ -49,7 +49,7 @@ const remembered = 24 * 60 * 60 * 1000
 
 // id returns what is known of an id, nil for nothing.
 func (s *Step) id(id ID) (*idRow, error) {
-	if r, ok := s.ids[id]; ok {
+	if r, ok := s.ids[id]; ok || !s.t.filter.mayContain(id.hash()) {
 		return r, nil
 	}
 	row, ok, err := s.t.db.Get(nil, idKey(id))

@@ -34,6 +34,7 @@ type Timeline struct {
 	front Key // nothing waits before it
 	logs  map[uint32]*tally
 
+	filter  idFilter
 	hasIDs  bool      // the index has had a row for an id since it was opened
 	learned *Progress // the last one among the records that were learned
 }
@@ -86,9 +87,8 @@ func Open(db statestore.DB) (*Timeline, error) {
 		}
 		t.tallyOf(log).add(bucket, c)
 	}
-	for _, err := range db.Range([]byte{idRows}, []byte{idRows + 1}, statestore.Ascending) {
-		t.hasIDs = true
-		return t, err
+	if t.filter, t.hasIDs, err = loadFilter(db); err != nil {
+		return nil, err
 	}
 	return t, nil
 }
@@ -154,6 +154,9 @@ func (t *Timeline) Apply(s *Step, state int64) error {
 func (t *Timeline) apply(s *Step, at position) error {
 	row, err := json.Marshal(at)
 	if err != nil {
+		return err
+	}
+	if err := t.filterIDs(s); err != nil {
 		return err
 	}
 	s.finish()

@@ -1,0 +1,41 @@
+package timeline
+
+import (
+	"strconv"
+	"testing"
+)
+
+// TestTheFilterMissesNoID while it grows, and after the index is opened again. It excludes most other ids.
+func TestTheFilterMissesNoID(t *testing.T) {
+	t.Parallel()
+	const steps, perStep = 10, minFilterIDs / 2
+	w := newWorld(t, 1)
+	check := func(taken int) {
+		s, falsePositives := w.tl.begin(1), 0
+		for n := range taken {
+			if r, err := s.id(NewID(strconv.Itoa(n))); r == nil {
+				t.Fatalf("id %d of %d is not found: %v", n, taken, err)
+			}
+			if w.tl.filter.mayContain(NewID("other " + strconv.Itoa(n)).hash()) {
+				falsePositives++
+			}
+		}
+		if falsePositives > taken/4 {
+			t.Errorf("%d of %d other ids are looked up", falsePositives, taken)
+		}
+	}
+	for step := range steps {
+		var arrivals []Entry
+		for n := step * perStep; n < (step+1)*perStep; n++ {
+			arrivals = append(arrivals, Entry{Key: Key{Due: 100, Offset: int64(n)}, ID: NewID(strconv.Itoa(n))})
+		}
+		s, err := w.tl.Take(1, arrivals, nil)
+		w.must(err)
+		w.must(w.tl.Apply(s, 1))
+		check((step + 1) * perStep)
+	}
+	var err error
+	w.tl, err = Open(w.disk)
+	w.must(err)
+	check(steps * perStep)
+}

@@ -1,0 +1,42 @@
+package service
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	words "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/testkit"
+)
+
+// TestADeletedCommandTopic is created again, and records with an id, which need it, are still sent once.
+func TestADeletedCommandTopic(t *testing.T) {
+	if !testkit.Full() {
+		t.Skip("waits for the metadata of clients to expire; runs with TEST_FULL=1")
+	}
+	b := newBench(t)
+	s, _ := b.serve(Config{})
+	write := b.writer()
+	write("delay-1h", 0, "", "old", "delay.id", "x")
+	write("delay-1h", 0, "", "fired", "delay.id", "y")
+	write("delay-1min", 0, "", "before", "delay.id", "z", "delay.ms", "0")
+	b.expect("before")
+	before := s.plan.Load().commands
+	if resp, err := kadm.NewClient(b.cl).DeleteTopic(t.Context(), words.CommandTopic); err != nil || resp.Err != nil {
+		t.Fatal(err, resp.Err)
+	}
+	write("delay-1min", 1, "", "new", "delay.id", "x", "delay.ms", "0")
+	for s.plan.Load().commands == before {
+		s.tiers.changed <- struct{}{} // instead of waiting for the next periodic check
+		<-time.After(100 * time.Millisecond)
+	}
+	b.expect("new")
+	if status, text := callAPI(t, s, "POST", "/delay/messages/y/fire", ""); status != 200 {
+		t.Fatal(status, text)
+	}
+	b.expect("fired")
+	if _, text := callAPI(t, s, "GET", "/delay/messages", ""); text != `{"messages":[]}` {
+		t.Errorf("still waiting: %s", text)
+	}
+}
