@@ -46,6 +46,15 @@ func TestRetryTopicsAndPoisonQueues(t *testing.T) {
 		if edited, _, _ := Read(Edit(all, own, 1, [10]byte{})); edited.Origin != l.Origin || edited.Error != l.Error {
 			t.Errorf("%s: after an edit it is %+v", name, edited)
 		}
+		if diff := cmp.Diff(own, Original(Edit(all, own, 1, [10]byte{}))); diff != "" {
+			t.Errorf("%s: after an edit: %s", name, diff)
+		}
+		// An application that reads such a topic fails, and gets the headers back with its record.
+		theirs := slices.DeleteFunc(all, func(h Header) bool { return h.Key == springGroup || h.Key == springAttempts })
+		reader := Letter{Origin: Origin{Topic: "orders-dlt"}}
+		if diff := cmp.Diff(theirs, Original(reader.Append(slices.Clip(theirs), Connect))); diff != "" {
+			t.Errorf("%s: in the dead letter of a reader: %s", name, diff)
+		}
 	}
 }
 

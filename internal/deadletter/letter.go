@@ -152,11 +152,33 @@ func Read(headers []Header) (l Letter, d Dialect, ok bool) {
 func Original(headers []Header) []Header {
 	var kept []Header
 	for _, h := range headers {
-		if _, ours := dialectOf(h.Key); !ours {
+		if IsOwn(headers, h.Key) {
 			kept = append(kept, h)
 		}
 	}
 	return kept
+}
+
+// IsOwn reports whether a header of a dead letter belongs to the record, and not to the description of its failure.
+//
+// An application may read Spring's retry topics or a poison queue, and need their headers when its record comes back.
+// So those are the record's own, unless the letter is in that dialect or names the same origin, as it does after an [Edit].
+func IsOwn(headers []Header, name string) bool {
+	d, known := dialectOf(name)
+	if d != SpringRetry && d != Watermill {
+		return !known
+	}
+	if last, _ := lastDialect(headers); last == d || last == Spring && d == SpringRetry {
+		return false
+	}
+	other := Letter{}
+	for _, c := range columns(d) {
+		if value, ok := c.find(headers); ok {
+			c.read(&other, value)
+		}
+	}
+	l, _, _ := Read(headers)
+	return other.Origin.Topic != l.Origin.Topic
 }
 
 // Looping says that a record has failed after every replay that it may have.

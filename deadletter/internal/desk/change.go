@@ -86,7 +86,7 @@ func (d *Desk) Mend(ctx context.Context, p index.Place, edit Edit) (index.Place,
 	}
 	if edit.SetHeaders {
 		own, replaced = edit.Headers, append(replaced, deadletter.Headers)
-		if len(deadletter.Original(own)) != len(own) {
+		if slices.ContainsFunc(own, func(h deadletter.Header) bool { return !deadletter.IsOwn(headers, h.Key) }) {
 			return p, rest.Errorf(http.StatusBadRequest, "a header has a name that tells about a failure; give the record's own headers alone")
 		}
 	}

@@ -139,9 +139,13 @@ type wholeJSON struct {
 func showWhole(l *desk.Letter) wholeJSON {
 	whole := wholeJSON{letterJSON: showLetter(&l.Found), Stack: l.Letter.Error.Stack, Value: octets{b: l.Record.Value}, Headers: []headerJSON{}, About: []headerJSON{}}
 	whole.Key = octets{b: l.Record.Key}
-	for _, h := range l.Record.Headers {
+	headers := make([]deadletter.Header, len(l.Record.Headers))
+	for i, h := range l.Record.Headers {
+		headers[i] = deadletter.Header(h)
+	}
+	for _, h := range headers {
 		shown := headerJSON{h.Key, octets{b: h.Value}}
-		if len(deadletter.Original([]deadletter.Header{deadletter.Header(h)})) == 1 {
+		if deadletter.IsOwn(headers, h.Key) {
 			whole.Headers = append(whole.Headers, shown)
 		} else {
 			whole.About = append(whole.About, shown)
