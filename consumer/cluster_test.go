@@ -30,8 +30,13 @@ const patience = 30 * time.Second
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
+	return newClusterWith(t, nil)
+}
+
+func newClusterWith(t *testing.T, properties map[string]string) *cluster {
+	t.Helper()
 	t.Parallel()
-	brokers := testcluster.Start(t)
+	brokers := testcluster.StartWith(t, properties)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -45,6 +46,22 @@ func (s *session) commits(ctx context.Context) {
 func (s *session) commit(ctx context.Context) error {
 	s.committing.Lock()
 	defer s.committing.Unlock()
+	for {
+		err := s.commitOnce(ctx)
+		if !errors.Is(err, kerr.OffsetMetadataTooLarge) {
+			return err
+		}
+		s.mu.Lock()
+		shrunk := s.flow.ShrinkMetadata()
+		s.mu.Unlock()
+		if !shrunk {
+			return fmt.Errorf("%w; raise offset.metadata.max.bytes of the brokers to 4096", err)
+		}
+		s.c.Logger.Warn("commits keep the attempts of fewer records; raise offset.metadata.max.bytes of the brokers to 4096")
+	}
+}
+
+func (s *session) commitOnce(ctx context.Context) error {
 	if s.c.ExactlyOnce {
 		return s.transact(ctx)
 	}
@@ -57,6 +74,9 @@ func (s *session) commit(ctx context.Context) error {
 func (s *session) commitOffsets(ctx context.Context, commits []flow.Commit) error {
 	if len(commits) == 0 {
 		return nil
+	}
+	if err := s.topics.checkIDs(ctx, s.cl, commits); err != nil {
+		return err
 	}
 	if err := kafka.CommitOffsets(ctx, s.cl, offsets(commits), s.holds(commits)); err != nil {
 		return fmt.Errorf("commit: %w", err)
@@ -133,6 +153,7 @@ func (s *session) transact(ctx context.Context) error {
 		var of []*flow.Item // whose they are
 		for _, it := range load.Items {
 			for _, r := range it.Past.Results {
+				r.Context = cmp.Or(r.Context, s.life) // or it would keep ctx, which may have ended when it is sent again
 				records, of = append(records, r), append(of, it)
 			}
 		}
@@ -182,6 +203,9 @@ func (s *session) replace(of []*flow.Item, refused kafka.RefusedError) error {
 func (s *session) transaction(ctx context.Context, commits []flow.Commit, records []*Record, alone bool) error {
 	u := s.exactly.unit
 	err := u.Send(ctx, records, alone)
+	if err == nil {
+		err = s.topics.checkIDs(ctx, s.cl, commits)
+	}
 	if err == nil {
 		err = u.AddOffsets(ctx, s.c.Group, s.cl, offsets(commits), s.holds(commits))
 	}
@@ -251,7 +275,7 @@ func (s *session) counts(ctx context.Context, commits []flow.Commit) (bool, erro
 			return false, fmt.Errorf("offset of %s-%d: %w", c.Topic, c.Partition, o.Err)
 		}
 		// One partition is no proof: an earlier commit whose response was lost may have said the same about it.
-		if counts = ok && (o.At > c.Next || o.At == c.Next && o.Metadata == c.Metadata); !counts {
+		if counts = ok && o.At == c.Next && o.Metadata == c.Metadata; !counts {
 			break
 		}
 	}

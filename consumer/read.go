@@ -86,7 +86,10 @@ func (s *session) add(fetches kgo.Fetches) {
 		at := flow.Place{Topic: from.Topic, Partition: from.Partition}
 		if p := s.flow.Part(at); p != nil {
 			s.flow.SetEnd(at, from.LastStableOffset)
-			s.flow.Add(p, from.Records)
+			if s.flow.Add(p, from.Records) {
+				s.c.Logger.Warn("a partition is read from an earlier offset than expected; it has lost records, or its commit was beyond its end",
+					slog.String("record", place(from.Records[0])))
+			}
 		}
 	})
 	s.after()

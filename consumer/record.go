@@ -22,6 +22,9 @@ type Output struct{ records []*Record }
 // caller's again, its bytes are not.
 func (o *Output) Send(r *Record) {
 	own := *r
+	if own.Context != nil { // it is sent after the handler has returned, and the client refuses a record whose context has ended
+		own.Context = context.WithoutCancel(own.Context)
+	}
 	o.records = append(o.records, &own)
 }
 

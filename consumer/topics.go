@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/consumer/internal/flow"
 	"github.com/weirstream/weir/internal/deadletter"
 	tiers "github.com/weirstream/weir/internal/delay"
 	"github.com/weirstream/weir/internal/kafka"
@@ -26,6 +27,8 @@ type topics struct {
 	waiting map[string]bool // the delay topics that there are
 	served  atomic.Bool     // a delay service runs
 	largest int32           // batch that retry and letters take
+
+	ids map[string][16]byte // at the start; zero on brokers that have none
 }
 
 // delays reports whether a record can wait in a topic, and somebody sends it on.
@@ -47,6 +50,32 @@ func (t *topics) look(ctx context.Context, c *Config, adm *kadm.Client) {
 	if t.served.Swap(runs) && !runs {
 		c.Logger.Warn("no delay service runs: until one does, records that failed wait in memory; start one with: weir delay run")
 	}
+}
+
+// idTimeout bounds how long a commit waits for the ids of its topics.
+const idTimeout = 2 * time.Second
+
+// checkIDs returns an error if the topic of a commit was deleted and created again. Transactions and older brokers commit by
+// name, so the next run would skip records of the new topic. Without an answer the commit goes on, and has its own errors.
+func (t *topics) checkIDs(ctx context.Context, cl *kgo.Client, commits []flow.Commit) error {
+	var names []string
+	for _, c := range commits {
+		if t.ids[c.Topic] != [16]byte{} && !slices.Contains(names, c.Topic) {
+			names = append(names, c.Topic)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, idTimeout)
+	defer cancel()
+	found, _ := kafka.DescribeTopics(ctx, cl, names)
+	for _, now := range found {
+		if now.Topic != nil && now.TopicID != [16]byte{} && now.TopicID != t.ids[*now.Topic] {
+			return fmt.Errorf("topic %s was deleted and created again; restart the consumer to read the new one: %w", *now.Topic, kerr.UnknownTopicID)
+		}
+	}
+	return nil
 }
 
 // usualBatch is the largest batch that topics take by default, with a little room.
@@ -80,7 +109,7 @@ func prepare(ctx context.Context, c *Config) (*topics, error) {
 		return nil, err
 	}
 	defer cl.Close()
-	p := &preparation{c: c, cl: cl, adm: kadm.NewClient(cl)}
+	p := &preparation{c: c, cl: cl, adm: kadm.NewClient(cl), ids: map[string][16]byte{}}
 	var missing time.Time // since when a topic is
 	for {
 		t, err := p.run(ctx)
@@ -116,6 +145,7 @@ type preparation struct {
 	c   *Config
 	cl  *kgo.Client
 	adm *kadm.Client
+	ids map[string][16]byte
 }
 
 // list returns how many partitions topics have, of those that there are.
@@ -132,14 +162,14 @@ func (p *preparation) list(ctx context.Context, names []string) (map[string]int,
 		case err != nil && t.Topic != nil && slices.Contains(p.c.Topics, *t.Topic):
 			return nil, fmt.Errorf("topic %s: %w", *t.Topic, err)
 		case t.Topic != nil:
-			there[*t.Topic] = len(t.Partitions)
+			there[*t.Topic], p.ids[*t.Topic] = len(t.Partitions), t.TopicID
 		}
 	}
 	return there, nil
 }
 
 func (p *preparation) run(ctx context.Context) (*topics, error) {
-	t := &topics{retry: deadletter.RetryTopic(p.c.Group), letters: deadletter.Topic(p.c.Group), waiting: map[string]bool{}}
+	t := &topics{retry: deadletter.RetryTopic(p.c.Group), letters: deadletter.Topic(p.c.Group), waiting: map[string]bool{}, ids: p.ids}
 	names := append([]string{t.retry, t.letters}, p.c.Topics...)
 	for _, tier := range tiers.Tiers() {
 		names = append(names, tier.Topic)

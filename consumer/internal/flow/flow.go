@@ -53,6 +53,7 @@ type Flow struct {
 	bytes   int
 	outputs int // of the bytes, those of outputs
 	stopped int // partitions that have more to take once there is room for outputs
+	halved  int // how often the room for failures in the metadata was halved
 
 	stirred bool    // Steer would tell something new
 	starved bool    // it said that there is no room
@@ -109,11 +110,16 @@ const (
 	rest = 96
 )
 
-// Add takes records that were read from a partition, in their order.
-func (f *Flow) Add(p *Part, records []*kgo.Record) {
+// Add takes records that were read from a partition, in their order. It reports whether they begin at an earlier offset
+// than expected, because the partition has lost records.
+func (f *Flow) Add(p *Part, records []*kgo.Record) (rewound bool) {
 	if len(records) == 0 {
-		return
+		return false
 	}
+	if rewound = records[0].Offset < max(p.next, p.read); rewound {
+		p.rewind(records[0].Offset)
+	}
+	p.read = records[len(records)-1].Offset + 1
 	if p.next < 0 {
 		p.next, p.committed = records[0].Offset, records[0].Offset
 	}
@@ -124,6 +130,7 @@ func (f *Flow) Add(p *Part, records []*kgo.Record) {
 	f.count(p, len(records), bytes)
 	p.unseen.push(records)
 	f.turns.push(p)
+	return rewound
 }
 
 // sizeOf is what a record takes in memory, about.
@@ -215,11 +222,17 @@ func (f *Flow) key(r *kgo.Record) uint64 {
 	return max(maphash.Bytes(f.seed, r.Key), 1)
 }
 
+// mayBegin reports whether a worker may still get an item. A partition that is closed leaves its retries to the next owner.
+func (it *Item) mayBegin() bool {
+	p := it.part
+	return !p.gone && it.Offset <= p.until && (!it.failed || !p.closed())
+}
+
 // push makes an item ready.
 func (f *Flow) push(it *Item) {
 	p := it.part
 	it.state = blocked
-	if p.gone || it.Offset > p.until {
+	if !it.mayBegin() {
 		return
 	}
 	it.state = ready
@@ -301,7 +314,7 @@ func (f *Flow) Return(items []*Item) {
 	for _, it := range slices.Backward(items) { // as each goes to the front
 		it.part.taken--
 		it.state = blocked
-		if !it.follows && !it.part.gone && it.Offset <= it.part.until {
+		if !it.follows && it.mayBegin() {
 			it.state = ready
 			it.part.ready.unshift(it)
 			f.turns.push(it.part)
@@ -384,7 +397,11 @@ func (f *Flow) unload(it *Item) {
 // pass moves the progress of a partition on.
 func (f *Flow) pass(p *Part) {
 	for it := p.window.first(); it != nil && it.state == passed; it = p.window.first() {
-		p.next = it.Offset + 1
+		if p.stale > 0 {
+			p.stale--
+		} else {
+			p.next = it.Offset + 1
+		}
 		f.count(p, 0, -rest)
 		p.window.shift(f)
 	}

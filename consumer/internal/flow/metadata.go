@@ -20,6 +20,7 @@ type metadata struct {
 	spans    []span
 	failures []failure
 	unproven int // dead letters in a row without evidence
+	halved   int // how often the room for failures is halved
 }
 
 const (
@@ -37,7 +38,19 @@ const (
 	chunkSize    = 7 // bytes of an empty span, at most
 	// maxSharedChunks leaves version 21819a6, which counts chunks as spans and keeps them, room for spans of its own.
 	maxSharedChunks = 250
+	// maxHalved leaves no chunk.
+	maxHalved = 9
 )
+
+// ShrinkMetadata halves the room for failures in commits, for brokers that allow less than 4 KiB. It reports false if there
+// was none left.
+func (f *Flow) ShrinkMetadata() bool {
+	if f.halved == maxHalved {
+		return false
+	}
+	f.halved++
+	return true
+}
 
 // encode returns the text for a commit of the offset next. It may change m.failures.
 func (m metadata) encode(next int64) string {
@@ -52,7 +65,7 @@ func (m metadata) encode(next int64) string {
 		prefix, chunks = mark, min(chunks, maxSharedChunks)
 	}
 	if len(m.failures) > 0 || m.unproven > 0 {
-		r := bitReader{rest: encodeFailures(m.unproven, m.failures, chunks*chunkBits)}
+		r := bitReader{rest: encodeFailures(m.unproven, m.failures, (chunks>>m.halved)*chunkBits)}
 		if len(r.rest) > 0 {
 			put(extensionGap, 0)
 		}

@@ -77,7 +77,7 @@ func TestMetadataFitsAndErrsOnTheSafeSide(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		next, n := r.Int64N(1<<r.IntN(45)), []int{1, 40, 500, 5000}[r.IntN(4)]
 		want := randomMetadata(r, next, n)
-		text := metadata{want.spans, slices.Clone(want.failures), want.unproven}.encode(next)
+		text := metadata{spans: want.spans, failures: slices.Clone(want.failures), unproven: want.unproven}.encode(next)
 		got := decode(next, text)
 		if len(text) > 4096 || !slices.Equal(got.spans, want.spans) || got.unproven != want.unproven {
 			t.Fatalf("seed %d: %d bytes with %d spans and %d unproven", seed, len(text), len(got.spans), got.unproven)

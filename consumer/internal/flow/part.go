@@ -33,6 +33,8 @@ type Part struct {
 	began              Tick      // when the partition came
 
 	next      int64  // offset up to which all is done; -1 is unknown
+	read      int64  // offset after the last record that was read
+	stale     int    // how many of the first records were read before the partition was rewound
 	committed int64  // what was committed last
 	metadata  string // with it
 	before    []span // what was done before the partition came, as far as it is not read
@@ -44,6 +46,17 @@ type Part struct {
 	paused               bool
 	lowRecords, lowBytes int // where it is resumed
 	gone                 bool
+}
+
+// rewind forgets what is known about offsets, as other records may have them now. Those in memory are still handled, but
+// they are no longer progress.
+func (p *Part) rewind(offset int64) {
+	p.next, p.end, p.before, p.inherited = offset, -1, nil, nil
+	p.stale = p.unseen.len()
+	p.window.each(func(*Item) bool {
+		p.stale++
+		return true
+	})
 }
 
 // Item is one record on its way.

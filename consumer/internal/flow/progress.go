@@ -35,8 +35,8 @@ func (l *Load) takes(it *Item) bool {
 // Progress returns what can be committed, and loads what it leads to.
 func (f *Flow) Progress(load *Load) (commits []Commit) {
 	for _, p := range f.parts {
-		a := account{f: f, p: p, load: load, next: p.next}
-		if c := a.commit(); c.Next >= 0 && (c.Next > p.committed || c.Metadata != p.metadata) {
+		a := account{f: f, p: p, load: load, next: p.next, stale: p.stale}
+		if c := a.commit(); c.Next >= 0 && (c.Next != p.committed || c.Metadata != p.metadata || len(c.items) > 0) {
 			commits = append(commits, c)
 		}
 	}
@@ -53,6 +53,7 @@ type account struct {
 	next   int64
 	spans  []span // behind it
 	room   int    // for more spans
+	stale  int    // of the partition's, those that are not visited yet
 	front  bool   // all before is done
 	joined bool   // the record before is done
 	beyond bool   // what is done behind a gap counts
@@ -65,7 +66,7 @@ func (a *account) commit() Commit {
 	p := a.p
 	first := p.window.first()
 	stuck := first != nil && first.state < done && p.next == p.committed
-	a.beyond = stuck || p.gaps || p.closed()
+	a.beyond = p.stale == 0 && (stuck || p.gaps || p.closed())
 	if a.f.o.Hold || a.beyond {
 		a.front, a.joined = true, true
 		a.room = mostSpans - len(p.before)
@@ -81,7 +82,10 @@ func (a *account) commit() Commit {
 			}
 		}
 	}
-	m := metadata{spans: a.spans, failures: a.f.failures(p, a.next), unproven: len(a.f.guard.unproven)}
+	m := metadata{spans: a.spans, unproven: len(a.f.guard.unproven), halved: a.f.halved}
+	if p.stale == 0 {
+		m.failures = a.f.failures(p, a.next)
+	}
 	return Commit{Part: p, Next: a.next, Metadata: m.encode(a.next), items: a.items}
 }
 
@@ -114,6 +118,8 @@ func (a *account) visit(it *Item) bool {
 	switch {
 	case !counts:
 		a.front = false
+	case a.stale > 0:
+		a.stale--
 	case a.front:
 		a.next = it.Offset + 1
 	case a.joined:

@@ -11,6 +11,14 @@ type unseen struct {
 
 func (u *unseen) push(records []*kgo.Record) { u.fetched = append(u.fetched, records) }
 
+func (u *unseen) len() int {
+	n := -u.at
+	for _, records := range u.fetched {
+		n += len(records)
+	}
+	return n
+}
+
 // pop returns the next record, nil for none.
 func (u *unseen) pop() *kgo.Record {
 	if len(u.fetched) == 0 {
