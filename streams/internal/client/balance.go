@@ -1,14 +1,18 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
+	"compress/flate"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -54,13 +58,43 @@ func (legacyBalancer) ProtocolName() string { return "streams" }
 // userData is what a member tells the leader. Members of other releases may leave fields out or add some. Tasks are
 // written as 0_1.
 type userData struct {
-	Process     string               `json:"process"`
-	State       map[string]int64     `json:"state,omitempty"`
-	Following   []string             `json:"following,omitempty"`
-	Started     int64                `json:"started,omitempty"`
-	Layout      []assign.Subtopology `json:"layout,omitempty"`
-	Partitions  map[string]int32     `json:"partitions,omitempty"`
-	Fingerprint string               `json:"fingerprint,omitempty"`
+	Process     string           `json:"process"`
+	State       map[string]int64 `json:"state,omitempty"`
+	Following   []string         `json:"following,omitempty"`
+	Started     int64            `json:"started,omitempty"`
+	Topology    []byte           `json:"topology,omitempty"` // a packed topologyData
+	Fingerprint string           `json:"fingerprint,omitempty"`
+}
+
+// topologyData names each topic several times. It is compressed, because Kafka stores the subscriptions of all members
+// in one record, and no rebalance ends if that is larger than the 1 MB that its offsets topic takes by default.
+type topologyData struct {
+	Layout     []assign.Subtopology `json:"layout,omitempty"`
+	Partitions map[string]int32     `json:"partitions,omitempty"`
+}
+
+// maxTopology bounds the bytes of an unpacked topologyData.
+const maxTopology = 16 << 20
+
+// dictionary lets the compression refer to the names in the subscription, which the leader has anyway.
+func dictionary(topics []string) []byte { return []byte(strings.Join(topics, `","`)) }
+
+func (t topologyData) pack(topics []string) []byte {
+	var packed bytes.Buffer
+	w, err := flate.NewWriterDict(&packed, flate.BestCompression, dictionary(topics))
+	if err != nil || json.NewEncoder(w).Encode(t) != nil || w.Close() != nil {
+		return nil
+	}
+	return packed.Bytes()
+}
+
+// unpack returns the zero value for what it cannot read.
+func unpack(packed []byte, topics []string) (t topologyData) {
+	r := flate.NewReaderDict(bytes.NewReader(packed), dictionary(topics))
+	if json.NewDecoder(io.LimitReader(r, maxTopology)).Decode(&t) != nil {
+		return topologyData{}
+	}
+	return t
 }
 
 // shareData is what the leader tells a member beside its partitions.
@@ -93,14 +127,14 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 		return cmp.Compare(x.Topic, y.Topic)
 	})
 	state, following := b.worker.Holds()
+	topology := topologyData{Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions()}
 	data := userData{
-		Process: b.process, State: map[string]int64{}, Following: names(following), Started: b.started,
-		Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions(),
+		Process: b.process, State: map[string]int64{}, Following: names(following), Started: b.started, Topology: topology.pack(topics),
 	}
 	for id, at := range state {
 		data.State[id.String()] = at
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%+v %v %+v", data.Layout, data.Partitions, b.wishes))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%+v %v %+v", topology.Layout, topology.Partitions, b.wishes))
 	b.fingerprint = hex.EncodeToString(sum[:12])
 	data.Fingerprint = b.fingerprint
 	if text, err := json.Marshal(data); err == nil {
@@ -139,7 +173,9 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 	b.stale.Store(stale)
 	// A member that gives up tasks joins again to have them handed on. If it was killed before it could, its
 	// successor has to.
-	if stale || data.Moving && first {
+	// The successor of an older release cannot rely on a change of protocol either: a coordinator that has loaded the
+	// group from its log knows only the protocol in use.
+	if stale || first && (data.Moving || data.Fingerprint == "") {
 		b.rejoin()
 	}
 	switch {
@@ -242,7 +278,8 @@ func report(member string, meta *kmsg.ConsumerMemberMetadata) (r assign.Report, 
 		return r, ""
 	}
 	r.Process, r.Following, r.Started = data.Process, parsed(data.Following), data.Started
-	r.Layout, r.Partitions = data.Layout, data.Partitions
+	topology := unpack(data.Topology, meta.Topics)
+	r.Layout, r.Partitions = topology.Layout, topology.Partitions
 	for name, at := range data.State {
 		if id, ok := runtime.ParseTaskID(name); ok {
 			r.State[id] = at

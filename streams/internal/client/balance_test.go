@@ -1,17 +1,21 @@
 package client
 
 import (
+	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
@@ -70,5 +74,43 @@ func TestLastingErrorsNameARemedy(t *testing.T) {
 	}
 	if err := classifyLookup(kerr.TopicAuthorizationFailed); errors.Is(err, runtime.ErrRetry) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestSuccessorOfAnOlderReleaseJoinsAgainOnce(t *testing.T) {
+	t.Parallel()
+	given := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "a", Partitions: []int32{0}}}}
+	rejoins := 0
+	b := &balancer{layout: layout(t), worker: &nobody{}, rejoin: func() { rejoins++ }, log: slog.New(slog.DiscardHandler)}
+	for range 2 {
+		b.JoinGroupMetadata([]string{"a", "b"}, nil, 1)
+		if got, err := b.ParseSyncAssignment(given.AppendTo(nil)); err != nil || len(got["a"]) != 1 || rejoins != 1 {
+			t.Errorf("got %v, %v after joining %d times again", got, err, rejoins)
+		}
+	}
+}
+
+func TestLayoutAddsLittleToASubscription(t *testing.T) {
+	t.Parallel()
+	g, worker := graph.NewBuilder(), &counted{counts: map[string]int32{}}
+	var topics []string
+	for i := range 200 {
+		topic := fmt.Sprintf("shop.production.%x.events", sha256.Sum224([]byte{byte(i)}))
+		check(t, g.AddSource(fmt.Sprint("source", i), topic))
+		topics, worker.counts[topic] = append(topics, topic), 500
+	}
+	slices.Sort(topics)
+	b := &balancer{layout: runtime.NewLayout("app", g.Build()), process: "p", worker: worker}
+	var meta kmsg.ConsumerMemberMetadata
+	check(t, meta.ReadFrom(b.JoinGroupMetadata(topics, nil, 1)))
+	if size, names := len(meta.UserData), len(strings.Join(topics, "")); size > names/4 {
+		t.Errorf("%d bytes of user data beside %d of topic names", size, names)
+	}
+	r, _ := report("m", &meta)
+	if diff := cmp.Diff(b.layout.Subtopologies(topics), r.Layout, cmpopts.EquateEmpty()) + cmp.Diff(worker.counts, r.Partitions); diff != "" {
+		t.Error(diff)
+	}
+	if got := unpack([]byte("damaged"), topics); got.Layout != nil {
+		t.Errorf("got %v", got)
 	}
 }

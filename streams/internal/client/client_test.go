@@ -288,7 +288,7 @@ func TestBalancerTellsOfCopies(t *testing.T) {
 
 func TestCopiesThatMakeNoSense(t *testing.T) {
 	n := &nobody{}
-	b := &balancer{layout: stateful(t), worker: n, log: slog.New(slog.DiscardHandler)}
+	b := &balancer{rejoin: func() {}, layout: stateful(t), worker: n, log: slog.New(slog.DiscardHandler)}
 	given := kmsg.NewConsumerMemberAssignment()
 	for _, data := range []string{"", "{", `{"standby":["x"],"new":1}`} {
 		given.UserData = []byte(data)
