@@ -51,6 +51,7 @@ type Worker struct {
 	log      *slog.Logger
 	member   membership
 	polled   polled
+	ids      topicIDs
 	tracked  map[string]bool
 	sender   *sender // over cl; with transactions over another client, nil before Begin
 	open     bool    // a transaction has begun
@@ -76,7 +77,7 @@ func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error)
 	ctx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	w := &Worker{
 		o: o, kill: kill, log: o.Logger, member: membership{worker: r, held: map[runtime.TP]bool{}},
-		tracked: map[string]bool{}, dialled: make(chan struct{}),
+		tracked: map[string]bool{}, dialled: make(chan struct{}), ids: topicIDs{read: map[runtime.TP][16]byte{}},
 	}
 	for _, topic := range o.Changelogs {
 		w.tracked[topic] = true
@@ -161,7 +162,7 @@ func (w *Worker) commitOffsets(ctx context.Context, offsets []runtime.Offset) er
 	if len(offsets) == 0 {
 		return nil
 	}
-	return w.persist(ctx, func() error { return w.commitOnce(ctx, offsets) })
+	return w.persist(ctx, offsets, func() error { return w.commitOnce(ctx, offsets) })
 }
 
 func (w *Worker) commitOnce(ctx context.Context, offsets []runtime.Offset) error {

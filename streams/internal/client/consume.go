@@ -23,6 +23,7 @@ func (w *Worker) Poll(ctx context.Context, wait time.Duration, limit int) ([]run
 	if err := w.check(fetches); err != nil {
 		return nil, err
 	}
+	w.ids.fetched(fetches)
 	return w.polled.convert(fetches), nil
 }
 
@@ -56,6 +57,7 @@ func (w *Worker) Resume(tps []runtime.TP) { w.cl.ResumeFetchPartitions(group(tps
 func (w *Worker) Seek(to map[runtime.TP]int64) {
 	offsets := map[string]map[int32]kgo.EpochOffset{}
 	for tp, at := range to {
+		delete(w.ids.read, tp)
 		if offsets[tp.Topic] == nil {
 			offsets[tp.Topic] = map[int32]kgo.EpochOffset{}
 		}

@@ -18,11 +18,12 @@ import (
 // A worker that produces quickly would lose the overlap of processing and writing, so its records leave early.
 // If such a transaction times out, the outbox becomes strict, and nothing leaves early for many commits.
 const (
-	burstRecords  = 256 // this many records within burstTime leave early
-	burstTime     = 25 * time.Millisecond
-	burstBytes    = 4 << 20                // and so do this many bytes
-	idleHold      = 200 * time.Millisecond // records leave after this time if the worker has nothing to do
-	strictCommits = 6000                   // 10 minutes at the default commit interval
+	burstRecords   = 256 // this many records within burstTime leave early
+	burstTime      = 25 * time.Millisecond
+	burstBytes     = 4 << 20                // and so do this many bytes
+	idleHold       = 200 * time.Millisecond // records leave after this time if the worker has nothing to do
+	recordOverhead = 192                    // bytes that a held record takes beside its key, value and headers
+	strictCommits  = 6000                   // 10 minutes at the default commit interval
 )
 
 // outbox holds the records of one transaction. The zero value holds nothing back.
@@ -52,7 +53,7 @@ func (b *outbox) begin(strict bool, now time.Time) {
 // add holds a record, and reports whether all that are held should leave now.
 func (b *outbox) add(r heldRecord, size int) bool {
 	b.records = append(b.records, r)
-	b.bytes += size
+	b.bytes += size + recordOverhead
 	switch {
 	case b.strict:
 		return false
@@ -96,6 +97,9 @@ func (s *sender) release() {
 	now := time.Now()
 	if b.opened.IsZero() {
 		b.opened = now
+		if n := s.ended.Load(); n > 0 {
+			s.expedite(n, firstRefresh)
+		}
 	}
 	b.holding = b.strict
 	b.waits.start(now)
@@ -110,6 +114,30 @@ func (s *sender) release() {
 		s.cl.Produce(s.cl.Context(), h.record, done)
 	}
 	b.empty()
+}
+
+// The waits between the refreshes of expedite.
+const (
+	firstRefresh = 200 * time.Millisecond
+	lastRefresh  = 2 * time.Second
+)
+
+// expedite refreshes the client's metadata a few times while records of the transaction after the nth are on their way.
+// Apache Kafka refuses them while it still completes the transaction before (CONCURRENT_TRANSACTIONS, KIP-890), and the
+// client retries only after its next refresh, which may be 5 s away: half the default timeout. A lower MetadataMinAge
+// would also use up the retries for a topic that was just created.
+func (s *sender) expedite(n int64, wait time.Duration) {
+	time.AfterFunc(wait, func() {
+		if s.ended.Load() != n {
+			return
+		}
+		if s.cl.BufferedProduceRecords() > 0 {
+			s.cl.ForceMetadataRefresh()
+		}
+		if 2*wait <= lastRefresh {
+			s.expedite(n, 2*wait)
+		}
+	})
 }
 
 // ackWaits measures the longest wait for an answer of the brokers, which tells an outage from too much work.

@@ -10,7 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/streams/internal/runtime"
@@ -68,6 +70,34 @@ func TestOutageIsNotTakenForTooMuchWork(t *testing.T) {
 	}
 }
 
+func TestRecordsRefusedWhileATransactionCompletesAreRetriedSoon(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "out"))
+	check(t, err)
+	defer cluster.Close()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.MetadataMaxAge(time.Hour), kgo.MetadataMinAge(time.Hour))
+	check(t, err)
+	defer cl.Close()
+	check(t, cl.ProduceSync(ctx, &kgo.Record{Topic: "out"}).FirstErr())
+	cluster.ControlKey(int16(kmsg.Produce), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		req, _ := r.(*kmsg.ProduceRequest)
+		return &kmsg.ProduceResponse{Version: req.Version, Topics: []kmsg.ProduceResponseTopic{{
+			Topic: "out", TopicID: req.Topics[0].TopicID,
+			Partitions: []kmsg.ProduceResponseTopicPartition{{
+				ErrorCode:     kerr.ConcurrentTransactions.Code,
+				CurrentLeader: kmsg.ProduceResponseTopicPartitionCurrentLeader{LeaderID: -1, LeaderEpoch: -1},
+			}},
+		}}}, nil, true
+	})
+	s := newSender(cl, nil, &refusals{})
+	s.ended.Add(1)
+	s.outbox.begin(false, time.Now())
+	check(t, s.send(&runtime.Outgoing{Topic: "out"}, false))
+	check(t, s.flush(ctx))
+}
+
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -119,7 +149,7 @@ func TestTimeoutIsNamedAndNotRepeatedOnBroker(t *testing.T) {
 	check(t, w.Abort(ctx))
 	check(t, w.Begin(ctx))
 	send(2 * burstRecords)
-	if held := w.Held(); held != 2*burstRecords {
+	if held := w.Held(); held != 2*burstRecords*(1+recordOverhead) {
 		t.Errorf("%d bytes are held", held)
 	}
 	check(t, w.Commit(ctx, nil))

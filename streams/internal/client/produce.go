@@ -18,7 +18,8 @@ type sender struct {
 	cl       *kgo.Client
 	tracked  map[string]bool // topics whose acknowledged offsets count
 	failure  atomic.Pointer[error]
-	wrote    atomic.Bool // a record was acknowledged since the transaction began
+	wrote    atomic.Bool  // a record was acknowledged since the transaction began
+	ended    atomic.Int64 // transactions
 	acks     map[runtime.TP]*ack
 	slab     slab
 	rotation uint32

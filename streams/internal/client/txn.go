@@ -85,7 +85,7 @@ func (w *Worker) commitTxn(offsets []runtime.Offset) error {
 		return w.commitEmpty(ctx, offsets)
 	}
 	if len(offsets) > 0 {
-		err := w.persist(ctx, func() error { return w.addOffsets(ctx, offsets) })
+		err := w.persist(ctx, offsets, func() error { return w.addOffsets(ctx, offsets) })
 		if err != nil {
 			return fmt.Errorf("offsets: %w", err)
 		}
@@ -94,6 +94,7 @@ func (w *Worker) commitTxn(offsets []runtime.Offset) error {
 		return classify(fmt.Errorf("end: %w", err))
 	}
 	w.countCommit()
+	w.sender.ended.Add(1)
 	w.open = false
 	return nil
 }
@@ -106,6 +107,7 @@ func (w *Worker) commitEmpty(ctx context.Context, offsets []runtime.Offset) erro
 	if err := w.sender.cl.EndTransaction(ctx, kgo.TryAbort); err != nil {
 		return classify(fmt.Errorf("end without records: %w", err))
 	}
+	w.sender.ended.Add(1)
 	w.open = false
 	return w.commitOffsets(ctx, offsets)
 }
@@ -121,13 +123,19 @@ func (w *Worker) addOffsets(ctx context.Context, offsets []runtime.Offset) error
 // then: none moves between two polls.
 const commitTries = 5
 
-// persist tries again what may succeed in a moment.
-func (w *Worker) persist(ctx context.Context, f func() error) error {
+// persist commits offsets with f, and tries again what may succeed in a moment.
+func (w *Worker) persist(ctx context.Context, offsets []runtime.Offset, f func() error) error {
 	for try := 1; ; try++ {
-		err := f()
-		if err == nil || try == commitTries || !kafka.Passing(err) {
-			return classify(err)
+		err := w.ids.check(w.cl.Context(), w.cl, offsets) //nolint:contextcheck // the request may outlive the call
+		if err == nil {
+			err = f()
+		} else {
+			w.o.Noticed()
 		}
+		if err == nil || try == commitTries || !kafka.Passing(err) {
+			return classifyLookup(err) // the coordinator may not know a new partition yet, and a topic of a pattern may go
+		}
+		w.ids.checked = time.Time{} // a topic that was unknown may be a new one by the next attempt
 		if err := pause(ctx, time.Duration(try)*50*time.Millisecond); err != nil {
 			return err
 		}
