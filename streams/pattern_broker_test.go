@@ -148,6 +148,7 @@ func TestPatternFollowsTheTopicsOnBroker(t *testing.T) {
 func TestTopicOfTwoPatternsOnBroker(t *testing.T) {
 	t.Parallel()
 	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)
+	w.awaitTopic(w.prefix+"-lines", true)
 	b := streams.NewBuilder()
 	to(matching(b, w.prefix+"-l.*"), "out", str)
 	to(matching(b, w.prefix+"-.*s"), "out", str)

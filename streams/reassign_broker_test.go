@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/serde"
@@ -142,13 +143,29 @@ func (w warnings) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+// awaitTopic waits until a broker shows a topic, or no longer does. Apache Kafka may take seconds for that.
+func (w *wordCount) awaitTopic(topic string, shown bool) {
+	w.t.Helper()
+	for tick := time.NewTicker(20 * time.Millisecond); ; <-tick.C {
+		found, err := kafka.DescribeTopics(w.t.Context(), w.cl, []string{topic})
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		if shown == (found[0].ErrorCode == 0) {
+			return
+		}
+	}
+}
+
 func TestMissingOutputIsReportedAtTheStartOnBroker(t *testing.T) {
 	t.Parallel()
 	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)
 	in, out := w.prefix+"-lines", w.prefix+"-each"
+	w.awaitTopic(out, true)
 	if _, err := kadm.NewClient(w.cl).DeleteTopic(t.Context(), out); err != nil {
 		t.Fatal(err)
 	}
+	w.awaitTopic(out, false)
 	log := make(warnings, 1)
 	app := w.merging(w.dir, func(c *streams.Config) {
 		c.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
