@@ -141,12 +141,21 @@ func gather(ctx context.Context, app *saved.App, topics []string) (*evidence, er
 			candidates = append(candidates, topic)
 		}
 	}
+	e.shorter = map[string]topology.Snapshot{}
+	for _, id := range e.otherApps {
+		if strings.HasPrefix(app.ID, id+"-") {
+			other := saved.App{ID: id, Cluster: app.Cluster, Client: app.Client}
+			if e.shorter[id], _, err = other.Load(ctx); err != nil && !errors.Is(err, topology.ErrFormat) {
+				return nil, fmt.Errorf("find the topics of application %s: %w", id, err)
+			}
+		}
+	}
 	e.byApp, err = createdByApps(ctx, adm, candidates)
 	return e, err
 }
 
-// createdByApps finds the topics that set message.timestamp.type, as Weir and Kafka
-// Streams do for all internal topics.
+// createdByApps finds the topics that set message.timestamp.type to CreateTime, as Weir
+// and Kafka Streams do for all internal topics.
 func createdByApps(ctx context.Context, adm *kadm.Client, topics []string) (map[string]bool, error) {
 	configs, err := adm.DescribeTopicConfigs(ctx, topics...)
 	if err != nil {
@@ -158,7 +167,7 @@ func createdByApps(ctx context.Context, adm *kadm.Client, topics []string) (map[
 			return nil, fmt.Errorf("describe the configuration of topic %s: %w", t.Name, t.Err)
 		}
 		found[t.Name] = slices.ContainsFunc(t.Configs, func(c kadm.Config) bool {
-			return c.Key == "message.timestamp.type" && c.Source == kmsg.ConfigSourceDynamicTopicConfig
+			return c.Key == "message.timestamp.type" && c.MaybeValue() == "CreateTime" && c.Source == kmsg.ConfigSourceDynamicTopicConfig
 		})
 	}
 	return found, nil

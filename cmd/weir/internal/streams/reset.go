@@ -28,7 +28,7 @@ const resetHelp = `Deletes the changelogs, the repartition topics and the saved 
 its offsets in the input topics to the start. Output and dead-letter topics stay, so they get the results again.
 
 Stop all instances first. One that has stopped stays in the group for its session timeout, 45 s by default;
---force removes it.
+--force removes it. If a reset is interrupted, repeat it before you start the application.
 
 State directories can stay: an instance notices the new changelogs and discards its copy. Only a store
 without a changelog needs App.CleanUp, or the deletion of the directory.`
@@ -101,7 +101,7 @@ func (p *plan) obstacle(o *resetOptions) error {
 		for _, t := range p.Unsure {
 			names = append(names, t.Topic)
 		}
-		errs = append(errs, fmt.Errorf("%s has no saved topology, and some topics may belong to an application with a longer id: "+
+		errs = append(errs, fmt.Errorf("some topics are named like those of %s, but may belong to another application or to you: "+
 			"add --delete-topic %s if they are its own, and name the others with --keep-topic", p.Application, strings.Join(names, ",")))
 	}
 	return errors.Join(errs...)

@@ -19,6 +19,8 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/topology/saved"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -191,4 +193,23 @@ func TestAResetWithoutASavedTopologyDeletesOnlyItsOwnTopics(t *testing.T) {
 			t.Errorf("offsets of %s: %v", group, offsets)
 		}
 	}
+}
+
+func TestAResetLeavesTheTopicsOfAShorterIDAndOfTheUser(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.create(map[string]*string{"message.timestamp.type": kadm.StringPtr("CreateTime")},
+		"app-eu-totals-changelog", "app-orders-changelog", "app-KSTREAM-REDUCE-STATE-STORE-0000000001-changelog")
+	s.create(map[string]*string{"message.timestamp.type": kadm.StringPtr("LogAppendTime")}, "app-audit-changelog")
+	offsets := kadm.Offsets{}
+	offsets.AddOffset("in", 0, 0, -1)
+	must(t, s.adm.CommitAllOffsets(t.Context(), "app", offsets))
+	s.weir(1, "--delete-topic app-eu-totals-changelog", "reset", "app-eu")
+
+	app := saved.App{ID: "app", Cluster: kafka.Cluster{Brokers: s.brokers}, Client: s.cl}
+	must(t, app.Save(t.Context(), topology.Snapshot{Revision: 1, Entries: []topology.Entry{{Name: "eu-totals"}}}, 1))
+	s.weir(1, "has no internal topics", "reset", "app-eu")
+	s.weir(1, "--delete-topic app-orders-changelog if", "reset", "app")
+	s.weir(0, "was reset", "reset", "app", "--keep-topic", "app-orders-changelog")
+	s.wantTopics("app-audit-changelog", "app-orders-changelog")
 }

@@ -15,6 +15,8 @@ type evidence struct {
 	read      []string        // topics of which the group has offsets
 	otherApps []string        // groups, and applications with a saved topology
 	byApp     map[string]bool // topics with the configuration that applications create them with
+
+	shorter map[string]topology.Snapshot // of the other applications whose ids the id begins with; revision 0 for none
 }
 
 type verdict int
@@ -51,24 +53,49 @@ func (e *evidence) classify(topic string) (v verdict, reason string) {
 			return keep, "input or output of the application"
 		}
 	}
+	if other := e.owner(topic); other != "" {
+		return keep, "belongs to application " + other
+	}
+	if !e.byApp[topic] {
+		return keep, "not created by a stream application"
+	}
+	return e.classifyByName(topic)
+}
+
+// owner returns another application that is known to have the topic, or "".
+func (e *evidence) owner(topic string) string {
 	for _, other := range e.otherApps {
 		if len(other) > len(e.app) && looksInternal(other, topic) && !e.readsRepartition(topic) {
-			return keep, "belongs to application " + other
+			return other
+		}
+		if slices.ContainsFunc(e.shorter[other].Entries, func(entry topology.Entry) bool { return entry.Topic(other) == topic }) {
+			return other
 		}
 	}
+	return ""
+}
+
+// classifyByName decides on a topic that no saved topology has.
+func (e *evidence) classifyByName(topic string) (v verdict, reason string) {
+	reads, numbered := e.readsRepartition(topic), topology.Numbered(topic)
 	switch {
-	case !e.byApp[topic]:
-		return keep, "not created by a stream application"
-	case e.readsRepartition(topic):
-		return remove, "repartition topic that the application reads"
-	case slices.Contains(e.read, topic):
+	case !reads && slices.Contains(e.read, topic):
 		return keep, "input of the application"
-	case e.unambiguous(topic):
-		return remove, "named after the application"
-	case e.snapshot.Revision > 0:
+	case !reads && !e.unambiguous(topic) && e.snapshot.Revision > 0:
 		return keep, "not in the saved topology"
+	case !reads && !e.unambiguous(topic):
+		return unsure, "may belong to an application whose id begins with " + e.app + "-"
+	case !numbered && e.snapshot.Revision > 0:
+		return unsure, "not in the saved topology: left by an earlier version, or not an internal topic"
+	case reads:
+		return remove, "repartition topic that the application reads"
 	}
-	return unsure, "may belong to an application whose id begins with " + e.app + "-"
+	for _, other := range e.otherApps {
+		if s, ok := e.shorter[other]; ok && s.Revision == 0 && !numbered {
+			return unsure, "may belong to application " + other
+		}
+	}
+	return remove, "named after the application"
 }
 
 // unambiguous reports whether the name of a topic leaves no room for a longer application
