@@ -71,12 +71,22 @@ func Compare(saved, next Snapshot, now time.Time) []Finding {
 		if moved != nil && moved != heir {
 			found = append(found, renamed(old, moved))
 		}
-		found = append(found, inherited(old, heir, moved, continued[heir])...)
-		if moved == nil && heir == nil {
-			found = append(found, returned(old, saved, next, continued)...)
+		if heir != nil {
+			found = append(found, inherited(old, heir, moved, continued[heir])...)
+		} else if moved == nil {
+			found = slices.Concat(found, dropped(old), returned(old, saved, next, continued))
 		}
 	}
 	return found
+}
+
+// dropped finds a repartition topic that nothing reads any more.
+func dropped(old *Entry) []Finding {
+	if !old.Repartition || old.Removed {
+		return nil
+	}
+	change := Change{Description: withData(old) + ", and was removed", Effect: "the unread records are not processed"}
+	return []Finding{{Old: *old, Allowed: true, Change: change}}
 }
 
 // returned finds a store that was removed earlier and is back under a new name. It starts
@@ -97,28 +107,29 @@ func returned(old *Entry, saved, next Snapshot, continued map[*Entry]bool) []Fin
 	return nil
 }
 
-// inherited looks at the topic of old. heir has its name now, and moved continues it;
-// either may be nil. heirContinues says that heir continues some old entry.
+// inherited looks at the topic of old. heir has its name now, and moved, which may
+// be nil, continues it. heirContinues says that heir continues some old entry.
 func inherited(old, heir, moved *Entry, heirContinues bool) []Finding {
-	if heir == nil {
-		if moved == nil && old.Repartition && !old.Removed {
-			change := Change{Description: withData(old) + ", and was removed", Effect: "the unread records are not processed"}
-			return []Finding{{Old: *old, Allowed: true, Change: change}}
-		}
-		return nil
-	}
 	same := moved == heir
 	if moved == nil && related(old, heir) { // it came back, or its shape kept it from matching
 		same = old.Removed && sameOutput(old, heir) || !old.Removed && !heirContinues
 	}
+	switched := moved == nil && !heirContinues && onlyInputDiffers(old, heir)
 	switch {
-	case !same:
+	case !same && !switched:
 		return []Finding{reused(old, heir, moved != nil || heirContinues)}
 	case !readable(old, heir):
 		return []Finding{reshaped(old, heir)}
+	case switched && !old.Repartition:
+		return []Finding{{Old: *old, Allowed: true, Change: Change{
+			Description: fmt.Sprintf("%s: %s of %s, and now reads %s", place(heir), withData(old), inputs(old), inputs(heir)),
+			Effect:      "the store keeps its rows; to start empty, give it a new name with " + nameOption(heir),
+		}}}
 	}
 	return nil
 }
+
+func inputs(e *Entry) string { return strings.Join(slices.Concat(e.Sources, e.Patterns), ", ") }
 
 func renamed(old, next *Entry) Finding {
 	f := Finding{Old: *old, RenamedTo: next.Name, Allowed: !old.Generated && !next.Generated}
@@ -147,7 +158,7 @@ func reused(old, next *Entry, shifted bool) Finding {
 	return Finding{Old: *old, Delete: true, Change: Change{
 		ID: changeID("reused", old, next),
 		Description: fmt.Sprintf("%s: %s of another operator (%s of %s), whose generated name has passed to this one",
-			place(next), withData(old), old.Operator, strings.Join(slices.Concat(old.Sources, old.Patterns), ", ")),
+			place(next), withData(old), old.Operator, inputs(old)),
 		Fix:    fix,
 		Effect: deletes,
 	}}

@@ -66,6 +66,12 @@ func related(a, b *Entry) bool {
 		matchesAny(a.Patterns, b.Sources) || matchesAny(b.Patterns, a.Sources)
 }
 
+// onlyInputDiffers reports whether next is the operator of old on other topics, as after a move to a new input topic.
+func onlyInputDiffers(old, next *Entry) bool {
+	return !old.Removed && !related(old, next) && old.Operator == next.Operator &&
+		slices.Equal(old.Path, next.Path) && slices.Equal(old.Sinks, next.Sinks)
+}
+
 // readable reports whether the records of old mean the same to next. A versioned store
 // takes the rows of a key-value store as their first versions.
 func readable(old, next *Entry) bool {
@@ -74,10 +80,13 @@ func readable(old, next *Entry) bool {
 
 // similar tells an entry that moved from one that was removed while another was added:
 // it leads to the same output, or operators were only added or only removed before it.
-// Numbering never changes a given name, so with one the grouping must be the same too.
+// Numbering never changes a given name, so with one the grouping and the output must be the same.
 func similar(a, b *Entry) bool {
+	if !a.Generated || !b.Generated {
+		return hops(a.Path) == hops(b.Path) && sameOutput(a, b)
+	}
 	if hops(a.Path) != hops(b.Path) {
-		return a.Generated && b.Generated && sameOutput(a, b)
+		return sameOutput(a, b)
 	}
 	return sameOutput(a, b) || subsequence(a.Path, b.Path) || subsequence(b.Path, a.Path)
 }
