@@ -79,6 +79,7 @@ func rooms() map[string]Room {
 		},
 		map[string]Room{
 			"streams":                           {May: []string{"internal/topology", "streams/internal/...", "streams/processor", "streams/serde", "statestore", "statestore/pebble"}},
+			"streams/internal/storedb":          {May: []string{"statestore"}, Pure: true},
 			"streams/internal/gather":           {May: []string{"statestore"}},
 			"streams/internal/app":              {May: []string{"internal/appmetrics", "streams/internal/upgrade", "internal/kafka", "streams/internal/gather", "streams/internal/assign", "streams/internal/client", "streams/internal/graph", "streams/internal/runtime", "streams/internal/runtime/task", "streams/processor", "statestore", "statestore/leveldb", "statestore/pebble"}},
 			"streams/internal/build":            {May: []string{"internal/topology", "streams/internal/graph", "streams/internal/op", "streams/internal/window", "streams/internal/wiring", "streams/serde"}},
@@ -92,7 +93,7 @@ func rooms() map[string]Room {
 			"internal/topology/saved":           {May: []string{"internal/kafka", "internal/topology"}},
 			"streams/internal/assign":           {May: []string{"streams/processor"}, Pure: true},
 			"streams/internal/runtime":          {May: []string{"streams/internal/assign", "streams/internal/graph", "streams/internal/runtime/task", "streams/processor", "statestore"}},
-			"streams/internal/runtime/task":     {May: []string{"internal/deadletter", "internal/delay", "streams/internal/graph", "streams/processor", "statestore"}, Pure: true},
+			"streams/internal/runtime/task":     {May: []string{"streams/internal/storedb", "internal/deadletter", "internal/delay", "streams/internal/graph", "streams/processor", "statestore"}, Pure: true},
 			"streams/internal/runtime/tasktest": {May: []string{"streams/internal/graph", "streams/processor", "statestore"}},
 			"streams/internal/client":           {May: []string{"internal/kafka", "streams/internal/assign", "streams/internal/runtime"}},
 			"streams/processor":                 {May: []string{"statestore"}, Pure: true},

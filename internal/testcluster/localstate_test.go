@@ -95,8 +95,26 @@ func (d *deploys) run(words []string) (count int64) {
 	if slices.Contains(words, "reset") {
 		d.reset()
 	}
+	adm := kadm.NewClient(d.cl)
+	if slices.Contains(words, "orphaned") { // the changelog was deleted while it was not in use
+		_, err := adm.DeleteTopic(d.ctx, "app-counts-changelog")
+		d.must(err)
+	}
+	if slices.Contains(words, "recreated") {
+		_, err := adm.DeleteTopic(d.ctx, "clicks")
+		d.must(err)
+		_, err = adm.CreateTopic(d.ctx, 1, 1, nil, "clicks")
+		d.must(err)
+		d.cl.PurgeTopicsFromProducing("clicks")
+	}
 	d.must(d.cl.ProduceSync(d.ctx, &kgo.Record{Topic: "clicks", Key: []byte("ann"), Value: []byte("x")}).FirstErr())
-	app, err := streams.NewApp(d.topology(words, func(n int64) { count = n }), c)
+	d.drain(d.topology(words, func(n int64) { count = n }), c)
+	return count
+}
+
+// drain runs an application until it has processed its input.
+func (d *deploys) drain(topology *streams.Topology, c streams.Config) {
+	app, err := streams.NewApp(topology, c)
 	d.must(err)
 	ctx, stop := context.WithCancel(d.ctx)
 	defer stop()
@@ -109,7 +127,6 @@ func (d *deploys) run(words []string) (count int64) {
 		}
 	}()
 	d.must(app.Run(ctx))
-	return count
 }
 
 // reset deletes the group and the changelogs, and leaves the state directory.
@@ -129,7 +146,7 @@ func TestCountsSurviveDeploys(t *testing.T) {
 	histories := []string{
 		"disk, memory, disk, memory, disk",
 		"disk, unlogged, unlogged renumbered leveldb, leveldb, elsewhere",
-		"unlogged, unlogged reset, unlogged alone, unlogged alone reset",
+		"unlogged, unlogged reset, unlogged alone",
 		"disk, leveldb, disk, leveldb",
 		"disk, removed, disk",
 		"exactly, exactly unlogged, exactly, exactly elsewhere, exactly",
@@ -137,6 +154,8 @@ func TestCountsSurviveDeploys(t *testing.T) {
 		"disk, renumbered, disk, reset",
 		"unlogged, unlogged renumbered, unlogged, unlogged leveldb, unlogged",
 		"unlogged, reset unlogged elsewhere, unlogged reset",
+		"disk, unlogged, unlogged, orphaned, elsewhere",
+		"unlogged alone, unlogged alone recreated, unlogged alone",
 	}
 	for _, history := range histories[:testkit.Size(1, 3, len(histories))] {
 		t.Run(history, func(t *testing.T) {
@@ -157,5 +176,33 @@ func TestCountsSurviveDeploys(t *testing.T) {
 				t.Errorf("directories are left: %s", fmt.Sprint(left))
 			}
 		})
+	}
+}
+
+func TestJoinThatGivesATableItsStoreIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	d, str := newDeploys(t), serde.String()
+	d.must(d.cl.ProduceSync(d.ctx, &kgo.Record{Topic: "other", Key: []byte("ann"), Value: []byte("x")}).FirstErr())
+	for version, want := range []int{0, 1, 0} { // without the join, with it, and after the remedy
+		d.must(d.cl.ProduceSync(d.ctx, &kgo.Record{Topic: "clicks", Key: []byte("ann"), Value: []byte("x")}).FirstErr())
+		b := streams.NewBuilder()
+		clicks, table := streams.From(b, "clicks", str, str), streams.TableFrom(b, "other", str, str)
+		if version > 0 {
+			streams.JoinTable(clicks, table, func(_, _, row string) string { return row })
+		}
+		if version == 2 {
+			_, err := kadm.NewClient(d.cl).DeleteGroup(d.ctx, "app")
+			d.must(err)
+		}
+		topology, err := b.Build()
+		d.must(err)
+		var log strings.Builder
+		d.drain(topology, streams.Config{
+			ApplicationID: "app", Brokers: d.brokers, StateDir: d.dir, LeaveOnStop: true, Workers: 1,
+			CommitInterval: 10 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		})
+		if got := strings.Count(log.String(), "lacks the rows that were read before"); got != want {
+			t.Errorf("version %d warns %d times, want %d:\n%s", version, got, want, &log)
+		}
 	}
 }

@@ -68,7 +68,7 @@ func (h *home) clean(since time.Time, delay time.Duration, gone func(id processo
 	}
 	var cleaned []processor.TaskID
 	for _, id := range ids {
-		if !gone(id) {
+		if !gone(id) || slices.Contains(h.irreplaceable, id) {
 			continue
 		}
 		done, err := h.cleanTask(id, since, delay)

@@ -23,6 +23,7 @@ func (a *App) openGlobals(h *home) (*task.GlobalTables, statestore.DB, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("open global tables: %w", err)
 	}
+	db = runtime.NewGlobalDB(db)
 	tables := task.NewGlobalTables(g, db)
 	tables.OnNullKey = a.dropGlobal
 	return tables, db, nil

@@ -32,6 +32,8 @@ type home struct {
 	lock    io.Closer
 	gathers func(id processor.TaskID) *gather.Pool // for the database of a task; nil, or a nil pool, is none
 
+	irreplaceable []processor.TaskID // whose directories had rows without a changelog at the start
+
 	mu   sync.Mutex
 	used map[processor.TaskID]*using
 }

@@ -24,6 +24,8 @@ const (
 	// formerEngine is in the name of a task's directory, between the task and an engine
 	// that is no longer in use, until its stores without a changelog have been copied.
 	formerEngine = ".former-"
+	// again is appended to such a name until it is free.
+	again = "+"
 )
 
 // holdings adapts the state directory to the topology and the engine, and returns how
@@ -44,7 +46,7 @@ func (a *App) holdings(h *home, setup *runtime.Setup) (*runtime.Holdings, error)
 	for _, name := range names {
 		of, engine, _ := strings.Cut(name, formerEngine)
 		if id, ok := runtime.ParseTaskID(of); ok {
-			if err := a.tidy(h, name, id, engine, func(p task.Positions) { holdings.Note(id, p, setup) }); err != nil {
+			if err := a.tidy(h, name, id, strings.TrimRight(engine, again), func(p task.Positions) { holdings.Note(id, p, setup) }); err != nil {
 				return nil, h.explain(fmt.Errorf("state of task %s: %w", id, err))
 			}
 		}
@@ -69,10 +71,11 @@ func (a *App) separateEngines(h *home) error {
 		case isTask && h.otherEngine(dir) != "":
 			engine := h.otherEngine(dir)
 			a.log.Warn("state was written by another engine, and is built again", slog.String("task", name), slog.String("engine", engine))
-			former := filepath.Join(h.dir, name+formerEngine+engine)
-			if err = h.fs.RemoveAll(former); err == nil {
-				err = h.fs.Rename(dir, former)
+			former := name + formerEngine + engine
+			for slices.Contains(names, former) { // it was kept at an earlier change
+				former += again
 			}
+			err = h.fs.Rename(dir, filepath.Join(h.dir, former))
 		}
 		if err != nil {
 			return err
@@ -92,12 +95,10 @@ func (a *App) tidy(h *home, name string, id processor.TaskID, former string, not
 			engine = builtinEngine(former)
 		}
 	}
-	switch {
-	case engine == nil && a.unlogged():
-		log.Warn("stores without a changelog start empty: their rows are in a directory of an engine that this program does not have")
+	if engine == nil {
+		log.Warn("a directory is of an engine that this program does not have: stores without a changelog start empty; " +
+			"delete it once no rollback needs it")
 		return nil
-	case engine == nil:
-		return h.delete(name)
 	}
 	db, err := engine.Open(filepath.Join(h.dir, name))
 	if err != nil {
@@ -113,7 +114,10 @@ func (a *App) tidy(h *home, name string, id processor.TaskID, former string, not
 			return errors.Join(f(to), to.Close())
 		},
 	}
-	left, err := t.Run(db, here)
+	left, unlogged, err := t.Run(db, here)
+	if here >= 0 && unlogged > 0 {
+		h.irreplaceable = append(h.irreplaceable, id)
+	}
 	if err == nil && here >= 0 {
 		var p task.Positions
 		p, err = task.ReadPositions(db)
@@ -141,7 +145,9 @@ func (a *App) unreadable(h *home, name string, former bool, err error) error {
 	case a.unlogged():
 		return fmt.Errorf("%s may have a store without a changelog; App.CleanUp begins without its content: %w", name, err)
 	}
-	return h.delete(name)
+	a.log.Warn("state of another engine cannot be read; delete it once no rollback needs it",
+		slog.String("directory", name), slog.Any("error", err))
+	return nil
 }
 
 // unlogged reports whether the topology has a persistent store without a changelog.
@@ -171,7 +177,7 @@ func (h *home) directories() ([]string, error) {
 // engineName returns the name of the engine in a form that can be part of a file name.
 func (h *home) engineName() string {
 	return strings.Map(func(r rune) rune {
-		if r <= ' ' || strings.ContainsRune(`/\:*?"<>|`, r) {
+		if r <= ' ' || strings.ContainsRune(`/\:*?"<>|`+again, r) {
 			return '_'
 		}
 		return r

@@ -88,7 +88,17 @@ func (w *Worker) fit(s *slot, db statestore.DB, persistent bool, b bounds) error
 	}
 	c := &task.Cluster{
 		ApplicationID: w.o.ApplicationID, Partition: s.id.Partition, TopicIDs: w.o.Setup.TopicIDs,
-		Starts: b.starts, Ends: b.ends, Sources: map[string]task.Source{},
+		Starts: b.starts, Ends: b.ends, Sources: map[string]task.Source{}, Inputs: map[string]string{},
+		OnDoubt: func(store, why string) {
+			w.log.Warn("a store without a changelog keeps its rows, and may count records twice; "+
+				"if the application was to start over, stop it, reset it and call App.CleanUp",
+				slog.String("task", s.id.String()), slog.String("store", store), slog.String("reason", why))
+		},
+	}
+	for _, topic := range w.o.Setup.Topics {
+		if persistent && !slices.Contains(w.o.Setup.Repartitions, topic) {
+			c.Inputs[topic] = w.o.Setup.known[topic].ID
+		}
 	}
 	for _, tp := range s.tps {
 		next := b.starts[tp]

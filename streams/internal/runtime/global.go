@@ -82,6 +82,9 @@ func (r *globalReader) read(ctx context.Context, ready func()) error {
 	for told, checked := false, time.Now(); ctx.Err() == nil; {
 		if len(behind) == 0 && !told {
 			told = true
+			if err := r.tables.CaughtUp(); err != nil {
+				return err
+			}
 			ready()
 		}
 		if err := r.step(ctx, behind); err != nil {

@@ -21,7 +21,7 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 		must(t, b.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
 		db, err := statestore.Memory().Open("")
 		must(t, err)
-		tables := task.NewGlobalTables(b.Build(), db)
+		tables := task.NewGlobalTables(b.Build(), NewGlobalDB(db))
 		p0, p1 := TP{Topic: "g", Partition: 0}, TP{Topic: "g", Partition: 1}
 		row := func(key string) []Message { return []Message{{Key: []byte(key), Value: []byte("v")}} }
 		f := &topicOf{id: "one", log: map[TP][]Message{p0: row("a")}}
@@ -53,5 +53,35 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 		if !errors.Is(err, graph.ErrNoTopic) || len(steps) > 0 {
 			t.Errorf("ended with %v, %d steps early", err, len(steps))
 		}
+	})
+}
+
+func TestTasksWaitWhileAGlobalTableIsReadAgain(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(b *bench) {
+		g, tp := graph.NewBuilder(), TP{Topic: "g"}
+		must(t, g.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
+		db, err := statestore.Memory().Open("")
+		must(t, err)
+		tables := task.NewGlobalTables(g.Build(), NewGlobalDB(db))
+		load := func(id, key string) {
+			_, _, err := tables.Fit(map[string]string{"g": id}, map[TP]int64{tp: 0}, map[TP]int64{tp: 1})
+			must(t, errors.Join(err, tables.Apply(tp, []Message{{Key: []byte(key), Value: []byte("v")}}, 1)))
+		}
+		check := func(key string, committed bool) {
+			time.Sleep(time.Minute)
+			b.settle()
+			if rows := rowsOfGlobal(t, tables, "a", "b"); len(rows) != 1 || rows[key] == "" || b.committed() > 0 != committed {
+				t.Errorf("rows %v, want %s; committed %d", rows, key, b.committed())
+			}
+		}
+		load("one", "a")
+		b.start()
+		b.locked(func() { b.w.o.Globals = tables })
+		load("two", "b")
+		b.feed(3)
+		check("a", false)
+		must(t, tables.CaughtUp())
+		check("b", true)
 	})
 }

@@ -192,6 +192,10 @@ func (w *Worker) step(ctx context.Context) error {
 	if err := w.restore(ctx); err != nil {
 		return err
 	}
+	if w.o.Globals.Reloading() { // joins would miss rows that the topic has
+		w.throttle()
+		return w.commitIfDue(ctx)
+	}
 	w.awaitSources(ctx)
 	if err := w.process(ctx); err != nil {
 		return err
@@ -207,6 +211,9 @@ func (w *Worker) step(ctx context.Context) error {
 func (w *Worker) wait() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.o.Globals.Reloading() {
+		return pollWait
+	}
 	if w.busy {
 		return 0
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
 // The positions of a task's database say what its rows are. Those of changelogs are
@@ -17,7 +18,8 @@ import (
 const (
 	unloggedKey  = "unlogged/"  // and a store: it has rows that its changelog lacks
 	sourceKey    = "source/"    // and a topic: the offset up to which such rows reflect it
-	unusedKey    = "unused/"    // and a store: since when the topology lacks it, in Unix seconds
+	inputKey     = "input/"     // and a topic with its id: the application read it when such rows were written
+	moveKey      = "move/"      // and a store: a number that both copies have after a move
 	recreatedKey = "recreated/" // a standby found that all changelogs were created again
 	none         = -1
 )
@@ -54,7 +56,7 @@ func (p Positions) changelogKeys(topic string) []string {
 // of returns the positions that describe the rows of one store.
 func (p Positions) of(app, store string) Positions {
 	own := Positions{}
-	for _, key := range append(p.changelogKeys(graph.ChangelogTopic(app, store)), unloggedKey+store, unusedKey+store) {
+	for _, key := range append(p.changelogKeys(graph.ChangelogTopic(app, store)), unloggedKey+store, moveKey+store) {
 		if at, ok := p[key]; ok {
 			own[key] = at
 		}
@@ -74,7 +76,7 @@ func (p Positions) drop(db statestore.DB, app, store string) error {
 		own[key] = none
 		delete(p, key)
 	}
-	if err := statestore.Drop(db, store, own); err != nil {
+	if err := storedb.Drop(db, store, own); err != nil {
 		return fmt.Errorf("delete store %s: %w", store, err)
 	}
 	return nil
@@ -90,24 +92,34 @@ type Cluster struct {
 	TopicIDs      map[string]string
 	Starts, Ends  map[TP]int64      // of the changelogs
 	Sources       map[string]Source // by topic; empty for a standby
+	Inputs        map[string]string // ids of the source topics of the whole application, without repartition topics
+
+	// OnDoubt is told of a store without a changelog that keeps its rows although they may not fit; nil for nobody.
+	OnDoubt func(store, why string)
 }
 
 // Fit deletes those stores from the database of a task whose rows do not belong to what
 // the cluster has, so that they are restored. It is given the stores that the task keeps
 // in this database, returns the reasons by store, and comes before [New].
+//
+// Rows that no changelog has are the only copy, and one sign is not enough to delete them.
 func Fit(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string]string, err error) {
 	p, err := ReadPositions(db)
 	if err != nil {
 		return nil, err
 	}
-	present, err := statestore.Stores(db)
+	present, err := storedb.Stores(db)
 	if err != nil {
 		return nil, err
 	}
 	dropped, notes := map[string]string{}, Positions{}
-	if c.wasReset(stores, p, notes) {
-		for _, name := range present {
+	c.forgetStale(stores, p, notes)
+	reset, doubt := c.wasReset(stores, p, notes)
+	for _, name := range present {
+		if reset {
 			dropped[name] = "the application was reset"
+		} else if doubt != "" && c.OnDoubt != nil && !p.restorable(c.ApplicationID, name) {
+			c.OnDoubt(name, doubt)
 		}
 	}
 	for i := range stores {
@@ -126,9 +138,29 @@ func Fit(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string
 	return dropped, c.apply(db, stores, p, notes, present, dropped)
 }
 
+// forgetStale removes the position of a store whose logging is on again, if the changelog no
+// longer has it. A changelog that was not in use may well have been deleted.
+func (c *Cluster) forgetStale(stores []graph.Store, p, notes Positions) {
+	for i := range stores {
+		s := &stores[i]
+		if !s.Logged || !p.has(unloggedKey+s.Name) {
+			continue
+		}
+		tp := TP{graph.ChangelogTopic(c.ApplicationID, s.Name), c.Partition}
+		for _, key := range p.changelogKeys(tp.Topic) {
+			if key != PositionKey(tp.Topic, c.TopicIDs) || p[key] > c.Ends[tp] {
+				notes[key] = none
+				delete(p, key)
+			}
+		}
+	}
+}
+
 // apply deletes stores, and marks those whose changelog will not have all of their rows.
 func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, notes Positions, present []string, dropped map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(dropped)) {
+	// Logged stores go last: after a crash in between, their positions still show a reset.
+	logs := func(name string) int { return len(p.changelogKeys(graph.ChangelogTopic(c.ApplicationID, name))) }
+	for _, name := range slices.SortedFunc(maps.Keys(dropped), func(a, b string) int { return logs(a) - logs(b) }) {
 		if err := p.drop(db, c.ApplicationID, name); err != nil {
 			return err
 		}
@@ -152,22 +184,39 @@ func (c *Cluster) misfit(db statestore.DB, s *graph.Store, p Positions, present 
 	start, end := c.Starts[TP{topic, c.Partition}], c.Ends[TP{topic, c.Partition}]
 	at, known := p[PositionKey(topic, c.TopicIDs)]
 	switch {
+	case present && p.has(unloggedKey+s.Name):
+		return c.misfitUnlogged(db, s, p, max(at, start), end)
 	case c.recreated(topic, p):
 		return "its changelog was deleted and created again, or is that of another cluster", nil
 	case at > end, known && at < start && !expires(s): // a store with a retention does not need what has expired
 		return fmt.Sprintf("its changelog has offsets %d to %d, and its rows are at %d", start, end, at), nil
 	case !present:
 		return "", nil
-	case !p.restorable(c.ApplicationID, s.Name) && c.superseded(p, at, end):
-		return "its changelog was written elsewhere, and its rows are not from there", nil
+	case !known && c.superseded(p, start, end):
+		return writtenElsewhere, nil
 	}
 	return changed(db, s)
+}
+
+const writtenElsewhere = "its changelog was written elsewhere, and its rows are not from there"
+
+// misfitUnlogged is misfit for a store with rows from a time without a changelog.
+func (c *Cluster) misfitUnlogged(db statestore.DB, s *graph.Store, p Positions, at, end int64) (string, error) {
+	if c.superseded(p, at, end) {
+		return writtenElsewhere, nil
+	}
+	how, err := changed(db, s)
+	if how != "" { // not an ErrChanged, which would have the database wiped
+		err = fmt.Errorf("%s: its rows are in no changelog yet; deploy the changelog first and this change after it, "+
+			"or call App.CleanUp to start without them", how)
+	}
+	return "", err
 }
 
 // superseded reports whether rows that were written without a changelog give way to
 // a changelog that ends at end. One offset after a position may be a transaction marker.
 func (c *Cluster) superseded(p Positions, at, end int64) bool {
-	return len(c.Sources) == 0 || end > at+min(at, 1) && !c.current(p)
+	return end > at+min(at, 1) && !c.current(p)
 }
 
 // changed returns how the layout of a store differs from that on disk, or "".
@@ -205,26 +254,52 @@ func (c *Cluster) current(p Positions) bool {
 	return known
 }
 
-// wasReset reports whether the application started over after the rows were written.
-// It is asked for stores without a changelog, which would count their input twice. A
-// changelog that is still the same proves that it did not. A standby does not know the
-// offsets, and leaves a note for the active task.
-func (c *Cluster) wasReset(stores []graph.Store, p, notes Positions) bool {
+// wasReset reports whether the application started over after the rows were written, so
+// that stores without a changelog would count their input twice. That takes changelogs that
+// were created again, and offsets that went back in the same input. Less than that is a
+// doubt: offsets expire, topics are created again, and clusters are replaced. A standby does
+// not know the offsets, and leaves a note for the active task.
+func (c *Cluster) wasReset(stores []graph.Store, p, notes Positions) (reset bool, doubt string) {
 	recreated, same := c.compareChangelogs(stores, p)
+	recreated = recreated && !same || p.has(recreatedKey)
+	if topic := c.replacedInput(p, notes); topic != "" {
+		notes[recreatedKey] = none
+		return false, "topic " + topic + " was created again, or is that of another cluster"
+	}
 	if len(c.Sources) == 0 {
-		if recreated && !same {
+		if recreated {
 			notes[recreatedKey] = 1
 		}
-		return false
+		return false, ""
 	}
 	if p.has(recreatedKey) {
-		notes[recreatedKey], recreated, same = none, true, false
+		notes[recreatedKey] = none
 	}
-	if same || c.current(p) {
-		return false
+	switch again := c.readsAgain(p, recreated); {
+	case recreated && again:
+		return true, ""
+	case again:
+		return false, "its input is read again: the offsets were reset or have expired"
+	case recreated:
+		return false, "the changelogs of its task were created again"
 	}
-	fromStart, again, known := c.compareSources(p)
-	return recreated && (known || fromStart) || fromStart && again
+	return false, ""
+}
+
+// replacedInput notes the ids of the input topics, and returns one that had another id.
+func (c *Cluster) replacedInput(p, notes Positions) (replaced string) {
+	for key := range p {
+		was, ok := strings.CutPrefix(key, inputKey)
+		if topic, _, _ := strings.Cut(was, "@"); ok && c.Inputs[topic] != "" && was != PositionKey(topic, c.Inputs) {
+			replaced, notes[key] = topic, none
+		}
+	}
+	for topic, id := range c.Inputs {
+		if key := inputKey + PositionKey(topic, c.Inputs); id != "" && !p.has(key) {
+			notes[key] = 1
+		}
+	}
+	return replaced
 }
 
 func (c *Cluster) compareChangelogs(stores []graph.Store, p Positions) (recreated, same bool) {
@@ -238,14 +313,16 @@ func (c *Cluster) compareChangelogs(stores []graph.Store, p Positions) (recreate
 	return recreated, same
 }
 
-// compareSources reports whether all sources are read from their start, whether the rows
-// reflect records that will be read again, and whether the database has offsets at all.
-func (c *Cluster) compareSources(p Positions) (fromStart, again, known bool) {
-	fromStart = true
+// readsAgain reports whether the rows reflect records that will be read again. Earlier releases
+// kept no offsets: after new changelogs, a start from the beginning of all sources says so.
+func (c *Cluster) readsAgain(p Positions, recreated bool) bool {
+	fromStart, known := true, false
 	for topic, s := range c.Sources {
+		if p[sourceKey+topic] > s.Next {
+			return true
+		}
 		fromStart = fromStart && s.Next <= s.Start
-		again = again || p[sourceKey+topic] > s.Next
 		known = known || p.has(sourceKey+topic)
 	}
-	return fromStart, again, known
+	return recreated && fromStart && !known
 }

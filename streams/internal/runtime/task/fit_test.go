@@ -1,6 +1,7 @@
 package task
 
 import (
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -41,14 +42,20 @@ func TestRowsThatDoNotFitAreDropped(t *testing.T) {
 		"offsets alone were reset":           {Positions{same: 5, in: 7}, []int64{0}, ""},
 		"changelog alone was deleted":        {Positions{other: 5, in: 7}, []int64{7}, "l"},
 		"reset":                              {Positions{other: 5, in: 7}, []int64{0}, "l u"},
-		"reset, and another instance ran":    {Positions{other: 5, in: 7}, []int64{9}, "l u"},
-		"reset, first seen by a standby":     {Positions{other: 5, in: 7}, []int64{standby, 9}, "l u"},
+		"reset, and another instance ran":    {Positions{other: 5, in: 7}, []int64{9}, "l"},
+		"reset, first seen by a standby":     {Positions{other: 5, in: 7}, []int64{standby, 2}, "l u"},
 		"reset of an earlier release":        {Positions{other: 5}, []int64{0}, "l u"},
 		"earlier release, changelog deleted": {Positions{other: 5}, []int64{7}, "l"},
 		"logging is on again":                {Positions{same: 9, unloggedKey + "l": 1, in: 6}, []int64{7}, ""},
 		"killed while it logs its rows":      {Positions{same: 5, unloggedKey + "l": 1, in: 7}, []int64{7}, ""},
 		"logged elsewhere meanwhile":         {Positions{same: 5, unloggedKey + "l": 1, in: 7}, []int64{9}, "l"},
-		"unlogged rows at a standby":         {Positions{same: 9, unloggedKey + "l": 1, in: 7}, []int64{standby}, "l"},
+		"unlogged rows at a standby":         {Positions{same: 9, unloggedKey + "l": 1, in: 7}, []int64{standby}, ""},
+		"logged elsewhere, at a standby":     {Positions{same: 5, unloggedKey + "l": 1, in: 7}, []int64{standby}, "l"},
+		"unused changelog was deleted":       {Positions{other: 5, unloggedKey + "l": 1, in: 7}, []int64{7}, ""},
+		"unused changelog is shorter":        {Positions{same: 11, unloggedKey + "l": 1, in: 7}, []int64{7}, ""},
+		"reset, with the same input":         {Positions{other: 5, in: 7, inputKey + "in@1": 1}, []int64{0}, "l u"},
+		"another cluster":                    {Positions{other: 5, in: 7, inputKey + "in@2": 1}, []int64{0, 0}, "l"},
+		"another cluster, at a standby":      {Positions{other: 5, in: 7, inputKey + "in@2": 1}, []int64{standby, 0}, "l"},
 	} {
 		db, all := storedDB(t, c.positions, "l", "u"), map[string]string{}
 		for _, committed := range c.committed {
@@ -56,6 +63,7 @@ func TestRowsThatDoNotFitAreDropped(t *testing.T) {
 			cluster := &Cluster{
 				ApplicationID: "app", TopicIDs: map[string]string{log.Topic: "1"}, Starts: map[TP]int64{log: 3}, Ends: map[TP]int64{log: 10},
 			}
+			cluster.Inputs = map[string]string{"in": "1"}
 			if committed != standby {
 				cluster.Sources = map[string]Source{"in": {Next: committed}}
 			}
@@ -71,14 +79,49 @@ func TestRowsThatDoNotFitAreDropped(t *testing.T) {
 	}
 }
 
-func TestUnusedRowsGoAtOnceOrAfterAWeek(t *testing.T) {
+// Offsets that have expired look the same as a reset.
+func TestOffsetsAloneDeleteNoRows(t *testing.T) {
+	t.Parallel()
+	db, doubts := storedDB(t, Positions{unloggedKey + "u": 1, sourceKey + "in": 7}, "u"), 0
+	c := &Cluster{Sources: map[string]Source{"in": {}}, OnDoubt: func(string, string) { doubts++ }}
+	if dropped, err := Fit(db, []graph.Store{{Name: "u", Persistent: true}}, c); len(dropped) > 0 || doubts != 1 || err != nil {
+		t.Errorf("dropped %v with %d doubts: %v", dropped, doubts, err)
+	}
+}
+
+func TestNewLayoutDoesNotDeleteRowsThatAreNotLoggedYet(t *testing.T) {
+	t.Parallel()
+	db := storedDB(t, Positions{unloggedKey + "u": 1}, "u")
+	stores := []graph.Store{{Name: "u", Persistent: true, Logged: true, Timestamped: true}}
+	if _, err := Fit(db, stores, &Cluster{}); err == nil || errors.Is(err, statestore.ErrChanged) {
+		t.Errorf("both changes at once: %v", err)
+	}
+	stores[0].Timestamped = false
+	if dropped, err := Fit(db, stores, &Cluster{}); len(dropped) > 0 || err != nil {
+		t.Errorf("the changelog first: dropped %v: %v", dropped, err)
+	}
+}
+
+func TestUnusedRowsStayUnlessAChangelogHasThem(t *testing.T) {
 	t.Parallel()
 	db := storedDB(t, Positions{"app-l-changelog@1": 5, unloggedKey + "u": 1}, "l", "u")
 	tidy := Tidy{ApplicationID: "app", Topology: graph.NewBuilder().Build(), Log: slog.New(slog.DiscardHandler)}
-	for i, want := range []int{1, 1, 0} {
-		tidy.Now = time.Unix(1, 0).Add(time.Duration(i) * keepUnused / 2)
-		if left, err := tidy.Run(db, 0); err != nil || left != want {
-			t.Errorf("start %d leaves %d stores, want %d: %v", i, left, want, err)
+	for year := range 2 {
+		tidy.Now = time.Unix(1, 0).AddDate(year, 0, 0)
+		if left, unlogged, err := tidy.Run(db, 0); err != nil || left != 1 || unlogged != 1 {
+			t.Errorf("start %d leaves %d stores, %d without a changelog: %v", year, left, unlogged, err)
+		}
+	}
+}
+
+func TestMoveTellsItsOwnCopyFromAnother(t *testing.T) {
+	t.Parallel()
+	tidy, from, to := Tidy{Now: time.Unix(1, 0), Log: slog.New(slog.DiscardHandler)}, storedDB(t, nil, "u"), memory(t)
+	for i, to := range []statestore.DB{to, to, storedDB(t, nil, "u")} { // the second time after a crash
+		p, err := ReadPositions(from)
+		must(t, err)
+		if moved, err := tidy.move(to, from, p, "u"); err != nil || moved != (i < 2) {
+			t.Errorf("move %d: %t, %v", i, moved, err)
 		}
 	}
 }

@@ -25,15 +25,36 @@ type GlobalTables struct {
 	topics map[string]string // by store
 	ids    map[string]string // by topic
 	batch  statestore.Batch
+	reload Reloader // db, or nil if it is not one
 
 	// OnNullKey is told of each record that is left out for lack of a key; nil for nobody.
 	OnNullKey func(m *processor.Message)
+}
+
+// Reloader is a database of global tables that keeps lookups from seeing a table while it is read again.
+type Reloader interface {
+	BeginReload() error
+	EndReload() error
+	Reloading() bool
+}
+
+// Reloading reports whether a table was emptied and has not caught up, so that tasks must
+// wait. It may be called from any goroutine, on nil too.
+func (t *GlobalTables) Reloading() bool { return t != nil && t.reload != nil && t.reload.Reloading() }
+
+// CaughtUp says that the tables have all that their topics had at the last [GlobalTables.Fit].
+func (t *GlobalTables) CaughtUp() error {
+	if !t.Reloading() {
+		return nil
+	}
+	return t.reload.EndReload()
 }
 
 // NewGlobalTables returns the global tables of a topology. The database stays
 // the caller's.
 func NewGlobalTables(g *graph.Topology, db statestore.DB) *GlobalTables {
 	t := &GlobalTables{db: db, topics: map[string]string{}, ids: map[string]string{}}
+	t.reload, _ = db.(Reloader)
 	for _, table := range g.Globals() {
 		t.topics[table.Store], t.ids[table.Topic] = table.Topic, ""
 	}
@@ -129,9 +150,8 @@ func (t *GlobalTables) Fit(ids map[string]string, starts, ends map[TP]int64) (ne
 			dropped = append(dropped, topicOf(key))
 		}
 	}
-	t.batch.Reset()
-	for _, topic := range dropped {
-		t.batch.DeleteRange(rowPrefix(topic), []byte("\x01"+topic+"\x01"))
+	if err := t.prepareDrop(dropped); err != nil {
+		return nil, nil, err
 	}
 	for key := range p {
 		if slices.Contains(dropped, topicOf(key)) {
@@ -144,6 +164,18 @@ func (t *GlobalTables) Fit(ids map[string]string, starts, ends map[TP]int64) (ne
 		p[t.position(tp)] = next[tp]
 	}
 	return next, dropped, t.db.Apply(&t.batch, p)
+}
+
+// prepareDrop starts the batch that deletes the rows of topics.
+func (t *GlobalTables) prepareDrop(topics []string) error {
+	t.batch.Reset()
+	for _, topic := range topics {
+		t.batch.DeleteRange(rowPrefix(topic), []byte("\x01"+topic+"\x01"))
+	}
+	if len(topics) == 0 || t.reload == nil || t.Reloading() {
+		return nil
+	}
+	return t.reload.BeginReload()
 }
 
 func topicOf(position string) string {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
 // relog brings a changelog up to date with a store that was written while its logging
@@ -38,7 +39,7 @@ func (t *Task) relogNext() (bool, error) {
 func (t *Task) relogStore(s *storeState) (err error) {
 	r := s.relog
 	if !r.rowsDone {
-		r.next, err = statestore.Relog(s.store, r.next, relogStep)
+		r.next, err = storedb.Relog(s.store, r.next, relogStep)
 		r.rowsDone = err == nil && r.next == nil
 		return err
 	}

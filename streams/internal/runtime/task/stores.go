@@ -31,6 +31,7 @@ type Changelog struct {
 	Store string
 	TP
 	Position int64 // offset of the first record that the store lacks; -1 for all
+	Unlogged bool  // the store has rows that the changelog lacks
 }
 
 func (t *Task) openStores() error {
@@ -131,7 +132,7 @@ func (t *Task) Changelogs() []Changelog {
 		}
 		c := Changelog{Store: s.desc.Name, TP: TP{s.topic, t.id.Partition}, Position: s.position}
 		if s.relog != nil { // it needs the keys that the changelog has
-			c.Position = -1
+			c.Position, c.Unlogged = -1, true
 		}
 		logs = append(logs, c)
 	}

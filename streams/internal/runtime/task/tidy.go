@@ -9,17 +9,14 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/storedb"
 )
-
-// keepUnused is how long rows without a changelog stay after their store has left the
-// topology, for a rollback.
-const keepUnused = 7 * 24 * time.Hour
 
 // Tidy takes those stores out of a database that a changed topology does not keep there.
 type Tidy struct {
 	ApplicationID string
 	Topology      *graph.Topology
-	Now           time.Time
+	Now           time.Time // tells one move from another
 	Log           *slog.Logger
 	// With calls f with the database of the same partition of another sub-topology.
 	With func(subtopology int, f func(statestore.DB) error) error
@@ -27,15 +24,16 @@ type Tidy struct {
 
 // Run tidies the database of a sub-topology, or with -1 one that no task uses. Rows
 // that a changelog can restore are deleted. Others move to the task that has their store
-// now, or stay for keepUnused if there is none. It returns how many stores are left.
-func (t *Tidy) Run(db statestore.DB, subtopology int) (left int, err error) {
+// now, or stay. It returns how many stores are left, and how many of them have rows that
+// no changelog has.
+func (t *Tidy) Run(db statestore.DB, subtopology int) (left, unlogged int, err error) {
 	p, err := ReadPositions(db)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	names, err := statestore.Stores(db)
+	names, err := storedb.Stores(db)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	for _, name := range names {
 		stays, err := t.store(db, p, subtopology, name)
@@ -43,39 +41,40 @@ func (t *Tidy) Run(db statestore.DB, subtopology int) (left int, err error) {
 			err = p.drop(db, t.ApplicationID, name)
 		}
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		if stays {
 			left++
 		}
+		if stays && !p.restorable(t.ApplicationID, name) {
+			unlogged++
+		}
 	}
-	return left, nil
+	return left, unlogged, nil
 }
 
 func (t *Tidy) store(db statestore.DB, p Positions, here int, name string) (stays bool, err error) {
 	owner, logged := t.owner(name)
-	since, unused := p[unusedKey+name]
 	store := slog.String("store", name)
 	switch {
-	case owner >= 0 && owner == here && unused:
-		return true, db.Apply(&statestore.Batch{}, Positions{unusedKey + name: none})
 	case owner >= 0 && owner == here:
 		return true, nil
 	case p.restorable(t.ApplicationID, name) && (owner < 0 || logged):
 		t.Log.Info("local rows are deleted: the store is no longer kept here, and its changelog has them", store)
 		return false, nil
 	case owner >= 0:
-		t.Log.Info("a store without a changelog moves to another task or engine", store, slog.Int("subtopology", owner))
-		return false, t.With(owner, func(to statestore.DB) error { return t.move(to, db, p, name) })
-	case !unused:
-		t.Log.Warn("a store without a changelog is no longer used; its rows are kept for a rollback, then deleted at a start",
-			store, slog.Duration("kept", keepUnused))
-		return true, db.Apply(&statestore.Batch{}, Positions{unusedKey + name: t.Now.Unix()})
-	case t.Now.Sub(time.Unix(since, 0)) < keepUnused:
-		return true, nil
+		moved := false
+		err := t.With(owner, func(to statestore.DB) (err error) {
+			moved, err = t.move(to, db, p, name)
+			return err
+		})
+		if moved || err != nil {
+			return false, err
+		}
 	}
-	t.Log.Warn("local rows are deleted: the store has no changelog and is no longer used", store, slog.Time("since", time.Unix(since, 0)))
-	return false, nil
+	t.Log.Warn("rows of a store without a changelog are not in use, and are kept for a rollback; "+
+		"App.CleanUp deletes them together with all other local state", store)
+	return true, nil
 }
 
 // owner returns the sub-topology that keeps a store on disk, or -1.
@@ -88,23 +87,32 @@ func (t *Tidy) owner(name string) (subtopology int, logged bool) {
 	return -1, false
 }
 
-// move copies a store with its positions. One that is there already is the one in use,
-// or the result of a move that was interrupted at its end.
-func (t *Tidy) move(to, from statestore.DB, p Positions, name string) error {
-	names, err := statestore.Stores(to)
-	if err != nil || slices.Contains(names, name) {
-		return err
+// move copies a store with its positions, and reports whether the other database has these
+// rows now. A store that is there already is another copy, unless a move was interrupted at its end.
+func (t *Tidy) move(to, from statestore.DB, p Positions, name string) (moved bool, err error) {
+	names, err := storedb.Stores(to)
+	if err != nil {
+		return false, err
+	}
+	key := moveKey + name
+	if slices.Contains(names, name) {
+		there, err := ReadPositions(to)
+		return p.has(key) && there[key] == p[key], err
+	}
+	t.Log.Info("a store without a changelog moves to another task or engine", slog.String("store", name))
+	p[key] = t.Now.UnixNano()
+	if err := from.Apply(&statestore.Batch{}, Positions{key: p[key]}); err != nil {
+		return false, err
 	}
 	own := p.of(t.ApplicationID, name)
-	delete(own, unusedKey+name)
 	own[unloggedKey+name] = 1
 	for key, at := range p {
-		if strings.HasPrefix(key, sourceKey) {
+		if strings.HasPrefix(key, sourceKey) || strings.HasPrefix(key, inputKey) {
 			own[key] = at
 		}
 	}
-	if err := statestore.Copy(to, from, name, own); err != nil {
-		return fmt.Errorf("move store %s: %w", name, err)
+	if err := storedb.Copy(to, from, name, own); err != nil {
+		return false, fmt.Errorf("move store %s: %w", name, err)
 	}
-	return nil
+	return true, nil
 }

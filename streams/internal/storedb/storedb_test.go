@@ -1,4 +1,4 @@
-package statestore_test
+package storedb_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
 // printedLog is a changelog that prints.
@@ -42,8 +43,8 @@ type textRow = statestore.Row[string, string]
 
 func ExampleDrop() {
 	db, s := dbWith(statestore.Spec{Name: "prices"}, textRow{Key: "tea", Value: "3"})
-	fmt.Println(statestore.Stores(db))
-	fmt.Println(s.Close(), statestore.Drop(db, "prices", nil))
+	fmt.Println(storedb.Stores(db))
+	fmt.Println(s.Close(), storedb.Drop(db, "prices", nil))
 	for row := range db.Range(nil, nil, statestore.Ascending) {
 		fmt.Println("left:", row)
 	}
@@ -56,13 +57,13 @@ func ExampleCopy() {
 	spec := statestore.Spec{Name: "prices", Logged: true}
 	from, _ := dbWith(spec, textRow{Key: "tea", Value: "3"}, textRow{Key: "jam", Value: "4"})
 	to, _ := dbWith(statestore.Spec{Name: "stock"}, textRow{Key: "egg", Value: "9"})
-	if err := statestore.Copy(to, from, "prices", nil); err != nil {
+	if err := storedb.Copy(to, from, "prices", nil); err != nil {
 		log.Fatal(err)
 	}
 	s, err := statestore.Open(to, spec, printedLog{})
 	var next []byte
 	for more := true; more && err == nil; more = next != nil {
-		next, err = statestore.Relog(s, next, 1)
+		next, err = storedb.Relog(s, next, 1)
 	}
 	fmt.Println(err)
 	// Output:
@@ -75,7 +76,7 @@ func ExampleRelog() {
 	_, s := dbWith(statestore.Spec{Name: "prices", Kind: statestore.KindVersioned, RetentionMs: 100, Timestamped: true, Logged: true},
 		textRow{Key: "tea", Value: "3", Timestamp: 1}, textRow{Key: "jam", Value: "4", Timestamp: 2},
 		textRow{Key: "jam", Timestamp: 3}, textRow{Key: "jam", Value: "5", Timestamp: 4})
-	fmt.Println(statestore.Relog(s, nil, 100))
+	fmt.Println(storedb.Relog(s, nil, 100))
 	// Output:
 	// tea=3 deleted=false at=1
 	// jam=4 deleted=false at=2
@@ -88,11 +89,11 @@ func TestCopyAndRelogRefuseWhatTheyCannotDo(t *testing.T) {
 	t.Parallel()
 	db, s := dbWith(statestore.Spec{Name: "prices"})
 	for _, name := range []string{"prices", "missing"} {
-		if err := statestore.Copy(db, db, name, nil); !errors.Is(err, statestore.ErrSpec) {
+		if err := storedb.Copy(db, db, name, nil); !errors.Is(err, statestore.ErrSpec) {
 			t.Errorf("copy of %s: %v", name, err)
 		}
 	}
-	if _, err := statestore.Relog(s, nil, 1); !errors.Is(err, statestore.ErrKind) {
+	if _, err := storedb.Relog(s, nil, 1); !errors.Is(err, statestore.ErrKind) {
 		t.Errorf("a store without a changelog: %v", err)
 	}
 }

@@ -1,0 +1,45 @@
+package app
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+// Each version leaves the rows of a store that no changelog has and that the next one lacks.
+func TestUnusedRowsOutliveCleaningAndChangesOfEngine(t *testing.T) {
+	t.Parallel()
+	check := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir, a := testkit.MemDir(t), &App{topology: small(t), log: slog.New(slog.DiscardHandler)}
+	setup := &runtime.Setup{Layout: runtime.NewLayout("app", a.topology.Graph())}
+	for i, engine := range []string{"pebble", "pebble", "leveldb", "pebble", "leveldb"} {
+		h, err := openHome(env.RealFS(), dir, builtinEngine(engine))
+		check(err)
+		_, err = a.holdings(h, setup)
+		check(err)
+		_, err = h.clean(time.Time{}, 0, anyTask)
+		check(err)
+		names, err := h.directories()
+		if want := max(i-1, min(i, 1)); len(names) != want || i == 4 && !slices.Contains(names, "0_0.former-pebble+") {
+			t.Errorf("start %d leaves %q, want %d directories", i, names, want)
+		}
+		check(err)
+		db, err := h.Open(zero(0))
+		check(err)
+		s, err := statestore.Open(db, statestore.Spec{Name: "unused"}, nil)
+		check(err)
+		check(s.Close(), db.Close(), h.Close())
+	}
+}

@@ -1,0 +1,70 @@
+package runtime
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/weirstream/weir/statestore"
+)
+
+// globalDB is the database of the global tables, and a task.Reloader. During a reload workers
+// take no new records. Lookups that cannot wait, of a record in progress or of a flush, get
+// the rows from before it.
+type globalDB struct {
+	statestore.DB
+	phase atomic.Uint64 // odd during a reload
+
+	mu     sync.RWMutex
+	before statestore.Snapshot // nil outside of a reload
+}
+
+// NewGlobalDB returns the database for [task.NewGlobalTables]. It closes db.
+func NewGlobalDB(db statestore.DB) statestore.DB { return &globalDB{DB: db} }
+
+// Get implements statestore.Reader. It takes a lock only around a reload.
+func (d *globalDB) Get(dst, key []byte) (value []byte, ok bool, err error) {
+	if phase := d.phase.Load(); phase%2 == 0 {
+		if value, ok, err = d.DB.Get(dst, key); d.phase.Load() == phase {
+			return value, ok, err
+		}
+	}
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if d.before != nil {
+		return d.before.Get(dst, key)
+	}
+	return d.DB.Get(dst, key)
+}
+
+// Reloading implements task.Reloader.
+func (d *globalDB) Reloading() bool { return d.phase.Load()%2 == 1 }
+
+// BeginReload implements task.Reloader.
+func (d *globalDB) BeginReload() error {
+	before, err := d.Snapshot()
+	if err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.before = before
+	d.phase.Add(1)
+	return nil
+}
+
+// EndReload implements task.Reloader.
+func (d *globalDB) EndReload() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	before := d.before
+	if before == nil {
+		return nil
+	}
+	d.before = nil
+	d.phase.Add(1)
+	return before.Close()
+}
+
+// Close implements statestore.DB.
+func (d *globalDB) Close() error { return errors.Join(d.EndReload(), d.DB.Close()) }

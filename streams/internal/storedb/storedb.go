@@ -1,0 +1,148 @@
+// Package storedb lists, deletes and copies whole stores in the database of a task.
+package storedb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/weirstream/weir/statestore"
+)
+
+// The keys under which statestore keeps a store. Released versions wrote them, so they do not change.
+const (
+	registryPrefix = "\xffs" // and the name: the id, then the layout
+	markPrefix     = "\xfft" // and the id: the time of the store
+	idLen          = 4       // the id begins the key of each row
+)
+
+// after returns the first key after all that have a prefix, which is not all 0xff.
+func after(prefix []byte) []byte {
+	end := bytes.Clone(prefix)
+	for end[len(end)-1] == 0xff {
+		end = end[:len(end)-1]
+	}
+	end[len(end)-1]++
+	return end
+}
+
+// Stores returns the names of the stores that a DB has, sorted.
+func Stores(r statestore.Reader) ([]string, error) {
+	var names []string
+	from := []byte(registryPrefix)
+	for p, err := range r.Range(from, after(from), statestore.Ascending) {
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, string(p.Key[len(from):]))
+	}
+	return names, nil
+}
+
+// Drop deletes a store that is not open, and sets positions in the same atomic
+// step. The store can then be opened again, empty and with any [statestore.Spec]. A store
+// that the DB does not have is not an error.
+func Drop(db statestore.DB, name string, positions map[string]int64) error {
+	entry, ok, err := registered(db, name)
+	if err != nil {
+		return err
+	}
+	var b statestore.Batch
+	if ok {
+		clearStore(&b, entry[:idLen])
+		b.Delete([]byte(registryPrefix + name))
+	}
+	return db.Apply(&b, positions)
+}
+
+// copyBytes is how much of a store [Copy] holds in memory.
+const copyBytes = 4 << 20
+
+// Copy copies a store that is not open to a DB that does not have it, of the same
+// engine or another. The store and the positions appear there together, with the
+// last row. After a failure, repeat it before any store is opened in that DB.
+func Copy(to statestore.DB, from statestore.Reader, name string, positions map[string]int64) error {
+	entry, ok, err := registered(from, name)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return fmt.Errorf("%w: there is no store %q to copy", statestore.ErrSpec, name)
+	}
+	id, err := unusedID(to, name)
+	if err != nil {
+		return err
+	}
+	var b statestore.Batch
+	var key []byte
+	clearStore(&b, id) // what an interrupted copy has left
+	old := entry[:idLen]
+	for p, err := range from.Range(old, after(old), statestore.Ascending) {
+		if err == nil && b.Size() >= copyBytes {
+			err = to.Load(&b, nil)
+			b.Reset()
+		}
+		if err != nil {
+			return err
+		}
+		key = append(append(key[:0], id...), p.Key[idLen:]...)
+		b.Put(key, p.Value)
+	}
+	mark, ok, err := from.Get(nil, append([]byte(markPrefix), old...))
+	if err != nil {
+		return err
+	}
+	if ok {
+		b.Put(append([]byte(markPrefix), id...), mark)
+	}
+	b.Put([]byte(registryPrefix+name), slices.Concat(id, entry[idLen:]))
+	return to.Apply(&b, positions)
+}
+
+// registered returns the registry row of a store: its id, then its layout.
+func registered(r statestore.Reader, name string) (entry []byte, ok bool, err error) {
+	entry, ok, err = r.Get(nil, []byte(registryPrefix+name))
+	if ok && len(entry) < idLen {
+		return nil, false, fmt.Errorf("registry row of %q: %w", name, statestore.ErrCorrupt)
+	}
+	return entry, ok, err
+}
+
+// unusedID returns the id for a new store.
+func unusedID(r statestore.Reader, name string) ([]byte, error) {
+	names, err := Stores(r)
+	if err != nil {
+		return nil, err
+	}
+	if slices.Contains(names, name) {
+		return nil, fmt.Errorf("%w: store %q exists already", statestore.ErrSpec, name)
+	}
+	last := uint32(0)
+	for _, other := range names {
+		entry, _, err := registered(r, other)
+		if err != nil {
+			return nil, err
+		}
+		last = max(last, binary.BigEndian.Uint32(entry))
+	}
+	return binary.BigEndian.AppendUint32(nil, last+1), nil
+}
+
+// clearStore deletes the rows and the time of the store with an id.
+func clearStore(b *statestore.Batch, id []byte) {
+	b.DeleteRange(id, after(id))
+	b.Delete(append([]byte(markPrefix), id...))
+}
+
+// Relog hands up to limit rows of a logged store to its changelog. It begins at from, nil at
+// first, and returns where to continue, or nil after the last row.
+func Relog(s statestore.Store, from []byte, limit int) (next []byte, err error) {
+	r, ok := s.(interface {
+		Relog(from []byte, limit int) ([]byte, error)
+	})
+	if !ok || !s.Spec().Logged {
+		return nil, fmt.Errorf("store %s has no changelog: %w", s.Name(), statestore.ErrKind)
+	}
+	return r.Relog(from, limit)
+}
