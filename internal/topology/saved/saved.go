@@ -111,6 +111,24 @@ func (a *App) Offsets(ctx context.Context) (kadm.OffsetResponses, error) {
 	return offsets, nil
 }
 
+// Resetting is the metadata of the input offsets while a reset deletes topics. An
+// application that started then would add its input to the state a second time.
+const Resetting = "weir streams reset"
+
+// ErrResetting means that a reset has moved the offsets, and may not have deleted the state.
+var ErrResetting = errors.New("a reset of the application is running or was interrupted")
+
+// CheckReset returns [ErrResetting] if a reset is incomplete.
+func (a *App) CheckReset(ctx context.Context) error {
+	offsets, err := a.Offsets(ctx)
+	offsets.Each(func(o kadm.OffsetResponse) {
+		if o.Metadata == Resetting {
+			err = fmt.Errorf("%w: wait for it, or repeat weir streams reset %s", ErrResetting, a.ID)
+		}
+	})
+	return err
+}
+
 // Members returns the members of the application's group. A static member stays one
 // for its session timeout after it has stopped.
 func (a *App) Members(ctx context.Context) ([]kadm.DescribedGroupMember, error) {

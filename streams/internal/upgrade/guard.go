@@ -115,7 +115,7 @@ func (g *Guard) attempt(ctx context.Context, f func(context.Context) error) erro
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.As(err, &running):
-	case errors.Is(err, topology.ErrIncompatible), errors.Is(err, topology.ErrFormat), final(err):
+	case errors.Is(err, topology.ErrIncompatible), errors.Is(err, topology.ErrFormat), errors.Is(err, saved.ErrResetting), final(err):
 		return err
 	}
 	return fmt.Errorf("%w: %w", runtime.ErrRetry, err)
@@ -186,6 +186,9 @@ func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot) (*result, e
 }
 
 func (g *Guard) checkAtStart(ctx context.Context) error {
+	if err := g.app.CheckReset(ctx); err != nil {
+		return err
+	}
 	r, err := g.compare(ctx)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ const resetHelp = `Deletes the changelogs, the repartition topics and the saved 
 its offsets in the input topics to the start. Output and dead-letter topics stay, so they get the results again.
 
 Stop all instances first. One that has stopped stays in the group for its session timeout, 45 s by default;
---force removes it. If a reset is interrupted, repeat it before you start the application.
+--force removes it. After an interrupted reset the application does not start until the reset is repeated.
 
 State directories can stay: an instance notices the new changelogs and discards its copy. Only a store
 without a changelog needs App.CleanUp, or the deletion of the directory.`
@@ -143,25 +143,41 @@ func removeMembers(ctx context.Context, app *saved.App, wait time.Duration) erro
 	}
 }
 
-// apply moves the offsets first, because the broker refuses that if an instance has joined meanwhile.
+// apply moves the offsets first, because the broker refuses that if an instance has joined
+// meanwhile. Their metadata keeps instances from starting until the topics are deleted.
 func (p *plan) apply(ctx context.Context, app *saved.App) error {
 	const repeat = "the reset is incomplete: repeat it before you start the application"
-	if len(p.target) > 0 {
-		committed, err := kadm.NewClient(app.Client).CommitOffsets(ctx, app.ID, p.target)
-		if err == nil {
-			err = committed.Error()
-		}
-		if errors.Is(err, kerr.UnknownMemberID) {
-			return fmt.Errorf("an instance of %s has just started: stop it first; nothing was deleted", app.ID)
-		}
-		if err != nil {
-			return fmt.Errorf("commit offsets: %w\n%s", err, repeat)
-		}
+	if err := p.commit(ctx, app, saved.Resetting); errors.Is(err, kerr.UnknownMemberID) {
+		return fmt.Errorf("an instance of %s has just started: stop it first; nothing was deleted", app.ID)
+	} else if err != nil {
+		return fmt.Errorf("%w\n%s", err, repeat)
 	}
 	for _, t := range p.Delete {
 		if err := app.Delete(ctx, t.Topic, t.id); err != nil {
 			return fmt.Errorf("%w\n%s", err, repeat)
 		}
+	}
+	if err := p.commit(ctx, app, ""); err != nil {
+		return fmt.Errorf("%w\n%s", err, repeat)
+	}
+	return nil
+}
+
+func (p *plan) commit(ctx context.Context, app *saved.App, metadata string) error {
+	if len(p.target) == 0 {
+		return nil
+	}
+	offsets := kadm.Offsets{}
+	p.target.Each(func(o kadm.Offset) {
+		o.Metadata = metadata
+		offsets.Add(o)
+	})
+	committed, err := kadm.NewClient(app.Client).CommitOffsets(ctx, app.ID, offsets)
+	if err == nil {
+		err = committed.Error()
+	}
+	if err != nil {
+		return fmt.Errorf("commit offsets: %w", err)
 	}
 	return nil
 }

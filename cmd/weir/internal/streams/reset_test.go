@@ -213,3 +213,21 @@ func TestAResetLeavesTheTopicsOfAShorterIDAndOfTheUser(t *testing.T) {
 	s.weir(0, "was reset", "reset", "app", "--keep-topic", "app-orders-changelog")
 	s.wantTopics("app-audit-changelog", "app-orders-changelog")
 }
+
+func TestAnApplicationDoesNotStartAfterHalfAReset(t *testing.T) {
+	t.Parallel()
+	s, dir := newSite(t), t.TempDir()
+	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("v")}).FirstErr())
+	s.start(time.Minute, dir)()
+	s.weir(0, "was reset", "reset", "app", "--force", "--rejoin-wait", "0s")
+	offsets := kadm.Offsets{}
+	offsets.Add(kadm.Offset{Topic: "in", LeaderEpoch: -1, Metadata: saved.Resetting})
+	must(t, s.adm.CommitAllOffsets(t.Context(), "app", offsets))
+	app, err := streams.NewApp(counter(t, time.Minute, nil), streams.Config{ApplicationID: "app", Brokers: s.brokers, StateDir: dir})
+	must(t, err)
+	if err := app.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "repeat weir streams reset app") {
+		t.Fatalf("got %v", err)
+	}
+	s.weir(0, "was reset", "reset", "app")
+	s.start(time.Minute, dir)()
+}
