@@ -253,7 +253,7 @@ func (g *Guard) BeforeOpen(ctx context.Context) error {
 				return err
 			}
 			if err := g.resave(ctx); err != nil && ctx.Err() == nil {
-				g.log.Warn("cannot make sure that the saved topology is this one; the next rebalance or start tries again", slog.Any("error", err))
+				g.log.Warn("cannot update the saved topology; the next rebalance or start tries again", slog.Any("error", err))
 			}
 			return nil
 		}
