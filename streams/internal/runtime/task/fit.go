@@ -20,6 +20,7 @@ const (
 	sourceKey    = "source/"    // and a topic: the offset up to which such rows reflect it
 	inputKey     = "input/"     // and a topic with its id: the application read it when such rows were written
 	moveKey      = "move/"      // and a store: a number that both copies have after a move
+	spareKey     = "spare/"     // and a store: another copy of it was in use, so this one must not move
 	recreatedKey = "recreated/" // a standby found that all changelogs were created again
 	none         = -1
 )
@@ -56,7 +57,7 @@ func (p Positions) changelogKeys(topic string) []string {
 // of returns the positions that describe the rows of one store.
 func (p Positions) of(app, store string) Positions {
 	own := Positions{}
-	for _, key := range append(p.changelogKeys(graph.ChangelogTopic(app, store)), unloggedKey+store, moveKey+store) {
+	for _, key := range append(p.changelogKeys(graph.ChangelogTopic(app, store)), unloggedKey+store, moveKey+store, spareKey+store) {
 		if at, ok := p[key]; ok {
 			own[key] = at
 		}

@@ -124,6 +124,12 @@ func TestMoveTellsItsOwnCopyFromAnother(t *testing.T) {
 			t.Errorf("move %d: %t, %v", i, moved, err)
 		}
 	}
+	// At the next change, the copy that was not in use must not take the place of the other.
+	tidy.Topology = &graph.Topology{Subtopologies: []graph.Subtopology{{Stores: []graph.Store{{Name: "u", Persistent: true}}}}}
+	tidy.With = func(int, func(statestore.DB) error) error { return errors.New("it moves") }
+	if left, _, err := tidy.Run(from, -1); left != 1 || err != nil {
+		t.Errorf("%d stores are left: %v", left, err)
+	}
 }
 
 // The changelog has a and b; without it b was deleted and a changed.

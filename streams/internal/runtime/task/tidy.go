@@ -57,12 +57,14 @@ func (t *Tidy) store(db statestore.DB, p Positions, here int, name string) (stay
 	owner, logged := t.owner(name)
 	store := slog.String("store", name)
 	switch {
+	case owner >= 0 && owner == here && p.has(spareKey+name):
+		return true, db.Apply(&statestore.Batch{}, Positions{spareKey + name: none})
 	case owner >= 0 && owner == here:
 		return true, nil
 	case p.restorable(t.ApplicationID, name) && (owner < 0 || logged):
 		t.Log.Info("local rows are deleted: the store is no longer kept here, and its changelog has them", store)
 		return false, nil
-	case owner >= 0:
+	case owner >= 0 && !p.has(spareKey+name):
 		moved := false
 		err := t.With(owner, func(to statestore.DB) (err error) {
 			moved, err = t.move(to, db, p, name)
@@ -97,7 +99,10 @@ func (t *Tidy) move(to, from statestore.DB, p Positions, name string) (moved boo
 	key := moveKey + name
 	if slices.Contains(names, name) {
 		there, err := ReadPositions(to)
-		return p.has(key) && there[key] == p[key], err
+		if err != nil || p.has(key) && there[key] == p[key] {
+			return err == nil, err
+		}
+		return false, from.Apply(&statestore.Batch{}, Positions{spareKey + name: 1})
 	}
 	t.Log.Info("a store without a changelog moves to another task or engine", slog.String("store", name))
 	p[key] = t.Now.UnixNano()
