@@ -52,6 +52,7 @@ type Worker struct {
 	member   membership
 	polled   polled
 	ids      topicIDs
+	probes   probeSlots
 	tracked  map[string]bool
 	sender   *sender // over cl; with transactions over another client, nil before Begin
 	open     bool    // a transaction has begun
@@ -78,6 +79,7 @@ func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error)
 	w := &Worker{
 		o: o, kill: kill, log: o.Logger, member: membership{worker: r, held: map[runtime.TP]bool{}},
 		tracked: map[string]bool{}, dialled: make(chan struct{}), ids: topicIDs{read: map[runtime.TP][16]byte{}},
+		probes: make(probeSlots, maxProbes),
 	}
 	for _, topic := range o.Changelogs {
 		w.tracked[topic] = true

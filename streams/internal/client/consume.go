@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/runtime"
@@ -29,22 +30,80 @@ func (w *Worker) Poll(ctx context.Context, wait time.Duration, limit int) ([]run
 
 // Probe implements runtime.Log.
 func (w *Worker) Probe(ctx context.Context, tp runtime.TP, from int64) (next, end int64, err error) {
-	ends, err := w.Readable(ctx, []runtime.TP{tp})
-	if err != nil || from >= ends[tp] {
-		return from, ends[tp], err
+	if end, err = w.listOffset(ctx, tp, latestOffset); err != nil || from >= end {
+		return from, end, err
 	}
-	starts, err := w.Starts(ctx, []runtime.TP{tp})
+	start, err := w.listOffset(ctx, tp, earliestOffset)
 	if err != nil {
-		return from, ends[tp], err
+		return from, end, err
 	}
-	for next, end = max(from, starts[tp]), ends[tp]; next < end; {
-		past, _, err := kafka.Tail(ctx, w.cl, tp.Topic, tp.Partition, next, w.transactional())
+	for next = max(from, start); next < end; {
+		past, err := w.probes.run(ctx, next, func() (int64, error) {
+			past, _, err := kafka.Tail(ctx, w.cl, tp.Topic, tp.Partition, next, w.transactional())
+			return past, err
+		})
 		if err != nil || past <= next {
 			return next, end, err
 		}
 		next = past
 	}
 	return max(from, end), end, nil
+}
+
+// The timestamps that ask for the ends of a partition.
+const (
+	latestOffset   = -1
+	earliestOffset = -2
+)
+
+// listOffset asks about one partition, at the worker's isolation level. The admin client would ask every broker about
+// all partitions of the topic.
+func (w *Worker) listOffset(ctx context.Context, tp runtime.TP, timestamp int64) (int64, error) {
+	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
+	p.Partition, p.Timestamp = tp.Partition, timestamp
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	if w.transactional() {
+		req.IsolationLevel = 1
+	}
+	resp, err := req.RequestWith(ctx, w.cl)
+	if err != nil {
+		return 0, classifyLookup(err)
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, classifyLookup(kerr.UnknownTopicOrPartition)
+	}
+	answer := resp.Topics[0].Partitions[0]
+	return answer.Offset, classifyLookup(kerr.ErrorForCode(answer.ErrorCode))
+}
+
+// A probe fetches up to 1 MB if the partition has records. Under a backlog, hundreds of partitions wait for their turn
+// in the client's fetches, and probing them all would read the backlog twice.
+const (
+	maxProbes     = 8               // at a time
+	probeCooldown = time.Second     // for which a probe that found records keeps its slot
+	probeSlotWait = 2 * time.Second // after which a probe gives up waiting for one
+)
+
+// probeSlots limits the fetches of probes. Its capacity is maxProbes.
+type probeSlots chan struct{}
+
+// run returns the offset that fetch gets to from next. Without a slot it returns next, so that the task waits on and
+// asks again.
+func (s probeSlots) run(ctx context.Context, next int64, fetch func() (int64, error)) (int64, error) {
+	select {
+	case s <- struct{}{}:
+	case <-time.After(probeSlotWait):
+		return next, nil
+	case <-ctx.Done():
+		return next, ctx.Err()
+	}
+	past, err := fetch()
+	if past > next {
+		<-s
+	} else {
+		time.AfterFunc(probeCooldown, func() { <-s })
+	}
+	return past, err
 }
 
 // Pause implements runtime.Log.

@@ -1,0 +1,41 @@
+package client
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestProbesDoNotReadABacklogTwice(t *testing.T) {
+	t.Parallel()
+	const partitions = 200
+	for name, tc := range map[string]struct{ past, most, least int64 }{
+		"records":     {past: 0, least: maxProbes, most: 3 * maxProbes},
+		"empty tails": {past: 1, least: partitions, most: partitions},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			slots := make(probeSlots, maxProbes)
+			var fetches atomic.Int64
+			var all sync.WaitGroup
+			for range partitions {
+				all.Go(func() {
+					past, err := slots.run(t.Context(), 0, func() (int64, error) {
+						fetches.Add(1)
+						time.Sleep(time.Millisecond)
+						return tc.past, nil
+					})
+					if err != nil || past != tc.past {
+						t.Errorf("%s: got to %d, %v", name, past, err)
+					}
+				})
+			}
+			all.Wait()
+			time.Sleep(2 * probeCooldown)
+			if n := fetches.Load(); n < tc.least || n > tc.most || len(slots) > 0 {
+				t.Errorf("%s: %d fetches, %d slots still taken", name, n, len(slots))
+			}
+		})
+	}
+}
