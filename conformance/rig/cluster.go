@@ -27,6 +27,8 @@ import (
 // Cluster is a Kafka, as the properties of its clients describe it.
 type Cluster struct {
 	Properties map[string]string
+	// Kill ends its broker with -9, and Start runs it again until it answers.
+	Kill, Start func()
 }
 
 // Addr is where it is.
@@ -76,7 +78,7 @@ func FreeAddr(t *testing.T) string {
 func Weir(t *testing.T, settings ...string) *Cluster {
 	t.Helper()
 	dir, addr := t.TempDir(), FreeAddr(t)
-	c := &Cluster{map[string]string{"bootstrap.servers": addr}}
+	c := &Cluster{Properties: map[string]string{"bootstrap.servers": addr}}
 	args := []string{"server", "--data", filepath.Join(dir, "data"), "--listen", addr, "--log-level", "warn"}
 	for _, s := range append([]string{"weir.admin.listener=", "group.initial.rebalance.delay.ms=0"}, settings...) {
 		args = append(args, "--set", s)
@@ -84,6 +86,7 @@ func Weir(t *testing.T, settings ...string) *Cluster {
 	p := &Process{t: t, Args: args, Log: filepath.Join(dir, "broker.log"), Up: func() bool { return c.answers(t) }}
 	p.Start()
 	t.Cleanup(p.Kill)
+	c.Kill, c.Start = p.Kill, p.Start
 	return c
 }
 
@@ -129,22 +132,30 @@ func SecureKafka(t *testing.T) *Cluster {
 	if err := java("kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", properties, "--add-scram", "SCRAM-SHA-512=[name=shop,password=secret]").Run(); err != nil {
 		t.Fatalf("format: %v\n%s", err, said())
 	}
-	cmd := java("kafka.Kafka", properties)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have ended
-		_ = cmd.Wait()         // of the signal
-		if t.Failed() {
-			t.Logf("Kafka said\n%s", said())
-		}
-	})
-	c := &Cluster{map[string]string{
+	c := &Cluster{Properties: map[string]string{
 		"bootstrap.servers": addr, "security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": authority,
 		"sasl.mechanism": "SCRAM-SHA-512", "sasl.jaas.config": module + ` username="shop" password="secret";`,
 	}}
-	Wait(t, "Kafka", func() bool { return c.answers(t) })
+	var cmd *exec.Cmd
+	c.Kill = func() {
+		if cmd.Process != nil {
+			_ = cmd.Process.Kill() // it may have ended
+			_ = cmd.Wait()         // of the signal
+		}
+	}
+	c.Start = func() {
+		cmd = java("kafka.Kafka", properties)
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		Wait(t, "Kafka", func() bool { return c.answers(t) })
+	}
+	t.Cleanup(func() {
+		if c.Kill(); t.Failed() {
+			t.Logf("Kafka said\n%s", said())
+		}
+	})
+	c.Start()
 	return c
 }
 

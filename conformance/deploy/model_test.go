@@ -1,0 +1,168 @@
+package deploy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// noRow is the result of a join that finds nothing.
+const noRow = -1
+
+// input is a record that the test has produced. Its value is its id.
+type input struct {
+	topic, key string
+	time       int64
+	rows       int // how many rows the topic users had for the key by then
+}
+
+// joined is an event that was looked up in a store of the table users.
+type joined struct {
+	input
+	store string
+}
+
+// model applies each version to the records that it has seen.
+type model struct {
+	versions map[int]version
+	globals  map[int]map[string]int64 // the global table of each version
+	waiting  map[int64]input          // by id, until a version has seen them
+	users    map[string][]int64       // all rows of each key, in order
+	storeOf  map[int64]string         // which store got a row
+
+	filled     map[string]bool  // the stores that have records
+	window     time.Duration    // of the records in periods
+	partitions map[string]int32 // of the changelogs that exist, by store
+	results    map[string]int64 // the last value of each key of the output, but for joins
+	joins      map[string]joined
+}
+
+func newModel() *model {
+	return &model{
+		versions: map[int]version{}, globals: map[int]map[string]int64{}, waiting: map[int64]input{}, users: map[string][]int64{},
+		storeOf: map[int64]string{}, filled: map[string]bool{}, partitions: map[string]int32{}, results: map[string]int64{},
+		joins: map[string]joined{},
+	}
+}
+
+// refuses reports whether the next version conflicts with stored records, and with the partitions of a changelog.
+func (m *model) refuses(current, next version, partitions int32) (changed, grown bool) {
+	for f := range features {
+		if old, name := current.stores[f], next.stores[f]; name != "" {
+			changed = changed || name != old && m.filled[old] || f == periods && m.filled[name] && next.window != m.window
+			grown = grown || f != side && m.partitions[name] != 0 && m.partitions[name] != partitions
+		}
+	}
+	return changed, grown
+}
+
+func (m *model) start(v version, partitions int32, global map[string]int64) {
+	m.versions[v.number], m.globals[v.number] = v, maps.Clone(global)
+	for _, name := range v.stores {
+		m.partitions[name] = partitions
+	}
+}
+
+// reads reports whether a version has to see a record. Only the last row of a key leaves the cache of a table for sure.
+func (m *model) reads(v version, id int64) bool {
+	switch in := m.waiting[id]; in.topic {
+	case "more":
+		return v.more
+	case "side":
+		return v.has[side]
+	case "users":
+		return v.has[join] && slices.Max(m.users[in.key]) == id
+	}
+	return true
+}
+
+func (m *model) see(id int64, number int) error {
+	in, ok := m.waiting[id]
+	if !ok {
+		return fmt.Errorf("version %d has seen record %d again", number, id)
+	}
+	delete(m.waiting, id)
+	switch v := m.versions[number]; {
+	case in.topic == "users":
+		m.storeOf[id], m.filled[v.stores[join]] = v.stores[join], true
+	case in.topic == "side":
+		m.add(v, side, in.key, id)
+	case v.keeps(id):
+		m.event(v, in, id)
+	}
+	return nil
+}
+
+func (m *model) event(v version, in input, id int64) {
+	if v.has[join] {
+		m.joins[fmt.Sprint("join/", id)] = joined{in, v.stores[join]}
+	}
+	if v.global != "" {
+		row, ok := m.globals[v.number][remainder(id)]
+		if !ok {
+			row = noRow
+		}
+		m.results[fmt.Sprint("global/", id)] = row
+	}
+	m.add(v, sums, in.key, id)
+	m.add(v, regroup, remainder(id), id)
+	if v.has[periods] {
+		if m.window = v.window; v.window > 0 {
+			in.key = fmt.Sprint(in.key, "@", in.time-in.time%v.window.Milliseconds())
+		}
+		m.add(v, periods, in.key, id)
+	}
+}
+
+func (m *model) add(v version, f feature, key string, id int64) {
+	if v.has[f] {
+		m.filled[v.stores[f]] = true
+		m.results[v.stores[f]+"/"+key] += id
+	}
+}
+
+// matches returns what a join may find: the last row that its store got before the event. Only an event that waited in a topic
+// that nobody read has a choice, because the table may have gone on meanwhile.
+func (m *model) matches(j joined) []int64 {
+	rows := []int64{noRow}
+	for i, row := range m.users[j.key] {
+		switch store := m.storeOf[row]; {
+		case store == j.store && i < j.rows:
+			rows = []int64{row}
+		case store == j.store, store == "": // the next row may have replaced it in the cache
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// difference says how the output differs from the model once a version has drained its topics, "" for not at all.
+func (m *model) difference(v version, got map[string]int64) string {
+	for _, id := range slices.Sorted(maps.Keys(m.waiting)) {
+		if m.reads(v, id) {
+			return fmt.Sprintf("nobody has seen record %d, %+v", id, m.waiting[id])
+		}
+	}
+	for key, want := range m.results {
+		store, _, _ := strings.Cut(key, "/")
+		if store != v.stores[regroup] && (store == regroup.String() || strings.HasPrefix(store, "KSTREAM-REDUCE")) {
+			continue // records may wait in the repartition topic for a version that reads it
+		}
+		if value, ok := got[key]; !ok || value != want {
+			return fmt.Sprintf("%s is %d (sent: %t), want %d", key, value, ok, want)
+		}
+	}
+	for key, j := range m.joins {
+		if value, ok := got[key]; !ok || !slices.Contains(m.matches(j), value) {
+			return fmt.Sprintf("%s is %d (sent: %t), want one of %v", key, value, ok, m.matches(j))
+		}
+	}
+	for key, value := range got {
+		if _, ok := m.results[key]; !ok && m.joins[key].store == "" {
+			return fmt.Sprintf("%s is %d, want no such result", key, value)
+		}
+	}
+	return ""
+}
