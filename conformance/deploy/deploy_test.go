@@ -187,7 +187,6 @@ func (s *site) grow() string {
 		return errors.Join(err, grown.Error())
 	})
 	for _, name := range []string{"events", "more", "users"} {
-		s.client.PurgeTopicsFromProducing(s.current.topic(name))
 		s.retry("metadata", func(ctx context.Context) error {
 			ends, err := s.admin.ListEndOffsets(ctx, s.current.topic(name))
 			if len(ends[s.current.topic(name)]) < int(s.partitions) {
@@ -196,6 +195,7 @@ func (s *site) grow() string {
 			return errors.Join(err, ends.Error())
 		})
 	}
+	s.newProducer()
 	if _, grown := s.model.refuses(s.current, s.current, s.partitions); !grown {
 		if stopped {
 			s.startAll(s.current)

@@ -25,13 +25,14 @@ import (
 
 // site is an app on its cluster, with the test's own client and the model.
 type site struct {
-	t       *testing.T
-	rand    *rand.Rand
-	cluster *rig.Cluster
-	client  *kgo.Client
-	admin   *kadm.Client
-	config  streams.Config
-	log     *slog.Logger // of the test and of all instances
+	t        *testing.T
+	rand     *rand.Rand
+	cluster  *rig.Cluster
+	client   *kgo.Client
+	producer *kgo.Client
+	admin    *kadm.Client
+	config   streams.Config
+	log      *slog.Logger // of the test and of all instances
 
 	current    version // that all instances run between two steps
 	instances  []*instance
@@ -64,10 +65,12 @@ func newSite(t *testing.T, c *rig.Cluster, seed uint64) *site {
 		ApplicationID: s.current.app, Brokers: []string{c.Addr()}, ClientProperties: c.Properties, Guarantee: streams.ExactlyOnceV2,
 		Workers: 1 + r.IntN(2), Standbys: r.IntN(2), LeaveOnStop: r.IntN(4) == 0, MetadataMaxAge: time.Second, PurgeInterval: time.Second,
 	}
-	s.client = c.Client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ConsumeTopics(s.current.topic("results")),
+	s.client = c.Client(t, kgo.ConsumeTopics(s.current.topic("results")),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.MetadataMinAge(50*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond))
 	t.Cleanup(s.client.Close)
 	s.admin = kadm.NewClient(s.client)
+	s.newProducer()
+	t.Cleanup(func() { s.producer.Close() })
 	for _, name := range []string{"events", "more", "users"} {
 		s.create(name, s.partitions)
 	}
@@ -80,6 +83,16 @@ func newSite(t *testing.T, c *rig.Cluster, seed uint64) *site {
 	s.log.Info("TEST begins", slog.Int("instances", len(s.instances)), slog.Int("workers", s.config.Workers),
 		slog.Int("standbys", s.config.Standbys), slog.Bool("leave", s.config.LeaveOnStop))
 	return s
+}
+
+// newProducer forgets the metadata of topics that have changed. Purging them from a client would restart its sequence
+// numbers, and the broker would take new batches for duplicates.
+func (s *site) newProducer() {
+	if s.producer != nil {
+		s.producer.Close()
+	}
+	s.producer = s.cluster.Client(s.t, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(50*time.Millisecond),
+		kgo.UnknownTopicRetries(-1))
 }
 
 func (s *site) openLog() {
@@ -145,7 +158,7 @@ func (s *site) produce(topic string, n int) {
 		}
 		records = append(records, r)
 	}
-	s.must(s.client.ProduceSync(s.t.Context(), records...).FirstErr())
+	s.must(s.producer.ProduceSync(s.t.Context(), records...).FirstErr())
 }
 
 // traffic sends events, and does not wait for the app.
@@ -164,7 +177,7 @@ func (s *site) changeGlobal(topic string) {
 			_, err := s.admin.DeleteTopic(ctx, s.current.topic(topic))
 			return err
 		})
-		s.client.PurgeTopicsFromProducing(s.current.topic(topic))
+		s.newProducer()
 		clear(rows)
 	}
 	if len(rows) == 0 {
@@ -177,7 +190,7 @@ func (s *site) changeGlobal(topic string) {
 			r.Value = nil
 			delete(rows, string(r.Key))
 		}
-		s.must(s.client.ProduceSync(s.t.Context(), r).FirstErr())
+		s.must(s.producer.ProduceSync(s.t.Context(), r).FirstErr())
 	}
 }
 
