@@ -96,7 +96,9 @@ func (w *Worker) fit(s *slot, db statestore.DB, persistent bool, b bounds) error
 		},
 	}
 	for _, topic := range w.o.Setup.Topics {
-		if persistent && !slices.Contains(w.o.Setup.Repartitions, topic) {
+		// A topic that another task reads by pattern may be created again at any time, and says nothing about this one.
+		lasting := w.o.Setup.Layout.Named(topic) || slices.Contains(s.tps, TP{Topic: topic, Partition: s.id.Partition})
+		if persistent && lasting && !slices.Contains(w.o.Setup.Repartitions, topic) {
 			c.Inputs[topic] = w.o.Setup.known[topic].ID
 		}
 	}

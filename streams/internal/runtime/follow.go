@@ -169,7 +169,16 @@ func (w *Worker) beginFollow(s *slot, b bounds) error {
 	from := map[TP]int64{}
 	s.restores = map[TP]*restore{}
 	for _, c := range s.task.Changelogs() {
+		if c.Unlogged { // records on top of such rows would make them look like the changelog's; the next open decides about them
+			continue
+		}
 		next := max(c.Position, b.starts[c.TP])
+		if c.Position < 0 { // without a position, the next open would take the store for one that had no changelog
+			if err := s.task.Restore(c.Topic, nil, next); err != nil {
+				return err
+			}
+			s.fresh = true
+		}
 		from[c.TP] = next
 		s.restores[c.TP] = &restore{store: c.Store, from: next, next: next, end: max(next, b.ends[c.TP]), logged: time.Now()}
 		w.standbyStep(StandbyStart, 0, s, c.TP, 0)

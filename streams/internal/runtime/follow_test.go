@@ -346,3 +346,39 @@ func TestHoldingsAreReadFromTheDatabases(t *testing.T) {
 		t.Error("a task that cannot be has changelogs")
 	}
 }
+
+func TestStandbyDoesNotMixAChangelogWithRowsThatWereNotLogged(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		store := &b.prog.Topology.Subtopologies[0].Stores[0]
+		store.Logged = false
+		b.feed(3)
+		b.start()
+		b.end()
+		store.Logged = true
+		b.launch()
+		b.follows(copies(), nil)
+		b.changes(7, 8)
+		b.settle()
+		b.locked(func() {
+			if logs := b.w.order[0].task.Changelogs(); !logs[0].Unlogged || b.w.order[0].restored != 0 {
+				t.Errorf("it has followed %d records of %+v", b.w.order[0].restored, logs)
+			}
+		})
+		b.end()
+	})
+}
+
+func TestStandbyOfAnEmptyChangelogKeepsItsCopy(t *testing.T) {
+	inBubble(t, func(b *bench) {
+		for range 2 {
+			b.launch()
+			b.follows(copies(), nil)
+			b.locked(func() {
+				if logs := b.w.order[0].task.Changelogs(); logs[0].Unlogged {
+					t.Errorf("its store counts as not logged: %+v", logs)
+				}
+			})
+			b.end()
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -56,6 +57,11 @@ func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Top
 	}
 	maps.Copy(next.Added, s.Added)
 	for topic, n := range next.Partitions {
+		if id, _ := next.Layout.Task(TP{Topic: topic}); s.Partitions[topic] > 0 && n > s.Partitions[topic] &&
+			len(g.Subtopologies[id.Subtopology].Stores) > 0 {
+			o.Log.Warn("a source has more partitions, so keys may no longer meet their rows in the stores of its tasks; "+
+				"to start over, stop the application, reset it and call App.CleanUp", slog.String("topic", topic))
+		}
 		for p := s.Partitions[topic]; p < n; p++ {
 			next.Added[TP{Topic: topic, Partition: p}] = true
 		}

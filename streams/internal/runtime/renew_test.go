@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"strings"
 	"testing"
@@ -124,5 +125,21 @@ func TestTaskWaitsForAllItsSources(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		b.wantCounts("1", "1", "1")
 		b.end()
+	})
+}
+
+func TestGrowthUnderAStoreWithoutAChangelogIsLogged(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(b *bench) {
+		var log strings.Builder
+		g, o := b.prog.Topology, SetupOptions{Log: slog.New(slog.NewTextHandler(&log, nil))}
+		g.Subtopologies[0].Stores[0].Logged = false
+		a := &admin{cluster: b.cluster, names: map[string]Topic{"in": {Name: "in", Partitions: 3}, "in2": {Name: "in2", Partitions: 3}}}
+		s, err := Prepare(b.t.Context(), a, "app", g, o)
+		must(b.t, err)
+		a.names["in"] = Topic{Name: "in", Partitions: 4}
+		if _, err := s.Renew(b.t.Context(), a, "app", g, o); err != nil || strings.Count(log.String(), "more partitions") != 1 {
+			b.t.Errorf("got %v, and the log %q", err, log.String())
+		}
 	})
 }

@@ -58,11 +58,16 @@ func inBubble(t *testing.T, test func(b *bench)) {
 // start runs the worker with the two partitions of task 0_0.
 func (b *bench) start() {
 	b.t.Helper()
+	b.launch()
+	b.log.assign(b.t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+	synctest.Wait()
+}
+
+// launch runs the worker without partitions.
+func (b *bench) launch() {
 	ctx, stop := context.WithCancel(b.t.Context())
 	b.stop, b.done, b.w = stop, make(chan error, 1), NewWorker(b.o)
 	go func() { b.done <- b.w.Run(ctx) }()
-	synctest.Wait()
-	b.log.assign(b.t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
 	synctest.Wait()
 }
 
