@@ -72,3 +72,16 @@ func TestAStoreThatComesBackUnderAnotherNameIsReported(t *testing.T) {
 	s.save(version{filter: true})
 	s.deploy(version{filter: true, store: firstStore}, "2")
 }
+
+func TestSavingAgainDoesNotClaimRecordsOfAnotherShape(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	old, next := version{store: "s"}, version{store: "s", window: time.Hour}
+	running := s.save(old)
+	s.save(next)
+	s.create("app-s-changelog")
+	s.put("app-s-changelog")
+	must(t, running.BeforeOpen(t.Context()))
+	must(t, s.guard(next).Check(t.Context()))
+	s.refused(old)
+}

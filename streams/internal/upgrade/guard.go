@@ -257,6 +257,9 @@ func (g *Guard) BeforeOpen(ctx context.Context) error {
 			}
 			return nil
 		}
+		if err := g.app.CheckReset(ctx); err != nil { // one may have begun before this instance joined
+			return err
+		}
 		r, err := g.compare(ctx)
 		if err != nil {
 			return err
@@ -299,8 +302,12 @@ func (g *Guard) resave(ctx context.Context) error {
 		return err
 	}
 	now := time.Now()
-	unconfirmed := slices.DeleteFunc(topology.Compare(old, g.next, now), g.accepts)
-	return g.write(ctx, old.Next(g.next, unconfirmed, now))
+	found := topology.Compare(old, g.next, now)
+	if i := slices.IndexFunc(found, func(f topology.Finding) bool { return f.Delete }); i >= 0 {
+		// Saving would declare the other version's records to be those of this one.
+		return fmt.Errorf("another version uses %s in another way; stop the instances of one of them", found[i].Old.Name)
+	}
+	return g.write(ctx, old.Next(g.next, slices.DeleteFunc(found, g.accepts), now))
 }
 
 func (g *Guard) accepts(f topology.Finding) bool {
