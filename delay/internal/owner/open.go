@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,6 +67,9 @@ func (o *Owner) open(ctx context.Context) error {
 		return err
 	}
 	o.adm = kadm.NewClient(o.cl)
+	if err := o.checkCommands(ctx); err != nil {
+		return err
+	}
 	o.targets.cl, o.targets.known = o.cl, map[string]target{}
 	if err := o.openIndex(); err != nil {
 		return err
@@ -80,6 +84,19 @@ func (o *Owner) open(ctx context.Context) error {
 		from[l.Tier.Topic] = map[int32]kgo.Offset{o.Partition: kgo.NewOffset().At(o.tl.Next(l.Number))}
 	}
 	o.cl.AddConsumePartitions(from)
+	return nil
+}
+
+// checkCommands returns an error if the command topic was created again since the service made its plan. The owner would keep
+// its offset under the old topic's number, and the next one would apply the same commands again.
+func (o *Owner) checkCommands(ctx context.Context) error {
+	found, err := o.adm.ListTopicsWithInternal(ctx, delay.CommandTopic)
+	if err = cmp.Or(err, found.Error()); err != nil {
+		return fmt.Errorf("describe topic %s: %w", delay.CommandTopic, err)
+	}
+	if Number(delay.CommandTopic, found[delay.CommandTopic].ID) != o.Commands {
+		return fmt.Errorf("topic %s was created again; the partition waits until the service has noticed that", delay.CommandTopic)
+	}
 	return nil
 }
 
