@@ -153,7 +153,8 @@ func (s *session) transact(ctx context.Context) error {
 		var of []*flow.Item // whose they are
 		for _, it := range load.Items {
 			for _, r := range it.Past.Results {
-				r.Context = cmp.Or(r.Context, s.life) // or it would keep ctx, which may have ended when it is sent again
+				// Without a context it would keep ctx, which may have ended when it is sent again.
+				r.Context = cmp.Or(r.Context, s.life) //nolint:fatcontext // nothing is nested
 				records, of = append(records, r), append(of, it)
 			}
 		}
@@ -265,7 +266,7 @@ func (s *session) counts(ctx context.Context, commits []flow.Commit) (bool, erro
 	counts := false
 	for _, c := range commits {
 		s.mu.Lock()
-		gone := c.Gone()
+		gone, repeats := c.Gone(), c.Repeats()
 		s.mu.Unlock()
 		if gone { // others commit there
 			continue
@@ -275,9 +276,10 @@ func (s *session) counts(ctx context.Context, commits []flow.Commit) (bool, erro
 			return false, fmt.Errorf("offset of %s-%d: %w", c.Topic, c.Partition, o.Err)
 		}
 		// One partition is no proof: an earlier commit whose response was lost may have said the same about it.
-		if counts = ok && o.At == c.Next && o.Metadata == c.Metadata; !counts {
-			break
+		if !ok || o.At != c.Next || o.Metadata != c.Metadata {
+			return false, nil
 		}
+		counts = counts || !repeats // if nothing tells, results are sent again rather than lost
 	}
 	return counts, nil
 }

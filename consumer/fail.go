@@ -87,7 +87,7 @@ func (s *session) judge(ctx context.Context, w *worker, it *flow.Item, err error
 }
 
 // outageAdvice says why records are suspended, and how to go on.
-func (c *Config) outageAdvice() string {
+func (c Config) outageAdvice() string {
 	behind := "later records are still tried, as far as MaxRecords and MaxBytes allow"
 	switch c.Order {
 	case PerKey:

@@ -202,6 +202,12 @@ func TestWhatProvesThatATransactionWasCommitted(t *testing.T) {
 	s := r.inside()
 	parts := s.parts(map[string][]int32{"in": {0, 1}})
 	same := flow.Commit{Part: parts[0], Next: 5}
+	s.committing.Lock()
+	s.committed([]flow.Commit{same})
+	if committed, err := s.counts(t.Context(), []flow.Commit{same}); committed || err != nil {
+		t.Errorf("a commit that repeats the last one: %t, %v", committed, err)
+	}
+	s.committed([]flow.Commit{{Part: parts[0], Next: 3}}) // as if the response about offset 5 had been lost
 	for i, other := range []flow.Commit{{Next: 5}, {Next: 6}, {Next: 4}, {Next: 5, Metadata: "weir:AQE"}} {
 		other.Part = parts[1]
 		for _, commits := range [][]flow.Commit{{same, other}, {other, same}} {
@@ -210,6 +216,7 @@ func TestWhatProvesThatATransactionWasCommitted(t *testing.T) {
 			}
 		}
 	}
+	s.committing.Unlock()
 	r.end()
 }
 

@@ -28,7 +28,8 @@ type topics struct {
 	served  atomic.Bool     // a delay service runs
 	largest int32           // batch that retry and letters take
 
-	ids map[string][16]byte // at the start; zero on brokers that have none
+	ids   map[string][16]byte // at the start; zero on brokers that have none
+	since time.Time           // when they were read
 }
 
 // delays reports whether a record can wait in a topic, and somebody sends it on.
@@ -72,6 +73,9 @@ func (t *topics) checkIDs(ctx context.Context, cl *kgo.Client, commits []flow.Co
 	found, _ := kafka.DescribeTopics(ctx, cl, names)
 	for _, now := range found {
 		if now.Topic != nil && now.TopicID != [16]byte{} && now.TopicID != t.ids[*now.Topic] {
+			if time.Since(t.since) < shown { // this broker may still show the topic from before the start
+				return fmt.Errorf("topic %s has two ids on the brokers: %w", *now.Topic, kerr.InconsistentTopicID)
+			}
 			return fmt.Errorf("topic %s was deleted and created again; restart the consumer to read the new one: %w", *now.Topic, kerr.UnknownTopicID)
 		}
 	}
@@ -170,6 +174,7 @@ func (p *preparation) list(ctx context.Context, names []string) (map[string]int,
 
 func (p *preparation) run(ctx context.Context) (*topics, error) {
 	t := &topics{retry: deadletter.RetryTopic(p.c.Group), letters: deadletter.Topic(p.c.Group), waiting: map[string]bool{}, ids: p.ids}
+	t.since = time.Now()
 	names := append([]string{t.retry, t.letters}, p.c.Topics...)
 	for _, tier := range tiers.Tiers() {
 		names = append(names, tier.Topic)

@@ -59,7 +59,7 @@ func (s *session) lookAt(now time.Time) {
 }
 
 // overdue is how long a handler works on one record before the log names it.
-func (c *Config) overdue() time.Duration {
+func (c Config) overdue() time.Duration {
 	if c.HandlerTimeout > 0 {
 		return c.HandlerTimeout + lastWait
 	}

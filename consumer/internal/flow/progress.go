@@ -14,6 +14,9 @@ type Commit struct {
 	items    []*Item // that are held until it is committed
 }
 
+// Repeats reports whether the commit says the same as the last one, as it can when only records from before a rewind are held.
+func (c Commit) Repeats() bool { return c.Next == c.committed && c.Metadata == c.metadata }
+
 // Load is what a commit takes along with Hold.
 type Load struct {
 	Records, Bytes int     // at most: how many records that lead to something, and about how much that is
