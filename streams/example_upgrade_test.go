@@ -38,8 +38,7 @@ func ExampleTopology_CheckUpgrade() {
 func ExampleUpgradeError() {
 	deployed := clicksPerPage(false, time.Minute).Snapshot()
 
-	var refused *streams.UpgradeError
-	if errors.As(clicksPerPage(true, time.Minute).CheckUpgrade(deployed), &refused) {
+	if refused, ok := errors.AsType[*streams.UpgradeError](clicksPerPage(true, time.Minute).CheckUpgrade(deployed)); ok {
 		fmt.Println(refused.Changes[0].Fix)
 	}
 	fixed := clicksPerPage(true, time.Minute, streams.Store("KSTREAM-AGGREGATE-STATE-STORE-0000000001"))

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -33,10 +34,10 @@ func wantLines(t *testing.T, text string, patterns ...string) {
 	}
 }
 
-// TestDropsAndMissesOnBroker drops records in each way twice, and wants both counted and the first logged.
-func TestDropsAndMissesOnBroker(t *testing.T) {
+// TestDropsAndMisses drops records in each way twice, and wants both counted and the first logged.
+func TestDropsAndMisses(t *testing.T) {
 	t.Parallel()
-	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)
+	w := wordCountOn(t, testcluster.Start(t), streams.AtLeastOnce)
 	if _, err := kadm.NewClient(w.cl).CreateTopics(t.Context(), 1, 1, nil, "in", "rows", "other", "global"); err != nil {
 		t.Fatal(err)
 	}
@@ -59,8 +60,10 @@ func TestDropsAndMissesOnBroker(t *testing.T) {
 	}, streams.Named("peek"))
 	for range 2 {
 		for _, r := range []*kgo.Record{
-			{Topic: "in", Key: []byte("a"), Value: []byte("900000")}, {Topic: "in", Value: []byte("900000")},
-			{Topic: "in", Key: []byte("late"), Value: []byte("5")}, {Topic: "in", Key: []byte("timeless"), Value: []byte("-1")},
+			{Topic: "in", Key: []byte("a"), Value: []byte("900000")},
+			{Topic: "in", Value: []byte("900000")},
+			{Topic: "in", Key: []byte("late"), Value: []byte("5")},
+			{Topic: "in", Key: []byte("timeless"), Value: []byte("-1")},
 			{Topic: "global", Value: []byte("v")},
 		} {
 			if err := w.cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
@@ -96,7 +99,7 @@ func TestDropsAndMissesOnBroker(t *testing.T) {
 
 func TestScrapeDoesNotWaitForAHandler(t *testing.T) {
 	t.Parallel()
-	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)
+	w := wordCountOn(t, testcluster.Start(t), streams.AtLeastOnce)
 	entered, release := make(chan struct{}), make(chan struct{})
 	defer close(release)
 	b := streams.NewBuilder()

@@ -17,10 +17,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/statestore/leveldb"
 	"github.com/weirstream/weir/streams"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // site is an app on its cluster, with the test's own client and the model.

@@ -38,7 +38,7 @@ func Tail(ctx context.Context, cl *kgo.Client, topic string, partition int32, ne
 	case len(raw.RecordBatches) == 0 && readable > next:
 		next = readable
 	}
-	return next, raw.HighWatermark, nil
+	return next, raw.HighWatermark, nil //nolint:nilerr // the reader reports a batch that cannot be read
 }
 
 // fetchAt fetches from the leader of a partition without waiting. Without an answer that

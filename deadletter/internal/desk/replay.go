@@ -52,7 +52,7 @@ func (d *Desk) carryOut(ctx context.Context, r *Replay, plan *Plan, j *Job) erro
 	taken := 0
 	err := d.matching(ctx, &r.Filter, plan.spans, func(e *index.Entry, fate index.Fate, letter *kgo.Record) error {
 		if !slices.Contains(r.Filter.States, fate.State) || r.target(&e.Letter) == "" || r.incomplete(e) != nil {
-			return nil
+			return nil //nolint:nilerr // such a letter is skipped
 		}
 		if r.Limit > 0 && taken == r.Limit {
 			return errEnough

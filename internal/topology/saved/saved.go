@@ -80,7 +80,7 @@ func (a *App) read(ctx context.Context) (topology.Snapshot, error) {
 // Save writes a snapshot to the topic, which it creates if it is missing.
 func (a *App) Save(ctx context.Context, s topology.Snapshot, replicas int16) error {
 	_, err := kafka.EnsureTopic(ctx, a.Client, kafka.Topic{
-		Name: a.Topic(), Partitions: 1, Replicas: replicas, Configs: map[string]*string{"cleanup.policy": kadm.StringPtr("compact")},
+		Name: a.Topic(), Partitions: 1, Replicas: replicas, Configs: map[string]*string{"cleanup.policy": new("compact")},
 	})
 	if err != nil {
 		return err

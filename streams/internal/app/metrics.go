@@ -59,7 +59,7 @@ func (a *App) dropGlobal(m *runtime.Message) {
 	const reason = "null_key"
 	for _, table := range a.topology.Graph().Globals() {
 		if table.Topic == m.Topic && a.metrics.counter(task.Series{Measure: task.Drops, Of: table.Store, Reason: reason}).Add(1) == 1 {
-			a.log.Warn(task.FirstDrop, task.Example(table.Store, reason, "a table needs keys: produce the records with one", m)...)
+			task.WarnOfDrop(a.log, task.Example(table.Store, reason, "a table needs keys: produce the records with one", m))
 		}
 	}
 }

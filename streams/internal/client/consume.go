@@ -17,7 +17,7 @@ import (
 // Poll implements runtime.Log.
 func (w *Worker) Poll(ctx context.Context, wait time.Duration, limit int) ([]runtime.Fetched, error) {
 	if wait > 0 {
-		w.releaseIdle()
+		w.releaseIdle() //nolint:contextcheck // records outlive the call; Kill ends them
 	}
 	w.cl.AllowRebalance()
 	fetches := poll(ctx, w.cl, wait, limit)

@@ -219,7 +219,7 @@ func (s *sender) failed() error {
 
 // flush waits until everything that was sent is acknowledged.
 func (s *sender) flush(ctx context.Context) error {
-	s.release()
+	s.release() //nolint:contextcheck // records outlive the call; Kill ends them
 	if err := s.cl.Flush(ctx); err != nil {
 		return classify(fmt.Errorf("flush: %w", err))
 	}

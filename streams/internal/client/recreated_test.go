@@ -42,7 +42,7 @@ func TestOffsetsOfADeletedTopicAreNotCommittedToItsSuccessor(t *testing.T) {
 			offsets := []runtime.Offset{{TP: tp, Offset: 1}}
 			commit := func(when string) {
 				check(t, w.Begin(ctx))
-				check(t, w.Send(&runtime.Outgoing{Topic: "out"}))
+				check(t, w.Send(&runtime.Outgoing{Topic: "out"})) //nolint:contextcheck // Send has none
 				if err := w.Commit(ctx, offsets); !errors.Is(err, runtime.ErrRetry) {
 					t.Errorf("commit %s: %v", when, err)
 				}

@@ -81,7 +81,7 @@ func loadProperties(into map[string]string, origin, file string) error {
 	if file == "" {
 		return nil
 	}
-	text, err := os.ReadFile(filepath.Clean(file))
+	text, err := os.ReadFile(filepath.Clean(file)) //nolint:gosec // the user names the file
 	if err != nil {
 		return fmt.Errorf("%s: %w", origin, err)
 	}

@@ -165,7 +165,7 @@ func TestAResetApplicationStartsOverOnItsOldDirectory(t *testing.T) {
 func TestAResetWithoutASavedTopologyDeletesOnlyItsOwnTopics(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.create(map[string]*string{"message.timestamp.type": kadm.StringPtr("CreateTime")},
+	s.create(map[string]*string{"message.timestamp.type": new("CreateTime")},
 		"app-counts-changelog", "app-KSTREAM-JOINTHIS-0000000004-store-changelog", "app-in-STATE-STORE-0000000000-changelog",
 		"app-by-word-repartition", "app-by-word-changelog", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic",
 		"app-2-counts-changelog", "app-3-counts-changelog", "app-3-weir-topology", "app-idle-counts-changelog", "app-word-counts-changelog",
@@ -198,9 +198,9 @@ func TestAResetWithoutASavedTopologyDeletesOnlyItsOwnTopics(t *testing.T) {
 func TestAResetLeavesTheTopicsOfAShorterIDAndOfTheUser(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.create(map[string]*string{"message.timestamp.type": kadm.StringPtr("CreateTime")},
+	s.create(map[string]*string{"message.timestamp.type": new("CreateTime")},
 		"app-eu-totals-changelog", "app-orders-changelog", "app-KSTREAM-REDUCE-STATE-STORE-0000000001-changelog")
-	s.create(map[string]*string{"message.timestamp.type": kadm.StringPtr("LogAppendTime")}, "app-audit-changelog")
+	s.create(map[string]*string{"message.timestamp.type": new("LogAppendTime")}, "app-audit-changelog")
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("in", 0, 0, -1)
 	must(t, s.adm.CommitAllOffsets(t.Context(), "app", offsets))

@@ -82,15 +82,17 @@ func (t *Task) Drop(reason string) { t.DropAt("", reason, "") }
 // DropAt counts a record that an operator drops, and logs the first of each kind.
 func (t *Task) DropAt(operator, reason, advice string) {
 	if t.countDrop(operator, reason) {
-		t.log.Warn(FirstDrop, Example(operator, reason, advice, t.subject())...)
+		WarnOfDrop(t.log, Example(operator, reason, advice, t.subject()))
 	}
 	if t.o.OnDrop != nil {
 		t.o.OnDrop(t.id, reason)
 	}
 }
 
-// FirstDrop is the message that the first drop of a kind is logged with.
-const FirstDrop = "record dropped; more of this kind are only counted"
+// WarnOfDrop logs the first drop of a kind.
+func WarnOfDrop(log *slog.Logger, example []any) {
+	log.Warn("record dropped; more of this kind are only counted", example...)
+}
 
 // MissAt counts a record for which a join found no match, and logs the first of each kind.
 func (t *Task) MissAt(operator, reason, advice string, usual bool) {
