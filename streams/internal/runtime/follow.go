@@ -169,18 +169,19 @@ func (w *Worker) beginFollow(s *slot, b bounds) error {
 	from := map[TP]int64{}
 	s.restores = map[TP]*restore{}
 	for _, c := range s.task.Changelogs() {
-		if c.Unlogged { // records on top of such rows would make them look like the changelog's; the next open decides about them
-			continue
-		}
 		next := max(c.Position, b.starts[c.TP])
-		if c.Position < 0 { // without a position, the next open would take the store for one that had no changelog
+		if c.Unlogged {
+			next = b.ends[c.TP]
+		} else if c.Position < 0 { // without a position, the next open would take the store for one that had no changelog
 			if err := s.task.Restore(c.Topic, nil, next); err != nil {
 				return err
 			}
 			s.fresh = true
 		}
 		from[c.TP] = next
-		s.restores[c.TP] = &restore{store: c.Store, from: next, next: next, end: max(next, b.ends[c.TP]), logged: time.Now()}
+		s.restores[c.TP] = &restore{
+			store: c.Store, from: next, next: next, end: max(next, b.ends[c.TP]), logged: time.Now(), watched: c.Unlogged,
+		}
 		w.standbyStep(StandbyStart, 0, s, c.TP, 0)
 	}
 	s.state = following
@@ -204,6 +205,11 @@ func (w *Worker) followed(s *slot, f *Fetched) error {
 	}
 	r.end = max(r.end, f.End, next)
 	if next == r.next {
+		return nil
+	}
+	if r.watched { // records on top of its rows would make those look like the changelog's; the next open drops them
+		w.closeDirty(s)
+		s.retryAt = time.Now().Add(backoff(0))
 		return nil
 	}
 	r.next, s.fresh = next, true

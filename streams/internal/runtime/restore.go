@@ -17,6 +17,7 @@ type restore struct {
 	from, next, end int64
 	records         int64
 	logged          time.Time
+	watched         bool // a standby only waits for it to grow, because its store has rows that were not logged
 }
 
 // RestoreStep says what happens to a restore.
