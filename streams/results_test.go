@@ -196,3 +196,16 @@ func TestClosedSessionIsMergedOnlyWhileItIsRetained(t *testing.T) {
 		}
 	}
 }
+
+func TestResultIsNotDelayedForEver(t *testing.T) {
+	t.Parallel()
+	d := start(t, func(b *builder) { heldResults()["cache"].build(b, func() bool { return true }) },
+		streamstest.OnError(func(streams.ErrorEvent) streams.Decision { return streams.Delay }))
+	err := streamstest.Input(d, "in", str, str).Pipe("bad", "x", 1)
+	for i := 0; i < 20 && err == nil; i++ {
+		err = d.AdvanceWallClock(time.Minute)
+	}
+	if err == nil || !strings.Contains(err.Error(), "given up after") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -95,7 +95,8 @@ func (t *Task) back(m *processor.Message) {
 func (t *Task) delayable(e *ErrorEvent) error {
 	switch {
 	case e.Message == nil:
-		return errors.New("only a record that was read can come again: let OnError give another answer than Delay if Message is nil")
+		return errors.New("only a record that was read can come again: " +
+			"let OnError give another answer than Delay if Message is nil or Result is true")
 	case !t.returns(e.Topic):
 		return fmt.Errorf("records of %s cannot come again: their source has to read %s too", e.Topic, t.retry)
 	default:

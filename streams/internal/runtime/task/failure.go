@@ -171,7 +171,7 @@ func (t *Task) decide(f *failure) (again bool, _ error) {
 	decision := t.decision(f)
 	var err error
 	switch {
-	case decision == Retry && f.Attempts > t.o.Retries:
+	case (decision == Retry || decision == Delay && f.Result) && f.Attempts > t.o.Retries:
 		err = fmt.Errorf("given up after %d attempts", f.Attempts)
 	case decision == Retry:
 		return t.retryAfter(f, t.o.Backoff<<min(f.Attempts-1, 6))
