@@ -90,7 +90,7 @@ func TestRefusedChangeOnBroker(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, %s", name, g), func(t *testing.T) {
 				t.Parallel()
 				w := wordCountOn(t, embedded(t), g)
-				limit := map[string]*string{"max.message.bytes": kadm.StringPtr("5000")}
+				limit := map[string]*string{"max.message.bytes": new("5000")}
 				if _, err := kadm.NewClient(w.cl).CreateTopic(t.Context(), 1, 1, limit, "dlq."+w.prefix); err != nil {
 					t.Fatal(err)
 				}
