@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,4 +62,12 @@ func CommitOffsets(ctx context.Context, cl *kgo.Client, offsets []Offset, holds 
 		}
 	})
 	return failed
+}
+
+// Listed takes the results of a request that lists offsets, and adds the error of any partition.
+func Listed(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+	if err == nil {
+		err = offsets.Error()
+	}
+	return offsets, err
 }

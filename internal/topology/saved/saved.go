@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/topology"
 )
@@ -57,7 +58,7 @@ func (a *App) read(ctx context.Context) (topology.Snapshot, error) {
 	if _, exists, err := a.TopicID(ctx, a.Topic()); err != nil || !exists {
 		return topology.Snapshot{}, err
 	}
-	ends, err := listed(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
+	ends, err := kafka.Listed(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
 	if err != nil {
 		return topology.Snapshot{}, err
 	}
@@ -175,10 +176,8 @@ func (a *App) Delete(ctx context.Context, topic string, id [16]byte) error {
 		if now, exists, err := a.TopicID(ctx, topic); err != nil || !exists || now != id {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !env.Pause(ctx, env.RealClock(), 50*time.Millisecond) {
 			return fmt.Errorf("wait for the deletion of topic %s: %w", topic, ctx.Err())
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
@@ -191,14 +190,14 @@ func (a *App) HasData(ctx context.Context, e *topology.Entry) (bool, error) {
 		return false, err
 	}
 	var committed kadm.OffsetResponses
-	starts, err := listed(adm.ListStartOffsets(ctx, topic))
+	starts, err := kafka.Listed(adm.ListStartOffsets(ctx, topic))
 	if err == nil && e.Repartition {
 		committed, err = a.Offsets(ctx)
 	}
 	if err != nil {
 		return false, err
 	}
-	ends, err := listed(adm.ListEndOffsets(ctx, topic))
+	ends, err := kafka.Listed(adm.ListEndOffsets(ctx, topic))
 	if err != nil {
 		return false, err
 	}
@@ -226,11 +225,4 @@ func (a *App) hasRecord(ctx context.Context, topic string, partition int32, from
 		return true, nil
 	}
 	return false, err
-}
-
-func listed(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
-	if err == nil {
-		err = offsets.Error()
-	}
-	return offsets, err
 }

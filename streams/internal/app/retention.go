@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
@@ -39,10 +40,8 @@ func (a *App) keepChangelogs(ctx context.Context, admin topicConfigs, setup *run
 				key = "min.compaction.lag.ms"
 			}
 			for a.raise(ctx, admin, topic.Name, key, topic.Config[key]) {
-				select {
-				case <-ctx.Done():
+				if !env.Pause(ctx, env.RealClock(), retentionRetry) {
 					return
-				case <-time.After(retentionRetry):
 				}
 			}
 		}

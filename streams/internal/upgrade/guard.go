@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/topology"
 	"github.com/weirstream/weir/internal/topology/saved"
@@ -95,10 +96,8 @@ func (g *Guard) Check(ctx context.Context) error {
 			return running
 		}
 		g.log.Warn("cannot check the topology yet", slog.Any("error", err))
-		select {
-		case <-ctx.Done():
+		if !env.Pause(ctx, env.RealClock(), wait) {
 			return ctx.Err()
-		case <-time.After(wait):
 		}
 	}
 }
