@@ -275,7 +275,7 @@ func (s *session) counts(ctx context.Context, commits []flow.Commit) (bool, erro
 		if ok && o.Err != nil {
 			return false, fmt.Errorf("offset of %s-%d: %w", c.Topic, c.Partition, o.Err)
 		}
-		// One partition is no proof: an earlier commit whose response was lost may have said the same about it.
+		// All partitions must match: an earlier commit whose response was lost may have had the same offset for one of them.
 		if !ok || o.At != c.Next || o.Metadata != c.Metadata {
 			return false, nil
 		}

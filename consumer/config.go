@@ -55,7 +55,7 @@ type Config struct {
 	// evidence at most 10 in a row are. Further ones are retried until some record succeeds, so that an outage does not
 	// empty a topic into the dead letters; see [Stats.Suspended].
 	Retries []time.Duration
-	// HandlerTimeout ends the context of an attempt, middleware included, after this time. 0 is no timeout. The
+	// HandlerTimeout ends the context of an attempt, middleware included, after this time. 0 disables it. The
 	// handler's result still decides: an error is a failed attempt, and nil is a success. A handler that ignores
 	// its context keeps its worker, and the records that must follow it wait until it returns.
 	HandlerTimeout time.Duration

@@ -35,7 +35,7 @@ func (o *Output) take() []*Record {
 	return records
 }
 
-// Dead marks an error after which there is no use in trying again: the record goes to the dead letters at once,
+// Dead marks an error as not retriable: the record goes to the dead-letter topic at once,
 // also during an outage.
 // Dead(nil) is nil.
 func Dead(err error) error {

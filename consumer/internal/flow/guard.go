@@ -18,7 +18,7 @@ type guard struct {
 	clock    Tick
 	success  Tick   // the latest beginning of an attempt that succeeded
 	failure  Tick   // the latest beginning of an attempt that failed and is repeated
-	unproven []Tick // the first attempts of the dead letters for which there is no evidence yet
+	unproven []Tick // the first attempts of the dead letters that no later success has confirmed
 	reopened Tick   // when a success last made room in a full unproven
 }
 

@@ -33,7 +33,7 @@ func (s *Step) arrive(e *Entry) error {
 		return s.gone(e, Sent)
 	case e.Compare(s.Progress.Sent) > 0:
 		s.wait(e)
-	case e.Due <= s.now && (e.Due < 0 || !s.Progress.Paused): // below 0 it is no time, and the record a dead letter
+	case e.Due <= s.now && (e.Due < 0 || !s.Progress.Paused): // a negative due time is invalid, and makes a dead letter
 		s.Send = append(s.Send, *e)
 		s.remember(e.ID, Sent)
 	default: // the clock went back, or ours is behind that of an earlier owner: a note tells that it was not sent

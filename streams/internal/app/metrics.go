@@ -100,7 +100,7 @@ func (l *latest[T]) refresh(read func()) <-chan struct{} {
 	return l.reading
 }
 
-// refreshMetrics reads tasks and lag, and waits a little for both. What takes longer is there for the next scrape.
+// refreshMetrics reads tasks and lag, and waits a little for both. A slower reading is kept for the next scrape.
 func (a *App) refreshMetrics(ctx context.Context) {
 	tasks := a.metrics.tasks.refresh(func() { a.status() })
 	lag := a.metrics.lag.refresh(func() {

@@ -201,7 +201,7 @@ func (r *globalReader) begin(ctx context.Context) (behind map[TP]int64, err erro
 		return nil, err
 	}
 	for _, topic := range dropped {
-		r.log.Warn("local rows of a global table are deleted: its topic was created again, was cut, or is no longer read",
+		r.log.Warn("local rows of a global table are deleted: its topic was created again, was truncated, or is no longer read",
 			slog.String("topic", topic))
 	}
 	maps.DeleteFunc(behind, func(tp TP, end int64) bool { return next[tp] >= end })

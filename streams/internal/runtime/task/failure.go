@@ -304,8 +304,8 @@ func (t *Task) ask(e ErrorEvent, err error) (d Decision, panicked error) {
 	return t.o.OnError(e), nil
 }
 
-// Handle implements processor.Host: what fails in a punctuation, or while a result is emitted that
-// was held back, is not the failure of a message. All of the unit is made again to try it again.
+// Handle implements processor.Host: an error in a punctuation, or while a buffered result is emitted,
+// does not belong to a message. A retry repeats all work since the last commit.
 func (t *Task) Handle(err error) error {
 	if err == nil {
 		return nil

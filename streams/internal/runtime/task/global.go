@@ -127,7 +127,7 @@ func (r *globalRows) Get(dst, key []byte) (value []byte, at int64, ok bool, err 
 // Fit returns where the reading of each partition continues, given the ids of the
 // topics and the bounds of all their partitions. A topic with a position that does not
 // lie in one of these loses its rows and all its positions in one step, and is returned
-// in dropped: it was created again, was cut, or is no longer read.
+// in dropped: it was created again, was truncated, or is no longer read.
 func (t *GlobalTables) Fit(ids map[string]string, starts, ends map[TP]int64) (next map[TP]int64, dropped []string, err error) {
 	p, err := ReadPositions(t.db)
 	if err != nil {
