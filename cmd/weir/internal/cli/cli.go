@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/textfile"
 )
 
@@ -26,6 +27,7 @@ type CLI struct {
 	brokers []string
 	reach   string           // file of client properties
 	callers []*cobra.Command // that have --brokers
+	cluster *kafka.Cluster   // the result of Cluster
 }
 
 // Say tells people something beside the result.

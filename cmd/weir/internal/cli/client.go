@@ -53,7 +53,7 @@ func (c *CLI) PropertiesWith(own map[string]string) (map[string]string, error) {
 	properties := map[string]string{}
 	if own[bootstrapKey] == "" {
 		if !c.given("command-config") {
-			if err := loadProperties(properties, config.EnvCommandConfig, os.Getenv(config.EnvCommandConfig)); err != nil {
+			if err := LoadProperties(properties, config.EnvCommandConfig, os.Getenv(config.EnvCommandConfig)); err != nil {
 				return nil, err
 			}
 		}
@@ -62,7 +62,7 @@ func (c *CLI) PropertiesWith(own map[string]string) (map[string]string, error) {
 		}
 	}
 	maps.Copy(properties, own)
-	if err := loadProperties(properties, "--command-config", c.reach); err != nil {
+	if err := LoadProperties(properties, "--command-config", c.reach); err != nil {
 		return nil, err
 	}
 	if c.given("brokers") || properties[bootstrapKey] == "" {
@@ -76,8 +76,8 @@ func (c *CLI) given(flag string) bool {
 	return slices.ContainsFunc(c.callers, func(cmd *cobra.Command) bool { return cmd.Flags().Changed(flag) })
 }
 
-// loadProperties adds the properties of a file, if one is named. origin is the flag or variable that names it.
-func loadProperties(into map[string]string, origin, file string) error {
+// LoadProperties adds the properties of a file, if one is named. origin is the flag or variable that names it.
+func LoadProperties(into map[string]string, origin, file string) error {
 	if file == "" {
 		return nil
 	}
@@ -90,8 +90,11 @@ func loadProperties(into map[string]string, origin, file string) error {
 	return err
 }
 
-// Cluster is the Kafka that a command speaks to.
+// Cluster returns the cluster that a command connects to. It reads the files once, because a pipe is empty the second time.
 func (c *CLI) Cluster() (kafka.Cluster, error) {
+	if c.cluster != nil {
+		return *c.cluster, nil
+	}
 	properties, err := c.Properties()
 	if err != nil {
 		return kafka.Cluster{}, err
@@ -107,6 +110,7 @@ func (c *CLI) Cluster() (kafka.Cluster, error) {
 	if len(cluster.Brokers) == 0 {
 		return cluster, Usagef("--brokers: want host:port")
 	}
+	c.cluster = &cluster
 	return cluster, nil
 }
 

@@ -46,3 +46,23 @@ func TestClientPropertiesOfCommands(t *testing.T) {
 		}
 	}
 }
+
+// A pipe, as in --command-config <(vault read ...), is empty the second time, and some commands make two clients.
+func TestClientPropertiesAreReadOnce(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "client.properties")
+	c, cmd := &CLI{}, &cobra.Command{}
+	c.BrokersFlag(cmd)
+	if err := cmd.ParseFlags([]string{"--command-config", file}); err != nil {
+		t.Fatal(err)
+	}
+	for _, content := range []string{"bootstrap.servers=a:1\nsecurity.protocol=SSL\n", ""} {
+		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := c.Cluster()
+		if err != nil || !cmp.Equal(got.Brokers, []string{"a:1"}) || len(got.Options) != 1 {
+			t.Errorf("brokers %v, %d options, error %v; want a:1 with TLS", got.Brokers, len(got.Options), err)
+		}
+	}
+}

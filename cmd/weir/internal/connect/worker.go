@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"strings"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/connect"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/textfile"
 )
 
 func connectWorker(c *commands) *cobra.Command {
@@ -26,17 +24,11 @@ func connectWorker(c *commands) *cobra.Command {
 			"them. Without a file it has its REST API at 127.0.0.1:8083. --brokers and --command-config win\n" +
 			"over the file; WEIR_BROKERS and WEIR_COMMAND_CONFIG are used if it has no bootstrap.servers.",
 		RunE: func(cmd *cobra.Command, files []string) error {
-			var own map[string]string
+			own := map[string]string{}
 			if len(files) > 0 {
-				text, err := os.ReadFile(filepath.Clean(files[0]))
-				if err != nil {
+				if err := cli.LoadProperties(own, "worker properties", files[0]); err != nil {
 					return err
 				}
-				values, err := textfile.Properties(files[0], text)
-				if err != nil {
-					return err
-				}
-				own = values
 			}
 			properties, err := c.PropertiesWith(own)
 			if err != nil {
