@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync"
@@ -113,6 +114,7 @@ func (w *world) await(what string, done func() bool) {
 	w.t.Helper()
 	for deadline := time.Now().Add(timeout); !done(); <-time.After(50 * time.Millisecond) {
 		if w.t.Failed() || time.Now().After(deadline) {
+			_ = pprof.Lookup("goroutine").WriteTo(w.t.Output(), 1) // shows where a service is stuck
 			w.t.Fatalf("gave up waiting for %s", what)
 		}
 	}
