@@ -8,6 +8,8 @@
 package delay
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -60,11 +62,33 @@ func WithID(r *kgo.Record, id string) *kgo.Record {
 
 // Cancel returns a record that, once it is sent, keeps the waiting record with an id from being sent on. One
 // that was sent on already stays where it is. Whoever has to know which it was asks the delay service, by
-// its REST API or with "weir delay cancel".
+// its REST API or with "weir delay cancel". To use the id again right away, call [CancelSync].
 func Cancel(id string) *kgo.Record {
 	return &kgo.Record{
 		Topic: words.Tiers()[0].Topic, Partition: -1, Key: []byte(id),
 		Headers: []kgo.RecordHeader{header(words.HeaderOp, string(words.Cancel)), header(words.HeaderID, id)},
+	}
+}
+
+// CancelSync sends [Cancel] for each id and waits for the result. It cancels the records that were acknowledged before the
+// call, and none that is sent after it has returned.
+func CancelSync(ctx context.Context, client *kgo.Client, ids ...string) error {
+	records := make([]*kgo.Record, len(ids))
+	for i, id := range ids {
+		records[i] = Cancel(id)
+	}
+	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return fmt.Errorf("write a cancel: %w", err)
+	}
+	// Between partitions only the log append time orders records, and a cancel wins within its millisecond. The cancels were
+	// stamped before they were acknowledged, so after another millisecond the broker's clock is past them.
+	timer := time.NewTimer(time.Millisecond)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

@@ -1,6 +1,7 @@
 package delay_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"testing"
@@ -23,6 +24,16 @@ func ExampleAfter() {
 	// delay.ms: 900000
 	// delay.id: order-7
 	// in delay-10min
+}
+
+func ExampleCancelSync() {
+	restart := func(ctx context.Context, client *kgo.Client, reminder *kgo.Record) error {
+		if err := delay.CancelSync(ctx, client, "order-7"); err != nil {
+			return err
+		}
+		return client.ProduceSync(ctx, delay.WithID(delay.After(reminder, time.Hour), "order-7")).FirstErr()
+	}
+	_ = restart
 }
 
 // texts returns the headers of a record, and fails if a name comes twice.

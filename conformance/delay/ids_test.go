@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 )
 
 // TestIDsWithKilledOwners writes each id twice, to random partitions of two tiers, while one of two services is killed. The
-// first record is due during the outage, and never arrives. The second arrives once, unless it is cancelled.
+// first record is made due during the outage, and never arrives. The second arrives once, unless it is cancelled.
 func TestIDsWithKilledOwners(t *testing.T) {
 	onBoth(t, func(t *testing.T, c *rig.Cluster) {
 		const n, cancelled = 300, 50
@@ -33,24 +34,24 @@ func TestIDsWithKilledOwners(t *testing.T) {
 			if err := cl.ProduceSync(t.Context(), all...).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(2 * time.Millisecond) // the next ones have a later time
+			for acked := time.Now().UnixMilli(); time.Now().UnixMilli() == acked; { // the next ones get a later time
+				runtime.Gosched()
+			}
 		}
 		after := func(value string, wait time.Duration) func(string) *kgo.Record {
 			return func(id string) *kgo.Record {
 				return delay.WithID(delay.After(&kgo.Record{Topic: target, Value: []byte(value + " " + id)}, wait), id)
 			}
 		}
-		const wait = 4 * time.Second
-		began := time.Now()
+		const wait = time.Hour
 		write("delay-5min", 0, n, after("old", wait))
 		victim.Kill()
 		write("delay-1min", 0, n/2, after("new", wait))
 		write("delay-1min", n/2, n, after("new", 0))
 		write("delay-1h", 0, cancelled, delay.Cancel)
-		if time.Since(began) > wait-time.Second {
-			t.Skip("the machine is too slow: the first records were due before they were replaced")
-		}
-		time.Sleep(wait)
+		write("delay-1h", 0, n, func(id string) *kgo.Record { // makes every record with the id due, replaced or not
+			return delay.WithID(&kgo.Record{Headers: []kgo.RecordHeader{{Key: "delay.op", Value: []byte("fire")}}}, id)
+		})
 		victim.Start()
 		missing := map[string]bool{}
 		for i := cancelled; i < n; i++ {

@@ -90,6 +90,14 @@ func (s *Service) ask(ctx context.Context, c owner.Command) (answers []owner.Ans
 		return nil, nil, rest.Errorf(http.StatusServiceUnavailable, "the service is starting")
 	}
 	p := s.plan.Load()
+	if c.Op == delay.Cancel || c.Op == delay.Move || c.Op == delay.Fire {
+		if p, err = s.currentPlan(ctx); err != nil {
+			return nil, nil, rest.Errorf(http.StatusServiceUnavailable, "the command was not written, so repeat it: %v", err)
+		}
+		// Halfway to the timeout leaves the most room for a broker's clock that is ahead or behind.
+		deadline, _ := ctx.Deadline()
+		c.Partitions, c.Before = int32(len(p.logs)), s.machine.Clock.Now().Add(time.Until(deadline)/2).UnixMilli()
+	}
 	c.Ask = rand.Text()
 	got := make(chan owner.Answer, len(p.logs))
 	s.asks.mu.Lock()

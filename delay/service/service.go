@@ -72,6 +72,7 @@ type Service struct {
 	asks   asks
 	plan   atomic.Pointer[plan]
 	tiers  tiers
+	table  *kafka.Table     // fills tiers
 	crews  chan member.Crew // the newest, in a room for one
 	jobs   map[int32]*job   // the steering goroutine's own
 	health health
@@ -152,11 +153,10 @@ func (s *Service) Run(ctx context.Context) error {
 	if err := s.prepare(ctx); err != nil {
 		return endOf(ctx, err)
 	}
-	table, err := kafka.OpenTable(ctx, s.cluster, delay.TierTopic, s.tiers.apply(s.log))
-	if err != nil {
+	if s.table, err = kafka.OpenTable(ctx, s.cluster, delay.TierTopic, s.tiers.apply(s.log)); err != nil {
 		return endOf(ctx, err)
 	}
-	defer table.Close()
+	defer s.table.Close()
 	if err := s.asks.open(ctx, life, s.cluster, s.adm); err != nil {
 		return endOf(ctx, err)
 	}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,14 +12,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/delay/internal/owner"
 	"github.com/weirstream/weir/internal/assign"
 	"github.com/weirstream/weir/internal/delay"
 	"github.com/weirstream/weir/internal/delaytopics"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/member"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/statestore/pebble"
@@ -47,17 +49,24 @@ func (t *tiers) apply(log *slog.Logger) func(*kgo.Record) {
 		if t.all[tier.Topic] = tier; gone {
 			delete(t.all, tier.Topic)
 		}
-		select {
-		case t.changed <- struct{}{}:
-		default:
-		}
+		t.notify()
+	}
+}
+
+// notify makes the service replan.
+func (t *tiers) notify() {
+	select {
+	case t.changed <- struct{}{}:
+	default:
 	}
 }
 
 func (t *tiers) list() []delay.Tier {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.SortedFunc(maps.Values(t.all), func(a, b delay.Tier) int { return int(a.Delay - b.Delay) })
+	return slices.SortedFunc(maps.Values(t.all), func(a, b delay.Tier) int {
+		return cmp.Or(cmp.Compare(a.Delay, b.Delay), cmp.Compare(a.Topic, b.Topic))
+	})
 }
 
 // defaultTarget is where records go by default that name no topic.
@@ -104,57 +113,65 @@ type plan struct {
 // draw finds out what there is to do. Every tier has to be there to be looked at: a timeline that went on without one
 // would think that its records were sent.
 func (s *Service) draw(ctx context.Context) (*plan, error) {
-	list := s.tiers.list()
+	p, state, err := s.describe(ctx, s.tiers.list())
+	if errors.Is(err, errNoCommands) { // no record with an id is sent without it
+		if err = delaytopics.Create(ctx, s.cl, nil, delaytopics.Form{Partitions: partitions, Replicas: -1}); err == nil {
+			err = fmt.Errorf("%w and has been created again; repeat the commands that were not answered", errNoCommands)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, s.grow(ctx, state, len(p.logs))
+}
+
+var errNoCommands = errors.New("topic " + delay.CommandTopic + " was deleted")
+
+// describe returns the plan for some tiers, and the state topic. It asks a broker: s.adm would answer from its cache.
+func (s *Service) describe(ctx context.Context, list []delay.Tier) (*plan, *kmsg.MetadataResponseTopic, error) {
 	names := []string{delay.CommandTopic, delay.StateTopic}
 	for _, t := range list {
 		names = append(names, t.Topic)
 	}
-	found, err := s.adm.ListTopicsWithInternal(ctx, names...)
+	topics, err := kafka.DescribeTopics(ctx, s.cl, names)
 	if err != nil {
-		return nil, fmt.Errorf("look at the tiers: %w", err)
+		return nil, nil, fmt.Errorf("look at the tiers: %w", err)
 	}
-	if err := s.ensureCommands(ctx, found); err != nil {
-		return nil, err
-	}
-	p := &plan{commands: owner.Number(delay.CommandTopic, found[delay.CommandTopic].ID)}
-	for _, t := range list {
-		d, ok := found[t.Topic]
-		if !ok || errors.Is(d.Err, kerr.UnknownTopicOrPartition) {
-			s.log.Debug("a tier was deleted", slog.String("topic", t.Topic))
+	found := map[string]*kmsg.MetadataResponseTopic{}
+	for i := range topics {
+		d := &topics[i]
+		if d.Topic == nil || d.ErrorCode == kerr.UnknownTopicOrPartition.Code {
 			continue
 		}
-		if d.Err != nil {
-			return nil, fmt.Errorf("topic %s: %w", t.Topic, d.Err)
+		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
+			return nil, nil, fmt.Errorf("topic %s: %w", *d.Topic, err)
+		}
+		found[*d.Topic] = d
+	}
+	if found[delay.CommandTopic] == nil {
+		return nil, nil, errNoCommands
+	}
+	p := &plan{commands: owner.Number(delay.CommandTopic, found[delay.CommandTopic].TopicID)}
+	for _, t := range list {
+		d := found[t.Topic]
+		if d == nil {
+			s.log.Debug("a tier was deleted", slog.String("topic", t.Topic))
+			continue
 		}
 		for n := range len(d.Partitions) {
 			if n == len(p.logs) {
 				p.logs = append(p.logs, nil)
 			}
-			p.logs[n] = append(p.logs[n], owner.Log{Tier: t, Number: owner.Number(t.Topic, d.ID)})
+			p.logs[n] = append(p.logs[n], owner.Log{Tier: t, Number: owner.Number(t.Topic, d.TopicID)})
 		}
 	}
-	return p, s.grow(ctx, found[delay.StateTopic], len(p.logs))
-}
-
-// ensureCommands returns an error unless the command topic exists. If that was deleted it creates it for the next attempt,
-// because no record with an id is sent without it.
-func (s *Service) ensureCommands(ctx context.Context, found kadm.TopicDetails) error {
-	d, ok := found[delay.CommandTopic]
-	if !ok || errors.Is(d.Err, kerr.UnknownTopicOrPartition) {
-		if d.Err = delaytopics.Create(ctx, s.cl, nil, delaytopics.Form{Partitions: partitions, Replicas: -1}); d.Err == nil {
-			d.Err = errors.New("it was deleted and has been created again; repeat the commands that were not answered")
-		}
-	}
-	if d.Err != nil {
-		return fmt.Errorf("topic %s: %w", delay.CommandTopic, d.Err)
-	}
-	return nil
+	return p, found[delay.StateTopic], nil
 }
 
 // grow gives each timeline a partition for what it keeps.
-func (s *Service) grow(ctx context.Context, state kadm.TopicDetail, n int) error {
-	if state.Err != nil {
-		return fmt.Errorf("topic %s: %w", delay.StateTopic, state.Err)
+func (s *Service) grow(ctx context.Context, state *kmsg.MetadataResponseTopic, n int) error {
+	if state == nil {
+		return fmt.Errorf("topic %s: %w", delay.StateTopic, kerr.UnknownTopicOrPartition)
 	}
 	if len(state.Partitions) >= n {
 		return nil
@@ -170,7 +187,7 @@ func (s *Service) grow(ctx context.Context, state kadm.TopicDetail, n int) error
 }
 
 const (
-	// lookEvery is how often the service looks for new partitions of tiers.
+	// lookEvery is how often the service looks for new partitions of tiers, unless a round or a request finds them first.
 	lookEvery = 30 * time.Second
 	// lookAgain is when it does after it has failed.
 	lookAgain = time.Second
@@ -213,7 +230,7 @@ func (s *Service) steer(ctx context.Context, dir string) {
 			continue
 		}
 		timer.Reset(lookEvery)
-		s.setPlan(p)
+		s.setPlan(ctx, p)
 		s.reconcile(ctx, crew, p, dir, engine)
 		if lookForStrays {
 			strays, lookForStrays = s.warn(ctx, strays), false
@@ -229,8 +246,12 @@ func (s *Service) steer(ctx context.Context, dir string) {
 }
 
 // setPlan publishes a plan.
-func (s *Service) setPlan(p *plan) {
-	if old := s.plan.Load(); old != nil && old.commands != p.commands {
+func (s *Service) setPlan(ctx context.Context, p *plan) {
+	old := s.plan.Load()
+	if old != nil && old.layout() != p.layout() {
+		s.announce(ctx)
+	}
+	if old != nil && old.commands != p.commands {
 		s.cl.PurgeTopicsFromClient(delay.CommandTopic) // the client would keep writing to the id of the deleted topic
 	}
 	s.plan.Store(p)
@@ -244,9 +265,9 @@ type job struct {
 	done  chan struct{}
 }
 
-// outdated reports whether the job's logs, the command topic or the number of partitions, all of which its owner has to ask, have changed.
+// outdated reports whether the layout or the settings of the job's tiers have changed.
 func (j *job) outdated(p *plan) bool {
-	return int(j.owner.Partitions) != len(p.logs) || j.owner.Commands != p.commands || !slices.Equal(j.logs, p.logs[j.owner.Partition])
+	return j.owner.Layout != p.layout() || !slices.Equal(j.logs, p.logs[j.owner.Partition])
 }
 
 // reconcile stops timelines that are others' now, or that have other logs, and starts those that are missing.
@@ -284,6 +305,7 @@ func (s *Service) start(ctx context.Context, p *plan, n int32, dir string, engin
 	j.owner = owner.New(owner.Options{
 		Partition: n, Partitions: int32(len(p.logs)), Logs: j.logs, Tiers: s.tiers.list(), Commands: p.commands, Cluster: s.cluster, Engine: engine, Dir: dir,
 		Clock: s.machine.Clock, Watch: &s.watch, FS: s.machine.FS, CatchUp: s.config.CatchUp, Chores: s.chores, Counts: &s.counts, Log: s.log,
+		Layout: p.layout(), Verify: s.verify,
 	})
 	s.health.join(n, j.owner)
 	go func() {

@@ -25,6 +25,9 @@ const (
 // after it has published the claims and commands of all that its tiers held by then. The topic has one partition, so the
 // owner has applied those by the time it reads the last response.
 //
+// That holds only if the owners together read every partition of every tier. So a round also verifies that the layout of
+// this owner is still that of the cluster, and counts only the responses of owners with the same layout.
+//
 // A completed round clears the records that were taken before it started and are due at most validFor after that.
 // Records without an id need no round.
 type barrier struct {
@@ -46,6 +49,8 @@ type round struct {
 	taken   map[uint32]int64 // how far each log had been read
 	missing map[int32]bool   // partitions that have not responded
 	warned  bool
+
+	verified bool // the layout was current after the start
 }
 
 func newBarrier() barrier {
@@ -61,12 +66,25 @@ func (b *barrier) begin(now, offset int64, taken map[uint32]int64, partitions in
 	}
 }
 
-// respond applies the response of an owner.
-func (b *barrier) respond(m *Met) {
-	if m == nil || b.pending == nil || m.Next <= b.pending.offset {
+// respond applies the response of an owner. One with another layout is ignored: one of the two owners is about to restart, and
+// the first round of its successor makes all respond again.
+func (b *barrier) respond(m *Met, layout uint64) {
+	if m == nil || b.pending == nil || m.Next <= b.pending.offset || m.Layout != 0 && m.Layout != layout {
 		return
 	}
-	if delete(b.pending.missing, m.Partition); len(b.pending.missing) == 0 {
+	delete(b.pending.missing, m.Partition)
+	b.complete()
+}
+
+// confirm notes that the layout was verified for the round in flight.
+func (b *barrier) confirm() {
+	b.pending.verified = true
+	b.complete()
+}
+
+// complete ends the round in flight if it waits for nothing more.
+func (b *barrier) complete() {
+	if b.pending.verified && len(b.pending.missing) == 0 {
 		b.done, b.pending = *b.pending, nil
 		maps.DeleteFunc(b.moved, func(_ timeline.ID, number int64) bool { return number <= b.done.number })
 	}

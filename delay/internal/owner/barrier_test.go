@@ -11,13 +11,14 @@ func TestARoundClearsOnlyWhatPrecedesIt(t *testing.T) {
 	b, id, moved := newBarrier(), timeline.ID{1}, timeline.ID{2}
 	at := func(offset int64) timeline.Key { return timeline.Key{Log: 1, Offset: offset} }
 	b.begin(1000, 7, map[uint32]int64{1: 5}, 2)
+	b.confirm()
 	b.move(moved, 1001, 1001)
-	b.respond(&Met{Partition: 0, Next: 8})
-	b.respond(&Met{Partition: 1, Next: 7}) // to an earlier request
+	b.respond(&Met{Partition: 0, Next: 8}, 1)
+	b.respond(&Met{Partition: 1, Next: 7}, 1) // to an earlier request
 	if b.cleared(at(4), id, 1000) || !b.cleared(at(4), timeline.ID{}, 1000) {
 		t.Error("before all have responded, exactly the records without an id are cleared")
 	}
-	b.respond(&Met{Partition: 1, Next: 9})
+	b.respond(&Met{Partition: 1, Next: 9}, 1)
 	for name, ok := range map[string]bool{
 		"taken before":    b.cleared(at(4), id, 1000+validFor),
 		"taken later":     !b.cleared(at(5), id, 1000),
@@ -29,9 +30,40 @@ func TestARoundClearsOnlyWhatPrecedesIt(t *testing.T) {
 		}
 	}
 	b.begin(1002, 10, map[uint32]int64{1: 5}, 1)
-	b.respond(&Met{Partition: 0, Next: 11})
+	b.confirm()
+	b.respond(&Met{Partition: 0, Next: 11}, 1)
 	if !b.cleared(at(3), moved, 1001) || len(b.moved) > 0 {
 		t.Error("the next round does not clear a moved record")
+	}
+}
+
+func TestARoundNeedsTheCurrentLayout(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		layout         uint64
+		verified, want bool
+	}{
+		"current": {1, true, true}, "not verified": {1, false, false}, "another layout": {3, true, false}, "earlier version": {0, true, true},
+	} {
+		b := newBarrier()
+		b.begin(1000, 7, map[uint32]int64{1: 5}, 1)
+		b.respond(&Met{Next: 8, Layout: c.layout}, 1)
+		if c.verified {
+			b.confirm()
+		}
+		if got := b.cleared(timeline.Key{Log: 1}, timeline.ID{1}, 1000); got != c.want {
+			t.Errorf("%s: cleared is %v", name, got)
+		}
+	}
+}
+
+func TestALateRequestSparesLaterRecords(t *testing.T) {
+	t.Parallel()
+	if by := (Command{Before: 10}).in(0, 11).By; by == nil || by.Written != 10 {
+		t.Errorf("a late request is bounded by %+v", by)
+	}
+	if (Command{Before: 10}).in(0, 10).By != nil || (Command{}).in(0, 11).By != nil {
+		t.Error("a request in time, or of an earlier version, depends on the broker's clock")
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/delay/internal/timeline"
 	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // The request and the response of a round of the [barrier], among the commands.
@@ -21,8 +22,9 @@ const (
 
 // Met says that an owner has read what was written to its tiers before the commands up to an offset.
 type Met struct {
-	Partition int32 `json:"partition"`
-	Next      int64 `json:"next"`
+	Partition int32  `json:"partition"`
+	Next      int64  `json:"next"`
+	Layout    uint64 `json:"layout,omitempty"` // see Options; 0 from earlier versions
 }
 
 // meeting keeps an owner that begins from sending what is overdue until its first round is complete. It may have been cancelled
@@ -38,7 +40,7 @@ const patience = 10 * time.Second
 
 // meet publishes the claims that an earlier version has left out, and starts the first round.
 func (o *Owner) meet(ctx context.Context) error {
-	o.barrier, o.stall = newBarrier(), stall{}
+	o.barrier, o.stall, o.verified = newBarrier(), stall{}, make(chan struct{}, 1)
 	if o.tl.Next(o.Commands) == 0 { // a new command topic: the others may not have read the claims in the old one
 		o.tl.ForgetClaims()
 	}
@@ -73,11 +75,35 @@ func (o *Owner) startRound(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	o.verifying.Go(func() { o.verify(ctx) })
 	if err := o.say(ctx, []*kgo.Record{request}); err != nil {
 		return err
 	}
 	o.barrier.begin(now, request.Offset, taken, max(o.Partitions, o.Partition+1))
 	return nil
+}
+
+// verifyTimeout bounds one attempt to verify the layout, and verifyBackoff is the pause before the next.
+const verifyTimeout, verifyBackoff = 5 * time.Second, time.Second
+
+// verify signals o.verified once the layout is known to be current. It runs beside the loop, so that no other record waits for it.
+// If the layout has changed, it retries until the service stops this owner.
+func (o *Owner) verify(ctx context.Context) {
+	for attempt := 1; o.Verify != nil; attempt++ {
+		limited, cancel := context.WithTimeout(ctx, verifyTimeout)
+		err := o.Verify(limited, o.Layout)
+		if cancel(); err == nil {
+			break
+		}
+		if attempt == 2 && ctx.Err() == nil { // the first failure is normal after a change
+			o.Log.Warn("cannot verify the partitions of the tiers; records with a delay.id wait; retrying",
+				slog.Int("partition", int(o.Partition)), slog.Any("error", err))
+		}
+		if !env.Pause(ctx, o.Clock, verifyBackoff) {
+			return
+		}
+	}
+	signal(o.verified)
 }
 
 // reads gives an owner more time that gets on with what was there when it began.
@@ -92,7 +118,7 @@ func (o *Owner) meets() time.Duration {
 	if wait := o.meeting.until.Sub(o.Clock.Now()); wait > 0 && o.barrier.done.number == 0 {
 		return wait
 	}
-	if r := o.barrier.pending; o.barrier.age(o.now()) >= patience.Milliseconds() && !r.warned {
+	if r := o.barrier.pending; o.barrier.age(o.now()) >= patience.Milliseconds() && !r.warned && len(r.missing) > 0 {
 		r.warned = true
 		o.Log.Warn("partitions do not respond; records with a delay.id wait for them, because a replacement or cancel may be there",
 			slog.Int("partition", int(o.Partition)), slog.Any("silent", slices.Sorted(maps.Keys(r.missing))))

@@ -50,6 +50,11 @@ type Options struct {
 	Chores     time.Duration // how often the logs are cut off
 	Counts     *Counts
 	Log        *slog.Logger
+
+	// Layout identifies the tiers and partitions that all owners read together. Verify returns an error unless the cluster has
+	// that layout now; nil is for one that cannot change.
+	Layout uint64
+	Verify func(ctx context.Context, layout uint64) error
 }
 
 // Owner is the owner of one partition.
@@ -72,6 +77,9 @@ type Owner struct {
 	starts  map[uint32]int64      // where the logs begin
 	cuts    chan map[uint32]int64 // tells where they begin after a cut, nil while none is under way
 	index   string                // the folder of the index in use, "" for one that has none
+
+	verifying sync.WaitGroup
+	verified  chan struct{} // signalled once for each round
 
 	brake     brake
 	endsRetry time.Time // see findEnds
@@ -117,6 +125,7 @@ const (
 // Run works until ctx ends. An error may be one of the moment: another Run goes on where this one was.
 func (o *Owner) Run(ctx context.Context) error {
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer o.verifying.Wait()
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { o.Clock.AfterFunc(grace, cancel) })()
 	defer o.close()
@@ -173,6 +182,8 @@ func (o *Owner) loop(ctx, work context.Context, fetched <-chan kgo.Fetches) erro
 			err = o.take(work, f)
 		case <-wake:
 			err = o.obey(work)
+		case <-o.verified:
+			o.barrier.confirm()
 		case <-chores:
 			if err = o.chores(work); err == nil && o.cuts == nil {
 				o.cut(cutting)

@@ -32,6 +32,10 @@ type Command struct {
 	Claims []byte `json:"claims,omitempty"` // see timeline.AppendClaims
 	From   int32  `json:"from,omitempty"`   // the partition of the claims
 
+	// These keep a REST request from changing a record that was written after its response. Earlier versions set neither.
+	Partitions int32 `json:"partitions,omitempty"` // how many there were; one that is added later ignores the command
+	Before     int64 `json:"before,omitempty"`     // an owner that applies it after this time spares the records written since
+
 	By *Source `json:"by,omitempty"` // nil for one that was not written to a tier
 }
 
@@ -278,14 +282,14 @@ func (o *Owner) carryOut(ctx context.Context, all order) error {
 			questions = append(questions, c)
 			continue
 		case met:
-			o.barrier.respond(c.Met)
+			o.barrier.respond(c.Met, o.Layout)
 			continue
 		case timeline.Resolve:
 			claims := timeline.ParseClaims(c.Claims, c.From, o.Partition)
 			orders, asks = append(orders, claims...), append(asks, make([]string, len(claims))...)
 			continue
 		case meet:
-			answer, err := Command{Op: met, Met: &Met{o.Partition, all.next}}.Record()
+			answer, err := Command{Op: met, Met: &Met{o.Partition, all.next, o.Layout}}.Record()
 			if err != nil {
 				return err
 			}
@@ -293,7 +297,9 @@ func (o *Owner) carryOut(ctx context.Context, all order) error {
 			continue
 		case delay.Schedule, delay.Cancel, delay.Move, delay.Fire:
 		}
-		orders, asks = append(orders, c.in(o.Partition)), append(asks, c.Ask)
+		if c.Partitions == 0 || o.Partition < c.Partitions {
+			orders, asks = append(orders, c.in(o.Partition, o.now())), append(asks, c.Ask)
+		}
 	}
 	s, err := o.tl.Obey(o.now(), orders, map[uint32]timeline.Log{o.Commands: {Topic: delay.CommandTopic, Next: all.next}})
 	if err != nil {
@@ -312,8 +318,11 @@ func (o *Owner) carryOut(ctx context.Context, all order) error {
 }
 
 // in returns the command for the timeline of a partition.
-func (c Command) in(partition int32) timeline.Command {
+func (c Command) in(partition int32, now int64) timeline.Command {
 	one := timeline.Command{Op: c.Op, ID: timeline.NewID(c.ID), Due: c.Due}
+	if c.Before != 0 && now > c.Before {
+		one.By = &timeline.Source{Written: c.Before}
+	}
 	if c.By != nil {
 		one.By = &timeline.Source{Written: c.By.Written}
 		if c.By.Partition == partition { // offsets of others tell nothing about those here

@@ -1,0 +1,90 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"log/slog"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// layout returns a hash of the topics and partitions of a plan. It is the same in all services that have the same plan, and never 0.
+func (p *plan) layout() uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write(fmt.Append(nil, p.commands)) // a hash does not fail
+	for n, logs := range p.logs {
+		for _, l := range logs {
+			_, _ = h.Write(fmt.Appendf(nil, " %d-%d", l.Number, n))
+		}
+	}
+	return h.Sum64() | 1
+}
+
+// verify returns an error unless the cluster has this layout at some time during the call. If it has another one, the service replans.
+func (s *Service) verify(ctx context.Context, layout uint64) error {
+	list, err := s.currentTiers(ctx)
+	if err != nil {
+		return err
+	}
+	p, _, err := s.describe(ctx, list)
+	if err == nil && p.layout() != layout {
+		err = errors.New("the tiers or their partitions have changed")
+	}
+	if err != nil {
+		s.tiers.notify()
+	}
+	return err
+}
+
+// currentTiers returns the tiers, including all that were added before the call.
+func (s *Service) currentTiers(ctx context.Context) ([]delay.Tier, error) {
+	err := s.table.Reach(ctx)
+	if err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) { // a deleted list has no new tiers
+		return s.tiers.list(), nil
+	}
+	var fresh tiers // a table stays failed after a fetch error, which must not stop records with an id for good
+	table, err := kafka.OpenTable(ctx, s.cluster, delay.TierTopic, fresh.apply(s.log))
+	if err != nil {
+		return nil, err
+	}
+	table.Close()
+	return fresh.list(), nil
+}
+
+// replanPoll is how often a request checks whether the service has replanned.
+const replanPoll = 100 * time.Millisecond
+
+// currentPlan waits for a plan that has all partitions.
+func (s *Service) currentPlan(ctx context.Context) (*plan, error) {
+	for {
+		p := s.plan.Load()
+		err := s.verify(ctx, p.layout())
+		if err == nil {
+			return p, nil
+		}
+		if !env.Pause(ctx, s.machine.Clock, replanPoll) {
+			return nil, err
+		}
+	}
+}
+
+// replanKey is not a valid topic name, so its tombstone in the list of tiers removes no tier.
+const replanKey = "(replan)"
+
+// announce makes all services replan, also those of earlier versions and those without a partition: they all watch the list of tiers.
+func (s *Service) announce(ctx context.Context) {
+	s.cl.Produce(ctx, &kgo.Record{Topic: delay.TierTopic, Key: []byte(replanKey)}, func(_ *kgo.Record, err error) {
+		if err != nil && ctx.Err() == nil {
+			s.log.Warn("cannot tell the other services that the tiers have changed; records with a delay.id wait until they notice",
+				slog.Duration("within", lookEvery), slog.Any("error", err))
+		}
+	})
+}
