@@ -48,6 +48,8 @@ func newModel() *model {
 }
 
 // refuses reports whether the next version conflicts with stored records, and with the partitions of a changelog.
+// Another window size is also refused for an empty store while an old instance uses it. No step meets that, as each begins with
+// traffic that fills the stores of the current version.
 func (m *model) refuses(current, next version, partitions int32) (changed, grown bool) {
 	for f := range features {
 		if old, name := current.stores[f], next.stores[f]; name != "" {

@@ -50,22 +50,38 @@ func Attach(metadata string, trailer []byte) (string, bool) {
 	return base64.StdEncoding.EncodeToString(append(b, trailer...)), true
 }
 
-// Attached returns the snapshot in the metadata of an offset, if there is one.
-func Attached(metadata string) (Snapshot, bool) {
+// Attached returns the latest snapshot in the metadata of offsets, if there is one.
+// Most offsets have the same, which is decoded once.
+func Attached(metadata ...string) (latest Snapshot, found bool) {
+	seen := map[string]bool{}
+	for _, m := range metadata {
+		packed := packedIn(m)
+		if len(packed) == 0 || seen[string(packed)] {
+			continue
+		}
+		seen[string(packed)] = true
+		text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(packed)), maxSnapshot))
+		if err != nil {
+			continue
+		}
+		if s, err := Decode(text); err == nil && (!found || s.Revision > latest.Revision) {
+			latest, found = s, true
+		}
+	}
+	return latest, found
+}
+
+// packedIn returns the compressed snapshot in the metadata of an offset, or nil.
+func packedIn(metadata string) []byte {
 	b, err := base64.StdEncoding.DecodeString(metadata)
 	b, ok := bytes.CutSuffix(b, []byte(trailerEnd))
 	if err != nil || !ok || len(b) < 4 {
-		return Snapshot{}, false
+		return nil
 	}
 	end := len(b) - 4
 	size := int64(binary.BigEndian.Uint32(b[end:]))
 	if size > int64(end) {
-		return Snapshot{}, false
+		return nil
 	}
-	text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(b[end-int(size):end])), maxSnapshot))
-	if err != nil {
-		return Snapshot{}, false
-	}
-	s, err := Decode(text)
-	return s, err == nil
+	return b[end-int(size) : end]
 }

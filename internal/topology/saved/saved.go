@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,16 +42,28 @@ func Denied(err error) bool {
 // Load returns the latest snapshot of those in the topic and in the committed offsets.
 // Its revision is 0 if there is none.
 func (a *App) Load(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
+	return a.load(ctx, false)
+}
+
+// LoadToStart is [App.Load], but returns [ErrResetting] if a reset is incomplete.
+func (a *App) LoadToStart(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
+	return a.load(ctx, true)
+}
+
+func (a *App) load(ctx context.Context, checkReset bool) (s topology.Snapshot, inTopic bool, err error) {
 	if s, err = a.read(ctx); err != nil && !Denied(err) {
 		return s, false, fmt.Errorf("read topic %s: %w", a.Topic(), err)
 	}
 	inTopic = s.Revision > 0
 	offsets, err := a.Offsets(ctx)
-	offsets.Each(func(o kadm.OffsetResponse) {
-		if attached, ok := topology.Attached(o.Metadata); ok && attached.Revision > s.Revision {
-			s, inTopic = attached, false
-		}
-	})
+	var metadata []string
+	offsets.Each(func(o kadm.OffsetResponse) { metadata = append(metadata, o.Metadata) })
+	if checkReset && slices.Contains(metadata, Resetting) {
+		return s, false, fmt.Errorf("%w: wait for it, or repeat weir streams reset %s", ErrResetting, a.ID)
+	}
+	if attached, ok := topology.Attached(metadata...); ok && attached.Revision > s.Revision {
+		s, inTopic = attached, false
+	}
 	return s, inTopic, err
 }
 
@@ -118,17 +131,6 @@ const Resetting = "weir streams reset"
 
 // ErrResetting means that a reset has moved the offsets, and may not have deleted the state.
 var ErrResetting = errors.New("a reset of the application is running or was interrupted")
-
-// CheckReset returns [ErrResetting] if a reset is incomplete.
-func (a *App) CheckReset(ctx context.Context) error {
-	offsets, err := a.Offsets(ctx)
-	offsets.Each(func(o kadm.OffsetResponse) {
-		if o.Metadata == Resetting {
-			err = fmt.Errorf("%w: wait for it, or repeat weir streams reset %s", ErrResetting, a.ID)
-		}
-	})
-	return err
-}
 
 // Members returns the members of the application's group. A static member stays one
 // for its session timeout after it has stopped.

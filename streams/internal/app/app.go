@@ -205,7 +205,7 @@ func (a *App) newGuard(ctx context.Context, h *home) (*upgrade.Guard, error) {
 	c := &a.config
 	return upgrade.NewGuard(ctx, a.topology.Graph(), upgrade.Options{
 		ApplicationID: c.ApplicationID, Cluster: a.cluster("topology"), Process: h.process,
-		Accept: c.AcceptChanges, Replication: c.Replication, SessionTimeout: c.SessionTimeout,
+		Accept: c.AcceptChanges, Replication: c.Replication, SessionTimeout: c.SessionTimeout, Uses: client.Uses,
 	})
 }
 
@@ -224,10 +224,11 @@ func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.
 	}
 	return runtime.NewWorker(runtime.WorkerOptions{
 		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, Holdings: holdings,
-		BeforeOpen: a.guard.BeforeOpen,
+		BeforeOpen: a.guard.BeforeOpen, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
 		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,
+				Version:  a.guard.Version(),
 				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, Noticed: func() { poke(a.noticed) },
 				Assign: assign.Options{Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups}, Changelogs: setup.Changelogs, ResetToEnd: c.ResetToEnd,
 				SessionTimeout:  c.SessionTimeout,

@@ -32,6 +32,7 @@ import (
 type balancer struct {
 	layout  *runtime.Layout
 	process string
+	version string
 	started int64 // Unix milliseconds
 	wishes  assign.Options
 	worker  runtime.Rebalancer
@@ -64,6 +65,7 @@ type userData struct {
 	Started     int64            `json:"started,omitempty"`
 	Topology    []byte           `json:"topology,omitempty"` // a packed topologyData
 	Fingerprint string           `json:"fingerprint,omitempty"`
+	Version     string           `json:"version,omitempty"` // see Options.Version
 }
 
 // topologyData names each topic several times. It is compressed, because Kafka stores the subscriptions of all members
@@ -130,6 +132,7 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 	topology := topologyData{Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions()}
 	data := userData{
 		Process: b.process, State: map[string]int64{}, Following: names(following), Started: b.started, Topology: topology.pack(topics),
+		Version: b.version,
 	}
 	for id, at := range state {
 		data.State[id.String()] = at

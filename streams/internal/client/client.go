@@ -31,6 +31,7 @@ type Options struct {
 	Instance       string // name under which the member comes back after a restart; empty for none
 	Process        string // of the worker, shared by workers with one state directory
 	Layout         *runtime.Layout
+	Version        string   // of the topology, for [Uses]
 	Topics         []string // to read, at first
 	Noticed        func()   // a topic may have appeared, grown or been deleted; called from any goroutine, does not wait
 	Assign         assign.Options
@@ -107,7 +108,8 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 		reset = kgo.RewindOffset(time.Minute)
 	}
 	b := &balancer{
-		layout: o.Layout, process: o.Process, started: time.Now().UnixMilli(), wishes: o.Assign, worker: r,
+		version: o.Version,
+		layout:  o.Layout, process: o.Process, started: time.Now().UnixMilli(), wishes: o.Assign, worker: r,
 		ends: w.ends, unread: w.unread, noticed: o.Noticed, rejoin: w.rejoin, log: o.Logger,
 	}
 	w.member.stale = b.stale.Load

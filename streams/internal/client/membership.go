@@ -2,14 +2,17 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/streams/internal/assign"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
@@ -65,4 +68,18 @@ func (m *membership) holds(member string) error {
 		return fmt.Errorf("the group went on without this member: %w", kerr.UnknownMemberID)
 	}
 	return nil
+}
+
+// Uses reports whether a member of the group may use an internal topic, and returns its [Options.Version]. A member
+// whose subscription does not say may use any topic: it is of an older release, or the group is rebalancing.
+func Uses(m kadm.DescribedGroupMember, topic string) (version string, uses bool) {
+	var data userData
+	meta, ok := m.Join.AsConsumer()
+	if !ok || json.Unmarshal(meta.UserData, &data) != nil {
+		return "", true
+	}
+	layout := unpack(data.Topology, meta.Topics).Layout
+	return data.Version, len(layout) == 0 || slices.ContainsFunc(layout, func(s assign.Subtopology) bool {
+		return slices.Contains(slices.Concat(s.Changelogs, s.Sources, s.Writes), topic)
+	})
 }

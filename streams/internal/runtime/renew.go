@@ -29,6 +29,18 @@ func (s *Setup) Changed(ctx context.Context, admin Admin) (bool, error) {
 	return false, nil
 }
 
+// Stateful returns the topics that those of the tasks read which have stores, as all joins do.
+func (s *Setup) Stateful(tasks []TaskID) (topics []string) {
+	for _, topic := range s.Topics {
+		id, ok := s.Layout.Task(TP{Topic: topic})
+		if ok && len(s.Layout.graph.Subtopologies[id.Subtopology].Stores) > 0 &&
+			slices.ContainsFunc(tasks, func(t TaskID) bool { return t.Subtopology == id.Subtopology }) {
+			topics = append(topics, topic)
+		}
+	}
+	return topics
+}
+
 func recreated(was, is Topic) bool { return was.ID != "" && is.ID != "" && was.ID != is.ID }
 
 // Renew is [Prepare] for a running application. It returns s if the topics are as they were, and another setup if a

@@ -37,7 +37,8 @@ type WorkerOptions struct {
 	Holdings      *Holdings          // of the process
 	Globals       *task.GlobalTables // nil if the topology has none
 	Dial          func(ctx context.Context, r Rebalancer, topics []string) (Log, error)
-	BeforeOpen    func(ctx context.Context) error // called before active tasks open; an error keeps them closed; may be nil
+	BeforeOpen    func(ctx context.Context) error                 // called before active tasks open; an error keeps them closed; may be nil
+	BeforeCommit  func(ctx context.Context, tasks []TaskID) error // an error fails the commit; may be nil
 
 	CommitInterval     time.Duration
 	TransactionTimeout time.Duration // 0 without transactions
@@ -327,6 +328,9 @@ func (w *Worker) commit(ctx context.Context) error {
 		return err
 	}
 	flushed := time.Since(w.lastCommit)
+	if err := w.beforeCommit(ctx, tasks); err != nil {
+		return err
+	}
 	if err := w.kafka.Commit(ctx, offsets); err != nil {
 		return fmt.Errorf("commit: %w", err)
 	}
@@ -344,6 +348,17 @@ func (w *Worker) commit(ctx context.Context) error {
 		}
 	}
 	return w.begin(ctx)
+}
+
+func (w *Worker) beforeCommit(ctx context.Context, tasks []*slot) error {
+	if w.o.BeforeCommit == nil {
+		return nil
+	}
+	ids := make([]TaskID, len(tasks))
+	for i, s := range tasks {
+		ids[i] = s.id
+	}
+	return w.o.BeforeCommit(ctx, ids)
 }
 
 // flush flushes the stores of tasks and returns their offsets. Exactly once, a flush that is too slow is

@@ -29,7 +29,7 @@ func TestAnInstanceThatTakesOverFromACanarySavesAgain(t *testing.T) {
 	}
 }
 
-func TestSavingAgainNeverEndsAnInstance(t *testing.T) {
+func TestSavingAgainOverARenamingDoesNotEndAnInstance(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	running := s.save(version{})
@@ -73,7 +73,8 @@ func TestAStoreThatComesBackUnderAnotherNameIsReported(t *testing.T) {
 	s.deploy(version{filter: true, store: firstStore}, "2")
 }
 
-func TestSavingAgainDoesNotClaimRecordsOfAnotherShape(t *testing.T) {
+// The old instance was out of the group while the new version started.
+func TestAnInstanceThatComesBackDoesNotRestoreRecordsOfAnotherShape(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	old, next := version{store: "s"}, version{store: "s", window: time.Hour}
@@ -81,7 +82,7 @@ func TestSavingAgainDoesNotClaimRecordsOfAnotherShape(t *testing.T) {
 	s.save(next)
 	s.create("app-s-changelog")
 	s.put("app-s-changelog")
-	must(t, running.BeforeOpen(t.Context()))
+	ids(t, running.BeforeOpen(t.Context()))
 	must(t, s.guard(next).Check(t.Context()))
 	s.refused(old)
 }

@@ -6,6 +6,7 @@
 // run. The second check comes when the instance is about to open its first task, since
 // an old instance may have written in between, and only then is the topology saved.
 // While two versions run, the saved topology is that of the last instance to open tasks.
+// Two versions that would misread each other's records in one topic never run together.
 package upgrade
 
 import (
@@ -40,6 +41,8 @@ type Options struct {
 	Accept         []string      // ids of changes
 	Replication    int16
 	SessionTimeout time.Duration
+	// Uses reports whether a member of the group may use a topic, and returns its [Guard.Version].
+	Uses func(m kadm.DescribedGroupMember, topic string) (version string, uses bool)
 }
 
 // Guard checks and saves the topology of one running instance.
@@ -54,6 +57,7 @@ type Guard struct {
 
 	mu       sync.Mutex
 	saved    *topology.Snapshot // nil before the first task opens
+	blocked  time.Time          // since when other instances keep the tasks closed
 	attached int64              // the revision of the last trailer
 }
 
@@ -86,13 +90,13 @@ func (g *Guard) Check(ctx context.Context) error {
 	if _, _, err := g.app.TopicID(ctx, g.app.Topic()); err != nil && !saved.Denied(err) {
 		return fmt.Errorf("describe topic %s: %w", g.app.Topic(), err) // a wrong address is not retried
 	}
-	stopDeadline := time.Now().Add(g.o.SessionTimeout + 2*maxBackoff)
+	start := time.Now()
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, maxBackoff) {
 		err := g.attempt(ctx, g.checkAtStart)
 		if !errors.Is(err, runtime.ErrRetry) {
 			return err
 		}
-		if running := (*runningError)(nil); errors.As(err, &running) && time.Now().After(stopDeadline) {
+		if running := (*runningError)(nil); errors.As(err, &running) && g.outlasted(start) {
 			return running
 		}
 		g.log.Warn("cannot check the topology yet", slog.Any("error", err))
@@ -131,9 +135,9 @@ type result struct {
 
 // compare loads the saved topology and compares this one with it.
 func (g *Guard) compare(ctx context.Context) (*result, error) {
-	old, inTopic, err := g.app.Load(ctx)
+	old, inTopic, err := g.app.LoadToStart(ctx)
 	for err == nil {
-		r, refusal := g.evaluate(ctx, old)
+		r, refusal := g.evaluate(ctx, old, topology.Compare(old, g.next, time.Now()))
 		if refusal != nil && !errors.Is(refusal, topology.ErrIncompatible) {
 			return nil, refusal
 		}
@@ -141,24 +145,24 @@ func (g *Guard) compare(ctx context.Context) (*result, error) {
 			return r, nil
 		}
 		// The data may be that of an instance of this topology which has saved it since.
-		if old, inTopic, err = g.app.Load(ctx); err == nil && old.Revision == r.old.Revision {
+		if old, inTopic, err = g.app.LoadToStart(ctx); err == nil && old.Revision == r.old.Revision {
 			return r, refusal
 		}
 	}
 	return nil, err
 }
 
-// evaluate looks at the data behind each change from old.
-func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot) (*result, error) {
+// evaluate looks at the data behind changes from old.
+func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot, found []topology.Finding) (*result, error) {
+	shared, err := g.sharedTopics(ctx, found) // before the data, since a member may write and then leave
+	if err != nil {
+		return nil, err
+	}
 	r := &result{old: old, delete: map[string][16]byte{}}
 	var refused []topology.Change
-	for _, f := range topology.Compare(old, g.next, time.Now()) {
+	for _, f := range found {
 		topic, accepted := f.Old.Topic(g.app.ID), g.accepts(f)
-		id, _, err := g.app.TopicID(ctx, topic)
-		data := false
-		if err == nil {
-			data, err = g.app.HasData(ctx, &f.Old)
-		}
+		id, data, err := g.hasData(ctx, &f.Old)
 		if saved.Denied(err) { // the rights have gone with the old name, but not the data
 			f.Description += " (assumed, as this user may not read topic " + topic + ")"
 			data, err = true, nil
@@ -181,13 +185,21 @@ func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot) (*result, e
 	if len(refused) > 0 {
 		return r, &topology.Error{ApplicationID: g.app.ID, Changes: refused}
 	}
+	if len(shared) > 0 {
+		return r, &runningError{"this version changes the window size, kind or operator of", shared}
+	}
 	return r, nil
 }
 
-func (g *Guard) checkAtStart(ctx context.Context) error {
-	if err := g.app.CheckReset(ctx); err != nil {
-		return err
+// hasData reports whether the topic of an entry has data, and returns its id.
+func (g *Guard) hasData(ctx context.Context, e *topology.Entry) (id [16]byte, data bool, err error) {
+	if id, _, err = g.app.TopicID(ctx, e.Topic(g.app.ID)); err == nil {
+		data, err = g.app.HasData(ctx, e)
 	}
+	return id, data, err
+}
+
+func (g *Guard) checkAtStart(ctx context.Context) error {
 	r, err := g.compare(ctx)
 	if err != nil {
 		return err
@@ -207,27 +219,15 @@ func (g *Guard) checkAtStart(ctx context.Context) error {
 	return nil
 }
 
-// runningError says that a topic cannot be deleted because other instances may use it.
-type runningError struct{ topics []string }
-
-func (e *runningError) Error() string {
-	return fmt.Sprintf("%v: an accepted change deletes %s, which other instances still use: stop all of them, then start this version",
-		topology.ErrIncompatible, strings.Join(e.topics, ", "))
-}
-
-func (e *runningError) Unwrap() error { return topology.ErrIncompatible }
-
 // deleteTopics deletes the topics of accepted changes, unless another instance could go
 // on writing records of the old topology to their successors.
 func (g *Guard) deleteTopics(ctx context.Context, r *result) error {
-	members, err := g.app.Members(ctx)
+	others, err := g.others(ctx)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(members, func(m kadm.DescribedGroupMember) bool { // this process has the lock of its state directory
-		return m.InstanceID == nil || !strings.HasPrefix(*m.InstanceID, g.o.Process)
-	}) {
-		return &runningError{slices.Sorted(maps.Keys(r.delete))}
+	if len(others) > 0 {
+		return &runningError{"an accepted change deletes", slices.Sorted(maps.Keys(r.delete))}
 	}
 	for topic, id := range r.delete {
 		if err := g.app.Delete(ctx, topic, id); saved.Denied(err) {
@@ -246,29 +246,50 @@ func (g *Guard) deleteTopics(ctx context.Context, r *result) error {
 func (g *Guard) BeforeOpen(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.attempt(ctx, func(ctx context.Context) error {
-		if g.saved != nil {
-			if _, err := g.evaluate(ctx, *g.saved); err != nil {
-				return err
-			}
-			if err := g.resave(ctx); err != nil && ctx.Err() == nil {
-				g.log.Warn("cannot update the saved topology; the next rebalance or start tries again", slog.Any("error", err))
-			}
-			return nil
-		}
-		if err := g.app.CheckReset(ctx); err != nil { // one may have begun before this instance joined
-			return err
-		}
-		r, err := g.compare(ctx)
-		if err != nil {
-			return err
-		}
-		if len(r.delete) > 0 {
-			return fmt.Errorf("%w: an instance of the previous topology wrote to %s during this start: stop all instances, then start this version",
-				topology.ErrIncompatible, strings.Join(slices.Sorted(maps.Keys(r.delete)), ", "))
-		}
-		return g.save(ctx, r)
-	})
+	check := g.checkAndSave
+	if g.saved != nil {
+		check = g.checkAgain
+	}
+	err := g.attempt(ctx, check)
+	running := (*runningError)(nil)
+	if !errors.As(err, &running) {
+		g.blocked = time.Time{}
+		return err
+	}
+	if g.blocked.IsZero() {
+		g.blocked = time.Now()
+	}
+	if g.outlasted(g.blocked) {
+		return running
+	}
+	return err
+}
+
+func (g *Guard) checkAndSave(ctx context.Context) error {
+	r, err := g.compare(ctx) // also notices a reset that began before this instance joined
+	if err != nil {
+		return err
+	}
+	if err := r.writtenSince(); err != nil {
+		return err
+	}
+	return g.save(ctx, r)
+}
+
+func (g *Guard) checkAgain(ctx context.Context) error {
+	if _, err := g.evaluate(ctx, *g.saved, topology.Compare(*g.saved, g.next, time.Now())); err != nil {
+		return err
+	}
+	return g.resave(ctx)
+}
+
+// writtenSince returns an error if topics would have to be deleted, which only a start does.
+func (r *result) writtenSince() error {
+	if len(r.delete) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: an instance of another topology wrote to %s after this one started: stop all instances, then start this version",
+		topology.ErrIncompatible, strings.Join(slices.Sorted(maps.Keys(r.delete)), ", "))
 }
 
 // save makes this topology the saved one. An application that has never had an internal
@@ -290,23 +311,30 @@ func (g *Guard) save(ctx context.Context, r *result) error {
 }
 
 // resave replaces the topology of another version, such as a canary that has stopped.
-// It refuses nothing, and leaves g.saved alone, so that it never ends a running instance.
-// Renamings are recorded as unconfirmed, so the next start looks at their data.
+// Renamings are recorded as unconfirmed, so the next start looks at their data, and g.saved
+// stays, so they do not end this instance. It ends only if it would misread a topic of the
+// other version, which can have started while this instance was out of the group.
 func (g *Guard) resave(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, resaveTimeout)
+	limited, cancel := context.WithTimeout(ctx, resaveTimeout)
 	defer cancel()
-	old, _, err := g.app.Load(ctx)
+	old, _, err := g.app.Load(limited)
 	// A later revision waits for the next commit, or the brokers have refused it as too large.
-	if err != nil || old.Describes(g.next) || old.Revision < g.attached {
-		return err
+	if err == nil && !old.Describes(g.next) && old.Revision >= g.attached {
+		now := time.Now()
+		found := topology.Compare(old, g.next, now)
+		r, refusal := g.evaluate(ctx, old, slices.DeleteFunc(slices.Clone(found), func(f topology.Finding) bool { return !f.Delete }))
+		if refusal == nil {
+			refusal = r.writtenSince()
+		}
+		if refusal != nil {
+			return refusal
+		}
+		err = g.write(limited, old.Next(g.next, slices.DeleteFunc(found, g.accepts), now))
 	}
-	now := time.Now()
-	found := topology.Compare(old, g.next, now)
-	if i := slices.IndexFunc(found, func(f topology.Finding) bool { return f.Delete }); i >= 0 {
-		// Saving would declare the other version's records to be those of this one.
-		return fmt.Errorf("another version uses %s in another way; stop the instances of one of them", found[i].Old.Name)
+	if err != nil && ctx.Err() == nil {
+		g.log.Warn("cannot update the saved topology; the next rebalance or start tries again", slog.Any("error", err))
 	}
-	return g.write(ctx, old.Next(g.next, slices.DeleteFunc(found, g.accepts), now))
+	return nil
 }
 
 func (g *Guard) accepts(f topology.Finding) bool {

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/internal/topology"
 	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/client"
 	"github.com/weirstream/weir/streams/internal/upgrade"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -207,6 +208,7 @@ func (s *site) guard(v version) *upgrade.Guard {
 	s.t.Helper()
 	g, err := upgrade.NewGuard(s.t.Context(), v.build(s.t).Graph(), upgrade.Options{
 		ApplicationID: "app", Cluster: s.cluster, Process: "guard", Accept: v.accept, Replication: -1, SessionTimeout: -time.Hour,
+		Uses: client.Uses,
 	})
 	must(s.t, err)
 	s.t.Cleanup(g.Close)
