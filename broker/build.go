@@ -25,8 +25,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/quota"
-	"github.com/weirstream/weir/broker/internal/replicas"
-	"github.com/weirstream/weir/broker/internal/replication"
+	"github.com/weirstream/weir/broker/internal/replicafetcher"
+	"github.com/weirstream/weir/broker/internal/replicamanager"
 	"github.com/weirstream/weir/broker/internal/server"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/ops"
@@ -39,9 +39,9 @@ type parts struct {
 	dir        *commitlog.Dir
 	controller *controller.Controller
 	configs    configs
-	replicas   *replicas.Replicas
+	replicas   *replicamanager.Replicas
 	peers      *peer.Client
-	followers  *replication.Followers
+	followers  *replicafetcher.Followers
 	server     *server.Server
 	admin      *ops.Listener // nil when it is off
 	telemetry  *telemetry.Registry
@@ -88,7 +88,7 @@ func (n *Node) build(ctx context.Context) (*parts, error) {
 	p.configs = configs{nodeID: n.settings.nodeID, topics: n.topicKeys, brokers: n.brokerKeys, fixed: n.settings.fixed, internal: n.settings.internal}
 	p.peers = peer.NewClient(n.env)
 	p.followers = p.newFollowers()
-	p.replicas = replicas.New(replicas.Options{
+	p.replicas = replicamanager.New(replicamanager.Options{
 		Env: n.env, Dir: dir, NodeID: n.settings.nodeID, Logger: n.logger, Configs: p.configs.topic, Meters: meters,
 		Image: func() *metadata.Image { return p.controller.Image() }, Groups: n.hostGroups(), Transactions: n.hostTransactions(),
 		Followers: p.followers, Ask: p.askBroker, MaxLag: n.settings.cluster.lag,

@@ -2,7 +2,7 @@ package broker
 
 import (
 	"github.com/weirstream/weir/broker/internal/api"
-	"github.com/weirstream/weir/broker/internal/replicas"
+	"github.com/weirstream/weir/broker/internal/replicamanager"
 	"github.com/weirstream/weir/internal/telemetry"
 )
 
@@ -27,6 +27,6 @@ func Metrics() []telemetry.Description {
 	m := newMeters(r)
 	m.Topic("t")
 	newConnections(r, api.Table(api.Deps{})[:1]).Refused("reason")
-	(&parts{telemetry: r, replicas: new(replicas.Replicas)}).gauges(0, nil)
+	(&parts{telemetry: r, replicas: new(replicamanager.Replicas)}).gauges(0, nil)
 	return r.Described()
 }

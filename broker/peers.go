@@ -15,14 +15,14 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/peer"
-	"github.com/weirstream/weir/broker/internal/replication"
+	"github.com/weirstream/weir/broker/internal/replicafetcher"
 	"github.com/weirstream/weir/internal/env"
 )
 
 // followers keep partitions in line with their leaders on other brokers.
-func (p *parts) newFollowers() *replication.Followers {
+func (p *parts) newFollowers() *replicafetcher.Followers {
 	s := &p.node.settings
-	return replication.New(replication.Options{
+	return replicafetcher.New(replicafetcher.Options{
 		NodeID: s.nodeID, Clock: p.node.env.Clock, Logger: p.node.logger, Peers: p.peers, Address: p.addressOf,
 		Epoch: func() int64 { return p.controller.Life() }, MaxWait: s.cluster.fetchWait, MaxBytes: s.cluster.fetchBytes,
 		Replicas: p.otherReplicas,

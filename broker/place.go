@@ -14,10 +14,10 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/peers"
 	"github.com/weirstream/weir/broker/internal/api/route"
+	"github.com/weirstream/weir/broker/internal/bootstrap"
 	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/controller"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
-	"github.com/weirstream/weir/broker/internal/founding"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/server"
@@ -113,7 +113,7 @@ func (n *Node) ask(ctx context.Context, client *peer.Client, self peer.Introduct
 	var told, refused time.Time
 	waited := ""
 	for {
-		step, err := founding.Decide(self, n.introductions(ctx, client))
+		step, err := bootstrap.Decide(self, n.introductions(ctx, client))
 		if err != nil {
 			return place{}, err
 		}
@@ -159,7 +159,7 @@ func (n *Node) checkCluster(ctx context.Context, own string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	seeds := n.settings.cluster.seeds
-	answers := make(chan founding.Answer, len(seeds))
+	answers := make(chan bootstrap.Answer, len(seeds))
 	for _, seed := range seeds {
 		go func() { answers <- introduction(ctx, client, seed) }()
 	}
@@ -178,17 +178,17 @@ func (n *Node) checkCluster(ctx context.Context, own string) error {
 }
 
 // introduction asks a named node who it is.
-func introduction(ctx context.Context, client *peer.Client, seed peer.Voter) founding.Answer {
+func introduction(ctx context.Context, client *peer.Client, seed peer.Voter) bootstrap.Answer {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	a := founding.Answer{Seed: seed}
+	a := bootstrap.Answer{Seed: seed}
 	a.Err = client.Call(ctx, seed.Address, peer.KeyIntroduce, struct{}{}, &a.Introduction)
 	return a
 }
 
 // introductions asks all named nodes who they are.
-func (n *Node) introductions(ctx context.Context, client *peer.Client) []founding.Answer {
-	answers := make([]founding.Answer, len(n.settings.cluster.seeds))
+func (n *Node) introductions(ctx context.Context, client *peer.Client) []bootstrap.Answer {
+	answers := make([]bootstrap.Answer, len(n.settings.cluster.seeds))
 	done := make(chan struct{})
 	for i, seed := range n.settings.cluster.seeds {
 		go func() {

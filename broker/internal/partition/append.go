@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/producer"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/broker/internal/replica"
 )
 
 // What a producer waits for, as Produce spells it.
@@ -163,7 +163,7 @@ func (p *Partition) mayAppend(r AppendRequest) error {
 	case r.Acks != AcksAll && r.Acks != AcksLeader && r.Acks != AcksNone:
 		return kerr.InvalidRequiredAcks
 	}
-	if err := replica.CheckEpoch(r.CurrentEpoch, epoch); err != nil {
+	if err := isr.CheckEpoch(r.CurrentEpoch, epoch); err != nil {
 		return err
 	}
 	switch {

@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -129,7 +129,7 @@ func TestAnEmptiedLogTakesItsLeadersState(t *testing.T) {
 	a.append(batch(1))
 	a.append(batch(1))
 	a.purge(1)
-	if err := errors.Join(b.p.BeginAt(5, partition.Checkpoint{Offset: 2}), b.p.Cut(5, replica.Tail{Epoch: -1, End: 1})); err != nil {
+	if err := errors.Join(b.p.BeginAt(5, partition.Checkpoint{Offset: 2}), b.p.Cut(5, isr.Tail{Epoch: -1, End: 1})); err != nil {
 		t.Fatal(err)
 	}
 	follow(t, a, b, 1, 5)

@@ -9,32 +9,32 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/broker/internal/replica"
 )
 
 // Followed tells the leader of an epoch how far the log of a follower reaches, a broker in its present life. With parted
 // the two logs part at the returned tail or before it, and the follower has to cut its own. With ErrCopyAgain it may do
 // so without saving anything.
-func (p *Partition) Followed(by int32, life int64, epoch int32, tail replica.Tail, synced int64) (at replica.Tail, parted bool, err error) {
+func (p *Partition) Followed(by int32, life int64, epoch int32, tail isr.Tail, synced int64) (at isr.Tail, parted bool, err error) {
 	now := p.env.Clock.Now()
 	p.mu.Lock()
 	current, leads := p.leadership()
-	switch err = replica.CheckEpoch(epoch, current); {
+	switch err = isr.CheckEpoch(epoch, current); {
 	case err != nil:
 	case p.closed != nil:
 		err = p.closed
 	case !leads:
 		err = kerr.NotLeaderForPartition
 	default:
-		at, parted, err = replica.Parting(p.log, tail)
+		at, parted, err = isr.Parting(p.log, tail)
 		if end := p.log.EndOffset(); err == nil && !parted && tail.End > end {
-			at, parted = replica.Tail{Epoch: -1, End: end}, true // a log that was emptied tells no epoch
+			at, parted = isr.Tail{Epoch: -1, End: end}, true // a log that was emptied tells no epoch
 		}
 		if err == nil && !parted {
-			parted, err = p.resume(by, life, replica.Progress{End: tail.End, Synced: synced}, now)
+			parted, err = p.resume(by, life, isr.Progress{End: tail.End, Synced: synced}, now)
 			if parted {
-				at = replica.Tail{Epoch: -1}
+				at = isr.Tail{Epoch: -1}
 			}
 		}
 	}
@@ -45,17 +45,17 @@ func (p *Partition) Followed(by int32, life int64, epoch int32, tail replica.Tai
 
 // resume takes the progress of a follower whose log does not part from the leader's, and reports whether it has to empty that log
 // all the same. The caller holds the mutex.
-func (p *Partition) resume(by int32, life int64, at replica.Progress, now time.Time) (parted bool, err error) {
+func (p *Partition) resume(by int32, life int64, at isr.Progress, now time.Time) (parted bool, err error) {
 	start := p.log.StartOffset()
 	_, damaged := p.log.Damaged()
-	verdict := p.replicas.Resume(by, life, at.End, replica.Source{Start: start, Purged: p.log.PurgedOffset()}, now)
+	verdict := p.replicas.Resume(by, life, at.End, isr.Source{Start: start, Purged: p.log.PurgedOffset()}, now)
 	err = p.replicas.Fetched(by, life, at, now)
 	p.silent.Store(p.replicas.Silent(-1))
 	p.advance()
 	switch {
-	case err != nil || verdict == replica.Continue:
+	case err != nil || verdict == isr.Continue:
 		return false, err
-	case verdict == replica.LeaveFirst:
+	case verdict == isr.LeaveFirst:
 		return false, kerr.OffsetNotAvailable
 	case damaged || p.log.DeletedOffset() < start: // this log has lost records, so the follower saves its own
 		return true, nil
@@ -101,7 +101,7 @@ func (p *Partition) Feed(epoch int32, from int64, maxBytes int, minOne bool) (Fe
 }
 
 // Tail tells the leader what log this follower has, and how much of it is on the disk.
-func (p *Partition) Tail() (tail replica.Tail, synced int64) {
+func (p *Partition) Tail() (tail isr.Tail, synced int64) {
 	tail.Epoch, tail.End, synced = p.log.Tail()
 	return tail, synced
 }
@@ -192,10 +192,10 @@ func (p *Partition) append(epoch int32, batches []byte) error {
 
 // Cut ends the log of a follower where it parts from that of the leader of an epoch. Records that may be committed are saved
 // aside first: a leader without them has lost them, and this may be the last copy.
-func (p *Partition) Cut(epoch int32, at replica.Tail) error {
-	p.log.CheckHeaders(replica.Cut(p.log, p.log.EndOffset(), at))
+func (p *Partition) Cut(epoch int32, at isr.Tail) error {
+	p.log.CheckHeaders(isr.Cut(p.log, p.log.EndOffset(), at))
 	return p.cut(epoch, func(log commitlog.Resting) error {
-		end := replica.Cut(p.log, p.log.EndOffset(), at)
+		end := isr.Cut(p.log, p.log.EndOffset(), at)
 		return p.truncate(log, end, p.committedAfter(end))
 	})
 }

@@ -8,10 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -169,7 +169,7 @@ func TestALogThatPartsWithinADeletedBatch(t *testing.T) {
 func TestFollowersAreRefusedByWhomTheyDoNotFollow(t *testing.T) {
 	r := newRig(t, nil)
 	r.p.Lead(among(5, 0, 1))
-	tail := replica.Tail{Epoch: -1}
+	tail := isr.Tail{Epoch: -1}
 	for name, c := range map[string]struct {
 		do   func() error
 		want error
@@ -211,7 +211,7 @@ func TestACutWaitsForTheDiskAlone(t *testing.T) {
 		done := make(chan error, 2)
 		go func() { done <- r.log.Sync() }()
 		synctest.Wait()
-		go func() { done <- r.p.Cut(5, replica.Tail{Epoch: 1, End: 3}) }()
+		go func() { done <- r.p.Cut(5, isr.Tail{Epoch: 1, End: 3}) }()
 		synctest.Wait()
 		if s := r.p.Status(); s.End != 5 {
 			t.Errorf("the log ends at %d while a sync is under way", s.End)

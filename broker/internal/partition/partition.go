@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/producer"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -119,7 +119,7 @@ type Partition struct {
 
 	mu        sync.Mutex // orders appends; guards what follows and, with the log, the producers
 	producers *producer.State
-	replicas  replica.Set // of the present epoch, while this broker leads
+	replicas  isr.Set // of the present epoch, while this broker leads
 	standing  Standing
 	verifying map[author]*Verification // nil until the first
 	queue     queue
@@ -212,7 +212,7 @@ func (p *Partition) Lead(state metadata.Partition) {
 		}
 		p.log.AssignEpoch(state.LeaderEpoch)
 		p.limitPurged()
-		p.replicas = replica.Lead(p.nodeID, state, p.progress(), p.hw.Load(), p.rules(), now)
+		p.replicas = isr.Lead(p.nodeID, state, p.progress(), p.hw.Load(), p.rules(), now)
 		p.role.Store(packRole(state.LeaderEpoch, true))
 		p.moved = nil
 		p.stateless.Store(false) // followers take their producers from this replica now
@@ -425,7 +425,7 @@ func (p *Partition) fence(epoch int32) error {
 	if !leader && epoch <= current {
 		return p.notLeading()
 	}
-	return replica.CheckEpoch(epoch, current)
+	return isr.CheckEpoch(epoch, current)
 }
 
 func (p *Partition) notLeading() error {

@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
-	"github.com/weirstream/weir/broker/internal/replica"
+	"github.com/weirstream/weir/broker/internal/isr"
 )
 
-// ErrCopyAgain reports a follower that may have missed tombstones or markers which the leader has removed. See replica.Set.Resume.
+// ErrCopyAgain reports a follower that may have missed tombstones or markers which the leader has removed. See isr.Set.Resume.
 var ErrCopyAgain = errors.New("the follower has to copy the log again")
 
 // KeepFrom is the offset from which on compaction keeps tombstones and markers for followers.
@@ -95,4 +95,4 @@ func (p *Partition) CopyAgain(epoch int32) error {
 }
 
 // SaveAndCopyAgain is CopyAgain without the leader's word that its log is whole, so it saves what may have been committed.
-func (p *Partition) SaveAndCopyAgain(epoch int32) error { return p.Cut(epoch, replica.Tail{Epoch: -1}) }
+func (p *Partition) SaveAndCopyAgain(epoch int32) error { return p.Cut(epoch, isr.Tail{Epoch: -1}) }

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/broker/internal/replica"
 )
 
 const maxLag = 30 * time.Second
@@ -306,7 +306,7 @@ func TestAFollowerWithoutCommittedRecordsLeavesTheISRFirst(t *testing.T) {
 	a.append(batch(3))
 	a.sync()
 	follow(t, a, b, 1, 5)
-	empty := replica.Tail{Epoch: -1}
+	empty := isr.Tail{Epoch: -1}
 	if _, _, err := a.p.Followed(1, 1, 5, empty, 0); !errors.Is(err, kerr.OffsetNotAvailable) {
 		t.Error("in the ISR:", err)
 	}

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/broker/logdir"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -57,7 +57,7 @@ func thousand(t *testing.T, high int64) *rig {
 	return r
 }
 
-func (r *rig) cutAt(end int64) error { return r.p.Cut(5, replica.Tail{Epoch: 3, End: end}) }
+func (r *rig) cutAt(end int64) error { return r.p.Cut(5, isr.Tail{Epoch: 3, End: end}) }
 
 func TestCommittedRecordsAreSavedBeforeATruncation(t *testing.T) {
 	t.Parallel()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
-	"github.com/weirstream/weir/broker/internal/replica"
+	"github.com/weirstream/weir/broker/internal/isr"
 )
 
 // synced is told by the log how far its bytes are durable, or that they never will be.
@@ -25,14 +25,14 @@ func (p *Partition) synced(upTo int64, err error) {
 }
 
 // rules are what the replicas of the partition are held to.
-func (p *Partition) rules() replica.Rules {
+func (p *Partition) rules() isr.Rules {
 	c := p.config.Load()
-	return replica.Rules{Synced: c.Durability == commitlog.Fsync && !p.faults.WatermarkBeforeSync, MinInSync: c.MinInSync, MaxLag: p.maxLag}
+	return isr.Rules{Synced: c.Durability == commitlog.Fsync && !p.faults.WatermarkBeforeSync, MinInSync: c.MinInSync, MaxLag: p.maxLag}
 }
 
 // progress is how far the own log reaches.
-func (p *Partition) progress() replica.Progress {
-	return replica.Progress{End: p.log.EndOffset(), Synced: p.log.SyncedOffset()}
+func (p *Partition) progress() isr.Progress {
+	return isr.Progress{End: p.log.EndOffset(), Synced: p.log.SyncedOffset()}
 }
 
 // advance moves the high watermark as far as the replicas allow and releases the waiters below it. The caller

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/peer"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -143,7 +143,7 @@ func (c counting) Dial(ctx context.Context, addr string) (net.Conn, error) {
 func TestCopyRequestsAndAnswersAreReadAsWritten(t *testing.T) {
 	id := peer.PartitionID{Topic: [16]byte{1, 2}, Index: 3}
 	want := peer.CopyRequest{Node: 1, Epoch: 1 << 40, MaxWait: 500, MaxBytes: 1 << 20, Parts: []peer.CopyAsk{
-		{PartitionID: id, LeaderEpoch: 4, Tail: replica.Tail{Epoch: -1, End: 0}, Synced: 0, Wants: true},
+		{PartitionID: id, LeaderEpoch: 4, Tail: isr.Tail{Epoch: -1, End: 0}, Synced: 0, Wants: true},
 		{PartitionID: id, Leave: true},
 	}}
 	var got peer.CopyRequest
@@ -154,7 +154,7 @@ func TestCopyRequestsAndAnswersAreReadAsWritten(t *testing.T) {
 	if err := got.Read(text[:len(text)-1]); err == nil {
 		t.Error("a torn request is read")
 	}
-	part := peer.CopyPart{PartitionID: id, LeaderEpoch: 5, Code: 6, Parted: true, At: replica.Tail{Epoch: 2, End: 9}, HighWatermark: 8, LogStart: 1, Records: 3}
+	part := peer.CopyPart{PartitionID: id, LeaderEpoch: 5, Code: 6, Parted: true, At: isr.Tail{Epoch: 2, End: 9}, HighWatermark: 8, LogStart: 1, Records: 3}
 	answer, err := peer.ReadCopyAnswer(append(part.Append([]byte{0, 0}), "abc"...))
 	if err != nil {
 		t.Fatal(err)

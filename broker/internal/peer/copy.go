@@ -3,7 +3,7 @@ package peer
 import (
 	"encoding/binary"
 
-	"github.com/weirstream/weir/broker/internal/replica"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
@@ -31,7 +31,7 @@ type CopyRequest struct {
 type CopyAsk struct {
 	PartitionID
 	LeaderEpoch int32
-	Tail        replica.Tail
+	Tail        isr.Tail
 	Synced      int64
 	Wants       bool // the records behind the tail; else only its progress is told
 	Leave       bool // it follows no more
@@ -48,7 +48,7 @@ type CopyPart struct {
 	Again  bool
 	Purged int64
 	// At ends, where records follow, at the offset that they were asked for.
-	At                      replica.Tail
+	At                      isr.Tail
 	HighWatermark, LogStart int64
 	Records                 int // bytes that follow; -1 where the follower still has to wait for its records
 }
@@ -97,7 +97,7 @@ func (r *CopyRequest) Read(b []byte) error {
 	r.Parts = r.Parts[:0]
 	for range in.ArrayLen(askSize) {
 		p := CopyAsk{PartitionID: PartitionID{in.UUID(), in.Int32()}, LeaderEpoch: in.Int32()}
-		p.Tail = replica.Tail{Epoch: in.Int32(), End: in.Int64()}
+		p.Tail = isr.Tail{Epoch: in.Int32(), End: in.Int64()}
 		p.Synced = in.Int64()
 		flags := in.Int8()
 		p.Wants, p.Leave = flags&wantsBit != 0, flags&leaveBit != 0
@@ -155,7 +155,7 @@ func (a *CopyAnswer) Next() (p CopyPart, records []byte, more bool, err error) {
 	if flags&purgedBit != 0 {
 		p.Purged = a.in.Int64()
 	}
-	p.At = replica.Tail{Epoch: a.in.Int32(), End: a.in.Int64()}
+	p.At = isr.Tail{Epoch: a.in.Int32(), End: a.in.Int64()}
 	p.HighWatermark, p.LogStart = a.in.Int64(), a.in.Int64()
 	if p.Records = int(a.in.Int32()); p.Records > 0 {
 		records = a.in.Span(p.Records)

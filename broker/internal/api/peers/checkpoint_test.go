@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/api/route"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
@@ -26,7 +26,7 @@ func TestAFollowerOfAnyLevelIsToldToCopyAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		ask := wants(0)
-		ask.Tail = replica.Tail{Epoch: 5, End: 1}
+		ask.Tail = isr.Tail{Epoch: 5, End: 1}
 		r, out := request(ask), new(wire.Out)
 		resp, _, err := l.route.Start(l.live, &route.Session{}, peer.Version, r.Append(nil))
 		if err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/api/route"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/peer"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/broker/internal/wire"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -83,7 +83,7 @@ type feed struct {
 	queued bool
 	parted bool // it has to cut its log first
 	again  bool // all of it, without saving anything
-	at     replica.Tail
+	at     isr.Tail
 	err    error // why it gets nothing
 }
 
@@ -121,7 +121,7 @@ func (s *session) take(ask *peer.CopyAsk) {
 	if f == nil {
 		return
 	}
-	var at replica.Tail
+	var at isr.Tail
 	parted, err := false, f.err
 	if err == nil {
 		at, parted, err = f.from.Followed(s.request.Node, s.request.Epoch, ask.LeaderEpoch, ask.Tail, ask.Synced)

@@ -16,12 +16,12 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/isr"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/producer"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/broker/internal/replica"
 	"github.com/weirstream/weir/broker/internal/wire"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -96,7 +96,7 @@ func (f appended) Appended(_ int, _ partition.AppendResult, err error) { f(err) 
 
 // wants asks for the records behind an empty log.
 func wants(index int32) peer.CopyAsk {
-	return peer.CopyAsk{PartitionID: peer.PartitionID{Topic: [16]byte{1}, Index: index}, LeaderEpoch: 5, Tail: replica.Tail{Epoch: -1}, Wants: true}
+	return peer.CopyAsk{PartitionID: peer.PartitionID{Topic: [16]byte{1}, Index: index}, LeaderEpoch: 5, Tail: isr.Tail{Epoch: -1}, Wants: true}
 }
 
 // request is one of broker 2.
@@ -207,7 +207,7 @@ func TestAFollowerIsToldWhyItGetsNothing(t *testing.T) {
 		"an unknown partition":    {request(wants(4)), "4: UNKNOWN_TOPIC_ID"},
 		"an earlier leader":       {change(func(r *peer.CopyRequest) { r.Parts[0].LeaderEpoch = 4 }), "0: FENCED_LEADER_EPOCH"},
 		"a later leader":          {change(func(r *peer.CopyRequest) { r.Parts[0].LeaderEpoch = 6 }), "0: UNKNOWN_LEADER_EPOCH"},
-		"another history":         {change(func(r *peer.CopyRequest) { r.Parts[0].Tail = replica.Tail{Epoch: 3, End: 8} }), "0: epoch 3 ends at 0"},
+		"another history":         {change(func(r *peer.CopyRequest) { r.Parts[0].Tail = isr.Tail{Epoch: 3, End: 8} }), "0: epoch 3 ends at 0"},
 		"no room for an answer":   {change(func(r *peer.CopyRequest) { r.MaxBytes = -5 }), "0: offsets [0], committed to 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -297,7 +297,7 @@ func (l *leader) stored() peer.CopyAsk {
 		l.t.Fatal(err)
 	}
 	ask := wants(0)
-	ask.Tail, ask.Synced = replica.Tail{Epoch: 5, End: 1}, 1
+	ask.Tail, ask.Synced = isr.Tail{Epoch: 5, End: 1}, 1
 	return ask
 }
 

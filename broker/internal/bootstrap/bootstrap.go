@@ -1,10 +1,10 @@
-// Package founding decides how an empty node comes to its cluster. It asks the nodes that its configuration names who
+// Package bootstrap decides how an empty node comes to its cluster. It asks the nodes that its configuration names who
 // they are, and from their answers it follows what to do: to found a cluster with them, to begin as a voter of one that
 // was just founded, to join one that there is, or to wait.
 //
 // A cluster is founded only when all named nodes are there and empty. Otherwise a node that has lost its disk, or one
 // that cannot reach the others, would begin a second cluster beside the first.
-package founding
+package bootstrap
 
 import (
 	"fmt"

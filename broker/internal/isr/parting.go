@@ -1,4 +1,4 @@
-package replica
+package isr
 
 import "github.com/twmb/franz-go/pkg/kerr"
 

@@ -1,9 +1,9 @@
-// Package replicas is what this node holds of the cluster's partitions, by role. It opens the logs of
+// Package replicamanager is what this node holds of the cluster's partitions, by role. It opens the logs of
 // partitions that the node leads or follows, and takes those off the disk that are no longer its own. On
 // internal topics it hosts the coordinators of the partitions that the node leads.
 //
 // Reconcile alone changes any of that: it compares what is held with an image of the metadata.
-package replicas
+package replicamanager
 
 import (
 	"context"

@@ -1,7 +1,7 @@
-// Package replication keeps the partitions that this broker follows in line with their leaders. One fetcher for each
+// Package replicafetcher keeps the partitions that this broker follows in line with their leaders. One fetcher for each
 // leader asks for records over one connection, appends what comes, cuts logs that part from their leader's, and tells
 // how far each is on the disk.
-package replication
+package replicafetcher
 
 import (
 	"context"

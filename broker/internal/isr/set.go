@@ -1,4 +1,4 @@
-// Package replica decides what the replicas of one partition have in common: how far all of them have the
+// Package isr decides what the replicas of one partition have in common: how far all of them have the
 // log (the high watermark), which of them keep up (the in-sync set), and where the log of a follower parts
 // from its leader's.
 //
@@ -14,7 +14,7 @@
 // One rule carries the rest: a replica that may be in the in-sync set counts, whatever the leader has heard. A
 // request for another set may have been granted although its answer was lost. Any member can become the next
 // leader, so the high watermark never passes what one of them has.
-package replica
+package isr
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package replicas
+package replicamanager
 
 import (
 	"log/slog"
