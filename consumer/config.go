@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -111,7 +111,7 @@ func (c Config) withDefaults() (Config, error) {
 	case slices.ContainsFunc(c.Retries, func(d time.Duration) bool { return d < 0 }), c.HandlerTimeout < 0:
 		return bad("Retries and HandlerTimeout", "must not be negative")
 	}
-	for _, own := range []string{deadletter.RetryTopic(c.Group), deadletter.Topic(c.Group)} {
+	for _, own := range []string{dlqheaders.RetryTopic(c.Group), dlqheaders.Topic(c.Group)} {
 		if slices.Contains(c.Topics, own) {
 			return bad("Topics", fmt.Sprintf("has %s, which the consumer writes itself", own))
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -102,12 +102,12 @@ func (c Config) outageAdvice() string {
 }
 
 // failure says what a handler's error tells, and whether trying again is no use.
-func failure(err error) (_ deadletter.Error, dead bool) {
+func failure(err error) (_ dlqheaders.Error, dead bool) {
 	root, dead := cause(err)
 	if asked := (*retryAfterError)(nil); !dead && errors.As(err, &asked) { // the class is that of the handler's own error
 		root = asked.error
 	}
-	e := deadletter.Error{Class: deadletter.Class(root), Message: err.Error()}
+	e := dlqheaders.Error{Class: dlqheaders.Class(root), Message: err.Error()}
 	if panicked := (*panicError)(nil); errors.As(err, &panicked) {
 		e.Stack = string(panicked.stack)
 	}
@@ -118,17 +118,17 @@ func failure(err error) (_ deadletter.Error, dead bool) {
 }
 
 // letter returns the dead letter of a record.
-func (s *session) letter(it *flow.Item, why deadletter.Error) *Record {
-	l := deadletter.Letter{
+func (s *session) letter(it *flow.Item, why dlqheaders.Error) *Record {
+	l := dlqheaders.Letter{
 		Origin: origin(it.Record), Component: s.c.Group, Stage: "HANDLER", Group: s.c.Group,
 		Error: why, Attempts: int32(it.Past.Failures), FirstFailedAt: it.Past.FirstFailed.UnixMilli(),
 	}
-	return kafka.Letter(&l, s.topics.letters, withLineage(it), deadletter.Weir)
+	return kafka.Letter(&l, s.topics.letters, withLineage(it), dlqheaders.Weir)
 }
 
 // tell logs a failure: the first one of its kind, and then some that stand for all.
-func (s *session) tell(level slog.Level, message string, it *flow.Item, why *deadletter.Error, now time.Time) {
-	more, due := s.judging.tell(message+deadletter.Fingerprint(*why), now)
+func (s *session) tell(level slog.Level, message string, it *flow.Item, why *dlqheaders.Error, now time.Time) {
+	more, due := s.judging.tell(message+dlqheaders.Fingerprint(*why), now)
 	if !due {
 		return
 	}

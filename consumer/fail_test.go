@@ -12,18 +12,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/deadletter"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 // letterOf returns what a dead letter tells.
-func letterOf(t *testing.T, r *kgo.Record) deadletter.Letter {
+func letterOf(t *testing.T, r *kgo.Record) dlqheaders.Letter {
 	t.Helper()
-	headers := make([]deadletter.Header, len(r.Headers))
+	headers := make([]dlqheaders.Header, len(r.Headers))
 	for i, h := range r.Headers {
-		headers[i] = deadletter.Header(h)
+		headers[i] = dlqheaders.Header(h)
 	}
-	l, _, ok := deadletter.Read(headers)
+	l, _, ok := dlqheaders.Read(headers)
 	if !ok {
 		t.Fatalf("%s is no letter: %v", r.Value, r.Headers)
 	}
@@ -34,18 +34,18 @@ func letterOf(t *testing.T, r *kgo.Record) deadletter.Letter {
 func (c *cluster) forward() {
 	c.Helper()
 	var names []string
-	for _, tier := range delay.Tiers() {
+	for _, tier := range delayformat.Tiers() {
 		names = append(names, tier.Topic)
 	}
 	c.topic(2, names...)
-	cl, err := kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.ConsumerGroup(delay.Group), kgo.ConsumeTopics(names...), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.ConsumerGroup(delayformat.Group), kgo.ConsumeTopics(names...), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		c.Fatal(err)
 	}
 	c.Cleanup(cl.Close)
 	c.until("the forwarder is in its group", func() bool {
-		groups, err := c.adm.DescribeGroups(c.Context(), delay.Group)
-		return err == nil && len(groups[delay.Group].Members) > 0
+		groups, err := c.adm.DescribeGroups(c.Context(), delayformat.Group)
+		return err == nil && len(groups[delayformat.Group].Members) > 0
 	})
 	go func() {
 		for {
@@ -54,14 +54,14 @@ func (c *cluster) forward() {
 				return
 			}
 			fetches.EachRecord(func(r *kgo.Record) {
-				var h delay.Headers
+				var h delayformat.Headers
 				own := slices.DeleteFunc(slices.Clone(r.Headers), func(one kgo.RecordHeader) bool { return h.Take(one.Key, one.Value) })
-				to, err := h.Read(delay.Tier{}, r.Timestamp.UnixMilli())
+				to, err := h.Read(delayformat.Tier{}, r.Timestamp.UnixMilli())
 				if err != nil {
 					c.Errorf("the delay service would refuse a record: %v", err)
 					return
 				}
-				own = append(own, kgo.RecordHeader{Key: delay.HeaderDue, Value: fmt.Append(nil, to.Due)})
+				own = append(own, kgo.RecordHeader{Key: delayformat.HeaderDue, Value: fmt.Append(nil, to.Due)})
 				cl.Produce(c.Context(), &kgo.Record{Topic: to.Topic, Key: r.Key, Value: r.Value, Headers: own}, nil)
 			})
 		}
@@ -166,7 +166,7 @@ func TestRetriesThatAreRefused(t *testing.T) {
 			c := newCluster(t)
 			c.topic(1, "in")
 			small := "2000"
-			if _, err := c.adm.CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": &small}, delay.TierFor(time.Second)); err != nil {
+			if _, err := c.adm.CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": &small}, delayformat.TierFor(time.Second)); err != nil {
 				t.Fatal(err)
 			}
 			c.forward()
@@ -218,7 +218,7 @@ func TestReplayedLetters(t *testing.T) {
 	c.until("the record is dead", func() bool { return r.Stats().Dead == 1 })
 	c.caughtUp("in")
 	old := letterOf(t, c.read("dlq.group")[0])
-	back := deadletter.Letter{Origin: old.Origin, Replays: old.Replays + 1, ReplayedFrom: old.ID}
+	back := dlqheaders.Letter{Origin: old.Origin, Replays: old.Replays + 1, ReplayedFrom: old.ID}
 	if err := c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "group.retry", Key: []byte("k0"), Value: []byte("0"), Headers: withLetter(nil, &back)}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}

@@ -10,22 +10,22 @@ import (
 
 	"github.com/weirstream/weir/consumer/internal/flow"
 	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/deadletter"
-	tiers "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
 // retryOf returns the copy of a record that failed which comes back to the group after a wait. Behind the record's own
 // headers it says where the record was read first, and how often it was tried. success is the member's last one.
 func retryOf(topic string, it *flow.Item, wait time.Duration, success flow.Tick) *Record {
-	l := deadletter.Letter{
+	l := dlqheaders.Letter{
 		Origin: origin(it.Record), Attempts: int32(it.Past.Failures), FirstFailedAt: it.Past.FirstFailed.UnixMilli(),
 		Replays: it.Past.Replays, ReplayedFrom: it.Past.ReplayedFrom,
 	}
 	r := it.Record
 	own := slices.Clone(r.Headers)
 	for i, h := range own {
-		own[i].Key = tiers.Keep(h.Key)
+		own[i].Key = delayformat.Keep(h.Key)
 	}
 	evidence := kgo.RecordHeader{Key: evidenceHeader, Value: fmt.Appendf(nil, evidenceFormat, it.Past.First, it.Past.Proven, success)}
 	return delay.After(&Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: append(withLetter(own, &l), evidence)}, wait)
@@ -56,9 +56,9 @@ func readEvidence(headers []kgo.RecordHeader, past *flow.Past) (success flow.Tic
 	return 0
 }
 
-func withLetter(own []kgo.RecordHeader, l *deadletter.Letter) []kgo.RecordHeader {
+func withLetter(own []kgo.RecordHeader, l *dlqheaders.Letter) []kgo.RecordHeader {
 	headers := slices.Clip(own)
-	for _, h := range l.Append(nil, deadletter.Weir) {
+	for _, h := range l.Append(nil, dlqheaders.Weir) {
 		headers = append(headers, kgo.RecordHeader(h))
 	}
 	return headers
@@ -70,15 +70,15 @@ func withLineage(it *flow.Item) *Record {
 		return it.Record
 	}
 	r := *it.Record
-	l := deadletter.Letter{Origin: deadletter.Nowhere(), Replays: it.Past.Replays, ReplayedFrom: it.Past.ReplayedFrom}
+	l := dlqheaders.Letter{Origin: dlqheaders.Nowhere(), Replays: it.Past.Replays, ReplayedFrom: it.Past.ReplayedFrom}
 	r.Headers = withLetter(r.Headers, &l)
 	return &r
 }
 
 const logAppendTime = "LogAppendTime"
 
-func origin(r *Record) deadletter.Origin {
-	o := deadletter.Origin{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), TimestampType: "CreateTime"}
+func origin(r *Record) dlqheaders.Origin {
+	o := dlqheaders.Origin{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), TimestampType: "CreateTime"}
 	if r.Attrs.TimestampType() == 1 {
 		o.TimestampType = logAppendTime
 	}
@@ -119,11 +119,11 @@ func (s *session) unwrapAll(items []*flow.Item, now flow.Tick) {
 // there is taken as it is.
 func unwrap(r *Record) (*Record, *flow.Past) {
 	headers := kafka.Headers(r)
-	l, _, ok := deadletter.Read(headers)
+	l, _, ok := dlqheaders.Read(headers)
 	if !ok {
 		return r, nil
 	}
-	own := deadletter.Original(headers)
+	own := dlqheaders.Original(headers)
 	for i, h := range slices.Backward(headers) { // a letter among the headers of the record itself stays; behind this one are those of the way here
 		if h.Key == firstOfLetter {
 			own = headers[:i]
@@ -133,7 +133,7 @@ func unwrap(r *Record) (*Record, *flow.Past) {
 	first := *r
 	first.Headers = nil
 	for _, h := range own {
-		first.Headers = append(first.Headers, kgo.RecordHeader{Key: tiers.Kept(h.Key), Value: h.Value})
+		first.Headers = append(first.Headers, kgo.RecordHeader{Key: delayformat.Kept(h.Key), Value: h.Value})
 	}
 	if o := &l.Origin; o.Topic != "" && o.Partition >= 0 && o.Offset >= 0 {
 		first.Topic, first.Partition, first.Offset = o.Topic, o.Partition, o.Offset

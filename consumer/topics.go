@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
-	"github.com/weirstream/weir/internal/deadletter"
-	tiers "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -34,7 +34,7 @@ type topics struct {
 
 // delays reports whether a record can wait in a topic, and somebody sends it on.
 func (t *topics) delays(wait time.Duration) bool {
-	return t.waiting[tiers.TierFor(wait)] && t.served.Load()
+	return t.waiting[delayformat.TierFor(wait)] && t.served.Load()
 }
 
 // look asks whether a delay service runs. A consumer that may not know believes it.
@@ -42,11 +42,11 @@ func (t *topics) look(ctx context.Context, c *Config, adm *kadm.Client) {
 	if len(t.waiting) == 0 {
 		return
 	}
-	groups, err := adm.DescribeGroups(ctx, tiers.Group)
+	groups, err := adm.DescribeGroups(ctx, delayformat.Group)
 	if ctx.Err() != nil {
 		return
 	}
-	g := groups[tiers.Group]
+	g := groups[delayformat.Group]
 	runs := err != nil || g.Err != nil && !errors.Is(g.Err, kerr.GroupIDNotFound) || len(g.Members) > 0
 	if t.served.Swap(runs) && !runs {
 		c.Logger.Warn("no delay service runs: until one does, records that failed wait in memory; start one with: weir delay run")
@@ -173,10 +173,10 @@ func (p *preparation) list(ctx context.Context, names []string) (map[string]int,
 }
 
 func (p *preparation) run(ctx context.Context) (*topics, error) {
-	t := &topics{retry: deadletter.RetryTopic(p.c.Group), letters: deadletter.Topic(p.c.Group), waiting: map[string]bool{}, ids: p.ids}
+	t := &topics{retry: dlqheaders.RetryTopic(p.c.Group), letters: dlqheaders.Topic(p.c.Group), waiting: map[string]bool{}, ids: p.ids}
 	t.since = time.Now()
 	names := append([]string{t.retry, t.letters}, p.c.Topics...)
-	for _, tier := range tiers.Tiers() {
+	for _, tier := range delayformat.Tiers() {
 		names = append(names, tier.Topic)
 	}
 	there, err := p.list(ctx, names)
@@ -217,14 +217,14 @@ func (p *preparation) tiers(ctx context.Context, t *topics, there map[string]int
 	if p.c.Order != Unordered {
 		return
 	}
-	for _, tier := range tiers.Tiers() { // RetryAfter may ask for any of them
+	for _, tier := range delayformat.Tiers() { // RetryAfter may ask for any of them
 		if there[tier.Topic] > 0 {
 			t.waiting[tier.Topic] = true
 		}
 	}
 	missing := ""
 	for _, wait := range p.c.Retries {
-		if tier := tiers.TierFor(wait); wait >= shortWait && !t.waiting[tier] {
+		if tier := delayformat.TierFor(wait); wait >= shortWait && !t.waiting[tier] {
 			missing = tier
 		}
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/weirstream/weir/deadletter/internal/desk"
 	"github.com/weirstream/weir/deadletter/internal/rest"
+	"github.com/weirstream/weir/deadletter/internal/service"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/ops"
@@ -49,7 +49,7 @@ type Config struct {
 
 // Server serves the dead letters of a Kafka.
 type Server struct {
-	desk    *desk.Desk
+	desk    *service.Desk
 	handler *ops.Guarded
 	listen  *ops.Listener // nil for none
 	ready   chan struct{}
@@ -76,7 +76,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 		s.log = slog.Default()
 	}
 	cluster.ClientID, cluster.Logger = cmp.Or(cluster.ClientID, "weir-dlq"), s.log
-	if s.desk, err = desk.New(ctx, desk.Options{Cluster: cluster, Topics: c.Topics, Most: mostLetters, Log: s.log}); err != nil {
+	if s.desk, err = service.New(ctx, service.Options{Cluster: cluster, Topics: c.Topics, Most: mostLetters, Log: s.log}); err != nil {
 		return nil, err
 	}
 	guard := ops.Guard{Hosts: c.Hosts, HostsKey: "--host or Config.Hosts", Addrs: []string{c.Listen}, Strict: true}

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/deadletter"
-	headers "github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testcluster"
 )
@@ -100,11 +100,11 @@ func (o *office) put(records ...*kgo.Record) {
 // letter makes the dead letter of a record that billing could not handle.
 func letter(from *kgo.Record, why string) *kgo.Record {
 	const group = "billing"
-	l := headers.Letter{
-		Origin:    headers.Origin{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset, Timestamp: from.Timestamp.UnixMilli(), TimestampType: "CreateTime"},
-		Component: group, Group: group, Stage: "handle", Attempts: 4, Error: headers.Error{Class: "*errors.errorString", Message: why},
+	l := dlqheaders.Letter{
+		Origin:    dlqheaders.Origin{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset, Timestamp: from.Timestamp.UnixMilli(), TimestampType: "CreateTime"},
+		Component: group, Group: group, Stage: "handle", Attempts: 4, Error: dlqheaders.Error{Class: "*errors.errorString", Message: why},
 	}
-	return kafka.Letter(&l, headers.Topic(group), from, headers.Weir)
+	return kafka.Letter(&l, dlqheaders.Topic(group), from, dlqheaders.Weir)
 }
 
 // ask sends a request and reads its answer into to; it returns the status and the text.

@@ -16,35 +16,35 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	words "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 )
 
 // After returns a record that reaches the topic of r when d has passed since it was written. Until then it
 // waits in another topic. r stays as it is; key, value and headers are shared.
 func After(r *kgo.Record, d time.Duration) *kgo.Record {
-	return wait(r, d, words.HeaderMS, max(d, 0).Milliseconds())
+	return wait(r, d, delayformat.HeaderMS, max(d, 0).Milliseconds())
 }
 
 // Until returns a record that reaches the topic of r at a time, or at once if that is past. r stays as it
 // is; key, value and headers are shared.
 func Until(r *kgo.Record, at time.Time) *kgo.Record {
-	return wait(r, time.Until(at), words.HeaderUntil, at.UnixMilli())
+	return wait(r, time.Until(at), delayformat.HeaderUntil, at.UnixMilli())
 }
 
 func wait(r *kgo.Record, d time.Duration, name string, value int64) *kgo.Record {
-	out := &kgo.Record{Topic: words.TierFor(d), Partition: -1, Key: r.Key, Value: r.Value, Context: r.Context}
+	out := &kgo.Record{Topic: delayformat.TierFor(d), Partition: -1, Key: r.Key, Value: r.Value, Context: r.Context}
 	target := r.Topic
 	for _, h := range r.Headers {
-		ours := (&words.Headers{}).Take(h.Key, h.Value)
+		ours := (&delayformat.Headers{}).Take(h.Key, h.Value)
 		switch {
-		case h.Key == words.HeaderTopic: // it waits already
+		case h.Key == delayformat.HeaderTopic: // it waits already
 			target = string(h.Value)
-		case !ours, h.Key == words.HeaderID, h.Key == words.HeaderPartition:
+		case !ours, h.Key == delayformat.HeaderID, h.Key == delayformat.HeaderPartition:
 			out.Headers = append(out.Headers, h)
 		}
 	}
 	if target != "" {
-		out.Headers = append(out.Headers, header(words.HeaderTopic, target))
+		out.Headers = append(out.Headers, header(delayformat.HeaderTopic, target))
 	}
 	out.Headers = append(out.Headers, header(name, strconv.FormatInt(value, 10)))
 	return out
@@ -55,8 +55,8 @@ func wait(r *kgo.Record, d time.Duration, name string, value int64) *kgo.Record 
 func WithID(r *kgo.Record, id string) *kgo.Record {
 	out := *r
 	out.Headers = append(slices.Clip(slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
-		return h.Key == words.HeaderID
-	})), header(words.HeaderID, id))
+		return h.Key == delayformat.HeaderID
+	})), header(delayformat.HeaderID, id))
 	return &out
 }
 
@@ -65,8 +65,8 @@ func WithID(r *kgo.Record, id string) *kgo.Record {
 // its REST API or with "weir delay cancel". To use the id again right away, call [CancelSync].
 func Cancel(id string) *kgo.Record {
 	return &kgo.Record{
-		Topic: words.Tiers()[0].Topic, Partition: -1, Key: []byte(id),
-		Headers: []kgo.RecordHeader{header(words.HeaderOp, string(words.Cancel)), header(words.HeaderID, id)},
+		Topic: delayformat.Tiers()[0].Topic, Partition: -1, Key: []byte(id),
+		Headers: []kgo.RecordHeader{header(delayformat.HeaderOp, string(delayformat.Cancel)), header(delayformat.HeaderID, id)},
 	}
 }
 
@@ -95,7 +95,7 @@ func CancelSync(ctx context.Context, client *kgo.Client, ids ...string) error {
 // Due returns when a record that has arrived was due. It is not ok for one that did not wait.
 func Due(r *kgo.Record) (at time.Time, ok bool) {
 	for _, h := range slices.Backward(r.Headers) {
-		if h.Key == words.HeaderDue {
+		if h.Key == delayformat.HeaderDue {
 			ms, err := strconv.ParseInt(string(h.Value), 10, 64)
 			return time.UnixMilli(ms), err == nil
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams"
 )
@@ -139,7 +139,7 @@ func (w *wordCount) wantLetterOf(value string) {
 	n := 0
 	w.readTopic("dlq."+w.prefix, func(r *kgo.Record) {
 		n++
-		l, _, _ := deadletter.Read(kafka.Headers(r))
+		l, _, _ := dlqheaders.Read(kafka.Headers(r))
 		whole := string(r.Value) == value
 		if string(r.Key) != "a" || l.Origin.Offset != 1 || !strings.HasPrefix(value, string(r.Value)) || whole != (l.Truncated == "") {
 			w.t.Errorf("dead letter %s of %d bytes: %+v", r.Key, len(r.Value), l)

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -211,11 +211,11 @@ func testRefusedDeadLetter(w *refusing) {
 	letters := map[string]map[string]int{}
 	w.readTopic("dlq."+w.prefix, func(r *kgo.Record) {
 		kind, bad, _ := strings.Cut(string(r.Value), " ")
-		headers := make([]deadletter.Header, len(r.Headers))
+		headers := make([]dlqheaders.Header, len(r.Headers))
 		for i, h := range r.Headers {
-			headers[i] = deadletter.Header(h)
+			headers[i] = dlqheaders.Header(h)
 		}
-		l, _, ok := deadletter.Read(headers)
+		l, _, ok := dlqheaders.Read(headers)
 		if !ok || bad != "bad" || l.Error.Code != int32(refusedKinds()[kind].Code) || l.Operator != "to-"+kind || l.Origin.Topic != w.prefix+"-in" {
 			w.t.Errorf("letter %+v of %q", l, r.Value)
 		}

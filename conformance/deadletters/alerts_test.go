@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -59,7 +59,7 @@ func TestAlerts(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("these do not fire: %v\n%s", missing, get(t, "http://"+at+"/api/v1/rules", nil))
 		}
-		p.put(letter("x", deadletter.Error{Class: "TimeoutError"}), &kgo.Record{Topic: "orders", Value: []byte("x")})
+		p.put(letter("x", dlqheaders.Error{Class: "TimeoutError"}), &kgo.Record{Topic: "orders", Value: []byte("x")})
 		var firing struct {
 			Data struct {
 				Alerts []struct {
@@ -84,7 +84,7 @@ func TestAlerts(t *testing.T) {
 func (p *place) trouble(dir, worker string) string {
 	p.t.Helper()
 	p.topics(1, "dlq.billing", "orders")
-	old := letter("old", deadletter.Error{Class: "ParseError", Message: "no number"})
+	old := letter("old", dlqheaders.Error{Class: "ParseError", Message: "no number"})
 	old.Timestamp = time.Now().Add(-48 * time.Hour)
 	p.put(old)
 	var many []*kgo.Record

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 // size is how many letters there are.
@@ -29,7 +29,7 @@ func size(t *testing.T) int {
 func (p *place) fill(n int) {
 	p.t.Helper()
 	p.topics(4, "dlq.billing", "billing.retry", "orders", "shipping.retry")
-	kinds := []deadletter.Error{
+	kinds := []dlqheaders.Error{
 		{Class: "TimeoutError", Message: "no answer after 5s"},
 		{Class: "ParseError", Message: "no number"},
 		{Class: "RangeError", Message: "too large"},

@@ -16,7 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 
 	"github.com/weirstream/weir/conformance/rig"
@@ -131,12 +131,12 @@ func (p *place) topics(partitions int32, names ...string) {
 }
 
 // letter makes the letter of a record that billing could not handle.
-func letter(value string, e deadletter.Error) *kgo.Record {
-	l := deadletter.Letter{
-		Origin: deadletter.Origin{Topic: "orders", Partition: 0, Offset: 7, Timestamp: time.Now().UnixMilli()}, Component: "billing", Group: "billing",
+func letter(value string, e dlqheaders.Error) *kgo.Record {
+	l := dlqheaders.Letter{
+		Origin: dlqheaders.Origin{Topic: "orders", Partition: 0, Offset: 7, Timestamp: time.Now().UnixMilli()}, Component: "billing", Group: "billing",
 		Stage: "handle", Attempts: 4, Error: e,
 	}
-	return kafka.Letter(&l, "dlq.billing", &kgo.Record{Key: []byte("customer"), Value: []byte(value)}, deadletter.Weir)
+	return kafka.Letter(&l, "dlq.billing", &kgo.Record{Key: []byte("customer"), Value: []byte(value)}, dlqheaders.Weir)
 }
 
 func (p *place) put(records ...*kgo.Record) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 // visitor uses the page in a browser.
@@ -87,9 +87,9 @@ func TestThePage(t *testing.T) {
 	p.topics(2, "dlq.billing", "billing.retry")
 	const evil = `<img src=x onerror="document.title='hacked'"><script>document.title='hacked'</script>`
 	for i := range 30 {
-		e := deadletter.Error{Class: "ParseError", Message: "no price in " + evil}
+		e := dlqheaders.Error{Class: "ParseError", Message: "no price in " + evil}
 		if i%3 == 0 {
-			e = deadletter.Error{Class: "TimeoutError", Message: "no answer"}
+			e = dlqheaders.Error{Class: "TimeoutError", Message: "no answer"}
 		}
 		p.put(letter(`{"price": "4,50", "note": "`+evil+`"}`, e))
 	}

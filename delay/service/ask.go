@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/owner"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/rest"
 )
@@ -30,16 +30,16 @@ type asks struct {
 
 // open reads answers from now on, until close.
 func (a *asks) open(ctx, life context.Context, c kafka.Cluster, adm *kadm.Client) error {
-	ends, err := adm.ListEndOffsets(ctx, delay.AnswerTopic)
+	ends, err := adm.ListEndOffsets(ctx, delayformat.AnswerTopic)
 	if err == nil {
 		err = ends.Error()
 	}
 	if err != nil {
-		return fmt.Errorf("end of %s: %w", delay.AnswerTopic, err)
+		return fmt.Errorf("end of %s: %w", delayformat.AnswerTopic, err)
 	}
 	from := map[int32]kgo.Offset{}
 	ends.Each(func(o kadm.ListedOffset) { from[o.Partition] = kgo.NewOffset().At(o.Offset) })
-	a.cl, err = c.Client(life, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{delay.AnswerTopic: from}))
+	a.cl, err = c.Client(life, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{delayformat.AnswerTopic: from}))
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (s *Service) ask(ctx context.Context, c owner.Command) (answers []owner.Ans
 		return nil, nil, rest.Errorf(http.StatusServiceUnavailable, "the service is starting")
 	}
 	p := s.plan.Load()
-	if c.Op == delay.Cancel || c.Op == delay.Move || c.Op == delay.Fire {
+	if c.Op == delayformat.Cancel || c.Op == delayformat.Move || c.Op == delayformat.Fire {
 		if p, err = s.currentPlan(ctx); err != nil {
 			return nil, nil, rest.Errorf(http.StatusServiceUnavailable, "the command was not written, so repeat it: %v", err)
 		}

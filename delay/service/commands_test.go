@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay"
-	words "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
 )
 
@@ -88,7 +88,7 @@ func TestCommandsFromOtherPartitions(t *testing.T) {
 func TestATierThatIsDeleted(t *testing.T) {
 	b, dir := newBench(t), t.TempDir()
 	s, stop := b.serve(Config{Dir: dir})
-	if err := delaytopics.Create(t.Context(), s.cl, []words.Tier{{Topic: "delay-2s", Delay: 2 * time.Second, Target: "orders"}}, delaytopics.Form{Partitions: 1, Replicas: 1}); err != nil {
+	if err := delaytopics.Create(t.Context(), s.cl, []delayformat.Tier{{Topic: "delay-2s", Delay: 2 * time.Second, Target: "orders"}}, delaytopics.Form{Partitions: 1, Replicas: 1}); err != nil {
 		t.Fatal(err)
 	}
 	b.send(&kgo.Record{Topic: "delay-2s", Value: []byte("x"), Headers: []kgo.RecordHeader{{Key: "delay.id", Value: []byte("x")}}})

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay"
-	words "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -279,8 +279,8 @@ func TestAFirstStartThatWasInterrupted(t *testing.T) {
 func TestPartitionCounts(t *testing.T) {
 	b := newBench(t)
 	b.serve(Config{})
-	tier := words.Tier{Topic: "delay-300ms", Delay: 300 * time.Millisecond, Target: "orders"}
-	if err := delaytopics.Create(t.Context(), b.cl, []words.Tier{tier}, delaytopics.Form{Partitions: 7, Replicas: -1}); err != nil {
+	tier := delayformat.Tier{Topic: "delay-300ms", Delay: 300 * time.Millisecond, Target: "orders"}
+	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 7, Replicas: -1}); err != nil {
 		t.Fatal(err)
 	}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()))

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -45,13 +45,13 @@ func (s *Service) verify(ctx context.Context, layout uint64) error {
 }
 
 // currentTiers returns the tiers, including all that were added before the call.
-func (s *Service) currentTiers(ctx context.Context) ([]delay.Tier, error) {
+func (s *Service) currentTiers(ctx context.Context) ([]delayformat.Tier, error) {
 	err := s.table.Reach(ctx)
 	if err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) { // a deleted list has no new tiers
 		return s.tiers.list(), nil
 	}
 	var fresh tiers // a table stays failed after a fetch error, which must not stop records with an id for good
-	table, err := kafka.OpenTable(ctx, s.cluster, delay.TierTopic, fresh.apply(s.log))
+	table, err := kafka.OpenTable(ctx, s.cluster, delayformat.TierTopic, fresh.apply(s.log))
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ const replanKey = "(replan)"
 
 // announce makes all services replan, also those of earlier versions and those without a partition: they all watch the list of tiers.
 func (s *Service) announce(ctx context.Context) {
-	s.cl.Produce(ctx, &kgo.Record{Topic: delay.TierTopic, Key: []byte(replanKey)}, func(_ *kgo.Record, err error) {
+	s.cl.Produce(ctx, &kgo.Record{Topic: delayformat.TierTopic, Key: []byte(replanKey)}, func(_ *kgo.Record, err error) {
 		if err != nil && ctx.Err() == nil {
 			s.log.Warn("cannot tell the other services that the tiers have changed; records with a delay.id wait until they notice",
 				slog.Duration("within", lookEvery), slog.Any("error", err))

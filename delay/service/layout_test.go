@@ -13,7 +13,7 @@ import (
 
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/delay/internal/owner"
-	words "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/testkit"
 	"github.com/weirstream/weir/statestore"
@@ -106,14 +106,14 @@ func TestAnOwnerRefusesARecreatedCommandTopic(t *testing.T) {
 			t.Fatalf("got %v, want %q", err, want)
 		}
 	}
-	if _, err := adm.DeleteTopic(t.Context(), words.CommandTopic); err != nil {
+	if _, err := adm.DeleteTopic(t.Context(), delayformat.CommandTopic); err != nil {
 		t.Fatal(err)
 	}
-	refuses("describe topic " + words.CommandTopic)
-	if _, err := adm.CreateTopic(t.Context(), 1, -1, nil, words.CommandTopic); err != nil {
+	refuses("describe topic " + delayformat.CommandTopic)
+	if _, err := adm.CreateTopic(t.Context(), 1, -1, nil, delayformat.CommandTopic); err != nil {
 		t.Fatal(err)
 	}
-	refuses(words.CommandTopic + " was created again")
+	refuses(delayformat.CommandTopic + " was created again")
 	b.serve(Config{})
 	b.writer()("delay-1min", 0, "", "sent", "delay.id", "x", "delay.ms", "0")
 	b.expect("sent")
@@ -128,8 +128,8 @@ func TestVerifyReadsTheListOfTiers(t *testing.T) {
 	if err := s.verify(t.Context(), layout); err != nil {
 		t.Fatal(err)
 	}
-	tier := words.Tier{Topic: "delay-2s", Delay: 2 * time.Second}
-	if err := delaytopics.Create(t.Context(), b.cl, []words.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: 1}); err != nil {
+	tier := delayformat.Tier{Topic: "delay-2s", Delay: 2 * time.Second}
+	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.verify(t.Context(), layout); err == nil || !strings.Contains(err.Error(), "have changed") {

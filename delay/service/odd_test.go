@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/weirstream/weir/delay"
-	words "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
 )
 
@@ -86,8 +86,8 @@ func TestATierThatHasLostRecords(t *testing.T) {
 	if resp, err := adm.DeleteRecords(t.Context(), cut); err != nil || resp.Error() != nil {
 		t.Fatal(err, resp.Error())
 	}
-	tier := words.Tier{Topic: "delay-4h", Delay: 4 * time.Hour, Target: "orders"}
-	if err := delaytopics.Create(t.Context(), b.cl, []words.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: -1}); err != nil {
+	tier := delayformat.Tier{Topic: "delay-4h", Delay: 4 * time.Hour, Target: "orders"}
+	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: -1}); err != nil {
 		t.Fatal(err)
 	}
 	s, _ := b.serve(Config{})

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	words "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/testkit"
 )
 
@@ -23,7 +23,7 @@ func TestADeletedCommandTopic(t *testing.T) {
 	write("delay-1min", 0, "", "before", "delay.id", "z", "delay.ms", "0")
 	b.expect("before")
 	before := s.plan.Load().commands
-	if resp, err := kadm.NewClient(b.cl).DeleteTopic(t.Context(), words.CommandTopic); err != nil || resp.Err != nil {
+	if resp, err := kadm.NewClient(b.cl).DeleteTopic(t.Context(), delayformat.CommandTopic); err != nil || resp.Err != nil {
 		t.Fatal(err, resp.Err)
 	}
 	write("delay-1min", 1, "", "new", "delay.id", "x", "delay.ms", "0")

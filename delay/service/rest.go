@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/delay/internal/owner"
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/rest"
 )
 
@@ -22,9 +22,9 @@ func (s *Service) routes() http.Handler {
 		"GET /delay":                     s.tell,
 		"GET /delay/messages":            s.list,
 		"GET /delay/messages/{id}":       s.show,
-		"DELETE /delay/messages/{id}":    func(r *http.Request) (any, error) { return s.change(r, owner.Command{Op: delay.Cancel}) },
+		"DELETE /delay/messages/{id}":    func(r *http.Request) (any, error) { return s.change(r, owner.Command{Op: delayformat.Cancel}) },
 		"PATCH /delay/messages/{id}":     s.move,
-		"POST /delay/messages/{id}/fire": func(r *http.Request) (any, error) { return s.change(r, owner.Command{Op: delay.Fire}) },
+		"POST /delay/messages/{id}/fire": func(r *http.Request) (any, error) { return s.change(r, owner.Command{Op: delayformat.Fire}) },
 		"/delay/messages/{other...}":     misnamed,
 		"POST /delay/pause":              func(r *http.Request) (any, error) { return s.turn(r, timeline.Pause) },
 		"POST /delay/resume":             func(r *http.Request) (any, error) { return s.turn(r, timeline.Resume) },
@@ -102,7 +102,7 @@ func (s *Service) list(r *http.Request) (any, error) {
 			if err != nil {
 				return nil, rest.Errorf(http.StatusBadRequest, "%s=%s: want milliseconds since 1970", name, text)
 			}
-			if err := delay.CheckTime(name, n); err != nil {
+			if err := delayformat.CheckTime(name, n); err != nil {
 				return nil, rest.Errorf(http.StatusBadRequest, "%v", err)
 			}
 			*to = n
@@ -205,7 +205,7 @@ func (s *Service) change(r *http.Request, c owner.Command) (any, error) {
 		case timeline.Moved, timeline.Fired:
 			best = a.Result
 		case timeline.Cancelled:
-			if best == timeline.Unknown || best == timeline.Sent || c.Op == delay.Cancel {
+			if best == timeline.Unknown || best == timeline.Sent || c.Op == delayformat.Cancel {
 				best = a.Result
 			}
 		case timeline.Sent:
@@ -227,11 +227,11 @@ func (s *Service) change(r *http.Request, c owner.Command) (any, error) {
 }
 
 // done is the answer to an operation that had its effect.
-func done(op delay.Op) timeline.Result {
+func done(op delayformat.Op) timeline.Result {
 	switch op {
-	case delay.Cancel:
+	case delayformat.Cancel:
 		return timeline.Cancelled
-	case delay.Move:
+	case delayformat.Move:
 		return timeline.Moved
 	default:
 		return timeline.Fired
@@ -253,21 +253,21 @@ func (s *Service) move(r *http.Request) (any, error) {
 	var until int64
 	var err error
 	if to.Until != nil {
-		until, err = *to.Until, delay.CheckTime("until", *to.Until)
+		until, err = *to.Until, delayformat.CheckTime("until", *to.Until)
 	} else {
-		until, err = now+min(max(*to.MS, 0), 2*delay.MaxDelay.Milliseconds()), delay.CheckDelay("ms", *to.MS)
+		until, err = now+min(max(*to.MS, 0), 2*delayformat.MaxDelay.Milliseconds()), delayformat.CheckDelay("ms", *to.MS)
 	}
 	if err != nil {
 		return nil, rest.Errorf(http.StatusBadRequest, "%v", err)
 	}
-	if until-max(0, now) > delay.MaxDelay.Milliseconds() {
+	if until-max(0, now) > delayformat.MaxDelay.Milliseconds() {
 		return nil, rest.Errorf(http.StatusBadRequest, "that is more than a hundred years away; times are in milliseconds")
 	}
-	return s.change(r, owner.Command{Op: delay.Move, Due: max(until, 0)})
+	return s.change(r, owner.Command{Op: delayformat.Move, Due: max(until, 0)})
 }
 
 // turn pauses all timelines, or lets them go on.
-func (s *Service) turn(r *http.Request, op delay.Op) (any, error) {
+func (s *Service) turn(r *http.Request, op delayformat.Op) (any, error) {
 	_, missing, err := s.ask(r.Context(), owner.Command{Op: op})
 	if err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/owner"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/member"
@@ -153,7 +153,7 @@ func (s *Service) Run(ctx context.Context) error {
 	if err := s.prepare(ctx); err != nil {
 		return endOf(ctx, err)
 	}
-	if s.table, err = kafka.OpenTable(ctx, s.cluster, delay.TierTopic, s.tiers.apply(s.log)); err != nil {
+	if s.table, err = kafka.OpenTable(ctx, s.cluster, delayformat.TierTopic, s.tiers.apply(s.log)); err != nil {
 		return endOf(ctx, err)
 	}
 	defer s.table.Close()
@@ -169,7 +169,7 @@ func (s *Service) Run(ctx context.Context) error {
 	var group sync.WaitGroup
 	group.Go(func() {
 		member.Run(ctx, member.Options{
-			Client: s.cl, Group: delay.Group, Kind: "delay", Worker: slot.id, Instance: slot.id, Log: s.log,
+			Client: s.cl, Group: delayformat.Group, Kind: "delay", Worker: slot.id, Instance: slot.id, Log: s.log,
 			Session: 10 * time.Second, Heartbeat: time.Second, Rebalance: time.Minute,
 		}, s.changed)
 	})

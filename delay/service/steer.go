@@ -17,11 +17,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/delay/internal/owner"
-	"github.com/weirstream/weir/internal/assign"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/member"
+	"github.com/weirstream/weir/internal/rendezvous"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/statestore/pebble"
 )
@@ -29,7 +29,7 @@ import (
 // tiers are those of the list, as it is now.
 type tiers struct {
 	mu      sync.Mutex
-	all     map[string]delay.Tier
+	all     map[string]delayformat.Tier
 	changed chan struct{}
 }
 
@@ -44,7 +44,7 @@ func (t *tiers) apply(log *slog.Logger) func(*kgo.Record) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if t.all == nil {
-			t.all = map[string]delay.Tier{}
+			t.all = map[string]delayformat.Tier{}
 		}
 		if t.all[tier.Topic] = tier; gone {
 			delete(t.all, tier.Topic)
@@ -61,10 +61,10 @@ func (t *tiers) notify() {
 	}
 }
 
-func (t *tiers) list() []delay.Tier {
+func (t *tiers) list() []delayformat.Tier {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.SortedFunc(maps.Values(t.all), func(a, b delay.Tier) int {
+	return slices.SortedFunc(maps.Values(t.all), func(a, b delayformat.Tier) int {
 		return cmp.Or(cmp.Compare(a.Delay, b.Delay), cmp.Compare(a.Topic, b.Topic))
 	})
 }
@@ -78,25 +78,25 @@ const partitions = 4
 // prepare makes the topics that are missing. Tiers are made only where there are none at all: who has chosen some wants no
 // others.
 func (s *Service) prepare(ctx context.Context) error {
-	found, err := s.adm.ListTopicsWithInternal(ctx, delay.TierTopic)
+	found, err := s.adm.ListTopicsWithInternal(ctx, delayformat.TierTopic)
 	if err != nil {
-		return fmt.Errorf("topic %s: %w", delay.TierTopic, err)
+		return fmt.Errorf("topic %s: %w", delayformat.TierTopic, err)
 	}
-	var missing []delay.Tier
-	none := !found.Has(delay.TierTopic)
+	var missing []delayformat.Tier
+	none := !found.Has(delayformat.TierTopic)
 	if !none { // a first start may have been interrupted before it wrote its list
-		ends, err := s.adm.ListEndOffsets(ctx, delay.TierTopic)
+		ends, err := s.adm.ListEndOffsets(ctx, delayformat.TierTopic)
 		if err == nil {
 			err = ends.Error()
 		}
 		if err != nil {
-			return fmt.Errorf("topic %s: %w", delay.TierTopic, err)
+			return fmt.Errorf("topic %s: %w", delayformat.TierTopic, err)
 		}
-		end, _ := ends.Lookup(delay.TierTopic, 0)
+		end, _ := ends.Lookup(delayformat.TierTopic, 0)
 		none = end.Offset == 0
 	}
 	if none {
-		missing = delay.Tiers()
+		missing = delayformat.Tiers()
 		for i := range missing {
 			missing[i].Target = defaultTarget
 		}
@@ -125,11 +125,11 @@ func (s *Service) draw(ctx context.Context) (*plan, error) {
 	return p, s.grow(ctx, state, len(p.logs))
 }
 
-var errNoCommands = errors.New("topic " + delay.CommandTopic + " was deleted")
+var errNoCommands = errors.New("topic " + delayformat.CommandTopic + " was deleted")
 
 // describe returns the plan for some tiers, and the state topic. It asks a broker: s.adm would answer from its cache.
-func (s *Service) describe(ctx context.Context, list []delay.Tier) (*plan, *kmsg.MetadataResponseTopic, error) {
-	names := []string{delay.CommandTopic, delay.StateTopic}
+func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan, *kmsg.MetadataResponseTopic, error) {
+	names := []string{delayformat.CommandTopic, delayformat.StateTopic}
 	for _, t := range list {
 		names = append(names, t.Topic)
 	}
@@ -148,10 +148,10 @@ func (s *Service) describe(ctx context.Context, list []delay.Tier) (*plan, *kmsg
 		}
 		found[*d.Topic] = d
 	}
-	if found[delay.CommandTopic] == nil {
+	if found[delayformat.CommandTopic] == nil {
 		return nil, nil, errNoCommands
 	}
-	p := &plan{commands: owner.Number(delay.CommandTopic, found[delay.CommandTopic].TopicID)}
+	p := &plan{commands: owner.Number(delayformat.CommandTopic, found[delayformat.CommandTopic].TopicID)}
 	for _, t := range list {
 		d := found[t.Topic]
 		if d == nil {
@@ -165,23 +165,23 @@ func (s *Service) describe(ctx context.Context, list []delay.Tier) (*plan, *kmsg
 			p.logs[n] = append(p.logs[n], owner.Log{Tier: t, Number: owner.Number(t.Topic, d.TopicID)})
 		}
 	}
-	return p, found[delay.StateTopic], nil
+	return p, found[delayformat.StateTopic], nil
 }
 
 // grow gives each timeline a partition for what it keeps.
 func (s *Service) grow(ctx context.Context, state *kmsg.MetadataResponseTopic, n int) error {
 	if state == nil {
-		return fmt.Errorf("topic %s: %w", delay.StateTopic, kerr.UnknownTopicOrPartition)
+		return fmt.Errorf("topic %s: %w", delayformat.StateTopic, kerr.UnknownTopicOrPartition)
 	}
 	if len(state.Partitions) >= n {
 		return nil
 	}
-	resp, err := s.adm.UpdatePartitions(ctx, n, delay.StateTopic)
+	resp, err := s.adm.UpdatePartitions(ctx, n, delayformat.StateTopic)
 	if err == nil {
 		err = resp.Error()
 	}
 	if err != nil && !errors.Is(err, kerr.InvalidPartitions) { // another service was faster
-		return fmt.Errorf("add partitions to %s: %w", delay.StateTopic, err)
+		return fmt.Errorf("add partitions to %s: %w", delayformat.StateTopic, err)
 	}
 	return nil
 }
@@ -252,7 +252,7 @@ func (s *Service) setPlan(ctx context.Context, p *plan) {
 		s.announce(ctx)
 	}
 	if old != nil && old.commands != p.commands {
-		s.cl.PurgeTopicsFromClient(delay.CommandTopic) // the client would keep writing to the id of the deleted topic
+		s.cl.PurgeTopicsFromClient(delayformat.CommandTopic) // the client would keep writing to the id of the deleted topic
 	}
 	s.plan.Store(p)
 }
@@ -277,7 +277,7 @@ func (s *Service) reconcile(ctx context.Context, crew member.Crew, p *plan, dir 
 		work = append(work, strconv.Itoa(n))
 	}
 	mine := map[int32]bool{}
-	for _, name := range assign.Share(crew.Self, crew.Workers, work) {
+	for _, name := range rendezvous.Share(crew.Self, crew.Workers, work) {
 		n, _ := strconv.ParseInt(name, 10, 32) // it was a number
 		mine[int32(n)] = true
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 )
 
 // strays says of each topic that people take for a tier, and that is none, what to do: a broker may have made it for the first
@@ -28,12 +28,12 @@ func (s *Service) strays(ctx context.Context) ([]string, error) {
 			topic = *t.Topic
 		}
 		rest, ok := strings.CutPrefix(topic, "delay-")
-		known := slices.ContainsFunc(tiers, func(t delay.Tier) bool { return t.Topic == topic })
+		known := slices.ContainsFunc(tiers, func(t delayformat.Tier) bool { return t.Topic == topic })
 		if !ok || known || rest == "" || rest[0] < '0' || rest[0] > '9' {
 			continue
 		}
 		why := fmt.Sprintf("it is no tier yet; make it one with: weir delay topics create %s -b %s", topic, strings.Join(s.cluster.Brokers, ","))
-		if _, err := delay.ParseTier(topic); err != nil {
+		if _, err := delayformat.ParseTier(topic); err != nil {
 			why = err.Error()
 		}
 		all = append(all, fmt.Sprintf("nothing is sent from the topic %s: %s", topic, why))

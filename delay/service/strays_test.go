@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	words "github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
 )
 
@@ -50,8 +50,8 @@ func TestATopicThatIsNoTierYet(t *testing.T) {
 			t.Errorf("%q is logged %d times", want, n)
 		}
 	}
-	tier := words.Tier{Topic: "delay-4ms", Delay: 4 * time.Millisecond, Target: "orders"}
-	if err := delaytopics.Create(t.Context(), b.cl, []words.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: -1}); err != nil {
+	tier := delayformat.Tier{Topic: "delay-4ms", Delay: 4 * time.Millisecond, Target: "orders"}
+	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: -1}); err != nil {
 		t.Fatal(err)
 	}
 	if r := b.arrivals(1)[0]; string(r.Value) != "tea" {

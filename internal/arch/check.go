@@ -22,7 +22,7 @@ const (
 
 // ground is what every room may import.
 func ground() []string {
-	return []string{"internal/env", "internal/config", "internal/telemetry", "internal/deadletter", "internal/textfile"}
+	return []string{"internal/env", "internal/config", "internal/telemetry", "internal/dlqheaders", "internal/textfile"}
 }
 
 // Check returns one line for each breach of the rules in the tree at root,

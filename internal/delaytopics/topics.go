@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/deadletter"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -30,15 +30,15 @@ type value struct {
 }
 
 // Parse reads a record of the list of tiers; gone is one that is no tier any more.
-func Parse(r *kgo.Record) (t delay.Tier, gone bool, err error) {
+func Parse(r *kgo.Record) (t delayformat.Tier, gone bool, err error) {
 	if r.Value == nil {
-		return delay.Tier{Topic: string(r.Key)}, true, nil
+		return delayformat.Tier{Topic: string(r.Key)}, true, nil
 	}
 	var v value
 	if err := json.Unmarshal(r.Value, &v); err != nil {
-		return t, false, fmt.Errorf("%s: tier %s: %w", delay.TierTopic, r.Key, err)
+		return t, false, fmt.Errorf("%s: tier %s: %w", delayformat.TierTopic, r.Key, err)
 	}
-	return delay.Tier{Topic: string(r.Key), Delay: time.Duration(v.DelayMS) * time.Millisecond, Target: v.Target}, false, nil
+	return delayformat.Tier{Topic: string(r.Key), Delay: time.Duration(v.DelayMS) * time.Millisecond, Target: v.Target}, false, nil
 }
 
 // headroom is how much smaller than elsewhere the largest record of a tier is: in its target, and more so among the
@@ -62,7 +62,7 @@ func tierConfig() map[string]*string {
 
 // Create makes tiers and their targets, and the topics of the service. What is there already stays, but tiers are set to
 // keep their records, and get their new targets.
-func Create(ctx context.Context, cl *kgo.Client, tiers []delay.Tier, f Form) error {
+func Create(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier, f Form) error {
 	adm := kadm.NewClient(cl)
 	if err := createOwn(ctx, cl, f); err != nil {
 		return err
@@ -88,7 +88,7 @@ func Create(ctx context.Context, cl *kgo.Client, tiers []delay.Tier, f Form) err
 		if err != nil {
 			return err
 		}
-		records = append(records, &kgo.Record{Topic: delay.TierTopic, Key: []byte(t.Topic), Value: text})
+		records = append(records, &kgo.Record{Topic: delayformat.TierTopic, Key: []byte(t.Topic), Value: text})
 	}
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return fmt.Errorf("write the list of tiers: %w", err)
@@ -96,11 +96,11 @@ func Create(ctx context.Context, cl *kgo.Client, tiers []delay.Tier, f Form) err
 	return nil
 }
 
-func checkTarget(t delay.Tier) error {
+func checkTarget(t delayformat.Tier) error {
 	if t.Target == t.Topic {
 		return fmt.Errorf("%s cannot be its own target: its records would wait for ever", t.Topic)
 	}
-	return delay.CheckTarget(t.Target)
+	return delayformat.CheckTarget(t.Target)
 }
 
 // stateConfig has the topic compacted soon: each transaction writes to it, and an owner without an index reads all of it.
@@ -119,11 +119,11 @@ func createOwn(ctx context.Context, cl *kgo.Client, f Form) error {
 		partitions int32
 		configs    map[string]*string
 	}{
-		{delay.TierTopic, 1, map[string]*string{"cleanup.policy": new("compact")}},
-		{delay.StateTopic, f.Partitions, stateConfig()},
-		{delay.CommandTopic, 1, keep(32 * day)}, // longer than a service is off
-		{delay.AnswerTopic, 1, keep(time.Hour)},
-		{deadletter.Topic(delay.Name), f.Partitions, forever(nil)},
+		{delayformat.TierTopic, 1, map[string]*string{"cleanup.policy": new("compact")}},
+		{delayformat.StateTopic, f.Partitions, stateConfig()},
+		{delayformat.CommandTopic, 1, keep(32 * day)}, // longer than a service is off
+		{delayformat.AnswerTopic, 1, keep(time.Hour)},
+		{dlqheaders.Topic(delayformat.Name), f.Partitions, forever(nil)},
 	} {
 		if _, err := create(ctx, cl, t.name, Form{t.partitions, f.Replicas}, t.configs); err != nil {
 			return err

@@ -7,13 +7,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 // Letter returns the dead letter of a record for a topic: its bytes as they came, and behind its
 // own headers those of l, also in the words of another dialect. It seals l. Its time is that of
 // the failure, so that no retention deletes it for its age.
-func Letter(l *deadletter.Letter, topic string, r *kgo.Record, also deadletter.Dialect) *kgo.Record {
+func Letter(l *dlqheaders.Letter, topic string, r *kgo.Record, also dlqheaders.Dialect) *kgo.Record {
 	var random [10]byte
 	_, _ = rand.Read(random[:]) // never fails
 	l.Seal(time.Now().UnixMilli(), random)
@@ -26,8 +26,8 @@ func Letter(l *deadletter.Letter, topic string, r *kgo.Record, also deadletter.D
 
 // LetterWithin is [Letter] for a topic or producer whose batches may have at most limit bytes. Where the letter would be larger,
 // the record's value is truncated; if that is not enough, its headers are dropped, and then its key is truncated.
-// [deadletter.Letter.Truncated] names those parts, which keeps the letter from being replayed.
-func LetterWithin(l *deadletter.Letter, topic string, r *kgo.Record, also deadletter.Dialect, limit int) *kgo.Record {
+// [dlqheaders.Letter.Truncated] names those parts, which keeps the letter from being replayed.
+func LetterWithin(l *dlqheaders.Letter, topic string, r *kgo.Record, also dlqheaders.Dialect, limit int) *kgo.Record {
 	out := Letter(l, topic, r, also)
 	if Size(out) <= limit {
 		return out
@@ -38,23 +38,23 @@ func LetterWithin(l *deadletter.Letter, topic string, r *kgo.Record, also deadle
 		return Size(out) <= limit
 	}
 	// truncate keeps the start of a part, by which people can recognize the record.
-	truncate := func(part deadletter.Parts, bytes *[]byte) {
+	truncate := func(part dlqheaders.Parts, bytes *[]byte) {
 		if len(*bytes) > 0 && !fits() {
 			l.Truncated = l.Truncated.With(part)
 			fits()
 			*bytes = (*bytes)[:min(max(len(*bytes)+limit-Size(out), 0), len(*bytes), keptOfTruncated)]
 		}
 	}
-	truncate(deadletter.Value, &out.Value)
+	truncate(dlqheaders.Value, &out.Value)
 	if len(own) > 0 && !fits() {
-		own, l.Truncated = nil, l.Truncated.With(deadletter.Headers)
+		own, l.Truncated = nil, l.Truncated.With(dlqheaders.Headers)
 	}
 	if !fits() && len(out.Key) <= shortKey { // the description is what takes the room
-		also, l.Error.Stack, l.Error.Message = deadletter.Weir, "", l.Error.Message[:min(len(l.Error.Message), shortKey)]
+		also, l.Error.Stack, l.Error.Message = dlqheaders.Weir, "", l.Error.Message[:min(len(l.Error.Message), shortKey)]
 	}
-	truncate(deadletter.Key, &out.Key)
+	truncate(dlqheaders.Key, &out.Key)
 	if !fits() {
-		also, l.Error = deadletter.Weir, deadletter.Error{}
+		also, l.Error = dlqheaders.Weir, dlqheaders.Error{}
 		fits()
 	}
 	return out
@@ -69,7 +69,7 @@ const (
 // of its origin. One that names no origin is returned as it is.
 func First(r *kgo.Record) *kgo.Record {
 	headers := Headers(r)
-	l, _, _ := deadletter.Read(headers)
+	l, _, _ := dlqheaders.Read(headers)
 	if l.Origin.Topic == "" {
 		return r
 	}
@@ -78,21 +78,21 @@ func First(r *kgo.Record) *kgo.Record {
 	if l.Origin.Timestamp >= 0 {
 		first.Timestamp = time.UnixMilli(l.Origin.Timestamp)
 	}
-	first.Headers = RecordHeaders(deadletter.Original(headers))
+	first.Headers = RecordHeaders(dlqheaders.Original(headers))
 	return &first
 }
 
 // Headers returns the headers of a record as letters have them. The values are shared.
-func Headers(r *kgo.Record) []deadletter.Header {
-	headers := make([]deadletter.Header, len(r.Headers))
+func Headers(r *kgo.Record) []dlqheaders.Header {
+	headers := make([]dlqheaders.Header, len(r.Headers))
 	for i, h := range r.Headers {
-		headers[i] = deadletter.Header(h)
+		headers[i] = dlqheaders.Header(h)
 	}
 	return headers
 }
 
 // RecordHeaders is the other way round.
-func RecordHeaders(headers []deadletter.Header) []kgo.RecordHeader {
+func RecordHeaders(headers []dlqheaders.Header) []kgo.RecordHeader {
 	out := make([]kgo.RecordHeader, len(headers))
 	for i, h := range headers {
 		out[i] = kgo.RecordHeader(h)

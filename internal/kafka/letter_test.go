@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 func TestLettersFitTheirLimitAndNameWhatIsMissing(t *testing.T) {
@@ -18,14 +18,14 @@ func TestLettersFitTheirLimitAndNameWhatIsMissing(t *testing.T) {
 	some := func() []byte { return data[:random.IntN(1<<random.IntN(18))] }
 	for range 3000 {
 		r := &kgo.Record{Key: some(), Value: some(), Headers: []kgo.RecordHeader{{Key: "own", Value: some()}}}
-		l := deadletter.Letter{Origin: deadletter.Origin{Topic: "orders"}, Component: "copy", Error: deadletter.Error{Message: string(some())}}
+		l := dlqheaders.Letter{Origin: dlqheaders.Origin{Topic: "orders"}, Component: "copy", Error: dlqheaders.Error{Message: string(some())}}
 		whole, limit := l, 512+len(some())
-		out := LetterWithin(&l, "letters", r, deadletter.Connect, limit)
-		read, _, _ := deadletter.Read(Headers(out))
+		out := LetterWithin(&l, "letters", r, dlqheaders.Connect, limit)
+		read, _, _ := dlqheaders.Read(Headers(out))
 		var errs []error
-		for part, intact := range map[deadletter.Parts]bool{
-			deadletter.Key: len(out.Key) == len(r.Key), deadletter.Value: len(out.Value) == len(r.Value),
-			deadletter.Headers: out.Headers[0].Key == "own",
+		for part, intact := range map[dlqheaders.Parts]bool{
+			dlqheaders.Key: len(out.Key) == len(r.Key), dlqheaders.Value: len(out.Value) == len(r.Value),
+			dlqheaders.Headers: out.Headers[0].Key == "own",
 		} {
 			if intact == strings.Contains(string(read.Truncated), string(part)) {
 				errs = append(errs, errors.New("the mark is wrong about the "+string(part)))
@@ -34,7 +34,7 @@ func TestLettersFitTheirLimitAndNameWhatIsMissing(t *testing.T) {
 		if Size(out) > limit || read.Origin.Topic != "orders" {
 			errs = append(errs, errors.New("it is too large, or has no origin"))
 		}
-		if read.Truncated != "" && Size(Letter(&whole, "letters", r, deadletter.Connect)) <= limit {
+		if read.Truncated != "" && Size(Letter(&whole, "letters", r, dlqheaders.Connect)) <= limit {
 			errs = append(errs, errors.New("it would have fit"))
 		}
 		if err := errors.Join(errs...); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
@@ -163,11 +163,11 @@ func check(t *testing.T, brokers []string) {
 				done[string(r.Key)]++
 				return
 			}
-			headers := make([]deadletter.Header, len(r.Headers))
+			headers := make([]dlqheaders.Header, len(r.Headers))
 			for i, h := range r.Headers {
-				headers[i] = deadletter.Header(h)
+				headers[i] = dlqheaders.Header(h)
 			}
-			l, _, _ := deadletter.Read(headers)
+			l, _, _ := dlqheaders.Read(headers)
 			dead[l.Origin.Offset]++
 			if string(r.Value) != fmt.Sprintf("poisoned %d", l.Origin.Offset) || l.Stage != "deserialize" {
 				t.Errorf("%s in a letter of offset %d, stage %s", r.Value, l.Origin.Offset, l.Stage)

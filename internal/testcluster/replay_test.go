@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/deadletter"
-	headers "github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -30,8 +30,8 @@ func TestReplayOnAFullDisk(t *testing.T) {
 		}
 	}
 	for i := range n + 1 {
-		l := headers.Letter{Origin: headers.Origin{Topic: "orders"}, Group: "billing", Error: headers.Error{Message: "boom"}}
-		cl.Produce(c.ctx, kafka.Letter(&l, "dlq.billing", &kgo.Record{Value: fmt.Append(nil, i)}, headers.Weir), func(_ *kgo.Record, err error) {
+		l := dlqheaders.Letter{Origin: dlqheaders.Origin{Topic: "orders"}, Group: "billing", Error: dlqheaders.Error{Message: "boom"}}
+		cl.Produce(c.ctx, kafka.Letter(&l, "dlq.billing", &kgo.Record{Value: fmt.Append(nil, i)}, dlqheaders.Weir), func(_ *kgo.Record, err error) {
 			if err != nil {
 				t.Error(err)
 			}

@@ -1,12 +1,12 @@
 package streamstest
 
 import (
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/streams/processor"
 )
 
 // Letter says why a record is a dead letter.
-type Letter = deadletter.Letter
+type Letter = dlqheaders.Letter
 
 // DeadLetter is a record that was given up.
 type DeadLetter struct {
@@ -32,14 +32,14 @@ func (d *Driver) DeadLetters() []DeadLetter {
 
 // open tells a letter from the record in it.
 func open(m processor.Message) DeadLetter {
-	headers := make([]deadletter.Header, len(m.Headers))
+	headers := make([]dlqheaders.Header, len(m.Headers))
 	for i, h := range m.Headers {
-		headers[i] = deadletter.Header(h)
+		headers[i] = dlqheaders.Header(h)
 	}
-	l, _, _ := deadletter.Read(headers)
+	l, _, _ := dlqheaders.Read(headers)
 	m.Topic, m.Partition, m.Offset, m.Timestamp = l.Origin.Topic, l.Origin.Partition, l.Origin.Offset, l.Origin.Timestamp
 	m.Headers = nil
-	for _, h := range deadletter.Original(headers) {
+	for _, h := range dlqheaders.Original(headers) {
 		m.Headers = append(m.Headers, processor.Header(h))
 	}
 	return DeadLetter{Record: m, Letter: l}

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -31,12 +31,12 @@ type Policy struct {
 	Redactor  catalog.Redactor // for the errors in letters
 	Counts    *Counts
 
-	window deadletter.Window
+	window dlqheaders.Window
 }
 
 // failure is a record that failed.
 type failure struct {
-	origin deadletter.Origin
+	origin dlqheaders.Origin
 	stage  string // Kafka Connect's name of what was done
 	class  string // what did it
 	err    error
@@ -83,9 +83,9 @@ func (p *Policy) judge(f *failure) (*kgo.Record, error) {
 		return nil, nil
 	}
 	p.Counts.Letters.Add(1)
-	also := deadletter.Weir
+	also := dlqheaders.Weir
 	if p.Headers {
-		also = deadletter.Connect
+		also = dlqheaders.Connect
 	}
 	out := kafka.LetterWithin(&letter, p.Letters, f.record, also, cmp.Or(p.MaxLetter, math.MaxInt))
 	if letter.Truncated != "" {
@@ -105,10 +105,10 @@ func excerpt(data []byte) string {
 	return string(data)
 }
 
-func (p *Policy) letter(f *failure) deadletter.Letter {
-	e := deadletter.Error{Class: deadletter.Class(f.err), Message: p.Redactor.Text(f.err.Error())}
-	return deadletter.Letter{
+func (p *Policy) letter(f *failure) dlqheaders.Letter {
+	e := dlqheaders.Error{Class: dlqheaders.Class(f.err), Message: p.Redactor.Text(f.err.Error())}
+	return dlqheaders.Letter{
 		Origin: f.origin, Component: p.Connector, Task: strconv.Itoa(p.Task), Group: p.TakenBack, Stage: f.stage, Operator: f.class,
-		Error: e, Fingerprint: deadletter.Fingerprint(e), Attempts: 1,
+		Error: e, Fingerprint: dlqheaders.Fingerprint(e), Attempts: 1,
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 // Path is what records pass through between Kafka and a system.
@@ -88,8 +88,8 @@ func (p *Path) encode(ctx context.Context, r *plugin.Record, to *kgo.Record) (*k
 }
 
 // origin is where a record of Kafka stands.
-func origin(r *kgo.Record) deadletter.Origin {
-	return deadletter.Origin{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: milliseconds(r.Timestamp)}
+func origin(r *kgo.Record) dlqheaders.Origin {
+	return dlqheaders.Origin{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: milliseconds(r.Timestamp)}
 }
 
 func milliseconds(t time.Time) int64 {

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -215,7 +215,7 @@ func (s *Sink) read(ctx context.Context, fetches kgo.Fetches) (items []item, let
 
 // first returns a record as it first came: one that was replayed, for this sink alone, names its origin.
 func (s *Sink) first(r *kgo.Record) *kgo.Record {
-	if s.TakenBack == "" || r.Topic != deadletter.RetryTopic(s.TakenBack) {
+	if s.TakenBack == "" || r.Topic != dlqheaders.RetryTopic(s.TakenBack) {
 		return r
 	}
 	return kafka.First(r)

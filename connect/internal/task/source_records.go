@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -160,8 +160,8 @@ func (s *Source) like(refused *kgo.Record, reason error) func(*kgo.Record) bool 
 }
 
 // from is the origin of a source's record: the topic that it was for.
-func from(topic string) deadletter.Origin {
-	o := deadletter.Nowhere()
+func from(topic string) dlqheaders.Origin {
+	o := dlqheaders.Nowhere()
 	o.Topic = topic
 	return o
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -56,7 +56,7 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 // takeBack lets a sink read what is replayed of its dead letters. It does without where it has no right to the
 // topic: then its letters name no group, and whoever replays them is asked for another way.
 func (w *Worker) takeBack(ctx context.Context, s *task.Sink, values map[string]string) {
-	topic := deadletter.RetryTopic(s.Group)
+	topic := dlqheaders.RetryTopic(s.Group)
 	cl, done, err := w.admin(ctx, values)
 	if err == nil {
 		defer done()

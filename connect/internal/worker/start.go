@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -100,7 +100,7 @@ func topicIDs(ctx context.Context, cl *kgo.Client, names []string) (map[string][
 func (s *startOffsets) choose(ctx context.Context, cl *kgo.Client, places []plugin.Place) (map[plugin.Place]int64, error) {
 	byTopic := map[string][]int32{}
 	for _, place := range places {
-		if place.Topic != deadletter.RetryTopic(s.group) {
+		if place.Topic != dlqheaders.RetryTopic(s.group) {
 			byTopic[place.Topic] = append(byTopic[place.Topic], place.Partition)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/state"
-	"github.com/weirstream/weir/internal/assign"
+	"github.com/weirstream/weir/internal/rendezvous"
 )
 
 // piece names a piece of work: a connector, or one of its tasks.
@@ -115,7 +115,7 @@ func (w *Worker) wants(restarts map[string]int) map[string]wanted {
 	})
 	mine := map[string]wanted{}
 	crew := w.crew.Load()
-	for _, key := range assign.Share(crew.Self, crew.Workers, order) {
+	for _, key := range rendezvous.Share(crew.Self, crew.Workers, order) {
 		mine[key] = all[key]
 	}
 	return mine

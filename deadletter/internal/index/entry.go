@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 // Entry is what is known of a letter without its record.
@@ -13,7 +13,7 @@ type Entry struct {
 	Time    int64 // of the letter's record, in milliseconds
 	Seq     int64 // entries are numbered as they come
 	Dialect string
-	Letter  deadletter.Letter // without its stack, and with a short message
+	Letter  dlqheaders.Letter // without its stack, and with a short message
 	Size    int               // bytes of key, value and headers
 	Key     string            // its begin, and no text at all maybe
 
@@ -29,14 +29,14 @@ const (
 )
 
 // Read makes the entry of a record in a letter topic. With whole it can be searched to its end.
-func Read(place Place, time int64, key, value []byte, headers []deadletter.Header, whole bool) *Entry {
-	l, d, known := deadletter.Read(headers)
+func Read(place Place, time int64, key, value []byte, headers []dlqheaders.Header, whole bool) *Entry {
+	l, d, known := dlqheaders.Read(headers)
 	e := &Entry{Place: place, Time: time, Size: len(key) + len(value), Dialect: "none"}
 	if known {
 		e.Dialect = d.String()
 	}
 	if l.Fingerprint == "" {
-		l.Fingerprint = deadletter.Fingerprint(l.Error)
+		l.Fingerprint = dlqheaders.Fingerprint(l.Error)
 	}
 	for _, name := range []*string{&l.Fingerprint, &l.Error.Class, &l.Component, &l.Group, &l.Origin.Topic, &l.Task, &l.Stage, &l.Operator, &l.ID} {
 		*name = strings.ToValidUTF8(*name, "\uFFFD") // headers are bytes, and metrics and JSON take text alone
@@ -58,7 +58,7 @@ func Read(place Place, time int64, key, value []byte, headers []deadletter.Heade
 	}
 	e.Letter = l
 	key, value = limit(key, keptKey), limit(value, keptValue)
-	own, room, size := deadletter.Original(headers), keptHeaders, len(key)+len(value)+1
+	own, room, size := dlqheaders.Original(headers), keptHeaders, len(key)+len(value)+1
 	for i, h := range own {
 		n := len(h.Key) + len(h.Value) + 2
 		if room -= n; room < 0 && !whole {

@@ -10,11 +10,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-func read(offset, at int64, l deadletter.Letter, value string) *Entry {
-	return Read(Place{"dlq.a", 0, offset}, at, []byte("key"), []byte(value), l.Append(nil, deadletter.Weir), false)
+func read(offset, at int64, l dlqheaders.Letter, value string) *Entry {
+	return Read(Place{"dlq.a", 0, offset}, at, []byte("key"), []byte(value), l.Append(nil, dlqheaders.Weir), false)
 }
 
 func TestPlaces(t *testing.T) {
@@ -32,7 +32,7 @@ func TestPlaces(t *testing.T) {
 // TestLateFates: what was written first does not win because it is read last.
 func TestLateFates(t *testing.T) {
 	var f Fates
-	e := read(1, 7, deadletter.Letter{ID: "x"}, "")
+	e := read(1, 7, dlqheaders.Letter{ID: "x"}, "")
 	key := []byte(e.String())
 	fate := func(s State, of int64) []byte {
 		text, err := json.Marshal(Fate{State: s, Of: of})
@@ -69,7 +69,7 @@ func TestLateFates(t *testing.T) {
 }
 
 func TestFilters(t *testing.T) {
-	l := deadletter.Letter{ID: "id-7", Component: "billing", Group: "billing", Fingerprint: "abcd", Origin: deadletter.Origin{Topic: "orders"}, Error: deadletter.Error{Class: "E", Message: "Bad Price"}}
+	l := dlqheaders.Letter{ID: "id-7", Component: "billing", Group: "billing", Fingerprint: "abcd", Origin: dlqheaders.Origin{Topic: "orders"}, Error: dlqheaders.Error{Class: "E", Message: "Bad Price"}}
 	e := read(1, 100, l, "Tea for two")
 	for _, test := range []struct {
 		f    Filter
@@ -115,7 +115,7 @@ func TestContains(t *testing.T) {
 
 // TestBytesStayText: names come from headers, and a cut value does not end within a letter.
 func TestBytesStayText(t *testing.T) {
-	e := Read(Place{"dlq.a", 0, 0}, 1, []byte(strings.Repeat("é", 200)), []byte("x"), []deadletter.Header{{Key: "dlq.component", Value: []byte{0xff}}}, false)
+	e := Read(Place{"dlq.a", 0, 0}, 1, []byte(strings.Repeat("é", 200)), []byte("x"), []dlqheaders.Header{{Key: "dlq.component", Value: []byte{0xff}}}, false)
 	if e.Letter.Component != "\uFFFD" || len(e.Key) != keptKey || !strings.HasSuffix(e.Key, "é") {
 		t.Errorf("%q %d", e.Letter.Component, len(e.Key))
 	}
@@ -128,7 +128,7 @@ func TestBytesStayText(t *testing.T) {
 func TestKinds(t *testing.T) {
 	x := New(100)
 	for i := range int64(10) {
-		l := deadletter.Letter{ID: "x", Component: fmt.Sprint("c", i%2), Error: deadletter.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
+		l := dlqheaders.Letter{ID: "x", Component: fmt.Sprint("c", i%2), Error: dlqheaders.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
 		if i == 4 {
 			l.Error.Class = "F"
 		}
@@ -161,7 +161,7 @@ func TestKinds(t *testing.T) {
 func TestTheNewestStay(t *testing.T) {
 	x := New(100)
 	for i := range int64(1000) {
-		x.Add(read(i, (i*7919)%1000, deadletter.Letter{ID: "x"}, ""))
+		x.Add(read(i, (i*7919)%1000, dlqheaders.Letter{ID: "x"}, ""))
 	}
 	found := x.Find(&Filter{})
 	if len(found) < 100 || len(found) > 125 || x.Dropped()+int64(len(found)) != 1000 {
@@ -187,7 +187,7 @@ func TestAHundredThousand(t *testing.T) {
 	value := strings.Repeat("some text of a record, ", 45)
 	began := time.Now()
 	for i := range int64(100_000) {
-		l := deadletter.Letter{ID: "x", Fingerprint: fmt.Sprint(i % 5), Component: "billing", Error: deadletter.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
+		l := dlqheaders.Letter{ID: "x", Fingerprint: fmt.Sprint(i % 5), Component: "billing", Error: dlqheaders.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
 		x.Add(read(i, i, l, value+fmt.Sprint(i)))
 	}
 	t.Log("read", time.Since(began))

@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/weirstream/weir/deadletter/internal/desk"
 	"github.com/weirstream/weir/deadletter/internal/index"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/deadletter/internal/service"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/rest"
 )
 
@@ -48,10 +48,10 @@ func (a *API) edit(r *http.Request) (any, error) {
 	if err := read(r, &body); err != nil {
 		return nil, err
 	}
-	edit := desk.Edit{Key: body.Key.b, SetKey: body.Key.set, Value: body.Value.b, SetValue: body.Value.set, SetHeaders: body.Headers != nil}
+	edit := service.Edit{Key: body.Key.b, SetKey: body.Key.set, Value: body.Value.b, SetValue: body.Value.set, SetHeaders: body.Headers != nil}
 	if body.Headers != nil {
 		for _, h := range *body.Headers {
-			edit.Headers = append(edit.Headers, deadletter.Header{Key: h.Key, Value: h.Value.b})
+			edit.Headers = append(edit.Headers, dlqheaders.Header{Key: h.Key, Value: h.Value.b})
 		}
 	}
 	next, err := a.Desk.Mend(r.Context(), p, edit)
@@ -89,7 +89,7 @@ func (a *API) purge(r *http.Request) (any, error) {
 // replay begins a replay, or says what one would do.
 func (a *API) replay(r *http.Request) (any, error) {
 	var body struct {
-		desk.Replay
+		service.Replay
 		Dry bool `json:"dry_run"`
 	}
 	if err := read(r, &body); err != nil {

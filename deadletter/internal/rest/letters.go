@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"github.com/weirstream/weir/deadletter/internal/desk"
 	"github.com/weirstream/weir/deadletter/internal/index"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/deadletter/internal/service"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/rest"
 )
 
@@ -136,16 +136,16 @@ type wholeJSON struct {
 	About   []headerJSON `json:"letter_headers"` // that tell of the failure
 }
 
-func showWhole(l *desk.Letter) wholeJSON {
+func showWhole(l *service.Letter) wholeJSON {
 	whole := wholeJSON{letterJSON: showLetter(&l.Found), Stack: l.Letter.Error.Stack, Value: octets{b: l.Record.Value}, Headers: []headerJSON{}, About: []headerJSON{}}
 	whole.Key = octets{b: l.Record.Key}
-	headers := make([]deadletter.Header, len(l.Record.Headers))
+	headers := make([]dlqheaders.Header, len(l.Record.Headers))
 	for i, h := range l.Record.Headers {
-		headers[i] = deadletter.Header(h)
+		headers[i] = dlqheaders.Header(h)
 	}
 	for _, h := range headers {
 		shown := headerJSON{h.Key, octets{b: h.Value}}
-		if deadletter.IsOwn(headers, h.Key) {
+		if dlqheaders.IsOwn(headers, h.Key) {
 			whole.Headers = append(whole.Headers, shown)
 		} else {
 			whole.About = append(whole.About, shown)
@@ -186,7 +186,7 @@ func (a *API) export(w http.ResponseWriter, r *http.Request) {
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
 	begun := false
-	err = a.Desk.Export(r.Context(), &f, func(l *desk.Letter) error {
+	err = a.Desk.Export(r.Context(), &f, func(l *service.Letter) error {
 		if !begun {
 			w.Header().Set("Content-Type", "application/x-ndjson")
 			w.Header().Set("X-Content-Type-Options", "nosniff")

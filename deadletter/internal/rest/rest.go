@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/weirstream/weir/deadletter/internal/desk"
 	"github.com/weirstream/weir/deadletter/internal/index"
+	"github.com/weirstream/weir/deadletter/internal/service"
 	"github.com/weirstream/weir/internal/rest"
 )
 
 // API answers for one desk.
 type API struct {
-	Desk *desk.Desk
+	Desk *service.Desk
 }
 
 // style is how the API responds. Most errors without a status come from the brokers, and a purge of millions takes its time.

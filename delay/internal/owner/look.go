@@ -8,22 +8,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 )
 
 // The commands that change nothing. They go the way of the others, so that any instance can ask all timelines,
 // and the answer knows of everything that was written before.
 const (
-	List delay.Op = "list" // records that wait
-	Tell delay.Op = "tell" // how the timeline is
+	List delayformat.Op = "list" // records that wait
+	Tell delayformat.Op = "tell" // how the timeline is
 )
 
 // known tells whether an operation can be a command.
-func known(op delay.Op) bool {
+func known(op delayformat.Op) bool {
 	switch op {
-	case delay.Cancel, delay.Move, delay.Fire, timeline.Pause, timeline.Resume, timeline.Resolve, List, Tell, meet, met:
+	case delayformat.Cancel, delayformat.Move, delayformat.Fire, timeline.Pause, timeline.Resume, timeline.Resolve, List, Tell, meet, met:
 		return true
-	case delay.Schedule:
+	case delayformat.Schedule:
 	}
 	return false
 }
@@ -119,7 +119,7 @@ func (o *Owner) message(e *timeline.Entry) (Message, error) {
 		if headers += len(h.Key) + min(len(h.Value), shown); headers > mostHeaders {
 			break
 		}
-		if !(&delay.Headers{}).Take(h.Key, h.Value) {
+		if !(&delayformat.Headers{}).Take(h.Key, h.Value) {
 			if m.Headers == nil {
 				m.Headers = map[string]string{}
 			}

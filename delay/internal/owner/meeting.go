@@ -10,14 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
 )
 
 // The request and the response of a round of the [barrier], among the commands.
 const (
-	meet delay.Op = "meet" // have the others passed on all commands and claims of their tiers?
-	met  delay.Op = "met"  // one of them has
+	meet delayformat.Op = "meet" // have the others passed on all commands and claims of their tiers?
+	met  delayformat.Op = "met"  // one of them has
 )
 
 // Met says that an owner has read what was written to its tiers before the commands up to an offset.

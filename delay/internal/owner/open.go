@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/statestore"
 )
@@ -79,7 +79,7 @@ func (o *Owner) open(ctx context.Context) error {
 		return err
 	}
 	o.Counts.Rebuild.Store(int64(o.Clock.Now().Sub(began)))
-	from := map[string]map[int32]kgo.Offset{delay.CommandTopic: {0: kgo.NewOffset().At(o.tl.Next(o.Commands))}}
+	from := map[string]map[int32]kgo.Offset{delayformat.CommandTopic: {0: kgo.NewOffset().At(o.tl.Next(o.Commands))}}
 	for _, l := range o.Logs {
 		from[l.Tier.Topic] = map[int32]kgo.Offset{o.Partition: kgo.NewOffset().At(o.tl.Next(l.Number))}
 	}
@@ -90,12 +90,12 @@ func (o *Owner) open(ctx context.Context) error {
 // checkCommands returns an error if the command topic was created again since the service made its plan. The owner would keep
 // its offset under the old topic's number, and the next one would apply the same commands again.
 func (o *Owner) checkCommands(ctx context.Context) error {
-	found, err := o.adm.ListTopicsWithInternal(ctx, delay.CommandTopic)
+	found, err := o.adm.ListTopicsWithInternal(ctx, delayformat.CommandTopic)
 	if err = cmp.Or(err, found.Error()); err != nil {
-		return fmt.Errorf("describe topic %s: %w", delay.CommandTopic, err)
+		return fmt.Errorf("describe topic %s: %w", delayformat.CommandTopic, err)
 	}
-	if Number(delay.CommandTopic, found[delay.CommandTopic].ID) != o.Commands {
-		return fmt.Errorf("topic %s was created again; the partition waits until the service has noticed that", delay.CommandTopic)
+	if Number(delayformat.CommandTopic, found[delayformat.CommandTopic].ID) != o.Commands {
+		return fmt.Errorf("topic %s was created again; the partition waits until the service has noticed that", delayformat.CommandTopic)
 	}
 	return nil
 }
@@ -176,13 +176,13 @@ func listed(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 
 // learn reads the timeline's own records that its index does not know.
 func (o *Owner) learn(ctx context.Context) error {
-	ends, err := listed(o.adm.ListEndOffsets(ctx, delay.StateTopic))
+	ends, err := listed(o.adm.ListEndOffsets(ctx, delayformat.StateTopic))
 	if err != nil {
 		return err
 	}
-	end, ok := ends.Lookup(delay.StateTopic, o.Partition)
+	end, ok := ends.Lookup(delayformat.StateTopic, o.Partition)
 	if !ok {
-		return fmt.Errorf("topic %s has no partition %d", delay.StateTopic, o.Partition)
+		return fmt.Errorf("topic %s has no partition %d", delayformat.StateTopic, o.Partition)
 	}
 	var some []timeline.Record
 	var failed error
@@ -192,7 +192,7 @@ func (o *Owner) learn(ctx context.Context) error {
 		}
 		some = some[:0]
 	}
-	err = kafka.ReadPartition(ctx, o.Cluster, delay.StateTopic, o.Partition, o.tl.State(), end.Offset, func(r *kgo.Record) {
+	err = kafka.ReadPartition(ctx, o.Cluster, delayformat.StateTopic, o.Partition, o.tl.State(), end.Offset, func(r *kgo.Record) {
 		if some = append(some, timeline.Record{Key: r.Key, Value: r.Value}); len(some) == batchRecords {
 			learn()
 		}
@@ -218,7 +218,7 @@ func (o *Owner) recall(ctx context.Context, l Log, start int64) error {
 		if r.Offset >= to {
 			return
 		}
-		if e, op, _ := read(l, r); op == delay.Schedule {
+		if e, op, _ := read(l, r); op == delayformat.Schedule {
 			some = append(some, e)
 		}
 		if len(some) == batchRecords {

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/statestore"
@@ -29,17 +29,17 @@ import (
 
 // Log is a topic of which a timeline reads a partition.
 type Log struct {
-	Tier   delay.Tier
+	Tier   delayformat.Tier
 	Number uint32 // stands for the topic; another one with its name has another number
 }
 
 // Options are what an owner is made of.
 type Options struct {
 	Partition  int32
-	Partitions int32        // how many there are, each with an owner
-	Logs       []Log        // of the tiers that have the partition
-	Tiers      []delay.Tier // all of the list, also those whose topics were deleted
-	Commands   uint32       // the number of the topic with the commands
+	Partitions int32              // how many there are, each with an owner
+	Logs       []Log              // of the tiers that have the partition
+	Tiers      []delayformat.Tier // all of the list, also those whose topics were deleted
+	Commands   uint32             // the number of the topic with the commands
 	Cluster    kafka.Cluster
 	Engine     statestore.Engine
 	Dir        string // of the indexes
@@ -60,7 +60,7 @@ type Options struct {
 // Owner is the owner of one partition.
 type Owner struct {
 	Options
-	tiers   map[uint32]delay.Tier
+	tiers   map[uint32]delayformat.Tier
 	numbers map[string]uint32
 
 	turns   turns       // send
@@ -94,7 +94,7 @@ type Owner struct {
 
 // New returns an owner that does not work yet.
 func New(o Options) *Owner {
-	own := &Owner{Options: o, tiers: map[uint32]delay.Tier{}, large: map[string]bool{}, numbers: map[string]uint32{delay.CommandTopic: o.Commands}, brake: brake{rate: o.CatchUp}}
+	own := &Owner{Options: o, tiers: map[uint32]delayformat.Tier{}, large: map[string]bool{}, numbers: map[string]uint32{delayformat.CommandTopic: o.Commands}, brake: brake{rate: o.CatchUp}}
 	own.barrier = newBarrier()
 	own.targets = targets{clock: func() time.Time { return time.UnixMilli(own.now()) }, fails: map[string]time.Time{}}
 	for _, l := range o.Logs {
@@ -104,12 +104,12 @@ func New(o Options) *Owner {
 }
 
 // tier returns the tier of a log. The topic may have been deleted while records of it wait.
-func (o *Owner) tier(log uint32) delay.Tier {
+func (o *Owner) tier(log uint32) delayformat.Tier {
 	if t, ok := o.tiers[log]; ok {
 		return t
 	}
-	gone := delay.Tier{Topic: o.tl.Progress().Logs[log].Topic}
-	if i := slices.IndexFunc(o.Tiers, func(t delay.Tier) bool { return t.Topic == gone.Topic }); i >= 0 {
+	gone := delayformat.Tier{Topic: o.tl.Progress().Logs[log].Topic}
+	if i := slices.IndexFunc(o.Tiers, func(t delayformat.Tier) bool { return t.Topic == gone.Topic }); i >= 0 {
 		return o.Tiers[i]
 	}
 	return gone
@@ -288,7 +288,7 @@ func (o *Owner) cut(ctx context.Context) {
 		}
 	}
 	if at := o.obsoleteCommands(o.now()); at > 0 {
-		all.Add(kadm.Offset{Topic: delay.CommandTopic, At: at, LeaderEpoch: -1})
+		all.Add(kadm.Offset{Topic: delayformat.CommandTopic, At: at, LeaderEpoch: -1})
 	}
 	if len(all) == 0 {
 		return

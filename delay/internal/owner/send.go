@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/deadletter"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -82,10 +82,10 @@ func (o *Owner) claims(s *timeline.Step) (records []*kgo.Record, err error) {
 }
 
 // request returns what a record that is due asks for, or why it is a dead letter.
-func (o *Owner) request(e *timeline.Entry, r *kgo.Record) (delay.Request, error) {
+func (o *Owner) request(e *timeline.Entry, r *kgo.Record) (delayformat.Request, error) {
 	headers := headersOf(r)
 	want, err := headers.Read(o.tier(e.Log), e.Written)
-	if err == nil && (want.Op != delay.Schedule || e.When() == want.Due) { // a move has replaced the time in the headers
+	if err == nil && (want.Op != delayformat.Schedule || e.When() == want.Due) { // a move has replaced the time in the headers
 		err = headers.CheckUnits(want)
 	}
 	return want, err
@@ -96,7 +96,7 @@ func (o *Owner) own(s *timeline.Step) ([]*kgo.Record, error) {
 	records, err := s.Records()
 	own := make([]*kgo.Record, len(records))
 	for i, r := range records {
-		own[i] = &kgo.Record{Topic: delay.StateTopic, Partition: o.Partition, Key: r.Key, Value: r.Value}
+		own[i] = &kgo.Record{Topic: delayformat.StateTopic, Partition: o.Partition, Key: r.Key, Value: r.Value}
 	}
 	return own, err
 }
@@ -106,7 +106,7 @@ func (o *Owner) own(s *timeline.Step) ([]*kgo.Record, error) {
 func (o *Owner) prepare(ctx context.Context, s *timeline.Step, now int64) ([]*sending, error) {
 	type wish struct {
 		record kgo.Record
-		want   delay.Request
+		want   delayformat.Request
 		wrong  error
 	}
 	wishes, topics := make([]wish, len(s.Send)), map[string]int32{}
@@ -156,10 +156,10 @@ func (o *Owner) prepare(ctx context.Context, s *timeline.Step, now int64) ([]*se
 
 // forward returns a record as it arrives in its target. Its time is that of its arrival: the retention of the target
 // would delete a record that has waited for long.
-func (o *Owner) forward(e *timeline.Entry, r *kgo.Record, want delay.Request, now int64) *kgo.Record {
+func (o *Owner) forward(e *timeline.Entry, r *kgo.Record, want delayformat.Request, now int64) *kgo.Record {
 	out := &kgo.Record{Topic: want.Topic, Partition: want.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers[:0]}
 	for _, h := range r.Headers {
-		if !(&delay.Headers{}).Take(h.Key, h.Value) {
+		if !(&delayformat.Headers{}).Take(h.Key, h.Value) {
 			out.Headers = append(out.Headers, h)
 		}
 	}
@@ -167,26 +167,26 @@ func (o *Owner) forward(e *timeline.Entry, r *kgo.Record, want delay.Request, no
 	origin = append(append(origin, o.tier(e.Log).Topic...), '-')
 	origin = append(strconv.AppendInt(origin, int64(o.Partition), 10), '-')
 	out.Headers = append(out.Headers,
-		kgo.RecordHeader{Key: delay.HeaderOrigin, Value: strconv.AppendInt(origin, e.Offset, 10)},
-		kgo.RecordHeader{Key: delay.HeaderDue, Value: strconv.AppendInt(nil, e.When(), 10)},
-		kgo.RecordHeader{Key: delay.HeaderLate, Value: strconv.AppendInt(nil, now-e.When(), 10)})
+		kgo.RecordHeader{Key: delayformat.HeaderOrigin, Value: strconv.AppendInt(origin, e.Offset, 10)},
+		kgo.RecordHeader{Key: delayformat.HeaderDue, Value: strconv.AppendInt(nil, e.When(), 10)},
+		kgo.RecordHeader{Key: delayformat.HeaderLate, Value: strconv.AppendInt(nil, now-e.When(), 10)})
 	return out
 }
 
 // bury turns a record into a dead letter.
 func (o *Owner) bury(one *sending, r *kgo.Record, why error) {
-	l := deadletter.Letter{
-		Origin: deadletter.Origin{
+	l := dlqheaders.Letter{
+		Origin: dlqheaders.Origin{
 			Topic: o.tier(one.entry.Log).Topic, Partition: o.Partition, Offset: one.entry.Offset,
 			Timestamp: one.entry.Written, TimestampType: "LogAppendTime",
 		},
-		Component: delay.Name, Task: strconv.Itoa(int(o.Partition)), Stage: "send",
-		Error: deadletter.Error{Class: deadletter.Class(why), Message: why.Error()}, Attempts: 1,
+		Component: delayformat.Name, Task: strconv.Itoa(int(o.Partition)), Stage: "send",
+		Error: dlqheaders.Error{Class: dlqheaders.Class(why), Message: why.Error()}, Attempts: 1,
 	}
 	if code := (*kerr.Error)(nil); errors.As(why, &code) {
 		l.Error.Code = int32(code.Code)
 	}
-	one.letter, one.out = true, kafka.Letter(&l, deadletter.Topic(delay.Name), r, deadletter.Weir)
+	one.letter, one.out = true, kafka.Letter(&l, dlqheaders.Topic(delayformat.Name), r, dlqheaders.Weir)
 	o.Log.Warn("a record cannot be sent on, and is a dead letter", slog.String("topic", l.Origin.Topic), slog.Int("partition", int(o.Partition)),
 		slog.Int64("offset", l.Origin.Offset), slog.Any("error", why))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/statestore"
 )
@@ -26,12 +26,12 @@ func waiting(t *testing.T, dues ...int64) *Owner {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := Log{Tier: delay.Tier{Topic: "delay-1min"}, Number: 1}
+	l := Log{Tier: delayformat.Tier{Topic: "delay-1min"}, Number: 1}
 	o := New(Options{Logs: []Log{l}, Clock: env.RealClock(), Watch: &Watch{}, Log: slog.New(slog.DiscardHandler)})
 	o.tl = tl
 	entries := make([]timeline.Entry, len(dues))
 	for i, due := range dues {
-		r := &kgo.Record{Value: []byte{byte(i)}, Headers: []kgo.RecordHeader{{Key: delay.HeaderTopic, Value: []byte("orders")}}}
+		r := &kgo.Record{Value: []byte{byte(i)}, Headers: []kgo.RecordHeader{{Key: delayformat.HeaderTopic, Value: []byte("orders")}}}
 		entries[i] = timeline.Entry{Key: timeline.Key{Due: due, Log: 1, Offset: int64(i)}, Data: pack(nil, r)}
 	}
 	s, err := tl.Take(1, entries, map[uint32]timeline.Log{1: {Topic: "delay-1min", Next: int64(len(dues))}})
@@ -74,7 +74,7 @@ func TestATargetThatIsOffline(t *testing.T) {
 	}
 	clear(o.targets.fails) // its time is over
 	for i, one := range fire(offlineFor) {
-		if due := string(one.out.Headers[1].Value); due != strconv.Itoa(5+i) || one.out.Headers[1].Key != delay.HeaderDue {
+		if due := string(one.out.Headers[1].Value); due != strconv.Itoa(5+i) || one.out.Headers[1].Key != delayformat.HeaderDue {
 			t.Errorf("record %d comes at place %d, due at %s", one.out.Value[0], i, due)
 		}
 	}

@@ -14,16 +14,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 )
 
 // Command is a record of the topic for commands, in JSON.
 type Command struct {
-	Op  delay.Op `json:"op"`
-	ID  string   `json:"id,omitempty"`
-	Raw []byte   `json:"raw,omitempty"` // the id if it is no text, which JSON would change
-	Due int64    `json:"due,omitempty"` // of a move
-	Ask string   `json:"ask,omitempty"` // the key under which somebody waits for the answers
+	Op  delayformat.Op `json:"op"`
+	ID  string         `json:"id,omitempty"`
+	Raw []byte         `json:"raw,omitempty"` // the id if it is no text, which JSON would change
+	Due int64          `json:"due,omitempty"` // of a move
+	Ask string         `json:"ask,omitempty"` // the key under which somebody waits for the answers
 
 	Filter *Filter `json:"filter,omitempty"` // of a list
 	Met    *Met    `json:"met,omitempty"`    // of an answer to another owner
@@ -72,7 +72,7 @@ const noTime = -1
 
 // read returns what a record of a tier asks for. It depends on the record alone, and not on what the tier's target is by
 // now: an index that is built anew has to be the same.
-func read(l Log, r *kgo.Record) (timeline.Entry, delay.Op, delay.Request) {
+func read(l Log, r *kgo.Record) (timeline.Entry, delayformat.Op, delayformat.Request) {
 	e := timeline.Entry{Key: timeline.Key{Due: noTime, Log: l.Number, Offset: r.Offset}, Written: r.Timestamp.UnixMilli()}
 	tier := l.Tier
 	tier.Target = "any"
@@ -83,19 +83,19 @@ func read(l Log, r *kgo.Record) (timeline.Entry, delay.Op, delay.Request) {
 		switch {
 		case err == nil:
 			e.Due, e.ID = want.Due, timeline.NewID(want.ID)
-		case want.Op == delay.Schedule: // it keeps the key under which a version without this check may have taken it
+		case want.Op == delayformat.Schedule: // it keeps the key under which a version without this check may have taken it
 			e.Due, e.Invalid = want.Due, true
 		}
 	}
-	if err != nil || want.Op == delay.Schedule {
+	if err != nil || want.Op == delayformat.Schedule {
 		e.Data = pack(make([]byte, 0, 16+len(r.Key)+len(r.Value)+64*len(r.Headers)), r)
-		return e, delay.Schedule, want
+		return e, delayformat.Schedule, want
 	}
 	return e, want.Op, want
 }
 
-func headersOf(r *kgo.Record) *delay.Headers {
-	h := &delay.Headers{}
+func headersOf(r *kgo.Record) *delayformat.Headers {
+	h := &delayformat.Headers{}
 	for i := range r.Headers {
 		h.Take(r.Headers[i].Key, r.Headers[i].Value)
 	}
@@ -119,7 +119,7 @@ func (o *Owner) take(ctx context.Context, fetches kgo.Fetches) error {
 			return
 		}
 		number, after := o.numbers[p.Topic], p.Records[len(p.Records)-1].Offset+1
-		if p.Topic == delay.CommandTopic {
+		if p.Topic == delayformat.CommandTopic {
 			o.hear(ctx, p.Records, after)
 			return
 		}
@@ -132,7 +132,7 @@ func (o *Owner) take(ctx context.Context, fetches kgo.Fetches) error {
 			}
 			o.checkHeaders(r)
 			e, op, want := read(l, r)
-			if op == delay.Schedule {
+			if op == delayformat.Schedule {
 				some = append(some, e)
 				continue
 			}
@@ -159,7 +159,7 @@ func (o *Owner) take(ctx context.Context, fetches kgo.Fetches) error {
 
 // Record returns the record of a command.
 func (c Command) Record() (*kgo.Record, error) {
-	r := &kgo.Record{Topic: delay.CommandTopic, Partition: -1, Key: []byte(c.ID)}
+	r := &kgo.Record{Topic: delayformat.CommandTopic, Partition: -1, Key: []byte(c.ID)}
 	if !utf8.ValidString(c.ID) {
 		c.ID, c.Raw = "", r.Key
 	}
@@ -186,7 +186,7 @@ func (o *Owner) hear(ctx context.Context, records []*kgo.Record, next int64) {
 	}
 	o.findEnds(ctx, &heard)
 	if o.orders = append(o.orders, heard); len(o.orders) == maxOrders {
-		o.cl.PauseFetchTopics(delay.CommandTopic)
+		o.cl.PauseFetchTopics(delayformat.CommandTopic)
 	}
 }
 
@@ -261,7 +261,7 @@ func (o *Owner) obey(ctx context.Context) error {
 		}
 		o.orders[0] = order{}
 		if o.orders = o.orders[1:]; len(o.orders) == maxOrders-1 {
-			o.cl.ResumeFetchTopics(delay.CommandTopic)
+			o.cl.ResumeFetchTopics(delayformat.CommandTopic)
 		}
 		if err := o.carryOut(ctx, first); err != nil {
 			return err
@@ -295,13 +295,13 @@ func (o *Owner) carryOut(ctx context.Context, all order) error {
 			}
 			answers = []*kgo.Record{answer} // one for all that ask
 			continue
-		case delay.Schedule, delay.Cancel, delay.Move, delay.Fire:
+		case delayformat.Schedule, delayformat.Cancel, delayformat.Move, delayformat.Fire:
 		}
 		if c.Partitions == 0 || o.Partition < c.Partitions {
 			orders, asks = append(orders, c.in(o.Partition, o.now())), append(asks, c.Ask)
 		}
 	}
-	s, err := o.tl.Obey(o.now(), orders, map[uint32]timeline.Log{o.Commands: {Topic: delay.CommandTopic, Next: all.next}})
+	s, err := o.tl.Obey(o.now(), orders, map[uint32]timeline.Log{o.Commands: {Topic: delayformat.CommandTopic, Next: all.next}})
 	if err != nil {
 		return err
 	}
@@ -335,7 +335,7 @@ func (c Command) in(partition int32, now int64) timeline.Command {
 // obeyed notes the result of a command.
 func (o *Owner) obeyed(c *timeline.Command, r timeline.Result) {
 	switch now := o.now(); {
-	case c.Op == delay.Cancel:
+	case c.Op == delayformat.Cancel:
 		o.Counts.cancelled(r)
 	case r == timeline.Moved:
 		o.barrier.move(c.ID, now, c.Due)
@@ -383,5 +383,5 @@ func (o *Owner) answer(answers []*kgo.Record, ask string, a Answer) ([]*kgo.Reco
 	}
 	a.Partition = o.Partition
 	text, err := json.Marshal(a)
-	return append(answers, &kgo.Record{Topic: delay.AnswerTopic, Partition: -1, Key: []byte(ask), Value: text}), err
+	return append(answers, &kgo.Record{Topic: delayformat.AnswerTopic, Partition: -1, Key: []byte(ask), Value: text}), err
 }

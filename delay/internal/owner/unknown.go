@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 )
 
 // maxUnknownHeaders bounds how many names an owner reports.
@@ -17,7 +17,7 @@ const maxUnknownHeaders = 10
 // delivered: the header may be the application's own.
 func (o *Owner) checkHeaders(r *kgo.Record) {
 	for _, h := range r.Headers {
-		if !delay.Unknown(h.Key) || len(o.unknown) == maxUnknownHeaders || slices.Contains(o.unknown, h.Key) {
+		if !delayformat.Unknown(h.Key) || len(o.unknown) == maxUnknownHeaders || slices.Contains(o.unknown, h.Key) {
 			continue
 		}
 		o.unknown = append(o.unknown, h.Key)
@@ -28,7 +28,7 @@ func (o *Owner) checkHeaders(r *kgo.Record) {
 
 func unknownHeader(name string) string {
 	return fmt.Sprintf("the header %.60q has no effect, and is delivered with its record; the delay service reads %s, %s, %s, %s, %s and %s",
-		name, delay.HeaderMS, delay.HeaderUntil, delay.HeaderTopic, delay.HeaderPartition, delay.HeaderID, delay.HeaderOp)
+		name, delayformat.HeaderMS, delayformat.HeaderUntil, delayformat.HeaderTopic, delayformat.HeaderPartition, delayformat.HeaderID, delayformat.HeaderOp)
 }
 
 // warnings returns what users should know about the records that this owner has read.

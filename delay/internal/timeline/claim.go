@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"encoding/binary"
 
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/statestore"
 )
 
 // Resolve is the command that applies the claim of another partition.
-const Resolve delay.Op = "claim"
+const Resolve delayformat.Op = "claim"
 
 // Claim tells the other partitions that a record waits under an id. Producers partition in different ways, so an older
 // record with that id may wait in any of them.

@@ -1,16 +1,16 @@
 package timeline
 
-import "github.com/weirstream/weir/internal/delay"
+import "github.com/weirstream/weir/internal/delayformat"
 
 // The commands for a whole timeline, beside those for one record.
 const (
-	Pause  delay.Op = "pause"  // send nothing
-	Resume delay.Op = "resume" // go on
+	Pause  delayformat.Op = "pause"  // send nothing
+	Resume delayformat.Op = "resume" // go on
 )
 
 // Command is about the record that waits under an id, or about the timeline.
 type Command struct {
-	Op  delay.Op
+	Op  delayformat.Op
 	ID  ID
 	Due int64 // of a move
 
@@ -67,12 +67,12 @@ func (s *Step) obey(c *Command) (Result, error) {
 		return Unknown, err
 	}
 	s.leave(e)
-	if c.Op == delay.Cancel {
+	if c.Op == delayformat.Cancel {
 		s.remember(c.ID, Cancelled)
 		return Cancelled, s.gone(e, Cancelled)
 	}
 	until, result := max(c.Due, 0), Moved
-	if c.Op == delay.Fire {
+	if c.Op == delayformat.Fire {
 		until, result = s.now, Fired
 	}
 	return result, s.put(*e, until, 0)

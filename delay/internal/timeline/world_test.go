@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/statestore"
 )
 
@@ -377,7 +377,7 @@ func (w *world) first() *record {
 // obey takes everything, and then a command.
 func (w *world) obey() {
 	w.t.Helper()
-	c := Command{Op: []delay.Op{delay.Cancel, delay.Move, delay.Fire}[w.rng.IntN(3)], ID: ID{1 + byte(w.rng.IntN(6))}, Due: w.now - 50 + w.rng.Int64N(300)}
+	c := Command{Op: []delayformat.Op{delayformat.Cancel, delayformat.Move, delayformat.Fire}[w.rng.IntN(3)], ID: ID{1 + byte(w.rng.IntN(6))}, Due: w.now - 50 + w.rng.Int64N(300)}
 	if w.rng.IntN(3) == 0 { // it was written a while ago
 		log := uint32(w.rng.IntN(len(w.logs)))
 		at := w.rng.Int64N(int64(len(w.logs[log])) + 1)
@@ -437,13 +437,13 @@ func (w *world) answered(c *Command, got Result) {
 		}
 		return
 	}
-	switch want := map[delay.Op]Result{delay.Cancel: Cancelled, delay.Move: Moved, delay.Fire: Fired}[c.Op]; {
+	switch want := map[delayformat.Op]Result{delayformat.Cancel: Cancelled, delayformat.Move: Moved, delayformat.Fire: Fired}[c.Op]; {
 	case got != want:
 		w.fail("%s %d: the answer is %s, want %s", c.Op, c.ID[0], got, want)
-	case c.Op == delay.Cancel:
+	case c.Op == delayformat.Cancel:
 		r.waits = false
 		w.result(c.ID, Cancelled)
-	case c.Op == delay.Move:
+	case c.Op == delayformat.Move:
 		r.due, r.asked = c.Due, 0
 	default:
 		r.due, r.asked = w.now, 0

@@ -12,9 +12,9 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/internal/gather"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/writebuffer"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -135,15 +135,15 @@ func (a *App) openHome() (*home, error) {
 	dir := filepath.Join(a.config.StateDir, a.config.ApplicationID)
 	h, err := openHome(env.RealFS(), dir, a.config.Engine)
 	if err == nil {
-		h.gathers = a.gathers(gather.NewPool(a.config.RestoreBytes))
+		h.gathers = a.gathers(writebuffer.NewPool(a.config.RestoreBytes))
 	}
 	return h, explain(dir, err)
 }
 
 // gathers returns the pool for the tasks whose changelogs can bring back every change of
 // the stores on disk.
-func (a *App) gathers(pool *gather.Pool) func(processor.TaskID) *gather.Pool {
-	return func(id processor.TaskID) *gather.Pool {
+func (a *App) gathers(pool *writebuffer.Pool) func(processor.TaskID) *writebuffer.Pool {
+	return func(id processor.TaskID) *writebuffer.Pool {
 		subs := a.topology.Graph().Subtopologies
 		if id.Subtopology >= len(subs) || slices.ContainsFunc(subs[id.Subtopology].Stores, func(s graph.Store) bool { return s.Persistent && !s.Logged }) {
 			return nil

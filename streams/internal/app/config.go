@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/statestore"
@@ -172,7 +172,7 @@ func (c Config) withDefaults() (Config, error) {
 	bad := func(field, why string) (Config, error) {
 		return Config{}, fmt.Errorf("%w: %s %s", ErrConfig, field, why)
 	}
-	c.DeadLetterTopic = cmp.Or(c.DeadLetterTopic, deadletter.Topic(c.ApplicationID))
+	c.DeadLetterTopic = cmp.Or(c.DeadLetterTopic, dlqheaders.Topic(c.ApplicationID))
 	if field, why := c.badName(); field != "" {
 		return bad(field, why)
 	}

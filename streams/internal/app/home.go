@@ -13,9 +13,9 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/internal/gather"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/writebuffer"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -30,7 +30,7 @@ type home struct {
 	engine  statestore.Engine
 	process string
 	lock    io.Closer
-	gathers func(id processor.TaskID) *gather.Pool // for the database of a task; nil, or a nil pool, is none
+	gathers func(id processor.TaskID) *writebuffer.Pool // for the database of a task; nil, or a nil pool, is none
 
 	irreplaceable []processor.TaskID // whose directories had rows without a changelog at the start
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
@@ -76,7 +76,7 @@ func failInARow(t *testing.T, seed uint64) {
 	if starts-1 > total[task.Retry]+total[task.Delay] || ended.IsZero() || ended.Sub(begun) > 3*n*pollWait {
 		t.Errorf("seed %d: %d rewinds in %v for %v", seed, starts-1, ended.Sub(begun), total)
 	}
-	delayed, dead := len(tr.Read(delay.TierFor(time.Minute))), len(tr.Read("dlq.app"))
+	delayed, dead := len(tr.Read(delayformat.TierFor(time.Minute))), len(tr.Read("dlq.app"))
 	right := func(got, want int) bool { return got == want || !exactlyOnce && want < got && got <= 2*want }
 	if !right(delayed, total[task.Delay]) || !right(dead, total[task.DeadLetter]) {
 		t.Errorf("seed %d: %d delayed and %d dead letters for %v", seed, delayed, dead, total)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/delay/service"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/kafka"
 )
@@ -63,19 +63,19 @@ func (d *delays) create() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create [TIER...]", Short: "Make tiers, or set where their records go",
 		Long: "Makes topics in which records wait, such as delay-5min: a record that is written there is sent on\n" +
-			"after five minutes. Without names it makes " + strings.Join(tierNames(delay.Tiers()), ", ") + ".",
+			"after five minutes. Without names it makes " + strings.Join(tierNames(delayformat.Tiers()), ", ") + ".",
 		Example: "  weir delay topics create --target reminders\n  weir delay topics create delay-90s --target reminders",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			tiers := delay.Tiers()
+			tiers := delayformat.Tiers()
 			if len(names) > 0 {
 				tiers = nil
 			}
 			for _, name := range names {
-				wait, err := delay.ParseTier(name)
+				wait, err := delayformat.ParseTier(name)
 				if err != nil {
 					return cli.Usagef("%w", err)
 				}
-				tiers = append(tiers, delay.Tier{Topic: name, Delay: wait})
+				tiers = append(tiers, delayformat.Tier{Topic: name, Delay: wait})
 			}
 			for i := range tiers {
 				tiers[i].Target = target
@@ -97,7 +97,7 @@ func (d *delays) create() *cobra.Command {
 }
 
 // make makes tiers on the brokers.
-func (d *delays) make(ctx context.Context, tiers []delay.Tier, form delaytopics.Form) error {
+func (d *delays) make(ctx context.Context, tiers []delayformat.Tier, form delaytopics.Form) error {
 	if err := d.cli.Reach(ctx); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (d *delays) make(ctx context.Context, tiers []delay.Tier, form delaytopics.
 	return delaytopics.Create(ctx, client, tiers, form)
 }
 
-func tierNames(tiers []delay.Tier) []string {
+func tierNames(tiers []delayformat.Tier) []string {
 	names := make([]string, len(tiers))
 	for i, t := range tiers {
 		names[i] = t.Topic

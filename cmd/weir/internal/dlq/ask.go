@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 // letterRow is what lists say of a letter.
@@ -46,7 +46,7 @@ func letterHeader() []string { return []string{"LETTER", "TIME", "STATE", "FROM"
 
 // title names a failure in a table. It is computed here because an older server does not send it.
 func title(class, message string) string {
-	return short(deadletter.Error{Class: class, Message: message}.Title(), 80)
+	return short(dlqheaders.Error{Class: class, Message: message}.Title(), 80)
 }
 
 func stamp(ms int64) string {
@@ -305,7 +305,7 @@ func (l *wholeLetter) rows() [][]string {
 		}
 	}
 	lines("why", l.Message)
-	if name := (deadletter.Error{Class: l.Class}).Type(); name != "" {
+	if name := (dlqheaders.Error{Class: l.Class}).Type(); name != "" {
 		rows = append(rows, []string{"error type", name})
 	}
 	if l.Stack != "" {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -28,7 +28,7 @@ func (t *Task) deadLetter(f *failure) error {
 		d.key, d.value, own = f.sent.Key, f.sent.Value, f.sent.Headers
 	}
 	for _, h := range own {
-		d.headers = append(d.headers, deadletter.Header(h))
+		d.headers = append(d.headers, dlqheaders.Header(h))
 	}
 	d.letter.Lineage(d.headers)
 	if before := f.trial.before; before != nil {
@@ -36,9 +36,9 @@ func (t *Task) deadLetter(f *failure) error {
 	}
 	if f.Result && f.Topic != "" { // a replay must not send a result to an input topic
 		if f.sent != nil {
-			d.truncated(deadletter.Input)
+			d.truncated(dlqheaders.Input)
 		} else {
-			d.truncated(deadletter.Value)
+			d.truncated(dlqheaders.Value)
 		}
 	}
 	t.touched = true
@@ -75,9 +75,9 @@ func (t *Task) sendDeadLetter(o *processor.Outgoing) error {
 
 // deadRecord is a dead letter before it is encoded.
 type deadRecord struct {
-	letter     deadletter.Letter
+	letter     dlqheaders.Letter
 	key, value []byte
-	headers    []deadletter.Header
+	headers    []dlqheaders.Header
 }
 
 // How much of a part stays when it is truncated: at first, and at last.
@@ -95,16 +95,16 @@ func (d *deadRecord) shrink() bool {
 		e.Stack = ""
 	case len(d.value) > longPart:
 		d.value = d.value[:longPart]
-		d.truncated(deadletter.Value)
+		d.truncated(dlqheaders.Value)
 	case len(d.value) > shortPart:
 		d.value = d.value[:shortPart]
-		d.truncated(deadletter.Value)
+		d.truncated(dlqheaders.Value)
 	case len(d.headers) > 0:
 		d.headers = nil
-		d.truncated(deadletter.Headers)
+		d.truncated(dlqheaders.Headers)
 	case len(d.key) > shortPart:
 		d.key = d.key[:shortPart]
-		d.truncated(deadletter.Key)
+		d.truncated(dlqheaders.Key)
 	case len(e.Message) > shortPart:
 		e.Message = e.Message[:shortPart]
 	default:
@@ -113,12 +113,12 @@ func (d *deadRecord) shrink() bool {
 	return true
 }
 
-func (d *deadRecord) truncated(part deadletter.Parts) {
+func (d *deadRecord) truncated(part dlqheaders.Parts) {
 	d.letter.Truncated = d.letter.Truncated.With(part)
 }
 
-func write(l *deadletter.Letter, own []deadletter.Header) []processor.Header {
-	all := l.Append(slices.Clip(own), deadletter.Streams)
+func write(l *dlqheaders.Letter, own []dlqheaders.Header) []processor.Header {
+	all := l.Append(slices.Clip(own), dlqheaders.Streams)
 	headers := make([]processor.Header, len(all))
 	for i, h := range all {
 		headers[i] = processor.Header(h)
@@ -127,17 +127,17 @@ func write(l *deadletter.Letter, own []deadletter.Header) []processor.Header {
 }
 
 // letter says what is known of a failure.
-func (t *Task) letter(f *failure) deadletter.Letter {
+func (t *Task) letter(f *failure) dlqheaders.Letter {
 	e, o := &f.ErrorEvent, f.sent
-	l := deadletter.Letter{
-		Origin: deadletter.Nowhere(), Component: t.o.ApplicationID, Task: t.id.String(),
+	l := dlqheaders.Letter{
+		Origin: dlqheaders.Nowhere(), Component: t.o.ApplicationID, Task: t.id.String(),
 		Stage: e.Err.Stage.String(), Operator: e.Err.Operator,
-		Error:    deadletter.Error{Class: deadletter.Class(e.Err.Err), Message: e.Err.Error(), Stack: string(e.Err.Stack)},
+		Error:    dlqheaders.Error{Class: dlqheaders.Class(e.Err.Err), Message: e.Err.Error(), Stack: string(e.Err.Stack)},
 		Attempts: int32(e.Attempts), FirstFailedAt: e.FirstFailed.UnixMilli(),
 	}
 	switch {
 	case e.Result && e.Topic != "":
-		l.Origin = deadletter.Origin{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Timestamp: e.Message.Timestamp}
+		l.Origin = dlqheaders.Origin{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Timestamp: e.Message.Timestamp}
 	case e.read():
 		l.Origin = t.origin(e.Message)
 		if t.returns(e.Topic) {

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/weirstream/weir/internal/deadletter"
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -21,28 +21,28 @@ import (
 // returns reports whether records of a topic can come again.
 func (t *Task) returns(topic string) bool {
 	node, ok := t.sub.Source(topic)
-	return ok && slices.Contains(node.Topics, deadletter.RetryTopic(t.o.ApplicationID))
+	return ok && slices.Contains(node.Topics, dlqheaders.RetryTopic(t.o.ApplicationID))
 }
 
 // postpone sends a message that failed to the delay topics, as a part of the unit.
 func (t *Task) postpone(m *processor.Message, tr *trial) error {
-	l := deadletter.Letter{Origin: t.origin(m), Attempts: int32(tr.failures), FirstFailedAt: tr.first.UnixMilli()}
+	l := dlqheaders.Letter{Origin: t.origin(m), Attempts: int32(tr.failures), FirstFailedAt: tr.first.UnixMilli()}
 	if tr.before != nil {
 		l.Replays, l.ReplayedFrom = tr.before.Replays, tr.before.ReplayedFrom
 	}
 	headers := slices.Clone(m.Headers)
 	for i, h := range headers {
-		headers[i].Key = delay.Keep(h.Key)
+		headers[i].Key = delayformat.Keep(h.Key)
 	}
-	for _, h := range l.Append(nil, deadletter.Weir) {
+	for _, h := range l.Append(nil, dlqheaders.Weir) {
 		headers = append(headers, processor.Header(h))
 	}
 	text := func(name, value string) { headers = append(headers, processor.Header{Key: name, Value: []byte(value)}) }
-	text(delay.HeaderTopic, deadletter.RetryTopic(t.o.ApplicationID))
-	text(delay.HeaderPartition, strconv.Itoa(int(m.Partition)))
-	text(delay.HeaderUntil, strconv.FormatInt(t.Now().Add(t.o.Delay).UnixMilli(), 10))
+	text(delayformat.HeaderTopic, dlqheaders.RetryTopic(t.o.ApplicationID))
+	text(delayformat.HeaderPartition, strconv.Itoa(int(m.Partition)))
+	text(delayformat.HeaderUntil, strconv.FormatInt(t.Now().Add(t.o.Delay).UnixMilli(), 10))
 	out := processor.Outgoing{
-		Topic: delay.TierFor(t.o.Delay), Partition: processor.AnyPartition, Key: m.Key, Value: m.Value, Timestamp: t.Now().UnixMilli(), Headers: headers,
+		Topic: delayformat.TierFor(t.o.Delay), Partition: processor.AnyPartition, Key: m.Key, Value: m.Value, Timestamp: t.Now().UnixMilli(), Headers: headers,
 	}
 	t.touched = true
 	if err := t.o.Collector.Send(&out); err != nil {
@@ -52,32 +52,32 @@ func (t *Task) postpone(m *processor.Message, tr *trial) error {
 }
 
 // origin is where a message was read when it first came.
-func (t *Task) origin(m *processor.Message) deadletter.Origin {
+func (t *Task) origin(m *processor.Message) dlqheaders.Origin {
 	if tr := t.o.Trials[placeOf(m)]; tr != nil && tr.before != nil {
 		return tr.before.Origin
 	}
-	return deadletter.Origin{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: t.came(m)}
+	return dlqheaders.Origin{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: t.came(m)}
 }
 
 // back makes a message of the retry topic what it was when it first came. Its tries go on.
 func (t *Task) back(m *processor.Message) {
-	headers := make([]deadletter.Header, 0, len(m.Headers))
+	headers := make([]dlqheaders.Header, 0, len(m.Headers))
 	for _, h := range m.Headers {
-		headers = append(headers, deadletter.Header(h))
+		headers = append(headers, dlqheaders.Header(h))
 	}
-	for n := len(headers); n > 0 && delay.Keep(headers[n-1].Key) != headers[n-1].Key; n-- { // of the way here
+	for n := len(headers); n > 0 && delayformat.Keep(headers[n-1].Key) != headers[n-1].Key; n-- { // of the way here
 		headers = headers[:n-1]
 	}
-	l, _, ok := deadletter.Read(headers)
+	l, _, ok := dlqheaders.Read(headers)
 	if !ok {
 		return // somebody else wrote it
 	}
 	m.Headers = nil
-	for _, h := range deadletter.Original(headers) {
-		m.Headers = append(m.Headers, processor.Header{Key: delay.Kept(h.Key), Value: h.Value})
+	for _, h := range dlqheaders.Original(headers) {
+		m.Headers = append(m.Headers, processor.Header{Key: delayformat.Kept(h.Key), Value: h.Value})
 	}
 	if l.Origin.Topic == "" {
-		l.Origin = deadletter.Origin{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: m.Timestamp}
+		l.Origin = dlqheaders.Origin{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: m.Timestamp}
 	}
 	if l.Origin.Timestamp >= 0 {
 		m.Timestamp = l.Origin.Timestamp

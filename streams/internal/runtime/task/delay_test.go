@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/internal/delay"
+	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
@@ -32,20 +32,20 @@ func newDelaying(t *testing.T, decide ErrorHandler) (*rig, *picky) {
 // arrived is what the delay service makes of a record.
 func arrived(t *testing.T, o *processor.Outgoing) *processor.Message {
 	t.Helper()
-	var h delay.Headers
+	var h delayformat.Headers
 	m := &processor.Message{Key: o.Key, Value: o.Value, Timestamp: o.Timestamp}
 	for _, one := range o.Headers {
 		if !h.Take(one.Key, one.Value) {
 			m.Headers = append(m.Headers, one)
 		}
 	}
-	to, err := h.Read(delay.Tier{}, o.Timestamp)
+	to, err := h.Read(delayformat.Tier{}, o.Timestamp)
 	must(t, err)
 	if o.Topic != "delay-5min" || to.ID != "" || to.Due != o.Timestamp+5*time.Minute.Milliseconds() {
 		t.Errorf("it waits in %s until %d", o.Topic, to.Due)
 	}
 	m.Topic, m.Partition = to.Topic, to.Partition
-	m.Headers = append(m.Headers, processor.Header{Key: delay.HeaderDue, Value: []byte("1")})
+	m.Headers = append(m.Headers, processor.Header{Key: delayformat.HeaderDue, Value: []byte("1")})
 	return m
 }
 
@@ -61,7 +61,7 @@ func TestDelayedRecordsComeAgain(t *testing.T) {
 		return Delay
 	})
 	m := bad("bad")
-	m.Headers = append(m.Headers, processor.Header{Key: delay.HeaderDue, Value: []byte("4")}, processor.Header{Key: delay.HeaderID, Value: []byte("mine")}) // it has waited before
+	m.Headers = append(m.Headers, processor.Header{Key: delayformat.HeaderDue, Value: []byte("4")}, processor.Header{Key: delayformat.HeaderID, Value: []byte("mine")}) // it has waited before
 	want := slices.Clone(m.Headers)
 	must(t, r.Enqueue(m))
 	for try := range 3 {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -154,14 +154,14 @@ func TestDecisions(t *testing.T) {
 }
 
 func TestLetterTellsWhatFailed(t *testing.T) {
-	for value, want := range map[string]deadletter.Letter{
+	for value, want := range map[string]dlqheaders.Letter{
 		"bad": {
 			Stage: "process", Operator: "count", Attempts: 1,
-			Error: deadletter.Error{Class: "*errors.errorString", Message: "count: process: bad value"},
+			Error: dlqheaders.Error{Class: "*errors.errorString", Message: "count: process: bad value"},
 		},
 		"large": {
 			Stage: "produce", Operator: "sink", Attempts: 1,
-			Error: deadletter.Error{Class: "task.tooLargeError", Message: "sink: produce: record refused: too large", Code: 10},
+			Error: dlqheaders.Error{Class: "task.tooLargeError", Message: "sink: produce: record refused: too large", Code: 10},
 		},
 	} {
 		r, out := newFailing(t, func(ErrorEvent) Decision { return DeadLetter })
@@ -173,14 +173,14 @@ func TestLetterTellsWhatFailed(t *testing.T) {
 			t.Fatalf("%s: letters %v", value, letters)
 		}
 		l, own := tasktest.Letter(t, letters[0].Headers)
-		if diff := cmp.Diff([]deadletter.Header{{Key: "trace", Value: []byte{1, 0}}, {Key: "trace"}}, own); diff != "" {
+		if diff := cmp.Diff([]dlqheaders.Header{{Key: "trace", Value: []byte{1, 0}}, {Key: "trace"}}, own); diff != "" {
 			t.Error(diff)
 		}
 		if len(l.ID) != 36 || len(l.Fingerprint) != 16 {
 			t.Errorf("id %q, fingerprint %q", l.ID, l.Fingerprint)
 		}
 		want.ID, want.Fingerprint, want.Component, want.Task = l.ID, l.Fingerprint, "app", "0_0"
-		want.Origin = deadletter.Origin{Topic: "in", Offset: 7, Timestamp: 5}
+		want.Origin = dlqheaders.Origin{Topic: "in", Offset: 7, Timestamp: 5}
 		want.FirstFailedAt, want.LastFailedAt = 90_000, 90_000
 		if diff := cmp.Diff(want, l); diff != "" {
 			t.Errorf("%s: %s", value, diff)
@@ -352,7 +352,7 @@ func TestFailuresOutsideOfARecord(t *testing.T) {
 			t.Error(err)
 		}
 		if letters := out.letters(); test.decision == DeadLetter {
-			if l, _ := tasktest.Letter(t, letters[0].Headers); letters[0].Key != nil || l.Origin != deadletter.Nowhere() || l.Operator != "tick" {
+			if l, _ := tasktest.Letter(t, letters[0].Headers); letters[0].Key != nil || l.Origin != dlqheaders.Nowhere() || l.Operator != "tick" {
 				t.Errorf("letter %+v", l)
 			}
 		}

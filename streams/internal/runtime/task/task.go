@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/processor"
@@ -92,7 +92,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 	if id.Subtopology < 0 || id.Subtopology >= len(g.Subtopologies) {
 		return nil, fmt.Errorf("no sub-topology %d", id.Subtopology)
 	}
-	t := &Task{id: id, o: o, sub: &g.Subtopologies[id.Subtopology], program: p, time: -1, marks: map[string]int64{}, retry: deadletter.RetryTopic(o.ApplicationID)}
+	t := &Task{id: id, o: o, sub: &g.Subtopologies[id.Subtopology], program: p, time: -1, marks: map[string]int64{}, retry: dlqheaders.RetryTopic(o.ApplicationID)}
 	if t.o.Now == nil {
 		t.o.Now = func() time.Time { return time.UnixMilli(0) }
 	}

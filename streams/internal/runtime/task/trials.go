@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -35,7 +35,7 @@ type trial struct {
 	apart    bool               // it had effects before it failed, so it is tried right after a commit
 	answers  []answer           // that let the task go on
 	skip     *skip              // nil, or the message is not processed again
-	before   *deadletter.Letter // what the message said that came again; nil for one that comes first
+	before   *dlqheaders.Letter // what the message said that came again; nil for one that comes first
 	covered  map[TP]int64       // of a named place: the offsets that have to be committed before it is forgotten
 }
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/weirstream/weir/internal/deadletter"
+	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/processor"
@@ -121,15 +121,15 @@ func (Number) Decode(b []byte) (int64, error) {
 }
 
 // Letter finds the letter among the headers of a record, and the record's own.
-func Letter(t *testing.T, headers []processor.Header) (deadletter.Letter, []deadletter.Header) {
+func Letter(t *testing.T, headers []processor.Header) (dlqheaders.Letter, []dlqheaders.Header) {
 	t.Helper()
-	all := make([]deadletter.Header, len(headers))
+	all := make([]dlqheaders.Header, len(headers))
 	for i, h := range headers {
-		all[i] = deadletter.Header(h)
+		all[i] = dlqheaders.Header(h)
 	}
-	l, d, ok := deadletter.Read(all)
-	if !ok || d != deadletter.Weir {
+	l, d, ok := dlqheaders.Read(all)
+	if !ok || d != dlqheaders.Weir {
 		t.Fatalf("no dead letter in %v", headers)
 	}
-	return l, deadletter.Original(all)
+	return l, dlqheaders.Original(all)
 }

@@ -1,0 +1,318 @@
+package dlqheaders
+
+import (
+	"encoding/binary"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Dialect is a set of header names.
+type Dialect int
+
+// The dialects.
+const (
+	Weir    Dialect = iota // dlq.*
+	Streams                // Kafka Streams, KIP-1034: __streams.errors.*
+	Connect                // Kafka Connect, KIP-298: __connect.errors.*
+	Share                  // share groups, KIP-1191: __dlq.errors.*
+	Spring                 // Spring for Apache Kafka: kafka_dlt-*, numbers in binary
+
+	SpringRetry // Spring's retry topics (@RetryableTopic): kafka_original-*, kafka_exception-*
+	Watermill   // Watermill's poison queue: *_poisoned
+)
+
+// String returns the name of the dialect.
+func (d Dialect) String() string {
+	switch d {
+	case Weir:
+		return "weir"
+	case Streams:
+		return "streams"
+	case Connect:
+		return "connect"
+	case Share:
+		return "share"
+	case Spring, SpringRetry:
+		return "spring"
+	case Watermill:
+		return "watermill"
+	default:
+		return "dialect(" + strconv.Itoa(int(d)) + ")"
+	}
+}
+
+// column is one header of a dialect and the field that it holds.
+type column struct {
+	name   string
+	field  func(*Letter) any // *string, *int32 or *int64
+	absent int64             // number that is not written
+	binary bool              // big endian, as wide as the field; else decimal text
+	first  bool              // of repeated headers the first counts, not the last
+}
+
+// write returns the header value of a letter; not ok if it has none.
+func (c *column) write(l *Letter) (value []byte, ok bool) {
+	switch f := c.field(l).(type) {
+	case *string:
+		return []byte(*f), *f != ""
+	case *int32:
+		if c.binary {
+			return binary.BigEndian.AppendUint32(nil, uint32(*f)), int64(*f) != c.absent
+		}
+		return strconv.AppendInt(nil, int64(*f), 10), int64(*f) != c.absent
+	case *int64:
+		if c.binary {
+			return binary.BigEndian.AppendUint64(nil, uint64(*f)), *f != c.absent
+		}
+		return strconv.AppendInt(nil, *f, 10), *f != c.absent
+	}
+	return nil, false
+}
+
+// read sets the field to a header value, if that makes sense.
+func (c *column) read(l *Letter, value []byte) {
+	switch f := c.field(l).(type) {
+	case *string:
+		*f = string(value)
+	case *int32:
+		if n, ok := c.number(value, 32); ok {
+			*f = int32(n)
+		}
+	case *int64:
+		if n, ok := c.number(value, 64); ok {
+			*f = n
+		}
+	}
+}
+
+func (c *column) number(value []byte, bits int) (int64, bool) {
+	if !c.binary {
+		n, err := strconv.ParseInt(string(value), 10, bits)
+		return n, err == nil
+	}
+	switch {
+	case len(value) == 1 && c.name == springAttempts: // as older versions of Spring write it
+		return int64(value[0]), true
+	case len(value) != bits/8:
+		return 0, false
+	case bits == 32:
+		return int64(int32(binary.BigEndian.Uint32(value))), true
+	default:
+		return int64(binary.BigEndian.Uint64(value)), true
+	}
+}
+
+func topic(l *Letter) any         { return &l.Origin.Topic }
+func partition(l *Letter) any     { return &l.Origin.Partition }
+func offset(l *Letter) any        { return &l.Origin.Offset }
+func timestamp(l *Letter) any     { return &l.Origin.Timestamp }
+func timestampType(l *Letter) any { return &l.Origin.TimestampType }
+func component(l *Letter) any     { return &l.Component }
+func class(l *Letter) any         { return &l.Error.Class }
+func message(l *Letter) any       { return &l.Error.Message }
+func stack(l *Letter) any         { return &l.Error.Stack }
+func attempts(l *Letter) any      { return &l.Attempts }
+func stage(l *Letter) any         { return &l.Stage }
+func task(l *Letter) any          { return &l.Task }
+func operator(l *Letter) any      { return &l.Operator }
+
+// columns returns the headers of a dialect, in the order in which they are
+// written. Where two hold one field, the later one wins.
+func columns(d Dialect) []column {
+	switch d {
+	case Streams:
+		return []column{
+			{name: "__streams.errors.exception", field: class},
+			{name: "__streams.errors.stacktrace", field: stack},
+			{name: "__streams.errors.message", field: message},
+			{name: "__streams.errors.topic", field: topic},
+			{name: "__streams.errors.partition", field: partition, absent: -1},
+			{name: "__streams.errors.offset", field: offset, absent: -1},
+		}
+	case Connect:
+		return []column{
+			{name: "__connect.errors.topic", field: topic},
+			{name: "__connect.errors.partition", field: partition, absent: -1},
+			{name: "__connect.errors.offset", field: offset, absent: -1},
+			{name: "__connect.errors.connector.name", field: component},
+			{name: "__connect.errors.task.id", field: task},
+			{name: "__connect.errors.stage", field: stage},
+			{name: "__connect.errors.class.name", field: operator},
+			{name: "__connect.errors.exception.class.name", field: class},
+			{name: "__connect.errors.exception.message", field: message},
+			{name: "__connect.errors.exception.stacktrace", field: stack},
+		}
+	case Share:
+		return []column{
+			{name: "__dlq.errors.topic", field: topic},
+			{name: "__dlq.errors.partition", field: partition, absent: -1},
+			{name: "__dlq.errors.offset", field: offset, absent: -1},
+			{name: "__dlq.errors.group", field: component},
+			{name: "__dlq.errors.delivery.count", field: attempts},
+			{name: "__dlq.errors.message", field: message},
+		}
+	case Spring:
+		return springColumns()
+	case SpringRetry:
+		return springRetryColumns()
+	case Watermill:
+		return []column{
+			{name: "reason_poisoned", field: message},
+			{name: "topic_poisoned", field: topic},
+			{name: "handler_poisoned", field: component},
+			{name: "subscriber_poisoned", field: operator},
+		}
+	case Weir:
+		return weirColumns()
+	}
+	return nil
+}
+
+// idHeader is the first header of each letter that Weir writes.
+const idHeader = "dlq.id"
+
+func weirColumns() []column {
+	return []column{
+		{name: idHeader, field: func(l *Letter) any { return &l.ID }},
+		{name: "dlq.origin.topic", field: topic},
+		{name: "dlq.origin.partition", field: partition, absent: -1},
+		{name: "dlq.origin.offset", field: offset, absent: -1},
+		{name: "dlq.origin.timestamp", field: timestamp, absent: -1},
+		{name: "dlq.origin.timestamp.type", field: timestampType},
+		{name: "dlq.component", field: component},
+		{name: "dlq.task", field: task},
+		{name: "dlq.stage", field: stage},
+		{name: "dlq.operator", field: operator},
+		{name: "dlq.group", field: func(l *Letter) any { return &l.Group }},
+		{name: "dlq.error.class", field: class},
+		{name: "dlq.error.message", field: message},
+		{name: "dlq.error.stack", field: stack},
+		{name: "dlq.error.code", field: func(l *Letter) any { return &l.Error.Code }},
+		{name: "dlq.error.fingerprint", field: func(l *Letter) any { return &l.Fingerprint }},
+		{name: "dlq.attempts", field: attempts},
+		{name: "dlq.first.failed.at", field: func(l *Letter) any { return &l.FirstFailedAt }},
+		{name: "dlq.last.failed.at", field: func(l *Letter) any { return &l.LastFailedAt }},
+		{name: "dlq.schema.id", field: func(l *Letter) any { return &l.SchemaID }},
+		{name: "dlq.replays", field: func(l *Letter) any { return &l.Replays }},
+		{name: "dlq.replayed.from", field: func(l *Letter) any { return &l.ReplayedFrom }},
+		{name: "dlq.truncated", field: func(l *Letter) any { return (*string)(&l.Truncated) }},
+	}
+}
+
+// springColumns has the failure of a value behind that of a key, and the error
+// behind its cause.
+func springColumns() []column {
+	return []column{
+		{name: "kafka_dlt-original-topic", field: topic},
+		{name: "kafka_dlt-original-partition", field: partition, absent: -1, binary: true},
+		{name: "kafka_dlt-original-offset", field: offset, absent: -1, binary: true},
+		{name: "kafka_dlt-original-timestamp", field: timestamp, absent: -1, binary: true},
+		{name: "kafka_dlt-original-timestamp-type", field: timestampType},
+		{name: springGroup, field: component},
+		{name: "kafka_dlt-key-exception-fqcn", field: class},
+		{name: "kafka_dlt-key-exception-message", field: message},
+		{name: "kafka_dlt-key-exception-stacktrace", field: stack},
+		{name: "kafka_dlt-exception-fqcn", field: class},
+		{name: "kafka_dlt-exception-cause-fqcn", field: class},
+		{name: "kafka_dlt-exception-message", field: message},
+		{name: "kafka_dlt-exception-stacktrace", field: stack},
+		{name: springAttempts, field: attempts, binary: true},
+	}
+}
+
+// The headers that both of Spring's dialects have.
+const (
+	springGroup    = "kafka_dlt-original-consumer-group"
+	springAttempts = "retry_topic-attempts"
+)
+
+// springRetryColumns are those of springColumns without "dlt-". A record passes several retry topics, and an application may
+// have each of them append its own origin; the first one is the topic that the application subscribed to.
+func springRetryColumns() []column {
+	return []column{
+		{name: "kafka_original-topic", field: topic, first: true},
+		{name: "kafka_original-partition", field: partition, absent: -1, binary: true, first: true},
+		{name: "kafka_original-offset", field: offset, absent: -1, binary: true, first: true},
+		{name: "kafka_original-timestamp", field: timestamp, absent: -1, binary: true, first: true},
+		{name: "kafka_original-timestamp-type", field: timestampType, first: true},
+		{name: springGroup, field: component, first: true},
+		{name: "kafka_key-exception-fqcn", field: class},
+		{name: "kafka_key-exception-message", field: message},
+		{name: "kafka_key-exception-stacktrace", field: stack},
+		{name: "kafka_exception-fqcn", field: class},
+		{name: "kafka_exception-cause-fqcn", field: class},
+		{name: "kafka_exception-message", field: message},
+		{name: "kafka_exception-stacktrace", field: stack},
+		{name: springAttempts, field: attempts, binary: true},
+	}
+}
+
+// ambiguous reports whether a header does not tell which of Spring's dialects a dead letter is in.
+func ambiguous(name string) bool {
+	return name == springGroup || strings.HasPrefix(name, "retry_topic-")
+}
+
+// lastDialect returns the dialect of the last header that has one.
+func lastDialect(headers []Header) (d Dialect, ok bool) {
+	for _, h := range slices.Backward(headers) {
+		found, known := dialectOf(h.Key)
+		switch {
+		case !known:
+		case ambiguous(h.Key):
+			d, ok = Spring, true
+		case ok && found != SpringRetry:
+			return Spring, true
+		default:
+			return found, true
+		}
+	}
+	return d, ok
+}
+
+// find returns the value of the column's header.
+func (c *column) find(headers []Header) (value []byte, ok bool) {
+	for _, h := range headers {
+		if h.Key == c.name && (!ok || !c.first) {
+			value, ok = h.Value, true
+		}
+	}
+	return value, ok
+}
+
+// dialectOf returns whose header a name is. It is asked for each header of each letter, so it looks
+// into no table.
+func dialectOf(name string) (Dialect, bool) {
+	switch name {
+	case idHeader, "dlq.origin.topic", "dlq.origin.partition", "dlq.origin.offset",
+		"dlq.origin.timestamp", "dlq.origin.timestamp.type", "dlq.component", "dlq.task",
+		"dlq.stage", "dlq.operator", "dlq.group", "dlq.error.class",
+		"dlq.error.message", "dlq.error.stack", "dlq.error.code", "dlq.error.fingerprint",
+		"dlq.attempts", "dlq.first.failed.at", "dlq.last.failed.at", "dlq.schema.id",
+		"dlq.replays", "dlq.replayed.from", "dlq.truncated":
+		return Weir, true
+	case "__streams.errors.exception", "__streams.errors.stacktrace", "__streams.errors.message", "__streams.errors.topic",
+		"__streams.errors.partition", "__streams.errors.offset":
+		return Streams, true
+	case "__connect.errors.topic", "__connect.errors.partition", "__connect.errors.offset", "__connect.errors.connector.name",
+		"__connect.errors.task.id", "__connect.errors.stage", "__connect.errors.class.name", "__connect.errors.exception.class.name",
+		"__connect.errors.exception.message", "__connect.errors.exception.stacktrace":
+		return Connect, true
+	case "__dlq.errors.topic", "__dlq.errors.partition", "__dlq.errors.offset", "__dlq.errors.group",
+		"__dlq.errors.delivery.count", "__dlq.errors.message":
+		return Share, true
+	case "kafka_dlt-original-topic", "kafka_dlt-original-partition", "kafka_dlt-original-offset", "kafka_dlt-original-timestamp",
+		"kafka_dlt-original-timestamp-type", "kafka_dlt-original-consumer-group", "kafka_dlt-key-exception-fqcn", "kafka_dlt-key-exception-message",
+		"kafka_dlt-key-exception-stacktrace", "kafka_dlt-exception-fqcn", "kafka_dlt-exception-cause-fqcn", "kafka_dlt-exception-message",
+		"kafka_dlt-exception-stacktrace", springAttempts:
+		return Spring, true
+	case "kafka_original-topic", "kafka_original-partition", "kafka_original-offset", "kafka_original-timestamp",
+		"kafka_original-timestamp-type", "kafka_key-exception-fqcn", "kafka_key-exception-message", "kafka_key-exception-stacktrace",
+		"kafka_exception-fqcn", "kafka_exception-cause-fqcn", "kafka_exception-message", "kafka_exception-stacktrace",
+		"retry_topic-original-timestamp", "retry_topic-backoff-timestamp": // a replay with these two would time out or back off
+		return SpringRetry, true
+	case "reason_poisoned", "topic_poisoned", "handler_poisoned", "subscriber_poisoned":
+		return Watermill, true
+	}
+	return 0, false
+}

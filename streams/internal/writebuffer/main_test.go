@@ -1,0 +1,12 @@
+package writebuffer
+
+import (
+	"testing"
+
+	"github.com/weirstream/weir/internal/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.FewerChecks()
+	m.Run()
+}
