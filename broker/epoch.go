@@ -31,7 +31,7 @@ const epochFile = ".weir_broker_epoch"
 func (p *parts) noteEpoch(ctx context.Context, epoch int64) error {
 	for {
 		err := env.WriteFileAtomic(p.dir.FS(), filepath.Join(p.node.settings.dir, epochFile), fmt.Appendln(nil, epoch))
-		if !env.IsNoSpace(err) || !env.Pause(ctx, p.node.env.Clock, time.Second) {
+		if !env.IsNoSpace(err) || !env.Sleep(ctx, p.node.env.Clock, time.Second) {
 			return err
 		}
 	}

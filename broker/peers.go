@@ -129,7 +129,7 @@ func (p *parts) handOver(ctx context.Context) {
 		p.node.logger.Warn("leadership is not handed over", slog.Any("error", err))
 	}
 	if left {
-		env.Pause(ctx, p.node.env.Clock, farewell)
+		env.Sleep(ctx, p.node.env.Clock, farewell)
 	}
 }
 

@@ -145,7 +145,7 @@ func (n *Node) ask(ctx context.Context, client *peer.Client, self peer.Introduct
 			told, waited = now, step.Wait
 			n.logger.Info("waits for its cluster", slog.String("for", step.Wait))
 		}
-		if !env.Pause(ctx, n.env.Clock, askEvery) {
+		if !env.Sleep(ctx, n.env.Clock, askEvery) {
 			return place{}, ctx.Err()
 		}
 	}

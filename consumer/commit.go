@@ -31,10 +31,10 @@ func (s *session) commits(ctx context.Context) {
 		err := s.commit(ctx)
 		switch {
 		case err == nil, ctx.Err() != nil:
-		case kafka.Final(err):
+		case kafka.IsFatal(err):
 			s.fail(err)
 			return
-		case kafka.Passing(err): // a rebalance
+		case kafka.IsRetriable(err): // a rebalance
 			s.c.Logger.Debug("progress is committed later", slog.Any("error", err))
 		default:
 			s.c.Logger.Warn("cannot commit for now", slog.Any("error", err))
@@ -92,7 +92,7 @@ func (s *session) committed(commits []flow.Commit) {
 }
 
 // holds tells whether the member still has the partitions of some progress. Others may have gone on in those that it lost.
-func (s *session) holds(commits []flow.Commit) kafka.Holds {
+func (s *session) holds(commits []flow.Commit) kafka.CheckMember {
 	return func(member string) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -116,7 +116,7 @@ func offsets(commits []flow.Commit) []kafka.Offset {
 // exactly is the producer of transactions.
 type exactly struct {
 	id   string
-	unit *kafka.Unit // nil before the first, and after one whose end is not known
+	unit *kafka.TxnProducer // nil before the first, and after one whose end is not known
 	// doubt is the progress in a transaction that may have been committed. What it led to is still in the flow.
 	doubt []flow.Commit
 }
@@ -162,7 +162,7 @@ func (s *session) transact(ctx context.Context) error {
 			return s.commitOffsets(ctx, commits)
 		}
 		err := s.transaction(ctx, commits, records, most == fewResults)
-		refused := kafka.RefusedError(nil)
+		refused := kafka.RejectedError(nil)
 		switch {
 		case err == nil:
 			s.committed(commits)
@@ -183,7 +183,7 @@ func (s *session) transact(ctx context.Context) error {
 }
 
 // replace finds other ends for records that lead to something that is refused.
-func (s *session) replace(of []*flow.Item, refused kafka.RefusedError) error {
+func (s *session) replace(of []*flow.Item, refused kafka.RejectedError) error {
 	seen := map[*flow.Item]bool{}
 	for i, why := range refused {
 		if seen[of[i]] {
@@ -238,7 +238,7 @@ func (s *session) producer(ctx context.Context) error {
 	if e.id == "" {
 		e.id = s.c.Group + "-" + rand.Text()[:12]
 	}
-	unit, err := kafka.OpenUnit(ctx, s.c.cluster(), e.id, transactionTimeout, kgo.ProducerBatchMaxBytesFn(s.topics.batch))
+	unit, err := kafka.OpenTxnProducer(ctx, s.c.cluster(), e.id, transactionTimeout, kgo.ProducerBatchMaxBytesFn(s.topics.batch))
 	if err != nil {
 		return err
 	}

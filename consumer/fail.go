@@ -119,11 +119,11 @@ func failure(err error) (_ dlqheaders.Error, dead bool) {
 
 // letter returns the dead letter of a record.
 func (s *session) letter(it *flow.Item, why dlqheaders.Error) *Record {
-	l := dlqheaders.Letter{
+	l := dlqheaders.DeadLetter{
 		Origin: origin(it.Record), Component: s.c.Group, Stage: "HANDLER", Group: s.c.Group,
 		Error: why, Attempts: int32(it.Past.Failures), FirstFailedAt: it.Past.FirstFailed.UnixMilli(),
 	}
-	return kafka.Letter(&l, s.topics.letters, withLineage(it), dlqheaders.Weir)
+	return kafka.DeadLetter(&l, s.topics.letters, withLineage(it), dlqheaders.Weir)
 }
 
 // tell logs a failure: the first one of its kind, and then some that stand for all.

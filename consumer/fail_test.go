@@ -17,7 +17,7 @@ import (
 )
 
 // letterOf returns what a dead letter tells.
-func letterOf(t *testing.T, r *kgo.Record) dlqheaders.Letter {
+func letterOf(t *testing.T, r *kgo.Record) dlqheaders.DeadLetter {
 	t.Helper()
 	headers := make([]dlqheaders.Header, len(r.Headers))
 	for i, h := range r.Headers {
@@ -55,7 +55,7 @@ func (c *cluster) forward() {
 			}
 			fetches.EachRecord(func(r *kgo.Record) {
 				var h delayformat.Headers
-				own := slices.DeleteFunc(slices.Clone(r.Headers), func(one kgo.RecordHeader) bool { return h.Take(one.Key, one.Value) })
+				own := slices.DeleteFunc(slices.Clone(r.Headers), func(one kgo.RecordHeader) bool { return h.Add(one.Key, one.Value) })
 				to, err := h.Read(delayformat.Tier{}, r.Timestamp.UnixMilli())
 				if err != nil {
 					c.Errorf("the delay service would refuse a record: %v", err)
@@ -218,7 +218,7 @@ func TestReplayedLetters(t *testing.T) {
 	c.until("the record is dead", func() bool { return r.Stats().Dead == 1 })
 	c.caughtUp("in")
 	old := letterOf(t, c.read("dlq.group")[0])
-	back := dlqheaders.Letter{Origin: old.Origin, Replays: old.Replays + 1, ReplayedFrom: old.ID}
+	back := dlqheaders.DeadLetter{Origin: old.Origin, Replays: old.Replays + 1, ReplayedFrom: old.ID}
 	if err := c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "group.retry", Key: []byte("k0"), Value: []byte("0"), Headers: withLetter(nil, &back)}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}

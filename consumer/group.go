@@ -157,7 +157,7 @@ func (s *session) ends(ctx context.Context, of map[string][]int32) (kadm.ListedO
 				}
 			}
 		}
-		if err == nil || kafka.Final(err) && time.Since(began) > shown {
+		if err == nil || kafka.IsFatal(err) && time.Since(began) > shown {
 			return ends, err
 		}
 		s.c.Logger.Debug("partitions do not tell their ends for now", slog.Any("error", err))
@@ -196,7 +196,7 @@ func (s *session) revoked(ctx context.Context, _ *kgo.Client, revoked map[string
 	}
 	s.drain(parts)
 	err := s.commit(ctx)
-	for try := 1; err != nil && kafka.Passing(err) && try < commitTries; try++ { // with the generation that the member has by then
+	for try := 1; err != nil && kafka.IsRetriable(err) && try < commitTries; try++ { // with the generation that the member has by then
 		select {
 		case <-ctx.Done():
 		case <-time.After(time.Duration(try) * look):

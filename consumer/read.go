@@ -73,7 +73,7 @@ func (s *session) unread(e kgo.FetchError) error {
 		return nil
 	case errors.Is(e.Err, kerr.UnknownTopicOrPartition), errors.Is(e.Err, kerr.UnknownTopicID):
 		return fmt.Errorf("topic %s was deleted: %w", e.Topic, e.Err)
-	case kafka.Final(e.Err), errors.Is(e.Err, kgo.ErrClientClosed):
+	case kafka.IsFatal(e.Err), errors.Is(e.Err, kgo.ErrClientClosed):
 		return fmt.Errorf("read %s: %w", e.Topic, e.Err)
 	}
 	s.c.Logger.Warn("cannot read for now", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Any("error", e.Err))

@@ -18,14 +18,14 @@ import (
 // retryOf returns the copy of a record that failed which comes back to the group after a wait. Behind the record's own
 // headers it says where the record was read first, and how often it was tried. success is the member's last one.
 func retryOf(topic string, it *flow.Item, wait time.Duration, success flow.Tick) *Record {
-	l := dlqheaders.Letter{
+	l := dlqheaders.DeadLetter{
 		Origin: origin(it.Record), Attempts: int32(it.Past.Failures), FirstFailedAt: it.Past.FirstFailed.UnixMilli(),
 		Replays: it.Past.Replays, ReplayedFrom: it.Past.ReplayedFrom,
 	}
 	r := it.Record
 	own := slices.Clone(r.Headers)
 	for i, h := range own {
-		own[i].Key = delayformat.Keep(h.Key)
+		own[i].Key = delayformat.EscapeHeader(h.Key)
 	}
 	evidence := kgo.RecordHeader{Key: evidenceHeader, Value: fmt.Appendf(nil, evidenceFormat, it.Past.First, it.Past.Proven, success)}
 	return delay.After(&Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: append(withLetter(own, &l), evidence)}, wait)
@@ -56,7 +56,7 @@ func readEvidence(headers []kgo.RecordHeader, past *flow.Past) (success flow.Tic
 	return 0
 }
 
-func withLetter(own []kgo.RecordHeader, l *dlqheaders.Letter) []kgo.RecordHeader {
+func withLetter(own []kgo.RecordHeader, l *dlqheaders.DeadLetter) []kgo.RecordHeader {
 	headers := slices.Clip(own)
 	for _, h := range l.Append(nil, dlqheaders.Weir) {
 		headers = append(headers, kgo.RecordHeader(h))
@@ -70,7 +70,7 @@ func withLineage(it *flow.Item) *Record {
 		return it.Record
 	}
 	r := *it.Record
-	l := dlqheaders.Letter{Origin: dlqheaders.Nowhere(), Replays: it.Past.Replays, ReplayedFrom: it.Past.ReplayedFrom}
+	l := dlqheaders.DeadLetter{Origin: dlqheaders.UnknownOrigin(), Replays: it.Past.Replays, ReplayedFrom: it.Past.ReplayedFrom}
 	r.Headers = withLetter(r.Headers, &l)
 	return &r
 }
@@ -133,7 +133,7 @@ func unwrap(r *Record) (*Record, *flow.Past) {
 	first := *r
 	first.Headers = nil
 	for _, h := range own {
-		first.Headers = append(first.Headers, kgo.RecordHeader{Key: delayformat.Kept(h.Key), Value: h.Value})
+		first.Headers = append(first.Headers, kgo.RecordHeader{Key: delayformat.UnescapeHeader(h.Key), Value: h.Value})
 	}
 	if o := &l.Origin; o.Topic != "" && o.Partition >= 0 && o.Offset >= 0 {
 		first.Topic, first.Partition, first.Offset = o.Topic, o.Partition, o.Offset

@@ -16,7 +16,7 @@ import (
 // mistake: they say nothing of the way that a retry takes.
 func TestRetriesOfRecordsThatHaveWaited(t *testing.T) {
 	first := &Record{Topic: "in", Partition: 1, Offset: 7, Timestamp: time.UnixMilli(5), Value: []byte("v")}
-	for _, name := range []string{"mine", delayformat.HeaderDue, delayformat.HeaderLate, delayformat.HeaderOrigin, delayformat.HeaderID, delayformat.HeaderTopic, delayformat.HeaderPartition, delayformat.HeaderOp, delayformat.Keep(delayformat.HeaderDue)} {
+	for _, name := range []string{"mine", delayformat.HeaderDue, delayformat.HeaderLate, delayformat.HeaderOrigin, delayformat.HeaderID, delayformat.HeaderTopic, delayformat.HeaderPartition, delayformat.HeaderOp, delayformat.EscapeHeader(delayformat.HeaderDue)} {
 		first.Headers = append(first.Headers, kgo.RecordHeader{Key: name, Value: []byte("1")})
 	}
 	now := first
@@ -24,7 +24,7 @@ func TestRetriesOfRecordsThatHaveWaited(t *testing.T) {
 		sent := retryOf("group.retry", &flow.Item{Record: now, Past: &flow.Past{Failures: try, FirstFailed: time.UnixMilli(9)}}, time.Minute, 0)
 		var h delayformat.Headers
 		back := &Record{Topic: "group.retry", Value: sent.Value} // as the delay service sends it on
-		back.Headers = slices.DeleteFunc(slices.Clone(sent.Headers), func(one kgo.RecordHeader) bool { return h.Take(one.Key, one.Value) })
+		back.Headers = slices.DeleteFunc(slices.Clone(sent.Headers), func(one kgo.RecordHeader) bool { return h.Add(one.Key, one.Value) })
 		back.Headers = append(back.Headers, kgo.RecordHeader{Key: delayformat.HeaderDue, Value: []byte("60000")})
 		if want, err := h.Read(delayformat.Tier{}, 0); err != nil || want.Topic != "group.retry" || want.ID != "" || want.Partition != -1 {
 			t.Fatalf("the delay service is asked for %+v, %v", want, err)

@@ -93,7 +93,7 @@ func (s *session) undelivered(it *flow.Item, err error) {
 			s.settle(it)
 			return
 		}
-		if kafka.Refuses(err) && !hopeless(it, err) || it.Past.Outcome == flow.Retried && final(err) {
+		if kafka.IsRecordRejected(err) && !hopeless(it, err) || it.Past.Outcome == flow.Retried && final(err) {
 			waits, failed := s.refused(it, err)
 			if failed != nil {
 				s.giveUp(it, failed)
@@ -124,7 +124,7 @@ func (s *session) giveUp(it *flow.Item, err error) {
 // hopeless says that the error of a delivery has nothing to do with the record: a topic or a right is missing. A record that
 // cannot get to the delay topics is tried again from memory.
 func hopeless(it *flow.Item, err error) bool {
-	return it.Past.Outcome != flow.Retried && final(err) && (!kafka.Refuses(err) || errors.Is(err, kerr.TopicAuthorizationFailed))
+	return it.Past.Outcome != flow.Retried && final(err) && (!kafka.IsRecordRejected(err) || errors.Is(err, kerr.TopicAuthorizationFailed))
 }
 
 func (s *session) sendAlone(records []*Record) error {

@@ -229,7 +229,7 @@ func poke(c chan<- struct{}) {
 }
 
 // final says whether an error of Kafka ends the run.
-func final(err error) bool { return kafka.Final(err) }
+func final(err error) bool { return kafka.IsFatal(err) }
 
 func place(r *Record) string {
 	return fmt.Sprintf("%s-%d at offset %d", r.Topic, r.Partition, r.Offset)

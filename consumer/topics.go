@@ -126,7 +126,7 @@ func prepare(ctx context.Context, c *Config) (*topics, error) {
 				missing = time.Now()
 			}
 			if wait = askAgain / 20; time.Since(missing) > shown {
-				if there := kafka.Created(ctx, cl, c.Topics); slices.ContainsFunc(c.Topics, func(t string) bool { return !there[t] }) {
+				if there := kafka.ExistOnController(ctx, cl, c.Topics); slices.ContainsFunc(c.Topics, func(t string) bool { return !there[t] }) {
 					return nil, err
 				}
 				c.Logger.Warn("topics exist, but a broker does not know them yet", slog.Any("topics", c.Topics))

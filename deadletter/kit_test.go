@@ -100,11 +100,11 @@ func (o *office) put(records ...*kgo.Record) {
 // letter makes the dead letter of a record that billing could not handle.
 func letter(from *kgo.Record, why string) *kgo.Record {
 	const group = "billing"
-	l := dlqheaders.Letter{
+	l := dlqheaders.DeadLetter{
 		Origin:    dlqheaders.Origin{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset, Timestamp: from.Timestamp.UnixMilli(), TimestampType: "CreateTime"},
 		Component: group, Group: group, Stage: "handle", Attempts: 4, Error: dlqheaders.Error{Class: "*errors.errorString", Message: why},
 	}
-	return kafka.Letter(&l, dlqheaders.Topic(group), from, dlqheaders.Weir)
+	return kafka.DeadLetter(&l, dlqheaders.Topic(group), from, dlqheaders.Weir)
 }
 
 // ask sends a request and reads its answer into to; it returns the status and the text.

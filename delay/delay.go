@@ -35,7 +35,7 @@ func wait(r *kgo.Record, d time.Duration, name string, value int64) *kgo.Record 
 	out := &kgo.Record{Topic: delayformat.TierFor(d), Partition: -1, Key: r.Key, Value: r.Value, Context: r.Context}
 	target := r.Topic
 	for _, h := range r.Headers {
-		ours := (&delayformat.Headers{}).Take(h.Key, h.Value)
+		ours := (&delayformat.Headers{}).Add(h.Key, h.Value)
 		switch {
 		case h.Key == delayformat.HeaderTopic: // it waits already
 			target = string(h.Value)

@@ -132,11 +132,11 @@ func (p *place) topics(partitions int32, names ...string) {
 
 // letter makes the letter of a record that billing could not handle.
 func letter(value string, e dlqheaders.Error) *kgo.Record {
-	l := dlqheaders.Letter{
+	l := dlqheaders.DeadLetter{
 		Origin: dlqheaders.Origin{Topic: "orders", Partition: 0, Offset: 7, Timestamp: time.Now().UnixMilli()}, Component: "billing", Group: "billing",
 		Stage: "handle", Attempts: 4, Error: e,
 	}
-	return kafka.Letter(&l, "dlq.billing", &kgo.Record{Key: []byte("customer"), Value: []byte(value)}, dlqheaders.Weir)
+	return kafka.DeadLetter(&l, "dlq.billing", &kgo.Record{Key: []byte("customer"), Value: []byte(value)}, dlqheaders.Weir)
 }
 
 func (p *place) put(records ...*kgo.Record) {

@@ -30,16 +30,16 @@ type asks struct {
 
 // open reads answers from now on, until close.
 func (a *asks) open(ctx, life context.Context, c kafka.Cluster, adm *kadm.Client) error {
-	ends, err := adm.ListEndOffsets(ctx, delayformat.AnswerTopic)
+	ends, err := adm.ListEndOffsets(ctx, delayformat.ResponseTopic)
 	if err == nil {
 		err = ends.Error()
 	}
 	if err != nil {
-		return fmt.Errorf("end of %s: %w", delayformat.AnswerTopic, err)
+		return fmt.Errorf("end of %s: %w", delayformat.ResponseTopic, err)
 	}
 	from := map[int32]kgo.Offset{}
 	ends.Each(func(o kadm.ListedOffset) { from[o.Partition] = kgo.NewOffset().At(o.Offset) })
-	a.cl, err = c.Client(life, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{delayformat.AnswerTopic: from}))
+	a.cl, err = c.Client(life, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{delayformat.ResponseTopic: from}))
 	if err != nil {
 		return err
 	}

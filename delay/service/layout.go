@@ -46,7 +46,7 @@ func (s *Service) verify(ctx context.Context, layout uint64) error {
 
 // currentTiers returns the tiers, including all that were added before the call.
 func (s *Service) currentTiers(ctx context.Context) ([]delayformat.Tier, error) {
-	err := s.table.Reach(ctx)
+	err := s.table.AwaitCommitted(ctx)
 	if err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) { // a deleted list has no new tiers
 		return s.tiers.list(), nil
 	}
@@ -70,7 +70,7 @@ func (s *Service) currentPlan(ctx context.Context) (*plan, error) {
 		if err == nil {
 			return p, nil
 		}
-		if !env.Pause(ctx, s.machine.Clock, replanPoll) {
+		if !env.Sleep(ctx, s.machine.Clock, replanPoll) {
 			return nil, err
 		}
 	}

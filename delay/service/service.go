@@ -72,9 +72,9 @@ type Service struct {
 	asks   asks
 	plan   atomic.Pointer[plan]
 	tiers  tiers
-	table  *kafka.Table     // fills tiers
-	crews  chan member.Crew // the newest, in a room for one
-	jobs   map[int32]*job   // the steering goroutine's own
+	table  *kafka.Table           // fills tiers
+	crews  chan member.Membership // the newest, in a room for one
+	jobs   map[int32]*job         // the steering goroutine's own
 	health health
 	chores time.Duration // see owner.Options
 }
@@ -84,7 +84,7 @@ func New(c Config) (*Service, error) {
 	s := &Service{
 		config: c, machine: env.Real(), log: c.Log, ready: make(chan struct{}),
 		chores: 10 * time.Second,
-		crews:  make(chan member.Crew, 1), jobs: map[int32]*job{}, tiers: tiers{changed: make(chan struct{}, 1)},
+		crews:  make(chan member.Membership, 1), jobs: map[int32]*job{}, tiers: tiers{changed: make(chan struct{}, 1)},
 	}
 	if s.log == nil {
 		s.log = slog.Default()
@@ -209,7 +209,7 @@ func (s *Service) pause(ctx context.Context, d time.Duration) {
 }
 
 // changed hands the newest crew to the steering goroutine.
-func (s *Service) changed(c member.Crew) {
+func (s *Service) changed(c member.Membership) {
 	select {
 	case <-s.crews:
 	default:

@@ -199,7 +199,7 @@ const indexMemory = 32 << 20
 // steer runs this service's share of the timelines until ctx ends.
 func (s *Service) steer(ctx context.Context, dir string) {
 	engine := pebble.New(pebble.Options{CacheBytes: indexMemory, Logger: s.log})
-	crew := member.Crew{}
+	crew := member.Membership{}
 	look := make(chan struct{}, 1)
 	timer := s.machine.Clock.AfterFunc(lookEvery, func() {
 		select {
@@ -271,13 +271,13 @@ func (j *job) outdated(p *plan) bool {
 }
 
 // reconcile stops timelines that are others' now, or that have other logs, and starts those that are missing.
-func (s *Service) reconcile(ctx context.Context, crew member.Crew, p *plan, dir string, engine statestore.Engine) {
+func (s *Service) reconcile(ctx context.Context, crew member.Membership, p *plan, dir string, engine statestore.Engine) {
 	var work []string
 	for n := range p.logs {
 		work = append(work, strconv.Itoa(n))
 	}
 	mine := map[int32]bool{}
-	for _, name := range rendezvous.Share(crew.Self, crew.Workers, work) {
+	for _, name := range rendezvous.Assign(crew.Self, crew.Workers, work) {
 		n, _ := strconv.ParseInt(name, 10, 32) // it was a number
 		mine[int32(n)] = true
 	}

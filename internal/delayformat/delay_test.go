@@ -37,7 +37,7 @@ func TestTiers(t *testing.T) {
 func headers(pairs ...string) *Headers {
 	h := &Headers{}
 	for i := 0; i < len(pairs); i += 2 {
-		h.Take(pairs[i], []byte(pairs[i+1]))
+		h.Add(pairs[i], []byte(pairs[i+1]))
 	}
 	return h
 }
@@ -67,7 +67,7 @@ func TestRequests(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
-	if (&Headers{}).Take("other", nil) {
+	if (&Headers{}).Add("other", nil) {
 		t.Error("a header of somebody else is taken")
 	}
 }

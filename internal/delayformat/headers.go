@@ -49,9 +49,9 @@ type text struct {
 	set   bool
 }
 
-// Take notes a header if it is one of the delay queue's, and tells. Of two with one name the
+// Add notes a header if it is one of the delay queue's, and tells. Of two with one name the
 // later one counts. The value is kept until the headers are read.
-func (h *Headers) Take(name string, value []byte) bool {
+func (h *Headers) Add(name string, value []byte) bool {
 	switch name {
 	case HeaderMS:
 		h.ms = text{value, true}
@@ -171,17 +171,17 @@ func (h *Headers) due(t Tier, written int64) (int64, error) {
 // for one of its own.
 const kept = "kept."
 
-// Keep returns the name under which a header of a record goes through the tiers untouched. One that has waited already has
+// EscapeHeader returns the name under which a header of a record goes through the tiers untouched. One that has waited already has
 // some that would be lost, or would mean something else now.
-func Keep(name string) string {
+func EscapeHeader(name string) string {
 	if ours(name) {
 		return kept + name
 	}
 	return name
 }
 
-// Kept is the other way round.
-func Kept(name string) string {
+// UnescapeHeader is the other way round.
+func UnescapeHeader(name string) string {
 	if rest, ok := strings.CutPrefix(name, kept); ok && ours(rest) {
 		return rest
 	}
@@ -192,5 +192,5 @@ func ours(name string) bool {
 	for strings.HasPrefix(name, kept) {
 		name = name[len(kept):]
 	}
-	return (&Headers{}).Take(name, nil)
+	return (&Headers{}).Add(name, nil)
 }

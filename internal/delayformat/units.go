@@ -55,5 +55,5 @@ func finerUnit(at int64) string {
 // Unknown reports whether a header begins with "delay." in any case, but is not one of the delay queue's.
 func Unknown(name string) bool {
 	const prefix = "delay."
-	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) && !(&Headers{}).Take(name, nil)
+	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) && !(&Headers{}).Add(name, nil)
 }

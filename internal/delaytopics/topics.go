@@ -122,7 +122,7 @@ func createOwn(ctx context.Context, cl *kgo.Client, f Form) error {
 		{delayformat.TierTopic, 1, map[string]*string{"cleanup.policy": new("compact")}},
 		{delayformat.StateTopic, f.Partitions, stateConfig()},
 		{delayformat.CommandTopic, 1, keep(32 * day)}, // longer than a service is off
-		{delayformat.AnswerTopic, 1, keep(time.Hour)},
+		{delayformat.ResponseTopic, 1, keep(time.Hour)},
 		{dlqheaders.Topic(delayformat.Name), f.Partitions, forever(nil)},
 	} {
 		if _, err := create(ctx, cl, t.name, Form{t.partitions, f.Replicas}, t.configs); err != nil {

@@ -45,14 +45,14 @@ func (d Dialect) String() string {
 // column is one header of a dialect and the field that it holds.
 type column struct {
 	name   string
-	field  func(*Letter) any // *string, *int32 or *int64
-	absent int64             // number that is not written
-	binary bool              // big endian, as wide as the field; else decimal text
-	first  bool              // of repeated headers the first counts, not the last
+	field  func(*DeadLetter) any // *string, *int32 or *int64
+	absent int64                 // number that is not written
+	binary bool                  // big endian, as wide as the field; else decimal text
+	first  bool                  // of repeated headers the first counts, not the last
 }
 
 // write returns the header value of a letter; not ok if it has none.
-func (c *column) write(l *Letter) (value []byte, ok bool) {
+func (c *column) write(l *DeadLetter) (value []byte, ok bool) {
 	switch f := c.field(l).(type) {
 	case *string:
 		return []byte(*f), *f != ""
@@ -71,7 +71,7 @@ func (c *column) write(l *Letter) (value []byte, ok bool) {
 }
 
 // read sets the field to a header value, if that makes sense.
-func (c *column) read(l *Letter, value []byte) {
+func (c *column) read(l *DeadLetter, value []byte) {
 	switch f := c.field(l).(type) {
 	case *string:
 		*f = string(value)
@@ -103,19 +103,19 @@ func (c *column) number(value []byte, bits int) (int64, bool) {
 	}
 }
 
-func topic(l *Letter) any         { return &l.Origin.Topic }
-func partition(l *Letter) any     { return &l.Origin.Partition }
-func offset(l *Letter) any        { return &l.Origin.Offset }
-func timestamp(l *Letter) any     { return &l.Origin.Timestamp }
-func timestampType(l *Letter) any { return &l.Origin.TimestampType }
-func component(l *Letter) any     { return &l.Component }
-func class(l *Letter) any         { return &l.Error.Class }
-func message(l *Letter) any       { return &l.Error.Message }
-func stack(l *Letter) any         { return &l.Error.Stack }
-func attempts(l *Letter) any      { return &l.Attempts }
-func stage(l *Letter) any         { return &l.Stage }
-func task(l *Letter) any          { return &l.Task }
-func operator(l *Letter) any      { return &l.Operator }
+func topic(l *DeadLetter) any         { return &l.Origin.Topic }
+func partition(l *DeadLetter) any     { return &l.Origin.Partition }
+func offset(l *DeadLetter) any        { return &l.Origin.Offset }
+func timestamp(l *DeadLetter) any     { return &l.Origin.Timestamp }
+func timestampType(l *DeadLetter) any { return &l.Origin.TimestampType }
+func component(l *DeadLetter) any     { return &l.Component }
+func class(l *DeadLetter) any         { return &l.Error.Class }
+func message(l *DeadLetter) any       { return &l.Error.Message }
+func stack(l *DeadLetter) any         { return &l.Error.Stack }
+func attempts(l *DeadLetter) any      { return &l.Attempts }
+func stage(l *DeadLetter) any         { return &l.Stage }
+func task(l *DeadLetter) any          { return &l.Task }
+func operator(l *DeadLetter) any      { return &l.Operator }
 
 // columns returns the headers of a dialect, in the order in which they are
 // written. Where two hold one field, the later one wins.
@@ -174,7 +174,7 @@ const idHeader = "dlq.id"
 
 func weirColumns() []column {
 	return []column{
-		{name: idHeader, field: func(l *Letter) any { return &l.ID }},
+		{name: idHeader, field: func(l *DeadLetter) any { return &l.ID }},
 		{name: "dlq.origin.topic", field: topic},
 		{name: "dlq.origin.partition", field: partition, absent: -1},
 		{name: "dlq.origin.offset", field: offset, absent: -1},
@@ -184,19 +184,19 @@ func weirColumns() []column {
 		{name: "dlq.task", field: task},
 		{name: "dlq.stage", field: stage},
 		{name: "dlq.operator", field: operator},
-		{name: "dlq.group", field: func(l *Letter) any { return &l.Group }},
+		{name: "dlq.group", field: func(l *DeadLetter) any { return &l.Group }},
 		{name: "dlq.error.class", field: class},
 		{name: "dlq.error.message", field: message},
 		{name: "dlq.error.stack", field: stack},
-		{name: "dlq.error.code", field: func(l *Letter) any { return &l.Error.Code }},
-		{name: "dlq.error.fingerprint", field: func(l *Letter) any { return &l.Fingerprint }},
+		{name: "dlq.error.code", field: func(l *DeadLetter) any { return &l.Error.Code }},
+		{name: "dlq.error.fingerprint", field: func(l *DeadLetter) any { return &l.Fingerprint }},
 		{name: "dlq.attempts", field: attempts},
-		{name: "dlq.first.failed.at", field: func(l *Letter) any { return &l.FirstFailedAt }},
-		{name: "dlq.last.failed.at", field: func(l *Letter) any { return &l.LastFailedAt }},
-		{name: "dlq.schema.id", field: func(l *Letter) any { return &l.SchemaID }},
-		{name: "dlq.replays", field: func(l *Letter) any { return &l.Replays }},
-		{name: "dlq.replayed.from", field: func(l *Letter) any { return &l.ReplayedFrom }},
-		{name: "dlq.truncated", field: func(l *Letter) any { return (*string)(&l.Truncated) }},
+		{name: "dlq.first.failed.at", field: func(l *DeadLetter) any { return &l.FirstFailedAt }},
+		{name: "dlq.last.failed.at", field: func(l *DeadLetter) any { return &l.LastFailedAt }},
+		{name: "dlq.schema.id", field: func(l *DeadLetter) any { return &l.SchemaID }},
+		{name: "dlq.replays", field: func(l *DeadLetter) any { return &l.Replays }},
+		{name: "dlq.replayed.from", field: func(l *DeadLetter) any { return &l.ReplayedFrom }},
+		{name: "dlq.truncated", field: func(l *DeadLetter) any { return (*string)(&l.Truncated) }},
 	}
 }
 

@@ -17,8 +17,8 @@ func TestRetryTopicsAndPoisonQueues(t *testing.T) {
 			"retry_topic-original-timestamp", "\x01\x8b\xcf\xe5\x68\x00", "retry_topic-attempts", "\x00\x00\x00"+string(attempts),
 			"retry_topic-backoff-timestamp", "\x01\x8b\xcf\xe5\x68\x00")
 	}
-	spring := func(message string, attempts int32) Letter {
-		return Letter{
+	spring := func(message string, attempts int32) DeadLetter {
+		return DeadLetter{
 			Origin: Origin{Topic: "orders", Partition: 3, Offset: 256, Timestamp: -1}, Component: "of orders", Attempts: attempts,
 			Error: Error{Class: "Cause", Message: message},
 		}
@@ -26,7 +26,7 @@ func TestRetryTopicsAndPoisonQueues(t *testing.T) {
 	for name, c := range map[string]struct {
 		headers []Header
 		dialect string
-		want    Letter
+		want    DeadLetter
 	}{
 		"one hop":            {hop("orders", 3, 2), "spring", spring("in orders", 2)},
 		"appended headers":   {slices.Concat(hop("orders", 3, 2), hop("orders-retry", 0, 3)), "spring", spring("in orders-retry", 3)},
@@ -34,7 +34,7 @@ func TestRetryTopicsAndPoisonQueues(t *testing.T) {
 		"watermill": {
 			headers("reason_poisoned", "no stock", "topic_poisoned", "orders", "handler_poisoned", "bill", "subscriber_poisoned", "kafka"),
 			"watermill",
-			Letter{Origin: Origin{"orders", -1, -1, -1, ""}, Component: "bill", Operator: "kafka", Error: Error{Message: "no stock"}},
+			DeadLetter{Origin: Origin{"orders", -1, -1, -1, ""}, Component: "bill", Operator: "kafka", Error: Error{Message: "no stock"}},
 		},
 	} {
 		own := headers("trace", "1")
@@ -51,7 +51,7 @@ func TestRetryTopicsAndPoisonQueues(t *testing.T) {
 		}
 		// An application that reads such a topic fails, and gets the headers back with its record.
 		theirs := slices.DeleteFunc(all, func(h Header) bool { return h.Key == springGroup || h.Key == springAttempts })
-		reader := Letter{Origin: Origin{Topic: "orders-dlt"}}
+		reader := DeadLetter{Origin: Origin{Topic: "orders-dlt"}}
 		if diff := cmp.Diff(theirs, Original(reader.Append(slices.Clip(theirs), Connect))); diff != "" {
 			t.Errorf("%s: in the dead letter of a reader: %s", name, diff)
 		}

@@ -2,7 +2,7 @@
 // headers that say where it came from, what failed and how often it was tried.
 //
 // A dead letter is the record that failed, key, value and headers as they came,
-// with the headers of a [Letter] behind its own. Weir's own names begin with
+// with the headers of a [DeadLetter] behind its own. Weir's own names begin with
 // "dlq."; those of the system whose part the writer plays are written beside them,
 // and [Read] knows the names of Kafka Connect, Kafka Streams, share groups,
 // Spring and Watermill too. Where a name comes twice the last one counts: a record that failed
@@ -25,7 +25,7 @@ const (
 )
 
 // MaxReplays is how often a record is replayed before it is left to a person: see
-// [Letter.Looping].
+// [DeadLetter.Looping].
 const MaxReplays = 3
 
 // Header is one record header. A nil value is a null header value.
@@ -34,9 +34,9 @@ type Header struct {
 	Value []byte
 }
 
-// Letter says why a record is a dead letter. What is not known is empty, or -1
+// DeadLetter says why a record is a dead letter. What is not known is empty, or -1
 // in the place and time of the origin.
-type Letter struct {
+type DeadLetter struct {
 	ID     string // a UUID of version 7, see [NewID]
 	Origin Origin
 
@@ -99,12 +99,12 @@ type Error struct {
 	Code    int32 // of the Kafka protocol; 0 is none
 }
 
-// Nowhere is the origin of a record that was read from no topic.
-func Nowhere() Origin { return Origin{Partition: -1, Offset: -1, Timestamp: -1} }
+// UnknownOrigin is the origin of a record that was read from no topic.
+func UnknownOrigin() Origin { return Origin{Partition: -1, Offset: -1, Timestamp: -1} }
 
 // Append adds the headers of the letter to dst, which has those of the record:
 // the names of also first, Weir's own last. Texts are cut to their limits.
-func (l *Letter) Append(dst []Header, also Dialect) []Header {
+func (l *DeadLetter) Append(dst []Header, also Dialect) []Header {
 	short := *l
 	short.Error.Message, short.Error.Stack = clip(l.Error.Message, MaxMessage), clip(l.Error.Stack, MaxStack)
 	if also != Weir {
@@ -113,7 +113,7 @@ func (l *Letter) Append(dst []Header, also Dialect) []Header {
 	return short.appendAs(dst, Weir)
 }
 
-func (l *Letter) appendAs(dst []Header, d Dialect) []Header {
+func (l *DeadLetter) appendAs(dst []Header, d Dialect) []Header {
 	for _, c := range columns(d) {
 		if value, ok := c.write(l); ok {
 			dst = append(dst, Header{Key: c.name, Value: value})
@@ -125,9 +125,9 @@ func (l *Letter) appendAs(dst []Header, d Dialect) []Header {
 // Read finds the letter among the headers of a record, and in whose words it is:
 // those of the header that was added last. It is not ok if there is none. A header
 // that makes no sense counts as absent.
-func Read(headers []Header) (l Letter, d Dialect, ok bool) {
+func Read(headers []Header) (l DeadLetter, d Dialect, ok bool) {
 	d, ok = lastDialect(headers)
-	l.Origin = Nowhere()
+	l.Origin = UnknownOrigin()
 	if !ok {
 		return l, 0, false
 	}
@@ -171,7 +171,7 @@ func IsOwn(headers []Header, name string) bool {
 	if last, _ := lastDialect(headers); last == d || last == Spring && d == SpringRetry {
 		return false
 	}
-	other := Letter{}
+	other := DeadLetter{}
 	for _, c := range columns(d) {
 		if value, ok := c.find(headers); ok {
 			c.read(&other, value)
@@ -182,10 +182,10 @@ func IsOwn(headers []Header, name string) bool {
 }
 
 // Looping says that a record has failed after every replay that it may have.
-func (l *Letter) Looping() bool { return l.Replays >= MaxReplays }
+func (l *DeadLetter) Looping() bool { return l.Replays >= MaxReplays }
 
 // Held reports whether a letter starts in quarantine: it is looping, or its record is truncated.
-func (l *Letter) Held() bool { return l.Looping() || l.Truncated != "" }
+func (l *DeadLetter) Held() bool { return l.Looping() || l.Truncated != "" }
 
 // Replay returns the headers under which a dead letter is sent again: the original ones, and those
 // that let a letter of the same record know how often it came back, and from which letter; from
@@ -193,7 +193,7 @@ func (l *Letter) Held() bool { return l.Looping() || l.Truncated != "" }
 // [RetryTopic]. The record has had no attempts then.
 func Replay(headers []Header, from string, origin bool) []Header {
 	l, _, _ := Read(headers)
-	next := Letter{Origin: Nowhere(), Replays: l.Replays + 1, ReplayedFrom: cmp.Or(l.ID, from)}
+	next := DeadLetter{Origin: UnknownOrigin(), Replays: l.Replays + 1, ReplayedFrom: cmp.Or(l.ID, from)}
 	if origin {
 		next.Origin = l.Origin
 	}
@@ -217,7 +217,7 @@ func Edit(headers, own []Header, at int64, random [10]byte, replaced ...Parts) [
 
 // Seal completes a letter about a failure at a time, in milliseconds: its name, and what kind
 // of failure it is.
-func (l *Letter) Seal(at int64, random [10]byte) {
+func (l *DeadLetter) Seal(at int64, random [10]byte) {
 	if l.FirstFailedAt == 0 {
 		l.FirstFailedAt = at
 	}
@@ -229,7 +229,7 @@ func (l *Letter) Seal(at int64, random [10]byte) {
 // Lineage takes over from the headers of a record how often it was replayed, and
 // from which letter. The origin of a record that was read from a [RetryTopic] is where it first came
 // from.
-func (l *Letter) Lineage(headers []Header) {
+func (l *DeadLetter) Lineage(headers []Header) {
 	before, _, _ := Read(headers)
 	l.Replays, l.ReplayedFrom, l.Truncated = before.Replays, before.ReplayedFrom, before.Truncated
 	if before.Origin.Topic != "" && isRetryTopic(l.Origin.Topic) {

@@ -39,7 +39,7 @@ func TestDialects(t *testing.T) {
 	for _, test := range []struct {
 		dialect Dialect
 		headers []Header
-		want    Letter
+		want    DeadLetter
 	}{
 		{Weir, headers(
 			"dlq.id", "018bcfe5-6800-7000-8000-000000000000",
@@ -50,7 +50,7 @@ func TestDialects(t *testing.T) {
 			"dlq.error.fingerprint", "0123456789abcdef", "dlq.attempts", "4",
 			"dlq.first.failed.at", "1700000000001", "dlq.last.failed.at", "1700000000009",
 			"dlq.schema.id", "7", "dlq.replays", "1", "dlq.replayed.from", "018bcfe5-6800-7000-8000-00000000000f",
-		), Letter{
+		), DeadLetter{
 			ID: "018bcfe5-6800-7000-8000-000000000000", Origin: full, Component: "billing", Task: "0_3", Stage: "process", Operator: "divide",
 			Error:       Error{Class: failed.Class, Message: failed.Message, Stack: failed.Stack, Code: 10},
 			Fingerprint: "0123456789abcdef", SchemaID: "7", Attempts: 4, FirstFailedAt: 1_700_000_000_001, LastFailedAt: 1_700_000_000_009,
@@ -59,28 +59,28 @@ func TestDialects(t *testing.T) {
 		{Streams, headers(
 			"__streams.errors.exception", failed.Class, "__streams.errors.stacktrace", failed.Stack, "__streams.errors.message", failed.Message,
 			"__streams.errors.topic", "orders", "__streams.errors.partition", "3", "__streams.errors.offset", "42",
-		), Letter{Origin: place, Error: failed}},
+		), DeadLetter{Origin: place, Error: failed}},
 		{Connect, headers(
 			"__connect.errors.topic", "orders", "__connect.errors.partition", "3", "__connect.errors.offset", "42",
 			"__connect.errors.connector.name", "sink", "__connect.errors.task.id", "1", "__connect.errors.stage", "VALUE_CONVERTER",
 			"__connect.errors.class.name", "JsonConverter", "__connect.errors.exception.class.name", failed.Class,
 			"__connect.errors.exception.message", failed.Message, "__connect.errors.exception.stacktrace", failed.Stack,
-		), Letter{Origin: place, Component: "sink", Task: "1", Stage: "VALUE_CONVERTER", Operator: "JsonConverter", Error: failed}},
+		), DeadLetter{Origin: place, Component: "sink", Task: "1", Stage: "VALUE_CONVERTER", Operator: "JsonConverter", Error: failed}},
 		{Share, headers(
 			"__dlq.errors.topic", "orders", "__dlq.errors.partition", "3", "__dlq.errors.offset", "42",
 			"__dlq.errors.group", "workers", "__dlq.errors.delivery.count", "5", "__dlq.errors.message", failed.Message,
-		), Letter{Origin: place, Component: "workers", Attempts: 5, Error: Error{Message: failed.Message}}},
+		), DeadLetter{Origin: place, Component: "workers", Attempts: 5, Error: Error{Message: failed.Message}}},
 		{Spring, headers(
 			"kafka_dlt-original-topic", "orders", "kafka_dlt-original-partition", number(3, 32), "kafka_dlt-original-offset", number(42, 64),
 			"kafka_dlt-original-timestamp", number(1_700_000_000_000, 64), "kafka_dlt-original-timestamp-type", "CreateTime",
 			"kafka_dlt-original-consumer-group", "workers", "kafka_dlt-exception-fqcn", "ListenerExecutionFailedException",
 			"kafka_dlt-exception-cause-fqcn", failed.Class, "kafka_dlt-exception-message", failed.Message,
 			"kafka_dlt-exception-stacktrace", failed.Stack, "retry_topic-attempts", number(2, 32),
-		), Letter{Origin: full, Component: "workers", Attempts: 2, Error: failed}},
+		), DeadLetter{Origin: full, Component: "workers", Attempts: 2, Error: failed}},
 		{Spring, headers(
 			"kafka_dlt-original-topic", "orders", "kafka_dlt-original-partition", number(3, 32), "kafka_dlt-original-offset", number(42, 64),
 			"kafka_dlt-key-exception-fqcn", failed.Class, "kafka_dlt-key-exception-message", failed.Message, "kafka_dlt-key-exception-stacktrace", failed.Stack,
-		), Letter{Origin: place, Error: failed}},
+		), DeadLetter{Origin: place, Error: failed}},
 	} {
 		t.Run(test.dialect.String(), func(t *testing.T) {
 			own := headers("trace", "1", "trace", "2")
@@ -122,7 +122,7 @@ func TestNames(t *testing.T) {
 func TestNothingToRead(t *testing.T) {
 	for _, h := range [][]Header{nil, headers("a", "b", "dlq", "x", "dlq.unknown", "y")} {
 		l, _, ok := Read(h)
-		if ok || l != (Letter{Origin: Nowhere()}) {
+		if ok || l != (DeadLetter{Origin: UnknownOrigin()}) {
 			t.Errorf("read %+v", l)
 		}
 	}
@@ -139,7 +139,7 @@ func TestBadNumbersAreAbsent(t *testing.T) {
 		{{Key: "__connect.errors.topic", Value: []byte("t")}, {Key: "__connect.errors.partition"}, {Key: "__connect.errors.exception.message"}},
 	} {
 		l, _, ok := Read(h)
-		want := Letter{Origin: Nowhere()}
+		want := DeadLetter{Origin: UnknownOrigin()}
 		want.Origin.Topic = "t"
 		if !ok || l != want {
 			t.Errorf("read %+v", l)
@@ -151,7 +151,7 @@ func TestBadNumbersAreAbsent(t *testing.T) {
 // then here tells the failure here, and the other way round.
 func TestLastFailureCounts(t *testing.T) {
 	first := headers("__connect.errors.topic", "a", "__connect.errors.offset", "1")
-	here := Letter{Origin: Origin{Topic: "b", Partition: 0, Offset: 2, Timestamp: 3}}
+	here := DeadLetter{Origin: Origin{Topic: "b", Partition: 0, Offset: 2, Timestamp: 3}}
 	both := here.Append(first, Streams)
 	if l, d, _ := Read(both); d != Weir || l.Origin.Topic != "b" {
 		t.Errorf("read %s, %s", d, l.Origin.Topic)
@@ -162,12 +162,12 @@ func TestLastFailureCounts(t *testing.T) {
 	}
 }
 
-func letters() *rapid.Generator[Letter] {
-	return rapid.Custom(func(t *rapid.T) Letter {
+func letters() *rapid.Generator[DeadLetter] {
+	return rapid.Custom(func(t *rapid.T) DeadLetter {
 		text := rapid.StringN(0, 20, 60)
 		n32 := rapid.Int32Min(0)
 		n64 := rapid.Int64Min(0)
-		return Letter{
+		return DeadLetter{
 			ID: text.Draw(t, "id"), Component: text.Draw(t, "component"), Task: text.Draw(t, "task"),
 			Stage: text.Draw(t, "stage"), Operator: text.Draw(t, "operator"), Group: text.Draw(t, "group"),
 			Origin: Origin{
@@ -209,7 +209,7 @@ func TestRoundTrip(t *testing.T) {
 }
 
 func TestTextsAreLimited(t *testing.T) {
-	l := Letter{ID: "x", Error: Error{Message: strings.Repeat("é", MaxMessage), Stack: "\xff" + strings.Repeat("s", 2*MaxStack)}}
+	l := DeadLetter{ID: "x", Error: Error{Message: strings.Repeat("é", MaxMessage), Stack: "\xff" + strings.Repeat("s", 2*MaxStack)}}
 	size := 0
 	for _, h := range l.Append(nil, Streams) {
 		size += len(h.Key) + len(h.Value)
@@ -230,7 +230,7 @@ func TestReplaysEnd(t *testing.T) {
 	own := headers("trace", "1")
 	record := own
 	for i := range int32(MaxReplays) + 1 {
-		l := Letter{ID: NewID(int64(i), [10]byte{}), Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: 3}, Attempts: 4, Error: Error{Message: "boom"}}
+		l := DeadLetter{ID: NewID(int64(i), [10]byte{}), Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: 3}, Attempts: 4, Error: Error{Message: "boom"}}
 		l.Lineage(record)
 		if l.Replays != i || l.Looping() != (i == MaxReplays) {
 			t.Fatalf("letter %d knows of %d replays, and loops: %v", i, l.Replays, l.Looping())
@@ -251,10 +251,10 @@ func TestReplaysEnd(t *testing.T) {
 // A record that fails in a retry topic tells where it first came from; one of any other topic
 // tells that.
 func TestOriginOfRetries(t *testing.T) {
-	first := Letter{ID: "1", Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: 3}, Group: "billing"}
+	first := DeadLetter{ID: "1", Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: 3}, Group: "billing"}
 	record := Replay(first.Append(headers("a", "b"), Weir), "", true)
 	for topic, want := range map[string]string{RetryTopic("billing"): "in", "other": "other"} {
-		again := Letter{ID: "2", Origin: Origin{Topic: topic, Partition: 0, Offset: 9, Timestamp: 9}}
+		again := DeadLetter{ID: "2", Origin: Origin{Topic: topic, Partition: 0, Offset: 9, Timestamp: 9}}
 		again.Lineage(record)
 		if again.Origin.Topic != want || again.Replays != 1 || again.ReplayedFrom != "1" {
 			t.Errorf("read from %s: %+v", topic, again)
@@ -265,8 +265,8 @@ func TestOriginOfRetries(t *testing.T) {
 // A reader of dead letters that fails writes a letter of a letter, which says nothing of the first
 // one: nobody else takes it back.
 func TestLettersOfLetters(t *testing.T) {
-	first := Letter{ID: "1", Origin: Nowhere(), Group: "billing", Attempts: 4}
-	second := Letter{ID: "2", Origin: Nowhere(), Component: "archive"}
+	first := DeadLetter{ID: "1", Origin: UnknownOrigin(), Group: "billing", Attempts: 4}
+	second := DeadLetter{ID: "2", Origin: UnknownOrigin(), Component: "archive"}
 	if got, _, _ := Read(second.Append(first.Append(nil, Weir), Weir)); got != second {
 		t.Errorf("read %+v", got)
 	}
@@ -274,7 +274,7 @@ func TestLettersOfLetters(t *testing.T) {
 
 // What was mended is a letter about the same failure, in whatever words it was told.
 func TestEdit(t *testing.T) {
-	first := Letter{Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: -1}, Error: Error{Class: "x", Message: "y"}}
+	first := DeadLetter{Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: -1}, Error: Error{Class: "x", Message: "y"}}
 	letter := first.appendAs(headers("a", "b"), Connect)
 	letter = append(letter, headers("dlq.unknown", "kept")...)
 	edited := Edit(letter, headers("a", "c"), 7, [10]byte{})

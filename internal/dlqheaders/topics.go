@@ -9,7 +9,7 @@ const retrySuffix = ".retry"
 
 // RetryTopic is the topic that one consumer group alone reads, beside those that it shares with
 // others. A record that it should try again goes there, so that nobody else sees it twice. Behind
-// the record's own headers are those of a [Letter] that names its origin.
+// the record's own headers are those of a [DeadLetter] that names its origin.
 func RetryTopic(group string) string { return group + retrySuffix }
 
 func isRetryTopic(topic string) bool { return strings.HasSuffix(topic, retrySuffix) }

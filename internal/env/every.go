@@ -33,8 +33,8 @@ func Every(clock Clock, interval time.Duration) (<-chan struct{}, func()) {
 	}
 }
 
-// Pause waits for d, and tells whether ctx goes on.
-func Pause(ctx context.Context, clock Clock, d time.Duration) bool {
+// Sleep waits for d, and tells whether ctx goes on.
+func Sleep(ctx context.Context, clock Clock, d time.Duration) bool {
 	over := make(chan struct{})
 	timer := clock.AfterFunc(d, func() { close(over) })
 	defer timer.Stop()

@@ -9,15 +9,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// PastEmpty returns the offset behind what is committed at next and has no records, which
+// SkipEmptyTail returns the offset behind what is committed at next and has no records, which
 // compaction may leave: the client does not tell of such batches, so whoever waits for the end of a
 // partition would wait for ever. It returns next if there is a record, or if nobody knows yet.
-func PastEmpty(ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64) (int64, error) {
+func SkipEmptyTail(ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64) (int64, error) {
 	past, _, err := Tail(ctx, cl, topic, partition, next, true)
 	return past, err
 }
 
-// Tail is [PastEmpty] for a reader of committed records, to which aborted ones are none,
+// Tail is [SkipEmptyTail] for a reader of committed records, to which aborted ones are none,
 // or of all. It also returns the high watermark, or -1 if nobody knows yet.
 func Tail(ctx context.Context, cl *kgo.Client, topic string, partition int32, next int64, committed bool) (past, end int64, err error) {
 	raw, err := fetchAt(ctx, cl, topic, partition, next, committed)

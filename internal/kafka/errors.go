@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Final says that an answer stays the same however often a program asks: somebody has to change the
+// IsFatal says that an answer stays the same however often a program asks: somebody has to change the
 // program, its rights or the cluster.
-func Final(err error) bool {
+func IsFatal(err error) bool {
 	for _, final := range []*kerr.Error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 		kerr.TransactionalIDAuthorizationFailed, kerr.InvalidTransactionTimeout,
@@ -26,8 +26,8 @@ func Final(err error) bool {
 	return false
 }
 
-// Passing says that a commit may succeed in a moment, with the generation that the member of the
+// IsRetriable says that a commit may succeed in a moment, with the generation that the member of the
 // group has by then.
-func Passing(err error) bool {
+func IsRetriable(err error) bool {
 	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || kerr.IsRetriable(err)
 }

@@ -28,22 +28,22 @@ func Fence(ctx context.Context, c Cluster, timeout time.Duration, ids ...string)
 	return nil
 }
 
-// WithTimeout calls open with a transaction timeout, and returns that timeout. If the broker refuses it, open is called again with
+// WithTxnTimeout calls open with a transaction timeout, and returns that timeout. If the broker refuses it, open is called again with
 // the longest one that the broker allows.
-func WithTimeout(ctx context.Context, c Cluster, id string, timeout time.Duration, open func(time.Duration) error) (time.Duration, error) {
+func WithTxnTimeout(ctx context.Context, c Cluster, id string, timeout time.Duration, open func(time.Duration) error) (time.Duration, error) {
 	err := open(timeout)
 	if !errors.Is(err, kerr.InvalidTransactionTimeout) {
 		return timeout, err
 	}
-	if timeout, err = LongestTimeout(ctx, c, id); err != nil {
+	if timeout, err = MaxTxnTimeout(ctx, c, id); err != nil {
 		return 0, err
 	}
 	return timeout, open(timeout)
 }
 
-// LongestTimeout returns the broker's transaction.max.timeout.ms, in whole seconds. It searches by initializing the
+// MaxTxnTimeout returns the broker's transaction.max.timeout.ms, in whole seconds. It searches by initializing the
 // producer, which fences the id: reading the setting would need an ACL on the cluster.
-func LongestTimeout(ctx context.Context, c Cluster, id string) (time.Duration, error) {
+func MaxTxnTimeout(ctx context.Context, c Cluster, id string) (time.Duration, error) {
 	const usual = 15 * time.Minute
 	allowed, refused := time.Second, math.MaxInt32*time.Millisecond
 	for try := usual; refused-allowed > time.Second; {

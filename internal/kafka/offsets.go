@@ -21,7 +21,7 @@ type Offset struct {
 // CommitOffsets commits offsets of the group that cl is a member of. It returns the first
 // answer that is no success. A commit waits for a rebalance that runs, and goes out in the generation behind it, unless
 // the member does not hold the partitions any more.
-func CommitOffsets(ctx context.Context, cl *kgo.Client, offsets []Offset, holds Holds) error {
+func CommitOffsets(ctx context.Context, cl *kgo.Client, offsets []Offset, holds CheckMember) error {
 	next := map[string]map[int32]kgo.EpochOffset{}
 	type place struct {
 		topic     string
@@ -64,8 +64,8 @@ func CommitOffsets(ctx context.Context, cl *kgo.Client, offsets []Offset, holds 
 	return failed
 }
 
-// Listed takes the results of a request that lists offsets, and adds the error of any partition.
-func Listed(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+// CheckOffsets takes the results of a request that lists offsets, and adds the error of any partition.
+func CheckOffsets(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	if err == nil {
 		err = offsets.Error()
 	}

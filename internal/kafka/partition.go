@@ -8,7 +8,7 @@ import (
 )
 
 // Partitions returns how many partitions a topic has now, or 0 if the broker does not tell. Like sending, it may create the topic.
-func (u *Unit) Partitions(ctx context.Context, topic string) int32 {
+func (u *TxnProducer) Partitions(ctx context.Context, topic string) int32 {
 	req, t := kmsg.NewPtrMetadataRequest(), kmsg.NewMetadataRequestTopic()
 	t.Topic = &topic
 	req.Topics = append(req.Topics, t)

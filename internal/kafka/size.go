@@ -28,8 +28,8 @@ func Size(r *kgo.Record) int {
 	return batchOverhead + field(n)
 }
 
-// Largest returns the [Size] of the largest record that the producer sends to a topic.
-func (u *Unit) Largest(topic string) int {
+// MaxRecordSize returns the [Size] of the largest record that the producer sends to a topic.
+func (u *TxnProducer) MaxRecordSize(topic string) int {
 	request, _ := u.cl.OptValue(kgo.BrokerMaxWriteBytes).(int32)
 	largest := request - requestOverhead
 	if batch, ok := u.cl.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32); ok {
@@ -38,8 +38,8 @@ func (u *Unit) Largest(topic string) int {
 	return int(largest)
 }
 
-// Compressed estimates the [Size] of a record after the producer has compressed it.
-func (u *Unit) Compressed(r *kgo.Record) int {
+// CompressedSize estimates the [Size] of a record after the producer has compressed it.
+func (u *TxnProducer) CompressedSize(r *kgo.Record) int {
 	compressor, _ := u.cl.OptValue(kgo.WithCompressor).(kgo.Compressor)
 	if compressor == nil {
 		return Size(r)

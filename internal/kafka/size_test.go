@@ -18,7 +18,7 @@ func TestSizeAgreesWithTheProducer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer fake.Close()
-	u, err := OpenUnit(t.Context(), Cluster{Brokers: fake.ListenAddrs()}, "id", time.Minute, kgo.ProducerBatchMaxBytes(20_000))
+	u, err := OpenTxnProducer(t.Context(), Cluster{Brokers: fake.ListenAddrs()}, "id", time.Minute, kgo.ProducerBatchMaxBytes(20_000))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,14 +28,14 @@ func TestSizeAgreesWithTheProducer(t *testing.T) {
 		r.Value = make([]byte, 19_000+size-Size(r))
 		return r
 	}
-	fits := record(u.Largest("t"))
-	if size := u.Compressed(fits); size > 2000 {
+	fits := record(u.MaxRecordSize("t"))
+	if size := u.CompressedSize(fits); size > 2000 {
 		t.Errorf("20,000 zeros are compressed to %d bytes", size)
 	}
 	if err := u.Send(t.Context(), []*kgo.Record{fits}, false); err != nil {
 		t.Errorf("the largest record: %v", err)
 	}
-	if err := u.Send(t.Context(), []*kgo.Record{record(u.Largest("t") + 4)}, false); !errors.As(err, &RefusedError{}) {
+	if err := u.Send(t.Context(), []*kgo.Record{record(u.MaxRecordSize("t") + 4)}, false); !errors.As(err, &RejectedError{}) {
 		t.Errorf("a larger record: %v", err)
 	}
 }

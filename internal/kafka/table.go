@@ -157,8 +157,8 @@ func (t *Table) Refresh(ctx context.Context) error {
 	return t.reachAll(ctx, ends, err)
 }
 
-// Reach waits until everything is applied that was committed when it was called.
-func (t *Table) Reach(ctx context.Context) error {
+// AwaitCommitted waits until everything is applied that was committed when it was called.
+func (t *Table) AwaitCommitted(ctx context.Context) error {
 	ends, err := t.adm.ListCommittedOffsets(ctx, t.topic)
 	return t.reachAll(ctx, ends, err)
 }
@@ -211,7 +211,7 @@ func (t *Table) reach(ctx context.Context, partition int32, end int64) error {
 
 // skip passes over a tail without records.
 func (t *Table) skip(ctx context.Context, partition int32, next int64) error {
-	after, err := PastEmpty(ctx, t.cl, t.topic, partition, next)
+	after, err := SkipEmptyTail(ctx, t.cl, t.topic, partition, next)
 	t.move(partition, after)
 	return err
 }

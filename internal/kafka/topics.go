@@ -31,10 +31,10 @@ func metadata(ctx context.Context, cl *kgo.Client, names []string) (*kmsg.Metada
 	return req.RequestWith(ctx, cl)
 }
 
-// Created tells which topics exist, also those that a broker does not know yet: a busy Kafka may take many seconds to tell it.
+// ExistOnController tells which topics exist, also those that a broker does not know yet: a busy Kafka may take many seconds to tell it.
 // The controller is asked by way of a creation that is only checked, and answers those who may create topics.
 // The result is nil if the controller does not answer.
-func Created(ctx context.Context, cl *kgo.Client, names []string) map[string]bool {
+func ExistOnController(ctx context.Context, cl *kgo.Client, names []string) map[string]bool {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.ValidateOnly = true
 	for _, name := range names {

@@ -28,8 +28,8 @@ func OffsetsByName() kgo.Opt {
 	return kgo.MaxVersions(versions)
 }
 
-// AddsGroups asks whether a commit of offsets adds its group to the transaction.
-func AddsGroups(ctx context.Context, cl *kgo.Client) (bool, error) {
+// AddsGroupsImplicitly asks whether a commit of offsets adds its group to the transaction.
+func AddsGroupsImplicitly(ctx context.Context, cl *kgo.Client) (bool, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "weir", "1"
 	resp, err := req.RequestWith(ctx, cl)
@@ -46,19 +46,19 @@ func AddsGroups(ctx context.Context, cl *kgo.Client) (bool, error) {
 
 // Member is the member of a group whose offsets a transaction holds.
 type Member struct {
-	Group    string
-	Client   *kgo.Client
-	Instance string // "" for none
-	Implicit bool   // what AddsGroups says of the producer
-	Holds    Holds
+	Group       string
+	Client      *kgo.Client
+	Instance    string // "" for none
+	Implicit    bool   // what AddsGroupsImplicitly says of the producer
+	CheckMember CheckMember
 }
 
-// Holds is asked once it is clear as which member, and in which generation, offsets are committed; an error keeps them
+// CheckMember is asked once it is clear as which member, and in which generation, offsets are committed; an error keeps them
 // back. A member that was put out of its group and came back has a new generation, which is good for any
 // partition. So it has to know that it has not lost those of the offsets on the way. Nil keeps back nothing.
-type Holds func(member string) error
+type CheckMember func(member string) error
 
-func (h Holds) ask(member string) error {
+func (h CheckMember) ask(member string) error {
 	if h == nil {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (h Holds) ask(member string) error {
 // does not commit it.
 func AddOffsets(ctx context.Context, producer *kgo.Client, id string, m *Member, offsets []Offset) error {
 	member, generation := m.Client.GroupMetadata()
-	if err := m.Holds.ask(member); err != nil {
+	if err := m.CheckMember.ask(member); err != nil {
 		return err
 	}
 	pid, epoch, err := producer.ProducerID(ctx)

@@ -30,8 +30,8 @@ type Options struct {
 	Log       *slog.Logger
 }
 
-// Crew is who is in the group.
-type Crew struct {
+// Membership is who is in the group.
+type Membership struct {
 	Generation int32
 	Self       string   // the name of this worker, one of Workers
 	Workers    []string // all names, distinct
@@ -50,7 +50,7 @@ type note struct {
 // Run keeps the worker in its group until ctx ends, and then leaves. changed gets the crew
 // after each change, and an empty one when the worker may be thought dead by the others: it
 // has to stop its work before it returns.
-func Run(ctx context.Context, o Options, changed func(Crew)) {
+func Run(ctx context.Context, o Options, changed func(Membership)) {
 	m := &member{Options: o, changed: changed}
 	for ctx.Err() == nil {
 		if err := m.stay(ctx); err != nil && ctx.Err() == nil {
@@ -63,10 +63,10 @@ func Run(ctx context.Context, o Options, changed func(Crew)) {
 
 type member struct {
 	Options
-	changed func(Crew)
-	id      string
-	crew    Crew
-	seen    time.Time // when the group last knew us
+	changed    func(Membership)
+	id         string
+	membership Membership
+	seen       time.Time // when the group last knew us
 }
 
 func wait(ctx context.Context, d time.Duration) {
@@ -85,7 +85,7 @@ func (m *member) stay(ctx context.Context) error {
 		return err
 	}
 	m.seen = time.Now()
-	m.changed(m.crew)
+	m.changed(m.membership)
 	for {
 		if wait(ctx, m.Heartbeat); ctx.Err() != nil {
 			return nil //nolint:nilerr // the worker stops
@@ -109,9 +109,9 @@ func (m *member) stay(ctx context.Context) error {
 
 // lose tells that the others may have our work, once the session is over.
 func (m *member) lose() {
-	if m.crew.Self != "" && time.Since(m.seen) >= m.Session {
-		m.crew = Crew{}
-		m.changed(m.crew)
+	if m.membership.Self != "" && time.Since(m.seen) >= m.Session {
+		m.membership = Membership{}
+		m.changed(m.membership)
 	}
 }
 
@@ -174,12 +174,12 @@ func (m *member) sync(ctx context.Context, req *kmsg.SyncGroupRequest) error {
 	if err != nil {
 		return fmt.Errorf("sync: %w", err)
 	}
-	crew := Crew{}
-	if err := json.Unmarshal(resp.MemberAssignment, &crew); err != nil {
+	membership := Membership{}
+	if err := json.Unmarshal(resp.MemberAssignment, &membership); err != nil {
 		return fmt.Errorf("assignment: %w", err)
 	}
-	crew.Generation = req.Generation
-	m.crew = crew
+	membership.Generation = req.Generation
+	m.membership = membership
 	return nil
 }
 
@@ -198,7 +198,7 @@ func assignments(members []kmsg.JoinGroupResponseMember) ([]kmsg.SyncGroupReques
 	}
 	all := make([]kmsg.SyncGroupRequestGroupAssignment, len(members))
 	for i := range members {
-		text, err := json.Marshal(Crew{Self: names[i], Workers: names})
+		text, err := json.Marshal(Membership{Self: names[i], Workers: names})
 		if err != nil {
 			return nil, err
 		}
@@ -212,7 +212,7 @@ func (m *member) beat(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.Session)
 	defer cancel()
 	req := kmsg.NewPtrHeartbeatRequest()
-	req.Group, req.MemberID, req.Generation, req.InstanceID = m.Group, m.id, m.crew.Generation, m.instance()
+	req.Group, req.MemberID, req.Generation, req.InstanceID = m.Group, m.id, m.membership.Generation, m.instance()
 	resp, err := req.RequestWith(ctx, m.Client)
 	if err != nil {
 		return err

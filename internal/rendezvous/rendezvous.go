@@ -9,12 +9,12 @@ import (
 	"slices"
 )
 
-// Share returns the work of one worker, in the order of work.
+// Assign returns the work of one worker, in the order of work.
 //
 // Each piece prefers the workers in an order that its name gives (rendezvous hashing), and
 // goes to the first one that is not full. No worker has more than one piece above the
 // average. When a worker goes, its pieces find others; few of the rest move.
-func Share(worker string, workers, work []string) []string {
+func Assign(worker string, workers, work []string) []string {
 	if !slices.Contains(workers, worker) {
 		return nil
 	}

@@ -30,8 +30,8 @@ func TestReplayOnAFullDisk(t *testing.T) {
 		}
 	}
 	for i := range n + 1 {
-		l := dlqheaders.Letter{Origin: dlqheaders.Origin{Topic: "orders"}, Group: "billing", Error: dlqheaders.Error{Message: "boom"}}
-		cl.Produce(c.ctx, kafka.Letter(&l, "dlq.billing", &kgo.Record{Value: fmt.Append(nil, i)}, dlqheaders.Weir), func(_ *kgo.Record, err error) {
+		l := dlqheaders.DeadLetter{Origin: dlqheaders.Origin{Topic: "orders"}, Group: "billing", Error: dlqheaders.Error{Message: "boom"}}
+		cl.Produce(c.ctx, kafka.DeadLetter(&l, "dlq.billing", &kgo.Record{Value: fmt.Append(nil, i)}, dlqheaders.Weir), func(_ *kgo.Record, err error) {
 			if err != nil {
 				t.Error(err)
 			}

@@ -6,7 +6,7 @@ import (
 )
 
 // Letter says why a record is a dead letter.
-type Letter = dlqheaders.Letter
+type Letter = dlqheaders.DeadLetter
 
 // DeadLetter is a record that was given up.
 type DeadLetter struct {

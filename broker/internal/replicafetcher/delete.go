@@ -41,7 +41,7 @@ func (f *Followers) Delete(ctx context.Context, led []*partition.Partition) []er
 			return errs
 		}
 		if !f.deleteAt(ctx, led, left, done) {
-			env.Pause(ctx, f.o.Clock, retry)
+			env.Sleep(ctx, f.o.Clock, retry)
 		}
 	}
 }

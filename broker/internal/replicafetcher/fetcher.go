@@ -135,7 +135,7 @@ func (f *fetcher) run(ctx context.Context) error {
 	for f.wanted(ctx) {
 		if err := f.session(ctx); ctx.Err() == nil {
 			f.report(err)
-			env.Pause(ctx, f.o.Clock, retry)
+			env.Sleep(ctx, f.o.Clock, retry)
 		}
 	}
 	return nil

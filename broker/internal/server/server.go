@@ -264,7 +264,7 @@ func (s *Server) accept(ctx, live context.Context, l net.Listener, from Listener
 			if suppressed, ok := s.warn.allow(); ok {
 				s.o.Logger.Warn("accept failed", slog.String("listener", from.Name), slog.Any("error", err), slog.Int("suppressed", suppressed))
 			}
-			if !env.Pause(ctx, s.o.Env.Clock, 100*time.Millisecond) {
+			if !env.Sleep(ctx, s.o.Env.Clock, 100*time.Millisecond) {
 				return nil
 			}
 			continue

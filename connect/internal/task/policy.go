@@ -87,7 +87,7 @@ func (p *Policy) judge(f *failure) (*kgo.Record, error) {
 	if p.Headers {
 		also = dlqheaders.Connect
 	}
-	out := kafka.LetterWithin(&letter, p.Letters, f.record, also, cmp.Or(p.MaxLetter, math.MaxInt))
+	out := kafka.DeadLetterWithin(&letter, p.Letters, f.record, also, cmp.Or(p.MaxLetter, math.MaxInt))
 	if letter.Truncated != "" {
 		p.Logger.Warn("a dead letter is truncated and cannot be replayed; raise max.message.bytes of its topic to keep such records whole",
 			slog.String("record", where), slog.String("topic", p.Letters), slog.Int("limit", p.MaxLetter),
@@ -105,9 +105,9 @@ func excerpt(data []byte) string {
 	return string(data)
 }
 
-func (p *Policy) letter(f *failure) dlqheaders.Letter {
+func (p *Policy) letter(f *failure) dlqheaders.DeadLetter {
 	e := dlqheaders.Error{Class: dlqheaders.Class(f.err), Message: p.Redactor.Text(f.err.Error())}
-	return dlqheaders.Letter{
+	return dlqheaders.DeadLetter{
 		Origin: f.origin, Component: p.Connector, Task: strconv.Itoa(p.Task), Group: p.TakenBack, Stage: f.stage, Operator: f.class,
 		Error: e, Fingerprint: dlqheaders.Fingerprint(e), Attempts: 1,
 	}

@@ -86,7 +86,7 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 		if err := s.consume(ctx, started); !errors.Is(err, errRejoin) {
 			return err
 		}
-		if !env.Pause(ctx, env.RealClock(), fetchWait) { // a broker whose metadata is stale needs a moment
+		if !env.Sleep(ctx, env.RealClock(), fetchWait) { // a broker whose metadata is stale needs a moment
 			return nil
 		}
 	}
@@ -218,7 +218,7 @@ func (s *Sink) first(r *kgo.Record) *kgo.Record {
 	if s.TakenBack == "" || r.Topic != dlqheaders.RetryTopic(s.TakenBack) {
 		return r
 	}
-	return kafka.First(r)
+	return kafka.OriginalRecord(r)
 }
 
 // deliver writes items. Records that the target refuses are taken out, and the rest is

@@ -54,7 +54,7 @@ func (s *Sink) fence(ctx context.Context) error {
 	}
 	s.cl.CloseAllowingRebalance()
 	if errors.Is(err, kerr.InvalidTransactionTimeout) {
-		if longest, err := kafka.LongestTimeout(ctx, s.Cluster, s.ID); err == nil && longest < s.Timeout {
+		if longest, err := kafka.MaxTxnTimeout(ctx, s.Cluster, s.ID); err == nil && longest < s.Timeout {
 			s.Timeout = longest
 			return errRejoin
 		}

@@ -34,7 +34,7 @@ type Source struct {
 	// Topic is called before the first record of a topic; it creates the topic if it has to.
 	Topic func(ctx context.Context, topic string) error
 
-	unit   *kafka.Unit
+	unit   *kafka.TxnProducer
 	source plugin.Source
 	known  map[string]bool // topics
 	// partitions has the number of partitions of each topic, as far as records have named any.
@@ -110,12 +110,12 @@ func (s *Source) open(ctx context.Context, longest bool) (timeout time.Duration,
 	}
 	timeout = s.Timeout
 	if longest {
-		if timeout, err = kafka.LongestTimeout(ctx, s.Cluster, s.ID); err != nil {
+		if timeout, err = kafka.MaxTxnTimeout(ctx, s.Cluster, s.ID); err != nil {
 			return 0, err
 		}
 	}
-	timeout, err = kafka.WithTimeout(ctx, s.Cluster, s.ID, timeout, func(timeout time.Duration) (err error) {
-		s.unit, err = kafka.OpenUnit(ctx, s.Cluster, s.ID, timeout, s.Options...)
+	timeout, err = kafka.WithTxnTimeout(ctx, s.Cluster, s.ID, timeout, func(timeout time.Duration) (err error) {
+		s.unit, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
 		return err
 	})
 	if err != nil {
@@ -174,7 +174,7 @@ func (s *Source) send(ctx context.Context, records []*kgo.Record, chunk int) (ma
 			to = chunkEnd(records, from, chunk)
 		}
 		err := s.unit.Send(ctx, records[from:to], false)
-		if refused := (kafka.RefusedError{}); errors.As(err, &refused) {
+		if refused := (kafka.RejectedError{}); errors.As(err, &refused) {
 			return refusals(refused, from)
 		}
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {

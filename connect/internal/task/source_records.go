@@ -34,7 +34,7 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 			} else if err := s.prepare(ctx, to.Topic); err != nil {
 				return nil, err
 			} else {
-				last, limit = to.Topic, s.unit.Largest(to.Topic)
+				last, limit = to.Topic, s.unit.MaxRecordSize(to.Topic)
 			}
 		}
 		if failed == nil && to != nil {
@@ -129,7 +129,7 @@ func (s *Source) reject(ctx context.Context, records []*kgo.Record, reasons map[
 }
 
 // refusals returns the refusals of a chunk by their index in the batch. A missing ACL is not the fault of a record.
-func refusals(refused kafka.RefusedError, offset int) (map[int]error, error) {
+func refusals(refused kafka.RejectedError, offset int) (map[int]error, error) {
 	all := make(map[int]error, len(refused))
 	for i, reason := range refused {
 		if errors.Is(reason, kerr.TopicAuthorizationFailed) {
@@ -145,8 +145,8 @@ func (s *Source) like(refused *kgo.Record, reason error) func(*kgo.Record) bool 
 	var same func(*kgo.Record) bool
 	switch {
 	case errors.Is(reason, kerr.MessageTooLarge), errors.Is(reason, kerr.RecordListTooLarge):
-		size := s.unit.Compressed(refused) // the limits of the broker count compressed bytes
-		same = func(r *kgo.Record) bool { return kafka.Size(r) >= size && s.unit.Compressed(r) >= size }
+		size := s.unit.CompressedSize(refused) // the limits of the broker count compressed bytes
+		same = func(r *kgo.Record) bool { return kafka.Size(r) >= size && s.unit.CompressedSize(r) >= size }
 	case errors.Is(reason, kerr.InvalidTimestamp):
 		same = func(r *kgo.Record) bool { return r.Timestamp.UnixMilli() == refused.Timestamp.UnixMilli() }
 	case errors.Is(reason, kerr.InvalidRecord) && refused.Key == nil: // a compacted topic
@@ -161,7 +161,7 @@ func (s *Source) like(refused *kgo.Record, reason error) func(*kgo.Record) bool 
 
 // from is the origin of a source's record: the topic that it was for.
 func from(topic string) dlqheaders.Origin {
-	o := dlqheaders.Nowhere()
+	o := dlqheaders.UnknownOrigin()
 	o.Topic = topic
 	return o
 }

@@ -27,7 +27,7 @@ func TestOthersLearnOfABacklog(t *testing.T) {
 			Options: Options{Catalog: catalog.New(nil), Name: "here"}, settings: settings, known: newKnowledge(log),
 			send: func(r *kgo.Record) { told = append(told, string(r.Value)) },
 		}
-		w.crew.Store(&member.Crew{})
+		w.crew.Store(&member.Membership{})
 		tell := w.backlog(t.Context(), piece{"cdc", 0}, log)
 		for n := range int64(13) { // two minutes
 			tell(100+n, "")

@@ -129,7 +129,7 @@ type pen struct {
 	cluster kafka.Cluster
 	topic   string
 	id      string
-	unit    *kafka.Unit // nil until it is taken
+	unit    *kafka.TxnProducer // nil until it is taken
 }
 
 // tries is how often a change is made again because another worker took the pen.
@@ -143,8 +143,8 @@ func (w *Worker) write(ctx context.Context, decide func(*state.Configs) ([]state
 	var failed error
 	for range tries {
 		if w.pen.unit == nil {
-			_, failed = kafka.WithTimeout(ctx, w.pen.cluster, w.pen.id, penTimeout, func(timeout time.Duration) (err error) {
-				w.pen.unit, err = kafka.OpenUnit(ctx, w.pen.cluster, w.pen.id, timeout)
+			_, failed = kafka.WithTxnTimeout(ctx, w.pen.cluster, w.pen.id, penTimeout, func(timeout time.Duration) (err error) {
+				w.pen.unit, err = kafka.OpenTxnProducer(ctx, w.pen.cluster, w.pen.id, timeout)
 				return err
 			})
 			if failed != nil {

@@ -177,7 +177,7 @@ func (w *Worker) fence(ctx context.Context, name string, config map[string]strin
 	timeout := sourceTimeout
 	for n := 0; n < tasks && err == nil; n++ {
 		id := w.producer(name, n)
-		timeout, err = kafka.WithTimeout(ctx, cluster, id, timeout, func(d time.Duration) error { return kafka.Fence(ctx, cluster, d, id) })
+		timeout, err = kafka.WithTxnTimeout(ctx, cluster, id, timeout, func(d time.Duration) error { return kafka.Fence(ctx, cluster, d, id) })
 	}
 	return err
 }

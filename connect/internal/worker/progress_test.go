@@ -27,7 +27,7 @@ func TestOthersLearnOfProgress(t *testing.T) {
 			Options: Options{Catalog: catalog.New(nil), Name: "here"}, settings: settings, known: newKnowledge(log),
 			send: func(r *kgo.Record) { told = append(told, string(r.Value)) },
 		}
-		w.crew.Store(&member.Crew{})
+		w.crew.Store(&member.Membership{})
 		tell := w.progress(t.Context(), piece{"load", 0}, log)
 		tell("orders", 1, 1)
 		for done := range int64(250) {

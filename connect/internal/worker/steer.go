@@ -115,7 +115,7 @@ func (w *Worker) wants(restarts map[string]int) map[string]wanted {
 	})
 	mine := map[string]wanted{}
 	crew := w.crew.Load()
-	for _, key := range rendezvous.Share(crew.Self, crew.Workers, order) {
+	for _, key := range rendezvous.Assign(crew.Self, crew.Workers, order) {
 		mine[key] = all[key]
 	}
 	return mine

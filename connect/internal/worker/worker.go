@@ -51,9 +51,9 @@ type Worker struct {
 	send      func(*kgo.Record) // a status, also while the worker stops
 	tallies   tallies
 
-	crews chan member.Crew // the newest, in a room for one
-	jobs  map[string]*job  // by piece of work; the steering goroutine's own
-	crew  atomic.Pointer[member.Crew]
+	crews chan member.Membership // the newest, in a room for one
+	jobs  map[string]*job        // by piece of work; the steering goroutine's own
+	crew  atomic.Pointer[member.Membership]
 }
 
 // penTimeout is how long a change that was not finished holds others up.
@@ -86,9 +86,9 @@ func parseNumber(text string) int64 {
 func New(o Options) (*Worker, error) {
 	w := &Worker{
 		Options: o, settings: o.Settings, log: o.Log, known: newKnowledge(o.Log), ready: make(chan struct{}),
-		crews: make(chan member.Crew, 1), jobs: map[string]*job{},
+		crews: make(chan member.Membership, 1), jobs: map[string]*job{},
 	}
-	w.crew.Store(&member.Crew{})
+	w.crew.Store(&member.Membership{})
 	var err error
 	if w.providers, err = provider.New(w.settings.values, o.Machine); err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func (w *Worker) learn(ctx context.Context) error {
 }
 
 // changed hands the newest crew to the steering goroutine.
-func (w *Worker) changed(c member.Crew) {
+func (w *Worker) changed(c member.Membership) {
 	select {
 	case <-w.crews:
 	default:

@@ -13,9 +13,9 @@ type Entry struct {
 	Time    int64 // of the letter's record, in milliseconds
 	Seq     int64 // entries are numbered as they come
 	Dialect string
-	Letter  dlqheaders.Letter // without its stack, and with a short message
-	Size    int               // bytes of key, value and headers
-	Key     string            // its begin, and no text at all maybe
+	Letter  dlqheaders.DeadLetter // without its stack, and with a short message
+	Size    int                   // bytes of key, value and headers
+	Key     string                // its begin, and no text at all maybe
 
 	text string // what is searched: key, value and own headers, or where they begin
 }

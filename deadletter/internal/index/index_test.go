@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-func read(offset, at int64, l dlqheaders.Letter, value string) *Entry {
+func read(offset, at int64, l dlqheaders.DeadLetter, value string) *Entry {
 	return Read(Place{"dlq.a", 0, offset}, at, []byte("key"), []byte(value), l.Append(nil, dlqheaders.Weir), false)
 }
 
@@ -32,7 +32,7 @@ func TestPlaces(t *testing.T) {
 // TestLateFates: what was written first does not win because it is read last.
 func TestLateFates(t *testing.T) {
 	var f Fates
-	e := read(1, 7, dlqheaders.Letter{ID: "x"}, "")
+	e := read(1, 7, dlqheaders.DeadLetter{ID: "x"}, "")
 	key := []byte(e.String())
 	fate := func(s State, of int64) []byte {
 		text, err := json.Marshal(Fate{State: s, Of: of})
@@ -69,7 +69,7 @@ func TestLateFates(t *testing.T) {
 }
 
 func TestFilters(t *testing.T) {
-	l := dlqheaders.Letter{ID: "id-7", Component: "billing", Group: "billing", Fingerprint: "abcd", Origin: dlqheaders.Origin{Topic: "orders"}, Error: dlqheaders.Error{Class: "E", Message: "Bad Price"}}
+	l := dlqheaders.DeadLetter{ID: "id-7", Component: "billing", Group: "billing", Fingerprint: "abcd", Origin: dlqheaders.Origin{Topic: "orders"}, Error: dlqheaders.Error{Class: "E", Message: "Bad Price"}}
 	e := read(1, 100, l, "Tea for two")
 	for _, test := range []struct {
 		f    Filter
@@ -128,7 +128,7 @@ func TestBytesStayText(t *testing.T) {
 func TestKinds(t *testing.T) {
 	x := New(100)
 	for i := range int64(10) {
-		l := dlqheaders.Letter{ID: "x", Component: fmt.Sprint("c", i%2), Error: dlqheaders.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
+		l := dlqheaders.DeadLetter{ID: "x", Component: fmt.Sprint("c", i%2), Error: dlqheaders.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
 		if i == 4 {
 			l.Error.Class = "F"
 		}
@@ -161,7 +161,7 @@ func TestKinds(t *testing.T) {
 func TestTheNewestStay(t *testing.T) {
 	x := New(100)
 	for i := range int64(1000) {
-		x.Add(read(i, (i*7919)%1000, dlqheaders.Letter{ID: "x"}, ""))
+		x.Add(read(i, (i*7919)%1000, dlqheaders.DeadLetter{ID: "x"}, ""))
 	}
 	found := x.Find(&Filter{})
 	if len(found) < 100 || len(found) > 125 || x.Dropped()+int64(len(found)) != 1000 {
@@ -187,7 +187,7 @@ func TestAHundredThousand(t *testing.T) {
 	value := strings.Repeat("some text of a record, ", 45)
 	began := time.Now()
 	for i := range int64(100_000) {
-		l := dlqheaders.Letter{ID: "x", Fingerprint: fmt.Sprint(i % 5), Component: "billing", Error: dlqheaders.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
+		l := dlqheaders.DeadLetter{ID: "x", Fingerprint: fmt.Sprint(i % 5), Component: "billing", Error: dlqheaders.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
 		x.Add(read(i, i, l, value+fmt.Sprint(i)))
 	}
 	t.Log("read", time.Since(began))

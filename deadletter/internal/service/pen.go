@@ -43,7 +43,7 @@ type outcome struct {
 type pen struct {
 	busy chan struct{} // has one while somebody writes
 	id   string
-	unit *kafka.Unit // nil until it is taken
+	unit *kafka.TxnProducer // nil until it is taken
 }
 
 func (p *pen) drop() {
@@ -130,7 +130,7 @@ func final(err error) bool {
 func (d *Desk) attempt(ctx context.Context, p *pen, changes []*change) (outcome, error) {
 	if p.unit == nil {
 		var err error
-		if p.unit, err = kafka.OpenUnit(ctx, d.o.Cluster, p.id, holdTimeout, kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerBatchMaxBytesFn(d.limit)); err != nil {
+		if p.unit, err = kafka.OpenTxnProducer(ctx, d.o.Cluster, p.id, holdTimeout, kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerBatchMaxBytesFn(d.limit)); err != nil {
 			return outcome{}, err
 		}
 		if err := d.createFates(ctx); err != nil {
@@ -166,13 +166,13 @@ func (d *Desk) attempt(ctx context.Context, p *pen, changes []*change) (outcome,
 }
 
 // send makes changes in one transaction, without those that are refused.
-func (d *Desk) send(ctx context.Context, u *kafka.Unit, todo []*change, refused map[*change]error) ([]*change, error) {
+func (d *Desk) send(ctx context.Context, u *kafka.TxnProducer, todo []*change, refused map[*change]error) ([]*change, error) {
 	if len(todo) == 0 {
 		return nil, nil
 	}
 	records, fates := recordsOf(todo)
 	err := u.Send(ctx, append(records, fates...), false)
-	if bad := kafka.RefusedError(nil); errors.As(err, &bad) {
+	if bad := kafka.RejectedError(nil); errors.As(err, &bad) {
 		if todo, err = d.sort(ctx, u, todo, refused); err != nil || len(todo) == 0 {
 			return nil, err
 		}
@@ -197,13 +197,13 @@ func (d *Desk) send(ctx context.Context, u *kafka.Unit, todo []*change, refused 
 
 // sort finds the records that are refused, and returns the other changes. Each is sent by itself,
 // and none of them counts.
-func (d *Desk) sort(ctx context.Context, u *kafka.Unit, todo []*change, refused map[*change]error) ([]*change, error) {
+func (d *Desk) sort(ctx context.Context, u *kafka.TxnProducer, todo []*change, refused map[*change]error) ([]*change, error) {
 	if err := u.Abort(ctx); err != nil {
 		return nil, err
 	}
 	records, _ := recordsOf(todo)
 	err := u.Send(ctx, records, true)
-	bad := kafka.RefusedError{}
+	bad := kafka.RejectedError{}
 	if err != nil && !errors.As(err, &bad) {
 		return nil, err
 	}
@@ -262,7 +262,7 @@ func (d *Desk) learnFates(ctx context.Context) error {
 	table := d.fates
 	d.mu.Unlock()
 	if table != nil {
-		return table.Reach(ctx)
+		return table.AwaitCommitted(ctx)
 	}
 	table, err := kafka.OpenTable(ctx, d.o.Cluster, fateTopic, func(r *kgo.Record) {
 		d.with(func(x *index.Index) {

@@ -153,7 +153,7 @@ func (r *reader) skip(ctx context.Context, behind []spot) error {
 		if o, ok := starts.Lookup(at.topic, at.partition); ok && o.Err == nil {
 			r.next[at] = max(r.next[at], o.Offset)
 		}
-		if r.next[at], err = kafka.PastEmpty(ctx, r.cl, at.topic, at.partition, r.next[at]); err != nil {
+		if r.next[at], err = kafka.SkipEmptyTail(ctx, r.cl, at.topic, at.partition, r.next[at]); err != nil {
 			return err
 		}
 	}

@@ -56,7 +56,7 @@ func (r *Replay) check() error {
 }
 
 // target returns the topic that a letter goes to, "" for none.
-func (r *Replay) target(l *dlqheaders.Letter) string {
+func (r *Replay) target(l *dlqheaders.DeadLetter) string {
 	switch {
 	case r.ToTopic != "":
 		return r.ToTopic

@@ -119,7 +119,7 @@ func (o *Owner) message(e *timeline.Entry) (Message, error) {
 		if headers += len(h.Key) + min(len(h.Value), shown); headers > mostHeaders {
 			break
 		}
-		if !(&delayformat.Headers{}).Take(h.Key, h.Value) {
+		if !(&delayformat.Headers{}).Add(h.Key, h.Value) {
 			if m.Headers == nil {
 				m.Headers = map[string]string{}
 			}

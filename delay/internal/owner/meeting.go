@@ -99,7 +99,7 @@ func (o *Owner) verify(ctx context.Context) {
 			o.Log.Warn("cannot verify the partitions of the tiers; records with a delay.id wait; retrying",
 				slog.Int("partition", int(o.Partition)), slog.Any("error", err))
 		}
-		if !env.Pause(ctx, o.Clock, verifyBackoff) {
+		if !env.Sleep(ctx, o.Clock, verifyBackoff) {
 			return
 		}
 	}

@@ -52,8 +52,8 @@ func (o *Owner) open(ctx context.Context) error {
 		}
 		return usualBatch
 	}
-	err := o.turns.open(func(n int) (*kafka.Unit, error) {
-		return kafka.OpenUnit(ctx, o.Cluster, fmt.Sprintf("weir-delay-%d-%d", o.Partition, n), transactionTimeout,
+	err := o.turns.open(func(n int) (*kafka.TxnProducer, error) {
+		return kafka.OpenTxnProducer(ctx, o.Cluster, fmt.Sprintf("weir-delay-%d-%d", o.Partition, n), transactionTimeout,
 			kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytesFn(batch),
 			kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordDeliveryTimeout(deliveryTimeout), kgo.ConnIdleTimeout(warm))
 	})

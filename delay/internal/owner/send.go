@@ -159,7 +159,7 @@ func (o *Owner) prepare(ctx context.Context, s *timeline.Step, now int64) ([]*se
 func (o *Owner) forward(e *timeline.Entry, r *kgo.Record, want delayformat.Request, now int64) *kgo.Record {
 	out := &kgo.Record{Topic: want.Topic, Partition: want.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers[:0]}
 	for _, h := range r.Headers {
-		if !(&delayformat.Headers{}).Take(h.Key, h.Value) {
+		if !(&delayformat.Headers{}).Add(h.Key, h.Value) {
 			out.Headers = append(out.Headers, h)
 		}
 	}
@@ -175,7 +175,7 @@ func (o *Owner) forward(e *timeline.Entry, r *kgo.Record, want delayformat.Reque
 
 // bury turns a record into a dead letter.
 func (o *Owner) bury(one *sending, r *kgo.Record, why error) {
-	l := dlqheaders.Letter{
+	l := dlqheaders.DeadLetter{
 		Origin: dlqheaders.Origin{
 			Topic: o.tier(one.entry.Log).Topic, Partition: o.Partition, Offset: one.entry.Offset,
 			Timestamp: one.entry.Written, TimestampType: "LogAppendTime",
@@ -186,7 +186,7 @@ func (o *Owner) bury(one *sending, r *kgo.Record, why error) {
 	if code := (*kerr.Error)(nil); errors.As(why, &code) {
 		l.Error.Code = int32(code.Code)
 	}
-	one.letter, one.out = true, kafka.Letter(&l, dlqheaders.Topic(delayformat.Name), r, dlqheaders.Weir)
+	one.letter, one.out = true, kafka.DeadLetter(&l, dlqheaders.Topic(delayformat.Name), r, dlqheaders.Weir)
 	o.Log.Warn("a record cannot be sent on, and is a dead letter", slog.String("topic", l.Origin.Topic), slog.Int("partition", int(o.Partition)),
 		slog.Int64("offset", l.Origin.Offset), slog.Any("error", why))
 }
@@ -211,7 +211,7 @@ func (o *Owner) send(ctx context.Context, all []*sending, others []*kgo.Record) 
 	if err == nil {
 		return false, o.turns.commit(ctx)
 	}
-	var refused kafka.RefusedError
+	var refused kafka.RejectedError
 	if !errors.As(err, &refused) {
 		o.targets.failed(err)
 		return false, err

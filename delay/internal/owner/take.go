@@ -97,7 +97,7 @@ func read(l Log, r *kgo.Record) (timeline.Entry, delayformat.Op, delayformat.Req
 func headersOf(r *kgo.Record) *delayformat.Headers {
 	h := &delayformat.Headers{}
 	for i := range r.Headers {
-		h.Take(r.Headers[i].Key, r.Headers[i].Value)
+		h.Add(r.Headers[i].Key, r.Headers[i].Value)
 	}
 	return h
 }
@@ -383,5 +383,5 @@ func (o *Owner) answer(answers []*kgo.Record, ask string, a Answer) ([]*kgo.Reco
 	}
 	a.Partition = o.Partition
 	text, err := json.Marshal(a)
-	return append(answers, &kgo.Record{Topic: delayformat.AnswerTopic, Partition: -1, Key: []byte(ask), Value: text}), err
+	return append(answers, &kgo.Record{Topic: delayformat.ResponseTopic, Partition: -1, Key: []byte(ask), Value: text}), err
 }

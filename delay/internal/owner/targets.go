@@ -82,7 +82,7 @@ func (t *targets) look(ctx context.Context, topics map[string]int32) error {
 		}
 	}
 	if len(missing) > 0 {
-		for name := range kafka.Created(ctx, t.cl, missing) { // a broker does not know it yet
+		for name := range kafka.ExistOnController(ctx, t.cl, missing) { // a broker does not know it yet
 			t.known[name] = target{offline: true, at: now}
 		}
 	}

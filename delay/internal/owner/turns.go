@@ -17,10 +17,10 @@ import (
 //
 // The producer that is opened first also sends first. Two owners that open theirs at the same time may get one each. The one
 // that lacks the first producer then fails before it has sent anything.
-type turns struct{ now, next *kafka.Unit }
+type turns struct{ now, next *kafka.TxnProducer }
 
 // open makes the producers, and fences those of earlier owners.
-func (t *turns) open(unit func(n int) (*kafka.Unit, error)) (err error) {
+func (t *turns) open(unit func(n int) (*kafka.TxnProducer, error)) (err error) {
 	if t.now, err = unit(0); err == nil {
 		t.next, err = unit(1)
 	}
@@ -37,7 +37,7 @@ func (t *turns) commit(ctx context.Context) error {
 }
 
 func (t *turns) close() {
-	for _, u := range []*kafka.Unit{t.now, t.next} {
+	for _, u := range []*kafka.TxnProducer{t.now, t.next} {
 		if u != nil {
 			u.Close()
 		}

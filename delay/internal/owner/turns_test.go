@@ -19,13 +19,13 @@ import (
 func TestOwnersThatOpenAtTheSameTime(t *testing.T) {
 	brokers := testcluster.Start(t)
 	cluster := kafka.Cluster{Brokers: brokers}
-	unit := func(n int) (*kafka.Unit, error) {
-		return kafka.OpenUnit(t.Context(), cluster, fmt.Sprintf("turns-%d", n), time.Minute)
+	unit := func(n int) (*kafka.TxnProducer, error) {
+		return kafka.OpenTxnProducer(t.Context(), cluster, fmt.Sprintf("turns-%d", n), time.Minute)
 	}
 	var slow, fast turns
 	defer slow.close()
 	defer fast.close()
-	if err := slow.open(func(n int) (*kafka.Unit, error) {
+	if err := slow.open(func(n int) (*kafka.TxnProducer, error) {
 		if n == 1 {
 			if err := fast.open(unit); err != nil {
 				return nil, err

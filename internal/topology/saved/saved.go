@@ -71,7 +71,7 @@ func (a *App) read(ctx context.Context) (topology.Snapshot, error) {
 	if _, exists, err := a.TopicID(ctx, a.Topic()); err != nil || !exists {
 		return topology.Snapshot{}, err
 	}
-	ends, err := kafka.Listed(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
+	ends, err := kafka.CheckOffsets(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
 	if err != nil {
 		return topology.Snapshot{}, err
 	}
@@ -178,7 +178,7 @@ func (a *App) Delete(ctx context.Context, topic string, id [16]byte) error {
 		if now, exists, err := a.TopicID(ctx, topic); err != nil || !exists || now != id {
 			return err
 		}
-		if !env.Pause(ctx, env.RealClock(), 50*time.Millisecond) {
+		if !env.Sleep(ctx, env.RealClock(), 50*time.Millisecond) {
 			return fmt.Errorf("wait for the deletion of topic %s: %w", topic, ctx.Err())
 		}
 	}
@@ -192,14 +192,14 @@ func (a *App) HasData(ctx context.Context, e *topology.Entry) (bool, error) {
 		return false, err
 	}
 	var committed kadm.OffsetResponses
-	starts, err := kafka.Listed(adm.ListStartOffsets(ctx, topic))
+	starts, err := kafka.CheckOffsets(adm.ListStartOffsets(ctx, topic))
 	if err == nil && e.Repartition {
 		committed, err = a.Offsets(ctx)
 	}
 	if err != nil {
 		return false, err
 	}
-	ends, err := kafka.Listed(adm.ListEndOffsets(ctx, topic))
+	ends, err := kafka.CheckOffsets(adm.ListEndOffsets(ctx, topic))
 	if err != nil {
 		return false, err
 	}

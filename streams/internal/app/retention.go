@@ -40,7 +40,7 @@ func (a *App) keepChangelogs(ctx context.Context, admin topicConfigs, setup *run
 				key = "min.compaction.lag.ms"
 			}
 			for a.raise(ctx, admin, topic.Name, key, topic.Config[key]) {
-				if !env.Pause(ctx, env.RealClock(), retentionRetry) {
+				if !env.Sleep(ctx, env.RealClock(), retentionRetry) {
 					return
 				}
 			}

@@ -154,7 +154,7 @@ func (a *Admin) describe(ctx context.Context, names []string, topics map[string]
 
 // Created implements runtime.Admin.
 func (a *Admin) Created(ctx context.Context, names []string) map[string]bool {
-	return kafka.Created(ctx, a.cl, names)
+	return kafka.ExistOnController(ctx, a.cl, names)
 }
 
 // Consumed implements runtime.Admin.

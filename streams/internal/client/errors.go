@@ -31,7 +31,7 @@ func classify(err error) error {
 	if remedy := remedyFor(err); remedy != "" {
 		return fmt.Errorf("%w; %s", err, remedy)
 	}
-	if kafka.Final(err) {
+	if kafka.IsFatal(err) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", runtime.ErrRetry, err)

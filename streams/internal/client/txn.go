@@ -36,7 +36,7 @@ func (w *Worker) newProducer(ctx context.Context) (*sender, error) {
 	}
 	_, _, err = cl.ProducerID(ctx)
 	if err == nil {
-		w.implicit, err = kafka.AddsGroups(ctx, cl)
+		w.implicit, err = kafka.AddsGroupsImplicitly(ctx, cl)
 	}
 	if err != nil {
 		cl.Close()
@@ -114,7 +114,7 @@ func (w *Worker) commitEmpty(ctx context.Context, offsets []runtime.Offset) erro
 
 // addOffsets puts offsets into the transaction.
 func (w *Worker) addOffsets(ctx context.Context, offsets []runtime.Offset) error {
-	m := kafka.Member{Group: w.o.Group, Client: w.cl, Instance: w.o.Instance, Implicit: w.implicit, Holds: w.member.holds}
+	m := kafka.Member{Group: w.o.Group, Client: w.cl, Instance: w.o.Instance, Implicit: w.implicit, CheckMember: w.member.holds}
 	return kafka.AddOffsets(ctx, w.sender.cl, w.o.TransactionalID, &m, toKafka(offsets))
 }
 
@@ -132,7 +132,7 @@ func (w *Worker) persist(ctx context.Context, offsets []runtime.Offset, f func()
 		} else {
 			w.o.Noticed()
 		}
-		if err == nil || try == commitTries || !kafka.Passing(err) {
+		if err == nil || try == commitTries || !kafka.IsRetriable(err) {
 			return classifyLookup(err) // the coordinator may not know a new partition yet, and a topic of a pattern may go
 		}
 		w.ids.checked = time.Time{} // a topic that was unknown may be a new one by the next attempt

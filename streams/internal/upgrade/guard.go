@@ -100,7 +100,7 @@ func (g *Guard) Check(ctx context.Context) error {
 			return running
 		}
 		g.log.Warn("cannot check the topology yet", slog.Any("error", err))
-		if !env.Pause(ctx, env.RealClock(), wait) {
+		if !env.Sleep(ctx, env.RealClock(), wait) {
 			return ctx.Err()
 		}
 	}
@@ -362,5 +362,5 @@ func (g *Guard) write(ctx context.Context, s topology.Snapshot) (err error) {
 // the next broker, and one that is gone is not asked about again.
 func final(err error) bool {
 	unknown := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
-	return kafka.Final(err) && !unknown || errors.Is(err, kerr.TopicDeletionDisabled)
+	return kafka.IsFatal(err) && !unknown || errors.Is(err, kerr.TopicDeletionDisabled)
 }

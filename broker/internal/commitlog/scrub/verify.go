@@ -33,7 +33,7 @@ func (sc *Scrubber) pacer(ctx context.Context) func(bytes int) error {
 		if read += int64(bytes); read < pauseAfter {
 			return nil
 		}
-		env.Pause(ctx, sc.Env.Clock, timeFor(read))
+		env.Sleep(ctx, sc.Env.Clock, timeFor(read))
 		read = 0
 		return ctx.Err()
 	}

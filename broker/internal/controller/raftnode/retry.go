@@ -51,7 +51,7 @@ func (t *transport) retry(to raft.Server, term uint64, interval time.Duration, s
 		if err == nil || !t.replicatesTo(to, term) {
 			return err
 		}
-		env.Pause(ctx, t.clock, interval)
+		env.Sleep(ctx, t.clock, interval)
 	}
 }
 

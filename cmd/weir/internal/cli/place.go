@@ -69,11 +69,11 @@ func ParseTime(text string, now time.Time) (time.Time, bool) {
 // Offsets returns the place in each partition of topics; an offset that a partition
 // does not have becomes its nearest end.
 func (p Place) Offsets(ctx context.Context, adm *kadm.Client, topics []string) (at, ends kadm.ListedOffsets, err error) {
-	starts, err := kafka.Listed(adm.ListStartOffsets(ctx, topics...))
+	starts, err := kafka.CheckOffsets(adm.ListStartOffsets(ctx, topics...))
 	if err != nil {
 		return nil, nil, err
 	}
-	if ends, err = kafka.Listed(adm.ListEndOffsets(ctx, topics...)); err != nil {
+	if ends, err = kafka.CheckOffsets(adm.ListEndOffsets(ctx, topics...)); err != nil {
 		return nil, nil, err
 	}
 	switch {
@@ -82,7 +82,7 @@ func (p Place) Offsets(ctx context.Context, adm *kadm.Client, topics []string) (
 	case p.End:
 		return ends, ends, nil
 	case !p.After.IsZero():
-		at, err = kafka.Listed(adm.ListOffsetsAfterMilli(ctx, p.After.UnixMilli(), topics...))
+		at, err = kafka.CheckOffsets(adm.ListOffsetsAfterMilli(ctx, p.After.UnixMilli(), topics...))
 		return at, ends, err
 	}
 	ends.Each(func(end kadm.ListedOffset) {

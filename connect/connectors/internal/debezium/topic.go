@@ -158,7 +158,7 @@ func (r *topicReader) run(ctx context.Context) {
 			continue
 		}
 		r.warn(err)
-		env.Pause(ctx, env.RealClock(), checkInterval)
+		env.Sleep(ctx, env.RealClock(), checkInterval)
 	}
 }
 

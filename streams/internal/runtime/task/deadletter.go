@@ -75,7 +75,7 @@ func (t *Task) sendDeadLetter(o *processor.Outgoing) error {
 
 // deadRecord is a dead letter before it is encoded.
 type deadRecord struct {
-	letter     dlqheaders.Letter
+	letter     dlqheaders.DeadLetter
 	key, value []byte
 	headers    []dlqheaders.Header
 }
@@ -117,7 +117,7 @@ func (d *deadRecord) truncated(part dlqheaders.Parts) {
 	d.letter.Truncated = d.letter.Truncated.With(part)
 }
 
-func write(l *dlqheaders.Letter, own []dlqheaders.Header) []processor.Header {
+func write(l *dlqheaders.DeadLetter, own []dlqheaders.Header) []processor.Header {
 	all := l.Append(slices.Clip(own), dlqheaders.Streams)
 	headers := make([]processor.Header, len(all))
 	for i, h := range all {
@@ -127,10 +127,10 @@ func write(l *dlqheaders.Letter, own []dlqheaders.Header) []processor.Header {
 }
 
 // letter says what is known of a failure.
-func (t *Task) letter(f *failure) dlqheaders.Letter {
+func (t *Task) letter(f *failure) dlqheaders.DeadLetter {
 	e, o := &f.ErrorEvent, f.sent
-	l := dlqheaders.Letter{
-		Origin: dlqheaders.Nowhere(), Component: t.o.ApplicationID, Task: t.id.String(),
+	l := dlqheaders.DeadLetter{
+		Origin: dlqheaders.UnknownOrigin(), Component: t.o.ApplicationID, Task: t.id.String(),
 		Stage: e.Err.Stage.String(), Operator: e.Err.Operator,
 		Error:    dlqheaders.Error{Class: dlqheaders.Class(e.Err.Err), Message: e.Err.Error(), Stack: string(e.Err.Stack)},
 		Attempts: int32(e.Attempts), FirstFailedAt: e.FirstFailed.UnixMilli(),

@@ -26,13 +26,13 @@ func (t *Task) returns(topic string) bool {
 
 // postpone sends a message that failed to the delay topics, as a part of the unit.
 func (t *Task) postpone(m *processor.Message, tr *trial) error {
-	l := dlqheaders.Letter{Origin: t.origin(m), Attempts: int32(tr.failures), FirstFailedAt: tr.first.UnixMilli()}
+	l := dlqheaders.DeadLetter{Origin: t.origin(m), Attempts: int32(tr.failures), FirstFailedAt: tr.first.UnixMilli()}
 	if tr.before != nil {
 		l.Replays, l.ReplayedFrom = tr.before.Replays, tr.before.ReplayedFrom
 	}
 	headers := slices.Clone(m.Headers)
 	for i, h := range headers {
-		headers[i].Key = delayformat.Keep(h.Key)
+		headers[i].Key = delayformat.EscapeHeader(h.Key)
 	}
 	for _, h := range l.Append(nil, dlqheaders.Weir) {
 		headers = append(headers, processor.Header(h))
@@ -65,7 +65,7 @@ func (t *Task) back(m *processor.Message) {
 	for _, h := range m.Headers {
 		headers = append(headers, dlqheaders.Header(h))
 	}
-	for n := len(headers); n > 0 && delayformat.Keep(headers[n-1].Key) != headers[n-1].Key; n-- { // of the way here
+	for n := len(headers); n > 0 && delayformat.EscapeHeader(headers[n-1].Key) != headers[n-1].Key; n-- { // of the way here
 		headers = headers[:n-1]
 	}
 	l, _, ok := dlqheaders.Read(headers)
@@ -74,7 +74,7 @@ func (t *Task) back(m *processor.Message) {
 	}
 	m.Headers = nil
 	for _, h := range dlqheaders.Original(headers) {
-		m.Headers = append(m.Headers, processor.Header{Key: delayformat.Kept(h.Key), Value: h.Value})
+		m.Headers = append(m.Headers, processor.Header{Key: delayformat.UnescapeHeader(h.Key), Value: h.Value})
 	}
 	if l.Origin.Topic == "" {
 		l.Origin = dlqheaders.Origin{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: m.Timestamp}

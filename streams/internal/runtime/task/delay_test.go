@@ -35,7 +35,7 @@ func arrived(t *testing.T, o *processor.Outgoing) *processor.Message {
 	var h delayformat.Headers
 	m := &processor.Message{Key: o.Key, Value: o.Value, Timestamp: o.Timestamp}
 	for _, one := range o.Headers {
-		if !h.Take(one.Key, one.Value) {
+		if !h.Add(one.Key, one.Value) {
 			m.Headers = append(m.Headers, one)
 		}
 	}

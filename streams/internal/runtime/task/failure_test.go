@@ -154,7 +154,7 @@ func TestDecisions(t *testing.T) {
 }
 
 func TestLetterTellsWhatFailed(t *testing.T) {
-	for value, want := range map[string]dlqheaders.Letter{
+	for value, want := range map[string]dlqheaders.DeadLetter{
 		"bad": {
 			Stage: "process", Operator: "count", Attempts: 1,
 			Error: dlqheaders.Error{Class: "*errors.errorString", Message: "count: process: bad value"},
@@ -352,7 +352,7 @@ func TestFailuresOutsideOfARecord(t *testing.T) {
 			t.Error(err)
 		}
 		if letters := out.letters(); test.decision == DeadLetter {
-			if l, _ := tasktest.Letter(t, letters[0].Headers); letters[0].Key != nil || l.Origin != dlqheaders.Nowhere() || l.Operator != "tick" {
+			if l, _ := tasktest.Letter(t, letters[0].Headers); letters[0].Key != nil || l.Origin != dlqheaders.UnknownOrigin() || l.Operator != "tick" {
 				t.Errorf("letter %+v", l)
 			}
 		}

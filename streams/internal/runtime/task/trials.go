@@ -30,13 +30,13 @@ func named(name string) place { return place{TP: TP{Partition: -1}, offset: -1, 
 // trial is the history of one place.
 type trial struct {
 	failures int
-	first    time.Time          // failure
-	due      time.Time          // for the next attempt
-	apart    bool               // it had effects before it failed, so it is tried right after a commit
-	answers  []answer           // that let the task go on
-	skip     *skip              // nil, or the message is not processed again
-	before   *dlqheaders.Letter // what the message said that came again; nil for one that comes first
-	covered  map[TP]int64       // of a named place: the offsets that have to be committed before it is forgotten
+	first    time.Time              // failure
+	due      time.Time              // for the next attempt
+	apart    bool                   // it had effects before it failed, so it is tried right after a commit
+	answers  []answer               // that let the task go on
+	skip     *skip                  // nil, or the message is not processed again
+	before   *dlqheaders.DeadLetter // what the message said that came again; nil for one that comes first
+	covered  map[TP]int64           // of a named place: the offsets that have to be committed before it is forgotten
 }
 
 // answer is a decision of the error handler to go on.

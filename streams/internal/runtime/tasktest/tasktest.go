@@ -121,7 +121,7 @@ func (Number) Decode(b []byte) (int64, error) {
 }
 
 // Letter finds the letter among the headers of a record, and the record's own.
-func Letter(t *testing.T, headers []processor.Header) (dlqheaders.Letter, []dlqheaders.Header) {
+func Letter(t *testing.T, headers []processor.Header) (dlqheaders.DeadLetter, []dlqheaders.Header) {
 	t.Helper()
 	all := make([]dlqheaders.Header, len(headers))
 	for i, h := range headers {

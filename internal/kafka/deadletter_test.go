@@ -18,9 +18,9 @@ func TestLettersFitTheirLimitAndNameWhatIsMissing(t *testing.T) {
 	some := func() []byte { return data[:random.IntN(1<<random.IntN(18))] }
 	for range 3000 {
 		r := &kgo.Record{Key: some(), Value: some(), Headers: []kgo.RecordHeader{{Key: "own", Value: some()}}}
-		l := dlqheaders.Letter{Origin: dlqheaders.Origin{Topic: "orders"}, Component: "copy", Error: dlqheaders.Error{Message: string(some())}}
+		l := dlqheaders.DeadLetter{Origin: dlqheaders.Origin{Topic: "orders"}, Component: "copy", Error: dlqheaders.Error{Message: string(some())}}
 		whole, limit := l, 512+len(some())
-		out := LetterWithin(&l, "letters", r, dlqheaders.Connect, limit)
+		out := DeadLetterWithin(&l, "letters", r, dlqheaders.Connect, limit)
 		read, _, _ := dlqheaders.Read(Headers(out))
 		var errs []error
 		for part, intact := range map[dlqheaders.Parts]bool{
@@ -34,7 +34,7 @@ func TestLettersFitTheirLimitAndNameWhatIsMissing(t *testing.T) {
 		if Size(out) > limit || read.Origin.Topic != "orders" {
 			errs = append(errs, errors.New("it is too large, or has no origin"))
 		}
-		if read.Truncated != "" && Size(Letter(&whole, "letters", r, dlqheaders.Connect)) <= limit {
+		if read.Truncated != "" && Size(DeadLetter(&whole, "letters", r, dlqheaders.Connect)) <= limit {
 			errs = append(errs, errors.New("it would have fit"))
 		}
 		if err := errors.Join(errs...); err != nil {

@@ -12,22 +12,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Unit sends records in transactions: from the first Send to Commit, all of them count or
+// TxnProducer sends records in transactions: from the first Send to Commit, all of them count or
 // none. A producer with the same id that comes later ends whatever an earlier one has open,
 // so what is read afterwards is the truth.
 //
-// After any error but a [RefusedError] nobody knows how the transaction ended. The unit is
+// After any error but a [RejectedError] nobody knows how the transaction ended. The unit is
 // closed then, and a new one opened.
-type Unit struct {
+type TxnProducer struct {
 	id     string
 	cl     *kgo.Client
 	open   bool
 	member *Member // of whose group it has committed offsets
 }
 
-// OpenUnit makes the producer of a transactional id, and waits until it has fenced the
+// OpenTxnProducer makes the producer of a transactional id, and waits until it has fenced the
 // earlier ones. The broker aborts a transaction that is older than timeout.
-func OpenUnit(ctx context.Context, c Cluster, id string, timeout time.Duration, opts ...kgo.Opt) (*Unit, error) {
+func OpenTxnProducer(ctx context.Context, c Cluster, id string, timeout time.Duration, opts ...kgo.Opt) (*TxnProducer, error) {
 	opts = append([]kgo.Opt{kgo.TransactionalID(id), kgo.TransactionTimeout(timeout), kgo.RetryBackoffFn(again), OffsetsByName()}, opts...)
 	cl, err := c.Client(context.WithoutCancel(ctx), opts...)
 	if err != nil {
@@ -37,7 +37,7 @@ func OpenUnit(ctx context.Context, c Cluster, id string, timeout time.Duration, 
 		cl.Close()
 		return nil, fmt.Errorf("producer %s: %w", id, err)
 	}
-	return &Unit{id: id, cl: cl}, nil
+	return &TxnProducer{id: id, cl: cl}, nil
 }
 
 // again is how long a producer waits after so many failures. Apache Kafka refuses the first records of a transaction while
@@ -46,12 +46,12 @@ func again(failures int) time.Duration {
 	return min(5*time.Millisecond<<min(max(failures, 0), 10), time.Second)
 }
 
-// RefusedError is a failure of some records, by index, that the broker would refuse again. The
+// RejectedError is a failure of some records, by index, that the broker would refuse again. The
 // transaction has to be aborted.
-type RefusedError map[int]error
+type RejectedError map[int]error
 
 // Error names one of them.
-func (r RefusedError) Error() string {
+func (r RejectedError) Error() string {
 	for _, err := range r {
 		return fmt.Sprintf("%d records are refused: %v", len(r), err)
 	}
@@ -72,7 +72,7 @@ func (e *SendError) Unwrap() error { return e.Err }
 
 // Send sends records and waits for their answers. With alone, each is a request of its own,
 // which tells those that are refused from others in the same batch.
-func (u *Unit) Send(ctx context.Context, records []*kgo.Record, alone bool) error {
+func (u *TxnProducer) Send(ctx context.Context, records []*kgo.Record, alone bool) error {
 	if !u.open {
 		if err := u.cl.BeginTransaction(); err != nil {
 			return fmt.Errorf("begin: %w", err)
@@ -80,14 +80,14 @@ func (u *Unit) Send(ctx context.Context, records []*kgo.Record, alone bool) erro
 		u.open = true
 	}
 	var mu sync.Mutex
-	refused, failed := RefusedError{}, error(nil)
+	refused, failed := RejectedError{}, error(nil)
 	answer := func(r *kgo.Record, err error) { // one for all, which are many
 		if err == nil {
 			return
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if Refuses(err) {
+		if IsRecordRejected(err) {
 			if errors.Is(err, kerr.MessageTooLarge) {
 				err = fmt.Errorf("%w; max.request.size of the producer and max.message.bytes of the topic bound it", err)
 			}
@@ -115,8 +115,8 @@ func (u *Unit) Send(ctx context.Context, records []*kgo.Record, alone bool) erro
 	return failed
 }
 
-// Refuses says that a record gets this answer however often it is sent.
-func Refuses(err error) bool {
+// IsRecordRejected says that a record gets this answer however often it is sent.
+func IsRecordRejected(err error) bool {
 	for _, final := range []*kerr.Error{
 		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.InvalidTopicException,
 		kerr.TopicAuthorizationFailed, kerr.PolicyViolation, kerr.UnsupportedForMessageFormat,
@@ -130,15 +130,15 @@ func Refuses(err error) bool {
 
 // AddOffsets makes offsets of a group a part of the transaction, to which Send has sent something. member is
 // a client that is in the group. After an error the transaction can be aborted.
-func (u *Unit) AddOffsets(ctx context.Context, group string, member *kgo.Client, offsets []Offset, holds Holds) error {
+func (u *TxnProducer) AddOffsets(ctx context.Context, group string, member *kgo.Client, offsets []Offset, holds CheckMember) error {
 	if u.member == nil {
-		implicit, err := AddsGroups(ctx, u.cl)
+		implicit, err := AddsGroupsImplicitly(ctx, u.cl)
 		if err != nil {
 			return fmt.Errorf("versions of transactions: %w", err)
 		}
 		u.member = &Member{Group: group, Client: member, Implicit: implicit}
 	}
-	u.member.Holds = holds
+	u.member.CheckMember = holds
 	if err := AddOffsets(ctx, u.cl, u.id, u.member, offsets); err != nil {
 		return fmt.Errorf("offsets of group %s: %w", group, err)
 	}
@@ -147,7 +147,7 @@ func (u *Unit) AddOffsets(ctx context.Context, group string, member *kgo.Client,
 
 // Commit ends the transaction, if there is one. After an error it may have been committed
 // all the same.
-func (u *Unit) Commit(ctx context.Context) error {
+func (u *TxnProducer) Commit(ctx context.Context) error {
 	if !u.open {
 		return nil
 	}
@@ -159,7 +159,7 @@ func (u *Unit) Commit(ctx context.Context) error {
 }
 
 // Abort takes everything back since the last commit.
-func (u *Unit) Abort(ctx context.Context) error {
+func (u *TxnProducer) Abort(ctx context.Context) error {
 	if !u.open {
 		return nil
 	}
@@ -175,4 +175,4 @@ func (u *Unit) Abort(ctx context.Context) error {
 }
 
 // Close ends the producer. What is not committed is aborted by the next one, or in time.
-func (u *Unit) Close() { u.cl.Close() }
+func (u *TxnProducer) Close() { u.cl.Close() }

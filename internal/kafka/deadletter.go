@@ -10,10 +10,10 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-// Letter returns the dead letter of a record for a topic: its bytes as they came, and behind its
+// DeadLetter returns the dead letter of a record for a topic: its bytes as they came, and behind its
 // own headers those of l, also in the words of another dialect. It seals l. Its time is that of
 // the failure, so that no retention deletes it for its age.
-func Letter(l *dlqheaders.Letter, topic string, r *kgo.Record, also dlqheaders.Dialect) *kgo.Record {
+func DeadLetter(l *dlqheaders.DeadLetter, topic string, r *kgo.Record, also dlqheaders.Dialect) *kgo.Record {
 	var random [10]byte
 	_, _ = rand.Read(random[:]) // never fails
 	l.Seal(time.Now().UnixMilli(), random)
@@ -24,11 +24,11 @@ func Letter(l *dlqheaders.Letter, topic string, r *kgo.Record, also dlqheaders.D
 	}
 }
 
-// LetterWithin is [Letter] for a topic or producer whose batches may have at most limit bytes. Where the letter would be larger,
+// DeadLetterWithin is [DeadLetter] for a topic or producer whose batches may have at most limit bytes. Where the letter would be larger,
 // the record's value is truncated; if that is not enough, its headers are dropped, and then its key is truncated.
-// [dlqheaders.Letter.Truncated] names those parts, which keeps the letter from being replayed.
-func LetterWithin(l *dlqheaders.Letter, topic string, r *kgo.Record, also dlqheaders.Dialect, limit int) *kgo.Record {
-	out := Letter(l, topic, r, also)
+// [dlqheaders.DeadLetter.Truncated] names those parts, which keeps the letter from being replayed.
+func DeadLetterWithin(l *dlqheaders.DeadLetter, topic string, r *kgo.Record, also dlqheaders.Dialect, limit int) *kgo.Record {
+	out := DeadLetter(l, topic, r, also)
 	if Size(out) <= limit {
 		return out
 	}
@@ -65,9 +65,9 @@ const (
 	shortKey        = 128
 )
 
-// First returns a record of a retry topic as it first came: with the place, the time and the headers
+// OriginalRecord returns a record of a retry topic as it first came: with the place, the time and the headers
 // of its origin. One that names no origin is returned as it is.
-func First(r *kgo.Record) *kgo.Record {
+func OriginalRecord(r *kgo.Record) *kgo.Record {
 	headers := Headers(r)
 	l, _, _ := dlqheaders.Read(headers)
 	if l.Origin.Topic == "" {
