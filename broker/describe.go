@@ -4,6 +4,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/api"
 	"github.com/weirstream/weir/broker/internal/replicamanager"
 	"github.com/weirstream/weir/internal/telemetry"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // API is one API key that a node serves, with its versions.
@@ -22,7 +23,7 @@ func APIs() []API {
 }
 
 // Metrics lists what /metrics shows beside the figures of the Go runtime.
-func Metrics() []telemetry.Description {
+func Metrics() []metric.Description {
 	r := telemetry.New()
 	m := newMeters(r)
 	m.Topic("t")

@@ -4,26 +4,25 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/weirstream/weir/internal/appmetrics"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // Handler serves the numbers of [Consumer.Stats] as Prometheus metrics, at whatever path it is mounted. It works before and
 // after Run too, and never waits for a broker.
 func (c *Consumer) Handler() http.Handler {
-	return appmetrics.Handler(appmetrics.Consumer(), func(context.Context) []appmetrics.Sample {
-		s, group := c.Stats(), []string{c.config.Group}
-		return []appmetrics.Sample{
-			{Name: appmetrics.ConsumerHandled, Labels: group, Value: s.Handled},
-			{Name: appmetrics.ConsumerFailures, Labels: group, Value: s.Failures},
-			{Name: appmetrics.ConsumerTimeouts, Labels: group, Value: s.Timeouts},
-			{Name: appmetrics.ConsumerDelayed, Labels: group, Value: s.Retried},
-			{Name: appmetrics.ConsumerDeadLetters, Labels: group, Value: s.Dead},
-			{Name: appmetrics.ConsumerPartitions, Labels: group, Value: int64(s.Partitions)},
-			{Name: appmetrics.ConsumerLag, Labels: group, Value: s.Lag},
-			{Name: appmetrics.ConsumerBuffered, Labels: group, Value: int64(s.InMemory)},
-			{Name: appmetrics.ConsumerRetrying, Labels: group, Value: int64(s.Retrying)},
-			{Name: appmetrics.ConsumerSuspended, Labels: group, Value: int64(s.Suspended)},
-			{Name: appmetrics.ConsumerLongest, Labels: group, Value: int64(s.Longest.Seconds())},
-		}
+	return metric.Handler(metric.Consumer(), func(context.Context) (out metric.Samples) {
+		s, group := c.Stats(), c.config.Group
+		out.Add("consumer_handled_total", float64(s.Handled), group)
+		out.Add("consumer_failures_total", float64(s.Failures), group)
+		out.Add("consumer_timeouts_total", float64(s.Timeouts), group)
+		out.Add("consumer_delayed_retries_total", float64(s.Retried), group)
+		out.Add("consumer_dead_letters_total", float64(s.Dead), group)
+		out.Add("consumer_partitions", float64(s.Partitions), group)
+		out.Add("consumer_lag", float64(s.Lag), group)
+		out.Add("consumer_buffered_records", float64(s.InMemory), group)
+		out.Add("consumer_retrying_records", float64(s.Retrying), group)
+		out.Add("consumer_suspended_records", float64(s.Suspended), group)
+		out.Add("consumer_longest_handler_seconds", float64(int64(s.Longest.Seconds())), group)
+		return out
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/internal/appmetrics"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 func TestHandlerTimeout(t *testing.T) {
@@ -150,7 +150,7 @@ func TestEveryMetricHasAValueWithoutABroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := scrape(t, c, "/any/path")
-	for _, m := range appmetrics.Consumer() {
+	for _, m := range metric.Consumer() {
 		if !strings.Contains(text, "\n"+m.Name+`{group="group"} 0`) {
 			t.Errorf("%s has no value:\n%s", m.Name, text)
 		}

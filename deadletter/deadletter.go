@@ -20,14 +20,13 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/weirstream/weir/deadletter/internal/rest"
 	"github.com/weirstream/weir/deadletter/internal/service"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/ops"
+	"github.com/weirstream/weir/internal/telemetry"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // Config says which letters are served, and where.
@@ -84,10 +83,9 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	if c.Listen == "" {
 		return s, nil
 	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(s.desk)
+	metrics := telemetry.Collector{Metrics: metric.DeadLetters(), Samples: s.desk.Samples}
 	s.listen = ops.New(ops.Options{
-		Net: machine.Net, Addr: c.Listen, Key: "listen", Metrics: promhttp.HandlerFor(registry, promhttp.HandlerOpts{}),
+		Net: machine.Net, Addr: c.Listen, Key: "listen", Metrics: metrics.Handler(),
 		Ready: s.ready, Failed: func() error { return nil }, API: s.handler, Log: s.log,
 	})
 	if err := s.listen.Listen(context.WithoutCancel(ctx)); err != nil {

@@ -32,6 +32,7 @@ import (
 	"github.com/weirstream/weir/internal/member"
 	"github.com/weirstream/weir/internal/ops"
 	"github.com/weirstream/weir/internal/telemetry"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // Config is what a service is made of.
@@ -57,6 +58,8 @@ type Config struct {
 
 // Service is one of the services that share the work.
 type Service struct {
+	collector // implements prometheus.Collector
+
 	config   Config
 	cluster  kafka.Cluster
 	machine  env.Env
@@ -97,8 +100,9 @@ func New(c Config) (*Service, error) {
 		return nil, errors.New("no broker is named; set bootstrap.servers")
 	}
 	s.cluster.ClientID, s.cluster.Logger = cmp.Or(s.cluster.ClientID, "weir-delay"), s.log
+	s.collector = collector{Metrics: metric.Delay(), Samples: s.samples}
 	registry := telemetry.New()
-	registry.Collect(s)
+	registry.Collect(s.collector)
 	s.handler = ops.Guard{Hosts: c.Hosts, HostsKey: "--host or Config.Hosts", Addrs: []string{c.Listen}}.Protect(s.routes())
 	if c.Listen == "" {
 		return s, nil

@@ -80,6 +80,7 @@ func plants() []plant {
 		{"server outside ops", map[string]string{"shell/web.go": "package shell\n\nimport \"net/http\"\n\nfunc f() { _ = &http.Server{} }\n"}, "http.Server serves without the guard"},
 		{"shared client", map[string]string{"shell/web.go": "package shell\n\nimport \"net/http\"\n\nfunc f() { _ = http.DefaultClient }\n"}, "http.DefaultClient uses the client"},
 		{"decoding outside wire", map[string]string{"shell/kmsg.go": "package shell\n\nimport \"github.com/twmb/franz-go/pkg/kmsg\"\n\nfunc f(r kmsg.Request) { _ = r.ReadFrom(nil) }\n"}, "decoded only in broker/internal/wire"},
+		{"Prometheus outside telemetry", map[string]string{"shell/m.go": "package shell\n\nimport _ \"github.com/prometheus/client_golang/prometheus\"\n"}, "only internal/telemetry may import"},
 		{"map without a room", map[string]string{"MAP.md": "<!-- map -->\n| `brain` | x |\n<!-- /map -->\n"}, "the map does not name shell"},
 		{"map with a ghost", map[string]string{"MAP.md": "<!-- map -->\n| `brain` | x |\n| `shell` | x |\n| `ghost` | x |\n<!-- /map -->\n"}, "the map names ghost"},
 		{"no map", map[string]string{"MAP.md": "nothing\n"}, "MAP.md: no map"},

@@ -32,6 +32,16 @@ func checkCalls(p *Package, f *File) []string {
 	return out
 }
 
+// checkPrometheusImports reports imports of the Prometheus client outside internal/telemetry.
+func checkPrometheusImports(p *Package, f *File) []string {
+	for _, spec := range f.AST.Imports {
+		if p.Path != "internal/telemetry" && strings.HasPrefix(spec.Path.Value, `"github.com/prometheus/`) {
+			return []string{f.Path + ": only internal/telemetry may import the Prometheus client; use internal/telemetry/metric"}
+		}
+	}
+	return nil
+}
+
 // bypassesKit returns why a package may not use a name of net/http, or "". Examples are exempt: they show programs of users,
 // who cannot import the kit.
 func bypassesKit(path, name string) string {

@@ -22,7 +22,7 @@ const (
 
 // ground is what every room may import.
 func ground() []string {
-	return []string{"internal/env", "internal/config", "internal/telemetry", "internal/dlqheaders", "internal/textfile"}
+	return []string{"internal/env", "internal/config", "internal/telemetry/...", "internal/dlqheaders", "internal/textfile"}
 }
 
 // Check returns one line for each breach of the rules in the tree at root,
@@ -127,6 +127,7 @@ func checkPackage(p *Package, room Room) []string {
 			out = append(out, checkDecl(f, decl)...)
 		}
 		out = append(out, checkCalls(p, f)...)
+		out = append(out, checkPrometheusImports(p, f)...)
 		if room.Pure {
 			out = append(out, checkPure(f)...)
 		}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rcrowley/go-metrics"
+
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // counted is a count that is taken away now and then.
@@ -38,7 +40,7 @@ type Histogram struct {
 
 // Histogram registers a summary with Kafka's percentiles, in milliseconds.
 func (r *Registry) Histogram(name, help string, labels Labels) *Histogram {
-	r.describe(Description{Name: name, Kind: "summary", Help: help}, labels)
+	r.describe(metric.Description{Name: name, Kind: "summary", Help: help}, labels)
 	h := &Histogram{sample: metrics.NewExpDecaySample(reservoirSize, reservoirAlpha)}
 	for _, q := range []float64{0.5, 0.75, 0.95, 0.98, 0.99, 0.999} {
 		text := strconv.FormatFloat(q, 'g', -1, 64)

@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/rcrowley/go-metrics"
+
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // tickEvery is the interval that the decay of go-metrics' moving rates assumes.
@@ -26,15 +28,9 @@ type Registry struct {
 	prom *prometheus.Registry
 
 	mu         sync.Mutex // guards what follows
-	described  []Description
+	described  []metric.Description
 	meters     []*Meter
 	histograms []*Histogram
-}
-
-// Description is what docs say of one metric.
-type Description struct {
-	Name, Kind, Help string
-	Labels           []string
 }
 
 // New returns an empty registry with the figures of the Go runtime and the process.
@@ -50,10 +46,10 @@ func (r *Registry) Handler() http.Handler {
 }
 
 // Described lists every metric registered so far, in order.
-func (r *Registry) Described() []Description {
+func (r *Registry) Described() []metric.Description {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return append([]Description(nil), r.described...)
+	return append([]metric.Description(nil), r.described...)
 }
 
 // Run moves rates and percentiles until ctx ends.
@@ -85,7 +81,7 @@ func (r *Registry) tick() {
 // Labels are the fixed labels of one metric; their values must be few.
 type Labels = prometheus.Labels
 
-func (r *Registry) describe(d Description, labels Labels) {
+func (r *Registry) describe(d metric.Description, labels Labels) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name := range labels {
@@ -102,12 +98,12 @@ func (r *Registry) describe(d Description, labels Labels) {
 // Gauge registers a figure that is read at each scrape; f must not block.
 // Registering one name and labels twice is a bug and panics.
 func (r *Registry) Gauge(name, help string, labels Labels, f func() float64) {
-	r.describe(Description{Name: name, Kind: "gauge", Help: help}, labels)
+	r.describe(metric.Description{Name: name, Kind: metric.Gauge, Help: help}, labels)
 	r.prom.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, f))
 }
 
 // Collect registers a collector whose series come and go, such as one per group.
-func (r *Registry) Collect(c prometheus.Collector) { r.prom.MustRegister(c) }
+func (r *Registry) Collect(c Collector) { r.prom.MustRegister(c) }
 
 // Meter counts events; beside the count it shows rates over 1, 5 and 15 minutes.
 type Meter struct {
@@ -120,14 +116,14 @@ type Meter struct {
 // Meter registers a meter: name_total counts, name_rate{window} moves. Mark is
 // wait-free and costs one atomic addition.
 func (r *Registry) Meter(name, help string, labels Labels) *Meter {
-	r.describe(Description{Name: name + "_total", Kind: "counter", Help: help}, labels)
+	r.describe(metric.Description{Name: name + "_total", Kind: metric.Counter, Help: help}, labels)
 	m := &Meter{count: &counted{}, rates: [3]metrics.EWMA{metrics.NewEWMA1(), metrics.NewEWMA5(), metrics.NewEWMA15()}}
 	m.counter = prometheus.NewCounter(prometheus.CounterOpts{Name: name + "_total", Help: help, ConstLabels: labels})
 	m.shown = []prometheus.Collector{m.counter}
 	for i, window := range []string{"1m", "5m", "15m"} {
 		opts := prometheus.GaugeOpts{Name: name + "_rate", Help: help + " Moving rate per second.", ConstLabels: with(labels, "window", window)}
 		m.shown = append(m.shown, prometheus.NewGaugeFunc(opts, m.rates[i].Rate))
-		r.describe(Description{Name: opts.Name, Kind: "gauge", Help: opts.Help}, opts.ConstLabels)
+		r.describe(metric.Description{Name: opts.Name, Kind: metric.Gauge, Help: opts.Help}, opts.ConstLabels)
 	}
 	r.prom.MustRegister(m.shown...)
 	r.mu.Lock()

@@ -9,11 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/telemetry"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // API serves one worker.
@@ -34,9 +33,7 @@ func (a *API) Handler() http.Handler {
 	for _, route := range slices.Concat(a.connectors(), a.states(), a.tasks(), a.topics(), a.offsets()) {
 		style.Mount(mux, a.afterStart(route))
 	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(a.Worker)
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	mux.Handle("GET /metrics", telemetry.Collector{Metrics: metric.Connect(), Samples: a.Worker.Samples}.Handler())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if path := strings.TrimSuffix(r.URL.Path, "/"); path != "" { // clients ask for /connectors/ too
 			r.URL.Path = path

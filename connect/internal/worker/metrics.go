@@ -1,14 +1,14 @@
 package worker
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 	"sync/atomic"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/task"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // tally is what this worker knows of a task that it runs, or has run.
@@ -39,58 +39,34 @@ func (t *tallies) of(p piece) *tally {
 	return t.each[p]
 }
 
-// metric is one metric under Kafka Connect's name, as its JMX beans are exported.
-type metric struct {
-	name, help string
-	kind       string // of the task that has it, "" for all
-	read       func(*tally) int64
-}
-
-func metrics() []metric {
-	return []metric{
-		{"source_task_source_record_poll_total", "Records that a source task has read.", "source", func(t *tally) int64 { return t.Read.Load() }},
-		{"source_task_source_record_write_total", "Records that a source task has committed to Kafka.", "source", func(t *tally) int64 { return t.Written.Load() }},
-		{"sink_task_sink_record_read_total", "Records that a sink task has read from Kafka.", "sink", func(t *tally) int64 { return t.Read.Load() }},
-		{"sink_task_sink_record_send_total", "Records that a sink task has written.", "sink", func(t *tally) int64 { return t.Written.Load() }},
-		{"task_error_total_record_failures", "Records that failed.", "", func(t *tally) int64 { return t.Failed.Load() }},
-		{"task_error_total_records_skipped", "Failed records that the task went on without.", "", func(t *tally) int64 { return t.Skipped.Load() }},
-		{"task_error_deadletterqueue_produce_requests", "Dead letters.", "", func(t *tally) int64 { return t.Letters.Load() }},
-		{"task_error_total_retries", "Runs of a task that ended with an error.", "", func(t *tally) int64 { return t.Retries.Load() }},
-		{"task_error_last_error_timestamp", "When a record failed last, in milliseconds since 1970.", "", func(t *tally) int64 { return t.Error.Load() }},
-		{"task_progress_done", "How much of a long piece of work is done, such as rows of a first load; 0 if none is under way.", "", func(t *tally) int64 { return t.stands().Done }},
-		{"task_progress_expected", "How much that work is, 0 if it is not known.", "", func(t *tally) int64 { return t.stands().Total }},
-		{"task_backlog_bytes", "What the system keeps for a task, such as the log behind a replication slot.", "source", func(t *tally) int64 {
-			if b := t.backlog.Load(); b != nil {
-				return b.Bytes
-			}
-			return 0
-		}},
+// addSamples appends the metrics of one source or sink task.
+func (t *tally) addSamples(out *metric.Samples, kind string, labels ...string) {
+	add := func(name string, value int64) { out.Add(name, float64(value), labels...) }
+	switch kind {
+	case "source":
+		add("kafka_connect_source_task_source_record_poll_total", t.Read.Load())
+		add("kafka_connect_source_task_source_record_write_total", t.Written.Load())
+		add("kafka_connect_task_backlog_bytes", cmp.Or(t.backlog.Load(), &state.Backlog{}).Bytes)
+	case "sink":
+		add("kafka_connect_sink_task_sink_record_read_total", t.Read.Load())
+		add("kafka_connect_sink_task_sink_record_send_total", t.Written.Load())
 	}
+	add("kafka_connect_task_error_total_record_failures", t.Failed.Load())
+	add("kafka_connect_task_error_total_records_skipped", t.Skipped.Load())
+	add("kafka_connect_task_error_deadletterqueue_produce_requests", t.Letters.Load())
+	add("kafka_connect_task_error_total_retries", t.Retries.Load())
+	add("kafka_connect_task_error_last_error_timestamp", t.Error.Load())
+	progress := cmp.Or(t.progress.Load(), &state.Progress{})
+	add("kafka_connect_task_progress_done", progress.Done)
+	add("kafka_connect_task_progress_expected", progress.Total)
 }
 
-// stands returns how far the task is with a long piece of work, zero for none.
-func (t *tally) stands() state.Progress {
-	if p := t.progress.Load(); p != nil {
-		return *p
-	}
-	return state.Progress{}
-}
-
-const metricPrefix = "kafka_connect_"
-
-// Describe implements prometheus.Collector. Which metrics there are depends on the
-// connectors.
-func (w *Worker) Describe(chan<- *prometheus.Desc) {}
-
-// Collect implements prometheus.Collector.
-func (w *Worker) Collect(out chan<- prometheus.Metric) {
+// Samples returns the current values of the metrics that metric.Connect declares, or none until the worker is ready.
+func (w *Worker) Samples() (out metric.Samples) {
 	select {
 	case <-w.ready:
 	default:
-		return
-	}
-	send := func(name, help string, value float64, labels, values []string) {
-		out <- prometheus.MustNewConstMetric(prometheus.NewDesc(metricPrefix+name, help, labels, nil), prometheus.UntypedValue, value, values...)
+		return nil
 	}
 	connectors, tasks := 0, 0
 	for _, name := range w.Names() {
@@ -100,23 +76,18 @@ func (w *Worker) Collect(out chan<- prometheus.Metric) {
 		}
 		if status.Connector.Worker == w.Name {
 			connectors++
-			send("connector_status", "1 for the state that a connector is in.", 1, []string{"connector", "status"}, []string{name, string(status.Connector.State)})
+			out.Add("kafka_connect_connector_status", 1, name, string(status.Connector.State))
 		}
 		for n, s := range status.Tasks {
 			if s.Worker != w.Name {
 				continue
 			}
 			tasks++
-			labels, values := []string{"connector", "task"}, []string{name, strconv.Itoa(n)}
-			send("connector_task_status", "1 for the state that a task is in.", 1, append(labels, "status"), append(values, string(s.State)))
-			counts := w.tallies.of(piece{name, n})
-			for _, m := range metrics() {
-				if m.kind == "" || m.kind == status.Kind {
-					send(m.name, m.help, float64(m.read(counts)), labels, values)
-				}
-			}
+			out.Add("kafka_connect_connector_task_status", 1, name, strconv.Itoa(n), string(s.State))
+			w.tallies.of(piece{name, n}).addSamples(&out, status.Kind, name, strconv.Itoa(n))
 		}
 	}
-	send("worker_connector_count", "Connectors that run on this worker.", float64(connectors), nil, nil)
-	send("worker_task_count", "Tasks that run on this worker.", float64(tasks), nil, nil)
+	out.Add("kafka_connect_worker_connector_count", float64(connectors))
+	out.Add("kafka_connect_worker_task_count", float64(tasks))
+	return out
 }

@@ -1,17 +1,16 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"slices"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/deadletter/internal/index"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // traffic is what metrics tell beside the index.
@@ -117,64 +116,34 @@ func (d *Desk) measure(ctx context.Context) error {
 	return nil
 }
 
-// Metric is one that the desk has.
-type Metric struct {
-	Name, Help string
-	Labels     []string
-	Counter    bool
-}
-
-// Metrics returns them.
-func Metrics() []Metric {
-	return []Metric{
-		{"weir_dlq_letters", "Letters by what became of them.", []string{"topic", "state"}, false},
-		{"weir_dlq_oldest_open_age_seconds", "Age of the oldest letter that is open or in quarantine.", []string{"topic"}, false},
-		{"weir_dlq_kind_age_seconds", "Time since the first letter of a kind of failure that has open ones; of the newest 100 kinds.", []string{"fingerprint", "class"}, false},
-		{"weir_dlq_letters_total", "Letters that came since the start, by the topic that their records came from.", []string{"origin", "topic"}, true},
-		{"weir_dlq_origin_records_total", "Records that came to a topic which letters come from.", []string{"origin"}, true},
-		{"kafka_consumergroup_lag", "Records that a group has not read yet.", []string{"consumergroup", "topic"}, false},
-	}
-}
-
-// Describe implements prometheus.Collector. Which metrics there are depends on the letters.
-func (d *Desk) Describe(chan<- *prometheus.Desc) {}
-
 // mostKinds bounds the kinds of failure in metrics.
 const mostKinds = 100
 
-// Collect implements prometheus.Collector.
-func (d *Desk) Collect(out chan<- prometheus.Metric) {
-	metrics := Metrics()
-	send := func(i int, value float64, labels ...string) {
-		kind := prometheus.GaugeValue
-		if metrics[i].Counter {
-			kind = prometheus.CounterValue
-		}
-		out <- prometheus.MustNewConstMetric(prometheus.NewDesc(metrics[i].Name, metrics[i].Help, metrics[i].Labels, nil), kind, value, labels...)
-	}
+// Samples returns the current values of the metrics that metric.DeadLetters declares.
+func (d *Desk) Samples() (out metric.Samples) {
 	now := time.Now().UnixMilli()
 	age := func(at int64) float64 { return float64(max(now-at, 0)) / 1000 }
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, t := range d.index.Topics(d.names) {
 		for _, s := range index.States() {
-			send(0, float64(t.States[s]), t.Name, string(s))
+			out.Add("weir_dlq_letters", float64(t.States[s]), t.Name, string(s))
 		}
 		if t.Oldest > 0 {
-			send(1, age(t.Oldest), t.Name)
+			out.Add("weir_dlq_oldest_open_age_seconds", age(t.Oldest), t.Name)
 		}
 	}
 	for _, k := range d.index.Newest(mostKinds) {
-		send(2, age(k.First), k.Fingerprint, k.Class)
+		out.Add("weir_dlq_kind_age_seconds", age(k.First), k.Fingerprint, k.Class)
 	}
 	for at, n := range d.traffic.letters {
-		send(3, float64(n), at.origin, at.topic)
+		out.Add("weir_dlq_letters_total", float64(n), at.origin, at.topic)
 	}
 	for origin, n := range d.traffic.records {
-		send(4, float64(n), origin)
+		out.Add("weir_dlq_origin_records_total", float64(n), origin)
 	}
-	slices.SortFunc(d.traffic.lags, func(a, b lag) int { return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic)) })
 	for _, l := range d.traffic.lags {
-		send(5, float64(l.records), l.group, l.topic)
+		out.Add("kafka_consumergroup_lag", float64(l.records), l.group, l.topic)
 	}
+	return out
 }

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weirstream/weir/internal/appmetrics"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
@@ -16,7 +16,7 @@ import (
 // Handler serves the metrics of the app in the text format of Prometheus, at /metrics or wherever it is mounted. It works
 // before Run and after it. A scrape waits 250 ms at most for busy workers and for the brokers, and then reports the tasks and
 // the lag that were last known.
-func (a *App) Handler() http.Handler { return appmetrics.Handler(appmetrics.Streams(), a.samples) }
+func (a *App) Handler() http.Handler { return metric.Handler(metric.Streams(), a.samples) }
 
 const (
 	scrapeWait = 250 * time.Millisecond
@@ -123,14 +123,14 @@ func (a *App) refreshMetrics(ctx context.Context) {
 // scrape collects the samples of an app.
 type scrape struct {
 	application string
-	samples     []appmetrics.Sample
+	samples     metric.Samples
 }
 
 func (s *scrape) add(name string, value int64, labels ...string) {
-	s.samples = append(s.samples, appmetrics.Sample{Name: name, Labels: append([]string{s.application}, labels...), Value: value})
+	s.samples.Add(name, float64(value), append([]string{s.application}, labels...)...)
 }
 
-func (a *App) samples(ctx context.Context) []appmetrics.Sample {
+func (a *App) samples(ctx context.Context) metric.Samples {
 	a.refreshMetrics(ctx)
 	s := &scrape{application: a.config.ApplicationID}
 	now := a.State()
@@ -139,7 +139,7 @@ func (a *App) samples(ctx context.Context) []appmetrics.Sample {
 		if state == now {
 			value = 1
 		}
-		s.add(appmetrics.StreamsState, value, state.String())
+		s.add("streams_state", value, state.String())
 	}
 	s.addTasks(a.metrics.tasks.get(), a.metrics.lag.get())
 	s.addCounters(&a.metrics)
@@ -155,8 +155,8 @@ func (s *scrape) addTasks(tasks []runtime.TaskStatus, lag map[TopicPartition]int
 			continue
 		}
 		seen[t.ID] = true
-		s.add(appmetrics.StreamsRestored, t.Restored, t.ID.String())
-		s.add(appmetrics.StreamsUnrestored, t.Unrestored, t.ID.String())
+		s.add("streams_restored_records_total", t.Restored, t.ID.String())
+		s.add("streams_restore_remaining", t.Unrestored, t.ID.String())
 		if t.Standby {
 			counts[[2]string{"standby", t.State}]++
 			continue
@@ -164,12 +164,12 @@ func (s *scrape) addTasks(tasks []runtime.TaskStatus, lag map[TopicPartition]int
 		counts[[2]string{"active", t.State}]++
 		for _, tp := range t.Partitions {
 			if n, ok := lag[tp]; ok {
-				s.add(appmetrics.StreamsLag, n, tp.Topic, strconv.Itoa(int(tp.Partition)))
+				s.add("streams_lag", n, tp.Topic, strconv.Itoa(int(tp.Partition)))
 			}
 		}
 	}
 	for labels, n := range counts {
-		s.add(appmetrics.StreamsTasks, n, labels[0], labels[1])
+		s.add("streams_tasks", n, labels[0], labels[1])
 	}
 }
 
@@ -179,15 +179,15 @@ func (s *scrape) addCounters(m *metrics) {
 	for series, c := range m.counters {
 		switch series.Measure {
 		case task.Processed:
-			s.add(appmetrics.StreamsProcessed, c.Load(), series.Of)
+			s.add("streams_processed_records_total", c.Load(), series.Of)
 		case task.Commits:
-			s.add(appmetrics.StreamsCommits, c.Load(), series.Of)
+			s.add("streams_commits_total", c.Load(), series.Of)
 		case task.Errors:
-			s.add(appmetrics.StreamsErrors, c.Load(), series.Of, series.Reason)
+			s.add("streams_errors_total", c.Load(), series.Of, series.Reason)
 		case task.Drops:
-			s.add(appmetrics.StreamsDropped, c.Load(), series.Of, series.Reason)
+			s.add("streams_dropped_records_total", c.Load(), series.Of, series.Reason)
 		case task.Misses:
-			s.add(appmetrics.StreamsMisses, c.Load(), series.Of, series.Reason)
+			s.add("streams_join_misses_total", c.Load(), series.Of, series.Reason)
 		}
 	}
 }

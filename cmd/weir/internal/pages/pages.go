@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/broker"
-	"github.com/weirstream/weir/internal/appmetrics"
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
 // Render returns the text of each page by its file name.
@@ -81,13 +81,13 @@ func metricsPage() string {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)
 	}
 	b.WriteString("\n## Streams\n\n`App.Handler` of a [streams app](streams.md) serves these.\n\n")
-	writeAppMetrics(&b, appmetrics.Streams())
+	writeAppMetrics(&b, metric.Streams())
 	b.WriteString("\n## Consumers\n\n`Consumer.Handler` of a [consumer](consumer.md) serves these.\n\n")
-	writeAppMetrics(&b, appmetrics.Consumer())
+	writeAppMetrics(&b, metric.Consumer())
 	return b.String()
 }
 
-func writeAppMetrics(b *strings.Builder, metrics []appmetrics.Metric) {
+func writeAppMetrics(b *strings.Builder, metrics []metric.Description) {
 	b.WriteString("| metric | kind | labels | meaning |\n|---|---|---|---|\n")
 	for _, m := range metrics {
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)

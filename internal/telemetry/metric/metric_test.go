@@ -1,4 +1,4 @@
-package appmetrics
+package metric
 
 import (
 	"context"
@@ -9,12 +9,15 @@ import (
 
 func TestHandler(t *testing.T) {
 	t.Parallel()
-	h := Handler([]Metric{{Name: "n_total", Kind: Counter, Help: "Things.", Labels: []string{"a", "b"}}}, func(context.Context) []Sample {
-		return []Sample{{"n_total", []string{"y", "\"\\\n\xff"}, 2}, {"n_total", []string{"x", ""}, 1}}
+	h := Handler([]Description{{Name: "n_total", Kind: Counter, Help: "Things.", Labels: []string{"a", "b"}}}, func(context.Context) (s Samples) {
+		s.Add("n_total", 2, "y", "\"\\\n\xff")
+		s.Add("n_total", 123456789012, "x", "")
+		s.Add("undeclared", 1)
+		return s
 	})
 	const want = `# HELP n_total Things.
 # TYPE n_total counter
-n_total{a="x",b=""} 1
+n_total{a="x",b=""} 123456789012
 n_total{a="y",b="\"\\\n?"} 2
 `
 	for _, path := range []string{"/metrics", "/app/one"} {

@@ -1,0 +1,96 @@
+package metric
+
+func declare(name, kind, help string, labels ...string) Description {
+	return Description{Name: name, Kind: kind, Help: help, Labels: labels}
+}
+
+// Streams returns the metrics of a streams app.
+func Streams() []Description {
+	const app = "application"
+	return []Description{
+		declare("streams_state", Gauge, "1 for the app's current state, 0 for the others.", app, "state"),
+		declare("streams_tasks", Gauge, "Tasks of this instance. The role is active or standby.", app, "role", "state"),
+		declare("streams_processed_records_total", Counter, "Input records processed. A reprocessed record counts again.", app, "task"),
+		declare("streams_commits_total", Counter, "Commits that included the task.", app, "task"),
+		declare("streams_lag", Gauge, "End offset minus committed offset of an assigned partition.", app, "topic", "partition"),
+		declare("streams_restored_records_total", Counter, "Changelog records read since the task was assigned.", app, "task"),
+		declare("streams_restore_remaining", Gauge, "Changelog offsets that the task has yet to read.", app, "task"),
+		declare("streams_errors_total", Counter,
+			"Failures, by OnError decision: fail, continue, retry, dead_letter or delay.", app, "operator", "decision"),
+		declare("streams_dropped_records_total", Counter, "Records that were dropped.", app, "operator", "reason"),
+		declare("streams_join_misses_total", Counter, "Records for which a join found no match.", app, "operator", "reason"),
+	}
+}
+
+// Consumer returns the metrics of a consumer.
+func Consumer() []Description {
+	return []Description{
+		declare("consumer_handled_total", Counter, "Records handled successfully.", "group"),
+		declare("consumer_failures_total", Counter, "Failed attempts.", "group"),
+		declare("consumer_timeouts_total", Counter, "Failed attempts that exceeded HandlerTimeout.", "group"),
+		declare("consumer_delayed_retries_total", Counter, "Retries sent to the delay topics.", "group"),
+		declare("consumer_dead_letters_total", Counter, "Records sent to the dead-letter topic.", "group"),
+		declare("consumer_partitions", Gauge, "Partitions assigned to this member, including those of the retry topic.", "group"),
+		declare("consumer_lag", Gauge, "End offset minus first unfinished offset, summed over the assigned partitions.", "group"),
+		declare("consumer_buffered_records", Gauge, "Records fetched but not yet finished.", "group"),
+		declare("consumer_retrying_records", Gauge, "Buffered records that have failed at least once.", "group"),
+		declare("consumer_suspended_records", Gauge, "Records that have exhausted their attempts and wait for an outage to end.", "group"),
+		declare("consumer_longest_handler_seconds", Gauge, "Duration so far of the longest-running handler call.", "group"),
+	}
+}
+
+// Connect returns the metrics of a Connect worker. Where Kafka Connect has the same metric, the name is that of its
+// exported JMX bean.
+func Connect() []Description {
+	perTask := func(name, help string) Description { return declare(name, Untyped, help, "connector", "task") }
+	return []Description{
+		declare("kafka_connect_worker_connector_count", Untyped, "Connectors running on this worker."),
+		declare("kafka_connect_worker_task_count", Untyped, "Tasks running on this worker."),
+		declare("kafka_connect_connector_status", Untyped, "1 for the connector's current state.", "connector", "status"),
+		declare("kafka_connect_connector_task_status", Untyped, "1 for the task's current state.", "connector", "task", "status"),
+		perTask("kafka_connect_source_task_source_record_poll_total", "Records that a source task has read."),
+		perTask("kafka_connect_source_task_source_record_write_total", "Records that a source task has committed to Kafka."),
+		perTask("kafka_connect_sink_task_sink_record_read_total", "Records that a sink task has read from Kafka."),
+		perTask("kafka_connect_sink_task_sink_record_send_total", "Records that a sink task has written."),
+		perTask("kafka_connect_task_error_total_record_failures", "Records that failed."),
+		perTask("kafka_connect_task_error_total_records_skipped", "Failed records that the task skipped."),
+		perTask("kafka_connect_task_error_deadletterqueue_produce_requests", "Records sent to the dead-letter topic."),
+		perTask("kafka_connect_task_error_total_retries", "Task runs that ended with an error."),
+		perTask("kafka_connect_task_error_last_error_timestamp", "Time of the last record failure, in Unix milliseconds."),
+		perTask("kafka_connect_task_progress_done", "Completed units of a long operation, such as snapshot rows; 0 if none is running."),
+		perTask("kafka_connect_task_progress_expected", "Expected total units of a long operation; 0 if unknown."),
+		perTask("kafka_connect_task_backlog_bytes", "Bytes that the source system retains for a task, such as a replication slot's WAL."),
+	}
+}
+
+// Delay returns the metrics of the delay service.
+func Delay() []Description {
+	return []Description{
+		declare("delay_pending", Gauge, "Pending records in this instance's partitions.", "tier"),
+		declare("delay_pending_bytes", Gauge, "Size of the pending records in this instance's partitions.", "tier"),
+		declare("delay_space_amplification", Gauge, "Offsets retained in the tier's topic per pending record.", "tier"),
+		declare("delay_overdue_seconds", Gauge, "How long the next record to be delivered has been overdue."),
+		declare("delay_paused", Gauge, "1 while delivery is paused."),
+		declare("delay_received_total", Counter, "Records scheduled for delivery."),
+		declare("delay_sent_total", Counter, "Records delivered to their target topics."),
+		declare("delay_dead_letters_total", Counter, "Records that could not be delivered."),
+		declare("delay_forward_tx_aborts_total", Counter, "Transactions aborted because one of their records was rejected."),
+		declare("delay_clock_steps_total", Counter, "Times that the system clock jumped by more than ten seconds."),
+		declare("delay_cancel_total", Counter, "Cancel results. Each partition that does not have the record reports unknown.", "result"),
+		declare("delay_index_rebuild_seconds", Gauge, "Duration of the last index rebuild or catch-up."),
+		declare("delay_lateness_seconds", Histogram, "Time from a record's due time, or its write time if later, to its delivery."),
+	}
+}
+
+// DeadLetters returns the metrics of the dead-letter service.
+func DeadLetters() []Description {
+	return []Description{
+		declare("weir_dlq_letters", Gauge, "Dead letters by state.", "topic", "state"),
+		declare("weir_dlq_oldest_open_age_seconds", Gauge, "Age of the oldest open or quarantined dead letter.", "topic"),
+		declare("weir_dlq_kind_age_seconds", Gauge,
+			"Time since a kind of failure first occurred, for the newest 100 kinds with open dead letters.", "fingerprint", "class"),
+		declare("weir_dlq_letters_total", Counter, "Dead letters written since the service started, by origin topic.", "origin", "topic"),
+		declare("weir_dlq_origin_records_total", Counter, "Records written to an origin topic of dead letters.", "origin"),
+		declare("kafka_consumergroup_lag", Gauge, "Records that a consumer group has not yet consumed.", "consumergroup", "topic"),
+	}
+}
