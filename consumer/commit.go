@@ -97,7 +97,7 @@ func (s *session) holds(commits []flow.Commit) kafka.CheckMember {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, c := range commits {
-			if c.Gone() || ownerOf(c.Part).member != member { // the group would say so to the generation that had it
+			if c.Gone() || s.guard.Check(member) != nil { // the group would say so to the generation that had it
 				return fmt.Errorf("%s-%d was lost: %w", c.Topic, c.Partition, kerr.IllegalGeneration)
 			}
 		}

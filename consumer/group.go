@@ -23,9 +23,8 @@ var errMoved = errors.New("the partition belongs to another member, or the consu
 
 // owner is what the session has for a partition.
 type owner struct {
-	member string          // as which it was assigned
-	ctx    context.Context //nolint:containedctx // of the handlers of the partition, while it is assigned
-	end    context.CancelCauseFunc
+	ctx context.Context //nolint:containedctx // of the handlers of the partition, while it is assigned
+	end context.CancelCauseFunc
 }
 
 // ownerOf returns what the session has for a partition that was assigned.
@@ -36,37 +35,33 @@ func ownerOf(p *flow.Part) *owner {
 
 // assigned adds partitions, before the client fetches them.
 func (s *session) assigned(ctx context.Context, cl *kgo.Client, assigned map[string][]int32) {
-	member, _ := cl.GroupMetadata()
-	if s.outlived(member) {
-		defer s.comeAnew(ctx, member)
+	var stale []*flow.Part
+	s.guard.Observe(cl, func() {
+		s.mu.Lock()
+		stale = s.flow.Parts()
+		s.mu.Unlock()
+		if len(stale) > 0 {
+			s.lose(stale)
+		}
+	})
+	if len(stale) > 0 {
+		member, _ := cl.GroupMetadata()
+		defer s.forceRejoin(ctx, member)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for topic, partitions := range assigned {
 		for _, partition := range partitions {
-			o := &owner{member: member}
+			o := &owner{}
 			o.ctx, o.end = context.WithCancelCause(s.life) //nolint:fatcontext // each is of the session
 			s.flow.Assign(flow.Place{Topic: topic, Partition: partition}, o)
 		}
 	}
 }
 
-// outlived forgets partitions of an earlier membership, and reports whether there were any. A member that is put out of the
-// group while it joins again becomes another one, and the client keeps its partitions as if nobody had had them meanwhile.
-func (s *session) outlived(member string) bool {
-	s.mu.Lock()
-	old := slices.DeleteFunc(s.flow.Parts(), func(p *flow.Part) bool { return ownerOf(p).member == member })
-	s.mu.Unlock()
-	if len(old) == 0 {
-		return false
-	}
-	s.lose(old)
-	return true
-}
-
-// comeAnew leaves the group behind the back of the client, which then gives up all it has, joins again and begins where the
-// group is.
-func (s *session) comeAnew(ctx context.Context, member string) {
+// forceRejoin leaves the group without telling the client. The client then loses all its partitions, rejoins and
+// resumes from the committed offsets.
+func (s *session) forceRejoin(ctx context.Context, member string) {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = s.c.Group
 	who := kmsg.NewLeaveGroupRequestMember()

@@ -134,7 +134,7 @@ func TestJoiningAnewWithoutKafka(t *testing.T) {
 	c.until("it has the partitions", func() bool { return r.Stats().Partitions == 2 })
 	ctx, over := context.WithCancel(t.Context())
 	over()
-	r.inside().comeAnew(ctx, "nobody")
+	r.inside().forceRejoin(ctx, "nobody")
 	r.end()
 	if !strings.Contains(c.logged.String(), "cannot join the group anew") {
 		t.Errorf("nobody is told:\n%s", c.logged)

@@ -2,12 +2,10 @@ package consumer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
@@ -66,17 +64,16 @@ func (s *session) settleDown(ctx context.Context) {
 
 // unread returns an error of a fetch that ends the run. The client tries again by itself.
 func (s *session) unread(e kgo.FetchError) error {
-	lost := (*kgo.ErrDataLoss)(nil)
-	switch {
-	case errors.As(e.Err, &lost):
+	switch kafka.ClassifyPoll(e.Err) {
+	case kafka.PollDataLoss:
 		s.c.Logger.Warn("records are gone before they were read", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Any("error", e.Err))
-		return nil
-	case errors.Is(e.Err, kerr.UnknownTopicOrPartition), errors.Is(e.Err, kerr.UnknownTopicID):
+	case kafka.PollUnknownTopic:
 		return fmt.Errorf("topic %s was deleted: %w", e.Topic, e.Err)
-	case kafka.IsFatal(e.Err), errors.Is(e.Err, kgo.ErrClientClosed):
+	case kafka.PollFatal:
 		return fmt.Errorf("read %s: %w", e.Topic, e.Err)
+	default:
+		s.c.Logger.Warn("cannot read for now", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Any("error", e.Err))
 	}
-	s.c.Logger.Warn("cannot read for now", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Any("error", e.Err))
 	return nil
 }
 

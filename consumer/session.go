@@ -29,9 +29,10 @@ type session struct {
 	kill context.CancelFunc
 	halt context.CancelCauseFunc // ends the reading for an error
 
-	cl   *kgo.Client   // the member of the group
-	room chan struct{} // the reader may look again whether there is room
-	full chan struct{} // the committer should not wait
+	cl    *kgo.Client // the member of the group
+	guard kafka.MemberGuard
+	room  chan struct{} // the reader may look again whether there is room
+	full  chan struct{} // the committer should not wait
 
 	mu      sync.Mutex
 	flow    *flow.Flow

@@ -23,32 +23,6 @@ type Cluster struct {
 // Client makes a client, which connects at its first request. ctx carries values and
 // ends the client.
 func (c Cluster) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
-	all, err := c.all(ctx, opts)
-	if err != nil {
-		return nil, err
-	}
-	cl, err := kgo.NewClient(all...)
-	if err != nil {
-		return nil, fmt.Errorf("kafka client: %w", err)
-	}
-	return cl, nil
-}
-
-// Session makes a client that is a member of a group and sends in transactions, which
-// hold the offsets of the group too.
-func (c Cluster) Session(ctx context.Context, opts ...kgo.Opt) (*kgo.GroupTransactSession, error) {
-	all, err := c.all(ctx, opts)
-	if err != nil {
-		return nil, err
-	}
-	s, err := kgo.NewGroupTransactSession(all...)
-	if err != nil {
-		return nil, fmt.Errorf("kafka client: %w", err)
-	}
-	return s, nil
-}
-
-func (c Cluster) all(ctx context.Context, opts []kgo.Opt) ([]kgo.Opt, error) {
 	if len(c.Brokers) == 0 {
 		return nil, errors.New("no broker is named; set bootstrap.servers")
 	}
@@ -60,7 +34,11 @@ func (c Cluster) all(ctx context.Context, opts []kgo.Opt) ([]kgo.Opt, error) {
 	if c.Logger != nil {
 		all = append(all, kgo.WithLogger(newLogger(ctx, c.Logger)))
 	}
-	return append(append(all, opts...), c.Options...), nil
+	cl, err := kgo.NewClient(append(append(all, opts...), c.Options...)...)
+	if err != nil {
+		return nil, fmt.Errorf("kafka client: %w", err)
+	}
+	return cl, nil
 }
 
 // hostPort drops the name of a listener, as in PLAINTEXT://host:9092, which Java's clients accept and ignore.

@@ -2,13 +2,11 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -111,11 +109,8 @@ func (t *Table) run(ctx context.Context) {
 	defer close(t.done)
 	for ctx.Err() == nil {
 		fetches := t.cl.PollFetches(ctx)
-		for _, e := range fetches.Errors() {
-			lost := (*kgo.ErrDataLoss)(nil)
-			if ctx.Err() == nil && !errors.As(e.Err, &lost) && !kerr.IsRetriable(e.Err) {
-				t.fail(fmt.Errorf("read %s-%d: %w", t.topic, e.Partition, e.Err))
-			}
+		if err := CheckPoll(fetches, nil); err != nil && ctx.Err() == nil {
+			t.fail(err)
 		}
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 			for _, r := range p.Records {

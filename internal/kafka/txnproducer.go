@@ -40,6 +40,9 @@ func OpenTxnProducer(ctx context.Context, c Cluster, id string, timeout time.Dur
 	return &TxnProducer{id: id, cl: cl}, nil
 }
 
+// InTransaction reports whether Send was called since the last commit or abort.
+func (u *TxnProducer) InTransaction() bool { return u.open }
+
 // again is how long a producer waits after so many failures. Apache Kafka refuses the first records of a transaction while
 // it still ends the one before (CONCURRENT_TRANSACTIONS), which takes some milliseconds.
 func again(failures int) time.Duration {

@@ -92,7 +92,7 @@ func TestSinkThatIsPutOutWhileItJoins(t *testing.T) {
 			s.cl.ForceRebalance()
 			select {
 			case err := <-ended:
-				if !errors.Is(err, errPutOut) {
+				if !errors.Is(err, kafka.ErrExpelled) {
 					t.Fatal(err)
 				}
 			case <-time.After(20 * time.Second):

@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/dlqheaders"
@@ -43,21 +42,21 @@ type Sink struct {
 	// Logs is for a keeper that is no [LogStore] itself.
 	Logs LogStore
 
-	cl     *kgo.Client
-	joined chan struct{}             // closed when cl is set; its callbacks may come earlier
-	letter *kgo.GroupTransactSession // around cl; nil for a sink without dead letters, and for a keeper
-	sink   plugin.Sink
-	keeper plugin.Keeper // nil for a sink that keeps no offsets
-	store  LogStore      // of the keeper
+	cl       *kgo.Client
+	joined   chan struct{}      // closed when cl is set; its callbacks may come earlier
+	guard    *kafka.MemberGuard // of cl
+	producer *kafka.TxnProducer // for dead letters; nil for a sink without them, and for a keeper
+	sink     plugin.Sink
+	keeper   plugin.Keeper // nil for a sink that keeps no offsets
+	store    LogStore      // of the keeper
 
 	halt context.CancelCauseFunc // ends the reading
 
-	mu            sync.Mutex // the client calls begin and assigned while the task waits for records
+	mu            sync.Mutex // the client calls begin while the task waits for records
 	next          map[plugin.Place]int64
 	logs          map[string]kafka.LogID  // by topic
 	committedLogs map[plugin.Place]string // what the group's offsets belong to
 	outdated      map[plugin.Place]int64  // offsets in the target that belong to a deleted topic
-	member        string                  // as which the group knows the task, "" before it does
 
 	records []plugin.Record // used again for each batch
 }
@@ -97,7 +96,7 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 	reading, halt := context.WithCancelCause(ctx)
 	defer halt(nil)
 	s.mu.Lock()
-	s.halt, s.member, s.logs = halt, "", map[string]kafka.LogID{}
+	s.halt, s.guard, s.logs = halt, &kafka.MemberGuard{}, map[string]kafka.LogID{}
 	s.next, s.outdated, s.committedLogs = map[plugin.Place]int64{}, map[plugin.Place]int64{}, map[plugin.Place]string{}
 	s.mu.Unlock()
 	if err := s.join(ctx); err != nil {
@@ -131,16 +130,10 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 
 // fetchError returns an error of a fetch that the client does not get past by itself.
 func fetchError(fetches kgo.Fetches) error {
-	for _, e := range fetches.Errors() {
-		lost := (*kgo.ErrDataLoss)(nil)
-		switch {
-		case errors.Is(e.Err, kerr.UnknownTopicID):
-			return errRejoin
-		case !errors.As(e.Err, &lost) && !kerr.IsRetriable(e.Err):
-			return fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err)
-		}
+	if slices.ContainsFunc(fetches.Errors(), func(e kgo.FetchError) bool { return errors.Is(e.Err, kerr.UnknownTopicID) }) {
+		return errRejoin
 	}
-	return nil
+	return kafka.CheckPoll(fetches, nil)
 }
 
 // lasting returns a context that ends some time after ctx.
@@ -160,11 +153,6 @@ func lasting(ctx context.Context) (context.Context, context.CancelFunc) {
 func (s *Sink) take(ctx context.Context, fetches kgo.Fetches) error {
 	if fetches.NumRecords() == 0 {
 		return nil // errors alone
-	}
-	if s.letter != nil {
-		if err := s.letter.Begin(); err != nil {
-			return fmt.Errorf("begin: %w", err)
-		}
 	}
 	items, letters, err := s.read(ctx, fetches)
 	defer clear(s.records) // what they point to can be large
@@ -344,7 +332,13 @@ func (s *Sink) send(ctx context.Context, letters []*kgo.Record) error {
 	if len(letters) == 0 {
 		return nil
 	}
-	if err := s.cl.ProduceSync(ctx, letters...).FirstErr(); err != nil {
+	var err error
+	if s.producer != nil {
+		err = s.producer.Send(ctx, letters, false)
+	} else {
+		err = s.cl.ProduceSync(ctx, letters...).FirstErr()
+	}
+	if err != nil {
 		return fmt.Errorf("dead letter to %s: %w", s.Letters, err)
 	}
 	return nil
@@ -355,21 +349,6 @@ func (s *Sink) send(ctx context.Context, letters []*kgo.Record) error {
 func (s *Sink) commit(ctx context.Context, items []item) error {
 	ctx, cancel := lasting(ctx)
 	defer cancel()
-	if s.letter != nil {
-		ctx = kgo.PreTxnCommitFnContext(ctx, func(req *kmsg.TxnOffsetCommitRequest) error {
-			for _, t := range req.Topics {
-				for i := range t.Partitions {
-					t.Partitions[i].Metadata = new(s.metadata(t.Topic))
-				}
-			}
-			return s.holds(req.MemberID)
-		})
-		done, err := s.letter.End(ctx, kgo.TryCommit)
-		if err == nil && !done {
-			s.Logger.Debug("a rebalance came between; what was not committed comes again")
-		}
-		return err
-	}
 	if len(items) == 0 {
 		return nil
 	}
@@ -378,5 +357,16 @@ func (s *Sink) commit(ctx context.Context, items []item) error {
 	for i, span := range spans {
 		offsets[i] = kafka.Offset{Topic: span.Topic, Partition: span.Partition, Next: span.Next, Metadata: s.metadata(span.Topic)}
 	}
-	return kafka.CommitOffsets(ctx, s.cl, offsets, s.holds)
+	var err error
+	if s.producer == nil || !s.producer.InTransaction() { // the client does not commit a transaction without records
+		err = kafka.CommitOffsets(ctx, s.cl, offsets, s.guard.Check)
+	} else if err = s.producer.AddOffsets(ctx, s.Group, s.cl, offsets, s.guard.Check); err == nil {
+		return s.producer.Commit(ctx)
+	}
+	if s.producer == nil || !isAbortable(err) {
+		return err
+	}
+	s.Logger.Debug("a rebalance interrupted the commit; the uncommitted records are redelivered")
+	s.rewind(items)
+	return s.producer.Abort(ctx)
 }

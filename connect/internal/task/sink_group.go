@@ -1,10 +1,10 @@
 package task
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -12,7 +12,19 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-func (s *Sink) join(alive context.Context) error {
+// join creates the group member and, for transactional dead letters, the producer. The producer comes first: it aborts
+// the transaction that the task's previous run left open, which would block fetching the group's offsets.
+func (s *Sink) join(ctx context.Context) (err error) {
+	if s.producer = nil; s.Letters != "" && s.keeper == nil {
+		timeout, err := kafka.WithTxnTimeout(ctx, s.Cluster, s.ID, s.Timeout, func(timeout time.Duration) (err error) {
+			s.producer, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		s.Timeout = timeout
+	}
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(s.Group), kgo.ConsumeTopics(s.Topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
@@ -22,21 +34,12 @@ func (s *Sink) join(alive context.Context) error {
 	if s.Regex {
 		opts = append(opts, kgo.ConsumeRegex())
 	}
-	ctx, opts := context.WithoutCancel(alive), append(opts, s.Options...)
 	s.joined = make(chan struct{})
-	var err error
-	if s.letter = nil; s.Letters == "" || s.keeper != nil {
-		s.cl, err = s.Cluster.Client(ctx, opts...)
-		close(s.joined)
-		return err
+	defer close(s.joined)
+	if s.cl, err = s.Cluster.Client(context.WithoutCancel(ctx), append(opts, s.Options...)...); err != nil && s.producer != nil {
+		s.producer.Close()
 	}
-	opts = append(opts, kgo.TransactionalID(s.ID), kgo.TransactionTimeout(s.Timeout))
-	if s.letter, err = s.Cluster.Session(ctx, opts...); err != nil {
-		return err
-	}
-	s.cl = s.letter.Client()
-	close(s.joined)
-	return s.fence(alive)
+	return err
 }
 
 // client returns the client to its own callbacks.
@@ -45,53 +48,41 @@ func (s *Sink) client() *kgo.Client {
 	return s.cl
 }
 
-// fence ends the transaction that the task had open where it ran before. Until then, the group
-// does not tell its offsets.
-func (s *Sink) fence(ctx context.Context) error {
-	_, _, err := s.cl.ProducerID(ctx)
-	if err == nil {
-		return nil
-	}
-	s.cl.CloseAllowingRebalance()
-	if errors.Is(err, kerr.InvalidTransactionTimeout) {
-		if longest, err := kafka.MaxTxnTimeout(ctx, s.Cluster, s.ID); err == nil && longest < s.Timeout {
-			s.Timeout = longest
-			return errRejoin
-		}
-	}
-	return fmt.Errorf("producer %s: %w", s.ID, err)
-}
-
-// errPutOut ends a task that begins anew.
-var errPutOut = errors.New("the group went on without this task, which begins anew where others have come to")
-
-// assigned notes as whom the task has its partitions. A member that is put out of the group while it joins again becomes
-// another one, and the client reads on as if nobody had had its partitions meanwhile.
+// assigned stops the task if it was expelled while it rejoined. Its supervisor restarts it.
 func (s *Sink) assigned(_ context.Context, cl *kgo.Client, _ map[string][]int32) {
-	member, _ := cl.GroupMetadata()
-	s.mu.Lock()
-	s.member = cmp.Or(s.member, member)
-	s.mu.Unlock()
-	if err := s.holds(member); err != nil {
-		s.halt(err)
+	if s.guard.Observe(cl, nil) {
+		s.halt(kafka.ErrExpelled)
 	}
 }
 
-// holds keeps back offsets of another membership.
-func (s *Sink) holds(member string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if member != s.member {
-		return errPutOut
+// isAbortable reports whether a rebalance or a coordinator change made an offset commit fail. The task can then
+// continue with the same client.
+func isAbortable(err error) bool {
+	return !errors.Is(err, kafka.ErrExpelled) && slices.ContainsFunc([]error{
+		kerr.IllegalGeneration, kerr.UnknownMemberID, kerr.StaleMemberEpoch, kerr.GroupIDNotFound, kerr.RebalanceInProgress,
+		kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.ConcurrentTransactions,
+		kerr.UnknownServerError, kerr.TransactionAbortable,
+	}, func(code error) bool { return errors.Is(err, code) })
+}
+
+// rewind makes the client fetch items again. Otherwise the next commit would skip their aborted dead letters.
+func (s *Sink) rewind(items []item) {
+	first := map[string]map[int32]kgo.EpochOffset{}
+	for _, it := range slices.Backward(items) {
+		if first[it.from.Topic] == nil {
+			first[it.from.Topic] = map[int32]kgo.EpochOffset{}
+		}
+		first[it.from.Topic][it.from.Partition] = kgo.EpochOffset{Epoch: -1, Offset: it.from.Offset}
 	}
-	return nil
+	s.cl.SetOffsets(first)
 }
 
 func (s *Sink) leave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stopWait)
 	defer cancel()
-	if s.letter != nil {
-		_, _ = s.letter.End(ctx, kgo.TryAbort) // else it ends in time
+	if s.producer != nil {
+		_ = s.producer.Abort(ctx) // otherwise the transaction times out
+		s.producer.Close()
 	}
 	s.cl.AllowRebalance()
 	_ = s.cl.LeaveGroupContext(ctx) // its session ends by itself

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -121,59 +120,48 @@ func (k *knowledge) takeRestarts() []state.Restart {
 	return asked
 }
 
-// pen writes the topic of configurations. Any worker may hold it: to take it is to fence
-// the one that had it, so that each change is made with all earlier ones in view, and no
-// worker has to ask a leader.
-type pen struct {
-	mu      sync.Mutex
-	cluster kafka.Cluster
-	topic   string
-	id      string
-	unit    *kafka.TxnProducer // nil until it is taken
-}
+// maxWriteAttempts bounds the attempts at a change while other workers keep fencing this one.
+const maxWriteAttempts = 10
 
-// tries is how often a change is made again because another worker took the pen.
-const tries = 10
-
-// write makes a change: decide gets what is known and returns the records to write, or why
-// there are none.
+// write changes the config topic. decide gets the current configurations and returns the records to write, or an
+// error that rejects the change. Any worker may write, so requests need not be forwarded to a leader.
 func (w *Worker) write(ctx context.Context, decide func(*state.Configs) ([]state.Record, error)) error {
-	w.pen.mu.Lock()
-	defer w.pen.mu.Unlock()
-	var failed error
-	for range tries {
-		if w.pen.unit == nil {
-			_, failed = kafka.WithTxnTimeout(ctx, w.pen.cluster, w.pen.id, penTimeout, func(timeout time.Duration) (err error) {
-				w.pen.unit, err = kafka.OpenTxnProducer(ctx, w.pen.cluster, w.pen.id, timeout)
-				return err
-			})
-			if failed != nil {
-				return fmt.Errorf("change configurations: %w", failed)
-			}
-		}
-		if err := w.known.configTable.Refresh(ctx); err != nil {
-			return err
-		}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(w.cl.Context(), cancel)() // a REST request can outlast the worker
+	if err := w.configWriter.Lock(ctx); err != nil {
+		return fmt.Errorf("change configurations: %w", err)
+	}
+	defer w.configWriter.Unlock()
+	for attempt := 1; ; attempt++ {
 		var records []state.Record
-		var refused error
-		w.known.with(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { records, refused = decide(c) })
-		if refused != nil || len(records) == 0 {
-			return refused
-		}
-		if failed = w.pen.unit.Send(ctx, toKafka(w.pen.topic, records), false); failed == nil {
-			failed = w.pen.unit.Commit(ctx)
-		}
-		if failed == nil {
-			return w.known.configTable.Refresh(ctx)
-		}
-		w.pen.unit.Close()
-		w.pen.unit = nil
-		if ctx.Err() != nil {
-			break
+		var rejected error
+		err := w.configWriter.Attempt(ctx, func(p *kafka.TxnProducer) error {
+			// A decision that writes nothing would not notice that this writer was fenced, so always refresh.
+			if err := w.refreshConfigs(ctx); err != nil {
+				return err
+			}
+			w.known.with(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { records, rejected = decide(c) })
+			if rejected != nil || len(records) == 0 {
+				return nil
+			}
+			if err := p.Send(ctx, toKafka(w.settings.Get("config.storage.topic"), records), false); err != nil {
+				return err
+			}
+			return p.Commit(ctx)
+		})
+		switch {
+		case err == nil && (rejected != nil || len(records) == 0):
+			return rejected
+		case err == nil:
+			return w.refreshConfigs(ctx)
+		case len(records) == 0 || ctx.Err() != nil || attempt == maxWriteAttempts: // only a failed transaction is retried
+			return fmt.Errorf("change configurations: %w", err)
 		}
 	}
-	return fmt.Errorf("change configurations: %w", failed)
 }
+
+func (w *Worker) refreshConfigs(ctx context.Context) error { return w.known.configTable.Refresh(ctx) }
 
 func toKafka(topic string, records []state.Record) []*kgo.Record {
 	out := make([]*kgo.Record, len(records))

@@ -45,19 +45,20 @@ type Worker struct {
 	cl        *kgo.Client // for statuses and administration
 	adm       *kadm.Client
 	known     *knowledge
-	pen       pen
 	ready     chan struct{} // closed once the topics were read
 	stage     stage
 	send      func(*kgo.Record) // a status, also while the worker stops
 	tallies   tallies
+
+	configWriter *kafka.FencedWriter
 
 	crews chan member.Membership // the newest, in a room for one
 	jobs  map[string]*job        // by piece of work; the steering goroutine's own
 	crew  atomic.Pointer[member.Membership]
 }
 
-// penTimeout is how long a change that was not finished holds others up.
-const penTimeout = 10 * time.Second
+// configTxnTimeout is how long an unfinished change of the config topic blocks its readers.
+const configTxnTimeout = 10 * time.Second
 
 // stage tells what a worker is waiting for while it starts.
 type stage struct {
@@ -106,7 +107,7 @@ func New(o Options) (*Worker, error) {
 				slog.String("key", key), slog.String("class", class), slog.String("choices", w.Catalog.ConverterChoices()))
 		}
 	}
-	w.pen = pen{cluster: w.cluster, topic: w.settings.Get("config.storage.topic"), id: "connect-cluster-" + w.settings.Get("group.id")}
+	w.configWriter = kafka.NewFencedWriter(w.cluster, "connect-cluster-"+w.settings.Get("group.id"), configTxnTimeout, w.refreshConfigs)
 	w.stage.set("it has not begun")
 	return w, nil
 }
@@ -141,9 +142,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	})
 	w.steer(ctx)
 	group.Wait()
-	if w.pen.unit != nil {
-		w.pen.unit.Close()
-	}
+	stop() // cancels a write in progress, which Close waits for
+	w.configWriter.Close()
 	return nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
@@ -97,11 +96,8 @@ func (r *reader) reach(ctx context.Context, spans map[spot]span, each func(*kgo.
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		for _, e := range fetches.Errors() {
-			lost := (*kgo.ErrDataLoss)(nil)
-			if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.As(e.Err, &lost) && !kerr.IsRetriable(e.Err) {
-				return fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err)
-			}
+		if err := kafka.CheckPoll(fetches, context.DeadlineExceeded); err != nil {
+			return err
 		}
 		if fetches.NumRecords() == 0 {
 			if err := r.skip(ctx, behind); err != nil {

@@ -47,8 +47,8 @@ type Desk struct {
 	index   *index.Index
 	names   []string // of the letter topics
 	fates   *kafka.Table
-	pens    map[string]*pen
-	limits  map[string]int32 // the largest batch that a topic takes
+	writers map[string]*kafka.FencedWriter // by dead-letter topic
+	limits  map[string]int32               // the largest batch that a topic takes
 	traffic traffic
 }
 
@@ -60,7 +60,7 @@ func New(ctx context.Context, o Options) (*Desk, error) {
 	}
 	d := &Desk{
 		o: o, name: rand.Text()[:8], cl: cl, adm: kadm.NewClient(cl), reading: make(chan struct{}, 1), index: index.New(o.Most), known: newKnown(),
-		pens: map[string]*pen{}, limits: map[string]int32{}, traffic: newTraffic(),
+		writers: map[string]*kafka.FencedWriter{}, limits: map[string]int32{}, traffic: newTraffic(),
 	}
 	d.jobs.ask = make(chan *Job)
 	return d, nil
@@ -73,11 +73,10 @@ const askTimeout = 10 * time.Second
 // then fails.
 func (d *Desk) Close() {
 	d.mu.Lock()
-	pens, fates := slices.Collect(maps.Values(d.pens)), d.fates
+	writers, fates := slices.Collect(maps.Values(d.writers)), d.fates
 	d.mu.Unlock()
-	for _, p := range pens {
-		p.busy <- struct{}{} // for ever
-		p.drop()
+	for _, w := range writers {
+		w.Close()
 	}
 	if fates != nil {
 		fates.Close()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/delay/internal/timeline"
 	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // Command is a record of the topic for commands, in JSON.
@@ -104,11 +105,8 @@ func headersOf(r *kgo.Record) *delayformat.Headers {
 
 // take deals with what was read.
 func (o *Owner) take(ctx context.Context, fetches kgo.Fetches) error {
-	for _, e := range fetches.Errors() {
-		lost := (*kgo.ErrDataLoss)(nil)
-		if !errors.As(e.Err, &lost) && !kerr.IsRetriable(e.Err) && !errors.Is(e.Err, context.Canceled) {
-			return fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err)
-		}
+	if err := kafka.CheckPoll(fetches, context.Canceled); err != nil {
+		return err
 	}
 	var some []timeline.Entry
 	var relays []*kgo.Record

@@ -170,7 +170,7 @@ func (w *Worker) commitOffsets(ctx context.Context, offsets []runtime.Offset) er
 }
 
 func (w *Worker) commitOnce(ctx context.Context, offsets []runtime.Offset) error {
-	return kafka.CommitOffsets(ctx, w.cl, toKafka(offsets), w.member.holds)
+	return kafka.CommitOffsets(ctx, w.cl, toKafka(offsets), w.member.guard.Check)
 }
 
 func toKafka(offsets []runtime.Offset) []kafka.Offset {

@@ -147,25 +147,19 @@ func poll(ctx context.Context, cl *kgo.Client, wait time.Duration, limit int) kg
 // itself is only logged.
 func (w *Worker) check(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
-		err := e.Err
-		lost := (*kgo.ErrDataLoss)(nil)
-		switch {
-		case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-			continue
-		case errors.As(err, &lost):
-			w.log.Warn("records are gone before they were read", slog.Any("error", err))
-			continue
-		}
-		err = classify(err)
-		if errors.Is(err, runtime.ErrRetry) {
-			w.log.Warn("fetch failed", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Any("error", err))
-			continue
-		}
-		if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) {
+		switch kafka.ClassifyPoll(e.Err) {
+		case kafka.PollInterrupted:
+		case kafka.PollDataLoss:
+			w.log.Warn("records are gone before they were read", slog.Any("error", e.Err))
+		case kafka.PollUnknownTopic:
 			w.o.Noticed() // the app finds out whether the topic was deleted or the broker is behind
-			continue
+		default:
+			err := classify(e.Err)
+			if !errors.Is(err, runtime.ErrRetry) {
+				return err
+			}
+			w.log.Warn("fetch failed", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Any("error", err))
 		}
-		return err
 	}
 	return nil
 }

@@ -3,39 +3,33 @@ package client
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
-	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/assign"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// membership is as whom the group has given the worker its partitions. A member that is put out of the group while it
-// joins again becomes another one, and the client keeps its partitions as if nobody had had them meanwhile.
+// membership passes the group's rebalance callbacks on to the worker.
 type membership struct {
 	worker runtime.Rebalancer
 	held   map[runtime.TP]bool // touched by the callbacks of the group only, of which one runs at a time
-	member atomic.Pointer[string]
+	guard  kafka.MemberGuard
 	stale  func() bool // reports whether the balancer rejected the last assignment
 }
 
-// renew takes the partitions away and gives them back if they were out of the worker's hands: their tasks go on where the
-// group is by now.
+// renew restarts the worker's tasks from the committed offsets if the member was expelled while it rejoined.
 func (m *membership) renew(ctx context.Context, cl *kgo.Client) {
-	member, _ := cl.GroupMetadata()
-	before := m.member.Swap(&member)
-	if len(m.held) == 0 || *before == member {
-		return
-	}
 	held := slices.Collect(maps.Keys(m.held))
-	m.worker.Lost(ctx, held)
-	m.worker.Assigned(ctx, held)
+	if len(held) == 0 {
+		m.guard.Observe(cl, func() {})
+	} else if m.guard.Observe(cl, func() { m.worker.Lost(ctx, held) }) {
+		m.worker.Assigned(ctx, held)
+	}
 }
 
 func (m *membership) assigned(ctx context.Context, cl *kgo.Client, tps map[string][]int32) {
@@ -60,14 +54,6 @@ func (m *membership) revoked(ctx context.Context, cl *kgo.Client, tps map[string
 func (m *membership) lost(ctx context.Context, _ *kgo.Client, tps map[string][]int32) {
 	clear(m.held)
 	m.worker.Lost(ctx, list(tps))
-}
-
-// holds keeps back what was done as another member. The group would take it, in the generation of this one.
-func (m *membership) holds(member string) error {
-	if given := m.member.Load(); given != nil && *given != member {
-		return fmt.Errorf("the group went on without this member: %w", kerr.UnknownMemberID)
-	}
-	return nil
 }
 
 // Uses reports whether a member of the group may use an internal topic, and returns its [Options.Version]. A member

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -59,10 +58,9 @@ func (r *restorer) begin(from map[runtime.TP]int64) {
 func (r *restorer) poll(ctx context.Context, wait time.Duration, limit int) ([]runtime.Fetched, error) {
 	fetches := poll(ctx, r.cl, wait, limit)
 	for _, e := range fetches.Errors() {
-		if errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled) {
-			continue
+		if kafka.ClassifyPoll(e.Err) != kafka.PollInterrupted {
+			return nil, classify(fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err))
 		}
-		return nil, classify(fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err))
 	}
 	return r.tails.follow(r.cl.Context(), r.polled.convert(fetches)), nil //nolint:contextcheck // a question outlasts the poll
 }

@@ -114,7 +114,7 @@ func (w *Worker) commitEmpty(ctx context.Context, offsets []runtime.Offset) erro
 
 // addOffsets puts offsets into the transaction.
 func (w *Worker) addOffsets(ctx context.Context, offsets []runtime.Offset) error {
-	m := kafka.Member{Group: w.o.Group, Client: w.cl, Instance: w.o.Instance, Implicit: w.implicit, CheckMember: w.member.holds}
+	m := kafka.Member{Group: w.o.Group, Client: w.cl, Instance: w.o.Instance, Implicit: w.implicit, CheckMember: w.member.guard.Check}
 	return kafka.AddOffsets(ctx, w.sender.cl, w.o.TransactionalID, &m, toKafka(offsets))
 }
 

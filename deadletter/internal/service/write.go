@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/deadletter/internal/index"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -36,113 +36,82 @@ type outcome struct {
 	refused map[*change]error // records that the broker would refuse again
 }
 
-// pen changes the letters of one topic. Whoever takes it fences the one who had it, also in other
-// processes, and then reads all that was written. A record and the new state of its letter are one
-// transaction. So no letter is sent twice, however often a replay is killed, and whoever else runs
-// one.
-type pen struct {
-	busy chan struct{} // has one while somebody writes
-	id   string
-	unit *kafka.TxnProducer // nil until it is taken
-}
-
-func (p *pen) drop() {
-	if p.unit != nil {
-		p.unit.Close()
-		p.unit = nil
-	}
-}
-
-func (d *Desk) pen(topic string) *pen {
+// writer returns the fenced writer for the dead letters of a topic. A replayed record and the new status of its dead
+// letter are one transaction, so no dead letter is sent twice, even if replays are killed or run concurrently.
+func (d *Desk) writer(topic string) *kafka.FencedWriter {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.pens[topic] == nil {
-		d.pens[topic] = &pen{busy: make(chan struct{}, 1), id: "weir-dlq-" + topic}
+	if d.writers[topic] == nil {
+		d.writers[topic] = kafka.NewFencedWriter(d.o.Cluster, "weir-dlq-"+topic, txnTimeout, d.catchUp,
+			kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerBatchMaxBytesFn(d.limit))
 	}
-	return d.pens[topic]
+	return d.writers[topic]
 }
 
 const (
-	// holdTimeout bounds a transaction: that of a killed process holds readers up so long.
-	holdTimeout = 15 * time.Second
-	// longestPause is how long one waits for another process that changes letters of the same topic.
-	longestPause = 5 * time.Second
-	// tries is how often changes are made again because another process took the pen, or a broker was away.
-	tries = 10
+	// txnTimeout bounds a transaction, and so how long a killed process blocks readers.
+	txnTimeout = 15 * time.Second
+	// maxWriteBackoff bounds the wait for another process that changes dead letters of the same topic.
+	maxWriteBackoff = 5 * time.Second
+	// maxWriteAttempts bounds the attempts at a change while another process fences this one or a broker is down.
+	maxWriteAttempts = 10
 )
 
-// write makes changes to letters of one topic. What has begun is finished when ctx ends.
+// write applies changes to the dead letters of one topic. An attempt in progress completes even if ctx is canceled.
 func (d *Desk) write(ctx context.Context, topic string, changes []*change) (outcome, error) {
-	p := d.pen(topic)
-	select {
-	case p.busy <- struct{}{}:
-		defer func() { <-p.busy }()
-	case <-ctx.Done():
-		return outcome{}, ctx.Err()
+	w := d.writer(topic)
+	if err := w.Lock(ctx); err != nil {
+		return outcome{}, err
 	}
+	defer w.Unlock()
 	for _, c := range changes {
 		c.fate.By = d.name
 	}
-	late := 0
-	for try := 1; ; try++ {
-		began := time.Now()
-		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), holdTimeout)
-		out, err := d.attempt(limited, p, changes)
+	timeouts := 0
+	for attempt := 1; ; attempt++ {
+		start := time.Now()
+		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), txnTimeout)
+		var out outcome
+		err := w.Attempt(limited, func(p *kafka.TxnProducer) (err error) {
+			out, err = d.applyChanges(limited, p, changes)
+			return err
+		})
 		cancel()
-		if err == nil {
-			return out, nil
-		}
-		p.drop() // nobody knows how the transaction ended; the next one learns it
 		if errors.Is(err, context.DeadlineExceeded) {
-			late++
+			timeouts++
 		}
-		if late == 2 {
-			return outcome{}, fmt.Errorf("change letters of %s: the brokers took nothing for %v, as with a full disk, or a partition without a leader: %w", topic, 2*holdTimeout, err)
+		switch {
+		case err == nil:
+			return out, nil
+		case timeouts == 2:
+			return outcome{}, fmt.Errorf("update dead letters of %s: the brokers accepted no write for %v; "+
+				"check for a full disk or a partition without a leader: %w", topic, 2*txnTimeout, err)
+		case kafka.IsFatal(err) && !kerr.IsRetriable(err), attempt == maxWriteAttempts: // a new topic can still be unknown
+			return outcome{}, fmt.Errorf("update dead letters of %s: %w", topic, err)
 		}
-		if final(err) || try == tries {
-			return outcome{}, fmt.Errorf("change letters of %s: %w", topic, err)
-		}
-		d.o.Log.Debug("letters are changed again", slog.String("topic", topic), slog.Any("error", err))
-		// Of two that compete, each gets the time for a few transactions before the other takes the pen back.
-		longest := min(2*time.Duration(try)*(time.Since(began)+20*time.Millisecond), longestPause)
-		pause := rand.N(longest) //nolint:gosec // nobody gains from knowing it
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		d.o.Log.Debug("retrying the update of dead letters", slog.String("topic", topic), slog.Any("error", err))
+		// The backoff scales with the attempt's duration, so that a competing process can commit a few transactions.
+		backoff := kafka.Backoff{Min: time.Since(start) + 20*time.Millisecond, Max: maxWriteBackoff}
+		if !backoff.Wait(ctx, env.RealClock(), attempt) {
 			return outcome{}, ctx.Err()
 		}
 	}
 }
 
-// final says that another try ends the same way.
-func final(err error) bool {
-	for _, code := range []error{
-		kerr.TransactionalIDAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TopicAuthorizationFailed, kerr.PolicyViolation,
-		kerr.InvalidReplicationFactor,
-	} {
-		if errors.Is(err, code) {
-			return true
-		}
+// catchUp creates the status topic if necessary and reads it to its end.
+func (d *Desk) catchUp(ctx context.Context) error {
+	topic := kafka.Topic{Name: fateTopic, Partitions: 1, Replicas: -1, Configs: map[string]*string{"cleanup.policy": new("compact")}}
+	if _, err := kafka.EnsureTopic(ctx, d.cl, topic); err != nil {
+		return fmt.Errorf("the status of dead letters needs a topic with one partition and cleanup.policy=compact: %w", err)
 	}
-	return false
+	if err := d.learnFates(ctx); err != nil {
+		return err
+	}
+	return d.fates.Refresh(ctx)
 }
 
-func (d *Desk) attempt(ctx context.Context, p *pen, changes []*change) (outcome, error) {
-	if p.unit == nil {
-		var err error
-		if p.unit, err = kafka.OpenTxnProducer(ctx, d.o.Cluster, p.id, holdTimeout, kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerBatchMaxBytesFn(d.limit)); err != nil {
-			return outcome{}, err
-		}
-		if err := d.createFates(ctx); err != nil {
-			return outcome{}, err
-		}
-		if err := d.learnFates(ctx); err != nil {
-			return outcome{}, err
-		}
-		if err := d.fates.Refresh(ctx); err != nil {
-			return outcome{}, err
-		}
-	}
+// applyChanges commits the changes whose dead letters are still in the expected state.
+func (d *Desk) applyChanges(ctx context.Context, p *kafka.TxnProducer, changes []*change) (outcome, error) {
 	out := outcome{refused: map[*change]error{}}
 	var todo []*change
 	d.with(func(x *index.Index) {
@@ -157,7 +126,7 @@ func (d *Desk) attempt(ctx context.Context, p *pen, changes []*change) (outcome,
 			}
 		}
 	})
-	todo, err := d.send(ctx, p.unit, todo, out.refused)
+	todo, err := d.send(ctx, p, todo, out.refused)
 	if err != nil {
 		return outcome{}, err
 	}
@@ -281,24 +250,5 @@ func (d *Desk) learnFates(ctx context.Context) error {
 		return nil
 	}
 	d.fates = table
-	return nil
-}
-
-// createFates makes the topic of fates, when the first letter has one.
-func (d *Desk) createFates(ctx context.Context) error {
-	there, err := d.topics(ctx)
-	if err != nil {
-		return err
-	}
-	if _, ok := there[fateTopic]; ok {
-		return nil
-	}
-	resp, err := d.adm.CreateTopic(ctx, 1, -1, map[string]*string{"cleanup.policy": new("compact")}, fateTopic)
-	if err == nil {
-		err = resp.Err
-	}
-	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-		return fmt.Errorf("topic %s, which keeps what became of letters, cannot be created; somebody with the right to may do it, with one partition and cleanup.policy=compact: %w", fateTopic, err)
-	}
 	return nil
 }

@@ -1,0 +1,91 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/connect/internal/catalog"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// rejectingSink rejects every record.
+type rejectingSink struct{}
+
+func (rejectingSink) Write(context.Context, []*plugin.Record) error {
+	return plugin.BadRecord(0, errors.New("rejected"))
+}
+
+func (rejectingSink) Close() error { return nil }
+
+// A rebalance between a dead letter and its commit aborts the transaction. The task keeps running and commits the dead letter once.
+func TestSinkResendsDeadLettersAfterAbortedCommit(t *testing.T) {
+	fake, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "in", "dlq"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer fake.Close()
+	fake.ControlKey(int16(kmsg.TxnOffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) { // only the first one
+		resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
+		resp.Topics = []kmsg.TxnOffsetCommitResponseTopic{
+			{Topic: "in", Partitions: []kmsg.TxnOffsetCommitResponseTopicPartition{{ErrorCode: kerr.IllegalGeneration.Code}}},
+		}
+		return resp, nil, true
+	})
+	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
+	defer stop()
+	cluster := kafka.Cluster{Brokers: fake.ListenAddrs()}
+	cl, err := cluster.Client(ctx, kgo.DefaultProduceTopic("in"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if err := cl.ProduceSync(ctx, kgo.StringRecord("one"), kgo.StringRecord("two")).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	const converter = "org.apache.kafka.connect.storage.StringConverter"
+	converters, err := catalog.New(nil).Converters(map[string]string{"key.converter": converter, "value.converter": converter}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &Sink{
+		Path:   Path{Converters: converters},
+		Policy: Policy{Letters: "dlq", Tolerate: true, Most: 100, Counts: &Counts{}, Logger: slog.New(slog.DiscardHandler)},
+		Group:  "sink", Topics: []string{"in"}, Most: 1, ID: "sink", Timeout: time.Minute, Cluster: cluster,
+		Open: func(context.Context) (plugin.Sink, error) { return rejectingSink{}, nil },
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(ctx, func() {}) }()
+	for committed := int64(0); committed < 2; {
+		select {
+		case err := <-ended:
+			t.Fatalf("the task ended at offset %d: %v", committed, err)
+		case <-time.After(10 * time.Millisecond):
+		}
+		offsets, _ := kadm.NewClient(cl).FetchOffsets(ctx, "sink") // fails until the group exists
+		committed = offsets["in"][0].At
+	}
+	stop()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+	var got []string
+	table, err := kafka.OpenTable(t.Context(), cluster, "dlq", func(r *kgo.Record) { got = append(got, string(r.Value)) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	table.Close()
+	if want := []string{"one", "two"}; !slices.Equal(got, want) || s.Counts.Letters.Load() != 3 {
+		t.Errorf("committed %q after sending %d dead letters, want %q after 3", got, s.Counts.Letters.Load(), want)
+	}
+}
