@@ -33,6 +33,7 @@ docs: ## render the reference pages from the code
 	$(GO) run ./cmd/weir docs --dir docs
 	$(GO) test ./connect/connectors/sql/internal/coerce -run Reference -rewrite
 	$(GO) run ./connect/internal/keypage >docs/connect-keys.md
+	$(GO) run ./cmd/weir/internal/servicepage >docs/service-settings.md
 	$(GO) test ./connect/connectors/sql/internal/database -run TestReferencePage -rewrite
 
 plant: ## prove that crash tests and simulated clusters catch planted bugs

@@ -213,6 +213,7 @@ func commandRooms() map[string]Room {
 		c + "pages":        {May: []string{"broker", c + "cli"}},
 		c + "records":      {May: []string{c + "cli", "streams/serde"}},
 		c + "server":       {May: []string{"broker", c + "cli", c + "connect", c + "delay", c + "dlq"}},
+		c + "servicepage":  {May: []string{c + "cli", c + "delay", c + "dlq"}},
 		c + "streams":      {May: []string{c + "cli", "internal/topology", "internal/topology/saved"}},
 		c + "topic":        {May: []string{c + "cli"}},
 		c + "txn":          {May: []string{c + "cli"}},

@@ -2,6 +2,7 @@ package dlqheaders
 
 import (
 	"encoding/binary"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +50,7 @@ type column struct {
 	absent int64                 // number that is not written
 	binary bool                  // big endian, as wide as the field; else decimal text
 	first  bool                  // of repeated headers the first counts, not the last
+	doc    string                // description for the reference page; Weir dialect only
 }
 
 // write returns the header value of a letter; not ok if it has none.
@@ -172,31 +174,60 @@ func columns(d Dialect) []column {
 // idHeader is the first header of each letter that Weir writes.
 const idHeader = "dlq.id"
 
+// Docs yields the name and the Markdown description of each header that Weir writes.
+func Docs() iter.Seq2[string, string] {
+	return func(yield func(name, doc string) bool) {
+		for _, c := range weirColumns() {
+			if !yield(c.name, c.doc) {
+				return
+			}
+		}
+	}
+}
+
 func weirColumns() []column {
 	return []column{
-		{name: idHeader, field: func(l *DeadLetter) any { return &l.ID }},
-		{name: "dlq.origin.topic", field: topic},
-		{name: "dlq.origin.partition", field: partition, absent: -1},
-		{name: "dlq.origin.offset", field: offset, absent: -1},
-		{name: "dlq.origin.timestamp", field: timestamp, absent: -1},
-		{name: "dlq.origin.timestamp.type", field: timestampType},
-		{name: "dlq.component", field: component},
-		{name: "dlq.task", field: task},
-		{name: "dlq.stage", field: stage},
-		{name: "dlq.operator", field: operator},
-		{name: "dlq.group", field: func(l *DeadLetter) any { return &l.Group }},
-		{name: "dlq.error.class", field: class},
-		{name: "dlq.error.message", field: message},
-		{name: "dlq.error.stack", field: stack},
-		{name: "dlq.error.code", field: func(l *DeadLetter) any { return &l.Error.Code }},
-		{name: "dlq.error.fingerprint", field: func(l *DeadLetter) any { return &l.Fingerprint }},
-		{name: "dlq.attempts", field: attempts},
-		{name: "dlq.first.failed.at", field: func(l *DeadLetter) any { return &l.FirstFailedAt }},
-		{name: "dlq.last.failed.at", field: func(l *DeadLetter) any { return &l.LastFailedAt }},
-		{name: "dlq.schema.id", field: func(l *DeadLetter) any { return &l.SchemaID }},
-		{name: "dlq.replays", field: func(l *DeadLetter) any { return &l.Replays }},
-		{name: "dlq.replayed.from", field: func(l *DeadLetter) any { return &l.ReplayedFrom }},
-		{name: "dlq.truncated", field: func(l *DeadLetter) any { return (*string)(&l.Truncated) }},
+		{name: idHeader, field: func(l *DeadLetter) any { return &l.ID }, doc: "a UUID that sorts by time"},
+		{name: "dlq.origin.topic", field: topic, doc: "the topic that the record came from"},
+		{name: "dlq.origin.partition", field: partition, absent: -1, doc: "its partition there"},
+		{name: "dlq.origin.offset", field: offset, absent: -1, doc: "its offset there"},
+		{name: "dlq.origin.timestamp", field: timestamp, absent: -1, doc: "its timestamp, in Unix milliseconds"},
+		{name: "dlq.origin.timestamp.type", field: timestampType, doc: "`CreateTime` or `LogAppendTime`"},
+		{name: "dlq.component", field: component, doc: "the connector, application or consumer group that failed"},
+		{name: "dlq.task", field: task, doc: "the task that failed"},
+		{name: "dlq.stage", field: stage, doc: "the processing stage that failed"},
+		{name: "dlq.operator", field: operator, doc: "the node, converter or transformation that failed"},
+		{
+			name: "dlq.group", field: func(l *DeadLetter) any { return &l.Group },
+			doc: "the consumer group whose retry topic receives a replay",
+		},
+		{name: "dlq.error.class", field: class, doc: "the type of the error"},
+		{name: "dlq.error.message", field: message, doc: "the error message, at most 1 KiB"},
+		{name: "dlq.error.stack", field: stack, doc: "the stack trace, at most 8 KiB"},
+		{name: "dlq.error.code", field: func(l *DeadLetter) any { return &l.Error.Code }, doc: "the Kafka protocol error code"},
+		{
+			name: "dlq.error.fingerprint", field: func(l *DeadLetter) any { return &l.Fingerprint },
+			doc: "identifies the kind of failure: error class, message without numbers and quoted text, and the failing frame",
+		},
+		{name: "dlq.attempts", field: attempts, doc: "the number of attempts"},
+		{
+			name: "dlq.first.failed.at", field: func(l *DeadLetter) any { return &l.FirstFailedAt },
+			doc: "the time of the first failure, in Unix milliseconds",
+		},
+		{
+			name: "dlq.last.failed.at", field: func(l *DeadLetter) any { return &l.LastFailedAt },
+			doc: "the time of the last failure, in Unix milliseconds",
+		},
+		{name: "dlq.schema.id", field: func(l *DeadLetter) any { return &l.SchemaID }, doc: "the ID of the record's schema"},
+		{name: "dlq.replays", field: func(l *DeadLetter) any { return &l.Replays }, doc: "how many times the record was replayed"},
+		{
+			name: "dlq.replayed.from", field: func(l *DeadLetter) any { return &l.ReplayedFrom },
+			doc: "the ID of the dead letter that it was last replayed from",
+		},
+		{
+			name: "dlq.truncated", field: func(l *DeadLetter) any { return (*string)(&l.Truncated) },
+			doc: "the parts that did not fit (`value`, `headers`, `key`), or `input` if the dead letter holds an output record instead",
+		},
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-// Command returns weir docs, which renders the reference pages from what the code declares.
+// Command returns weir docs, which renders the reference pages from the declarations in the code.
 func Command() *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
@@ -27,6 +27,6 @@ func Command() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", "docs", "folder of the pages")
+	cmd.Flags().StringVar(&dir, "dir", "docs", "output directory")
 	return cmd
 }

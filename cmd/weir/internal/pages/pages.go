@@ -1,4 +1,4 @@
-// Package pages renders the reference pages from what the code declares.
+// Package pages renders the reference pages from the declarations in the code.
 package pages
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// Render returns the text of each page by its file name.
+// Render returns the text of each page by file name.
 func Render() (map[string]string, error) {
 	configs, err := configPage()
 	if err != nil {
@@ -30,10 +30,14 @@ func configPage() (string, error) {
 		return "", err
 	}
 	var b strings.Builder
-	b.WriteString("# Configuration\n\nRendered from the declarations in `broker`. Names and defaults are Kafka's where Kafka\nhas the key. Flags (`--set key=value`) win over `WEIR_*` variables, those over `KAFKA_*`\nvariables, those over the file, and the file over the defaults of the container image (`WEIR_IMAGE_*`).\nAn unknown key is an error; an unknown `KAFKA_*` variable\nwarns.\n")
+	b.WriteString("# Configuration\n\nRendered from the declarations in `broker`. Keys that Kafka also has use Kafka's names and defaults.\n" +
+		"In order of precedence, a value comes from a flag (`--set key=value`), a `WEIR_*` variable, a `KAFKA_*` variable,\n" +
+		"the properties file, or the container image's defaults (`WEIR_IMAGE_*`).\n" +
+		"An unknown key is an error; an unknown `KAFKA_*` variable logs a warning.\n")
 	keyTable(&b, "Topic keys", topics, func(k config.Key) bool { return k.Ignored == "" })
 	keyTable(&b, "Broker keys", brokers, func(k config.Key) bool { return k.Ignored == "" })
-	b.WriteString("\n## Accepted without effect\n\nKafka knows these keys, or knew them before version 4; a file that sets them starts, with a warning.\n\n| key | reason |\n|---|---|\n")
+	b.WriteString("\n## Accepted without effect\n\nKafka has these keys, or had them before version 4. " +
+		"Weir ignores them and logs a warning.\n\n| key | reason |\n|---|---|\n")
 	for _, set := range []*config.Set{topics, brokers} {
 		for _, k := range set.Keys() {
 			if k.Ignored != "" {
@@ -44,10 +48,10 @@ func configPage() (string, error) {
 	return b.String(), nil
 }
 
-func keyTable(b *strings.Builder, title string, set *config.Set, take func(config.Key) bool) {
+func keyTable(b *strings.Builder, title string, set *config.Set, include func(config.Key) bool) {
 	fmt.Fprintf(b, "\n## %s\n\n| key | type | default | effect |\n|---|---|---|---|\n", title)
 	for _, k := range set.Keys() {
-		if !take(k) {
+		if !include(k) {
 			continue
 		}
 		value := "`" + k.Default + "`"
@@ -64,7 +68,8 @@ func keyTable(b *strings.Builder, title string, set *config.Set, take func(confi
 
 func protocolPage() string {
 	var b strings.Builder
-	b.WriteString("# Protocol\n\nRendered from the API table. A node advertises exactly this in ApiVersions; Produce 0 to 2\nare advertised and refused, as Kafka does for the sake of old clients.\n\n| key | API | versions |\n|---|---|---|\n")
+	b.WriteString("# Protocol\n\nRendered from the API table. A broker advertises exactly these versions in ApiVersions.\n" +
+		"As in Kafka, Produce versions 0 to 2 are advertised for compatibility with old clients, but rejected.\n\n| key | API | versions |\n|---|---|---|\n")
 	apis := broker.APIs()
 	slices.SortFunc(apis, func(a, b broker.API) int { return int(a.Key) - int(b.Key) })
 	for _, a := range apis {
@@ -75,21 +80,23 @@ func protocolPage() string {
 
 func metricsPage() string {
 	var b strings.Builder
-	b.WriteString("# Metrics\n\nRendered from the registry. `/metrics` on the admin listener shows these beside the usual\nfigures of the Go runtime and the process. Rates move every five seconds and decay as\nKafka's meters do.\n\n| metric | kind | labels | meaning |\n|---|---|---|---|\n")
-	for _, m := range broker.Metrics() {
-		slices.Sort(m.Labels)
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)
-	}
-	b.WriteString("\n## Streams\n\n`App.Handler` of a [streams app](streams.md) serves these.\n\n")
-	writeAppMetrics(&b, metric.Streams())
-	b.WriteString("\n## Consumers\n\n`Consumer.Handler` of a [consumer](consumer.md) serves these.\n\n")
-	writeAppMetrics(&b, metric.Consumer())
+	b.WriteString("# Metrics\n\nRendered from the metric declarations. All metrics are served in the Prometheus text format.\n")
+	metricTable(&b, "Broker", "`/metrics` on the admin listener serves these, along with the standard Go runtime and process metrics.\n"+
+		"Rates are updated every five seconds and decay like Kafka's meters. A summary has a `quantile` label and a `_count` counter.",
+		broker.Metrics())
+	metricTable(&b, "Connect", "`/metrics` on the REST listener of a [Connect worker](connect.md) serves these for the connectors and tasks\n"+
+		"that run on that worker.", metric.Connect())
+	metricTable(&b, "Delay", "`/metrics` of the [delay service](delay.md) serves these, along with the Go runtime and process metrics.",
+		metric.Delay())
+	metricTable(&b, "Dead letters", "`/metrics` of [`weir dlq serve`](dead-letters.md) serves these.", metric.DeadLetters())
+	metricTable(&b, "Streams", "`App.Handler` of a [streams app](streams.md) serves these.", metric.Streams())
+	metricTable(&b, "Consumers", "`Consumer.Handler` of a [consumer](consumer.md) serves these.", metric.Consumer())
 	return b.String()
 }
 
-func writeAppMetrics(b *strings.Builder, metrics []metric.Description) {
-	b.WriteString("| metric | kind | labels | meaning |\n|---|---|---|---|\n")
+func metricTable(b *strings.Builder, title, introduction string, metrics []metric.Description) {
+	fmt.Fprintf(b, "\n## %s\n\n%s\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n", title, introduction)
 	for _, m := range metrics {
-		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(m.Labels, ", "), m.Help)
+		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", m.Name, m.Kind, strings.Join(slices.Sorted(slices.Values(m.Labels)), ", "), m.Help)
 	}
 }
