@@ -12,28 +12,28 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// counted is a count that is taken away now and then.
-type counted struct{ n atomic.Int64 }
+// deltaCounter counts events since its last reset.
+type deltaCounter struct{ n atomic.Int64 }
 
-func (c *counted) add(n int64) { c.n.Add(n) }
-func (c *counted) take() int64 { return c.n.Swap(0) }
+func (c *deltaCounter) add(n int64)  { c.n.Add(n) }
+func (c *deltaCounter) reset() int64 { return c.n.Swap(0) }
 
-// Kafka's reservoir: 1028 values, decaying as the last five minutes count most.
+// The reservoir matches Kafka's: 1028 values, with an exponential decay that favors the last five minutes.
 const (
 	reservoirSize  = 1028
 	reservoirAlpha = 0.015
 )
 
-// buckets of eight per doubling, from one microsecond to over an hour.
+// There are eight buckets per doubling, from one microsecond to over an hour.
 const (
 	bucketsPerDoubling = 8
 	bucketCount        = 33 * bucketsPerDoubling
 )
 
-// Histogram shows the percentiles of durations in milliseconds, as Kafka's
+// Histogram reports duration percentiles in milliseconds, as Kafka's
 // request metrics do. Observe is wait-free and costs one atomic addition.
 type Histogram struct {
-	buckets [bucketCount]counted
+	buckets [bucketCount]deltaCounter
 	count   atomic.Int64
 	sample  metrics.Sample
 }
@@ -44,7 +44,7 @@ func (r *Registry) Histogram(name, help string, labels Labels) *Histogram {
 	h := &Histogram{sample: metrics.NewExpDecaySample(reservoirSize, reservoirAlpha)}
 	for _, q := range []float64{0.5, 0.75, 0.95, 0.98, 0.99, 0.999} {
 		text := strconv.FormatFloat(q, 'g', -1, 64)
-		r.Gauge(name, help, with(labels, "quantile", text), func() float64 { return h.sample.Percentile(q) / 1000 })
+		r.Gauge(name, help, withLabel(labels, "quantile", text), func() float64 { return h.sample.Percentile(q) / 1000 })
 	}
 	r.prom.MustRegister(prometheus.NewCounterFunc(
 		prometheus.CounterOpts{Name: name + "_count", Help: help, ConstLabels: labels},
@@ -55,22 +55,22 @@ func (r *Registry) Histogram(name, help string, labels Labels) *Histogram {
 	return h
 }
 
-// Observe counts one duration.
+// Observe records one duration.
 func (h *Histogram) Observe(d time.Duration) {
 	h.count.Add(1)
 	h.buckets[bucketOf(d.Microseconds())].add(1)
 }
 
-// tick moves what was observed into the reservoir, at most its size per bucket.
+// tick moves the new observations into the reservoir, at most reservoirSize from each bucket.
 func (h *Histogram) tick() {
 	for i := range h.buckets {
-		for range min(h.buckets[i].take(), reservoirSize) {
+		for range min(h.buckets[i].reset(), reservoirSize) {
 			h.sample.Update(lowerBound(i))
 		}
 	}
 }
 
-// bucketOf returns the bucket of a value: its highest bit and the three below it.
+// bucketOf returns the bucket for a value, determined by its highest set bit and the three bits below it.
 func bucketOf(us int64) int {
 	if us < bucketsPerDoubling {
 		return int(max(us, 0))

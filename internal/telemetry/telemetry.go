@@ -1,6 +1,6 @@
-// Package telemetry counts what happens on the hot path with Prometheus
-// counters and keeps beside them, off that path, the moving rates and
-// percentiles that Kafka's meters promise.
+// Package telemetry serves metrics through the Prometheus client, and is the only package that imports it. Events on
+// the hot path only increment counters; a background goroutine derives the moving rates and percentiles that Kafka's
+// meters provide. Components other than the broker declare their metrics in package metric and use a [Collector].
 package telemetry
 
 import (
@@ -19,42 +19,42 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// tickEvery is the interval that the decay of go-metrics' moving rates assumes.
-const tickEvery = 5 * time.Second
+// tickInterval is the tick interval that go-metrics' moving averages assume.
+const tickInterval = 5 * time.Second
 
 // Registry holds the metrics of one node. It is safe for concurrent use; Run
-// must be running for rates and percentiles to move.
+// must be running for rates and percentiles to be updated.
 type Registry struct {
 	prom *prometheus.Registry
 
-	mu         sync.Mutex // guards what follows
+	mu         sync.Mutex // guards the fields below
 	described  []metric.Description
 	meters     []*Meter
 	histograms []*Histogram
 }
 
-// New returns an empty registry with the figures of the Go runtime and the process.
+// New returns a registry that holds only the Go runtime and process metrics.
 func New() *Registry {
 	r := &Registry{prom: prometheus.NewRegistry()}
 	r.prom.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
 }
 
-// Handler serves the metrics in Prometheus' text format.
+// Handler serves the metrics in the Prometheus text format.
 func (r *Registry) Handler() http.Handler {
 	return promhttp.HandlerFor(r.prom, promhttp.HandlerOpts{})
 }
 
-// Described lists every metric registered so far, in order.
+// Described lists every metric registered so far, in registration order.
 func (r *Registry) Described() []metric.Description {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]metric.Description(nil), r.described...)
 }
 
-// Run moves rates and percentiles until ctx ends.
+// Run updates rates and percentiles until ctx is done.
 func (r *Registry) Run(ctx context.Context) error {
-	ticker := time.NewTicker(tickEvery)
+	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -66,7 +66,7 @@ func (r *Registry) Run(ctx context.Context) error {
 	}
 }
 
-// tick feeds what was counted since the last tick to the moving figures.
+// tick adds the counts since the last tick to the moving rates and percentiles.
 func (r *Registry) tick() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,7 +78,7 @@ func (r *Registry) tick() {
 	}
 }
 
-// Labels are the fixed labels of one metric; their values must be few.
+// Labels are the constant labels of one series. Their values must have low cardinality.
 type Labels = prometheus.Labels
 
 func (r *Registry) describe(d metric.Description, labels Labels) {
@@ -95,46 +95,46 @@ func (r *Registry) describe(d metric.Description, labels Labels) {
 	r.described = append(r.described, d)
 }
 
-// Gauge registers a figure that is read at each scrape; f must not block.
-// Registering one name and labels twice is a bug and panics.
+// Gauge registers a gauge whose value f returns on each scrape; f must not block.
+// Registering the same name and labels twice is a bug and panics.
 func (r *Registry) Gauge(name, help string, labels Labels, f func() float64) {
 	r.describe(metric.Description{Name: name, Kind: metric.Gauge, Help: help}, labels)
 	r.prom.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, f))
 }
 
-// Collect registers a collector whose series come and go, such as one per group.
+// Collect registers a collector, whose series may change between scrapes.
 func (r *Registry) Collect(c Collector) { r.prom.MustRegister(c) }
 
-// Meter counts events; beside the count it shows rates over 1, 5 and 15 minutes.
+// Meter counts events, and also reports their moving rates over 1, 5 and 15 minutes.
 type Meter struct {
-	counter prometheus.Counter
-	count   *counted
-	rates   [3]metrics.EWMA
-	shown   []prometheus.Collector
+	counter    prometheus.Counter
+	count      *deltaCounter
+	rates      [3]metrics.EWMA
+	collectors []prometheus.Collector
 }
 
-// Meter registers a meter: name_total counts, name_rate{window} moves. Mark is
+// Meter registers the counter name_total and the moving rates name_rate{window}. Mark is
 // wait-free and costs one atomic addition.
 func (r *Registry) Meter(name, help string, labels Labels) *Meter {
 	r.describe(metric.Description{Name: name + "_total", Kind: metric.Counter, Help: help}, labels)
-	m := &Meter{count: &counted{}, rates: [3]metrics.EWMA{metrics.NewEWMA1(), metrics.NewEWMA5(), metrics.NewEWMA15()}}
+	m := &Meter{count: &deltaCounter{}, rates: [3]metrics.EWMA{metrics.NewEWMA1(), metrics.NewEWMA5(), metrics.NewEWMA15()}}
 	m.counter = prometheus.NewCounter(prometheus.CounterOpts{Name: name + "_total", Help: help, ConstLabels: labels})
-	m.shown = []prometheus.Collector{m.counter}
+	m.collectors = []prometheus.Collector{m.counter}
 	for i, window := range []string{"1m", "5m", "15m"} {
-		opts := prometheus.GaugeOpts{Name: name + "_rate", Help: help + " Moving rate per second.", ConstLabels: with(labels, "window", window)}
-		m.shown = append(m.shown, prometheus.NewGaugeFunc(opts, m.rates[i].Rate))
+		opts := prometheus.GaugeOpts{Name: name + "_rate", Help: help + " Moving rate per second.", ConstLabels: withLabel(labels, "window", window)}
+		m.collectors = append(m.collectors, prometheus.NewGaugeFunc(opts, m.rates[i].Rate))
 		r.describe(metric.Description{Name: opts.Name, Kind: metric.Gauge, Help: opts.Help}, opts.ConstLabels)
 	}
-	r.prom.MustRegister(m.shown...)
+	r.prom.MustRegister(m.collectors...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.meters = append(r.meters, m)
 	return m
 }
 
-// Drop takes a meter out of the registry, for what it counted is gone.
+// Drop unregisters a meter, for example when its topic is deleted.
 func (r *Registry) Drop(m *Meter) {
-	for _, c := range m.shown {
+	for _, c := range m.collectors {
 		r.prom.Unregister(c)
 	}
 	r.mu.Lock()
@@ -151,14 +151,14 @@ func (m *Meter) Mark(n int64) {
 }
 
 func (m *Meter) tick() {
-	n := m.count.take()
+	n := m.count.reset()
 	for _, rate := range m.rates {
 		rate.Update(n)
 		rate.Tick()
 	}
 }
 
-func with(labels Labels, name, value string) Labels {
+func withLabel(labels Labels, name, value string) Labels {
 	out := Labels{name: value}
 	maps.Copy(out, labels)
 	return out

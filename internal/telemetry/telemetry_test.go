@@ -17,7 +17,7 @@ func scrape(t *testing.T, r *Registry) string {
 	return w.Body.String()
 }
 
-func TestCountsAreExactAndRatesMoveWithTicks(t *testing.T) {
+func TestCountsAreExactAndRatesUpdateOnTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		r := New()
@@ -31,7 +31,7 @@ func TestCountsAreExactAndRatesMoveWithTicks(t *testing.T) {
 		for range 100 {
 			h.Observe(2 * time.Millisecond)
 		}
-		time.Sleep(tickEvery + time.Second)
+		time.Sleep(tickInterval + time.Second)
 		synctest.Wait()
 		text := scrape(t, r)
 		for _, want := range []string{
@@ -50,7 +50,7 @@ func TestCountsAreExactAndRatesMoveWithTicks(t *testing.T) {
 		}
 		r.Drop(m)
 		if text := scrape(t, r); strings.Contains(text, "bytesin") {
-			t.Errorf("a dropped meter is still shown:\n%s", grep(text, "kafka_"))
+			t.Errorf("a dropped meter is still served:\n%s", grep(text, "kafka_"))
 		}
 		r.Meter("kafka_server_brokertopicmetrics_bytesin", "Bytes in.", Labels{"topic": "a"})
 		cancel()
@@ -70,7 +70,7 @@ func grep(text, prefix string) string {
 	return strings.Join(out, "")
 }
 
-func TestBucketsHoldTheirValues(t *testing.T) {
+func TestBucketBoundsContainTheValue(t *testing.T) {
 	for _, us := range []int64{-1, 0, 1, 7, 8, 9, 15, 16, 1000, 123456, 1 << 40} {
 		b := bucketOf(us)
 		low := lowerBound(b)

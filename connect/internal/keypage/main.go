@@ -1,4 +1,4 @@
-// Command keypage prints docs/connect-keys.md, the reference of all keys of workers, clients and plugins.
+// Command keypage prints docs/connect-keys.md, the reference for all worker, client and plugin keys.
 package main
 
 import (
@@ -23,17 +23,17 @@ func main() {
 	}
 }
 
-const introduction = `# Keys of Connect
+const introduction = `# Connect configuration keys
 
-Rendered from the declarations in ` + "`connect`" + `. Each key is obeyed, refused or harmless.
+Rendered from the declarations in ` + "`connect`" + `. Each key is supported, rejected or ignored.
 
-- A **refused** key narrows, masks or protects, and cannot be obeyed. Any value but its default is an error, also when a stored
-  connector starts.
-- A **harmless** key is accepted and has no effect. Any value but its default gives a warning, and so does a key that is not listed.
+- A **rejected** key filters, masks or protects data, and Weir does not implement it. Any value other than its default is an error,
+  even when a stored connector starts.
+- An **ignored** key is accepted and has no effect. Any value other than its default causes a warning, as does an unlisted key.
 `
 
-const aboutClients = "A worker sets these with the prefix `producer.`, `consumer.` or `admin.`, and a connector with `producer.override.`,\n" +
-	"`consumer.override.` or `admin.override.`. Those of all clients also work in a worker's properties without a prefix.\n"
+const clientsIntroduction = "A worker sets these with the prefix `producer.`, `consumer.` or `admin.`, and a connector with `producer.override.`,\n" +
+	"`consumer.override.` or `admin.override.`. The keys common to all clients also work in a worker's properties without a prefix.\n"
 
 func render() string {
 	c := catalog.New(connectors.All(env.Real(), nil))
@@ -41,16 +41,16 @@ func render() string {
 	p.text.WriteString(introduction)
 	p.section("## Worker", workerKeys())
 	p.text.WriteString("\nProperties such as `offset.storage.min.insync.replicas` configure the worker's topics when it creates them.\n")
-	p.text.WriteString("\n## Clients\n\n" + aboutClients)
+	p.text.WriteString("\n## Clients\n\n" + clientsIntroduction)
 	p.section("### All clients", slices.Concat(client.Common(), client.Security()))
 	p.section("### Producer", client.Keys(client.Producer))
 	p.section("### Consumer", client.Keys(client.Consumer))
 	p.section("### Admin client", client.Keys(client.Admin))
 	sink := slices.IndexFunc(c.Connectors, func(x plugin.Connector) bool { return x.Sink != nil })
-	ofSources, ofSinks := catalog.Keys(nil), catalog.Keys(&c.Connectors[sink])
-	p.section("## All connectors", without(ofSources, without(ofSources, ofSinks)))
-	p.section("### All sources", without(ofSources, ofSinks))
-	p.section("### All sinks", without(ofSinks, ofSources))
+	sourceKeys, sinkKeys := catalog.Keys(nil), catalog.Keys(&c.Connectors[sink])
+	p.section("## All connectors", without(sourceKeys, without(sourceKeys, sinkKeys)))
+	p.section("### All sources", without(sourceKeys, sinkKeys))
+	p.section("### All sinks", without(sinkKeys, sourceKeys))
 	p.text.WriteString("\n## Connectors\n")
 	for _, x := range c.Connectors {
 		p.plugin(x.Class, x.Aliases, x.Doc, x.Keys)
@@ -85,10 +85,11 @@ func without(keys, others []plugin.Key) []plugin.Key {
 
 type page struct {
 	text                  strings.Builder
-	lastClass, lastTables string // of the plugin before
+	lastClass, lastTables string // of the previous plugin
 }
 
-// plugin writes the section of a plugin. One with the same keys as the plugin before, such as X$Value after X$Key, refers to it.
+// plugin writes a plugin's section. If it has the same keys as the previous plugin, as X$Value does after X$Key, the
+// section refers to that one.
 func (p *page) plugin(class string, aliases []string, doc string, keys []plugin.Key) {
 	short := class[strings.LastIndexByte(class, '.')+1:]
 	fmt.Fprintf(&p.text, "\n### `%s`\n\n%s\n", short, strings.TrimSpace(escape(doc)+" Class: "+code(append([]string{class}, aliases...))+"."))
@@ -96,7 +97,7 @@ func (p *page) plugin(class string, aliases []string, doc string, keys []plugin.
 		p.text.WriteString(text)
 		p.lastClass, p.lastTables = short, text
 	} else {
-		fmt.Fprintf(&p.text, "Its keys are those of `%s`.\n", p.lastClass)
+		fmt.Fprintf(&p.text, "It has the same keys as `%s`.\n", p.lastClass)
 	}
 }
 
@@ -104,9 +105,9 @@ func (p *page) section(heading string, keys []plugin.Key) {
 	p.text.WriteString("\n" + heading + "\n" + tables(keys))
 }
 
-// tables returns a row for each key that is obeyed, and one for each reason why keys are refused or harmless.
+// tables returns one row per supported key, and one row per reason for rejecting or ignoring keys.
 func tables(keys []plugin.Key) string {
-	var obeyed strings.Builder
+	var supported strings.Builder
 	for _, k := range keys {
 		if k.Refused != "" || k.Ignored != "" {
 			continue
@@ -120,11 +121,11 @@ func tables(keys []plugin.Key) string {
 		if len(k.OneOf) > 0 {
 			doc += " One of " + code(k.OneOf) + "."
 		}
-		fmt.Fprintf(&obeyed, "| %s | %s | %s |\n", code(append([]string{k.Name}, k.Aliases...)), value, doc)
+		fmt.Fprintf(&supported, "| %s | %s | %s |\n", code(append([]string{k.Name}, k.Aliases...)), value, doc)
 	}
-	return table("| key | default | effect |\n|---|---|---|\n", obeyed.String()) +
-		table("| refused | reason |\n|---|---|\n", byReason(keys, func(k *plugin.Key) string { return k.Refused })) +
-		table("| harmless | reason |\n|---|---|\n", byReason(keys, func(k *plugin.Key) string {
+	return table("| key | default | effect |\n|---|---|---|\n", supported.String()) +
+		table("| rejected | reason |\n|---|---|\n", byReason(keys, func(k *plugin.Key) string { return k.Refused })) +
+		table("| ignored | reason |\n|---|---|\n", byReason(keys, func(k *plugin.Key) string {
 			if k.Refused != "" {
 				return ""
 			}
@@ -157,7 +158,7 @@ func byReason(keys []plugin.Key, reasonOf func(*plugin.Key) string) string {
 	return rows.String()
 }
 
-// code returns a list of words as code.
+// code formats words as a list of Markdown code spans.
 func code(words []string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {

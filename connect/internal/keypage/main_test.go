@@ -8,7 +8,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-func TestKeysWithOneReasonShareARow(t *testing.T) {
+func TestKeysWithTheSameReasonShareARow(t *testing.T) {
 	t.Parallel()
 	got := tables([]plugin.Key{
 		{Name: "a", Ignored: "tuning"},
@@ -17,8 +17,8 @@ func TestKeysWithOneReasonShareARow(t *testing.T) {
 		{Name: "b", Ignored: "tuning"},
 	})
 	want := "\n| key | default | effect |\n|---|---|---|\n| `mode`, `old.mode` | `x` | A \\| b. One of `x`, `y`. |\n" +
-		"\n| refused | reason |\n|---|---|\n| `mask.*` | use a view |\n" +
-		"\n| harmless | reason |\n|---|---|\n| `a`, `b` | tuning |\n"
+		"\n| rejected | reason |\n|---|---|\n| `mask.*` | use a view |\n" +
+		"\n| ignored | reason |\n|---|---|\n| `a`, `b` | tuning |\n"
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

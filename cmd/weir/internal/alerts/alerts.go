@@ -1,8 +1,8 @@
-// Package alerts has the alert rules and the dashboard for those who run Weir.
+// Package alerts provides the Prometheus alert rules and the Grafana dashboard for Weir.
 package alerts
 
 import (
-	_ "embed" // the files
+	_ "embed" // for go:embed
 	"io"
 
 	"github.com/spf13/cobra"
@@ -16,21 +16,21 @@ var rules string
 //go:embed dashboard.json
 var dashboard string
 
-// Command returns weir alerts.
+// Command returns the weir alerts command.
 func Command(c *cli.CLI) *cobra.Command {
-	var board bool
+	var printDashboard bool
 	cmd := &cobra.Command{
 		Use: "alerts", Short: "Print alert rules for Prometheus, or a dashboard for Grafana", Args: cli.Args(cobra.NoArgs),
 		Example: "  weir alerts >weir.rules.yml\n  weir alerts --dashboard >weir.json",
 		RunE: func(*cobra.Command, []string) error {
 			text := rules
-			if board {
+			if printDashboard {
 				text = dashboard
 			}
 			_, err := io.WriteString(c.Out, text)
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&board, "dashboard", false, "print a dashboard for Grafana")
+	cmd.Flags().BoolVar(&printDashboard, "dashboard", false, "print a dashboard for Grafana")
 	return cmd
 }

@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. It has to scrape /metrics of the brokers (weir.admin.listener), of weir dlq serve
-# and of the connect workers.
+# Prometheus alert rules. Prometheus must scrape /metrics on the brokers (weir.admin.listener), on weir dlq serve
+# and on the Connect workers.
 groups:
   - name: weir-dead-letters
     rules:
@@ -7,21 +7,21 @@ groups:
         expr: weir_dlq_kind_age_seconds < 900
         labels: {severity: warning}
         annotations:
-          summary: 'Records fail for a new reason: {{ $labels.class }}'
-          description: 'See them with: weir dlq groups, or weir dlq list --kind {{ $labels.fingerprint }}'
+          summary: 'Records are failing for a new reason: {{ $labels.class }}'
+          description: 'Inspect them with: weir dlq groups, or weir dlq list --kind {{ $labels.fingerprint }}'
       - alert: OldDeadLetters
         expr: weir_dlq_oldest_open_age_seconds > 86400
         labels: {severity: warning}
         annotations:
-          summary: 'Letters in {{ $labels.topic }} wait for {{ $value | humanizeDuration }}'
-          description: 'Send them again (weir dlq replay), or mark them as resolved (weir dlq resolve).'
+          summary: 'Dead letters in {{ $labels.topic }} have been unresolved for {{ $value | humanizeDuration }}'
+          description: 'Replay them (weir dlq replay), or mark them as resolved (weir dlq resolve).'
       - alert: ManyDeadLetters
         expr: sum by (origin) (rate(weir_dlq_letters_total{origin!=""}[10m])) / on (origin) rate(weir_dlq_origin_records_total[10m]) > 0.01
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the records of {{ $labels.origin }} become dead letters'
-          description: 'See why with: weir dlq groups --origin {{ $labels.origin }}'
+          summary: '{{ $value | humanizePercentage }} of the records in {{ $labels.origin }} are becoming dead letters'
+          description: 'Find the cause with: weir dlq groups --origin {{ $labels.origin }}'
   - name: weir
     rules:
       - alert: ConsumerGroupLags
@@ -30,18 +30,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.consumergroup }} is {{ $value }} records behind in {{ $labels.topic }}'
-          description: 'See its members and partitions with: weir group describe {{ $labels.consumergroup }}'
+          description: 'Inspect its members and partitions with: weir group describe {{ $labels.consumergroup }}'
       - alert: DiskFull
         expr: weir_log_directory_full == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'The disk of {{ $labels.instance }} is full, and producers are refused'
-          description: 'Consumers go on. Make room on the disk, or let topics keep less (retention.ms, retention.bytes).'
+          summary: 'The disk of {{ $labels.instance }} is full, and produce requests are rejected'
+          description: 'Consumers can still read. Free disk space, or reduce topic retention (retention.ms, retention.bytes).'
       - alert: ConnectorFailed
         expr: max by (connector) (kafka_connect_connector_task_status{status="FAILED"} or kafka_connect_connector_status{status="FAILED"}) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: 'Connector {{ $labels.connector }} has failed'
-          description: 'See why with: weir connect show {{ $labels.connector }}'
+          description: 'Find the cause with: weir connect show {{ $labels.connector }}'
