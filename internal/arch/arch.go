@@ -1,6 +1,5 @@
-// Package arch reads the source tree and reports where it breaks the house
-// rules: who may import whom, which rooms are pure, how large things may grow,
-// what must be documented. Its test holds the whole repository to them.
+// Package arch checks the source tree against the architecture rules: allowed imports, pure packages, size limits and
+// required doc comments. Its test applies the rules to the whole repository.
 package arch
 
 import (
@@ -16,41 +15,42 @@ import (
 	"strings"
 )
 
-// Module is the import path of the module whose packages are rooms.
+// Module is the import path of the module that is checked.
 const Module = "github.com/weirstream/weir"
 
-// Room is one line of the import table: what a package may import of ours and
-// whether it is pure. An entry ending in /... allows a whole subtree.
-type Room struct {
-	May  []string
+// Package is one entry of the import table.
+type Package struct {
+	// May lists the packages of this module that it may import. An entry ending in /... allows a whole subtree.
+	May []string
+	// Pure forbids I/O, goroutines, locks and clocks, and removes the implicit permission to import the base packages.
 	Pure bool
 }
 
-// Rules are the laws a tree is held to.
+// Rules configures [Check].
 type Rules struct {
-	Rooms map[string]Room // by path below the module, "." is the root
-	Maps  []string        // documents whose map names every package and no other
+	Packages map[string]Package // by path relative to the module; "." is the root
+	Maps     []string           // documents whose package map must list exactly the packages in the tree
 }
 
-// Package is what one folder of non-test Go files says of itself.
-type Package struct {
-	Path    string
-	Imports []string // of ours, below the module, sorted
-	Files   []*File
-	Code    int // lines that are neither blank nor comment
+// ParsedPackage holds the non-test Go files of one directory.
+type ParsedPackage struct {
+	Path      string
+	Imports   []string // packages of this module, as sorted relative paths
+	Files     []*File
+	CodeLines int // lines that are neither blank nor comments
 }
 
 // File is one parsed source file.
 type File struct {
-	Path  string // below the root
+	Path  string // relative to the root
 	Lines []string
 	AST   *ast.File
 	Fset  *token.FileSet
 }
 
-// Load parses every package of the tree at root, tests and nested modules left out.
-func Load(root string) ([]*Package, error) {
-	byPath := map[string]*Package{}
+// Load parses every package under root, except tests and nested modules.
+func Load(root string) ([]*ParsedPackage, error) {
+	byPath := map[string]*ParsedPackage{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -67,20 +67,20 @@ func Load(root string) ([]*Package, error) {
 		}
 		dir := filepath.ToSlash(filepath.Dir(f.Path))
 		if byPath[dir] == nil {
-			byPath[dir] = &Package{Path: dir}
+			byPath[dir] = &ParsedPackage{Path: dir}
 		}
 		byPath[dir].Files = append(byPath[dir].Files, f)
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the tree: %w", err)
+		return nil, fmt.Errorf("read the source tree: %w", err)
 	}
-	packages := make([]*Package, 0, len(byPath))
+	packages := make([]*ParsedPackage, 0, len(byPath))
 	for _, p := range byPath {
-		p.finish()
+		p.summarize()
 		packages = append(packages, p)
 	}
-	slices.SortFunc(packages, func(a, b *Package) int { return strings.Compare(a.Path, b.Path) })
+	slices.SortFunc(packages, func(a, b *ParsedPackage) int { return strings.Compare(a.Path, b.Path) })
 	return packages, nil
 }
 
@@ -116,18 +116,18 @@ func loadFile(root, path string) (*File, error) {
 	return &File{Path: filepath.ToSlash(rel), Lines: lines, AST: tree, Fset: fset}, nil
 }
 
-// forNewerGo reports whether a file waits for a later release of the language,
-// whose syntax this release's parser reads only in part.
+// forNewerGo reports whether a file requires a newer Go release, whose syntax
+// this release's parser may not fully understand.
 func forNewerGo(text []byte) bool { return bytes.HasPrefix(text, []byte("//go:build go1.27\n")) }
 
-// finish derives what is known of the package from its files.
-func (p *Package) finish() {
+// summarize computes Imports and CodeLines from the files.
+func (p *ParsedPackage) summarize() {
 	seen := map[string]bool{}
 	for _, f := range p.Files {
-		p.Code += f.codeLines()
+		p.CodeLines += f.codeLines()
 		for _, spec := range f.AST.Imports {
 			path := strings.Trim(spec.Path.Value, `"`)
-			if rest, ours := strings.CutPrefix(path, Module+"/"); ours && !seen[rest] {
+			if rest, inModule := strings.CutPrefix(path, Module+"/"); inModule && !seen[rest] {
 				seen[rest] = true
 				p.Imports = append(p.Imports, rest)
 			}
@@ -136,7 +136,7 @@ func (p *Package) finish() {
 	slices.Sort(p.Imports)
 }
 
-// codeLines counts the lines that are neither blank nor only comment.
+// codeLines counts the lines that are neither blank nor comment-only.
 func (f *File) codeLines() int {
 	comment := make([]bool, len(f.Lines)+2)
 	for _, group := range f.AST.Comments {
@@ -157,8 +157,8 @@ func (f *File) codeLines() int {
 
 func (f *File) line(pos token.Pos) int { return f.Fset.Position(pos).Line }
 
-// imports returns the import path that name stands for in the file, or "".
-func (f *File) imports(name string) string {
+// importPath returns the import path that name refers to in the file, or "".
+func (f *File) importPath(name string) string {
 	for _, spec := range f.AST.Imports {
 		path := strings.Trim(spec.Path.Value, `"`)
 		local := path[strings.LastIndexByte(path, '/')+1:]

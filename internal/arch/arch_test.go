@@ -9,14 +9,14 @@ import (
 	"testing"
 )
 
-func TestHouse(t *testing.T) {
+func TestRepositoryFollowsRules(t *testing.T) {
 	root := filepath.Join("..", "..")
-	breaches, err := Check(root, Rules{Rooms: rooms(), Maps: []string{"ARCHITECTURE.md"}})
+	violations, err := Check(root, Rules{Packages: importTable(), Maps: []string{"ARCHITECTURE.md"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range breaches {
-		t.Error(b)
+	for _, v := range violations {
+		t.Error(v)
 	}
 	code, tests := countLines(t, root)
 	t.Logf("%d code lines, %d test lines, ratio %.2f", code, tests, float64(tests)/float64(code))
@@ -42,53 +42,53 @@ func countLines(t *testing.T, root string) (code, tests int) {
 	return code, tests
 }
 
-// plant builds a small house with one breach in it.
-type plant struct {
+// violationCase is a set of files that adds one violation to a valid tree.
+type violationCase struct {
 	name  string
 	files map[string]string
 	want  string
 }
 
-func plants() []plant {
-	long := "package brain\n" + strings.Repeat("// filler\n", 606)
+func violationCases() []violationCase {
+	long := "package core\n" + strings.Repeat("// filler\n", 606)
 	body := strings.Repeat("\tprintln()\n", 86)
 	branches := strings.Repeat("\tif x > 1 {\n\t\tprintln()\n\t}\n", 16)
-	big := "package shell\n"
+	big := "package driver\n"
 	for i := range 3001 {
 		big += fmt.Sprintf("const c%d = 1\n", i)
 	}
-	return []plant{
-		{"upward import", map[string]string{"brain/up.go": "package brain\n\nimport _ \"" + Module + "/shell\"\n"}, "brain must not import shell"},
-		{"net in a pure room", map[string]string{"brain/net.go": "package brain\n\nimport _ \"net\"\n"}, "a pure room does not import net"},
-		{"os in a pure room", map[string]string{"brain/os.go": "package brain\n\nimport _ \"os\"\n"}, "a pure room does not import os"},
-		{"lock in a pure room", map[string]string{"brain/lock.go": "package brain\n\nimport _ \"sync\"\n"}, "a pure room does not import sync"},
-		{"goroutine in a pure room", map[string]string{"brain/go.go": "package brain\n\nfunc f() { go f() }\n"}, "starts no goroutine"},
-		{"clock in a pure room", map[string]string{"brain/now.go": "package brain\n\nimport \"time\"\n\nfunc f() time.Time { return time.Now() }\n"}, "does not name time.Now"},
-		{"renamed clock in a pure room", map[string]string{"brain/now.go": "package brain\n\nimport tick \"time\"\n\nfunc f() tick.Time { return tick.Now() }\n"}, "does not name time.Now"},
-		{"unlisted package", map[string]string{"attic/attic.go": "// Package attic is new.\npackage attic\n"}, "attic: not in the import table"},
-		{"vanished package", map[string]string{"shell/shell.go": ""}, "shell: in the import table but not in the tree"},
-		{"no package comment", map[string]string{"brain/brain.go": "package brain\n"}, "brain: no package comment"},
-		{"no doc comment", map[string]string{"brain/doc.go": "package brain\n\nfunc Think() {}\n"}, "exported Think has no doc comment"},
-		{"long file", map[string]string{"brain/long.go": long}, "607 lines, at most 600"},
-		{"long function", map[string]string{"brain/func.go": "package brain\n\nfunc f() {\n" + body + "}\n"}, "f has 88 lines, at most 80"},
-		{"branchy function", map[string]string{"brain/if.go": "package brain\n\nfunc f(x int) {\n" + branches + "}\n"}, "cyclomatic complexity 17"},
-		{"large package", map[string]string{"shell/big.go": big}, "code lines, at most 3000"},
-		{"init", map[string]string{"shell/init.go": "package shell\n\nfunc init() {}\n"}, "init runs behind the reader's back"},
-		{"mutable package variable", map[string]string{"shell/var.go": "package shell\n\nvar count int\n"}, "package variable count can change"},
-		{"file system outside env", map[string]string{"shell/fs.go": "package shell\n\nimport \"os\"\n\nfunc f() { _, _ = os.Open(\"x\") }\n"}, "os.Open goes around internal/env"},
-		{"socket outside env", map[string]string{"shell/dial.go": "package shell\n\nimport \"net\"\n\nfunc f() { _, _ = net.Dial(\"tcp\", \"x\") }\n"}, "net.Dial goes around internal/env"},
-		{"server outside ops", map[string]string{"shell/web.go": "package shell\n\nimport \"net/http\"\n\nfunc f() { _ = &http.Server{} }\n"}, "http.Server serves without the guard"},
-		{"shared client", map[string]string{"shell/web.go": "package shell\n\nimport \"net/http\"\n\nfunc f() { _ = http.DefaultClient }\n"}, "http.DefaultClient uses the client"},
-		{"decoding outside wire", map[string]string{"shell/kmsg.go": "package shell\n\nimport \"github.com/twmb/franz-go/pkg/kmsg\"\n\nfunc f(r kmsg.Request) { _ = r.ReadFrom(nil) }\n"}, "decoded only in broker/internal/wire"},
-		{"Prometheus outside telemetry", map[string]string{"shell/m.go": "package shell\n\nimport _ \"github.com/prometheus/client_golang/prometheus\"\n"}, "only internal/telemetry may import"},
-		{"map without a room", map[string]string{"MAP.md": "<!-- map -->\n| `brain` | x |\n<!-- /map -->\n"}, "the map does not name shell"},
-		{"map with a ghost", map[string]string{"MAP.md": "<!-- map -->\n| `brain` | x |\n| `shell` | x |\n| `ghost` | x |\n<!-- /map -->\n"}, "the map names ghost"},
-		{"no map", map[string]string{"MAP.md": "nothing\n"}, "MAP.md: no map"},
-		{"long chain", chain(), "10 packages on its longest import chain"},
+	return []violationCase{
+		{"upward import", map[string]string{"core/up.go": "package core\n\nimport _ \"" + Module + "/driver\"\n"}, "core must not import driver"},
+		{"net in a pure package", map[string]string{"core/net.go": "package core\n\nimport _ \"net\"\n"}, "a pure package must not import net"},
+		{"os in a pure package", map[string]string{"core/os.go": "package core\n\nimport _ \"os\"\n"}, "a pure package must not import os"},
+		{"lock in a pure package", map[string]string{"core/lock.go": "package core\n\nimport _ \"sync\"\n"}, "a pure package must not import sync"},
+		{"goroutine in a pure package", map[string]string{"core/go.go": "package core\n\nfunc f() { go f() }\n"}, "must not start goroutines"},
+		{"clock in a pure package", map[string]string{"core/now.go": "package core\n\nimport \"time\"\n\nfunc f() time.Time { return time.Now() }\n"}, "must not use time.Now"},
+		{"renamed clock in a pure package", map[string]string{"core/now.go": "package core\n\nimport tick \"time\"\n\nfunc f() tick.Time { return tick.Now() }\n"}, "must not use time.Now"},
+		{"unlisted package", map[string]string{"extra/extra.go": "// Package extra is new.\npackage extra\n"}, "extra: not in the import table"},
+		{"deleted package", map[string]string{"driver/driver.go": ""}, "driver: in the import table but not in the tree"},
+		{"no package comment", map[string]string{"core/core.go": "package core\n"}, "core: no package comment"},
+		{"no doc comment", map[string]string{"core/doc.go": "package core\n\nfunc Step() {}\n"}, "exported Step has no doc comment"},
+		{"long file", map[string]string{"core/long.go": long}, "607 lines, at most 600"},
+		{"long function", map[string]string{"core/func.go": "package core\n\nfunc f() {\n" + body + "}\n"}, "f has 88 lines, at most 80"},
+		{"complex function", map[string]string{"core/if.go": "package core\n\nfunc f(x int) {\n" + branches + "}\n"}, "cyclomatic complexity 17"},
+		{"large package", map[string]string{"driver/big.go": big}, "code lines, at most 3000"},
+		{"init", map[string]string{"driver/init.go": "package driver\n\nfunc init() {}\n"}, "init functions hide side effects"},
+		{"mutable package variable", map[string]string{"driver/var.go": "package driver\n\nvar count int\n"}, "package variable count is mutable"},
+		{"file system outside env", map[string]string{"driver/fs.go": "package driver\n\nimport \"os\"\n\nfunc f() { _, _ = os.Open(\"x\") }\n"}, "os.Open bypasses internal/env"},
+		{"socket outside env", map[string]string{"driver/dial.go": "package driver\n\nimport \"net\"\n\nfunc f() { _, _ = net.Dial(\"tcp\", \"x\") }\n"}, "net.Dial bypasses internal/env"},
+		{"server outside ops", map[string]string{"driver/web.go": "package driver\n\nimport \"net/http\"\n\nfunc f() { _ = &http.Server{} }\n"}, "http.Server serves without the guard"},
+		{"shared client", map[string]string{"driver/web.go": "package driver\n\nimport \"net/http\"\n\nfunc f() { _ = http.DefaultClient }\n"}, "http.DefaultClient uses the process-wide client"},
+		{"decoding outside wire", map[string]string{"driver/kmsg.go": "package driver\n\nimport \"github.com/twmb/franz-go/pkg/kmsg\"\n\nfunc f(r kmsg.Request) { _ = r.ReadFrom(nil) }\n"}, "decoded only in broker/internal/wire"},
+		{"Prometheus outside telemetry", map[string]string{"driver/m.go": "package driver\n\nimport _ \"github.com/prometheus/client_golang/prometheus\"\n"}, "only internal/telemetry may import"},
+		{"map without a package", map[string]string{"MAP.md": "<!-- map -->\n| `core` | x |\n<!-- /map -->\n"}, "the package map does not list driver"},
+		{"map with a nonexistent package", map[string]string{"MAP.md": "<!-- map -->\n| `core` | x |\n| `driver` | x |\n| `missing` | x |\n<!-- /map -->\n"}, "the package map lists missing"},
+		{"no map", map[string]string{"MAP.md": "nothing\n"}, "MAP.md: no package map"},
+		{"long chain", longChainFiles(), "10 packages on its longest import chain"},
 	}
 }
 
-func chain() map[string]string {
+func longChainFiles() map[string]string {
 	files := map[string]string{}
 	for i := range 10 {
 		next := ""
@@ -100,22 +100,22 @@ func chain() map[string]string {
 	return files
 }
 
-func TestCheckReportsPlantedBreaches(t *testing.T) {
-	sound := map[string]string{
-		"brain/brain.go": "// Package brain decides.\npackage brain\n\nimport \"errors\"\n\n// ErrDoubt is returned when in doubt.\nvar ErrDoubt = errors.New(\"doubt\")\n",
-		"shell/shell.go": "// Package shell acts.\npackage shell\n\nimport _ \"" + Module + "/brain\"\n",
-		"MAP.md":         "<!-- map -->\n| `brain` | x |\n| `shell` | x |\n<!-- /map -->\n",
+func TestCheckReportsViolations(t *testing.T) {
+	valid := map[string]string{
+		"core/core.go":     "// Package core decides.\npackage core\n\nimport \"errors\"\n\n// ErrInvalid reports invalid input.\nvar ErrInvalid = errors.New(\"invalid\")\n",
+		"driver/driver.go": "// Package driver acts.\npackage driver\n\nimport _ \"" + Module + "/core\"\n",
+		"MAP.md":           "<!-- map -->\n| `core` | x |\n| `driver` | x |\n<!-- /map -->\n",
 	}
-	if got := checkTree(t, sound); len(got) != 0 {
-		t.Fatalf("the sound house is refused: %q", got)
+	if got := checkTree(t, valid); len(got) != 0 {
+		t.Fatalf("violations in the valid tree: %q", got)
 	}
-	for _, p := range plants() {
+	for _, p := range violationCases() {
 		t.Run(p.name, func(t *testing.T) {
 			files := map[string]string{}
-			maps.Copy(files, sound)
+			maps.Copy(files, valid)
 			maps.Copy(files, p.files)
 			if got := strings.Join(checkTree(t, files), "\n"); !strings.Contains(got, p.want) {
-				t.Errorf("want a breach with %q, got:\n%s", p.want, got)
+				t.Errorf("want a violation with %q, got:\n%s", p.want, got)
 			}
 		})
 	}
@@ -136,31 +136,31 @@ func checkTree(t *testing.T, files map[string]string) []string {
 			t.Fatal(err)
 		}
 	}
-	rules := Rules{Maps: []string{"MAP.md"}, Rooms: map[string]Room{"brain": {Pure: true}, "shell": {May: []string{"brain"}}}}
+	rules := Rules{Maps: []string{"MAP.md"}, Packages: map[string]Package{"core": {Pure: true}, "driver": {May: []string{"core"}}}}
 	for i := range 10 {
 		if _, deep := files["deep/d0/d.go"]; deep {
-			rules.Rooms[fmt.Sprintf("deep/d%d", i)] = Room{May: []string{"deep/..."}}
+			rules.Packages[fmt.Sprintf("deep/d%d", i)] = Package{May: []string{"deep/..."}}
 		}
 	}
-	breaches, err := Check(root, rules)
+	violations, err := Check(root, rules)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return breaches
+	return violations
 }
 
-func TestCheckReportsWhatItCannotRead(t *testing.T) {
+func TestCheckFailsOnUnreadableInput(t *testing.T) {
 	if _, err := Check(filepath.Join(t.TempDir(), "gone"), Rules{}); err == nil {
-		t.Error("a missing tree is no error")
+		t.Error("Check accepted a missing tree")
 	}
 	root := t.TempDir()
 	if err := os.WriteFile(filepath.Join(root, "x.go"), []byte("not go"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Check(root, Rules{}); err == nil {
-		t.Error("a file that does not parse is no error")
+		t.Error("Check accepted a file that does not parse")
 	}
 	if _, err := Check(t.TempDir(), Rules{Maps: []string{"gone.md"}}); err == nil {
-		t.Error("a missing map is no error")
+		t.Error("Check accepted a missing package map")
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// checkCalls keeps the file system, sockets and kmsg's decoder in the rooms made for them.
-func checkCalls(p *Package, f *File) []string {
+// checkCalls reports uses of the file system, sockets, net/http and kmsg's decoder outside the packages that wrap them.
+func checkCalls(p *ParsedPackage, f *File) []string {
 	var out []string
 	ast.Inspect(f.AST, func(node ast.Node) bool {
 		sel, ok := node.(*ast.SelectorExpr)
@@ -16,15 +16,15 @@ func checkCalls(p *Package, f *File) []string {
 			return true
 		}
 		at := fmt.Sprintf("%s:%d", f.Path, f.line(sel.Pos()))
-		if sel.Sel.Name == "ReadFrom" && p.Path != "broker/internal/wire" && f.imports("kmsg") != "" {
-			out = append(out, at+": bytes are decoded only in broker/internal/wire, behind its budget")
+		if sel.Sel.Name == "ReadFrom" && p.Path != "broker/internal/wire" && f.importPath("kmsg") != "" {
+			out = append(out, at+": Kafka messages are decoded only in broker/internal/wire, which limits allocations")
 		}
-		if name, ok := sel.X.(*ast.Ident); ok && !mayTouchMachine(p.Path) && touchesMachine(f.imports(name.Name), sel.Sel.Name) {
-			out = append(out, fmt.Sprintf("%s: %s.%s goes around internal/env; take the file system and network from there", at, name.Name, sel.Sel.Name))
+		if name, ok := sel.X.(*ast.Ident); ok && !mayUseOS(p.Path) && usesOS(f.importPath(name.Name), sel.Sel.Name) {
+			out = append(out, fmt.Sprintf("%s: %s.%s bypasses internal/env; use its file system and network", at, name.Name, sel.Sel.Name))
 		}
-		if name, ok := sel.X.(*ast.Ident); ok && f.imports(name.Name) == "net/http" {
-			if why := bypassesKit(p.Path, sel.Sel.Name); why != "" {
-				out = append(out, fmt.Sprintf("%s: %s.%s %s", at, name.Name, sel.Sel.Name, why))
+		if name, ok := sel.X.(*ast.Ident); ok && f.importPath(name.Name) == "net/http" {
+			if reason := httpViolation(p.Path, sel.Sel.Name); reason != "" {
+				out = append(out, fmt.Sprintf("%s: %s.%s %s", at, name.Name, sel.Sel.Name, reason))
 			}
 		}
 		return true
@@ -33,7 +33,7 @@ func checkCalls(p *Package, f *File) []string {
 }
 
 // checkPrometheusImports reports imports of the Prometheus client outside internal/telemetry.
-func checkPrometheusImports(p *Package, f *File) []string {
+func checkPrometheusImports(p *ParsedPackage, f *File) []string {
 	for _, spec := range f.AST.Imports {
 		if p.Path != "internal/telemetry" && strings.HasPrefix(spec.Path.Value, `"github.com/prometheus/`) {
 			return []string{f.Path + ": only internal/telemetry may import the Prometheus client; use internal/telemetry/metric"}
@@ -42,9 +42,9 @@ func checkPrometheusImports(p *Package, f *File) []string {
 	return nil
 }
 
-// bypassesKit returns why a package may not use a name of net/http, or "". Examples are exempt: they show programs of users,
-// who cannot import the kit.
-func bypassesKit(path, name string) string {
+// httpViolation returns the reason why a package may not use an identifier of net/http, or "" if it may. Examples are
+// exempt: they model users' programs, which cannot import internal/ops or internal/rest.
+func httpViolation(path, name string) string {
 	if path == "internal/ops" || strings.HasPrefix(path, "examples/") {
 		return ""
 	}
@@ -52,20 +52,20 @@ func bypassesKit(path, name string) string {
 	case "Server", "Serve", "ServeTLS", "ListenAndServe", "ListenAndServeTLS":
 		return "serves without the guard and the timeouts; use internal/ops"
 	case "DefaultClient", "Get", "Head", "Post", "PostForm":
-		return "uses the client that the whole process shares, which has no timeout; use rest.Client, or a client of your own"
+		return "uses the process-wide client, which has no timeout; use rest.Client, or a client of your own"
 	}
 	return ""
 }
 
-func mayTouchMachine(path string) bool {
+func mayUseOS(path string) bool {
 	return path == "internal/env" || path == "internal/arch" ||
 		slices.ContainsFunc([]string{"bench", "cmd/", "examples/", "conformance"}, func(prefix string) bool {
 			return strings.HasPrefix(path, prefix)
 		})
 }
 
-// touchesMachine says that a name of package os or net opens a file or a socket.
-func touchesMachine(pkg, name string) bool {
+// usesOS reports whether a function of package os or net accesses a file or a socket.
+func usesOS(pkg, name string) bool {
 	switch pkg {
 	case "os":
 		return slices.Contains([]string{
@@ -78,23 +78,23 @@ func touchesMachine(pkg, name string) bool {
 	return false
 }
 
-// checkPure reports what a pure room may not do: start goroutines, read a
-// clock, lock, or reach the machine.
+// checkPure reports code in a pure package that starts goroutines, reads a clock,
+// takes locks, or does I/O.
 func checkPure(f *File) []string {
 	var out []string
 	for _, spec := range f.AST.Imports {
 		path := strings.Trim(spec.Path.Value, `"`)
 		if slices.Contains([]string{"net", "os", "sync", "sync/atomic", "syscall", "golang.org/x/sync/errgroup"}, path) {
-			out = append(out, fmt.Sprintf("%s:%d: a pure room does not import %s; let the shell around it act", f.Path, f.line(spec.Pos()), path))
+			out = append(out, fmt.Sprintf("%s:%d: a pure package must not import %s; move the side effect to its caller", f.Path, f.line(spec.Pos()), path))
 		}
 	}
 	ast.Inspect(f.AST, func(node ast.Node) bool {
 		switch x := node.(type) {
 		case *ast.GoStmt:
-			out = append(out, fmt.Sprintf("%s:%d: a pure room starts no goroutine", f.Path, f.line(x.Pos())))
+			out = append(out, fmt.Sprintf("%s:%d: a pure package must not start goroutines", f.Path, f.line(x.Pos())))
 		case *ast.SelectorExpr:
-			if name, ok := x.X.(*ast.Ident); ok && f.imports(name.Name) == "time" && readsClock(x.Sel.Name) {
-				out = append(out, fmt.Sprintf("%s:%d: a pure room does not name time.%s; take the time as a parameter", f.Path, f.line(x.Pos()), x.Sel.Name))
+			if name, ok := x.X.(*ast.Ident); ok && f.importPath(name.Name) == "time" && readsClock(x.Sel.Name) {
+				out = append(out, fmt.Sprintf("%s:%d: a pure package must not use time.%s; take the time as a parameter", f.Path, f.line(x.Pos()), x.Sel.Name))
 			}
 		}
 		return true

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// The budgets of the house.
+// Size and complexity limits.
 const (
 	maxFileLines    = 600
 	maxFuncLines    = 80
@@ -20,13 +20,13 @@ const (
 	maxImportChain  = 9
 )
 
-// ground is what every room may import.
-func ground() []string {
+// basePackages returns the packages that every package may import, unless it is pure.
+func basePackages() []string {
 	return []string{"internal/env", "internal/config", "internal/telemetry/...", "internal/dlqheaders", "internal/textfile"}
 }
 
-// Check returns one line for each breach of the rules in the tree at root,
-// each with what to do about it.
+// Check returns one message for each rule violation in the tree at root.
+// Each message says how to fix the violation.
 func Check(root string, rules Rules) ([]string, error) {
 	packages, err := Load(root)
 	if err != nil {
@@ -36,37 +36,37 @@ func Check(root string, rules Rules) ([]string, error) {
 	out = append(out, checkTable(packages, rules)...)
 	out = append(out, checkChains(packages)...)
 	for _, p := range packages {
-		out = append(out, checkPackage(p, rules.Rooms[p.Path])...)
+		out = append(out, checkPackage(p, rules.Packages[p.Path])...)
 	}
 	for _, doc := range rules.Maps {
-		breaches, err := checkMap(root, doc, packages)
+		violations, err := checkMap(root, doc, packages)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, breaches...)
+		out = append(out, violations...)
 	}
 	slices.Sort(out)
 	return out, nil
 }
 
-// checkTable holds the imports to the table, and the table to the tree.
-func checkTable(packages []*Package, rules Rules) []string {
+// checkTable checks all imports against the import table, and that the table lists exactly the packages in the tree.
+func checkTable(packages []*ParsedPackage, rules Rules) []string {
 	var out []string
 	exists := map[string]bool{}
 	for _, p := range packages {
 		exists[p.Path] = true
-		room, listed := rules.Rooms[p.Path]
+		entry, listed := rules.Packages[p.Path]
 		if !listed {
-			out = append(out, p.Path+": not in the import table; give the room a line there or fold it into another")
+			out = append(out, p.Path+": not in the import table; add it there, or merge it into another package")
 			continue
 		}
 		for _, imported := range p.Imports {
-			if !mayImport(room, imported) {
-				out = append(out, fmt.Sprintf("%s must not import %s: arrows run down the house; declare the interface you need in %s", p.Path, imported, p.Path))
+			if !mayImport(entry, imported) {
+				out = append(out, fmt.Sprintf("%s must not import %s: imports must point to lower layers; declare the interface you need in %s", p.Path, imported, p.Path))
 			}
 		}
 	}
-	for path := range rules.Rooms {
+	for path := range rules.Packages {
 		if !exists[path] {
 			out = append(out, path+": in the import table but not in the tree; delete the line")
 		}
@@ -74,19 +74,19 @@ func checkTable(packages []*Package, rules Rules) []string {
 	return out
 }
 
-func mayImport(room Room, imported string) bool {
-	allowed := room.May
-	if !room.Pure {
-		allowed = slices.Concat(allowed, ground())
+func mayImport(entry Package, imported string) bool {
+	allowed := entry.May
+	if !entry.Pure {
+		allowed = slices.Concat(allowed, basePackages())
 	}
-	return slices.ContainsFunc(allowed, func(entry string) bool {
-		tree, whole := strings.CutSuffix(entry, "...")
-		return entry == imported || whole && strings.HasPrefix(imported+"/", tree)
+	return slices.ContainsFunc(allowed, func(pattern string) bool {
+		prefix, isSubtree := strings.CutSuffix(pattern, "...")
+		return pattern == imported || isSubtree && strings.HasPrefix(imported+"/", prefix)
 	})
 }
 
-// checkChains bounds the longest chain of imports.
-func checkChains(packages []*Package) []string {
+// checkChains limits the length of import chains.
+func checkChains(packages []*ParsedPackage) []string {
 	imports := map[string][]string{}
 	for _, p := range packages {
 		imports[p.Path] = p.Imports
@@ -95,7 +95,7 @@ func checkChains(packages []*Package) []string {
 	var measure func(path string) int
 	measure = func(path string) int {
 		if depth[path] == 0 {
-			depth[path] = 1 // a cycle, which the compiler refuses, ends here
+			depth[path] = 1 // stops the recursion on a cycle, which the compiler rejects anyway
 			deepest := 0
 			for _, i := range imports[path] {
 				deepest = max(deepest, measure(i))
@@ -106,16 +106,16 @@ func checkChains(packages []*Package) []string {
 	}
 	var out []string
 	for _, p := range packages {
-		onTop := strings.HasPrefix(p.Path, "cmd/") || strings.HasPrefix(p.Path, "examples/") || p.Path == "internal/testcluster"
-		if d := measure(p.Path); d > maxImportChain && !onTop {
+		exempt := strings.HasPrefix(p.Path, "cmd/") || strings.HasPrefix(p.Path, "examples/") || p.Path == "internal/testcluster"
+		if d := measure(p.Path); d > maxImportChain && !exempt {
 			out = append(out, fmt.Sprintf("%s: %d packages on its longest import chain, at most %d; flatten it", p.Path, d, maxImportChain))
 		}
 	}
 	return out
 }
 
-// checkPackage holds one package to purity, budgets and documentation.
-func checkPackage(p *Package, room Room) []string {
+// checkPackage checks one package's purity, size and documentation.
+func checkPackage(p *ParsedPackage, entry Package) []string {
 	var out []string
 	documented := false
 	for _, f := range p.Files {
@@ -128,20 +128,20 @@ func checkPackage(p *Package, room Room) []string {
 		}
 		out = append(out, checkCalls(p, f)...)
 		out = append(out, checkPrometheusImports(p, f)...)
-		if room.Pure {
+		if entry.Pure {
 			out = append(out, checkPure(f)...)
 		}
 	}
 	if !documented {
-		out = append(out, p.Path+": no package comment; say in one sentence what the room is for")
+		out = append(out, p.Path+": no package comment; say in one sentence what the package is for")
 	}
-	if p.Code > maxPackageLines {
-		out = append(out, fmt.Sprintf("%s: %d code lines, at most %d; split the room", p.Path, p.Code, maxPackageLines))
+	if p.CodeLines > maxPackageLines {
+		out = append(out, fmt.Sprintf("%s: %d code lines, at most %d; split the package", p.Path, p.CodeLines, maxPackageLines))
 	}
 	return out
 }
 
-// checkDecl holds one top-level declaration to size, documentation and state.
+// checkDecl checks one top-level declaration for size, documentation and mutable global state.
 func checkDecl(f *File, decl ast.Decl) []string {
 	at := fmt.Sprintf("%s:%d", f.Path, f.line(decl.Pos()))
 	switch d := decl.(type) {
@@ -166,10 +166,10 @@ func checkFunc(f *File, d *ast.FuncDecl, at string) []string {
 		out = append(out, fmt.Sprintf("%s: %s has cyclomatic complexity %d, at most %d; split it", at, d.Name.Name, c, maxComplexity))
 	}
 	if d.Recv == nil && d.Name.Name == "init" {
-		out = append(out, at+": init runs behind the reader's back; call it from a constructor")
+		out = append(out, at+": init functions hide side effects; move the code to a constructor")
 	}
 	if d.Name.IsExported() && d.Doc == nil && exportedReceiver(d) {
-		out = append(out, fmt.Sprintf("%s: exported %s has no doc comment; give its contract", at, d.Name.Name))
+		out = append(out, fmt.Sprintf("%s: exported %s has no doc comment; document its behavior", at, d.Name.Name))
 	}
 	return out
 }
@@ -199,7 +199,7 @@ func checkSpec(d *ast.GenDecl, spec ast.Spec, at string) []string {
 	switch s := spec.(type) {
 	case *ast.TypeSpec:
 		if s.Name.IsExported() && d.Doc == nil && s.Doc == nil {
-			return []string{fmt.Sprintf("%s: exported %s has no doc comment; give its contract", at, s.Name.Name)}
+			return []string{fmt.Sprintf("%s: exported %s has no doc comment; document its behavior", at, s.Name.Name)}
 		}
 	case *ast.ValueSpec:
 		var out []string
@@ -207,8 +207,8 @@ func checkSpec(d *ast.GenDecl, spec ast.Spec, at string) []string {
 			if name.IsExported() && d.Doc == nil && s.Doc == nil && s.Comment == nil {
 				out = append(out, fmt.Sprintf("%s: exported %s has no doc comment; say what it means", at, name.Name))
 			}
-			if d.Tok == token.VAR && !constant(d, s, name.Name) {
-				out = append(out, fmt.Sprintf("%s: package variable %s can change; make it a constant, a function or a field", at, name.Name))
+			if d.Tok == token.VAR && !isEffectivelyConstant(d, s, name.Name) {
+				out = append(out, fmt.Sprintf("%s: package variable %s is mutable; make it a constant, a function or a field", at, name.Name))
 			}
 		}
 		return out
@@ -216,9 +216,9 @@ func checkSpec(d *ast.GenDecl, spec ast.Spec, at string) []string {
 	return nil
 }
 
-// constant says that a package variable is never assigned again by custom:
+// isEffectivelyConstant reports whether a package variable is, by convention, never reassigned:
 // error sentinels, interface assertions, embedded files, compiled patterns.
-func constant(d *ast.GenDecl, s *ast.ValueSpec, name string) bool {
+func isEffectivelyConstant(d *ast.GenDecl, s *ast.ValueSpec, name string) bool {
 	if name == "_" || strings.HasPrefix(name, "err") || strings.HasPrefix(name, "Err") {
 		return true
 	}
@@ -237,7 +237,7 @@ func constant(d *ast.GenDecl, s *ast.ValueSpec, name string) bool {
 	return false
 }
 
-// complexity counts the decisions of a function, closures included.
+// complexity returns a function's cyclomatic complexity, including its closures.
 func complexity(d *ast.FuncDecl) int {
 	n := 1
 	ast.Inspect(d, func(node ast.Node) bool {
@@ -262,31 +262,31 @@ func complexity(d *ast.FuncDecl) int {
 	return n
 }
 
-// checkMap holds the map of a document, the lines between "<!-- map -->" and
-// "<!-- /map -->" that start with "| `path`", to the packages of the tree.
-func checkMap(root, doc string, packages []*Package) ([]string, error) {
+// checkMap compares a document's package map with the packages in the tree. The map consists of the lines between
+// "<!-- map -->" and "<!-- /map -->" that start with "| `path`".
+func checkMap(root, doc string, packages []*ParsedPackage) ([]string, error) {
 	text, err := os.ReadFile(filepath.Clean(filepath.Join(root, doc)))
 	if err != nil {
-		return nil, fmt.Errorf("read the map: %w", err)
+		return nil, fmt.Errorf("read the package map: %w", err)
 	}
 	_, rest, _ := strings.Cut(string(text), "<!-- map -->")
 	body, _, found := strings.Cut(rest, "<!-- /map -->")
 	if !found {
-		return []string{doc + ": no map; put the table of packages between <!-- map --> and <!-- /map -->"}, nil
+		return []string{doc + ": no package map; put the table of packages between <!-- map --> and <!-- /map -->"}, nil
 	}
-	named := map[string]bool{}
+	listed := map[string]bool{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(body, -1) {
-		named[m[1]] = true
+		listed[m[1]] = true
 	}
 	var out []string
 	for _, p := range packages {
-		if !named[p.Path] {
-			out = append(out, fmt.Sprintf("%s: the map does not name %s", doc, p.Path))
+		if !listed[p.Path] {
+			out = append(out, fmt.Sprintf("%s: the package map does not list %s", doc, p.Path))
 		}
-		delete(named, p.Path)
+		delete(listed, p.Path)
 	}
-	for path := range named {
-		out = append(out, fmt.Sprintf("%s: the map names %s, which is not in the tree", doc, path))
+	for path := range listed {
+		out = append(out, fmt.Sprintf("%s: the package map lists %s, which is not in the tree", doc, path))
 	}
 	return out, nil
 }

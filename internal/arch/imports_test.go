@@ -2,12 +2,12 @@ package arch
 
 import "slices"
 
-// rooms is the import table of the house: every package of the tree, what it
-// may import of ours beside the ground, and whether it is pure.
-func rooms() map[string]Room {
+// importTable lists every package in the repository, the packages of this module that it may import in addition to the
+// base packages, and whether it is pure.
+func importTable() map[string]Package {
 	const b = "broker/internal/"
 	return merge(
-		map[string]Room{
+		map[string]Package{
 			"internal/arch":             {},
 			"internal/env":              {},
 			"internal/config":           {},
@@ -25,7 +25,7 @@ func rooms() map[string]Room {
 			"internal/rest":             {},
 			"internal/released":         {May: []string{"broker", "statestore", "streams/..."}},
 		},
-		map[string]Room{
+		map[string]Package{
 			"broker":                   {May: []string{"internal/dirstatus", "internal/ops", b + "..."}},
 			"broker/logdir":            {May: []string{b + "commitlog/...", b + "record", b + "producer", b + "machine/field", b + "txn", b + "metadata"}},
 			"broker/nullbroker":        {May: []string{b + "record", b + "wire"}},
@@ -33,11 +33,11 @@ func rooms() map[string]Room {
 			b + "wire":                 {},
 			b + "api":                  {May: []string{b + "api/..."}},
 			b + "api/route":            {May: []string{b + "commitlog", b + "metadata", b + "auth", b + "quota", b + "wire"}},
-			b + "api/data":             {May: apiRooms()},
-			b + "api/group":            {May: apiRooms()},
-			b + "api/txn":              {May: apiRooms()},
-			b + "api/admin":            {May: append(apiRooms(), b+"peer", "internal/dirstatus")},
-			b + "api/peers":            {May: append(apiRooms(), b+"peer", b+"isr")},
+			b + "api/data":             {May: apiImports()},
+			b + "api/group":            {May: apiImports()},
+			b + "api/txn":              {May: apiImports()},
+			b + "api/admin":            {May: append(apiImports(), b+"peer", "internal/dirstatus")},
+			b + "api/peers":            {May: append(apiImports(), b+"peer", b+"isr")},
 			b + "fetchsession":         {Pure: true},
 			b + "machine":              {Pure: true},
 			b + "machine/field":        {Pure: true},
@@ -77,7 +77,7 @@ func rooms() map[string]Room {
 			b + "auth":                 {May: []string{b + "metadata"}},
 			b + "quota":                {May: []string{b + "metadata"}},
 		},
-		map[string]Room{
+		map[string]Package{
 			"streams":                           {May: []string{"internal/topology", "streams/internal/...", "streams/processor", "streams/serde", "statestore", "statestore/pebble"}},
 			"streams/internal/storedb":          {May: []string{"statestore"}, Pure: true},
 			"streams/internal/writebuffer":      {May: []string{"statestore"}},
@@ -106,7 +106,7 @@ func rooms() map[string]Room {
 			"statestore/leveldb":                {May: []string{"statestore"}},
 			"statestore/storetest":              {May: []string{"statestore"}},
 		},
-		map[string]Room{
+		map[string]Package{
 			"connect/connectors/sql/internal/changeevent": {May: []string{"connect/plugin", "connect/connectors/sql/internal/database"}},
 			"connect/internal/sinkstate":                  {},
 
@@ -137,7 +137,7 @@ func rooms() map[string]Room {
 				"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/change", "connect/connectors/postgres/internal/...",
 			}},
 		},
-		map[string]Room{
+		map[string]Package{
 			"connect":                    {May: []string{"connect/...", "internal/ops"}},
 			"connect/plugin":             {},
 			"connect/plugin/plugintest":  {May: []string{"connect/plugin", "connect/convert"}},
@@ -161,7 +161,7 @@ func rooms() map[string]Room {
 			"consumer":                   {May: []string{"consumer/internal/flow", "delay", "internal/delayformat", "internal/kafka"}},
 			"consumer/internal/flow":     {Pure: true},
 		},
-		map[string]Room{
+		map[string]Package{
 			"delay":                   {May: []string{"internal/delayformat"}},
 			"delay/internal/timeline": {May: []string{"internal/delayformat", "statestore"}, Pure: true},
 			"delay/internal/owner":    {May: []string{"delay/internal/timeline", "internal/delayformat", "internal/kafka", "statestore"}},
@@ -169,14 +169,14 @@ func rooms() map[string]Room {
 			"internal/delaytopics":    {May: []string{"internal/delayformat", "internal/kafka"}},
 			"examples/delay-queue":    {May: []string{"delay", "delay/service", "internal/testcluster"}},
 		},
-		map[string]Room{
+		map[string]Package{
 			"deadletter":                  {May: []string{"deadletter/internal/...", "internal/kafka", "internal/ops"}},
 			"deadletter/internal/service": {May: []string{"deadletter/internal/index", "internal/kafka", "internal/rest"}},
 			"deadletter/internal/index":   {May: []string{"internal/dlqheaders"}, Pure: true},
 			"deadletter/internal/rest":    {May: []string{"deadletter/internal/service", "deadletter/internal/index", "internal/rest"}},
 			"examples/dlq":                {May: []string{"consumer", "deadletter", "internal/testcluster"}},
 		},
-		map[string]Room{
+		map[string]Package{
 			"bench":              {May: []string{"bench/...", "streams", "streams/serde"}},
 			"bench/idle":         {May: []string{"bench/process", "consumer"}},
 			"bench/carry":        {May: []string{"bench/process", "internal/rest"}},
@@ -191,14 +191,14 @@ func rooms() map[string]Room {
 			"examples/wordcount": {May: []string{"broker", "streams", "streams/serde"}},
 			"docs":               {},
 		},
-		commandRooms(),
+		commandPackages(),
 	)
 }
 
-// commandRooms are the packages of the binary.
-func commandRooms() map[string]Room {
+// commandPackages returns the import table entries of the weir binary.
+func commandPackages() map[string]Package {
 	const c = "cmd/weir/internal/"
-	return map[string]Room{
+	return map[string]Package{
 		"cmd/weir":         {May: []string{c + "...", "broker"}},
 		c + "alerts":       {May: []string{c + "cli"}},
 		c + "bench":        {May: []string{"bench", "bench/process", "broker/nullbroker", c + "cli"}},
@@ -220,22 +220,22 @@ func commandRooms() map[string]Room {
 	}
 }
 
-// apiRooms are what an API handler may ask.
-func apiRooms() []string {
+// apiImports returns the packages that an API handler may import.
+func apiImports() []string {
 	const b = "broker/internal/"
-	rooms := []string{"api/route", "coordinator", "group", "txn", "partition", "metadata", "fetchsession", "record", "wire"}
-	for i := range rooms {
-		rooms[i] = b + rooms[i]
+	paths := []string{"api/route", "coordinator", "group", "txn", "partition", "metadata", "fetchsession", "record", "wire"}
+	for i := range paths {
+		paths[i] = b + paths[i]
 	}
-	return rooms
+	return paths
 }
 
-func merge(tables ...map[string]Room) map[string]Room {
-	all := map[string]Room{}
+func merge(tables ...map[string]Package) map[string]Package {
+	all := map[string]Package{}
 	for _, table := range tables {
-		for path, room := range table {
-			room.May = slices.Clip(room.May)
-			all[path] = room
+		for path, entry := range table {
+			entry.May = slices.Clip(entry.May)
+			all[path] = entry
 		}
 	}
 	return all
