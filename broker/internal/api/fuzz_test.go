@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/route"
 )
 
-// FuzzRequests: whatever stands behind the header of a request of any key and version, it is answered
-// or refused, and the answer can be read. The first byte picks the key, the second the version.
+// FuzzRequests checks that any request body, for any key and version, is either rejected or gets a response that
+// can be decoded. The first byte selects the key, the second the version.
 func FuzzRequests(f *testing.F) {
 	for i, r := range Table(Deps{}) {
 		for version := r.Min; version <= r.Max; version++ {

@@ -1,4 +1,4 @@
-// Package api is the list of everything this broker answers, and nothing else.
+// Package api holds the routing table: one handler for each Kafka API that the broker serves.
 package api
 
 import (
@@ -12,22 +12,21 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/txn"
 )
 
-// Deps are what the handlers ask. Nothing of it is touched before a request comes,
-// so a table made of zero Deps still tells what is served.
+// Deps holds the dependencies of the handlers. None is used before a request arrives, so a table built from
+// zero Deps still lists the supported APIs.
 type Deps struct {
 	Data        data.Deps
 	Admin       admin.Deps
 	Txn         txn.Deps
 	Coordinator group.Coordinator
-	Random      io.Reader // ids of group members
+	Random      io.Reader // source of group member ids
 	Logger      *slog.Logger
 }
 
-// transactionPartition is where a transactional id is kept.
+// transactionPartition returns the __transaction_state partition of a transactional id.
 func (d *Deps) transactionPartition(id string) int32 { return d.Txn.Coordinator.Partition(id) }
 
-// Table lists the routes in the order of their keys. The version range of each
-// stands with its handler.
+// Table returns the routes, sorted by API key. Each handler declares its own version range.
 func Table(d Deps) []route.Route {
 	groups, images, may := d.Coordinator, d.Data.Image, d.Data.Authorizer
 	var table []route.Route

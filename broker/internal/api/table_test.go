@@ -33,7 +33,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// kafka is what Apache Kafka 4.3.1 answers to ApiVersions for the keys served here.
+// kafkaVersions returns the version ranges that Apache Kafka 4.3.1 advertises for the APIs that Weir serves.
 func kafka() map[int16][2]int16 {
 	return map[int16][2]int16{
 		0: {0, 13}, 1: {4, 18}, 2: {1, 11}, 3: {0, 13}, 8: {2, 10}, 9: {1, 10}, 10: {0, 6}, 11: {0, 9}, 12: {0, 4},
@@ -48,16 +48,16 @@ func TestTheTableHasKafkasRanges(t *testing.T) {
 	for _, r := range Table(Deps{}) {
 		got[r.Key] = [2]int16{r.Min, r.Max}
 		if r.Key <= last {
-			t.Errorf("%s stands behind key %d", r.Name, last)
+			t.Errorf("%s is out of order after key %d", r.Name, last)
 		}
 		last = r.Key
 	}
 	if diff := cmp.Diff(kafka(), got); diff != "" {
-		t.Errorf("Kafka's ranges and ours (-kafka +weir):\n%s", diff)
+		t.Errorf("version ranges differ (-kafka +weir):\n%s", diff)
 	}
 }
 
-// nothing is a broker that serves nothing.
+// noCoordinator fails every request with NOT_COORDINATOR.
 type nothing struct{}
 
 func (nothing) Partition(string) int32 { return 0 }
@@ -68,7 +68,7 @@ func (nothing) Query(int32, any) (any, error) {
 
 func (nothing) Submit(_ int32, _ any, done coordinator.Done) { done(nil, kerr.NotCoordinator) }
 
-// noTransactions coordinate nothing and end nothing.
+// noTransactions fails every transaction request.
 type noTransactions struct{}
 
 func (noTransactions) AddPartitions(_ *txns.AddPartitions, done func([]error, error)) {
@@ -133,7 +133,7 @@ type waiter chan struct{}
 
 func (w waiter) Ready() { close(w) }
 
-// serve starts a request and reads its answer with kmsg.
+// serve runs a request and decodes its response with kmsg.
 func serve(r *route.Route, version int16, body []byte) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -166,7 +166,7 @@ func serve(r *route.Route, version int16, body []byte) (err error) {
 	answer := kmsg.ResponseForKey(r.Key)
 	answer.SetVersion(version)
 	if err := answer.ReadFrom(out.Buf); err != nil {
-		return fmt.Errorf("the answer %x: %w", out.Buf, err)
+		return fmt.Errorf("decode response %x: %w", out.Buf, err)
 	}
 	return nil
 }
@@ -240,6 +240,6 @@ func check(t *testing.T, r *route.Route, version int16, body []byte) {
 	}
 	runtime.ReadMemStats(&after)
 	if spent := after.TotalAlloc - before.TotalAlloc; spent > 1<<20+uint64(64*len(body)) {
-		t.Fatalf("version %d: %d bytes cost %d bytes of memory", version, len(body), spent)
+		t.Fatalf("version %d: a request of %d bytes allocated %d bytes", version, len(body), spent)
 	}
 }

@@ -1,25 +1,24 @@
-// Package auth says who sent a request and what that principal may do.
+// Package auth defines client sessions, principals, and the operations and resource types of ACLs.
 package auth
 
 import "sync/atomic"
 
-// Anonymous is the principal of a connection that nobody authenticated.
+// Anonymous is the principal of an unauthenticated connection.
 const Anonymous = "User:ANONYMOUS"
 
-// Session is where a request comes from. Handlers only read it: the server makes
-// another one when a later request of the connection differs, so a Session stays
-// valid for as long as somebody holds it.
+// Session identifies the client and connection of a request. It is immutable: if a later request on the connection
+// differs, the server creates a new Session, so handlers may retain one.
 type Session struct {
 	Principal  string // Kafka's form, such as User:alice
 	Listener   string // name of the listener
 	ClientAddr string // host without port
-	ClientID   string // of this request; "" where the client sent none
+	ClientID   string // from the request header; "" if the client sent none
 	ConnID     uint64 // unique within the process
 	Client     *Client
 }
 
-// Client is what the client of a connection says of itself in ApiVersions
-// (KIP-511). The zero value is a client that said nothing. Safe for concurrent use.
+// Client holds the software name and version that a client reports in ApiVersions (KIP-511). The zero value is a client
+// that has reported none. It is safe for concurrent use.
 type Client struct{ software atomic.Pointer[[2]string] }
 
 // Identify records the name and version of the client's software.
@@ -33,10 +32,10 @@ func (c *Client) Software() (name, version string) {
 	return "", ""
 }
 
-// Operation is something that may be done to a resource, with Kafka's numbers.
+// Operation is an ACL operation. The values are Kafka's.
 type Operation int8
 
-// The operations of Kafka's access control lists.
+// The operations of Kafka's ACLs.
 const (
 	Any             Operation = 1
 	All             Operation = 2
@@ -52,10 +51,10 @@ const (
 	IdempotentWrite Operation = 12
 )
 
-// ResourceType is a kind of resource that access is granted to, with Kafka's numbers.
+// ResourceType is an ACL resource type. The values are Kafka's.
 type ResourceType int8
 
-// The kinds of resources of Kafka's access control lists.
+// The resource types of Kafka's ACLs.
 const (
 	Topic           ResourceType = 2
 	Group           ResourceType = 3
@@ -63,10 +62,10 @@ const (
 	TransactionalID ResourceType = 5
 )
 
-// ClusterName is the name of the one Cluster resource.
+// ClusterName is the name of the single Cluster resource.
 const ClusterName = "kafka-cluster"
 
-// AllowAll lets everybody do everything.
+// AllowAll is an authorizer that allows every operation.
 type AllowAll struct{}
 
 // Authorize returns true.

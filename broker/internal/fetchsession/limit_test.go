@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// TestSessionsDoNotFillTheMemory: whoever goes on adding partitions loses the session, and whoever
-// goes on making sessions gets none.
+// TestSessionMemoryIsBounded checks that a client that keeps adding partitions loses its session, and that one that keeps
+// creating sessions gets no more.
 func TestSessionsDoNotFillTheMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("millions of partitions")
@@ -48,7 +48,7 @@ func TestSessionsDoNotFillTheMemory(t *testing.T) {
 	}
 }
 
-// TestSessionsKeepNoNamesThatAreTooLong for a topic, of which a few would fill the memory.
+// TestSessionsRejectOverlongTopicNames covers names that no topic can have, a few of which could exhaust memory.
 func TestSessionsKeepNoNamesThatAreTooLong(t *testing.T) {
 	id := int32(0)
 	c := NewCache(DefaultSlots, DefaultSettle, func() int32 { id++; return id })

@@ -1,7 +1,6 @@
-// Package fetchsession keeps what a client fetches between its requests (KIP-227):
-// a request names only what changed in its set of partitions, and an answer only
-// partitions that have something to tell. The package is pure; its caller holds a
-// lock around every call.
+// Package fetchsession implements incremental fetch sessions (KIP-227). A request lists only the changes to its set of
+// partitions, and a response only the partitions that have new data or state. The package does no I/O or locking; the
+// caller holds a lock around every call.
 package fetchsession
 
 import (
@@ -13,70 +12,69 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// The epochs with a meaning of their own.
+// The special session epochs.
 const (
-	// NewSession asks for a full fetch and a session after it.
+	// NewSession requests a full fetch and a new session.
 	NewSession int32 = 0
-	// NoSession asks for a full fetch and ends the session that is named.
+	// NoSession requests a full fetch and closes the given session.
 	NoSession int32 = -1
 )
 
-// Defaults of the cache, which are Kafka's.
+// Cache defaults, the same as Kafka's.
 const (
 	DefaultSlots  = 1000
 	DefaultSettle = 2 * time.Minute
 )
 
-// MaxPartitions is how many partitions the sessions of a cache hold together: without a bound, a
-// client that goes on adding partitions, or sessions, would fill the memory.
+// MaxPartitions limits the total number of partitions in a cache. Without it, a client that keeps adding partitions or
+// sessions could exhaust memory.
 const MaxPartitions = 1 << 20
 
-// maxName is the longest name of a topic. A fetch with a longer name, which no topic has, gets no session:
-// a few of them would fill the memory.
+// maxTopicNameLen is the maximum length of a topic name. A fetch with a longer name gets no session, because a few such
+// names could exhaust memory.
 const maxName = 249
 
 func nameable(fetch []Partition) bool {
 	return !slices.ContainsFunc(fetch, func(p Partition) bool { return len(p.Topic) > maxName })
 }
 
-// Key names a partition as the client does: by topic name, or from Fetch version
-// 13 on by topic id.
+// Key identifies a partition as the client does: by topic name, or since Fetch version 13 by topic id.
 type Key struct {
 	Topic   string
 	TopicID [16]byte
 	Index   int32
 }
 
-// Partition is a partition to fetch, and how.
+// Partition is a partition to fetch, with its fetch parameters.
 type Partition struct {
 	Key
 	Offset       int64
 	MaxBytes     int32
-	CurrentEpoch int32 // leader epoch the client believes in, -1 for none
-	FetchedEpoch int32 // epoch of the last record it has, -1 for none
+	CurrentEpoch int32 // the client's current leader epoch, or -1
+	FetchedEpoch int32 // epoch of the last record that the client fetched, or -1
 }
 
-// Answer is what an answer would tell of a partition.
+// Result summarizes the response data of one partition.
 type Answer struct {
 	Code                    int16
-	Bytes                   int // of records
+	Bytes                   int // size of the records
 	HighWatermark, LogStart int64
 }
 
 // Request is the part of a Fetch request that concerns the session.
 type Request struct {
 	ID, Epoch int32
-	ByID      bool // partitions are named by topic id
+	ByID      bool // partitions are identified by topic id
 	Fetch     []Partition
 	Forget    []Key
-	places    map[Key]int // of Fetch; empty but while Distinct runs
+	places    map[Key]int // index into Fetch; only used while Deduplicate runs
 }
 
-// Full says that the request names all that it fetches.
+// Full reports whether this is a full fetch, which lists all its partitions.
 func (r *Request) Full() bool { return r.Epoch == NewSession || r.Epoch == NoSession }
 
-// Distinct leaves one entry of each partition in Fetch, in the place of its first and with what its last
-// says. A full request must have passed it before Begin, which it spares that work under the caller's lock.
+// Deduplicate keeps one entry per partition in Fetch, at the position of the first and with the values of the last. It
+// must be called on a full request before Begin. It is separate so that it can run without the caller's lock.
 func (r *Request) Distinct() {
 	if r.ascends() {
 		return
@@ -97,7 +95,7 @@ func (r *Request) Distinct() {
 	clear(r.places)
 }
 
-// ascends says that all partitions are of one topic and in order, so that none can be there twice.
+// ascending reports whether all partitions belong to one topic and are in ascending order, which rules out duplicates.
 func (r *Request) ascends() bool {
 	for i := 1; i < len(r.Fetch); i++ {
 		a, b := &r.Fetch[i-1].Key, &r.Fetch[i].Key
@@ -108,22 +106,22 @@ func (r *Request) ascends() bool {
 	return true
 }
 
-// Fetch is one request on its way through a session.
+// Fetch is the session state of one in-flight request.
 type Fetch struct {
-	ID         int32       // of the session, as the answer carries it; 0 is none
-	Partitions []Partition // to fetch, in the order of the answer
-	entries    []*entry    // beside Partitions; none without a session
+	ID         int32       // session id for the response; 0 if there is no session
+	Partitions []Partition // partitions to fetch, in response order
+	entries    []*entry    // parallel to Partitions; empty without a session
 	full       bool
 }
 
-// Cache holds sessions. Make one with NewCache.
+// Cache holds fetch sessions. Create one with NewCache.
 type Cache struct {
 	slots    int
 	settle   time.Duration
 	random   func() int32
 	sessions map[int32]*session
 	held     int      // partitions in all sessions
-	back     []*entry // of a session that is rotated
+	back     []*entry // scratch space for rotate
 }
 
 type session struct {
@@ -131,21 +129,20 @@ type session struct {
 	byID          bool
 	created, used time.Time
 	entries       map[Key]*entry
-	order         []*entry // as answers list them; nil where one was forgotten
+	order         []*entry // in response order; nil for a forgotten partition
 	forgotten     int
 }
 
-// entry is a partition of a session and what the client was told of it last.
+// entry is a partition of a session, with the offsets last sent to the client.
 type entry struct {
 	Partition
-	at                      int  // in order
-	served                  bool // had records in the answer that is told
+	at                      int  // index in order
+	served                  bool // had records in the current response
 	highWatermark, logStart int64
 }
 
-// NewCache returns an empty cache of so many slots. A session may be displaced
-// once it has not been used, or by a larger one has lived, for settle. random
-// gives the ids of sessions.
+// NewCache returns an empty cache with the given number of slots. A session can be evicted once it has been idle for
+// evictAfter, or by a larger session once it is older than evictAfter. random generates session ids.
 func NewCache(slots int, settle time.Duration, random func() int32) *Cache {
 	return &Cache{slots: slots, settle: settle, random: random, sessions: map[int32]*session{}}
 }
@@ -156,7 +153,7 @@ func (c *Cache) Len() int { return len(c.sessions) }
 // Partitions is the number of partitions in all sessions.
 func (c *Cache) Partitions() int { return c.held }
 
-// drop ends a session if there is one.
+// drop removes a session if it exists.
 func (c *Cache) drop(id int32) {
 	if s, ok := c.sessions[id]; ok {
 		c.held -= len(s.entries)
@@ -164,13 +161,12 @@ func (c *Cache) drop(id int32) {
 	}
 }
 
-// Begin takes a request into its session, or makes or ends one as its epoch asks
-// for, and tells in f, whose memory is used again, what to fetch. f is independent
-// of r and of later requests. The errors are
-// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH and
-// FETCH_SESSION_TOPIC_ID_ERROR, which concern the whole request. A session that outgrows
-// MaxPartitions, or is to keep a name that no topic can have, is ended and not found; the client then
-// fetches everything anew.
+// Begin applies a request to its session, creating or closing the session as the epoch requires, and stores the
+// partitions to fetch in f, reusing f's memory. f shares no data with r or with later requests.
+//
+// It returns the top-level errors FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH and
+// FETCH_SESSION_TOPIC_ID_ERROR. A session that exceeds MaxPartitions or gets an overlong topic name is closed and
+// reported as not found, which makes the client start over with a full fetch.
 func (c *Cache) Begin(now time.Time, r Request, f *Fetch) error {
 	*f = Fetch{Partitions: f.Partitions[:0], entries: f.entries[:0]}
 	if r.Full() {
@@ -188,7 +184,7 @@ func (c *Cache) Begin(now time.Time, r Request, f *Fetch) error {
 		return kerr.FetchSessionTopicIDError
 	}
 	s.used = now
-	if s.epoch++; s.epoch <= 0 { // it went past the largest
+	if s.epoch++; s.epoch <= 0 { // wrap around
 		s.epoch = 1
 	}
 	before := len(s.entries)
@@ -214,7 +210,7 @@ func (c *Cache) Begin(now time.Time, r Request, f *Fetch) error {
 	return nil
 }
 
-// full begins a fetch of everything that is asked for.
+// beginFull starts a full fetch, with a new session if one is requested and fits.
 func (c *Cache) full(now time.Time, r Request, f *Fetch) {
 	f.Partitions, f.full = append(f.Partitions, r.Fetch...), true
 	if r.Epoch == NoSession || len(r.Fetch) == 0 || !nameable(r.Fetch) || !c.makeRoom(now, len(r.Fetch)) {
@@ -229,9 +225,8 @@ func (c *Cache) full(now time.Time, r Request, f *Fetch) {
 	c.held += len(s.entries)
 }
 
-// makeRoom reports whether a session of so many partitions finds a slot, and
-// displaces one for it: the one unused for longest, if it is idle; else the
-// smallest of those that have lived long enough, if it is smaller.
+// reserveSlot reports whether a session with size partitions fits. If the cache is full, it evicts the least recently
+// used session if that is idle, or else the smallest session older than evictAfter if that is smaller than the new one.
 func (c *Cache) makeRoom(now time.Time, size int) bool {
 	if c.slots <= 0 || c.held+size > MaxPartitions {
 		return false
@@ -269,7 +264,7 @@ func (c *Cache) newID() int32 {
 	}
 }
 
-// put adds a partition or changes how it is fetched.
+// put adds a partition or updates its fetch parameters.
 func (s *session) put(p Partition) *entry {
 	if e, ok := s.entries[p.Key]; ok {
 		e.Partition = p
@@ -305,11 +300,10 @@ func (s *session) number() {
 	}
 }
 
-// Tell says for every partition of f whether its answer belongs into the response,
-// by setting tell[i], and remembers what the client will know. A full fetch tells
-// everything; an incremental one what has records, an error, or moved offsets. A
-// partition that had records goes behind the others, so that none starves when the
-// response is full. tell and answers are as long as f.Partitions.
+// Filter sets include[i] for each partition of f that belongs in the response, and records the offsets that the client
+// will receive. A full fetch includes every partition. An incremental fetch includes those with records, an error or
+// changed offsets. Partitions with records move to the end of the session's order, so that none starves when responses
+// hit the size limit. include and results must be as long as f.Partitions.
 func (c *Cache) Tell(f *Fetch, answers []Answer, tell []bool) {
 	moved := false
 	for i := range answers {
@@ -321,7 +315,7 @@ func (c *Cache) Tell(f *Fetch, answers []Answer, tell []bool) {
 		tell[i] = f.full || a.Bytes > 0 || a.Code != 0 || e.highWatermark != a.HighWatermark || e.logStart != a.LogStart
 		e.highWatermark, e.logStart = a.HighWatermark, a.LogStart
 		if a.Code != 0 {
-			e.highWatermark = -1 // tells the partition again when the error is gone
+			e.highWatermark = -1 // so that the partition is included again when the error clears
 		}
 		moved = moved || a.Bytes > 0
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// TestTranscripts runs conversations with a cache. Commands:
+// TestTranscripts runs the data-driven tests in testdata. Commands:
 //
-//	cache slots=N settle=SECONDS
+//	cache slots=N evict-after=SECONDS
 //	begin at=SECONDS id=N epoch=N [byid] [fetch=(a/0@10,..)] [forget=(a/0,..)]
-//	tell (a/0 bytes=.. hw=.. start=.. code=.., one a line) answers the last begin
+//	filter (a/0 bytes=.. hw=.. start=.. code=.., one per line) gives the results of the last begin
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		t.Helper()
@@ -29,12 +29,12 @@ func TestTranscripts(t *testing.T) {
 			case "cache":
 				slots, settle := 0, 0
 				d.ScanArgs(t, "slots", &slots)
-				d.ScanArgs(t, "settle", &settle)
+				d.ScanArgs(t, "evict-after", &settle)
 				c = NewCache(slots, time.Duration(settle)*time.Second, func() int32 { next++; return next })
 				return ""
 			case "begin":
 				return begin(t, d, c, &f)
-			case "tell":
+			case "filter":
 				return tell(t, d, c, &f)
 			}
 			t.Fatalf("unknown command %s", d.Cmd)
@@ -106,10 +106,10 @@ func tell(t *testing.T, d *datadriven.TestData, c *Cache, f *Fetch) string {
 			names = append(names, fmt.Sprintf("%s/%d", p.Topic, p.Index))
 		}
 	}
-	return "told: " + strings.Join(names, " ") + "\n"
+	return "included: " + strings.Join(names, " ") + "\n"
 }
 
-// begun is Begin with a Fetch of its own.
+// beginFetch calls Begin with a new Fetch.
 func begun(c *Cache, now time.Time, r Request) (f Fetch, err error) {
 	err = c.Begin(now, r, &f)
 	return f, err
@@ -168,8 +168,8 @@ func TestALaterRequestDoesNotChangeAnEarlierFetch(t *testing.T) {
 		t.Errorf("first %+v, second %+v", first.Partitions, second.Partitions)
 	}
 	told := make([]bool, 2)
-	c.Tell(&first, []Answer{{Bytes: 1}, {Bytes: 1}}, told) // one of them was forgotten meanwhile
+	c.Tell(&first, []Answer{{Bytes: 1}, {Bytes: 1}}, told) // one of them has been forgotten since
 	if !told[0] || !told[1] {
-		t.Errorf("told %v", told)
+		t.Errorf("included %v", told)
 	}
 }

@@ -1,12 +1,12 @@
-// Package quota says how much a client may do before it has to wait.
+// Package quota defines the client quotas by which requests are throttled.
 package quota
 
 import "time"
 
-// Kind is what a quota counts.
+// Kind is a type of quota.
 type Kind int
 
-// The kinds of quotas of Kafka.
+// Kafka's quota types.
 const (
 	ProduceBytes        Kind = iota // producer_byte_rate: bytes
 	FetchBytes                      // consumer_byte_rate: bytes
@@ -14,7 +14,7 @@ const (
 	ControllerMutations             // controller_mutation_rate: partitions created or deleted
 )
 
-// Unlimited throttles nobody.
+// Unlimited is a quota that never throttles.
 type Unlimited struct{}
 
 // Charge returns 0.

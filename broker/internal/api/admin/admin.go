@@ -1,7 +1,6 @@
-// Package admin answers the API keys that show and change the metadata of the
-// cluster: topics, partitions, configs, brokers, log directories. One file is one
-// key. An answer to a change leaves when the change is in force: what it says, the
-// next request on any connection sees.
+// Package admin handles the APIs that describe and change cluster metadata: topics, partitions, configs, brokers
+// and log directories. Each API has its own file. The response to a change is sent only after the change has been
+// applied, so the next request on any connection sees it.
 package admin
 
 import (
@@ -21,39 +20,38 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// Deps is what the handlers of this package need. All fields are needed unless
-// said otherwise; everything in it must be safe for concurrent use.
+// Deps holds the dependencies of the handlers. All fields are required unless noted otherwise, and all must be safe
+// for concurrent use.
 type Deps struct {
 	NodeID int32
-	// Image returns the metadata in force.
+	// Image returns the latest applied metadata.
 	Image func() *metadata.Image
-	// Propose commits a change and returns once it is in force.
+	// Propose commits a change and returns once it has been applied.
 	Propose func(ctx context.Context, c metadata.Command) (metadata.Result, error)
-	// TopicKeys and BrokerKeys are every key there is; Static holds the values the
-	// node was started with.
+	// TopicKeys and BrokerKeys define all config keys. Static holds the values that the node was started with.
 	TopicKeys, BrokerKeys *config.Set
 	Static                map[string]string
 	Authorizer            route.Authorizer
 	Quota                 route.Quota
 	Rand                  io.Reader // for topic ids
 	Logger                *slog.Logger
-	// Current returns once Image has all that the cluster had decided on before the call; nil where it always has.
+	// Current blocks until Image includes everything that the cluster committed before the call. It may be nil if
+	// Image is never stale.
 	Current func(ctx context.Context) error
-	// Await returns once Image has an index of the metadata log, and Vanished the brokers that have probably just died; both
-	// are nil for a node that is always alone.
+	// Await blocks until Image includes the given index of the metadata log. Vanished returns the brokers that appear
+	// to have just died. Both are nil on a standalone node.
 	Await    func(ctx context.Context, index int64) error
 	Vanished func(ctx context.Context) []int32
-	// Quorum describes the nodes of the metadata log.
+	// Quorum describes the metadata quorum.
 	Quorum func(ctx context.Context) (peer.Quorum, error)
 	// LogDirs describes the log directories of this node.
 	LogDirs func() []LogDir
 }
 
-// defaultTimeout bounds a change whose request does not.
+// defaultTimeout applies to a change whose request has no timeout.
 const defaultTimeout = 30 * time.Second
 
-// propose commits a change within the timeout of the request, and logs what
-// clients are not told.
+// propose commits a change within the request's timeout.
 func (d *Deps) propose(ctx context.Context, millis int32, c metadata.Command) (metadata.Result, error) {
 	timeout := time.Duration(millis) * time.Millisecond
 	if timeout <= 0 {
@@ -64,19 +62,18 @@ func (d *Deps) propose(ctx context.Context, millis int32, c metadata.Command) (m
 	return d.Propose(ctx, c)
 }
 
-// current returns the metadata as the cluster has it now, as far as it can be asked: another broker may have changed it a
-// moment ago.
+// freshImage returns the metadata after catching up with the cluster, since another broker may have just changed it.
+// If catching up fails, it returns the local image.
 func (d *Deps) current(ctx context.Context) *metadata.Image {
 	if d.Current != nil {
 		if err := d.Current(ctx); err != nil {
-			d.Logger.Debug("the metadata may be old", slog.Any("error", err))
+			d.Logger.Debug("could not catch up with the controller; metadata may be stale", slog.Any("error", err))
 		}
 	}
 	return d.Image()
 }
 
-// proposed is the error of one item of a proposal: that of the proposal, that of
-// the command, or its own.
+// itemError returns the error for one item of a proposal: the proposal's error, else the command's, else the item's own.
 func proposed(r metadata.Result, err error, item int) error {
 	switch {
 	case err != nil:
@@ -89,7 +86,7 @@ func proposed(r metadata.Result, err error, item int) error {
 	return nil
 }
 
-// fill sets the code and the line for people of an answer.
+// setError sets the error code and error message of a response.
 func (d *Deps) fill(err error, code *int16, message **string) {
 	*code = route.LogCode(d.Logger, err)
 	if err == nil {
@@ -100,17 +97,17 @@ func (d *Deps) fill(err error, code *int16, message **string) {
 	if refusal, ok := errors.AsType[*metadata.RefusalError](err); ok {
 		text = refusal.Detail
 	}
-	if len(text) > maxDetail { // it repeats what the client sent, and old versions count strings in 15 bits
+	if len(text) > maxDetail { // the message echoes client input, and old versions limit strings to 32,767 bytes
 		text = strings.ToValidUTF8(text[:maxDetail], "") + "…"
 	}
 	*message = &text
 }
 
-// maxDetail bounds the line for people, in bytes.
+// maxMessageBytes limits the length of an error message.
 const maxDetail = 500
 
-// Scopes are the values that decide the keys of a topic on a node, or those of the
-// node itself without a topic; static are the ones the node was started with.
+// Scopes returns the config layers that determine a topic's configs on a node, or the node's own configs if topic is
+// nil. static holds the values that the node was started with.
 func Scopes(img *metadata.Image, nodeID int32, static, topic map[string]string) config.Scopes {
 	return config.Scopes{
 		Topic:         topic,
@@ -124,7 +121,7 @@ func (d *Deps) scopes(img *metadata.Image, topic map[string]string) config.Scope
 	return Scopes(img, d.NodeID, d.Static, topic)
 }
 
-// brokerText returns the value of a broker key as it is now.
+// brokerText returns the effective value of a broker config.
 func (d *Deps) brokerText(img *metadata.Image, name string) string {
 	key, ok := d.BrokerKeys.Key(name)
 	if !ok {
@@ -136,7 +133,7 @@ func (d *Deps) brokerText(img *metadata.Image, name string) string {
 func (d *Deps) brokerInt(img *metadata.Image, name string) int32 {
 	n, err := strconv.ParseInt(d.brokerText(img, name), 10, 32)
 	if err != nil {
-		panic("bug: broker key " + name + " was not checked: " + err.Error())
+		panic("bug: broker key " + name + " was not validated: " + err.Error())
 	}
 	return int32(n)
 }
@@ -145,16 +142,16 @@ func (d *Deps) brokerBool(img *metadata.Image, name string) bool {
 	return strings.EqualFold(d.brokerText(img, name), "true")
 }
 
-// notAsked is what a field of authorized operations says when nobody asked.
+// operationsOmitted is the value of an authorized operations field that the client did not request.
 const notAsked = -1 << 31
 
-// topicOperations is the bit field of what a session may do with a topic (KIP-430).
+// topicOperations returns the session's authorized operations on a topic as a bit field (KIP-430).
 func (d *Deps) topicOperations(s *route.Session, topic string) int32 {
 	return d.operations(s, route.Topic, topic, route.Read, route.Write, route.Create, route.Delete,
 		route.Alter, route.Describe, route.DescribeConfigs, route.AlterConfigs)
 }
 
-// clusterOperations is the bit field of what a session may do with the cluster.
+// clusterOperations returns the session's authorized operations on the cluster as a bit field.
 func (d *Deps) clusterOperations(s *route.Session) int32 {
 	return d.operations(s, route.Cluster, route.ClusterName, route.Create, route.Alter, route.Describe,
 		route.ClusterAction, route.DescribeConfigs, route.AlterConfigs, route.IdempotentWrite)
@@ -170,8 +167,8 @@ func (d *Deps) operations(s *route.Session, t route.ResourceType, name string, o
 	return bits
 }
 
-// endpoint is where clients of a listener reach a broker. A session without a
-// listener, as tests have, gets the first address.
+// endpoint returns a broker's advertised address for a listener. Sessions in tests have no listener and get the first
+// address.
 func endpoint(b *metadata.Broker, listener string) (metadata.Endpoint, bool) {
 	if listener == "" && len(b.Endpoints) > 0 {
 		return b.Endpoints[0], true
@@ -179,8 +176,7 @@ func endpoint(b *metadata.Broker, listener string) (metadata.Endpoint, bool) {
 	return b.Endpoint(listener)
 }
 
-// offlineReplicas are the replicas that cannot serve: those on brokers that are
-// not in service, and the only one of a partition that nobody leads.
+// offlineReplicas returns the replicas on fenced or unregistered brokers, and the sole replica of a leaderless partition.
 func offlineReplicas(img *metadata.Image, p *metadata.Partition) []int32 {
 	offline := []int32{}
 	for _, id := range p.Replicas {
@@ -191,7 +187,7 @@ func offlineReplicas(img *metadata.Image, p *metadata.Partition) []int32 {
 	return offline
 }
 
-// leaderError is what metadata says of a partition's leader for a listener.
+// leaderError returns the error to report if a partition has no leader that is reachable through the listener.
 func leaderError(img *metadata.Image, p *metadata.Partition, listener string) error {
 	b, ok := img.Broker(p.Leader)
 	if !ok {
@@ -203,7 +199,7 @@ func leaderError(img *metadata.Image, p *metadata.Partition, listener string) er
 	return nil
 }
 
-// repeated returns the keys that more than one item has.
+// duplicates returns the keys that occur in more than one item.
 func repeated[T any, K comparable](items []T, key func(T) K) map[K]bool {
 	twice := map[K]bool{}
 	seen := map[K]bool{}
@@ -217,7 +213,7 @@ func repeated[T any, K comparable](items []T, key func(T) K) map[K]bool {
 	return twice
 }
 
-// rack is a pointer to a broker's rack, nil where it has none.
+// rack returns a pointer to the broker's rack, or nil if it has none.
 func rack(b *metadata.Broker) *string {
 	if b.Rack == "" {
 		return nil
@@ -225,5 +221,5 @@ func rack(b *metadata.Broker) *string {
 	return &b.Rack
 }
 
-// own returns a copy, never nil, of a slice that is shared.
+// cloneIDs returns a non-nil copy of ids.
 func own(ids []int32) []int32 { return append([]int32{}, ids...) }

@@ -22,7 +22,7 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// cluster is a controller without raft: a proposal is applied at once.
+// cluster is a fake controller without Raft. It applies proposals immediately.
 type cluster struct {
 	admin.Deps
 	t testing.TB
@@ -30,7 +30,7 @@ type cluster struct {
 	mu        sync.Mutex
 	img       *metadata.Image
 	proposals int
-	refuse    error // of the next proposals
+	refuse    error // if set, proposals fail with it
 }
 
 func newCluster(t testing.TB) *cluster {
@@ -110,7 +110,7 @@ func (c *cluster) must(cmd metadata.Command) {
 	}
 }
 
-// topic creates a topic with one replica a partition.
+// topic creates a topic with one replica per partition.
 func (c *cluster) topic(name string, partitions int) *metadata.Topic {
 	c.t.Helper()
 	n := metadata.NewTopic{Name: name, Internal: metadata.IsInternal(name)}
@@ -128,7 +128,7 @@ func (c *cluster) configure(resource metadata.Resource, key, value string) {
 	c.must(metadata.SetConfigs{Changes: []metadata.ConfigChange{{Resource: resource, Ops: []metadata.ConfigOp{{Key: key, Value: value}}}}})
 }
 
-// ask sends a request through a route, as the server would, and waits.
+// roundTrip sends a request through a route, as the server would, and waits for the response.
 func ask[Resp kmsg.Response](t testing.TB, r route.Route, s *route.Session, req kmsg.Request) Resp {
 	t.Helper()
 	answer, pending, err := r.Start(t.Context(), s, req.GetVersion(), req.AppendTo(nil))
@@ -145,13 +145,13 @@ func ask[Resp kmsg.Response](t testing.TB, r route.Route, s *route.Session, req 
 	}
 	out, ok := route.Kmsg(answer)
 	if !ok {
-		t.Fatalf("%T is no answer of kmsg's", answer)
+		t.Fatalf("%T is not a kmsg response", answer)
 	}
 	resp, ok := out.(Resp)
 	if !ok {
-		t.Fatalf("answer is %T", out)
+		t.Fatalf("response is %T", out)
 	}
-	// What was filled must also be readable again at its version.
+	// The response must also survive encoding and decoding at its version.
 	again := req.ResponseKind()
 	if err := again.ReadFrom(resp.AppendTo(nil)); err != nil {
 		t.Fatal(err)
@@ -167,10 +167,10 @@ func client() *route.Session {
 	return &route.Session{Principal: auth.Anonymous, Listener: "PLAINTEXT"}
 }
 
-// noTags leaves the unknown tags of kmsg's structs out of a comparison.
+// noTags ignores the unknown tags of kmsg structs in a comparison.
 func noTags() cmp.Option { return cmpopts.IgnoreTypes(kmsg.Tags{}) }
 
-// code is the name of an error code, "" for none.
+// code returns the name of an error code, or "" for 0.
 func code(c int16) string {
 	if c == 0 {
 		return ""
@@ -178,14 +178,14 @@ func code(c int16) string {
 	return kerr.TypedErrorForCode(c).Message
 }
 
-// denied refuses what the function names and allows the rest.
+// denied is an Authorizer that denies the operations for which it returns true.
 type denied func(op route.Operation, t route.ResourceType, name string) bool
 
 func (d denied) Authorize(_ *route.Session, op route.Operation, t route.ResourceType, name string) bool {
 	return !d(op, t, name)
 }
 
-// secret hides one topic from everybody, and what the cluster allows.
+// denyTopic denies all operations on one topic and on the cluster.
 func secret(name string) denied {
 	return func(_ route.Operation, t route.ResourceType, n string) bool { return t == route.Cluster || n == name }
 }

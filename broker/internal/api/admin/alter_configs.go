@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// AlterConfigs answers key 33, versions 0 to 2 (KIP-133): what a request gives for
-// a resource replaces everything that was set on it.
+// AlterConfigs handles key 33, versions 0 to 2 (KIP-133). The configs in the request replace all dynamic configs of
+// the resource.
 func AlterConfigs(d Deps) route.Route {
 	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) {
@@ -33,7 +33,7 @@ func AlterConfigs(d Deps) route.Route {
 	})
 }
 
-// alteration is what a request wants of one resource.
+// alteration is the requested change to one resource.
 type alteration struct {
 	kind    kmsg.ConfigResourceType
 	name    string
@@ -41,7 +41,7 @@ type alteration struct {
 	steps   []step
 }
 
-// target is the resource of an alteration.
+// target identifies the resource of an alteration.
 type target struct {
 	kind kmsg.ConfigResourceType
 	name string
@@ -49,15 +49,14 @@ type target struct {
 
 func (a alteration) named() target { return target{a.kind, a.name} }
 
-// step is what a request wants of one key.
+// keyChange is the requested change to one config key.
 type step struct {
 	key   string
 	op    metadata.Op
 	value *string
 }
 
-// alter checks and proposes alterations, all in one change; the errors are those
-// of the resources, in order.
+// alter validates the alterations and proposes them as one command. It returns one error per resource, in order.
 func (d *Deps) alter(ctx context.Context, s *route.Session, asked []alteration, validateOnly bool) []error {
 	img := d.Image()
 	twice := repeated(asked, alteration.named)
@@ -66,7 +65,7 @@ func (d *Deps) alter(ctx context.Context, s *route.Session, asked []alteration, 
 	var planned []int
 	for i, a := range asked {
 		if twice[a.named()] {
-			errs[i] = metadata.Refuse(kerr.InvalidRequest, "a resource may stand once in a request")
+			errs[i] = metadata.Refuse(kerr.InvalidRequest, "duplicate resource in the request")
 			continue
 		}
 		change, err := d.planAlteration(s, img, a)
@@ -84,15 +83,14 @@ func (d *Deps) alter(ctx context.Context, s *route.Session, asked []alteration, 
 	return errs
 }
 
-// planAlteration checks what is wanted of one resource, and that every value it
-// leads to is one its key takes.
+// planAlteration validates the change to one resource, including every value that results from it.
 func (d *Deps) planAlteration(s *route.Session, img *metadata.Image, a alteration) (metadata.ConfigChange, error) {
 	resource, keys, err := d.resource(s, img, a.kind, a.name, route.AlterConfigs)
 	if err != nil {
 		return metadata.ConfigChange{}, err
 	}
 	if len(repeated(a.steps, func(s step) string { return s.key })) > 0 {
-		return metadata.ConfigChange{}, metadata.Refuse(kerr.InvalidRequest, "a key may stand once in a resource")
+		return metadata.ConfigChange{}, metadata.Refuse(kerr.InvalidRequest, "duplicate config key for the resource")
 	}
 	c := metadata.ConfigChange{Resource: resource, Replace: a.replace}
 	for _, s := range a.steps {
@@ -111,7 +109,7 @@ func (d *Deps) planAlteration(s *route.Session, img *metadata.Image, a alteratio
 	return c, d.checkLags(img, after)
 }
 
-// planStep turns a step into an operation.
+// planKeyChange converts a keyChange to a metadata operation.
 func planStep(keys *config.Set, s step) (metadata.ConfigOp, error) {
 	op := metadata.ConfigOp{Key: s.key, Op: s.op}
 	switch s.op {
@@ -121,13 +119,13 @@ func planStep(keys *config.Set, s step) (metadata.ConfigOp, error) {
 	case metadata.Append, metadata.Subtract:
 		k, ok := keys.Key(s.key)
 		if ok && k.Type != config.List {
-			return op, metadata.Refuse(kerr.InvalidConfig, "%s is a %s, only a list can be added to or taken from", s.key, k.Type)
+			return op, metadata.Refuse(kerr.InvalidConfig, "%s has type %s; APPEND and SUBTRACT require a list", s.key, k.Type)
 		}
 		if ok {
 			op.Base = k.Default
 		}
 	default:
-		return op, metadata.Refuse(kerr.InvalidRequest, "operation %d on %s is not known", s.op, s.key)
+		return op, metadata.Refuse(kerr.InvalidRequest, "unknown config operation %d on %s", s.op, s.key)
 	}
 	if s.value == nil {
 		return op, metadata.Refuse(kerr.InvalidRequest, "%s has no value", s.key)
@@ -136,8 +134,8 @@ func planStep(keys *config.Set, s step) (metadata.ConfigOp, error) {
 	return op, nil
 }
 
-// checkStep checks the value an operation leads to. Deleting a key that nobody
-// knows is allowed: it was known once.
+// checkKeyChange validates the value that results from an operation. Deleting an unknown key is allowed, because an
+// earlier version may have defined it.
 func checkStep(keys *config.Set, r metadata.Resource, op metadata.ConfigOp, after map[string]string) error {
 	value, set := after[op.Key]
 	if !set {
@@ -145,7 +143,7 @@ func checkStep(keys *config.Set, r metadata.Resource, op metadata.ConfigOp, afte
 	}
 	k, known := keys.Key(op.Key)
 	if known && r.Type == metadata.BrokerResource && !k.Dynamic {
-		return metadata.Refuse(kerr.InvalidRequest, "%s needs a restart; set it where the node is started", op.Key)
+		return metadata.Refuse(kerr.InvalidRequest, "%s cannot be updated dynamically; set it in the node's startup config and restart", op.Key)
 	}
 	if err := keys.Check(op.Key, value); err != nil {
 		return metadata.Refuse(kerr.InvalidConfig, "%s", err)

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// AlterPartitionReassignments answers key 45, versions 0 and 1 (KIP-455; v1 whether the number of replicas
-// may change, KIP-860): it begins to move replicas, or takes that back. ListPartitionReassignments tells what is left.
+// AlterPartitionReassignments handles key 45, versions 0 and 1 (KIP-455). It starts or cancels reassignments, and
+// ListPartitionReassignments reports those in progress. In v1 a request can forbid changing the replication factor (KIP-860).
 func AlterPartitionReassignments(d Deps) route.Route {
 	return route.New(0, 1, func(ctx context.Context, s *route.Session, req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse) *route.Pending {
 		resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
@@ -52,33 +52,34 @@ func AlterPartitionReassignments(d Deps) route.Route {
 	})
 }
 
-// mayReassign says what is wrong with a wish before it is proposed.
+// checkReassignment validates a reassignment before it is proposed.
 func mayReassign(img *metadata.Image, topic string, wish *kmsg.AlterPartitionAssignmentsRequestTopicPartition, resize bool) error {
 	p, ok := img.Partition(topic, wish.Partition)
 	switch {
 	case !ok:
-		return metadata.Refuse(kerr.UnknownTopicOrPartition, "there is no partition %d of topic %q", wish.Partition, topic)
+		return metadata.Refuse(kerr.UnknownTopicOrPartition, "partition %d of topic %q does not exist", wish.Partition, topic)
 	case wish.Replicas == nil:
 		return nil
 	case len(wish.Replicas) == 0:
-		return metadata.Refuse(kerr.InvalidReplicaAssignment, "a partition has at least one replica")
+		return metadata.Refuse(kerr.InvalidReplicaAssignment, "a partition must have at least one replica")
 	}
 	if err := img.CheckReplicas(wish.Replicas); err != nil {
 		return err
 	}
 	if !resize && len(wish.Replicas) != len(p.Replicas)-len(p.Adding) {
-		return metadata.Refuse(kerr.InvalidReplicationFactor, "the partition has %d replicas, and the request does not allow another number", len(p.Replicas)-len(p.Adding))
+		return metadata.Refuse(kerr.InvalidReplicationFactor, "the partition has %d replicas, and the request does not allow changing the replication factor", len(p.Replicas)-len(p.Adding))
 	}
 	return nil
 }
 
-// minISR is the min.insync.replicas of a topic for a reassignment, or 0 in a cluster whose level does not have that field.
+// minISR returns a topic's min.insync.replicas for a reassignment, or 0 if the cluster's feature level predates that
+// field of the command.
 func (d *Deps) minISR(img *metadata.Image, topic string) int32 {
 	t, found := img.Topic(topic)
 	key, known := d.TopicKeys.Key("min.insync.replicas")
 	if !found || !known || img.Level() < metadata.LevelRestored {
 		return 0
 	}
-	n, _ := strconv.ParseInt(key.Effective(Scopes(img, d.NodeID, d.Static, t.Configs)), 10, 32) // it was checked when it was set
+	n, _ := strconv.ParseInt(key.Effective(Scopes(img, d.NodeID, d.Static, t.Configs)), 10, 32) // validated when it was set
 	return max(int32(n), 1)
 }

@@ -19,16 +19,16 @@ func TestReplicasMoveWhereTheyAreWanted(t *testing.T) {
 		replicas  []int32
 		want      string
 	}{
-		{"where it is", "a", 0, []int32{1}, ""},
-		{"on another broker", "a", 0, []int32{2}, ""},
-		{"on one more", "a", 0, []int32{1, 2}, "INVALID_REPLICATION_FACTOR"},
-		{"on a stranger", "a", 0, []int32{3}, "INVALID_REPLICA_ASSIGNMENT"},
-		{"nowhere", "a", 0, []int32{}, "INVALID_REPLICA_ASSIGNMENT"},
-		{"a cancellation", "a", 0, nil, ""},
-		{"a cancellation of nothing", "a", 0, nil, "NO_REASSIGNMENT_IN_PROGRESS"},
-		{"an absent one", "a", 1, []int32{1}, "UNKNOWN_TOPIC_OR_PARTITION"},
-		{"a negative one", "a", -1, []int32{1}, "UNKNOWN_TOPIC_OR_PARTITION"},
-		{"of an absent topic", "b", 0, nil, "UNKNOWN_TOPIC_OR_PARTITION"},
+		{"unchanged", "a", 0, []int32{1}, ""},
+		{"to another broker", "a", 0, []int32{2}, ""},
+		{"extra replica", "a", 0, []int32{1, 2}, "INVALID_REPLICATION_FACTOR"},
+		{"unknown broker", "a", 0, []int32{3}, "INVALID_REPLICA_ASSIGNMENT"},
+		{"no replicas", "a", 0, []int32{}, "INVALID_REPLICA_ASSIGNMENT"},
+		{"cancel", "a", 0, nil, ""},
+		{"cancel without a reassignment", "a", 0, nil, "NO_REASSIGNMENT_IN_PROGRESS"},
+		{"unknown partition", "a", 1, []int32{1}, "UNKNOWN_TOPIC_OR_PARTITION"},
+		{"negative partition", "a", -1, []int32{1}, "UNKNOWN_TOPIC_OR_PARTITION"},
+		{"unknown topic", "b", 0, nil, "UNKNOWN_TOPIC_OR_PARTITION"},
 	} {
 		req := &kmsg.AlterPartitionAssignmentsRequest{Version: 1, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
 			{Topic: tc.topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: tc.partition, Replicas: tc.replicas}}},

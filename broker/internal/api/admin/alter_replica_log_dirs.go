@@ -10,8 +10,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// AlterReplicaLogDirs answers key 34, versions 1 and 2 (KIP-113). A node has one log directory: a partition is
-// in it already, and no other is known.
+// AlterReplicaLogDirs handles key 34, versions 1 and 2 (KIP-113). A node has a single log directory, so nothing ever
+// moves: a replica is already in that directory, and any other is LOG_DIR_NOT_FOUND.
 func AlterReplicaLogDirs(d Deps) route.Route {
 	return route.New(1, 2, func(ctx context.Context, s *route.Session, req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse) *route.Pending {
 		may := route.AuthorizeCluster(d.Authorizer, s, route.Alter)
@@ -39,7 +39,7 @@ func AlterReplicaLogDirs(d Deps) route.Route {
 	})
 }
 
-// heldIn returns the partitions in a log directory.
+// partitionsInDir returns the partitions in a log directory.
 func (d *Deps) heldIn(path string) (map[metadata.TopicPartition]bool, error) {
 	for _, dir := range d.LogDirs() {
 		if dir.Path != path {

@@ -10,9 +10,9 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// CreatePartitions answers key 37, versions 0 to 3 (KIP-195): topics only grow,
-// and the partitions there are keep their records and their numbers. Unlike Kafka's,
-// internal topics do not grow: the offsets of most groups would be lost.
+// CreatePartitions handles key 37, versions 0 to 3 (KIP-195). The partition count can only increase, and existing
+// partitions keep their records and numbers. Unlike Kafka, Weir rejects the request for internal topics, because most
+// groups would lose their offsets.
 func CreatePartitions(d Deps) route.Route {
 	return route.New(0, 3, func(ctx context.Context, s *route.Session, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) { d.createPartitions(ctx, s, req, resp) })
@@ -37,7 +37,7 @@ func (d *Deps) createPartitions(ctx context.Context, s *route.Session, req *kmsg
 		switch {
 		case err != nil:
 		case twice[t.Topic]:
-			err = metadata.Refuse(kerr.InvalidRequest, "topic %q stands twice in the request", t.Topic)
+			err = metadata.Refuse(kerr.InvalidRequest, "duplicate topic %q in the request", t.Topic)
 		default:
 			n, err = d.planPartitions(img, t, maxPartitions-added)
 		}
@@ -60,8 +60,8 @@ func (d *Deps) createPartitions(ctx context.Context, s *route.Session, req *kmsg
 	}
 }
 
-// planPartitions checks one topic of a request, which may create up to room
-// partitions, and places what is new.
+// planPartitions validates one topic of a request and assigns replicas to its new partitions, of which there may be at
+// most limit.
 func (d *Deps) planPartitions(img *metadata.Image, t *kmsg.CreatePartitionsRequestTopic, room int) (metadata.NewPartitions, error) {
 	topic, ok := img.Topic(t.Topic)
 	if !ok {
@@ -72,12 +72,12 @@ func (d *Deps) planPartitions(img *metadata.Image, t *kmsg.CreatePartitionsReque
 	grow := int64(t.Count) - int64(from)
 	factor := len(topic.Partitions[0].Replicas)
 	switch {
-	case topic.Internal: // a node that starts would look for groups and transactions in other partitions
-		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q is internal and keeps its %d partitions", t.Topic, from)
+	case topic.Internal: // after a restart, groups and transactions would hash to different partitions
+		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q is internal; its partition count (%d) cannot be changed", t.Topic, from)
 	case grow == 0:
-		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q has %d partitions already", t.Topic, from)
+		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q already has %d partitions", t.Topic, from)
 	case grow < 0:
-		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q has %d partitions; %d would not be more", t.Topic, from, t.Count)
+		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q has %d partitions, which cannot be decreased to %d", t.Topic, from, t.Count)
 	case grow > int64(room):
 		return n, tooMany()
 	case t.Assignment == nil:
@@ -85,7 +85,7 @@ func (d *Deps) planPartitions(img *metadata.Image, t *kmsg.CreatePartitionsReque
 		n.Assignments, err = img.Place(int32(grow), int32(factor), uint32(img.PartitionCount()))
 		return n, err
 	case int64(len(t.Assignment)) != grow:
-		return n, metadata.Refuse(kerr.InvalidReplicaAssignment, "%d partitions are new, %d are assigned", grow, len(t.Assignment))
+		return n, metadata.Refuse(kerr.InvalidReplicaAssignment, "the request adds %d partitions but has %d replica assignments", grow, len(t.Assignment))
 	}
 	for _, a := range t.Assignment {
 		if err := checkAssignment(img, a.Replicas, factor); err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// CreateTopics answers key 19, versions 2 to 7: all topics of a request are one
-// change, each stands for itself. -1 takes the default number of partitions or
-// replicas (KIP-464); v5 answers with the configs (KIP-525), v7 with the id.
+// CreateTopics handles key 19, versions 2 to 7. All topics of a request are proposed as one command, but each succeeds
+// or fails independently. -1 selects the default partition count or replication factor (KIP-464). The response includes
+// the configs since v5 (KIP-525) and the topic id since v7.
 func CreateTopics(d Deps) route.Route {
 	return route.New(2, 7, func(ctx context.Context, s *route.Session, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) { d.createTopics(ctx, s, req, resp) })
@@ -27,7 +27,7 @@ func (d *Deps) createTopics(ctx context.Context, s *route.Session, req *kmsg.Cre
 	twice := repeated(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic })
 	excess := d.partitionsIn(img, req.Topics) > maxPartitions
 	var c metadata.CreateTopics
-	var planned []int // the answers of c.Topics
+	var planned []int // index in resp.Topics of each of c.Topics
 	answered := map[string]bool{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -40,7 +40,7 @@ func (d *Deps) createTopics(ctx context.Context, s *route.Session, req *kmsg.Cre
 		switch {
 		case err != nil:
 		case twice[t.Topic]:
-			err = metadata.Refuse(kerr.InvalidRequest, "topic %q stands twice in the request", t.Topic)
+			err = metadata.Refuse(kerr.InvalidRequest, "duplicate topic %q in the request", t.Topic)
 		case excess:
 			err = tooMany()
 		default:
@@ -68,7 +68,7 @@ func (d *Deps) createTopics(ctx context.Context, s *route.Session, req *kmsg.Cre
 	}
 }
 
-// mayCreate asks for the cluster first: a client that may create any topic may create this one.
+// authorizeCreate requires the CREATE operation on either the cluster or the topic.
 func (d *Deps) mayCreate(s *route.Session, name string) error {
 	if d.Authorizer.Authorize(s, route.Create, route.Cluster, route.ClusterName) {
 		return nil
@@ -76,8 +76,8 @@ func (d *Deps) mayCreate(s *route.Session, name string) error {
 	return route.AuthorizeTopic(d.Authorizer, s, route.Create, name)
 }
 
-// partitionsIn counts what a request would create, without believing a single
-// number of it.
+// countPartitions returns how many partitions a request would create. The counts are not validated yet, so it sums
+// them in 64 bits.
 func (d *Deps) partitionsIn(img *metadata.Image, topics []kmsg.CreateTopicsRequestTopic) int64 {
 	total := int64(0)
 	for i := range topics {
@@ -102,7 +102,7 @@ func (d *Deps) chargePartitions(s *route.Session, c metadata.CreateTopics) int32
 	return route.ThrottleMillis(d.Quota, s, route.ControllerMutations, float64(total))
 }
 
-// planRequested checks one topic of a request and plans it.
+// planRequested validates and plans one topic of a request.
 func (d *Deps) planRequested(img *metadata.Image, t *kmsg.CreateTopicsRequestTopic) (metadata.NewTopic, error) {
 	w := wanted{name: t.Topic, partitions: t.NumPartitions, factor: int32(t.ReplicationFactor)}
 	for _, c := range t.Configs {
@@ -114,7 +114,7 @@ func (d *Deps) planRequested(img *metadata.Image, t *kmsg.CreateTopicsRequestTop
 		}
 		w.configs[c.Name] = *c.Value
 	}
-	if metadata.IsInternal(w.name) { // coordinators rest on compaction, whoever creates their topic
+	if metadata.IsInternal(w.name) { // coordinators rely on compaction, even if a client creates their topic
 		own := d.unasked(img, w.name)
 		if w.partitions == -1 {
 			w.partitions = own.partitions
@@ -134,16 +134,16 @@ func (d *Deps) planRequested(img *metadata.Image, t *kmsg.CreateTopicsRequestTop
 	return d.plan(img, w)
 }
 
-// manual checks an assignment by hand: every partition from 0 once, with the same
-// number of known brokers.
+// manualAssignment validates a manual replica assignment: partitions are numbered consecutively from 0, and all have
+// the same number of registered brokers.
 func manual(img *metadata.Image, t *kmsg.CreateTopicsRequestTopic) ([][]int32, error) {
 	if t.ReplicationFactor != -1 || t.NumPartitions != -1 {
-		return nil, metadata.Refuse(kerr.InvalidRequest, "an assignment goes with -1 partitions and replication factor -1")
+		return nil, metadata.Refuse(kerr.InvalidRequest, "a replica assignment requires partitions and replication factor to be -1")
 	}
 	replicas := make([][]int32, len(t.ReplicaAssignment))
 	for _, a := range t.ReplicaAssignment {
 		if a.Partition < 0 || int(a.Partition) >= len(replicas) {
-			return nil, metadata.Refuse(kerr.InvalidReplicaAssignment, "partition %d: partitions are numbered from 0 without gaps", a.Partition)
+			return nil, metadata.Refuse(kerr.InvalidReplicaAssignment, "partition %d: partitions must be numbered from 0 without gaps", a.Partition)
 		}
 		if replicas[a.Partition] != nil {
 			return nil, metadata.Refuse(kerr.InvalidReplicaAssignment, "partition %d is assigned twice", a.Partition)
@@ -156,27 +156,27 @@ func manual(img *metadata.Image, t *kmsg.CreateTopicsRequestTopic) ([][]int32, e
 	return replicas, nil
 }
 
-// checkAssignment checks the replicas of one partition.
+// checkAssignment validates the replicas of one partition.
 func checkAssignment(img *metadata.Image, replicas []int32, factor int) error {
 	if err := img.CheckReplicas(replicas); err != nil {
 		return err
 	}
 	if len(replicas) != factor {
-		return metadata.Refuse(kerr.InvalidReplicaAssignment, "%d replicas in one partition and %d in another", len(replicas), factor)
+		return metadata.Refuse(kerr.InvalidReplicaAssignment, "inconsistent replica counts: %d in one partition and %d in another", len(replicas), factor)
 	}
 	return nil
 }
 
-// refusedTopic is the answer for a topic that was not created.
+// failedTopic returns the response entry for a topic that was not created.
 func (d *Deps) refusedTopic(name string, err error) kmsg.CreateTopicsResponseTopic {
 	out := kmsg.NewCreateTopicsResponseTopic()
 	out.Topic, out.NumPartitions, out.ReplicationFactor = name, -1, -1
-	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // never null: Java's client cannot read that
+	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // never null, which the Java client cannot parse
 	d.fill(err, &out.ErrorCode, &out.ErrorMessage)
 	return out
 }
 
-// createdTopic fills the answer for a topic that was created, or would be.
+// fillCreatedTopic fills the response entry for a topic that was created or passed validation.
 func (d *Deps) createdTopic(s *route.Session, img *metadata.Image, n *metadata.NewTopic, out *kmsg.CreateTopicsResponseTopic) {
 	out.TopicID = n.ID
 	if err := route.AuthorizeTopic(d.Authorizer, s, route.DescribeConfigs, n.Name); err != nil {
@@ -199,7 +199,7 @@ func (d *Deps) createdTopic(s *route.Session, img *metadata.Image, n *metadata.N
 	})
 }
 
-// shown is a value as clients may see it: null where it is unset or secret.
+// visibleValue returns a config value as clients see it: null if it is unset or sensitive.
 func shown(k *config.Key, c config.Candidate) *string {
 	if c.Null || k.Sensitive() {
 		return nil
@@ -207,5 +207,5 @@ func shown(k *config.Key, c config.Candidate) *string {
 	return &c.Value
 }
 
-// kafkaSource is the number of a source in DescribeConfigs.
+// kafkaSource converts a config source to its DescribeConfigs value.
 func kafkaSource(s config.Source) kmsg.ConfigSource { return kmsg.ConfigSource(s) }

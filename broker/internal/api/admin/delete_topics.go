@@ -10,8 +10,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// DeleteTopics answers key 20, versions 1 to 6: by name, from v6 also by id
-// (KIP-516). All topics of a request are one change, each stands for itself.
+// DeleteTopics handles key 20, versions 1 to 6. Topics are identified by name, or since v6 by id (KIP-516). All topics of
+// a request are proposed as one command, but each succeeds or fails independently.
 func DeleteTopics(d Deps) route.Route {
 	return route.New(1, 6, func(ctx context.Context, s *route.Session, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) { d.deleteTopics(ctx, s, req, resp) })
@@ -25,7 +25,7 @@ func (d *Deps) deleteTopics(ctx context.Context, s *route.Session, req *kmsg.Del
 		topics = append(topics, kmsg.DeleteTopicsRequestTopic{Topic: &req.TopicNames[i]})
 	}
 	found := make([]*metadata.Topic, len(topics))
-	named := map[metadata.ID]int{} // how often a topic is named
+	named := map[metadata.ID]int{} // how often each topic occurs in the request
 	for i := range topics {
 		if t, ok := lookUp(img, &topics[i]); ok {
 			found[i] = t
@@ -39,7 +39,7 @@ func (d *Deps) deleteTopics(ctx context.Context, s *route.Session, req *kmsg.Del
 		out.Topic, out.TopicID = topics[i].Topic, topics[i].TopicID
 		err := d.checkDelete(s, img, &topics[i], found[i])
 		if err == nil && named[found[i].ID] > 1 {
-			err = metadata.Refuse(kerr.InvalidRequest, "the topic is named twice in the request")
+			err = metadata.Refuse(kerr.InvalidRequest, "duplicate topic in the request")
 		}
 		if err == nil {
 			out.Topic, out.TopicID = &found[i].Name, found[i].ID
@@ -64,15 +64,15 @@ func lookUp(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) (*metadata.To
 	return img.TopicByID(t.TopicID)
 }
 
-// checkDelete says why a topic of a request, found or not, is not deleted. A client
-// that may not see a topic learns nothing about it.
+// checkDelete returns why a requested topic cannot be deleted; found is nil if it does not exist. The error does not
+// reveal to an unauthorized client whether the topic exists.
 func (d *Deps) checkDelete(s *route.Session, img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic, found *metadata.Topic) error {
 	byID := t.TopicID != (metadata.ID{})
 	switch {
 	case t.Topic != nil && byID:
-		return metadata.Refuse(kerr.InvalidRequest, "name the topic or give its id, not both")
+		return metadata.Refuse(kerr.InvalidRequest, "specify either the topic name or the topic id, not both")
 	case t.Topic == nil && !byID:
-		return metadata.Refuse(kerr.InvalidRequest, "the topic has neither name nor id")
+		return metadata.Refuse(kerr.InvalidRequest, "neither a topic name nor a topic id was specified")
 	case byID && (found == nil || !d.Authorizer.Authorize(s, route.Describe, route.Topic, found.Name)):
 		return kerr.UnknownTopicID
 	}

@@ -10,22 +10,22 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// The types of endpoints a client of DescribeCluster may ask for.
+// The endpoint types of a DescribeCluster request.
 const (
 	brokerEndpoints     = 1
 	controllerEndpoints = 2
 )
 
-// DescribeCluster answers key 60, versions 0 to 2 (KIP-700; v1 endpoint types,
+// DescribeCluster handles key 60, versions 0 to 2 (KIP-700; v1 endpoint types,
 // KIP-919; v2 fenced brokers).
 func DescribeCluster(d Deps) route.Route {
 	return route.New(0, 2, func(_ context.Context, s *route.Session, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) *route.Pending {
 		img := d.Image()
 		resp.EndpointType, resp.ControllerID, resp.ClusterAuthorizedOperations = brokerEndpoints, -1, notAsked
 		if req.Version >= 1 && req.EndpointType != brokerEndpoints {
-			err := metadata.Refuse(kerr.UnsupportedEndpointType, "endpoint type %d is not known", req.EndpointType)
+			err := metadata.Refuse(kerr.UnsupportedEndpointType, "unsupported endpoint type %d", req.EndpointType)
 			if req.EndpointType == controllerEndpoints {
-				err = metadata.Refuse(kerr.MismatchedEndpointType, "this listener is one of brokers, the request is for controllers")
+				err = metadata.Refuse(kerr.MismatchedEndpointType, "the request for controller endpoints was sent to a broker listener")
 			}
 			d.fill(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil

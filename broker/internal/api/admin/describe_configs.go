@@ -15,12 +15,13 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// DescribeConfigs answers key 32, versions 1 to 4 (KIP-133, KIP-226 synonyms,
-// KIP-569 types and documentation): every key of a topic or of a broker, with its
-// value and where it comes from; of all brokers only what is set. Secrets are null.
-// The loggers of a broker have one level, and nothing can be set on groups and client metrics.
-// What is asked again in the same words is answered once: an answer is so much larger
-// than its question that repeats would take all memory.
+// DescribeConfigs handles key 32, versions 1 to 4 (KIP-133; synonyms, KIP-226; types and documentation, KIP-569).
+// For a topic or a broker it returns every key with its value and source. For the cluster-wide broker default it
+// returns only the keys that are set. Sensitive values are null. A broker has a single logger level, and groups and
+// client metrics have no configs.
+//
+// Identical entries in a request get one response entry. A response entry is so much larger than its request entry
+// that duplicates could exhaust memory.
 func DescribeConfigs(d Deps) route.Route {
 	return route.New(1, 4, func(ctx context.Context, s *route.Session, req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) *route.Pending {
 		img := d.Image()
@@ -43,14 +44,14 @@ func DescribeConfigs(d Deps) route.Route {
 	})
 }
 
-// question is a resource and the keys that are asked of it.
+// configQuery is a resource and the keys requested for it.
 type question struct {
 	target
 	keys string
 }
 
 func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *metadata.Image, req *kmsg.DescribeConfigsRequest, r *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
-	switch r.ResourceType { //nolint:exhaustive // the others have keys, or are not known
+	switch r.ResourceType { //nolint:exhaustive // other types are handled below
 	case kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeGroupConfig:
 		return d.describeFixed(ctx, s, img, r)
 	}
@@ -69,7 +70,7 @@ func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *meta
 	default:
 		scopes = d.scopes(img, img.Config(resource))
 	}
-	asked := map[string]bool{} // no more than there are, whatever a request names
+	asked := map[string]bool{} // only known keys, so that a request cannot inflate the map
 	for _, name := range r.ConfigNames {
 		if _, known := keys.Key(name); known {
 			asked[name] = true
@@ -83,7 +84,7 @@ func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *meta
 		}
 		values := k.Candidates(scopes)
 		if shared {
-			values = values[:len(values)-1] // the default is not set on all brokers
+			values = values[:len(values)-1] // omit the built-in default, which is not a cluster-wide setting
 		}
 		if len(values) > 0 {
 			out = append(out, describeKey(k, values, req, resource))
@@ -92,14 +93,14 @@ func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *meta
 	return out, nil
 }
 
-// describeFixed describes resources on which nothing can be set.
+// describeReadOnly describes the resource types that have no alterable configs.
 func (d *Deps) describeFixed(ctx context.Context, s *route.Session, img *metadata.Image, r *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	err := route.AuthorizeCluster(d.Authorizer, s, route.DescribeConfigs)
 	if r.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
 		err = route.AuthorizeGroup(d.Authorizer, s, route.DescribeConfigs, r.ResourceName)
 	}
 	if err == nil && r.ResourceName == "" {
-		err = metadata.Refuse(kerr.InvalidRequest, "the resource has no name")
+		err = metadata.Refuse(kerr.InvalidRequest, "the resource name is empty")
 	}
 	if err != nil || r.ResourceType != kmsg.ConfigResourceTypeBrokerLogger {
 		return nil, err
@@ -118,7 +119,7 @@ func (d *Deps) describeFixed(ctx context.Context, s *route.Session, img *metadat
 	return []kmsg.DescribeConfigsResponseResourceConfig{out}, nil
 }
 
-// describeKey shows one key; values has the deciding one first.
+// describeKey describes one key. values is in order of precedence.
 func describeKey(k *config.Key, values []config.Candidate, req *kmsg.DescribeConfigsRequest, r metadata.Resource) kmsg.DescribeConfigsResponseResourceConfig {
 	out := kmsg.NewDescribeConfigsResponseResourceConfig()
 	out.Name, out.Value = k.Name, shown(k, values[0])
@@ -144,10 +145,10 @@ func describeKey(k *config.Key, values []config.Candidate, req *kmsg.DescribeCon
 	return out
 }
 
-// resource finds what a request about configs names and the keys it has.
+// resolveResource authorizes and looks up the resource of a config request, and returns it with its config keys.
 func (d *Deps) resource(s *route.Session, img *metadata.Image, t kmsg.ConfigResourceType, name string, op route.Operation) (metadata.Resource, *config.Set, error) {
 	none := metadata.Resource{}
-	switch t { //nolint:exhaustive // the others have no configs here
+	switch t { //nolint:exhaustive // other types have no configs in Weir
 	case kmsg.ConfigResourceTypeTopic:
 		if err := route.AuthorizeTopic(d.Authorizer, s, op, name); err != nil {
 			return none, nil, err
@@ -156,7 +157,7 @@ func (d *Deps) resource(s *route.Session, img *metadata.Image, t kmsg.ConfigReso
 			return none, nil, err
 		}
 		if _, ok := img.Topic(name); !ok {
-			return none, nil, metadata.Refuse(kerr.UnknownTopicOrPartition, "there is no topic %q", name)
+			return none, nil, metadata.Refuse(kerr.UnknownTopicOrPartition, "topic %q does not exist", name)
 		}
 		return metadata.Resource{Type: metadata.TopicResource, Name: name}, d.TopicKeys, nil
 	case kmsg.ConfigResourceTypeBroker:
@@ -171,14 +172,14 @@ func (d *Deps) resource(s *route.Session, img *metadata.Image, t kmsg.ConfigReso
 	return none, nil, metadata.Refuse(kerr.InvalidRequest, "resources of type %d have no configs", t)
 }
 
-// checkBroker takes the id of a registered broker, or "" for all of them.
+// checkBroker accepts the id of a registered broker, or "" for the cluster-wide default.
 func checkBroker(img *metadata.Image, name string) error {
 	if name == "" {
 		return nil
 	}
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil || strconv.FormatInt(id, 10) != name {
-		return metadata.Refuse(kerr.InvalidRequest, "%q is not the id of a broker", name)
+		return metadata.Refuse(kerr.InvalidRequest, "%q is not a valid broker id", name)
 	}
 	if _, ok := img.Broker(int32(id)); !ok {
 		return metadata.Refuse(kerr.InvalidRequest, "broker %d is not registered", id)

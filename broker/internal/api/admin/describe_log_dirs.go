@@ -10,11 +10,11 @@ import (
 	"github.com/weirstream/weir/internal/dirstatus"
 )
 
-// LogDir is what DescribeLogDirs shows of one log directory.
+// LogDir describes one log directory for DescribeLogDirs.
 type LogDir struct {
 	Path          string
 	Err           error // why the directory is offline
-	Total, Usable int64 // bytes of its file system, -1 where not known
+	Total, Usable int64 // file system bytes; -1 if unknown
 	Partitions    []LogSize
 	// Report scans the directory. It is called only for a request that asks for it.
 	Report func(context.Context) dirstatus.Report
@@ -27,14 +27,14 @@ type LogSize struct {
 	Bytes     int64
 }
 
-// DescribeLogDirs answers key 35, versions 1 to 5 (KIP-113; v4 sizes of the file
-// system, KIP-827; v5 cordoned directories, of which there are none). A request with the
-// private tag of package dirstatus also gets its report.
+// DescribeLogDirs handles key 35, versions 1 to 5 (KIP-113). v4 adds file system sizes (KIP-827), and v5 cordoned
+// directories, which Weir does not have. A request with the private tagged field of package dirstatus also gets a
+// directory report.
 func DescribeLogDirs(d Deps) route.Route {
 	return route.New(1, 5, func(ctx context.Context, s *route.Session, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) *route.Pending {
 		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{}
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Describe); err != nil {
-			resp.ErrorCode = route.Code(err) // v3; before it the list is just empty
+			resp.ErrorCode = route.Code(err) // since v3; older versions only get an empty list
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
@@ -53,7 +53,7 @@ func describeLogDir(dir *LogDir, req *kmsg.DescribeLogDirsRequest) kmsg.Describe
 	out := kmsg.NewDescribeLogDirsResponseDir()
 	out.ErrorCode, out.Dir, out.TotalBytes, out.UsableBytes = route.Code(dir.Err), dir.Path, dir.Total, dir.Usable
 	out.Topics = []kmsg.DescribeLogDirsResponseDirTopic{}
-	asked := make(map[metadata.TopicPartition]bool, len(dir.Partitions)) // no more than are held, whatever a request names
+	asked := make(map[metadata.TopicPartition]bool, len(dir.Partitions)) // local partitions only, to bound the map
 	for _, p := range dir.Partitions {
 		asked[metadata.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = req.Topics == nil
 	}

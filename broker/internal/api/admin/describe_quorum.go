@@ -13,8 +13,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 
-// DescribeQuorum answers key 55, versions 0 to 2 (KIP-595; v1 times, KIP-836; v2 nodes, KIP-853): the leader of the
-// metadata log, the nodes with a vote, and how far each node has the log. Any broker asks the leader.
+// DescribeQuorum handles key 55, versions 0 to 2 (KIP-595; v1 timestamps, KIP-836; v2 nodes, KIP-853). It returns the
+// leader of the metadata log, the voters, and the log end offset of each node. Any broker can serve it by querying the leader.
 func DescribeQuorum(d Deps) route.Route {
 	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Describe); err != nil {
@@ -43,7 +43,7 @@ func DescribeQuorum(d Deps) route.Route {
 	})
 }
 
-// describe fills in the state of each node.
+// fillQuorumState fills in the state of each node.
 func describe(q *peer.Quorum, out *kmsg.DescribeQuorumResponseTopicPartition) {
 	out.LeaderID, out.LeaderEpoch, out.HighWatermark = q.Leader, q.Term, q.Index
 	for _, m := range q.Nodes {
@@ -57,7 +57,7 @@ func describe(q *peer.Quorum, out *kmsg.DescribeQuorumResponseTopicPartition) {
 	}
 }
 
-// nodesOf are the voters with the addresses at which brokers reach them.
+// voterNodes returns the voters with their inter-broker addresses.
 func nodesOf(q *peer.Quorum) []kmsg.DescribeQuorumResponseNode {
 	var nodes []kmsg.DescribeQuorumResponseNode
 	for _, m := range q.Nodes {

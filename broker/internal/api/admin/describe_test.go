@@ -37,7 +37,7 @@ func TestDescribeCluster(t *testing.T) {
 	}
 }
 
-// pages asks with one page size until there is no cursor.
+// pages requests pages of one size until the response has no cursor.
 func (c *cluster) pages(limit int32, names ...string) (pages []string) {
 	c.t.Helper()
 	req := &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: limit}
@@ -72,13 +72,13 @@ func TestDescribeTopicPartitionsPages(t *testing.T) {
 		names []string
 		want  []string
 	}{
-		"all at once, up to the broker's limit": {1000, nil, []string{"a:012 b:01 ", "c:0 "}},
-		"all, two by two":                       {2, nil, []string{"a:01 ", "a:2 b:0 ", "b:1 c:0 "}},
-		"a page ends with a topic":              {3, nil, []string{"a:012 ", "b:01 c:0 "}},
-		"no limit is one":                       {0, []string{"b"}, []string{"b:0 ", "b:1 "}},
-		"a negative limit is one":               {-5, []string{"c"}, []string{"c:0 "}},
-		"names in order, once":                  {5, []string{"c", "b", "c"}, []string{"b:01 c:0 "}},
-		"unknown and invalid names":             {5, []string{"zz", "x y"}, []string{"x y:INVALID_TOPIC_EXCEPTION zz:UNKNOWN_TOPIC_OR_PARTITION "}},
+		"all, up to the broker's limit": {1000, nil, []string{"a:012 b:01 ", "c:0 "}},
+		"all, two per page":             {2, nil, []string{"a:01 ", "a:2 b:0 ", "b:1 c:0 "}},
+		"page ends at a topic boundary": {3, nil, []string{"a:012 ", "b:01 c:0 "}},
+		"zero limit means one":          {0, []string{"b"}, []string{"b:0 ", "b:1 "}},
+		"negative limit means one":      {-5, []string{"c"}, []string{"c:0 "}},
+		"names sorted and deduplicated": {5, []string{"c", "b", "c"}, []string{"b:01 c:0 "}},
+		"unknown and invalid names":     {5, []string{"zz", "x y"}, []string{"x y:INVALID_TOPIC_EXCEPTION zz:UNKNOWN_TOPIC_OR_PARTITION "}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, c.pages(tc.limit, tc.names...)); diff != "" {
@@ -103,10 +103,10 @@ func TestDescribeTopicPartitionsRefusesACursorThatCannotBeIts(t *testing.T) {
 		asked  []kmsg.DescribeTopicPartitionsRequestTopic
 		want   string
 	}{
-		"not among the topics":    {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "b"}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a INVALID_REQUEST 0"},
-		"negative":                {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "a", Partition: -1}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a INVALID_REQUEST 0"},
-		"beyond the partitions":   {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "a", Partition: 9}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a  0"},
-		"of a topic that is gone": {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "A", Partition: 2}, nil, "a  3"},
+		"not among the topics":  {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "b"}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a INVALID_REQUEST 0"},
+		"negative":              {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "a", Partition: -1}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a INVALID_REQUEST 0"},
+		"beyond the partitions": {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "a", Partition: 9}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a  0"},
+		"deleted topic":         {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "A", Partition: 2}, nil, "a  3"},
 	} {
 		resp := ask[*kmsg.DescribeTopicPartitionsResponse](t, admin.DescribeTopicPartitions(c.Deps), client(), &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9, Cursor: &tc.cursor, Topics: tc.asked})
 		got := fmt.Sprintf("%s %s %d", *resp.Topics[0].Topic, code(resp.Topics[0].ErrorCode), len(resp.Topics[0].Partitions))
@@ -145,10 +145,10 @@ func TestDescribeLogDirs(t *testing.T) {
 		topics []kmsg.DescribeLogDirsRequestTopic
 		want   string
 	}{
-		"all":         {nil, "/d:a0=7 a1=9 b0=8 /bad:KAFKA_STORAGE_ERROR"},
-		"none":        {[]kmsg.DescribeLogDirsRequestTopic{}, "/d: /bad:KAFKA_STORAGE_ERROR"},
-		"some":        {[]kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1, 77}}}, "/d:a1=9 /bad:KAFKA_STORAGE_ERROR"},
-		"a few times": {[]kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1}}, {Topic: "a", Partitions: []int32{0}}}, "/d:a0=7 a1=9 /bad:KAFKA_STORAGE_ERROR"},
+		"all":            {nil, "/d:a0=7 a1=9 b0=8 /bad:KAFKA_STORAGE_ERROR"},
+		"none":           {[]kmsg.DescribeLogDirsRequestTopic{}, "/d: /bad:KAFKA_STORAGE_ERROR"},
+		"some":           {[]kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1, 77}}}, "/d:a1=9 /bad:KAFKA_STORAGE_ERROR"},
+		"repeated topic": {[]kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1}}, {Topic: "a", Partitions: []int32{0}}}, "/d:a0=7 a1=9 /bad:KAFKA_STORAGE_ERROR"},
 	} {
 		resp := ask[*kmsg.DescribeLogDirsResponse](t, admin.DescribeLogDirs(c.Deps), client(), &kmsg.DescribeLogDirsRequest{Version: 5, Topics: tc.topics})
 		got := ""
@@ -211,7 +211,7 @@ func TestDescribeConfigsShowsEveryKeyAndItsSources(t *testing.T) {
 	}
 }
 
-// TestDescribeConfigsAnswersOnceWhatIsAskedAgain: or a small request would have an answer without end.
+// TestDescribeConfigsDeduplicatesResources checks that a small request cannot cause an unbounded response.
 func TestDescribeConfigsAnswersOnceWhatIsAskedAgain(t *testing.T) {
 	c := newCluster(t)
 	req := &kmsg.DescribeConfigsRequest{Version: 4}
@@ -272,14 +272,14 @@ func TestDescribeConfigsRefusals(t *testing.T) {
 		name string
 		want string
 	}{
-		"an unknown topic": {topic, "zz", "UNKNOWN_TOPIC_OR_PARTITION"},
-		"an invalid topic": {topic, "a b", "INVALID_TOPIC_EXCEPTION"},
-		"another broker":   {broker, "9", "INVALID_REQUEST"},
-		"no broker id":     {broker, "x", "INVALID_REQUEST"},
-		"a padded id":      {broker, "01", "INVALID_REQUEST"},
-		"another's logger": {kmsg.ConfigResourceTypeBrokerLogger, "9", "INVALID_REQUEST"},
-		"a nameless group": {kmsg.ConfigResourceTypeGroupConfig, "", "INVALID_REQUEST"},
-		"an unknown type":  {77, "x", "INVALID_REQUEST"},
+		"an unknown topic":        {topic, "zz", "UNKNOWN_TOPIC_OR_PARTITION"},
+		"an invalid topic":        {topic, "a b", "INVALID_TOPIC_EXCEPTION"},
+		"unregistered broker":     {broker, "9", "INVALID_REQUEST"},
+		"non-numeric id":          {broker, "x", "INVALID_REQUEST"},
+		"a padded id":             {broker, "01", "INVALID_REQUEST"},
+		"unknown broker's logger": {kmsg.ConfigResourceTypeBrokerLogger, "9", "INVALID_REQUEST"},
+		"empty group name":        {kmsg.ConfigResourceTypeGroupConfig, "", "INVALID_REQUEST"},
+		"an unknown type":         {77, "x", "INVALID_REQUEST"},
 	} {
 		r := c.describe(4, tc.t, tc.name)
 		if code(r.ErrorCode) != tc.want || r.Configs == nil || len(r.Configs) != 0 || r.ErrorMessage == nil {
@@ -366,31 +366,31 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		want    string
 		after   map[string]string
 	}{
-		"set":                       {topic, "a", 1, []change{{"segment.bytes", set, "9"}}, "", map[string]string{"retention.ms": "5", "segment.bytes": "9"}},
-		"delete":                    {topic, "a", 1, []change{{"retention.ms", del, "null"}}, "", nil},
-		"append to the default":     {topic, "a", 1, []change{{"cleanup.policy", add, "compact"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": "delete,compact"}},
-		"append what is there":      {topic, "a", 1, []change{{"cleanup.policy", add, "delete"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": "delete"}},
-		"subtract":                  {topic, "a", 1, []change{{"cleanup.policy", sub, "delete"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": ""}},
-		"append a bad word":         {topic, "a", 1, []change{{"cleanup.policy", add, "foo"}}, "INVALID_CONFIG", own},
-		"append to a number":        {topic, "a", 1, []change{{"retention.ms", add, "1"}}, "INVALID_CONFIG", own},
-		"subtract from a number":    {topic, "a", 1, []change{{"retention.ms", sub, "1"}}, "INVALID_CONFIG", own},
-		"a key twice":               {topic, "a", 1, []change{{"retention.ms", set, "1"}, {"retention.ms", del, "null"}}, "INVALID_REQUEST", own},
-		"a resource twice":          {topic, "a", 2, []change{{"retention.ms", set, "1"}}, "INVALID_REQUEST", own},
-		"an unknown key":            {topic, "a", 1, []change{{"nope", set, "1"}}, "INVALID_CONFIG", own},
-		"append to an unknown key":  {topic, "a", 1, []change{{"nope", add, "1"}}, "INVALID_CONFIG", own},
-		"delete an unknown key":     {topic, "a", 1, []change{{"nope", del, "null"}}, "", own},
-		"a bad value":               {topic, "a", 1, []change{{"retention.ms", set, "x"}}, "INVALID_CONFIG", own},
-		"null":                      {topic, "a", 1, []change{{"retention.ms", set, "null"}}, "INVALID_REQUEST", own},
-		"append null":               {topic, "a", 1, []change{{"cleanup.policy", add, "null"}}, "INVALID_REQUEST", own},
-		"an unknown operation":      {topic, "a", 1, []change{{"retention.ms", 7, "1"}}, "INVALID_REQUEST", own},
-		"nothing":                   {topic, "a", 1, nil, "", own},
-		"one bad of two":            {topic, "a", 1, []change{{"segment.bytes", set, "9"}, {"nope", set, "1"}}, "INVALID_CONFIG", own},
-		"an unknown topic":          {topic, "zz", 1, []change{{"retention.ms", set, "1"}}, "UNKNOWN_TOPIC_OR_PARTITION", own},
-		"a broker":                  {broker, "1", 1, []change{{"log.retention.ms", set, "7"}}, "", map[string]string{"log.retention.ms": "7"}},
-		"all brokers":               {broker, "", 1, []change{{"log.retention.ms", set, "7"}}, "", map[string]string{"log.retention.ms": "7"}},
-		"a broker key for restarts": {broker, "1", 1, []change{{"num.partitions", set, "7"}}, "INVALID_REQUEST", nil},
-		"an unknown broker key":     {broker, "1", 1, []change{{"nope", set, "7"}}, "INVALID_CONFIG", nil},
-		"another broker":            {broker, "9", 1, []change{{"log.retention.ms", set, "7"}}, "INVALID_REQUEST", nil},
+		"set":                      {topic, "a", 1, []change{{"segment.bytes", set, "9"}}, "", map[string]string{"retention.ms": "5", "segment.bytes": "9"}},
+		"delete":                   {topic, "a", 1, []change{{"retention.ms", del, "null"}}, "", nil},
+		"append to the default":    {topic, "a", 1, []change{{"cleanup.policy", add, "compact"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": "delete,compact"}},
+		"append an existing item":  {topic, "a", 1, []change{{"cleanup.policy", add, "delete"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": "delete"}},
+		"subtract":                 {topic, "a", 1, []change{{"cleanup.policy", sub, "delete"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": ""}},
+		"append an invalid item":   {topic, "a", 1, []change{{"cleanup.policy", add, "foo"}}, "INVALID_CONFIG", own},
+		"append to a number":       {topic, "a", 1, []change{{"retention.ms", add, "1"}}, "INVALID_CONFIG", own},
+		"subtract from a number":   {topic, "a", 1, []change{{"retention.ms", sub, "1"}}, "INVALID_CONFIG", own},
+		"a key twice":              {topic, "a", 1, []change{{"retention.ms", set, "1"}, {"retention.ms", del, "null"}}, "INVALID_REQUEST", own},
+		"a resource twice":         {topic, "a", 2, []change{{"retention.ms", set, "1"}}, "INVALID_REQUEST", own},
+		"an unknown key":           {topic, "a", 1, []change{{"nope", set, "1"}}, "INVALID_CONFIG", own},
+		"append to an unknown key": {topic, "a", 1, []change{{"nope", add, "1"}}, "INVALID_CONFIG", own},
+		"delete an unknown key":    {topic, "a", 1, []change{{"nope", del, "null"}}, "", own},
+		"a bad value":              {topic, "a", 1, []change{{"retention.ms", set, "x"}}, "INVALID_CONFIG", own},
+		"null":                     {topic, "a", 1, []change{{"retention.ms", set, "null"}}, "INVALID_REQUEST", own},
+		"append null":              {topic, "a", 1, []change{{"cleanup.policy", add, "null"}}, "INVALID_REQUEST", own},
+		"an unknown operation":     {topic, "a", 1, []change{{"retention.ms", 7, "1"}}, "INVALID_REQUEST", own},
+		"nothing":                  {topic, "a", 1, nil, "", own},
+		"one bad of two":           {topic, "a", 1, []change{{"segment.bytes", set, "9"}, {"nope", set, "1"}}, "INVALID_CONFIG", own},
+		"an unknown topic":         {topic, "zz", 1, []change{{"retention.ms", set, "1"}}, "UNKNOWN_TOPIC_OR_PARTITION", own},
+		"a broker":                 {broker, "1", 1, []change{{"log.retention.ms", set, "7"}}, "", map[string]string{"log.retention.ms": "7"}},
+		"all brokers":              {broker, "", 1, []change{{"log.retention.ms", set, "7"}}, "", map[string]string{"log.retention.ms": "7"}},
+		"a static broker key":      {broker, "1", 1, []change{{"num.partitions", set, "7"}}, "INVALID_REQUEST", nil},
+		"an unknown broker key":    {broker, "1", 1, []change{{"nope", set, "7"}}, "INVALID_CONFIG", nil},
+		"another broker":           {broker, "9", 1, []change{{"log.retention.ms", set, "7"}}, "INVALID_REQUEST", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)

@@ -11,9 +11,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// DescribeTopicPartitions answers key 75, version 0 (KIP-966): topics in order of
-// name, at most so many partitions at a time, and a cursor where to go on. No
-// topics means all.
+// DescribeTopicPartitions handles key 75, version 0 (KIP-966). It returns topics sorted by name, a limited number of
+// partitions per response, and a cursor for the next page. An empty topic list means all topics.
 func DescribeTopicPartitions(d Deps) route.Route {
 	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.DescribeTopicPartitionsRequest, resp *kmsg.DescribeTopicPartitionsResponse) *route.Pending {
 		img := d.Image()
@@ -60,7 +59,7 @@ func (a *partitionsAnswer) fill(req *kmsg.DescribeTopicPartitionsRequest) {
 	}
 }
 
-// first is the partition of a topic to begin with.
+// firstPartition returns the partition at which a topic starts, given the cursor.
 func first(from kmsg.DescribeTopicPartitionsRequestCursor, topic string) int {
 	if from.Topic == topic {
 		return int(from.Partition)
@@ -68,7 +67,7 @@ func first(from kmsg.DescribeTopicPartitionsRequestCursor, topic string) int {
 	return 0
 }
 
-// all answers every topic from the cursor on that the client may see.
+// addAll adds every topic from the cursor on that the client is authorized to describe.
 func (a *partitionsAnswer) all(from kmsg.DescribeTopicPartitionsRequestCursor) {
 	for t := range a.img.TopicsFrom(from.Topic) {
 		if a.d.Authorizer.Authorize(a.s, route.Describe, route.Topic, t.Name) && !a.topic(t, first(from, t.Name)) {
@@ -77,7 +76,7 @@ func (a *partitionsAnswer) all(from kmsg.DescribeTopicPartitionsRequestCursor) {
 	}
 }
 
-// named answers a topic somebody asked for and says whether there is more room.
+// addNamed adds a requested topic and reports whether the page can be continued.
 func (a *partitionsAnswer) named(name string, first int) bool {
 	if err := route.AuthorizeTopic(a.d.Authorizer, a.s, route.Describe, name); err != nil {
 		a.refuse(name, err)
@@ -101,8 +100,7 @@ func (a *partitionsAnswer) refuse(name string, err error) {
 	a.resp.Topics = append(a.resp.Topics, out)
 }
 
-// topic answers the partitions of a topic from first on; where not all fit it
-// leaves a cursor and returns false.
+// addTopic adds a topic's partitions, starting at first. If they do not all fit, it sets the cursor and returns false.
 func (a *partitionsAnswer) topic(t *metadata.Topic, first int) bool {
 	if a.room == 0 {
 		a.resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name}

@@ -10,11 +10,12 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// unclean is the type of an election that takes any replica.
+// unclean is the election type that may choose a replica outside the ISR.
 const unclean = 1
 
-// ElectLeaders answers key 43, versions 0 to 2 (KIP-183; v1 unclean elections, KIP-460): partitions go back to their
-// preferred leaders, or to any replica where nobody leads. Without topics it is about all partitions that need it.
+// ElectLeaders handles key 43, versions 0 to 2 (KIP-183; v1 unclean elections, KIP-460). A preferred election moves
+// leadership back to the preferred replica, and an unclean election gives a leaderless partition to any replica. A null
+// topic list means all partitions that need an election.
 func ElectLeaders(d Deps) route.Route {
 	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) *route.Pending {
 		resp.Topics = []kmsg.ElectLeadersResponseTopic{}
@@ -46,7 +47,7 @@ func ElectLeaders(d Deps) route.Route {
 			if len(all.ids) == 0 && !whole {
 				return
 			}
-			r, err := d.propose(ctx, req.TimeoutMillis, cmd) // even without partitions: this broker may not know that leaders are gone
+			r, err := d.propose(ctx, req.TimeoutMillis, cmd) // even with no partitions: this broker may not know of dead leaders
 			if whole && err != nil {
 				resp.Topics = []kmsg.ElectLeadersResponseTopic{d.undecided(err)}
 				return
@@ -56,8 +57,8 @@ func ElectLeaders(d Deps) route.Route {
 	})
 }
 
-// undecided answers a request about all partitions once: the one without a leader that stands in the way of all others is that
-// of the metadata. The answer as a whole has no field for a text.
+// quorumError reports a failed election for all partitions as a single error on the metadata partition, whose missing
+// leader blocks all the others. The response has no top-level error message field to use instead.
 func (d *Deps) undecided(err error) kmsg.ElectLeadersResponseTopic {
 	t, p := kmsg.NewElectLeadersResponseTopic(), kmsg.NewElectLeadersResponseTopicPartition()
 	d.fill(err, &p.ErrorCode, &p.ErrorMessage)
@@ -65,7 +66,8 @@ func (d *Deps) undecided(err error) kmsg.ElectLeadersResponseTopic {
 	return t
 }
 
-// needed lists the partitions that another leader could help. Topics without any are answered, too, as Kafka does.
+// electionCandidates returns the partitions that need an election. As in Kafka, topics with no such partition are
+// included too.
 func needed(img *metadata.Image, kind int8) []kmsg.ElectLeadersRequestTopic {
 	var topics []kmsg.ElectLeadersRequestTopic
 	for _, t := range img.Topics() {
@@ -81,17 +83,17 @@ func needed(img *metadata.Image, kind int8) []kmsg.ElectLeadersRequestTopic {
 	return topics
 }
 
-// partitionAnswers are the partitions of a request that one command is about, and where their answers go.
+// partitionResults tracks the partitions of one command, with a callback to report the result of each.
 type partitionAnswers struct {
 	image *metadata.Image
 	ids   []metadata.PartitionID
 	tell  []func(err error)
 }
 
-// add takes a partition in, or tells at once that there is none.
+// add adds a partition to the command, or immediately reports that it does not exist.
 func (a *partitionAnswers) add(topic string, partition int32, tell func(err error)) {
 	if _, ok := a.image.Partition(topic, partition); !ok {
-		tell(metadata.Refuse(kerr.UnknownTopicOrPartition, "there is no partition %d of topic %q", partition, topic))
+		tell(metadata.Refuse(kerr.UnknownTopicOrPartition, "partition %d of topic %q does not exist", partition, topic))
 		return
 	}
 	t, _ := a.image.Topic(topic)
@@ -99,7 +101,7 @@ func (a *partitionAnswers) add(topic string, partition int32, tell func(err erro
 	a.tell = append(a.tell, tell)
 }
 
-// take tells what became of each.
+// reportAll reports the command's result for each partition.
 func (a *partitionAnswers) take(r metadata.Result, err error) {
 	for i, tell := range a.tell {
 		tell(proposed(r, err, i))

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/route"
 )
 
-// ListConfigResources answers key 74, versions 0 and 1 (KIP-714; v1 other types than client metrics, KIP-1142).
-// Groups and client metrics are listed once something is set on them, which is never here.
+// ListConfigResources handles key 74, versions 0 and 1 (KIP-714; v1 types other than client metrics, KIP-1142).
+// Kafka lists groups and client metrics only if they have configs, which they never do in Weir.
 func ListConfigResources(d Deps) route.Route {
 	return route.New(0, 1, func(_ context.Context, s *route.Session, req *kmsg.ListConfigResourcesRequest, resp *kmsg.ListConfigResourcesResponse) *route.Pending {
 		resp.ConfigResources = []kmsg.ListConfigResourcesResponseConfigResource{}
@@ -39,7 +39,7 @@ func ListConfigResources(d Deps) route.Route {
 			if len(req.ResourceTypes) > 0 && !slices.Contains(req.ResourceTypes, int8(t)) {
 				continue
 			}
-			switch t { //nolint:exhaustive // the others have none
+			switch t { //nolint:exhaustive // other types have no resources to list
 			case kmsg.ConfigResourceTypeTopic:
 				for _, topic := range img.Topics() {
 					add(t, topic.Name)
@@ -54,7 +54,7 @@ func ListConfigResources(d Deps) route.Route {
 	})
 }
 
-// listed are the types of resources that have configs.
+// configResourceTypes returns the resource types that a request may list.
 func listed() []kmsg.ConfigResourceType {
 	return []kmsg.ConfigResourceType{
 		kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger,

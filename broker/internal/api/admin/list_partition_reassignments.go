@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// ListPartitionReassignments answers key 46, version 0 (KIP-455): the partitions whose replicas are on their way.
+// ListPartitionReassignments handles key 46, version 0 (KIP-455). It returns the reassignments in progress.
 func ListPartitionReassignments(d Deps) route.Route {
 	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.ListPartitionReassignmentsRequest, resp *kmsg.ListPartitionReassignmentsResponse) *route.Pending {
 		resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
@@ -34,7 +34,7 @@ func ListPartitionReassignments(d Deps) route.Route {
 	})
 }
 
-// appendMoving appends a topic with those of its partitions that move, if there are any.
+// appendReassigning appends a topic with its partitions that are being reassigned, if it has any.
 func appendMoving(to []kmsg.ListPartitionReassignmentsResponseTopic, t *metadata.Topic, asked func(p int32) bool) []kmsg.ListPartitionReassignmentsResponseTopic {
 	out := kmsg.NewListPartitionReassignmentsResponseTopic()
 	out.Topic = t.Name

@@ -11,11 +11,12 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// Metadata answers key 3, versions 0 to 13: the brokers of the session's listener
-// and topics by name, by id (v12, KIP-516) or all. v4 says whether unknown topics
-// are created, before it they are; a topic created so is answered at once with its
-// leader, where Kafka says UNKNOWN_TOPIC_OR_PARTITION first: then clients come again
-// after 0.1 to 1 s, and kafka-go's Writer fails. v8 has authorized operations (KIP-430).
+// Metadata handles key 3, versions 0 to 13. It returns the brokers with their addresses for the session's listener,
+// and topics by name, by id (v12, KIP-516) or all. v8 adds authorized operations (KIP-430).
+//
+// Since v4 the request chooses whether unknown topics are auto-created; older versions always allow it. An auto-created
+// topic is returned with its leaders in the same response. Kafka first returns UNKNOWN_TOPIC_OR_PARTITION, which makes
+// clients retry after 0.1 to 1 s and kafka-go's Writer fail.
 func Metadata(d Deps) route.Route {
 	return route.New(0, 13, func(ctx context.Context, s *route.Session, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) *route.Pending {
 		a := metadataAnswer{d: &d, s: s, req: req, resp: resp}
@@ -42,17 +43,16 @@ type metadataAnswer struct {
 	s    *route.Session
 	req  *kmsg.MetadataRequest
 	resp *kmsg.MetadataResponse
-	gone []int32 // brokers that have just died: they lead nothing any more
+	gone []int32 // brokers that have just died and are no longer reported as leaders
 }
 
-// all says whether every topic was asked for: v0 has no null and means it by an
-// empty list.
+// allTopics reports whether the request is for all topics. v0 has no null array and uses an empty one instead.
 func (a *metadataAnswer) all() bool {
 	return a.req.Topics == nil || a.req.Version == 0 && len(a.req.Topics) == 0
 }
 
-// missing returns the topics that this request creates. The transaction log is not
-// among them: its partitions are for a coordinator to choose, once there is one.
+// missingTopics returns the topics to auto-create. It excludes __transaction_state, which is only created once a
+// transaction coordinator is needed.
 func (a *metadataAnswer) missing() []string {
 	img := a.d.Image()
 	if a.req.Version >= 4 && !a.req.AllowAutoTopicCreation || !a.d.brokerBool(img, "auto.create.topics.enable") {
@@ -74,7 +74,7 @@ func (a *metadataAnswer) missing() []string {
 	return names
 }
 
-// settle waits for news of the topics that were asked for.
+// awaitFresh waits while the metadata of the requested topics may be stale.
 func (a *metadataAnswer) settle(ctx context.Context) {
 	a.d.settle(ctx, func(img *metadata.Image, gone []int32) bool {
 		a.gone = gone
@@ -82,12 +82,12 @@ func (a *metadataAnswer) settle(ctx context.Context) {
 	})
 }
 
-// unknown tells whether a topic was asked for that another broker may have created a moment ago.
+// hasUnknownTopic reports whether a requested topic is unknown here but may have just been created via another broker.
 func (a *metadataAnswer) unknown(img *metadata.Image) bool {
 	return a.d.Current != nil && slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return lookup(img, keyOf(&t)) == nil })
 }
 
-// bereft tells whether the leader of a partition that was asked for has died, and no other is known yet.
+// hasDeadLeader reports whether the leader of a requested partition has died and no successor is known yet.
 func (a *metadataAnswer) bereft(img *metadata.Image) bool {
 	if len(a.gone) == 0 {
 		return false
@@ -101,7 +101,7 @@ func (a *metadataAnswer) bereft(img *metadata.Image) bool {
 	return slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return led(lookup(img, keyOf(&t))) })
 }
 
-// lookup returns the topic that a key names, or nil.
+// lookup returns the topic that k identifies, or nil.
 func lookup(img *metadata.Image, k topicKey) *metadata.Topic {
 	t, ok := img.Topic(k.name)
 	if k.id != (metadata.ID{}) {
@@ -119,7 +119,7 @@ func (a *metadataAnswer) mayCreate(name string) bool {
 		(auth.Authorize(a.s, route.Create, route.Cluster, route.ClusterName) || auth.Authorize(a.s, route.Create, route.Topic, name))
 }
 
-// fill answers from one image; failed says why topics could not be created.
+// fill builds the response from a single image. failed holds the errors of topics that could not be created.
 func (a *metadataAnswer) fill(img *metadata.Image, failed map[string]error) {
 	resp := a.resp
 	cluster := img.ClusterID()
@@ -154,7 +154,7 @@ func (a *metadataAnswer) fill(img *metadata.Image, failed map[string]error) {
 	}
 }
 
-// topicKey is how a request names a topic.
+// topicKey identifies a topic in a request, by id or by name.
 type topicKey struct {
 	id    metadata.ID
 	name  string
@@ -169,7 +169,7 @@ func keyOf(t *kmsg.MetadataRequestTopic) topicKey {
 	return k
 }
 
-// asked answers one topic of the request; created is why it could not be created.
+// requestedTopic returns the response entry for one requested topic. createErr is set if auto-creation failed.
 func (a *metadataAnswer) asked(img *metadata.Image, k topicKey, created error) kmsg.MetadataResponseTopic {
 	byID := k.id != (metadata.ID{})
 	if byID && a.req.Version < 12 || !byID && !k.named {
@@ -197,7 +197,7 @@ func (a *metadataAnswer) asked(img *metadata.Image, k topicKey, created error) k
 	return a.refuse(k, kerr.UnknownTopicOrPartition)
 }
 
-// refuse answers a topic that is not shown.
+// failedTopic returns the response entry for a topic that cannot be described.
 func (a *metadataAnswer) refuse(k topicKey, err error) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.ErrorCode, out.TopicID = route.LogCode(a.d.Logger, err), k.id
@@ -210,7 +210,7 @@ func (a *metadataAnswer) refuse(k topicKey, err error) kmsg.MetadataResponseTopi
 	return out
 }
 
-// topic answers a topic that is there.
+// topic returns the response entry for an existing topic.
 func (a *metadataAnswer) topic(img *metadata.Image, t *metadata.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.Topic, out.TopicID, out.IsInternal, out.AuthorizedOperations = &t.Name, t.ID, t.Internal, notAsked

@@ -23,7 +23,7 @@ func named(names ...string) []kmsg.MetadataRequestTopic {
 	return topics
 }
 
-// shownTopics is name and error of each topic of an answer.
+// topicErrors returns the name and error of each topic in a response.
 func shownTopics(resp *kmsg.MetadataResponse) []string {
 	out := []string{}
 	for _, t := range resp.Topics {
@@ -46,19 +46,19 @@ func TestMetadataNamesTopicsAsTheVersionAsks(t *testing.T) {
 		topics  []kmsg.MetadataRequestTopic
 		want    []string
 	}{
-		"v0 empty is all":            {0, named(), []string{"__consumer_offsets ", "a ", "b "}},
-		"v1 empty is none":           {1, named(), []string{}},
-		"v1 null is all":             {1, nil, []string{"__consumer_offsets ", "a ", "b "}},
-		"v13 null is all":            {13, nil, []string{"__consumer_offsets ", "a ", "b "}},
-		"names twice answer once":    {9, named("b", "a", "b"), []string{"b ", "a "}},
-		"invalid names":              {9, named("", "x y", "."), []string{" INVALID_TOPIC_EXCEPTION", "x y INVALID_TOPIC_EXCEPTION", ". INVALID_TOPIC_EXCEPTION"}},
-		"unknown without creation":   {9, named("zz"), []string{"zz UNKNOWN_TOPIC_OR_PARTITION"}},
-		"by id":                      {12, []kmsg.MetadataRequestTopic{{TopicID: id}}, []string{"a "}},
-		"by unknown id":              {12, []kmsg.MetadataRequestTopic{{TopicID: [16]byte{1}}}, []string{"? UNKNOWN_TOPIC_ID"}},
-		"id wins over name":          {12, []kmsg.MetadataRequestTopic{{Topic: new("b"), TopicID: id}}, []string{"a "}},
-		"neither id nor name":        {12, []kmsg.MetadataRequestTopic{{}}, []string{"? INVALID_REQUEST"}},
-		"v10 has ids only in answer": {10, []kmsg.MetadataRequestTopic{{Topic: new("a"), TopicID: id}}, []string{"a INVALID_REQUEST"}},
-		"v10 null name":              {10, []kmsg.MetadataRequestTopic{{}}, []string{" INVALID_REQUEST"}},
+		"v0 empty is all":          {0, named(), []string{"__consumer_offsets ", "a ", "b "}},
+		"v1 empty is none":         {1, named(), []string{}},
+		"v1 null is all":           {1, nil, []string{"__consumer_offsets ", "a ", "b "}},
+		"v13 null is all":          {13, nil, []string{"__consumer_offsets ", "a ", "b "}},
+		"duplicate names":          {9, named("b", "a", "b"), []string{"b ", "a "}},
+		"invalid names":            {9, named("", "x y", "."), []string{" INVALID_TOPIC_EXCEPTION", "x y INVALID_TOPIC_EXCEPTION", ". INVALID_TOPIC_EXCEPTION"}},
+		"unknown without creation": {9, named("zz"), []string{"zz UNKNOWN_TOPIC_OR_PARTITION"}},
+		"by id":                    {12, []kmsg.MetadataRequestTopic{{TopicID: id}}, []string{"a "}},
+		"by unknown id":            {12, []kmsg.MetadataRequestTopic{{TopicID: [16]byte{1}}}, []string{"? UNKNOWN_TOPIC_ID"}},
+		"id wins over name":        {12, []kmsg.MetadataRequestTopic{{Topic: new("b"), TopicID: id}}, []string{"a "}},
+		"neither id nor name":      {12, []kmsg.MetadataRequestTopic{{}}, []string{"? INVALID_REQUEST"}},
+		"v10 rejects lookup by id": {10, []kmsg.MetadataRequestTopic{{Topic: new("a"), TopicID: id}}, []string{"a INVALID_REQUEST"}},
+		"v10 null name":            {10, []kmsg.MetadataRequestTopic{{}}, []string{" INVALID_REQUEST"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: tc.version, Topics: tc.topics})
@@ -69,7 +69,7 @@ func TestMetadataNamesTopicsAsTheVersionAsks(t *testing.T) {
 	}
 }
 
-// TestMetadataWaitsForNewsOfOtherBrokers: a client that hears old news comes again only after seconds.
+// TestMetadataWaitsForFreshMetadata covers the wait that spares clients a retry, which takes them seconds.
 func TestMetadataWaitsForNewsOfOtherBrokers(t *testing.T) {
 	c := newCluster(t)
 	c.register(2)
@@ -77,17 +77,17 @@ func TestMetadataWaitsForNewsOfOtherBrokers(t *testing.T) {
 	current := 0
 	c.Current = func(context.Context) error {
 		if current++; current < 3 {
-			return kerr.NotController // the first two find nobody to ask
+			return kerr.NotController // no controller for the first two calls
 		}
 		if _, ok := c.image().Topic("new"); !ok {
-			c.topic("new", 1) //nolint:contextcheck // the test has its own
+			c.topic("new", 1) //nolint:contextcheck // uses the test's context
 		}
 		return nil
 	}
 	waited := 0
 	c.Await = func(context.Context, int64) error {
 		if waited++; waited == 4 {
-			c.must(metadata.FenceBroker{ID: 2, Epoch: 2}) //nolint:contextcheck // the test has its own
+			c.must(metadata.FenceBroker{ID: 2, Epoch: 2}) //nolint:contextcheck // uses the test's context
 		}
 		return nil
 	}
@@ -97,17 +97,17 @@ func TestMetadataWaitsForNewsOfOtherBrokers(t *testing.T) {
 		return ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 9, Topics: named(name)}).Topics[0]
 	}
 	if got := topic("new"); got.ErrorCode != 0 || current != 3 || waited != 2 {
-		t.Errorf("a topic of another broker's: %s, after %d questions and %d waits", code(got.ErrorCode), current, waited)
+		t.Errorf("topic created via another broker: %s, after %d catch-ups and %d waits", code(got.ErrorCode), current, waited)
 	}
 	if got := topic("gone"); got.ErrorCode != kerr.UnknownTopicOrPartition.Code || current != 4 {
-		t.Errorf("no topic: %s, after %d questions", code(got.ErrorCode), current)
+		t.Errorf("unknown topic: %s, after %d catch-ups", code(got.ErrorCode), current)
 	}
 	if got := topic("led"); got.Partitions[0].Leader != 2 || waited != 2 {
-		t.Errorf("broker %d leads, after %d waits; want 2 at once", got.Partitions[0].Leader, waited)
+		t.Errorf("broker %d leads, after %d waits; want 2 immediately", got.Partitions[0].Leader, waited)
 	}
 	died = []int32{2}
 	if got := topic("new"); got.Partitions[0].Leader != 1 || waited != 2 {
-		t.Errorf("the death of another broker has made a topic wait")
+		t.Errorf("the death of an unrelated broker delayed the response")
 	}
 	if got := topic("led"); got.Partitions[0].Leader != 1 || waited != 4 {
 		t.Errorf("broker %d leads, after %d waits; want 1 after 4", got.Partitions[0].Leader, waited)
@@ -180,14 +180,14 @@ func TestMetadataCreatesNothingWhereItMayNot(t *testing.T) {
 		prepare func(*cluster)
 		want    string
 	}{
-		"switched off": {func(c *cluster) { c.Static["auto.create.topics.enable"] = "false" }, "x UNKNOWN_TOPIC_OR_PARTITION"},
-		"not allowed to": {func(c *cluster) {
+		"disabled": {func(c *cluster) { c.Static["auto.create.topics.enable"] = "false" }, "x UNKNOWN_TOPIC_OR_PARTITION"},
+		"create denied": {func(c *cluster) {
 			c.Authorizer = denied(func(op route.Operation, _ route.ResourceType, _ string) bool { return op == route.Create })
 		}, "x UNKNOWN_TOPIC_OR_PARTITION"},
-		"not allowed to see": {func(c *cluster) { c.Authorizer = secret("x") }, "x TOPIC_AUTHORIZATION_FAILED"},
-		"no controller":      {func(c *cluster) { c.refuse = kerr.NotController }, "x NOT_CONTROLLER"},
-		"an unknown error":   {func(c *cluster) { c.refuse = errors.New("boom") }, "x UNKNOWN_SERVER_ERROR"},
-		"a colliding name":   {func(c *cluster) { c.topic("a.b", 1) }, "a_b INVALID_TOPIC_EXCEPTION"},
+		"describe denied":  {func(c *cluster) { c.Authorizer = secret("x") }, "x TOPIC_AUTHORIZATION_FAILED"},
+		"no controller":    {func(c *cluster) { c.refuse = kerr.NotController }, "x NOT_CONTROLLER"},
+		"an unknown error": {func(c *cluster) { c.refuse = errors.New("boom") }, "x UNKNOWN_SERVER_ERROR"},
+		"a colliding name": {func(c *cluster) { c.topic("a.b", 1) }, "a_b INVALID_TOPIC_EXCEPTION"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
@@ -226,10 +226,10 @@ func TestAuthorizedOperationsAreThereWhenAskedFor(t *testing.T) {
 		resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 10, IncludeTopicAuthorizedOperations: asked, IncludeClusterAuthorizedOperations: asked})
 		topic, cluster := int32(-1<<31), int32(-1<<31)
 		if asked {
-			topic, cluster = 3576, 8096 // what Kafka 4.3.1 answers without an authorizer
+			topic, cluster = 3576, 8096 // the values of Kafka 4.3.1 without an authorizer
 		}
 		if resp.Topics[0].AuthorizedOperations != topic || resp.AuthorizedOperations != cluster {
-			t.Errorf("asked %v: topic %d, cluster %d", asked, resp.Topics[0].AuthorizedOperations, resp.AuthorizedOperations)
+			t.Errorf("requested %v: topic %d, cluster %d", asked, resp.Topics[0].AuthorizedOperations, resp.AuthorizedOperations)
 		}
 	}
 }
@@ -269,11 +269,11 @@ type errReader struct{}
 
 func (errReader) Read([]byte) (int, error) { return 0, errors.New("no randomness") }
 
-// TestOneRequestCreatesOnlySoMuch: naming topics creates them within the bound of CreateTopics.
+// TestAutoCreationLimitsPartitionsPerRequest checks that auto-creation has the same limit as CreateTopics.
 func TestOneRequestCreatesOnlySoMuch(t *testing.T) {
 	c := newCluster(t)
 	var names []string
-	for i := range 5003 { // of two partitions each
+	for i := range 5003 { // two partitions each
 		names = append(names, fmt.Sprintf("flood-%d", i))
 	}
 	resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: named(names...)})
@@ -284,6 +284,6 @@ func TestOneRequestCreatesOnlySoMuch(t *testing.T) {
 		}
 	}
 	if refused != 3 || c.image().PartitionCount() != 10_000 {
-		t.Errorf("%d topics were refused, %d partitions were made", refused, c.image().PartitionCount())
+		t.Errorf("%d topics were rejected, %d partitions were created", refused, c.image().PartitionCount())
 	}
 }

@@ -18,7 +18,7 @@ import (
 // maxPartitions bounds how many partitions one request may create, as Kafka does.
 const maxPartitions = 10_000
 
-// wanted is a topic as somebody asks for it.
+// topicSpec is a requested topic before validation and replica assignment.
 type wanted struct {
 	name       string
 	partitions int32 // -1 for the default
@@ -27,11 +27,10 @@ type wanted struct {
 	configs    map[string]string
 }
 
-// plan turns what was asked for into what is proposed. It does not promise that
-// the proposal will be taken.
+// plan validates a topicSpec and converts it to a topic to propose. The proposal may still be rejected.
 func (d *Deps) plan(img *metadata.Image, w wanted) (metadata.NewTopic, error) {
 	if w.name == metadata.ClusterMetadata {
-		return metadata.NewTopic{}, metadata.Refuse(kerr.InvalidRequest, "topic %q is kept for the metadata log", w.name)
+		return metadata.NewTopic{}, metadata.Refuse(kerr.InvalidRequest, "topic %q is reserved for the metadata log", w.name)
 	}
 	if err := img.CheckNew(w.name); err != nil {
 		return metadata.NewTopic{}, err
@@ -56,8 +55,7 @@ func (d *Deps) plan(img *metadata.Image, w wanted) (metadata.NewTopic, error) {
 	return t, nil
 }
 
-// place puts the partitions of a topic on brokers, beginning where the partitions
-// there are leave off.
+// assignReplicas assigns a topic's partitions to brokers, continuing the rotation after the existing partitions.
 func (d *Deps) place(img *metadata.Image, w wanted) ([][]int32, error) {
 	if w.partitions == -1 {
 		w.partitions = d.brokerInt(img, "num.partitions")
@@ -67,17 +65,17 @@ func (d *Deps) place(img *metadata.Image, w wanted) ([][]int32, error) {
 	}
 	switch {
 	case w.partitions <= 0:
-		return nil, metadata.Refuse(kerr.InvalidPartitions, "number of partitions %d is not above zero", w.partitions)
+		return nil, metadata.Refuse(kerr.InvalidPartitions, "number of partitions must be greater than 0, got %d", w.partitions)
 	case w.factor <= 0:
-		return nil, metadata.Refuse(kerr.InvalidReplicationFactor, "replication factor %d is not above zero; -1 takes the default", w.factor)
+		return nil, metadata.Refuse(kerr.InvalidReplicationFactor, "replication factor must be greater than 0, or -1 for the default, got %d", w.factor)
 	case w.partitions > maxPartitions:
 		return nil, tooMany()
 	}
 	return img.Place(w.partitions, w.factor, uint32(img.PartitionCount()))
 }
 
-// defaultFactor is the replication factor of a topic that names none. A fallback is not the user's choice, so it must not
-// make topic creation fail after a broker was removed.
+// defaultFactor returns the default replication factor. A fallback value is capped at the number of brokers: the user
+// did not choose it, so it must not make topic creation fail after a broker is removed.
 func (d *Deps) defaultFactor(img *metadata.Image) int32 {
 	const name = "default.replication.factor"
 	factor := d.brokerInt(img, name)
@@ -91,17 +89,17 @@ func tooMany() error {
 	return metadata.Refuse(kerr.PolicyViolation, "one request may create at most %d partitions", maxPartitions)
 }
 
-// newID draws a topic id. The first ids are Kafka's own.
+// newID generates a random topic id. It skips the lowest ids, which Kafka reserves.
 func (d *Deps) newID(id *metadata.ID) error {
 	for binary.BigEndian.Uint64(id[:]) == 0 {
 		if _, err := io.ReadFull(d.Rand, id[:]); err != nil {
-			return fmt.Errorf("draw topic id: %w", err)
+			return fmt.Errorf("generate topic id: %w", err)
 		}
 	}
 	return nil
 }
 
-// checkConfigs refuses the first value that its key does not take.
+// checkConfigs returns an error for the first invalid config.
 func checkConfigs(keys *config.Set, values map[string]string) error {
 	for name, value := range values {
 		if err := keys.Check(name, value); err != nil {
@@ -111,8 +109,8 @@ func checkConfigs(keys *config.Set, values map[string]string) error {
 	return nil
 }
 
-// checkLags refuses a topic that wants a record left alone for longer than it may wait for compaction. A
-// topic that says nothing of it is not refused for what the node was told.
+// checkCompactionLags rejects a topic whose min.compaction.lag.ms exceeds its max.compaction.lag.ms. A topic that sets
+// neither is accepted regardless of the broker's defaults.
 func (d *Deps) checkLags(img *metadata.Image, topic map[string]string) error {
 	const least, most = "min.compaction.lag.ms", "max.compaction.lag.ms"
 	if topic[least] == "" && topic[most] == "" {
@@ -121,18 +119,18 @@ func (d *Deps) checkLags(img *metadata.Image, topic map[string]string) error {
 	var lags [2]int64
 	for i, name := range []string{least, most} {
 		if key, ok := d.TopicKeys.Key(name); ok {
-			lags[i], _ = strconv.ParseInt(strings.TrimSpace(key.Effective(d.scopes(img, topic))), 10, 64) // was checked
+			lags[i], _ = strconv.ParseInt(strings.TrimSpace(key.Effective(d.scopes(img, topic))), 10, 64) // already validated
 		}
 	}
 	if lags[0] > lags[1] {
-		return metadata.Refuse(kerr.InvalidConfig, "%s=%d is more than %s=%d", least, lags[0], most, lags[1])
+		return metadata.Refuse(kerr.InvalidConfig, "%s=%d is greater than %s=%d", least, lags[0], most, lags[1])
 	}
 	return nil
 }
 
-// Ensure creates the topics that are missing, as a client that only names them
-// wants them, in one change; it returns when they are in force. Internal topics get
-// their own settings, with the replication factor clamped to the brokers there are. The map has the topics that could not be created.
+// Ensure auto-creates the missing topics with default settings, in one command, and returns once it has been applied.
+// Internal topics get their own settings, with the replication factor capped at the number of live brokers. The
+// result holds the errors of the topics that could not be created.
 func (d *Deps) Ensure(ctx context.Context, names ...string) map[string]error {
 	img := d.current(ctx)
 	failed := map[string]error{}
@@ -168,7 +166,7 @@ func (d *Deps) Ensure(ctx context.Context, names ...string) map[string]error {
 // EnsureTopic is Ensure for one topic.
 func (d *Deps) EnsureTopic(ctx context.Context, name string) error { return d.Ensure(ctx, name)[name] }
 
-// unasked is how a topic looks that nobody described.
+// defaultSpec returns the settings of an auto-created topic.
 func (d *Deps) unasked(img *metadata.Image, name string) wanted {
 	w := wanted{name: name, partitions: -1, factor: d.brokerInt(img, "default.replication.factor")}
 	switch name {
@@ -191,7 +189,7 @@ func (d *Deps) unasked(img *metadata.Image, name string) wanted {
 		}
 	}
 	if metadata.IsInternal(name) {
-		w.factor = min(w.factor, img.LiveBrokers()) // more replicas come with more brokers
+		w.factor = min(w.factor, img.LiveBrokers()) // replicas are added as more brokers join
 	}
 	w.factor = min(w.factor, int32(len(img.Brokers())))
 	return w

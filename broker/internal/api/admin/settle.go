@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// patience is how long an answer waits for news that the client would otherwise come back for, after seconds and only
-	// so many times.
+	// freshMetadataTimeout limits how long a response is delayed for newer metadata. A client that gets stale metadata
+	// would retry only after seconds, and only a limited number of times.
 	patience = 5 * time.Second
 	again    = 50 * time.Millisecond
 )
 
-// several tells whether there are other brokers, who may know more.
+// multiBroker reports whether there are other brokers, which may have newer metadata.
 func (d *Deps) several() bool { return len(d.Image().Brokers()) > 1 }
 
-// settle waits while what this broker knows is certainly or probably out of date, until ctx ends. outdated judges that by the
-// image, and by the brokers that have just died.
+// awaitFresh waits until the local metadata no longer looks stale or ctx is done. outdated decides that from the image
+// and the brokers that have just died.
 func (d *Deps) settle(ctx context.Context, outdated func(img *metadata.Image, gone []int32) bool) {
 	for d.several() && ctx.Err() == nil {
 		img := d.Image()
@@ -34,13 +34,13 @@ func (d *Deps) settle(ctx context.Context, outdated func(img *metadata.Image, go
 		err := d.Await(soon, img.Version()+1)
 		stopped := err != nil && soon.Err() == nil
 		cancel()
-		if stopped { // this node gets no more news
+		if stopped { // this node no longer receives metadata updates
 			return
 		}
 	}
 }
 
-// AwaitLeaders waits while the leader of one of some partitions has just died, and no other is known yet.
+// AwaitLeaders waits while the leader of any of the partitions has just died and no successor is known yet.
 func (d *Deps) AwaitLeaders(ctx context.Context, topic string, partitions []int32) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

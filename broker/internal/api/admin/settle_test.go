@@ -7,7 +7,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// TestAwaitLeaders waits until another broker leads the partitions that the dead one has led, and for no others.
+// TestAwaitLeaders checks that AwaitLeaders waits for a new leader, but only for partitions that the dead broker led.
 func TestAwaitLeaders(t *testing.T) {
 	c := newCluster(t)
 	c.register(2)
@@ -16,7 +16,7 @@ func TestAwaitLeaders(t *testing.T) {
 	waited := 0
 	c.Await = func(context.Context, int64) error {
 		if waited++; waited == 3 {
-			c.must(metadata.FenceBroker{ID: 2, Epoch: 2}) //nolint:contextcheck // the test has its own
+			c.must(metadata.FenceBroker{ID: 2, Epoch: 2}) //nolint:contextcheck // uses the test's context
 		}
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// UnregisterBroker answers key 64, version 0 (KIP-631): the cluster forgets a broker that is gone for good, with its vote
-// on the metadata.
+// UnregisterBroker handles key 64, version 0 (KIP-631). It removes a decommissioned broker from the cluster and from
+// the metadata quorum.
 func UnregisterBroker(d Deps) route.Route {
 	return route.New(0, 0, func(ctx context.Context, s *route.Session, req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {

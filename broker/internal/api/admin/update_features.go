@@ -10,10 +10,10 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// UpdateFeatures answers key 57, versions 0 to 2 (KIP-584): it raises or lowers
-// the levels of the cluster's features, all that are named or none.
+// UpdateFeatures handles key 57, versions 0 to 2 (KIP-584). It upgrades or downgrades the cluster's feature levels.
+// Either all updates of a request are applied or none.
 //
-// Versions: 1 upgrade type and validation only; 2 one error for all.
+// Versions: 1 upgrade type and validate-only; 2 a single top-level error.
 func UpdateFeatures(d Deps) route.Route {
 	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {
@@ -42,7 +42,7 @@ func (d *Deps) updateFeatures(ctx context.Context, req *kmsg.UpdateFeaturesReque
 	}
 }
 
-// planFeatures checks every update, because one that is refused refuses all.
+// planFeatures validates all updates first, because one invalid update fails the whole request.
 func planFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest) (metadata.SetFeatures, error) {
 	c := metadata.SetFeatures{Features: map[string]int16{}}
 	for i := range req.FeatureUpdates {

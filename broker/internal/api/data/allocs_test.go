@@ -14,13 +14,13 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// woken is told that an answer is ready.
+// readySignal receives a value when a response is ready.
 type woken chan struct{}
 
-// Ready notes it.
+// Ready implements route.Waiter.
 func (w woken) Ready() { w <- struct{}{} }
 
-// Beyond the frame that it came in, a request costs no memory, be it answered at once or after a wait.
+// Apart from its frame, a request allocates nothing, whether its response is immediate or delayed.
 func TestProduceAndFetchAllocateNothing(t *testing.T) {
 	r := newRig(t, env.RealFS(), t.TempDir())
 	id := r.topic("t", 4)
@@ -67,7 +67,7 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 	}
 	epoch, next := uint32(0), session.AppendTo(nil)
 	requests["fetch in a session"] = func() {
-		const at = 4 + 4 + 4 + 4 + 1 + 4 // of the epoch
+		const at = 4 + 4 + 4 + 4 + 1 + 4 // position of the session epoch
 		epoch++
 		binary.BigEndian.PutUint32(next[at:], epoch)
 		answer(1, 13, next)
@@ -77,7 +77,7 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		const here = 0x1122334455667788
 		req := fetchOf(13, "t", id, here, index, 3)
 		req.MaxWaitMillis = maxWait
-		req.Topics[0].Partitions[1].FetchOffset = 50 // its end
+		req.Topics[0].Partitions[1].FetchOffset = 50 // the log end offset
 		body := req.AppendTo(nil)
 		offset := body[bytes.Index(body, binary.BigEndian.AppendUint64(nil, here)):]
 		p, _ := r.Partition("t", index)
@@ -85,7 +85,7 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 			binary.BigEndian.PutUint64(offset, uint64(p.HighWatermark()))
 			resp, pending, err := r.table[1].Start(t.Context(), s, 13, body)
 			if err != nil || pending == nil {
-				t.Fatalf("it does not wait: %v", err)
+				t.Fatalf("fetch was not delayed: %v", err)
 			}
 			pending.Wait(ready)
 			wake(resp)
@@ -99,8 +99,8 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		copy(scratch, more)
 		answer(0, 13, scratch)
 	})
-	requests["fetch that waits in vain"] = wait(1, 2, func(route.Response) {})
-	requests["fetch that is hurried"] = wait(60_000, 2, func(resp route.Response) {
+	requests["fetch that times out"] = wait(1, 2, func(route.Response) {})
+	requests["fetch that is completed early"] = wait(60_000, 2, func(resp route.Response) {
 		if p, ok := resp.(route.Poll); ok {
 			p.Hurry()
 		}
@@ -109,7 +109,7 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		for range 100 {
 			request()
 		}
-		if raceDetector() { // under it pools forget at random
+		if raceDetector() { // with -race, sync.Pool drops items at random
 			continue
 		}
 		if n := testing.AllocsPerRun(500, request); n >= 1 {
@@ -118,7 +118,7 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 	}
 }
 
-// raceDetector says that this test was built with -race.
+// raceDetector reports whether this test was built with -race.
 func raceDetector() bool {
 	info, _ := debug.ReadBuildInfo()
 	return info != nil && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool { return s.Key == "-race" && s.Value == "true" })

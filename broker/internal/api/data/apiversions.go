@@ -12,22 +12,22 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// pattern of what a client may call itself (KIP-511).
+// softwarePattern matches a valid client software name or version (KIP-511).
 var softwarePattern = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$`)
 
-// isSoftware says whether a client may call itself that, which is kept for as long as it is connected.
+// validSoftware reports whether a client software name or version is valid. The connection retains it, hence the limit.
 func isSoftware(name string) bool { return len(name) < 256 && softwarePattern.MatchString(name) }
 
-// APIVersions answers ApiVersions (18): which keys and versions are served, and the
-// features of the cluster. A version that is not served, whatever it is, is
-// answered in version 0 with UNSUPPORTED_VERSION and the range of this key alone
-// (KIP-511). The client asks again in a version that it finds there. With all
-// keys in the answer, franz-go would not ask again, and never learn the features.
+// APIVersions handles ApiVersions (18). It returns the supported API versions and the cluster's features.
+//
+// A request with an unsupported version gets a version 0 response with UNSUPPORTED_VERSION and only the range of
+// ApiVersions itself (KIP-511), and the client retries with a version from that range. If the response listed all APIs,
+// franz-go would not retry and would never learn the features.
 //
 // Versions: 3 flexible, carries the client's software (KIP-511) and features
 // (KIP-584); 4 lists features whose lowest level is 0 (KIP-1022).
 //
-// table returns every route, image the cluster, whose version is the epoch of its features.
+// table returns all routes. image returns the metadata, whose version serves as the finalized features epoch.
 func APIVersions(table func() []route.Route, image func() *metadata.Image) route.Route {
 	const highest = 4
 	r := route.NewRaw[*kmsg.ApiVersionsRequest](0, highest, func(_ context.Context, s *route.Session, version int16, body []byte) (route.Response, *route.Pending, error) {
@@ -66,7 +66,7 @@ func readSoftware(body []byte) (name, version string, err error) {
 	return name, version, r.Done()
 }
 
-// ranges lists the versions of the routes in the order of their keys.
+// versionRanges returns the version range of each route, in key order.
 func ranges(routes []route.Route) []kmsg.ApiVersionsResponseApiKey {
 	keys := make([]kmsg.ApiVersionsResponseApiKey, 0, len(routes))
 	for _, r := range routes {
@@ -80,7 +80,7 @@ func ranges(routes []route.Route) []kmsg.ApiVersionsResponseApiKey {
 func addFeatures(resp *kmsg.ApiVersionsResponse, image *metadata.Image) {
 	resp.FinalizedFeaturesEpoch = image.Version()
 	for _, f := range metadata.Features() {
-		if f.Min > 0 || resp.Version >= 4 { // older clients stumble over a lowest level of 0
+		if f.Min > 0 || resp.Version >= 4 { // older clients fail on a minimum level of 0
 			k := kmsg.NewApiVersionsResponseSupportedFeature()
 			k.Name, k.MinVersion, k.MaxVersion = f.Name, f.Min, f.Max
 			resp.SupportedFeatures = append(resp.SupportedFeatures, k)
@@ -93,10 +93,10 @@ func addFeatures(resp *kmsg.ApiVersionsResponse, image *metadata.Image) {
 	}
 }
 
-// apiVersions is an answer in the version of its response, which may differ from the request's.
+// apiVersions is an ApiVersions response, whose version may differ from the request's.
 type apiVersions struct{ resp *kmsg.ApiVersionsResponse }
 
-// Respond appends the answer.
+// Respond appends the encoded response.
 func (a apiVersions) Respond(out *wire.Out) error {
 	out.Buf = a.resp.AppendTo(out.Buf)
 	return nil

@@ -1,6 +1,5 @@
-// Package data answers the API keys that move data: Produce, Fetch and what goes
-// with them. Produce and Fetch read and write their own bytes, so that no record
-// is copied on its way between a connection and a log.
+// Package data handles the data plane APIs: Produce, Fetch and related requests. Produce and Fetch do their own decoding
+// and encoding, so that records are not copied between a connection and a log.
 package data
 
 import (
@@ -18,56 +17,54 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Partitions are the partitions that this broker serves. The error tells why it
-// does not serve one, as a *kerr.Error or a sentinel of the storage. Safe for
-// concurrent use; it does not block.
+// Partitions looks up the partitions that this broker serves. For any other it returns a *kerr.Error or a commitlog
+// sentinel error. It is safe for concurrent use and does not block.
 type Partitions interface {
 	Partition(topic string, index int32) (*partition.Partition, error)
 }
 
-// Deps are what the handlers of this package need. All but the limits are required.
+// Deps holds the dependencies of the handlers. All fields except the limits are required.
 type Deps struct {
 	Image        func() *metadata.Image
 	Partitions   Partitions
 	Transactions Transactions
-	// Current returns once this broker knows of all that the cluster had decided on before the call.
+	// Current blocks until this broker has applied all metadata that the cluster committed before the call.
 	Current func(ctx context.Context) error
-	// Delete has the followers of partitions delete what was deleted here. It returns nil for each where that is done, or why
-	// it is not sure when ctx ends.
+	// Delete makes the followers of the partitions delete the records that were deleted here. It returns one error per
+	// partition: nil if the followers have done so, or else why that was still unconfirmed when ctx was done.
 	Delete        func(ctx context.Context, led []*partition.Partition) []error
 	Authorizer    route.Authorizer
 	Quota         route.Quota
 	Clock         env.Clock
 	Logger        *slog.Logger
-	Random        func() int32 // ids of fetch sessions; safe for concurrent use
-	FetchMaxBytes int          // fetch.max.bytes; 0 is Kafka's 55 MiB
-	FetchSessions int          // max.incremental.fetch.session.cache.slots; 0 is Kafka's 1000, below there are none
+	Random        func() int32 // source of fetch session ids; safe for concurrent use
+	FetchMaxBytes int          // fetch.max.bytes; 0 means Kafka's 55 MiB
+	FetchSessions int          // max.incremental.fetch.session.cache.slots; 0 means Kafka's 1000, negative disables sessions
 }
 
-// byID is the version from which Produce and Fetch name topics by id (KIP-516).
+// topicIDVersion is the first version of Produce and Fetch that identifies topics by id (KIP-516).
 const byID = 13
 
 // maxPartitions bounds the topics and partitions of one Produce or Fetch, because
 // each takes many times its bytes in memory.
 const maxPartitions = 1 << 17
 
-// bound fails a request that has named so many topics and partitions, if that is too many.
+// checkCount fails the reader if a request has more than maxPartitions topics and partitions.
 func bound(r *wire.Reader, named int) {
 	if named > maxPartitions {
-		r.Fail("it has too many partitions")
+		r.Fail("request has too many partitions")
 	}
 }
 
-// topicRef is how a request names a topic, and the topic it was resolved to.
+// topicRef is a topic name or id from a request, and the topic that it resolves to.
 type topicRef struct {
-	name string // "" where the id named nothing
+	name string // "" if the id is unknown
 	id   [16]byte
-	meta *metadata.Topic // nil where there is no such topic
-	err  error           // why no partition of it is served
+	meta *metadata.Topic // nil if the topic does not exist
+	err  error           // applies to all its partitions
 }
 
-// readTopic reads the name or id of a topic, as the version has it. The name of a topic that
-// there is costs no memory.
+// readTopic reads a topic name or id, depending on the version. It does not allocate for the name of an existing topic.
 func readTopic(r *wire.Reader, version int16, img *metadata.Image) (t topicRef) {
 	if version >= byID {
 		t.id = r.UUID()
@@ -82,7 +79,7 @@ func readTopic(r *wire.Reader, version int16, img *metadata.Image) (t topicRef) 
 	return t
 }
 
-// appendTopic appends what readTopic read.
+// appendTopic appends a topic name or id, depending on the version.
 func appendTopic(dst []byte, t *topicRef, version int16, flexible bool) []byte {
 	if version >= byID {
 		return append(dst, t.id[:]...)
@@ -90,7 +87,7 @@ func appendTopic(dst []byte, t *topicRef, version int16, flexible bool) []byte {
 	return wire.AppendString(dst, t.name, flexible)
 }
 
-// resolve finds the topic in the image and asks for permission.
+// resolve looks up the topic in the image and authorizes op on it.
 func (d *Deps) resolve(img *metadata.Image, s *route.Session, op route.Operation, t *topicRef, version int16) {
 	unknown := error(kerr.UnknownTopicOrPartition)
 	if version >= byID {
@@ -123,22 +120,22 @@ func (d *Deps) find(t *topicRef, index int32) (*partition.Partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p.TopicID() != t.meta.ID { // the topic was deleted and made again since the image
+	if p.TopicID() != t.meta.ID { // the topic was deleted and recreated after the image was taken
 		return nil, kerr.NotLeaderForPartition
 	}
 	return p, nil
 }
 
-// hint is the leader that a client should turn to (KIP-951).
+// leaderHint is the current leader, to which a client is redirected (KIP-951).
 type hint struct{ leader, epoch int32 }
 
-// hintFor returns the leader of a partition when err says that the client has the wrong one.
+// hintFor returns the partition's leader if err means that the client's leader information is stale.
 func hintFor(t *topicRef, index int32, err error) (hint, bool) {
 	if t.meta == nil || index < 0 || int(index) >= len(t.meta.Partitions) ||
 		!errors.Is(err, kerr.NotLeaderForPartition) && !errors.Is(err, kerr.FencedLeaderEpoch) {
 		return hint{}, false
 	}
-	if moved, ok := errors.AsType[*partition.MovedError](err); ok { // it may know more than the image of the request
+	if moved, ok := errors.AsType[*partition.MovedError](err); ok { // may be newer than the request's image
 		return hint{moved.Leader, moved.Epoch}, moved.Leader >= 0
 	}
 	p := &t.meta.Partitions[index]
@@ -152,8 +149,8 @@ func (h hint) append(dst []byte) []byte {
 	return append(dst, 0)
 }
 
-// appendNodes appends the tagged fields at the end of a response: where the
-// leaders that were hinted at are reached, tag 0, or none.
+// appendNodeEndpoints appends a response's trailing tagged fields: NodeEndpoints (tag 0) with the addresses of the
+// hinted leaders, or no fields if there are none.
 func appendNodes(dst []byte, img *metadata.Image, listener string, hints []hint) []byte {
 	var nodes []byte
 	count := 0
@@ -189,7 +186,7 @@ func hinted(hints []hint, leader int32) bool {
 	return false
 }
 
-// appendThrottle appends how long the client should be silent.
+// appendThrottle appends the throttle time.
 func appendThrottle(dst []byte, millis int32) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(millis))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 )
 
-// DeleteRecords answers DeleteRecords (21): it moves the start of logs up to the
-// given offsets, -1 being the high watermark (KIP-107), and waits for the followers.
+// DeleteRecords handles DeleteRecords (21). It advances log start offsets to the given offsets, where -1 means the high
+// watermark (KIP-107), and waits for the followers to do the same.
 //
 // Versions: 2 flexible.
 func DeleteRecords(d Deps) route.Route {
@@ -51,7 +51,7 @@ func DeleteRecords(d Deps) route.Route {
 	})
 }
 
-// deletion is what is deleted from one partition, and where the answer goes.
+// deletion is the request and response entry for one partition.
 type deletion struct {
 	from   *partition.Partition
 	upTo   int64
@@ -59,7 +59,7 @@ type deletion struct {
 	err    error
 }
 
-// deleteHere deletes from the partitions that were found.
+// deleteOnLeader deletes records from the local partitions that were found.
 func (d *Deps) deleteHere(ctx context.Context, all []*deletion) {
 	deadline := d.Clock.Now().Add(catchUpWithin)
 	partition.SideBySide(len(all), func(i int) {
@@ -74,7 +74,7 @@ func (d *Deps) deleteHere(ctx context.Context, all []*deletion) {
 	})
 }
 
-// deleteElsewhere has followers delete the same.
+// deleteOnFollowers makes the followers delete the same records.
 func (d *Deps) deleteElsewhere(ctx context.Context, all []*deletion) {
 	done := slices.DeleteFunc(slices.Clone(all), func(one *deletion) bool { return one.err != nil })
 	led := make([]*partition.Partition, len(done))

@@ -11,9 +11,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// DescribeProducers answers DescribeProducers (61): who has written to partitions, and since which
-// offset a transaction is open there (KIP-664). A partition that is named again is answered once: it may
-// have very many producers.
+// DescribeProducers handles DescribeProducers (61). It returns the active producers of partitions and the start offsets
+// of their open transactions (KIP-664). Duplicate partitions get one response entry, since an entry can be very large.
 //
 // Versions: 0.
 func DescribeProducers(d Deps) route.Route {

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 )
 
-// OffsetForLeaderEpoch answers OffsetForLeaderEpoch (23): where the records of a
-// leader epoch end, from which a client sees whether its own were truncated.
+// OffsetForLeaderEpoch handles OffsetForLeaderEpoch (23). It returns the end offset of a leader epoch, which clients use
+// to detect log truncation.
 //
 // Versions: 2 current leader epoch (KIP-320); 3 replica id; 4 flexible.
 func OffsetForLeaderEpoch(d Deps) route.Route {
@@ -32,17 +32,17 @@ func OffsetForLeaderEpoch(d Deps) route.Route {
 	})
 }
 
-// newsWithin is how long the news of an election may need to the broker that leads by it.
+// newEpochTimeout is how long a request waits for this broker to learn of a leader epoch that the client already knows.
 const newsWithin = time.Second
 
-// located is a partition that a request names, or why there is none, with the leader epoch that the client knows.
+// epochQuery is a requested partition or its lookup error, with the client's current leader epoch.
 type located struct {
 	partition *partition.Partition
 	err       error
 	current   int32
 }
 
-// locate finds the partitions of a request, in its order.
+// findEpochPartitions looks up the partitions of a request, in request order.
 func (d *Deps) locate(s *route.Session, req *kmsg.OffsetForLeaderEpochRequest) (all []located) {
 	image := d.Image()
 	for i := range req.Topics {
@@ -56,7 +56,7 @@ func (d *Deps) locate(s *route.Session, req *kmsg.OffsetForLeaderEpochRequest) (
 	return all
 }
 
-// epochEnds fills in the answer.
+// fillEpochEnds fills the response.
 func (d *Deps) epochEnds(req *kmsg.OffsetForLeaderEpochRequest, asked []located, resp *kmsg.OffsetForLeaderEpochResponse) {
 	for i := range req.Topics {
 		rt := &req.Topics[i]

@@ -18,14 +18,14 @@ import (
 // DefaultFetchMaxBytes is Kafka's fetch.max.bytes.
 const DefaultFetchMaxBytes = 55 << 20
 
-// Fetch answers Fetch (1): whole batches from the offsets that are asked for, at
-// once or as soon as there are min bytes, at the latest after max wait. At least
-// one batch is returned where there is one, however large.
+// Fetch handles Fetch (1). It returns whole batches starting at the requested offsets. If fewer than min bytes are
+// available, it becomes a delayed fetch until there are enough or max wait expires. If there is any data, the response
+// has at least one batch, however large.
 //
 // Versions: 4 isolation level; 5 log start offset; 7 sessions (KIP-227); 9 leader
-// epochs (KIP-320); 10 zstd, which older ones get too (KIP-110); 11 rack (KIP-392, ignored); 12 flexible; 13
+// epochs (KIP-320); 10 zstd, which older versions get too (KIP-110); 11 rack (KIP-392, ignored); 12 flexible; 13
 // topic ids (KIP-516); 15 replica state as a tag; 16 leader hints (KIP-951); 17 and
-// 18 fields of replicas.
+// 18 follower-only fields.
 func Fetch(d Deps) route.Route { return fetchWithin(d, newFetchMemory(maxMemory)) }
 
 func fetchWithin(d Deps, memory *fetchMemory) route.Route {
@@ -50,7 +50,7 @@ func fetchWithin(d Deps, memory *fetchMemory) route.Route {
 	})
 }
 
-// fetchSessions is the cache of sessions behind its lock.
+// fetchSessions is the fetch session cache with its lock.
 type fetchSessions struct {
 	mu    sync.Mutex
 	cache *fetchsession.Cache
@@ -68,8 +68,8 @@ func (s *fetchSessions) tell(f *fetchsession.Fetch, answers []fetchsession.Answe
 	s.cache.Tell(f, answers, tell)
 }
 
-// fetch is one request while it waits, and its answer. It is used again once the records of its answer
-// were written. Timer and partitions may still know it then, by a wait that is over.
+// fetch is the state of one Fetch request and its response. It returns to the pool once the response's records have been
+// written. Timers and partitions may still reference it then, so their callbacks must check that their wait is current.
 type fetch struct {
 	deps     *Deps
 	sessions *fetchSessions
@@ -77,26 +77,26 @@ type fetch struct {
 	pool     *sync.Pool
 	session  *route.Session
 	request  fetchRequest
-	err      error // concerns the whole request
+	err      error // top-level error
 	within   fetchsession.Fetch
 	answer   fetchAnswer
 
-	mu      sync.Mutex // guards what follows, never for long: whoever syncs a log takes it
+	mu      sync.Mutex // guards the fields below; held briefly, because goroutines that sync logs take it
 	waiting bool
-	joining bool   // the watches are being registered, and begin alone ends the wait
-	due     bool   // what begin ends it for
-	wait    uint64 // counts the waits
-	sum     int    // bytes that can be read, of all watches
-	alarm   *alarm // ends one; nil before the first
+	joining bool   // watches are being registered; only delay may complete the wait
+	due     bool   // the wait became due while registering
+	wait    uint64 // identifies the current wait
+	sum     int    // readable bytes across all watches
+	alarm   *alarm // the max wait timer; nil until needed
 	watches []fetchWatch
 	pending route.Pending
 }
 
-// start takes the request into its session and returns nil when it can be answered
-// at once. Otherwise it waits for the partitions and the clock.
+// start applies the request to its fetch session. It returns nil if the response can be sent immediately, and otherwise
+// delays the fetch.
 func (f *fetch) start() *route.Pending {
 	f.err = nil
-	if f.request.replica >= 0 { // no broker fetches through a client's listener
+	if f.request.replica >= 0 { // followers never fetch through a client listener
 		f.err = kerr.ClusterAuthorizationFailed
 		return nil
 	}
@@ -109,8 +109,7 @@ func (f *fetch) start() *route.Pending {
 	return f.begin()
 }
 
-// look says whether there is something to answer: enough bytes, or an error, which is not worth
-// waiting with.
+// satisfied reports whether the fetch can complete now, because enough bytes are available or a partition has an error.
 func (f *fetch) look() bool {
 	sum, finder := 0, f.finder()
 	for i := range f.within.Partitions {
@@ -126,11 +125,10 @@ func (f *fetch) look() bool {
 	return false
 }
 
-// readable tells about how many bytes a partition has for this fetch, no more than
-// it would return, or why it cannot be read.
+// readable estimates how many bytes the fetch can read from a partition. It never overestimates.
 func (f *fetch) readable(p *partition.Partition, r partition.ReadRequest) (int, error) {
 	if p.Expects(r.CurrentEpoch) {
-		return 0, nil // the client has heard of an election first; the news ends the wait
+		return 0, nil // the client learned of the election first; the metadata update wakes the fetch
 	}
 	if f.request.minBytes <= 1 {
 		limit := p.HighWatermark()
@@ -161,18 +159,18 @@ func (f *fetch) readRequest(i int) partition.ReadRequest {
 	}
 }
 
-// finder resolves the topics of one fetch, whose partitions mostly come topic by topic.
+// finder looks up the partitions of one fetch. It caches the last topic, since partitions are usually grouped by topic.
 type finder struct {
 	fetch *fetch
 	image *metadata.Image
 	key   fetchsession.Key
-	topic topicRef // of the partition that was found last
-	turn  int      // counts topics
+	topic topicRef // topic of the last lookup
+	turn  int      // number of topics resolved so far
 }
 
 func (f *fetch) finder() finder { return finder{fetch: f, image: f.deps.Image()} }
 
-// find returns the partition that a key names.
+// find returns the partition that k identifies.
 func (n *finder) find(k *fetchsession.Key) (*partition.Partition, error) {
 	if n.turn == 0 || n.key.TopicID != k.TopicID || n.key.Topic != k.Topic {
 		f := n.fetch
@@ -184,13 +182,13 @@ func (n *finder) find(k *fetchsession.Key) (*partition.Partition, error) {
 	return n.fetch.deps.find(&n.topic, k.Index)
 }
 
-// leastFetchPart and leastFetchTopic are the fewest bytes of a partition and of a topic in a request.
+// The minimum encoded sizes of a partition and a topic in a Fetch request.
 const (
 	leastFetchPart  = 16
 	leastFetchTopic = 3
 )
 
-// fetchRequest is what a Fetch request asks for.
+// fetchRequest is a decoded Fetch request.
 type fetchRequest struct {
 	version       int16
 	replica       int32
@@ -203,7 +201,7 @@ type fetchRequest struct {
 
 func (q *fetchRequest) flexible() bool { return q.version >= 12 }
 
-// read reads the request.
+// read decodes the request.
 func (q *fetchRequest) read(version int16, body []byte, img *metadata.Image) error {
 	q.version = version
 	r := wire.NewReader(body, q.flexible())
@@ -256,10 +254,10 @@ func (q *fetchRequest) readTopics(r *wire.Reader, img *metadata.Image) {
 				p.FetchedEpoch = r.Int32()
 			}
 			if q.version >= 5 {
-				r.Int64() // the log start of a replica
+				r.Int64() // the follower's log start offset
 			}
 			p.MaxBytes = r.Int32()
-			r.Tags(nil) // directory and watermark of a replica
+			r.Tags(nil) // the follower's directory id and high watermark
 			if bound(r, topics+len(q.session.Fetch)); !r.Ok() {
 				return
 			}

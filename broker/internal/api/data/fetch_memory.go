@@ -7,17 +7,16 @@ import (
 )
 
 const (
-	// smallRange is the largest range that is read when the answer is made; a larger one is sent from
-	// its file.
+	// smallRange is the largest range that is read into memory while the response is built. Larger ranges are sent
+	// directly from their files.
 	smallRange = 64<<10 - 1
-	// memoryBlock is how much memory an answer takes at a time.
+	// memoryBlock is how much memory a response reserves at a time.
 	memoryBlock = 256 << 10
-	// maxMemory bounds what all answers that are not sent yet hold. When it is spent, ranges are read as
-	// they are sent.
+	// maxMemory limits the memory of all unsent responses. Beyond it, ranges are read only as they are sent.
 	maxMemory = 32 << 20
 )
 
-// fetchMemory lends memory for the records of answers on their way. It is safe for concurrent use.
+// fetchMemory is a bounded buffer pool for the records of unsent responses. It is safe for concurrent use.
 type fetchMemory struct {
 	buffers wire.Buffers
 	left    atomic.Int64
@@ -29,7 +28,7 @@ func newFetchMemory(limit int64) *fetchMemory {
 	return m
 }
 
-// get returns at least n bytes, or nil when too much is lent.
+// get returns a buffer of at least n bytes, or nil if that would exceed the limit.
 func (m *fetchMemory) get(n int) *wire.Buffer {
 	b := m.buffers.Get(n)
 	if m.left.Add(-int64(len(b.Bytes))) >= 0 {
@@ -44,8 +43,8 @@ func (m *fetchMemory) put(b *wire.Buffer) {
 	m.buffers.Put(b)
 }
 
-// room returns memory for a range of n bytes, or for a small one if that is less, of an answer that may
-// bring rest bytes more, all ranges taken together; nil when too much is lent.
+// reserve returns a buffer of at least min(n, smallRange) bytes for one range, or nil if the pool is exhausted. rest is
+// the maximum total size of the response's remaining ranges.
 func (a *fetchAnswer) room(m *fetchMemory, n, rest int) []byte {
 	if len(a.space) < min(n, smallRange) {
 		b := m.get(min(rest, memoryBlock))
@@ -58,7 +57,7 @@ func (a *fetchAnswer) room(m *fetchMemory, n, rest int) []byte {
 	return a.space[:min(len(a.space), smallRange)]
 }
 
-// free gives the memory of the answer back.
+// free returns the response's buffers to the pool.
 func (a *fetchAnswer) free(m *fetchMemory) {
 	for _, b := range a.blocks {
 		m.put(b)

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// within makes the rig's answers hold at most so many bytes.
+// limitMemory limits the memory of the harness's fetch responses to limit bytes.
 func (r *rig) within(limit int64) *fetchMemory {
 	memory := newFetchMemory(limit)
 	r.table[1] = fetchWithin(r.deps, memory)
@@ -29,7 +29,7 @@ func TestAnswersAreTheSameWithAndWithoutMemory(t *testing.T) {
 			memory := r.within(limit)
 			var all []byte
 			for _, offset := range []int64{0, 1, 5} {
-				for range 2 { // the second finds hints
+				for range 2 { // the second fetch uses the position hints of the first
 					req := fetchOf(12, "t", id, offset)
 					for i := range int32(40) {
 						p := kmsg.NewFetchRequestTopicPartition()
@@ -40,7 +40,7 @@ func TestAnswersAreTheSameWithAndWithoutMemory(t *testing.T) {
 				}
 			}
 			if left := memory.left.Load(); left != limit {
-				t.Errorf("%d of %d bytes were not given back", limit-left, limit)
+				t.Errorf("%d of %d bytes were not released", limit-left, limit)
 			}
 			return all
 		}
@@ -48,7 +48,7 @@ func TestAnswersAreTheSameWithAndWithoutMemory(t *testing.T) {
 			want := ask(0, most)
 			for _, limit := range []int64{64 << 10, memoryBlock, maxMemory} {
 				if !bytes.Equal(ask(limit, most), want) {
-					t.Errorf("%d bytes of each: the answer within %d bytes differs", most, limit)
+					t.Errorf("partition max bytes %d: response differs with a memory limit of %d", most, limit)
 				}
 			}
 		}
@@ -60,21 +60,20 @@ func TestMemoryOfAnswersIsBounded(t *testing.T) {
 	var a fetchAnswer
 	for range 2 {
 		if room := a.room(m, 4096, 1<<30); len(room) != smallRange {
-			t.Fatalf("room of %d bytes", len(room))
+			t.Fatalf("reserved %d bytes", len(room))
 		}
 		a.space = nil
 	}
 	if a.room(m, 4096, 1<<30) != nil {
-		t.Error("more than there is was lent")
+		t.Error("reserved more than the limit")
 	}
 	a.free(m)
 	if left := m.left.Load(); left != 2*memoryBlock+10 || len(a.blocks) != 0 {
-		t.Errorf("%d bytes are left in the end", left)
+		t.Errorf("%d bytes are available after free", left)
 	}
 }
 
-// What is held for an answer does not depend on whether it is written, nor on what becomes of the
-// partition meanwhile.
+// A response's records stay readable after the partition is deleted, and its memory is released even if it is never written.
 func TestAnAnswerHoldsWhatItHasRead(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		id := r.topic("t", 3)
@@ -85,7 +84,7 @@ func TestAnAnswerHoldsWhatItHasRead(t *testing.T) {
 		c := r.start(fetchOf(12, "t", id, 0, 0, 1, 2))
 		var out wire.Out
 		if err := c.resp.Respond(&out); err != nil || memory.left.Load() == maxMemory {
-			t.Fatalf("%d bytes are free while an answer waits, %v", memory.left.Load(), err)
+			t.Fatalf("%d bytes are free while a response is unsent, %v", memory.left.Load(), err)
 		}
 		r.remove("t", id)
 		for i := range int32(3) {
@@ -107,12 +106,12 @@ func TestAnAnswerHoldsWhatItHasRead(t *testing.T) {
 		}
 		out.Reset()
 		if left := memory.left.Load(); left != maxMemory {
-			t.Errorf("%d bytes were not given back by an answer that was not written", maxMemory-left)
+			t.Errorf("%d bytes were not released by a response that was not written", maxMemory-left)
 		}
 	})
 }
 
-// panicking is a quota that does not work.
+// panickingQuota panics when it is used.
 type panicking struct{ route.Quota }
 
 func TestAnAnswerThatPanicsGivesItsMemoryBack(t *testing.T) {
@@ -126,14 +125,14 @@ func TestAnAnswerThatPanicsGivesItsMemoryBack(t *testing.T) {
 		func() {
 			defer func() {
 				if recover() == nil {
-					t.Error("it did not panic")
+					t.Error("Respond did not panic")
 				}
 			}()
 			_ = c.resp.Respond(&out)
 		}()
 		out.Reset()
 		if left := memory.left.Load(); left != maxMemory {
-			t.Errorf("%d bytes were not given back", maxMemory-left)
+			t.Errorf("%d bytes were not released", maxMemory-left)
 		}
 	})
 }

@@ -13,52 +13,51 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// fetchAnswer is what an answer is made of; its memory is used again.
+// fetchResponse holds the data from which a response is encoded. Its slices are reused.
 type fetchAnswer struct {
 	topics  []topicRef
 	parts   []fetched
-	answers []fetchsession.Answer // beside parts
-	tell    []bool                // beside parts
+	answers []fetchsession.Answer // parallel to parts
+	tell    []bool                // parallel to parts
 	groups  []group
-	held    int            // bodies that are not written yet, and one for Respond itself
+	held    int            // unwritten bodies, plus one for Respond itself
 	blocks  []*wire.Buffer // hold the records of small ranges
-	space   []byte         // what is left of the last
+	space   []byte         // unused rest of the last block
 }
 
-// fetched is what was read of one partition, and the body of its records.
+// fetchPartition is the read result of one partition. It is also the wire.Body of its records.
 type fetched struct {
 	fetch  *fetch
-	topic  int                  // of topics
-	from   *partition.Partition // nil where there is none
+	topic  int                  // index into topics
+	from   *partition.Partition // nil if the lookup failed
 	result partition.ReadResult
 	err    error
 	code   int16
 }
 
-// Len is the number of bytes.
+// Len returns the size of the records in bytes.
 func (a *fetched) Len() int { return a.result.Range.Len() }
 
 // ReadAt reads from the records.
 func (a *fetched) ReadAt(p []byte, off int64) (int, error) { return a.result.Range.ReadAt(p, off) }
 
-// File is the file of the records and the position in it.
+// File returns the file that holds the records and their position in it.
 func (a *fetched) File() (f *os.File, pos int64, ok bool) { return a.result.Range.File() }
 
-// Release gives the records back, and with the last of an answer the answer itself.
+// Release releases the records and their reference to the fetch.
 func (a *fetched) Release() {
 	a.result.Range.Release()
 	a.fetch.release()
 }
 
-// group is a run of partitions of one topic that are told of.
+// topicRun is a run of partitions of one topic that are included in the response.
 type group struct {
 	topic int
-	first int // of parts; those in between that are not told of belong to other groups or none
+	first int // index into parts; excluded partitions after it do not count toward n
 	n     int
 }
 
-// Respond reads the partitions and appends the answer, or the failure of the whole
-// request.
+// Respond reads the partitions and appends the response, or appends the top-level error.
 func (f *fetch) Respond(out *wire.Out) error {
 	f.answer.held = 1
 	defer f.release()
@@ -70,17 +69,16 @@ func (f *fetch) Respond(out *wire.Out) error {
 	return nil
 }
 
-// kept is the most partitions of a request whose memory is kept for the next.
+// maxPooledPartitions is the partition count above which a request's state is not returned to its pool.
 const kept = 2048
 
-// large says that the fetch has more memory than is kept.
+// tooLargeToPool reports whether the fetch holds too much memory to be reused.
 func (f *fetch) large() bool {
 	asked := &f.request.session
 	return max(cap(f.within.Partitions), cap(asked.Fetch), cap(asked.Forget)) > kept
 }
 
-// release lets go of one thing that holds the answer. It is called on the connection's writing side
-// alone.
+// release drops one reference, and recycles the fetch after the last. Only the connection's writing side calls it.
 func (f *fetch) release() {
 	if f.answer.held--; f.answer.held > 0 {
 		return
@@ -95,7 +93,7 @@ func (f *fetch) release() {
 	f.pool.Put(f)
 }
 
-// appendAnswer reads the partitions and appends what they have.
+// appendResponse reads the partitions and appends the response.
 func (f *fetch) appendAnswer(out *wire.Out) {
 	version, flexible := f.request.version, f.request.flexible()
 	a := &f.answer
@@ -129,7 +127,7 @@ func (f *fetch) appendAnswer(out *wire.Out) {
 	}
 }
 
-// appendFailure appends an answer to a request that failed as a whole.
+// appendFailure appends a response with a top-level error.
 func (f *fetch) appendFailure(out *wire.Out) {
 	code := route.LogCode(f.deps.Logger, f.err)
 	out.Buf = appendThrottle(out.Buf, 0)
@@ -143,11 +141,11 @@ func (f *fetch) appendFailure(out *wire.Out) {
 	}
 }
 
-// maxRanges is how many ranges one answer sends from files. Each holds one open until the answer is
-// written; the session brings the others first next time.
+// maxRanges limits how many ranges one response sends from files, since each keeps a file open until the response is
+// written. The fetch session puts the remaining partitions first in the next fetch.
 const maxRanges = 1000
 
-// readAll reads every partition, within the bytes that are asked for, and returns how many it has.
+// readAll reads every partition within the request's byte limits and returns the total bytes read.
 func (f *fetch) readAll(n *finder) (bytes int) {
 	count := len(f.within.Partitions)
 	a := &f.answer
@@ -183,7 +181,7 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 			}
 		}
 		if part.from != nil && part.code == 0 && bytes+part.Len() == 0 && part.from.Doubtful() {
-			part.fail(kerr.NotLeaderForPartition) // else a consumer would wait here for what others have
+			part.fail(kerr.NotLeaderForPartition) // otherwise the consumer would keep waiting on a deposed leader
 		}
 		bytes += part.Len()
 		a.answers[i] = fetchsession.Answer{
@@ -193,7 +191,7 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 	return bytes
 }
 
-// findSome finds some of the partitions, and touches them for the reading that follows.
+// findAndTouch looks up partitions first to end-1 and prefetches their state for the reads that follow.
 func (f *fetch) findSome(n *finder, first, end int) {
 	a := &f.answer
 	var found [partition.Touched]*partition.Partition
@@ -229,13 +227,13 @@ func (a *fetched) read(r partition.ReadRequest) {
 	a.result = res
 }
 
-// fail makes err the answer of the partition.
+// fail sets the partition's error.
 func (a *fetched) fail(err error) {
 	a.err, a.code = err, route.LogCode(a.fetch.deps.Logger, err)
 	a.result = partition.ReadResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 }
 
-// group gathers the partitions to tell of, topic by topic, in their order.
+// groupByTopic groups the included partitions into runs of the same topic, preserving their order.
 func (f *fetch) group() {
 	a := &f.answer
 	a.groups = a.groups[:0]
@@ -274,17 +272,17 @@ func (f *fetch) appendPart(out *wire.Out, i int, a *fetched, hints []hint) []hin
 	}
 	out.Buf = wire.AppendTagged(append(out.Buf, 1), 1, h.append(nil))
 	if f.request.version < 16 {
-		return hints // addresses come with version 16
+		return hints // NodeEndpoints was added in version 16
 	}
 	return append(hints, h)
 }
 
 // appendRecordsLen appends the length of a partition's records.
 func appendRecordsLen(b []byte, n int, flexible bool) []byte {
-	return wire.AppendArrayLen(b, n, flexible) // bytes and arrays count alike
+	return wire.AppendArrayLen(b, n, flexible) // bytes and arrays encode their length the same way
 }
 
-// appendPartHead appends what stands before the records.
+// appendPartHead appends the partition fields that precede the records.
 func (f *fetch) appendPartHead(out *wire.Out, index int32, a *fetched) {
 	b := binary.BigEndian.AppendUint32(out.Buf, uint32(index))
 	b = binary.BigEndian.AppendUint16(b, uint16(a.code))
@@ -299,7 +297,7 @@ func (f *fetch) appendPartHead(out *wire.Out, index int32, a *fetched) {
 		b = wire.AppendArrayLen(b, -1, f.request.flexible())
 	}
 	if f.request.version >= 11 {
-		b = binary.BigEndian.AppendUint32(b, ^uint32(0)) // no better replica to read from
+		b = binary.BigEndian.AppendUint32(b, ^uint32(0)) // no preferred read replica
 	}
 	out.Buf = b
 }

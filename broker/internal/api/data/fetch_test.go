@@ -22,12 +22,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// fetchedFrom is the answer for the first partition of a Fetch.
+// firstFetched returns the first partition of a Fetch response.
 func fetchedFrom(resp *kmsg.FetchResponse) kmsg.FetchResponseTopicPartition {
 	return resp.Topics[0].Partitions[0]
 }
 
-// put appends batches to a topic by its id and fails on an error.
+// mustProduce appends batches to a topic by id and fails the test on an error.
 func (r *rig) put(id [16]byte, index int32, batches ...[]byte) {
 	r.Helper()
 	for _, b := range batches {
@@ -40,7 +40,7 @@ func (r *rig) put(id [16]byte, index int32, batches ...[]byte) {
 func TestFetchReturnsWhatWasProducedInEveryVersion(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		id := r.topic("t", 2)
-		first, second := batch(3, 10), batch(2, 100_000) // gathered, and spliced
+		first, second := batch(3, 10), batch(2, 100_000) // one is buffered, the other spliced from its file
 		r.put(id, 0, first, second)
 		r.put(id, 1, batch(1, 5))
 		for version := int16(4); version <= 18; version++ {
@@ -50,7 +50,7 @@ func TestFetchReturnsWhatWasProducedInEveryVersion(t *testing.T) {
 				got := ask[*kmsg.FetchResponse](r, req)
 				p := fetchedFrom(got)
 				if p.ErrorCode != 0 || p.HighWatermark != 5 || p.LastStableOffset != 5 || len(p.RecordBatches) != len(first)+len(second) {
-					r.Fatalf("version %d: code %d, watermark %d, %d bytes", version, p.ErrorCode, p.HighWatermark, len(p.RecordBatches))
+					r.Fatalf("version %d: code %d, high watermark %d, %d bytes", version, p.ErrorCode, p.HighWatermark, len(p.RecordBatches))
 				}
 				b, rest, _ := record.Split(p.RecordBatches)
 				if b.BaseOffset() != 0 || b.LeaderEpoch() != 3 || b.Check() != nil || record.Batch(rest).BaseOffset() != 3 || record.Batch(rest).Check() != nil {
@@ -82,7 +82,7 @@ func TestFetchErrorsArePerPartition(t *testing.T) {
 			"beyond the end":    {req: fetchOf(12, "t", id, 4, 0), want: kerr.OffsetOutOfRange},
 			"before the start":  {req: fetchOf(12, "t", id, -1, 0), want: kerr.OffsetOutOfRange},
 			"old epoch":         {req: fenced, want: kerr.FencedLeaderEpoch},
-			"new epoch":         {req: ahead, want: kerr.UnknownLeaderEpoch, after: time.Minute}, // this broker may hear of it meanwhile
+			"new epoch":         {req: ahead, want: kerr.UnknownLeaderEpoch, after: time.Minute}, // waits for this broker to learn the epoch
 		} {
 			c.req.MaxWaitMillis = 60_000
 			began := time.Now()
@@ -94,12 +94,12 @@ func TestFetchErrorsArePerPartition(t *testing.T) {
 		replica := fetchOf(12, "t", id, 0, 0)
 		replica.ReplicaID = 1
 		if got := ask[*kmsg.FetchResponse](r, replica); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
-			r.Errorf("a client that says it is a broker: %+v", got)
+			r.Errorf("replica id from a client: %+v", got)
 		}
 		tagged := fetchOf(15, "t", id, 0, 0)
 		tagged.ReplicaState.ID = 1
 		if got := ask[*kmsg.FetchResponse](r, tagged); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
-			r.Errorf("a client that says it is a broker, in a tag: %+v", got)
+			r.Errorf("replica id from a client, in a tag: %+v", got)
 		}
 	})
 }
@@ -125,14 +125,14 @@ func TestFetchKeepsToTheBytesItIsAllowed(t *testing.T) {
 		total := fetchOf(12, "t", id, 0, 0, 1, 2)
 		total.MaxBytes = int32(4 * len(one))
 		if got := sizes(total); got[0] != 3 || got[1] != 1 || got[2] != 0 {
-			r.Errorf("room for four: %v batches", got)
+			r.Errorf("limit of four batches: %v batches", got)
 		}
 		each := fetchOf(12, "t", id, 0, 0, 1, 2)
 		for i := range each.Topics[0].Partitions {
 			each.Topics[0].Partitions[i].PartitionMaxBytes = int32(2 * len(one))
 		}
 		if got := sizes(each); got[0] != 2 || got[1] != 2 || got[2] != 2 {
-			r.Errorf("room for two of each: %v batches", got)
+			r.Errorf("limit of two batches per partition: %v batches", got)
 		}
 		end := fetchOf(12, "t", id, 3, 0)
 		if got := sizes(end); got[0] != 0 {
@@ -141,7 +141,7 @@ func TestFetchKeepsToTheBytesItIsAllowed(t *testing.T) {
 	})
 }
 
-// Kafka sends what it has, since 4.0: consumers that know zstd fetch below version 10 too (KAFKA-18269).
+// Since 4.0, Kafka returns zstd batches to any Fetch version: some consumers with zstd support use versions below 10 (KAFKA-18269).
 func TestOldClientsGetZstd(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		id := r.topic("t", 1)
@@ -169,7 +169,7 @@ func TestAFetchWaitsForData(t *testing.T) {
 		c := r.start(wait)
 		synctest.Wait()
 		if c.done() {
-			r.Fatal("answered without data")
+			r.Fatal("responded without data")
 		}
 		r.put(id, 1, batch(1, 10))
 		got := answer[*kmsg.FetchResponse](r, c)
@@ -322,7 +322,7 @@ func TestGarbageFetchesAreRefused(t *testing.T) {
 	}
 }
 
-// What is too much is refused when the bound is reached, not once it is all in memory.
+// An oversized request is rejected as soon as it reaches the limit, not after it has been fully decoded.
 func TestRequestsOfTooManyPartitionsAreRefused(t *testing.T) {
 	many, forget := fetchOf(7, "t", [16]byte{}, 0), fetchOf(7, "t", [16]byte{}, 0)
 	for i := range int32(3 * maxPartitions) {
@@ -371,7 +371,7 @@ func FuzzFetch(f *testing.F) {
 		if err != nil || req.ReadFrom(body) != nil {
 			return
 		}
-		got, want := map[int32]bool{}, map[int32]bool{} // a partition that is named twice is read once
+		got, want := map[int32]bool{}, map[int32]bool{} // a duplicate partition is read once
 		for _, p := range q.session.Fetch {
 			got[p.Index] = true
 		}
@@ -386,7 +386,7 @@ func FuzzFetch(f *testing.F) {
 	})
 }
 
-// discard is a connection that takes everything.
+// discard is a connection that discards all writes.
 type discard struct{ net.Conn }
 
 func (discard) Write(p []byte) (int, error)      { return len(p), nil }

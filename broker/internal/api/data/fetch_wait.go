@@ -9,18 +9,18 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// fetchWatch watches one partition of a waiting fetch. Its fields are guarded by the fetch's mutex.
+// fetchWatch watches one partition of a delayed fetch. Its fields are guarded by the fetch's mutex.
 type fetchWatch struct {
 	partition.Watch
 	fetch *fetch
-	wait  uint64 // of the fetch, that it belongs to
+	wait  uint64 // the wait that this watch belongs to
 	on    *partition.Partition
-	at    int // of the fetch's partitions
-	bytes int // that could be read when it was last told
+	at    int // index into the fetch's partitions
+	bytes int // readable bytes at the last notification
 }
 
-// begin begins the wait: it registers with every partition, and counts what each has by then. An append
-// in between is either counted here or reported to Advanced.
+// delay turns the request into a delayed fetch. There is no shared purgatory: the fetch registers a watch with each
+// partition and then counts the bytes available, so a concurrent append is either counted here or reported to Advanced.
 func (f *fetch) begin() *route.Pending {
 	f.mu.Lock()
 	f.pending.Reset()
@@ -45,7 +45,7 @@ func (f *fetch) begin() *route.Pending {
 	return &f.pending
 }
 
-// register watches the partitions, up to one that there is none of, and says whether that was all.
+// register watches each partition. It stops and returns false at the first one that cannot be found.
 func (f *fetch) register() bool {
 	n := len(f.within.Partitions)
 	f.watches = slices.Grow(f.watches[:0], n)[:n]
@@ -57,7 +57,7 @@ func (f *fetch) register() bool {
 			return false
 		}
 		w := &f.watches[i]
-		if w.fetch == nil { // nobody knows it yet
+		if w.fetch == nil { // a new watch, not yet shared with any partition
 			w.fetch = f
 		}
 		f.mu.Lock()
@@ -69,8 +69,8 @@ func (f *fetch) register() bool {
 	return true
 }
 
-// Advanced counts what the partition has now, and ends the wait when that makes enough of all together, or
-// is an error. What it costs does not depend on how many partitions the fetch has.
+// Advanced recounts the partition's readable bytes, and completes the fetch if the total reaches min bytes or the read
+// fails. Its cost does not depend on the number of partitions in the fetch.
 func (w *fetchWatch) Advanced(p *partition.Partition) {
 	f := w.fetch
 	f.mu.Lock()
@@ -89,14 +89,15 @@ func (w *fetchWatch) Advanced(p *partition.Partition) {
 	}
 }
 
-// alarm is the timer of a fetch. One that could not be stopped in time is no longer the fetch's, so that
-// it ends no later wait; nor is that of a large fetch, whose memory a stopped timer would hold until its time.
+// waitTimer is the max wait timer of a fetch. It is detached from the fetch if it could not be stopped in time, so that
+// it cannot complete a later wait. It is also detached from a large fetch, whose memory a stopped timer would otherwise
+// retain until its deadline.
 type alarm struct {
-	fetch atomic.Pointer[fetch] // nil once it is nobody's
+	fetch atomic.Pointer[fetch] // nil once detached
 	timer env.Timer
 }
 
-// ring ends the wait whose time is up.
+// fire completes the wait when max wait expires.
 func (a *alarm) ring() {
 	f := a.fetch.Load()
 	if f == nil {
@@ -112,8 +113,8 @@ func (a *alarm) ring() {
 
 var _ route.Poll = (*fetch)(nil)
 
-// Hurry ends the wait and answers with what there is. Fetches are used again: a connection that ends may
-// call this when its fetch already serves another connection, whose request is then answered early.
+// Hurry completes the fetch with the data available. Because fetches are pooled, a closing connection may call it when
+// the fetch already serves another connection, which then merely gets its response early.
 func (f *fetch) Hurry() {
 	f.mu.Lock()
 	wait := f.wait
@@ -121,11 +122,11 @@ func (f *fetch) Hurry() {
 	f.end(wait, false)
 }
 
-// few is how many watches are cancelled by whoever ends a wait, which may be the one that syncs logs. More
-// are left to a goroutine.
+// maxInlineCancels is how many watches are canceled on the goroutine that completes a wait, which may be the one that
+// syncs logs. With more watches, a new goroutine cancels them.
 const few = 64
 
-// end ends a wait unless it is over; rung says that its alarm does.
+// tryComplete completes a wait unless it has already ended. expired is true if the timer is the caller.
 func (f *fetch) end(wait uint64, rung bool) {
 	switch {
 	case !f.over(wait, rung):
@@ -136,7 +137,7 @@ func (f *fetch) end(wait uint64, rung bool) {
 	}
 }
 
-// over says whether the caller is to complete a wait, which only the first one is that ends it.
+// claim reports whether the caller must complete the wait. It returns true at most once per wait.
 func (f *fetch) over(wait uint64, rung bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -155,7 +156,7 @@ func (f *fetch) over(wait uint64, rung bool) bool {
 	return true
 }
 
-// complete leaves the partitions of a wait that was ended.
+// complete cancels the watches and completes the response.
 func (f *fetch) complete() {
 	for i := range f.watches {
 		f.watches[i].Cancel()

@@ -11,12 +11,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// deaf is a timer that fired before it was stopped.
+// firedTimer is a timer that fired before it was stopped.
 type deaf struct{ env.Timer }
 
 func (deaf) Stop() bool { return false }
 
-// A fetch is used again while a timer, or a partition, may still be about to end its former wait.
+// A pooled fetch can be reused while a timer or a partition is about to complete its previous wait.
 func TestAWaitThatIsOverEndsNoOther(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		id := r.topic("t", 2)
@@ -27,7 +27,7 @@ func TestAWaitThatIsOverEndsNoOther(t *testing.T) {
 		c := r.start(req)
 		f, ok := c.resp.(*fetch)
 		if !ok || c.pending == nil {
-			t.Fatal("it does not wait")
+			t.Fatal("fetch was not delayed")
 		}
 		alarm, wait, watch := f.alarm, f.wait, &f.watches[0]
 		alarm.timer.Stop()
@@ -38,7 +38,7 @@ func TestAWaitThatIsOverEndsNoOther(t *testing.T) {
 
 		again := f.start()
 		if again == nil || f.alarm == nil || f.alarm == alarm {
-			t.Fatal("it does not wait again, with an alarm of its own")
+			t.Fatal("fetch was not delayed again with a new timer")
 		}
 		c = &call{r: r, ready: make(chan struct{})}
 		again.Wait(c)
@@ -47,12 +47,12 @@ func TestAWaitThatIsOverEndsNoOther(t *testing.T) {
 		watch.Advanced(other)
 		synctest.Wait()
 		if c.done() {
-			t.Error("the former wait has ended this one")
+			t.Error("a callback of the previous wait completed this one")
 		}
 		began := time.Now()
 		<-c.ready
 		if waited := time.Since(began); waited != time.Minute {
-			t.Errorf("it waited %s", waited)
+			t.Errorf("fetch waited %s", waited)
 		}
 	})
 }
@@ -77,7 +77,7 @@ func TestAFetchWaitsAgainAndAgain(t *testing.T) {
 			case 1:
 				<-c.ready
 				if time.Since(began) != 500*time.Millisecond {
-					t.Errorf("%d: in vain for %s", i, time.Since(began))
+					t.Errorf("%d: timed out after %s", i, time.Since(began))
 				}
 				r.put(id, 0, batch(1, 10))
 			default:
@@ -92,7 +92,7 @@ func TestAFetchWaitsAgainAndAgain(t *testing.T) {
 	})
 }
 
-// Whoever appends or syncs tells the fetches that wait, and must not pay for how much they ask.
+// The goroutine that appends or syncs notifies delayed fetches, so that cost must not grow with their size.
 func TestWakingAFetchCostsTheSameHoweverLarge(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		const n = 3 * few
@@ -106,12 +106,12 @@ func TestWakingAFetchCostsTheSameHoweverLarge(t *testing.T) {
 		req.MaxWaitMillis, req.MinBytes = 60_000, 3000
 		c := r.start(req)
 		if f, ok := c.resp.(*fetch); !ok || len(f.watches) != n {
-			t.Fatal("it does not watch each partition once")
+			t.Fatal("fetch does not watch each partition once")
 		}
 		for i := range int32(3) {
 			synctest.Wait()
 			if c.done() {
-				t.Fatalf("answered after %d batches of 1000 bytes", i)
+				t.Fatalf("responded after %d batches of 1000 bytes", i)
 			}
 			before := r.looked.Load()
 			r.put(id, i, batch(1, 1000))
@@ -120,7 +120,7 @@ func TestWakingAFetchCostsTheSameHoweverLarge(t *testing.T) {
 			}
 		}
 		if got := answer[*kmsg.FetchResponse](r, c).Topics[0].Partitions; len(got) != n {
-			t.Errorf("%d partitions in the answer", len(got))
+			t.Errorf("%d partitions in the response", len(got))
 		}
 	})
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 )
 
-// ListOffsets answers ListOffsets (2): the offset of the first record at or after a
-// time, or of a place such as the end.
+// ListOffsets handles ListOffsets (2). It returns the offset of the first record at or after a timestamp, or the offset
+// for a special timestamp such as latest or earliest.
 //
-// Versions: 1 one offset a partition; 2 isolation level; 4 leader epochs; 5 OFFSET_NOT_AVAILABLE (KIP-207); 6
+// Versions: 1 one offset per partition; 2 isolation level; 4 leader epochs; 5 OFFSET_NOT_AVAILABLE (KIP-207); 6
 // flexible; 7 largest timestamp (KIP-734); 8 earliest local (KIP-405); 9 latest
 // tiered (KIP-1005); 10 timeout (KIP-1075); 11 earliest pending upload (KIP-1023).
 func ListOffsets(d Deps) route.Route {
@@ -43,27 +43,27 @@ func ListOffsets(d Deps) route.Route {
 	})
 }
 
-// catchUpWithin bounds how long the end of a log is waited for where a disk is slow to sync.
+// catchUpTimeout limits the wait for the high watermark to catch up when the disk is slow to sync.
 const catchUpWithin = 5 * time.Second
 
-// offsetList is a ListOffsets request whose partitions were found.
+// offsetList is a ListOffsets request with its partitions resolved.
 type offsetList struct {
 	deps      *Deps
 	version   int16
 	committed bool
 	wanted    []wantedOffset
-	blocks    bool // it waits for syncs or for news, or reads logs
+	blocks    bool // the request waits for a sync or a leader epoch, or searches a log
 }
 
-// wantedOffset is what is asked of one partition, and where the answer goes.
+// offsetQuery is the request and response entry for one partition.
 type wantedOffset struct {
 	from   *partition.Partition
 	asked  *kmsg.ListOffsetsRequestTopicPartition
 	answer *kmsg.ListOffsetsResponseTopicPartition
-	ofEnd  bool // it depends on the high watermark
+	ofEnd  bool // the result depends on the high watermark
 }
 
-// resolve finds the partitions, and answers for those that there are none of.
+// resolve looks up the partitions and sets the error code of those that fail.
 func (l *offsetList) resolve(s *route.Session, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	image := l.deps.Image()
 	seen := map[metadata.TopicPartition]bool{}
@@ -89,7 +89,7 @@ func (l *offsetList) resolve(s *route.Session, req *kmsg.ListOffsetsRequest, res
 	}
 }
 
-// want takes in what is asked of one partition, or says why there is no answer.
+// addQuery adds the query for one partition, or returns why it cannot be served.
 func (l *offsetList) want(t *topicRef, version int16, asked *kmsg.ListOffsetsRequestTopicPartition, answer *kmsg.ListOffsetsResponseTopicPartition) error {
 	since, ofEnd, searched := offsetRules(asked.Timestamp)
 	if version < since {
@@ -104,7 +104,7 @@ func (l *offsetList) want(t *topicRef, version int16, asked *kmsg.ListOffsetsReq
 	return nil
 }
 
-// answer fills in the offsets.
+// fill looks up the offsets and fills the response.
 func (l *offsetList) answer() {
 	for _, w := range l.wanted {
 		offset, timestamp, epoch, err := w.from.OffsetForTime(w.asked.Timestamp, l.committed, w.asked.CurrentLeaderEpoch)
@@ -112,14 +112,14 @@ func (l *offsetList) answer() {
 			w.answer.Offset, w.answer.Timestamp, w.answer.LeaderEpoch = offset, timestamp, epoch
 		}
 		if errors.Is(err, kerr.OffsetNotAvailable) && l.version < 5 {
-			err = kerr.LeaderNotAvailable // clients know the other since then
+			err = kerr.LeaderNotAvailable // OFFSET_NOT_AVAILABLE was added in version 5
 		}
 		w.answer.ErrorCode = route.LogCode(l.deps.Logger, err)
 	}
 }
 
-// offsetRules tells of a time or place the first version that knows it, beyond all for what is neither;
-// whether the answer depends on the high watermark; and whether it is searched for in the log.
+// offsetRules returns the first version that supports a timestamp (MaxInt16 for an unknown negative one), whether the
+// result depends on the high watermark, and whether the log must be searched.
 func offsetRules(at int64) (since int16, ofEnd, searched bool) {
 	switch at {
 	case partition.TimeLatest:

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// markersOf is a WriteTxnMarkers request for partitions of topic t, one marker for each producer.
+// markersRequest returns a WriteTxnMarkers request for topic t, with one marker per producer.
 func markersOf(version int16, producers ...int64) *kmsg.WriteTxnMarkersRequest {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.Version = version
@@ -28,7 +28,7 @@ func markersOf(version int16, producers ...int64) *kmsg.WriteTxnMarkersRequest {
 	return req
 }
 
-// markerCodes are those of every partition of every marker in turn.
+// markerCodes returns the error codes of all partitions of all markers, in order.
 func markerCodes(resp *kmsg.WriteTxnMarkersResponse) (codes []int16) {
 	for _, m := range resp.Markers {
 		for _, t := range m.Topics {
@@ -74,14 +74,14 @@ func TestWriteTxnMarkers(t *testing.T) {
 	})
 }
 
-// onlyOn lets everybody do one operation on the cluster and nothing else.
+// allowClusterOp is an Authorizer that allows one operation on the cluster and nothing else.
 type onlyOn route.Operation
 
 func (o onlyOn) Authorize(_ *route.Session, op route.Operation, t route.ResourceType, _ string) bool {
 	return op == route.Operation(o) && t == route.Cluster
 }
 
-// TestMarkersNeedARightToTheCluster: rule 82.
+// TestWriteTxnMarkersRequiresClusterACL checks that either ALTER or CLUSTER_ACTION on the cluster is required.
 func TestMarkersNeedARightToTheCluster(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.txns.mark = func(txn.TopicPartition) error { return nil }
@@ -89,7 +89,7 @@ func TestMarkersNeedARightToTheCluster(t *testing.T) {
 			may  route.Authorizer
 			want int16
 		}{
-			"nobody":         {denyAll{}, kerr.ClusterAuthorizationFailed.Code},
+			"no ACL":         {denyAll{}, kerr.ClusterAuthorizationFailed.Code},
 			"alter":          {onlyOn(route.Alter), 0},
 			"cluster action": {onlyOn(route.ClusterAction), 0},
 		} {
@@ -130,13 +130,13 @@ func TestDescribeProducers(t *testing.T) {
 			t.Errorf("in a transaction: %+v", open)
 		}
 		if plain.ProducerID != 8 || plain.CurrentTxnStartOffset != -1 || plain.LastSequence != 5 || plain.LastTimestamp <= 0 {
-			t.Errorf("without one: %+v", plain)
+			t.Errorf("not in a transaction: %+v", plain)
 		}
 		if p := ask[*kmsg.DescribeProducersResponse](r, describeOf("none", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Errorf("unknown topic: %+v", p)
 		}
 		if p := ask[*kmsg.DescribeProducersResponse](r, describeOf("a/b", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.InvalidTopicException.Code {
-			t.Errorf("no name of a topic: %+v", p)
+			t.Errorf("invalid topic name: %+v", p)
 		}
 		p.Follow(1, 9)
 		if p := ask[*kmsg.DescribeProducersResponse](r, describeOf("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code {

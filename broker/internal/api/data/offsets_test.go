@@ -74,7 +74,8 @@ func TestListOffsets(t *testing.T) {
 	})
 }
 
-// TestANewLeaderTellsNoEarlierEnd: it does not hear in time whether the last records were committed.
+// TestNewLeaderDoesNotReturnStaleLatestOffset covers a new leader that does not learn in time whether its last records
+// were committed.
 func TestANewLeaderTellsNoEarlierEnd(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		id := r.topic("t", 1)
@@ -96,8 +97,8 @@ func TestANewLeaderTellsNoEarlierEnd(t *testing.T) {
 	})
 }
 
-// TestTheEndHoldsWhatWasAnswered asks right after an answer that did not wait for the sync, which
-// is under way.
+// TestLatestOffsetIncludesAcknowledgedRecords sends each request right after an acks=1 Produce whose sync is still in
+// progress.
 func TestTheEndHoldsWhatWasAnswered(t *testing.T) {
 	list := func(at int64) kmsg.Request {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
@@ -147,7 +148,7 @@ func TestTheEndHoldsWhatWasAnswered(t *testing.T) {
 				asked := r.start(c.req)
 				synctest.Wait()
 				if asked.done() == c.waits {
-					t.Errorf("answered before the sync: %v", asked.done())
+					t.Errorf("responded before the sync: %v", asked.done())
 				}
 				close(synced)
 				if got := c.got(r, asked); got != c.want {
@@ -177,7 +178,7 @@ func TestWhoMayNotAskForTheEndIsToldAtOnce(t *testing.T) {
 		asked := r.start(req)
 		synctest.Wait()
 		if !asked.done() {
-			t.Error("it waits for the sync")
+			t.Error("the unauthorized request waited for the sync")
 		}
 		close(synced)
 		if got := answer[*kmsg.ListOffsetsResponse](r, asked).Topics[0].Partitions[0]; got.ErrorCode != kerr.TopicAuthorizationFailed.Code {
@@ -216,8 +217,8 @@ func TestDeleteRecords(t *testing.T) {
 		id := r.topic("t", 1)
 		r.topic("__in", 1)
 		r.put(id, 0, batch(4, 1), batch(4, 1))
-		r.put(r.topic("lonely", 1), 0, batch(4, 1))
-		r.deaf = "lonely"
+		r.put(r.topic("unreplicated", 1), 0, batch(4, 1))
+		r.deaf = "unreplicated"
 		for _, c := range []struct {
 			topic  string
 			offset int64
@@ -227,7 +228,7 @@ func TestDeleteRecords(t *testing.T) {
 			{"t", 3, 3, 0},
 			{"t", 9, -1, kerr.OffsetOutOfRange.Code},
 			{"t", -1, 8, 0},
-			{"lonely", 3, -1, kerr.RequestTimedOut.Code},
+			{"unreplicated", 3, -1, kerr.RequestTimedOut.Code},
 			{"none", 0, -1, kerr.UnknownTopicOrPartition.Code},
 			{"__in", 0, -1, kerr.InvalidTopicException.Code},
 		} {

@@ -18,23 +18,21 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// leastProduce is the first Produce version that is served. Versions before it are
-// advertised all the same, because librdkafka compresses only where it sees
-// version 0, and close the connection when they are used, as in Kafka (KAFKA-18659).
+// minProduceVersion is the first supported Produce version. Older versions are still advertised, because librdkafka
+// only compresses if it sees version 0. Using one closes the connection, as in Kafka (KAFKA-18659).
 const leastProduce = 3
 
-// Produce answers Produce (0): it appends record batches to the partitions they
-// are for and answers once they are as safe as acks asks for. Every partition has
-// its own error. With acks=0 there is no answer; an error closes the connection.
+// Produce handles Produce (0). It appends record batches to their partitions and responds once they are as durable as
+// acks requires. Each partition has its own error. With acks=0 there is no response, and an error closes the connection.
 //
 // Versions: 3 transactional id; 5 log start offset; 8 record errors (KIP-467);
-// 9 flexible; 10 leader hints (KIP-951); 11 TRANSACTION_ABORTABLE and 12 partitions
-// that join the transaction by being produced to (KIP-890); 13 topic ids (KIP-516).
+// 9 flexible; 10 leader hints (KIP-951); 11 TRANSACTION_ABORTABLE; 12 partitions are added to the
+// transaction implicitly (KIP-890); 13 topic ids (KIP-516).
 func Produce(d Deps) route.Route {
 	var ops sync.Pool
 	return route.NewRaw[*kmsg.ProduceRequest](0, 13, func(ctx context.Context, s *route.Session, version int16, body []byte) (route.Response, *route.Pending, error) {
 		if version < leastProduce {
-			return nil, nil, fmt.Errorf("%w: version %d is advertised and not served", wire.ErrMalformed, version)
+			return nil, nil, fmt.Errorf("%w: version %d is advertised but not supported", wire.ErrMalformed, version)
 		}
 		op, ok := ops.Get().(*produce)
 		if !ok {
@@ -51,7 +49,7 @@ func Produce(d Deps) route.Route {
 			return op, pending, nil
 		}
 		if pending != nil {
-			return nil, nil, nil // acks=0: nobody waits for the coordinator's answer
+			return nil, nil, nil // acks=0: the client does not wait for the coordinator's reply
 		}
 		err := op.failed()
 		op.recycle()
@@ -62,7 +60,7 @@ func Produce(d Deps) route.Route {
 	})
 }
 
-// produce is one request and its answer.
+// produce is the state of one Produce request and its response.
 type produce struct {
 	deps     *Deps
 	pool     *sync.Pool
@@ -70,18 +68,18 @@ type produce struct {
 	version  int16
 	acks     int16
 	timeout  time.Duration
-	txn      []byte // transactional id, valid while the request is read; nil is none
+	txn      []byte // transactional id, or nil; valid only until the handler returns
 	throttle int32
 	topics   []produceTopic
 	parts    []producePart
 	image    *metadata.Image
-	left     atomic.Int32 // partitions without an outcome, and one for append itself
+	left     atomic.Int32 // partitions without a result, plus one for append itself
 	pending  route.Pending
 }
 
 type produceTopic struct {
 	topicRef
-	first, end int // of parts
+	first, end int // range in parts
 }
 
 type producePart struct {
@@ -92,13 +90,13 @@ type producePart struct {
 	err     error
 }
 
-// The fewest bytes of a topic and of a partition in a request.
+// The minimum encoded sizes of a topic and a partition in a Produce request.
 const (
 	leastTopic = 3
 	leastPart  = 5
 )
 
-// read reads the request; its records stay where they are.
+// read decodes the request without copying its records.
 func (o *produce) read(body []byte) error {
 	r := wire.NewReader(body, o.flexible())
 	o.txn = nil
@@ -129,7 +127,7 @@ func (o *produce) read(body []byte) error {
 
 func (o *produce) flexible() bool { return o.version >= 9 }
 
-// append hands every partition its batch. It returns nil when all of them have an outcome already.
+// append passes each batch to its partition. It returns nil if all partitions already have a result.
 func (o *produce) append(ctx context.Context) *route.Pending {
 	o.left.Store(int32(len(o.parts)) + 1)
 	request := partition.AppendRequest{Acks: o.acks, Timeout: o.timeout, CurrentEpoch: -1, ProduceVersion: o.version}
@@ -175,20 +173,21 @@ func (o *produce) append(ctx context.Context) *route.Pending {
 	return &o.pending
 }
 
-// electedWithin is how long a producer waits here for the news that this broker leads. To be refused would cost it more.
+// newLeaderTimeout is how long a Produce waits for this broker to learn that it is the leader. An error and a retry would
+// take the producer longer.
 const electedWithin = 200 * time.Millisecond
 
-// catchUp has this broker hear of the last elections: a producer that was sent here by the former leader may come first. It keeps
-// the connection waiting, so that later batches stay behind.
+// awaitMetadata catches up on recent elections, because a producer redirected by the old leader can arrive before the
+// metadata update. It blocks the connection, so that later batches cannot overtake this one.
 func (d *Deps) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, electedWithin)
 	defer cancel()
 	if err := d.Current(ctx); err != nil {
-		d.Logger.Debug("a producer may have come before the news of an election", slog.Any("error", err))
+		d.Logger.Debug("could not refresh metadata for a produce request; leadership may be stale", slog.Any("error", err))
 	}
 }
 
-// refusal is why the request appends nothing at all, beyond its topics.
+// checkRequest returns the error that fails all partitions of the request, if any.
 func (o *produce) refusal() error {
 	switch {
 	case o.acks != partition.AcksAll && o.acks != partition.AcksLeader && o.acks != partition.AcksNone:
@@ -201,7 +200,7 @@ func (o *produce) refusal() error {
 	return nil
 }
 
-// Appended takes the outcome of one partition.
+// Appended records the result of one partition.
 func (o *produce) Appended(token int, r partition.AppendResult, err error) {
 	o.parts[token].result, o.parts[token].err = r, err
 	if o.left.Add(-1) == 0 {
@@ -209,7 +208,7 @@ func (o *produce) Appended(token int, r partition.AppendResult, err error) {
 	}
 }
 
-// failed returns the first error of any partition.
+// firstError returns the first error of any partition.
 func (o *produce) failed() error {
 	for i := range o.parts {
 		if err := o.parts[i].err; err != nil {
@@ -219,7 +218,7 @@ func (o *produce) failed() error {
 	return nil
 }
 
-// recycle gives the request back for the next one.
+// recycle returns the request state to the pool.
 func (o *produce) recycle() {
 	if cap(o.parts) > kept {
 		return

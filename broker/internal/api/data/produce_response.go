@@ -8,7 +8,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// Respond appends the answer and ends the use of the request.
+// Respond appends the response and recycles the request state.
 func (o *produce) Respond(out *wire.Out) error {
 	flexible := o.flexible()
 	var hints []hint
@@ -44,7 +44,7 @@ func (o *produce) Respond(out *wire.Out) error {
 	return nil
 }
 
-// appendPart appends a partition's outcome without its tagged fields.
+// appendPart appends a partition's result without its tagged fields.
 func (o *produce) appendPart(b []byte, p *producePart) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(p.index))
 	code := int16(0)

@@ -21,7 +21,7 @@ func inBubble(t *testing.T, f func(r *rig)) {
 	synctest.Test(t, func(t *testing.T) { f(newRig(t, env.NewMemFS(), "/data")) })
 }
 
-// produced is the outcome for the first partition of a Produce.
+// firstProduced returns the first partition of a Produce response.
 func produced(resp *kmsg.ProduceResponse) kmsg.ProduceResponseTopicPartition {
 	return resp.Topics[0].Partitions[0]
 }
@@ -224,7 +224,7 @@ func FuzzProduce(f *testing.F) {
 		req := kmsg.NewPtrProduceRequest()
 		req.Version = version
 		if theirs := req.ReadFrom(body); err == nil && theirs != nil {
-			t.Errorf("read what kmsg refuses: %v", theirs)
+			t.Errorf("accepted a request that kmsg rejects: %v", theirs)
 		}
 		if err == nil && len(o.topics) != len(req.Topics) {
 			t.Errorf("read %d topics, kmsg %d", len(o.topics), len(req.Topics))

@@ -27,7 +27,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// rig is a broker of this package's handlers over a disk of choice.
+// harness runs this package's handlers over real partitions on a given file system.
 type rig struct {
 	testing.TB
 	env   env.Env
@@ -42,23 +42,23 @@ type rig struct {
 	wait  commitlog.Durability
 	ids   int32
 	txns  transactions
-	deaf  string // a topic whose followers do not answer
-	elect func() // an election that this broker has not heard of
+	deaf  string // a topic whose followers do not respond
+	elect func() // applies an election that this broker has not learned of yet
 
-	looked atomic.Int32 // partitions that were looked up
+	looked atomic.Int32 // number of partition lookups
 }
 
-// transactions is a coordinator that answers when a test says so.
+// transactions is a fake transaction coordinator that replies when the test calls reply.
 type transactions struct {
 	mu     sync.Mutex
 	events []*txn.AddPartitions
 	dones  []func([]error, error)
 
 	markers []*txn.WriteMarkers
-	mark    func(tp txn.TopicPartition) error // the outcome of a marker
+	mark    func(tp txn.TopicPartition) error // returns the result of a marker write
 }
 
-// WriteMarkers keeps what is to be written, and answers.
+// WriteMarkers records the request and replies immediately.
 func (t *transactions) WriteMarkers(w *txn.WriteMarkers, done func([]error)) {
 	t.markers = append(t.markers, w)
 	errs := make([]error, len(w.Partitions))
@@ -68,20 +68,20 @@ func (t *transactions) WriteMarkers(w *txn.WriteMarkers, done func([]error)) {
 	done(errs)
 }
 
-// AddPartitions keeps the question.
+// AddPartitions queues the request.
 func (t *transactions) AddPartitions(e *txn.AddPartitions, done func([]error, error)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.events, t.dones = append(t.events, e), append(t.dones, done)
 }
 
-// answer answers the oldest question: with the errors, one for each partition, or with err.
+// reply completes the oldest queued request, with either err or one error per partition.
 func (t *transactions) answer(tb testing.TB, err error, errs ...error) *txn.AddPartitions {
 	tb.Helper()
 	t.mu.Lock()
 	if len(t.events) == 0 {
 		t.mu.Unlock()
-		tb.Fatal("the coordinator was not asked")
+		tb.Fatal("the coordinator received no request")
 	}
 	e, done := t.events[0], t.dones[0]
 	t.events, t.dones = t.events[1:], t.dones[1:]
@@ -127,7 +127,7 @@ func newRig(t testing.TB, fs env.FS, path string) *rig {
 	return r
 }
 
-// current hears of the election that there is, if any.
+// current applies the pending election, if any.
 func (r *rig) current(context.Context) error {
 	if r.elect != nil {
 		r.elect()
@@ -135,7 +135,7 @@ func (r *rig) current(context.Context) error {
 	return nil
 }
 
-// delete has no followers to tell, but of one topic.
+// delete succeeds for all topics except r.timeoutTopic.
 func (r *rig) delete(_ context.Context, led []*partition.Partition) []error {
 	errs := make([]error, len(led))
 	for i, p := range led {
@@ -158,7 +158,7 @@ func (r *rig) Authorize(s *route.Session, op route.Operation, t route.ResourceTy
 	return r.may.Authorize(s, op, t, name)
 }
 
-// Partition finds a partition as the broker's replicas would.
+// Partition looks up a partition as the replica manager would.
 func (r *rig) Partition(topic string, index int32) (*partition.Partition, error) {
 	r.looked.Add(1)
 	r.mu.Lock()
@@ -169,7 +169,7 @@ func (r *rig) Partition(topic string, index int32) (*partition.Partition, error)
 	return nil, kerr.NotLeaderForPartition
 }
 
-// topic makes a topic of n partitions and leads them in epoch 3.
+// topic creates a topic with n partitions, which this broker leads in epoch 3.
 func (r *rig) topic(name string, n int, change ...func(*partition.Options)) [16]byte {
 	r.Helper()
 	id := metadata.ID{byte(len(r.parts) + 1), byte(len(name))}
@@ -221,7 +221,7 @@ func (r *rig) remove(name string, id [16]byte) {
 	}
 }
 
-// call is a request under way.
+// call is an in-flight request.
 type call struct {
 	r       *rig
 	version int16
@@ -231,7 +231,7 @@ type call struct {
 	err     error
 }
 
-// Ready is told when the answer may be written.
+// Ready is called when the response can be written.
 func (c *call) Ready() { close(c.ready) }
 
 // start starts a request.
@@ -258,7 +258,7 @@ func (r *rig) startBytes(rt *route.Route, version int16, body []byte) *call {
 	return c
 }
 
-// done says whether the answer is ready.
+// done reports whether the response is ready.
 func (c *call) done() bool {
 	select {
 	case <-c.ready:
@@ -268,7 +268,7 @@ func (c *call) done() bool {
 	}
 }
 
-// body waits for the answer and returns it.
+// body waits for the response and returns its bytes.
 func (c *call) body() []byte {
 	c.r.Helper()
 	if c.err != nil {
@@ -286,7 +286,7 @@ func (c *call) body() []byte {
 	return nil
 }
 
-// ask starts a request and reads its answer into resp.
+// roundTrip runs a request and returns its decoded response.
 func ask[Resp kmsg.Response](r *rig, req kmsg.Request) Resp {
 	r.Helper()
 	return answer[Resp](r, r.start(req))
@@ -306,12 +306,12 @@ func answer[Resp kmsg.Response](r *rig, c *call) Resp {
 		r.Fatalf("version %d: %v in %x", c.version, err, body)
 	}
 	if again := resp.AppendTo(nil); string(again) != string(body) {
-		r.Fatalf("version %d: the answer is\n%x, kmsg writes it as\n%x", c.version, body, again)
+		r.Fatalf("version %d: the response is\n%x, kmsg writes it as\n%x", c.version, body, again)
 	}
 	return resp
 }
 
-// batch is one of n records of size bytes.
+// batch returns a batch of n records of size bytes each.
 func batch(n, size int, o ...record.Options) []byte {
 	var options record.Options
 	if len(o) > 0 {
@@ -328,7 +328,7 @@ func batch(n, size int, o ...record.Options) []byte {
 	return b.Build()
 }
 
-// produceTo is a Produce request of one batch.
+// produceTo returns a Produce request with one batch.
 func produceTo(version, acks int16, topic string, id [16]byte, index int32, records []byte) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = version, acks, 1000
@@ -340,7 +340,7 @@ func produceTo(version, acks int16, topic string, id [16]byte, index int32, reco
 	return req
 }
 
-// fetchOf is a Fetch request of some partitions of a topic from an offset on.
+// fetchFrom returns a Fetch request for some partitions of a topic, starting at offset.
 func fetchOf(version int16, topic string, id [16]byte, offset int64, indexes ...int32) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = version, 0, 1, 64<<20, -1
@@ -355,7 +355,7 @@ func fetchOf(version int16, topic string, id [16]byte, offset int64, indexes ...
 	return req
 }
 
-// writeTo puts the answer on a connection and reports whether there is one.
+// writeTo writes the response to conn and reports whether there was one.
 func (c *call) writeTo(conn net.Conn) bool {
 	c.r.Helper()
 	if c.resp == nil {

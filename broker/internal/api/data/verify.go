@@ -12,30 +12,30 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// Transactions are the coordinators of transactions, wherever they are. Safe for concurrent use; no
+// Transactions is the interface to the transaction coordinators, local or remote. It is safe for concurrent use, and no
 // method blocks.
 type Transactions interface {
-	// AddPartitions asks the coordinator of a transactional id. done is called once, from any goroutine,
+	// AddPartitions sends e to the coordinator of a transactional id. done is called once, from any goroutine,
 	// with one error for each partition or one for all.
 	AddPartitions(e *txn.AddPartitions, done func(errs []error, err error))
 	// WriteMarkers ends a transaction on partitions of this broker. done is called once, from any
-	// goroutine, when every marker is durable or refused, with one error for each partition.
+	// goroutine, when every marker is durable or rejected, with one error for each partition.
 	WriteMarkers(w *txn.WriteMarkers, done func(errs []error))
 }
 
-// The Produce versions of clients that know TRANSACTION_ABORTABLE, and of those that leave it to the
-// broker to add partitions to their transactions (KIP-890).
+// The first Produce version that supports TRANSACTION_ABORTABLE, and the first in which the broker implicitly adds
+// partitions to the transaction (KIP-890).
 const (
 	produceAbortable = 11
 	produceAdds      = 12
 )
 
-// transactional says that a batch belongs to a transaction.
+// transactional reports whether a batch belongs to a transaction.
 func transactional(records []byte) bool {
 	return len(records) >= record.HeaderSize && record.Batch(records).IsTransactional()
 }
 
-// transactional says that any batch of the request belongs to a transaction.
+// transactional reports whether any batch of the request belongs to a transaction.
 func (o *produce) transactional() bool {
 	for i := range o.parts {
 		if transactional(o.parts[i].records) {
@@ -45,13 +45,13 @@ func (o *produce) transactional() bool {
 	return false
 }
 
-// asked is a partition whose first batch of a transaction waits for the coordinator.
+// pendingVerification is a partition whose first batch of a transaction waits for the coordinator's verification.
 type asked struct {
 	partition txn.TopicPartition
 	*partition.Verification
 }
 
-// verify asks the coordinator about all partitions at once. A request speaks for one producer.
+// verify verifies all partitions with one coordinator request. All batches must come from the same producer.
 func (d *Deps) verify(transactionalID string, version int16, all []asked) {
 	first := all[0]
 	e := &txn.AddPartitions{
@@ -79,13 +79,13 @@ func (d *Deps) verify(transactionalID string, version int16, all []asked) {
 }
 
 const (
-	// coordinatorWithin is how long the batches wait for a coordinator that moves to another broker, or is busy. Producers that
-	// are told to come again wait longer, some of them for seconds.
+	// coordinatorTimeout is how long batches wait for a coordinator that is moving or busy. Returning an error would take
+	// longer, because some producers back off for seconds before they retry.
 	coordinatorWithin = 5 * time.Second
 	coordinatorPause  = 10 * time.Millisecond
 )
 
-// coordinate asks the coordinator until it answers, the time is up or nobody needs the answer any more.
+// callCoordinator retries the coordinator request until it gets a final reply, the deadline passes, or no batch waits for it.
 func (d *Deps) coordinate(e *txn.AddPartitions, by []asked, until time.Time, done func(errs []error, err error)) {
 	d.Transactions.AddPartitions(e, func(errs []error, err error) {
 		busy := noCoordinator(err) || len(errs) > 0 && noCoordinator(errs[0])
@@ -97,14 +97,14 @@ func (d *Deps) coordinate(e *txn.AddPartitions, by []asked, until time.Time, don
 	})
 }
 
-// noCoordinator says that the same question will be answered a little later, perhaps by another broker.
+// coordinatorUnavailable reports whether err is a transient coordinator error, so that a retry can succeed.
 func noCoordinator(err error) bool {
 	return errors.Is(err, kerr.ConcurrentTransactions) || errors.Is(err, kerr.NotCoordinator) ||
 		errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.CoordinatorLoadInProgress)
 }
 
-// unverified turns what a coordinator answers into what producers understand: they know no
-// coordinator in Produce, and old ones neither of the other codes.
+// toProduceError converts a coordinator error to one that producers handle. They do not expect coordinator errors in a
+// Produce response, and old versions do not know the newer transaction errors.
 func unverified(err error, version int16) error {
 	switch {
 	case errors.Is(err, kerr.ProducerFenced):
@@ -112,7 +112,7 @@ func unverified(err error, version int16) error {
 	case errors.Is(err, kerr.TransactionAbortable) && version < produceAbortable:
 		return kerr.InvalidTxnState
 	case noCoordinator(err):
-		return kerr.NotEnoughReplicas // is tried again, without a look for another leader
+		return kerr.NotEnoughReplicas // the producer retries without refreshing metadata
 	}
 	return err
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// inTxn is a transactional batch of one record.
+// txnBatch returns a transactional batch with one record.
 func inTxn(producer int64, sequence int32) []byte {
 	return batch(1, 10, record.Options{Transactional: true, Producer: &record.Producer{ID: producer, Epoch: 2, Sequence: sequence}})
 }
 
-// produceIn is a Produce request to topic t of a transactional producer, one batch for each partition from 0 on.
+// txnProduce returns a transactional Produce request for topic t, with one batch per partition starting at partition 0.
 func produceIn(version, acks int16, id [16]byte, batches ...[]byte) *kmsg.ProduceRequest {
 	req := produceTo(version, acks, "t", id, 0, nil)
 	name := "tx"
@@ -41,12 +41,12 @@ func TestTransactionIsVerifiedOrJoined(t *testing.T) {
 			c := r.start(produceIn(version, -1, id, inTxn(4, 0), inTxn(4, 0)))
 			behind := r.start(produceIn(version, -1, id, inTxn(4, 1)))
 			if c.done() || behind.done() {
-				r.Fatalf("version %d is answered before the coordinator has", version)
+				r.Fatalf("version %d: responded before the coordinator replied", version)
 			}
 			e := r.txns.answer(r, nil, nil, nil)
 			if e.TransactionalID != "tx" || e.ProducerID != 4 || e.ProducerEpoch != 2 || e.Verify != (version < 12) ||
 				len(e.Partitions) != 2 || e.Partitions[1] != (txn.TopicPartition{Topic: "t", Partition: 1}) {
-				r.Errorf("version %d: the coordinator is asked %+v", version, e)
+				r.Errorf("version %d: the coordinator received %+v", version, e)
 			}
 			got := answer[*kmsg.ProduceResponse](r, c)
 			for _, p := range got.Topics[0].Partitions {
@@ -55,13 +55,13 @@ func TestTransactionIsVerifiedOrJoined(t *testing.T) {
 				}
 			}
 			if p := produced(answer[*kmsg.ProduceResponse](r, behind)); p.ErrorCode != 0 || p.BaseOffset != 1 {
-				r.Errorf("version %d, behind it: %+v", version, p)
+				r.Errorf("version %d, second request: %+v", version, p)
 			}
 			if p := produced(ask[*kmsg.ProduceResponse](r, produceIn(version, -1, id, inTxn(4, 2)))); p.ErrorCode != 0 {
 				r.Errorf("version %d, later in the transaction: %+v", version, p)
 			}
 			if len(r.txns.events) != 0 {
-				r.Errorf("version %d: the coordinator is asked again", version)
+				r.Errorf("version %d: the coordinator received a second request", version)
 			}
 		})
 	}
@@ -72,15 +72,15 @@ func TestVerificationErrors(t *testing.T) {
 		all, one error
 		old, now *kerr.Error // for Produce 10, and for 11 and 12
 	}{
-		"not part of it":     {one: kerr.TransactionAbortable, old: kerr.InvalidTxnState, now: kerr.TransactionAbortable},
+		"not in transaction": {one: kerr.TransactionAbortable, old: kerr.InvalidTxnState, now: kerr.TransactionAbortable},
 		"fenced":             {all: kerr.ProducerFenced, old: kerr.InvalidProducerEpoch, now: kerr.InvalidProducerEpoch},
 		"another producer":   {all: kerr.InvalidProducerIDMapping, old: kerr.InvalidProducerIDMapping, now: kerr.InvalidProducerIDMapping},
 		"loading":            {all: kerr.CoordinatorLoadInProgress, old: kerr.NotEnoughReplicas, now: kerr.NotEnoughReplicas},
-		"elsewhere":          {all: kerr.NotCoordinator, old: kerr.NotEnoughReplicas, now: kerr.NotEnoughReplicas},
-		"not there":          {all: kerr.CoordinatorNotAvailable, old: kerr.NotEnoughReplicas, now: kerr.NotEnoughReplicas},
-		"still ending":       {one: kerr.ConcurrentTransactions, old: kerr.NotEnoughReplicas, now: kerr.NotEnoughReplicas},
-		"something unheard":  {one: errors.New("?"), old: kerr.UnknownServerError, now: kerr.UnknownServerError},
-		"no partition there": {one: kerr.UnknownTopicOrPartition, old: kerr.UnknownTopicOrPartition, now: kerr.UnknownTopicOrPartition},
+		"not coordinator":    {all: kerr.NotCoordinator, old: kerr.NotEnoughReplicas, now: kerr.NotEnoughReplicas},
+		"not available":      {all: kerr.CoordinatorNotAvailable, old: kerr.NotEnoughReplicas, now: kerr.NotEnoughReplicas},
+		"concurrent":         {one: kerr.ConcurrentTransactions, old: kerr.NotEnoughReplicas, now: kerr.NotEnoughReplicas},
+		"unexpected error":   {one: errors.New("?"), old: kerr.UnknownServerError, now: kerr.UnknownServerError},
+		"unknown partition":  {one: kerr.UnknownTopicOrPartition, old: kerr.UnknownTopicOrPartition, now: kerr.UnknownTopicOrPartition},
 	} {
 		inBubble(t, func(r *rig) {
 			id := r.topic("t", 1)
@@ -105,7 +105,7 @@ func TestVerificationErrors(t *testing.T) {
 	}
 }
 
-// pass lets simulated time pass, and what is due happen.
+// advance advances the simulated clock and waits for the timers that fire.
 func pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -118,7 +118,7 @@ func TestACoordinatorThatMovesIsAskedAgain(t *testing.T) {
 		pass(coordinatorPause)
 		r.txns.answer(r, nil, kerr.ConcurrentTransactions)
 		if call.done() {
-			r.Error("the producer is told to come again")
+			r.Error("the producer got an error while the broker should retry")
 		}
 		pass(coordinatorPause)
 		r.txns.answer(r, nil, nil)
@@ -146,8 +146,8 @@ func TestTransactionalBatchesNeedTheRightToTheirID(t *testing.T) {
 		nameless := produceIn(9, -1, id, inTxn(4, 0), batch(1, 1))
 		nameless.TransactionID = nil
 		for name, req := range map[string]*kmsg.ProduceRequest{
-			"no transactional id":   nameless,
-			"not the user's to use": produceIn(9, -1, id, batch(1, 1), inTxn(4, 0)),
+			"no transactional id": nameless,
+			"id denied":           produceIn(9, -1, id, batch(1, 1), inTxn(4, 0)),
 		} {
 			r.may = denyTxn{}
 			for _, p := range ask[*kmsg.ProduceResponse](r, req).Topics[0].Partitions {
@@ -156,14 +156,14 @@ func TestTransactionalBatchesNeedTheRightToTheirID(t *testing.T) {
 				}
 			}
 		}
-		// Without a transactional batch nobody asks for the right.
+		// Without a transactional batch, the transactional id needs no authorization.
 		if p := produced(ask[*kmsg.ProduceResponse](r, produceIn(9, -1, id, batch(1, 1)))); p.ErrorCode != 0 {
 			r.Errorf("plain batch: %+v", p)
 		}
 	})
 }
 
-// denyTxn lets nobody use a transactional id.
+// denyTxn denies all operations on transactional ids.
 type denyTxn struct{}
 
 func (denyTxn) Authorize(_ *route.Session, _ route.Operation, t route.ResourceType, _ string) bool {

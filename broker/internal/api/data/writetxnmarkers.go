@@ -11,11 +11,10 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// WriteTxnMarkers answers WriteTxnMarkers (27): it ends transactions on partitions, for an
-// administrator who ends hanging ones (KIP-664) as for another broker's coordinator. The answer comes
-// when the markers are durable.
+// WriteTxnMarkers handles WriteTxnMarkers (27). It writes transaction markers to partitions, for another broker's
+// coordinator or for an administrator who aborts a hanging transaction (KIP-664). It responds once the markers are durable.
 //
-// Versions: 1 flexible; 2 version of the transaction (KIP-890).
+// Versions: 1 flexible; 2 transaction version (KIP-890).
 func WriteTxnMarkers(d Deps) route.Route {
 	return route.New(1, 2, func(_ context.Context, s *route.Session, req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse) *route.Pending {
 		var err error
@@ -47,7 +46,7 @@ func WriteTxnMarkers(d Deps) route.Route {
 	})
 }
 
-// markerAnswer is one marker of a request, and where the error codes of its partitions go.
+// markerWrite is one marker of a request, with pointers to its partitions' error codes in the response.
 type markerAnswer struct {
 	event *txn.WriteMarkers
 	codes []*int16
@@ -59,7 +58,7 @@ func (a *markerAnswer) fail(err error) {
 	}
 }
 
-// layMarker lays the response out like the request.
+// prepareMarker converts a marker to an event and creates a response entry for each of its partitions.
 func layMarker(in *kmsg.WriteTxnMarkersRequestMarker, out *kmsg.WriteTxnMarkersResponseMarker) markerAnswer {
 	*out = kmsg.NewWriteTxnMarkersResponseMarker()
 	out.ProducerID = in.ProducerID

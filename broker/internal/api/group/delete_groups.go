@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 )
 
-// DeleteGroups answers DeleteGroups (42): it removes groups without members, and their offsets.
+// DeleteGroups handles DeleteGroups (42). It deletes empty groups and their offsets.
 //
 // Versions: 2 flexible.
 func DeleteGroups(c Coordinator, a route.Authorizer) route.Route {

@@ -12,10 +12,10 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 )
 
-// DescribeGroups answers DescribeGroups (15): state and members of groups.
+// DescribeGroups handles DescribeGroups (15). It returns the state and members of groups.
 //
 // Versions: 3 authorized operations (KIP-430); 4 instance ids (KIP-345); 5 flexible; 6
-// GROUP_ID_NOT_FOUND (KIP-1043), before which an unknown group is a Dead one.
+// GROUP_ID_NOT_FOUND (KIP-1043), while older versions report an unknown group as Dead.
 func DescribeGroups(c Coordinator, a route.Authorizer) route.Route {
 	return route.New(0, 6, func(_ context.Context, s *route.Session, req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse) *route.Pending {
 		ids := slices.DeleteFunc(req.Groups, route.Seen[string]{}.Again)
@@ -54,7 +54,7 @@ func DescribeGroups(c Coordinator, a route.Authorizer) route.Route {
 	})
 }
 
-// authorizedOperations is the set of what the caller may do with a group, one bit for each operation.
+// authorizedOperations returns the session's authorized operations on a group as a bit field.
 func authorizedOperations(a route.Authorizer, s *route.Session, id string) int32 {
 	var bits int32
 	for _, op := range []route.Operation{route.Read, route.Delete, route.Describe, route.DescribeConfigs, route.AlterConfigs} {

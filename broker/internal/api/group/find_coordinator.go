@@ -13,27 +13,26 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// Topics are those of coordinators. EnsureTopic makes one that is missing, and AwaitLeaders waits for a while
-// if the leader of a partition has just died.
+// Topics manages the coordinators' internal topics. EnsureTopic creates a missing topic. AwaitLeaders waits, for a
+// limited time, if the leader of a partition has just died.
 type Topics interface {
 	EnsureTopic(ctx context.Context, name string) error
 	AwaitLeaders(ctx context.Context, topic string, partitions []int32)
 }
 
-// The types of coordinators that a client may look for.
+// The coordinator types of a FindCoordinator request.
 const (
 	groupCoordinator       = 0
 	transactionCoordinator = 1
 	shareCoordinator       = 2
 )
 
-// FindCoordinator answers FindCoordinator (10): which broker decides on a group or on a transactional
-// id. It makes the internal topic that coordinators are spread over if that is missing. If a coordinator has just
-// died, it names the next one, as soon as there is one: clients ask less and less often, and hold their transactions open.
+// FindCoordinator handles FindCoordinator (10). It returns the coordinator of a group or transactional id, and creates
+// the coordinator's internal topic if it is missing. If the coordinator has just died, the handler waits for its
+// successor, because clients would otherwise back off for longer and longer while their transactions stay open.
 //
 // Versions: 1 key type (KIP-98); 3 flexible; 4 several keys (KIP-699); 6 share groups (KIP-932).
-// Share groups are not served; asking for their coordinators is INVALID_REQUEST, which no client
-// repeats.
+// Share groups are not supported. Requests for a share coordinator get INVALID_REQUEST, which clients do not retry.
 func FindCoordinator(groups Coordinator, transactions func(id string) int32, images Images, topics Topics, a route.Authorizer, log *slog.Logger) route.Route {
 	f := finder{groups, transactions, images, a}
 	return route.New(0, 6, func(ctx context.Context, s *route.Session, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) *route.Pending {
@@ -52,7 +51,7 @@ func FindCoordinator(groups Coordinator, transactions func(id string) int32, ima
 			if exists {
 				topics.AwaitLeaders(ctx, k.topic, k.partitions(keys))
 			} else if err := topics.EnsureTopic(ctx, k.topic); err != nil {
-				log.Warn("internal topic not created", slog.String("topic", k.topic), slog.Any("err", err))
+				log.Warn("failed to create internal topic", slog.String("topic", k.topic), slog.Any("err", err))
 			}
 			f.answer(s, req, k, nil, keys, resp)
 		})
@@ -66,14 +65,14 @@ type finder struct {
 	auth         route.Authorizer
 }
 
-// kind is a type of coordinator: where its keys are kept and who may ask for them.
+// kind describes a coordinator type: its internal topic, and how keys are partitioned and authorized.
 type kind struct {
 	topic     string
 	partition func(key string) int32
 	may       func(s *route.Session, key string) error
 }
 
-// partitions are where keys are kept.
+// partitions returns the partition of each key.
 func (k kind) partitions(keys []string) (all []int32) {
 	for _, key := range keys {
 		all = append(all, k.partition(key))
@@ -95,9 +94,9 @@ func (f finder) kind(t int8) (kind, error) {
 			return nil
 		}}, nil
 	case shareCoordinator:
-		return kind{}, fmt.Errorf("share groups are not served: %w", kerr.InvalidRequest)
+		return kind{}, fmt.Errorf("share groups are not supported: %w", kerr.InvalidRequest)
 	}
-	return kind{}, fmt.Errorf("no such type of coordinator: %w", kerr.InvalidRequest)
+	return kind{}, fmt.Errorf("unknown coordinator type: %w", kerr.InvalidRequest)
 }
 
 func (f finder) answer(s *route.Session, req *kmsg.FindCoordinatorRequest, k kind, refused error, keys []string, resp *kmsg.FindCoordinatorResponse) {
@@ -127,7 +126,7 @@ func (f finder) answer(s *route.Session, req *kmsg.FindCoordinatorRequest, k kin
 	}
 }
 
-// find names the broker that leads a key's partition.
+// find returns the leader of a key's partition.
 func (k kind) find(image *metadata.Image, s *route.Session, key string) (int32, metadata.Endpoint, error) {
 	none := metadata.Endpoint{}
 	if err := k.may(s, key); err != nil {

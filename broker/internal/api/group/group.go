@@ -1,6 +1,6 @@
-// Package group answers the requests of consumer groups, one file per API key. Handlers check and
-// translate; what happens to a group is decided by package group, on the partition of
-// __consumer_offsets that the group's id belongs to.
+// Package group handles the consumer group APIs, one per file. The handlers validate requests and convert them to
+// events. The group state machine (broker/internal/group) processes the events on the group's __consumer_offsets
+// partition.
 package group
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// Coordinator is where groups are decided on; coordinator.Runtime is one.
+// Coordinator is the group coordinator. coordinator.Runtime implements it.
 type Coordinator interface {
 	Partition(key string) int32
 	Partitions() int32
@@ -21,11 +21,11 @@ type Coordinator interface {
 	Query(partition int32, event any) (any, error)
 }
 
-// Images returns the cluster as it is now. It does not block.
+// Images returns the current metadata image. It does not block.
 type Images func() *metadata.Image
 
-// submit has a group's coordinator decide on an event and calls then with the reply's value, which is
-// V's zero value where the reply has none.
+// submit sends an event to a group's coordinator and calls then with the reply. If the reply has no value, v is the
+// zero value.
 func submit[V any](c Coordinator, group string, event any, then func(v V, err error)) {
 	submitTo(c, c.Partition(group), event, then)
 }
@@ -42,7 +42,7 @@ func as[V any](value any) V {
 	return none
 }
 
-// admit checks what most requests of a member need: a group id, and the right to use the group.
+// checkGroup checks that the session is authorized to read the group and that the group id is valid.
 func admit(a route.Authorizer, s *route.Session, group string) error {
 	if err := route.AuthorizeGroup(a, s, route.Read, group); err != nil {
 		return err
@@ -53,7 +53,7 @@ func admit(a route.Authorizer, s *route.Session, group string) error {
 	return legible(group)
 }
 
-// legible refuses a group id that is not text: it would be stored and shown.
+// checkUTF8 rejects a group id that is not valid UTF-8, because the id is stored and displayed.
 func legible(group string) error {
 	if !utf8.ValidString(group) {
 		return kerr.InvalidGroupID
@@ -61,8 +61,7 @@ func legible(group string) error {
 	return nil
 }
 
-// resolve finds the topic that a request names, by id since the version that has ids, and checks that
-// it may be used.
+// resolve looks up a requested topic by name or by id, and authorizes op on it.
 func resolve(a route.Authorizer, s *route.Session, op route.Operation, i *metadata.Image, name string, id metadata.ID, byID bool) (*metadata.Topic, error) {
 	if byID {
 		t, ok := i.TopicByID(id)

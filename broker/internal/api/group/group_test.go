@@ -32,7 +32,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// TestLifeOfAMember joins, syncs, commits, fetches and leaves in every version.
+// TestMemberLifecycle joins, syncs, commits, fetches and leaves in every version.
 func TestLifeOfAMember(t *testing.T) {
 	for version := range int16(11) {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
@@ -125,7 +125,7 @@ func (c *cluster) checkDescribed(version int16, member string) {
 	}
 	nowhere := r.Groups[1]
 	if nowhere.State != "Dead" || (nowhere.ErrorCode == kerr.GroupIDNotFound.Code) != (version >= 6) || (nowhere.ErrorMessage != nil) != (version >= 6) {
-		c.Errorf("describe nowhere: %+v", nowhere)
+		c.Errorf("describe unknown group: %+v", nowhere)
 	}
 	l := at(kmsg.NewPtrListGroupsRequest(), min(version, 5))
 	list := ask[*kmsg.ListGroupsResponse](c, l)
@@ -154,15 +154,15 @@ func (c *cluster) checkDeleted(version int16) {
 	}
 	od.Group = "nowhere"
 	if r := ask[*kmsg.OffsetDeleteResponse](c, od); r.ErrorCode != kerr.GroupIDNotFound.Code || len(r.Topics) != 0 {
-		c.Errorf("offset delete nowhere: %+v", r)
+		c.Errorf("offset delete for unknown group: %+v", r)
 	}
 	od.Group = ""
 	if r := ask[*kmsg.OffsetDeleteResponse](c, od); r.ErrorCode != kerr.InvalidGroupID.Code {
-		c.Errorf("a group without a name: %d", r.ErrorCode)
+		c.Errorf("empty group id: %d", r.ErrorCode)
 	}
 }
 
-// TestWaitingJoin answers a join when a second member has joined.
+// TestWaitingJoin checks that a new member's JoinGroup is delayed until the existing member has rejoined.
 func TestWaitingJoin(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.load()
@@ -171,7 +171,7 @@ func TestWaitingJoin(t *testing.T) {
 		synctest.Wait()
 		select {
 		case <-second.ready:
-			t.Fatal("answered before the first member has rejoined")
+			t.Fatal("responded before the first member rejoined")
 		default:
 		}
 		rejoined := ask[*kmsg.JoinGroupResponse](c, joinRequest(3, first))
@@ -212,19 +212,19 @@ func TestFindCoordinator(t *testing.T) {
 		"id beyond the partitions": {4, 1, nil, func(c *cluster) { c.create(metadata.TransactionState, metadata.ID{15: 9}) }, kerr.CoordinatorNotAvailable},
 		"share groups":             {6, 2, nil, nil, kerr.InvalidRequest},
 		"no such type":             {4, 3, nil, nil, kerr.InvalidRequest},
-		"group not seen":           {4, 0, deny{{route.Describe, route.Group, "g"}: true}, nil, kerr.GroupAuthorizationFailed},
-		"id not seen":              {2, 1, deny{{route.Describe, route.TransactionalID, "g"}: true}, nil, kerr.TransactionalIDAuthorizationFailed},
+		"group denied":             {4, 0, deny{{route.Describe, route.Group, "g"}: true}, nil, kerr.GroupAuthorizationFailed},
+		"id denied":                {2, 1, deny{{route.Describe, route.TransactionalID, "g"}: true}, nil, kerr.TransactionalIDAuthorizationFailed},
 		"another listener":         {4, 0, nil, func(c *cluster) { c.session.Listener = "OTHER" }, kerr.CoordinatorNotAvailable},
 		"no such broker": {4, 0, nil, func(c *cluster) {
 			image := metadata.Empty()
 			c.image, _ = metadata.ApplyCommand(image, 1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: 2}})
-			c.topics = func(context.Context, string) error { return errors.New("no room") }
+			c.topics = func(context.Context, string) error { return errors.New("no space") }
 		}, kerr.CoordinatorNotAvailable},
 		"too few partitions": {4, 0, nil, func(c *cluster) {
 			c.apply(metadata.DeleteTopics{IDs: []metadata.ID{{15: 8}}})
 			c.apply(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: metadata.ConsumerOffsets, ID: metadata.ID{15: 9}, Assignments: [][]int32{{1}}}}})
 		}, kerr.CoordinatorNotAvailable},
-		"not seen and not there": {4, 0, deny{{route.Describe, route.Group, "g"}: true}, func(c *cluster) {
+		"denied, topic missing": {4, 0, deny{{route.Describe, route.Group, "g"}: true}, func(c *cluster) {
 			c.apply(metadata.DeleteTopics{IDs: []metadata.ID{{15: 8}}})
 		}, kerr.GroupAuthorizationFailed},
 	}
@@ -246,7 +246,7 @@ func TestFindCoordinator(t *testing.T) {
 			})
 		})
 	}
-	t.Run("of transactions", func(t *testing.T) {
+	t.Run("transaction coordinator", func(t *testing.T) {
 		inCluster(t, func(c *cluster) {
 			var made string
 			c.topics = func(_ context.Context, name string) error {
@@ -254,13 +254,13 @@ func TestFindCoordinator(t *testing.T) {
 				c.create(name, metadata.ID{15: 9})
 				return nil
 			}
-			r := find(c, 4, 1, "", "t") // the harness keeps all ids but the empty one beyond the partitions
+			r := find(c, 4, 1, "", "t") // the harness maps every id except "" to a nonexistent partition
 			if made != metadata.TransactionState || r.Coordinators[0].NodeID != 1 || r.Coordinators[0].ErrorCode != 0 {
-				t.Errorf("made %q, %+v", made, r)
+				t.Errorf("created %q, %+v", made, r)
 			}
 		})
 	})
-	t.Run("that has just died", func(t *testing.T) {
+	t.Run("coordinator has just died", func(t *testing.T) {
 		inCluster(t, func(c *cluster) {
 			c.apply(metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{
 				ID: 2, Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "there", Port: 9092}},
@@ -277,7 +277,7 @@ func TestFindCoordinator(t *testing.T) {
 			}
 		})
 	})
-	t.Run("makes the topic", func(t *testing.T) {
+	t.Run("creates the topic", func(t *testing.T) {
 		inCluster(t, func(c *cluster) {
 			c.apply(metadata.DeleteTopics{IDs: []metadata.ID{{15: 8}}})
 			c.topics = func(_ context.Context, name string) error {
@@ -291,8 +291,8 @@ func TestFindCoordinator(t *testing.T) {
 	})
 }
 
-// TestUnavailable tells what each request is answered while its partition is loaded, and when it is
-// nobody's.
+// TestUnavailable checks the error of each request when this broker is not the coordinator, is still loading, or
+// rejects the request.
 func TestUnavailable(t *testing.T) {
 	requests := func() []kmsg.Request {
 		join, sync, leave := joinRequest(9, "m"), kmsg.NewPtrSyncGroupRequest(), at(kmsg.NewPtrLeaveGroupRequest(), 3)
@@ -345,7 +345,7 @@ func TestUnavailable(t *testing.T) {
 				want = 0
 			}
 			if got := code(c.await(c.start(req))); got != want {
-				t.Errorf("%T, nobody's: %d, want %d", req, got, want)
+				t.Errorf("%T, not the coordinator: %d, want %d", req, got, want)
 			}
 		}
 		hold := make(chan struct{})
@@ -442,7 +442,7 @@ func TestOffsetFetch(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.load()
 		if r := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0, 1)); r.Groups[0].ErrorCode != 0 || r.Groups[0].Topics[0].Partitions[1].Offset != -1 || *r.Groups[0].Topics[0].Partitions[1].Metadata != "" {
-			t.Errorf("a group that never was: %+v", r)
+			t.Errorf("unknown group: %+v", r)
 		}
 		ask[*kmsg.OffsetCommitResponse](c, commitRequest(9, "", -1, 5, 1, 0))
 		c.create("u", metadata.ID{15: 9})
@@ -473,7 +473,7 @@ func TestOffsetFetch(t *testing.T) {
 		}
 		c.deny = deny{{route.Describe, route.Topic, "t"}: true}
 		if g := ask[*kmsg.OffsetFetchResponse](c, all).Groups[0]; len(g.Topics) != 1 || g.Topics[0].TopicID != [16]byte{15: 9} {
-			t.Errorf("all that may be seen: %+v", g)
+			t.Errorf("all authorized topics: %+v", g)
 		}
 		if g := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code || g.Topics[0].Partitions[0].Offset != -1 {
 			t.Errorf("denied: %+v", g)
@@ -481,17 +481,17 @@ func TestOffsetFetch(t *testing.T) {
 		c.deny = nil
 		c.apply(metadata.DeleteTopics{IDs: []metadata.ID{{15: 7}}})
 		if g := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].Offset != 5 {
-			t.Errorf("a topic that is gone, by name: %+v", g)
+			t.Errorf("deleted topic, by name: %+v", g)
 		}
 		if g := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(10, 0)).Groups[0]; g.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicID.Code {
-			t.Errorf("a topic that is gone, by id: %+v", g)
+			t.Errorf("deleted topic, by id: %+v", g)
 		}
 		if g := ask[*kmsg.OffsetFetchResponse](c, all).Groups[0]; len(g.Topics) != 1 {
-			t.Errorf("all that there are: %+v", g)
+			t.Errorf("all existing topics: %+v", g)
 		}
 		c.create("t", metadata.ID{15: 10})
 		if g := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].Offset != -1 {
-			t.Errorf("another topic of that name: %+v", g)
+			t.Errorf("recreated topic: %+v", g)
 		}
 		several := fetchRequest(8, 0)
 		several.Groups = append(several.Groups, kmsg.OffsetFetchRequestGroup{Group: "h"})
@@ -524,7 +524,7 @@ func TestListGroupsShowsWhatMayBeSeen(t *testing.T) {
 		}
 		c.deny = deny{{route.Describe, route.Group, "b"}: true}
 		if diff := cmp.Diff([]string{"a", "b", "c"}, list()); diff != "" {
-			t.Errorf("who may describe the cluster sees all: %s", diff)
+			t.Errorf("DESCRIBE on the cluster must list all groups: %s", diff)
 		}
 		c.deny[denied{route.Describe, route.Cluster, route.ClusterName}] = true
 		if diff := cmp.Diff([]string{"a", "c"}, list()); diff != "" {

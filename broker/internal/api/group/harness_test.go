@@ -22,7 +22,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// log is a log in memory that commits at once.
+// memLog is an in-memory log that commits immediately.
 type log struct {
 	mu      sync.Mutex
 	batches []record.Batch
@@ -69,7 +69,7 @@ func (l *log) EndOffset() int64 {
 	return l.next
 }
 
-// deny is an Authorizer that refuses what stands in it, as "operation type name".
+// deny is an Authorizer that denies the operations in it.
 type deny map[denied]bool
 
 type denied struct {
@@ -82,7 +82,7 @@ func (d deny) Authorize(_ *route.Session, op route.Operation, t route.ResourceTy
 	return !d[denied{op, t, name}]
 }
 
-// cluster is a broker's group half: a runtime with two partitions and an image.
+// cluster is the group side of a broker: a coordinator runtime with two partitions, and a metadata image.
 type cluster struct {
 	*testing.T
 	runtime *coordinator.Runtime
@@ -94,10 +94,10 @@ type cluster struct {
 	leaders func(topic string, partitions []int32)
 	session route.Session
 	asked   []*group.JoinTransaction
-	join    error // what coordinators of transactions answer
+	join    error // the transaction coordinator's reply
 }
 
-// Send answers as the coordinator of a transaction.
+// Send acts as the transaction coordinator.
 func (c *cluster) Send(s machine.Send, done func(any, error)) {
 	ask, ok := s.Request.(*group.JoinTransaction)
 	if !ok {
@@ -114,7 +114,7 @@ func (c *cluster) AwaitLeaders(_ context.Context, topic string, partitions []int
 	c.leaders(topic, partitions)
 }
 
-// inCluster runs a test in a bubble. The image has broker 1, __consumer_offsets, and topic t with two
+// inCluster runs a test in a synctest bubble. The image has broker 1, __consumer_offsets, and topic t with two
 // partitions.
 func inCluster(t *testing.T, test func(c *cluster)) {
 	t.Helper()
@@ -188,7 +188,7 @@ func (c *cluster) routes() map[int16]route.Route {
 	return r
 }
 
-// flight is a request under way.
+// call is an in-flight request.
 type flight struct {
 	response kmsg.Response
 	pending  *route.Pending
@@ -197,7 +197,7 @@ type flight struct {
 
 func (f *flight) Ready() { close(f.ready) }
 
-// start sends a request as its bytes.
+// start encodes a request and starts its handler.
 func (c *cluster) start(req kmsg.Request) *flight {
 	c.Helper()
 	session := c.session
@@ -215,13 +215,13 @@ func (c *cluster) start(req kmsg.Request) *flight {
 	return f
 }
 
-// await returns the answer as a client reads it.
+// await waits for the response and returns it as a client would decode it.
 func (c *cluster) await(f *flight) kmsg.Response {
 	c.Helper()
 	select {
 	case <-f.ready:
 	case <-time.After(time.Minute):
-		c.Fatalf("no answer: %T", f.response)
+		c.Fatalf("no response: %T", f.response)
 	}
 	out := kmsg.ResponseForKey(f.response.Key())
 	out.SetVersion(f.response.GetVersion())
@@ -235,18 +235,18 @@ func ask[Resp kmsg.Response](c *cluster, req kmsg.Request) Resp {
 	c.Helper()
 	resp, ok := c.await(c.start(req)).(Resp)
 	if !ok {
-		c.Fatalf("answer is a %T", resp)
+		c.Fatalf("response is a %T", resp)
 	}
 	return resp
 }
 
-// at sets the version of a request.
+// withVersion sets the version of a request.
 func at[Req kmsg.Request](req Req, version int16) Req {
 	req.SetVersion(version)
 	return req
 }
 
-// Requests about group g and topic t.
+// Requests for group g and topic t.
 
 func joinRequest(version int16, member string) *kmsg.JoinGroupRequest {
 	r := at(kmsg.NewPtrJoinGroupRequest(), version)

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 )
 
-// Heartbeat answers Heartbeat (12): the member is alive, and learns whether its group rebalances.
-// While the group is being loaded all is well, so that nobody rejoins because a coordinator moved.
+// Heartbeat handles Heartbeat (12). It keeps the member's session alive and reports whether the group is rebalancing.
+// It returns no error while the coordinator is loading, so that a coordinator move does not make members rejoin.
 //
 // Versions: 3 static members (KIP-345); 4 flexible.
 func Heartbeat(c Coordinator, a route.Authorizer) route.Route {

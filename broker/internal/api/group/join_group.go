@@ -14,10 +14,10 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 )
 
-// JoinGroup answers JoinGroup (11): it makes the caller a member of the next generation. The answer
-// comes when that generation begins. Member ids get their uniqueness from random.
+// JoinGroup handles JoinGroup (11). It adds the caller to the group's next generation and responds when that generation
+// starts. random supplies the unique part of member ids.
 //
-// Versions: 1 rebalance timeout (KIP-62); 4 ids first (KIP-394); 5 static members (KIP-345); 6
+// Versions: 1 rebalance timeout (KIP-62); 4 MEMBER_ID_REQUIRED (KIP-394); 5 static members (KIP-345); 6
 // flexible; 7 protocol type (KIP-559); 8 reason (KIP-800); 9 skip assignment (KIP-814).
 func JoinGroup(c Coordinator, a route.Authorizer, random io.Reader) route.Route {
 	return route.New(0, 9, func(_ context.Context, s *route.Session, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) *route.Pending {
@@ -68,7 +68,7 @@ func fillJoin(resp *kmsg.JoinGroupResponse, j group.Joined, err error) {
 	resp.ProtocolType, resp.Protocol = &j.ProtocolType, &j.Protocol
 }
 
-// newUUID returns a random UUID in its usual form.
+// newUUID returns a random UUID in canonical form.
 func newUUID(random io.Reader) (string, error) {
 	var b [16]byte
 	if _, err := io.ReadFull(random, b[:]); err != nil {

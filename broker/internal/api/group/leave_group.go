@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 )
 
-// LeaveGroup answers LeaveGroup (13): members leave, or an operator removes them.
+// LeaveGroup handles LeaveGroup (13), which members send to leave and operators send to remove members.
 //
 // Versions: 3 several members, by id or instance id (KIP-345); 4 flexible; 5 reason (KIP-800).
 func LeaveGroup(c Coordinator, a route.Authorizer) route.Route {
@@ -36,8 +36,8 @@ func LeaveGroup(c Coordinator, a route.Authorizer) route.Route {
 	})
 }
 
-// fillLeave answers for each member since version 3, for the request before. A group that does not
-// exist has none of the members.
+// fillLeave sets one error code per member since version 3, and the top-level code in older versions. If the group
+// does not exist, every member gets UNKNOWN_MEMBER_ID.
 func fillLeave(resp *kmsg.LeaveGroupResponse, members []group.LeavingMember, errs []error, err error) {
 	if errors.Is(err, kerr.UnknownMemberID) {
 		errs, err = make([]error, len(members)), nil

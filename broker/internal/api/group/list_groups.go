@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 )
 
-// ListGroups answers ListGroups (16): the groups that this broker coordinates, sorted by id.
+// ListGroups handles ListGroups (16). It returns the groups that this broker coordinates, sorted by id.
 //
 // Versions: 3 flexible; 4 filter by state (KIP-518); 5 filter by type (KIP-848).
 func ListGroups(c Coordinator, a route.Authorizer) route.Route {
@@ -37,8 +37,7 @@ func ListGroups(c Coordinator, a route.Authorizer) route.Route {
 	})
 }
 
-// fillList joins what the partitions answered. One that this broker does not coordinate has no groups
-// to show.
+// fillList merges the results of all partitions, skipping those that this broker does not coordinate.
 func fillList(resp *kmsg.ListGroupsResponse, s *route.Session, a route.Authorizer, found [][]kmsg.ListGroupsResponseGroup, failed []error) {
 	for _, err := range failed {
 		if err != nil && !errors.Is(err, kerr.NotCoordinator) {

@@ -13,10 +13,9 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// OffsetCommit answers OffsetCommit (8): it stores how far a group has read. The answer comes when
-// that is in the log.
+// OffsetCommit handles OffsetCommit (8). It stores a group's offsets and responds once they are in the log.
 //
-// Versions: 2 to 4 retention of the request's own; 6 leader epoch (KIP-320); 7 static members
+// Versions: 2 to 4 per-request retention time; 6 leader epoch (KIP-320); 7 static members
 // (KIP-345); 8 flexible; 9 GROUP_ID_NOT_FOUND (KIP-848); 10 topic ids.
 func OffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Route {
 	return route.New(2, 10, func(_ context.Context, s *route.Session, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) *route.Pending {
@@ -45,8 +44,8 @@ func retention(req *kmsg.OffsetCommitRequest) time.Duration {
 	return time.Duration(min(req.RetentionTimeMillis, longest/2)) * time.Millisecond
 }
 
-// prepareCommit lays the response out like the request and moves what may be committed into the
-// event. For each offset there it returns where its error code goes.
+// prepareCommit creates a response entry for each partition and adds the valid offsets to the event. For each offset in
+// the event it returns a pointer to its error code in the response.
 func prepareCommit(e *group.CommitOffsets, image *metadata.Image, s *route.Session, a route.Authorizer, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) []*int16 {
 	var codes []*int16
 	refused := route.AuthorizeGroup(a, s, route.Read, req.Group)
@@ -77,7 +76,7 @@ func prepareCommit(e *group.CommitOffsets, image *metadata.Image, s *route.Sessi
 	return codes
 }
 
-// commitCode is why an offset of a partition cannot be committed; err is what is wrong with its topic.
+// commitCode returns the error code for committing to a partition, or 0 if it is allowed. err is the topic's error.
 func commitCode(t *metadata.Topic, partition int32, err error) int16 {
 	if err == nil && !hasPartition(t, partition) {
 		err = kerr.UnknownTopicOrPartition
@@ -93,7 +92,7 @@ func commitOf(t *metadata.Topic, partition int32, offset int64, epoch int32, abo
 	return o
 }
 
-// answerCommit fills in the codes of a commit: err for all, or else an error for each.
+// setCommitCodes sets all codes from err if it is not nil, and otherwise each from errs.
 func answerCommit(codes []*int16, errs []error, err error) {
 	for i, code := range codes {
 		if err == nil {

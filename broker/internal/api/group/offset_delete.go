@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 )
 
-// OffsetDelete answers OffsetDelete (47, KIP-496): it removes offsets of topics that the group is not
+// OffsetDelete handles OffsetDelete (47, KIP-496). It deletes offsets of topics that the group is not
 // subscribed to.
 //
 // Versions: 0.
@@ -20,7 +20,7 @@ func OffsetDelete(c Coordinator, images Images, a route.Authorizer) route.Route 
 			resp.ErrorCode = route.Code(err)
 			return nil
 		}
-		if req.Group == "" { // old clients commit under this name, but nobody deletes there
+		if req.Group == "" { // old clients commit with an empty group id, but deleting with one is invalid
 			resp.ErrorCode = kerr.InvalidGroupID.Code
 			return nil
 		}

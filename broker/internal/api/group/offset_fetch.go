@@ -13,11 +13,11 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// OffsetFetch answers OffsetFetch (9): how far groups have read. A group that never existed has read
-// nothing, which is no error. It reads committed state, unless the client asks for stable offsets:
-// then it waits for all that was decided on before.
+// OffsetFetch handles OffsetFetch (9). It returns the committed offsets of groups. An unknown group has no offsets and
+// is not an error. The handler reads committed state, unless the client requires stable offsets, in which case it waits
+// for all earlier events.
 //
-// Versions: 2 all topics, error of the request; 5 leader epoch (KIP-320); 6 flexible; 7 stable offsets
+// Versions: 2 all topics, top-level error; 5 leader epoch (KIP-320); 6 flexible; 7 stable offsets
 // (KIP-447); 8 several groups (KIP-709); 9 member epoch (KIP-848), which groups of the classic
 // protocol do not have; 10 topic ids.
 func OffsetFetch(c Coordinator, images Images, a route.Authorizer) route.Route {
@@ -47,7 +47,7 @@ func OffsetFetch(c Coordinator, images Images, a route.Authorizer) route.Route {
 	})
 }
 
-// oneGroup is the request of a version before 8 as one of version 8.
+// singleGroup converts a request older than version 8 to a version 8 group entry.
 func oneGroup(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGroup {
 	g := kmsg.NewOffsetFetchRequestGroup()
 	g.Group = req.Group
@@ -61,7 +61,7 @@ func oneGroup(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGroup {
 	return g
 }
 
-// fillOldFetch answers in a version before 8. Before version 2 the error stands at each partition.
+// fillOldFetch fills a response older than version 8. Before version 2, the error is set on each partition.
 func fillOldFetch(resp *kmsg.OffsetFetchResponse, asked *kmsg.OffsetFetchRequestGroup, g *kmsg.OffsetFetchResponseGroup) {
 	resp.ErrorCode = g.ErrorCode
 	if g.ErrorCode != 0 && resp.Version < 2 {
@@ -89,7 +89,7 @@ type fetcher struct {
 	req         *kmsg.OffsetFetchRequest
 }
 
-// fetch answers for one group and calls done.
+// fetch fills the response entry for one group and calls done.
 func (f fetcher) fetch(g *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup, done func()) {
 	*out = kmsg.NewOffsetFetchResponseGroup()
 	out.Group = g.Group
@@ -115,8 +115,8 @@ func (f fetcher) fetch(g *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchRes
 	answer(as[[]group.FetchedTopic](v), err)
 }
 
-// topics separates what may be asked for from what is refused. Topics by name need not exist: offsets
-// may outlive them for a while.
+// topics splits the requested topics into those to fetch and those that fail. A topic requested by name need not exist,
+// because offsets can briefly outlive their topic.
 func (f fetcher) topics(g *kmsg.OffsetFetchRequestGroup) (asked []group.TopicPartitions, failed []kmsg.OffsetFetchResponseGroupTopic) {
 	byID := f.req.Version >= 10
 	type partition struct {
@@ -141,8 +141,8 @@ func (f fetcher) topics(g *kmsg.OffsetFetchRequestGroup) (asked []group.TopicPar
 	return asked, failed
 }
 
-// fetched turns what the machine found into the response's form. What was found without asking for it
-// by name is shown only to those who may see the topic; with ids, only where the topic exists.
+// responseTopics converts the state machine's result to response entries. It omits topics that the client is not
+// authorized to describe and, in versions with topic ids, topics that no longer exist.
 func (f fetcher) fetched(topics []group.FetchedTopic) []kmsg.OffsetFetchResponseGroupTopic {
 	out := []kmsg.OffsetFetchResponseGroupTopic{}
 	for _, t := range topics {

@@ -10,13 +10,13 @@ import (
 	"github.com/weirstream/weir/broker/internal/group"
 )
 
-// SyncGroup answers SyncGroup (14): it hands the leader's assignments over to the members. The answer
-// comes when these are in the log.
+// SyncGroup handles SyncGroup (14). It distributes the leader's assignments to the members and responds once they are
+// in the log.
 //
 // Versions: 3 static members (KIP-345); 4 flexible; 5 protocol type and name (KIP-559).
 func SyncGroup(c Coordinator, a route.Authorizer) route.Route {
 	return route.New(0, 5, func(_ context.Context, s *route.Session, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) *route.Pending {
-		if req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil) { // Kafka wants them, too
+		if req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil) { // Kafka requires them too
 			resp.ErrorCode = kerr.InconsistentGroupProtocol.Code
 			return nil
 		}

@@ -12,18 +12,18 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// The TxnOffsetCommit versions of clients that know TRANSACTION_ABORTABLE, and of those that leave it
-// to the broker to add the group to their transactions (KIP-890).
+// The first TxnOffsetCommit version that supports TRANSACTION_ABORTABLE, and the first in which the broker implicitly
+// adds the group to the transaction (KIP-890).
 const (
 	commitAbortable = 4
 	commitAdds      = 5
 )
 
-// TxnOffsetCommit answers TxnOffsetCommit (28): it stores how far a group has read once the producer's
-// transaction is committed. The answer comes when that is in the log.
+// TxnOffsetCommit handles TxnOffsetCommit (28). It stores offsets that take effect when the producer's transaction
+// commits, and responds once they are in the log.
 //
 // Versions: 2 leader epoch (KIP-320); 3 flexible, member and generation (KIP-447); 4
-// TRANSACTION_ABORTABLE and 5 groups that join the transaction by being committed to (KIP-890).
+// TRANSACTION_ABORTABLE; 5 the group is added to the transaction implicitly (KIP-890).
 func TxnOffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Route {
 	return route.New(0, 5, func(_ context.Context, s *route.Session, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) *route.Pending {
 		e := &group.CommitInTransaction{
@@ -46,7 +46,7 @@ func TxnOffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Rou
 	})
 }
 
-// admitTxn checks the right to the transactional id and to the group.
+// checkTxnCommit authorizes the transactional id and checks the group.
 func admitTxn(a route.Authorizer, s *route.Session, req *kmsg.TxnOffsetCommitRequest) error {
 	if !a.Authorize(s, route.Write, route.TransactionalID, req.TransactionalID) {
 		return kerr.TransactionalIDAuthorizationFailed
@@ -54,8 +54,8 @@ func admitTxn(a route.Authorizer, s *route.Session, req *kmsg.TxnOffsetCommitReq
 	return admit(a, s, req.Group)
 }
 
-// prepareTxnCommit lays the response out like the request and moves what may be committed into the
-// event. For each offset there it returns where its error code goes.
+// prepareTxnCommit creates a response entry for each partition and adds the valid offsets to the event. For each offset
+// in the event it returns a pointer to its error code in the response.
 func prepareTxnCommit(e *group.CommitInTransaction, image *metadata.Image, s *route.Session, a route.Authorizer, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) []*int16 {
 	var codes []*int16
 	refused := admitTxn(a, s, req)

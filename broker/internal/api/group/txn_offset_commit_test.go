@@ -46,7 +46,7 @@ func TestTxnOffsetCommitInEveryVersion(t *testing.T) {
 			}
 			want := &group.JoinTransaction{TransactionalID: "tx", ProducerID: producer, ProducerEpoch: 2, Group: "g", Add: version >= 5}
 			if diff := cmp.Diff([]*group.JoinTransaction{want}, c.asked); diff != "" {
-				t.Errorf("version %d: the coordinator is asked (-want +got):\n%s", version, diff)
+				t.Errorf("version %d: requests to the coordinator (-want +got):\n%s", version, diff)
 			}
 			c.asked = nil
 			stable := fetchRequest(8, 0, 1)
@@ -76,15 +76,15 @@ func TestTxnOffsetCommitErrors(t *testing.T) {
 			deny    denied
 			want    []int16
 		}{
-			"unknown partition":    {version: 3, want: []int16{0, kerr.UnknownTopicOrPartition.Code}},
-			"unknown topic":        {version: 3, change: func(r *kmsg.TxnOffsetCommitRequest) { r.Topics[0].Topic = "none" }, want: codes(kerr.UnknownTopicOrPartition)},
-			"no group":             {version: 3, change: func(r *kmsg.TxnOffsetCommitRequest) { r.Group = "" }, want: codes(kerr.InvalidGroupID)},
-			"a generation":         {version: 3, change: func(r *kmsg.TxnOffsetCommitRequest) { r.Generation = 4; r.Group = "h" }, want: []int16{kerr.IllegalGeneration.Code, kerr.UnknownTopicOrPartition.Code}},
-			"not part of it, old":  {version: 3, join: kerr.TransactionAbortable, want: []int16{kerr.InvalidTxnState.Code, kerr.UnknownTopicOrPartition.Code}},
-			"not part of it":       {version: 4, join: kerr.TransactionAbortable, want: []int16{kerr.TransactionAbortable.Code, kerr.UnknownTopicOrPartition.Code}},
-			"not the user's id":    {version: 3, deny: denied{route.Write, route.TransactionalID, "tx"}, want: codes(kerr.TransactionalIDAuthorizationFailed)},
-			"not the user's group": {version: 3, deny: denied{route.Read, route.Group, "g"}, want: codes(kerr.GroupAuthorizationFailed)},
-			"not the user's topic": {version: 3, deny: denied{route.Read, route.Topic, "t"}, want: codes(kerr.TopicAuthorizationFailed)},
+			"unknown partition":      {version: 3, want: []int16{0, kerr.UnknownTopicOrPartition.Code}},
+			"unknown topic":          {version: 3, change: func(r *kmsg.TxnOffsetCommitRequest) { r.Topics[0].Topic = "none" }, want: codes(kerr.UnknownTopicOrPartition)},
+			"no group":               {version: 3, change: func(r *kmsg.TxnOffsetCommitRequest) { r.Group = "" }, want: codes(kerr.InvalidGroupID)},
+			"wrong generation":       {version: 3, change: func(r *kmsg.TxnOffsetCommitRequest) { r.Generation = 4; r.Group = "h" }, want: []int16{kerr.IllegalGeneration.Code, kerr.UnknownTopicOrPartition.Code}},
+			"not in transaction, v3": {version: 3, join: kerr.TransactionAbortable, want: []int16{kerr.InvalidTxnState.Code, kerr.UnknownTopicOrPartition.Code}},
+			"not in transaction":     {version: 4, join: kerr.TransactionAbortable, want: []int16{kerr.TransactionAbortable.Code, kerr.UnknownTopicOrPartition.Code}},
+			"id denied":              {version: 3, deny: denied{route.Write, route.TransactionalID, "tx"}, want: codes(kerr.TransactionalIDAuthorizationFailed)},
+			"group denied":           {version: 3, deny: denied{route.Read, route.Group, "g"}, want: codes(kerr.GroupAuthorizationFailed)},
+			"topic denied":           {version: 3, deny: denied{route.Read, route.Topic, "t"}, want: codes(kerr.TopicAuthorizationFailed)},
 		} {
 			c.join, c.deny = test.join, deny{test.deny: true}
 			r := txnCommitRequest(test.version, 99, 1, 0, 7)
@@ -99,5 +99,5 @@ func TestTxnOffsetCommitErrors(t *testing.T) {
 	})
 }
 
-// codes is what both partitions get where nothing of a request is taken.
+// codes returns the error codes of both partitions when the whole request fails.
 func codes(e *kerr.Error) []int16 { return []int16{e.Code, e.Code} }

@@ -8,18 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// The reasons for which the server closes a connection by a handler's wish.
+// Errors with which a handler makes the server close the connection.
 var (
-	// ErrPanic is why a connection whose handler panicked was closed.
+	// ErrPanic closes the connection whose handler panicked.
 	ErrPanic = errors.New("handler panicked")
-	// ErrClose closes the connection and is not logged, as acks=0 asks for.
-	ErrClose = errors.New("connection to be closed")
+	// ErrClose closes the connection without logging. It is how a Produce with acks=0 signals failure.
+	ErrClose = errors.New("closing connection")
 )
 
-// Code is the one mapping of errors to codes of the protocol. nil is 0, a
-// *kerr.Error anywhere in the chain is its own code, a sentinel of the storage has
-// the code below, an ended context is REQUEST_TIMED_OUT (its outcome is unknown and
-// the client asks again), and everything else UNKNOWN_SERVER_ERROR.
+// Code maps an error to a protocol error code; all handlers use it. nil maps to 0, a *kerr.Error anywhere in the chain
+// to its own code, and a storage error to the code in storageErrors. A context error maps to REQUEST_TIMED_OUT, since
+// the outcome is unknown and the client should retry. Anything else is UNKNOWN_SERVER_ERROR.
 func Code(err error) int16 {
 	if err == nil {
 		return 0
@@ -38,8 +37,7 @@ func Code(err error) int16 {
 	return kerr.UnknownServerError.Code
 }
 
-// LogCode is Code for handlers that have a logger: an error that no client was
-// meant to see is logged before it becomes UNKNOWN_SERVER_ERROR.
+// LogCode is like Code, but logs errors that map to UNKNOWN_SERVER_ERROR, whose cause the client does not see.
 func LogCode(log *slog.Logger, err error) int16 {
 	code := Code(err)
 	if code == kerr.UnknownServerError.Code {
@@ -48,7 +46,7 @@ func LogCode(log *slog.Logger, err error) int16 {
 	return code
 }
 
-// mapping is a sentinel and the code that clients get for it.
+// mapping pairs a sentinel error with its protocol error code.
 type mapping struct {
 	is   error
 	code *kerr.Error

@@ -49,8 +49,8 @@ func TestOnlyUnexpectedErrorsAreLogged(t *testing.T) {
 	}
 }
 
-// TestEverySentinelOfTheStorageIsMapped reads the sentinels from the source, so that a
-// new one cannot be forgotten here.
+// TestEveryStorageErrorIsMapped reads the sentinel errors from commitlog's source, so that it fails when a new one
+// has no mapping.
 func TestEverySentinelOfTheStorageIsMapped(t *testing.T) {
 	files, err := filepath.Glob("../../commitlog/*.go")
 	if err != nil {

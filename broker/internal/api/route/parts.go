@@ -2,13 +2,13 @@ package route
 
 import "sync/atomic"
 
-// Parts counts the answers that several coordinators give to one request.
+// Countdown counts the outstanding replies of a request that fans out to several coordinators.
 type Parts struct {
 	left atomic.Int64
 	last func()
 }
 
-// NewParts returns a count of n answers. It calls last after all of them, at once where there are none.
+// NewCountdown returns a Countdown that calls last after n calls of Done, or immediately if n is 0.
 func NewParts(n int, last func()) *Parts {
 	p := &Parts{last: last}
 	if p.left.Store(int64(n)); n == 0 {
@@ -17,7 +17,7 @@ func NewParts(n int, last func()) *Parts {
 	return p
 }
 
-// Done is called once for each answer, from any goroutine.
+// Done records one reply. It may be called from any goroutine.
 func (p *Parts) Done() {
 	if p.left.Add(-1) == 0 {
 		p.last()

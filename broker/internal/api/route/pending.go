@@ -7,9 +7,8 @@ import (
 	"sync"
 )
 
-// Pending is an answer that is still owed. The handler that made it completes it
-// exactly once, from any goroutine; a second completion is a bug and ignored. The
-// zero value is owed.
+// Pending is a delayed response. The handler that created it completes it exactly once, from any goroutine; a second
+// completion is a bug and is ignored. The zero value is an incomplete Pending.
 type Pending struct {
 	mu     sync.Mutex
 	waiter Waiter
@@ -17,19 +16,18 @@ type Pending struct {
 	err    error
 }
 
-// Waiter is told that a Pending is complete. Ready must not block.
+// Waiter is notified when a Pending completes. Ready must not block.
 type Waiter interface {
 	Ready()
 }
 
-// NewPending returns an answer that is owed.
+// NewPending returns an incomplete Pending.
 func NewPending() *Pending { return &Pending{} }
 
-// Complete says that the response is filled and may be written. It does not block.
+// Complete marks the response as ready to be written. It does not block.
 func (p *Pending) Complete() { p.finish(nil) }
 
-// Fail says that there will be no response; the server logs err and closes the
-// connection.
+// Fail completes the Pending without a response. The server logs err and closes the connection.
 func (p *Pending) Fail(err error) { p.finish(err) }
 
 func (p *Pending) finish(err error) {
@@ -40,14 +38,14 @@ func (p *Pending) finish(err error) {
 	}
 	p.done, p.err = true, err
 	w := p.waiter
-	p.mu.Unlock() // from here on p may be used again
+	p.mu.Unlock() // p may be reused from here on
 	if w != nil {
 		w.Ready()
 	}
 }
 
-// Wait makes the Pending call w.Ready once it is complete, at once when it already
-// is. It is called at most once.
+// Wait arranges for w.Ready to be called when the Pending completes, or immediately if it already has. It may be
+// called at most once.
 func (p *Pending) Wait(w Waiter) {
 	p.mu.Lock()
 	p.waiter = w
@@ -58,20 +56,19 @@ func (p *Pending) Wait(w Waiter) {
 	}
 }
 
-// Err returns what Fail was given; valid once the waiter was told.
+// Err returns the error passed to Fail. It is valid once the waiter has been notified.
 func (p *Pending) Err() error { return p.err }
 
-// Reset makes a completed Pending, whose response was written, owed again.
+// Reset prepares a completed Pending for reuse after its response has been written.
 func (p *Pending) Reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiter, p.done, p.err = nil, false, nil
 }
 
-// Go runs f on a goroutine of its own and completes the returned Pending when f
-// returns. It is for work that blocks, such as a proposal to the metadata log; the
-// server bounds the answers a connection may owe, and thereby these goroutines. A
-// panic in f closes the connection alone. f must return when ctx ends.
+// Go runs f in a new goroutine and completes the returned Pending when f returns. It is for blocking work, such as a
+// proposal to the metadata log. The server limits the in-flight requests per connection, which also limits these
+// goroutines. A panic in f closes only that connection. f must return when ctx is done.
 func Go(ctx context.Context, f func(ctx context.Context)) *Pending {
 	p := NewPending()
 	go func() {

@@ -1,6 +1,5 @@
-// Package route is what an API handler is: the route that binds an API key and
-// its versions to a function, the session it serves, the answer it may owe for a
-// while, whom it asks for permission, and the one mapping of errors to codes.
+// Package route defines what API handlers share: the Route that binds an API key and version range to a handler, the
+// client's Session, delayed responses, authorization, and the mapping from errors to error codes.
 package route
 
 import (
@@ -12,43 +11,39 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// Handler answers one API key. It starts on the connection's reader, in the order
-// of the requests, and must not block. It fills resp and returns nil, or returns a
-// Pending and fills resp before it calls Complete from anywhere. req is the
-// handler's to keep; resp has the version of the request and kmsg's defaults.
-// ctx ends with the connection or the broker, whichever is first.
+// Handler handles one API key. It is called on the connection's reader goroutine, in request order, and must not block.
+// It either fills resp and returns nil, or returns a Pending and later fills resp and calls Complete from any goroutine.
+// The handler may retain req. resp has the request's version and kmsg's defaults. ctx is canceled when the connection
+// closes or the broker stops.
 type Handler[Req kmsg.Request, Resp kmsg.Response] func(ctx context.Context, s *Session, req Req, resp Resp) *Pending
 
-// Raw answers one API key that reads its own bytes. body is the request without
-// its header and may be changed, but not kept past the return. A nil Response with
-// a nil error means that there is nothing to answer; an error closes the
-// connection, with one log line.
+// Raw is a handler that decodes the request itself. body is the request without its header. It may be modified, but not
+// retained after the handler returns. A nil Response with a nil error means that no response is sent. An error is logged
+// and closes the connection.
 type Raw func(ctx context.Context, s *Session, version int16, body []byte) (Response, *Pending, error)
 
-// Response writes one answer. The server calls Respond at most once, on the
-// connection's writing side, after the Pending was completed and all earlier
-// answers were written into out; an error closes the connection. When the
-// connection ends first, Respond is not called at all, so a Response holds nothing
-// that must be given back.
+// Response encodes one response. The server calls Respond at most once, on the connection's writing side, after the
+// Pending has completed and all earlier responses have been appended to out. An error closes the connection. If the
+// connection closes first, Respond is never called, so a Response must not hold resources that need releasing.
 type Response interface {
 	Respond(out *wire.Out) error
 }
 
-// Poll is a Response that waits only for more to tell. Hurry completes it early,
-// with what there is, because the connection or the broker ends. It may be called
-// at any time, also after completion, from any goroutine, and must not block.
+// Poll is a Response that waits only for more data, such as a delayed fetch. Hurry forces it to complete with the data
+// available, because the connection is closing or the broker is stopping. Hurry may be called at any time, even after
+// completion, from any goroutine, and must not block.
 type Poll interface {
 	Hurry()
 }
 
-// Route binds one API key and its version range to the function that answers it.
+// Route binds one API key and its version range to a handler.
 // It is immutable and safe for concurrent use.
 type Route struct {
 	Key      int16
 	Min, Max int16 // versions served and advertised
 	Name     string
 
-	// Private says that the route is for other brokers: a listener for brokers alone serves it.
+	// Private marks an inter-broker API, which only the inter-broker listener serves.
 	Private bool
 
 	flexible int16 // first flexible version
@@ -56,7 +51,7 @@ type Route struct {
 	start    Raw
 }
 
-// New declares a handler over kmsg's types. Key and name come from the request type.
+// New returns a route for a handler of kmsg types. The key and name come from the request type.
 func New[Req kmsg.Request, Resp kmsg.Response](lo, hi int16, h Handler[Req, Resp]) Route {
 	key := keyOf[Req]()
 	r := declare(key, lo, hi)
@@ -69,44 +64,43 @@ func New[Req kmsg.Request, Resp kmsg.Response](lo, hi int16, h Handler[Req, Resp
 		req, okReq := decoded.(Req)
 		resp, okResp := decoded.ResponseKind().(Resp)
 		if !okReq || !okResp {
-			return nil, nil, fmt.Errorf("route %s: request %T answers with %T", r.Name, decoded, decoded.ResponseKind())
+			return nil, nil, fmt.Errorf("route %s: request %T has response type %T", r.Name, decoded, decoded.ResponseKind())
 		}
 		return encoded{resp}, h(ctx, s, req, resp), nil
 	}
 	return r
 }
 
-// NewRaw declares a handler that reads and writes its own bytes. Only the key and
-// the first flexible version are taken from kmsg.
+// NewRaw returns a route for a handler that does its own decoding and encoding. Only the key and the first flexible
+// version come from kmsg.
 func NewRaw[Req kmsg.Request](lo, hi int16, h Raw) Route {
 	r := declare(keyOf[Req](), lo, hi)
 	r.start = h
 	return r
 }
 
-// NewPrivate declares a handler for requests that only brokers make, of one version.
+// NewPrivate returns a route for an inter-broker API with a single version.
 func NewPrivate(key, version int16, name string, h Raw) Route {
 	return Route{Key: key, Min: version, Max: version, Name: name, Private: true, flexible: version + 1, start: h}
 }
 
-// Lenient returns the route changed so that versions outside its range reach the
-// handler too, as ApiVersions needs (KIP-511); their header is flexible.
+// Lenient returns a copy of the route that also passes unsupported versions to the handler, as ApiVersions requires
+// (KIP-511). Versions above the range are read with a flexible header.
 func (r Route) Lenient() Route {
 	r.lenient = true
 	return r
 }
 
-// Serves says whether a version may be started.
+// Serves reports whether the route accepts a version.
 func (r Route) Serves(version int16) bool {
 	return r.lenient || r.Min <= version && version <= r.Max
 }
 
-// Flexible says whether requests and answers of that version have tagged fields.
+// Flexible reports whether requests and responses of a version have tagged fields.
 func (r Route) Flexible(version int16) bool { return version >= r.flexible }
 
-// FlexibleHeader says whether the response header of that version has tagged
-// fields. The answer to ApiVersions never does: a client has to read it before it
-// knows what the broker speaks.
+// FlexibleHeader reports whether the response header of a version has tagged fields. The ApiVersions response header
+// never does, because a client must parse it before it knows which versions the broker supports.
 func (r Route) FlexibleHeader(version int16) bool {
 	return r.Flexible(version) && r.Key != int16(kmsg.ApiVersions)
 }
@@ -117,13 +111,13 @@ func (r Route) Start(ctx context.Context, s *Session, version int16, body []byte
 }
 
 func keyOf[Req kmsg.Request]() int16 {
-	var none Req // a nil pointer: kmsg's Key methods do not look at it
+	var none Req // a nil pointer, which kmsg's Key methods do not dereference
 	return none.Key()
 }
 
-// NameOf returns Kafka's name of a key.
+// NameOf returns Kafka's name for an API key.
 func NameOf(key int16) string {
-	if key == int16(kmsg.AlterPartitionAssignments) { // which is kmsg's name
+	if key == int16(kmsg.AlterPartitionAssignments) { // kmsg uses a different name
 		return "AlterPartitionReassignments"
 	}
 	return kmsg.NameForKey(key)
@@ -140,7 +134,7 @@ func declare(key, lo, hi int16) Route {
 	return r
 }
 
-// encoded is a Response of kmsg's.
+// kmsgResponse adapts a kmsg.Response to Response.
 type encoded struct{ resp kmsg.Response }
 
 // Respond appends the encoded response.
@@ -149,8 +143,7 @@ func (e encoded) Respond(out *wire.Out) error {
 	return nil
 }
 
-// Kmsg returns the kmsg response behind r, and false where the route was declared
-// with NewRaw.
+// Kmsg returns the kmsg response that r wraps, or false if r comes from a NewRaw route.
 func Kmsg(r Response) (kmsg.Response, bool) {
 	e, ok := r.(encoded)
 	return e.resp, ok

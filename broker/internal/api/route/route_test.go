@@ -72,7 +72,7 @@ func TestAPendingTellsItsWaiterOnce(t *testing.T) {
 		p := NewPending()
 		do(p, &w)
 		if w.told.Load() != 1 || p.Err() != nil {
-			t.Errorf("%s: told %d times, %v", name, w.told.Load(), p.Err())
+			t.Errorf("%s: notified %d times, %v", name, w.told.Load(), p.Err())
 		}
 	}
 }
@@ -86,7 +86,7 @@ func TestAPendingAndItsWaiterMayRace(t *testing.T) {
 		p.Wait(&w)
 		<-done
 		if w.told.Load() != 1 {
-			t.Fatalf("told %d times", w.told.Load())
+			t.Fatalf("notified %d times", w.told.Load())
 		}
 	}
 }
@@ -97,12 +97,12 @@ func TestPartsAreCounted(t *testing.T) {
 		p := NewParts(n, func() { last.Add(1) })
 		for i := range n {
 			if last.Load() != 0 {
-				t.Errorf("%d of %d were all", i, n)
+				t.Errorf("finished after %d of %d replies", i, n)
 			}
 			p.Done()
 		}
 		if last.Load() != 1 {
-			t.Errorf("%d parts ended %d times", n, last.Load())
+			t.Errorf("countdown of %d finished %d times", n, last.Load())
 		}
 	}
 }

@@ -1,10 +1,10 @@
 package route
 
-// Seen remembers what a request has named. What it names again is left out where the answer may be
-// much larger than the name.
+// Seen is a set for deduplicating the entries of a request. Handlers drop duplicates when a response entry can be much
+// larger than its request entry.
 type Seen[K comparable] map[K]struct{}
 
-// Again reports whether k was named before.
+// Duplicate adds k to the set and reports whether it was already there.
 func (s Seen[K]) Again(k K) bool {
 	_, again := s[k]
 	s[k] = struct{}{}

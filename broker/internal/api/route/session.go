@@ -9,16 +9,16 @@ import (
 	"github.com/weirstream/weir/broker/internal/quota"
 )
 
-// Session is where a request comes from.
+// Session identifies the client and connection of a request.
 type Session = auth.Session
 
-// Operation is something that may be done to a resource.
+// Operation is an ACL operation.
 type Operation = auth.Operation
 
-// ResourceType is a kind of resource.
+// ResourceType is an ACL resource type.
 type ResourceType = auth.ResourceType
 
-// The operations and resources of Kafka's access control lists.
+// The operations and resource types of Kafka's ACLs.
 const (
 	Read            = auth.Read
 	Write           = auth.Write
@@ -36,11 +36,11 @@ const (
 	Cluster         = auth.Cluster
 	TransactionalID = auth.TransactionalID
 
-	// ClusterName is the name of the one Cluster resource.
+	// ClusterName is the name of the single Cluster resource.
 	ClusterName = auth.ClusterName
 )
 
-// What quotas count.
+// The quota kinds.
 const (
 	ProduceBytes        = quota.ProduceBytes
 	FetchBytes          = quota.FetchBytes
@@ -48,15 +48,14 @@ const (
 	ControllerMutations = quota.ControllerMutations
 )
 
-// Authorizer says who may do what. It must be safe for concurrent use and must not
-// block. auth.AllowAll is one.
+// Authorizer decides whether a session may perform an operation on a resource. It must be safe for concurrent use and
+// must not block. auth.AllowAll implements it.
 type Authorizer interface {
 	Authorize(s *Session, op Operation, t ResourceType, name string) bool
 }
 
-// Quota counts what clients do. Charge adds n of a kind to the account of the
-// principal and client id and returns for how long the client should be silent; it
-// must be safe for concurrent use and must not block. quota.Unlimited is one.
+// Quota tracks client usage. Charge records n units of a kind for the principal and client id, and returns the throttle
+// time. It must be safe for concurrent use and must not block. quota.Unlimited implements it.
 type Quota interface {
 	Charge(principal, clientID string, kind quota.Kind, n float64) time.Duration
 }
@@ -67,8 +66,8 @@ func ThrottleMillis(q Quota, s *Session, kind quota.Kind, n float64) int32 {
 	return int32(q.Charge(s.Principal, s.ClientID, kind, n).Milliseconds())
 }
 
-// AuthorizeTopic returns nil or TOPIC_AUTHORIZATION_FAILED. Handlers ask before
-// they look the topic up, so that an answer never tells whether it exists.
+// AuthorizeTopic returns nil or TOPIC_AUTHORIZATION_FAILED. Handlers call it before they look up the topic, so that the
+// response does not reveal to an unauthorized client whether the topic exists.
 func AuthorizeTopic(a Authorizer, s *Session, op Operation, topic string) error {
 	if a.Authorize(s, op, Topic, topic) {
 		return nil

@@ -6,9 +6,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog"
 )
 
-// storage maps every sentinel of the storage to what a client should make of it:
-// turn elsewhere where the log is gone, change the request where it is too large,
-// and report the disk otherwise.
+// storageErrors maps every commitlog sentinel error to the code that makes the client react correctly: look for another
+// leader if the log is closed, change the request if it is invalid, and otherwise report a storage error.
 func storage() []mapping {
 	return []mapping{
 		{commitlog.ErrOffsetOutOfRange, kerr.OffsetOutOfRange},

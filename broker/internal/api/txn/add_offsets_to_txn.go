@@ -10,10 +10,10 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// AddOffsetsToTxn answers AddOffsetsToTxn (25): the offsets of a group become part of the ongoing
-// transaction, as the partition of __consumer_offsets that they are kept on.
+// AddOffsetsToTxn handles AddOffsetsToTxn (25). It adds the group's __consumer_offsets partition to the ongoing
+// transaction.
 //
-// Versions: 2 PRODUCER_FENCED (KIP-588); 3 flexible; 4 the client knows TRANSACTION_ABORTABLE (KIP-890).
+// Versions: 2 PRODUCER_FENCED (KIP-588); 3 flexible; 4 TRANSACTION_ABORTABLE (KIP-890).
 func AddOffsetsToTxn(d Deps) route.Route {
 	return route.New(0, 4, func(_ context.Context, s *route.Session, req *kmsg.AddOffsetsToTxnRequest, resp *kmsg.AddOffsetsToTxnResponse) *route.Pending {
 		err := d.admit(s, req.TransactionalID)

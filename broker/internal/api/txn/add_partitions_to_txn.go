@@ -11,11 +11,11 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// AddPartitionsToTxn answers AddPartitionsToTxn (24): partitions become part of the ongoing transaction,
-// all of them or none.
+// AddPartitionsToTxn handles AddPartitionsToTxn (24). It adds either all or none of the partitions to the ongoing
+// transaction.
 //
-// Versions: 2 PRODUCER_FENCED (KIP-588); 3 flexible; 4 several transactions, for brokers, that may only
-// ask whether partitions are part of them; 5 partitions that are added as they are produced to (KIP-890).
+// Versions: 2 PRODUCER_FENCED (KIP-588); 3 flexible; 4 batched transactions and verify-only, for brokers;
+// 5 partitions added implicitly by Produce (KIP-890).
 func AddPartitionsToTxn(d Deps) route.Route {
 	return route.New(0, 5, func(_ context.Context, s *route.Session, req *kmsg.AddPartitionsToTxnRequest, resp *kmsg.AddPartitionsToTxnResponse) *route.Pending {
 		if req.Version >= 4 {
@@ -36,7 +36,7 @@ func AddPartitionsToTxn(d Deps) route.Route {
 	})
 }
 
-// addForBroker adds to several transactions, or verifies them, in the name of another broker.
+// addForBroker handles another broker's request to add or verify partitions for several transactions.
 func (d *Deps) addForBroker(s *route.Session, req *kmsg.AddPartitionsToTxnRequest, resp *kmsg.AddPartitionsToTxnResponse) *route.Pending {
 	if err := route.AuthorizeCluster(d.Authorizer, s, route.ClusterAction); err != nil {
 		resp.ErrorCode = route.Code(err)
@@ -73,7 +73,7 @@ func (d *Deps) addForBroker(s *route.Session, req *kmsg.AddPartitionsToTxnReques
 	return p
 }
 
-// addition is one transaction and its answer, laid out like the request.
+// addition holds the coordinator event for one transaction and its response entries, in request order.
 type addition struct {
 	event  txn.AddPartitions
 	topics []kmsg.AddPartitionsToTxnResponseTopic
@@ -102,7 +102,7 @@ func (a *addition) each(f func(i int, topic string, p *kmsg.AddPartitionsToTxnRe
 	}
 }
 
-// add has the coordinator add partitions, unless one of them may not or cannot be added: then none is.
+// add submits the partitions to the coordinator. If any is unauthorized or unknown, none is added.
 func (d *Deps) add(s *route.Session, a *addition, version int16, then func()) {
 	if err := d.mayAdd(s, a, version); err != nil {
 		a.each(func(_ int, _ string, p *kmsg.AddPartitionsToTxnResponseTopicPartition) {
@@ -126,8 +126,8 @@ func (d *Deps) add(s *route.Session, a *addition, version int16, then func()) {
 	})
 }
 
-// mayAdd marks the partitions that may not be added. The error is for all others. What a client may do
-// is not asked of a broker, which has asked already.
+// checkAdd sets the error code of each partition that cannot be added, and returns the error for all the others.
+// Requests from brokers skip the client's ACL checks, which the sending broker has already done.
 func (d *Deps) mayAdd(s *route.Session, a *addition, version int16) error {
 	client := version < 4
 	if client {
@@ -152,8 +152,8 @@ func (d *Deps) mayAdd(s *route.Session, a *addition, version int16) error {
 	return refused
 }
 
-// mayWrite keeps clients out of the topics that the cluster keeps for itself: a marker there would be
-// in the way of its own records.
+// authorizeWrite authorizes a write to a topic. Internal topics are always denied, because a client's transaction
+// marker would interfere with the coordinator's own records.
 func (d *Deps) mayWrite(s *route.Session, topic string) error {
 	if metadata.IsInternal(topic) {
 		return kerr.TopicAuthorizationFailed

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// DescribeTransactions answers DescribeTransactions (65): the state of transactional ids and the
-// partitions of their transactions (KIP-664). Topics that the client may not describe are left out.
+// DescribeTransactions handles DescribeTransactions (65). It returns the state of transactional ids and the partitions
+// in their transactions (KIP-664). Topics that the client is not authorized to describe are omitted.
 func DescribeTransactions(d Deps) route.Route {
 	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.DescribeTransactionsRequest, resp *kmsg.DescribeTransactionsResponse) *route.Pending {
 		ids := slices.DeleteFunc(req.TransactionalIDs, route.Seen[string]{}.Again)

@@ -9,11 +9,11 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// EndTxn answers EndTxn (26): it commits or aborts the ongoing transaction. The answer comes when the
-// outcome is in the log; from then on nothing can change it, and markers are on their way.
+// EndTxn handles EndTxn (26). It commits or aborts the ongoing transaction. The response is sent once the decision is
+// in the transaction log. From then on it is final, and the markers are written asynchronously.
 //
-// Versions: 2 PRODUCER_FENCED (KIP-588); 3 flexible; 4 the client knows TRANSACTION_ABORTABLE; 5 each
-// transaction has an epoch of its own, told with the end of the one before (KIP-890).
+// Versions: 2 PRODUCER_FENCED (KIP-588); 3 flexible; 4 TRANSACTION_ABORTABLE; 5 the epoch is bumped after each
+// transaction and returned in the response (KIP-890).
 func EndTxn(d Deps) route.Route {
 	return route.New(0, 5, func(ctx context.Context, s *route.Session, req *kmsg.EndTxnRequest, resp *kmsg.EndTxnResponse) *route.Pending {
 		if err := d.admit(s, req.TransactionalID); err != nil {

@@ -11,12 +11,12 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// InitProducerID answers InitProducerId (22). Without a transactional id each call gives a new producer
-// id with epoch 0, also to a producer that brings one, as Kafka does (KIP-98). With one it gives the
-// epoch that fences all earlier producers of that id, once that is in the log.
+// InitProducerID handles InitProducerId (22). Without a transactional id, each request gets a new producer id with
+// epoch 0, even if it carries an existing id, as in Kafka (KIP-98). With a transactional id, it returns an epoch that
+// fences all earlier producers of that id, once the epoch is in the transaction log.
 //
-// Versions: 2 flexible; 3 a producer may go on with its id and epoch (KIP-360); 4 PRODUCER_FENCED
-// (KIP-588); 5 the client knows TRANSACTION_ABORTABLE (KIP-890).
+// Versions: 2 flexible; 3 a producer can resume with its id and epoch (KIP-360); 4 PRODUCER_FENCED (KIP-588);
+// 5 TRANSACTION_ABORTABLE (KIP-890).
 func InitProducerID(d Deps) route.Route {
 	return route.New(0, 5, func(ctx context.Context, s *route.Session, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) *route.Pending {
 		resp.ProducerID, resp.ProducerEpoch = -1, -1
@@ -61,7 +61,7 @@ func (d *Deps) initTransactional(ctx context.Context, req *kmsg.InitProducerIDRe
 	return p
 }
 
-// checkInit says why a request gets no id.
+// checkInit validates and authorizes an InitProducerId request.
 func (d *Deps) checkInit(s *route.Session, req *kmsg.InitProducerIDRequest) error {
 	if req.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
 		return kerr.InvalidRequest

@@ -16,8 +16,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// allocator is the metadata log without raft. It counts proposals and fails them
-// with fail while it is set.
+// allocator is a fake metadata log without Raft. It counts proposals, and fails them while fail is set.
 type allocator struct {
 	mu        sync.Mutex
 	img       *metadata.Image
@@ -65,7 +64,7 @@ func ask(t *testing.T, d txn.Deps, req *kmsg.InitProducerIDRequest) *kmsg.InitPr
 	out, _ := route.Kmsg(answer)
 	resp, ok := out.(*kmsg.InitProducerIDResponse)
 	if !ok {
-		t.Fatalf("answer is %T", out)
+		t.Fatalf("response is %T", out)
 	}
 	return resp
 }
@@ -87,7 +86,7 @@ func TestEveryProducerGetsItsOwnID(t *testing.T) {
 		t.Fatalf("%d blocks for 2,500 ids", a.proposals)
 	}
 	if resp := ask(t, deps(a), request(5)); resp.ProducerID != 3000 {
-		t.Fatalf("the next life of the node begins with %d", resp.ProducerID)
+		t.Fatalf("first id after a restart is %d", resp.ProducerID)
 	}
 }
 
@@ -168,7 +167,7 @@ func TestRequestsWithoutAnID(t *testing.T) {
 		change func(*kmsg.InitProducerIDRequest)
 		want   *kerr.Error
 	}{
-		"an id that is no text":       {func(r *kmsg.InitProducerIDRequest) { r.TransactionalID = &garbage }, kerr.InvalidRequest},
+		"an id with invalid UTF-8":    {func(r *kmsg.InitProducerIDRequest) { r.TransactionalID = &garbage }, kerr.InvalidRequest},
 		"an empty transactional id":   {func(r *kmsg.InitProducerIDRequest) { r.TransactionalID = &empty }, kerr.InvalidRequest},
 		"a producer without an epoch": {func(r *kmsg.InitProducerIDRequest) { r.ProducerID = 7 }, kerr.InvalidRequest},
 		"an epoch without a producer": {func(r *kmsg.InitProducerIDRequest) { r.ProducerEpoch = 7 }, kerr.InvalidRequest},
@@ -188,7 +187,7 @@ func TestRequestsWithoutAnID(t *testing.T) {
 	brings := request(5)
 	brings.ProducerID, brings.ProducerEpoch = 7, 3
 	if resp := ask(t, deps(newAllocator()), brings); resp.ErrorCode != 0 || resp.ProducerID != 0 || resp.ProducerEpoch != 0 {
-		t.Errorf("a producer that brings an id: %+v", resp)
+		t.Errorf("request with an existing producer id: %+v", resp)
 	}
 }
 

@@ -16,14 +16,13 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// longestPattern bounds the expression that a client may have every id matched with, in bytes.
+// maxPatternBytes limits the regular expression that is matched against every transactional id.
 const longestPattern = 1 << 10
 
-// ListTransactions answers ListTransactions (66): the transactional ids that this broker coordinates,
+// ListTransactions handles ListTransactions (66). It returns the transactional ids that this broker coordinates,
 // sorted (KIP-664).
 //
-// Versions: 1 transactions that run for longer than a time (KIP-994); 2 ids that match an expression as
-// a whole (KIP-1152).
+// Versions: 1 duration filter (KIP-994); 2 filter by a regular expression that must match the whole id (KIP-1152).
 func ListTransactions(d Deps) route.Route {
 	return route.New(0, 2, func(_ context.Context, s *route.Session, req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) *route.Pending {
 		event, err := listEvent(req, resp)
@@ -52,7 +51,7 @@ func ListTransactions(d Deps) route.Route {
 	})
 }
 
-// listEvent translates the filters. States that do not exist are told once each and otherwise left out.
+// listEvent converts the request's filters to an event. Each unknown state is reported once in resp and then ignored.
 func listEvent(req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) (*txn.List, error) {
 	e := &txn.List{States: map[string]bool{}, ProducerIDs: map[int64]bool{}, Duration: -1}
 	unknown := route.Seen[string]{}
@@ -82,8 +81,7 @@ func listEvent(req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsRes
 	return e, nil
 }
 
-// fillList joins what the partitions answered. One that this broker does not coordinate has nothing to
-// show.
+// fillList merges the results of all partitions, skipping those that this broker does not coordinate.
 func (d *Deps) fillList(resp *kmsg.ListTransactionsResponse, s *route.Session, found [][]kmsg.ListTransactionsResponseTransactionState, failed []error) {
 	for _, err := range failed {
 		if err != nil && !errors.Is(err, kerr.NotCoordinator) {

@@ -8,25 +8,23 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// ProducerIDs hands out producer ids from blocks that the metadata log allocates.
-// A block is durable before its first id leaves, and a new life of the node begins
-// a new block, so that no id is ever handed out twice. It is safe for concurrent
-// use.
+// ProducerIDs hands out producer ids from blocks that the metadata log allocates. A block is durable before its first
+// id is used, and a restarted node allocates a new block, so no id is ever handed out twice. It is safe for concurrent use.
 type ProducerIDs struct {
 	node    int32
 	propose func(ctx context.Context, c metadata.Command) (metadata.Result, error)
 
 	mu        sync.Mutex
 	next, end int64
-	refill    chan struct{} // closed when the proposal under way is over; nil without one
+	refill    chan struct{} // closed when the in-flight allocation finishes; nil if there is none
 }
 
-// NewProducerIDs returns a source of ids without a block.
+// NewProducerIDs returns a ProducerIDs that allocates its first block on first use.
 func NewProducerIDs(node int32, propose func(ctx context.Context, c metadata.Command) (metadata.Result, error)) *ProducerIDs {
 	return &ProducerIDs{node: node, propose: propose}
 }
 
-// take returns the next id of the block, and false where a block is needed first.
+// tryNext returns the next id of the block, or false if a new block is needed.
 func (p *ProducerIDs) take() (int64, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,8 +35,7 @@ func (p *ProducerIDs) take() (int64, bool) {
 	return p.next - 1, true
 }
 
-// Next returns an id. It waits for a new block where the old one is used up; one
-// caller proposes, the others wait for it.
+// Next returns a new id. If the block is exhausted, one caller allocates the next block and the others wait for it.
 func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	for {
 		if id, ok := p.take(); ok {
@@ -60,7 +57,7 @@ func (p *ProducerIDs) fill(ctx context.Context) error {
 	}
 	p.mu.Unlock()
 	if wait == nil {
-		return nil // somebody was faster
+		return nil // another caller has already refilled the block
 	}
 	select {
 	case <-wait:

@@ -1,6 +1,6 @@
-// Package txn answers the API keys of idempotent and transactional producers. One file is one key.
-// Handlers check and translate; what happens to a transaction is decided by package txn of the broker,
-// on the partition of __transaction_state that the transactional id belongs to.
+// Package txn handles the APIs of idempotent and transactional producers, one per file. The handlers validate requests
+// and convert them to events. The transaction state machine (broker/internal/txn) processes the events on the
+// __transaction_state partition of the transactional id.
 package txn
 
 import (
@@ -17,25 +17,25 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// Coordinator is where transactions are decided on; coordinator.Runtime is one.
+// Coordinator is the transaction coordinator. coordinator.Runtime implements it.
 type Coordinator interface {
 	Partition(key string) int32
 	Partitions() int32
 	Submit(partition int32, event any, done coordinator.Done)
 }
 
-// Deps is what the handlers of this package need.
+// Deps holds the dependencies of the handlers.
 type Deps struct {
 	Coordinator    Coordinator
-	GroupPartition func(group string) int32 // of __consumer_offsets
+	GroupPartition func(group string) int32 // the group's __consumer_offsets partition
 	ProducerIDs    *ProducerIDs
 	Image          func() *metadata.Image
 	Authorizer     route.Authorizer
 	Logger         *slog.Logger
 }
 
-// submit has the coordinator of a transactional id decide on an event and calls then with the reply's
-// value, which is V's zero value where there is none.
+// submit sends an event to the coordinator of a transactional id and calls then with the reply. If the reply has no
+// value, v is the zero value.
 func submit[V any](d *Deps, id string, event any, then func(v V, err error)) {
 	submitTo(d, d.Coordinator.Partition(id), event, then)
 }
@@ -47,7 +47,7 @@ func submitTo[V any](d *Deps, partition int32, event any, then func(v V, err err
 	})
 }
 
-// decide submits an event that may turn out to need a producer id, and then again with one.
+// submitWithProducerID submits an event, and resubmits it with a new producer id if the coordinator needs one.
 func (d *Deps) decide(ctx context.Context, id string, event func(newID int64) any, then func(p txn.Producer, err error)) {
 	again := func(newID int64) { submit(d, id, event(newID), then) }
 	submit(d, id, event(-1), func(p txn.Producer, err error) {
@@ -70,7 +70,7 @@ func (d *Deps) decide(ctx context.Context, id string, event func(newID int64) an
 	})
 }
 
-// admit checks what requests of a transactional producer need: the right to the id, and that it is one.
+// checkTransactionalID checks that the session is authorized to use the transactional id and that the id is valid.
 func (d *Deps) admit(s *route.Session, id string) error {
 	if !d.Authorizer.Authorize(s, route.Write, route.TransactionalID, id) {
 		return kerr.TransactionalIDAuthorizationFailed
@@ -81,8 +81,8 @@ func (d *Deps) admit(s *route.Session, id string) error {
 	return nil
 }
 
-// code is the code of an error in an answer of some version. Versions before PRODUCER_FENCED was
-// introduced (KIP-588) tell a fenced producer that its epoch is invalid.
+// code returns the error code of err for a response version. Versions that predate PRODUCER_FENCED (KIP-588) get
+// INVALID_PRODUCER_EPOCH instead.
 func (d *Deps) code(err error, version, fencedSince int16) int16 {
 	if errors.Is(err, kerr.ProducerFenced) && version < fencedSince {
 		return kerr.InvalidProducerEpoch.Code

@@ -24,7 +24,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// sink is an empty log that commits at once.
+// emptyLog is an empty log that commits immediately.
 type sink struct{}
 
 func (sink) Append(_ []byte, done func(error))             { done(nil) }
@@ -35,7 +35,7 @@ func (sink) Doubtful() bool                                { return false }
 func (sink) StartOffset() int64                            { return 0 }
 func (sink) EndOffset() int64                              { return 0 }
 
-// denied is an Authorizer that refuses what stands in it, as "operation type name".
+// denied is an Authorizer that denies its keys, which have the form "operation type name".
 type denied map[string]bool
 
 func (d denied) Authorize(_ *route.Session, op route.Operation, t route.ResourceType, name string) bool {
@@ -46,7 +46,7 @@ func no(op route.Operation, t route.ResourceType, name string) denied {
 	return denied{fmt.Sprint(op, " ", t, " ", name): true}
 }
 
-// house is a coordinator with two partitions, and topic t with two as well. Markers wait in sent.
+// harness has a coordinator with two partitions and a topic t with two partitions. Marker writes queue up in sent.
 type house struct {
 	*testing.T
 	deps    txn.Deps
@@ -54,7 +54,7 @@ type house struct {
 	sent    []func()
 }
 
-// Send keeps markers until the test wants them written.
+// Send queues a marker write until the test calls deliver.
 func (h *house) Send(s machine.Send, done func(any, error)) {
 	w, ok := s.Request.(*decided.WriteMarkers)
 	if !ok {
@@ -92,7 +92,7 @@ func inHouse(t *testing.T, test func(h *house)) {
 	})
 }
 
-// put sends a request as its bytes and returns the answer as a client reads it.
+// send encodes a request, runs it, and returns the response as a client would decode it.
 func put[Resp kmsg.Response](h *house, version int16, req kmsg.Request) Resp {
 	h.Helper()
 	req.SetVersion(version)
@@ -190,9 +190,9 @@ func TestATransactionInEveryVersion(t *testing.T) {
 				ended := h.commit(version, p)
 				h.want("commit", name(ended.ErrorCode), "ok")
 				if version >= 5 && (ended.ProducerID != p.ProducerID || ended.ProducerEpoch != p.ProducerEpoch+1) {
-					t.Errorf("goes on as %d/%d", ended.ProducerID, ended.ProducerEpoch)
+					t.Errorf("next producer id and epoch are %d/%d", ended.ProducerID, ended.ProducerEpoch)
 				}
-				h.want("repeated at once", name(h.commit(version, p).ErrorCode), "CONCURRENT_TRANSACTIONS")
+				h.want("repeated before the markers", name(h.commit(version, p).ErrorCode), "CONCURRENT_TRANSACTIONS")
 				h.deliver()
 				h.want("repeated", name(h.commit(version, p).ErrorCode), "ok")
 			})
@@ -200,7 +200,7 @@ func TestATransactionInEveryVersion(t *testing.T) {
 	}
 }
 
-// TestAFencedProducerInEveryVersion: PRODUCER_FENCED is for clients that know it (KIP-588).
+// TestAFencedProducerInEveryVersion checks that only versions that support PRODUCER_FENCED get it (KIP-588).
 func TestAFencedProducerInEveryVersion(t *testing.T) {
 	inHouse(t, func(h *house) {
 		old := h.init(5, "tx")
@@ -229,17 +229,17 @@ func TestOnePartitionThatMayNotBeAddedHoldsAll(t *testing.T) {
 		h.deps.Authorizer = no(route.Write, route.Topic, "s")
 		h.want("not allowed", h.add(3, p, topic("t", 0), topic("s", 0)), "t/0:OPERATION_NOT_ATTEMPTED s/0:TOPIC_AUTHORIZATION_FAILED")
 		h.deps.Authorizer = no(route.Write, route.TransactionalID, "tx")
-		h.want("the id of others", h.add(3, p, topic("t", 0)), "t/0:TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
-		h.want("its end", name(h.commit(5, p).ErrorCode), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
-		h.want("its producer", name(h.init(5, "tx").ErrorCode), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
+		h.want("add with a denied id", h.add(3, p, topic("t", 0)), "t/0:TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
+		h.want("commit with a denied id", name(h.commit(5, p).ErrorCode), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
+		h.want("init with a denied id", name(h.init(5, "tx").ErrorCode), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
 		h.deps.Authorizer = no(route.Read, route.Group, "g")
 		offsets := kmsg.NewPtrAddOffsetsToTxnRequest()
 		offsets.TransactionalID, offsets.Group = "tx", "g"
-		h.want("offsets of others", name(put[*kmsg.AddOffsetsToTxnResponse](h, 4, offsets).ErrorCode), "GROUP_AUTHORIZATION_FAILED")
+		h.want("offsets of a denied group", name(put[*kmsg.AddOffsetsToTxnResponse](h, 4, offsets).ErrorCode), "GROUP_AUTHORIZATION_FAILED")
 	})
 }
 
-// TestBrokersAddAndVerify: versions 4 and 5 carry several transactions, each with its own answers.
+// TestBrokersAddAndVerify checks that versions 4 and 5 batch transactions, each with its own results.
 func TestBrokersAddAndVerify(t *testing.T) {
 	inHouse(t, func(h *house) {
 		p := h.init(5, "tx")
@@ -267,7 +267,7 @@ func TestBrokersAddAndVerify(t *testing.T) {
 		h.want("add", ask(5, false, 0), "ok INVALID_PRODUCER_ID_MAPPING")
 		h.want("verify", ask(4, true, 0, 1), "ok TRANSACTION_ABORTABLE INVALID_PRODUCER_ID_MAPPING INVALID_PRODUCER_ID_MAPPING")
 		for _, verify := range []bool{false, true} {
-			h.want("a partition that is not there", ask(4, verify, 0, 2), "OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION")
+			h.want("unknown partition", ask(4, verify, 0, 2), "OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION")
 		}
 		h.deps.Authorizer = no(route.ClusterAction, route.Cluster, route.ClusterName)
 		h.want("a client", ask(5, false, 0), "CLUSTER_AUTHORIZATION_FAILED")
@@ -300,32 +300,32 @@ func TestListTransactions(t *testing.T) {
 			{"a state", "Wild ok tx=Ongoing", 2, func(r *kmsg.ListTransactionsRequest) { r.StateFilters = []string{"Wild", "Ongoing"} }},
 			{"states that do not exist", "Wild ok", 2, func(r *kmsg.ListTransactionsRequest) { r.StateFilters = []string{"Wild", "Wild"} }},
 			{"a producer", "ok tz=Empty", 2, func(r *kmsg.ListTransactionsRequest) { r.ProducerIDFilters = []int64{0} }},
-			{"long ones", "ok", 2, func(r *kmsg.ListTransactionsRequest) {
+			{"duration not exceeded", "ok", 2, func(r *kmsg.ListTransactionsRequest) {
 				r.StateFilters, r.DurationFilterMillis = []string{"Ongoing"}, 2000
 			}},
-			{"shorter ones", "ok tx=Ongoing", 1, func(r *kmsg.ListTransactionsRequest) {
+			{"duration exceeded", "ok tx=Ongoing", 1, func(r *kmsg.ListTransactionsRequest) {
 				r.StateFilters, r.DurationFilterMillis = []string{"Ongoing"}, 1999
 			}},
-			{"for ever", "ok", 1, func(r *kmsg.ListTransactionsRequest) {
+			{"maximum duration", "ok", 1, func(r *kmsg.ListTransactionsRequest) {
 				r.StateFilters, r.DurationFilterMillis = []string{"Ongoing"}, 1<<63-1
 			}},
-			{"whole ids", "ok tx=Ongoing tz=Empty", 2, func(r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = new("t.") }},
-			{"no expression", "INVALID_REGULAR_EXPRESSION", 2, func(r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = new("t(") }},
+			{"pattern", "ok tx=Ongoing tz=Empty", 2, func(r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = new("t.") }},
+			{"invalid pattern", "INVALID_REGULAR_EXPRESSION", 2, func(r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = new("t(") }},
 			{"too long", "INVALID_REGULAR_EXPRESSION", 2, func(r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = new(strings.Repeat("t", 2000)) }},
 		} {
 			h.want(c.what, list(c.version, c.change), c.want)
 		}
 		h.deps.Authorizer = no(route.Describe, route.TransactionalID, "tz")
-		h.want("what one may see", list(0, func(*kmsg.ListTransactionsRequest) {}), "ok other=Empty tx=Ongoing")
+		h.want("only authorized ids", list(0, func(*kmsg.ListTransactionsRequest) {}), "ok other=Empty tx=Ongoing")
 		h.runtime.Unload(0, -1)
 		h.runtime.Unload(1, -1)
-		h.want("those of other brokers", list(0, func(*kmsg.ListTransactionsRequest) {}), "ok")
+		h.want("not the coordinator", list(0, func(*kmsg.ListTransactionsRequest) {}), "ok")
 		h.runtime.Load(1, 9, stuck{})
 		h.want("while loading", list(0, func(*kmsg.ListTransactionsRequest) {}), "COORDINATOR_LOAD_IN_PROGRESS")
 	})
 }
 
-// stuck is a log that cannot be read.
+// unreadableLog is a log whose reads fail.
 type stuck struct{ sink }
 
 func (stuck) EndOffset() int64 { return 1 }
@@ -352,7 +352,7 @@ func TestDescribeTransactionsHidesWhatIsNotToBeSeen(t *testing.T) {
 	})
 }
 
-// TestNoProducerIDToGive: a coordinator that needs one and gets none says why.
+// TestProducerIDAllocationErrorIsReturned checks that the client gets the error if no producer id can be allocated.
 func TestNoProducerIDToGive(t *testing.T) {
 	inHouse(t, func(h *house) {
 		a := newAllocator()
