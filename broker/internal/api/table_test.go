@@ -34,7 +34,7 @@ import (
 )
 
 // kafkaVersions returns the version ranges that Apache Kafka 4.3.1 advertises for the APIs that Weir serves.
-func kafka() map[int16][2]int16 {
+func kafkaVersions() map[int16][2]int16 {
 	return map[int16][2]int16{
 		0: {0, 13}, 1: {4, 18}, 2: {1, 11}, 3: {0, 13}, 8: {2, 10}, 9: {1, 10}, 10: {0, 6}, 11: {0, 9}, 12: {0, 4},
 		13: {0, 5}, 14: {0, 5}, 15: {0, 6}, 16: {0, 5}, 18: {0, 4}, 19: {2, 7}, 20: {1, 6}, 21: {0, 2}, 22: {0, 5},
@@ -42,7 +42,7 @@ func kafka() map[int16][2]int16 {
 	}
 }
 
-func TestTheTableHasKafkasRanges(t *testing.T) {
+func TestVersionRangesMatchKafka(t *testing.T) {
 	got := map[int16][2]int16{}
 	last := int16(-1)
 	for _, r := range Table(Deps{}) {
@@ -52,21 +52,21 @@ func TestTheTableHasKafkasRanges(t *testing.T) {
 		}
 		last = r.Key
 	}
-	if diff := cmp.Diff(kafka(), got); diff != "" {
+	if diff := cmp.Diff(kafkaVersions(), got); diff != "" {
 		t.Errorf("version ranges differ (-kafka +weir):\n%s", diff)
 	}
 }
 
 // noCoordinator fails every request with NOT_COORDINATOR.
-type nothing struct{}
+type noCoordinator struct{}
 
-func (nothing) Partition(string) int32 { return 0 }
-func (nothing) Partitions() int32      { return 1 }
-func (nothing) Query(int32, any) (any, error) {
+func (noCoordinator) Partition(string) int32 { return 0 }
+func (noCoordinator) Partitions() int32      { return 1 }
+func (noCoordinator) Query(int32, any) (any, error) {
 	return nil, kerr.NotCoordinator
 }
 
-func (nothing) Submit(_ int32, _ any, done coordinator.Done) { done(nil, kerr.NotCoordinator) }
+func (noCoordinator) Submit(_ int32, _ any, done coordinator.Done) { done(nil, kerr.NotCoordinator) }
 
 // noTransactions fails every transaction request.
 type noTransactions struct{}
@@ -93,7 +93,7 @@ func emptyDeps(t *testing.T) Deps {
 	t.Helper()
 	image, _ := metadata.ApplyCommand(metadata.Empty(), 1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: 1}})
 	images := func() *metadata.Image { return image }
-	refuse := func(context.Context, metadata.Command) (metadata.Result, error) {
+	reject := func(context.Context, metadata.Command) (metadata.Result, error) {
 		return metadata.Result{}, kerr.NotController
 	}
 	var all []config.Key
@@ -109,23 +109,23 @@ func emptyDeps(t *testing.T) Deps {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log, may := slog.New(slog.DiscardHandler), auth.AllowAll{}
+	log, authorizer := slog.New(slog.DiscardHandler), auth.AllowAll{}
 	return Deps{
 		Data: data.Deps{
 			Current: func(context.Context) error { return nil },
 			Delete:  func(_ context.Context, led []*partition.Partition) []error { return make([]error, len(led)) },
-			Image:   images, Partitions: noPartitions{}, Transactions: noTransactions{}, Authorizer: may, Quota: quota.Unlimited{}, Clock: env.RealClock(),
+			Image:   images, Partitions: noPartitions{}, Transactions: noTransactions{}, Authorizer: authorizer, Quota: quota.Unlimited{}, Clock: env.RealClock(),
 			Logger: log, Random: mathrand.Int32,
 		},
 		Admin: admin.Deps{
-			NodeID: 1, Image: images, Propose: refuse, TopicKeys: keys, BrokerKeys: keys, Authorizer: may,
+			NodeID: 1, Image: images, Propose: reject, TopicKeys: keys, BrokerKeys: keys, Authorizer: authorizer,
 			Quota: quota.Unlimited{}, Rand: rand.Reader, Logger: log, LogDirs: func() []admin.LogDir { return nil },
 			Quorum: func(context.Context) (peer.Quorum, error) { return peer.Quorum{}, nil },
 		},
 		Txn: txn.Deps{
-			Coordinator: nothing{}, GroupPartition: nothing{}.Partition, ProducerIDs: txn.NewProducerIDs(1, refuse), Image: images, Authorizer: may, Logger: log,
+			Coordinator: noCoordinator{}, GroupPartition: noCoordinator{}.Partition, ProducerIDs: txn.NewProducerIDs(1, reject), Image: images, Authorizer: authorizer, Logger: log,
 		},
-		Coordinator: nothing{}, Random: rand.Reader, Logger: log,
+		Coordinator: noCoordinator{}, Random: rand.Reader, Logger: log,
 	}
 }
 
@@ -163,9 +163,9 @@ func serve(r *route.Route, version int16, body []byte) (err error) {
 	if err := resp.Respond(&out); err != nil {
 		return err
 	}
-	answer := kmsg.ResponseForKey(r.Key)
-	answer.SetVersion(version)
-	if err := answer.ReadFrom(out.Buf); err != nil {
+	decoded := kmsg.ResponseForKey(r.Key)
+	decoded.SetVersion(version)
+	if err := decoded.ReadFrom(out.Buf); err != nil {
 		return fmt.Errorf("decode response %x: %w", out.Buf, err)
 	}
 	return nil
@@ -202,7 +202,7 @@ func scramble(rng *mathrand.Rand, v reflect.Value) {
 	}
 }
 
-func TestEveryVersionOfEveryKeyIsAnsweredOrRefused(t *testing.T) {
+func TestEveryVersionOfEveryAPIRespondsOrRejects(t *testing.T) {
 	for _, r := range Table(emptyDeps(t)) {
 		t.Run(r.Name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -215,13 +215,13 @@ func TestEveryVersionOfEveryKeyIsAnsweredOrRefused(t *testing.T) {
 							scramble(rng, reflect.ValueOf(req).Elem())
 						}
 						body := req.AppendTo(nil)
-						hostile := append([]byte(nil), body...)
+						corrupted := append([]byte(nil), body...)
 						for range 1 + round%3 {
-							if len(hostile) > 0 {
-								hostile[rng.IntN(len(hostile))] = byte(rng.Uint32())
+							if len(corrupted) > 0 {
+								corrupted[rng.IntN(len(corrupted))] = byte(rng.Uint32())
 							}
 						}
-						for _, b := range [][]byte{body, hostile, body[:len(body)/2], append(hostile, hostile...)} {
+						for _, b := range [][]byte{body, corrupted, body[:len(body)/2], append(corrupted, corrupted...)} {
 							check(t, &r, version, b)
 						}
 					}

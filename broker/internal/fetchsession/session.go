@@ -22,8 +22,8 @@ const (
 
 // Cache defaults, the same as Kafka's.
 const (
-	DefaultSlots  = 1000
-	DefaultSettle = 2 * time.Minute
+	DefaultSlots      = 1000
+	DefaultEvictAfter = 2 * time.Minute
 )
 
 // MaxPartitions limits the total number of partitions in a cache. Without it, a client that keeps adding partitions or
@@ -32,10 +32,10 @@ const MaxPartitions = 1 << 20
 
 // maxTopicNameLen is the maximum length of a topic name. A fetch with a longer name gets no session, because a few such
 // names could exhaust memory.
-const maxName = 249
+const maxTopicNameLen = 249
 
-func nameable(fetch []Partition) bool {
-	return !slices.ContainsFunc(fetch, func(p Partition) bool { return len(p.Topic) > maxName })
+func validNameLengths(fetch []Partition) bool {
+	return !slices.ContainsFunc(fetch, func(p Partition) bool { return len(p.Topic) > maxTopicNameLen })
 }
 
 // Key identifies a partition as the client does: by topic name, or since Fetch version 13 by topic id.
@@ -55,7 +55,7 @@ type Partition struct {
 }
 
 // Result summarizes the response data of one partition.
-type Answer struct {
+type Result struct {
 	Code                    int16
 	Bytes                   int // size of the records
 	HighWatermark, LogStart int64
@@ -67,7 +67,7 @@ type Request struct {
 	ByID      bool // partitions are identified by topic id
 	Fetch     []Partition
 	Forget    []Key
-	places    map[Key]int // index into Fetch; only used while Deduplicate runs
+	positions map[Key]int // index into Fetch; only used while Deduplicate runs
 }
 
 // Full reports whether this is a full fetch, which lists all its partitions.
@@ -75,28 +75,28 @@ func (r *Request) Full() bool { return r.Epoch == NewSession || r.Epoch == NoSes
 
 // Deduplicate keeps one entry per partition in Fetch, at the position of the first and with the values of the last. It
 // must be called on a full request before Begin. It is separate so that it can run without the caller's lock.
-func (r *Request) Distinct() {
-	if r.ascends() {
+func (r *Request) Deduplicate() {
+	if r.ascending() {
 		return
 	}
-	if r.places == nil {
-		r.places = make(map[Key]int, len(r.Fetch))
+	if r.positions == nil {
+		r.positions = make(map[Key]int, len(r.Fetch))
 	}
 	kept := r.Fetch[:0]
 	for _, p := range r.Fetch {
-		if at, again := r.places[p.Key]; again {
+		if at, duplicate := r.positions[p.Key]; duplicate {
 			kept[at] = p
 			continue
 		}
-		r.places[p.Key] = len(kept)
+		r.positions[p.Key] = len(kept)
 		kept = append(kept, p)
 	}
 	r.Fetch = kept
-	clear(r.places)
+	clear(r.positions)
 }
 
 // ascending reports whether all partitions belong to one topic and are in ascending order, which rules out duplicates.
-func (r *Request) ascends() bool {
+func (r *Request) ascending() bool {
 	for i := 1; i < len(r.Fetch); i++ {
 		a, b := &r.Fetch[i-1].Key, &r.Fetch[i].Key
 		if a.Index >= b.Index || a.Topic != b.Topic || a.TopicID != b.TopicID {
@@ -116,12 +116,12 @@ type Fetch struct {
 
 // Cache holds fetch sessions. Create one with NewCache.
 type Cache struct {
-	slots    int
-	settle   time.Duration
-	random   func() int32
-	sessions map[int32]*session
-	held     int      // partitions in all sessions
-	back     []*entry // scratch space for rotate
+	slots      int
+	evictAfter time.Duration
+	random     func() int32
+	sessions   map[int32]*session
+	held       int      // partitions in all sessions
+	back       []*entry // scratch space for rotate
 }
 
 type session struct {
@@ -136,15 +136,15 @@ type session struct {
 // entry is a partition of a session, with the offsets last sent to the client.
 type entry struct {
 	Partition
-	at                      int  // index in order
+	index                   int  // index in order
 	served                  bool // had records in the current response
 	highWatermark, logStart int64
 }
 
 // NewCache returns an empty cache with the given number of slots. A session can be evicted once it has been idle for
 // evictAfter, or by a larger session once it is older than evictAfter. random generates session ids.
-func NewCache(slots int, settle time.Duration, random func() int32) *Cache {
-	return &Cache{slots: slots, settle: settle, random: random, sessions: map[int32]*session{}}
+func NewCache(slots int, evictAfter time.Duration, random func() int32) *Cache {
+	return &Cache{slots: slots, evictAfter: evictAfter, random: random, sessions: map[int32]*session{}}
 }
 
 // Len is the number of sessions.
@@ -171,7 +171,7 @@ func (c *Cache) Begin(now time.Time, r Request, f *Fetch) error {
 	*f = Fetch{Partitions: f.Partitions[:0], entries: f.entries[:0]}
 	if r.Full() {
 		c.drop(r.ID)
-		c.full(now, r, f)
+		c.beginFull(now, r, f)
 		return nil
 	}
 	s, ok := c.sessions[r.ID]
@@ -194,7 +194,7 @@ func (c *Cache) Begin(now time.Time, r Request, f *Fetch) error {
 	for _, k := range r.Forget {
 		s.forget(k)
 	}
-	if c.held += len(s.entries) - before; c.held > MaxPartitions || !nameable(r.Fetch) {
+	if c.held += len(s.entries) - before; c.held > MaxPartitions || !validNameLengths(r.Fetch) {
 		c.drop(s.id)
 		return kerr.FetchSessionIDNotFound
 	}
@@ -211,9 +211,9 @@ func (c *Cache) Begin(now time.Time, r Request, f *Fetch) error {
 }
 
 // beginFull starts a full fetch, with a new session if one is requested and fits.
-func (c *Cache) full(now time.Time, r Request, f *Fetch) {
+func (c *Cache) beginFull(now time.Time, r Request, f *Fetch) {
 	f.Partitions, f.full = append(f.Partitions, r.Fetch...), true
-	if r.Epoch == NoSession || len(r.Fetch) == 0 || !nameable(r.Fetch) || !c.makeRoom(now, len(r.Fetch)) {
+	if r.Epoch == NoSession || len(r.Fetch) == 0 || !validNameLengths(r.Fetch) || !c.reserveSlot(now, len(r.Fetch)) {
 		return
 	}
 	s := &session{id: c.newID(), epoch: 1, byID: r.ByID, created: now, used: now, entries: make(map[Key]*entry, len(r.Fetch))}
@@ -227,7 +227,7 @@ func (c *Cache) full(now time.Time, r Request, f *Fetch) {
 
 // reserveSlot reports whether a session with size partitions fits. If the cache is full, it evicts the least recently
 // used session if that is idle, or else the smallest session older than evictAfter if that is smaller than the new one.
-func (c *Cache) makeRoom(now time.Time, size int) bool {
+func (c *Cache) reserveSlot(now time.Time, size int) bool {
 	if c.slots <= 0 || c.held+size > MaxPartitions {
 		return false
 	}
@@ -239,13 +239,13 @@ func (c *Cache) makeRoom(now time.Time, size int) bool {
 		if oldest == nil || cmp.Or(s.used.Compare(oldest.used), cmp.Compare(s.id, oldest.id)) < 0 {
 			oldest = s
 		}
-		settled := now.Sub(s.created) > c.settle
-		if settled && (smallest == nil || cmp.Or(cmp.Compare(len(s.entries), len(smallest.entries)), cmp.Compare(s.id, smallest.id)) < 0) {
+		evictable := now.Sub(s.created) > c.evictAfter
+		if evictable && (smallest == nil || cmp.Or(cmp.Compare(len(s.entries), len(smallest.entries)), cmp.Compare(s.id, smallest.id)) < 0) {
 			smallest = s
 		}
 	}
 	switch {
-	case oldest != nil && now.Sub(oldest.used) > c.settle:
+	case oldest != nil && now.Sub(oldest.used) > c.evictAfter:
 		c.drop(oldest.id)
 	case smallest != nil && len(smallest.entries) < size:
 		c.drop(smallest.id)
@@ -270,7 +270,7 @@ func (s *session) put(p Partition) *entry {
 		e.Partition = p
 		return e
 	}
-	e := &entry{Partition: p, at: len(s.order), highWatermark: -1, logStart: -1}
+	e := &entry{Partition: p, index: len(s.order), highWatermark: -1, logStart: -1}
 	s.entries[p.Key] = e
 	s.order = append(s.order, e)
 	return e
@@ -279,7 +279,7 @@ func (s *session) put(p Partition) *entry {
 func (s *session) forget(k Key) {
 	if e, ok := s.entries[k]; ok {
 		delete(s.entries, k)
-		s.order[e.at] = nil
+		s.order[e.index] = nil
 		s.forgotten++
 	}
 }
@@ -288,15 +288,15 @@ func (s *session) forget(k Key) {
 func (s *session) list() []*entry {
 	if s.forgotten > 0 {
 		s.order = slices.DeleteFunc(s.order, func(e *entry) bool { return e == nil })
-		s.number()
+		s.reindex()
 	}
 	return s.order
 }
 
-func (s *session) number() {
+func (s *session) reindex() {
 	s.forgotten = 0
 	for i, e := range s.order {
-		e.at = i
+		e.index = i
 	}
 }
 
@@ -304,15 +304,15 @@ func (s *session) number() {
 // will receive. A full fetch includes every partition. An incremental fetch includes those with records, an error or
 // changed offsets. Partitions with records move to the end of the session's order, so that none starves when responses
 // hit the size limit. include and results must be as long as f.Partitions.
-func (c *Cache) Tell(f *Fetch, answers []Answer, tell []bool) {
+func (c *Cache) Filter(f *Fetch, results []Result, include []bool) {
 	moved := false
-	for i := range answers {
-		tell[i] = true
+	for i := range results {
+		include[i] = true
 		if len(f.entries) == 0 {
 			continue
 		}
-		e, a := f.entries[i], answers[i]
-		tell[i] = f.full || a.Bytes > 0 || a.Code != 0 || e.highWatermark != a.HighWatermark || e.logStart != a.LogStart
+		e, a := f.entries[i], results[i]
+		include[i] = f.full || a.Bytes > 0 || a.Code != 0 || e.highWatermark != a.HighWatermark || e.logStart != a.LogStart
 		e.highWatermark, e.logStart = a.HighWatermark, a.LogStart
 		if a.Code != 0 {
 			e.highWatermark = -1 // so that the partition is included again when the error clears
@@ -320,13 +320,13 @@ func (c *Cache) Tell(f *Fetch, answers []Answer, tell []bool) {
 		moved = moved || a.Bytes > 0
 	}
 	if s := c.sessions[f.ID]; s != nil && moved && !f.full {
-		c.rotate(s, f, answers)
+		c.rotate(s, f, results)
 	}
 }
 
 // rotate moves the entries that had records to the end of the order.
-func (c *Cache) rotate(s *session, f *Fetch, answers []Answer) {
-	for i, a := range answers {
+func (c *Cache) rotate(s *session, f *Fetch, results []Result) {
+	for i, a := range results {
 		f.entries[i].served = a.Bytes > 0
 	}
 	front := s.order[:0]
@@ -344,5 +344,5 @@ func (c *Cache) rotate(s *session, f *Fetch, answers []Answer) {
 	s.order = append(front, c.back...)
 	clear(c.back)
 	c.back = c.back[:0]
-	s.number()
+	s.reindex()
 }

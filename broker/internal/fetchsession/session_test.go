@@ -27,15 +27,15 @@ func TestTranscripts(t *testing.T) {
 			t.Helper()
 			switch d.Cmd {
 			case "cache":
-				slots, settle := 0, 0
+				slots, evictAfter := 0, 0
 				d.ScanArgs(t, "slots", &slots)
-				d.ScanArgs(t, "evict-after", &settle)
-				c = NewCache(slots, time.Duration(settle)*time.Second, func() int32 { next++; return next })
+				d.ScanArgs(t, "evict-after", &evictAfter)
+				c = NewCache(slots, time.Duration(evictAfter)*time.Second, func() int32 { next++; return next })
 				return ""
 			case "begin":
 				return begin(t, d, c, &f)
 			case "filter":
-				return tell(t, d, c, &f)
+				return filter(t, d, c, &f)
 			}
 			t.Fatalf("unknown command %s", d.Cmd)
 			return ""
@@ -62,10 +62,10 @@ func begin(t *testing.T, d *datadriven.TestData, c *Cache, f *Fetch) string {
 		}
 	}
 	if r.Full() {
-		r.Distinct()
+		r.Deduplicate()
 	}
 	var err error
-	if *f, err = begun(c, time.Unix(int64(at), 0), r); err != nil {
+	if *f, err = beginFetch(c, time.Unix(int64(at), 0), r); err != nil {
 		var e *kerr.Error
 		if !errors.As(err, &e) {
 			t.Fatal(err)
@@ -80,9 +80,9 @@ func begin(t *testing.T, d *datadriven.TestData, c *Cache, f *Fetch) string {
 	return b.String() + "\n"
 }
 
-func tell(t *testing.T, d *datadriven.TestData, c *Cache, f *Fetch) string {
+func filter(t *testing.T, d *datadriven.TestData, c *Cache, f *Fetch) string {
 	t.Helper()
-	answers := make([]Answer, len(f.Partitions))
+	results := make([]Result, len(f.Partitions))
 	for line := range strings.Lines(d.Input) {
 		name, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 		k := parse(t, name).Key
@@ -91,18 +91,18 @@ func tell(t *testing.T, d *datadriven.TestData, c *Cache, f *Fetch) string {
 				continue
 			}
 			for field := range strings.FieldsSeq(rest) {
-				a := &answers[i]
+				a := &results[i]
 				for format, to := range map[string]any{"bytes=%d": &a.Bytes, "hw=%d": &a.HighWatermark, "start=%d": &a.LogStart, "code=%d": &a.Code} {
 					_, _ = fmt.Sscanf(field, format, to)
 				}
 			}
 		}
 	}
-	told := make([]bool, len(answers))
-	c.Tell(f, answers, told)
+	included := make([]bool, len(results))
+	c.Filter(f, results, included)
 	var names []string
 	for i, p := range f.Partitions {
-		if told[i] {
+		if included[i] {
 			names = append(names, fmt.Sprintf("%s/%d", p.Topic, p.Index))
 		}
 	}
@@ -110,7 +110,7 @@ func tell(t *testing.T, d *datadriven.TestData, c *Cache, f *Fetch) string {
 }
 
 // beginFetch calls Begin with a new Fetch.
-func begun(c *Cache, now time.Time, r Request) (f Fetch, err error) {
+func beginFetch(c *Cache, now time.Time, r Request) (f Fetch, err error) {
 	err = c.Begin(now, r, &f)
 	return f, err
 }
@@ -128,23 +128,23 @@ func parse(t *testing.T, s string) Partition {
 func TestEpochsWrapToOne(t *testing.T) {
 	c := NewCache(1, time.Minute, func() int32 { return 7 })
 	one := []Partition{{Key: Key{Topic: "a"}}}
-	f, err := begun(c, time.Unix(0, 0), Request{Fetch: one})
+	f, err := beginFetch(c, time.Unix(0, 0), Request{Fetch: one})
 	if err != nil || f.ID != 7 {
 		t.Fatal(f, err)
 	}
 	c.sessions[7].epoch = math.MaxInt32 - 1
 	for _, epoch := range []int32{math.MaxInt32 - 1, math.MaxInt32, 1, 2} {
-		if _, err := begun(c, time.Unix(0, 0), Request{ID: 7, Epoch: epoch}); err != nil {
+		if _, err := beginFetch(c, time.Unix(0, 0), Request{ID: 7, Epoch: epoch}); err != nil {
 			t.Fatalf("epoch %d: %v", epoch, err)
 		}
 	}
 }
 
-func TestSessionIDsArePositiveAndFree(t *testing.T) {
+func TestSessionIDsArePositiveAndUnique(t *testing.T) {
 	ids := []int32{0, math.MinInt32, -1, 5, 5, 6}
 	c := NewCache(10, time.Minute, func() int32 { id := ids[0]; ids = ids[1:]; return id })
 	for _, want := range []int32{math.MaxInt32, 5, 6} {
-		f, err := begun(c, time.Unix(0, 0), Request{Fetch: make([]Partition, 1)})
+		f, err := beginFetch(c, time.Unix(0, 0), Request{Fetch: make([]Partition, 1)})
 		if err != nil || f.ID != want {
 			t.Errorf("got session %d, %v; want %d", f.ID, err, want)
 		}
@@ -157,19 +157,19 @@ func TestSessionIDsArePositiveAndFree(t *testing.T) {
 func TestALaterRequestDoesNotChangeAnEarlierFetch(t *testing.T) {
 	c := NewCache(10, time.Minute, func() int32 { return 7 })
 	a, b := Partition{Key: Key{Topic: "a"}, Offset: 1}, Partition{Key: Key{Topic: "b"}, Offset: 2}
-	if _, err := begun(c, time.Unix(0, 0), Request{Fetch: []Partition{a, b}}); err != nil {
+	if _, err := beginFetch(c, time.Unix(0, 0), Request{Fetch: []Partition{a, b}}); err != nil {
 		t.Fatal(err)
 	}
-	first, _ := begun(c, time.Unix(0, 0), Request{ID: 7, Epoch: 1})
+	first, _ := beginFetch(c, time.Unix(0, 0), Request{ID: 7, Epoch: 1})
 	moved := a
 	moved.Offset = 9
-	second, _ := begun(c, time.Unix(0, 0), Request{ID: 7, Epoch: 2, Fetch: []Partition{moved}, Forget: []Key{b.Key}})
+	second, _ := beginFetch(c, time.Unix(0, 0), Request{ID: 7, Epoch: 2, Fetch: []Partition{moved}, Forget: []Key{b.Key}})
 	if first.Partitions[0].Offset != 1 || len(first.Partitions) != 2 || second.Partitions[0].Offset != 9 || len(second.Partitions) != 1 {
 		t.Errorf("first %+v, second %+v", first.Partitions, second.Partitions)
 	}
-	told := make([]bool, 2)
-	c.Tell(&first, []Answer{{Bytes: 1}, {Bytes: 1}}, told) // one of them has been forgotten since
-	if !told[0] || !told[1] {
-		t.Errorf("included %v", told)
+	included := make([]bool, 2)
+	c.Filter(&first, []Result{{Bytes: 1}, {Bytes: 1}}, included) // one of them has been forgotten since
+	if !included[0] || !included[1] {
+		t.Errorf("included %v", included)
 	}
 }

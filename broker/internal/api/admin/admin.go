@@ -64,7 +64,7 @@ func (d *Deps) propose(ctx context.Context, millis int32, c metadata.Command) (m
 
 // freshImage returns the metadata after catching up with the cluster, since another broker may have just changed it.
 // If catching up fails, it returns the local image.
-func (d *Deps) current(ctx context.Context) *metadata.Image {
+func (d *Deps) freshImage(ctx context.Context) *metadata.Image {
 	if d.Current != nil {
 		if err := d.Current(ctx); err != nil {
 			d.Logger.Debug("could not catch up with the controller; metadata may be stale", slog.Any("error", err))
@@ -74,7 +74,7 @@ func (d *Deps) current(ctx context.Context) *metadata.Image {
 }
 
 // itemError returns the error for one item of a proposal: the proposal's error, else the command's, else the item's own.
-func proposed(r metadata.Result, err error, item int) error {
+func itemError(r metadata.Result, err error, item int) error {
 	switch {
 	case err != nil:
 		return err
@@ -87,7 +87,7 @@ func proposed(r metadata.Result, err error, item int) error {
 }
 
 // setError sets the error code and error message of a response.
-func (d *Deps) fill(err error, code *int16, message **string) {
+func (d *Deps) setError(err error, code *int16, message **string) {
 	*code = route.LogCode(d.Logger, err)
 	if err == nil {
 		*message = nil
@@ -97,14 +97,14 @@ func (d *Deps) fill(err error, code *int16, message **string) {
 	if refusal, ok := errors.AsType[*metadata.RefusalError](err); ok {
 		text = refusal.Detail
 	}
-	if len(text) > maxDetail { // the message echoes client input, and old versions limit strings to 32,767 bytes
-		text = strings.ToValidUTF8(text[:maxDetail], "") + "…"
+	if len(text) > maxMessageBytes { // the message echoes client input, and old versions limit strings to 32,767 bytes
+		text = strings.ToValidUTF8(text[:maxMessageBytes], "") + "…"
 	}
 	*message = &text
 }
 
 // maxMessageBytes limits the length of an error message.
-const maxDetail = 500
+const maxMessageBytes = 500
 
 // Scopes returns the config layers that determine a topic's configs on a node, or the node's own configs if topic is
 // nil. static holds the values that the node was started with.
@@ -143,7 +143,7 @@ func (d *Deps) brokerBool(img *metadata.Image, name string) bool {
 }
 
 // operationsOmitted is the value of an authorized operations field that the client did not request.
-const notAsked = -1 << 31
+const operationsOmitted = -1 << 31
 
 // topicOperations returns the session's authorized operations on a topic as a bit field (KIP-430).
 func (d *Deps) topicOperations(s *route.Session, topic string) int32 {
@@ -200,17 +200,17 @@ func leaderError(img *metadata.Image, p *metadata.Partition, listener string) er
 }
 
 // duplicates returns the keys that occur in more than one item.
-func repeated[T any, K comparable](items []T, key func(T) K) map[K]bool {
-	twice := map[K]bool{}
+func duplicates[T any, K comparable](items []T, key func(T) K) map[K]bool {
+	duplicated := map[K]bool{}
 	seen := map[K]bool{}
 	for _, item := range items {
 		k := key(item)
 		if seen[k] {
-			twice[k] = true
+			duplicated[k] = true
 		}
 		seen[k] = true
 	}
-	return twice
+	return duplicated
 }
 
 // rack returns a pointer to the broker's rack, or nil if it has none.
@@ -222,4 +222,4 @@ func rack(b *metadata.Broker) *string {
 }
 
 // cloneIDs returns a non-nil copy of ids.
-func own(ids []int32) []int32 { return append([]int32{}, ids...) }
+func cloneIDs(ids []int32) []int32 { return append([]int32{}, ids...) }

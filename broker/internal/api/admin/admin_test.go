@@ -27,10 +27,10 @@ type cluster struct {
 	admin.Deps
 	t testing.TB
 
-	mu        sync.Mutex
-	img       *metadata.Image
-	proposals int
-	refuse    error // if set, proposals fail with it
+	mu         sync.Mutex
+	img        *metadata.Image
+	proposals  int
+	proposeErr error // if set, proposals fail with it
 }
 
 func newCluster(t testing.TB) *cluster {
@@ -87,8 +87,8 @@ func (c *cluster) image() *metadata.Image {
 func (c *cluster) propose(_ context.Context, cmd metadata.Command) (metadata.Result, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.refuse != nil {
-		return metadata.Result{}, c.refuse
+	if c.proposeErr != nil {
+		return metadata.Result{}, c.proposeErr
 	}
 	c.proposals++
 	var r metadata.Result
@@ -129,9 +129,9 @@ func (c *cluster) configure(resource metadata.Resource, key, value string) {
 }
 
 // roundTrip sends a request through a route, as the server would, and waits for the response.
-func ask[Resp kmsg.Response](t testing.TB, r route.Route, s *route.Session, req kmsg.Request) Resp {
+func roundTrip[Resp kmsg.Response](t testing.TB, r route.Route, s *route.Session, req kmsg.Request) Resp {
 	t.Helper()
-	answer, pending, err := r.Start(t.Context(), s, req.GetVersion(), req.AppendTo(nil))
+	response, pending, err := r.Start(t.Context(), s, req.GetVersion(), req.AppendTo(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,17 +143,17 @@ func ask[Resp kmsg.Response](t testing.TB, r route.Route, s *route.Session, req 
 			t.Fatal(err)
 		}
 	}
-	out, ok := route.Kmsg(answer)
+	out, ok := route.Kmsg(response)
 	if !ok {
-		t.Fatalf("%T is not a kmsg response", answer)
+		t.Fatalf("%T is not a kmsg response", response)
 	}
 	resp, ok := out.(Resp)
 	if !ok {
 		t.Fatalf("response is %T", out)
 	}
 	// The response must also survive encoding and decoding at its version.
-	again := req.ResponseKind()
-	if err := again.ReadFrom(resp.AppendTo(nil)); err != nil {
+	decoded := req.ResponseKind()
+	if err := decoded.ReadFrom(resp.AppendTo(nil)); err != nil {
 		t.Fatal(err)
 	}
 	return resp
@@ -186,11 +186,11 @@ func (d denied) Authorize(_ *route.Session, op route.Operation, t route.Resource
 }
 
 // denyTopic denies all operations on one topic and on the cluster.
-func secret(name string) denied {
+func denyTopic(name string) denied {
 	return func(_ route.Operation, t route.ResourceType, n string) bool { return t == route.Cluster || n == name }
 }
 
-func TestVersionsAreThoseOfKafka431(t *testing.T) {
+func TestVersionsMatchKafka431(t *testing.T) {
 	d := newCluster(t).Deps
 	for name, c := range map[string]struct {
 		r        route.Route

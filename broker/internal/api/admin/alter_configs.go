@@ -16,17 +16,17 @@ import (
 func AlterConfigs(d Deps) route.Route {
 	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) {
-			asked := make([]alteration, len(req.Resources))
+			requested := make([]alteration, len(req.Resources))
 			for i, r := range req.Resources {
-				asked[i] = alteration{kind: r.ResourceType, name: r.ResourceName, replace: true}
+				requested[i] = alteration{kind: r.ResourceType, name: r.ResourceName, replace: true}
 				for _, c := range r.Configs {
-					asked[i].steps = append(asked[i].steps, step{key: c.Name, value: c.Value})
+					requested[i].changes = append(requested[i].changes, keyChange{key: c.Name, value: c.Value})
 				}
 			}
-			for i, err := range d.alter(ctx, s, asked, req.ValidateOnly) {
+			for i, err := range d.alter(ctx, s, requested, req.ValidateOnly) {
 				out := kmsg.NewAlterConfigsResponseResource()
-				out.ResourceType, out.ResourceName = asked[i].kind, asked[i].name
-				d.fill(err, &out.ErrorCode, &out.ErrorMessage)
+				out.ResourceType, out.ResourceName = requested[i].kind, requested[i].name
+				d.setError(err, &out.ErrorCode, &out.ErrorMessage)
 				resp.Resources = append(resp.Resources, out)
 			}
 		})
@@ -38,7 +38,7 @@ type alteration struct {
 	kind    kmsg.ConfigResourceType
 	name    string
 	replace bool
-	steps   []step
+	changes []keyChange
 }
 
 // target identifies the resource of an alteration.
@@ -47,24 +47,24 @@ type target struct {
 	name string
 }
 
-func (a alteration) named() target { return target{a.kind, a.name} }
+func (a alteration) target() target { return target{a.kind, a.name} }
 
 // keyChange is the requested change to one config key.
-type step struct {
+type keyChange struct {
 	key   string
 	op    metadata.Op
 	value *string
 }
 
 // alter validates the alterations and proposes them as one command. It returns one error per resource, in order.
-func (d *Deps) alter(ctx context.Context, s *route.Session, asked []alteration, validateOnly bool) []error {
+func (d *Deps) alter(ctx context.Context, s *route.Session, requested []alteration, validateOnly bool) []error {
 	img := d.Image()
-	twice := repeated(asked, alteration.named)
-	errs := make([]error, len(asked))
+	duplicated := duplicates(requested, alteration.target)
+	errs := make([]error, len(requested))
 	var c metadata.SetConfigs
 	var planned []int
-	for i, a := range asked {
-		if twice[a.named()] {
+	for i, a := range requested {
+		if duplicated[a.target()] {
 			errs[i] = metadata.Refuse(kerr.InvalidRequest, "duplicate resource in the request")
 			continue
 		}
@@ -78,23 +78,23 @@ func (d *Deps) alter(ctx context.Context, s *route.Session, asked []alteration, 
 	}
 	r, err := d.propose(ctx, 0, c)
 	for i, at := range planned {
-		errs[at] = proposed(r, err, i)
+		errs[at] = itemError(r, err, i)
 	}
 	return errs
 }
 
 // planAlteration validates the change to one resource, including every value that results from it.
 func (d *Deps) planAlteration(s *route.Session, img *metadata.Image, a alteration) (metadata.ConfigChange, error) {
-	resource, keys, err := d.resource(s, img, a.kind, a.name, route.AlterConfigs)
+	resource, keys, err := d.resolveResource(s, img, a.kind, a.name, route.AlterConfigs)
 	if err != nil {
 		return metadata.ConfigChange{}, err
 	}
-	if len(repeated(a.steps, func(s step) string { return s.key })) > 0 {
+	if len(duplicates(a.changes, func(s keyChange) string { return s.key })) > 0 {
 		return metadata.ConfigChange{}, metadata.Refuse(kerr.InvalidRequest, "duplicate config key for the resource")
 	}
 	c := metadata.ConfigChange{Resource: resource, Replace: a.replace}
-	for _, s := range a.steps {
-		op, err := planStep(keys, s)
+	for _, s := range a.changes {
+		op, err := planKeyChange(keys, s)
 		if err != nil {
 			return metadata.ConfigChange{}, err
 		}
@@ -102,15 +102,15 @@ func (d *Deps) planAlteration(s *route.Session, img *metadata.Image, a alteratio
 	}
 	after := metadata.ApplyConfig(img.Config(resource), c)
 	for _, op := range c.Ops {
-		if err := checkStep(keys, resource, op, after); err != nil {
+		if err := checkKeyChange(keys, resource, op, after); err != nil {
 			return metadata.ConfigChange{}, err
 		}
 	}
-	return c, d.checkLags(img, after)
+	return c, d.checkCompactionLags(img, after)
 }
 
 // planKeyChange converts a keyChange to a metadata operation.
-func planStep(keys *config.Set, s step) (metadata.ConfigOp, error) {
+func planKeyChange(keys *config.Set, s keyChange) (metadata.ConfigOp, error) {
 	op := metadata.ConfigOp{Key: s.key, Op: s.op}
 	switch s.op {
 	case metadata.Delete:
@@ -136,7 +136,7 @@ func planStep(keys *config.Set, s step) (metadata.ConfigOp, error) {
 
 // checkKeyChange validates the value that results from an operation. Deleting an unknown key is allowed, because an
 // earlier version may have defined it.
-func checkStep(keys *config.Set, r metadata.Resource, op metadata.ConfigOp, after map[string]string) error {
+func checkKeyChange(keys *config.Set, r metadata.Resource, op metadata.ConfigOp, after map[string]string) error {
 	value, set := after[op.Key]
 	if !set {
 		return nil

@@ -17,11 +17,11 @@ func AlterPartitionReassignments(d Deps) route.Route {
 	return route.New(0, 1, func(ctx context.Context, s *route.Session, req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse) *route.Pending {
 		resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {
-			d.fill(err, &resp.ErrorCode, &resp.ErrorMessage)
+			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
-			all := partitionAnswers{image: d.Image()}
+			all := partitionResults{image: d.Image()}
 			var cmd metadata.Reassign
 			for _, t := range req.Topics {
 				out := kmsg.NewAlterPartitionAssignmentsResponseTopic()
@@ -31,12 +31,12 @@ func AlterPartitionReassignments(d Deps) route.Route {
 					one := &out.Partitions[i]
 					*one = kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 					one.Partition = p.Partition
-					tell := func(err error) { d.fill(err, &one.ErrorCode, &one.ErrorMessage) }
-					if err := mayReassign(all.image, t.Topic, &p, req.Version == 0 || req.AllowReplicationFactorChange); err != nil {
-						tell(err)
+					report := func(err error) { d.setError(err, &one.ErrorCode, &one.ErrorMessage) }
+					if err := checkReassignment(all.image, t.Topic, &p, req.Version == 0 || req.AllowReplicationFactorChange); err != nil {
+						report(err)
 						continue
 					}
-					all.add(t.Topic, p.Partition, tell)
+					all.add(t.Topic, p.Partition, report)
 					id := all.ids[len(all.ids)-1]
 					cmd.Partitions = append(cmd.Partitions, metadata.Reassignment{
 						Topic: id.Topic, Partition: id.Partition, Replicas: p.Replicas, MinISR: d.minISR(all.image, t.Topic),
@@ -46,27 +46,27 @@ func AlterPartitionReassignments(d Deps) route.Route {
 			}
 			if len(cmd.Partitions) > 0 {
 				r, err := d.propose(ctx, req.TimeoutMillis, cmd)
-				all.take(r, err)
+				all.reportAll(r, err)
 			}
 		})
 	})
 }
 
 // checkReassignment validates a reassignment before it is proposed.
-func mayReassign(img *metadata.Image, topic string, wish *kmsg.AlterPartitionAssignmentsRequestTopicPartition, resize bool) error {
-	p, ok := img.Partition(topic, wish.Partition)
+func checkReassignment(img *metadata.Image, topic string, requested *kmsg.AlterPartitionAssignmentsRequestTopicPartition, resize bool) error {
+	p, ok := img.Partition(topic, requested.Partition)
 	switch {
 	case !ok:
-		return metadata.Refuse(kerr.UnknownTopicOrPartition, "partition %d of topic %q does not exist", wish.Partition, topic)
-	case wish.Replicas == nil:
+		return metadata.Refuse(kerr.UnknownTopicOrPartition, "partition %d of topic %q does not exist", requested.Partition, topic)
+	case requested.Replicas == nil:
 		return nil
-	case len(wish.Replicas) == 0:
+	case len(requested.Replicas) == 0:
 		return metadata.Refuse(kerr.InvalidReplicaAssignment, "a partition must have at least one replica")
 	}
-	if err := img.CheckReplicas(wish.Replicas); err != nil {
+	if err := img.CheckReplicas(requested.Replicas); err != nil {
 		return err
 	}
-	if !resize && len(wish.Replicas) != len(p.Replicas)-len(p.Adding) {
+	if !resize && len(requested.Replicas) != len(p.Replicas)-len(p.Adding) {
 		return metadata.Refuse(kerr.InvalidReplicationFactor, "the partition has %d replicas, and the request does not allow changing the replication factor", len(p.Replicas)-len(p.Adding))
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/admin"
 )
 
-func TestReplicasMoveWhereTheyAreWanted(t *testing.T) {
+func TestAlterPartitionReassignments(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 1)
 	c.register(2)
@@ -33,13 +33,13 @@ func TestReplicasMoveWhereTheyAreWanted(t *testing.T) {
 		req := &kmsg.AlterPartitionAssignmentsRequest{Version: 1, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
 			{Topic: tc.topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: tc.partition, Replicas: tc.replicas}}},
 		}}
-		resp := ask[*kmsg.AlterPartitionAssignmentsResponse](t, admin.AlterPartitionReassignments(c.Deps), client(), req)
+		resp := roundTrip[*kmsg.AlterPartitionAssignmentsResponse](t, admin.AlterPartitionReassignments(c.Deps), client(), req)
 		if got := code(resp.Topics[0].Partitions[0].ErrorCode); got != tc.want || resp.ErrorCode != 0 {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
-	c.Authorizer = secret("")
-	resp := ask[*kmsg.AlterPartitionAssignmentsResponse](t, admin.AlterPartitionReassignments(c.Deps), client(), &kmsg.AlterPartitionAssignmentsRequest{})
+	c.Authorizer = denyTopic("")
+	resp := roundTrip[*kmsg.AlterPartitionAssignmentsResponse](t, admin.AlterPartitionReassignments(c.Deps), client(), &kmsg.AlterPartitionAssignmentsRequest{})
 	if code(resp.ErrorCode) != "CLUSTER_AUTHORIZATION_FAILED" {
 		t.Errorf("%+v", resp)
 	}

@@ -14,12 +14,12 @@ import (
 // moves: a replica is already in that directory, and any other is LOG_DIR_NOT_FOUND.
 func AlterReplicaLogDirs(d Deps) route.Route {
 	return route.New(1, 2, func(ctx context.Context, s *route.Session, req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse) *route.Pending {
-		may := route.AuthorizeCluster(d.Authorizer, s, route.Alter)
+		authErr := route.AuthorizeCluster(d.Authorizer, s, route.Alter)
 		return route.Go(ctx, func(context.Context) {
 			for _, dir := range req.Dirs {
-				held, err := map[metadata.TopicPartition]bool(nil), may
+				held, err := map[metadata.TopicPartition]bool(nil), authErr
 				if err == nil {
-					held, err = d.heldIn(dir.Dir)
+					held, err = d.partitionsInDir(dir.Dir)
 				}
 				for _, t := range dir.Topics {
 					out := kmsg.NewAlterReplicaLogDirsResponseTopic()
@@ -40,7 +40,7 @@ func AlterReplicaLogDirs(d Deps) route.Route {
 }
 
 // partitionsInDir returns the partitions in a log directory.
-func (d *Deps) heldIn(path string) (map[metadata.TopicPartition]bool, error) {
+func (d *Deps) partitionsInDir(path string) (map[metadata.TopicPartition]bool, error) {
 	for _, dir := range d.LogDirs() {
 		if dir.Path != path {
 			continue

@@ -16,7 +16,7 @@ func TestPartitionsStayInTheirLogDirectory(t *testing.T) {
 	}
 	move := func(dir string, partition int32) string {
 		t.Helper()
-		resp := ask[*kmsg.AlterReplicaLogDirsResponse](t, admin.AlterReplicaLogDirs(c.Deps), client(), &kmsg.AlterReplicaLogDirsRequest{Version: 2, Dirs: []kmsg.AlterReplicaLogDirsRequestDir{
+		resp := roundTrip[*kmsg.AlterReplicaLogDirsResponse](t, admin.AlterReplicaLogDirs(c.Deps), client(), &kmsg.AlterReplicaLogDirsRequest{Version: 2, Dirs: []kmsg.AlterReplicaLogDirsRequestDir{
 			{Dir: dir, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "a", Partitions: []int32{partition}}}},
 		}})
 		if len(resp.Topics) != 1 || resp.Topics[0].Topic != "a" || resp.Topics[0].Partitions[0].Partition != partition {
@@ -35,7 +35,7 @@ func TestPartitionsStayInTheirLogDirectory(t *testing.T) {
 			t.Errorf("%s %d: %q, want %q", tc.dir, tc.partition, got, tc.want)
 		}
 	}
-	c.Authorizer = secret("")
+	c.Authorizer = denyTopic("")
 	if got := move("/d", 1); got != "CLUSTER_AUTHORIZATION_FAILED" {
 		t.Error(got)
 	}

@@ -21,29 +21,29 @@ func CreatePartitions(d Deps) route.Route {
 
 func (d *Deps) createPartitions(ctx context.Context, s *route.Session, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
 	img := d.Image()
-	twice := repeated(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
-	answered := map[string]bool{}
+	duplicated := duplicates(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
+	seen := map[string]bool{}
 	var c metadata.CreatePartitions
 	var planned []int
 	added := 0
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		if answered[t.Topic] {
+		if seen[t.Topic] {
 			continue
 		}
-		answered[t.Topic] = true
+		seen[t.Topic] = true
 		var n metadata.NewPartitions
 		err := route.AuthorizeTopic(d.Authorizer, s, route.Alter, t.Topic)
 		switch {
 		case err != nil:
-		case twice[t.Topic]:
+		case duplicated[t.Topic]:
 			err = metadata.Refuse(kerr.InvalidRequest, "duplicate topic %q in the request", t.Topic)
 		default:
 			n, err = d.planPartitions(img, t, maxPartitions-added)
 		}
 		out := kmsg.NewCreatePartitionsResponseTopic()
 		out.Topic = t.Topic
-		d.fill(err, &out.ErrorCode, &out.ErrorMessage)
+		d.setError(err, &out.ErrorCode, &out.ErrorMessage)
 		resp.Topics = append(resp.Topics, out)
 		if err == nil {
 			added += len(n.Assignments)
@@ -56,13 +56,13 @@ func (d *Deps) createPartitions(ctx context.Context, s *route.Session, req *kmsg
 	resp.ThrottleMillis = route.ThrottleMillis(d.Quota, s, route.ControllerMutations, float64(added))
 	r, err := d.propose(ctx, req.TimeoutMillis, c)
 	for i, at := range planned {
-		d.fill(proposed(r, err, i), &resp.Topics[at].ErrorCode, &resp.Topics[at].ErrorMessage)
+		d.setError(itemError(r, err, i), &resp.Topics[at].ErrorCode, &resp.Topics[at].ErrorMessage)
 	}
 }
 
 // planPartitions validates one topic of a request and assigns replicas to its new partitions, of which there may be at
 // most limit.
-func (d *Deps) planPartitions(img *metadata.Image, t *kmsg.CreatePartitionsRequestTopic, room int) (metadata.NewPartitions, error) {
+func (d *Deps) planPartitions(img *metadata.Image, t *kmsg.CreatePartitionsRequestTopic, limit int) (metadata.NewPartitions, error) {
 	topic, ok := img.Topic(t.Topic)
 	if !ok {
 		return metadata.NewPartitions{}, kerr.UnknownTopicOrPartition
@@ -78,8 +78,8 @@ func (d *Deps) planPartitions(img *metadata.Image, t *kmsg.CreatePartitionsReque
 		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q already has %d partitions", t.Topic, from)
 	case grow < 0:
 		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q has %d partitions, which cannot be decreased to %d", t.Topic, from, t.Count)
-	case grow > int64(room):
-		return n, tooMany()
+	case grow > int64(limit):
+		return n, tooManyPartitions()
 	case t.Assignment == nil:
 		var err error
 		n.Assignments, err = img.Place(int32(grow), int32(factor), uint32(img.PartitionCount()))

@@ -23,30 +23,30 @@ func CreateTopics(d Deps) route.Route {
 }
 
 func (d *Deps) createTopics(ctx context.Context, s *route.Session, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
-	img := d.current(ctx)
-	twice := repeated(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic })
-	excess := d.partitionsIn(img, req.Topics) > maxPartitions
+	img := d.freshImage(ctx)
+	duplicated := duplicates(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic })
+	excess := d.countPartitions(img, req.Topics) > maxPartitions
 	var c metadata.CreateTopics
 	var planned []int // index in resp.Topics of each of c.Topics
-	answered := map[string]bool{}
+	seen := map[string]bool{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		if answered[t.Topic] {
+		if seen[t.Topic] {
 			continue
 		}
-		answered[t.Topic] = true
+		seen[t.Topic] = true
 		var n metadata.NewTopic
-		err := d.mayCreate(s, t.Topic)
+		err := d.authorizeCreate(s, t.Topic)
 		switch {
 		case err != nil:
-		case twice[t.Topic]:
+		case duplicated[t.Topic]:
 			err = metadata.Refuse(kerr.InvalidRequest, "duplicate topic %q in the request", t.Topic)
 		case excess:
-			err = tooMany()
+			err = tooManyPartitions()
 		default:
 			n, err = d.planRequested(img, t)
 		}
-		resp.Topics = append(resp.Topics, d.refusedTopic(t.Topic, err))
+		resp.Topics = append(resp.Topics, d.failedTopic(t.Topic, err))
 		if err == nil {
 			c.Topics, planned = append(c.Topics, n), append(planned, len(resp.Topics)-1)
 		}
@@ -60,16 +60,16 @@ func (d *Deps) createTopics(ctx context.Context, s *route.Session, req *kmsg.Cre
 		r, err = d.propose(ctx, req.TimeoutMillis, c)
 	}
 	for i, at := range planned {
-		if err := proposed(r, err, i); err != nil {
-			resp.Topics[at] = d.refusedTopic(c.Topics[i].Name, err)
+		if err := itemError(r, err, i); err != nil {
+			resp.Topics[at] = d.failedTopic(c.Topics[i].Name, err)
 			continue
 		}
-		d.createdTopic(s, img, &c.Topics[i], &resp.Topics[at])
+		d.fillCreatedTopic(s, img, &c.Topics[i], &resp.Topics[at])
 	}
 }
 
 // authorizeCreate requires the CREATE operation on either the cluster or the topic.
-func (d *Deps) mayCreate(s *route.Session, name string) error {
+func (d *Deps) authorizeCreate(s *route.Session, name string) error {
 	if d.Authorizer.Authorize(s, route.Create, route.Cluster, route.ClusterName) {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (d *Deps) mayCreate(s *route.Session, name string) error {
 
 // countPartitions returns how many partitions a request would create. The counts are not validated yet, so it sums
 // them in 64 bits.
-func (d *Deps) partitionsIn(img *metadata.Image, topics []kmsg.CreateTopicsRequestTopic) int64 {
+func (d *Deps) countPartitions(img *metadata.Image, topics []kmsg.CreateTopicsRequestTopic) int64 {
 	total := int64(0)
 	for i := range topics {
 		t := &topics[i]
@@ -104,7 +104,7 @@ func (d *Deps) chargePartitions(s *route.Session, c metadata.CreateTopics) int32
 
 // planRequested validates and plans one topic of a request.
 func (d *Deps) planRequested(img *metadata.Image, t *kmsg.CreateTopicsRequestTopic) (metadata.NewTopic, error) {
-	w := wanted{name: t.Topic, partitions: t.NumPartitions, factor: int32(t.ReplicationFactor)}
+	w := topicSpec{name: t.Topic, partitions: t.NumPartitions, factor: int32(t.ReplicationFactor)}
 	for _, c := range t.Configs {
 		if c.Value == nil {
 			return metadata.NewTopic{}, metadata.Refuse(kerr.InvalidConfig, "config %s has no value", c.Name)
@@ -115,19 +115,19 @@ func (d *Deps) planRequested(img *metadata.Image, t *kmsg.CreateTopicsRequestTop
 		w.configs[c.Name] = *c.Value
 	}
 	if metadata.IsInternal(w.name) { // coordinators rely on compaction, even if a client creates their topic
-		own := d.unasked(img, w.name)
+		defaults := d.defaultSpec(img, w.name)
 		if w.partitions == -1 {
-			w.partitions = own.partitions
+			w.partitions = defaults.partitions
 		}
-		maps.Copy(own.configs, w.configs)
-		w.configs = own.configs
+		maps.Copy(defaults.configs, w.configs)
+		w.configs = defaults.configs
 	}
 	if len(t.ReplicaAssignment) > 0 {
 		if err := img.CheckNew(t.Topic); err != nil {
 			return metadata.NewTopic{}, err
 		}
 		var err error
-		if w.replicas, err = manual(img, t); err != nil {
+		if w.replicas, err = manualAssignment(img, t); err != nil {
 			return metadata.NewTopic{}, err
 		}
 	}
@@ -136,7 +136,7 @@ func (d *Deps) planRequested(img *metadata.Image, t *kmsg.CreateTopicsRequestTop
 
 // manualAssignment validates a manual replica assignment: partitions are numbered consecutively from 0, and all have
 // the same number of registered brokers.
-func manual(img *metadata.Image, t *kmsg.CreateTopicsRequestTopic) ([][]int32, error) {
+func manualAssignment(img *metadata.Image, t *kmsg.CreateTopicsRequestTopic) ([][]int32, error) {
 	if t.ReplicationFactor != -1 || t.NumPartitions != -1 {
 		return nil, metadata.Refuse(kerr.InvalidRequest, "a replica assignment requires partitions and replication factor to be -1")
 	}
@@ -168,16 +168,16 @@ func checkAssignment(img *metadata.Image, replicas []int32, factor int) error {
 }
 
 // failedTopic returns the response entry for a topic that was not created.
-func (d *Deps) refusedTopic(name string, err error) kmsg.CreateTopicsResponseTopic {
+func (d *Deps) failedTopic(name string, err error) kmsg.CreateTopicsResponseTopic {
 	out := kmsg.NewCreateTopicsResponseTopic()
 	out.Topic, out.NumPartitions, out.ReplicationFactor = name, -1, -1
 	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{} // never null, which the Java client cannot parse
-	d.fill(err, &out.ErrorCode, &out.ErrorMessage)
+	d.setError(err, &out.ErrorCode, &out.ErrorMessage)
 	return out
 }
 
 // fillCreatedTopic fills the response entry for a topic that was created or passed validation.
-func (d *Deps) createdTopic(s *route.Session, img *metadata.Image, n *metadata.NewTopic, out *kmsg.CreateTopicsResponseTopic) {
+func (d *Deps) fillCreatedTopic(s *route.Session, img *metadata.Image, n *metadata.NewTopic, out *kmsg.CreateTopicsResponseTopic) {
 	out.TopicID = n.ID
 	if err := route.AuthorizeTopic(d.Authorizer, s, route.DescribeConfigs, n.Name); err != nil {
 		out.ConfigErrorCode = route.Code(err)
@@ -188,7 +188,7 @@ func (d *Deps) createdTopic(s *route.Session, img *metadata.Image, n *metadata.N
 		now := k.Candidates(d.scopes(img, n.Configs))[0]
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.Source, c.IsSensitive = k.Name, int8(kafkaSource(now.Source)), k.Sensitive()
-		c.Value = shown(&k, now)
+		c.Value = visibleValue(&k, now)
 		out.Configs = append(out.Configs, c)
 	}
 	slices.SortFunc(out.Configs, func(a, b kmsg.CreateTopicsResponseTopicConfig) int {
@@ -200,7 +200,7 @@ func (d *Deps) createdTopic(s *route.Session, img *metadata.Image, n *metadata.N
 }
 
 // visibleValue returns a config value as clients see it: null if it is unset or sensitive.
-func shown(k *config.Key, c config.Candidate) *string {
+func visibleValue(k *config.Key, c config.Candidate) *string {
 	if c.Null || k.Sensitive() {
 		return nil
 	}

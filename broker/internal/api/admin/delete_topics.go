@@ -27,7 +27,7 @@ func (d *Deps) deleteTopics(ctx context.Context, s *route.Session, req *kmsg.Del
 	found := make([]*metadata.Topic, len(topics))
 	named := map[metadata.ID]int{} // how often each topic occurs in the request
 	for i := range topics {
-		if t, ok := lookUp(img, &topics[i]); ok {
+		if t, ok := findTopicToDelete(img, &topics[i]); ok {
 			found[i] = t
 			named[t.ID]++
 		}
@@ -45,7 +45,7 @@ func (d *Deps) deleteTopics(ctx context.Context, s *route.Session, req *kmsg.Del
 			out.Topic, out.TopicID = &found[i].Name, found[i].ID
 			c.IDs, planned = append(c.IDs, found[i].ID), append(planned, i)
 		}
-		d.fill(err, &out.ErrorCode, &out.ErrorMessage)
+		d.setError(err, &out.ErrorCode, &out.ErrorMessage)
 		resp.Topics = append(resp.Topics, out)
 	}
 	if len(c.IDs) == 0 {
@@ -53,11 +53,11 @@ func (d *Deps) deleteTopics(ctx context.Context, s *route.Session, req *kmsg.Del
 	}
 	r, err := d.propose(ctx, req.TimeoutMillis, c)
 	for i, at := range planned {
-		d.fill(proposed(r, err, i), &resp.Topics[at].ErrorCode, &resp.Topics[at].ErrorMessage)
+		d.setError(itemError(r, err, i), &resp.Topics[at].ErrorCode, &resp.Topics[at].ErrorMessage)
 	}
 }
 
-func lookUp(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) (*metadata.Topic, bool) {
+func findTopicToDelete(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) (*metadata.Topic, bool) {
 	if t.Topic != nil {
 		return img.Topic(*t.Topic)
 	}

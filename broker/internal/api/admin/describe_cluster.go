@@ -21,13 +21,13 @@ const (
 func DescribeCluster(d Deps) route.Route {
 	return route.New(0, 2, func(_ context.Context, s *route.Session, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) *route.Pending {
 		img := d.Image()
-		resp.EndpointType, resp.ControllerID, resp.ClusterAuthorizedOperations = brokerEndpoints, -1, notAsked
+		resp.EndpointType, resp.ControllerID, resp.ClusterAuthorizedOperations = brokerEndpoints, -1, operationsOmitted
 		if req.Version >= 1 && req.EndpointType != brokerEndpoints {
 			err := metadata.Refuse(kerr.UnsupportedEndpointType, "unsupported endpoint type %d", req.EndpointType)
 			if req.EndpointType == controllerEndpoints {
 				err = metadata.Refuse(kerr.MismatchedEndpointType, "the request for controller endpoints was sent to a broker listener")
 			}
-			d.fill(err, &resp.ErrorCode, &resp.ErrorMessage)
+			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil
 		}
 		resp.ClusterID, resp.ControllerID = img.ClusterID(), d.NodeID

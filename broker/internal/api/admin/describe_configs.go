@@ -25,18 +25,18 @@ import (
 func DescribeConfigs(d Deps) route.Route {
 	return route.New(1, 4, func(ctx context.Context, s *route.Session, req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) *route.Pending {
 		img := d.Image()
-		answered := map[question]bool{}
+		seen := map[configQuery]bool{}
 		for i := range req.Resources {
 			r := &req.Resources[i]
-			asked := question{target{r.ResourceType, r.ResourceName}, strings.Join(r.ConfigNames, "\x00")}
-			if answered[asked] {
+			requested := configQuery{target{r.ResourceType, r.ResourceName}, strings.Join(r.ConfigNames, "\x00")}
+			if seen[requested] {
 				continue
 			}
-			answered[asked] = true
+			seen[requested] = true
 			out := kmsg.NewDescribeConfigsResponseResource()
 			out.ResourceType, out.ResourceName = r.ResourceType, r.ResourceName
 			configs, err := d.describeResource(ctx, s, img, req, r)
-			d.fill(err, &out.ErrorCode, &out.ErrorMessage)
+			d.setError(err, &out.ErrorCode, &out.ErrorMessage)
 			out.Configs = append([]kmsg.DescribeConfigsResponseResourceConfig{}, configs...)
 			resp.Resources = append(resp.Resources, out)
 		}
@@ -45,7 +45,7 @@ func DescribeConfigs(d Deps) route.Route {
 }
 
 // configQuery is a resource and the keys requested for it.
-type question struct {
+type configQuery struct {
 	target
 	keys string
 }
@@ -53,9 +53,9 @@ type question struct {
 func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *metadata.Image, req *kmsg.DescribeConfigsRequest, r *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	switch r.ResourceType { //nolint:exhaustive // other types are handled below
 	case kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeGroupConfig:
-		return d.describeFixed(ctx, s, img, r)
+		return d.describeReadOnly(ctx, s, img, r)
 	}
-	resource, keys, err := d.resource(s, img, r.ResourceType, r.ResourceName, route.DescribeConfigs)
+	resource, keys, err := d.resolveResource(s, img, r.ResourceType, r.ResourceName, route.DescribeConfigs)
 	if err != nil {
 		return nil, err
 	}
@@ -70,16 +70,16 @@ func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *meta
 	default:
 		scopes = d.scopes(img, img.Config(resource))
 	}
-	asked := map[string]bool{} // only known keys, so that a request cannot inflate the map
+	requested := map[string]bool{} // only known keys, so that a request cannot inflate the map
 	for _, name := range r.ConfigNames {
 		if _, known := keys.Key(name); known {
-			asked[name] = true
+			requested[name] = true
 		}
 	}
 	var out []kmsg.DescribeConfigsResponseResourceConfig
 	for i := range keys.Keys() {
 		k := &keys.Keys()[i]
-		if len(r.ConfigNames) > 0 && !asked[k.Name] {
+		if len(r.ConfigNames) > 0 && !requested[k.Name] {
 			continue
 		}
 		values := k.Candidates(scopes)
@@ -94,7 +94,7 @@ func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *meta
 }
 
 // describeReadOnly describes the resource types that have no alterable configs.
-func (d *Deps) describeFixed(ctx context.Context, s *route.Session, img *metadata.Image, r *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
+func (d *Deps) describeReadOnly(ctx context.Context, s *route.Session, img *metadata.Image, r *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	err := route.AuthorizeCluster(d.Authorizer, s, route.DescribeConfigs)
 	if r.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
 		err = route.AuthorizeGroup(d.Authorizer, s, route.DescribeConfigs, r.ResourceName)
@@ -122,7 +122,7 @@ func (d *Deps) describeFixed(ctx context.Context, s *route.Session, img *metadat
 // describeKey describes one key. values is in order of precedence.
 func describeKey(k *config.Key, values []config.Candidate, req *kmsg.DescribeConfigsRequest, r metadata.Resource) kmsg.DescribeConfigsResponseResourceConfig {
 	out := kmsg.NewDescribeConfigsResponseResourceConfig()
-	out.Name, out.Value = k.Name, shown(k, values[0])
+	out.Name, out.Value = k.Name, visibleValue(k, values[0])
 	out.ReadOnly = r.Type == metadata.BrokerResource && !k.Dynamic
 	out.Source, out.IsSensitive = kafkaSource(values[0].Source), k.Sensitive()
 	out.ConfigType = kmsg.ConfigType(k.Type)
@@ -130,7 +130,7 @@ func describeKey(k *config.Key, values []config.Candidate, req *kmsg.DescribeCon
 		for _, v := range values {
 			if !v.Null {
 				syn := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
-				syn.Name, syn.Value, syn.Source = v.Name, shown(k, v), kafkaSource(v.Source)
+				syn.Name, syn.Value, syn.Source = v.Name, visibleValue(k, v), kafkaSource(v.Source)
 				out.ConfigSynonyms = append(out.ConfigSynonyms, syn)
 			}
 		}
@@ -146,7 +146,7 @@ func describeKey(k *config.Key, values []config.Candidate, req *kmsg.DescribeCon
 }
 
 // resolveResource authorizes and looks up the resource of a config request, and returns it with its config keys.
-func (d *Deps) resource(s *route.Session, img *metadata.Image, t kmsg.ConfigResourceType, name string, op route.Operation) (metadata.Resource, *config.Set, error) {
+func (d *Deps) resolveResource(s *route.Session, img *metadata.Image, t kmsg.ConfigResourceType, name string, op route.Operation) (metadata.Resource, *config.Set, error) {
 	none := metadata.Resource{}
 	switch t { //nolint:exhaustive // other types have no configs in Weir
 	case kmsg.ConfigResourceTypeTopic:

@@ -53,21 +53,21 @@ func describeLogDir(dir *LogDir, req *kmsg.DescribeLogDirsRequest) kmsg.Describe
 	out := kmsg.NewDescribeLogDirsResponseDir()
 	out.ErrorCode, out.Dir, out.TotalBytes, out.UsableBytes = route.Code(dir.Err), dir.Path, dir.Total, dir.Usable
 	out.Topics = []kmsg.DescribeLogDirsResponseDirTopic{}
-	asked := make(map[metadata.TopicPartition]bool, len(dir.Partitions)) // local partitions only, to bound the map
+	requested := make(map[metadata.TopicPartition]bool, len(dir.Partitions)) // local partitions only, to bound the map
 	for _, p := range dir.Partitions {
-		asked[metadata.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = req.Topics == nil
+		requested[metadata.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = req.Topics == nil
 	}
 	for _, t := range req.Topics {
 		for _, index := range t.Partitions {
 			p := metadata.TopicPartition{Topic: t.Topic, Partition: index}
-			if _, held := asked[p]; held {
-				asked[p] = true
+			if _, held := requested[p]; held {
+				requested[p] = true
 			}
 		}
 	}
 	at := map[string]int{}
 	for _, p := range dir.Partitions {
-		if !asked[metadata.TopicPartition{Topic: p.Topic, Partition: p.Partition}] {
+		if !requested[metadata.TopicPartition{Topic: p.Topic, Partition: p.Partition}] {
 			continue
 		}
 		i, ok := at[p.Topic]

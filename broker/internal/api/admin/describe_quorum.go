@@ -18,7 +18,7 @@ import (
 func DescribeQuorum(d Deps) route.Route {
 	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Describe); err != nil {
-			d.fill(err, &resp.ErrorCode, &resp.ErrorMessage)
+			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
@@ -30,10 +30,10 @@ func DescribeQuorum(d Deps) route.Route {
 					one := kmsg.NewDescribeQuorumResponseTopicPartition()
 					one.Partition = p.Partition
 					if t.Topic != metadata.ClusterMetadata || p.Partition != 0 {
-						d.fill(metadata.Refuse(kerr.UnknownTopicOrPartition, "only %s-0 has a quorum", metadata.ClusterMetadata), &one.ErrorCode, &one.ErrorMessage)
-					} else if d.fill(err, &one.ErrorCode, &one.ErrorMessage); err == nil {
-						describe(&q, &one)
-						resp.Nodes = nodesOf(&q)
+						d.setError(metadata.Refuse(kerr.UnknownTopicOrPartition, "only %s-0 has a quorum", metadata.ClusterMetadata), &one.ErrorCode, &one.ErrorMessage)
+					} else if d.setError(err, &one.ErrorCode, &one.ErrorMessage); err == nil {
+						fillQuorumState(&q, &one)
+						resp.Nodes = voterNodes(&q)
 					}
 					out.Partitions = append(out.Partitions, one)
 				}
@@ -44,7 +44,7 @@ func DescribeQuorum(d Deps) route.Route {
 }
 
 // fillQuorumState fills in the state of each node.
-func describe(q *peer.Quorum, out *kmsg.DescribeQuorumResponseTopicPartition) {
+func fillQuorumState(q *peer.Quorum, out *kmsg.DescribeQuorumResponseTopicPartition) {
 	out.LeaderID, out.LeaderEpoch, out.HighWatermark = q.Leader, q.Term, q.Index
 	for _, m := range q.Nodes {
 		r := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
@@ -58,7 +58,7 @@ func describe(q *peer.Quorum, out *kmsg.DescribeQuorumResponseTopicPartition) {
 }
 
 // voterNodes returns the voters with their inter-broker addresses.
-func nodesOf(q *peer.Quorum) []kmsg.DescribeQuorumResponseNode {
+func voterNodes(q *peer.Quorum) []kmsg.DescribeQuorumResponseNode {
 	var nodes []kmsg.DescribeQuorumResponseNode
 	for _, m := range q.Nodes {
 		if !m.Votes {

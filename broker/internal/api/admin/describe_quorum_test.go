@@ -8,14 +8,14 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/admin"
 )
 
-func TestDescribeQuorumTellsWhoHasWhat(t *testing.T) {
+func TestDescribeQuorumReturnsVotersAndObservers(t *testing.T) {
 	c := newCluster(t)
 	topics := []kmsg.DescribeQuorumRequestTopic{
 		{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}, {Partition: 1}}},
 		{Topic: "a", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}},
 	}
 	describe := func() *kmsg.DescribeQuorumResponse {
-		return ask[*kmsg.DescribeQuorumResponse](t, admin.DescribeQuorum(c.Deps), client(), &kmsg.DescribeQuorumRequest{Version: 2, Topics: topics})
+		return roundTrip[*kmsg.DescribeQuorumResponse](t, admin.DescribeQuorum(c.Deps), client(), &kmsg.DescribeQuorumRequest{Version: 2, Topics: topics})
 	}
 	resp := describe()
 	p := resp.Topics[0].Partitions[0]
@@ -33,7 +33,7 @@ func TestDescribeQuorumTellsWhoHasWhat(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 	}
-	c.Authorizer = secret("")
+	c.Authorizer = denyTopic("")
 	if resp := describe(); code(resp.ErrorCode) != "CLUSTER_AUTHORIZATION_FAILED" || len(resp.Topics) != 0 {
 		t.Errorf("%+v", resp)
 	}

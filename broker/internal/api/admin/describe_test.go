@@ -18,7 +18,7 @@ import (
 func TestDescribeCluster(t *testing.T) {
 	c := newCluster(t)
 	c.register(2)
-	resp := ask[*kmsg.DescribeClusterResponse](t, admin.DescribeCluster(c.Deps), &route.Session{Listener: "PUBLIC"}, &kmsg.DescribeClusterRequest{Version: 2, EndpointType: 1, IncludeClusterAuthorizedOperations: true})
+	resp := roundTrip[*kmsg.DescribeClusterResponse](t, admin.DescribeCluster(c.Deps), &route.Session{Listener: "PUBLIC"}, &kmsg.DescribeClusterRequest{Version: 2, EndpointType: 1, IncludeClusterAuthorizedOperations: true})
 	want := &kmsg.DescribeClusterResponse{Version: 2, EndpointType: 1, ClusterID: "cluster", ControllerID: 1, ClusterAuthorizedOperations: 8096, Brokers: []kmsg.DescribeClusterResponseBroker{
 		{NodeID: 1, Host: "outside", Port: 19001}, {NodeID: 2, Host: "outside", Port: 19002, Rack: new("r2")},
 	}}
@@ -26,12 +26,12 @@ func TestDescribeCluster(t *testing.T) {
 		t.Fatal(diff)
 	}
 	for kind, want := range map[int8]string{2: "MISMATCHED_ENDPOINT_TYPE", 3: "UNSUPPORTED_ENDPOINT_TYPE"} {
-		resp := ask[*kmsg.DescribeClusterResponse](t, admin.DescribeCluster(c.Deps), client(), &kmsg.DescribeClusterRequest{Version: 1, EndpointType: kind})
+		resp := roundTrip[*kmsg.DescribeClusterResponse](t, admin.DescribeCluster(c.Deps), client(), &kmsg.DescribeClusterRequest{Version: 1, EndpointType: kind})
 		if code(resp.ErrorCode) != want || len(resp.Brokers) != 0 || resp.ErrorMessage == nil {
 			t.Errorf("endpoint type %d: %+v", kind, resp)
 		}
 	}
-	old := ask[*kmsg.DescribeClusterResponse](t, admin.DescribeCluster(c.Deps), client(), &kmsg.DescribeClusterRequest{})
+	old := roundTrip[*kmsg.DescribeClusterResponse](t, admin.DescribeCluster(c.Deps), client(), &kmsg.DescribeClusterRequest{})
 	if old.ErrorCode != 0 || len(old.Brokers) != 2 || old.ClusterAuthorizedOperations != -1<<31 {
 		t.Errorf("%+v", old)
 	}
@@ -45,7 +45,7 @@ func (c *cluster) pages(limit int32, names ...string) (pages []string) {
 		req.Topics = append(req.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: name})
 	}
 	for {
-		resp := ask[*kmsg.DescribeTopicPartitionsResponse](c.t, admin.DescribeTopicPartitions(c.Deps), client(), req)
+		resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](c.t, admin.DescribeTopicPartitions(c.Deps), client(), req)
 		page := ""
 		for _, t := range resp.Topics {
 			page += *t.Topic + ":" + code(t.ErrorCode)
@@ -86,7 +86,7 @@ func TestDescribeTopicPartitionsPages(t *testing.T) {
 			}
 		})
 	}
-	c.Authorizer = secret("a")
+	c.Authorizer = denyTopic("a")
 	if diff := cmp.Diff([]string{"b:01 c:0 "}, c.pages(5)); diff != "" {
 		t.Error(diff)
 	}
@@ -95,20 +95,20 @@ func TestDescribeTopicPartitionsPages(t *testing.T) {
 	}
 }
 
-func TestDescribeTopicPartitionsRefusesACursorThatCannotBeIts(t *testing.T) {
+func TestDescribeTopicPartitionsValidatesCursor(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 3)
 	for name, tc := range map[string]struct {
-		cursor kmsg.DescribeTopicPartitionsRequestCursor
-		asked  []kmsg.DescribeTopicPartitionsRequestTopic
-		want   string
+		cursor    kmsg.DescribeTopicPartitionsRequestCursor
+		requested []kmsg.DescribeTopicPartitionsRequestTopic
+		want      string
 	}{
 		"not among the topics":  {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "b"}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a INVALID_REQUEST 0"},
 		"negative":              {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "a", Partition: -1}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a INVALID_REQUEST 0"},
 		"beyond the partitions": {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "a", Partition: 9}, []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}}, "a  0"},
 		"deleted topic":         {kmsg.DescribeTopicPartitionsRequestCursor{Topic: "A", Partition: 2}, nil, "a  3"},
 	} {
-		resp := ask[*kmsg.DescribeTopicPartitionsResponse](t, admin.DescribeTopicPartitions(c.Deps), client(), &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9, Cursor: &tc.cursor, Topics: tc.asked})
+		resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](t, admin.DescribeTopicPartitions(c.Deps), client(), &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9, Cursor: &tc.cursor, Topics: tc.requested})
 		got := fmt.Sprintf("%s %s %d", *resp.Topics[0].Topic, code(resp.Topics[0].ErrorCode), len(resp.Topics[0].Partitions))
 		if got != tc.want {
 			t.Errorf("%s: %s", name, got)
@@ -116,11 +116,11 @@ func TestDescribeTopicPartitionsRefusesACursorThatCannotBeIts(t *testing.T) {
 	}
 }
 
-func TestDescribeTopicPartitionsShowsWhatServes(t *testing.T) {
+func TestDescribeTopicPartitionsReportsOfflineReplicas(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 2)
 	c.img = c.img.Offline(map[metadata.TopicPartition]bool{{Topic: "a", Partition: 1}: true})
-	resp := ask[*kmsg.DescribeTopicPartitionsResponse](t, admin.DescribeTopicPartitions(c.Deps), client(), &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9})
+	resp := roundTrip[*kmsg.DescribeTopicPartitionsResponse](t, admin.DescribeTopicPartitions(c.Deps), client(), &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9})
 	want := []kmsg.DescribeTopicPartitionsResponseTopicPartition{
 		{LeaderID: 1, Replicas: []int32{1}, ISR: []int32{1}, EligibleLeaderReplicas: []int32{}, LastKnownELR: []int32{}, OfflineReplicas: []int32{}},
 		{Partition: 1, ErrorCode: kerr.LeaderNotAvailable.Code, LeaderID: -1, Replicas: []int32{1}, ISR: []int32{1}, EligibleLeaderReplicas: []int32{}, LastKnownELR: []int32{}, OfflineReplicas: []int32{1}},
@@ -150,7 +150,7 @@ func TestDescribeLogDirs(t *testing.T) {
 		"some":           {[]kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1, 77}}}, "/d:a1=9 /bad:KAFKA_STORAGE_ERROR"},
 		"repeated topic": {[]kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1}}, {Topic: "a", Partitions: []int32{0}}}, "/d:a0=7 a1=9 /bad:KAFKA_STORAGE_ERROR"},
 	} {
-		resp := ask[*kmsg.DescribeLogDirsResponse](t, admin.DescribeLogDirs(c.Deps), client(), &kmsg.DescribeLogDirsRequest{Version: 5, Topics: tc.topics})
+		resp := roundTrip[*kmsg.DescribeLogDirsResponse](t, admin.DescribeLogDirs(c.Deps), client(), &kmsg.DescribeLogDirsRequest{Version: 5, Topics: tc.topics})
 		got := ""
 		for _, d := range resp.Dirs {
 			got += d.Dir + ":" + code(d.ErrorCode)
@@ -170,8 +170,8 @@ func TestDescribeLogDirs(t *testing.T) {
 			t.Errorf("%s: sizes", name)
 		}
 	}
-	c.Authorizer = secret("")
-	resp := ask[*kmsg.DescribeLogDirsResponse](t, admin.DescribeLogDirs(c.Deps), client(), &kmsg.DescribeLogDirsRequest{Version: 5})
+	c.Authorizer = denyTopic("")
+	resp := roundTrip[*kmsg.DescribeLogDirsResponse](t, admin.DescribeLogDirs(c.Deps), client(), &kmsg.DescribeLogDirsRequest{Version: 5})
 	if code(resp.ErrorCode) != "CLUSTER_AUTHORIZATION_FAILED" || len(resp.Dirs) != 0 {
 		t.Errorf("%+v", resp)
 	}
@@ -181,7 +181,7 @@ func (c *cluster) describe(version int16, t kmsg.ConfigResourceType, name string
 	c.t.Helper()
 	req := &kmsg.DescribeConfigsRequest{Version: version, IncludeSynonyms: true, IncludeDocumentation: version >= 3}
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: t, ResourceName: name, ConfigNames: keys}}
-	return ask[*kmsg.DescribeConfigsResponse](c.t, admin.DescribeConfigs(c.Deps), client(), req).Resources[0]
+	return roundTrip[*kmsg.DescribeConfigsResponse](c.t, admin.DescribeConfigs(c.Deps), client(), req).Resources[0]
 }
 
 func TestDescribeConfigsShowsEveryKeyAndItsSources(t *testing.T) {
@@ -212,7 +212,7 @@ func TestDescribeConfigsShowsEveryKeyAndItsSources(t *testing.T) {
 }
 
 // TestDescribeConfigsDeduplicatesResources checks that a small request cannot cause an unbounded response.
-func TestDescribeConfigsAnswersOnceWhatIsAskedAgain(t *testing.T) {
+func TestDescribeConfigsDeduplicatesResources(t *testing.T) {
 	c := newCluster(t)
 	req := &kmsg.DescribeConfigsRequest{Version: 4}
 	for _, keys := range [][]string{nil, {}, {"node.id"}, {"node.id"}, {"node.id", "num.partitions"}, nil} {
@@ -221,7 +221,7 @@ func TestDescribeConfigsAnswersOnceWhatIsAskedAgain(t *testing.T) {
 		}
 	}
 	var got []string
-	for _, r := range ask[*kmsg.DescribeConfigsResponse](t, admin.DescribeConfigs(c.Deps), client(), req).Resources {
+	for _, r := range roundTrip[*kmsg.DescribeConfigsResponse](t, admin.DescribeConfigs(c.Deps), client(), req).Resources {
 		got = append(got, fmt.Sprint(r.ResourceName, " ", len(r.Configs), code(r.ErrorCode)))
 	}
 	want := []string{fmt.Sprint("1 ", len(c.BrokerKeys.Keys())), "9 0INVALID_REQUEST", "1 1", "9 0INVALID_REQUEST", "1 2", "9 0INVALID_REQUEST"}
@@ -263,7 +263,7 @@ func TestDescribeConfigsOfBrokers(t *testing.T) {
 	}
 }
 
-func TestDescribeConfigsRefusals(t *testing.T) {
+func TestDescribeConfigsErrors(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 1)
 	const topic, broker = kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker
@@ -286,7 +286,7 @@ func TestDescribeConfigsRefusals(t *testing.T) {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
-	c.Authorizer = secret("a")
+	c.Authorizer = denyTopic("a")
 	if r := c.describe(4, topic, "a"); code(r.ErrorCode) != "TOPIC_AUTHORIZATION_FAILED" {
 		t.Error(code(r.ErrorCode))
 	}
@@ -295,7 +295,7 @@ func TestDescribeConfigsRefusals(t *testing.T) {
 	}
 }
 
-func TestDescribeConfigsOfWhatCannotBeSet(t *testing.T) {
+func TestDescribeConfigsOfReadOnlyResources(t *testing.T) {
 	c := newCluster(t)
 	const logger, metrics, group = kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeGroupConfig
 	level := func() string {
@@ -346,7 +346,7 @@ func (c *cluster) incremental(validate bool, t kmsg.ConfigResourceType, name str
 	for range times {
 		req.Resources = append(req.Resources, r)
 	}
-	resp := ask[*kmsg.IncrementalAlterConfigsResponse](c.t, admin.IncrementalAlterConfigs(c.Deps), client(), req)
+	resp := roundTrip[*kmsg.IncrementalAlterConfigsResponse](c.t, admin.IncrementalAlterConfigs(c.Deps), client(), req)
 	out := []string{}
 	for _, r := range resp.Resources {
 		out = append(out, code(r.ErrorCode))
@@ -357,7 +357,7 @@ func (c *cluster) incremental(validate bool, t kmsg.ConfigResourceType, name str
 func TestIncrementalAlterConfigs(t *testing.T) {
 	const set, del, add, sub = 0, 1, 2, 3
 	const topic, broker = kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker
-	own := map[string]string{"retention.ms": "5"}
+	unchanged := map[string]string{"retention.ms": "5"}
 	for name, tc := range map[string]struct {
 		t       kmsg.ConfigResourceType
 		name    string
@@ -371,21 +371,21 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		"append to the default":    {topic, "a", 1, []change{{"cleanup.policy", add, "compact"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": "delete,compact"}},
 		"append an existing item":  {topic, "a", 1, []change{{"cleanup.policy", add, "delete"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": "delete"}},
 		"subtract":                 {topic, "a", 1, []change{{"cleanup.policy", sub, "delete"}}, "", map[string]string{"retention.ms": "5", "cleanup.policy": ""}},
-		"append an invalid item":   {topic, "a", 1, []change{{"cleanup.policy", add, "foo"}}, "INVALID_CONFIG", own},
-		"append to a number":       {topic, "a", 1, []change{{"retention.ms", add, "1"}}, "INVALID_CONFIG", own},
-		"subtract from a number":   {topic, "a", 1, []change{{"retention.ms", sub, "1"}}, "INVALID_CONFIG", own},
-		"a key twice":              {topic, "a", 1, []change{{"retention.ms", set, "1"}, {"retention.ms", del, "null"}}, "INVALID_REQUEST", own},
-		"a resource twice":         {topic, "a", 2, []change{{"retention.ms", set, "1"}}, "INVALID_REQUEST", own},
-		"an unknown key":           {topic, "a", 1, []change{{"nope", set, "1"}}, "INVALID_CONFIG", own},
-		"append to an unknown key": {topic, "a", 1, []change{{"nope", add, "1"}}, "INVALID_CONFIG", own},
-		"delete an unknown key":    {topic, "a", 1, []change{{"nope", del, "null"}}, "", own},
-		"a bad value":              {topic, "a", 1, []change{{"retention.ms", set, "x"}}, "INVALID_CONFIG", own},
-		"null":                     {topic, "a", 1, []change{{"retention.ms", set, "null"}}, "INVALID_REQUEST", own},
-		"append null":              {topic, "a", 1, []change{{"cleanup.policy", add, "null"}}, "INVALID_REQUEST", own},
-		"an unknown operation":     {topic, "a", 1, []change{{"retention.ms", 7, "1"}}, "INVALID_REQUEST", own},
-		"nothing":                  {topic, "a", 1, nil, "", own},
-		"one bad of two":           {topic, "a", 1, []change{{"segment.bytes", set, "9"}, {"nope", set, "1"}}, "INVALID_CONFIG", own},
-		"an unknown topic":         {topic, "zz", 1, []change{{"retention.ms", set, "1"}}, "UNKNOWN_TOPIC_OR_PARTITION", own},
+		"append an invalid item":   {topic, "a", 1, []change{{"cleanup.policy", add, "foo"}}, "INVALID_CONFIG", unchanged},
+		"append to a number":       {topic, "a", 1, []change{{"retention.ms", add, "1"}}, "INVALID_CONFIG", unchanged},
+		"subtract from a number":   {topic, "a", 1, []change{{"retention.ms", sub, "1"}}, "INVALID_CONFIG", unchanged},
+		"a key twice":              {topic, "a", 1, []change{{"retention.ms", set, "1"}, {"retention.ms", del, "null"}}, "INVALID_REQUEST", unchanged},
+		"a resource twice":         {topic, "a", 2, []change{{"retention.ms", set, "1"}}, "INVALID_REQUEST", unchanged},
+		"an unknown key":           {topic, "a", 1, []change{{"nope", set, "1"}}, "INVALID_CONFIG", unchanged},
+		"append to an unknown key": {topic, "a", 1, []change{{"nope", add, "1"}}, "INVALID_CONFIG", unchanged},
+		"delete an unknown key":    {topic, "a", 1, []change{{"nope", del, "null"}}, "", unchanged},
+		"a bad value":              {topic, "a", 1, []change{{"retention.ms", set, "x"}}, "INVALID_CONFIG", unchanged},
+		"null":                     {topic, "a", 1, []change{{"retention.ms", set, "null"}}, "INVALID_REQUEST", unchanged},
+		"append null":              {topic, "a", 1, []change{{"cleanup.policy", add, "null"}}, "INVALID_REQUEST", unchanged},
+		"an unknown operation":     {topic, "a", 1, []change{{"retention.ms", 7, "1"}}, "INVALID_REQUEST", unchanged},
+		"nothing":                  {topic, "a", 1, nil, "", unchanged},
+		"one bad of two":           {topic, "a", 1, []change{{"segment.bytes", set, "9"}, {"nope", set, "1"}}, "INVALID_CONFIG", unchanged},
+		"an unknown topic":         {topic, "zz", 1, []change{{"retention.ms", set, "1"}}, "UNKNOWN_TOPIC_OR_PARTITION", unchanged},
 		"a broker":                 {broker, "1", 1, []change{{"log.retention.ms", set, "7"}}, "", map[string]string{"log.retention.ms": "7"}},
 		"all brokers":              {broker, "", 1, []change{{"log.retention.ms", set, "7"}}, "", map[string]string{"log.retention.ms": "7"}},
 		"a static broker key":      {broker, "1", 1, []change{{"num.partitions", set, "7"}}, "INVALID_REQUEST", nil},
@@ -417,11 +417,11 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		})
 	}
 	c := newCluster(t)
-	c.refuse = errors.New("boom")
+	c.proposeErr = errors.New("boom")
 	if got := c.incremental(false, broker, "1", 1, change{"log.retention.ms", set, "7"}); got[0] != "UNKNOWN_SERVER_ERROR" {
 		t.Fatal(got)
 	}
-	c.Authorizer = secret("a")
+	c.Authorizer = denyTopic("a")
 	if got := c.incremental(false, broker, "1", 1, change{"log.retention.ms", set, "7"}); got[0] != "CLUSTER_AUTHORIZATION_FAILED" {
 		t.Fatal(got)
 	}
@@ -434,7 +434,7 @@ func TestAlterConfigsReplacesEverything(t *testing.T) {
 	c.configure(r, "retention.ms", "5")
 	alter := func(validate bool, configs ...kmsg.AlterConfigsRequestResourceConfig) string {
 		req := &kmsg.AlterConfigsRequest{Version: 2, ValidateOnly: validate, Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "a", Configs: configs}}}
-		return code(ask[*kmsg.AlterConfigsResponse](t, admin.AlterConfigs(c.Deps), client(), req).Resources[0].ErrorCode)
+		return code(roundTrip[*kmsg.AlterConfigsResponse](t, admin.AlterConfigs(c.Deps), client(), req).Resources[0].ErrorCode)
 	}
 	bytes := kmsg.AlterConfigsRequestResourceConfig{Name: "segment.bytes", Value: new("9")}
 	for _, step := range []struct {

@@ -25,10 +25,10 @@ func ElectLeaders(d Deps) route.Route {
 		}
 		return route.Go(ctx, func(ctx context.Context) {
 			img := d.Image()
-			all := partitionAnswers{image: img}
-			whole := req.Topics == nil
-			if whole {
-				req.Topics = needed(img, req.ElectionType)
+			all := partitionResults{image: img}
+			allPartitions := req.Topics == nil
+			if allPartitions {
+				req.Topics = electionCandidates(img, req.ElectionType)
 			}
 			cmd := metadata.ElectLeaders{Unclean: req.ElectionType == unclean}
 			for _, t := range req.Topics {
@@ -39,36 +39,36 @@ func ElectLeaders(d Deps) route.Route {
 					one := &out.Partitions[i]
 					*one = kmsg.NewElectLeadersResponseTopicPartition()
 					one.Partition = p
-					all.add(t.Topic, p, func(err error) { d.fill(err, &one.ErrorCode, &one.ErrorMessage) })
+					all.add(t.Topic, p, func(err error) { d.setError(err, &one.ErrorCode, &one.ErrorMessage) })
 				}
 				resp.Topics = append(resp.Topics, out)
 			}
 			cmd.Partitions = all.ids
-			if len(all.ids) == 0 && !whole {
+			if len(all.ids) == 0 && !allPartitions {
 				return
 			}
 			r, err := d.propose(ctx, req.TimeoutMillis, cmd) // even with no partitions: this broker may not know of dead leaders
-			if whole && err != nil {
-				resp.Topics = []kmsg.ElectLeadersResponseTopic{d.undecided(err)}
+			if allPartitions && err != nil {
+				resp.Topics = []kmsg.ElectLeadersResponseTopic{d.quorumError(err)}
 				return
 			}
-			all.take(r, err)
+			all.reportAll(r, err)
 		})
 	})
 }
 
 // quorumError reports a failed election for all partitions as a single error on the metadata partition, whose missing
 // leader blocks all the others. The response has no top-level error message field to use instead.
-func (d *Deps) undecided(err error) kmsg.ElectLeadersResponseTopic {
+func (d *Deps) quorumError(err error) kmsg.ElectLeadersResponseTopic {
 	t, p := kmsg.NewElectLeadersResponseTopic(), kmsg.NewElectLeadersResponseTopicPartition()
-	d.fill(err, &p.ErrorCode, &p.ErrorMessage)
+	d.setError(err, &p.ErrorCode, &p.ErrorMessage)
 	t.Topic, t.Partitions = metadata.ClusterMetadata, append(t.Partitions, p)
 	return t
 }
 
 // electionCandidates returns the partitions that need an election. As in Kafka, topics with no such partition are
 // included too.
-func needed(img *metadata.Image, kind int8) []kmsg.ElectLeadersRequestTopic {
+func electionCandidates(img *metadata.Image, kind int8) []kmsg.ElectLeadersRequestTopic {
 	var topics []kmsg.ElectLeadersRequestTopic
 	for _, t := range img.Topics() {
 		out := kmsg.NewElectLeadersRequestTopic()
@@ -84,26 +84,26 @@ func needed(img *metadata.Image, kind int8) []kmsg.ElectLeadersRequestTopic {
 }
 
 // partitionResults tracks the partitions of one command, with a callback to report the result of each.
-type partitionAnswers struct {
-	image *metadata.Image
-	ids   []metadata.PartitionID
-	tell  []func(err error)
+type partitionResults struct {
+	image     *metadata.Image
+	ids       []metadata.PartitionID
+	reporters []func(err error)
 }
 
 // add adds a partition to the command, or immediately reports that it does not exist.
-func (a *partitionAnswers) add(topic string, partition int32, tell func(err error)) {
+func (a *partitionResults) add(topic string, partition int32, report func(err error)) {
 	if _, ok := a.image.Partition(topic, partition); !ok {
-		tell(metadata.Refuse(kerr.UnknownTopicOrPartition, "partition %d of topic %q does not exist", partition, topic))
+		report(metadata.Refuse(kerr.UnknownTopicOrPartition, "partition %d of topic %q does not exist", partition, topic))
 		return
 	}
 	t, _ := a.image.Topic(topic)
 	a.ids = append(a.ids, metadata.PartitionID{Topic: t.ID, Partition: partition})
-	a.tell = append(a.tell, tell)
+	a.reporters = append(a.reporters, report)
 }
 
 // reportAll reports the command's result for each partition.
-func (a *partitionAnswers) take(r metadata.Result, err error) {
-	for i, tell := range a.tell {
-		tell(proposed(r, err, i))
+func (a *partitionResults) reportAll(r metadata.Result, err error) {
+	for i, report := range a.reporters {
+		report(itemError(r, err, i))
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-func TestElectLeadersTellsOfEachPartition(t *testing.T) {
+func TestElectLeadersReportsEachPartition(t *testing.T) {
 	c := newCluster(t)
 	c.register(2)
 	c.must(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "a", ID: metadata.ID{1}, Assignments: [][]int32{{1, 2}, {2}}}, {Name: "b", ID: metadata.ID{2}, Assignments: [][]int32{{1}}}}})
@@ -38,7 +38,7 @@ func TestElectLeadersTellsOfEachPartition(t *testing.T) {
 		{fence(1, false), one[:1], 0, "a 0:PREFERRED_LEADER_NOT_AVAILABLE 1:ELECTION_NOT_NEEDED 2:UNKNOWN_TOPIC_OR_PARTITION -1:UNKNOWN_TOPIC_OR_PARTITION "},
 	} {
 		tc.before()
-		resp := ask[*kmsg.ElectLeadersResponse](t, admin.ElectLeaders(c.Deps), client(), &kmsg.ElectLeadersRequest{Version: 2, ElectionType: tc.kind, Topics: tc.topics})
+		resp := roundTrip[*kmsg.ElectLeadersResponse](t, admin.ElectLeaders(c.Deps), client(), &kmsg.ElectLeadersRequest{Version: 2, ElectionType: tc.kind, Topics: tc.topics})
 		got := ""
 		for _, topic := range resp.Topics {
 			got += topic.Topic + " "
@@ -52,10 +52,10 @@ func TestElectLeadersTellsOfEachPartition(t *testing.T) {
 	}
 }
 
-func TestElectLeadersIsForThoseWhoMayAlterTheCluster(t *testing.T) {
+func TestElectLeadersRequiresAlterOnCluster(t *testing.T) {
 	c := newCluster(t)
-	c.Authorizer = secret("")
-	resp := ask[*kmsg.ElectLeadersResponse](t, admin.ElectLeaders(c.Deps), client(), &kmsg.ElectLeadersRequest{Version: 2})
+	c.Authorizer = denyTopic("")
+	resp := roundTrip[*kmsg.ElectLeadersResponse](t, admin.ElectLeaders(c.Deps), client(), &kmsg.ElectLeadersRequest{Version: 2})
 	if code(resp.ErrorCode) != "CLUSTER_AUTHORIZATION_FAILED" || len(resp.Topics) != 0 {
 		t.Errorf("%+v", resp)
 	}

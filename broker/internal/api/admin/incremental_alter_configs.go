@@ -14,17 +14,17 @@ import (
 func IncrementalAlterConfigs(d Deps) route.Route {
 	return route.New(0, 1, func(ctx context.Context, s *route.Session, req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) {
-			asked := make([]alteration, len(req.Resources))
+			requested := make([]alteration, len(req.Resources))
 			for i, r := range req.Resources {
-				asked[i] = alteration{kind: r.ResourceType, name: r.ResourceName}
+				requested[i] = alteration{kind: r.ResourceType, name: r.ResourceName}
 				for _, c := range r.Configs {
-					asked[i].steps = append(asked[i].steps, step{key: c.Name, op: metadata.Op(c.Op), value: c.Value})
+					requested[i].changes = append(requested[i].changes, keyChange{key: c.Name, op: metadata.Op(c.Op), value: c.Value})
 				}
 			}
-			for i, err := range d.alter(ctx, s, asked, req.ValidateOnly) {
+			for i, err := range d.alter(ctx, s, requested, req.ValidateOnly) {
 				out := kmsg.NewIncrementalAlterConfigsResponseResource()
-				out.ResourceType, out.ResourceName = asked[i].kind, asked[i].name
-				d.fill(err, &out.ErrorCode, &out.ErrorMessage)
+				out.ResourceType, out.ResourceName = requested[i].kind, requested[i].name
+				d.setError(err, &out.ErrorCode, &out.ErrorMessage)
 				resp.Resources = append(resp.Resources, out)
 			}
 		})

@@ -24,7 +24,7 @@ func ListConfigResources(d Deps) route.Route {
 			return nil
 		}
 		for _, t := range req.ResourceTypes {
-			if !slices.Contains(listed(), kmsg.ConfigResourceType(t)) {
+			if !slices.Contains(configResourceTypes(), kmsg.ConfigResourceType(t)) {
 				resp.ErrorCode = kerr.UnsupportedVersion.Code
 				return nil
 			}
@@ -35,7 +35,7 @@ func ListConfigResources(d Deps) route.Route {
 			resp.ConfigResources = append(resp.ConfigResources, r)
 		}
 		img := d.Image()
-		for _, t := range listed() {
+		for _, t := range configResourceTypes() {
 			if len(req.ResourceTypes) > 0 && !slices.Contains(req.ResourceTypes, int8(t)) {
 				continue
 			}
@@ -55,7 +55,7 @@ func ListConfigResources(d Deps) route.Route {
 }
 
 // configResourceTypes returns the resource types that a request may list.
-func listed() []kmsg.ConfigResourceType {
+func configResourceTypes() []kmsg.ConfigResourceType {
 	return []kmsg.ConfigResourceType{
 		kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger,
 		kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeGroupConfig,

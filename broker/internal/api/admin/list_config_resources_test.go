@@ -15,7 +15,7 @@ func TestListConfigResources(t *testing.T) {
 	c.topic("a", 1)
 	c.topic("b", 1)
 	list := func(version int16, types ...int8) string {
-		resp := ask[*kmsg.ListConfigResourcesResponse](t, admin.ListConfigResources(c.Deps), client(), &kmsg.ListConfigResourcesRequest{Version: version, ResourceTypes: types})
+		resp := roundTrip[*kmsg.ListConfigResourcesResponse](t, admin.ListConfigResources(c.Deps), client(), &kmsg.ListConfigResourcesRequest{Version: version, ResourceTypes: types})
 		got := code(resp.ErrorCode)
 		for _, r := range resp.ConfigResources {
 			got += fmt.Sprintf(" %d:%s", r.Type, r.Name)
@@ -38,7 +38,7 @@ func TestListConfigResources(t *testing.T) {
 			t.Errorf("v%d %v: %q, want %q", tc.version, tc.types, got, tc.want)
 		}
 	}
-	c.Authorizer = secret("")
+	c.Authorizer = denyTopic("")
 	if got := list(1); got != "CLUSTER_AUTHORIZATION_FAILED" {
 		t.Error(got)
 	}

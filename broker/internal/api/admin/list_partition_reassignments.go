@@ -15,19 +15,19 @@ func ListPartitionReassignments(d Deps) route.Route {
 	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.ListPartitionReassignmentsRequest, resp *kmsg.ListPartitionReassignmentsResponse) *route.Pending {
 		resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Describe); err != nil {
-			d.fill(err, &resp.ErrorCode, &resp.ErrorMessage)
+			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil
 		}
 		img := d.Image()
 		if req.Topics == nil {
 			for _, t := range img.Topics() {
-				resp.Topics = appendMoving(resp.Topics, t, func(int32) bool { return true })
+				resp.Topics = appendReassigning(resp.Topics, t, func(int32) bool { return true })
 			}
 			return nil
 		}
-		for _, asked := range req.Topics {
-			if t, ok := img.Topic(asked.Topic); ok {
-				resp.Topics = appendMoving(resp.Topics, t, func(p int32) bool { return slices.Contains(asked.Partitions, p) })
+		for _, requested := range req.Topics {
+			if t, ok := img.Topic(requested.Topic); ok {
+				resp.Topics = appendReassigning(resp.Topics, t, func(p int32) bool { return slices.Contains(requested.Partitions, p) })
 			}
 		}
 		return nil
@@ -35,16 +35,16 @@ func ListPartitionReassignments(d Deps) route.Route {
 }
 
 // appendReassigning appends a topic with its partitions that are being reassigned, if it has any.
-func appendMoving(to []kmsg.ListPartitionReassignmentsResponseTopic, t *metadata.Topic, asked func(p int32) bool) []kmsg.ListPartitionReassignmentsResponseTopic {
+func appendReassigning(to []kmsg.ListPartitionReassignmentsResponseTopic, t *metadata.Topic, requested func(p int32) bool) []kmsg.ListPartitionReassignmentsResponseTopic {
 	out := kmsg.NewListPartitionReassignmentsResponseTopic()
 	out.Topic = t.Name
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
-		if len(p.Adding)+len(p.Removing) == 0 || !asked(int32(i)) {
+		if len(p.Adding)+len(p.Removing) == 0 || !requested(int32(i)) {
 			continue
 		}
 		one := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
-		one.Partition, one.Replicas, one.AddingReplicas, one.RemovingReplicas = int32(i), own(p.Replicas), own(p.Adding), own(p.Removing)
+		one.Partition, one.Replicas, one.AddingReplicas, one.RemovingReplicas = int32(i), cloneIDs(p.Replicas), cloneIDs(p.Adding), cloneIDs(p.Removing)
 		out.Partitions = append(out.Partitions, one)
 	}
 	if len(out.Partitions) == 0 {

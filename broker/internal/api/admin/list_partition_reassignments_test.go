@@ -9,13 +9,13 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-func TestPartitionsOnTheirWayAreListed(t *testing.T) {
+func TestListPartitionReassignments(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 1)
 	c.register(2)
 	moving := 0
 	list := func(topics ...kmsg.ListPartitionReassignmentsRequestTopic) string {
-		resp := ask[*kmsg.ListPartitionReassignmentsResponse](t, admin.ListPartitionReassignments(c.Deps), client(), &kmsg.ListPartitionReassignmentsRequest{Topics: topics})
+		resp := roundTrip[*kmsg.ListPartitionReassignmentsResponse](t, admin.ListPartitionReassignments(c.Deps), client(), &kmsg.ListPartitionReassignmentsRequest{Topics: topics})
 		if len(resp.Topics) != moving {
 			t.Errorf("%+v", resp)
 		}
@@ -31,7 +31,7 @@ func TestPartitionsOnTheirWayAreListed(t *testing.T) {
 	list(kmsg.ListPartitionReassignmentsRequestTopic{Topic: "a", Partitions: []int32{0}})
 	moving = 0
 	list(kmsg.ListPartitionReassignmentsRequestTopic{Topic: "a", Partitions: []int32{1}}, kmsg.ListPartitionReassignmentsRequestTopic{Topic: "b"})
-	c.Authorizer = secret("")
+	c.Authorizer = denyTopic("")
 	if got := list(); got != "CLUSTER_AUTHORIZATION_FAILED" {
 		t.Error(got)
 	}

@@ -19,55 +19,55 @@ import (
 // clients retry after 0.1 to 1 s and kafka-go's Writer fail.
 func Metadata(d Deps) route.Route {
 	return route.New(0, 13, func(ctx context.Context, s *route.Session, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) *route.Pending {
-		a := metadataAnswer{d: &d, s: s, req: req, resp: resp}
-		missing := a.missing()
-		if len(missing) == 0 && !d.several() {
+		a := metadataBuilder{d: &d, s: s, req: req, resp: resp}
+		missing := a.missingTopics()
+		if len(missing) == 0 && !d.multiBroker() {
 			a.fill(d.Image(), nil)
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, freshMetadataTimeout)
 			defer cancel()
 			var failed map[string]error
 			if len(missing) > 0 {
 				failed = d.Ensure(ctx, missing...)
 			}
-			a.settle(ctx)
+			a.awaitFresh(ctx)
 			a.fill(d.Image(), failed)
 		})
 	})
 }
 
-type metadataAnswer struct {
+type metadataBuilder struct {
 	d    *Deps
 	s    *route.Session
 	req  *kmsg.MetadataRequest
 	resp *kmsg.MetadataResponse
-	gone []int32 // brokers that have just died and are no longer reported as leaders
+	dead []int32 // brokers that have just died and are no longer reported as leaders
 }
 
 // allTopics reports whether the request is for all topics. v0 has no null array and uses an empty one instead.
-func (a *metadataAnswer) all() bool {
+func (a *metadataBuilder) allTopics() bool {
 	return a.req.Topics == nil || a.req.Version == 0 && len(a.req.Topics) == 0
 }
 
 // missingTopics returns the topics to auto-create. It excludes __transaction_state, which is only created once a
 // transaction coordinator is needed.
-func (a *metadataAnswer) missing() []string {
+func (a *metadataBuilder) missingTopics() []string {
 	img := a.d.Image()
 	if a.req.Version >= 4 && !a.req.AllowAutoTopicCreation || !a.d.brokerBool(img, "auto.create.topics.enable") {
 		return nil
 	}
 	var names []string
-	asked := map[string]bool{}
+	requested := map[string]bool{}
 	for i := range a.req.Topics {
 		t := &a.req.Topics[i]
-		if t.Topic == nil || t.TopicID != (metadata.ID{}) || asked[*t.Topic] || *t.Topic == metadata.TransactionState {
+		if t.Topic == nil || t.TopicID != (metadata.ID{}) || requested[*t.Topic] || *t.Topic == metadata.TransactionState {
 			continue
 		}
 		name := *t.Topic
-		asked[name] = true
-		if _, ok := img.Topic(name); !ok && metadata.CheckName(name) == nil && a.mayCreate(name) {
+		requested[name] = true
+		if _, ok := img.Topic(name); !ok && metadata.CheckName(name) == nil && a.canCreate(name) {
 			names = append(names, name)
 		}
 	}
@@ -75,27 +75,27 @@ func (a *metadataAnswer) missing() []string {
 }
 
 // awaitFresh waits while the metadata of the requested topics may be stale.
-func (a *metadataAnswer) settle(ctx context.Context) {
-	a.d.settle(ctx, func(img *metadata.Image, gone []int32) bool {
-		a.gone = gone
-		return a.bereft(img) || a.unknown(img) && a.d.Current(ctx) != nil
+func (a *metadataBuilder) awaitFresh(ctx context.Context) {
+	a.d.awaitFresh(ctx, func(img *metadata.Image, dead []int32) bool {
+		a.dead = dead
+		return a.hasDeadLeader(img) || a.hasUnknownTopic(img) && a.d.Current(ctx) != nil
 	})
 }
 
 // hasUnknownTopic reports whether a requested topic is unknown here but may have just been created via another broker.
-func (a *metadataAnswer) unknown(img *metadata.Image) bool {
+func (a *metadataBuilder) hasUnknownTopic(img *metadata.Image) bool {
 	return a.d.Current != nil && slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return lookup(img, keyOf(&t)) == nil })
 }
 
 // hasDeadLeader reports whether the leader of a requested partition has died and no successor is known yet.
-func (a *metadataAnswer) bereft(img *metadata.Image) bool {
-	if len(a.gone) == 0 {
+func (a *metadataBuilder) hasDeadLeader(img *metadata.Image) bool {
+	if len(a.dead) == 0 {
 		return false
 	}
 	led := func(t *metadata.Topic) bool {
-		return t != nil && slices.ContainsFunc(t.Partitions, func(p metadata.Partition) bool { return slices.Contains(a.gone, p.Leader) })
+		return t != nil && slices.ContainsFunc(t.Partitions, func(p metadata.Partition) bool { return slices.Contains(a.dead, p.Leader) })
 	}
-	if a.all() {
+	if a.allTopics() {
 		return slices.ContainsFunc(img.Topics(), led)
 	}
 	return slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return led(lookup(img, keyOf(&t))) })
@@ -113,17 +113,17 @@ func lookup(img *metadata.Image, k topicKey) *metadata.Topic {
 	return t
 }
 
-func (a *metadataAnswer) mayCreate(name string) bool {
+func (a *metadataBuilder) canCreate(name string) bool {
 	auth := a.d.Authorizer
 	return auth.Authorize(a.s, route.Describe, route.Topic, name) &&
 		(auth.Authorize(a.s, route.Create, route.Cluster, route.ClusterName) || auth.Authorize(a.s, route.Create, route.Topic, name))
 }
 
 // fill builds the response from a single image. failed holds the errors of topics that could not be created.
-func (a *metadataAnswer) fill(img *metadata.Image, failed map[string]error) {
+func (a *metadataBuilder) fill(img *metadata.Image, failed map[string]error) {
 	resp := a.resp
 	cluster := img.ClusterID()
-	resp.ClusterID, resp.ControllerID, resp.AuthorizedOperations = &cluster, a.d.NodeID, notAsked
+	resp.ClusterID, resp.ControllerID, resp.AuthorizedOperations = &cluster, a.d.NodeID, operationsOmitted
 	if a.req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = a.d.clusterOperations(a.s)
 	}
@@ -136,7 +136,7 @@ func (a *metadataAnswer) fill(img *metadata.Image, failed map[string]error) {
 		}
 	}
 	resp.Topics = []kmsg.MetadataResponseTopic{}
-	if a.all() {
+	if a.allTopics() {
 		for _, t := range img.Topics() {
 			if a.d.Authorizer.Authorize(a.s, route.Describe, route.Topic, t.Name) {
 				resp.Topics = append(resp.Topics, a.topic(img, t))
@@ -144,12 +144,12 @@ func (a *metadataAnswer) fill(img *metadata.Image, failed map[string]error) {
 		}
 		return
 	}
-	answered := map[topicKey]bool{}
+	seen := map[topicKey]bool{}
 	for i := range a.req.Topics {
 		key := keyOf(&a.req.Topics[i])
-		if !answered[key] {
-			answered[key] = true
-			resp.Topics = append(resp.Topics, a.asked(img, key, failed[key.name]))
+		if !seen[key] {
+			seen[key] = true
+			resp.Topics = append(resp.Topics, a.requestedTopic(img, key, failed[key.name]))
 		}
 	}
 }
@@ -170,35 +170,35 @@ func keyOf(t *kmsg.MetadataRequestTopic) topicKey {
 }
 
 // requestedTopic returns the response entry for one requested topic. createErr is set if auto-creation failed.
-func (a *metadataAnswer) asked(img *metadata.Image, k topicKey, created error) kmsg.MetadataResponseTopic {
+func (a *metadataBuilder) requestedTopic(img *metadata.Image, k topicKey, createErr error) kmsg.MetadataResponseTopic {
 	byID := k.id != (metadata.ID{})
 	if byID && a.req.Version < 12 || !byID && !k.named {
-		return a.refuse(k, kerr.InvalidRequest)
+		return a.failedTopic(k, kerr.InvalidRequest)
 	}
 	if byID {
 		t, ok := img.TopicByID(k.id)
 		if !ok || !a.d.Authorizer.Authorize(a.s, route.Describe, route.Topic, t.Name) {
-			return a.refuse(topicKey{id: k.id}, kerr.UnknownTopicID)
+			return a.failedTopic(topicKey{id: k.id}, kerr.UnknownTopicID)
 		}
 		return a.topic(img, t)
 	}
 	if err := route.AuthorizeTopic(a.d.Authorizer, a.s, route.Describe, k.name); err != nil {
-		return a.refuse(k, err)
+		return a.failedTopic(k, err)
 	}
 	if t, ok := img.Topic(k.name); ok {
 		return a.topic(img, t)
 	}
 	if err := metadata.CheckName(k.name); err != nil {
-		return a.refuse(k, err)
+		return a.failedTopic(k, err)
 	}
-	if created != nil {
-		return a.refuse(k, created)
+	if createErr != nil {
+		return a.failedTopic(k, createErr)
 	}
-	return a.refuse(k, kerr.UnknownTopicOrPartition)
+	return a.failedTopic(k, kerr.UnknownTopicOrPartition)
 }
 
 // failedTopic returns the response entry for a topic that cannot be described.
-func (a *metadataAnswer) refuse(k topicKey, err error) kmsg.MetadataResponseTopic {
+func (a *metadataBuilder) failedTopic(k topicKey, err error) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.ErrorCode, out.TopicID = route.LogCode(a.d.Logger, err), k.id
 	out.Partitions = []kmsg.MetadataResponseTopicPartition{}
@@ -211,9 +211,9 @@ func (a *metadataAnswer) refuse(k topicKey, err error) kmsg.MetadataResponseTopi
 }
 
 // topic returns the response entry for an existing topic.
-func (a *metadataAnswer) topic(img *metadata.Image, t *metadata.Topic) kmsg.MetadataResponseTopic {
+func (a *metadataBuilder) topic(img *metadata.Image, t *metadata.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
-	out.Topic, out.TopicID, out.IsInternal, out.AuthorizedOperations = &t.Name, t.ID, t.Internal, notAsked
+	out.Topic, out.TopicID, out.IsInternal, out.AuthorizedOperations = &t.Name, t.ID, t.Internal, operationsOmitted
 	if a.req.IncludeTopicAuthorizedOperations {
 		out.AuthorizedOperations = a.d.topicOperations(a.s, t.Name)
 	}
@@ -221,12 +221,12 @@ func (a *metadataAnswer) topic(img *metadata.Image, t *metadata.Topic) kmsg.Meta
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		err := leaderError(img, p, a.s.Listener)
-		if slices.Contains(a.gone, p.Leader) {
+		if slices.Contains(a.dead, p.Leader) {
 			err = kerr.LeaderNotAvailable
 		}
 		q := kmsg.NewMetadataResponseTopicPartition()
 		q.ErrorCode, q.Partition, q.Leader, q.LeaderEpoch = route.Code(err), int32(i), p.Leader, p.LeaderEpoch
-		q.Replicas, q.ISR, q.OfflineReplicas = own(p.Replicas), own(p.ISR), offlineReplicas(img, p)
+		q.Replicas, q.ISR, q.OfflineReplicas = cloneIDs(p.Replicas), cloneIDs(p.ISR), offlineReplicas(img, p)
 		if err != nil {
 			q.Leader = -1
 		}

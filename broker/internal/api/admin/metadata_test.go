@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-func named(names ...string) []kmsg.MetadataRequestTopic {
+func topicsNamed(names ...string) []kmsg.MetadataRequestTopic {
 	topics := []kmsg.MetadataRequestTopic{}
 	for _, name := range names {
 		topics = append(topics, kmsg.MetadataRequestTopic{Topic: &name})
@@ -24,7 +24,7 @@ func named(names ...string) []kmsg.MetadataRequestTopic {
 }
 
 // topicErrors returns the name and error of each topic in a response.
-func shownTopics(resp *kmsg.MetadataResponse) []string {
+func topicErrors(resp *kmsg.MetadataResponse) []string {
 	out := []string{}
 	for _, t := range resp.Topics {
 		name := "?"
@@ -36,7 +36,7 @@ func shownTopics(resp *kmsg.MetadataResponse) []string {
 	return out
 }
 
-func TestMetadataNamesTopicsAsTheVersionAsks(t *testing.T) {
+func TestMetadataTopicSelectionByVersion(t *testing.T) {
 	c := newCluster(t)
 	id := c.topic("a", 2).ID
 	c.topic("b", 1)
@@ -46,13 +46,13 @@ func TestMetadataNamesTopicsAsTheVersionAsks(t *testing.T) {
 		topics  []kmsg.MetadataRequestTopic
 		want    []string
 	}{
-		"v0 empty is all":          {0, named(), []string{"__consumer_offsets ", "a ", "b "}},
-		"v1 empty is none":         {1, named(), []string{}},
+		"v0 empty is all":          {0, topicsNamed(), []string{"__consumer_offsets ", "a ", "b "}},
+		"v1 empty is none":         {1, topicsNamed(), []string{}},
 		"v1 null is all":           {1, nil, []string{"__consumer_offsets ", "a ", "b "}},
 		"v13 null is all":          {13, nil, []string{"__consumer_offsets ", "a ", "b "}},
-		"duplicate names":          {9, named("b", "a", "b"), []string{"b ", "a "}},
-		"invalid names":            {9, named("", "x y", "."), []string{" INVALID_TOPIC_EXCEPTION", "x y INVALID_TOPIC_EXCEPTION", ". INVALID_TOPIC_EXCEPTION"}},
-		"unknown without creation": {9, named("zz"), []string{"zz UNKNOWN_TOPIC_OR_PARTITION"}},
+		"duplicate names":          {9, topicsNamed("b", "a", "b"), []string{"b ", "a "}},
+		"invalid names":            {9, topicsNamed("", "x y", "."), []string{" INVALID_TOPIC_EXCEPTION", "x y INVALID_TOPIC_EXCEPTION", ". INVALID_TOPIC_EXCEPTION"}},
+		"unknown without creation": {9, topicsNamed("zz"), []string{"zz UNKNOWN_TOPIC_OR_PARTITION"}},
 		"by id":                    {12, []kmsg.MetadataRequestTopic{{TopicID: id}}, []string{"a "}},
 		"by unknown id":            {12, []kmsg.MetadataRequestTopic{{TopicID: [16]byte{1}}}, []string{"? UNKNOWN_TOPIC_ID"}},
 		"id wins over name":        {12, []kmsg.MetadataRequestTopic{{Topic: new("b"), TopicID: id}}, []string{"a "}},
@@ -61,8 +61,8 @@ func TestMetadataNamesTopicsAsTheVersionAsks(t *testing.T) {
 		"v10 null name":            {10, []kmsg.MetadataRequestTopic{{}}, []string{" INVALID_REQUEST"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: tc.version, Topics: tc.topics})
-			if diff := cmp.Diff(tc.want, shownTopics(resp)); diff != "" {
+			resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: tc.version, Topics: tc.topics})
+			if diff := cmp.Diff(tc.want, topicErrors(resp)); diff != "" {
 				t.Fatal(diff)
 			}
 		})
@@ -70,7 +70,7 @@ func TestMetadataNamesTopicsAsTheVersionAsks(t *testing.T) {
 }
 
 // TestMetadataWaitsForFreshMetadata covers the wait that spares clients a retry, which takes them seconds.
-func TestMetadataWaitsForNewsOfOtherBrokers(t *testing.T) {
+func TestMetadataWaitsForFreshMetadata(t *testing.T) {
 	c := newCluster(t)
 	c.register(2)
 	c.must(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "led", ID: metadata.ID{7}, Assignments: [][]int32{{2, 1}}}}})
@@ -91,10 +91,10 @@ func TestMetadataWaitsForNewsOfOtherBrokers(t *testing.T) {
 		}
 		return nil
 	}
-	died := []int32{}
-	c.Vanished = func(context.Context) []int32 { return died }
+	dead := []int32{}
+	c.Vanished = func(context.Context) []int32 { return dead }
 	topic := func(name string) kmsg.MetadataResponseTopic {
-		return ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 9, Topics: named(name)}).Topics[0]
+		return roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 9, Topics: topicsNamed(name)}).Topics[0]
 	}
 	if got := topic("new"); got.ErrorCode != 0 || current != 3 || waited != 2 {
 		t.Errorf("topic created via another broker: %s, after %d catch-ups and %d waits", code(got.ErrorCode), current, waited)
@@ -105,7 +105,7 @@ func TestMetadataWaitsForNewsOfOtherBrokers(t *testing.T) {
 	if got := topic("led"); got.Partitions[0].Leader != 2 || waited != 2 {
 		t.Errorf("broker %d leads, after %d waits; want 2 immediately", got.Partitions[0].Leader, waited)
 	}
-	died = []int32{2}
+	dead = []int32{2}
 	if got := topic("new"); got.Partitions[0].Leader != 1 || waited != 2 {
 		t.Errorf("the death of an unrelated broker delayed the response")
 	}
@@ -114,13 +114,13 @@ func TestMetadataWaitsForNewsOfOtherBrokers(t *testing.T) {
 	}
 }
 
-func TestMetadataShowsLeadersOfTheListener(t *testing.T) {
+func TestMetadataUsesTheSessionListener(t *testing.T) {
 	c := newCluster(t)
 	c.register(2)
 	c.topic("a", 1)
 	c.must(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "b", ID: metadata.ID{7}, Assignments: [][]int32{{2, 1}}}}})
 	for listener, hosts := range map[string][]string{"PLAINTEXT": {"inside", "inside"}, "PUBLIC": {"outside", "outside"}, "": {"inside", "inside"}, "OTHER": nil} {
-		resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), &route.Session{Listener: listener}, &kmsg.MetadataRequest{Version: 12})
+		resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), &route.Session{Listener: listener}, &kmsg.MetadataRequest{Version: 12})
 		var got []string
 		for _, b := range resp.Brokers {
 			got = append(got, b.Host)
@@ -140,7 +140,7 @@ func TestMetadataShowsLeadersOfTheListener(t *testing.T) {
 			t.Errorf("cluster %q, controller %d", *resp.ClusterID, resp.ControllerID)
 		}
 	}
-	resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12})
+	resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12})
 	if resp.Brokers[0].Rack != nil || *resp.Brokers[1].Rack != "r2" {
 		t.Error("racks")
 	}
@@ -150,17 +150,17 @@ func TestMetadataOfAPartitionThatIsOfflineHasNoLeader(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 2)
 	c.img = c.img.Offline(map[metadata.TopicPartition]bool{{Topic: "a", Partition: 1}: true})
-	resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12, Topics: named("a")})
+	resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12, Topics: topicsNamed("a")})
 	p := resp.Topics[0].Partitions
 	if p[0].ErrorCode != 0 || p[0].Leader != 1 || p[1].ErrorCode != kerr.LeaderNotAvailable.Code || p[1].Leader != -1 || !cmp.Equal(p[1].OfflineReplicas, []int32{1}) {
 		t.Fatalf("%+v", p)
 	}
 }
 
-func TestMetadataCreatesAndAnswersAtOnce(t *testing.T) {
+func TestMetadataReturnsAutoCreatedTopics(t *testing.T) {
 	c := newCluster(t)
-	resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 13, Topics: named("x", "bad name", "y", "x", "__transaction_state"), AllowAutoTopicCreation: true})
-	if diff := cmp.Diff([]string{"x ", "bad name INVALID_TOPIC_EXCEPTION", "y ", "__transaction_state UNKNOWN_TOPIC_OR_PARTITION"}, shownTopics(resp)); diff != "" {
+	resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 13, Topics: topicsNamed("x", "bad name", "y", "x", "__transaction_state"), AllowAutoTopicCreation: true})
+	if diff := cmp.Diff([]string{"x ", "bad name INVALID_TOPIC_EXCEPTION", "y ", "__transaction_state UNKNOWN_TOPIC_OR_PARTITION"}, topicErrors(resp)); diff != "" {
 		t.Fatal(diff)
 	}
 	if got := len(resp.Topics[0].Partitions); got != 2 || resp.Topics[0].Partitions[0].Leader != 1 {
@@ -169,13 +169,13 @@ func TestMetadataCreatesAndAnswersAtOnce(t *testing.T) {
 	if c.proposals != 2 {
 		t.Fatalf("%d proposals, want one for both topics", c.proposals-1)
 	}
-	old := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 3, Topics: named("z")})
-	if diff := cmp.Diff([]string{"z "}, shownTopics(old)); diff != "" {
+	old := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 3, Topics: topicsNamed("z")})
+	if diff := cmp.Diff([]string{"z "}, topicErrors(old)); diff != "" {
 		t.Fatalf("before v4 creation is implied: %s", diff)
 	}
 }
 
-func TestMetadataCreatesNothingWhereItMayNot(t *testing.T) {
+func TestMetadataAutoCreationErrors(t *testing.T) {
 	for name, tc := range map[string]struct {
 		prepare func(*cluster)
 		want    string
@@ -184,57 +184,57 @@ func TestMetadataCreatesNothingWhereItMayNot(t *testing.T) {
 		"create denied": {func(c *cluster) {
 			c.Authorizer = denied(func(op route.Operation, _ route.ResourceType, _ string) bool { return op == route.Create })
 		}, "x UNKNOWN_TOPIC_OR_PARTITION"},
-		"describe denied":  {func(c *cluster) { c.Authorizer = secret("x") }, "x TOPIC_AUTHORIZATION_FAILED"},
-		"no controller":    {func(c *cluster) { c.refuse = kerr.NotController }, "x NOT_CONTROLLER"},
-		"an unknown error": {func(c *cluster) { c.refuse = errors.New("boom") }, "x UNKNOWN_SERVER_ERROR"},
+		"describe denied":  {func(c *cluster) { c.Authorizer = denyTopic("x") }, "x TOPIC_AUTHORIZATION_FAILED"},
+		"no controller":    {func(c *cluster) { c.proposeErr = kerr.NotController }, "x NOT_CONTROLLER"},
+		"an unknown error": {func(c *cluster) { c.proposeErr = errors.New("boom") }, "x UNKNOWN_SERVER_ERROR"},
 		"a colliding name": {func(c *cluster) { c.topic("a.b", 1) }, "a_b INVALID_TOPIC_EXCEPTION"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			tc.prepare(c)
-			asked := "x"
+			requested := "x"
 			if name == "a colliding name" {
-				asked = "a_b"
+				requested = "a_b"
 			}
-			resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 13, Topics: named(asked), AllowAutoTopicCreation: true})
-			if diff := cmp.Diff([]string{tc.want}, shownTopics(resp)); diff != "" {
+			resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 13, Topics: topicsNamed(requested), AllowAutoTopicCreation: true})
+			if diff := cmp.Diff([]string{tc.want}, topicErrors(resp)); diff != "" {
 				t.Fatal(diff)
 			}
 		})
 	}
 }
 
-func TestMetadataHidesTopicsThatOneMayNotSee(t *testing.T) {
+func TestMetadataHidesUnauthorizedTopics(t *testing.T) {
 	c := newCluster(t)
 	id := c.topic("hidden", 1).ID
 	c.topic("open", 1)
-	c.Authorizer = secret("hidden")
-	all := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12})
-	if diff := cmp.Diff([]string{"open "}, shownTopics(all)); diff != "" {
+	c.Authorizer = denyTopic("hidden")
+	all := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12})
+	if diff := cmp.Diff([]string{"open "}, topicErrors(all)); diff != "" {
 		t.Fatal(diff)
 	}
-	byID := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{TopicID: id}}})
-	if diff := cmp.Diff([]string{"? UNKNOWN_TOPIC_ID"}, shownTopics(byID)); diff != "" {
+	byID := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{TopicID: id}}})
+	if diff := cmp.Diff([]string{"? UNKNOWN_TOPIC_ID"}, topicErrors(byID)); diff != "" {
 		t.Fatal(diff)
 	}
 }
 
-func TestAuthorizedOperationsAreThereWhenAskedFor(t *testing.T) {
+func TestAuthorizedOperationsAreReturnedOnRequest(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 1)
-	for _, asked := range []bool{false, true} {
-		resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 10, IncludeTopicAuthorizedOperations: asked, IncludeClusterAuthorizedOperations: asked})
+	for _, requested := range []bool{false, true} {
+		resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 10, IncludeTopicAuthorizedOperations: requested, IncludeClusterAuthorizedOperations: requested})
 		topic, cluster := int32(-1<<31), int32(-1<<31)
-		if asked {
+		if requested {
 			topic, cluster = 3576, 8096 // the values of Kafka 4.3.1 without an authorizer
 		}
 		if resp.Topics[0].AuthorizedOperations != topic || resp.AuthorizedOperations != cluster {
-			t.Errorf("requested %v: topic %d, cluster %d", asked, resp.Topics[0].AuthorizedOperations, resp.AuthorizedOperations)
+			t.Errorf("requested %v: topic %d, cluster %d", requested, resp.Topics[0].AuthorizedOperations, resp.AuthorizedOperations)
 		}
 	}
 }
 
-func TestEnsureMakesTheOffsetsTopicItsOwnWay(t *testing.T) {
+func TestEnsureCreatesOffsetsTopicWithInternalSettings(t *testing.T) {
 	c := newCluster(t)
 	for range 2 {
 		if err := c.EnsureTopic(t.Context(), metadata.ConsumerOffsets); err != nil {
@@ -251,7 +251,7 @@ func TestEnsureMakesTheOffsetsTopicItsOwnWay(t *testing.T) {
 	}
 }
 
-func TestEnsureIsContentWithATopicSomebodyElseMade(t *testing.T) {
+func TestEnsureAcceptsConcurrentlyCreatedTopic(t *testing.T) {
 	c := newCluster(t)
 	before := c.image()
 	c.topic("x", 1)
@@ -270,20 +270,20 @@ type errReader struct{}
 func (errReader) Read([]byte) (int, error) { return 0, errors.New("no randomness") }
 
 // TestAutoCreationLimitsPartitionsPerRequest checks that auto-creation has the same limit as CreateTopics.
-func TestOneRequestCreatesOnlySoMuch(t *testing.T) {
+func TestAutoCreationLimitsPartitionsPerRequest(t *testing.T) {
 	c := newCluster(t)
 	var names []string
 	for i := range 5003 { // two partitions each
 		names = append(names, fmt.Sprintf("flood-%d", i))
 	}
-	resp := ask[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: named(names...)})
-	refused := 0
+	resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true, Topics: topicsNamed(names...)})
+	rejected := 0
 	for _, topic := range resp.Topics {
 		if topic.ErrorCode == kerr.PolicyViolation.Code {
-			refused++
+			rejected++
 		}
 	}
-	if refused != 3 || c.image().PartitionCount() != 10_000 {
-		t.Errorf("%d topics were rejected, %d partitions were created", refused, c.image().PartitionCount())
+	if rejected != 3 || c.image().PartitionCount() != 10_000 {
+		t.Errorf("%d topics were rejected, %d partitions were created", rejected, c.image().PartitionCount())
 	}
 }

@@ -19,7 +19,7 @@ import (
 const maxPartitions = 10_000
 
 // topicSpec is a requested topic before validation and replica assignment.
-type wanted struct {
+type topicSpec struct {
 	name       string
 	partitions int32 // -1 for the default
 	factor     int32 // -1 for the default
@@ -28,7 +28,7 @@ type wanted struct {
 }
 
 // plan validates a topicSpec and converts it to a topic to propose. The proposal may still be rejected.
-func (d *Deps) plan(img *metadata.Image, w wanted) (metadata.NewTopic, error) {
+func (d *Deps) plan(img *metadata.Image, w topicSpec) (metadata.NewTopic, error) {
 	if w.name == metadata.ClusterMetadata {
 		return metadata.NewTopic{}, metadata.Refuse(kerr.InvalidRequest, "topic %q is reserved for the metadata log", w.name)
 	}
@@ -38,13 +38,13 @@ func (d *Deps) plan(img *metadata.Image, w wanted) (metadata.NewTopic, error) {
 	if err := checkConfigs(d.TopicKeys, w.configs); err != nil {
 		return metadata.NewTopic{}, err
 	}
-	if err := d.checkLags(img, w.configs); err != nil {
+	if err := d.checkCompactionLags(img, w.configs); err != nil {
 		return metadata.NewTopic{}, err
 	}
 	assignments := w.replicas
 	if assignments == nil {
 		var err error
-		if assignments, err = d.place(img, w); err != nil {
+		if assignments, err = d.assignReplicas(img, w); err != nil {
 			return metadata.NewTopic{}, err
 		}
 	}
@@ -56,7 +56,7 @@ func (d *Deps) plan(img *metadata.Image, w wanted) (metadata.NewTopic, error) {
 }
 
 // assignReplicas assigns a topic's partitions to brokers, continuing the rotation after the existing partitions.
-func (d *Deps) place(img *metadata.Image, w wanted) ([][]int32, error) {
+func (d *Deps) assignReplicas(img *metadata.Image, w topicSpec) ([][]int32, error) {
 	if w.partitions == -1 {
 		w.partitions = d.brokerInt(img, "num.partitions")
 	}
@@ -69,7 +69,7 @@ func (d *Deps) place(img *metadata.Image, w wanted) ([][]int32, error) {
 	case w.factor <= 0:
 		return nil, metadata.Refuse(kerr.InvalidReplicationFactor, "replication factor must be greater than 0, or -1 for the default, got %d", w.factor)
 	case w.partitions > maxPartitions:
-		return nil, tooMany()
+		return nil, tooManyPartitions()
 	}
 	return img.Place(w.partitions, w.factor, uint32(img.PartitionCount()))
 }
@@ -85,7 +85,7 @@ func (d *Deps) defaultFactor(img *metadata.Image) int32 {
 	return factor
 }
 
-func tooMany() error {
+func tooManyPartitions() error {
 	return metadata.Refuse(kerr.PolicyViolation, "one request may create at most %d partitions", maxPartitions)
 }
 
@@ -111,19 +111,19 @@ func checkConfigs(keys *config.Set, values map[string]string) error {
 
 // checkCompactionLags rejects a topic whose min.compaction.lag.ms exceeds its max.compaction.lag.ms. A topic that sets
 // neither is accepted regardless of the broker's defaults.
-func (d *Deps) checkLags(img *metadata.Image, topic map[string]string) error {
-	const least, most = "min.compaction.lag.ms", "max.compaction.lag.ms"
-	if topic[least] == "" && topic[most] == "" {
+func (d *Deps) checkCompactionLags(img *metadata.Image, topic map[string]string) error {
+	const minKey, maxKey = "min.compaction.lag.ms", "max.compaction.lag.ms"
+	if topic[minKey] == "" && topic[maxKey] == "" {
 		return nil
 	}
 	var lags [2]int64
-	for i, name := range []string{least, most} {
+	for i, name := range []string{minKey, maxKey} {
 		if key, ok := d.TopicKeys.Key(name); ok {
 			lags[i], _ = strconv.ParseInt(strings.TrimSpace(key.Effective(d.scopes(img, topic))), 10, 64) // already validated
 		}
 	}
 	if lags[0] > lags[1] {
-		return metadata.Refuse(kerr.InvalidConfig, "%s=%d is greater than %s=%d", least, lags[0], most, lags[1])
+		return metadata.Refuse(kerr.InvalidConfig, "%s=%d is greater than %s=%d", minKey, lags[0], maxKey, lags[1])
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func (d *Deps) checkLags(img *metadata.Image, topic map[string]string) error {
 // Internal topics get their own settings, with the replication factor capped at the number of live brokers. The
 // result holds the errors of the topics that could not be created.
 func (d *Deps) Ensure(ctx context.Context, names ...string) map[string]error {
-	img := d.current(ctx)
+	img := d.freshImage(ctx)
 	failed := map[string]error{}
 	created := 0
 	var c metadata.CreateTopics
@@ -140,9 +140,9 @@ func (d *Deps) Ensure(ctx context.Context, names ...string) map[string]error {
 		if _, ok := img.Topic(name); ok {
 			continue
 		}
-		t, err := d.plan(img, d.unasked(img, name))
+		t, err := d.plan(img, d.defaultSpec(img, name))
 		if created += len(t.Assignments); err == nil && created > maxPartitions {
-			err = tooMany()
+			err = tooManyPartitions()
 		}
 		if err != nil {
 			failed[name] = err
@@ -155,7 +155,7 @@ func (d *Deps) Ensure(ctx context.Context, names ...string) map[string]error {
 	}
 	r, err := d.propose(ctx, 0, c)
 	for i, t := range c.Topics {
-		err := proposed(r, err, i)
+		err := itemError(r, err, i)
 		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			failed[t.Name] = err
 		}
@@ -167,8 +167,8 @@ func (d *Deps) Ensure(ctx context.Context, names ...string) map[string]error {
 func (d *Deps) EnsureTopic(ctx context.Context, name string) error { return d.Ensure(ctx, name)[name] }
 
 // defaultSpec returns the settings of an auto-created topic.
-func (d *Deps) unasked(img *metadata.Image, name string) wanted {
-	w := wanted{name: name, partitions: -1, factor: d.brokerInt(img, "default.replication.factor")}
+func (d *Deps) defaultSpec(img *metadata.Image, name string) topicSpec {
+	w := topicSpec{name: name, partitions: -1, factor: d.brokerInt(img, "default.replication.factor")}
 	switch name {
 	case metadata.ConsumerOffsets:
 		w.partitions = d.brokerInt(img, "offsets.topic.num.partitions")

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-type wish struct {
+type topicSpec struct {
 	name       string
 	partitions int32
 	factor     int16
@@ -23,9 +23,9 @@ type wish struct {
 	configs    []string // name, value, ...; "null" is null
 }
 
-func wishes(ws ...wish) []kmsg.CreateTopicsRequestTopic {
+func requestTopics(specs ...topicSpec) []kmsg.CreateTopicsRequestTopic {
 	var out []kmsg.CreateTopicsRequestTopic
-	for _, w := range ws {
+	for _, w := range specs {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = w.name, w.partitions, w.factor
 		for p := int32(-1); p < 9; p++ {
@@ -45,9 +45,9 @@ func wishes(ws ...wish) []kmsg.CreateTopicsRequestTopic {
 	return out
 }
 
-func (c *cluster) create(validate bool, ws ...wish) *kmsg.CreateTopicsResponse {
+func (c *cluster) create(validate bool, specs ...topicSpec) *kmsg.CreateTopicsResponse {
 	c.t.Helper()
-	return ask[*kmsg.CreateTopicsResponse](c.t, admin.CreateTopics(c.Deps), client(), &kmsg.CreateTopicsRequest{Version: 7, Topics: wishes(ws...), TimeoutMillis: 1000, ValidateOnly: validate})
+	return roundTrip[*kmsg.CreateTopicsResponse](c.t, admin.CreateTopics(c.Deps), client(), &kmsg.CreateTopicsRequest{Version: 7, Topics: requestTopics(specs...), TimeoutMillis: 1000, ValidateOnly: validate})
 }
 
 func created(resp *kmsg.CreateTopicsResponse) []string {
@@ -58,40 +58,40 @@ func created(resp *kmsg.CreateTopicsResponse) []string {
 	return out
 }
 
-func TestCreateTopicsAnswersAsKafka(t *testing.T) {
+func TestCreateTopicsMatchesKafka(t *testing.T) {
 	long := strings.Repeat("x", 250)
 	for name, tc := range map[string]struct {
-		asked []wish
-		want  []string
+		requested []topicSpec
+		want      []string
 	}{
-		"explicit counts":           {[]wish{{name: "n", partitions: 3, factor: 1}}, []string{"n  3/1"}},
-		"defaults":                  {[]wish{{name: "n", partitions: -1, factor: -1}}, []string{"n  2/1"}},
-		"already exists":            {[]wish{{name: "old", partitions: 1, factor: 1}}, []string{"old TOPIC_ALREADY_EXISTS -1/-1"}},
-		"already exists, assigned":  {[]wish{{name: "old", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1}}}}, []string{"old TOPIC_ALREADY_EXISTS -1/-1"}},
-		"duplicate and valid topic": {[]wish{{name: "d", partitions: 1, factor: 1}, {name: "d", partitions: 2, factor: 1}, {name: "n", partitions: 1, factor: 1}}, []string{"d INVALID_REQUEST -1/-1", "n  1/1"}},
-		"too many replicas":         {[]wish{{name: "n", partitions: 1, factor: 3}}, []string{"n INVALID_REPLICATION_FACTOR -1/-1"}},
-		"no replica":                {[]wish{{name: "n", partitions: 1, factor: 0}}, []string{"n INVALID_REPLICATION_FACTOR -1/-1"}},
-		"negative replicas":         {[]wish{{name: "n", partitions: 1, factor: -2}}, []string{"n INVALID_REPLICATION_FACTOR -1/-1"}},
-		"no partition":              {[]wish{{name: "n", partitions: 0, factor: 1}}, []string{"n INVALID_PARTITIONS -1/-1"}},
-		"negative partitions":       {[]wish{{name: "n", partitions: -2, factor: 1}}, []string{"n INVALID_PARTITIONS -1/-1"}},
-		"too many partitions":       {[]wish{{name: "n", partitions: 2147483647, factor: 1}}, []string{"n POLICY_VIOLATION -1/-1"}},
-		"too many together":         {[]wish{{name: "n", partitions: 6000, factor: 1}, {name: "m", partitions: 6000, factor: 1}}, []string{"n POLICY_VIOLATION -1/-1", "m POLICY_VIOLATION -1/-1"}},
-		"bad names":                 {[]wish{{name: "", partitions: 1, factor: 1}, {name: "..", partitions: 1, factor: 1}, {name: "a b", partitions: 1, factor: 1}, {name: long, partitions: 1, factor: 1}}, []string{" INVALID_TOPIC_EXCEPTION -1/-1", ".. INVALID_TOPIC_EXCEPTION -1/-1", "a b INVALID_TOPIC_EXCEPTION -1/-1", long + " INVALID_TOPIC_EXCEPTION -1/-1"}},
-		"a colliding name":          {[]wish{{name: "a_b", partitions: 1, factor: 1}}, []string{"a_b INVALID_TOPIC_EXCEPTION -1/-1"}},
-		"names that collide":        {[]wish{{name: "q.y", partitions: 1, factor: 1}, {name: "q_y", partitions: 1, factor: 1}}, []string{"q.y  1/1", "q_y INVALID_TOPIC_EXCEPTION -1/-1"}},
-		"the metadata log":          {[]wish{{name: "__cluster_metadata", partitions: 1, factor: 1}}, []string{"__cluster_metadata INVALID_REQUEST -1/-1"}},
-		"an unknown config":         {[]wish{{name: "n", partitions: 1, factor: 1, configs: []string{"nope", "1"}}}, []string{"n INVALID_CONFIG -1/-1"}},
-		"an invalid config value":   {[]wish{{name: "n", partitions: 1, factor: 1, configs: []string{"retention.ms", "abc"}}}, []string{"n INVALID_CONFIG -1/-1"}},
-		"a config that is null":     {[]wish{{name: "n", partitions: 1, factor: 1, configs: []string{"retention.ms", "null"}}}, []string{"n INVALID_CONFIG -1/-1"}},
-		"a config twice":            {[]wish{{name: "n", partitions: 1, factor: 1, configs: []string{"retention.ms", "1", "retention.ms", "2"}}}, []string{"n  1/1"}},
-		"assigned":                  {[]wish{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {2, 1}, 1: {1, 2}}}}, []string{"n  2/2"}},
-		"assignment with counts":    {[]wish{{name: "n", partitions: 1, factor: 1, assigned: map[int32][]int32{0: {1}}}}, []string{"n INVALID_REQUEST -1/-1"}},
-		"assigned with a gap":       {[]wish{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1}, 2: {1}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
-		"assigned below zero":       {[]wish{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{-1: {1}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
-		"empty replica list":        {[]wish{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
-		"unknown broker":            {[]wish{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {9}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
-		"duplicate replica":         {[]wish{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1, 1}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
-		"assigned unevenly":         {[]wish{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1}, 1: {1, 2}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
+		"explicit counts":           {[]topicSpec{{name: "n", partitions: 3, factor: 1}}, []string{"n  3/1"}},
+		"defaults":                  {[]topicSpec{{name: "n", partitions: -1, factor: -1}}, []string{"n  2/1"}},
+		"already exists":            {[]topicSpec{{name: "old", partitions: 1, factor: 1}}, []string{"old TOPIC_ALREADY_EXISTS -1/-1"}},
+		"already exists, assigned":  {[]topicSpec{{name: "old", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1}}}}, []string{"old TOPIC_ALREADY_EXISTS -1/-1"}},
+		"duplicate and valid topic": {[]topicSpec{{name: "d", partitions: 1, factor: 1}, {name: "d", partitions: 2, factor: 1}, {name: "n", partitions: 1, factor: 1}}, []string{"d INVALID_REQUEST -1/-1", "n  1/1"}},
+		"too many replicas":         {[]topicSpec{{name: "n", partitions: 1, factor: 3}}, []string{"n INVALID_REPLICATION_FACTOR -1/-1"}},
+		"no replica":                {[]topicSpec{{name: "n", partitions: 1, factor: 0}}, []string{"n INVALID_REPLICATION_FACTOR -1/-1"}},
+		"negative replicas":         {[]topicSpec{{name: "n", partitions: 1, factor: -2}}, []string{"n INVALID_REPLICATION_FACTOR -1/-1"}},
+		"no partition":              {[]topicSpec{{name: "n", partitions: 0, factor: 1}}, []string{"n INVALID_PARTITIONS -1/-1"}},
+		"negative partitions":       {[]topicSpec{{name: "n", partitions: -2, factor: 1}}, []string{"n INVALID_PARTITIONS -1/-1"}},
+		"too many partitions":       {[]topicSpec{{name: "n", partitions: 2147483647, factor: 1}}, []string{"n POLICY_VIOLATION -1/-1"}},
+		"too many together":         {[]topicSpec{{name: "n", partitions: 6000, factor: 1}, {name: "m", partitions: 6000, factor: 1}}, []string{"n POLICY_VIOLATION -1/-1", "m POLICY_VIOLATION -1/-1"}},
+		"bad names":                 {[]topicSpec{{name: "", partitions: 1, factor: 1}, {name: "..", partitions: 1, factor: 1}, {name: "a b", partitions: 1, factor: 1}, {name: long, partitions: 1, factor: 1}}, []string{" INVALID_TOPIC_EXCEPTION -1/-1", ".. INVALID_TOPIC_EXCEPTION -1/-1", "a b INVALID_TOPIC_EXCEPTION -1/-1", long + " INVALID_TOPIC_EXCEPTION -1/-1"}},
+		"a colliding name":          {[]topicSpec{{name: "a_b", partitions: 1, factor: 1}}, []string{"a_b INVALID_TOPIC_EXCEPTION -1/-1"}},
+		"names that collide":        {[]topicSpec{{name: "q.y", partitions: 1, factor: 1}, {name: "q_y", partitions: 1, factor: 1}}, []string{"q.y  1/1", "q_y INVALID_TOPIC_EXCEPTION -1/-1"}},
+		"the metadata log":          {[]topicSpec{{name: "__cluster_metadata", partitions: 1, factor: 1}}, []string{"__cluster_metadata INVALID_REQUEST -1/-1"}},
+		"an unknown config":         {[]topicSpec{{name: "n", partitions: 1, factor: 1, configs: []string{"nope", "1"}}}, []string{"n INVALID_CONFIG -1/-1"}},
+		"an invalid config value":   {[]topicSpec{{name: "n", partitions: 1, factor: 1, configs: []string{"retention.ms", "abc"}}}, []string{"n INVALID_CONFIG -1/-1"}},
+		"a config that is null":     {[]topicSpec{{name: "n", partitions: 1, factor: 1, configs: []string{"retention.ms", "null"}}}, []string{"n INVALID_CONFIG -1/-1"}},
+		"a config twice":            {[]topicSpec{{name: "n", partitions: 1, factor: 1, configs: []string{"retention.ms", "1", "retention.ms", "2"}}}, []string{"n  1/1"}},
+		"assigned":                  {[]topicSpec{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {2, 1}, 1: {1, 2}}}}, []string{"n  2/2"}},
+		"assignment with counts":    {[]topicSpec{{name: "n", partitions: 1, factor: 1, assigned: map[int32][]int32{0: {1}}}}, []string{"n INVALID_REQUEST -1/-1"}},
+		"assigned with a gap":       {[]topicSpec{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1}, 2: {1}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
+		"assigned below zero":       {[]topicSpec{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{-1: {1}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
+		"empty replica list":        {[]topicSpec{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
+		"unknown broker":            {[]topicSpec{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {9}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
+		"duplicate replica":         {[]topicSpec{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1, 1}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
+		"assigned unevenly":         {[]topicSpec{{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1}, 1: {1, 2}}}}, []string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
@@ -99,13 +99,13 @@ func TestCreateTopicsAnswersAsKafka(t *testing.T) {
 			c.topic("old", 1)
 			c.topic("a.b", 1)
 			before := c.image().TopicCount()
-			if diff := cmp.Diff(tc.want, created(c.create(true, tc.asked...))); diff != "" {
+			if diff := cmp.Diff(tc.want, created(c.create(true, tc.requested...))); diff != "" {
 				t.Fatalf("validate only: %s", diff)
 			}
 			if c.image().TopicCount() != before {
 				t.Fatal("validate only created a topic")
 			}
-			resp := c.create(false, tc.asked...)
+			resp := c.create(false, tc.requested...)
 			if diff := cmp.Diff(tc.want, created(resp)); diff != "" {
 				t.Fatal(diff)
 			}
@@ -124,21 +124,21 @@ func TestCreateTopicsAnswersAsKafka(t *testing.T) {
 	}
 }
 
-func TestOnePartitionNumberTwiceIsRefused(t *testing.T) {
+func TestDuplicatePartitionInAssignmentIsRejected(t *testing.T) {
 	c := newCluster(t)
-	topics := wishes(wish{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1}, 1: {1}}})
+	topics := requestTopics(topicSpec{name: "n", partitions: -1, factor: -1, assigned: map[int32][]int32{0: {1}, 1: {1}}})
 	topics[0].ReplicaAssignment[1].Partition = 0
-	resp := ask[*kmsg.CreateTopicsResponse](t, admin.CreateTopics(c.Deps), client(), &kmsg.CreateTopicsRequest{Version: 7, Topics: topics})
+	resp := roundTrip[*kmsg.CreateTopicsResponse](t, admin.CreateTopics(c.Deps), client(), &kmsg.CreateTopicsRequest{Version: 7, Topics: topics})
 	if diff := cmp.Diff([]string{"n INVALID_REPLICA_ASSIGNMENT -1/-1"}, created(resp)); diff != "" {
 		t.Fatal(diff)
 	}
 }
 
-func TestCreatedConfigsSayWhereTheyComeFrom(t *testing.T) {
+func TestCreateTopicsReturnsConfigSources(t *testing.T) {
 	c := newCluster(t)
 	c.configure(metadata.Resource{Type: metadata.BrokerResource}, "log.segment.bytes", "4096")
 	c.Static["log.cleanup.policy"] = "compact"
-	resp := c.create(false, wish{name: "n", partitions: 1, factor: 1, configs: []string{"retention.ms", "5"}})
+	resp := c.create(false, topicSpec{name: "n", partitions: 1, factor: 1, configs: []string{"retention.ms", "5"}})
 	got := map[string]string{}
 	for _, cfg := range resp.Topics[0].Configs {
 		got[cfg.Name] = fmt.Sprintf("%s %d", *cfg.Value, cfg.Source)
@@ -151,43 +151,43 @@ func TestCreatedConfigsSayWhereTheyComeFrom(t *testing.T) {
 
 func TestManyTopicsAreOneProposal(t *testing.T) {
 	c := newCluster(t)
-	var ws []wish
+	var specs []topicSpec
 	for i := range 50 {
-		ws = append(ws, wish{name: fmt.Sprint("t", i), partitions: 2, factor: 1})
+		specs = append(specs, topicSpec{name: fmt.Sprint("t", i), partitions: 2, factor: 1})
 	}
 	before := c.proposals
-	c.create(false, ws...)
+	c.create(false, specs...)
 	if c.proposals != before+1 || c.image().PartitionCount() != 100 {
 		t.Fatalf("%d proposals, %d partitions", c.proposals-before, c.image().PartitionCount())
 	}
 }
 
-func TestCreateTopicsAsksForPermission(t *testing.T) {
+func TestCreateTopicsAuthorization(t *testing.T) {
 	c := newCluster(t)
 	c.Authorizer = denied(func(op route.Operation, rt route.ResourceType, name string) bool {
 		return rt == route.Cluster || name == "no" || name == "blind" && op == route.DescribeConfigs
 	})
-	resp := c.create(false, wish{name: "no", partitions: 1, factor: 1}, wish{name: "yes", partitions: 1, factor: 1}, wish{name: "blind", partitions: 1, factor: 1})
+	resp := c.create(false, topicSpec{name: "no", partitions: 1, factor: 1}, topicSpec{name: "yes", partitions: 1, factor: 1}, topicSpec{name: "blind", partitions: 1, factor: 1})
 	if diff := cmp.Diff([]string{"no TOPIC_AUTHORIZATION_FAILED -1/-1", "yes  1/1", "blind  -1/-1"}, created(resp)); diff != "" {
 		t.Fatal(diff)
 	}
-	if blind := resp.Topics[2]; blind.ConfigErrorCode != kerr.TopicAuthorizationFailed.Code || len(blind.Configs) != 0 {
-		t.Fatalf("%+v", blind)
+	if noConfigs := resp.Topics[2]; noConfigs.ConfigErrorCode != kerr.TopicAuthorizationFailed.Code || len(noConfigs.Configs) != 0 {
+		t.Fatalf("%+v", noConfigs)
 	}
 }
 
-func TestAProposalThatFailsFailsItsTopics(t *testing.T) {
+func TestFailedProposalFailsItsTopics(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 1)
-	c.refuse = fmt.Errorf("wrapped: %w", kerr.NotController)
-	if got := created(c.create(false, wish{name: "n", partitions: 1, factor: 1})); got[0] != "n NOT_CONTROLLER -1/-1" {
+	c.proposeErr = fmt.Errorf("wrapped: %w", kerr.NotController)
+	if got := created(c.create(false, topicSpec{name: "n", partitions: 1, factor: 1})); got[0] != "n NOT_CONTROLLER -1/-1" {
 		t.Fatal(got)
 	}
-	c.refuse = context.DeadlineExceeded
+	c.proposeErr = context.DeadlineExceeded
 	if got := deleted(c.delete(6, byName("a"))); got[0] != "a REQUEST_TIMED_OUT" {
 		t.Fatal(got)
 	}
-	if got := c.grow(false, growth{topic: "a", count: 2}); got[0] != "a REQUEST_TIMED_OUT" {
+	if got := c.createPartitions(false, partitionIncrease{topic: "a", count: 2}); got[0] != "a REQUEST_TIMED_OUT" {
 		t.Fatal(got)
 	}
 }
@@ -205,7 +205,7 @@ func (c *cluster) delete(version int16, topics ...kmsg.DeleteTopicsRequestTopic)
 			req.TopicNames = append(req.TopicNames, *t.Topic)
 		}
 	}
-	return ask[*kmsg.DeleteTopicsResponse](c.t, admin.DeleteTopics(c.Deps), client(), req)
+	return roundTrip[*kmsg.DeleteTopicsResponse](c.t, admin.DeleteTopics(c.Deps), client(), req)
 }
 
 func deleted(resp *kmsg.DeleteTopicsResponse) []string {
@@ -223,10 +223,10 @@ func deleted(resp *kmsg.DeleteTopicsResponse) []string {
 func TestDeleteTopics(t *testing.T) {
 	id := func(s string) (id metadata.ID) { copy(id[:], "id-"+s); return id }
 	for name, tc := range map[string]struct {
-		version int16
-		asked   []kmsg.DeleteTopicsRequestTopic
-		want    []string
-		left    int
+		version   int16
+		requested []kmsg.DeleteTopicsRequestTopic
+		want      []string
+		left      int
 	}{
 		"by name":               {6, []kmsg.DeleteTopicsRequestTopic{byName("a")}, []string{"a "}, 1},
 		"by name, old version":  {1, []kmsg.DeleteTopicsRequestTopic{byName("a"), byName("zz")}, []string{"a ", "zz UNKNOWN_TOPIC_OR_PARTITION"}, 1},
@@ -242,7 +242,7 @@ func TestDeleteTopics(t *testing.T) {
 			c := newCluster(t)
 			c.topic("a", 1)
 			c.topic("b", 1)
-			if diff := cmp.Diff(tc.want, deleted(c.delete(tc.version, tc.asked...))); diff != "" {
+			if diff := cmp.Diff(tc.want, deleted(c.delete(tc.version, tc.requested...))); diff != "" {
 				t.Fatal(diff)
 			}
 			if got := c.image().TopicCount(); got != tc.left {
@@ -252,7 +252,7 @@ func TestDeleteTopics(t *testing.T) {
 	}
 }
 
-func TestDeleteTopicsAsksForPermission(t *testing.T) {
+func TestDeleteTopicsAuthorization(t *testing.T) {
 	c := newCluster(t)
 	hidden, fixed := c.topic("hidden", 1), c.topic("fixed", 1)
 	c.Authorizer = denied(func(op route.Operation, _ route.ResourceType, name string) bool {
@@ -273,13 +273,13 @@ func TestDeleteTopicsAsksForPermission(t *testing.T) {
 	}
 }
 
-type growth struct {
+type partitionIncrease struct {
 	topic    string
 	count    int32
 	assigned [][]int32
 }
 
-func (c *cluster) grow(validate bool, gs ...growth) []string {
+func (c *cluster) createPartitions(validate bool, gs ...partitionIncrease) []string {
 	c.t.Helper()
 	req := &kmsg.CreatePartitionsRequest{Version: 3, TimeoutMillis: 1000, ValidateOnly: validate}
 	for _, g := range gs {
@@ -289,7 +289,7 @@ func (c *cluster) grow(validate bool, gs ...growth) []string {
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	resp := ask[*kmsg.CreatePartitionsResponse](c.t, admin.CreatePartitions(c.Deps), client(), req)
+	resp := roundTrip[*kmsg.CreatePartitionsResponse](c.t, admin.CreatePartitions(c.Deps), client(), req)
 	out := []string{}
 	for _, t := range resp.Topics {
 		out = append(out, t.Topic+" "+code(t.ErrorCode))
@@ -299,31 +299,31 @@ func (c *cluster) grow(validate bool, gs ...growth) []string {
 
 func TestCreatePartitions(t *testing.T) {
 	for name, tc := range map[string]struct {
-		asked []growth
-		want  []string
-		now   int
+		requested []partitionIncrease
+		want      []string
+		now       int
 	}{
-		"more":                   {[]growth{{topic: "a", count: 5}}, []string{"a "}, 5},
-		"assigned":               {[]growth{{topic: "a", count: 5, assigned: [][]int32{{2}, {1}}}}, []string{"a "}, 5},
-		"same count":             {[]growth{{topic: "a", count: 3}}, []string{"a INVALID_PARTITIONS"}, 3},
-		"fewer":                  {[]growth{{topic: "a", count: 2}}, []string{"a INVALID_PARTITIONS"}, 3},
-		"negative":               {[]growth{{topic: "a", count: -1}}, []string{"a INVALID_PARTITIONS"}, 3},
-		"too many":               {[]growth{{topic: "a", count: 2147483647}}, []string{"a POLICY_VIOLATION"}, 3},
-		"unknown":                {[]growth{{topic: "zz", count: 2}}, []string{"zz UNKNOWN_TOPIC_OR_PARTITION"}, 3},
-		"twice":                  {[]growth{{topic: "a", count: 5}, {topic: "a", count: 6}}, []string{"a INVALID_REQUEST"}, 3},
-		"too few assigned":       {[]growth{{topic: "a", count: 5, assigned: [][]int32{{1}}}}, []string{"a INVALID_REPLICA_ASSIGNMENT"}, 3},
-		"unknown broker":         {[]growth{{topic: "a", count: 4, assigned: [][]int32{{9}}}}, []string{"a INVALID_REPLICA_ASSIGNMENT"}, 3},
-		"empty replica list":     {[]growth{{topic: "a", count: 4, assigned: [][]int32{{}}}}, []string{"a INVALID_REPLICA_ASSIGNMENT"}, 3},
-		"assigned more replicas": {[]growth{{topic: "a", count: 4, assigned: [][]int32{{1, 2}}}}, []string{"a INVALID_REPLICA_ASSIGNMENT"}, 3},
+		"more":                   {[]partitionIncrease{{topic: "a", count: 5}}, []string{"a "}, 5},
+		"assigned":               {[]partitionIncrease{{topic: "a", count: 5, assigned: [][]int32{{2}, {1}}}}, []string{"a "}, 5},
+		"same count":             {[]partitionIncrease{{topic: "a", count: 3}}, []string{"a INVALID_PARTITIONS"}, 3},
+		"fewer":                  {[]partitionIncrease{{topic: "a", count: 2}}, []string{"a INVALID_PARTITIONS"}, 3},
+		"negative":               {[]partitionIncrease{{topic: "a", count: -1}}, []string{"a INVALID_PARTITIONS"}, 3},
+		"too many":               {[]partitionIncrease{{topic: "a", count: 2147483647}}, []string{"a POLICY_VIOLATION"}, 3},
+		"unknown":                {[]partitionIncrease{{topic: "zz", count: 2}}, []string{"zz UNKNOWN_TOPIC_OR_PARTITION"}, 3},
+		"twice":                  {[]partitionIncrease{{topic: "a", count: 5}, {topic: "a", count: 6}}, []string{"a INVALID_REQUEST"}, 3},
+		"too few assigned":       {[]partitionIncrease{{topic: "a", count: 5, assigned: [][]int32{{1}}}}, []string{"a INVALID_REPLICA_ASSIGNMENT"}, 3},
+		"unknown broker":         {[]partitionIncrease{{topic: "a", count: 4, assigned: [][]int32{{9}}}}, []string{"a INVALID_REPLICA_ASSIGNMENT"}, 3},
+		"empty replica list":     {[]partitionIncrease{{topic: "a", count: 4, assigned: [][]int32{{}}}}, []string{"a INVALID_REPLICA_ASSIGNMENT"}, 3},
+		"assigned more replicas": {[]partitionIncrease{{topic: "a", count: 4, assigned: [][]int32{{1, 2}}}}, []string{"a INVALID_REPLICA_ASSIGNMENT"}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			c.register(2)
 			old := c.topic("a", 3)
-			if diff := cmp.Diff(tc.want, c.grow(true, tc.asked...)); diff != "" {
+			if diff := cmp.Diff(tc.want, c.createPartitions(true, tc.requested...)); diff != "" {
 				t.Fatalf("validate only: %s", diff)
 			}
-			if diff := cmp.Diff(tc.want, c.grow(false, tc.asked...)); diff != "" {
+			if diff := cmp.Diff(tc.want, c.createPartitions(false, tc.requested...)); diff != "" {
 				t.Fatal(diff)
 			}
 			topic, _ := c.image().Topic("a")
@@ -335,11 +335,11 @@ func TestCreatePartitions(t *testing.T) {
 	c := newCluster(t)
 	c.topic("a", 1)
 	c.topic("__consumer_offsets", 1)
-	if got := c.grow(false, growth{topic: "__consumer_offsets", count: 2}); got[0] != "__consumer_offsets INVALID_PARTITIONS" {
+	if got := c.createPartitions(false, partitionIncrease{topic: "__consumer_offsets", count: 2}); got[0] != "__consumer_offsets INVALID_PARTITIONS" {
 		t.Fatal(got)
 	}
-	c.Authorizer = secret("a")
-	if got := c.grow(false, growth{topic: "a", count: 2}); got[0] != "a TOPIC_AUTHORIZATION_FAILED" {
+	c.Authorizer = denyTopic("a")
+	if got := c.createPartitions(false, partitionIncrease{topic: "a", count: 2}); got[0] != "a TOPIC_AUTHORIZATION_FAILED" {
 		t.Fatal(got)
 	}
 }

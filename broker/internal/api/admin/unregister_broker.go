@@ -14,12 +14,12 @@ import (
 func UnregisterBroker(d Deps) route.Route {
 	return route.New(0, 0, func(ctx context.Context, s *route.Session, req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {
-			d.fill(err, &resp.ErrorCode, &resp.ErrorMessage)
+			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
 			r, err := d.propose(ctx, 0, metadata.UnregisterBroker{ID: req.BrokerID})
-			d.fill(proposed(r, err, 0), &resp.ErrorCode, &resp.ErrorMessage)
+			d.setError(itemError(r, err, 0), &resp.ErrorCode, &resp.ErrorMessage)
 		})
 	})
 }

@@ -17,7 +17,7 @@ import (
 func UpdateFeatures(d Deps) route.Route {
 	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {
-			d.fill(err, &resp.ErrorCode, &resp.ErrorMessage)
+			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) { d.updateFeatures(ctx, req, resp) })
@@ -29,9 +29,9 @@ func (d *Deps) updateFeatures(ctx context.Context, req *kmsg.UpdateFeaturesReque
 	if err == nil && !req.ValidateOnly && len(c.Features) > 0 {
 		var r metadata.Result
 		r, err = d.propose(ctx, req.TimeoutMillis, c)
-		err = proposed(r, err, 0)
+		err = itemError(r, err, 0)
 	}
-	d.fill(err, &resp.ErrorCode, &resp.ErrorMessage)
+	d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 	if err != nil || req.Version >= 2 {
 		return
 	}

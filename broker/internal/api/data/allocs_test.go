@@ -15,21 +15,21 @@ import (
 )
 
 // readySignal receives a value when a response is ready.
-type woken chan struct{}
+type readySignal chan struct{}
 
 // Ready implements route.Waiter.
-func (w woken) Ready() { w <- struct{}{} }
+func (w readySignal) Ready() { w <- struct{}{} }
 
 // Apart from its frame, a request allocates nothing, whether its response is immediate or delayed.
 func TestProduceAndFetchAllocateNothing(t *testing.T) {
-	r := newRig(t, env.RealFS(), t.TempDir())
+	r := newHarness(t, env.RealFS(), t.TempDir())
 	id := r.topic("t", 4)
 	for i := range int32(4) {
-		r.put(id, i, batch(50, 100))
+		r.mustProduce(id, i, batch(50, 100))
 	}
-	session := fetchOf(13, "t", id, 0, 0, 1, 2, 3)
+	session := fetchFrom(13, "t", id, 0, 0, 1, 2, 3)
 	session.SessionEpoch = 0
-	whole := session.AppendTo(nil)
+	fullFetch := session.AppendTo(nil)
 	w := wire.NewWriter(discard{}, r.env.Clock, new(wire.Buffers), time.Minute)
 	s := &route.Session{Listener: "PLAINTEXT"}
 	var out wire.Out
@@ -39,14 +39,14 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		}
 		out.Reset()
 	}
-	answer := func(key, version int16, body []byte) {
+	handle := func(key, version int16, body []byte) {
 		resp, pending, err := r.table[key].Start(t.Context(), s, version, body)
 		if err != nil || pending != nil {
 			t.Fatalf("%v, pending %v", err, pending != nil)
 		}
 		write(resp)
 	}
-	answer(1, 13, whole)
+	handle(1, 13, fullFetch)
 	session.SessionID = r.ids
 	session.Topics = nil
 	requests := map[string]func(){}
@@ -56,13 +56,13 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 	}{
 		"produce by name":         {0, 7, produceTo(7, 1, "t", id, 0, batch(100, 100)).AppendTo(nil)},
 		"produce by id, acks=all": {0, 13, produceTo(13, -1, "t", id, 1, batch(100, 100)).AppendTo(nil)},
-		"fetch by name":           {1, 11, fetchOf(11, "t", id, 0, 0, 1, 2, 3).AppendTo(nil)},
-		"fetch by id":             {1, 13, fetchOf(13, "t", id, 0, 0, 1, 2, 3).AppendTo(nil)},
+		"fetch by name":           {1, 11, fetchFrom(11, "t", id, 0, 0, 1, 2, 3).AppendTo(nil)},
+		"fetch by id":             {1, 13, fetchFrom(13, "t", id, 0, 0, 1, 2, 3).AppendTo(nil)},
 	} {
 		scratch := make([]byte, len(c.body))
 		requests[name] = func() {
 			copy(scratch, c.body) // batches are stamped in place
-			answer(c.key, c.version, scratch)
+			handle(c.key, c.version, scratch)
 		}
 	}
 	epoch, next := uint32(0), session.AppendTo(nil)
@@ -70,16 +70,16 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		const at = 4 + 4 + 4 + 4 + 1 + 4 // position of the session epoch
 		epoch++
 		binary.BigEndian.PutUint32(next[at:], epoch)
-		answer(1, 13, next)
+		handle(1, 13, next)
 	}
-	ready := make(woken, 1)
+	ready := make(readySignal, 1)
 	wait := func(maxWait int32, index int32, wake func(resp route.Response)) func() {
-		const here = 0x1122334455667788
-		req := fetchOf(13, "t", id, here, index, 3)
+		const placeholder = 0x1122334455667788
+		req := fetchFrom(13, "t", id, placeholder, index, 3)
 		req.MaxWaitMillis = maxWait
 		req.Topics[0].Partitions[1].FetchOffset = 50 // the log end offset
 		body := req.AppendTo(nil)
-		offset := body[bytes.Index(body, binary.BigEndian.AppendUint64(nil, here)):]
+		offset := body[bytes.Index(body, binary.BigEndian.AppendUint64(nil, placeholder)):]
 		p, _ := r.Partition("t", index)
 		return func() {
 			binary.BigEndian.PutUint64(offset, uint64(p.HighWatermark()))
@@ -97,7 +97,7 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 	scratch := make([]byte, len(more))
 	requests["fetch that waits for data"] = wait(60_000, 2, func(route.Response) {
 		copy(scratch, more)
-		answer(0, 13, scratch)
+		handle(0, 13, scratch)
 	})
 	requests["fetch that times out"] = wait(1, 2, func(route.Response) {})
 	requests["fetch that is completed early"] = wait(60_000, 2, func(resp route.Response) {

@@ -16,7 +16,7 @@ import (
 var softwarePattern = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$`)
 
 // validSoftware reports whether a client software name or version is valid. The connection retains it, hence the limit.
-func isSoftware(name string) bool { return len(name) < 256 && softwarePattern.MatchString(name) }
+func validSoftware(name string) bool { return len(name) < 256 && softwarePattern.MatchString(name) }
 
 // APIVersions handles ApiVersions (18). It returns the supported API versions and the cluster's features.
 //
@@ -45,13 +45,13 @@ func APIVersions(table func() []route.Route, image func() *metadata.Image) route
 			if err != nil {
 				return nil, nil, err
 			}
-			if !isSoftware(name) || !isSoftware(software) {
+			if !validSoftware(name) || !validSoftware(software) {
 				resp.ErrorCode = kerr.InvalidRequest.Code
 				return apiVersions{resp}, nil, nil
 			}
 			s.Client.Identify(name, software)
 		}
-		resp.ApiKeys = ranges(table())
+		resp.ApiKeys = versionRanges(table())
 		addFeatures(resp, image())
 		return apiVersions{resp}, nil, nil
 	})
@@ -67,7 +67,7 @@ func readSoftware(body []byte) (name, version string, err error) {
 }
 
 // versionRanges returns the version range of each route, in key order.
-func ranges(routes []route.Route) []kmsg.ApiVersionsResponseApiKey {
+func versionRanges(routes []route.Route) []kmsg.ApiVersionsResponseApiKey {
 	keys := make([]kmsg.ApiVersionsResponseApiKey, 0, len(routes))
 	for _, r := range routes {
 		k := kmsg.NewApiVersionsResponseApiKey()

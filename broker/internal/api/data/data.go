@@ -43,15 +43,15 @@ type Deps struct {
 }
 
 // topicIDVersion is the first version of Produce and Fetch that identifies topics by id (KIP-516).
-const byID = 13
+const topicIDVersion = 13
 
 // maxPartitions bounds the topics and partitions of one Produce or Fetch, because
 // each takes many times its bytes in memory.
 const maxPartitions = 1 << 17
 
 // checkCount fails the reader if a request has more than maxPartitions topics and partitions.
-func bound(r *wire.Reader, named int) {
-	if named > maxPartitions {
+func checkCount(r *wire.Reader, count int) {
+	if count > maxPartitions {
 		r.Fail("request has too many partitions")
 	}
 }
@@ -66,7 +66,7 @@ type topicRef struct {
 
 // readTopic reads a topic name or id, depending on the version. It does not allocate for the name of an existing topic.
 func readTopic(r *wire.Reader, version int16, img *metadata.Image) (t topicRef) {
-	if version >= byID {
+	if version >= topicIDVersion {
 		t.id = r.UUID()
 		return t
 	}
@@ -81,7 +81,7 @@ func readTopic(r *wire.Reader, version int16, img *metadata.Image) (t topicRef) 
 
 // appendTopic appends a topic name or id, depending on the version.
 func appendTopic(dst []byte, t *topicRef, version int16, flexible bool) []byte {
-	if version >= byID {
+	if version >= topicIDVersion {
 		return append(dst, t.id[:]...)
 	}
 	return wire.AppendString(dst, t.name, flexible)
@@ -90,7 +90,7 @@ func appendTopic(dst []byte, t *topicRef, version int16, flexible bool) []byte {
 // resolve looks up the topic in the image and authorizes op on it.
 func (d *Deps) resolve(img *metadata.Image, s *route.Session, op route.Operation, t *topicRef, version int16) {
 	unknown := error(kerr.UnknownTopicOrPartition)
-	if version >= byID {
+	if version >= topicIDVersion {
 		unknown = kerr.UnknownTopicID
 		if meta, ok := img.TopicByID(t.id); ok {
 			t.meta, t.name = meta, meta.Name
@@ -99,7 +99,7 @@ func (d *Deps) resolve(img *metadata.Image, s *route.Session, op route.Operation
 		t.meta = meta
 	}
 	switch {
-	case version >= byID && t.meta == nil:
+	case version >= topicIDVersion && t.meta == nil:
 		t.err = unknown
 	case !d.Authorizer.Authorize(s, op, route.Topic, t.name):
 		t.err = kerr.TopicAuthorizationFailed
@@ -127,23 +127,23 @@ func (d *Deps) find(t *topicRef, index int32) (*partition.Partition, error) {
 }
 
 // leaderHint is the current leader, to which a client is redirected (KIP-951).
-type hint struct{ leader, epoch int32 }
+type leaderHint struct{ leader, epoch int32 }
 
 // hintFor returns the partition's leader if err means that the client's leader information is stale.
-func hintFor(t *topicRef, index int32, err error) (hint, bool) {
+func hintFor(t *topicRef, index int32, err error) (leaderHint, bool) {
 	if t.meta == nil || index < 0 || int(index) >= len(t.meta.Partitions) ||
 		!errors.Is(err, kerr.NotLeaderForPartition) && !errors.Is(err, kerr.FencedLeaderEpoch) {
-		return hint{}, false
+		return leaderHint{}, false
 	}
 	if moved, ok := errors.AsType[*partition.MovedError](err); ok { // may be newer than the request's image
-		return hint{moved.Leader, moved.Epoch}, moved.Leader >= 0
+		return leaderHint{moved.Leader, moved.Epoch}, moved.Leader >= 0
 	}
 	p := &t.meta.Partitions[index]
-	return hint{p.Leader, p.LeaderEpoch}, p.Leader >= 0
+	return leaderHint{p.Leader, p.LeaderEpoch}, p.Leader >= 0
 }
 
 // append appends the CurrentLeader field: leader, epoch, no tags.
-func (h hint) append(dst []byte) []byte {
+func (h leaderHint) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(h.leader))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(h.epoch))
 	return append(dst, 0)
@@ -151,7 +151,7 @@ func (h hint) append(dst []byte) []byte {
 
 // appendNodeEndpoints appends a response's trailing tagged fields: NodeEndpoints (tag 0) with the addresses of the
 // hinted leaders, or no fields if there are none.
-func appendNodes(dst []byte, img *metadata.Image, listener string, hints []hint) []byte {
+func appendNodeEndpoints(dst []byte, img *metadata.Image, listener string, hints []leaderHint) []byte {
 	var nodes []byte
 	count := 0
 	for i, h := range hints {
@@ -177,7 +177,7 @@ func appendNodes(dst []byte, img *metadata.Image, listener string, hints []hint)
 	return wire.AppendTagged(dst, 0, append(wire.AppendArrayLen(nil, count, true), nodes...))
 }
 
-func hinted(hints []hint, leader int32) bool {
+func hinted(hints []leaderHint, leader int32) bool {
 	for _, h := range hints {
 		if h.leader == leader {
 			return true

@@ -34,17 +34,17 @@ func DeleteRecords(d Deps) route.Route {
 					rp, sp := &rt.Partitions[j], &st.Partitions[j]
 					sp.Partition, sp.LowWatermark = rp.Partition, -1
 					p, err := d.find(&t, rp.Partition)
-					all = append(all, &deletion{from: p, upTo: rp.Offset, answer: sp, err: err})
+					all = append(all, &deletion{from: p, upTo: rp.Offset, resp: sp, err: err})
 				}
 				resp.Topics = append(resp.Topics, st)
 			}
-			d.deleteHere(ctx, all)
+			d.deleteOnLeader(ctx, all)
 			ctx, cancel := context.WithTimeout(ctx, time.Duration(req.TimeoutMillis)*time.Millisecond)
 			defer cancel()
-			d.deleteElsewhere(ctx, all)
+			d.deleteOnFollowers(ctx, all)
 			for _, one := range all {
-				if one.answer.ErrorCode = route.LogCode(d.Logger, one.err); one.err != nil {
-					one.answer.LowWatermark = -1
+				if one.resp.ErrorCode = route.LogCode(d.Logger, one.err); one.err != nil {
+					one.resp.LowWatermark = -1
 				}
 			}
 		})
@@ -53,15 +53,15 @@ func DeleteRecords(d Deps) route.Route {
 
 // deletion is the request and response entry for one partition.
 type deletion struct {
-	from   *partition.Partition
-	upTo   int64
-	answer *kmsg.DeleteRecordsResponseTopicPartition
-	err    error
+	from *partition.Partition
+	upTo int64
+	resp *kmsg.DeleteRecordsResponseTopicPartition
+	err  error
 }
 
 // deleteOnLeader deletes records from the local partitions that were found.
-func (d *Deps) deleteHere(ctx context.Context, all []*deletion) {
-	deadline := d.Clock.Now().Add(catchUpWithin)
+func (d *Deps) deleteOnLeader(ctx context.Context, all []*deletion) {
+	deadline := d.Clock.Now().Add(catchUpTimeout)
 	partition.SideBySide(len(all), func(i int) {
 		one := all[i]
 		if one.err != nil {
@@ -70,12 +70,12 @@ func (d *Deps) deleteHere(ctx context.Context, all []*deletion) {
 		if one.upTo < 0 || one.upTo > one.from.HighWatermark() {
 			one.from.CatchUp(ctx, deadline)
 		}
-		one.answer.LowWatermark, one.err = one.from.DeleteRecords(one.upTo)
+		one.resp.LowWatermark, one.err = one.from.DeleteRecords(one.upTo)
 	})
 }
 
 // deleteOnFollowers makes the followers delete the same records.
-func (d *Deps) deleteElsewhere(ctx context.Context, all []*deletion) {
+func (d *Deps) deleteOnFollowers(ctx context.Context, all []*deletion) {
 	done := slices.DeleteFunc(slices.Clone(all), func(one *deletion) bool { return one.err != nil })
 	led := make([]*partition.Partition, len(done))
 	for i, one := range done {

@@ -17,54 +17,54 @@ import (
 // Versions: 2 current leader epoch (KIP-320); 3 replica id; 4 flexible.
 func OffsetForLeaderEpoch(d Deps) route.Route {
 	return route.New(2, 4, func(ctx context.Context, s *route.Session, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) *route.Pending {
-		asked := d.locate(s, req)
-		early := slices.DeleteFunc(slices.Clone(asked), func(a located) bool { return a.err != nil || !a.partition.Expects(a.current) })
+		requested := d.findEpochPartitions(s, req)
+		early := slices.DeleteFunc(slices.Clone(requested), func(a epochQuery) bool { return a.err != nil || !a.partition.Expects(a.current) })
 		if len(early) == 0 {
-			d.epochEnds(req, asked, resp)
+			d.fillEpochEnds(req, requested, resp)
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
 			for _, a := range early {
-				a.partition.AwaitEpoch(ctx, a.current, newsWithin)
+				a.partition.AwaitEpoch(ctx, a.current, newEpochTimeout)
 			}
-			d.epochEnds(req, asked, resp)
+			d.fillEpochEnds(req, requested, resp)
 		})
 	})
 }
 
 // newEpochTimeout is how long a request waits for this broker to learn of a leader epoch that the client already knows.
-const newsWithin = time.Second
+const newEpochTimeout = time.Second
 
 // epochQuery is a requested partition or its lookup error, with the client's current leader epoch.
-type located struct {
+type epochQuery struct {
 	partition *partition.Partition
 	err       error
 	current   int32
 }
 
 // findEpochPartitions looks up the partitions of a request, in request order.
-func (d *Deps) locate(s *route.Session, req *kmsg.OffsetForLeaderEpochRequest) (all []located) {
+func (d *Deps) findEpochPartitions(s *route.Session, req *kmsg.OffsetForLeaderEpochRequest) (all []epochQuery) {
 	image := d.Image()
 	for i := range req.Topics {
 		t := topicRef{name: req.Topics[i].Topic}
 		d.resolve(image, s, route.Describe, &t, 0)
 		for _, rp := range req.Topics[i].Partitions {
 			p, err := d.find(&t, rp.Partition)
-			all = append(all, located{p, err, rp.CurrentLeaderEpoch})
+			all = append(all, epochQuery{p, err, rp.CurrentLeaderEpoch})
 		}
 	}
 	return all
 }
 
 // fillEpochEnds fills the response.
-func (d *Deps) epochEnds(req *kmsg.OffsetForLeaderEpochRequest, asked []located, resp *kmsg.OffsetForLeaderEpochResponse) {
+func (d *Deps) fillEpochEnds(req *kmsg.OffsetForLeaderEpochRequest, requested []epochQuery, resp *kmsg.OffsetForLeaderEpochResponse) {
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		st := kmsg.NewOffsetForLeaderEpochResponseTopic()
 		st.Topic = rt.Topic
 		for _, rp := range rt.Partitions {
-			of := asked[0]
-			asked = asked[1:]
+			of := requested[0]
+			requested = requested[1:]
 			sp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			sp.Partition, sp.LeaderEpoch, sp.EndOffset = rp.Partition, -1, -1
 			err := of.err

@@ -26,21 +26,21 @@ const DefaultFetchMaxBytes = 55 << 20
 // epochs (KIP-320); 10 zstd, which older versions get too (KIP-110); 11 rack (KIP-392, ignored); 12 flexible; 13
 // topic ids (KIP-516); 15 replica state as a tag; 16 leader hints (KIP-951); 17 and
 // 18 follower-only fields.
-func Fetch(d Deps) route.Route { return fetchWithin(d, newFetchMemory(maxMemory)) }
+func Fetch(d Deps) route.Route { return fetchWithMemory(d, newFetchMemory(maxMemory)) }
 
-func fetchWithin(d Deps, memory *fetchMemory) route.Route {
+func fetchWithMemory(d Deps, memory *fetchMemory) route.Route {
 	if d.FetchMaxBytes == 0 {
 		d.FetchMaxBytes = DefaultFetchMaxBytes
 	}
 	if d.FetchSessions == 0 {
 		d.FetchSessions = fetchsession.DefaultSlots
 	}
-	sessions := &fetchSessions{cache: fetchsession.NewCache(d.FetchSessions, fetchsession.DefaultSettle, d.Random)}
-	var spare sync.Pool
+	sessions := &fetchSessions{cache: fetchsession.NewCache(d.FetchSessions, fetchsession.DefaultEvictAfter, d.Random)}
+	var pool sync.Pool
 	return route.NewRaw[*kmsg.FetchRequest](4, 18, func(_ context.Context, s *route.Session, version int16, body []byte) (route.Response, *route.Pending, error) {
-		f, ok := spare.Get().(*fetch)
+		f, ok := pool.Get().(*fetch)
 		if !ok {
-			f = &fetch{deps: &d, sessions: sessions, memory: memory, pool: &spare}
+			f = &fetch{deps: &d, sessions: sessions, memory: memory, pool: &pool}
 		}
 		f.session = s
 		if err := f.request.read(version, body, d.Image()); err != nil {
@@ -62,10 +62,10 @@ func (s *fetchSessions) begin(now time.Time, r fetchsession.Request, f *fetchses
 	return s.cache.Begin(now, r, f)
 }
 
-func (s *fetchSessions) tell(f *fetchsession.Fetch, answers []fetchsession.Answer, tell []bool) {
+func (s *fetchSessions) filter(f *fetchsession.Fetch, results []fetchsession.Result, include []bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cache.Tell(f, answers, tell)
+	s.cache.Filter(f, results, include)
 }
 
 // fetch is the state of one Fetch request and its response. It returns to the pool once the response's records have been
@@ -78,18 +78,18 @@ type fetch struct {
 	session  *route.Session
 	request  fetchRequest
 	err      error // top-level error
-	within   fetchsession.Fetch
-	answer   fetchAnswer
+	selected fetchsession.Fetch
+	response fetchResponse
 
-	mu      sync.Mutex // guards the fields below; held briefly, because goroutines that sync logs take it
-	waiting bool
-	joining bool   // watches are being registered; only delay may complete the wait
-	due     bool   // the wait became due while registering
-	wait    uint64 // identifies the current wait
-	sum     int    // readable bytes across all watches
-	alarm   *alarm // the max wait timer; nil until needed
-	watches []fetchWatch
-	pending route.Pending
+	mu          sync.Mutex // guards the fields below; held briefly, because goroutines that sync logs take it
+	waiting     bool
+	registering bool       // watches are being registered; only delay may complete the wait
+	due         bool       // the wait became due while registering
+	waitID      uint64     // identifies the current wait
+	sum         int        // readable bytes across all watches
+	timer       *waitTimer // the max wait timer; nil until needed
+	watches     []fetchWatch
+	pending     route.Pending
 }
 
 // start applies the request to its fetch session. It returns nil if the response can be sent immediately, and otherwise
@@ -100,20 +100,20 @@ func (f *fetch) start() *route.Pending {
 		f.err = kerr.ClusterAuthorizationFailed
 		return nil
 	}
-	if f.err = f.sessions.begin(f.deps.Clock.Now(), f.request.session, &f.within); f.err != nil {
+	if f.err = f.sessions.begin(f.deps.Clock.Now(), f.request.session, &f.selected); f.err != nil {
 		return nil
 	}
-	if f.request.maxWait <= 0 || len(f.within.Partitions) == 0 || f.look() {
+	if f.request.maxWait <= 0 || len(f.selected.Partitions) == 0 || f.satisfied() {
 		return nil
 	}
-	return f.begin()
+	return f.delay()
 }
 
 // satisfied reports whether the fetch can complete now, because enough bytes are available or a partition has an error.
-func (f *fetch) look() bool {
+func (f *fetch) satisfied() bool {
 	sum, finder := 0, f.finder()
-	for i := range f.within.Partitions {
-		p, err := finder.find(&f.within.Partitions[i].Key)
+	for i := range f.selected.Partitions {
+		p, err := finder.find(&f.selected.Partitions[i].Key)
 		if err != nil {
 			return true
 		}
@@ -152,7 +152,7 @@ func (f *fetch) readable(p *partition.Partition, r partition.ReadRequest) (int, 
 }
 
 func (f *fetch) readRequest(i int) partition.ReadRequest {
-	p := &f.within.Partitions[i]
+	p := &f.selected.Partitions[i]
 	return partition.ReadRequest{
 		Offset: p.Offset, MaxBytes: int(p.MaxBytes), ReadCommitted: f.request.readCommitted,
 		CurrentEpoch: p.CurrentEpoch,
@@ -161,22 +161,22 @@ func (f *fetch) readRequest(i int) partition.ReadRequest {
 
 // finder looks up the partitions of one fetch. It caches the last topic, since partitions are usually grouped by topic.
 type finder struct {
-	fetch *fetch
-	image *metadata.Image
-	key   fetchsession.Key
-	topic topicRef // topic of the last lookup
-	turn  int      // number of topics resolved so far
+	fetch    *fetch
+	image    *metadata.Image
+	key      fetchsession.Key
+	topic    topicRef // topic of the last lookup
+	resolved int      // number of topics resolved so far
 }
 
 func (f *fetch) finder() finder { return finder{fetch: f, image: f.deps.Image()} }
 
 // find returns the partition that k identifies.
 func (n *finder) find(k *fetchsession.Key) (*partition.Partition, error) {
-	if n.turn == 0 || n.key.TopicID != k.TopicID || n.key.Topic != k.Topic {
+	if n.resolved == 0 || n.key.TopicID != k.TopicID || n.key.Topic != k.Topic {
 		f := n.fetch
 		n.key = *k
 		n.topic = topicRef{name: k.Topic, id: k.TopicID}
-		n.turn++
+		n.resolved++
 		f.deps.resolve(n.image, f.session, route.Read, &n.topic, f.request.version)
 	}
 	return n.fetch.deps.find(&n.topic, k.Index)
@@ -184,8 +184,8 @@ func (n *finder) find(k *fetchsession.Key) (*partition.Partition, error) {
 
 // The minimum encoded sizes of a partition and a topic in a Fetch request.
 const (
-	leastFetchPart  = 16
-	leastFetchTopic = 3
+	minFetchPartitionBytes = 16
+	minFetchTopicBytes     = 3
 )
 
 // fetchRequest is a decoded Fetch request.
@@ -213,14 +213,14 @@ func (q *fetchRequest) read(version int16, body []byte, img *metadata.Image) err
 	q.minBytes = int(r.Int32())
 	q.maxBytes = int(r.Int32())
 	q.readCommitted = r.Int8() == 1
-	q.session.ID, q.session.Epoch, q.session.ByID = 0, fetchsession.NoSession, version >= byID
+	q.session.ID, q.session.Epoch, q.session.ByID = 0, fetchsession.NoSession, version >= topicIDVersion
 	q.session.Fetch, q.session.Forget = q.session.Fetch[:0], q.session.Forget[:0]
 	if version >= 7 {
 		q.session.ID, q.session.Epoch = r.Int32(), r.Int32()
 	}
 	q.readTopics(&r, img)
 	if q.session.Full() {
-		q.session.Distinct()
+		q.session.Deduplicate()
 	}
 	if version >= 7 {
 		q.readForgotten(&r, img)
@@ -239,9 +239,9 @@ func (q *fetchRequest) read(version int16, body []byte, img *metadata.Image) err
 
 func (q *fetchRequest) readTopics(r *wire.Reader, img *metadata.Image) {
 	topics := 0
-	for range r.ArrayLen(leastFetchTopic) {
+	for range r.ArrayLen(minFetchTopicBytes) {
 		t := readTopic(r, q.version, img)
-		for range r.ArrayLen(leastFetchPart) {
+		for range r.ArrayLen(minFetchPartitionBytes) {
 			p := fetchsession.Partition{
 				Key:          fetchsession.Key{Topic: t.name, TopicID: t.id, Index: r.Int32()},
 				CurrentEpoch: -1, FetchedEpoch: -1,
@@ -258,25 +258,25 @@ func (q *fetchRequest) readTopics(r *wire.Reader, img *metadata.Image) {
 			}
 			p.MaxBytes = r.Int32()
 			r.Tags(nil) // the follower's directory id and high watermark
-			if bound(r, topics+len(q.session.Fetch)); !r.Ok() {
+			if checkCount(r, topics+len(q.session.Fetch)); !r.Ok() {
 				return
 			}
 			q.session.Fetch = append(q.session.Fetch, p)
 		}
 		r.Tags(nil)
 		topics++
-		if bound(r, topics+len(q.session.Fetch)); !r.Ok() {
+		if checkCount(r, topics+len(q.session.Fetch)); !r.Ok() {
 			return
 		}
 	}
 }
 
 func (q *fetchRequest) readForgotten(r *wire.Reader, img *metadata.Image) {
-	for range r.ArrayLen(leastFetchTopic) {
+	for range r.ArrayLen(minFetchTopicBytes) {
 		t := readTopic(r, q.version, img)
 		for range r.ArrayLen(4) {
 			index := r.Int32()
-			if bound(r, len(q.session.Forget)); !r.Ok() {
+			if checkCount(r, len(q.session.Forget)); !r.Ok() {
 				return
 			}
 			q.session.Forget = append(q.session.Forget, fetchsession.Key{Topic: t.name, TopicID: t.id, Index: index})

@@ -45,7 +45,7 @@ func (m *fetchMemory) put(b *wire.Buffer) {
 
 // reserve returns a buffer of at least min(n, smallRange) bytes for one range, or nil if the pool is exhausted. rest is
 // the maximum total size of the response's remaining ranges.
-func (a *fetchAnswer) room(m *fetchMemory, n, rest int) []byte {
+func (a *fetchResponse) reserve(m *fetchMemory, n, rest int) []byte {
 	if len(a.space) < min(n, smallRange) {
 		b := m.get(min(rest, memoryBlock))
 		if b == nil {
@@ -58,7 +58,7 @@ func (a *fetchAnswer) room(m *fetchMemory, n, rest int) []byte {
 }
 
 // free returns the response's buffers to the pool.
-func (a *fetchAnswer) free(m *fetchMemory) {
+func (a *fetchResponse) free(m *fetchMemory) {
 	for _, b := range a.blocks {
 		m.put(b)
 	}

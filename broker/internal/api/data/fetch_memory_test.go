@@ -13,27 +13,27 @@ import (
 )
 
 // limitMemory limits the memory of the harness's fetch responses to limit bytes.
-func (r *rig) within(limit int64) *fetchMemory {
+func (r *harness) limitMemory(limit int64) *fetchMemory {
 	memory := newFetchMemory(limit)
-	r.table[1] = fetchWithin(r.deps, memory)
+	r.table[1] = fetchWithMemory(r.deps, memory)
 	return memory
 }
 
-func TestAnswersAreTheSameWithAndWithoutMemory(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestFetchResponseIsIndependentOfMemoryLimit(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 40)
 		for i := range int32(40) {
-			r.put(id, i, batch(1, 100), batch(int(i)+1, 700), batch(2, 30_000), batch(1, 10))
+			r.mustProduce(id, i, batch(1, 100), batch(int(i)+1, 700), batch(2, 30_000), batch(1, 10))
 		}
-		ask := func(limit int64, most int32) []byte {
-			memory := r.within(limit)
+		fetchAll := func(limit int64, maxBytes int32) []byte {
+			memory := r.limitMemory(limit)
 			var all []byte
 			for _, offset := range []int64{0, 1, 5} {
 				for range 2 { // the second fetch uses the position hints of the first
-					req := fetchOf(12, "t", id, offset)
+					req := fetchFrom(12, "t", id, offset)
 					for i := range int32(40) {
 						p := kmsg.NewFetchRequestTopicPartition()
-						p.Partition, p.FetchOffset, p.PartitionMaxBytes = i, offset, most
+						p.Partition, p.FetchOffset, p.PartitionMaxBytes = i, offset, maxBytes
 						req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 					}
 					all = append(all, r.start(req).body()...)
@@ -44,27 +44,27 @@ func TestAnswersAreTheSameWithAndWithoutMemory(t *testing.T) {
 			}
 			return all
 		}
-		for _, most := range []int32{1, 500, 4096, 50_000, 1 << 20} {
-			want := ask(0, most)
+		for _, maxBytes := range []int32{1, 500, 4096, 50_000, 1 << 20} {
+			want := fetchAll(0, maxBytes)
 			for _, limit := range []int64{64 << 10, memoryBlock, maxMemory} {
-				if !bytes.Equal(ask(limit, most), want) {
-					t.Errorf("partition max bytes %d: response differs with a memory limit of %d", most, limit)
+				if !bytes.Equal(fetchAll(limit, maxBytes), want) {
+					t.Errorf("partition max bytes %d: response differs with a memory limit of %d", maxBytes, limit)
 				}
 			}
 		}
 	})
 }
 
-func TestMemoryOfAnswersIsBounded(t *testing.T) {
+func TestFetchMemoryIsBounded(t *testing.T) {
 	m := newFetchMemory(2*memoryBlock + 10)
-	var a fetchAnswer
+	var a fetchResponse
 	for range 2 {
-		if room := a.room(m, 4096, 1<<30); len(room) != smallRange {
-			t.Fatalf("reserved %d bytes", len(room))
+		if buf := a.reserve(m, 4096, 1<<30); len(buf) != smallRange {
+			t.Fatalf("reserved %d bytes", len(buf))
 		}
 		a.space = nil
 	}
-	if a.room(m, 4096, 1<<30) != nil {
+	if a.reserve(m, 4096, 1<<30) != nil {
 		t.Error("reserved more than the limit")
 	}
 	a.free(m)
@@ -74,14 +74,14 @@ func TestMemoryOfAnswersIsBounded(t *testing.T) {
 }
 
 // A response's records stay readable after the partition is deleted, and its memory is released even if it is never written.
-func TestAnAnswerHoldsWhatItHasRead(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestFetchResponseOutlivesItsPartition(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 3)
 		for i := range int32(3) {
-			r.put(id, i, batch(3, 10))
+			r.mustProduce(id, i, batch(3, 10))
 		}
-		memory := r.within(maxMemory)
-		c := r.start(fetchOf(12, "t", id, 0, 0, 1, 2))
+		memory := r.limitMemory(maxMemory)
+		c := r.start(fetchFrom(12, "t", id, 0, 0, 1, 2))
 		var out wire.Out
 		if err := c.resp.Respond(&out); err != nil || memory.left.Load() == maxMemory {
 			t.Fatalf("%d bytes are free while a response is unsent, %v", memory.left.Load(), err)
@@ -112,15 +112,15 @@ func TestAnAnswerHoldsWhatItHasRead(t *testing.T) {
 }
 
 // panickingQuota panics when it is used.
-type panicking struct{ route.Quota }
+type panickingQuota struct{ route.Quota }
 
-func TestAnAnswerThatPanicsGivesItsMemoryBack(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestFetchReleasesMemoryOnPanic(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
-		r.put(id, 0, batch(3, 10))
-		r.deps.Quota = panicking{}
-		memory := r.within(maxMemory)
-		c := r.start(fetchOf(12, "t", id, 0, 0))
+		r.mustProduce(id, 0, batch(3, 10))
+		r.deps.Quota = panickingQuota{}
+		memory := r.limitMemory(maxMemory)
+		c := r.start(fetchFrom(12, "t", id, 0, 0))
 		var out wire.Out
 		func() {
 			defer func() {

@@ -14,19 +14,19 @@ import (
 )
 
 // fetchResponse holds the data from which a response is encoded. Its slices are reused.
-type fetchAnswer struct {
+type fetchResponse struct {
 	topics  []topicRef
-	parts   []fetched
-	answers []fetchsession.Answer // parallel to parts
-	tell    []bool                // parallel to parts
-	groups  []group
-	held    int            // unwritten bodies, plus one for Respond itself
+	parts   []fetchPartition
+	results []fetchsession.Result // parallel to parts
+	include []bool                // parallel to parts
+	runs    []topicRun
+	refs    int            // unwritten bodies, plus one for Respond itself
 	blocks  []*wire.Buffer // hold the records of small ranges
 	space   []byte         // unused rest of the last block
 }
 
 // fetchPartition is the read result of one partition. It is also the wire.Body of its records.
-type fetched struct {
+type fetchPartition struct {
 	fetch  *fetch
 	topic  int                  // index into topics
 	from   *partition.Partition // nil if the lookup failed
@@ -36,22 +36,24 @@ type fetched struct {
 }
 
 // Len returns the size of the records in bytes.
-func (a *fetched) Len() int { return a.result.Range.Len() }
+func (a *fetchPartition) Len() int { return a.result.Range.Len() }
 
 // ReadAt reads from the records.
-func (a *fetched) ReadAt(p []byte, off int64) (int, error) { return a.result.Range.ReadAt(p, off) }
+func (a *fetchPartition) ReadAt(p []byte, off int64) (int, error) {
+	return a.result.Range.ReadAt(p, off)
+}
 
 // File returns the file that holds the records and their position in it.
-func (a *fetched) File() (f *os.File, pos int64, ok bool) { return a.result.Range.File() }
+func (a *fetchPartition) File() (f *os.File, pos int64, ok bool) { return a.result.Range.File() }
 
 // Release releases the records and their reference to the fetch.
-func (a *fetched) Release() {
+func (a *fetchPartition) Release() {
 	a.result.Range.Release()
 	a.fetch.release()
 }
 
 // topicRun is a run of partitions of one topic that are included in the response.
-type group struct {
+type topicRun struct {
 	topic int
 	first int // index into parts; excluded partitions after it do not count toward n
 	n     int
@@ -59,10 +61,10 @@ type group struct {
 
 // Respond reads the partitions and appends the response, or appends the top-level error.
 func (f *fetch) Respond(out *wire.Out) error {
-	f.answer.held = 1
+	f.response.refs = 1
 	defer f.release()
 	if f.err == nil {
-		f.appendAnswer(out)
+		f.appendResponse(out)
 	} else {
 		f.appendFailure(out)
 	}
@@ -70,50 +72,50 @@ func (f *fetch) Respond(out *wire.Out) error {
 }
 
 // maxPooledPartitions is the partition count above which a request's state is not returned to its pool.
-const kept = 2048
+const maxPooledPartitions = 2048
 
 // tooLargeToPool reports whether the fetch holds too much memory to be reused.
-func (f *fetch) large() bool {
-	asked := &f.request.session
-	return max(cap(f.within.Partitions), cap(asked.Fetch), cap(asked.Forget)) > kept
+func (f *fetch) tooLargeToPool() bool {
+	requested := &f.request.session
+	return max(cap(f.selected.Partitions), cap(requested.Fetch), cap(requested.Forget)) > maxPooledPartitions
 }
 
 // release drops one reference, and recycles the fetch after the last. Only the connection's writing side calls it.
 func (f *fetch) release() {
-	if f.answer.held--; f.answer.held > 0 {
+	if f.response.refs--; f.response.refs > 0 {
 		return
 	}
-	f.answer.free(f.memory)
-	if f.large() {
+	f.response.free(f.memory)
+	if f.tooLargeToPool() {
 		return
 	}
-	clear(f.answer.topics)
-	clear(f.answer.parts)
+	clear(f.response.topics)
+	clear(f.response.parts)
 	f.session = nil
 	f.pool.Put(f)
 }
 
 // appendResponse reads the partitions and appends the response.
-func (f *fetch) appendAnswer(out *wire.Out) {
+func (f *fetch) appendResponse(out *wire.Out) {
 	version, flexible := f.request.version, f.request.flexible()
-	a := &f.answer
+	a := &f.response
 	finder := f.finder()
 	bytes := f.readAll(&finder)
-	f.sessions.tell(&f.within, a.answers, a.tell)
+	f.sessions.filter(&f.selected, a.results, a.include)
 	b := appendThrottle(out.Buf, route.ThrottleMillis(f.deps.Quota, f.session, route.FetchBytes, float64(bytes)))
 	if version >= 7 {
 		b = append(b, 0, 0)
-		b = binary.BigEndian.AppendUint32(b, uint32(f.within.ID))
+		b = binary.BigEndian.AppendUint32(b, uint32(f.selected.ID))
 	}
-	f.group()
-	b = wire.AppendArrayLen(b, len(a.groups), flexible)
+	f.groupByTopic()
+	b = wire.AppendArrayLen(b, len(a.runs), flexible)
 	out.Buf = b
-	var hints []hint
-	for _, g := range a.groups {
+	var hints []leaderHint
+	for _, g := range a.runs {
 		out.Buf = appendTopic(out.Buf, &a.topics[g.topic], version, flexible)
 		out.Buf = wire.AppendArrayLen(out.Buf, g.n, flexible)
 		for i := g.first; g.n > 0; i++ {
-			if a.tell[i] {
+			if a.include[i] {
 				g.n--
 				hints = f.appendPart(out, i, &a.parts[i], hints)
 			}
@@ -123,7 +125,7 @@ func (f *fetch) appendAnswer(out *wire.Out) {
 		}
 	}
 	if flexible {
-		out.Buf = appendNodes(out.Buf, finder.image, f.session.Listener, hints)
+		out.Buf = appendNodeEndpoints(out.Buf, finder.image, f.session.Listener, hints)
 	}
 }
 
@@ -147,16 +149,16 @@ const maxRanges = 1000
 
 // readAll reads every partition within the request's byte limits and returns the total bytes read.
 func (f *fetch) readAll(n *finder) (bytes int) {
-	count := len(f.within.Partitions)
-	a := &f.answer
+	count := len(f.selected.Partitions)
+	a := &f.response
 	a.topics = a.topics[:0]
 	a.parts = slices.Grow(a.parts[:0], count)[:count]
-	a.answers = slices.Grow(a.answers[:0], count)[:count]
-	a.tell = slices.Grow(a.tell[:0], count)[:count]
+	a.results = slices.Grow(a.results[:0], count)[:count]
+	a.include = slices.Grow(a.include[:0], count)[:count]
 	left, files := min(f.request.maxBytes, f.deps.FetchMaxBytes), 0
 	for i := range a.parts {
 		if i%partition.Touched == 0 {
-			f.findSome(n, i, min(i+partition.Touched, count))
+			f.findAndTouch(n, i, min(i+partition.Touched, count))
 		}
 		part := &a.parts[i]
 		if part.from != nil {
@@ -167,7 +169,7 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 				r.MaxBytes = 0
 			}
 			if r.MaxBytes > 0 {
-				r.Into = a.room(f.memory, r.MaxBytes, min(left-bytes, (count-i)*smallRange))
+				r.Into = a.reserve(f.memory, r.MaxBytes, min(left-bytes, (count-i)*smallRange))
 			}
 			part.read(r)
 		}
@@ -184,7 +186,7 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 			part.fail(kerr.NotLeaderForPartition) // otherwise the consumer would keep waiting on a deposed leader
 		}
 		bytes += part.Len()
-		a.answers[i] = fetchsession.Answer{
+		a.results[i] = fetchsession.Result{
 			Code: part.code, Bytes: part.Len(), HighWatermark: part.result.HighWatermark, LogStart: part.result.LogStart,
 		}
 	}
@@ -192,24 +194,24 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 }
 
 // findAndTouch looks up partitions first to end-1 and prefetches their state for the reads that follow.
-func (f *fetch) findSome(n *finder, first, end int) {
-	a := &f.answer
+func (f *fetch) findAndTouch(n *finder, first, end int) {
+	a := &f.response
 	var found [partition.Touched]*partition.Partition
 	var offsets [partition.Touched]int64
 	count := 0
 	for i := first; i < end; i++ {
-		asked := &f.within.Partitions[i]
-		p, err := n.find(&asked.Key)
-		if n.turn > len(a.topics) {
+		requested := &f.selected.Partitions[i]
+		p, err := n.find(&requested.Key)
+		if n.resolved > len(a.topics) {
 			a.topics = append(a.topics, n.topic)
 		}
 		part := &a.parts[i]
-		*part = fetched{fetch: f, topic: len(a.topics) - 1, from: p}
+		*part = fetchPartition{fetch: f, topic: len(a.topics) - 1, from: p}
 		if err != nil {
 			part.fail(err)
 			continue
 		}
-		found[count], offsets[count] = p, asked.Offset
+		found[count], offsets[count] = p, requested.Offset
 		count++
 	}
 	if count > 1 {
@@ -218,7 +220,7 @@ func (f *fetch) findSome(n *finder, first, end int) {
 }
 
 // read reads the partition.
-func (a *fetched) read(r partition.ReadRequest) {
+func (a *fetchPartition) read(r partition.ReadRequest) {
 	res, err := a.from.Read(r)
 	if err != nil {
 		a.fail(err)
@@ -228,44 +230,44 @@ func (a *fetched) read(r partition.ReadRequest) {
 }
 
 // fail sets the partition's error.
-func (a *fetched) fail(err error) {
+func (a *fetchPartition) fail(err error) {
 	a.err, a.code = err, route.LogCode(a.fetch.deps.Logger, err)
 	a.result = partition.ReadResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 }
 
 // groupByTopic groups the included partitions into runs of the same topic, preserving their order.
-func (f *fetch) group() {
-	a := &f.answer
-	a.groups = a.groups[:0]
-	for i, yes := range a.tell {
-		if !yes {
+func (f *fetch) groupByTopic() {
+	a := &f.response
+	a.runs = a.runs[:0]
+	for i, included := range a.include {
+		if !included {
 			continue
 		}
-		if last := len(a.groups) - 1; last < 0 || !f.sameTopic(a.groups[last].first, i) {
-			a.groups = append(a.groups, group{topic: a.parts[i].topic, first: i})
+		if last := len(a.runs) - 1; last < 0 || !f.sameTopic(a.runs[last].first, i) {
+			a.runs = append(a.runs, topicRun{topic: a.parts[i].topic, first: i})
 		}
-		a.groups[len(a.groups)-1].n++
+		a.runs[len(a.runs)-1].n++
 	}
 }
 
 func (f *fetch) sameTopic(i, j int) bool {
-	a, b := &f.within.Partitions[i].Key, &f.within.Partitions[j].Key
+	a, b := &f.selected.Partitions[i].Key, &f.selected.Partitions[j].Key
 	return a.Topic == b.Topic && a.TopicID == b.TopicID
 }
 
 // appendPart appends one partition with its records.
-func (f *fetch) appendPart(out *wire.Out, i int, a *fetched, hints []hint) []hint {
-	index, n := f.within.Partitions[i].Index, a.result.Range.Len()
+func (f *fetch) appendPart(out *wire.Out, i int, a *fetchPartition, hints []leaderHint) []leaderHint {
+	index, n := f.selected.Partitions[i].Index, a.result.Range.Len()
 	f.appendPartHead(out, index, a)
 	out.Buf = appendRecordsLen(out.Buf, n, f.request.flexible())
 	if n > 0 {
-		f.answer.held++
+		f.response.refs++
 		out.Splice(a)
 	}
 	if !f.request.flexible() {
 		return hints
 	}
-	h, ok := hintFor(&f.answer.topics[a.topic], index, a.err)
+	h, ok := hintFor(&f.response.topics[a.topic], index, a.err)
 	if !ok {
 		out.Buf = append(out.Buf, 0)
 		return hints
@@ -283,7 +285,7 @@ func appendRecordsLen(b []byte, n int, flexible bool) []byte {
 }
 
 // appendPartHead appends the partition fields that precede the records.
-func (f *fetch) appendPartHead(out *wire.Out, index int32, a *fetched) {
+func (f *fetch) appendPartHead(out *wire.Out, index int32, a *fetchPartition) {
 	b := binary.BigEndian.AppendUint32(out.Buf, uint32(index))
 	b = binary.BigEndian.AppendUint16(b, uint16(a.code))
 	b = binary.BigEndian.AppendUint64(b, uint64(a.result.HighWatermark))

@@ -23,32 +23,32 @@ import (
 )
 
 // firstFetched returns the first partition of a Fetch response.
-func fetchedFrom(resp *kmsg.FetchResponse) kmsg.FetchResponseTopicPartition {
+func firstFetched(resp *kmsg.FetchResponse) kmsg.FetchResponseTopicPartition {
 	return resp.Topics[0].Partitions[0]
 }
 
 // mustProduce appends batches to a topic by id and fails the test on an error.
-func (r *rig) put(id [16]byte, index int32, batches ...[]byte) {
+func (r *harness) mustProduce(id [16]byte, index int32, batches ...[]byte) {
 	r.Helper()
 	for _, b := range batches {
-		if p := produced(ask[*kmsg.ProduceResponse](r, produceTo(13, 1, "", id, index, b))); p.ErrorCode != 0 {
+		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, produceTo(13, 1, "", id, index, b))); p.ErrorCode != 0 {
 			r.Fatalf("%+v", p)
 		}
 	}
 }
 
 func TestFetchReturnsWhatWasProducedInEveryVersion(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 2)
 		first, second := batch(3, 10), batch(2, 100_000) // one is buffered, the other spliced from its file
-		r.put(id, 0, first, second)
-		r.put(id, 1, batch(1, 5))
+		r.mustProduce(id, 0, first, second)
+		r.mustProduce(id, 1, batch(1, 5))
 		for version := int16(4); version <= 18; version++ {
 			for _, isolation := range []int8{0, 1} {
-				req := fetchOf(version, "t", id, 0, 0, 1)
+				req := fetchFrom(version, "t", id, 0, 0, 1)
 				req.IsolationLevel = isolation
-				got := ask[*kmsg.FetchResponse](r, req)
-				p := fetchedFrom(got)
+				got := roundTrip[*kmsg.FetchResponse](r, req)
+				p := firstFetched(got)
 				if p.ErrorCode != 0 || p.HighWatermark != 5 || p.LastStableOffset != 5 || len(p.RecordBatches) != len(first)+len(second) {
 					r.Fatalf("version %d: code %d, high watermark %d, %d bytes", version, p.ErrorCode, p.HighWatermark, len(p.RecordBatches))
 				}
@@ -65,10 +65,10 @@ func TestFetchReturnsWhatWasProducedInEveryVersion(t *testing.T) {
 }
 
 func TestFetchErrorsArePerPartition(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
-		r.put(id, 0, batch(3, 10))
-		fenced, ahead := fetchOf(12, "t", id, 0, 0), fetchOf(12, "t", id, 0, 0)
+		r.mustProduce(id, 0, batch(3, 10))
+		fenced, ahead := fetchFrom(12, "t", id, 0, 0), fetchFrom(12, "t", id, 0, 0)
 		fenced.Topics[0].Partitions[0].CurrentLeaderEpoch = 2
 		ahead.Topics[0].Partitions[0].CurrentLeaderEpoch = 9
 		for name, c := range map[string]struct {
@@ -76,65 +76,65 @@ func TestFetchErrorsArePerPartition(t *testing.T) {
 			want  *kerr.Error
 			after time.Duration
 		}{
-			"unknown topic":     {req: fetchOf(12, "none", id, 0, 0), want: kerr.UnknownTopicOrPartition},
-			"unknown id":        {req: fetchOf(13, "", [16]byte{99}, 0, 0), want: kerr.UnknownTopicID},
-			"unknown partition": {req: fetchOf(12, "t", id, 0, 7), want: kerr.UnknownTopicOrPartition},
-			"beyond the end":    {req: fetchOf(12, "t", id, 4, 0), want: kerr.OffsetOutOfRange},
-			"before the start":  {req: fetchOf(12, "t", id, -1, 0), want: kerr.OffsetOutOfRange},
+			"unknown topic":     {req: fetchFrom(12, "none", id, 0, 0), want: kerr.UnknownTopicOrPartition},
+			"unknown id":        {req: fetchFrom(13, "", [16]byte{99}, 0, 0), want: kerr.UnknownTopicID},
+			"unknown partition": {req: fetchFrom(12, "t", id, 0, 7), want: kerr.UnknownTopicOrPartition},
+			"beyond the end":    {req: fetchFrom(12, "t", id, 4, 0), want: kerr.OffsetOutOfRange},
+			"before the start":  {req: fetchFrom(12, "t", id, -1, 0), want: kerr.OffsetOutOfRange},
 			"old epoch":         {req: fenced, want: kerr.FencedLeaderEpoch},
 			"new epoch":         {req: ahead, want: kerr.UnknownLeaderEpoch, after: time.Minute}, // waits for this broker to learn the epoch
 		} {
 			c.req.MaxWaitMillis = 60_000
-			began := time.Now()
-			p := fetchedFrom(ask[*kmsg.FetchResponse](r, c.req))
-			if p.ErrorCode != c.want.Code || p.HighWatermark != -1 || len(p.RecordBatches) != 0 || time.Since(began) != c.after {
-				r.Errorf("%s: %+v after %v, want %v after %v", name, p, time.Since(began), c.want, c.after)
+			start := time.Now()
+			p := firstFetched(roundTrip[*kmsg.FetchResponse](r, c.req))
+			if p.ErrorCode != c.want.Code || p.HighWatermark != -1 || len(p.RecordBatches) != 0 || time.Since(start) != c.after {
+				r.Errorf("%s: %+v after %v, want %v after %v", name, p, time.Since(start), c.want, c.after)
 			}
 		}
-		replica := fetchOf(12, "t", id, 0, 0)
+		replica := fetchFrom(12, "t", id, 0, 0)
 		replica.ReplicaID = 1
-		if got := ask[*kmsg.FetchResponse](r, replica); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
+		if got := roundTrip[*kmsg.FetchResponse](r, replica); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
 			r.Errorf("replica id from a client: %+v", got)
 		}
-		tagged := fetchOf(15, "t", id, 0, 0)
+		tagged := fetchFrom(15, "t", id, 0, 0)
 		tagged.ReplicaState.ID = 1
-		if got := ask[*kmsg.FetchResponse](r, tagged); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
+		if got := roundTrip[*kmsg.FetchResponse](r, tagged); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
 			r.Errorf("replica id from a client, in a tag: %+v", got)
 		}
 	})
 }
 
-func TestFetchKeepsToTheBytesItIsAllowed(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestFetchRespectsByteLimits(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 3)
 		one := batch(1, 1000)
 		for i := range int32(3) {
-			r.put(id, i, batch(1, 1000), batch(1, 1000), batch(1, 1000))
+			r.mustProduce(id, i, batch(1, 1000), batch(1, 1000), batch(1, 1000))
 		}
 		sizes := func(req *kmsg.FetchRequest) (n []int) {
-			for _, p := range ask[*kmsg.FetchResponse](r, req).Topics[0].Partitions {
+			for _, p := range roundTrip[*kmsg.FetchResponse](r, req).Topics[0].Partitions {
 				n = append(n, len(p.RecordBatches)/len(one))
 			}
 			return n
 		}
-		tiny := fetchOf(12, "t", id, 0, 0, 1, 2)
+		tiny := fetchFrom(12, "t", id, 0, 0, 1, 2)
 		tiny.MaxBytes = 1
 		if got := sizes(tiny); got[0] != 1 || got[1] != 0 || got[2] != 0 {
 			r.Errorf("1 byte: %v batches", got)
 		}
-		total := fetchOf(12, "t", id, 0, 0, 1, 2)
+		total := fetchFrom(12, "t", id, 0, 0, 1, 2)
 		total.MaxBytes = int32(4 * len(one))
 		if got := sizes(total); got[0] != 3 || got[1] != 1 || got[2] != 0 {
 			r.Errorf("limit of four batches: %v batches", got)
 		}
-		each := fetchOf(12, "t", id, 0, 0, 1, 2)
+		each := fetchFrom(12, "t", id, 0, 0, 1, 2)
 		for i := range each.Topics[0].Partitions {
 			each.Topics[0].Partitions[i].PartitionMaxBytes = int32(2 * len(one))
 		}
 		if got := sizes(each); got[0] != 2 || got[1] != 2 || got[2] != 2 {
 			r.Errorf("limit of two batches per partition: %v batches", got)
 		}
-		end := fetchOf(12, "t", id, 3, 0)
+		end := fetchFrom(12, "t", id, 3, 0)
 		if got := sizes(end); got[0] != 0 {
 			r.Errorf("at the end: %v batches", got)
 		}
@@ -143,12 +143,12 @@ func TestFetchKeepsToTheBytesItIsAllowed(t *testing.T) {
 
 // Since 4.0, Kafka returns zstd batches to any Fetch version: some consumers with zstd support use versions below 10 (KAFKA-18269).
 func TestOldClientsGetZstd(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
 		packed := batch(10, 100, record.Options{Codec: compress.Zstd})
-		r.put(id, 0, packed)
+		r.mustProduce(id, 0, packed)
 		for version := int16(4); version < 12; version++ {
-			p := fetchedFrom(ask[*kmsg.FetchResponse](r, fetchOf(version, "t", id, 0, 0)))
+			p := firstFetched(roundTrip[*kmsg.FetchResponse](r, fetchFrom(version, "t", id, 0, 0)))
 			if p.ErrorCode != 0 || len(p.RecordBatches) != len(packed) {
 				r.Errorf("version %d: code %d, %d bytes", version, p.ErrorCode, len(p.RecordBatches))
 			}
@@ -157,13 +157,13 @@ func TestOldClientsGetZstd(t *testing.T) {
 }
 
 func TestAFetchWaitsForData(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 2)
-		wait := fetchOf(13, "t", id, 0, 0, 1)
+		wait := fetchFrom(13, "t", id, 0, 0, 1)
 		wait.MaxWaitMillis = 500
-		began := time.Now()
-		if p := fetchedFrom(ask[*kmsg.FetchResponse](r, wait)); p.ErrorCode != 0 || time.Since(began) != 500*time.Millisecond {
-			r.Errorf("without data: %+v after %v", p, time.Since(began))
+		start := time.Now()
+		if p := firstFetched(roundTrip[*kmsg.FetchResponse](r, wait)); p.ErrorCode != 0 || time.Since(start) != 500*time.Millisecond {
+			r.Errorf("without data: %+v after %v", p, time.Since(start))
 		}
 		wait.MaxWaitMillis = 60_000
 		c := r.start(wait)
@@ -171,12 +171,12 @@ func TestAFetchWaitsForData(t *testing.T) {
 		if c.done() {
 			r.Fatal("responded without data")
 		}
-		r.put(id, 1, batch(1, 10))
-		got := answer[*kmsg.FetchResponse](r, c)
+		r.mustProduce(id, 1, batch(1, 10))
+		got := awaitResponse[*kmsg.FetchResponse](r, c)
 		if n := len(got.Topics[0].Partitions[1].RecordBatches); n == 0 {
 			r.Errorf("woken without data: %+v", got)
 		}
-		more := fetchOf(13, "t", id, 0, 0, 1)
+		more := fetchFrom(13, "t", id, 0, 0, 1)
 		more.MaxWaitMillis, more.MinBytes = 60_000, 3000
 		c = r.start(more)
 		for i := range int32(4) {
@@ -184,22 +184,22 @@ func TestAFetchWaitsForData(t *testing.T) {
 			if c.done() != (i == 3) {
 				r.Fatalf("after %d batches of 1000: done %v", i, c.done())
 			}
-			r.put(id, i%2, batch(1, 1000))
+			r.mustProduce(id, i%2, batch(1, 1000))
 		}
-		answer[*kmsg.FetchResponse](r, c)
+		awaitResponse[*kmsg.FetchResponse](r, c)
 	})
 }
 
-func TestAWaitingFetchSeesItsTopicGo(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestDelayedFetchFailsWhenTopicIsDeleted(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		for version, want := range map[int16]*kerr.Error{12: kerr.UnknownTopicOrPartition, 13: kerr.UnknownTopicID} {
 			id := r.topic("t", 1)
-			wait := fetchOf(version, "t", id, 0, 0)
+			wait := fetchFrom(version, "t", id, 0, 0)
 			wait.MaxWaitMillis = 60_000
 			c := r.start(wait)
 			synctest.Wait()
 			r.remove("t", id)
-			if p := fetchedFrom(answer[*kmsg.FetchResponse](r, c)); p.ErrorCode != want.Code {
+			if p := firstFetched(awaitResponse[*kmsg.FetchResponse](r, c)); p.ErrorCode != want.Code {
 				r.Errorf("version %d: %+v", version, p)
 			}
 			if err := r.dir.Delete("t", 0); err != nil {
@@ -209,46 +209,46 @@ func TestAWaitingFetchSeesItsTopicGo(t *testing.T) {
 	})
 }
 
-func TestAHurriedFetchLeavesNothingBehind(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestHurryCompletesFetchAndIsIdempotent(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
-		wait := fetchOf(13, "t", id, 0, 0)
+		wait := fetchFrom(13, "t", id, 0, 0)
 		wait.MaxWaitMillis = 60_000
 		c := r.start(wait)
-		began := time.Now()
+		start := time.Now()
 		c.resp.(route.Poll).Hurry()
 		c.resp.(route.Poll).Hurry()
-		if p := fetchedFrom(answer[*kmsg.FetchResponse](r, c)); p.ErrorCode != 0 || time.Since(began) > 0 {
-			r.Errorf("%+v after %v", p, time.Since(began))
+		if p := firstFetched(awaitResponse[*kmsg.FetchResponse](r, c)); p.ErrorCode != 0 || time.Since(start) > 0 {
+			r.Errorf("%+v after %v", p, time.Since(start))
 		}
-		immediate := r.start(fetchOf(13, "t", id, 0, 0))
+		immediate := r.start(fetchFrom(13, "t", id, 0, 0))
 		immediate.resp.(route.Poll).Hurry()
-		answer[*kmsg.FetchResponse](r, immediate)
+		awaitResponse[*kmsg.FetchResponse](r, immediate)
 	})
 }
 
-func TestSessionsTellOnlyWhatChanged(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestIncrementalFetchReturnsOnlyChanges(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 3)
-		full := fetchOf(13, "t", id, 0, 0, 1, 2)
+		full := fetchFrom(13, "t", id, 0, 0, 1, 2)
 		full.SessionEpoch = 0
-		got := ask[*kmsg.FetchResponse](r, full)
+		got := roundTrip[*kmsg.FetchResponse](r, full)
 		session := got.SessionID
 		if session == 0 || len(got.Topics[0].Partitions) != 3 {
 			r.Fatalf("%+v", got)
 		}
 		next := func(epoch int32, change func(*kmsg.FetchRequest)) *kmsg.FetchResponse {
-			req := fetchOf(13, "t", id, 0)
+			req := fetchFrom(13, "t", id, 0)
 			req.Topics, req.SessionID, req.SessionEpoch = nil, session, epoch
 			if change != nil {
 				change(req)
 			}
-			return ask[*kmsg.FetchResponse](r, req)
+			return roundTrip[*kmsg.FetchResponse](r, req)
 		}
 		if got = next(1, nil); len(got.Topics) != 0 || got.SessionID != session {
 			r.Errorf("nothing changed: %+v", got)
 		}
-		r.put(id, 1, batch(1, 10))
+		r.mustProduce(id, 1, batch(1, 10))
 		if got = next(2, nil); len(got.Topics) != 1 || len(got.Topics[0].Partitions) != 1 || got.Topics[0].Partitions[0].Partition != 1 {
 			r.Errorf("one partition changed: %+v", got)
 		}
@@ -271,11 +271,11 @@ func TestSessionsTellOnlyWhatChanged(t *testing.T) {
 }
 
 func TestLargeRangesGoFromTheFileToTheSocket(t *testing.T) {
-	r := newRig(t, env.RealFS(), t.TempDir())
+	r := newHarness(t, env.RealFS(), t.TempDir())
 	id := r.topic("t", 2)
 	large, small := batch(20, 100_000), batch(2, 10)
-	r.put(id, 0, small, large, small)
-	r.put(id, 1, large)
+	r.mustProduce(id, 0, small, large, small)
+	r.mustProduce(id, 1, large)
 	l, err := env.RealNetwork().Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -296,7 +296,7 @@ func TestLargeRangesGoFromTheFileToTheSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.start(fetchOf(12, "t", id, 0, 0, 1)).writeTo(conn)
+	r.start(fetchFrom(12, "t", id, 0, 0, 1)).writeTo(conn)
 	_ = conn.Close()
 	var resp kmsg.FetchResponse
 	resp.Version = 12
@@ -310,9 +310,9 @@ func TestLargeRangesGoFromTheFileToTheSocket(t *testing.T) {
 	}
 }
 
-func TestGarbageFetchesAreRefused(t *testing.T) {
+func TestTruncatedFetchIsRejected(t *testing.T) {
 	for version := int16(4); version <= 18; version++ {
-		body := fetchOf(version, "t", [16]byte{1}, 5, 0, 1, 2).AppendTo(nil)
+		body := fetchFrom(version, "t", [16]byte{1}, 5, 0, 1, 2).AppendTo(nil)
 		for cut := range body {
 			var q fetchRequest
 			if err := q.read(version, body[:cut], metadata.Empty()); !errors.Is(err, wire.ErrMalformed) {
@@ -323,8 +323,8 @@ func TestGarbageFetchesAreRefused(t *testing.T) {
 }
 
 // An oversized request is rejected as soon as it reaches the limit, not after it has been fully decoded.
-func TestRequestsOfTooManyPartitionsAreRefused(t *testing.T) {
-	many, forget := fetchOf(7, "t", [16]byte{}, 0), fetchOf(7, "t", [16]byte{}, 0)
+func TestRequestsWithTooManyPartitionsAreRejected(t *testing.T) {
+	many, forget := fetchFrom(7, "t", [16]byte{}, 0), fetchFrom(7, "t", [16]byte{}, 0)
 	for i := range int32(3 * maxPartitions) {
 		many.Topics[0].Partitions = append(many.Topics[0].Partitions, kmsg.FetchRequestTopicPartition{Partition: i})
 	}
@@ -343,7 +343,7 @@ func TestRequestsOfTooManyPartitionsAreRefused(t *testing.T) {
 			return len(q.session.Forget), err
 		},
 		"produced to": func() (int, error) {
-			o := produceOf(9)
+			o := newProduce(9)
 			err := o.read(produce.AppendTo(nil))
 			return len(o.parts), err
 		},
@@ -354,11 +354,11 @@ func TestRequestsOfTooManyPartitionsAreRefused(t *testing.T) {
 	}
 }
 
-func produceOf(version int16) *produce { return &produce{version: version, image: metadata.Empty()} }
+func newProduce(version int16) *produce { return &produce{version: version, image: metadata.Empty()} }
 
 func FuzzFetch(f *testing.F) {
 	for _, version := range []int16{4, 11, 12, 18} {
-		f.Add(version, fetchOf(version, "t", [16]byte{1}, 5, 0, 1).AppendTo(nil))
+		f.Add(version, fetchFrom(version, "t", [16]byte{1}, 5, 0, 1).AppendTo(nil))
 	}
 	f.Fuzz(func(t *testing.T, version int16, body []byte) {
 		if version < 4 || version > 18 {
@@ -395,12 +395,12 @@ func (discard) SetWriteDeadline(time.Time) error { return nil }
 func BenchmarkFetch(b *testing.B) {
 	for name, size := range map[string]int{"gathered": 100, "spliced": 5000} {
 		b.Run(name, func(b *testing.B) {
-			r := newRig(b, env.RealFS(), b.TempDir())
+			r := newHarness(b, env.RealFS(), b.TempDir())
 			id := r.topic("t", 4)
 			for i := range int32(4) {
-				r.put(id, i, batch(50, size))
+				r.mustProduce(id, i, batch(50, size))
 			}
-			body := fetchOf(13, "t", id, 0, 0, 1, 2, 3).AppendTo(nil)
+			body := fetchFrom(13, "t", id, 0, 0, 1, 2, 3).AppendTo(nil)
 			w := wire.NewWriter(discard{}, r.env.Clock, new(wire.Buffers), time.Minute)
 			s := &route.Session{Listener: "PLAINTEXT"}
 			var out wire.Out

@@ -25,42 +25,42 @@ func ListOffsets(d Deps) route.Route {
 		l := offsetList{deps: &d, version: req.Version, committed: req.IsolationLevel == 1}
 		l.resolve(s, req, resp)
 		if !l.blocks {
-			l.answer()
+			l.fill()
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
-			deadline := d.Clock.Now().Add(catchUpWithin)
-			for _, w := range l.wanted {
-				if w.from.Expects(w.asked.CurrentLeaderEpoch) {
-					w.from.AwaitEpoch(ctx, w.asked.CurrentLeaderEpoch, newsWithin)
+			deadline := d.Clock.Now().Add(catchUpTimeout)
+			for _, w := range l.queries {
+				if w.from.Expects(w.requested.CurrentLeaderEpoch) {
+					w.from.AwaitEpoch(ctx, w.requested.CurrentLeaderEpoch, newEpochTimeout)
 				}
-				if w.ofEnd {
+				if w.needsHighWatermark {
 					w.from.CatchUp(ctx, deadline)
 				}
 			}
-			l.answer()
+			l.fill()
 		})
 	})
 }
 
 // catchUpTimeout limits the wait for the high watermark to catch up when the disk is slow to sync.
-const catchUpWithin = 5 * time.Second
+const catchUpTimeout = 5 * time.Second
 
 // offsetList is a ListOffsets request with its partitions resolved.
 type offsetList struct {
 	deps      *Deps
 	version   int16
 	committed bool
-	wanted    []wantedOffset
+	queries   []offsetQuery
 	blocks    bool // the request waits for a sync or a leader epoch, or searches a log
 }
 
 // offsetQuery is the request and response entry for one partition.
-type wantedOffset struct {
-	from   *partition.Partition
-	asked  *kmsg.ListOffsetsRequestTopicPartition
-	answer *kmsg.ListOffsetsResponseTopicPartition
-	ofEnd  bool // the result depends on the high watermark
+type offsetQuery struct {
+	from               *partition.Partition
+	requested          *kmsg.ListOffsetsRequestTopicPartition
+	resp               *kmsg.ListOffsetsResponseTopicPartition
+	needsHighWatermark bool // the result depends on the high watermark
 }
 
 // resolve looks up the partitions and sets the error code of those that fail.
@@ -80,7 +80,7 @@ func (l *offsetList) resolve(s *route.Session, req *kmsg.ListOffsetsRequest, res
 			k := metadata.TopicPartition{Topic: rt.Topic, Partition: rp.Partition}
 			err := error(kerr.InvalidRequest)
 			if !seen[k] {
-				err = l.want(&t, req.Version, rp, sp)
+				err = l.addQuery(&t, req.Version, rp, sp)
 			}
 			seen[k] = true
 			sp.ErrorCode = route.LogCode(l.deps.Logger, err)
@@ -90,37 +90,37 @@ func (l *offsetList) resolve(s *route.Session, req *kmsg.ListOffsetsRequest, res
 }
 
 // addQuery adds the query for one partition, or returns why it cannot be served.
-func (l *offsetList) want(t *topicRef, version int16, asked *kmsg.ListOffsetsRequestTopicPartition, answer *kmsg.ListOffsetsResponseTopicPartition) error {
-	since, ofEnd, searched := offsetRules(asked.Timestamp)
+func (l *offsetList) addQuery(t *topicRef, version int16, requested *kmsg.ListOffsetsRequestTopicPartition, resp *kmsg.ListOffsetsResponseTopicPartition) error {
+	since, needsHighWatermark, searched := offsetRules(requested.Timestamp)
 	if version < since {
 		return kerr.UnsupportedVersion
 	}
-	p, err := l.deps.find(t, asked.Partition)
+	p, err := l.deps.find(t, requested.Partition)
 	if err != nil {
 		return err
 	}
-	l.wanted = append(l.wanted, wantedOffset{p, asked, answer, ofEnd})
-	l.blocks = l.blocks || searched || ofEnd && p.Behind() || p.Expects(asked.CurrentLeaderEpoch)
+	l.queries = append(l.queries, offsetQuery{p, requested, resp, needsHighWatermark})
+	l.blocks = l.blocks || searched || needsHighWatermark && p.Behind() || p.Expects(requested.CurrentLeaderEpoch)
 	return nil
 }
 
 // fill looks up the offsets and fills the response.
-func (l *offsetList) answer() {
-	for _, w := range l.wanted {
-		offset, timestamp, epoch, err := w.from.OffsetForTime(w.asked.Timestamp, l.committed, w.asked.CurrentLeaderEpoch)
+func (l *offsetList) fill() {
+	for _, w := range l.queries {
+		offset, timestamp, epoch, err := w.from.OffsetForTime(w.requested.Timestamp, l.committed, w.requested.CurrentLeaderEpoch)
 		if err == nil {
-			w.answer.Offset, w.answer.Timestamp, w.answer.LeaderEpoch = offset, timestamp, epoch
+			w.resp.Offset, w.resp.Timestamp, w.resp.LeaderEpoch = offset, timestamp, epoch
 		}
 		if errors.Is(err, kerr.OffsetNotAvailable) && l.version < 5 {
 			err = kerr.LeaderNotAvailable // OFFSET_NOT_AVAILABLE was added in version 5
 		}
-		w.answer.ErrorCode = route.LogCode(l.deps.Logger, err)
+		w.resp.ErrorCode = route.LogCode(l.deps.Logger, err)
 	}
 }
 
 // offsetRules returns the first version that supports a timestamp (MaxInt16 for an unknown negative one), whether the
 // result depends on the high watermark, and whether the log must be searched.
-func offsetRules(at int64) (since int16, ofEnd, searched bool) {
+func offsetRules(at int64) (since int16, needsHighWatermark, searched bool) {
 	switch at {
 	case partition.TimeLatest:
 		return 0, true, false

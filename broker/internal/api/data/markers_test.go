@@ -14,7 +14,7 @@ import (
 )
 
 // markersRequest returns a WriteTxnMarkers request for topic t, with one marker per producer.
-func markersOf(version int16, producers ...int64) *kmsg.WriteTxnMarkersRequest {
+func markersRequest(version int16, producers ...int64) *kmsg.WriteTxnMarkersRequest {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.Version = version
 	for _, id := range producers {
@@ -41,7 +41,7 @@ func markerCodes(resp *kmsg.WriteTxnMarkersResponse) (codes []int16) {
 }
 
 func TestWriteTxnMarkers(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		r.txns.mark = func(tp txn.TopicPartition) error {
 			if tp.Partition == 1 {
 				return kerr.TransactionCoordinatorFenced
@@ -50,7 +50,7 @@ func TestWriteTxnMarkers(t *testing.T) {
 		}
 		for _, version := range []int16{1, 2} {
 			r.txns.markers = nil
-			got := markerCodes(ask[*kmsg.WriteTxnMarkersResponse](r, markersOf(version, 5, -1, 6)))
+			got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](r, markersRequest(version, 5, -1, 6)))
 			fenced, foreign := kerr.TransactionCoordinatorFenced.Code, kerr.InvalidProducerIDMapping.Code
 			if diff := cmp.Diff([]int16{0, fenced, foreign, foreign, 0, fenced}, got); diff != "" {
 				t.Errorf("version %d:\n%s", version, diff)
@@ -63,38 +63,38 @@ func TestWriteTxnMarkers(t *testing.T) {
 				t.Errorf("version %d: %+v", version, r.txns.markers)
 			}
 		}
-		none := markersOf(1, 5)
+		none := markersRequest(1, 5)
 		none.Markers[0].ProducerEpoch = -1
-		if got := markerCodes(ask[*kmsg.WriteTxnMarkersResponse](r, none)); got[0] != kerr.InvalidProducerEpoch.Code {
+		if got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](r, none)); got[0] != kerr.InvalidProducerEpoch.Code {
 			t.Errorf("no epoch: %v", got)
 		}
-		if got := ask[*kmsg.WriteTxnMarkersResponse](r, markersOf(1)); len(got.Markers) != 0 {
+		if got := roundTrip[*kmsg.WriteTxnMarkersResponse](r, markersRequest(1)); len(got.Markers) != 0 {
 			t.Errorf("no markers: %+v", got)
 		}
 	})
 }
 
 // allowClusterOp is an Authorizer that allows one operation on the cluster and nothing else.
-type onlyOn route.Operation
+type allowClusterOp route.Operation
 
-func (o onlyOn) Authorize(_ *route.Session, op route.Operation, t route.ResourceType, _ string) bool {
+func (o allowClusterOp) Authorize(_ *route.Session, op route.Operation, t route.ResourceType, _ string) bool {
 	return op == route.Operation(o) && t == route.Cluster
 }
 
 // TestWriteTxnMarkersRequiresClusterACL checks that either ALTER or CLUSTER_ACTION on the cluster is required.
-func TestMarkersNeedARightToTheCluster(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestWriteTxnMarkersRequiresClusterACL(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		r.txns.mark = func(txn.TopicPartition) error { return nil }
 		for name, c := range map[string]struct {
-			may  route.Authorizer
-			want int16
+			authorizer route.Authorizer
+			want       int16
 		}{
 			"no ACL":         {denyAll{}, kerr.ClusterAuthorizationFailed.Code},
-			"alter":          {onlyOn(route.Alter), 0},
-			"cluster action": {onlyOn(route.ClusterAction), 0},
+			"alter":          {allowClusterOp(route.Alter), 0},
+			"cluster action": {allowClusterOp(route.ClusterAction), 0},
 		} {
-			r.may = c.may
-			got := markerCodes(ask[*kmsg.WriteTxnMarkersResponse](r, markersOf(1, 5)))
+			r.authorizer = c.authorizer
+			got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](r, markersRequest(1, 5)))
 			if diff := cmp.Diff([]int16{c.want, c.want}, got); diff != "" {
 				t.Errorf("%s:\n%s", name, diff)
 			}
@@ -102,7 +102,7 @@ func TestMarkersNeedARightToTheCluster(t *testing.T) {
 	})
 }
 
-func describeOf(topic string, indexes ...int32) *kmsg.DescribeProducersRequest {
+func describeProducersRequest(topic string, indexes ...int32) *kmsg.DescribeProducersRequest {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	t := kmsg.NewDescribeProducersRequestTopic()
 	t.Topic, t.Partitions = topic, indexes
@@ -111,7 +111,7 @@ func describeOf(topic string, indexes ...int32) *kmsg.DescribeProducersRequest {
 }
 
 func TestDescribeProducers(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		r.topic("t", 1)
 		p, _ := r.Partition("t", 0)
 		done := completion(func(err error) {
@@ -120,8 +120,8 @@ func TestDescribeProducers(t *testing.T) {
 			}
 		})
 		p.Append(batch(2, 1, record.Options{Producer: &record.Producer{ID: 8, Epoch: 1, Sequence: 4}}), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
-		p.Append(inTxn(4, 0), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
-		got := ask[*kmsg.DescribeProducersResponse](r, describeOf("t", 0, 3, 0, 0)).Topics[0].Partitions
+		p.Append(txnBatch(4, 0), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
+		got := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("t", 0, 3, 0, 0)).Topics[0].Partitions
 		if len(got) != 2 || len(got[0].ActiveProducers) != 2 || got[1].ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Fatalf("%+v", got)
 		}
@@ -132,18 +132,18 @@ func TestDescribeProducers(t *testing.T) {
 		if plain.ProducerID != 8 || plain.CurrentTxnStartOffset != -1 || plain.LastSequence != 5 || plain.LastTimestamp <= 0 {
 			t.Errorf("not in a transaction: %+v", plain)
 		}
-		if p := ask[*kmsg.DescribeProducersResponse](r, describeOf("none", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+		if p := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("none", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Errorf("unknown topic: %+v", p)
 		}
-		if p := ask[*kmsg.DescribeProducersResponse](r, describeOf("a/b", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.InvalidTopicException.Code {
+		if p := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("a/b", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.InvalidTopicException.Code {
 			t.Errorf("invalid topic name: %+v", p)
 		}
 		p.Follow(1, 9)
-		if p := ask[*kmsg.DescribeProducersResponse](r, describeOf("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code {
+		if p := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code {
 			t.Errorf("not the leader: %+v", p)
 		}
-		r.may = denyAll{}
-		if p := ask[*kmsg.DescribeProducersResponse](r, describeOf("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		r.authorizer = denyAll{}
+		if p := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
 			t.Errorf("forbidden: %+v", p)
 		}
 	})

@@ -20,13 +20,13 @@ import (
 )
 
 func TestListOffsets(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
 		b := record.NewBuilder(record.Options{})
 		for _, ms := range []int64{1000, 3000, 2000} {
 			b.Append(ms, nil, []byte("v"), nil)
 		}
-		r.put(id, 0, b.Build())
+		r.mustProduce(id, 0, b.Build())
 		for _, c := range []struct {
 			version           int16
 			at                int64
@@ -53,7 +53,7 @@ func TestListOffsets(t *testing.T) {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
 			p.Timestamp = c.at
 			req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{p, p}}}
-			got := ask[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions
+			got := roundTrip[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions
 			code := int16(0)
 			if c.code != nil {
 				code = c.code.Code
@@ -68,7 +68,7 @@ func TestListOffsets(t *testing.T) {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.Version = 4
 		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "none", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{}}}}
-		if got := ask[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions[0]; got.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+		if got := roundTrip[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions[0]; got.ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			r.Errorf("unknown topic: %+v", got)
 		}
 	})
@@ -76,21 +76,21 @@ func TestListOffsets(t *testing.T) {
 
 // TestNewLeaderDoesNotReturnStaleLatestOffset covers a new leader that does not learn in time whether its last records
 // were committed.
-func TestANewLeaderTellsNoEarlierEnd(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestNewLeaderDoesNotReturnStaleLatestOffset(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
 		p := r.parts[metadata.TopicPartition{Topic: "t"}]
 		lead := func(epoch int32) {
 			p.Lead(metadata.Partition{LeaderEpoch: epoch, PartitionEpoch: epoch, Replicas: []int32{0, 1}, ISR: []int32{0, 1}})
 		}
 		lead(4)
-		ask[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
+		roundTrip[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
 		lead(5)
 		for version, want := range map[int16]*kerr.Error{4: kerr.LeaderNotAvailable, 5: kerr.OffsetNotAvailable} {
 			req := kmsg.NewPtrListOffsetsRequest()
 			req.Version = version
 			req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1, Timestamp: partition.TimeLatest}}}}
-			if got := ask[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions[0]; got.ErrorCode != want.Code || got.Offset != -1 {
+			if got := roundTrip[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions[0]; got.ErrorCode != want.Code || got.Offset != -1 {
 				r.Errorf("version %d: %+v", version, got)
 			}
 		}
@@ -99,7 +99,7 @@ func TestANewLeaderTellsNoEarlierEnd(t *testing.T) {
 
 // TestLatestOffsetIncludesAcknowledgedRecords sends each request right after an acks=1 Produce whose sync is still in
 // progress.
-func TestTheEndHoldsWhatWasAnswered(t *testing.T) {
+func TestLatestOffsetIncludesAcknowledgedRecords(t *testing.T) {
 	list := func(at int64) kmsg.Request {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Timestamp = at
@@ -108,21 +108,21 @@ func TestTheEndHoldsWhatWasAnswered(t *testing.T) {
 		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
 		return req
 	}
-	offset := func(r *rig, c *call) int64 {
-		return answer[*kmsg.ListOffsetsResponse](r, c).Topics[0].Partitions[0].Offset
+	offset := func(r *harness, c *call) int64 {
+		return awaitResponse[*kmsg.ListOffsetsResponse](r, c).Topics[0].Partitions[0].Offset
 	}
 	until := func(offset int64) kmsg.Request {
 		req := kmsg.NewPtrDeleteRecordsRequest()
 		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}}}
 		return req
 	}
-	low := func(r *rig, c *call) int64 {
-		return answer[*kmsg.DeleteRecordsResponse](r, c).Topics[0].Partitions[0].LowWatermark
+	low := func(r *harness, c *call) int64 {
+		return awaitResponse[*kmsg.DeleteRecordsResponse](r, c).Topics[0].Partitions[0].LowWatermark
 	}
 	for name, c := range map[string]struct {
 		req   kmsg.Request
 		waits bool
-		got   func(*rig, *call) int64
+		got   func(*harness, *call) int64
 		want  int64
 	}{
 		"end":            {list(partition.TimeLatest), true, offset, 3},
@@ -134,8 +134,8 @@ func TestTheEndHoldsWhatWasAnswered(t *testing.T) {
 		"delete nothing": {until(0), false, low, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(r *rig) {
-				r.wait = commitlog.Fsync
+			withHarness(t, func(r *harness) {
+				r.durability = commitlog.Fsync
 				id := r.topic("t", 1)
 				synced := make(chan struct{})
 				r.env.FS.(*env.MemFS).OnOp(func(op env.Op) error {
@@ -144,14 +144,14 @@ func TestTheEndHoldsWhatWasAnswered(t *testing.T) {
 					}
 					return nil
 				})
-				ask[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
-				asked := r.start(c.req)
+				roundTrip[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
+				inFlight := r.start(c.req)
 				synctest.Wait()
-				if asked.done() == c.waits {
-					t.Errorf("responded before the sync: %v", asked.done())
+				if inFlight.done() == c.waits {
+					t.Errorf("responded before the sync: %v", inFlight.done())
 				}
 				close(synced)
-				if got := c.got(r, asked); got != c.want {
+				if got := c.got(r, inFlight); got != c.want {
 					t.Errorf("got %d, want %d", got, c.want)
 				}
 			})
@@ -159,9 +159,9 @@ func TestTheEndHoldsWhatWasAnswered(t *testing.T) {
 	}
 }
 
-func TestWhoMayNotAskForTheEndIsToldAtOnce(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		r.wait = commitlog.Fsync
+func TestUnauthorizedListOffsetsFailsImmediately(t *testing.T) {
+	withHarness(t, func(r *harness) {
+		r.durability = commitlog.Fsync
 		id := r.topic("t", 1)
 		synced := make(chan struct{})
 		r.env.FS.(*env.MemFS).OnOp(func(op env.Op) error {
@@ -170,27 +170,27 @@ func TestWhoMayNotAskForTheEndIsToldAtOnce(t *testing.T) {
 			}
 			return nil
 		})
-		ask[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
-		r.may = denyAll{}
+		roundTrip[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
+		r.authorizer = denyAll{}
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.Version = 7
 		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: partition.TimeLatest}}}}
-		asked := r.start(req)
+		inFlight := r.start(req)
 		synctest.Wait()
-		if !asked.done() {
+		if !inFlight.done() {
 			t.Error("the unauthorized request waited for the sync")
 		}
 		close(synced)
-		if got := answer[*kmsg.ListOffsetsResponse](r, asked).Topics[0].Partitions[0]; got.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		if got := awaitResponse[*kmsg.ListOffsetsResponse](r, inFlight).Topics[0].Partitions[0]; got.ErrorCode != kerr.TopicAuthorizationFailed.Code {
 			t.Errorf("%+v", got)
 		}
 	})
 }
 
 func TestOffsetForLeaderEpoch(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
-		r.put(id, 0, batch(4, 1))
+		r.mustProduce(id, 0, batch(4, 1))
 		for version := int16(2); version <= 4; version++ {
 			for epoch, want := range map[int32]int64{3: 4, 9: -1, 1: -1} {
 				req := kmsg.NewPtrOffsetForLeaderEpochRequest()
@@ -200,7 +200,7 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 				gone := p
 				gone.Partition = 5
 				req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{p, gone}}}
-				got := ask[*kmsg.OffsetForLeaderEpochResponse](r, req).Topics[0].Partitions
+				got := roundTrip[*kmsg.OffsetForLeaderEpochResponse](r, req).Topics[0].Partitions
 				if epoch == 3 && (got[0].EndOffset != want || got[0].LeaderEpoch != 3) || got[0].ErrorCode != 0 {
 					r.Errorf("version %d, epoch %d: %+v", version, epoch, got[0])
 				}
@@ -213,12 +213,12 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 }
 
 func TestDeleteRecords(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
 		r.topic("__in", 1)
-		r.put(id, 0, batch(4, 1), batch(4, 1))
-		r.put(r.topic("unreplicated", 1), 0, batch(4, 1))
-		r.deaf = "unreplicated"
+		r.mustProduce(id, 0, batch(4, 1), batch(4, 1))
+		r.mustProduce(r.topic("unreplicated", 1), 0, batch(4, 1))
+		r.timeoutTopic = "unreplicated"
 		for _, c := range []struct {
 			topic  string
 			offset int64
@@ -235,7 +235,7 @@ func TestDeleteRecords(t *testing.T) {
 			req := kmsg.NewPtrDeleteRecordsRequest()
 			req.Version = 2
 			req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: c.topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.offset}}}}
-			got := ask[*kmsg.DeleteRecordsResponse](r, req).Topics[0].Partitions[0]
+			got := roundTrip[*kmsg.DeleteRecordsResponse](r, req).Topics[0].Partitions[0]
 			if got.LowWatermark != c.low || got.ErrorCode != c.code {
 				r.Errorf("%s to %d: %+v", c.topic, c.offset, got)
 			}
@@ -244,7 +244,7 @@ func TestDeleteRecords(t *testing.T) {
 }
 
 func TestApiVersions(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		rt := &r.table[len(r.table)-1]
 		body := func(version int16, name string) []byte {
 			req := kmsg.NewPtrApiVersionsRequest()

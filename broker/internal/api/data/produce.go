@@ -20,7 +20,7 @@ import (
 
 // minProduceVersion is the first supported Produce version. Older versions are still advertised, because librdkafka
 // only compresses if it sees version 0. Using one closes the connection, as in Kafka (KAFKA-18659).
-const leastProduce = 3
+const minProduceVersion = 3
 
 // Produce handles Produce (0). It appends record batches to their partitions and responds once they are as durable as
 // acks requires. Each partition has its own error. With acks=0 there is no response, and an error closes the connection.
@@ -31,7 +31,7 @@ const leastProduce = 3
 func Produce(d Deps) route.Route {
 	var ops sync.Pool
 	return route.NewRaw[*kmsg.ProduceRequest](0, 13, func(ctx context.Context, s *route.Session, version int16, body []byte) (route.Response, *route.Pending, error) {
-		if version < leastProduce {
+		if version < minProduceVersion {
 			return nil, nil, fmt.Errorf("%w: version %d is advertised but not supported", wire.ErrMalformed, version)
 		}
 		op, ok := ops.Get().(*produce)
@@ -51,7 +51,7 @@ func Produce(d Deps) route.Route {
 		if pending != nil {
 			return nil, nil, nil // acks=0: the client does not wait for the coordinator's reply
 		}
-		err := op.failed()
+		err := op.firstError()
 		op.recycle()
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: acks=0: %w", route.ErrClose, err)
@@ -62,19 +62,19 @@ func Produce(d Deps) route.Route {
 
 // produce is the state of one Produce request and its response.
 type produce struct {
-	deps     *Deps
-	pool     *sync.Pool
-	session  *route.Session
-	version  int16
-	acks     int16
-	timeout  time.Duration
-	txn      []byte // transactional id, or nil; valid only until the handler returns
-	throttle int32
-	topics   []produceTopic
-	parts    []producePart
-	image    *metadata.Image
-	left     atomic.Int32 // partitions without a result, plus one for append itself
-	pending  route.Pending
+	deps      *Deps
+	pool      *sync.Pool
+	session   *route.Session
+	version   int16
+	acks      int16
+	timeout   time.Duration
+	txn       []byte // transactional id, or nil; valid only until the handler returns
+	throttle  int32
+	topics    []produceTopic
+	parts     []producePart
+	image     *metadata.Image
+	remaining atomic.Int32 // partitions without a result, plus one for append itself
+	pending   route.Pending
 }
 
 type produceTopic struct {
@@ -92,8 +92,8 @@ type producePart struct {
 
 // The minimum encoded sizes of a topic and a partition in a Produce request.
 const (
-	leastTopic = 3
-	leastPart  = 5
+	minProduceTopicBytes     = 3
+	minProducePartitionBytes = 5
 )
 
 // read decodes the request without copying its records.
@@ -105,19 +105,19 @@ func (o *produce) read(body []byte) error {
 	}
 	o.acks = r.Int16()
 	o.timeout = time.Duration(r.Int32()) * time.Millisecond
-	for range r.ArrayLen(leastTopic) {
+	for range r.ArrayLen(minProduceTopicBytes) {
 		t := produceTopic{topicRef: readTopic(&r, o.version, o.image), first: len(o.parts)}
-		for range r.ArrayLen(leastPart) {
+		for range r.ArrayLen(minProducePartitionBytes) {
 			o.parts = append(o.parts, producePart{topic: len(o.topics), index: r.Int32(), records: r.Bytes()})
 			r.Tags(nil)
-			if bound(&r, len(o.topics)+len(o.parts)); !r.Ok() {
+			if checkCount(&r, len(o.topics)+len(o.parts)); !r.Ok() {
 				return r.Err()
 			}
 		}
 		r.Tags(nil)
 		t.end = len(o.parts)
 		o.topics = append(o.topics, t)
-		if bound(&r, len(o.topics)+len(o.parts)); !r.Ok() {
+		if checkCount(&r, len(o.topics)+len(o.parts)); !r.Ok() {
 			return r.Err()
 		}
 	}
@@ -129,16 +129,16 @@ func (o *produce) flexible() bool { return o.version >= 9 }
 
 // append passes each batch to its partition. It returns nil if all partitions already have a result.
 func (o *produce) append(ctx context.Context) *route.Pending {
-	o.left.Store(int32(len(o.parts)) + 1)
+	o.remaining.Store(int32(len(o.parts)) + 1)
 	request := partition.AppendRequest{Acks: o.acks, Timeout: o.timeout, CurrentEpoch: -1, ProduceVersion: o.version}
-	refused := o.refusal()
-	var unsure []asked
+	requestErr := o.checkRequest()
+	var unverified []pendingVerification
 	current := false
 	for i := range o.topics {
 		t := &o.topics[i]
 		o.deps.resolve(o.image, o.session, route.Write, &t.topicRef, o.version)
 		if t.err == nil {
-			t.err = refused
+			t.err = requestErr
 		}
 		if t.err == nil && t.meta.Internal {
 			t.err = kerr.InvalidTopicException
@@ -152,22 +152,22 @@ func (o *produce) append(ctx context.Context) *route.Pending {
 			}
 			if !current && !p.Leading() {
 				current = true
-				o.deps.catchUp(ctx)
+				o.deps.awaitMetadata(ctx)
 			}
 			request.Token = j
 			if v := p.AppendVerified(part.records, request, o); v != nil {
-				unsure = append(unsure, asked{txn.TopicPartition{Topic: t.name, Partition: part.index}, v})
+				unverified = append(unverified, pendingVerification{txn.TopicPartition{Topic: t.name, Partition: part.index}, v})
 			}
 			part.records = nil
 		}
 	}
-	if len(unsure) > 0 {
-		o.deps.verify(string(o.txn), o.version, unsure)
+	if len(unverified) > 0 {
+		o.deps.verify(string(o.txn), o.version, unverified)
 	}
-	if o.left.Load() == 1 {
+	if o.remaining.Load() == 1 {
 		return nil
 	}
-	if o.left.Add(-1) == 0 {
+	if o.remaining.Add(-1) == 0 {
 		return nil
 	}
 	return &o.pending
@@ -175,12 +175,12 @@ func (o *produce) append(ctx context.Context) *route.Pending {
 
 // newLeaderTimeout is how long a Produce waits for this broker to learn that it is the leader. An error and a retry would
 // take the producer longer.
-const electedWithin = 200 * time.Millisecond
+const newLeaderTimeout = 200 * time.Millisecond
 
 // awaitMetadata catches up on recent elections, because a producer redirected by the old leader can arrive before the
 // metadata update. It blocks the connection, so that later batches cannot overtake this one.
-func (d *Deps) catchUp(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, electedWithin)
+func (d *Deps) awaitMetadata(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
 	if err := d.Current(ctx); err != nil {
 		d.Logger.Debug("could not refresh metadata for a produce request; leadership may be stale", slog.Any("error", err))
@@ -188,7 +188,7 @@ func (d *Deps) catchUp(ctx context.Context) {
 }
 
 // checkRequest returns the error that fails all partitions of the request, if any.
-func (o *produce) refusal() error {
+func (o *produce) checkRequest() error {
 	switch {
 	case o.acks != partition.AcksAll && o.acks != partition.AcksLeader && o.acks != partition.AcksNone:
 		return kerr.InvalidRequiredAcks
@@ -203,13 +203,13 @@ func (o *produce) refusal() error {
 // Appended records the result of one partition.
 func (o *produce) Appended(token int, r partition.AppendResult, err error) {
 	o.parts[token].result, o.parts[token].err = r, err
-	if o.left.Add(-1) == 0 {
+	if o.remaining.Add(-1) == 0 {
 		o.pending.Complete()
 	}
 }
 
 // firstError returns the first error of any partition.
-func (o *produce) failed() error {
+func (o *produce) firstError() error {
 	for i := range o.parts {
 		if err := o.parts[i].err; err != nil {
 			return err
@@ -220,7 +220,7 @@ func (o *produce) failed() error {
 
 // recycle returns the request state to the pool.
 func (o *produce) recycle() {
-	if cap(o.parts) > kept {
+	if cap(o.parts) > maxPooledPartitions {
 		return
 	}
 	clear(o.topics)

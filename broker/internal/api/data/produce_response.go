@@ -11,14 +11,14 @@ import (
 // Respond appends the response and recycles the request state.
 func (o *produce) Respond(out *wire.Out) error {
 	flexible := o.flexible()
-	var hints []hint
+	var hints []leaderHint
 	b := wire.AppendArrayLen(out.Buf, len(o.topics), flexible)
 	for i := range o.topics {
 		t := &o.topics[i]
 		b = appendTopic(b, &t.topicRef, o.version, flexible)
 		b = wire.AppendArrayLen(b, t.end-t.first, flexible)
 		for j := t.first; j < t.end; j++ {
-			var h hint
+			var h leaderHint
 			var hinted bool
 			if o.version >= 10 {
 				h, hinted = hintFor(&t.topicRef, o.parts[j].index, o.parts[j].err)
@@ -37,7 +37,7 @@ func (o *produce) Respond(out *wire.Out) error {
 	}
 	b = appendThrottle(b, o.throttle)
 	if flexible {
-		b = appendNodes(b, o.image, o.session.Listener, hints)
+		b = appendNodeEndpoints(b, o.image, o.session.Listener, hints)
 	}
 	out.Buf = b
 	o.recycle()

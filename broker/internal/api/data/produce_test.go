@@ -16,24 +16,24 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func inBubble(t *testing.T, f func(r *rig)) {
+func withHarness(t *testing.T, f func(r *harness)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { f(newRig(t, env.NewMemFS(), "/data")) })
+	synctest.Test(t, func(t *testing.T) { f(newHarness(t, env.NewMemFS(), "/data")) })
 }
 
 // firstProduced returns the first partition of a Produce response.
-func produced(resp *kmsg.ProduceResponse) kmsg.ProduceResponseTopicPartition {
+func firstProduced(resp *kmsg.ProduceResponse) kmsg.ProduceResponseTopicPartition {
 	return resp.Topics[0].Partitions[0]
 }
 
 func TestProduceAppendsInEveryVersion(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
 		want := int64(0)
-		for version := int16(leastProduce); version <= 13; version++ {
+		for version := int16(minProduceVersion); version <= 13; version++ {
 			for _, acks := range []int16{1, -1} {
-				got := ask[*kmsg.ProduceResponse](r, produceTo(version, acks, "t", id, 0, batch(3, 10)))
-				if p := produced(got); p.ErrorCode != 0 || p.BaseOffset != want || p.LogAppendTime != -1 {
+				got := roundTrip[*kmsg.ProduceResponse](r, produceTo(version, acks, "t", id, 0, batch(3, 10)))
+				if p := firstProduced(got); p.ErrorCode != 0 || p.BaseOffset != want || p.LogAppendTime != -1 {
 					r.Fatalf("version %d: %+v, want offset %d", version, p, want)
 				}
 				want += 3
@@ -49,8 +49,8 @@ func TestProduceAppendsInEveryVersion(t *testing.T) {
 }
 
 func TestProduceVersionsThatAreOnlyAdvertisedCloseTheConnection(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		for version := range int16(leastProduce) {
+	withHarness(t, func(r *harness) {
+		for version := range int16(minProduceVersion) {
 			if c := r.start(produceTo(version, 1, "t", [16]byte{}, 0, nil)); !errors.Is(c.err, wire.ErrMalformed) {
 				r.Errorf("version %d: %v", version, c.err)
 			}
@@ -59,7 +59,7 @@ func TestProduceVersionsThatAreOnlyAdvertisedCloseTheConnection(t *testing.T) {
 }
 
 func TestEveryPartitionOfAProduceHasItsOwnError(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 2)
 		r.topic("__internal", 1)
 		corrupt := batch(1, 1)
@@ -81,8 +81,8 @@ func TestEveryPartitionOfAProduceHasItsOwnError(t *testing.T) {
 			good.Partition, good.Records = 1, batch(1, 1)
 			both := c.req
 			both.Topics[0].Partitions = append(both.Topics[0].Partitions, good)
-			got := ask[*kmsg.ProduceResponse](r, both)
-			p := produced(got)
+			got := roundTrip[*kmsg.ProduceResponse](r, both)
+			p := firstProduced(got)
 			if p.ErrorCode != c.want.Code || p.BaseOffset != -1 {
 				r.Errorf("%s: %+v, want %v", name, p, c.want)
 			}
@@ -100,11 +100,11 @@ func TestEveryPartitionOfAProduceHasItsOwnError(t *testing.T) {
 	})
 }
 
-func TestRecordErrorsAreTold(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestProduceReturnsRecordErrors(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1, func(o *partition.Options) { o.Config.Compact = true })
 		for version := int16(7); version <= 13; version++ {
-			p := produced(ask[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(2, 5))))
+			p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(2, 5))))
 			if p.ErrorCode != kerr.InvalidRecord.Code || version >= 8 && (len(p.ErrorRecords) != 2 || p.ErrorMessage == nil) {
 				r.Errorf("version %d: %+v", version, p)
 			}
@@ -112,24 +112,24 @@ func TestRecordErrorsAreTold(t *testing.T) {
 	})
 }
 
-func TestAWrongLeaderIsAnsweredWithTheRightOne(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestNotLeaderErrorIncludesLeaderHint(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
 		p, _ := r.Partition("t", 0)
 		p.Follow(1, 4)
 		for version := int16(9); version <= 13; version++ {
-			got := ask[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(1, 1)))
-			if produced(got).ErrorCode != kerr.NotLeaderForPartition.Code {
+			got := roundTrip[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(1, 1)))
+			if firstProduced(got).ErrorCode != kerr.NotLeaderForPartition.Code {
 				r.Fatalf("version %d: %+v", version, got)
 			}
 			hinted := len(got.Brokers) == 1 && got.Brokers[0].Host == "broker" && got.Brokers[0].NodeID == 1 && *got.Brokers[0].Rack == "r" &&
-				produced(got).CurrentLeader.LeaderID == 1
+				firstProduced(got).CurrentLeader.LeaderID == 1
 			if hinted != (version >= 10) {
 				r.Errorf("version %d: %+v", version, got)
 			}
 		}
 		for version := int16(12); version <= 18; version++ {
-			got := ask[*kmsg.FetchResponse](r, fetchOf(version, "t", id, 0, 0))
+			got := roundTrip[*kmsg.FetchResponse](r, fetchFrom(version, "t", id, 0, 0))
 			p := got.Topics[0].Partitions[0]
 			if p.ErrorCode != kerr.NotLeaderForPartition.Code || p.CurrentLeader.LeaderID != 1 || (len(got.Brokers) == 1) != (version >= 16) {
 				r.Errorf("Fetch version %d: %+v", version, got)
@@ -138,21 +138,21 @@ func TestAWrongLeaderIsAnsweredWithTheRightOne(t *testing.T) {
 	})
 }
 
-func TestAProducerMayComeBeforeTheNewsOfAnElection(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestProduceWaitsForLeaderElectionMetadata(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 2)
 		p, _ := r.Partition("t", 0)
 		p.Follow(2, 4)
 		r.elect = func() { p.Lead(metadata.Partition{LeaderEpoch: 5, Replicas: []int32{0}, ISR: []int32{0}}) }
-		if got := ask[*kmsg.ProduceResponse](r, produceTo(13, 1, "t", id, 0, batch(1, 1))); produced(got).ErrorCode != 0 {
+		if got := roundTrip[*kmsg.ProduceResponse](r, produceTo(13, 1, "t", id, 0, batch(1, 1))); firstProduced(got).ErrorCode != 0 {
 			r.Fatalf("%+v", got)
 		}
 	})
 }
 
-func TestProduceWaitsForTheDiskAndKeepsItsPlace(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		r.wait = commitlog.Fsync
+func TestProduceWaitsForSyncAndKeepsPartitionOrder(t *testing.T) {
+	withHarness(t, func(r *harness) {
+		r.durability = commitlog.Fsync
 		id := r.topic("t", 2)
 		req := produceTo(9, -1, "t", id, 0, batch(2, 10))
 		second := kmsg.NewProduceRequestTopicPartition()
@@ -170,7 +170,7 @@ func TestProduceWaitsForTheDiskAndKeepsItsPlace(t *testing.T) {
 			r.Fatal("acks=all did not wait for the sync")
 		}
 		close(disk)
-		got := answer[*kmsg.ProduceResponse](r, c)
+		got := awaitResponse[*kmsg.ProduceResponse](r, c)
 		for i, p := range got.Topics[0].Partitions {
 			if p.ErrorCode != 0 || p.BaseOffset != 0 || p.Partition != int32(i) {
 				r.Errorf("%+v", p)
@@ -179,27 +179,27 @@ func TestProduceWaitsForTheDiskAndKeepsItsPlace(t *testing.T) {
 	})
 }
 
-func TestTopicsMayBeForbidden(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestProduceAndFetchRequireTopicACLs(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
-		r.may = denyAll{}
+		r.authorizer = denyAll{}
 		for _, version := range []int16{9, 13} {
-			if p := produced(ask[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(1, 1)))); p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+			if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(1, 1)))); p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
 				r.Errorf("Produce version %d: %+v", version, p)
 			}
-			f := ask[*kmsg.FetchResponse](r, fetchOf(version, "t", id, 0, 0))
+			f := roundTrip[*kmsg.FetchResponse](r, fetchFrom(version, "t", id, 0, 0))
 			if f.Topics[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
 				r.Errorf("Fetch version %d: %+v", version, f)
 			}
 		}
-		hidden := ask[*kmsg.ProduceResponse](r, produceTo(9, 1, "none", id, 0, batch(1, 1)))
-		if produced(hidden).ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		hidden := roundTrip[*kmsg.ProduceResponse](r, produceTo(9, 1, "none", id, 0, batch(1, 1)))
+		if firstProduced(hidden).ErrorCode != kerr.TopicAuthorizationFailed.Code {
 			r.Errorf("a topic that does not exist: %+v", hidden)
 		}
 		txn := "x"
 		req := produceTo(9, 1, "t", id, 0, batch(1, 1))
 		req.TransactionID = &txn
-		if p := produced(ask[*kmsg.ProduceResponse](r, req)); p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, req)); p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
 			r.Errorf("a transactional id: %+v", p)
 		}
 	})
@@ -216,7 +216,7 @@ func FuzzProduce(f *testing.F) {
 	f.Add(int16(3), produceTo(3, -1, "t", [16]byte{}, 0, batch(2, 10)).AppendTo(nil))
 	f.Add(int16(13), produceTo(13, 0, "t", [16]byte{1}, 0, nil).AppendTo(nil))
 	f.Fuzz(func(t *testing.T, version int16, body []byte) {
-		if version < leastProduce || version > 13 {
+		if version < minProduceVersion || version > 13 {
 			return
 		}
 		o := produce{version: version, image: metadata.Empty()}
@@ -233,7 +233,7 @@ func FuzzProduce(f *testing.F) {
 }
 
 func BenchmarkProduce(b *testing.B) {
-	r := newRig(b, env.RealFS(), b.TempDir())
+	r := newHarness(b, env.RealFS(), b.TempDir())
 	id := r.topic("t", 1)
 	records := batch(100, 100)
 	body := produceTo(13, 1, "t", id, 0, records).AppendTo(nil)

@@ -26,8 +26,8 @@ type Transactions interface {
 // The first Produce version that supports TRANSACTION_ABORTABLE, and the first in which the broker implicitly adds
 // partitions to the transaction (KIP-890).
 const (
-	produceAbortable = 11
-	produceAdds      = 12
+	produceAbortableVersion   = 11
+	produceImplicitAddVersion = 12
 )
 
 // transactional reports whether a batch belongs to a transaction.
@@ -46,17 +46,17 @@ func (o *produce) transactional() bool {
 }
 
 // pendingVerification is a partition whose first batch of a transaction waits for the coordinator's verification.
-type asked struct {
+type pendingVerification struct {
 	partition txn.TopicPartition
 	*partition.Verification
 }
 
 // verify verifies all partitions with one coordinator request. All batches must come from the same producer.
-func (d *Deps) verify(transactionalID string, version int16, all []asked) {
+func (d *Deps) verify(transactionalID string, version int16, all []pendingVerification) {
 	first := all[0]
 	e := &txn.AddPartitions{
 		TransactionalID: transactionalID, ProducerID: first.ProducerID, ProducerEpoch: first.ProducerEpoch,
-		Verify: version < produceAdds,
+		Verify: version < produceImplicitAddVersion,
 	}
 	same := all[:0]
 	for _, a := range all {
@@ -67,12 +67,12 @@ func (d *Deps) verify(transactionalID string, version int16, all []asked) {
 		same = append(same, a)
 		e.Partitions = append(e.Partitions, a.partition)
 	}
-	d.coordinate(e, same, d.Clock.Now().Add(coordinatorWithin), func(errs []error, err error) {
+	d.callCoordinator(e, same, d.Clock.Now().Add(coordinatorTimeout), func(errs []error, err error) {
 		for i, a := range same {
 			if err != nil {
-				a.Answer(unverified(err, version))
+				a.Answer(toProduceError(err, version))
 			} else {
-				a.Answer(unverified(errs[i], version))
+				a.Answer(toProduceError(errs[i], version))
 			}
 		}
 	})
@@ -81,16 +81,16 @@ func (d *Deps) verify(transactionalID string, version int16, all []asked) {
 const (
 	// coordinatorTimeout is how long batches wait for a coordinator that is moving or busy. Returning an error would take
 	// longer, because some producers back off for seconds before they retry.
-	coordinatorWithin = 5 * time.Second
-	coordinatorPause  = 10 * time.Millisecond
+	coordinatorTimeout = 5 * time.Second
+	coordinatorBackoff = 10 * time.Millisecond
 )
 
 // callCoordinator retries the coordinator request until it gets a final reply, the deadline passes, or no batch waits for it.
-func (d *Deps) coordinate(e *txn.AddPartitions, by []asked, until time.Time, done func(errs []error, err error)) {
+func (d *Deps) callCoordinator(e *txn.AddPartitions, waiting []pendingVerification, until time.Time, done func(errs []error, err error)) {
 	d.Transactions.AddPartitions(e, func(errs []error, err error) {
-		busy := noCoordinator(err) || len(errs) > 0 && noCoordinator(errs[0])
-		if busy && d.Clock.Now().Before(until) && slices.ContainsFunc(by, func(a asked) bool { return a.Wanted() }) {
-			d.Clock.AfterFunc(coordinatorPause, func() { d.coordinate(e, by, until, done) })
+		busy := coordinatorUnavailable(err) || len(errs) > 0 && coordinatorUnavailable(errs[0])
+		if busy && d.Clock.Now().Before(until) && slices.ContainsFunc(waiting, func(a pendingVerification) bool { return a.Wanted() }) {
+			d.Clock.AfterFunc(coordinatorBackoff, func() { d.callCoordinator(e, waiting, until, done) })
 			return
 		}
 		done(errs, err)
@@ -98,20 +98,20 @@ func (d *Deps) coordinate(e *txn.AddPartitions, by []asked, until time.Time, don
 }
 
 // coordinatorUnavailable reports whether err is a transient coordinator error, so that a retry can succeed.
-func noCoordinator(err error) bool {
+func coordinatorUnavailable(err error) bool {
 	return errors.Is(err, kerr.ConcurrentTransactions) || errors.Is(err, kerr.NotCoordinator) ||
 		errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.CoordinatorLoadInProgress)
 }
 
 // toProduceError converts a coordinator error to one that producers handle. They do not expect coordinator errors in a
 // Produce response, and old versions do not know the newer transaction errors.
-func unverified(err error, version int16) error {
+func toProduceError(err error, version int16) error {
 	switch {
 	case errors.Is(err, kerr.ProducerFenced):
 		return kerr.InvalidProducerEpoch
-	case errors.Is(err, kerr.TransactionAbortable) && version < produceAbortable:
+	case errors.Is(err, kerr.TransactionAbortable) && version < produceAbortableVersion:
 		return kerr.InvalidTxnState
-	case noCoordinator(err):
+	case coordinatorUnavailable(err):
 		return kerr.NotEnoughReplicas // the producer retries without refreshing metadata
 	}
 	return err

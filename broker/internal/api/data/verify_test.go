@@ -15,12 +15,12 @@ import (
 )
 
 // txnBatch returns a transactional batch with one record.
-func inTxn(producer int64, sequence int32) []byte {
+func txnBatch(producer int64, sequence int32) []byte {
 	return batch(1, 10, record.Options{Transactional: true, Producer: &record.Producer{ID: producer, Epoch: 2, Sequence: sequence}})
 }
 
 // txnProduce returns a transactional Produce request for topic t, with one batch per partition starting at partition 0.
-func produceIn(version, acks int16, id [16]byte, batches ...[]byte) *kmsg.ProduceRequest {
+func txnProduce(version, acks int16, id [16]byte, batches ...[]byte) *kmsg.ProduceRequest {
 	req := produceTo(version, acks, "t", id, 0, nil)
 	name := "tx"
 	req.TransactionID = &name
@@ -35,29 +35,29 @@ func produceIn(version, acks int16, id [16]byte, batches ...[]byte) *kmsg.Produc
 }
 
 func TestTransactionIsVerifiedOrJoined(t *testing.T) {
-	for version := int16(leastProduce); version <= 13; version++ {
-		inBubble(t, func(r *rig) {
+	for version := int16(minProduceVersion); version <= 13; version++ {
+		withHarness(t, func(r *harness) {
 			id := r.topic("t", 2)
-			c := r.start(produceIn(version, -1, id, inTxn(4, 0), inTxn(4, 0)))
-			behind := r.start(produceIn(version, -1, id, inTxn(4, 1)))
+			c := r.start(txnProduce(version, -1, id, txnBatch(4, 0), txnBatch(4, 0)))
+			behind := r.start(txnProduce(version, -1, id, txnBatch(4, 1)))
 			if c.done() || behind.done() {
 				r.Fatalf("version %d: responded before the coordinator replied", version)
 			}
-			e := r.txns.answer(r, nil, nil, nil)
+			e := r.txns.reply(r, nil, nil, nil)
 			if e.TransactionalID != "tx" || e.ProducerID != 4 || e.ProducerEpoch != 2 || e.Verify != (version < 12) ||
 				len(e.Partitions) != 2 || e.Partitions[1] != (txn.TopicPartition{Topic: "t", Partition: 1}) {
 				r.Errorf("version %d: the coordinator received %+v", version, e)
 			}
-			got := answer[*kmsg.ProduceResponse](r, c)
+			got := awaitResponse[*kmsg.ProduceResponse](r, c)
 			for _, p := range got.Topics[0].Partitions {
 				if p.ErrorCode != 0 || p.BaseOffset != 0 {
 					r.Errorf("version %d: %+v", version, p)
 				}
 			}
-			if p := produced(answer[*kmsg.ProduceResponse](r, behind)); p.ErrorCode != 0 || p.BaseOffset != 1 {
+			if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, behind)); p.ErrorCode != 0 || p.BaseOffset != 1 {
 				r.Errorf("version %d, second request: %+v", version, p)
 			}
-			if p := produced(ask[*kmsg.ProduceResponse](r, produceIn(version, -1, id, inTxn(4, 2)))); p.ErrorCode != 0 {
+			if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, txnProduce(version, -1, id, txnBatch(4, 2)))); p.ErrorCode != 0 {
 				r.Errorf("version %d, later in the transaction: %+v", version, p)
 			}
 			if len(r.txns.events) != 0 {
@@ -82,19 +82,19 @@ func TestVerificationErrors(t *testing.T) {
 		"unexpected error":   {one: errors.New("?"), old: kerr.UnknownServerError, now: kerr.UnknownServerError},
 		"unknown partition":  {one: kerr.UnknownTopicOrPartition, old: kerr.UnknownTopicOrPartition, now: kerr.UnknownTopicOrPartition},
 	} {
-		inBubble(t, func(r *rig) {
+		withHarness(t, func(r *harness) {
 			id := r.topic("t", 1)
 			for _, version := range []int16{10, 11, 12} {
-				call, began := r.start(produceIn(version, -1, id, inTxn(4, 0))), time.Now()
-				for !call.done() && time.Since(began) < time.Minute {
-					r.txns.answer(r, c.all, c.one)
-					pass(coordinatorPause)
+				call, start := r.start(txnProduce(version, -1, id, txnBatch(4, 0))), time.Now()
+				for !call.done() && time.Since(start) < time.Minute {
+					r.txns.reply(r, c.all, c.one)
+					advance(coordinatorBackoff)
 				}
 				want := c.now
 				if version < 11 {
 					want = c.old
 				}
-				if p := produced(answer[*kmsg.ProduceResponse](r, call)); p.ErrorCode != want.Code || p.BaseOffset != -1 {
+				if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, call)); p.ErrorCode != want.Code || p.BaseOffset != -1 {
 					r.Errorf("%s, version %d: %+v, want %v", name, version, p, want)
 				}
 			}
@@ -106,58 +106,58 @@ func TestVerificationErrors(t *testing.T) {
 }
 
 // advance advances the simulated clock and waits for the timers that fire.
-func pass(d time.Duration) {
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-func TestACoordinatorThatMovesIsAskedAgain(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		call := r.start(produceIn(12, -1, r.topic("t", 1), inTxn(4, 0)))
-		r.txns.answer(r, kerr.NotCoordinator)
-		pass(coordinatorPause)
-		r.txns.answer(r, nil, kerr.ConcurrentTransactions)
+func TestVerificationRetriesWhileCoordinatorMoves(t *testing.T) {
+	withHarness(t, func(r *harness) {
+		call := r.start(txnProduce(12, -1, r.topic("t", 1), txnBatch(4, 0)))
+		r.txns.reply(r, kerr.NotCoordinator)
+		advance(coordinatorBackoff)
+		r.txns.reply(r, nil, kerr.ConcurrentTransactions)
 		if call.done() {
 			r.Error("the producer got an error while the broker should retry")
 		}
-		pass(coordinatorPause)
-		r.txns.answer(r, nil, nil)
-		if p := produced(answer[*kmsg.ProduceResponse](r, call)); p.ErrorCode != 0 {
+		advance(coordinatorBackoff)
+		r.txns.reply(r, nil, nil)
+		if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, call)); p.ErrorCode != 0 {
 			r.Errorf("%+v", p)
 		}
 	})
 }
 
-func TestNobodyAsksForAPartitionThatHasMoved(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		call := r.start(produceIn(12, -1, r.topic("t", 1), inTxn(4, 0)))
+func TestVerificationStopsWhenLeadershipMoves(t *testing.T) {
+	withHarness(t, func(r *harness) {
+		call := r.start(txnProduce(12, -1, r.topic("t", 1), txnBatch(4, 0)))
 		p, _ := r.Partition("t", 0)
 		p.Follow(2, 4)
-		r.txns.answer(r, kerr.NotCoordinator)
-		if p := produced(answer[*kmsg.ProduceResponse](r, call)); p.ErrorCode != kerr.NotLeaderForPartition.Code {
+		r.txns.reply(r, kerr.NotCoordinator)
+		if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, call)); p.ErrorCode != kerr.NotLeaderForPartition.Code {
 			r.Errorf("%+v", p)
 		}
 	})
 }
 
-func TestTransactionalBatchesNeedTheRightToTheirID(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestTransactionalBatchesRequireTransactionalIDACL(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 2)
-		nameless := produceIn(9, -1, id, inTxn(4, 0), batch(1, 1))
+		nameless := txnProduce(9, -1, id, txnBatch(4, 0), batch(1, 1))
 		nameless.TransactionID = nil
 		for name, req := range map[string]*kmsg.ProduceRequest{
 			"no transactional id": nameless,
-			"id denied":           produceIn(9, -1, id, batch(1, 1), inTxn(4, 0)),
+			"id denied":           txnProduce(9, -1, id, batch(1, 1), txnBatch(4, 0)),
 		} {
-			r.may = denyTxn{}
-			for _, p := range ask[*kmsg.ProduceResponse](r, req).Topics[0].Partitions {
+			r.authorizer = denyTxn{}
+			for _, p := range roundTrip[*kmsg.ProduceResponse](r, req).Topics[0].Partitions {
 				if p.ErrorCode != kerr.TransactionalIDAuthorizationFailed.Code {
 					r.Errorf("%s: %+v", name, p)
 				}
 			}
 		}
 		// Without a transactional batch, the transactional id needs no authorization.
-		if p := produced(ask[*kmsg.ProduceResponse](r, produceIn(9, -1, id, batch(1, 1)))); p.ErrorCode != 0 {
+		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, txnProduce(9, -1, id, batch(1, 1)))); p.ErrorCode != 0 {
 			r.Errorf("plain batch: %+v", p)
 		}
 	})
@@ -170,12 +170,12 @@ func (denyTxn) Authorize(_ *route.Session, _ route.Operation, t route.ResourceTy
 	return t != route.TransactionalID
 }
 
-func TestARequestSpeaksForOneProducer(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestProduceRejectsMixedProducerIDs(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 2)
-		c := r.start(produceIn(12, -1, id, inTxn(4, 0), inTxn(5, 0)))
-		r.txns.answer(r, nil, nil)
-		got := answer[*kmsg.ProduceResponse](r, c).Topics[0].Partitions
+		c := r.start(txnProduce(12, -1, id, txnBatch(4, 0), txnBatch(5, 0)))
+		r.txns.reply(r, nil, nil)
+		got := awaitResponse[*kmsg.ProduceResponse](r, c).Topics[0].Partitions
 		if got[0].ErrorCode != 0 || got[1].ErrorCode != kerr.InvalidProducerIDMapping.Code {
 			r.Errorf("%+v", got)
 		}
@@ -183,12 +183,12 @@ func TestARequestSpeaksForOneProducer(t *testing.T) {
 }
 
 func TestTransactionWithoutAcks(t *testing.T) {
-	inBubble(t, func(r *rig) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
-		if c := r.start(produceIn(12, 0, id, inTxn(4, 0))); c.err != nil || c.resp != nil || c.pending != nil {
+		if c := r.start(txnProduce(12, 0, id, txnBatch(4, 0))); c.err != nil || c.resp != nil || c.pending != nil {
 			r.Fatalf("%v, %v", c.resp, c.err)
 		}
-		r.txns.answer(r, nil, nil)
+		r.txns.reply(r, nil, nil)
 		if p, _ := r.Partition("t", 0); p.Status().End != 1 {
 			r.Errorf("log end %d", p.Status().End)
 		}

@@ -21,10 +21,10 @@ func WriteTxnMarkers(d Deps) route.Route {
 		if !d.Authorizer.Authorize(s, route.Alter, route.Cluster, route.ClusterName) {
 			err = route.AuthorizeCluster(d.Authorizer, s, route.ClusterAction)
 		}
-		all := make([]markerAnswer, len(req.Markers))
+		all := make([]markerWrite, len(req.Markers))
 		resp.Markers = make([]kmsg.WriteTxnMarkersResponseMarker, len(req.Markers))
 		for i := range req.Markers {
-			all[i] = layMarker(&req.Markers[i], &resp.Markers[i])
+			all[i] = prepareMarker(&req.Markers[i], &resp.Markers[i])
 			if err != nil {
 				all[i].fail(err)
 			}
@@ -47,22 +47,22 @@ func WriteTxnMarkers(d Deps) route.Route {
 }
 
 // markerWrite is one marker of a request, with pointers to its partitions' error codes in the response.
-type markerAnswer struct {
+type markerWrite struct {
 	event *txn.WriteMarkers
 	codes []*int16
 }
 
-func (a *markerAnswer) fail(err error) {
+func (a *markerWrite) fail(err error) {
 	for _, code := range a.codes {
 		*code = route.Code(err)
 	}
 }
 
 // prepareMarker converts a marker to an event and creates a response entry for each of its partitions.
-func layMarker(in *kmsg.WriteTxnMarkersRequestMarker, out *kmsg.WriteTxnMarkersResponseMarker) markerAnswer {
+func prepareMarker(in *kmsg.WriteTxnMarkersRequestMarker, out *kmsg.WriteTxnMarkersResponseMarker) markerWrite {
 	*out = kmsg.NewWriteTxnMarkersResponseMarker()
 	out.ProducerID = in.ProducerID
-	a := markerAnswer{event: &txn.WriteMarkers{
+	a := markerWrite{event: &txn.WriteMarkers{
 		ProducerID: in.ProducerID, ProducerEpoch: in.ProducerEpoch, CoordinatorEpoch: in.CoordinatorEpoch,
 		Commit: in.Committed, Bumped: in.TransactionVersion >= 2,
 	}}
@@ -83,7 +83,7 @@ func layMarker(in *kmsg.WriteTxnMarkersRequestMarker, out *kmsg.WriteTxnMarkersR
 }
 
 // writeMarkers writes one marker to its partitions and fills in their codes.
-func (d *Deps) writeMarkers(a markerAnswer, done func()) {
+func (d *Deps) writeMarkers(a markerWrite, done func()) {
 	var err error
 	switch {
 	case a.event.ProducerID < 0:

@@ -15,10 +15,10 @@ import (
 // Versions: 2 flexible.
 func DeleteGroups(c Coordinator, a route.Authorizer) route.Route {
 	return route.New(0, 2, func(_ context.Context, s *route.Session, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) *route.Pending {
-		ids := slices.DeleteFunc(req.Groups, route.Seen[string]{}.Again)
+		ids := slices.DeleteFunc(req.Groups, route.Seen[string]{}.Duplicate)
 		resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(ids))
 		p := route.NewPending()
-		all := route.NewParts(len(ids), p.Complete)
+		all := route.NewCountdown(len(ids), p.Complete)
 		for i, id := range ids {
 			out := &resp.Groups[i]
 			*out = kmsg.NewDeleteGroupsResponseGroup()

@@ -18,10 +18,10 @@ import (
 // GROUP_ID_NOT_FOUND (KIP-1043), while older versions report an unknown group as Dead.
 func DescribeGroups(c Coordinator, a route.Authorizer) route.Route {
 	return route.New(0, 6, func(_ context.Context, s *route.Session, req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse) *route.Pending {
-		ids := slices.DeleteFunc(req.Groups, route.Seen[string]{}.Again)
+		ids := slices.DeleteFunc(req.Groups, route.Seen[string]{}.Duplicate)
 		resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(ids))
 		p := route.NewPending()
-		all := route.NewParts(len(ids), p.Complete)
+		all := route.NewCountdown(len(ids), p.Complete)
 		for i, id := range ids {
 			out := &resp.Groups[i]
 			*out = kmsg.NewDescribeGroupsResponseGroup()

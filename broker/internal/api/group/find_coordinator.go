@@ -43,8 +43,8 @@ func FindCoordinator(groups Coordinator, transactions func(id string) int32, ima
 		k, err := f.kind(req.CoordinatorType)
 		image := images()
 		_, exists := image.Topic(k.topic)
-		if exists && len(image.Brokers()) == 1 || err != nil || !slices.ContainsFunc(keys, func(key string) bool { return k.may(s, key) == nil }) {
-			f.answer(s, req, k, err, keys, resp)
+		if exists && len(image.Brokers()) == 1 || err != nil || !slices.ContainsFunc(keys, func(key string) bool { return k.authorize(s, key) == nil }) {
+			f.fill(s, req, k, err, keys, resp)
 			return nil
 		}
 		return route.Go(ctx, func(ctx context.Context) {
@@ -53,7 +53,7 @@ func FindCoordinator(groups Coordinator, transactions func(id string) int32, ima
 			} else if err := topics.EnsureTopic(ctx, k.topic); err != nil {
 				log.Warn("failed to create internal topic", slog.String("topic", k.topic), slog.Any("err", err))
 			}
-			f.answer(s, req, k, nil, keys, resp)
+			f.fill(s, req, k, nil, keys, resp)
 		})
 	})
 }
@@ -69,7 +69,7 @@ type finder struct {
 type kind struct {
 	topic     string
 	partition func(key string) int32
-	may       func(s *route.Session, key string) error
+	authorize func(s *route.Session, key string) error
 }
 
 // partitions returns the partition of each key.
@@ -99,12 +99,12 @@ func (f finder) kind(t int8) (kind, error) {
 	return kind{}, fmt.Errorf("unknown coordinator type: %w", kerr.InvalidRequest)
 }
 
-func (f finder) answer(s *route.Session, req *kmsg.FindCoordinatorRequest, k kind, refused error, keys []string, resp *kmsg.FindCoordinatorResponse) {
+func (f finder) fill(s *route.Session, req *kmsg.FindCoordinatorRequest, k kind, requestErr error, keys []string, resp *kmsg.FindCoordinatorResponse) {
 	image := f.images()
 	for _, key := range keys {
 		r := kmsg.NewFindCoordinatorResponseCoordinator()
 		r.Key, r.NodeID, r.Port = key, -1, -1
-		err := refused
+		err := requestErr
 		var id int32
 		var at metadata.Endpoint
 		if err == nil {
@@ -129,7 +129,7 @@ func (f finder) answer(s *route.Session, req *kmsg.FindCoordinatorRequest, k kin
 // find returns the leader of a key's partition.
 func (k kind) find(image *metadata.Image, s *route.Session, key string) (int32, metadata.Endpoint, error) {
 	none := metadata.Endpoint{}
-	if err := k.may(s, key); err != nil {
+	if err := k.authorize(s, key); err != nil {
 		return -1, none, err
 	}
 	topic, ok := image.Topic(k.topic)

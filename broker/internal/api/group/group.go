@@ -43,18 +43,18 @@ func as[V any](value any) V {
 }
 
 // checkGroup checks that the session is authorized to read the group and that the group id is valid.
-func admit(a route.Authorizer, s *route.Session, group string) error {
+func checkGroup(a route.Authorizer, s *route.Session, group string) error {
 	if err := route.AuthorizeGroup(a, s, route.Read, group); err != nil {
 		return err
 	}
 	if group == "" {
 		return kerr.InvalidGroupID
 	}
-	return legible(group)
+	return checkUTF8(group)
 }
 
 // checkUTF8 rejects a group id that is not valid UTF-8, because the id is stored and displayed.
-func legible(group string) error {
+func checkUTF8(group string) error {
 	if !utf8.ValidString(group) {
 		return kerr.InvalidGroupID
 	}

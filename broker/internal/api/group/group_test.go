@@ -33,18 +33,18 @@ func TestVersions(t *testing.T) {
 }
 
 // TestMemberLifecycle joins, syncs, commits, fetches and leaves in every version.
-func TestLifeOfAMember(t *testing.T) {
+func TestMemberLifecycle(t *testing.T) {
 	for version := range int16(11) {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
 			inCluster(t, func(c *cluster) {
 				c.load()
 				upTo := func(highest int16) int16 { return min(version, highest) }
-				j := ask[*kmsg.JoinGroupResponse](c, joinRequest(upTo(9), ""))
+				j := roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(upTo(9), ""))
 				if upTo(9) >= 4 {
 					if j.ErrorCode != kerr.MemberIDRequired.Code || !strings.HasPrefix(j.MemberID, "client-") || j.Generation != -1 {
 						t.Fatalf("first join: %+v", j)
 					}
-					j = ask[*kmsg.JoinGroupResponse](c, joinRequest(upTo(9), j.MemberID))
+					j = roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(upTo(9), j.MemberID))
 				}
 				if j.ErrorCode != 0 || j.Generation != 1 || j.LeaderID != j.MemberID || len(j.Members) != 1 || *j.Protocol != "range" {
 					t.Fatalf("join: %+v", j)
@@ -52,37 +52,37 @@ func TestLifeOfAMember(t *testing.T) {
 				if upTo(9) >= 7 && *j.ProtocolType != "consumer" {
 					t.Errorf("protocol type %v", j.ProtocolType)
 				}
-				s := at(kmsg.NewPtrSyncGroupRequest(), upTo(5))
+				s := withVersion(kmsg.NewPtrSyncGroupRequest(), upTo(5))
 				s.Group, s.MemberID, s.Generation = "g", j.MemberID, 1
 				if upTo(5) >= 5 {
-					if r := ask[*kmsg.SyncGroupResponse](c, s); r.ErrorCode != kerr.InconsistentGroupProtocol.Code {
+					if r := roundTrip[*kmsg.SyncGroupResponse](c, s); r.ErrorCode != kerr.InconsistentGroupProtocol.Code {
 						t.Errorf("sync without a protocol: %+v", r)
 					}
 				}
 				s.ProtocolType, s.Protocol = new("consumer"), new("range")
 				s.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: j.MemberID, MemberAssignment: []byte("all")}}
-				synced := ask[*kmsg.SyncGroupResponse](c, s)
+				synced := roundTrip[*kmsg.SyncGroupResponse](c, s)
 				if synced.ErrorCode != 0 || string(synced.MemberAssignment) != "all" || upTo(5) >= 5 && *synced.Protocol != "range" {
 					t.Fatalf("sync: %+v", synced)
 				}
-				h := at(kmsg.NewPtrHeartbeatRequest(), upTo(4))
+				h := withVersion(kmsg.NewPtrHeartbeatRequest(), upTo(4))
 				h.Group, h.MemberID, h.Generation = "g", j.MemberID, 1
-				if r := ask[*kmsg.HeartbeatResponse](c, h); r.ErrorCode != 0 {
+				if r := roundTrip[*kmsg.HeartbeatResponse](c, h); r.ErrorCode != 0 {
 					t.Errorf("heartbeat: %d", r.ErrorCode)
 				}
-				if r := ask[*kmsg.OffsetCommitResponse](c, commitRequest(max(version, 2), j.MemberID, 1, 42, 0, 1)); r.Topics[0].Partitions[0].ErrorCode != 0 || r.Topics[0].Partitions[1].Partition != 1 {
+				if r := roundTrip[*kmsg.OffsetCommitResponse](c, commitRequest(max(version, 2), j.MemberID, 1, 42, 0, 1)); r.Topics[0].Partitions[0].ErrorCode != 0 || r.Topics[0].Partitions[1].Partition != 1 {
 					t.Errorf("commit: %+v", r)
 				}
 				c.checkFetched(version, 42)
 				c.checkDescribed(upTo(6), j.MemberID)
-				l := at(kmsg.NewPtrLeaveGroupRequest(), upTo(5))
+				l := withVersion(kmsg.NewPtrLeaveGroupRequest(), upTo(5))
 				l.Group, l.MemberID = "g", j.MemberID
 				l.Members = []kmsg.LeaveGroupRequestMember{{MemberID: j.MemberID}}
-				if r := ask[*kmsg.LeaveGroupResponse](c, l); r.ErrorCode != 0 || upTo(5) >= 3 && (len(r.Members) != 1 || r.Members[0].ErrorCode != 0) {
+				if r := roundTrip[*kmsg.LeaveGroupResponse](c, l); r.ErrorCode != 0 || upTo(5) >= 3 && (len(r.Members) != 1 || r.Members[0].ErrorCode != 0) {
 					t.Errorf("leave: %+v", r)
 				}
 				wantCode := kerr.UnknownMemberID.Code
-				if r := ask[*kmsg.LeaveGroupResponse](c, l); upTo(5) < 3 && r.ErrorCode != wantCode || upTo(5) >= 3 && r.Members[0].ErrorCode != wantCode {
+				if r := roundTrip[*kmsg.LeaveGroupResponse](c, l); upTo(5) < 3 && r.ErrorCode != wantCode || upTo(5) >= 3 && r.Members[0].ErrorCode != wantCode {
 					t.Errorf("second leave: %+v", r)
 				}
 				c.checkDeleted(upTo(2))
@@ -94,7 +94,7 @@ func TestLifeOfAMember(t *testing.T) {
 func (c *cluster) checkFetched(version int16, want int64) {
 	c.Helper()
 	version = max(version, 1)
-	r := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(version, 0))
+	r := roundTrip[*kmsg.OffsetFetchResponse](c, fetchRequest(version, 0))
 	if version < 8 {
 		p := r.Topics[0].Partitions[0]
 		if r.ErrorCode != 0 || p.Offset != want || *p.Metadata != "meta" {
@@ -110,9 +110,9 @@ func (c *cluster) checkFetched(version int16, want int64) {
 
 func (c *cluster) checkDescribed(version int16, member string) {
 	c.Helper()
-	d := at(kmsg.NewPtrDescribeGroupsRequest(), version)
+	d := withVersion(kmsg.NewPtrDescribeGroupsRequest(), version)
 	d.Groups, d.IncludeAuthorizedOperations = []string{"g", "nowhere"}, true
-	r := ask[*kmsg.DescribeGroupsResponse](c, d)
+	r := roundTrip[*kmsg.DescribeGroupsResponse](c, d)
 	g := r.Groups[0]
 	if g.ErrorCode != 0 || g.State != "Stable" || g.Protocol != "range" || len(g.Members) != 1 || g.Members[0].MemberID != member {
 		c.Errorf("describe: %+v", g)
@@ -123,12 +123,12 @@ func (c *cluster) checkDescribed(version int16, member string) {
 	if bits := int32(1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11); version >= 3 && g.AuthorizedOperations != bits {
 		c.Errorf("operations: %b", g.AuthorizedOperations)
 	}
-	nowhere := r.Groups[1]
-	if nowhere.State != "Dead" || (nowhere.ErrorCode == kerr.GroupIDNotFound.Code) != (version >= 6) || (nowhere.ErrorMessage != nil) != (version >= 6) {
-		c.Errorf("describe unknown group: %+v", nowhere)
+	unknown := r.Groups[1]
+	if unknown.State != "Dead" || (unknown.ErrorCode == kerr.GroupIDNotFound.Code) != (version >= 6) || (unknown.ErrorMessage != nil) != (version >= 6) {
+		c.Errorf("describe unknown group: %+v", unknown)
 	}
-	l := at(kmsg.NewPtrListGroupsRequest(), min(version, 5))
-	list := ask[*kmsg.ListGroupsResponse](c, l)
+	l := withVersion(kmsg.NewPtrListGroupsRequest(), min(version, 5))
+	list := roundTrip[*kmsg.ListGroupsResponse](c, l)
 	if list.ErrorCode != 0 || len(list.Groups) != 1 || list.Groups[0].Group != "g" || list.Groups[0].ProtocolType != "consumer" {
 		c.Errorf("list: %+v", list)
 	}
@@ -142,22 +142,22 @@ func (c *cluster) checkDeleted(version int16) {
 	od := kmsg.NewPtrOffsetDeleteRequest()
 	od.Group = "g"
 	od.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 1}, {Partition: 9}}}, {Topic: "x", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{}}}}
-	deleted := ask[*kmsg.OffsetDeleteResponse](c, od)
+	deleted := roundTrip[*kmsg.OffsetDeleteResponse](c, od)
 	if deleted.ErrorCode != 0 || deleted.Topics[0].Partitions[0].ErrorCode != 0 || deleted.Topics[0].Partitions[1].ErrorCode != kerr.UnknownTopicOrPartition.Code || deleted.Topics[1].Partitions[0].ErrorCode != kerr.UnknownTopicOrPartition.Code {
 		c.Errorf("offset delete: %+v", deleted)
 	}
-	d := at(kmsg.NewPtrDeleteGroupsRequest(), version)
+	d := withVersion(kmsg.NewPtrDeleteGroupsRequest(), version)
 	d.Groups = []string{"g", "nowhere", "g"}
-	r := ask[*kmsg.DeleteGroupsResponse](c, d)
+	r := roundTrip[*kmsg.DeleteGroupsResponse](c, d)
 	if len(r.Groups) != 2 || r.Groups[0].ErrorCode != 0 || r.Groups[1].ErrorCode != kerr.GroupIDNotFound.Code {
 		c.Errorf("delete: %+v", r)
 	}
 	od.Group = "nowhere"
-	if r := ask[*kmsg.OffsetDeleteResponse](c, od); r.ErrorCode != kerr.GroupIDNotFound.Code || len(r.Topics) != 0 {
+	if r := roundTrip[*kmsg.OffsetDeleteResponse](c, od); r.ErrorCode != kerr.GroupIDNotFound.Code || len(r.Topics) != 0 {
 		c.Errorf("offset delete for unknown group: %+v", r)
 	}
 	od.Group = ""
-	if r := ask[*kmsg.OffsetDeleteResponse](c, od); r.ErrorCode != kerr.InvalidGroupID.Code {
+	if r := roundTrip[*kmsg.OffsetDeleteResponse](c, od); r.ErrorCode != kerr.InvalidGroupID.Code {
 		c.Errorf("empty group id: %d", r.ErrorCode)
 	}
 }
@@ -174,7 +174,7 @@ func TestWaitingJoin(t *testing.T) {
 			t.Fatal("responded before the first member rejoined")
 		default:
 		}
-		rejoined := ask[*kmsg.JoinGroupResponse](c, joinRequest(3, first))
+		rejoined := roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(3, first))
 		j := c.await(second).(*kmsg.JoinGroupResponse)
 		if rejoined.Generation != 2 || j.Generation != 2 || j.LeaderID != first || len(j.Members) != 0 || len(rejoined.Members) != 2 {
 			t.Errorf("first %+v, second %+v", rejoined, j)
@@ -184,9 +184,9 @@ func TestWaitingJoin(t *testing.T) {
 
 func TestFindCoordinator(t *testing.T) {
 	find := func(c *cluster, version int16, kind int8, keys ...string) *kmsg.FindCoordinatorResponse {
-		r := at(kmsg.NewPtrFindCoordinatorRequest(), version)
+		r := withVersion(kmsg.NewPtrFindCoordinatorRequest(), version)
 		r.CoordinatorType, r.CoordinatorKey, r.CoordinatorKeys = kind, keys[0], keys
-		return ask[*kmsg.FindCoordinatorResponse](c, r)
+		return roundTrip[*kmsg.FindCoordinatorResponse](c, r)
 	}
 	t.Run("every version", func(t *testing.T) {
 		inCluster(t, func(c *cluster) {
@@ -202,7 +202,7 @@ func TestFindCoordinator(t *testing.T) {
 			}
 		})
 	})
-	refusals := map[string]struct {
+	failures := map[string]struct {
 		version int16
 		kind    int8
 		deny    deny
@@ -228,7 +228,7 @@ func TestFindCoordinator(t *testing.T) {
 			c.apply(metadata.DeleteTopics{IDs: []metadata.ID{{15: 8}}})
 		}, kerr.GroupAuthorizationFailed},
 	}
-	for name, test := range refusals {
+	for name, test := range failures {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(c *cluster) {
 				c.deny = test.deny
@@ -248,15 +248,15 @@ func TestFindCoordinator(t *testing.T) {
 	}
 	t.Run("transaction coordinator", func(t *testing.T) {
 		inCluster(t, func(c *cluster) {
-			var made string
+			var created string
 			c.topics = func(_ context.Context, name string) error {
-				made = name
+				created = name
 				c.create(name, metadata.ID{15: 9})
 				return nil
 			}
 			r := find(c, 4, 1, "", "t") // the harness maps every id except "" to a nonexistent partition
-			if made != metadata.TransactionState || r.Coordinators[0].NodeID != 1 || r.Coordinators[0].ErrorCode != 0 {
-				t.Errorf("created %q, %+v", made, r)
+			if created != metadata.TransactionState || r.Coordinators[0].NodeID != 1 || r.Coordinators[0].ErrorCode != 0 {
+				t.Errorf("created %q, %+v", created, r)
 			}
 		})
 	})
@@ -295,7 +295,7 @@ func TestFindCoordinator(t *testing.T) {
 // rejects the request.
 func TestUnavailable(t *testing.T) {
 	requests := func() []kmsg.Request {
-		join, sync, leave := joinRequest(9, "m"), kmsg.NewPtrSyncGroupRequest(), at(kmsg.NewPtrLeaveGroupRequest(), 3)
+		join, sync, leave := joinRequest(9, "m"), kmsg.NewPtrSyncGroupRequest(), withVersion(kmsg.NewPtrLeaveGroupRequest(), 3)
 		heartbeat, describe, list := kmsg.NewPtrHeartbeatRequest(), kmsg.NewPtrDescribeGroupsRequest(), kmsg.NewPtrListGroupsRequest()
 		sync.Group, leave.Group, heartbeat.Group, describe.Groups = "g", "g", "g", []string{"g"}
 		del, od := kmsg.NewPtrDeleteGroupsRequest(), kmsg.NewPtrOffsetDeleteRequest()
@@ -398,26 +398,26 @@ func TestOffsetCommitErrors(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.load()
 		id, generation := c.member()
-		r := ask[*kmsg.OffsetCommitResponse](c, commitRequest(9, id, generation, 5, 0, 2, -1))
+		r := roundTrip[*kmsg.OffsetCommitResponse](c, commitRequest(9, id, generation, 5, 0, 2, -1))
 		if p := r.Topics[0].Partitions; p[0].ErrorCode != 0 || p[1].ErrorCode != kerr.UnknownTopicOrPartition.Code || p[2].ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Errorf("partitions: %+v", p)
 		}
 		unknown := commitRequest(9, id, generation, 5, 0)
 		unknown.Topics[0].Topic = "x"
-		if r := ask[*kmsg.OffsetCommitResponse](c, unknown); r.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicOrPartition.Code {
+		if r := roundTrip[*kmsg.OffsetCommitResponse](c, unknown); r.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Errorf("topic: %+v", r)
 		}
 		unknown = commitRequest(10, id, generation, 5, 0)
 		unknown.Topics[0].TopicID = [16]byte{1}
-		if r := ask[*kmsg.OffsetCommitResponse](c, unknown); r.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicID.Code || r.Topics[0].TopicID != [16]byte{1} {
+		if r := roundTrip[*kmsg.OffsetCommitResponse](c, unknown); r.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicID.Code || r.Topics[0].TopicID != [16]byte{1} {
 			t.Errorf("topic id: %+v", r)
 		}
-		if r := ask[*kmsg.OffsetCommitResponse](c, commitRequest(9, id, generation+1, 5, 0, 1)); r.Topics[0].Partitions[1].ErrorCode != kerr.IllegalGeneration.Code {
+		if r := roundTrip[*kmsg.OffsetCommitResponse](c, commitRequest(9, id, generation+1, 5, 0, 1)); r.Topics[0].Partitions[1].ErrorCode != kerr.IllegalGeneration.Code {
 			t.Errorf("generation: %+v", r)
 		}
 		c.deny = deny{{route.Read, route.Topic, "t"}: true}
 		for _, version := range []int16{9, 10} {
-			if r := ask[*kmsg.OffsetCommitResponse](c, commitRequest(version, id, generation, 5, 0)); r.Topics[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
+			if r := roundTrip[*kmsg.OffsetCommitResponse](c, commitRequest(version, id, generation, 5, 0)); r.Topics[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
 				t.Errorf("denied: %+v", r)
 			}
 		}
@@ -430,7 +430,7 @@ func TestOffsetCommitRetention(t *testing.T) {
 		millis  int64
 		want    int64
 	}{{4, 1000, 1000}, {4, -1, -1}, {5, 1000, -1}, {2, 1<<63 - 1, int64(1<<62) / 1_000_000}} {
-		r := at(kmsg.NewPtrOffsetCommitRequest(), test.version)
+		r := withVersion(kmsg.NewPtrOffsetCommitRequest(), test.version)
 		r.RetentionTimeMillis = test.millis
 		if got := retention(r); test.want < 0 && got >= 0 || test.want >= 0 && got.Milliseconds() != test.want {
 			t.Errorf("version %d, %d ms: %v", test.version, test.millis, got)
@@ -441,80 +441,80 @@ func TestOffsetCommitRetention(t *testing.T) {
 func TestOffsetFetch(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.load()
-		if r := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0, 1)); r.Groups[0].ErrorCode != 0 || r.Groups[0].Topics[0].Partitions[1].Offset != -1 || *r.Groups[0].Topics[0].Partitions[1].Metadata != "" {
+		if r := roundTrip[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0, 1)); r.Groups[0].ErrorCode != 0 || r.Groups[0].Topics[0].Partitions[1].Offset != -1 || *r.Groups[0].Topics[0].Partitions[1].Metadata != "" {
 			t.Errorf("unknown group: %+v", r)
 		}
-		ask[*kmsg.OffsetCommitResponse](c, commitRequest(9, "", -1, 5, 1, 0))
+		roundTrip[*kmsg.OffsetCommitResponse](c, commitRequest(9, "", -1, 5, 1, 0))
 		c.create("u", metadata.ID{15: 9})
 		u := commitRequest(9, "", -1, 6, 0)
 		u.Topics[0].Topic = "u"
-		ask[*kmsg.OffsetCommitResponse](c, u)
+		roundTrip[*kmsg.OffsetCommitResponse](c, u)
 
 		all := fetchRequest(9)
 		all.Groups[0].Topics = nil
-		r := ask[*kmsg.OffsetFetchResponse](c, all)
+		r := roundTrip[*kmsg.OffsetFetchResponse](c, all)
 		if g := r.Groups[0]; len(g.Topics) != 2 || g.Topics[0].Topic != "t" || len(g.Topics[0].Partitions) != 2 || g.Topics[0].Partitions[1].Offset != 5 {
 			t.Errorf("all: %+v", g)
 		}
 		old := fetchRequest(2)
 		old.Topics = nil
-		if r := ask[*kmsg.OffsetFetchResponse](c, old); len(r.Topics) != 2 || r.Topics[1].Partitions[0].Offset != 6 {
+		if r := roundTrip[*kmsg.OffsetFetchResponse](c, old); len(r.Topics) != 2 || r.Topics[1].Partitions[0].Offset != 6 {
 			t.Errorf("all, version 2: %+v", r)
 		}
 		none := fetchRequest(9)
 		none.Groups[0].Topics = []kmsg.OffsetFetchRequestGroupTopic{}
-		if r := ask[*kmsg.OffsetFetchResponse](c, none); len(r.Groups[0].Topics) != 0 {
+		if r := roundTrip[*kmsg.OffsetFetchResponse](c, none); len(r.Groups[0].Topics) != 0 {
 			t.Errorf("none: %+v", r)
 		}
 		all = fetchRequest(10)
 		all.Groups[0].Topics, all.RequireStable = nil, true
-		if g := ask[*kmsg.OffsetFetchResponse](c, all).Groups[0]; len(g.Topics) != 2 || g.Topics[1].TopicID != [16]byte{15: 9} {
+		if g := roundTrip[*kmsg.OffsetFetchResponse](c, all).Groups[0]; len(g.Topics) != 2 || g.Topics[1].TopicID != [16]byte{15: 9} {
 			t.Errorf("all with ids: %+v", g)
 		}
 		c.deny = deny{{route.Describe, route.Topic, "t"}: true}
-		if g := ask[*kmsg.OffsetFetchResponse](c, all).Groups[0]; len(g.Topics) != 1 || g.Topics[0].TopicID != [16]byte{15: 9} {
+		if g := roundTrip[*kmsg.OffsetFetchResponse](c, all).Groups[0]; len(g.Topics) != 1 || g.Topics[0].TopicID != [16]byte{15: 9} {
 			t.Errorf("all authorized topics: %+v", g)
 		}
-		if g := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code || g.Topics[0].Partitions[0].Offset != -1 {
+		if g := roundTrip[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code || g.Topics[0].Partitions[0].Offset != -1 {
 			t.Errorf("denied: %+v", g)
 		}
 		c.deny = nil
 		c.apply(metadata.DeleteTopics{IDs: []metadata.ID{{15: 7}}})
-		if g := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].Offset != 5 {
+		if g := roundTrip[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].Offset != 5 {
 			t.Errorf("deleted topic, by name: %+v", g)
 		}
-		if g := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(10, 0)).Groups[0]; g.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicID.Code {
+		if g := roundTrip[*kmsg.OffsetFetchResponse](c, fetchRequest(10, 0)).Groups[0]; g.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicID.Code {
 			t.Errorf("deleted topic, by id: %+v", g)
 		}
-		if g := ask[*kmsg.OffsetFetchResponse](c, all).Groups[0]; len(g.Topics) != 1 {
+		if g := roundTrip[*kmsg.OffsetFetchResponse](c, all).Groups[0]; len(g.Topics) != 1 {
 			t.Errorf("all existing topics: %+v", g)
 		}
 		c.create("t", metadata.ID{15: 10})
-		if g := ask[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].Offset != -1 {
+		if g := roundTrip[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0)).Groups[0]; g.Topics[0].Partitions[0].Offset != -1 {
 			t.Errorf("recreated topic: %+v", g)
 		}
 		several := fetchRequest(8, 0)
 		several.Groups = append(several.Groups, kmsg.OffsetFetchRequestGroup{Group: "h"})
-		if r := ask[*kmsg.OffsetFetchResponse](c, several); len(r.Groups) != 2 || r.Groups[1].Group != "h" || r.Groups[1].ErrorCode != 0 {
+		if r := roundTrip[*kmsg.OffsetFetchResponse](c, several); len(r.Groups) != 2 || r.Groups[1].Group != "h" || r.Groups[1].ErrorCode != 0 {
 			t.Errorf("several: %+v", r)
 		}
 		several.Groups = nil
-		if r := ask[*kmsg.OffsetFetchResponse](c, several); len(r.Groups) != 0 {
+		if r := roundTrip[*kmsg.OffsetFetchResponse](c, several); len(r.Groups) != 0 {
 			t.Errorf("no groups: %+v", r)
 		}
 	})
 }
 
-func TestListGroupsShowsWhatMayBeSeen(t *testing.T) {
+func TestListGroupsOmitsUnauthorizedGroups(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.load()
 		for _, id := range []string{"b", "a", "c"} {
 			r := commitRequest(9, "", -1, 1, 0)
 			r.Group = id
-			ask[*kmsg.OffsetCommitResponse](c, r)
+			roundTrip[*kmsg.OffsetCommitResponse](c, r)
 		}
 		list := func() (ids []string) {
-			for _, g := range ask[*kmsg.ListGroupsResponse](c, at(kmsg.NewPtrListGroupsRequest(), 4)).Groups {
+			for _, g := range roundTrip[*kmsg.ListGroupsResponse](c, withVersion(kmsg.NewPtrListGroupsRequest(), 4)).Groups {
 				ids = append(ids, g.Group)
 			}
 			return ids

@@ -23,14 +23,14 @@ import (
 )
 
 // memLog is an in-memory log that commits immediately.
-type log struct {
+type memLog struct {
 	mu      sync.Mutex
 	batches []record.Batch
 	next    int64
 	hold    chan struct{} // if not nil, reads wait for it
 }
 
-func (l *log) Append(batches []byte, done func(error)) {
+func (l *memLog) Append(batches []byte, done func(error)) {
 	l.mu.Lock()
 	for rest := batches; len(rest) > 0; {
 		var b record.Batch
@@ -43,10 +43,10 @@ func (l *log) Append(batches []byte, done func(error)) {
 	done(nil)
 }
 
-func (*log) Committed(context.Context, int64) error { return nil }
-func (l *log) Check(record.Batch, bool) error       { return nil }
+func (*memLog) Committed(context.Context, int64) error { return nil }
+func (l *memLog) Check(record.Batch, bool) error       { return nil }
 
-func (l *log) Read(from int64, _ int) ([]byte, int64, error) {
+func (l *memLog) Read(from int64, _ int) ([]byte, int64, error) {
 	if l.hold != nil {
 		<-l.hold
 	}
@@ -60,10 +60,10 @@ func (l *log) Read(from int64, _ int) ([]byte, int64, error) {
 	return nil, from, nil
 }
 
-func (l *log) Doubtful() bool     { return false }
-func (l *log) StartOffset() int64 { return 0 }
+func (l *memLog) Doubtful() bool     { return false }
+func (l *memLog) StartOffset() int64 { return 0 }
 
-func (l *log) EndOffset() int64 {
+func (l *memLog) EndOffset() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.next
@@ -85,27 +85,27 @@ func (d deny) Authorize(_ *route.Session, op route.Operation, t route.ResourceTy
 // cluster is the group side of a broker: a coordinator runtime with two partitions, and a metadata image.
 type cluster struct {
 	*testing.T
-	runtime *coordinator.Runtime
-	logs    []*log
-	image   *metadata.Image
-	deny    deny
-	random  io.Reader
-	topics  func(ctx context.Context, name string) error
-	leaders func(topic string, partitions []int32)
-	session route.Session
-	asked   []*group.JoinTransaction
-	join    error // the transaction coordinator's reply
+	runtime      *coordinator.Runtime
+	logs         []*memLog
+	image        *metadata.Image
+	deny         deny
+	random       io.Reader
+	topics       func(ctx context.Context, name string) error
+	leaders      func(topic string, partitions []int32)
+	session      route.Session
+	joinRequests []*group.JoinTransaction
+	joinErr      error // the transaction coordinator's reply
 }
 
 // Send acts as the transaction coordinator.
 func (c *cluster) Send(s machine.Send, done func(any, error)) {
-	ask, ok := s.Request.(*group.JoinTransaction)
+	req, ok := s.Request.(*group.JoinTransaction)
 	if !ok {
 		c.Errorf("%T sent", s.Request)
 		return
 	}
-	c.asked = append(c.asked, ask)
-	done(nil, c.join)
+	c.joinRequests = append(c.joinRequests, req)
+	done(nil, c.joinErr)
 }
 
 func (c *cluster) EnsureTopic(ctx context.Context, name string) error { return c.topics(ctx, name) }
@@ -122,7 +122,7 @@ func inCluster(t *testing.T, test func(c *cluster)) {
 		o := group.DefaultOptions()
 		o.InitialDelay = 0
 		c := &cluster{
-			T: t, deny: deny{}, random: rand.Reader, logs: []*log{{}, {}},
+			T: t, deny: deny{}, random: rand.Reader, logs: []*memLog{{}, {}},
 			session: route.Session{Listener: "PLAINTEXT", ClientAddr: "10.0.0.1", ClientID: "client"},
 		}
 		c.runtime = coordinator.New(coordinator.Options{
@@ -189,23 +189,23 @@ func (c *cluster) routes() map[int16]route.Route {
 }
 
 // call is an in-flight request.
-type flight struct {
+type call struct {
 	response kmsg.Response
 	pending  *route.Pending
 	ready    chan struct{}
 }
 
-func (f *flight) Ready() { close(f.ready) }
+func (f *call) Ready() { close(f.ready) }
 
 // start encodes a request and starts its handler.
-func (c *cluster) start(req kmsg.Request) *flight {
+func (c *cluster) start(req kmsg.Request) *call {
 	c.Helper()
 	session := c.session
 	response, pending, err := c.routes()[req.Key()].Start(c.Context(), &session, req.GetVersion(), req.AppendTo(nil))
 	if err != nil {
 		c.Fatal(err)
 	}
-	f := &flight{pending: pending, ready: make(chan struct{})}
+	f := &call{pending: pending, ready: make(chan struct{})}
 	f.response, _ = route.Kmsg(response)
 	if pending == nil {
 		close(f.ready)
@@ -216,7 +216,7 @@ func (c *cluster) start(req kmsg.Request) *flight {
 }
 
 // await waits for the response and returns it as a client would decode it.
-func (c *cluster) await(f *flight) kmsg.Response {
+func (c *cluster) await(f *call) kmsg.Response {
 	c.Helper()
 	select {
 	case <-f.ready:
@@ -231,7 +231,7 @@ func (c *cluster) await(f *flight) kmsg.Response {
 	return out
 }
 
-func ask[Resp kmsg.Response](c *cluster, req kmsg.Request) Resp {
+func roundTrip[Resp kmsg.Response](c *cluster, req kmsg.Request) Resp {
 	c.Helper()
 	resp, ok := c.await(c.start(req)).(Resp)
 	if !ok {
@@ -241,7 +241,7 @@ func ask[Resp kmsg.Response](c *cluster, req kmsg.Request) Resp {
 }
 
 // withVersion sets the version of a request.
-func at[Req kmsg.Request](req Req, version int16) Req {
+func withVersion[Req kmsg.Request](req Req, version int16) Req {
 	req.SetVersion(version)
 	return req
 }
@@ -249,7 +249,7 @@ func at[Req kmsg.Request](req Req, version int16) Req {
 // Requests for group g and topic t.
 
 func joinRequest(version int16, member string) *kmsg.JoinGroupRequest {
-	r := at(kmsg.NewPtrJoinGroupRequest(), version)
+	r := withVersion(kmsg.NewPtrJoinGroupRequest(), version)
 	r.Group, r.MemberID, r.ProtocolType, r.SessionTimeoutMillis, r.RebalanceTimeoutMillis = "g", member, "consumer", 10_000, 10_000
 	p := kmsg.NewJoinGroupRequestProtocol()
 	p.Name, p.Metadata = "range", []byte{0, 0, 0, 0, 0, 1, 0, 1, 't'}
@@ -258,7 +258,7 @@ func joinRequest(version int16, member string) *kmsg.JoinGroupRequest {
 }
 
 func commitRequest(version int16, member string, generation int32, offset int64, partitions ...int32) *kmsg.OffsetCommitRequest {
-	r := at(kmsg.NewPtrOffsetCommitRequest(), version)
+	r := withVersion(kmsg.NewPtrOffsetCommitRequest(), version)
 	r.Group, r.MemberID, r.Generation = "g", member, generation
 	topic := kmsg.NewOffsetCommitRequestTopic()
 	topic.Topic, topic.TopicID = "t", [16]byte{15: 7}
@@ -272,7 +272,7 @@ func commitRequest(version int16, member string, generation int32, offset int64,
 }
 
 func fetchRequest(version int16, partitions ...int32) *kmsg.OffsetFetchRequest {
-	r := at(kmsg.NewPtrOffsetFetchRequest(), version)
+	r := withVersion(kmsg.NewPtrOffsetFetchRequest(), version)
 	if version < 8 {
 		r.Group = "g"
 		topic := kmsg.NewOffsetFetchRequestTopic()
@@ -292,10 +292,10 @@ func fetchRequest(version int16, partitions ...int32) *kmsg.OffsetFetchRequest {
 // member joins group g alone and returns its id and generation.
 func (c *cluster) member() (id string, generation int32) {
 	c.Helper()
-	j := ask[*kmsg.JoinGroupResponse](c, joinRequest(3, ""))
+	j := roundTrip[*kmsg.JoinGroupResponse](c, joinRequest(3, ""))
 	s := kmsg.NewPtrSyncGroupRequest()
 	s.Group, s.MemberID, s.Generation = "g", j.MemberID, j.Generation
-	if r := ask[*kmsg.SyncGroupResponse](c, s); j.ErrorCode != 0 || r.ErrorCode != 0 {
+	if r := roundTrip[*kmsg.SyncGroupResponse](c, s); j.ErrorCode != 0 || r.ErrorCode != 0 {
 		c.Fatalf("join %d, sync %d", j.ErrorCode, r.ErrorCode)
 	}
 	return j.MemberID, j.Generation

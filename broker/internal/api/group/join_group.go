@@ -24,7 +24,7 @@ func JoinGroup(c Coordinator, a route.Authorizer, random io.Reader) route.Route 
 		resp.Generation, resp.MemberID = -1, req.MemberID
 		unique, err := newUUID(random)
 		if err == nil {
-			err = admit(a, s, req.Group)
+			err = checkGroup(a, s, req.Group)
 		}
 		if err == nil && req.InstanceID != nil && !utf8.ValidString(*req.InstanceID) {
 			err = kerr.InvalidRequest

@@ -22,7 +22,7 @@ func ListGroups(c Coordinator, a route.Authorizer) route.Route {
 		found := make([][]kmsg.ListGroupsResponseGroup, n)
 		failed := make([]error, n)
 		p := route.NewPending()
-		all := route.NewParts(n, func() {
+		all := route.NewCountdown(n, func() {
 			fillList(resp, s, a, found, failed)
 			p.Complete()
 		})

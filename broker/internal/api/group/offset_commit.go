@@ -29,7 +29,7 @@ func OffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Route 
 		}
 		p := route.NewPending()
 		submit(c, req.Group, e, func(errs []error, err error) {
-			answerCommit(codes, errs, err)
+			setCommitCodes(codes, errs, err)
 			p.Complete()
 		})
 		return p
@@ -37,20 +37,20 @@ func OffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Route 
 }
 
 func retention(req *kmsg.OffsetCommitRequest) time.Duration {
-	const longest = int64(1<<63-1) / int64(time.Millisecond)
+	const maxMillis = int64(1<<63-1) / int64(time.Millisecond)
 	if req.Version > 4 || req.RetentionTimeMillis < 0 {
 		return -1
 	}
-	return time.Duration(min(req.RetentionTimeMillis, longest/2)) * time.Millisecond
+	return time.Duration(min(req.RetentionTimeMillis, maxMillis/2)) * time.Millisecond
 }
 
 // prepareCommit creates a response entry for each partition and adds the valid offsets to the event. For each offset in
 // the event it returns a pointer to its error code in the response.
 func prepareCommit(e *group.CommitOffsets, image *metadata.Image, s *route.Session, a route.Authorizer, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) []*int16 {
 	var codes []*int16
-	refused := route.AuthorizeGroup(a, s, route.Read, req.Group)
-	if refused == nil {
-		refused = legible(req.Group)
+	requestErr := route.AuthorizeGroup(a, s, route.Read, req.Group)
+	if requestErr == nil {
+		requestErr = checkUTF8(req.Group)
 	}
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
 	for i := range req.Topics {
@@ -59,7 +59,7 @@ func prepareCommit(e *group.CommitOffsets, image *metadata.Image, s *route.Sessi
 		out.Topic, out.TopicID = in.Topic, in.TopicID
 		out.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(in.Partitions))
 		var topic *metadata.Topic
-		err := refused
+		err := requestErr
 		if err == nil {
 			topic, err = resolve(a, s, route.Read, image, in.Topic, in.TopicID, req.Version >= 10)
 		}
@@ -84,16 +84,16 @@ func commitCode(t *metadata.Topic, partition int32, err error) int16 {
 	return route.Code(err)
 }
 
-func commitOf(t *metadata.Topic, partition int32, offset int64, epoch int32, about *string) group.CommitOffset {
+func commitOf(t *metadata.Topic, partition int32, offset int64, epoch int32, meta *string) group.CommitOffset {
 	o := group.CommitOffset{Topic: t.Name, TopicID: t.ID, Partition: partition, Offset: offset, LeaderEpoch: epoch}
-	if about != nil {
-		o.Metadata = strings.ToValidUTF8(*about, "\uFFFD")
+	if meta != nil {
+		o.Metadata = strings.ToValidUTF8(*meta, "\uFFFD")
 	}
 	return o
 }
 
 // setCommitCodes sets all codes from err if it is not nil, and otherwise each from errs.
-func answerCommit(codes []*int16, errs []error, err error) {
+func setCommitCodes(codes []*int16, errs []error, err error) {
 	for i, code := range codes {
 		if err == nil {
 			*code = route.Code(errs[i])

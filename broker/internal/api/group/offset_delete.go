@@ -32,7 +32,7 @@ func OffsetDelete(c Coordinator, images Images, a route.Authorizer) route.Route 
 			topics[i].Topic = t.Topic
 			topics[i].Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(t.Partitions))
 			topic, err := resolve(a, s, route.Read, image, t.Topic, [16]byte{}, false)
-			asked := group.TopicPartitions{Topic: t.Topic}
+			requested := group.TopicPartitions{Topic: t.Topic}
 			for j, p := range t.Partitions {
 				out := &topics[i].Partitions[j]
 				out.Partition = p.Partition
@@ -42,11 +42,11 @@ func OffsetDelete(c Coordinator, images Images, a route.Authorizer) route.Route 
 				case !hasPartition(topic, p.Partition):
 					out.ErrorCode = kerr.UnknownTopicOrPartition.Code
 				default:
-					asked.Partitions = append(asked.Partitions, p.Partition)
+					requested.Partitions = append(requested.Partitions, p.Partition)
 					codes = append(codes, &out.ErrorCode)
 				}
 			}
-			e.Topics = append(e.Topics, asked)
+			e.Topics = append(e.Topics, requested)
 		}
 		p := route.NewPending()
 		submit(c, req.Group, e, func(errs []error, err error) {

@@ -23,22 +23,22 @@ import (
 func OffsetFetch(c Coordinator, images Images, a route.Authorizer) route.Route {
 	return route.New(1, 10, func(_ context.Context, s *route.Session, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) *route.Pending {
 		seen := route.Seen[string]{}
-		groups := slices.DeleteFunc(req.Groups, func(g kmsg.OffsetFetchRequestGroup) bool { return seen.Again(g.Group) })
+		groups := slices.DeleteFunc(req.Groups, func(g kmsg.OffsetFetchRequestGroup) bool { return seen.Duplicate(g.Group) })
 		if req.Version < 8 {
-			groups = []kmsg.OffsetFetchRequestGroup{oneGroup(req)}
+			groups = []kmsg.OffsetFetchRequestGroup{singleGroup(req)}
 		}
 		f := fetcher{c, images(), s, a, req}
-		answers := make([]kmsg.OffsetFetchResponseGroup, len(groups))
-		resp.Groups = answers
+		results := make([]kmsg.OffsetFetchResponseGroup, len(groups))
+		resp.Groups = results
 		finish := func() {}
 		if req.Version < 8 {
 			resp.Groups = nil
-			finish = func() { fillOldFetch(resp, &groups[0], &answers[0]) }
+			finish = func() { fillOldFetch(resp, &groups[0], &results[0]) }
 		}
 		p := route.NewPending()
-		all := route.NewParts(len(groups), p.Complete)
+		all := route.NewCountdown(len(groups), p.Complete)
 		for i := range groups {
-			f.fetch(&groups[i], &answers[i], func() {
+			f.fetch(&groups[i], &results[i], func() {
 				finish()
 				all.Done()
 			})
@@ -48,7 +48,7 @@ func OffsetFetch(c Coordinator, images Images, a route.Authorizer) route.Route {
 }
 
 // singleGroup converts a request older than version 8 to a version 8 group entry.
-func oneGroup(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGroup {
+func singleGroup(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGroup {
 	g := kmsg.NewOffsetFetchRequestGroup()
 	g.Group = req.Group
 	if req.Topics == nil {
@@ -62,10 +62,10 @@ func oneGroup(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGroup {
 }
 
 // fillOldFetch fills a response older than version 8. Before version 2, the error is set on each partition.
-func fillOldFetch(resp *kmsg.OffsetFetchResponse, asked *kmsg.OffsetFetchRequestGroup, g *kmsg.OffsetFetchResponseGroup) {
+func fillOldFetch(resp *kmsg.OffsetFetchResponse, requested *kmsg.OffsetFetchRequestGroup, g *kmsg.OffsetFetchResponseGroup) {
 	resp.ErrorCode = g.ErrorCode
 	if g.ErrorCode != 0 && resp.Version < 2 {
-		for _, t := range asked.Topics {
+		for _, t := range requested.Topics {
 			g.Topics = append(g.Topics, failedTopic(t, t.Topic, g.ErrorCode))
 		}
 	}
@@ -101,23 +101,23 @@ func (f fetcher) fetch(g *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchRes
 	e := &group.FetchOffsets{Group: g.Group, RequireStable: f.req.RequireStable, All: g.Topics == nil}
 	var failed []kmsg.OffsetFetchResponseGroupTopic
 	e.Topics, failed = f.topics(g)
-	answer := func(topics []group.FetchedTopic, err error) {
+	onReply := func(topics []group.FetchedTopic, err error) {
 		if out.ErrorCode = route.Code(err); err == nil {
-			out.Topics = append(f.fetched(topics), failed...)
+			out.Topics = append(f.responseTopics(topics), failed...)
 		}
 		done()
 	}
 	if e.RequireStable {
-		submit(f.coordinator, g.Group, e, answer)
+		submit(f.coordinator, g.Group, e, onReply)
 		return
 	}
 	v, err := f.coordinator.Query(f.coordinator.Partition(g.Group), e)
-	answer(as[[]group.FetchedTopic](v), err)
+	onReply(as[[]group.FetchedTopic](v), err)
 }
 
 // topics splits the requested topics into those to fetch and those that fail. A topic requested by name need not exist,
 // because offsets can briefly outlive their topic.
-func (f fetcher) topics(g *kmsg.OffsetFetchRequestGroup) (asked []group.TopicPartitions, failed []kmsg.OffsetFetchResponseGroupTopic) {
+func (f fetcher) topics(g *kmsg.OffsetFetchRequestGroup) (requested []group.TopicPartitions, failed []kmsg.OffsetFetchResponseGroupTopic) {
 	byID := f.req.Version >= 10
 	type partition struct {
 		topic  string
@@ -127,23 +127,23 @@ func (f fetcher) topics(g *kmsg.OffsetFetchRequestGroup) (asked []group.TopicPar
 	seen := route.Seen[partition]{}
 	for i := range g.Topics {
 		t := &g.Topics[i]
-		t.Partitions = slices.DeleteFunc(t.Partitions, func(n int32) bool { return seen.Again(partition{t.Topic, t.TopicID, n}) })
+		t.Partitions = slices.DeleteFunc(t.Partitions, func(n int32) bool { return seen.Duplicate(partition{t.Topic, t.TopicID, n}) })
 		topic, err := resolve(f.auth, f.session, route.Describe, f.image, t.Topic, t.TopicID, byID)
 		switch {
 		case err == nil:
-			asked = append(asked, group.TopicPartitions{Topic: topic.Name, TopicID: topic.ID, Partitions: t.Partitions})
+			requested = append(requested, group.TopicPartitions{Topic: topic.Name, TopicID: topic.ID, Partitions: t.Partitions})
 		case !byID && errors.Is(err, kerr.UnknownTopicOrPartition):
-			asked = append(asked, group.TopicPartitions{Topic: t.Topic, Partitions: t.Partitions})
+			requested = append(requested, group.TopicPartitions{Topic: t.Topic, Partitions: t.Partitions})
 		default:
 			failed = append(failed, failedTopic(*t, t.Topic, route.Code(err)))
 		}
 	}
-	return asked, failed
+	return requested, failed
 }
 
 // responseTopics converts the state machine's result to response entries. It omits topics that the client is not
 // authorized to describe and, in versions with topic ids, topics that no longer exist.
-func (f fetcher) fetched(topics []group.FetchedTopic) []kmsg.OffsetFetchResponseGroupTopic {
+func (f fetcher) responseTopics(topics []group.FetchedTopic) []kmsg.OffsetFetchResponseGroupTopic {
 	out := []kmsg.OffsetFetchResponseGroupTopic{}
 	for _, t := range topics {
 		if !f.auth.Authorize(f.session, route.Describe, route.Topic, t.Topic) {

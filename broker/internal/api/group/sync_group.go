@@ -20,7 +20,7 @@ func SyncGroup(c Coordinator, a route.Authorizer) route.Route {
 			resp.ErrorCode = kerr.InconsistentGroupProtocol.Code
 			return nil
 		}
-		if err := admit(a, s, req.Group); err != nil {
+		if err := checkGroup(a, s, req.Group); err != nil {
 			resp.ErrorCode = route.Code(err)
 			return nil
 		}

@@ -15,8 +15,8 @@ import (
 // The first TxnOffsetCommit version that supports TRANSACTION_ABORTABLE, and the first in which the broker implicitly
 // adds the group to the transaction (KIP-890).
 const (
-	commitAbortable = 4
-	commitAdds      = 5
+	txnCommitAbortableVersion   = 4
+	txnCommitImplicitAddVersion = 5
 )
 
 // TxnOffsetCommit handles TxnOffsetCommit (28). It stores offsets that take effect when the producer's transaction
@@ -27,7 +27,7 @@ const (
 func TxnOffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Route {
 	return route.New(0, 5, func(_ context.Context, s *route.Session, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) *route.Pending {
 		e := &group.CommitInTransaction{
-			TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch, Add: req.Version >= commitAdds,
+			TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch, Add: req.Version >= txnCommitImplicitAddVersion,
 			Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation,
 		}
 		codes := prepareTxnCommit(e, images(), s, a, req, resp)
@@ -36,10 +36,10 @@ func TxnOffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Rou
 		}
 		p := route.NewPending()
 		submit(c, req.Group, e, func(errs []error, err error) {
-			if errors.Is(err, kerr.TransactionAbortable) && req.Version < commitAbortable {
+			if errors.Is(err, kerr.TransactionAbortable) && req.Version < txnCommitAbortableVersion {
 				err = kerr.InvalidTxnState
 			}
-			answerCommit(codes, errs, err)
+			setCommitCodes(codes, errs, err)
 			p.Complete()
 		})
 		return p
@@ -47,18 +47,18 @@ func TxnOffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Rou
 }
 
 // checkTxnCommit authorizes the transactional id and checks the group.
-func admitTxn(a route.Authorizer, s *route.Session, req *kmsg.TxnOffsetCommitRequest) error {
+func checkTxnCommit(a route.Authorizer, s *route.Session, req *kmsg.TxnOffsetCommitRequest) error {
 	if !a.Authorize(s, route.Write, route.TransactionalID, req.TransactionalID) {
 		return kerr.TransactionalIDAuthorizationFailed
 	}
-	return admit(a, s, req.Group)
+	return checkGroup(a, s, req.Group)
 }
 
 // prepareTxnCommit creates a response entry for each partition and adds the valid offsets to the event. For each offset
 // in the event it returns a pointer to its error code in the response.
 func prepareTxnCommit(e *group.CommitInTransaction, image *metadata.Image, s *route.Session, a route.Authorizer, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) []*int16 {
 	var codes []*int16
-	refused := admitTxn(a, s, req)
+	requestErr := checkTxnCommit(a, s, req)
 	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))
 	for i := range req.Topics {
 		in, out := &req.Topics[i], &resp.Topics[i]
@@ -66,7 +66,7 @@ func prepareTxnCommit(e *group.CommitInTransaction, image *metadata.Image, s *ro
 		out.Topic = in.Topic
 		out.Partitions = make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(in.Partitions))
 		var topic *metadata.Topic
-		err := refused
+		err := requestErr
 		if err == nil {
 			topic, err = resolve(a, s, route.Read, image, in.Topic, metadata.ID{}, false)
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 func txnCommitRequest(version int16, producer int64, offset int64, partitions ...int32) *kmsg.TxnOffsetCommitRequest {
-	r := at(kmsg.NewPtrTxnOffsetCommitRequest(), version)
+	r := withVersion(kmsg.NewPtrTxnOffsetCommitRequest(), version)
 	r.TransactionalID, r.Group, r.ProducerID, r.ProducerEpoch = "tx", "g", producer, 2
 	topic := kmsg.NewTxnOffsetCommitRequestTopic()
 	topic.Topic = "t"
@@ -29,7 +29,7 @@ func txnCommitRequest(version int16, producer int64, offset int64, partitions ..
 func (c *cluster) txnCodes(r *kmsg.TxnOffsetCommitRequest) []int16 {
 	c.Helper()
 	var codes []int16
-	for _, p := range ask[*kmsg.TxnOffsetCommitResponse](c, r).Topics[0].Partitions {
+	for _, p := range roundTrip[*kmsg.TxnOffsetCommitResponse](c, r).Topics[0].Partitions {
 		codes = append(codes, p.ErrorCode)
 	}
 	return codes
@@ -38,28 +38,28 @@ func (c *cluster) txnCodes(r *kmsg.TxnOffsetCommitRequest) []int16 {
 func TestTxnOffsetCommitInEveryVersion(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.load()
-		home := c.runtime.Partition("g")
+		groupPartition := c.runtime.Partition("g")
 		for version := range int16(6) {
 			producer, offset := int64(version), int64(10*version+5)
 			if got := c.txnCodes(txnCommitRequest(version, producer, offset, 0, 1)); !cmp.Equal(got, []int16{0, 0}) {
 				t.Fatalf("version %d: %v", version, got)
 			}
 			want := &group.JoinTransaction{TransactionalID: "tx", ProducerID: producer, ProducerEpoch: 2, Group: "g", Add: version >= 5}
-			if diff := cmp.Diff([]*group.JoinTransaction{want}, c.asked); diff != "" {
+			if diff := cmp.Diff([]*group.JoinTransaction{want}, c.joinRequests); diff != "" {
 				t.Errorf("version %d: requests to the coordinator (-want +got):\n%s", version, diff)
 			}
-			c.asked = nil
+			c.joinRequests = nil
 			stable := fetchRequest(8, 0, 1)
 			stable.RequireStable = true
-			if p := ask[*kmsg.OffsetFetchResponse](c, stable).Groups[0].Topics[0].Partitions[1]; p.ErrorCode != kerr.UnstableOffsetCommit.Code {
+			if p := roundTrip[*kmsg.OffsetFetchResponse](c, stable).Groups[0].Topics[0].Partitions[1]; p.ErrorCode != kerr.UnstableOffsetCommit.Code {
 				t.Errorf("version %d: stable offsets while pending: %+v", version, p)
 			}
-			c.runtime.Mark(home, machine.Marker{ProducerID: producer, ProducerEpoch: 2, Commit: true}, func(_ any, err error) {
+			c.runtime.Mark(groupPartition, machine.Marker{ProducerID: producer, ProducerEpoch: 2, Commit: true}, func(_ any, err error) {
 				if err != nil {
 					t.Error(err)
 				}
 			})
-			if p := ask[*kmsg.OffsetFetchResponse](c, stable).Groups[0].Topics[0].Partitions[1]; p.ErrorCode != 0 || p.Offset != offset {
+			if p := roundTrip[*kmsg.OffsetFetchResponse](c, stable).Groups[0].Topics[0].Partitions[1]; p.ErrorCode != 0 || p.Offset != offset {
 				t.Errorf("version %d: after the commit: %+v", version, p)
 			}
 		}
@@ -86,7 +86,7 @@ func TestTxnOffsetCommitErrors(t *testing.T) {
 			"group denied":           {version: 3, deny: denied{route.Read, route.Group, "g"}, want: codes(kerr.GroupAuthorizationFailed)},
 			"topic denied":           {version: 3, deny: denied{route.Read, route.Topic, "t"}, want: codes(kerr.TopicAuthorizationFailed)},
 		} {
-			c.join, c.deny = test.join, deny{test.deny: true}
+			c.joinErr, c.deny = test.join, deny{test.deny: true}
 			r := txnCommitRequest(test.version, 99, 1, 0, 7)
 			if test.change != nil {
 				test.change(r)

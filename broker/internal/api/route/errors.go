@@ -26,8 +26,8 @@ func Code(err error) int16 {
 	if e, ok := errors.AsType[*kerr.Error](err); ok {
 		return e.Code
 	}
-	for _, m := range storage() {
-		if errors.Is(err, m.is) {
+	for _, m := range storageErrors() {
+		if errors.Is(err, m.sentinel) {
 			return m.code.Code
 		}
 	}
@@ -48,6 +48,6 @@ func LogCode(log *slog.Logger, err error) int16 {
 
 // mapping pairs a sentinel error with its protocol error code.
 type mapping struct {
-	is   error
-	code *kerr.Error
+	sentinel error
+	code     *kerr.Error
 }

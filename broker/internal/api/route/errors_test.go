@@ -51,7 +51,7 @@ func TestOnlyUnexpectedErrorsAreLogged(t *testing.T) {
 
 // TestEveryStorageErrorIsMapped reads the sentinel errors from commitlog's source, so that it fails when a new one
 // has no mapping.
-func TestEverySentinelOfTheStorageIsMapped(t *testing.T) {
+func TestEveryStorageErrorIsMapped(t *testing.T) {
 	files, err := filepath.Glob("../../commitlog/*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -66,12 +66,12 @@ func TestEverySentinelOfTheStorageIsMapped(t *testing.T) {
 			names = append(names, sentinels(f)...)
 		}
 	}
-	if len(names) != len(storage()) {
-		t.Errorf("commitlog has the sentinels %v, %d are mapped", names, len(storage()))
+	if len(names) != len(storageErrors()) {
+		t.Errorf("commitlog has the sentinels %v, %d are mapped", names, len(storageErrors()))
 	}
-	for _, m := range storage() {
-		if Code(fmt.Errorf("wrapped: %w", m.is)) != m.code.Code {
-			t.Errorf("%v is not %s", m.is, m.code.Message)
+	for _, m := range storageErrors() {
+		if Code(fmt.Errorf("wrapped: %w", m.sentinel)) != m.code.Code {
+			t.Errorf("%v is not %s", m.sentinel, m.code.Message)
 		}
 	}
 }

@@ -54,7 +54,7 @@ type Route struct {
 // New returns a route for a handler of kmsg types. The key and name come from the request type.
 func New[Req kmsg.Request, Resp kmsg.Response](lo, hi int16, h Handler[Req, Resp]) Route {
 	key := keyOf[Req]()
-	r := declare(key, lo, hi)
+	r := newRoute(key, lo, hi)
 	decoder := wire.NewDecoder(key, lo, hi)
 	r.start = func(ctx context.Context, s *Session, version int16, body []byte) (Response, *Pending, error) {
 		decoded, err := decoder.Decode(version, body)
@@ -66,7 +66,7 @@ func New[Req kmsg.Request, Resp kmsg.Response](lo, hi int16, h Handler[Req, Resp
 		if !okReq || !okResp {
 			return nil, nil, fmt.Errorf("route %s: request %T has response type %T", r.Name, decoded, decoded.ResponseKind())
 		}
-		return encoded{resp}, h(ctx, s, req, resp), nil
+		return kmsgResponse{resp}, h(ctx, s, req, resp), nil
 	}
 	return r
 }
@@ -74,7 +74,7 @@ func New[Req kmsg.Request, Resp kmsg.Response](lo, hi int16, h Handler[Req, Resp
 // NewRaw returns a route for a handler that does its own decoding and encoding. Only the key and the first flexible
 // version come from kmsg.
 func NewRaw[Req kmsg.Request](lo, hi int16, h Raw) Route {
-	r := declare(keyOf[Req](), lo, hi)
+	r := newRoute(keyOf[Req](), lo, hi)
 	r.start = h
 	return r
 }
@@ -123,7 +123,7 @@ func NameOf(key int16) string {
 	return kmsg.NameForKey(key)
 }
 
-func declare(key, lo, hi int16) Route {
+func newRoute(key, lo, hi int16) Route {
 	r := Route{Key: key, Min: lo, Max: hi, Name: NameOf(key), flexible: hi + 1}
 	req := kmsg.RequestForKey(key)
 	for v := hi; v >= 0; v-- {
@@ -135,16 +135,16 @@ func declare(key, lo, hi int16) Route {
 }
 
 // kmsgResponse adapts a kmsg.Response to Response.
-type encoded struct{ resp kmsg.Response }
+type kmsgResponse struct{ resp kmsg.Response }
 
 // Respond appends the encoded response.
-func (e encoded) Respond(out *wire.Out) error {
+func (e kmsgResponse) Respond(out *wire.Out) error {
 	out.Buf = e.resp.AppendTo(out.Buf)
 	return nil
 }
 
 // Kmsg returns the kmsg response that r wraps, or false if r comes from a NewRaw route.
 func Kmsg(r Response) (kmsg.Response, bool) {
-	e, ok := r.(encoded)
+	e, ok := r.(kmsgResponse)
 	return e.resp, ok
 }

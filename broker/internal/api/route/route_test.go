@@ -17,7 +17,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-func TestARouteKnowsItsKeyAndVersions(t *testing.T) {
+func TestRouteKeyAndVersions(t *testing.T) {
 	r := New(0, 3, func(_ context.Context, s *Session, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) *Pending {
 		for _, g := range req.Groups {
 			resp.Groups = append(resp.Groups, kmsg.DeleteGroupsResponseGroup{Group: s.ClientID + g})
@@ -33,9 +33,9 @@ func TestARouteKnowsItsKeyAndVersions(t *testing.T) {
 	if err != nil || pending != nil {
 		t.Fatal(pending, err)
 	}
-	answer, ok := Kmsg(resp)
-	if !ok || answer.GetVersion() != 2 {
-		t.Fatal(answer, ok)
+	decoded, ok := Kmsg(resp)
+	if !ok || decoded.GetVersion() != 2 {
+		t.Fatal(decoded, ok)
 	}
 	var out wire.Out
 	if err := resp.Respond(&out); err != nil {
@@ -51,18 +51,18 @@ func TestARouteKnowsItsKeyAndVersions(t *testing.T) {
 	}
 }
 
-func TestALenientRouteServesEveryVersionWithAnOldHeader(t *testing.T) {
+func TestLenientRouteAcceptsEveryVersion(t *testing.T) {
 	r := NewRaw[*kmsg.ApiVersionsRequest](0, 4, nil).Lenient()
 	if !r.Serves(99) || !r.Serves(-1) || !r.Flexible(99) || r.FlexibleHeader(3) || r.Max != 4 {
 		t.Errorf("%+v", r)
 	}
 }
 
-type waiter struct{ told atomic.Int32 }
+type waiter struct{ notified atomic.Int32 }
 
-func (w *waiter) Ready() { w.told.Add(1) }
+func (w *waiter) Ready() { w.notified.Add(1) }
 
-func TestAPendingTellsItsWaiterOnce(t *testing.T) {
+func TestPendingNotifiesWaiterOnce(t *testing.T) {
 	for name, do := range map[string]func(p *Pending, w *waiter){
 		"completed before": func(p *Pending, w *waiter) { p.Complete(); p.Wait(w) },
 		"completed after":  func(p *Pending, w *waiter) { p.Wait(w); p.Complete() },
@@ -71,13 +71,13 @@ func TestAPendingTellsItsWaiterOnce(t *testing.T) {
 		var w waiter
 		p := NewPending()
 		do(p, &w)
-		if w.told.Load() != 1 || p.Err() != nil {
-			t.Errorf("%s: notified %d times, %v", name, w.told.Load(), p.Err())
+		if w.notified.Load() != 1 || p.Err() != nil {
+			t.Errorf("%s: notified %d times, %v", name, w.notified.Load(), p.Err())
 		}
 	}
 }
 
-func TestAPendingAndItsWaiterMayRace(t *testing.T) {
+func TestPendingCompleteRacesWithWait(t *testing.T) {
 	for range 1000 {
 		var w waiter
 		p := NewPending()
@@ -85,16 +85,16 @@ func TestAPendingAndItsWaiterMayRace(t *testing.T) {
 		go func() { p.Complete(); close(done) }()
 		p.Wait(&w)
 		<-done
-		if w.told.Load() != 1 {
-			t.Fatalf("notified %d times", w.told.Load())
+		if w.notified.Load() != 1 {
+			t.Fatalf("notified %d times", w.notified.Load())
 		}
 	}
 }
 
-func TestPartsAreCounted(t *testing.T) {
+func TestCountdown(t *testing.T) {
 	for n := range 3 {
 		var last atomic.Int64
-		p := NewParts(n, func() { last.Add(1) })
+		p := NewCountdown(n, func() { last.Add(1) })
 		for i := range n {
 			if last.Load() != 0 {
 				t.Errorf("finished after %d of %d replies", i, n)
@@ -107,18 +107,18 @@ func TestPartsAreCounted(t *testing.T) {
 	}
 }
 
-func TestGoRunsOffTheReader(t *testing.T) {
+func TestGoCompletesAsynchronously(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var w waiter
 		Go(ctx, func(ctx context.Context) { <-ctx.Done() }).Wait(&w)
 		synctest.Wait()
-		if w.told.Load() != 0 {
+		if w.notified.Load() != 0 {
 			t.Error("completed while it runs")
 		}
 		cancel()
 		synctest.Wait()
-		if w.told.Load() != 1 {
+		if w.notified.Load() != 1 {
 			t.Error("not completed")
 		}
 		p := Go(ctx, func(context.Context) { panic("bug: on purpose") })
@@ -134,9 +134,11 @@ type denyAll struct{}
 
 func (denyAll) Authorize(*Session, Operation, ResourceType, string) bool { return false }
 
-type slow struct{}
+type throttlingQuota struct{}
 
-func (slow) Charge(string, string, quota.Kind, float64) time.Duration { return 1500 * time.Millisecond }
+func (throttlingQuota) Charge(string, string, quota.Kind, float64) time.Duration {
+	return 1500 * time.Millisecond
+}
 
 func TestDenialsAndThrottles(t *testing.T) {
 	s := &Session{}
@@ -156,7 +158,7 @@ func TestDenialsAndThrottles(t *testing.T) {
 	if err := errors.Join(AuthorizeTopic(all, s, Read, "t"), AuthorizeGroup(all, s, Read, "g"), AuthorizeCluster(all, s, Alter)); err != nil {
 		t.Error(err)
 	}
-	if ThrottleMillis(slow{}, s, quota.FetchBytes, 1) != 1500 || ThrottleMillis(quota.Unlimited{}, s, quota.FetchBytes, 1) != 0 {
+	if ThrottleMillis(throttlingQuota{}, s, quota.FetchBytes, 1) != 1500 || ThrottleMillis(quota.Unlimited{}, s, quota.FetchBytes, 1) != 0 {
 		t.Error("throttle times are wrong")
 	}
 	var c auth.Client

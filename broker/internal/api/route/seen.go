@@ -5,8 +5,8 @@ package route
 type Seen[K comparable] map[K]struct{}
 
 // Duplicate adds k to the set and reports whether it was already there.
-func (s Seen[K]) Again(k K) bool {
-	_, again := s[k]
+func (s Seen[K]) Duplicate(k K) bool {
+	_, seen := s[k]
 	s[k] = struct{}{}
-	return again
+	return seen
 }

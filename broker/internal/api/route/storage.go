@@ -8,7 +8,7 @@ import (
 
 // storageErrors maps every commitlog sentinel error to the code that makes the client react correctly: look for another
 // leader if the log is closed, change the request if it is invalid, and otherwise report a storage error.
-func storage() []mapping {
+func storageErrors() []mapping {
 	return []mapping{
 		{commitlog.ErrOffsetOutOfRange, kerr.OffsetOutOfRange},
 		{commitlog.ErrClosed, kerr.NotLeaderForPartition},

@@ -25,7 +25,7 @@ func AddPartitionsToTxn(d Deps) route.Route {
 			TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch, Explicit: true,
 		}}
 		for i := range req.Topics {
-			a.lay(req.Topics[i].Topic, req.Topics[i].Partitions)
+			a.addTopic(req.Topics[i].Topic, req.Topics[i].Partitions)
 		}
 		p := route.NewPending()
 		d.add(s, &a, req.Version, func() {
@@ -44,7 +44,7 @@ func (d *Deps) addForBroker(s *route.Session, req *kmsg.AddPartitionsToTxnReques
 	}
 	resp.Transactions = make([]kmsg.AddPartitionsToTxnResponseTransaction, len(req.Transactions))
 	p := route.NewPending()
-	all := route.NewParts(len(req.Transactions), p.Complete)
+	all := route.NewCountdown(len(req.Transactions), p.Complete)
 	for i := range req.Transactions {
 		in, out := &req.Transactions[i], &resp.Transactions[i]
 		*out = kmsg.NewAddPartitionsToTxnResponseTransaction()
@@ -54,7 +54,7 @@ func (d *Deps) addForBroker(s *route.Session, req *kmsg.AddPartitionsToTxnReques
 			Verify: in.VerifyOnly, Explicit: req.Version < 5,
 		}}
 		for j := range in.Topics {
-			a.lay(in.Topics[j].Topic, in.Topics[j].Partitions)
+			a.addTopic(in.Topics[j].Topic, in.Topics[j].Partitions)
 		}
 		d.add(s, &a, req.Version, func() {
 			for _, t := range a.topics {
@@ -79,7 +79,7 @@ type addition struct {
 	topics []kmsg.AddPartitionsToTxnResponseTopic
 }
 
-func (a *addition) lay(topic string, partitions []int32) {
+func (a *addition) addTopic(topic string, partitions []int32) {
 	r := kmsg.NewAddPartitionsToTxnResponseTopic()
 	r.Topic = topic
 	for _, partition := range partitions {
@@ -104,7 +104,7 @@ func (a *addition) each(f func(i int, topic string, p *kmsg.AddPartitionsToTxnRe
 
 // add submits the partitions to the coordinator. If any is unauthorized or unknown, none is added.
 func (d *Deps) add(s *route.Session, a *addition, version int16, then func()) {
-	if err := d.mayAdd(s, a, version); err != nil {
+	if err := d.checkAdd(s, a, version); err != nil {
 		a.each(func(_ int, _ string, p *kmsg.AddPartitionsToTxnResponseTopicPartition) {
 			if p.ErrorCode == 0 {
 				p.ErrorCode = route.Code(err)
@@ -128,33 +128,33 @@ func (d *Deps) add(s *route.Session, a *addition, version int16, then func()) {
 
 // checkAdd sets the error code of each partition that cannot be added, and returns the error for all the others.
 // Requests from brokers skip the client's ACL checks, which the sending broker has already done.
-func (d *Deps) mayAdd(s *route.Session, a *addition, version int16) error {
+func (d *Deps) checkAdd(s *route.Session, a *addition, version int16) error {
 	client := version < 4
 	if client {
-		if err := d.admit(s, a.event.TransactionalID); err != nil {
+		if err := d.checkTransactionalID(s, a.event.TransactionalID); err != nil {
 			return err
 		}
 	}
 	image := d.Image()
-	var refused error
+	var othersErr error
 	a.each(func(_ int, topic string, p *kmsg.AddPartitionsToTxnResponseTopicPartition) {
 		var err error
 		if client {
-			err = d.mayWrite(s, topic)
+			err = d.authorizeWrite(s, topic)
 		}
 		if _, ok := image.Partition(topic, p.Partition); err == nil && !ok {
 			err = kerr.UnknownTopicOrPartition
 		}
 		if err != nil {
-			p.ErrorCode, refused = route.Code(err), kerr.OperationNotAttempted
+			p.ErrorCode, othersErr = route.Code(err), kerr.OperationNotAttempted
 		}
 	})
-	return refused
+	return othersErr
 }
 
 // authorizeWrite authorizes a write to a topic. Internal topics are always denied, because a client's transaction
 // marker would interfere with the coordinator's own records.
-func (d *Deps) mayWrite(s *route.Session, topic string) error {
+func (d *Deps) authorizeWrite(s *route.Session, topic string) error {
 	if metadata.IsInternal(topic) {
 		return kerr.TopicAuthorizationFailed
 	}

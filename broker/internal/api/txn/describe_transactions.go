@@ -15,15 +15,15 @@ import (
 // in their transactions (KIP-664). Topics that the client is not authorized to describe are omitted.
 func DescribeTransactions(d Deps) route.Route {
 	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.DescribeTransactionsRequest, resp *kmsg.DescribeTransactionsResponse) *route.Pending {
-		ids := slices.DeleteFunc(req.TransactionalIDs, route.Seen[string]{}.Again)
+		ids := slices.DeleteFunc(req.TransactionalIDs, route.Seen[string]{}.Duplicate)
 		resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(ids))
 		p := route.NewPending()
-		all := route.NewParts(len(ids), p.Complete)
+		all := route.NewCountdown(len(ids), p.Complete)
 		for i, id := range ids {
 			out := &resp.TransactionStates[i]
 			*out = kmsg.NewDescribeTransactionsResponseTransactionState()
 			out.TransactionalID = id
-			if err := d.mayDescribe(s, id); err != nil {
+			if err := d.checkDescribe(s, id); err != nil {
 				out.ErrorCode = route.Code(err)
 				all.Done()
 				continue
@@ -44,7 +44,7 @@ func DescribeTransactions(d Deps) route.Route {
 	})
 }
 
-func (d *Deps) mayDescribe(s *route.Session, id string) error {
+func (d *Deps) checkDescribe(s *route.Session, id string) error {
 	if !d.Authorizer.Authorize(s, route.Describe, route.TransactionalID, id) {
 		return kerr.TransactionalIDAuthorizationFailed
 	}

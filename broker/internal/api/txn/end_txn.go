@@ -16,7 +16,7 @@ import (
 // transaction and returned in the response (KIP-890).
 func EndTxn(d Deps) route.Route {
 	return route.New(0, 5, func(ctx context.Context, s *route.Session, req *kmsg.EndTxnRequest, resp *kmsg.EndTxnResponse) *route.Pending {
-		if err := d.admit(s, req.TransactionalID); err != nil {
+		if err := d.checkTransactionalID(s, req.TransactionalID); err != nil {
 			resp.ErrorCode = route.Code(err)
 			return nil
 		}
@@ -27,7 +27,7 @@ func EndTxn(d Deps) route.Route {
 				Commit: req.Commit, Bump: req.Version >= 5, NewProducerID: newID,
 			}
 		}
-		d.decide(ctx, req.TransactionalID, event, func(next txn.Producer, err error) {
+		d.submitWithProducerID(ctx, req.TransactionalID, event, func(next txn.Producer, err error) {
 			if err != nil {
 				resp.ErrorCode = d.code(err, req.Version, 2)
 			} else {

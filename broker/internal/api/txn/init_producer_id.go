@@ -27,7 +27,7 @@ func InitProducerID(d Deps) route.Route {
 		if req.TransactionalID != nil {
 			return d.initTransactional(ctx, req, resp)
 		}
-		if id, ok := d.ProducerIDs.take(); ok {
+		if id, ok := d.ProducerIDs.tryNext(); ok {
 			resp.ProducerID, resp.ProducerEpoch = id, 0
 			return nil
 		}
@@ -50,7 +50,7 @@ func (d *Deps) initTransactional(ctx context.Context, req *kmsg.InitProducerIDRe
 			ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch, NewProducerID: newID,
 		}
 	}
-	d.decide(ctx, *req.TransactionalID, event, func(now txn.Producer, err error) {
+	d.submitWithProducerID(ctx, *req.TransactionalID, event, func(now txn.Producer, err error) {
 		if err != nil {
 			resp.ErrorCode = d.code(err, req.Version, 4)
 		} else {
@@ -67,7 +67,7 @@ func (d *Deps) checkInit(s *route.Session, req *kmsg.InitProducerIDRequest) erro
 		return kerr.InvalidRequest
 	}
 	if req.TransactionalID != nil {
-		return d.admit(s, *req.TransactionalID)
+		return d.checkTransactionalID(s, *req.TransactionalID)
 	}
 	return route.AuthorizeCluster(d.Authorizer, s, route.IdempotentWrite)
 }

@@ -22,7 +22,7 @@ type allocator struct {
 	img       *metadata.Image
 	proposals int
 	fail      error
-	refuse    error
+	reject    error
 }
 
 func (a *allocator) propose(_ context.Context, c metadata.Command) (metadata.Result, error) {
@@ -32,8 +32,8 @@ func (a *allocator) propose(_ context.Context, c metadata.Command) (metadata.Res
 	if a.fail != nil {
 		return metadata.Result{}, a.fail
 	}
-	if a.refuse != nil {
-		return metadata.Result{Err: a.refuse}, nil
+	if a.reject != nil {
+		return metadata.Result{Err: a.reject}, nil
 	}
 	var r metadata.Result
 	a.img, r = metadata.ApplyCommand(a.img, a.img.Version()+1, c)
@@ -50,9 +50,9 @@ type waiter chan struct{}
 
 func (w waiter) Ready() { close(w) }
 
-func ask(t *testing.T, d txn.Deps, req *kmsg.InitProducerIDRequest) *kmsg.InitProducerIDResponse {
+func initProducerID(t *testing.T, d txn.Deps, req *kmsg.InitProducerIDRequest) *kmsg.InitProducerIDResponse {
 	t.Helper()
-	answer, pending, err := txn.InitProducerID(d).Start(t.Context(), &route.Session{}, req.Version, req.AppendTo(nil))
+	response, pending, err := txn.InitProducerID(d).Start(t.Context(), &route.Session{}, req.Version, req.AppendTo(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func ask(t *testing.T, d txn.Deps, req *kmsg.InitProducerIDRequest) *kmsg.InitPr
 		pending.Wait(done)
 		<-done
 	}
-	out, _ := route.Kmsg(answer)
+	out, _ := route.Kmsg(response)
 	resp, ok := out.(*kmsg.InitProducerIDResponse)
 	if !ok {
 		t.Fatalf("response is %T", out)
@@ -77,7 +77,7 @@ func TestEveryProducerGetsItsOwnID(t *testing.T) {
 	a := newAllocator()
 	d := deps(a)
 	for want := range int64(2500) {
-		resp := ask(t, d, request(int16(want%6)))
+		resp := initProducerID(t, d, request(int16(want%6)))
 		if resp.ErrorCode != 0 || resp.ProducerID != want || resp.ProducerEpoch != 0 {
 			t.Fatalf("producer %d: %+v", want, resp)
 		}
@@ -85,12 +85,12 @@ func TestEveryProducerGetsItsOwnID(t *testing.T) {
 	if a.proposals != 3 {
 		t.Fatalf("%d blocks for 2,500 ids", a.proposals)
 	}
-	if resp := ask(t, deps(a), request(5)); resp.ProducerID != 3000 {
+	if resp := initProducerID(t, deps(a), request(5)); resp.ProducerID != 3000 {
 		t.Fatalf("first id after a restart is %d", resp.ProducerID)
 	}
 }
 
-func TestProducersThatComeTogetherShareABlock(t *testing.T) {
+func TestConcurrentProducersShareABlock(t *testing.T) {
 	a := newAllocator()
 	ids := txn.NewProducerIDs(1, a.propose)
 	var wg sync.WaitGroup
@@ -115,29 +115,29 @@ func TestProducersThatComeTogetherShareABlock(t *testing.T) {
 	}
 }
 
-func TestAFailedAllocationIsTriedAgain(t *testing.T) {
+func TestFailedAllocationIsRetried(t *testing.T) {
 	a := newAllocator()
 	d := deps(a)
 	for _, step := range []struct {
-		fail, refuse error
+		fail, reject error
 		want         *kerr.Error
 	}{
 		{fail: kerr.NotController, want: kerr.NotController},
-		{refuse: kerr.PolicyViolation, want: kerr.PolicyViolation},
+		{reject: kerr.PolicyViolation, want: kerr.PolicyViolation},
 		{fail: errors.New("boom"), want: kerr.UnknownServerError},
 	} {
-		a.fail, a.refuse = step.fail, step.refuse
-		if resp := ask(t, d, request(5)); resp.ErrorCode != step.want.Code || resp.ProducerID != -1 || resp.ProducerEpoch != -1 {
+		a.fail, a.reject = step.fail, step.reject
+		if resp := initProducerID(t, d, request(5)); resp.ErrorCode != step.want.Code || resp.ProducerID != -1 || resp.ProducerEpoch != -1 {
 			t.Fatalf("%+v", resp)
 		}
 	}
-	a.fail, a.refuse = nil, nil
-	if resp := ask(t, d, request(5)); resp.ErrorCode != 0 || resp.ProducerID != 0 {
+	a.fail, a.reject = nil, nil
+	if resp := initProducerID(t, d, request(5)); resp.ErrorCode != 0 || resp.ProducerID != 0 {
 		t.Fatalf("%+v", resp)
 	}
 }
 
-func TestAWaiterGivesUpWithItsContext(t *testing.T) {
+func TestNextReturnsWhenContextIsCanceled(t *testing.T) {
 	proposing, release := make(chan struct{}), make(chan struct{})
 	ids := txn.NewProducerIDs(1, func(context.Context, metadata.Command) (metadata.Result, error) {
 		close(proposing)
@@ -161,7 +161,7 @@ func TestAWaiterGivesUpWithItsContext(t *testing.T) {
 	}
 }
 
-func TestRequestsWithoutAnID(t *testing.T) {
+func TestInitProducerIDValidation(t *testing.T) {
 	garbage, empty := "\xff", ""
 	for what, tc := range map[string]struct {
 		change func(*kmsg.InitProducerIDRequest)
@@ -175,24 +175,24 @@ func TestRequestsWithoutAnID(t *testing.T) {
 		req := request(5)
 		tc.change(req)
 		a := newAllocator()
-		if resp := ask(t, deps(a), req); resp.ErrorCode != tc.want.Code || resp.ProducerID != -1 || a.proposals != 0 {
+		if resp := initProducerID(t, deps(a), req); resp.ErrorCode != tc.want.Code || resp.ProducerID != -1 || a.proposals != 0 {
 			t.Errorf("%s: %+v", what, resp)
 		}
 	}
 	d := deps(newAllocator())
-	d.Authorizer = nobody{}
-	if resp := ask(t, d, request(5)); resp.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
+	d.Authorizer = denyAll{}
+	if resp := initProducerID(t, d, request(5)); resp.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
 		t.Errorf("%+v", resp)
 	}
-	brings := request(5)
-	brings.ProducerID, brings.ProducerEpoch = 7, 3
-	if resp := ask(t, deps(newAllocator()), brings); resp.ErrorCode != 0 || resp.ProducerID != 0 || resp.ProducerEpoch != 0 {
+	existing := request(5)
+	existing.ProducerID, existing.ProducerEpoch = 7, 3
+	if resp := initProducerID(t, deps(newAllocator()), existing); resp.ErrorCode != 0 || resp.ProducerID != 0 || resp.ProducerEpoch != 0 {
 		t.Errorf("request with an existing producer id: %+v", resp)
 	}
 }
 
-type nobody struct{}
+type denyAll struct{}
 
-func (nobody) Authorize(*route.Session, route.Operation, route.ResourceType, string) bool {
+func (denyAll) Authorize(*route.Session, route.Operation, route.ResourceType, string) bool {
 	return false
 }

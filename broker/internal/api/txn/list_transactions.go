@@ -17,7 +17,7 @@ import (
 )
 
 // maxPatternBytes limits the regular expression that is matched against every transactional id.
-const longestPattern = 1 << 10
+const maxPatternBytes = 1 << 10
 
 // ListTransactions handles ListTransactions (66). It returns the transactional ids that this broker coordinates,
 // sorted (KIP-664).
@@ -37,7 +37,7 @@ func ListTransactions(d Deps) route.Route {
 		found := make([][]kmsg.ListTransactionsResponseTransactionState, n)
 		failed := make([]error, n)
 		p := route.NewPending()
-		all := route.NewParts(n, func() {
+		all := route.NewCountdown(n, func() {
 			d.fillList(resp, s, found, failed)
 			p.Complete()
 		})
@@ -58,7 +58,7 @@ func listEvent(req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsRes
 	for _, state := range req.StateFilters {
 		if txn.KnownState(state) {
 			e.States[state] = true
-		} else if !unknown.Again(state) {
+		} else if !unknown.Duplicate(state) {
 			resp.UnknownStateFilters = append(resp.UnknownStateFilters, state)
 		}
 	}
@@ -69,7 +69,7 @@ func listEvent(req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsRes
 		e.Duration = time.Duration(min(req.DurationFilterMillis, int64(1<<63-1)/int64(time.Millisecond))) * time.Millisecond
 	}
 	if pattern := req.TransactionalIDPattern; pattern != nil && *pattern != "" {
-		if len(*pattern) > longestPattern {
+		if len(*pattern) > maxPatternBytes {
 			return nil, fmt.Errorf("pattern of %d bytes: %w", len(*pattern), kerr.InvalidRegularExpression)
 		}
 		compiled, err := regexp.Compile(`^(?:` + *pattern + `)$`)

@@ -25,7 +25,7 @@ func NewProducerIDs(node int32, propose func(ctx context.Context, c metadata.Com
 }
 
 // tryNext returns the next id of the block, or false if a new block is needed.
-func (p *ProducerIDs) take() (int64, bool) {
+func (p *ProducerIDs) tryNext() (int64, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.next == p.end {
@@ -38,7 +38,7 @@ func (p *ProducerIDs) take() (int64, bool) {
 // Next returns a new id. If the block is exhausted, one caller allocates the next block and the others wait for it.
 func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	for {
-		if id, ok := p.take(); ok {
+		if id, ok := p.tryNext(); ok {
 			return id, nil
 		}
 		if err := p.fill(ctx); err != nil {

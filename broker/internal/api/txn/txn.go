@@ -48,15 +48,15 @@ func submitTo[V any](d *Deps, partition int32, event any, then func(v V, err err
 }
 
 // submitWithProducerID submits an event, and resubmits it with a new producer id if the coordinator needs one.
-func (d *Deps) decide(ctx context.Context, id string, event func(newID int64) any, then func(p txn.Producer, err error)) {
-	again := func(newID int64) { submit(d, id, event(newID), then) }
+func (d *Deps) submitWithProducerID(ctx context.Context, id string, event func(newID int64) any, then func(p txn.Producer, err error)) {
+	resubmit := func(newID int64) { submit(d, id, event(newID), then) }
 	submit(d, id, event(-1), func(p txn.Producer, err error) {
 		if !errors.Is(err, txn.ErrProducerIDNeeded) {
 			then(p, err)
 			return
 		}
-		if newID, ok := d.ProducerIDs.take(); ok {
-			again(newID)
+		if newID, ok := d.ProducerIDs.tryNext(); ok {
+			resubmit(newID)
 			return
 		}
 		route.Go(ctx, func(ctx context.Context) {
@@ -65,13 +65,13 @@ func (d *Deps) decide(ctx context.Context, id string, event func(newID int64) an
 				then(txn.Producer{}, err)
 				return
 			}
-			again(newID)
+			resubmit(newID)
 		})
 	})
 }
 
 // checkTransactionalID checks that the session is authorized to use the transactional id and that the id is valid.
-func (d *Deps) admit(s *route.Session, id string) error {
+func (d *Deps) checkTransactionalID(s *route.Session, id string) error {
 	if !d.Authorizer.Authorize(s, route.Write, route.TransactionalID, id) {
 		return kerr.TransactionalIDAuthorizationFailed
 	}

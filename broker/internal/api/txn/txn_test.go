@@ -25,15 +25,15 @@ import (
 )
 
 // emptyLog is an empty log that commits immediately.
-type sink struct{}
+type emptyLog struct{}
 
-func (sink) Append(_ []byte, done func(error))             { done(nil) }
-func (sink) Committed(context.Context, int64) error        { return nil }
-func (sink) Check(record.Batch, bool) error                { return nil }
-func (sink) Read(from int64, _ int) ([]byte, int64, error) { return nil, from, nil }
-func (sink) Doubtful() bool                                { return false }
-func (sink) StartOffset() int64                            { return 0 }
-func (sink) EndOffset() int64                              { return 0 }
+func (emptyLog) Append(_ []byte, done func(error))             { done(nil) }
+func (emptyLog) Committed(context.Context, int64) error        { return nil }
+func (emptyLog) Check(record.Batch, bool) error                { return nil }
+func (emptyLog) Read(from int64, _ int) ([]byte, int64, error) { return nil, from, nil }
+func (emptyLog) Doubtful() bool                                { return false }
+func (emptyLog) StartOffset() int64                            { return 0 }
+func (emptyLog) EndOffset() int64                              { return 0 }
 
 // denied is an Authorizer that denies its keys, which have the form "operation type name".
 type denied map[string]bool
@@ -42,12 +42,12 @@ func (d denied) Authorize(_ *route.Session, op route.Operation, t route.Resource
 	return !d[fmt.Sprint(op, " ", t, " ", name)]
 }
 
-func no(op route.Operation, t route.ResourceType, name string) denied {
+func deny(op route.Operation, t route.ResourceType, name string) denied {
 	return denied{fmt.Sprint(op, " ", t, " ", name): true}
 }
 
 // harness has a coordinator with two partitions and a topic t with two partitions. Marker writes queue up in sent.
-type house struct {
+type harness struct {
 	*testing.T
 	deps    txn.Deps
 	runtime *coordinator.Runtime
@@ -55,7 +55,7 @@ type house struct {
 }
 
 // Send queues a marker write until the test calls deliver.
-func (h *house) Send(s machine.Send, done func(any, error)) {
+func (h *harness) Send(s machine.Send, done func(any, error)) {
 	w, ok := s.Request.(*decided.WriteMarkers)
 	if !ok {
 		h.Errorf("%T sent", s.Request)
@@ -64,10 +64,10 @@ func (h *house) Send(s machine.Send, done func(any, error)) {
 	h.sent = append(h.sent, func() { done(make([]error, len(w.Partitions)), nil) })
 }
 
-func inHouse(t *testing.T, test func(h *house)) {
+func withHarness(t *testing.T, test func(h *harness)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		h := &house{T: t}
+		h := &harness{T: t}
 		h.runtime = coordinator.New(coordinator.Options{
 			Env: env.Env{Clock: env.Real().Clock}, Logger: slog.New(slog.DiscardHandler), Partitions: 2, Sender: h,
 			Machine: func(_, epoch int32) machine.Machine { return decided.New(decided.DefaultOptions(), epoch) },
@@ -81,7 +81,7 @@ func inHouse(t *testing.T, test func(h *house)) {
 		done := make(chan error)
 		go func() { done <- h.runtime.Run(ctx) }()
 		for i := range h.runtime.Partitions() {
-			h.runtime.Load(i, 3, sink{})
+			h.runtime.Load(i, 3, emptyLog{})
 		}
 		synctest.Wait()
 		test(h)
@@ -93,7 +93,7 @@ func inHouse(t *testing.T, test func(h *house)) {
 }
 
 // send encodes a request, runs it, and returns the response as a client would decode it.
-func put[Resp kmsg.Response](h *house, version int16, req kmsg.Request) Resp {
+func send[Resp kmsg.Response](h *harness, version int16, req kmsg.Request) Resp {
 	h.Helper()
 	req.SetVersion(version)
 	for _, r := range []route.Route{
@@ -103,7 +103,7 @@ func put[Resp kmsg.Response](h *house, version int16, req kmsg.Request) Resp {
 		if r.Key != req.Key() {
 			continue
 		}
-		answer, pending, err := r.Start(h.Context(), &route.Session{}, version, req.AppendTo(nil))
+		response, pending, err := r.Start(h.Context(), &route.Session{}, version, req.AppendTo(nil))
 		if err != nil {
 			h.Fatal(err)
 		}
@@ -112,7 +112,7 @@ func put[Resp kmsg.Response](h *house, version int16, req kmsg.Request) Resp {
 			pending.Wait(done)
 			<-done
 		}
-		resp, _ := route.Kmsg(answer)
+		resp, _ := route.Kmsg(response)
 		out := kmsg.ResponseForKey(req.Key())
 		out.SetVersion(version)
 		if err := out.ReadFrom(resp.AppendTo(nil)); err != nil {
@@ -124,45 +124,45 @@ func put[Resp kmsg.Response](h *house, version int16, req kmsg.Request) Resp {
 	panic("unreachable")
 }
 
-func (h *house) init(version int16, id string) *kmsg.InitProducerIDResponse {
+func (h *harness) init(version int16, id string) *kmsg.InitProducerIDResponse {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &id, 1000
-	return put[*kmsg.InitProducerIDResponse](h, version, req)
+	return send[*kmsg.InitProducerIDResponse](h, version, req)
 }
 
-func (h *house) add(version int16, p *kmsg.InitProducerIDResponse, topics ...kmsg.AddPartitionsToTxnRequestTopic) string {
+func (h *harness) add(version int16, p *kmsg.InitProducerIDResponse, topics ...kmsg.AddPartitionsToTxnRequestTopic) string {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Topics = "tx", p.ProducerID, p.ProducerEpoch, topics
 	var codes []string
-	for _, t := range put[*kmsg.AddPartitionsToTxnResponse](h, version, req).Topics {
+	for _, t := range send[*kmsg.AddPartitionsToTxnResponse](h, version, req).Topics {
 		for _, p := range t.Partitions {
-			codes = append(codes, fmt.Sprintf("%s/%d:%s", t.Topic, p.Partition, name(p.ErrorCode)))
+			codes = append(codes, fmt.Sprintf("%s/%d:%s", t.Topic, p.Partition, codeName(p.ErrorCode)))
 		}
 	}
 	return strings.Join(codes, " ")
 }
 
-func (h *house) commit(version int16, p *kmsg.InitProducerIDResponse) *kmsg.EndTxnResponse {
+func (h *harness) commit(version int16, p *kmsg.InitProducerIDResponse) *kmsg.EndTxnResponse {
 	req := kmsg.NewPtrEndTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = "tx", p.ProducerID, p.ProducerEpoch, true
-	return put[*kmsg.EndTxnResponse](h, version, req)
+	return send[*kmsg.EndTxnResponse](h, version, req)
 }
 
-func (h *house) deliver() {
+func (h *harness) deliver() {
 	for _, done := range h.sent {
 		done()
 	}
 	h.sent = nil
 }
 
-func name(code int16) string {
+func codeName(code int16) string {
 	if err := kerr.TypedErrorForCode(code); err != nil {
 		return err.Message
 	}
 	return "ok"
 }
 
-func (h *house) want(what, got, want string) {
+func (h *harness) want(what, got, want string) {
 	h.Helper()
 	if got != want {
 		h.Errorf("%s: %s, want %s", what, got, want)
@@ -176,25 +176,25 @@ func topic(name string, partitions ...int32) kmsg.AddPartitionsToTxnRequestTopic
 func TestATransactionInEveryVersion(t *testing.T) {
 	for version := range int16(6) {
 		t.Run(fmt.Sprint(version), func(t *testing.T) {
-			inHouse(t, func(h *house) {
+			withHarness(t, func(h *harness) {
 				p := h.init(version, "tx")
-				h.want("init", name(p.ErrorCode), "ok")
+				h.want("init", codeName(p.ErrorCode), "ok")
 				h.want("add", h.add(min(version, 3), p, topic("t", 0, 1)), "t/0:ok t/1:ok")
 				offsets := kmsg.NewPtrAddOffsetsToTxnRequest()
 				offsets.TransactionalID, offsets.ProducerID, offsets.ProducerEpoch, offsets.Group = "tx", p.ProducerID, p.ProducerEpoch, "grp"
-				h.want("add offsets", name(put[*kmsg.AddOffsetsToTxnResponse](h, min(version, 4), offsets).ErrorCode), "ok")
+				h.want("add offsets", codeName(send[*kmsg.AddOffsetsToTxnResponse](h, min(version, 4), offsets).ErrorCode), "ok")
 				d := kmsg.NewPtrDescribeTransactionsRequest()
 				d.TransactionalIDs = []string{"tx"}
-				x := put[*kmsg.DescribeTransactionsResponse](h, 0, d).TransactionStates[0]
+				x := send[*kmsg.DescribeTransactionsResponse](h, 0, d).TransactionStates[0]
 				h.want("described", fmt.Sprint(x.State, x.Topics[0].Topic, x.Topics[0].Partitions, x.Topics[1].Topic, x.Topics[1].Partitions), "Ongoing__consumer_offsets[3]t[0 1]")
 				ended := h.commit(version, p)
-				h.want("commit", name(ended.ErrorCode), "ok")
+				h.want("commit", codeName(ended.ErrorCode), "ok")
 				if version >= 5 && (ended.ProducerID != p.ProducerID || ended.ProducerEpoch != p.ProducerEpoch+1) {
 					t.Errorf("next producer id and epoch are %d/%d", ended.ProducerID, ended.ProducerEpoch)
 				}
-				h.want("repeated before the markers", name(h.commit(version, p).ErrorCode), "CONCURRENT_TRANSACTIONS")
+				h.want("repeated before the markers", codeName(h.commit(version, p).ErrorCode), "CONCURRENT_TRANSACTIONS")
 				h.deliver()
-				h.want("repeated", name(h.commit(version, p).ErrorCode), "ok")
+				h.want("repeated", codeName(h.commit(version, p).ErrorCode), "ok")
 			})
 		})
 	}
@@ -202,7 +202,7 @@ func TestATransactionInEveryVersion(t *testing.T) {
 
 // TestAFencedProducerInEveryVersion checks that only versions that support PRODUCER_FENCED get it (KIP-588).
 func TestAFencedProducerInEveryVersion(t *testing.T) {
-	inHouse(t, func(h *house) {
+	withHarness(t, func(h *harness) {
 		old := h.init(5, "tx")
 		h.init(5, "tx")
 		for version := range int16(6) {
@@ -210,40 +210,40 @@ func TestAFencedProducerInEveryVersion(t *testing.T) {
 			if version >= 2 {
 				want = "PRODUCER_FENCED"
 			}
-			h.want("end", name(h.commit(version, old).ErrorCode), want)
+			h.want("end", codeName(h.commit(version, old).ErrorCode), want)
 			h.want("add", h.add(min(version, 3), old, topic("t", 0)), "t/0:"+want)
 		}
 		for version, want := range map[int16]string{3: "INVALID_PRODUCER_EPOCH", 4: "PRODUCER_FENCED"} {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.TransactionalID, req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = new("tx"), 1000, old.ProducerID, old.ProducerEpoch
-			h.want("init", name(put[*kmsg.InitProducerIDResponse](h, version, req).ErrorCode), want)
+			h.want("init", codeName(send[*kmsg.InitProducerIDResponse](h, version, req).ErrorCode), want)
 		}
 	})
 }
 
-func TestOnePartitionThatMayNotBeAddedHoldsAll(t *testing.T) {
-	inHouse(t, func(h *house) {
+func TestOneRejectedPartitionFailsTheWholeAdd(t *testing.T) {
+	withHarness(t, func(h *harness) {
 		p := h.init(5, "tx")
 		h.want("unknown", h.add(3, p, topic("t", 0, 2), topic("u", 0)), "t/0:OPERATION_NOT_ATTEMPTED t/2:UNKNOWN_TOPIC_OR_PARTITION u/0:UNKNOWN_TOPIC_OR_PARTITION")
 		h.want("internal", h.add(3, p, topic("t", 0), topic("__transaction_state", 0)), "t/0:OPERATION_NOT_ATTEMPTED __transaction_state/0:TOPIC_AUTHORIZATION_FAILED")
-		h.deps.Authorizer = no(route.Write, route.Topic, "s")
+		h.deps.Authorizer = deny(route.Write, route.Topic, "s")
 		h.want("not allowed", h.add(3, p, topic("t", 0), topic("s", 0)), "t/0:OPERATION_NOT_ATTEMPTED s/0:TOPIC_AUTHORIZATION_FAILED")
-		h.deps.Authorizer = no(route.Write, route.TransactionalID, "tx")
+		h.deps.Authorizer = deny(route.Write, route.TransactionalID, "tx")
 		h.want("add with a denied id", h.add(3, p, topic("t", 0)), "t/0:TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
-		h.want("commit with a denied id", name(h.commit(5, p).ErrorCode), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
-		h.want("init with a denied id", name(h.init(5, "tx").ErrorCode), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
-		h.deps.Authorizer = no(route.Read, route.Group, "g")
+		h.want("commit with a denied id", codeName(h.commit(5, p).ErrorCode), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
+		h.want("init with a denied id", codeName(h.init(5, "tx").ErrorCode), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED")
+		h.deps.Authorizer = deny(route.Read, route.Group, "g")
 		offsets := kmsg.NewPtrAddOffsetsToTxnRequest()
 		offsets.TransactionalID, offsets.Group = "tx", "g"
-		h.want("offsets of a denied group", name(put[*kmsg.AddOffsetsToTxnResponse](h, 4, offsets).ErrorCode), "GROUP_AUTHORIZATION_FAILED")
+		h.want("offsets of a denied group", codeName(send[*kmsg.AddOffsetsToTxnResponse](h, 4, offsets).ErrorCode), "GROUP_AUTHORIZATION_FAILED")
 	})
 }
 
 // TestBrokersAddAndVerify checks that versions 4 and 5 batch transactions, each with its own results.
 func TestBrokersAddAndVerify(t *testing.T) {
-	inHouse(t, func(h *house) {
+	withHarness(t, func(h *harness) {
 		p := h.init(5, "tx")
-		ask := func(version int16, verify bool, partitions ...int32) string {
+		addOrVerify := func(version int16, verify bool, partitions ...int32) string {
 			req := kmsg.NewPtrAddPartitionsToTxnRequest()
 			for _, id := range []string{"tx", "nobody"} {
 				x := kmsg.NewAddPartitionsToTxnRequestTransaction()
@@ -251,31 +251,31 @@ func TestBrokersAddAndVerify(t *testing.T) {
 				x.Topics = []kmsg.AddPartitionsToTxnRequestTransactionTopic{{Topic: "t", Partitions: partitions}}
 				req.Transactions = append(req.Transactions, x)
 			}
-			resp := put[*kmsg.AddPartitionsToTxnResponse](h, version, req)
+			resp := send[*kmsg.AddPartitionsToTxnResponse](h, version, req)
 			if resp.ErrorCode != 0 {
-				return name(resp.ErrorCode)
+				return codeName(resp.ErrorCode)
 			}
 			var codes []string
 			for _, x := range resp.Transactions {
 				for _, p := range x.Topics[0].Partitions {
-					codes = append(codes, name(p.ErrorCode))
+					codes = append(codes, codeName(p.ErrorCode))
 				}
 			}
 			return strings.Join(codes, " ")
 		}
-		h.want("verify", ask(4, true, 0), "TRANSACTION_ABORTABLE INVALID_PRODUCER_ID_MAPPING")
-		h.want("add", ask(5, false, 0), "ok INVALID_PRODUCER_ID_MAPPING")
-		h.want("verify", ask(4, true, 0, 1), "ok TRANSACTION_ABORTABLE INVALID_PRODUCER_ID_MAPPING INVALID_PRODUCER_ID_MAPPING")
+		h.want("verify", addOrVerify(4, true, 0), "TRANSACTION_ABORTABLE INVALID_PRODUCER_ID_MAPPING")
+		h.want("add", addOrVerify(5, false, 0), "ok INVALID_PRODUCER_ID_MAPPING")
+		h.want("verify", addOrVerify(4, true, 0, 1), "ok TRANSACTION_ABORTABLE INVALID_PRODUCER_ID_MAPPING INVALID_PRODUCER_ID_MAPPING")
 		for _, verify := range []bool{false, true} {
-			h.want("unknown partition", ask(4, verify, 0, 2), "OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION")
+			h.want("unknown partition", addOrVerify(4, verify, 0, 2), "OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION OPERATION_NOT_ATTEMPTED UNKNOWN_TOPIC_OR_PARTITION")
 		}
-		h.deps.Authorizer = no(route.ClusterAction, route.Cluster, route.ClusterName)
-		h.want("a client", ask(5, false, 0), "CLUSTER_AUTHORIZATION_FAILED")
+		h.deps.Authorizer = deny(route.ClusterAction, route.Cluster, route.ClusterName)
+		h.want("a client", addOrVerify(5, false, 0), "CLUSTER_AUTHORIZATION_FAILED")
 	})
 }
 
 func TestListTransactions(t *testing.T) {
-	inHouse(t, func(h *house) {
+	withHarness(t, func(h *harness) {
 		for _, id := range []string{"tz", "tx", "other"} {
 			h.init(5, id)
 		}
@@ -284,8 +284,8 @@ func TestListTransactions(t *testing.T) {
 		list := func(version int16, change func(*kmsg.ListTransactionsRequest)) string {
 			req := kmsg.NewPtrListTransactionsRequest()
 			change(req)
-			resp := put[*kmsg.ListTransactionsResponse](h, version, req)
-			out := slices.Concat(resp.UnknownStateFilters, []string{name(resp.ErrorCode)})
+			resp := send[*kmsg.ListTransactionsResponse](h, version, req)
+			out := slices.Concat(resp.UnknownStateFilters, []string{codeName(resp.ErrorCode)})
 			for _, x := range resp.TransactionStates {
 				out = append(out, x.TransactionalID+"="+x.TransactionState)
 			}
@@ -315,51 +315,51 @@ func TestListTransactions(t *testing.T) {
 		} {
 			h.want(c.what, list(c.version, c.change), c.want)
 		}
-		h.deps.Authorizer = no(route.Describe, route.TransactionalID, "tz")
+		h.deps.Authorizer = deny(route.Describe, route.TransactionalID, "tz")
 		h.want("only authorized ids", list(0, func(*kmsg.ListTransactionsRequest) {}), "ok other=Empty tx=Ongoing")
 		h.runtime.Unload(0, -1)
 		h.runtime.Unload(1, -1)
 		h.want("not the coordinator", list(0, func(*kmsg.ListTransactionsRequest) {}), "ok")
-		h.runtime.Load(1, 9, stuck{})
+		h.runtime.Load(1, 9, unreadableLog{})
 		h.want("while loading", list(0, func(*kmsg.ListTransactionsRequest) {}), "COORDINATOR_LOAD_IN_PROGRESS")
 	})
 }
 
 // unreadableLog is a log whose reads fail.
-type stuck struct{ sink }
+type unreadableLog struct{ emptyLog }
 
-func (stuck) EndOffset() int64 { return 1 }
+func (unreadableLog) EndOffset() int64 { return 1 }
 
-func (stuck) Read(int64, int) ([]byte, int64, error) { return nil, 0, errors.New("disk") }
+func (unreadableLog) Read(int64, int) ([]byte, int64, error) { return nil, 0, errors.New("disk") }
 
-func TestDescribeTransactionsHidesWhatIsNotToBeSeen(t *testing.T) {
-	inHouse(t, func(h *house) {
+func TestDescribeTransactionsHidesUnauthorizedResources(t *testing.T) {
+	withHarness(t, func(h *harness) {
 		h.add(3, h.init(5, "tx"), topic("t", 0))
 		describe := func(ids ...string) string {
 			req := kmsg.NewPtrDescribeTransactionsRequest()
 			req.TransactionalIDs = ids
 			var out []string
-			for _, x := range put[*kmsg.DescribeTransactionsResponse](h, 0, req).TransactionStates {
-				out = append(out, fmt.Sprint(x.TransactionalID, "=", name(x.ErrorCode), len(x.Topics), x.ProducerID))
+			for _, x := range send[*kmsg.DescribeTransactionsResponse](h, 0, req).TransactionStates {
+				out = append(out, fmt.Sprint(x.TransactionalID, "=", codeName(x.ErrorCode), len(x.Topics), x.ProducerID))
 			}
 			return strings.Join(out, " ")
 		}
 		h.want("all", describe("tx", "nobody", ""), "tx=ok1 0 nobody=TRANSACTIONAL_ID_NOT_FOUND0 0 =INVALID_REQUEST0 0")
-		h.deps.Authorizer = no(route.Describe, route.Topic, "t")
+		h.deps.Authorizer = deny(route.Describe, route.Topic, "t")
 		h.want("a topic", describe("tx"), "tx=ok0 0")
-		h.deps.Authorizer = no(route.Describe, route.TransactionalID, "tx")
+		h.deps.Authorizer = deny(route.Describe, route.TransactionalID, "tx")
 		h.want("an id", describe("tx"), "tx=TRANSACTIONAL_ID_AUTHORIZATION_FAILED0 0")
 	})
 }
 
 // TestProducerIDAllocationErrorIsReturned checks that the client gets the error if no producer id can be allocated.
-func TestNoProducerIDToGive(t *testing.T) {
-	inHouse(t, func(h *house) {
+func TestProducerIDAllocationErrorIsReturned(t *testing.T) {
+	withHarness(t, func(h *harness) {
 		a := newAllocator()
 		a.fail = kerr.NotController
 		h.deps.ProducerIDs = txn.NewProducerIDs(1, a.propose)
-		h.want("init", name(h.init(5, "tx").ErrorCode), "NOT_CONTROLLER")
+		h.want("init", codeName(h.init(5, "tx").ErrorCode), "NOT_CONTROLLER")
 		a.fail = nil
-		h.want("init", name(h.init(5, "tx").ErrorCode), "ok")
+		h.want("init", codeName(h.init(5, "tx").ErrorCode), "ok")
 	})
 }

@@ -28,24 +28,24 @@ import (
 )
 
 // harness runs this package's handlers over real partitions on a given file system.
-type rig struct {
+type harness struct {
 	testing.TB
 	env   env.Env
 	dir   *commitlog.Dir
 	deps  Deps
 	table []route.Route
 
-	mu    sync.Mutex
-	image *metadata.Image
-	parts map[metadata.TopicPartition]*partition.Partition
-	may   route.Authorizer
-	wait  commitlog.Durability
-	ids   int32
-	txns  transactions
-	deaf  string // a topic whose followers do not respond
-	elect func() // applies an election that this broker has not learned of yet
+	mu           sync.Mutex
+	image        *metadata.Image
+	parts        map[metadata.TopicPartition]*partition.Partition
+	authorizer   route.Authorizer
+	durability   commitlog.Durability
+	ids          int32
+	txns         transactions
+	timeoutTopic string // a topic whose followers do not respond
+	elect        func() // applies an election that this broker has not learned of yet
 
-	looked atomic.Int32 // number of partition lookups
+	lookups atomic.Int32 // number of partition lookups
 }
 
 // transactions is a fake transaction coordinator that replies when the test calls reply.
@@ -76,7 +76,7 @@ func (t *transactions) AddPartitions(e *txn.AddPartitions, done func([]error, er
 }
 
 // reply completes the oldest queued request, with either err or one error per partition.
-func (t *transactions) answer(tb testing.TB, err error, errs ...error) *txn.AddPartitions {
+func (t *transactions) reply(tb testing.TB, err error, errs ...error) *txn.AddPartitions {
 	tb.Helper()
 	t.mu.Lock()
 	if len(t.events) == 0 {
@@ -90,9 +90,9 @@ func (t *transactions) answer(tb testing.TB, err error, errs ...error) *txn.AddP
 	return e
 }
 
-func newRig(t testing.TB, fs env.FS, path string) *rig {
+func newHarness(t testing.TB, fs env.FS, path string) *harness {
 	t.Helper()
-	r := &rig{TB: t, env: env.Real(), parts: map[metadata.TopicPartition]*partition.Partition{}, may: auth.AllowAll{}, wait: commitlog.PageCache}
+	r := &harness{TB: t, env: env.Real(), parts: map[metadata.TopicPartition]*partition.Partition{}, authorizer: auth.AllowAll{}, durability: commitlog.PageCache}
 	r.env.FS = fs
 	var err error
 	if r.dir, err = commitlog.OpenDir(r.env, path, commitlog.DirOptions{NodeID: 1}); err != nil {
@@ -116,19 +116,19 @@ func newRig(t testing.TB, fs env.FS, path string) *rig {
 	}})
 	r.image, _ = metadata.ApplyCommand(r.image, 5, metadata.NewFeatures())
 	r.deps = Deps{
-		Image: r.imageNow, Partitions: r, Transactions: &r.txns, Current: r.current, Delete: r.delete, Authorizer: r, Quota: quota.Unlimited{}, Clock: r.env.Clock,
+		Image: r.currentImage, Partitions: r, Transactions: &r.txns, Current: r.current, Delete: r.delete, Authorizer: r, Quota: quota.Unlimited{}, Clock: r.env.Clock,
 		Logger: slog.New(slog.DiscardHandler), Random: func() int32 { r.ids++; return r.ids },
 	}
 	r.table = []route.Route{
 		Produce(r.deps), Fetch(r.deps), ListOffsets(r.deps), DeleteRecords(r.deps), OffsetForLeaderEpoch(r.deps),
 		WriteTxnMarkers(r.deps), DescribeProducers(r.deps),
-		APIVersions(func() []route.Route { return r.table }, r.imageNow),
+		APIVersions(func() []route.Route { return r.table }, r.currentImage),
 	}
 	return r
 }
 
 // current applies the pending election, if any.
-func (r *rig) current(context.Context) error {
+func (r *harness) current(context.Context) error {
 	if r.elect != nil {
 		r.elect()
 	}
@@ -136,31 +136,31 @@ func (r *rig) current(context.Context) error {
 }
 
 // delete succeeds for all topics except r.timeoutTopic.
-func (r *rig) delete(_ context.Context, led []*partition.Partition) []error {
+func (r *harness) delete(_ context.Context, led []*partition.Partition) []error {
 	errs := make([]error, len(led))
 	for i, p := range led {
-		if p.Topic() == r.deaf {
+		if p.Topic() == r.timeoutTopic {
 			errs[i] = kerr.RequestTimedOut
 		}
 	}
 	return errs
 }
 
-func (r *rig) imageNow() *metadata.Image {
+func (r *harness) currentImage() *metadata.Image {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.image
 }
 
-func (r *rig) Authorize(s *route.Session, op route.Operation, t route.ResourceType, name string) bool {
+func (r *harness) Authorize(s *route.Session, op route.Operation, t route.ResourceType, name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.may.Authorize(s, op, t, name)
+	return r.authorizer.Authorize(s, op, t, name)
 }
 
 // Partition looks up a partition as the replica manager would.
-func (r *rig) Partition(topic string, index int32) (*partition.Partition, error) {
-	r.looked.Add(1)
+func (r *harness) Partition(topic string, index int32) (*partition.Partition, error) {
+	r.lookups.Add(1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p := r.parts[metadata.TopicPartition{Topic: topic, Partition: index}]; p != nil {
@@ -170,7 +170,7 @@ func (r *rig) Partition(topic string, index int32) (*partition.Partition, error)
 }
 
 // topic creates a topic with n partitions, which this broker leads in epoch 3.
-func (r *rig) topic(name string, n int, change ...func(*partition.Options)) [16]byte {
+func (r *harness) topic(name string, n int, change ...func(*partition.Options)) [16]byte {
 	r.Helper()
 	id := metadata.ID{byte(len(r.parts) + 1), byte(len(name))}
 	t := metadata.NewTopic{Name: name, ID: id, Internal: name[0] == '_', Assignments: make([][]int32, n)}
@@ -187,7 +187,7 @@ func (r *rig) topic(name string, n int, change ...func(*partition.Options)) [16]
 	for i := range int32(n) {
 		o := partition.Options{
 			Topic: name, Index: i, TopicID: id, Producers: producer.New(), Env: r.env, Logger: slog.New(slog.DiscardHandler),
-			Config: partition.Config{Delete: true, MaxMessageBytes: 8 << 20, Durability: r.wait},
+			Config: partition.Config{Delete: true, MaxMessageBytes: 8 << 20, Durability: r.durability},
 		}
 		for _, f := range change {
 			f(&o)
@@ -205,7 +205,7 @@ func (r *rig) topic(name string, n int, change ...func(*partition.Options)) [16]
 }
 
 // remove deletes a topic.
-func (r *rig) remove(name string, id [16]byte) {
+func (r *harness) remove(name string, id [16]byte) {
 	r.mu.Lock()
 	r.image, _ = metadata.ApplyCommand(r.image, r.image.Version()+1, metadata.DeleteTopics{IDs: []metadata.ID{id}})
 	var gone []*partition.Partition
@@ -223,7 +223,7 @@ func (r *rig) remove(name string, id [16]byte) {
 
 // call is an in-flight request.
 type call struct {
-	r       *rig
+	r       *harness
 	version int16
 	resp    route.Response
 	pending *route.Pending
@@ -235,7 +235,7 @@ type call struct {
 func (c *call) Ready() { close(c.ready) }
 
 // start starts a request.
-func (r *rig) start(req kmsg.Request) *call {
+func (r *harness) start(req kmsg.Request) *call {
 	r.Helper()
 	for i := range r.table {
 		if rt := &r.table[i]; rt.Key == req.Key() {
@@ -246,7 +246,7 @@ func (r *rig) start(req kmsg.Request) *call {
 	return nil
 }
 
-func (r *rig) startBytes(rt *route.Route, version int16, body []byte) *call {
+func (r *harness) startBytes(rt *route.Route, version int16, body []byte) *call {
 	c := &call{r: r, version: version, ready: make(chan struct{})}
 	s := &route.Session{Listener: "PLAINTEXT", Principal: auth.Anonymous, Client: new(auth.Client)}
 	c.resp, c.pending, c.err = rt.Start(context.Background(), s, version, body)
@@ -287,12 +287,12 @@ func (c *call) body() []byte {
 }
 
 // roundTrip runs a request and returns its decoded response.
-func ask[Resp kmsg.Response](r *rig, req kmsg.Request) Resp {
+func roundTrip[Resp kmsg.Response](r *harness, req kmsg.Request) Resp {
 	r.Helper()
-	return answer[Resp](r, r.start(req))
+	return awaitResponse[Resp](r, r.start(req))
 }
 
-func answer[Resp kmsg.Response](r *rig, c *call) Resp {
+func awaitResponse[Resp kmsg.Response](r *harness, c *call) Resp {
 	r.Helper()
 	var none Resp
 	req := kmsg.RequestForKey(none.Key())
@@ -341,7 +341,7 @@ func produceTo(version, acks int16, topic string, id [16]byte, index int32, reco
 }
 
 // fetchFrom returns a Fetch request for some partitions of a topic, starting at offset.
-func fetchOf(version int16, topic string, id [16]byte, offset int64, indexes ...int32) *kmsg.FetchRequest {
+func fetchFrom(version int16, topic string, id [16]byte, offset int64, indexes ...int32) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = version, 0, 1, 64<<20, -1
 	t := kmsg.NewFetchRequestTopic()

@@ -11,28 +11,28 @@ import (
 const (
 	// freshMetadataTimeout limits how long a response is delayed for newer metadata. A client that gets stale metadata
 	// would retry only after seconds, and only a limited number of times.
-	patience = 5 * time.Second
-	again    = 50 * time.Millisecond
+	freshMetadataTimeout = 5 * time.Second
+	recheckInterval      = 50 * time.Millisecond
 )
 
 // multiBroker reports whether there are other brokers, which may have newer metadata.
-func (d *Deps) several() bool { return len(d.Image().Brokers()) > 1 }
+func (d *Deps) multiBroker() bool { return len(d.Image().Brokers()) > 1 }
 
 // awaitFresh waits until the local metadata no longer looks stale or ctx is done. outdated decides that from the image
 // and the brokers that have just died.
-func (d *Deps) settle(ctx context.Context, outdated func(img *metadata.Image, gone []int32) bool) {
-	for d.several() && ctx.Err() == nil {
+func (d *Deps) awaitFresh(ctx context.Context, outdated func(img *metadata.Image, dead []int32) bool) {
+	for d.multiBroker() && ctx.Err() == nil {
 		img := d.Image()
-		var gone []int32
+		var dead []int32
 		if d.Vanished != nil {
-			gone = d.Vanished(ctx)
+			dead = d.Vanished(ctx)
 		}
-		if !outdated(img, gone) {
+		if !outdated(img, dead) {
 			return
 		}
-		soon, cancel := context.WithTimeout(ctx, again)
-		err := d.Await(soon, img.Version()+1)
-		stopped := err != nil && soon.Err() == nil
+		waitCtx, cancel := context.WithTimeout(ctx, recheckInterval)
+		err := d.Await(waitCtx, img.Version()+1)
+		stopped := err != nil && waitCtx.Err() == nil
 		cancel()
 		if stopped { // this node no longer receives metadata updates
 			return
@@ -42,12 +42,12 @@ func (d *Deps) settle(ctx context.Context, outdated func(img *metadata.Image, go
 
 // AwaitLeaders waits while the leader of any of the partitions has just died and no successor is known yet.
 func (d *Deps) AwaitLeaders(ctx context.Context, topic string, partitions []int32) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, freshMetadataTimeout)
 	defer cancel()
-	d.settle(ctx, func(img *metadata.Image, gone []int32) bool {
+	d.awaitFresh(ctx, func(img *metadata.Image, dead []int32) bool {
 		t, ok := img.Topic(topic)
 		return ok && slices.ContainsFunc(partitions, func(p int32) bool {
-			return int(p) < len(t.Partitions) && slices.Contains(gone, t.Partitions[p].Leader)
+			return int(p) < len(t.Partitions) && slices.Contains(dead, t.Partitions[p].Leader)
 		})
 	})
 }

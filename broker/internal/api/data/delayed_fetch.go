@@ -12,31 +12,31 @@ import (
 // fetchWatch watches one partition of a delayed fetch. Its fields are guarded by the fetch's mutex.
 type fetchWatch struct {
 	partition.Watch
-	fetch *fetch
-	wait  uint64 // the wait that this watch belongs to
-	on    *partition.Partition
-	at    int // index into the fetch's partitions
-	bytes int // readable bytes at the last notification
+	fetch   *fetch
+	waitID  uint64 // the wait that this watch belongs to
+	watched *partition.Partition
+	index   int // index into the fetch's partitions
+	bytes   int // readable bytes at the last notification
 }
 
 // delay turns the request into a delayed fetch. There is no shared purgatory: the fetch registers a watch with each
 // partition and then counts the bytes available, so a concurrent append is either counted here or reported to Advanced.
-func (f *fetch) begin() *route.Pending {
+func (f *fetch) delay() *route.Pending {
 	f.mu.Lock()
 	f.pending.Reset()
-	f.wait++
-	f.waiting, f.joining, f.due, f.sum = true, true, false, 0
-	if f.alarm == nil {
-		f.alarm = new(alarm)
-		f.alarm.fetch.Store(f)
-		f.alarm.timer = f.deps.Clock.AfterFunc(f.request.maxWait, f.alarm.ring)
+	f.waitID++
+	f.waiting, f.registering, f.due, f.sum = true, true, false, 0
+	if f.timer == nil {
+		f.timer = new(waitTimer)
+		f.timer.fetch.Store(f)
+		f.timer.timer = f.deps.Clock.AfterFunc(f.request.maxWait, f.timer.fire)
 	} else {
-		f.alarm.timer.Reset(f.request.maxWait)
+		f.timer.timer.Reset(f.request.maxWait)
 	}
 	f.mu.Unlock()
 	all := f.register()
 	f.mu.Lock()
-	f.joining = false
+	f.registering = false
 	due := f.due || !all
 	f.mu.Unlock()
 	if due {
@@ -47,11 +47,11 @@ func (f *fetch) begin() *route.Pending {
 
 // register watches each partition. It stops and returns false at the first one that cannot be found.
 func (f *fetch) register() bool {
-	n := len(f.within.Partitions)
+	n := len(f.selected.Partitions)
 	f.watches = slices.Grow(f.watches[:0], n)[:n]
 	finder := f.finder()
 	for i := range f.watches {
-		p, err := finder.find(&f.within.Partitions[i].Key)
+		p, err := finder.find(&f.selected.Partitions[i].Key)
 		if err != nil {
 			f.watches = f.watches[:i]
 			return false
@@ -61,7 +61,7 @@ func (f *fetch) register() bool {
 			w.fetch = f
 		}
 		f.mu.Lock()
-		w.wait, w.on, w.at, w.bytes, w.Watcher = f.wait, p, i, 0, w
+		w.waitID, w.watched, w.index, w.bytes, w.Watcher = f.waitID, p, i, 0, w
 		f.mu.Unlock()
 		p.Watch(&w.Watch)
 		w.Advanced(p)
@@ -74,40 +74,40 @@ func (f *fetch) register() bool {
 func (w *fetchWatch) Advanced(p *partition.Partition) {
 	f := w.fetch
 	f.mu.Lock()
-	if !f.waiting || w.wait != f.wait || w.on != p {
+	if !f.waiting || w.waitID != f.waitID || w.watched != p {
 		f.mu.Unlock()
 		return
 	}
-	wait := f.wait
-	n, err := f.readable(p, f.readRequest(w.at))
+	wait := f.waitID
+	n, err := f.readable(p, f.readRequest(w.index))
 	f.sum += n - w.bytes
 	w.bytes = n
 	due := err != nil || f.sum >= f.request.minBytes || n == 0 && p.Doubtful()
 	f.mu.Unlock()
 	if due {
-		f.end(wait, false)
+		f.tryComplete(wait, false)
 	}
 }
 
 // waitTimer is the max wait timer of a fetch. It is detached from the fetch if it could not be stopped in time, so that
 // it cannot complete a later wait. It is also detached from a large fetch, whose memory a stopped timer would otherwise
 // retain until its deadline.
-type alarm struct {
+type waitTimer struct {
 	fetch atomic.Pointer[fetch] // nil once detached
 	timer env.Timer
 }
 
 // fire completes the wait when max wait expires.
-func (a *alarm) ring() {
+func (a *waitTimer) fire() {
 	f := a.fetch.Load()
 	if f == nil {
 		return
 	}
 	f.mu.Lock()
-	wait, due := f.wait, f.alarm == a
+	wait, due := f.waitID, f.timer == a
 	f.mu.Unlock()
 	if due {
-		f.end(wait, true)
+		f.tryComplete(wait, true)
 	}
 }
 
@@ -117,20 +117,20 @@ var _ route.Poll = (*fetch)(nil)
 // the fetch already serves another connection, which then merely gets its response early.
 func (f *fetch) Hurry() {
 	f.mu.Lock()
-	wait := f.wait
+	wait := f.waitID
 	f.mu.Unlock()
-	f.end(wait, false)
+	f.tryComplete(wait, false)
 }
 
 // maxInlineCancels is how many watches are canceled on the goroutine that completes a wait, which may be the one that
 // syncs logs. With more watches, a new goroutine cancels them.
-const few = 64
+const maxInlineCancels = 64
 
 // tryComplete completes a wait unless it has already ended. expired is true if the timer is the caller.
-func (f *fetch) end(wait uint64, rung bool) {
+func (f *fetch) tryComplete(wait uint64, expired bool) {
 	switch {
-	case !f.over(wait, rung):
-	case len(f.watches) > few:
+	case !f.claim(wait, expired):
+	case len(f.watches) > maxInlineCancels:
 		go f.complete()
 	default:
 		f.complete()
@@ -138,20 +138,20 @@ func (f *fetch) end(wait uint64, rung bool) {
 }
 
 // claim reports whether the caller must complete the wait. It returns true at most once per wait.
-func (f *fetch) over(wait uint64, rung bool) bool {
+func (f *fetch) claim(wait uint64, expired bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.waiting || f.wait != wait {
+	if !f.waiting || f.waitID != wait {
 		return false
 	}
-	if f.joining {
+	if f.registering {
 		f.due = true
 		return false
 	}
 	f.waiting = false
-	if !rung && (!f.alarm.timer.Stop() || f.large()) {
-		f.alarm.fetch.Store(nil)
-		f.alarm = nil
+	if !expired && (!f.timer.timer.Stop() || f.tooLargeToPool()) {
+		f.timer.fetch.Store(nil)
+		f.timer = nil
 	}
 	return true
 }

@@ -12,80 +12,80 @@ import (
 )
 
 // firedTimer is a timer that fired before it was stopped.
-type deaf struct{ env.Timer }
+type firedTimer struct{ env.Timer }
 
-func (deaf) Stop() bool { return false }
+func (firedTimer) Stop() bool { return false }
 
 // A pooled fetch can be reused while a timer or a partition is about to complete its previous wait.
-func TestAWaitThatIsOverEndsNoOther(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestStaleCallbackDoesNotCompleteReusedFetch(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 2)
 		other := r.parts[metadata.TopicPartition{Topic: "t", Partition: 1}]
-		r.put(id, 1, batch(1, 10))
-		req := fetchOf(13, "t", id, 0, 0)
+		r.mustProduce(id, 1, batch(1, 10))
+		req := fetchFrom(13, "t", id, 0, 0)
 		req.MaxWaitMillis = 60_000
 		c := r.start(req)
 		f, ok := c.resp.(*fetch)
 		if !ok || c.pending == nil {
 			t.Fatal("fetch was not delayed")
 		}
-		alarm, wait, watch := f.alarm, f.wait, &f.watches[0]
+		alarm, wait, watch := f.timer, f.waitID, &f.watches[0]
 		alarm.timer.Stop()
-		alarm.timer = deaf{}
+		alarm.timer = firedTimer{}
 		f.Hurry()
 		watch.Advanced(other)
 		c.body()
 
-		again := f.start()
-		if again == nil || f.alarm == nil || f.alarm == alarm {
+		pending := f.start()
+		if pending == nil || f.timer == nil || f.timer == alarm {
 			t.Fatal("fetch was not delayed again with a new timer")
 		}
 		c = &call{r: r, ready: make(chan struct{})}
-		again.Wait(c)
-		alarm.ring()
-		f.end(wait, false)
+		pending.Wait(c)
+		alarm.fire()
+		f.tryComplete(wait, false)
 		watch.Advanced(other)
 		synctest.Wait()
 		if c.done() {
 			t.Error("a callback of the previous wait completed this one")
 		}
-		began := time.Now()
+		start := time.Now()
 		<-c.ready
-		if waited := time.Since(began); waited != time.Minute {
+		if waited := time.Since(start); waited != time.Minute {
 			t.Errorf("fetch waited %s", waited)
 		}
 	})
 }
 
-func TestAFetchWaitsAgainAndAgain(t *testing.T) {
-	inBubble(t, func(r *rig) {
+func TestRepeatedDelayedFetches(t *testing.T) {
+	withHarness(t, func(r *harness) {
 		id := r.topic("t", 3)
 		for i := range int64(50) {
-			req := fetchOf(13, "t", id, i, 0, 1, 2)
+			req := fetchFrom(13, "t", id, i, 0, 1, 2)
 			for at := range req.Topics[0].Partitions[1:] {
 				req.Topics[0].Partitions[at+1].FetchOffset = 0
 			}
 			req.MaxWaitMillis = 500
-			c, began := r.start(req), time.Now()
+			c, start := r.start(req), time.Now()
 			switch i % 3 {
 			case 0:
-				r.put(id, 0, batch(1, 10))
+				r.mustProduce(id, 0, batch(1, 10))
 				<-c.ready
-				if time.Since(began) > 0 {
-					t.Errorf("%d: woken after %s", i, time.Since(began))
+				if time.Since(start) > 0 {
+					t.Errorf("%d: woken after %s", i, time.Since(start))
 				}
 			case 1:
 				<-c.ready
-				if time.Since(began) != 500*time.Millisecond {
-					t.Errorf("%d: timed out after %s", i, time.Since(began))
+				if time.Since(start) != 500*time.Millisecond {
+					t.Errorf("%d: timed out after %s", i, time.Since(start))
 				}
-				r.put(id, 0, batch(1, 10))
+				r.mustProduce(id, 0, batch(1, 10))
 			default:
 				if f, ok := c.resp.(*fetch); ok {
 					f.Hurry()
 				}
 				<-c.ready
-				r.put(id, 0, batch(1, 10))
+				r.mustProduce(id, 0, batch(1, 10))
 			}
 			c.body()
 		}
@@ -93,11 +93,11 @@ func TestAFetchWaitsAgainAndAgain(t *testing.T) {
 }
 
 // The goroutine that appends or syncs notifies delayed fetches, so that cost must not grow with their size.
-func TestWakingAFetchCostsTheSameHoweverLarge(t *testing.T) {
-	inBubble(t, func(r *rig) {
-		const n = 3 * few
+func TestWakeupCostIsIndependentOfFetchSize(t *testing.T) {
+	withHarness(t, func(r *harness) {
+		const n = 3 * maxInlineCancels
 		id := r.topic("t", n)
-		req := fetchOf(13, "t", id, 0)
+		req := fetchFrom(13, "t", id, 0)
 		for i := range int32(n) {
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.Partition, p.PartitionMaxBytes = i, 1<<20
@@ -113,13 +113,13 @@ func TestWakingAFetchCostsTheSameHoweverLarge(t *testing.T) {
 			if c.done() {
 				t.Fatalf("responded after %d batches of 1000 bytes", i)
 			}
-			before := r.looked.Load()
-			r.put(id, i, batch(1, 1000))
-			if looks := r.looked.Load() - before; looks > 1 {
-				t.Errorf("%d partitions were looked up for one batch", looks)
+			before := r.lookups.Load()
+			r.mustProduce(id, i, batch(1, 1000))
+			if lookups := r.lookups.Load() - before; lookups > 1 {
+				t.Errorf("%d partitions were looked up for one batch", lookups)
 			}
 		}
-		if got := answer[*kmsg.FetchResponse](r, c).Topics[0].Partitions; len(got) != n {
+		if got := awaitResponse[*kmsg.FetchResponse](r, c).Topics[0].Partitions; len(got) != n {
 			t.Errorf("%d partitions in the response", len(got))
 		}
 	})
