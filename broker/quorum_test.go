@@ -81,7 +81,7 @@ func TestChangesWithoutAMajority(t *testing.T) {
 			t.Fatal(err)
 		}
 		isolate(network, 1)
-		const want = "no majority of the voters can be reached: only broker 1 of 1, 2, 3 answers; start one of 2 and 3"
+		const want = "no majority of the voters can be reached: only broker 1 of 1, 2, 3 responds; start one of 2 and 3"
 		for range 2 { // at once, and when it is old news
 			for name, c := range changes() {
 				began := time.Now()

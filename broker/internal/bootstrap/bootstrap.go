@@ -1,9 +1,19 @@
-// Package bootstrap decides how an empty node comes to its cluster. It asks the nodes that its configuration names who
-// they are, and from their answers it follows what to do: to found a cluster with them, to begin as a voter of one that
-// was just founded, to join one that there is, or to wait.
+// Package bootstrap decides how a node without metadata becomes part of a cluster. The node queries the seeds in its
+// configuration, and Decide turns their responses into the next step: bootstrap a new cluster, start as a voter of a
+// cluster that was just bootstrapped, join an existing cluster, or wait.
 //
-// A cluster is founded only when all named nodes are there and empty. Otherwise a node that has lost its disk, or one
-// that cannot reach the others, would begin a second cluster beside the first.
+// The invariant: one seed list yields at most one cluster. A cluster is bootstrapped only if every seed responds and is
+// empty, and only by the seed with the lowest node id. If any seed has metadata, the node joins that seed's cluster. Seeds
+// that disagree about the voters, the node ids or the cluster id are a configuration error.
+//
+// For example, take the voters 1, 2 and 3. Nodes 1 and 2 lose their disks and restart while node 3 is down. To them, this
+// looks exactly like a first start in which node 3 is late. So they wait, and log which seed has not responded. When node 3
+// returns with its metadata, they try to join its cluster instead of starting an empty one.
+//
+// Bootstrapping with a majority of the seeds would let a new cluster start while one node is down. But in the example,
+// nodes 1 and 2 would form a second, empty cluster at the same addresses, and accept writes. Kafka avoids this with a
+// separate format step, which the operator must run once and never again. Weir needs no such step, and in exchange
+// requires all seeds to be up for the first start.
 package bootstrap
 
 import (
@@ -14,43 +24,43 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 
-// Answer is what came of asking one of the named nodes.
+// Response is the result of querying one seed.
 type Answer struct {
-	Seed peer.Voter // as the configuration names it; Node is -1 where it gives no id
+	Seed peer.Voter // as configured; Node is -1 if the configuration gives no id
 	peer.Introduction
-	Err error // why nobody answered
+	Err error // why the seed did not respond
 }
 
-// Step is what follows from the answers.
+// Step is the node's next action.
 type Step struct {
-	Found   []peer.Voter // found a cluster of these voters
-	Begin   bool         // begin as a voter of a cluster that was just founded
-	Join    string       // ask the node at this address for a place
-	Wait    string       // for what, in words; ask again later
-	Cluster string       // its id, "" where the founder draws one
+	Found   []peer.Voter // bootstrap a cluster with these voters
+	Begin   bool         // start as a voter of a cluster that was just bootstrapped
+	Join    string       // send a join request to this address
+	Wait    string       // what the node is waiting for, for the log; retry later
+	Cluster string       // the cluster id; "" if the bootstrapping node should generate one
 }
 
-// Decide returns the step of a node. The error says that the configuration cannot lead to a cluster.
-func Decide(self peer.Introduction, answers []Answer) (Step, error) {
-	for _, a := range answers {
+// Decide returns a node's next step. An error means that the configuration can never form a cluster.
+func Decide(self peer.Introduction, responses []Answer) (Step, error) {
+	for _, a := range responses {
 		if a.Err != nil || a.Empty {
 			continue
 		}
 		if self.Cluster != "" && self.Cluster != a.Cluster {
 			return Step{}, fmt.Errorf("the node at %s belongs to cluster %s, this one to cluster %s; name nodes of one cluster, or another log.dirs", a.Seed.Address, a.Cluster, self.Cluster)
 		}
-		if a.Young && slices.ContainsFunc(a.Voters, func(v peer.Voter) bool { return v.Node == self.Node }) {
+		if a.JustBootstrapped && slices.ContainsFunc(a.Voters, func(v peer.Voter) bool { return v.Node == self.Node }) {
 			return Step{Begin: true, Cluster: a.Cluster}, nil
 		}
 		return Step{Join: a.Seed.Address}, nil
 	}
-	if err := check(self, answers); err != nil {
+	if err := check(self, responses); err != nil {
 		return Step{}, err
 	}
 	var missing []string
 	var voters []peer.Voter
 	cluster := self.Cluster
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			missing = append(missing, fmt.Sprintf("%s (%v)", a.Seed.Address, a.Err))
 			continue
@@ -63,41 +73,41 @@ func Decide(self peer.Introduction, answers []Answer) (Step, error) {
 	slices.SortFunc(voters, func(a, b peer.Voter) int { return int(a.Node) - int(b.Node) })
 	switch {
 	case len(missing) > 0:
-		return Step{Wait: "an answer of " + strings.Join(missing, ", ")}, nil
-	case !slices.ContainsFunc(answers, func(a Answer) bool { return a.Life == self.Life }):
+		return Step{Wait: "a response from " + strings.Join(missing, ", ")}, nil
+	case !slices.ContainsFunc(responses, func(a Answer) bool { return a.Life == self.Life }):
 		return Step{Wait: "a cluster: the nodes named in the configuration have none yet"}, nil
 	case voters[0].Node != self.Node:
-		return Step{Wait: fmt.Sprintf("node %d to found the cluster", voters[0].Node)}, nil
+		return Step{Wait: fmt.Sprintf("node %d to bootstrap the cluster", voters[0].Node)}, nil
 	}
 	return Step{Found: voters, Cluster: cluster}, nil
 }
 
-// check finds what would never become one cluster.
-func check(self peer.Introduction, answers []Answer) error {
+// check detects seeds that could never form one cluster.
+func check(self peer.Introduction, responses []Answer) error {
 	seen := map[int32]Answer{}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			continue
 		}
 		if a.Seed.Node >= 0 && a.Seed.Node != a.Node {
-			return fmt.Errorf("the node at %s has node.id=%d, and controller.quorum.voters calls it %d", a.Seed.Address, a.Node, a.Seed.Node)
+			return fmt.Errorf("the node at %s has node.id=%d, and controller.quorum.voters lists it as %d", a.Seed.Address, a.Node, a.Seed.Node)
 		}
 		if other, twice := seen[a.Node]; twice && other.Life != a.Life {
 			return fmt.Errorf("the nodes at %s and %s both have node.id=%d; give each its own", other.Seed.Address, a.Seed.Address, a.Node)
 		}
 		seen[a.Node] = a
 		if a.Cluster != "" && self.Cluster != "" && a.Cluster != self.Cluster {
-			return fmt.Errorf("the node at %s was made for cluster %s, this one for cluster %s", a.Seed.Address, a.Cluster, self.Cluster)
+			return fmt.Errorf("the node at %s is configured for cluster %s, this one for cluster %s", a.Seed.Address, a.Cluster, self.Cluster)
 		}
-		if want, has := names(self.Voters), names(a.Voters); a.Life != self.Life && len(has) > 0 && want != has {
+		if want, has := formatVoters(self.Voters), formatVoters(a.Voters); a.Life != self.Life && len(has) > 0 && want != has {
 			return fmt.Errorf("the nodes do not name the same voters: this one %s, the one at %s %s; give all the same list", want, a.Seed.Address, has)
 		}
 	}
 	return nil
 }
 
-// names is a list of voters as text, in a fixed order.
-func names(voters []peer.Voter) string {
+// formatVoters formats a list of voters in a canonical order.
+func formatVoters(voters []peer.Voter) string {
 	all := make([]string, 0, len(voters))
 	for _, v := range voters {
 		name := v.Address

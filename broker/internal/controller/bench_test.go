@@ -11,8 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// BenchmarkStart is one life on a real disk: open the directory, lead, register,
-// put 100 topics in force.
+// BenchmarkStart measures one startup on a real disk: open the directory, become leader, register and apply 100 topics.
 func BenchmarkStart(b *testing.B) {
 	path := b.TempDir()
 	for i := 0; b.Loop(); i++ {

@@ -1,8 +1,7 @@
-// Package controller keeps the metadata of the cluster with hashicorp/raft: it
-// proposes commands and applies what is committed. Beside that it has each new image
-// put in force on this node, and then publishes it. Raft's log is a commitlog of its own,
-// see raftstore. Among several nodes the leader of that log also sees to the brokers: their
-// service, their votes, and the leaders of partitions.
+// Package controller replicates the cluster metadata with hashicorp/raft. It proposes commands, applies the committed
+// ones, reconciles this node's partitions with each new image, and then publishes the image. The Raft log is a separate
+// commitlog; see raftstore. In a multi-node cluster, the Raft leader also fences brokers, promotes voters and elects
+// partition leaders.
 package controller
 
 import (
@@ -27,103 +26,100 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// maxCommandBytes bounds one entry of the log.
+// maxCommandBytes is the maximum size of a log entry.
 const maxCommandBytes = 8 << 20
 
-// ErrStopped is returned by Propose when the controller ended. The outcome of a
-// command that was under way is unknown.
+// ErrStopped is returned by Propose after the controller has stopped. The outcome of an in-flight command is unknown.
 var ErrStopped = raftnode.ErrStopped
 
-// How long one request to another node may take: a short one, and one that waits for a disk.
+// Timeouts for requests to other nodes: voteTimeout for quick ones, appendTimeout for those that wait for a disk write.
 const (
 	voteTimeout   = raftnode.VoteTimeout
 	appendTimeout = raftnode.AppendTimeout
 )
 
-// Options are what a controller needs. All fields without a default are needed.
+// Options configures a Controller. Fields without a default are required.
 type Options struct {
 	Env       env.Env
 	Dir       *commitlog.Dir // where the metadata log lives; its Run must be running
 	NodeID    int32
-	ClusterID string // names a cluster that has no name yet; must be the name of one that has
+	ClusterID string // the id for a new cluster; must match the id of an existing one
 	Logger    *slog.Logger
 	// Register returns this node's registration. It may wait until the addresses of the listeners are known.
 	Register func(ctx context.Context) (metadata.Broker, error)
-	// Lost lists, for the registration, the records of former lives that this node may lack; nil means that it has all. A
-	// newcomer may have had another disk before.
+	// Lost returns the records that this node may have lost since its previous run, for the registration. A nil func means
+	// that nothing is lost. A newcomer has just joined, and may have had a different disk before.
 	Lost func(newcomer bool) (metadata.Lost, error)
-	// Registered is told the broker epoch before this node leads or follows anything in it; it may be nil.
+	// Registered is called with the new broker epoch before this node leads or follows any partition. It may be nil.
 	Registered func(ctx context.Context, epoch int64) error
-	// Reconcile puts an image in force: when it returns, every partition the image
-	// has this node lead serves. It is called from one goroutine, once at the start
-	// with from nil, then after changes, of which one call may cover many. What it could not open it
-	// returns as *PartitionError, joined; nobody leads those in the next call's from,
-	// which comes soon. Any other error ends the controller.
+	// Reconcile applies an image to this node: when it returns, every partition that the node leads is serving. It is
+	// called from one goroutine, once at startup with a nil from, and then after changes; one call may cover many changes.
+	// It reports partitions that it could not open as joined *PartitionError values. These are retried soon, in a call
+	// whose from shows them without a leader. Any other error stops the controller.
 	Reconcile func(ctx context.Context, from, to *metadata.Image) error
 	// SnapshotEntries is how many entries may follow a snapshot before the next is
 	// taken, 1,000 if zero.
 	SnapshotEntries int
-	// SnapshotBytes is how many bytes of entries may, 1 MiB if zero.
+	// SnapshotBytes is the same limit in bytes, 1 MiB if zero.
 	SnapshotBytes int64
 
-	// What follows is for clusters of several nodes. Without Peers a node stays alone.
+	// The remaining fields are for multi-node clusters. Without Peers, the node runs standalone.
 	Peers *peer.Client
-	// Addresses returns where other brokers may reach this node: at least one address, the best first.
+	// Addresses returns at least one address at which other brokers can reach this node, in order of preference.
 	Addresses func(ctx context.Context) ([]string, error)
-	// Seeds are addresses that the configuration has for other nodes.
+	// Seeds are the configured addresses of other nodes.
 	Seeds []string
-	// Foreign says that the seeds answer for another cluster, nil if they do not.
+	// Foreign is non-nil if the seeds belong to a different cluster.
 	Foreign error
-	// Claimed is told of each request from another cluster; it may be nil.
+	// OnClaim is called for each Raft request from a different cluster. It may be nil.
 	Claimed func(Claim)
-	// Known returns the address that the configuration has for a node, "" for none; nil knows none.
+	// ConfiguredAddress returns a node's configured address, or "". It may be nil.
 	Known func(node int32) string
-	// Found are the voters with which an empty node founds a cluster, none for itself alone. Member says that an empty
-	// node has its place in a cluster that there is.
+	// BootstrapVoters are the voters with which an empty node bootstraps a cluster; if empty, it is the only voter. Member
+	// means that the empty node has joined an existing cluster instead.
 	Found  []peer.Voter
 	Member bool
-	// JoinedAt is peer.Joined.Index, if the node has joined at this start.
+	// JoinedAt is peer.JoinResponse.Index, if the node joined during this start.
 	JoinedAt uint64
-	// SessionTimeout is how long a broker may be silent and stay in service, 3 s if zero. PreferEvery is how often
-	// partitions go back to their preferred leaders: never if zero.
+	// SessionTimeout is how long a broker may miss heartbeats before it is fenced, 3 s if zero. RebalanceInterval is how
+	// often leadership moves back to the preferred replicas, never if zero.
 	SessionTimeout, PreferEvery time.Duration
 }
 
-// Controller is the metadata of one node. Its methods may be called from any
-// goroutine.
+// Controller manages the metadata on one node. It is safe for concurrent use.
 type Controller struct {
-	o         Options
-	name      string // drawn at each start
-	published atomic.Pointer[view]
-	running   atomic.Pointer[running] // nil before raft runs
-	life      atomic.Int64            // the broker epoch; 0 before this node is registered
-	leaving   atomic.Bool             // this node has asked to be taken out of service
-	lease     liveness.Lease
-	ready     chan struct{}
-	stopped   chan struct{}
-	snapshot  chan struct{} // a snapshot is due
-	entries   atomic.Int64  // applied since the last snapshot
-	bytes     atomic.Int64
+	o           Options
+	incarnation string // random for each start
+	published   atomic.Pointer[view]
+	running     atomic.Pointer[running] // nil before raft runs
+	brokerEpoch atomic.Int64            // 0 until this node is registered
+	leaving     atomic.Bool             // this node has asked to be fenced
+	lease       liveness.Lease
+	ready       chan struct{}
+	stopped     chan struct{}
+	snapshot    chan struct{} // a snapshot is due
+	entries     atomic.Int64  // applied since the last snapshot
+	bytes       atomic.Int64
 
 	mu       sync.Mutex
-	draining bool           // no proposal begins any more
-	inflight sync.WaitGroup // proposals that raft has to answer
+	draining bool           // no new proposals are accepted
+	inflight sync.WaitGroup // proposals waiting for Raft
 }
 
-// running is what there is once raft runs.
+// running holds the state that exists once Raft has started.
 type running struct {
-	node    *raftnode.Node
-	machine *fsm
-	stores  *raftstore.Stores
-	own     []string      // the addresses of this node
-	unique  chan struct{} // closed when no other process was found to be this node
+	node      *raftnode.Node
+	machine   *fsm
+	stores    *raftstore.Stores
+	addresses []string      // this node's addresses
+	unique    chan struct{} // closed once the check for a duplicate process has passed
 
-	stored     metadata.Position         // of the last run
-	callers    env.Turn                  // guards checked
-	checked    bool                      // stored was compared with the history of a leader that has called
-	forked     atomic.Pointer[ForkError] // nil unless this node was found to have forked from its cluster
-	shutOut    atomic.Bool               // raft gets no requests any more
-	readmitted atomic.Bool               // this node was removed, and has a place again; its own configuration is old
+	stored      metadata.Position         // the position stored by the previous run
+	checkLock   env.Turn                  // guards checked
+	checked     bool                      // stored has been compared with the history of a calling leader
+	forked      atomic.Pointer[ForkError] // nil unless this node was found to have forked from its cluster
+	raftBlocked atomic.Bool               // incoming requests are no longer passed to Raft
+	readmitted  atomic.Bool               // this node was removed and has rejoined, so its own Raft configuration is stale
 
 	barrierTerm atomic.Uint64 // the last term in which this node, as the leader, has applied all earlier entries
 
@@ -131,12 +127,12 @@ type running struct {
 	tracker liveness.Tracker
 }
 
-// broker is where a broker is reached.
-func (r *running) broker(b *metadata.Broker) string {
+// brokerAddress returns the address at which a broker is reached.
+func (r *running) brokerAddress(b *metadata.Broker) string {
 	return r.node.AddressOf(b.ID, b.Peer)
 }
 
-// view is an image in force.
+// view is a published image.
 type view struct {
 	image    *metadata.Image
 	outdated chan struct{} // closed when the next one is published
@@ -153,7 +149,7 @@ func New(o Options) *Controller {
 	if o.SessionTimeout == 0 {
 		o.SessionTimeout = 3 * time.Second
 	}
-	c := &Controller{o: o, name: rand.Text(), ready: make(chan struct{}), stopped: make(chan struct{}), snapshot: make(chan struct{}, 1)}
+	c := &Controller{o: o, incarnation: rand.Text(), ready: make(chan struct{}), stopped: make(chan struct{}), snapshot: make(chan struct{}, 1)}
 	c.published.Store(&view{metadata.Empty(), make(chan struct{})})
 	return c
 }
@@ -162,36 +158,36 @@ func (c *Controller) publish(img *metadata.Image) {
 	close(c.published.Swap(&view{img, make(chan struct{})}).outdated)
 }
 
-// Ready is closed once this node is registered and everything it leads serves.
+// Ready is closed once this node is registered and all partitions that it leads are serving.
 func (c *Controller) Ready() <-chan struct{} { return c.ready }
 
-// Image returns the metadata in force; before Ready it is empty.
+// Image returns the latest published metadata. It is empty before Ready.
 func (c *Controller) Image() *metadata.Image { return c.published.Load().image }
 
-// Life returns the broker epoch of this life of the node, 0 before it is registered.
-func (c *Controller) Life() int64 { return c.life.Load() }
+// BrokerEpoch returns this node's broker epoch, or 0 before it is registered.
+func (c *Controller) Life() int64 { return c.brokerEpoch.Load() }
 
-// Change commits a command and returns once it is in force on this node and Image shows it, as
-// whoever answers a client needs it: the client may turn to any other broker next, so those know it, too, unless one of
-// them does not answer. Errors are those of Propose and Await. Where no majority of the voters is left to decide, the error says
-// so, within seconds: an election goes on for less.
+// Change commits a command on behalf of a client, and returns once it is applied on this node and visible in Image. Since
+// the client may contact any broker next, it also waits for the other brokers, except those that do not respond. It returns
+// the errors of Propose and Await. If no majority of the voters is reachable, it fails within seconds, which is still
+// longer than an election takes.
 func (c *Controller) Change(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
 	if err := c.o.Dir.WritesRefused(); err != nil {
 		return metadata.Result{}, err
 	}
-	r, err := c.decide(ctx, cmd)
+	r, err := c.proposeForClient(ctx, cmd)
 	if err != nil {
 		return r, err
 	}
 	if err := c.Await(ctx, r.Index); err != nil {
 		return r, err
 	}
-	c.spread(ctx, r.Index)
+	c.awaitBrokers(ctx, r.Index)
 	return r, nil
 }
 
-// spread waits until the other brokers in service have a change in force. One that does not say so soon hears of it later.
-func (c *Controller) spread(ctx context.Context, index int64) {
+// awaitBrokers waits until the other unfenced brokers have applied a change. It gives up on slow ones, which apply it later.
+func (c *Controller) awaitBrokers(ctx context.Context, index int64) {
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
 	var all sync.WaitGroup
@@ -200,15 +196,15 @@ func (c *Controller) spread(ctx context.Context, index int64) {
 			continue
 		}
 		all.Go(func() {
-			if err := c.o.Peers.Call(ctx, c.running.Load().broker(&b), peer.KeyAwait, peer.Await{Index: index}, new(struct{})); err != nil {
-				c.o.Logger.Debug("a broker does not know a change yet", slog.Int("node", int(b.ID)), slog.Any("error", err))
+			if err := c.o.Peers.Call(ctx, c.running.Load().brokerAddress(&b), peer.KeyAwait, peer.Await{Index: index}, new(struct{})); err != nil {
+				c.o.Logger.Debug("broker has not applied a metadata change yet", slog.Int("node", int(b.ID)), slog.Any("error", err))
 			}
 		})
 	}
 	all.Wait()
 }
 
-// Await returns once everything up to an index of the metadata log is in force on this node.
+// Await returns once this node has applied and published the metadata up to index.
 func (c *Controller) Await(ctx context.Context, index int64) error {
 	for {
 		now := c.published.Load()
@@ -225,10 +221,10 @@ func (c *Controller) Await(ctx context.Context, index int64) error {
 	}
 }
 
-// Propose commits a command and returns its index in the metadata log with what it did. Where another node leads
-// that log, it is asked to. Propose does not wait for this node's partitions: Image may not show the change yet. It waits
-// for Ready first. The error says that the command was not taken or its outcome is not known; what the command itself
-// was refused for stands in the result.
+// Propose commits a command and returns its result, including its index in the metadata log. If another node is the
+// leader, the command is forwarded to it. Propose waits for Ready first, but not for this node's partitions, so Image may
+// not show the change yet. An error means that the command was not committed or that its outcome is unknown. If the command
+// was committed and then rejected, the reason is in the result.
 func (c *Controller) Propose(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
 	select {
 	case <-c.ready:
@@ -240,18 +236,18 @@ func (c *Controller) Propose(ctx context.Context, cmd metadata.Command) (metadat
 	return c.propose(ctx, c.running.Load(), cmd)
 }
 
-// seekLeader is how long a proposal waits before it looks for the leader again.
-const seekLeader = 20 * time.Millisecond
+// leaderBackoff is how long a proposal waits before it looks for the leader again.
+const leaderBackoff = 20 * time.Millisecond
 
-// propose finds the leader, and looks again for as long as nobody has taken the command.
+// propose sends a command to the leader, and retries until a leader accepts it.
 func (c *Controller) propose(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
 	for {
-		result, err := c.attempt(ctx, r, cmd)
+		result, err := c.tryPropose(ctx, r, cmd)
 		if !errors.Is(err, kerr.NotController) || c.o.Dir.Full() {
 			return result, err
 		}
 		switch {
-		case c.pause(ctx, seekLeader):
+		case c.sleep(ctx, leaderBackoff):
 		case ctx.Err() == nil:
 			return metadata.Result{}, ErrStopped
 		default:
@@ -260,15 +256,15 @@ func (c *Controller) propose(ctx context.Context, r *running, cmd metadata.Comma
 	}
 }
 
-// attempt has the present leader take a command. NOT_CONTROLLER says that nobody did.
-func (c *Controller) attempt(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
+// tryPropose sends a command to the current leader once. NOT_CONTROLLER means that no node accepted it.
+func (c *Controller) tryPropose(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
 	if err := r.machine.image.Load().CheckLevel(cmd); err != nil {
-		return metadata.Result{Err: err}, nil //nolint:nilerr // a refusal of the command stands in its result
+		return metadata.Result{Err: err}, nil //nolint:nilerr // a rejection is reported in the result
 	}
 	at, self := r.node.LeaderAddress()
 	switch {
 	case self:
-		return c.lead(ctx, r, cmd)
+		return c.commitAsLeader(ctx, r, cmd)
 	case at == "":
 		return metadata.Result{}, fmt.Errorf("metadata change: %w: %w", kerr.NotController, errNoLeader)
 	}
@@ -276,26 +272,26 @@ func (c *Controller) attempt(ctx context.Context, r *running, cmd metadata.Comma
 	if err != nil {
 		return metadata.Result{}, err
 	}
-	var answer peer.Proposed
-	err = c.o.Peers.Call(ctx, at, peer.KeyPropose, peer.Propose{ForLeader: r.node.ForLeader(), Entry: entry}, &answer)
+	var resp peer.Proposed
+	err = c.o.Peers.Call(ctx, at, peer.KeyPropose, peer.Propose{ForLeader: r.node.ForLeader(), Entry: entry}, &resp)
 	switch {
-	case errors.Is(err, peer.ErrUnreached):
+	case errors.Is(err, peer.ErrUnreachable):
 		return metadata.Result{}, fmt.Errorf("metadata change: %w: %w", kerr.NotController, err)
 	case err != nil:
-		if _, told := errors.AsType[*kerr.Error](err); told {
+		if _, isKafkaErr := errors.AsType[*kerr.Error](err); isKafkaErr {
 			return metadata.Result{}, err
 		}
 		return metadata.Result{}, fmt.Errorf("metadata change: %w: %w", kerr.RequestTimedOut, err)
 	}
-	result := metadata.Result{Index: answer.Index, First: answer.First, Err: answer.Err.Err()}
-	for _, item := range answer.Items {
+	result := metadata.Result{Index: resp.Index, First: resp.First, Err: resp.Err.Err()}
+	for _, item := range resp.Items {
 		result.Items = append(result.Items, item.Err())
 	}
 	return result, nil
 }
 
-// pause waits for d, and tells whether the controller and ctx go on.
-func (c *Controller) pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if the controller stops or ctx is done first.
+func (c *Controller) sleep(ctx context.Context, d time.Duration) bool {
 	over := make(chan struct{})
 	timer := c.o.Env.Clock.AfterFunc(d, func() { close(over) })
 	defer timer.Stop()
@@ -308,14 +304,13 @@ func (c *Controller) pause(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
-// outcome is what became of a proposal.
+// outcome is the result of a proposal.
 type outcome struct {
 	result metadata.Result
 	err    error
 }
 
-// submit hands one command to raft and waits for it in a goroutine of its own, as
-// raft's futures know no context.
+// submit passes a command to Raft and waits for it in another goroutine, because Raft's futures take no context.
 func (c *Controller) submit(ctx context.Context, node *raftnode.Node, cmd metadata.Command) (metadata.Result, error) {
 	entry, err := metadata.Encode(cmd)
 	if err != nil {
@@ -325,7 +320,7 @@ func (c *Controller) submit(ctx context.Context, node *raftnode.Node, cmd metada
 		return metadata.Result{}, metadata.Refuse(kerr.PolicyViolation,
 			"the change takes %d bytes of metadata, at most %d are allowed; split it", len(entry), maxCommandBytes)
 	}
-	if !c.enter() {
+	if !c.trackProposal() {
 		return metadata.Result{}, ErrStopped
 	}
 	done := make(chan outcome, 1)
@@ -333,7 +328,7 @@ func (c *Controller) submit(ctx context.Context, node *raftnode.Node, cmd metada
 		defer c.inflight.Done()
 		o := await(node.Apply(entry, 0))
 		if o.err == nil {
-			announce(node, o.result.Index)
+			broadcastCommit(node, o.result.Index)
 		}
 		done <- o
 	}()
@@ -345,12 +340,12 @@ func (c *Controller) submit(ctx context.Context, node *raftnode.Node, cmd metada
 	}
 }
 
-// announce has the other nodes told at once that an entry is decided: a new leader of a partition is of no use until its followers
-// know of it. Raft tells that with the next entry, so an empty one follows where no other does. A shorter CommitTimeout would do
-// the same, and keep an idle cluster busy.
-func announce(node *raftnode.Node, index int64) {
+// broadcastCommit notifies the other nodes immediately that an entry is committed: a new partition leader is useless until
+// its followers know about it. Raft sends the commit index with the next entry, so this appends an empty one if none
+// follows. A shorter CommitTimeout would have the same effect, but would keep an idle cluster busy.
+func broadcastCommit(node *raftnode.Node, index int64) {
 	if len(node.Servers()) > 1 && node.LastIndex() == uint64(index) {
-		node.Barrier(0) // if it fails, they hear after the CommitTimeout
+		node.Barrier(0) // on failure, they are notified after CommitTimeout
 	}
 }
 
@@ -358,12 +353,12 @@ func await(f raft.ApplyFuture) outcome {
 	if err := f.Error(); err != nil {
 		return outcome{err: proposalError(err)}
 	}
-	r, _ := f.Response().(metadata.Result) // the fsm answers each command with one
+	r, _ := f.Response().(metadata.Result) // the FSM returns a Result for every command
 	return outcome{result: r}
 }
 
-// enter counts a proposal in, and says whether it may begin.
-func (c *Controller) enter() bool {
+// trackProposal registers an in-flight proposal. It returns false if the controller is draining.
+func (c *Controller) trackProposal() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.draining {
@@ -372,8 +367,7 @@ func (c *Controller) enter() bool {
 	return !c.draining
 }
 
-// drain lets no proposal begin and waits until raft has answered the others: a
-// raft node that shuts down forgets some of them.
+// drain rejects new proposals and waits for those in flight, because Raft never completes some futures after a shutdown.
 func (c *Controller) drain() {
 	c.mu.Lock()
 	c.draining = true
@@ -385,8 +379,7 @@ func timedOut(ctx context.Context) error {
 	return fmt.Errorf("metadata change: %w: %w", kerr.RequestTimedOut, context.Cause(ctx))
 }
 
-// proposalError tells what certainly did not happen, which a client may repeat,
-// from what may have.
+// proposalError distinguishes proposals that definitely failed, which a client may retry, from those with an unknown outcome.
 func proposalError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):

@@ -28,26 +28,26 @@ import (
 
 func TestMetadataSurvivesRestarts(t *testing.T) {
 	fs := env.NewMemFS()
-	n := start(t, life{fs: fs})
+	n := start(t, nodeOptions{fs: fs})
 	if n.Image().ClusterID() != "cluster" || len(n.Image().Brokers()) != 1 {
 		t.Fatal(snapshotOf(t, n.Image()))
 	}
 	n.mustCreate("a", "b")
 	n.close()
 	for want := range int32(3) {
-		n = start(t, life{fs: fs})
+		n = start(t, nodeOptions{fs: fs})
 		if got := n.topics(); !cmp.Equal(got, []string{fmt.Sprintf("a@%d", want+1), fmt.Sprintf("b@%d", want+1)}) {
-			t.Fatalf("life %d: %v", want+2, got)
+			t.Fatalf("run %d: %v", want+2, got)
 		}
-		if len(n.enforced()) != 1 || n.first != nil {
-			t.Fatalf("%d reconciliations at the start, the first from %v", len(n.enforced()), n.first)
+		if len(n.reconciled()) != 1 || n.first != nil {
+			t.Fatalf("%d reconciliations at the start, the first from %v", len(n.reconciled()), n.first)
 		}
 		n.close()
 	}
 }
 
-func TestAChangeIsInForceWhenItIsAnswered(t *testing.T) {
-	n := start(t, life{fs: env.NewMemFS()})
+func TestChangeIsAppliedBeforeItReturns(t *testing.T) {
+	n := start(t, nodeOptions{fs: env.NewMemFS()})
 	defer n.close()
 	for i := range 20 {
 		name := fmt.Sprint("t", i)
@@ -55,7 +55,7 @@ func TestAChangeIsInForceWhenItIsAnswered(t *testing.T) {
 		if _, ok := n.Image().Topic(name); !ok {
 			t.Fatalf("%s is acknowledged and not published", name)
 		}
-		seen := n.enforced()
+		seen := n.reconciled()
 		if _, ok := seen[len(seen)-1].Topic(name); !ok {
 			t.Fatalf("%s is acknowledged and was not reconciled", name)
 		}
@@ -65,13 +65,13 @@ func TestAChangeIsInForceWhenItIsAnswered(t *testing.T) {
 	}
 }
 
-// TestOnlyTheAnswerWaitsForPartitions holds up the work of a change on this node: the cluster goes on, clients
-// are not answered, and one more call puts in force all that has come meanwhile.
-func TestOnlyTheAnswerWaitsForPartitions(t *testing.T) {
+// TestOnlyChangeWaitsForReconcile blocks a reconciliation. Proposals still commit, clients get no response, and one more
+// Reconcile call applies everything that was committed in the meantime.
+func TestOnlyChangeWaitsForReconcile(t *testing.T) {
 	entered, leave := make(chan struct{}), make(chan struct{})
 	var block atomic.Bool
 	var calls atomic.Int32
-	n := start(t, life{fs: env.NewMemFS(), reconcile: func(_, _ *metadata.Image) error {
+	n := start(t, nodeOptions{fs: env.NewMemFS(), reconcile: func(_, _ *metadata.Image) error {
 		calls.Add(1)
 		if block.Load() {
 			entered <- struct{}{}
@@ -93,7 +93,7 @@ func TestOnlyTheAnswerWaitsForPartitions(t *testing.T) {
 		last = r
 	}
 	if n.Image().TopicCount() != 0 {
-		t.Fatal("published before it is in force")
+		t.Fatal("published before it was reconciled")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -109,20 +109,20 @@ func TestOnlyTheAnswerWaitsForPartitions(t *testing.T) {
 	if err := n.Await(t.Context(), last.Index); err != nil || n.Image().TopicCount() < 11 {
 		t.Fatal(err, n.Image().TopicCount())
 	}
-	if more := calls.Load() - before; more > 2 { // the change that was given up may come by itself
+	if more := calls.Load() - before; more > 2 { // the canceled change may get its own call
 		t.Fatalf("%d calls for changes that came together", more)
 	}
 }
 
-// TestASnapshotOfTheLeaderIsPutInForce restores one on a node that is at work, as raft does where a node lags behind.
-func TestASnapshotOfTheLeaderIsPutInForce(t *testing.T) {
+// TestLeaderSnapshotIsPublished restores a snapshot on a running node, as Raft does when a node lags.
+func TestLeaderSnapshotIsPublished(t *testing.T) {
 	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {}, nil)
 	published := make(chan *metadata.Image)
-	e := enforcer{
+	e := publisher{
 		fsm: f, clock: env.Real().Clock, publish: func(img *metadata.Image) { published <- img },
 		reconcile: func(_ context.Context, from, to *metadata.Image) error {
 			if len(metadata.Diff(from, to).Created) != 1 {
-				t.Error("the new topic is not told")
+				t.Error("the new topic is not in the diff")
 			}
 			return nil
 		},
@@ -149,8 +149,8 @@ func TestASnapshotOfTheLeaderIsPutInForce(t *testing.T) {
 	}
 }
 
-// TestAReplicaThatDoesNotOpenHidesNoLeader: markers and clients still have to find the one on the other node.
-func TestAReplicaThatDoesNotOpenHidesNoLeader(t *testing.T) {
+// TestOfflineFollowerKeepsLeaderVisible checks that clients and transaction markers can still find the leader on another node.
+func TestOfflineFollowerKeepsLeaderVisible(t *testing.T) {
 	img := metadata.Empty()
 	for i, c := range []metadata.Command{
 		metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: 1}},
@@ -164,36 +164,36 @@ func TestAReplicaThatDoesNotOpenHidesNoLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	var seen *metadata.Image
-	e := enforcer{
+	e := publisher{
 		node: 1, fsm: f, logger: slog.New(slog.DiscardHandler), publish: func(img *metadata.Image) { seen = img },
 		reconcile: func(context.Context, *metadata.Image, *metadata.Image) error {
 			return errors.Join(&PartitionError{Topic: "t", Err: errors.New("disk")}, &PartitionError{Topic: "t", Partition: 1, Err: errors.New("disk")})
 		},
 	}
-	if err := e.enforce(t.Context()); err != nil {
+	if err := e.publishLatest(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for index, want := range []int32{-1, 2} {
 		here, _ := seen.Partition("t", int32(index))
-		tried, _ := e.inForce.Partition("t", int32(index))
+		tried, _ := e.applied.Partition("t", int32(index))
 		if here.Leader != want || tried.Leader != -1 {
-			t.Errorf("t-%d: leader %d is published, want %d; it is not tried again: %v", index, here.Leader, want, tried.Leader != -1)
+			t.Errorf("t-%d: leader %d is published, want %d; not retried: %v", index, here.Leader, want, tried.Leader != -1)
 		}
 	}
 }
 
-// TestAPartitionThatDoesNotOpenIsOfflineAlone, and until it opens.
-func TestAPartitionThatDoesNotOpenIsOfflineAlone(t *testing.T) {
+// TestOnlyTheFailedPartitionIsOffline also checks that the partition comes online once it opens.
+func TestOnlyTheFailedPartitionIsOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var bad atomic.Bool
 		bad.Store(true)
-		n := start(t, life{fs: env.NewMemFS(), reconcile: func(from, to *metadata.Image) error {
+		n := start(t, nodeOptions{fs: env.NewMemFS(), reconcile: func(from, to *metadata.Image) error {
 			b, ok := to.Topic("b")
 			if !ok || !bad.Load() {
 				return nil
 			}
 			if before, ok := from.Topic("b"); ok && before.Partitions[1].Leader != -1 {
-				t.Error("what was not opened is said to be in force")
+				t.Error("a partition that failed to open is reported as applied")
 			}
 			return fmt.Errorf("open partitions: %w", errors.Join(
 				&PartitionError{Topic: b.Name, Partition: 1, Err: errors.New("disk")}, &PartitionError{Topic: "gone", Err: errors.New("disk")}))
@@ -215,43 +215,43 @@ func TestAPartitionThatDoesNotOpenIsOfflineAlone(t *testing.T) {
 				t.Errorf("%s is led by %v", name, got)
 			}
 		}
-		seen := n.enforced()
+		seen := n.reconciled()
 		if raw, _ := seen[len(seen)-1].Topic("b"); raw.Partitions[1].Leader != 1 {
 			t.Error("the metadata itself was changed")
 		}
 		bad.Store(false)
-		time.Sleep(reopenEvery)
+		time.Sleep(reopenInterval)
 		synctest.Wait()
 		if got := leaders("b"); !slices.Equal(got, []int32{1, 1}) {
 			t.Errorf("once it can be opened, b is led by %v", got)
 		}
-		tries := len(n.enforced())
-		time.Sleep(10 * reopenEvery)
+		attempts := len(n.reconciled())
+		time.Sleep(10 * reopenInterval)
 		synctest.Wait()
-		if len(n.enforced()) != tries {
-			t.Error("tried again with nothing offline")
+		if len(n.reconciled()) != attempts {
+			t.Error("retried with nothing offline")
 		}
 	})
 }
 
-func TestSplitTakesPartitionsOutOfATreeOfErrors(t *testing.T) {
+func TestSplitPartitionErrors(t *testing.T) {
 	p, q, other := &PartitionError{Topic: "a", Err: errors.Join(errors.New("x"), errors.New("y"))}, &PartitionError{Topic: "b", Err: errors.New("z")}, errors.New("other")
 	for name, tc := range map[string]struct {
 		err   error
 		parts int
 		other bool
 	}{
-		"none":                   {nil, 0, false},
-		"one":                    {p, 1, false},
-		"wrapped":                {fmt.Errorf("w: %w", p), 1, false},
-		"joined":                 {errors.Join(p, q), 2, false},
-		"joined, wrapped":        {fmt.Errorf("w: %w", errors.Join(p, fmt.Errorf("w: %w", q))), 2, false},
-		"with another":           {errors.Join(p, other), 1, true},
-		"with another, wrapped":  {fmt.Errorf("w: %w", errors.Join(p, other)), 0, true},
-		"another":                {other, 0, true},
-		"two ways in one format": {fmt.Errorf("%w and %w", p, q), 2, false},
+		"none":                     {nil, 0, false},
+		"one":                      {p, 1, false},
+		"wrapped":                  {fmt.Errorf("w: %w", p), 1, false},
+		"joined":                   {errors.Join(p, q), 2, false},
+		"joined, wrapped":          {fmt.Errorf("w: %w", errors.Join(p, fmt.Errorf("w: %w", q))), 2, false},
+		"with another":             {errors.Join(p, other), 1, true},
+		"with another, wrapped":    {fmt.Errorf("w: %w", errors.Join(p, other)), 0, true},
+		"another":                  {other, 0, true},
+		"two %w verbs in a format": {fmt.Errorf("%w and %w", p, q), 2, false},
 	} {
-		parts, rest := split(tc.err)
+		parts, rest := splitPartitionErrors(tc.err)
 		if len(parts) != tc.parts || (rest != nil) != tc.other {
 			t.Errorf("%s: %d partitions, rest %v", name, len(parts), rest)
 		}
@@ -261,13 +261,13 @@ func TestSplitTakesPartitionsOutOfATreeOfErrors(t *testing.T) {
 	}
 }
 
-func TestAnErrorOfTheWholeNodeEndsIt(t *testing.T) {
+func TestFatalErrorStopsTheNode(t *testing.T) {
 	boom := errors.New("boom")
-	n := begin(t, life{fs: env.NewMemFS(), reconcile: func(_, _ *metadata.Image) error { return boom }})
+	n := launch(t, nodeOptions{fs: env.NewMemFS(), reconcile: func(_, _ *metadata.Image) error { return boom }})
 	if err := <-n.run; !errors.Is(err, boom) {
 		t.Fatal(err)
 	}
-	n = begin(t, life{fs: env.NewMemFS(), register: func(context.Context) (metadata.Broker, error) { return metadata.Broker{}, boom }})
+	n = launch(t, nodeOptions{fs: env.NewMemFS(), register: func(context.Context) (metadata.Broker, error) { return metadata.Broker{}, boom }})
 	if err := <-n.run; !errors.Is(err, boom) {
 		t.Fatal(err)
 	}
@@ -275,7 +275,7 @@ func TestAnErrorOfTheWholeNodeEndsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	var once atomic.Bool
-	n = start(t, life{fs: env.NewMemFS(), reconcile: func(_, _ *metadata.Image) error {
+	n = start(t, nodeOptions{fs: env.NewMemFS(), reconcile: func(_, _ *metadata.Image) error {
 		if once.Swap(true) {
 			return boom
 		}
@@ -284,28 +284,28 @@ func TestAnErrorOfTheWholeNodeEndsIt(t *testing.T) {
 	if err := n.create("a"); !errors.Is(err, ErrStopped) {
 		t.Fatal(err)
 	}
-	if err := n.end(); !errors.Is(err, boom) {
+	if err := n.shutdown(); !errors.Is(err, boom) {
 		t.Fatal(err)
 	}
 }
 
-// TestMetadataOfALaterVersionEndsTheNode, now and at each start: skipping it would leave an image that no other broker has.
-func TestMetadataOfALaterVersionEndsTheNode(t *testing.T) {
+// TestUnknownEntryStopsTheNode also covers restarts. Skipping the entry would leave an image that no other broker has.
+func TestUnknownEntryStopsTheNode(t *testing.T) {
 	for _, entry := range []string{"", "garbage", `{"v":7}`, `{"v":0,"kind":"create_topics","data":[]}`, `{"v":0,"kind":"create_acls","data":{}}`} {
 		fs := env.NewMemFS()
-		n := start(t, life{fs: fs})
-		_ = n.running.Load().node.Apply([]byte(entry), 0).Error() // the node may end first
+		n := start(t, nodeOptions{fs: fs})
+		_ = n.running.Load().node.Apply([]byte(entry), 0).Error() // the node may stop first
 		for range 2 {
 			if err := <-n.run; !errors.Is(err, metadata.ErrUndecodable) || !strings.Contains(err.Error(), "version of Weir") {
 				t.Fatalf("%q: %v", entry, err)
 			}
-			n = begin(t, life{fs: fs})
+			n = launch(t, nodeOptions{fs: fs})
 		}
 		<-n.run
 	}
 }
 
-func TestASnapshotOfALaterLevelEndsTheNode(t *testing.T) {
+func TestSnapshotOfALaterLevelStopsTheNode(t *testing.T) {
 	failed := make(chan error, 1)
 	f := newFSM(slog.New(slog.DiscardHandler), func(int, int) {}, failed)
 	err := f.Restore(io.NopCloser(strings.NewReader(`{"v":1,"features":{"weir.version":99}}`)))
@@ -314,9 +314,9 @@ func TestASnapshotOfALaterLevelEndsTheNode(t *testing.T) {
 	}
 }
 
-// TestACommandAboveTheLevelStaysOutOfTheLog: a broker that is rolled back would have to read it there.
+// TestACommandAboveTheLevelStaysOutOfTheLog protects rollbacks: an older binary would have to read the entry.
 func TestACommandAboveTheLevelStaysOutOfTheLog(t *testing.T) {
-	n := start(t, life{fs: env.NewMemFS()})
+	n := start(t, nodeOptions{fs: env.NewMemFS()})
 	defer n.close()
 	before := n.running.Load().node.LastIndex()
 	r, err := n.Change(t.Context(), metadata.Reassign{Partitions: []metadata.Reassignment{{MinISR: 2}}})
@@ -325,10 +325,10 @@ func TestACommandAboveTheLevelStaysOutOfTheLog(t *testing.T) {
 	}
 }
 
-func TestProposalsThatComeTogetherShareASync(t *testing.T) {
+func TestConcurrentProposalsShareASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := env.NewMemFS()
-		n := start(t, life{fs: fs, noSyncer: true}) // its lock would keep the bubble from settling
+		n := start(t, nodeOptions{fs: fs, noSyncer: true}) // its lock would keep the bubble from settling
 		release := make(chan struct{})
 		var syncs atomic.Int64
 		fs.OnOp(func(op env.Op) error {
@@ -361,7 +361,7 @@ func TestProposalsThatComeTogetherShareASync(t *testing.T) {
 }
 
 func TestACommandThatIsTooLargeIsRefused(t *testing.T) {
-	n := start(t, life{fs: env.NewMemFS()})
+	n := start(t, nodeOptions{fs: env.NewMemFS()})
 	defer n.close()
 	c := topicNamed("a", 1)
 	c.Topics[0].Configs = map[string]string{"k": strings.Repeat("x", maxCommandBytes)}
@@ -376,7 +376,7 @@ func TestACommandThatIsTooLargeIsRefused(t *testing.T) {
 
 func TestProposeWaitsForTheStart(t *testing.T) {
 	registered := make(chan struct{})
-	n := begin(t, life{fs: env.NewMemFS(), register: func(context.Context) (metadata.Broker, error) {
+	n := launch(t, nodeOptions{fs: env.NewMemFS(), register: func(context.Context) (metadata.Broker, error) {
 		<-registered
 		return metadata.Broker{}, nil
 	}})
@@ -397,10 +397,10 @@ func TestProposeWaitsForTheStart(t *testing.T) {
 	n.close()
 }
 
-func TestAStopInTheMiddleOfTheStartEndsWell(t *testing.T) {
+func TestStopDuringStartupIsClean(t *testing.T) {
 	ctxs := make(chan context.Context, 1)
 	fs := env.NewMemFS()
-	n := begin(t, life{fs: fs, register: func(ctx context.Context) (metadata.Broker, error) {
+	n := launch(t, nodeOptions{fs: fs, register: func(ctx context.Context) (metadata.Broker, error) {
 		ctxs <- ctx
 		<-ctx.Done()
 		return metadata.Broker{}, ctx.Err()
@@ -414,29 +414,29 @@ func TestAStopInTheMiddleOfTheStartEndsWell(t *testing.T) {
 
 func TestAnotherClusterOrNodeIsRefused(t *testing.T) {
 	fs := env.NewMemFS()
-	n := start(t, life{fs: fs})
+	n := start(t, nodeOptions{fs: fs})
 	n.mustCreate("a")
 	n.close()
-	n = begin(t, life{fs: fs, clusterID: "other"})
+	n = launch(t, nodeOptions{fs: fs, clusterID: "other"})
 	if err := <-n.run; !errors.Is(err, kerr.InconsistentClusterID) || !strings.Contains(err.Error(), "other") {
 		t.Fatal(err)
 	}
-	n = begin(t, life{fs: fs, nodeID: 2})
+	n = launch(t, nodeOptions{fs: fs, nodeID: 2})
 	if err := <-n.run; err == nil || !strings.Contains(err.Error(), "node.id=2") {
 		t.Fatal(err)
 	}
 }
 
-// tree is every file below a folder with its content.
-func tree(t *testing.T, fs env.FS, folder string) map[string]string {
+// tree returns the contents of every file under a directory.
+func tree(t *testing.T, fs env.FS, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
-	entries, err := fs.ReadDir(folder)
+	entries, err := fs.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		name := filepath.Join(folder, e.Name())
+		name := filepath.Join(dir, e.Name())
 		if e.IsDir() {
 			maps.Copy(out, tree(t, fs, name))
 			continue
@@ -459,31 +459,31 @@ func TestAForeignMetadataLogIsRefusedUntouched(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := env.NewMemFS()
-			folder := filepath.Join(root, raftstore.DirName)
-			if err := fs.MkdirAll(folder, 0o755); err != nil {
+			dir := filepath.Join(root, raftstore.DirName)
+			if err := fs.MkdirAll(dir, 0o755); err != nil {
 				t.Fatal(err)
 			}
 			for file, data := range files {
-				if err := env.WriteFile(fs, filepath.Join(folder, file), []byte(data)); err != nil {
+				if err := env.WriteFile(fs, filepath.Join(dir, file), []byte(data)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			before := tree(t, fs, folder)
-			n := begin(t, life{fs: fs})
+			before := tree(t, fs, dir)
+			n := launch(t, nodeOptions{fs: fs})
 			err := <-n.run
-			if !errors.Is(err, raftstore.ErrForeign) || !strings.Contains(err.Error(), folder) || !strings.Contains(err.Error(), "log.dirs") {
+			if !errors.Is(err, raftstore.ErrForeign) || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "log.dirs") {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(before, tree(t, fs, folder)); diff != "" {
+			if diff := cmp.Diff(before, tree(t, fs, dir)); diff != "" {
 				t.Fatal(diff)
 			}
 		})
 	}
 }
 
-func TestAFailedSyncEndsTheNode(t *testing.T) {
+func TestAFailedSyncStopsTheNode(t *testing.T) {
 	fs := env.NewMemFS()
-	n := start(t, life{fs: fs})
+	n := start(t, nodeOptions{fs: fs})
 	fs.OnOp(func(op env.Op) error {
 		if (op.Kind == env.OpSync || op.Kind == env.OpSyncFS) && strings.Contains(op.Name, root) {
 			return syscall.EIO
@@ -493,7 +493,7 @@ func TestAFailedSyncEndsTheNode(t *testing.T) {
 	if err := n.create("a"); err == nil {
 		t.Fatal("acknowledged without a sync")
 	}
-	if err := n.end(); !errors.Is(err, syscall.EIO) {
+	if err := n.shutdown(); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
 }
@@ -501,7 +501,7 @@ func TestAFailedSyncEndsTheNode(t *testing.T) {
 func TestAFullDiskRefusesAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := env.NewMemFS()
-		n := start(t, life{fs: fs})
+		n := start(t, nodeOptions{fs: fs})
 		n.mustCreate("a")
 		fs.OnOp(func(op env.Op) error {
 			if op.Kind == env.OpWrite || op.Kind == env.OpCreate {

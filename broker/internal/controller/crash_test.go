@@ -9,31 +9,31 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// cut is a file system as a power cut left it, and what had been acknowledged.
-type cut struct {
+// powerCut is the file system after a power cut, and the changes acknowledged before it.
+type powerCut struct {
 	op      env.Op
 	policy  env.Policy
 	fs      *env.MemFS
 	topics  []string // created and not deleted
-	nextPID int64    // every producer id below it is taken
+	nextPID int64    // every lower producer id is allocated
 }
 
-// journal is what clients were told.
+// journal records what was acknowledged to clients.
 type journal struct {
 	mu      sync.Mutex
 	topics  []string
 	nextPID int64
-	cuts    []cut
+	cuts    []powerCut
 	cutting bool
 }
 
-func (j *journal) tell(change func()) {
+func (j *journal) record(change func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	change()
 }
 
-// cutAt takes a power cut before an operation, by every policy.
+// cutAt simulates a power cut before an operation, once for each crash policy.
 func (j *journal) cutAt(fs *env.MemFS, op env.Op) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -42,20 +42,19 @@ func (j *journal) cutAt(fs *env.MemFS, op env.Op) {
 	}
 	for _, policy := range env.Policies() {
 		after, _ := fs.Crash(policy, uint64(op.Index))
-		j.cuts = append(j.cuts, cut{op: op, policy: policy, fs: after, topics: append([]string(nil), j.topics...), nextPID: j.nextPID})
+		j.cuts = append(j.cuts, powerCut{op: op, policy: policy, fs: after, topics: append([]string(nil), j.topics...), nextPID: j.nextPID})
 	}
 }
 
-// work runs two lives of a node that creates topics, allocates ids and takes
-// snapshots, and tells the journal what is acknowledged.
-func work(t *testing.T, fs *env.MemFS, j *journal) {
+// runWorkload runs a node twice. It creates topics, allocates ids, takes snapshots, and records each acknowledgment in j.
+func runWorkload(t *testing.T, fs *env.MemFS, j *journal) {
 	t.Helper()
 	for l := range 2 {
-		n := start(t, life{fs: fs, snapshot: 1 << 20})
+		n := start(t, nodeOptions{fs: fs, snapshot: 1 << 20})
 		for i := range 6 {
 			name := fmt.Sprintf("t-%d-%d", l, i)
 			n.mustCreate(name)
-			j.tell(func() { j.topics = append(j.topics, name) })
+			j.record(func() { j.topics = append(j.topics, name) })
 			if i%3 == 2 {
 				n.snapshotNow()
 			}
@@ -63,14 +62,14 @@ func work(t *testing.T, fs *env.MemFS, j *journal) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			j.tell(func() { j.nextPID = r.First + metadata.ProducerIDBlock })
+			j.record(func() { j.nextPID = r.First + metadata.ProducerIDBlock })
 		}
 		n.close()
 	}
 }
 
 // TestWhatWasAcknowledgedSurvivesAnyPowerCut cuts the power before every operation
-// that changes the disk, starts again, and asks for everything acknowledged.
+// that changes the disk, restarts, and checks everything that was acknowledged.
 func TestWhatWasAcknowledgedSurvivesAnyPowerCut(t *testing.T) {
 	fs := env.NewMemFS()
 	j := &journal{cutting: true}
@@ -78,7 +77,7 @@ func TestWhatWasAcknowledgedSurvivesAnyPowerCut(t *testing.T) {
 		j.cutAt(fs, op)
 		return nil
 	})
-	work(t, fs, j)
+	runWorkload(t, fs, j)
 	step := 1
 	if testing.Short() {
 		step = 17
@@ -86,14 +85,14 @@ func TestWhatWasAcknowledgedSurvivesAnyPowerCut(t *testing.T) {
 	recovered := 0
 	for i := 0; i < len(j.cuts); i += step {
 		c := &j.cuts[i]
-		n := start(t, life{fs: c.fs})
+		n := start(t, nodeOptions{fs: c.fs})
 		for _, name := range c.topics {
 			topic, ok := n.Image().Topic(name)
 			if !ok {
 				t.Fatalf("cut before %s %s (op %d, policy %d): acknowledged topic %s is gone", c.op.Kind, c.op.Name, c.op.Index, c.policy, name)
 			}
 			if topic.Partitions[0].LeaderEpoch < 1 {
-				t.Fatalf("cut at op %d: %s has the leader epoch of its former life", c.op.Index, name)
+				t.Fatalf("cut at op %d: %s has the leader epoch of the previous run", c.op.Index, name)
 			}
 		}
 		r, err := n.Propose(t.Context(), metadata.AllocateProducerIDs{Broker: 1})
@@ -107,35 +106,34 @@ func TestWhatWasAcknowledgedSurvivesAnyPowerCut(t *testing.T) {
 	t.Logf("%d power cuts", recovered)
 }
 
-// TestAnyFailedOperationLosesNothingAcknowledged refuses one operation of the disk
-// after another; whatever becomes of the node, the next one finds what was
-// acknowledged.
+// TestAnyFailedOperationLosesNothingAcknowledged fails each disk operation in turn. Whatever happens to the node, the next
+// run must find everything that was acknowledged.
 func TestAnyFailedOperationLosesNothingAcknowledged(t *testing.T) {
 	kinds := []env.OpKind{env.OpCreate, env.OpWrite, env.OpSync, env.OpSyncDir, env.OpSyncFS, env.OpRename, env.OpTruncate}
-	most := 40
+	maxOps := 40
 	if testing.Short() {
-		most = 8
+		maxOps = 8
 	}
 	for _, kind := range kinds {
-		for nth := 1; nth <= most; nth++ {
+		for nth := 1; nth <= maxOps; nth++ {
 			fs := env.NewMemFS()
-			n := start(t, life{fs: fs})
+			n := start(t, nodeOptions{fs: fs})
 			n.mustCreate("first")
 			fs.OnOp(env.FailNth(kind, nth, diskError{}))
-			told := []string{"first"}
+			acked := []string{"first"}
 			for i := range 6 {
 				if name := fmt.Sprint("t", i); n.create(name) == nil {
-					told = append(told, name)
+					acked = append(acked, name)
 				}
 				if i == 3 {
-					_ = n.running.Load().node.Snapshot().Error() // may fail: see the disk
+					_ = n.running.Load().node.Snapshot().Error() // may fail with the injected error
 				}
 			}
-			_ = n.end() // may fail: see the disk
+			_ = n.shutdown() // may fail with the injected error
 			fs.OnOp(nil)
 			after, _ := fs.Crash(env.KeepNothing, uint64(nth))
-			n = start(t, life{fs: after})
-			for _, name := range told {
+			n = start(t, nodeOptions{fs: after})
+			for _, name := range acked {
 				if _, ok := n.Image().Topic(name); !ok {
 					t.Fatalf("%s number %d fails: acknowledged topic %s is gone", kind, nth, name)
 				}

@@ -15,40 +15,40 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 
-// A broker may come back at another address, and all of them may at once, as pods do. Then there is no leader that could
-// record the new addresses, so the nodes find each other without one. A node announces itself at every address that it
-// knows, and each response names the addresses that the responder knows. One address that leads to another broker is enough.
+// A broker may restart at a different address, and all brokers may do so together, as Kubernetes pods do. There is then no
+// leader to record the new addresses, so the nodes must find each other without one. A node announces itself at every
+// address that it knows, and each response lists the addresses that the responder knows. One working address is enough.
 //
-// Hearsay only says where to ask. An address is believed once the very process that claims it has answered there, so a stale
-// or unreachable address never replaces one that works.
+// A second-hand address is only a hint. It is trusted once the process that claims it has responded there, so a stale or
+// unreachable address never replaces one that works.
 
 const (
 	// searchInterval is how often a node announces itself while it has no leader or is not registered.
 	searchInterval = 250 * time.Millisecond
 	// refreshInterval is how often a broker otherwise compares its addresses with the leader's, if no broker registers.
 	refreshInterval = 10 * time.Second
-	// probeTimeout is how long an address may take to show that a node is still there, before its other addresses are tried.
+	// probeTimeout is how long to wait for a node at its current address before trying its other addresses.
 	probeTimeout = 300 * time.Millisecond
 )
 
-// discover keeps the addresses of the other nodes right until ctx ends. It fails where this node is a duplicate.
+// discover keeps the other nodes' addresses up to date until ctx is done. It fails if this node is a duplicate.
 func (c *Controller) discover(ctx context.Context, r *running) error {
 	if c.o.Peers == nil {
 		return nil
 	}
 	select {
-	case <-r.unique: // a copy must not draw the traffic of the original to itself
+	case <-r.unique: // a duplicate must not attract the original's traffic
 	case <-ctx.Done():
 		return nil
 	}
 	var refreshed time.Time
-	var registration int64 // the latest one at that time
+	var registration int64 // the latest broker epoch at the last refresh
 	for {
 		now, latest := c.o.Env.Clock.Now(), latestRegistration(r.machine.image.Load())
 		var at []string
 		switch leader, self := r.node.LeaderAddress(); {
 		case self || len(r.node.Servers()) == 1:
-		case leader == "" || c.life.Load() == 0:
+		case leader == "" || c.brokerEpoch.Load() == 0:
 			at = slices.Concat(c.o.Seeds, c.addresses(r))
 		case latest != registration || now.Sub(refreshed) >= refreshInterval:
 			at, refreshed, registration = []string{leader}, now, latest
@@ -56,7 +56,7 @@ func (c *Controller) discover(ctx context.Context, r *running) error {
 		if err := c.announce(ctx, r, at); err != nil {
 			return err
 		}
-		if !c.pause(ctx, searchInterval) {
+		if !c.sleep(ctx, searchInterval) {
 			return nil
 		}
 	}
@@ -69,7 +69,7 @@ func latestRegistration(image *metadata.Image) (epoch int64) {
 	return epoch
 }
 
-// members are the nodes of the metadata log, each with the address at which this node reaches it.
+// members returns the Raft members, each with the address at which this node reaches it.
 func (c *Controller) members(r *running) (all []peer.Voter) {
 	for _, s := range r.node.Servers() {
 		id := raftnode.NodeOf(s.ID)
@@ -78,7 +78,7 @@ func (c *Controller) members(r *running) (all []peer.Voter) {
 	return all
 }
 
-// addresses are those of the other nodes.
+// addresses returns the addresses of the other members.
 func (c *Controller) addresses(r *running) (all []string) {
 	for _, m := range c.members(r) {
 		if m.Node != c.o.NodeID {
@@ -88,40 +88,40 @@ func (c *Controller) addresses(r *running) (all []string) {
 	return all
 }
 
-// AddressOf is where a broker takes the requests of other brokers, "" where that is not known.
+// AddressOf returns a broker's inter-broker address, or "" if it is unknown.
 func (c *Controller) AddressOf(node int32) string {
 	r := c.running.Load()
 	if r == nil {
 		return ""
 	}
 	if b, ok := c.Image().Broker(node); ok {
-		return r.broker(b)
+		return r.brokerAddress(b)
 	}
 	return r.node.AddressOf(node, "")
 }
 
-// identity is what this node announces.
+// identity returns the NodeInfo that this node announces.
 func (c *Controller) identity(r *running) peer.Introduction {
-	return peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.name, Addresses: r.own}
+	return peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.incarnation, Addresses: r.addresses}
 }
 
-// announce introduces this node at some addresses, and at those that the responses have for a node where this one has another.
+// announce announces this node at the given addresses, and at any new member addresses that the responses contain.
 func (c *Controller) announce(ctx context.Context, r *running, at []string) error {
 	if len(at) == 0 {
 		return nil
 	}
-	client := peer.NewClient(c.o.Env) // new connections: a name may stand for several brokers, this one among them
+	client := peer.NewClient(c.o.Env) // use new connections: a host name may resolve to several brokers, including this one
 	defer client.Close()
-	var asked sync.Map
+	var visited sync.Map
 	var all sync.WaitGroup
 	duplicate := make(chan error, 1)
 	var visit func(address string)
 	visit = func(address string) {
-		if _, again := asked.LoadOrStore(address, true); again {
+		if _, again := visited.LoadOrStore(address, true); again {
 			return
 		}
 		all.Go(func() {
-			next, err := c.greet(ctx, r, client, address)
+			next, err := c.announceAt(ctx, r, client, address)
 			if errors.Is(err, kerr.DuplicateBrokerRegistration) {
 				select {
 				case duplicate <- err:
@@ -141,15 +141,15 @@ func (c *Controller) announce(ctx context.Context, r *running, at []string) erro
 	return <-duplicate
 }
 
-// greet introduces this node at one address, and returns the addresses at which to go on.
-func (c *Controller) greet(ctx context.Context, r *running, client *peer.Client, address string) (next []string, err error) {
+// announceAt announces this node at one address, and returns further addresses to visit.
+func (c *Controller) announceAt(ctx context.Context, r *running, client *peer.Client, address string) (next []string, err error) {
 	limited, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
 	var other peer.Introduction
 	if err := client.Call(limited, address, peer.KeyIntroduce, c.identity(r), &other); err != nil || !c.isPeer(&other) {
 		return nil, err
 	}
-	_ = c.locate(ctx, r, &other) // a duplicate hears of that when it announces itself
+	_ = c.locate(ctx, r, &other) // a duplicate gets this error when it announces itself
 	known := c.members(r)
 	for _, m := range other.Voters {
 		if m.Node != c.o.NodeID && !slices.Contains(known, m) {
@@ -159,56 +159,56 @@ func (c *Controller) greet(ctx context.Context, r *running, client *peer.Client,
 	return next, nil
 }
 
-// isPeer reports whether an introduction is that of another node of this cluster.
+// isPeer reports whether other is a different node of this cluster.
 func (c *Controller) isPeer(other *peer.Introduction) bool {
 	return other.Cluster == c.o.ClusterID && other.Node != c.o.NodeID && !other.Empty
 }
 
-// locate finds the address at which this node reaches a process that has introduced itself. The error says that another
-// process is that node already.
+// locate finds the address at which this node can reach a process that has announced itself. It returns an error if
+// another process is already running as that node.
 func (c *Controller) locate(ctx context.Context, r *running, other *peer.Introduction) error {
-	if len(other.Addresses) == 0 || r.node.Knows(other.Node, other.Life) { // an older version names none
+	if len(other.Addresses) == 0 || r.node.HasAddress(other.Node, other.Life) { // older versions send no addresses
 		return nil
 	}
-	present := ""
+	current := ""
 	for _, m := range c.members(r) {
 		if m.Node == other.Node {
-			present = m.Address
+			current = m.Address
 		}
 	}
-	for i, address := range slices.Concat([]string{present}, other.Addresses) {
+	for i, address := range slices.Concat([]string{current}, other.Addresses) {
 		timeout := voteTimeout
 		if i == 0 {
 			timeout = probeTimeout
 		}
-		switch there, ok := c.probe(ctx, address, timeout); {
-		case !ok || there.Cluster != c.o.ClusterID || there.Node != other.Node || there.Empty:
-		case there.Life != other.Life:
+		switch info, ok := c.probe(ctx, address, timeout); {
+		case !ok || info.Cluster != c.o.ClusterID || info.Node != other.Node || info.Empty:
+		case info.Life != other.Life:
 			return duplicateError(other.Node, address)
 		default:
-			if address != present && present != "" {
+			if address != current && current != "" {
 				c.o.Logger.Info("a broker has a new address", slog.Int("node", int(other.Node)), slog.String("address", address))
 			}
-			r.node.Found(other.Node, other.Life, address)
+			r.node.SetAddress(other.Node, other.Life, address)
 			return nil
 		}
 	}
 	return nil
 }
 
-// probe asks who is at an address.
-func (c *Controller) probe(ctx context.Context, address string, timeout time.Duration) (there peer.Introduction, ok bool) {
+// probe asks the node at an address to identify itself.
+func (c *Controller) probe(ctx context.Context, address string, timeout time.Duration) (info peer.Introduction, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	ok = address != "" && c.o.Peers.Call(ctx, address, peer.KeyIntroduce, struct{}{}, &there) == nil
-	return there, ok
+	ok = address != "" && c.o.Peers.Call(ctx, address, peer.KeyIntroduce, struct{}{}, &info) == nil
+	return info, ok
 }
 
-// Introduce says who this node is. A caller that announces itself is located first.
+// HandleIdentify returns this node's identity. If the caller announces itself, it is located first.
 func (c *Controller) Introduce(ctx context.Context, caller peer.Introduction) (peer.Introduction, error) {
 	r := c.running.Load()
 	if r == nil {
-		return peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.name}, nil
+		return peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.incarnation}, nil
 	}
 	if c.isPeer(&caller) {
 		if err := c.locate(ctx, r, &caller); err != nil {
@@ -216,20 +216,20 @@ func (c *Controller) Introduce(ctx context.Context, caller peer.Introduction) (p
 		}
 	}
 	self := c.identity(r)
-	self.Young = r.machine.image.Load().Version() == 0 && r.node.LastIndex() <= 1
+	self.JustBootstrapped = r.machine.image.Load().Version() == 0 && r.node.LastIndex() <= 1
 	self.Voters = c.members(r)
 	return self, nil
 }
 
-// checkUnique refuses to go on where another process is this node already, with a copy of its directory: there would be two
-// votes under one name. Nobody answers where the node has moved, or was killed.
+// checkUnique fails if another process is already running as this node with a copy of its directory, since one node id
+// would then vote twice. If the node has simply moved or was killed, nothing responds at its recorded address.
 func (c *Controller) checkUnique(ctx context.Context, r *running) error {
-	for _, s := range r.node.Servers() { // none for an empty node that has not heard of its place yet
+	for _, s := range r.node.Servers() { // empty for a new node that has not received the configuration yet
 		if s.ID != r.node.Self().ID {
 			continue
 		}
 		other, ok := c.probe(ctx, string(s.Address), probeTimeout)
-		if ok && other.Node == c.o.NodeID && other.Cluster == c.o.ClusterID && other.Life != c.name {
+		if ok && other.Node == c.o.NodeID && other.Cluster == c.o.ClusterID && other.Life != c.incarnation {
 			return duplicateError(c.o.NodeID, string(s.Address))
 		}
 	}

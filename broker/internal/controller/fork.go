@@ -20,21 +20,21 @@ import (
 
 // A broker has forked from its cluster when it has applied metadata that the cluster does not have: the other voters were
 // restored from a backup, or all were, and this broker's copy is the newest (metadata/history.go). Each heartbeat carries the
-// broker's position, and the leader compares it with its own history. A starting broker asks so before raft sees the entries
-// of a leader, because its own log, with a higher term, could overthrow a cluster that has gone on without it.
+// broker's position, and the leader compares it with its own history. A starting broker checks before it passes a leader's
+// entries to Raft, because its own log, with a higher term, could depose the leader of a cluster that continued without it.
 //
-// A forked broker gives up its vote and ends its run with a *ForkError. The node then sets its metadata aside and joins again.
+// A forked broker gives up its vote and stops with a *ForkError. The node then quarantines its metadata and rejoins.
 
-// PositionFile is in the data directory of a broker in a cluster, and holds the position that it has applied. It may be
-// a second old, but has the last anchor at once.
+// PositionFile is the file in a clustered broker's data directory that holds its applied metadata position. It may lag by
+// a second, but a new anchor is written immediately.
 const PositionFile = ".weir_metadata_position"
 
-// ForkError ends the run of a broker that has forked from its cluster.
+// ForkError is returned by Run if the broker has forked from its cluster.
 type ForkError struct {
 	Leader string // the address of the cluster's controller
 }
 
-// Error says what was found.
+// Error implements the error interface.
 func (e *ForkError) Error() string {
 	return "this broker has applied metadata that the controller at " + e.Leader + " does not have, as after a restore of the other brokers"
 }
@@ -42,7 +42,7 @@ func (e *ForkError) Error() string {
 // errForked is the result of a heartbeat whose position the leader does not know.
 var errForked = errors.New("this broker has forked from its cluster")
 
-// readPosition returns the position of the last run, or the zero one.
+// readPosition returns the position stored by the previous run, or the zero position.
 func (c *Controller) readPosition() (p metadata.Position, err error) {
 	name := filepath.Join(c.o.Dir.Path(), PositionFile)
 	data, err := env.ReadFile(c.o.Dir.FS(), name)
@@ -51,21 +51,21 @@ func (c *Controller) readPosition() (p metadata.Position, err error) {
 	case err != nil:
 		return p, fmt.Errorf("read %s: %w", name, err)
 	case json.Unmarshal(data, &p) != nil:
-		c.o.Logger.Warn("a file is unreadable and will be written again", slog.String("file", name))
+		c.o.Logger.Warn("file is unreadable and will be rewritten", slog.String("file", name))
 		p = metadata.Position{}
 	}
 	return p, nil
 }
 
-// position is what this broker has applied of the metadata, in this run or the last.
+// position returns the metadata position that this broker has applied, in this run or the previous one.
 func (c *Controller) position(r *running) metadata.Position {
-	if now := r.machine.image.Load().Position(); c.life.Load() > 0 || r.stored.Version == 0 {
+	if now := r.machine.image.Load().Position(); c.brokerEpoch.Load() > 0 || r.stored.Version == 0 {
 		return now
 	}
 	return r.stored
 }
 
-// storePosition keeps the file up to date from the registration on, until ctx ends. A failed write is tried again.
+// storePosition keeps PositionFile up to date from registration until ctx is done. Failed writes are retried.
 func (c *Controller) storePosition(ctx context.Context, r *running) error {
 	stored := r.stored
 	tick, stop := env.Every(c.o.Env.Clock, time.Second)
@@ -81,7 +81,7 @@ func (c *Controller) storePosition(ctx context.Context, r *running) error {
 		}
 		image := c.Image()
 		p := image.Position()
-		if !due || p == stored || c.life.Load() == 0 || len(image.Brokers()) < 2 || r.forked.Load() != nil {
+		if !due || p == stored || c.brokerEpoch.Load() == 0 || len(image.Brokers()) < 2 || r.forked.Load() != nil {
 			continue
 		}
 		data, err := json.Marshal(p)
@@ -103,51 +103,51 @@ func (c *Controller) follows(ctx context.Context, r *running, p metadata.Positio
 	return r.machine.image.Load().Follows(p), nil
 }
 
-// checkCaller compares histories with the first leader that calls. A leader that cannot answer yet may need this node to
-// commit anything, so it is let through, and the heartbeats decide later.
-func (c *Controller) checkCaller(ctx context.Context, r *running, caller raft.RPCHeader, life string) error {
-	if r.stored.Version > 0 && life != "" { // an older version does not compare
-		r.callers.Take() // other requests wait for the result
+// checkCaller compares histories with the first leader that calls. A leader that cannot respond yet may need this node in
+// order to commit anything, so its requests are accepted, and later heartbeats detect any fork.
+func (c *Controller) checkCaller(ctx context.Context, r *running, caller raft.RPCHeader, incarnation string) error {
+	if r.stored.Version > 0 && incarnation != "" { // an older version does not compare
+		r.checkLock.Take() // other requests wait for the result
 		if !r.checked {
 			r.checked = true
-			c.compareWith(ctx, r, r.node.AddressOf(raftnode.NodeOf(raft.ServerID(caller.ID)), string(caller.Addr)), life)
+			c.compareWith(ctx, r, r.node.AddressOf(raftnode.NodeOf(raft.ServerID(caller.ID)), string(caller.Addr)), incarnation)
 		}
-		r.callers.Leave()
+		r.checkLock.Leave()
 	}
-	if r.shutOut.Load() {
+	if r.raftBlocked.Load() {
 		return errForked
 	}
 	return nil
 }
 
-func (c *Controller) compareWith(ctx context.Context, r *running, leader, life string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout) // the caller may give up, and send again
+func (c *Controller) compareWith(ctx context.Context, r *running, leader, incarnation string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout) // the caller may time out and retry
 	defer cancel()
-	var heard peer.Heard
-	beat := peer.Heartbeat{ForLeader: peer.ForLeader{Leader: life}, Node: c.o.NodeID, Position: r.stored, IfReady: true}
-	err := c.o.Peers.Call(ctx, leader, peer.KeyHeartbeat, beat, &heard)
-	if err == nil && heard.Forked {
-		r.shutOut.Store(true)
-		r.fork(leader)
+	var resp peer.Heard
+	req := peer.Heartbeat{ForLeader: peer.ForLeader{Leader: incarnation}, Node: c.o.NodeID, Position: r.stored, IfReady: true}
+	err := c.o.Peers.Call(ctx, leader, peer.KeyHeartbeat, req, &resp)
+	if err == nil && resp.Forked {
+		r.raftBlocked.Store(true)
+		r.markForked(leader)
 	}
 }
 
-// fork notes that the leader at an address has another history.
-func (r *running) fork(leader string) { r.forked.CompareAndSwap(nil, &ForkError{Leader: leader}) }
+// markForked records that the leader at an address has a different history.
+func (r *running) markForked(leader string) { r.forked.CompareAndSwap(nil, &ForkError{Leader: leader}) }
 
-// leaveFork ends the run once a fork is found and the cluster has taken this node's vote away. Until then raft goes on: if two
-// of three voters have forked, the leader needs the second one to remove the first.
+// leaveFork stops the controller once a fork is detected and the cluster has removed this node's vote. Raft keeps running
+// until then: if two of three voters have forked, the leader needs the second one to remove the first.
 func (c *Controller) leaveFork(ctx context.Context, r *running) error {
 	var since time.Time // the first attempt
-	for c.pause(ctx, searchInterval) {
+	for c.sleep(ctx, searchInterval) {
 		fork := r.forked.Load()
 		if fork == nil {
 			continue
 		}
 		at, self := r.node.LeaderAddress()
-		if self { // it was elected meanwhile, so it is the others that have forked
+		if self { // this node has since been elected, so the others are the ones that forked
 			r.forked.Store(nil)
-			r.shutOut.Store(false)
+			r.raftBlocked.Store(false)
 			continue
 		}
 		if at == "" {
@@ -162,9 +162,9 @@ func (c *Controller) leaveFork(ctx context.Context, r *running) error {
 		}
 		if now := c.o.Env.Clock.Now(); since.IsZero() {
 			since = now
-			c.o.Logger.Warn("this broker waits to give up its vote", slog.String("because", fork.Error()), slog.Any("error", err))
+			c.o.Logger.Warn("waiting to give up this broker's vote", slog.String("because", fork.Error()), slog.Any("error", err))
 		} else if now.Sub(since) > 2*c.o.SessionTimeout+appendTimeout {
-			r.shutOut.Store(false) // the leader may have come to need this vote for that
+			r.raftBlocked.Store(false) // the leader may now need this vote to commit the removal
 		}
 	}
 	return nil

@@ -13,30 +13,30 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// fsm is raft's side of the metadata. Raft calls it from one goroutine and answers no proposal
-// meanwhile, so it only computes the next image. The enforcer sees to what that means for this node.
+// fsm is the Raft state machine. Raft calls it from one goroutine and completes no proposal in the meantime, so it only
+// computes the next image. The publisher applies that image to this node.
 type fsm struct {
-	logger  *slog.Logger
-	grown   func(entries, bytes int)       // told how much was applied
-	image   atomic.Pointer[metadata.Image] // after the last entry applied, in force or not
-	failed  chan<- error                   // told of metadata that this binary does not understand
-	stuck   error                          // that error; nothing is applied behind it. It is for raft's goroutine.
-	changed chan struct{}                  // has room for one: the image has changed since take
-	copying sync.Mutex                     // images are copied by one goroutine at a time
+	logger    *slog.Logger
+	onApplied func(entries, bytes int)       // called after each batch
+	image     atomic.Pointer[metadata.Image] // as of the last applied entry, published or not
+	failed    chan<- error                   // receives the error for metadata that this binary does not understand
+	fatal     error                          // that error; no later entry is applied. Used only by Raft's goroutine.
+	changed   chan struct{}                  // capacity 1: the image has changed since the last call to latest
+	copyMu    sync.Mutex                     // images are copied by one goroutine at a time
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
 
-func newFSM(logger *slog.Logger, grown func(entries, bytes int), failed chan<- error) *fsm {
-	f := &fsm{logger: logger, grown: grown, failed: failed, changed: make(chan struct{}, 1)}
+func newFSM(logger *slog.Logger, onApplied func(entries, bytes int), failed chan<- error) *fsm {
+	f := &fsm{logger: logger, onApplied: onApplied, failed: failed, changed: make(chan struct{}, 1)}
 	f.image.Store(metadata.Empty())
 	return f
 }
 
-// ApplyBatch applies entries in order; the answer to each command is a metadata.Result.
+// ApplyBatch applies entries in order. The response to each command is a metadata.Result.
 func (f *fsm) ApplyBatch(entries []*raft.Log) []any {
-	f.copying.Lock()
-	defer f.copying.Unlock()
+	f.copyMu.Lock()
+	defer f.copyMu.Unlock()
 	img := f.image.Load()
 	results := make([]any, len(entries))
 	bytes := 0
@@ -47,15 +47,15 @@ func (f *fsm) ApplyBatch(entries []*raft.Log) []any {
 		img, results[n] = f.apply(img, e)
 		bytes += len(e.Data)
 	}
-	f.put(img)
-	f.grown(len(entries), bytes)
+	f.setImage(img)
+	f.onApplied(len(entries), bytes)
 	return results
 }
 
 // apply returns the image after one command.
 func (f *fsm) apply(img *metadata.Image, e *raft.Log) (*metadata.Image, metadata.Result) {
-	if f.stuck != nil {
-		return img, metadata.Result{Err: f.stuck}
+	if f.fatal != nil {
+		return img, metadata.Result{Err: f.fatal}
 	}
 	next, r := metadata.Apply(img, int64(e.Index), e.Data)
 	switch {
@@ -63,44 +63,44 @@ func (f *fsm) apply(img *metadata.Image, e *raft.Log) (*metadata.Image, metadata
 		r.Err = f.stop(fmt.Errorf("entry %d: %w", e.Index, r.Err))
 		return img, r
 	case r.Err != nil:
-		f.logger.Warn("metadata entry was refused", slog.Uint64("index", e.Index), slog.Any("error", r.Err))
+		f.logger.Warn("metadata entry was rejected", slog.Uint64("index", e.Index), slog.Any("error", r.Err))
 	}
 	return next, r
 }
 
-// stop ends the node. If it skipped what it does not understand, it would disagree with the others about leaders and
-// replicas, and its next snapshot would make that permanent.
+// stop stops the node. If it skipped an entry that it does not understand, it would disagree with the others about leaders
+// and replicas, and its next snapshot would make that permanent.
 func (f *fsm) stop(cause error) error {
-	f.stuck = fmt.Errorf("%w; start this broker with the version of Weir that the others run, or that last ran on this directory", cause)
+	f.fatal = fmt.Errorf("%w; start this broker with the version of Weir that the others run, or that last ran on this directory", cause)
 	select {
-	case f.failed <- f.stuck:
-	default: // the node ends already
+	case f.failed <- f.fatal:
+	default: // the node is already stopping
 	}
-	return f.stuck
+	return f.fatal
 }
 
-// Apply is ApplyBatch of one entry.
+// Apply applies a single entry.
 func (f *fsm) Apply(entry *raft.Log) any { return f.ApplyBatch([]*raft.Log{entry})[0] }
 
-// view makes a view of an image while no command is applied.
+// view builds a view of an image while no command is being applied.
 func (f *fsm) view(of func() *metadata.Image) *metadata.Image {
-	f.copying.Lock()
-	defer f.copying.Unlock()
+	f.copyMu.Lock()
+	defer f.copyMu.Unlock()
 	return of()
 }
 
-func (f *fsm) put(img *metadata.Image) {
+func (f *fsm) setImage(img *metadata.Image) {
 	if f.image.Swap(img) == img {
 		return
 	}
 	select {
 	case f.changed <- struct{}{}:
-	default: // somebody is to look already
+	default: // a notification is already pending
 	}
 }
 
-// take returns the image. A change that comes later makes changed ready.
-func (f *fsm) take() *metadata.Image {
+// latest returns the current image and clears changed. Any later change signals it again.
+func (f *fsm) latest() *metadata.Image {
 	select {
 	case <-f.changed:
 	default:
@@ -108,8 +108,8 @@ func (f *fsm) take() *metadata.Image {
 	return f.image.Load()
 }
 
-// Snapshot holds on to the image, which never changes.
-func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return frozen{f.image.Load()}, f.stuck }
+// Snapshot captures the current image, which is immutable.
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return fsmSnapshot{f.image.Load()}, f.fatal }
 
 // Restore replaces the image with a snapshot: at the start, and when this node lags so far behind
 // that the leader sends one.
@@ -125,14 +125,14 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err != nil {
 		return err
 	}
-	f.put(img)
+	f.setImage(img)
 	return nil
 }
 
-type frozen struct{ image *metadata.Image }
+type fsmSnapshot struct{ image *metadata.Image }
 
 // Persist writes the image and makes it durable.
-func (f frozen) Persist(sink raft.SnapshotSink) error {
+func (f fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	data, err := metadata.Snapshot(f.image)
 	if err != nil {
 		return err
@@ -143,4 +143,4 @@ func (f frozen) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-func (f frozen) Release() {}
+func (f fsmSnapshot) Release() {}

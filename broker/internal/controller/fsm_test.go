@@ -25,12 +25,12 @@ func TestViewsAreMadeWhileEntriesAreApplied(t *testing.T) {
 	})
 	all.Go(func() {
 		for range 200 {
-			image := f.take()
-			f.view(func() *metadata.Image { return image.Unled(1) })
+			image := f.latest()
+			f.view(func() *metadata.Image { return image.WithoutLeaders(1) })
 		}
 	})
 	all.Wait()
-	if n := len(f.take().Brokers()); n != 1 {
+	if n := len(f.latest().Brokers()); n != 1 {
 		t.Errorf("%d brokers", n)
 	}
 }

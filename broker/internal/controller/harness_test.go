@@ -16,7 +16,7 @@ import (
 
 const root = "/data"
 
-// node is one life of a controller on a file system.
+// node is one run of a controller on a file system.
 type node struct {
 	t testing.TB
 	*Controller
@@ -26,12 +26,12 @@ type node struct {
 
 	mu        sync.Mutex
 	reconcile func(from, to *metadata.Image) error
-	seen      []*metadata.Image // read through enforced
+	seen      []*metadata.Image // read through reconciled
 	first     *metadata.Image   // the from of the first reconciliation
 }
 
-// life are the options of a node that tests change.
-type life struct {
+// nodeOptions are the options that tests vary.
+type nodeOptions struct {
 	fs        env.FS
 	nodeID    int32
 	clusterID string
@@ -39,15 +39,15 @@ type life struct {
 	reconcile func(from, to *metadata.Image) error
 	register  func(context.Context) (metadata.Broker, error)
 	logger    *slog.Logger
-	noSyncer  bool // the directory runs only to end
+	noSyncer  bool // run the directory only to close it
 }
 
 func openDir(e env.Env) (*commitlog.Dir, error) {
 	return commitlog.OpenDir(e, root, commitlog.DirOptions{ClusterID: "disk", NodeID: 1, Logger: slog.New(slog.DiscardHandler)})
 }
 
-// begin opens the directory and runs a controller, without waiting for it.
-func begin(t testing.TB, l life) *node {
+// launch opens the directory and runs a controller, without waiting for it.
+func launch(t testing.TB, l nodeOptions) *node {
 	t.Helper()
 	n := &node{t: t, dirRun: make(chan error, 1), run: make(chan error, 1), reconcile: l.reconcile}
 	e := env.Real()
@@ -74,7 +74,7 @@ func begin(t testing.TB, l life) *node {
 	n.stop = cancel
 	n.Controller = New(Options{
 		Env: e, Dir: dir, NodeID: l.nodeID, ClusterID: l.clusterID, Logger: l.logger, SnapshotEntries: l.snapshot,
-		Register: l.register, Reconcile: n.enforce,
+		Register: l.register, Reconcile: n.onReconcile,
 	})
 	dirCtx, stopDir := context.WithCancel(context.WithoutCancel(t.Context()))
 	if !l.noSyncer {
@@ -92,7 +92,7 @@ func begin(t testing.TB, l life) *node {
 	return n
 }
 
-func (n *node) enforce(_ context.Context, from, to *metadata.Image) error {
+func (n *node) onReconcile(_ context.Context, from, to *metadata.Image) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(n.seen) == 0 {
@@ -105,37 +105,37 @@ func (n *node) enforce(_ context.Context, from, to *metadata.Image) error {
 	return nil
 }
 
-// enforced returns what was to be put in force so far, in order.
-func (n *node) enforced() []*metadata.Image {
+// reconciled returns the images passed to Reconcile so far, in order.
+func (n *node) reconciled() []*metadata.Image {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.seen
 }
 
-// start begins a life and waits until it is ready.
-func start(t testing.TB, l life) *node {
+// start launches a node and waits until it is ready.
+func start(t testing.TB, l nodeOptions) *node {
 	t.Helper()
-	n := begin(t, l)
+	n := launch(t, l)
 	select {
 	case <-n.Ready():
 	case err := <-n.run:
-		t.Fatal("the controller ended: ", err)
+		t.Fatal("the controller stopped: ", err)
 	}
 	return n
 }
 
-// end stops a life and returns what Run returned.
-func (n *node) end() error {
+// shutdown stops the node and returns the result of Run.
+func (n *node) shutdown() error {
 	n.stop()
 	err := <-n.run
 	n.run <- err
 	return err
 }
 
-// close ends a life that must end well.
+// close stops the node and fails the test on an error.
 func (n *node) close() {
 	n.t.Helper()
-	if err := n.end(); err != nil {
+	if err := n.shutdown(); err != nil {
 		n.t.Fatal(err)
 	}
 }
@@ -150,7 +150,7 @@ func topicNamed(name string, partitions int) metadata.CreateTopics {
 	return metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, ID: id, Assignments: assignments}}}
 }
 
-// create creates a topic and returns what went wrong.
+// create creates a topic and returns any error.
 func (n *node) create(name string) error {
 	r, err := n.Change(n.t.Context(), topicNamed(name, 2))
 	if err != nil {
@@ -168,7 +168,7 @@ func (n *node) mustCreate(names ...string) {
 	}
 }
 
-// topics is every topic of the image in force, with the epoch of its first partition.
+// topics returns every published topic, with the leader epoch of its first partition.
 func (n *node) topics() []string {
 	out := []string{}
 	for _, t := range n.Image().Topics() {
@@ -177,7 +177,7 @@ func (n *node) topics() []string {
 	return out
 }
 
-// retryUntil tries again, a while apart, in a bubble of synctest.
+// retryUntil polls until ok returns true. It must run in a synctest bubble.
 func retryUntil(t testing.TB, ok func() bool) {
 	t.Helper()
 	for range 1000 {
@@ -186,7 +186,7 @@ func retryUntil(t testing.TB, ok func() bool) {
 		}
 		<-time.After(100 * time.Millisecond)
 	}
-	t.Fatal("it never happened")
+	t.Fatal("timed out waiting for the condition")
 }
 
 // snapshotOf is the whole image as text.

@@ -20,27 +20,27 @@ import (
 )
 
 const (
-	// electionPatience is how long nobody may lead the metadata before the voters are asked whether they are there. Most
-	// elections are over by then, and one that is not goes on as long as a majority answers.
-	electionPatience = 3 * time.Second
-	// majorityEvery is how often a change that waits looks for that.
-	majorityEvery = 500 * time.Millisecond
+	// electionGracePeriod is how long the metadata log may be leaderless before the voters are probed. Most elections finish
+	// by then, and a longer one is waited for as long as a majority responds.
+	electionGracePeriod = 3 * time.Second
+	// majorityCheckInterval is how often a pending change checks for a lost majority.
+	majorityCheckInterval = 500 * time.Millisecond
 )
 
-// decide is Propose for whoever answers a client: it ends when no majority of the voters is left to decide, and says so.
-func (c *Controller) decide(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
-	ctx, end := context.WithCancelCause(ctx)
-	defer end(nil)
-	go c.watchMajority(ctx, end)
+// proposeForClient is like Propose, but fails with a descriptive error when no majority of the voters is reachable.
+func (c *Controller) proposeForClient(ctx context.Context, cmd metadata.Command) (metadata.Result, error) {
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	go c.watchMajority(ctx, abort)
 	result, err := c.Propose(ctx, cmd)
 	r := c.running.Load()
 	if r == nil || !errors.Is(err, kerr.RequestTimedOut) {
 		return result, err
 	}
-	// The leader was lost on the way. The client hears of it when there is another one to ask, or when there cannot be one.
-	soon, cancel := context.WithTimeout(ctx, 2*electionPatience)
+	// The leader was lost during the request. Delay the error until there is a new leader to retry with, or none is possible.
+	waitCtx, cancel := context.WithTimeout(ctx, 2*electionGracePeriod)
 	defer cancel()
-	for at, _ := r.node.LeaderAddress(); at == "" && !c.o.Dir.Full() && c.pause(soon, seekLeader); at, _ = r.node.LeaderAddress() {
+	for at, _ := r.node.LeaderAddress(); at == "" && !c.o.Dir.Full() && c.sleep(waitCtx, leaderBackoff); at, _ = r.node.LeaderAddress() {
 	}
 	if ctx.Err() != nil {
 		return result, timedOut(ctx)
@@ -48,84 +48,84 @@ func (c *Controller) decide(ctx context.Context, cmd metadata.Command) (metadata
 	return result, err
 }
 
-// watchMajority ends the wait for a change when nobody can lead the metadata.
-func (c *Controller) watchMajority(ctx context.Context, end context.CancelCauseFunc) {
+// watchMajority cancels a pending change when no leader can be elected.
+func (c *Controller) watchMajority(ctx context.Context, abort context.CancelCauseFunc) {
 	for {
 		if r := c.running.Load(); r != nil {
 			at, _ := r.node.LeaderAddress()
-			if at == "" && c.o.Env.Clock.Now().Sub(r.node.LastContact()) > electionPatience {
-				if lost := c.majority(ctx, r); lost != "" {
-					end(metadata.Refuse(kerr.RequestTimedOut, "%s", lost))
+			if at == "" && c.o.Env.Clock.Now().Sub(r.node.LastContact()) > electionGracePeriod {
+				if lost := c.checkMajority(ctx, r); lost != "" {
+					abort(metadata.Refuse(kerr.RequestTimedOut, "%s", lost))
 				}
 			}
 		}
-		if !c.pause(ctx, majorityEvery) {
+		if !c.sleep(ctx, majorityCheckInterval) {
 			return
 		}
 	}
 }
 
-// majority asks the voters of the metadata log whether they are there. Where too few are, it returns what is wrong and what to do.
-func (c *Controller) majority(ctx context.Context, r *running) (lost string) {
+// checkMajority probes the voters. If too few respond, it returns a message with the problem and the fix.
+func (c *Controller) checkMajority(ctx context.Context, r *running) (lost string) {
 	all := r.node.Servers()
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
-	there := map[int32]*atomic.Bool{}
-	var asking sync.WaitGroup
+	reachable := map[int32]*atomic.Bool{}
+	var probes sync.WaitGroup
 	for _, s := range all {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
-		answers := new(atomic.Bool)
-		there[raftnode.NodeOf(s.ID)] = answers
+		responded := new(atomic.Bool)
+		reachable[raftnode.NodeOf(s.ID)] = responded
 		if s.ID == r.node.Self().ID || c.o.Peers == nil {
-			answers.Store(true)
+			responded.Store(true)
 			continue
 		}
-		asking.Go(func() {
+		probes.Go(func() {
 			var other peer.Introduction
 			err := c.o.Peers.Call(ctx, r.node.AddressOf(raftnode.NodeOf(s.ID), string(s.Address)), peer.KeyIntroduce, struct{}{}, &other)
-			answers.Store(err == nil && c.isPeer(&other)) // an empty one has no vote to give
+			responded.Store(err == nil && c.isPeer(&other)) // an empty node cannot vote
 		})
 	}
-	asking.Wait()
-	var answer, silent []int32
-	for _, node := range slices.Sorted(maps.Keys(there)) {
-		if there[node].Load() {
-			answer = append(answer, node)
+	probes.Wait()
+	var responding, silent []int32
+	for _, node := range slices.Sorted(maps.Keys(reachable)) {
+		if reachable[node].Load() {
+			responding = append(responding, node)
 		} else {
 			silent = append(silent, node)
 		}
 	}
-	return lostMajority(answer, silent)
+	return lostMajority(responding, silent)
 }
 
-// lostMajority says what is wrong where the voters that answer are too few, and what to do; else it is empty.
-func lostMajority(answer, silent []int32) string {
-	all := slices.Sorted(slices.Values(slices.Concat(answer, silent)))
-	lack := len(all)/2 + 1 - len(answer)
-	if lack <= 0 {
+// lostMajority describes the problem and the fix if too few voters respond. Otherwise it returns "".
+func lostMajority(responding, silent []int32) string {
+	all := slices.Sorted(slices.Values(slices.Concat(responding, silent)))
+	needed := len(all)/2 + 1 - len(responding)
+	if needed <= 0 {
 		return ""
 	}
-	who := fmt.Sprintf("only brokers %s of %s answer", list(answer, " and "), list(all, ", "))
-	switch len(answer) {
+	status := fmt.Sprintf("only brokers %s of %s respond", joinIDs(responding, " and "), joinIDs(all, ", "))
+	switch len(responding) {
 	case 0:
-		who = fmt.Sprintf("none of the brokers %s answers", list(all, ", "))
+		status = fmt.Sprintf("none of the brokers %s responds", joinIDs(all, ", "))
 	case 1:
-		who = fmt.Sprintf("only broker %d of %s answers", answer[0], list(all, ", "))
+		status = fmt.Sprintf("only broker %d of %s responds", responding[0], joinIDs(all, ", "))
 	}
-	start := fmt.Sprintf("%d of %s", lack, list(silent, " and "))
-	switch lack {
+	start := fmt.Sprintf("%d of %s", needed, joinIDs(silent, " and "))
+	switch needed {
 	case len(silent):
-		start = list(silent, " and ")
+		start = joinIDs(silent, " and ")
 	case 1:
-		start = "one of " + list(silent, " and ")
+		start = "one of " + joinIDs(silent, " and ")
 	}
-	return fmt.Sprintf("no majority of the voters can be reached: %s; start %s, or see why they cannot be reached", who, start)
+	return fmt.Sprintf("no majority of the voters can be reached: %s; start %s, or see why they cannot be reached", status, start)
 }
 
-// list names nodes, with another word before the last one.
-func list(nodes []int32, last string) string {
+// joinIDs formats node ids as a list, with last as the final separator.
+func joinIDs(nodes []int32, last string) string {
 	var b strings.Builder
 	for i, node := range nodes {
 		switch {

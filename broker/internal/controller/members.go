@@ -18,16 +18,16 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 
-// fullQuorum is how many voters a growing cluster gets: three survive the loss of one, and each further one costs every
-// change of the metadata. Nodes beyond that follow the log without a vote.
-const fullQuorum = 3
+// targetVoters is the number of voters in a growing cluster: three survive the loss of one, and each additional voter
+// slows every metadata change. Further nodes replicate the log as non-voters.
+const targetVoters = 3
 
-// freshness is how old the last answer of a node may be that gets a vote.
-const freshness = 2 * time.Second
+// maxPromotionLag is how recently a non-voter must have been caught up to be promoted.
+const maxPromotionLag = 2 * time.Second
 
-// tendVoters keeps the addresses of the nodes right, and gives votes to those that have caught up. Two voters are worse
-// than one, as both are needed: the second and the third get their votes together.
-func (c *Controller) tendVoters(r *running, image *metadata.Image) error {
+// reconcileVoters updates member addresses and promotes non-voters that have caught up. Two voters are less available than
+// one, since both are needed, so the second and third are promoted together.
+func (c *Controller) reconcileVoters(r *running, image *metadata.Image) error {
 	all := r.node.Servers()
 	if len(all) < 2 {
 		return nil
@@ -36,17 +36,17 @@ func (c *Controller) tendVoters(r *running, image *metadata.Image) error {
 	var ready []raft.Server
 	for _, s := range all {
 		if moved, to, ok := nextAddress(r, image, all, s); ok {
-			return r.node.Readdress(moved, to, appendTimeout)
+			return r.node.UpdateAddress(moved, to, appendTimeout)
 		}
 		if s.Suffrage == raft.Voter {
 			voters++
 			continue
 		}
-		if seen := r.node.Contact(s.ID); image.InService(raftnode.NodeOf(s.ID)) && now.Sub(seen.CaughtUp) < freshness {
+		if seen := r.node.Contact(s.ID); image.InService(raftnode.NodeOf(s.ID)) && now.Sub(seen.CaughtUp) < maxPromotionLag {
 			ready = append(ready, s)
 		}
 	}
-	missing := fullQuorum - voters
+	missing := targetVoters - voters
 	if missing <= 0 || len(ready) < missing {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (c *Controller) tendVoters(r *running, image *metadata.Image) error {
 	return nil
 }
 
-// addressOf is where a node is reached now.
+// addressOf returns a member's current address.
 func addressOf(r *running, image *metadata.Image, s raft.Server) raft.ServerAddress {
 	if s.ID == r.node.Self().ID {
 		return r.node.Self().Address
@@ -69,9 +69,9 @@ func addressOf(r *running, image *metadata.Image, s raft.Server) raft.ServerAddr
 	return s.Address
 }
 
-// nextAddress returns the change that brings a node to its present address, if one is due. Raft refuses two nodes at one address,
-// so a node that is still listed there gets a placeholder first, as when two have swapped. If both have registered that address,
-// it belongs to the one that did so last.
+// nextAddress returns the next configuration change needed to move a member to its current address, if any. Raft rejects
+// two members with the same address, so a member still listed there first gets a placeholder, as when two have swapped. If
+// both have registered the address, the later registration wins.
 func nextAddress(r *running, image *metadata.Image, all []raft.Server, s raft.Server) (moved raft.Server, to raft.ServerAddress, ok bool) {
 	want := addressOf(r, image, s)
 	at := slices.IndexFunc(all, func(other raft.Server) bool { return other.Address == want })
@@ -89,17 +89,17 @@ func nextAddress(r *running, image *metadata.Image, all []raft.Server, s raft.Se
 	return holder, raft.ServerAddress("moved-" + holder.ID), !stays // without a port, so it is never dialed
 }
 
-// stay has a node without a leader look at the other members. If it was removed while it was away, it asks for a place again:
-// the others send it nothing before that. If a member has a metadata log of its own, it tells that one so.
-func (c *Controller) stay(ctx context.Context, r *running) error {
-	var told time.Time
-	for c.pause(ctx, time.Second) {
+// rejoinLoop probes the other members while this node has no leader. If the node was removed while it was offline, it asks
+// to rejoin, since the others send it nothing until then. If a member has its own metadata log, it sends that member a claim.
+func (c *Controller) rejoinLoop(ctx context.Context, r *running) error {
+	var lastLog time.Time
+	for c.sleep(ctx, time.Second) {
 		if at, _ := r.node.LeaderAddress(); at != "" || c.o.Peers == nil {
 			continue
 		}
 		for _, s := range r.node.Servers() {
-			if err := c.rejoin(ctx, r, s); err != nil && ctx.Err() == nil && c.o.Env.Clock.Now().Sub(told) > tellEvery {
-				told = c.o.Env.Clock.Now()
+			if err := c.rejoin(ctx, r, s); err != nil && ctx.Err() == nil && c.o.Env.Clock.Now().Sub(lastLog) > waitLogInterval {
+				lastLog = c.o.Env.Clock.Now()
 				c.o.Logger.Warn("another node does not list this one as a member", slog.String("node", string(s.ID)), slog.Any("error", err))
 			}
 		}
@@ -107,7 +107,7 @@ func (c *Controller) stay(ctx context.Context, r *running) error {
 	return nil
 }
 
-// rejoin asks a member for a place, if that one goes on without this node.
+// rejoin asks a member to add this node back, if that member no longer lists it.
 func (c *Controller) rejoin(ctx context.Context, r *running, s raft.Server) error {
 	if s.ID == r.node.Self().ID {
 		return nil
@@ -122,18 +122,18 @@ func (c *Controller) rejoin(ctx context.Context, r *running, s raft.Server) erro
 	case other.Cluster != c.o.ClusterID:
 		err = metadata.Refuse(kerr.InconsistentClusterID, "the node at %s is in cluster %s", address, other.Cluster)
 	case !slices.ContainsFunc(other.Voters, func(v peer.Voter) bool { return v.Node == c.o.NodeID }):
-		err = c.askBack(ctx, r, address)
+		err = c.requestRejoin(ctx, r, address)
 	}
 	if errors.Is(err, kerr.InconsistentClusterID) && s.Suffrage == raft.Voter {
-		r.node.Claim(ctx, s) // without that voter there may never be a leader to do it
+		r.node.Claim(ctx, s) // without that voter, there may never be a leader to send it
 	}
 	return err
 }
 
-func (c *Controller) askBack(ctx context.Context, r *running, at string) error {
+func (c *Controller) requestRejoin(ctx context.Context, r *running, at string) error {
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
-	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Back: true, Level: metadata.Level, Position: c.position(r)}
+	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Rejoin: true, Level: metadata.Level, Position: c.position(r)}
 	err := c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.Joined))
 	if err == nil {
 		r.readmitted.Store(true)
@@ -141,10 +141,10 @@ func (c *Controller) askBack(ctx context.Context, r *running, at string) error {
 	return err
 }
 
-// Admit gives an empty node its place in the cluster. A node that comes back without its disk has forgotten how it voted:
-// it begins as one without a vote.
+// HandleJoin adds a node to the cluster. A node that returns without its disk has forgotten how it voted, so it starts as
+// a non-voter.
 func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined, err error) {
-	r, err := c.leadsAs(j.ForLeader)
+	r, err := c.checkLeaderFor(j.ForLeader)
 	if err == nil {
 		return c.admit(ctx, r, j)
 	}
@@ -159,7 +159,7 @@ func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined
 	return joined, c.o.Peers.Call(ctx, at, peer.KeyJoin, j, &joined)
 }
 
-// admit is Admit on the leader. A node that could not register gets no place either: it could not read the log.
+// admit is HandleJoin on the leader. It rejects a node whose binary is too old to register, since it could not read the log.
 func (c *Controller) admit(ctx context.Context, r *running, j peer.Join) (peer.Joined, error) {
 	image, err := c.currentImage(ctx, r)
 	if err == nil {
@@ -168,16 +168,16 @@ func (c *Controller) admit(ctx context.Context, r *running, j peer.Join) (peer.J
 	if err != nil {
 		return peer.Joined{}, err
 	}
-	// A node that is not listed was removed, or this one was restored from a time before it joined. Then it must keep its log.
+	// An unlisted node was either removed, or this node was restored from before it joined. In the latter case it must keep its log.
 	if follows, err := c.follows(ctx, r, j.Position); err != nil || !follows {
 		return peer.Joined{}, cmp.Or[error](err, metadata.Refuse(kerr.InconsistentClusterID,
 			"broker %d has older metadata than node %d, as after a restore from a backup", c.o.NodeID, j.Node))
 	}
-	return c.place(r, image, j)
+	return c.addMember(r, image, j)
 }
 
-// place makes a node a member without a vote.
-func (c *Controller) place(r *running, image *metadata.Image, j peer.Join) (peer.Joined, error) {
+// addMember adds a node as a non-voter.
+func (c *Controller) addMember(r *running, image *metadata.Image, j peer.Join) (peer.Joined, error) {
 	all := r.node.Servers()
 	chosen := j.Node < 0
 	if chosen {
@@ -188,16 +188,16 @@ func (c *Controller) place(r *running, image *metadata.Image, j peer.Join) (peer
 	b, registered := image.Broker(j.Node)
 	switch {
 	case registered && !b.Fenced && chosen:
-		return peer.Joined{}, metadata.Refuse(kerr.DuplicateBrokerRegistration, "%s is the address of broker %d, which is in service; give this node its own in listeners or advertised.listeners", j.Address, j.Node)
+		return peer.Joined{}, metadata.Refuse(kerr.DuplicateBrokerRegistration, "%s is the address of broker %d, which is running; give this node its own in listeners or advertised.listeners", j.Address, j.Node)
 	case registered && !b.Fenced:
 		return peer.Joined{}, metadata.Refuse(kerr.DuplicateBrokerRegistration, "node.id=%d is in use by the broker at %s; give this node another one", j.Node, b.Peer)
-	case at >= 0 && j.Back:
-		return joined, nil // it has its place and its vote, and will hear of that
+	case at >= 0 && j.Rejoin:
+		return joined, nil // it is still a member with its vote, and the leader will contact it
 	case at >= 0 && !registered:
-		if all[at].Suffrage != raft.Voter { // it asks again; a voter of the bootstrap has no predecessor
+		if all[at].Suffrage != raft.Voter { // a retried join; a bootstrap voter has no predecessor
 			joined.Index = r.node.CommitIndex()
 		}
-		return joined, readdressed(r, all[at], j.Address)
+		return joined, updateAddress(r, all[at], j.Address)
 	case at >= 0:
 		if err := r.node.RemoveServer(raftnode.ID(j.Node), 0, appendTimeout).Error(); err != nil {
 			return peer.Joined{}, proposalError(err)
@@ -211,19 +211,19 @@ func (c *Controller) place(r *running, image *metadata.Image, j peer.Join) (peer
 	return joined, nil
 }
 
-// readdressed sees to the address of a node that has its place already.
-func readdressed(r *running, s raft.Server, to string) error {
+// updateAddress updates the address of an existing member.
+func updateAddress(r *running, s raft.Server, to string) error {
 	if s.Address == raft.ServerAddress(to) {
 		return nil
 	}
-	if err := r.node.Readdress(s, raft.ServerAddress(to), appendTimeout); err != nil {
+	if err := r.node.UpdateAddress(s, raft.ServerAddress(to), appendTimeout); err != nil {
 		return proposalError(err)
 	}
 	return nil
 }
 
-// freeID chooses an id for a node. One that asks again from the same address gets the one that it has there: it did not hear
-// the answer, or its disk was replaced.
+// freeID chooses an id for a node. A node that joins from an existing member's address gets that member's id: either it
+// missed the earlier response, or its disk was replaced.
 func freeID(all []raft.Server, image *metadata.Image, address string) int32 {
 	next := int32(1)
 	for _, s := range all {
@@ -239,14 +239,14 @@ func freeID(all []raft.Server, image *metadata.Image, address string) int32 {
 	return next
 }
 
-// Leads tells whether this node leads the metadata log.
+// IsLeader reports whether this node leads the metadata log.
 func (c *Controller) Leads() bool {
-	_, err := c.leads()
+	_, err := c.checkLeader()
 	return err == nil
 }
 
-// leads returns what runs if this node leads the metadata log, else NOT_CONTROLLER, with what runs.
-func (c *Controller) leads() (*running, error) {
+// checkLeader returns the running state, and NOT_CONTROLLER unless this node leads the metadata log.
+func (c *Controller) checkLeader() (*running, error) {
 	r := c.running.Load()
 	if r == nil || r.node.State() != raft.Leader {
 		return r, fmt.Errorf("this node does not lead the metadata log: %w", kerr.NotController)
@@ -254,21 +254,21 @@ func (c *Controller) leads() (*running, error) {
 	return r, nil
 }
 
-// leadsAs is leads for a request that may be meant for another process.
-func (c *Controller) leadsAs(meant peer.ForLeader) (*running, error) {
-	r, err := c.leads()
-	if err == nil && meant.Leader != "" && meant.Leader != c.name {
+// checkLeaderFor is like checkLeader, but also rejects a request that is addressed to another process.
+func (c *Controller) checkLeaderFor(target peer.ForLeader) (*running, error) {
+	r, err := c.checkLeader()
+	if err == nil && target.Leader != "" && target.Leader != c.incarnation {
 		err = fmt.Errorf("the request is for a leader that was at this address before: %w", kerr.NotController)
 	}
 	return r, err
 }
 
-// lead commits a command as the leader. A broker that is forgotten loses its place in the metadata log as well, and a
-// place that an interrupted removal has left.
-func (c *Controller) lead(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
+// commitAsLeader commits a command on the leader. UnregisterBroker also removes the broker from the Raft configuration,
+// even if an interrupted earlier attempt has already unregistered it.
+func (c *Controller) commitAsLeader(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
 	gone, ok := cmd.(metadata.UnregisterBroker)
 	if ok && gone.ID == c.o.NodeID { // it may be fenced, as with a broken disk
-		return metadata.Result{Err: metadata.Refuse(kerr.InvalidRequest, "broker %d is in service; stop it first", gone.ID)}, nil
+		return metadata.Result{Err: metadata.Refuse(kerr.InvalidRequest, "broker %d is still running; stop it first", gone.ID)}, nil
 	}
 	result, err := c.submit(ctx, r.node, cmd)
 	if !ok || err != nil || result.Err != nil && !errors.Is(result.Err, kerr.BrokerIDNotRegistered) {

@@ -16,9 +16,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Run recovers the metadata, finds its leader or becomes it, registers this node, and serves proposals
-// until ctx ends. It returns nil when ctx ended, and an error when the metadata
-// could not be opened or can no longer be stored.
+// Run recovers the metadata, finds the leader or becomes it, registers this node, and serves proposals until ctx is done.
+// It then returns nil. It returns an error if the metadata cannot be opened or can no longer be stored.
 func (c *Controller) Run(ctx context.Context) (err error) {
 	defer close(c.stopped)
 	failed := make(chan error, 1)
@@ -29,25 +28,25 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, s.Close()) }()
 	o := raftnode.Options{
 		ID: c.o.NodeID, Address: fmt.Sprint("node-", c.o.NodeID), ClusterID: c.o.ClusterID, Clock: c.o.Env.Clock, Logger: c.o.Logger,
-		Incarnation: c.name, Peers: c.o.Peers, Known: c.o.Known, Voters: c.o.Found, Member: c.o.Member, JoinedAt: c.o.JoinedAt,
+		Incarnation: c.incarnation, Peers: c.o.Peers, ConfiguredAddress: c.o.Known, Voters: c.o.Found, Member: c.o.Member, JoinedAt: c.o.JoinedAt,
 	}
-	r := &running{stores: s, machine: newFSM(c.o.Logger, c.grown, failed), unique: make(chan struct{}), callers: env.NewTurn()}
+	r := &running{stores: s, machine: newFSM(c.o.Logger, c.onApplied, failed), unique: make(chan struct{}), checkLock: env.NewTurn()}
 	r.tracker.SessionTimeout = c.o.SessionTimeout
 	if r.stored, err = c.readPosition(); err != nil {
 		return err
 	}
 	if c.o.Addresses != nil {
-		if r.own, err = c.o.Addresses(ctx); err != nil {
+		if r.addresses, err = c.o.Addresses(ctx); err != nil {
 			return unlessDone(ctx, err)
 		}
-		o.Address = r.own[0]
+		o.Address = r.addresses[0]
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	if r.node, err = raftnode.Start(ctx, o, s, r.machine); err != nil {
-		return errors.Join(err, r.machine.stuck) // raft does not say why it could not restore a snapshot
+		return errors.Join(err, r.machine.fatal) // Raft does not report why it failed to restore a snapshot
 	}
 	c.running.Store(r)
-	e := &enforcer{node: c.o.NodeID, fsm: r.machine, logger: c.o.Logger, clock: c.o.Env.Clock, publish: c.publish}
+	e := &publisher{node: c.o.NodeID, fsm: r.machine, logger: c.o.Logger, clock: c.o.Env.Clock, publish: c.publish}
 	e.reconcile = func(ctx context.Context, from, to *metadata.Image) error {
 		if to.Level() > metadata.BaseLevel {
 			s.ExcludeOlderVersions()
@@ -56,9 +55,9 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 	}
 	g.Go(func() error { return c.serve(ctx, r, e) })
 	g.Go(func() error { return c.takeSnapshots(ctx, r.node) })
-	g.Go(func() error { return c.beat(ctx, r) })
-	g.Go(func() error { return c.steer(ctx, r) })
-	g.Go(func() error { return c.stay(ctx, r) })
+	g.Go(func() error { return c.heartbeatLoop(ctx, r) })
+	g.Go(func() error { return c.leaderLoop(ctx, r) })
+	g.Go(func() error { return c.rejoinLoop(ctx, r) })
 	g.Go(func() error { return c.discover(ctx, r) })
 	g.Go(func() error { return c.storePosition(ctx, r) })
 	g.Go(func() error { return c.leaveFork(ctx, r) })
@@ -78,9 +77,9 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 	return g.Wait()
 }
 
-// serve begins this life of the node, and puts the metadata in force from then on.
-func (c *Controller) serve(ctx context.Context, r *running, e *enforcer) error {
-	alone, err := c.alone(r)
+// serve registers this node, and then keeps publishing metadata changes.
+func (c *Controller) serve(ctx context.Context, r *running, e *publisher) error {
+	alone, err := c.standalone(r)
 	if err == nil {
 		err = c.checkSeeds(alone)
 	}
@@ -90,13 +89,13 @@ func (c *Controller) serve(ctx context.Context, r *running, e *enforcer) error {
 	if err == nil {
 		close(r.unique)
 		if alone {
-			err = c.begin(ctx, r)
+			err = c.startStandalone(ctx, r)
 		} else {
-			err = c.meet(ctx, r, e)
+			err = c.startInCluster(ctx, r, e)
 		}
 	}
 	if err == nil {
-		err = e.enforce(ctx)
+		err = e.publishLatest(ctx)
 	}
 	if err != nil || ctx.Err() != nil {
 		return unlessDone(ctx, err)
@@ -105,20 +104,20 @@ func (c *Controller) serve(ctx context.Context, r *running, e *enforcer) error {
 	return e.run(ctx)
 }
 
-// alone tells whether this node is the only voter.
-func (c *Controller) alone(r *running) (bool, error) {
+// standalone reports whether this node is the only member.
+func (c *Controller) standalone(r *running) (bool, error) {
 	servers := r.node.Servers()
-	if len(servers) == 1 && r.stores.Newcomer() { // it has copied only the first entries of its cluster so far
+	if len(servers) == 1 && r.stores.Newcomer() { // so far it has replicated only the first entries of its cluster
 		return false, nil
 	}
 	if len(servers) == 1 && servers[0].ID != r.node.Self().ID { // a node that was removed knows several others
-		return false, fmt.Errorf("the metadata log is that of node %s, and this is node.id=%d; set node.id to what it was, or name another directory in log.dirs", servers[0].ID, c.o.NodeID)
+		return false, fmt.Errorf("the metadata log belongs to node %s, and this is node.id=%d; set node.id to what it was, or name another directory in log.dirs", servers[0].ID, c.o.NodeID)
 	}
 	return len(servers) == 1, nil
 }
 
-// begin makes a sole voter leader and registers it. Where a full disk has no room even for that, it waits.
-func (c *Controller) begin(ctx context.Context, r *running) error {
+// startStandalone elects a sole voter and registers it. If the disk is too full even for that, it waits for space.
+func (c *Controller) startStandalone(ctx context.Context, r *running) error {
 	for {
 		err := r.node.Elect(ctx)
 		if err == nil {
@@ -127,13 +126,13 @@ func (c *Controller) begin(ctx context.Context, r *running) error {
 		if err == nil || !c.o.Dir.Full() {
 			return err
 		}
-		if !c.pause(ctx, time.Second) {
+		if !c.sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}
 }
 
-// unlessDone is err, or nil where err comes from the end of ctx.
+// unlessDone returns err, or nil if ctx is done.
 func unlessDone(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
@@ -141,9 +140,9 @@ func unlessDone(ctx context.Context, err error) error {
 	return nil
 }
 
-// meet brings this node to where the cluster is: it waits for a leader of the metadata log, opens what it holds, and
-// only then is registered. So nobody counts on a broker that still reads its logs.
-func (c *Controller) meet(ctx context.Context, r *running, e *enforcer) error {
+// startInCluster catches up with the metadata log, opens this node's replicas, and only then registers. This way the
+// cluster never relies on a broker that is still recovering its logs.
+func (c *Controller) startInCluster(ctx context.Context, r *running, e *publisher) error {
 	if err := c.catchUp(ctx, r); err != nil {
 		return err
 	}
@@ -152,11 +151,11 @@ func (c *Controller) meet(ctx context.Context, r *running, e *enforcer) error {
 	}
 	for {
 		err := c.register(ctx, r)
-		if later := errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kerr.NotController); !later || ctx.Err() != nil {
+		if retriable := errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kerr.NotController); !retriable || ctx.Err() != nil {
 			return err
 		}
-		c.o.Logger.Warn("this node is not registered yet", slog.Any("error", err)) // a leader without room on its disk, say
-		if !c.pause(ctx, time.Second) {
+		c.o.Logger.Warn("this node is not registered yet", slog.Any("error", err)) // for example, the leader's disk is full
+		if !c.sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}
@@ -164,7 +163,7 @@ func (c *Controller) meet(ctx context.Context, r *running, e *enforcer) error {
 
 var errNoLeader = errors.New("no node leads the metadata log")
 
-// register begins this life of the node in the metadata, and returns once that is applied here.
+// register starts a new broker epoch, and returns once the registration is applied on this node.
 func (c *Controller) register(ctx context.Context, r *running) error {
 	self, err := c.o.Register(ctx)
 	if err != nil {
@@ -187,11 +186,11 @@ func (c *Controller) register(ctx context.Context, r *running) error {
 	}
 	if c.o.Registered != nil {
 		if err := c.o.Registered(ctx, result.Index); err != nil {
-			return fmt.Errorf("note the broker epoch: %w", err)
+			return fmt.Errorf("store the broker epoch: %w", err)
 		}
 	}
-	c.lease.Begin(until)
+	c.lease.Start(until)
 	r.stores.Registered()
-	c.life.Store(result.Index)
-	return c.applied(ctx, r, result.Index)
+	c.brokerEpoch.Store(result.Index)
+	return c.awaitApplied(ctx, r, result.Index)
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 )
 
-func (c *Controller) grown(entries, bytes int) {
+func (c *Controller) onApplied(entries, bytes int) {
 	n, size := c.entries.Add(int64(entries)), c.bytes.Add(int64(bytes))
 	if n < int64(c.o.SnapshotEntries) && size < c.o.SnapshotBytes {
 		return
 	}
 	select {
 	case c.snapshot <- struct{}{}:
-	default: // one is due already
+	default: // one is already due
 	}
 }
 
-// takeSnapshots takes those that are due until ctx ends.
+// takeSnapshots takes snapshots as they become due, until ctx is done.
 func (c *Controller) takeSnapshots(ctx context.Context, node *raftnode.Node) error {
 	select {
 	case <-c.ready:
@@ -46,8 +46,8 @@ func (c *Controller) takeSnapshot(node *raftnode.Node) {
 		c.bytes.Add(-bytes)
 		return
 	}
-	// It stays due: the next change of the metadata asks for it again.
+	// The snapshot stays due, so the next metadata change triggers a retry.
 	if !c.o.Dir.Full() {
-		c.o.Logger.Warn("metadata snapshot was not taken", slog.Any("error", err))
+		c.o.Logger.Warn("failed to take a metadata snapshot", slog.Any("error", err))
 	}
 }

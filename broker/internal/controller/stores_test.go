@@ -27,9 +27,9 @@ func TestSnapshotsReplaceTheLog(t *testing.T) {
 	fs := env.NewMemFS()
 	var indexes []int64
 	for i := range 4 {
-		n := start(t, life{fs: fs, snapshot: 1 << 20})
+		n := start(t, nodeOptions{fs: fs, snapshot: 1 << 20})
 		if got := n.Image().TopicCount(); got != 10*i {
-			t.Fatalf("life %d begins with %d topics", i, got)
+			t.Fatalf("run %d starts with %d topics", i, got)
 		}
 		for j := range 10 {
 			n.mustCreate(fmt.Sprintf("t%d-%d", i, j))
@@ -37,7 +37,7 @@ func TestSnapshotsReplaceTheLog(t *testing.T) {
 		indexes = append(indexes, n.Image().Version())
 		n.snapshotNow()
 		n.close()
-		// The log goes back to the older of two snapshots: either may be lost.
+		// The log is kept from the older of the two snapshots, since either may be lost.
 		want := uint64(1)
 		if i > 0 {
 			want = uint64(indexes[i-1]) + 1
@@ -53,7 +53,7 @@ func TestSnapshotsReplaceTheLog(t *testing.T) {
 
 func TestSnapshotsAreTakenWhenTheyAreDue(t *testing.T) {
 	fs := env.NewMemFS()
-	n := start(t, life{fs: fs, snapshot: 5})
+	n := start(t, nodeOptions{fs: fs, snapshot: 5})
 	defer n.close()
 	for i := 0; len(imageFiles(t, fs)) < 2; i++ {
 		if i > 10_000 {
@@ -63,9 +63,9 @@ func TestSnapshotsAreTakenWhenTheyAreDue(t *testing.T) {
 	}
 }
 
-func TestADamagedSnapshotIsPassedOverForAnOlderOne(t *testing.T) {
+func TestDamagedSnapshotFallsBackToOlderOne(t *testing.T) {
 	fs := env.NewMemFS()
-	n := start(t, life{fs: fs, snapshot: 1 << 20})
+	n := start(t, nodeOptions{fs: fs, snapshot: 1 << 20})
 	for i := range 30 {
 		n.mustCreate(fmt.Sprintf("t%03d", i))
 		if i%10 == 9 {
@@ -78,7 +78,7 @@ func TestADamagedSnapshotIsPassedOverForAnOlderOne(t *testing.T) {
 		t.Fatalf("snapshots %v", files)
 	}
 	damage(t, fs, files[0])
-	n = start(t, life{fs: fs, snapshot: 1 << 20})
+	n = start(t, nodeOptions{fs: fs, snapshot: 1 << 20})
 	if got := n.Image().TopicCount(); got != 30 {
 		t.Fatalf("%d topics", got)
 	}
@@ -89,19 +89,19 @@ func TestADamagedSnapshotIsPassedOverForAnOlderOne(t *testing.T) {
 	}
 }
 
-func TestQuorumStateMustGoWithTheLog(t *testing.T) {
+func TestQuorumStateMustMatchTheLog(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(fs env.FS, name string) error
 	}{
-		"missing": {func(fs env.FS, name string) error { return fs.Remove(name) }},
-		"cut":     {func(fs env.FS, name string) error { return env.WriteFile(fs, name, []byte(`{"for`)) }},
+		"missing":   {func(fs env.FS, name string) error { return fs.Remove(name) }},
+		"truncated": {func(fs env.FS, name string) error { return env.WriteFile(fs, name, []byte(`{"for`)) }},
 		"behind": {func(fs env.FS, name string) error {
 			return env.WriteFile(fs, name, []byte(`{"format":"weir","term":1}`))
 		}},
-		"of later": {func(fs env.FS, name string) error { return env.WriteFile(fs, name, []byte(`{"format":"weir","v":2}`)) }},
+		"later version": {func(fs env.FS, name string) error { return env.WriteFile(fs, name, []byte(`{"format":"weir","v":2}`)) }},
 	} {
 		fs := env.NewMemFS()
-		n := start(t, life{fs: fs})
+		n := start(t, nodeOptions{fs: fs})
 		n.mustCreate("a")
 		n.close()
 		if err := tc.change(fs, filepath.Join(root, raftstore.DirName, "quorum-state")); err != nil {
@@ -113,10 +113,10 @@ func TestQuorumStateMustGoWithTheLog(t *testing.T) {
 	}
 }
 
-// TestADamagedQuorumStateIsNotTakenForKafkas: the advice for that would be another data directory.
-func TestADamagedQuorumStateIsNotTakenForKafkas(t *testing.T) {
+// TestDamagedQuorumStateIsNotMistakenForKafka checks the advice: for Kafka's files, it would be to use another directory.
+func TestDamagedQuorumStateIsNotMistakenForKafka(t *testing.T) {
 	fs := env.NewMemFS()
-	start(t, life{fs: fs}).close()
+	start(t, nodeOptions{fs: fs}).close()
 	if err := env.WriteFile(fs, filepath.Join(root, raftstore.DirName, "quorum-state"), []byte(`{"format":"wair"}`)); err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestADamagedQuorumStateIsNotTakenForKafkas(t *testing.T) {
 	}
 }
 
-// firstIndex opens the stores of a directory that nobody uses, and returns where the log begins.
+// firstIndex opens the stores of an unused directory, and returns the log's first index.
 func firstIndex(t *testing.T, fs env.FS) (uint64, error) {
 	t.Helper()
 	e := env.Real()

@@ -9,9 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Apply returns the image after the log entry at index, and what the entry did.
-// It is total and deterministic: an entry that this binary does not understand gives Result.Err
-// ErrUndecodable, and the image is not to be used.
+// Apply returns the image after the log entry at index, and the entry's result. It is total and deterministic: if this
+// binary does not understand the entry, Result.Err is ErrUndecodable and the image must not be used.
 func Apply(img *Image, index int64, entry []byte) (*Image, Result) {
 	c, err := Decode(entry)
 	if err != nil {
@@ -22,16 +21,15 @@ func Apply(img *Image, index int64, entry []byte) (*Image, Result) {
 	return ApplyCommand(img, index, c)
 }
 
-// ApplyCommand is Apply for a command in hand; on an image and index of the
-// caller's choice it answers what a proposal would do.
+// ApplyCommand is like Apply for a decoded command. Callers also use it as a dry run, to see what a proposal would do.
 func ApplyCommand(img *Image, index int64, c Command) (*Image, Result) {
-	if err := img.CheckLevel(c); err != nil { // a broker may have been rolled back since the proposer looked
+	if err := img.CheckLevel(c); err != nil { // a broker may have been rolled back since the proposer checked
 		next := *img
 		next.version = index
 		return &next, Result{Index: index, Err: err}
 	}
 	next, result := c.apply(img, index)
-	next.noteAnchor(c, index)
+	next.recordAnchor(c, index)
 	next.version = index
 	result.Index = index
 	return next, result
@@ -53,10 +51,10 @@ func (c SetFeatures) apply(img *Image, _ int64) (*Image, Result) {
 		}
 	}
 	next.features = features
-	return &next, Result{Err: next.checkKnown()}
+	return &next, Result{Err: next.checkSupported()}
 }
 
-// each runs f on every item and collects what it says.
+// each calls f for every item and collects the errors.
 func each[T any](items []T, f func(T) error) Result {
 	r := Result{Items: make([]error, len(items))}
 	for n, item := range items {
@@ -75,12 +73,12 @@ func (i *Image) create(n NewTopic) error {
 		return err
 	}
 	if _, taken := i.TopicByID(n.ID); taken || n.ID == (ID{}) {
-		return Refuse(kerr.InvalidRequest, "topic id %s is zero or taken", n.ID)
+		return Refuse(kerr.InvalidRequest, "topic id %s is zero or already in use", n.ID)
 	}
 	if len(n.Assignments) == 0 {
-		return Refuse(kerr.InvalidPartitions, "a topic has at least one partition")
+		return Refuse(kerr.InvalidPartitions, "a topic must have at least one partition")
 	}
-	partitions, err := i.place(n.Assignments)
+	partitions, err := i.newPartitions(n.Assignments)
 	if err != nil {
 		return err
 	}
@@ -92,9 +90,9 @@ func (i *Image) create(n NewTopic) error {
 	return nil
 }
 
-// place turns checked assignments into new partitions: those on brokers in service
-// are in sync, and the first of them leads.
-func (i *Image) place(assignments [][]int32) ([]Partition, error) {
+// newPartitions validates assignments and turns them into partitions. The replicas on unfenced brokers form the ISR, and
+// the first of them is the leader.
+func (i *Image) newPartitions(assignments [][]int32) ([]Partition, error) {
 	partitions := make([]Partition, 0, len(assignments))
 	for _, replicas := range assignments {
 		if err := i.CheckReplicas(replicas); err != nil {
@@ -107,15 +105,14 @@ func (i *Image) place(assignments [][]int32) ([]Partition, error) {
 	return partitions, nil
 }
 
-// CheckReplicas returns a *RefusalError with INVALID_REPLICA_ASSIGNMENT where a
-// partition cannot live on these brokers.
+// CheckReplicas returns a *RefusalError with INVALID_REPLICA_ASSIGNMENT if replicas is not a valid assignment.
 func (i *Image) CheckReplicas(replicas []int32) error {
 	if len(replicas) == 0 {
-		return Refuse(kerr.InvalidReplicaAssignment, "a partition has at least one replica")
+		return Refuse(kerr.InvalidReplicaAssignment, "a partition must have at least one replica")
 	}
 	for n, id := range replicas {
 		if slices.Contains(replicas[:n], id) {
-			return Refuse(kerr.InvalidReplicaAssignment, "broker %d stands twice in one assignment", id)
+			return Refuse(kerr.InvalidReplicaAssignment, "broker %d appears twice in one assignment", id)
 		}
 		if _, ok := i.Broker(id); !ok {
 			return Refuse(kerr.InvalidReplicaAssignment, "broker %d is not registered", id)
@@ -136,7 +133,7 @@ func (c DeleteTopics) apply(img *Image, _ int64) (*Image, Result) {
 		deleted = append(deleted, id)
 		return nil
 	})
-	next.noteDeleted(deleted)
+	next.recordDeleted(deleted)
 	return next, result
 }
 
@@ -151,9 +148,9 @@ func (i *Image) grow(n NewPartitions) error {
 		return Refuse(kerr.UnknownTopicOrPartition, "there is no topic %q", n.Topic)
 	}
 	if int(n.From) != len(t.Partitions) {
-		return Refuse(kerr.InvalidPartitions, "topic %q has %d partitions by now", n.Topic, len(t.Partitions))
+		return Refuse(kerr.InvalidPartitions, "topic %q now has %d partitions", n.Topic, len(t.Partitions))
 	}
-	added, err := i.place(n.Assignments)
+	added, err := i.newPartitions(n.Assignments)
 	if err != nil {
 		return err
 	}
@@ -196,8 +193,7 @@ func (i *Image) configure(c ConfigChange) error {
 	return nil
 }
 
-// ApplyConfig returns the overrides after a change, nil where none is left. The
-// given map stays as it is.
+// ApplyConfig returns the overrides after a change, or nil if none remain. It does not modify the given map.
 func ApplyConfig(overrides map[string]string, c ConfigChange) map[string]string {
 	next := map[string]string{}
 	if !c.Replace {
@@ -223,8 +219,7 @@ func ApplyConfig(overrides map[string]string, c ConfigChange) map[string]string 
 	return next
 }
 
-// changeList adds the words of an Append that the list lacks, or takes away the
-// words of a Subtract.
+// changeList applies an Append or Subtract to a comma-separated list. Append skips items that are already present.
 func changeList(list string, op ConfigOp) string {
 	words := splitList(list)
 	for _, word := range splitList(op.Value) {
@@ -253,7 +248,7 @@ func (c AllocateProducerIDs) apply(img *Image, _ int64) (*Image, Result) {
 	next := *img
 	first := max(img.nextProducer, c.Floor)
 	if first > math.MaxInt64-ProducerIDBlock {
-		return &next, Result{Err: Refuse(kerr.UnknownServerError, "all producer ids are taken")}
+		return &next, Result{Err: Refuse(kerr.UnknownServerError, "producer ids are exhausted")}
 	}
 	next.nextProducer = first + ProducerIDBlock
 	return &next, Result{First: first}

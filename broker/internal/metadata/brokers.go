@@ -6,33 +6,33 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// RegisterBroker begins a life of a broker: it adds the broker or replaces its registration, and raises the leader
-// epoch of every partition that the broker leads, so that what a former life promised is fenced. The broker keeps its
-// place in the in-sync sets unless it may have lost something. One that is registered as fenced leads nothing while
-// others can. The broker epoch is the index of the command. The first registration names the cluster; a broker of
-// another cluster is refused with INCONSISTENT_CLUSTER_ID.
+// RegisterBroker adds a broker or replaces its registration, and starts a new broker epoch, which is the index of the
+// command. It bumps the leader epoch of every partition that the broker leads, which fences its previous incarnation.
+// The broker stays in its ISRs unless it may have lost records. A broker that registers as fenced leads nothing that
+// another broker can lead. The first registration sets the cluster id; a broker with a different cluster id is rejected
+// with INCONSISTENT_CLUSTER_ID.
 type RegisterBroker struct {
 	ClusterID string `json:"cluster_id"`
 	Broker    Broker `json:"broker"`
 	Lost      Lost   `json:"lost,omitzero"`
 }
 
-// Lost tells what a broker may lack of what its former lives had.
+// Lost describes the records that a broker may have lost since its previous run.
 type Lost struct {
-	// Cache is what was not synced of topics in pagecache mode. Default and Internal tell whether the topics that do
-	// not say so themselves are in that mode, and the internal ones.
+	// Cache means that unsynced records of topics in pagecache mode may be lost. Default reports whether topics without a
+	// durability override are in that mode, and Internal whether the internal topics are.
 	Cache    bool `json:"cache,omitempty"`
 	Default  bool `json:"default,omitempty"`
 	Internal bool `json:"internal,omitempty"`
-	// Logs are partitions whose logs were gone.
+	// Logs lists the partitions whose logs are missing entirely.
 	Logs []PartitionID `json:"logs,omitempty"`
-	// Ends are partitions whose logs have lost records that were durable, at their end or with a segment.
+	// Ends lists the partitions whose logs lost durable records, either at the end or with a missing segment.
 	Ends []PartitionID `json:"ends,omitempty"`
-	// Restored says that the data directory is a copy from before the broker's last registration, so that any of its logs
-	// may lack its end. The broker lists them all in Ends as well, for a cluster that does not know this field.
+	// Restored means that the data directory is a copy from before the broker's last registration, so any log may be
+	// missing its tail. The broker also lists all its logs in Ends, for clusters that do not support this field.
 	Restored bool `json:"restored,omitempty"`
-	// Ahead are logs with a later leader epoch than the metadata has, which is then older than they are: a backup has
-	// copied it first. Their partitions go on in an epoch above that.
+	// Ahead lists the logs with a higher leader epoch than the metadata, as when a backup copied the metadata before the
+	// logs. Their partitions continue in an epoch above the log's.
 	Ahead []LogEpoch `json:"ahead,omitempty"`
 }
 
@@ -42,7 +42,7 @@ type LogEpoch struct {
 	Epoch int32 `json:"epoch"`
 }
 
-// For leaves out what some broker of the cluster would ignore: it would compute a different ISR.
+// For drops the fields that some broker in the cluster would ignore, because that broker would compute a different ISR.
 func (l Lost) For(cluster *Image, self int32) Lost {
 	if cluster.Level() < LevelRestored {
 		l.Restored, l.Ahead = false, nil
@@ -53,11 +53,11 @@ func (l Lost) For(cluster *Image, self int32) Lost {
 	return l
 }
 
-// of tells whether the broker may lack records of a partition.
-func (l Lost) of(t *Topic, index int) bool {
+// affects reports whether the broker may be missing records of a partition.
+func (l Lost) affects(t *Topic, index int) bool {
 	mode := t.Configs["weir.durability"]
 	switch {
-	case l.Restored, l.whole(t, index), slices.Contains(l.Ends, PartitionID{t.ID, int32(index)}):
+	case l.Restored, l.wholeLog(t, index), slices.Contains(l.Ends, PartitionID{t.ID, int32(index)}):
 		return true
 	case !l.Cache:
 		return false
@@ -69,24 +69,24 @@ func (l Lost) of(t *Topic, index int) bool {
 	return mode == "pagecache"
 }
 
-// whole tells whether the broker has nothing of a partition.
-func (l Lost) whole(t *Topic, index int) bool {
+// wholeLog reports whether the broker has lost a partition's entire log.
+func (l Lost) wholeLog(t *Topic, index int) bool {
 	return slices.Contains(l.Logs, PartitionID{t.ID, int32(index)})
 }
 
-// FenceBroker takes a broker out of service: it leaves the in-sync sets, and others lead what it led.
+// FenceBroker fences a broker: it leaves the ISRs, and other replicas take over the partitions that it led.
 type FenceBroker struct {
 	ID    int32 `json:"id"`
-	Epoch int64 `json:"epoch"` // of the life that is meant
+	Epoch int64 `json:"epoch"` // the broker epoch to fence
 }
 
-// UnfenceBroker puts a broker into service. It leads what nobody leads for want of it.
+// UnfenceBroker unfences a broker. It becomes the leader of the offline partitions that were waiting for it.
 type UnfenceBroker struct {
 	ID    int32 `json:"id"`
 	Epoch int64 `json:"epoch"`
 }
 
-// UnregisterBroker forgets a broker that is gone for good. Replicas that it holds stay assigned to it.
+// UnregisterBroker removes a broker that is permanently gone. Its replicas stay assigned to it.
 type UnregisterBroker struct {
 	ID int32 `json:"id"`
 }
@@ -102,7 +102,7 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 		return next, Result{Err: Refuse(kerr.InvalidRequest, "broker %d of cluster %q: want an id and a cluster id", c.Broker.ID, c.ClusterID)}
 	}
 	if img.clusterID != "" && img.clusterID != c.ClusterID {
-		return next, Result{Err: Refuse(kerr.InconsistentClusterID, "this is cluster %s, broker %d is of cluster %s", img.clusterID, c.Broker.ID, c.ClusterID)}
+		return next, Result{Err: Refuse(kerr.InconsistentClusterID, "this is cluster %s, broker %d belongs to cluster %s", img.clusterID, c.Broker.ID, c.ClusterID)}
 	}
 	if err := img.CheckBinary(c.Broker.Level); err != nil {
 		return next, Result{Err: err}
@@ -114,47 +114,47 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 	next.brokers = append(next.brokers, b)
 	slices.SortFunc(next.brokers, func(a, b Broker) int { return int(a.ID) - int(b.ID) })
 	for _, log := range c.Lost.Ahead {
-		if t, p, err := next.at(log.Topic, log.Partition); err == nil && p.LeaderEpoch < log.Epoch {
+		if t, p, err := next.lookupPartition(log.Topic, log.Partition); err == nil && p.LeaderEpoch < log.Epoch {
 			p.LeaderEpoch = log.Epoch
-			p.nextLeaderEpoch()
+			p.bumpLeaderEpoch()
 			p.UncleanEpoch = p.LeaderEpoch
-			next.set(t, log.Partition, p)
+			next.setPartition(t, log.Partition, p)
 		}
 	}
-	next.change(func(t *Topic, index int, p *Partition) bool { return c.rejoin(next, t, index, p) })
+	next.updatePartitions(func(t *Topic, index int, p *Partition) bool { return c.rejoin(next, t, index, p) })
 	return next, Result{}
 }
 
 // rejoin applies a registration to one partition, and reports whether that changed it.
 func (c RegisterBroker) rejoin(i *Image, t *Topic, index int, p *Partition) bool {
 	id, former, crash := c.Broker.ID, len(p.FormerISR), p.CrashEpoch
-	lost := c.Lost.of(t, index) && slices.Contains(p.Replicas, id)
+	lost := c.Lost.affects(t, index) && slices.Contains(p.Replicas, id)
 	if lost {
-		i.leave(p, id, c.Lost.whole(t, index) && len(p.Replicas) > 1, c.Lost.Restored)
+		i.leaveISR(p, id, c.Lost.wholeLog(t, index) && len(p.Replicas) > 1, c.Lost.Restored)
 	}
 	if slices.Contains(p.ISR, id) {
-		p.FormerISR = nil // a backup from now on has more than they do
+		p.FormerISR = nil // any backup taken from now on has more records than these replicas
 		if c.Lost.Cache && len(p.Replicas) > 1 {
 			p.CrashEpoch = p.LeaderEpoch + 1
 		}
 	}
 	switch {
-	case i.elect(p, i.unclean(t)):
+	case i.elect(p, i.uncleanEnabled(t)):
 	case p.Leader == id:
-		p.nextLeaderEpoch()
-	case lost: // even where it was not in sync: its leader may have asked to have it there, for what it had before
-		p.nextEpoch()
+		p.bumpLeaderEpoch()
+	case lost: // even if it was not in the ISR: the leader may have a request in flight to add it, based on its old log
+		p.bumpPartitionEpoch()
 	default:
 		return len(p.FormerISR) != former || p.CrashEpoch != crash
 	}
 	return true
 }
 
-// leave takes a broker that has lost records out of the ISR of a partition. The last unfenced member stays, because some
-// replica has to lead and none is known to have more. There are two exceptions. A broker that has nothing of the partition
-// leaves it without a leader. And one that was restored from a copy yields to the replica that left the ISR last: when three
-// brokers are shut down together, one of them is the last in the ISR although all three have everything.
-func (i *Image) leave(p *Partition, id int32, empty, restored bool) {
+// leaveISR removes a broker that has lost records from a partition's ISR. The last unfenced member stays, because some
+// replica has to lead and none is known to have more. There are two exceptions. A broker that has lost the whole log
+// leaves the partition without a leader. And a broker restored from a backup yields to the replica that left the ISR last:
+// when three brokers shut down together, only one remains in the ISR although all three have every record.
+func (i *Image) leaveISR(p *Partition, id int32, empty, restored bool) {
 	others := without(p.ISR, []int32{id})
 	p.FormerISR = keep(p.FormerISR, func(other int32) bool {
 		_, registered := i.Broker(other)
@@ -171,7 +171,7 @@ func (i *Image) leave(p *Partition, id int32, empty, restored bool) {
 	default:
 		p.UncleanEpoch = p.LeaderEpoch + 1
 	}
-	if empty && i.allKnow(LevelEmptied) {
+	if empty && i.allSupport(LevelEmptied) {
 		p.Emptied = append(without(p.Emptied, []int32{id}), id)
 	}
 }
@@ -186,7 +186,7 @@ func (c UnfenceBroker) apply(img *Image, _ int64) (*Image, Result) {
 
 func (i *Image) fence(id int32, epoch int64, fenced bool) (*Image, Result) {
 	next := i.edit()
-	if err := i.checkLife(id, epoch); err != nil {
+	if err := i.checkBrokerEpoch(id, epoch); err != nil {
 		return next, Result{Err: err}
 	}
 	next.brokers = slices.Clone(i.brokers)
@@ -205,14 +205,14 @@ func (c UnregisterBroker) apply(img *Image, _ int64) (*Image, Result) {
 	case !ok:
 		return next, Result{Err: Refuse(kerr.BrokerIDNotRegistered, "broker %d is not registered", c.ID)}
 	case img.InService(c.ID):
-		return next, Result{Err: Refuse(kerr.InvalidRequest, "broker %d is in service; stop it first", c.ID)}
+		return next, Result{Err: Refuse(kerr.InvalidRequest, "broker %d is still running; stop it first", c.ID)}
 	}
 	next.brokers = slices.DeleteFunc(slices.Clone(img.brokers), func(b Broker) bool { return b.ID == c.ID })
 	return next, Result{}
 }
 
-// checkLife refuses what an earlier life of a broker is about, or has sent.
-func (i *Image) checkLife(id int32, epoch int64) error {
+// checkBrokerEpoch rejects a command that comes from, or refers to, an earlier incarnation of a broker.
+func (i *Image) checkBrokerEpoch(id int32, epoch int64) error {
 	b, ok := i.Broker(id)
 	switch {
 	case !ok:
@@ -223,13 +223,13 @@ func (i *Image) checkLife(id int32, epoch int64) error {
 	return nil
 }
 
-// InService tells whether a broker is registered and not fenced.
+// Unfenced reports whether a broker is registered and not fenced.
 func (i *Image) InService(id int32) bool {
 	b, ok := i.Broker(id)
 	return ok && !b.Fenced
 }
 
-// Life is the epoch of a broker in service, 0 of any other.
+// BrokerEpoch returns the epoch of an unfenced broker, or 0 if the broker is fenced or unknown.
 func (i *Image) Life(id int32) int64 {
 	if b, ok := i.Broker(id); ok && !b.Fenced {
 		return b.Epoch
@@ -237,7 +237,7 @@ func (i *Image) Life(id int32) int64 {
 	return 0
 }
 
-// LiveBrokers is how many brokers are in service.
+// LiveBrokers returns the number of unfenced brokers.
 func (i *Image) LiveBrokers() (n int32) {
 	for k := range i.brokers {
 		if !i.brokers[k].Fenced {
@@ -247,11 +247,11 @@ func (i *Image) LiveBrokers() (n int32) {
 	return n
 }
 
-// Unled returns the image in which nobody leads the partitions that a broker holds: how one that begins another life
-// sees them before it is registered. It is a view like Offline.
-func (i *Image) Unled(id int32) *Image {
+// WithoutLeaders returns an image in which the partitions with a replica on the given broker have no leader. A starting
+// broker uses it until it is registered. Like Offline, it returns a read-only view.
+func (i *Image) WithoutLeaders(id int32) *Image {
 	next := i.edit()
-	next.change(func(_ *Topic, _ int, p *Partition) bool {
+	next.updatePartitions(func(_ *Topic, _ int, p *Partition) bool {
 		holds := slices.Contains(p.Replicas, id)
 		if holds {
 			p.Leader = -1

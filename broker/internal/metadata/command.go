@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ErrUndecodable is the result of a log entry that is no command this version
-// understands. A node must not go on behind such an entry: its image would differ from the others'.
+// ErrUndecodable is the result of a log entry that this version does not understand. A node must not continue past such
+// an entry, because its image would differ from those of the other nodes.
 var ErrUndecodable = errors.New("undecodable metadata command")
 
-// RefusalError is a protocol error with a line of its own for people.
+// RefusalError is a Kafka protocol error with a human-readable message.
 type RefusalError struct {
 	Code   *kerr.Error
 	Detail string
@@ -23,30 +23,29 @@ func Refuse(code *kerr.Error, format string, args ...any) *RefusalError {
 	return &RefusalError{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
-// Error returns the line for people.
+// Error returns the human-readable message.
 func (r *RefusalError) Error() string { return r.Detail }
 
 // Unwrap returns the protocol error.
 func (r *RefusalError) Unwrap() error { return r.Code }
 
-// Result is what one command did.
+// Result is the outcome of one command.
 type Result struct {
 	Index int64   // the command's index in the metadata log
-	Err   error   // why the whole command was refused
-	Items []error // one per item of the command, in order; nil where it was done
+	Err   error   // why the whole command was rejected
+	Items []error // one per item of the command, in order; nil on success
 	First int64   // AllocateProducerIDs: the first id of the block
 }
 
-// Command is one change of the cluster. The commands of this package are all
-// there are. They are deterministic: whatever is random or read from a clock is a
-// field that the proposer filled in.
+// Command is one change to the cluster metadata. Only this package implements it. Commands are deterministic: the proposer
+// supplies any random value or timestamp as a field.
 type Command interface {
 	kind() string
 	level() int16 // see level.go
 	apply(img *Image, index int64) (*Image, Result)
 }
 
-// SetFeatures finalizes features at a level; level 0 takes a feature away.
+// SetFeatures finalizes features at a level; level 0 disables a feature.
 type SetFeatures struct {
 	Features map[string]int16 `json:"features"`
 }
@@ -61,12 +60,12 @@ type NewTopic struct {
 	Configs     map[string]string `json:"configs,omitempty"`
 }
 
-// CreateTopics creates topics; each stands for itself.
+// CreateTopics creates topics. Each succeeds or fails independently.
 type CreateTopics struct {
 	Topics []NewTopic `json:"topics"`
 }
 
-// DeleteTopics deletes topics by id; each stands for itself.
+// DeleteTopics deletes topics by id. Each succeeds or fails independently.
 type DeleteTopics struct {
 	IDs []ID `json:"ids"`
 }
@@ -79,12 +78,12 @@ type NewPartitions struct {
 	Assignments [][]int32 `json:"assignments"`
 }
 
-// CreatePartitions adds partitions to topics; each topic stands for itself.
+// CreatePartitions adds partitions to topics. Each topic succeeds or fails independently.
 type CreatePartitions struct {
 	Topics []NewPartitions `json:"topics"`
 }
 
-// Op is what a ConfigOp does to a key.
+// Op is the operation of a ConfigOp.
 type Op int8
 
 // The operations on a config key, with Kafka's numbers.
@@ -112,16 +111,16 @@ type ConfigChange struct {
 	Ops      []ConfigOp `json:"ops"`
 }
 
-// SetConfigs changes overrides; each resource stands for itself.
+// SetConfigs changes config overrides. Each resource succeeds or fails independently.
 type SetConfigs struct {
 	Changes []ConfigChange `json:"changes"`
 }
 
-// AllocateProducerIDs takes the next block of ProducerIDBlock ids.
+// AllocateProducerIDs reserves the next block of ProducerIDBlock ids.
 type AllocateProducerIDs struct {
 	Broker int32 `json:"broker"`
-	// Floor is the least first id: the proposer's clock in microseconds. The counter alone goes back with a restore from a
-	// backup, and partitions would take the records of a new producer for retries of the earlier one with its id.
+	// Floor is the minimum first id: the proposer's clock in microseconds. A restore from backup rewinds the counter, and
+	// partitions would then mistake a new producer's records for retries by the earlier producer with the same id.
 	Floor int64 `json:"floor,omitempty"`
 }
 
@@ -132,11 +131,10 @@ func (CreatePartitions) kind() string    { return "create_partitions" }
 func (SetConfigs) kind() string          { return "set_configs" }
 func (AllocateProducerIDs) kind() string { return "allocate_producer_ids" }
 
-// commandVersion is the layout of every command's data. A reader refuses a
-// version it does not know rather than guess.
+// commandVersion is the format version of all commands. A reader rejects an unknown version rather than guess.
 const commandVersion = 0
 
-// envelope is a command in the log: JSON, so that a dump of the log can be read.
+// envelope is the encoding of a command in the log. It is JSON so that log dumps are readable.
 type envelope struct {
 	Version int             `json:"v"`
 	Kind    string          `json:"kind"`
@@ -169,24 +167,24 @@ func Decode(b []byte) (Command, error) {
 	return nil, fmt.Errorf("%w: kind %q", ErrUndecodable, e.Kind)
 }
 
-// kindOf is a kind of command with what reads its data.
-type kindOf struct {
+// commandDecoder pairs a command kind with its decode function.
+type commandDecoder struct {
 	kind   string
 	decode func(data []byte) (Command, error)
 }
 
-// commands lists every kind there is.
-func commands() []kindOf {
-	return []kindOf{
-		reader[SetFeatures](), reader[CreateTopics](), reader[DeleteTopics](), reader[CreatePartitions](), reader[SetConfigs](),
-		reader[RegisterBroker](), reader[FenceBroker](), reader[UnfenceBroker](), reader[UnregisterBroker](), reader[AllocateProducerIDs](),
-		reader[ChangeInSync](), reader[ElectLeaders](), reader[Reassign](),
+// commands lists the decoders of all command kinds.
+func commands() []commandDecoder {
+	return []commandDecoder{
+		decoderFor[SetFeatures](), decoderFor[CreateTopics](), decoderFor[DeleteTopics](), decoderFor[CreatePartitions](), decoderFor[SetConfigs](),
+		decoderFor[RegisterBroker](), decoderFor[FenceBroker](), decoderFor[UnfenceBroker](), decoderFor[UnregisterBroker](), decoderFor[AllocateProducerIDs](),
+		decoderFor[ChangeInSync](), decoderFor[ElectLeaders](), decoderFor[Reassign](),
 	}
 }
 
-func reader[C Command]() kindOf {
+func decoderFor[C Command]() commandDecoder {
 	var c C
-	return kindOf{c.kind(), decodeAs[C]}
+	return commandDecoder{c.kind(), decodeAs[C]}
 }
 
 func decodeAs[C Command](data []byte) (Command, error) {

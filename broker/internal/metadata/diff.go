@@ -13,16 +13,15 @@ type TopicChange struct {
 	Old, New *Topic
 }
 
-// PartitionChange is one partition whose leader, replicas or in-sync replicas differ, or an epoch of it.
+// PartitionChange is a partition whose leader, replicas, ISR or epochs differ between two images.
 type PartitionChange struct {
 	Topic     *Topic // in the new image
 	Partition int32
 	Old       Partition
 }
 
-// Delta is what differs between two images. A topic that was deleted and created
-// again under its name is in both Deleted and Created; deletions come first.
-// Every other list is in order of topic name, then partition.
+// Delta is the difference between two images. A topic that was deleted and recreated with the same name is in both
+// Deleted and Created; apply deletions first. Every other list is sorted by topic name, then partition.
 type Delta struct {
 	Deleted      []*Topic // in the old image
 	Created      []*Topic
@@ -33,8 +32,8 @@ type Delta struct {
 	Configs      []Resource // brokers whose overrides differ, sorted by name
 }
 
-// Diff compares two images; nil stands for the empty one. Where one came from the
-// other it looks at the topics that changed on the way, else at all.
+// Diff compares two images; nil means the empty image. If to derives from from, it compares only the topics that changed
+// in between. Otherwise it compares all topics.
 func Diff(from, to *Image) Delta {
 	if from == nil {
 		from = Empty()
@@ -44,7 +43,7 @@ func Diff(from, to *Image) Delta {
 	}
 	var d Delta
 	if names, known := to.touchedSince(from); known {
-		d.topics(from.some(names), to.some(names))
+		d.topics(from.topicsNamed(names), to.topicsNamed(names))
 	} else {
 		d.topics(from.topics.Values(), to.topics.Values())
 	}
@@ -96,7 +95,7 @@ func (d *Delta) topic(from, to *Topic) {
 	}
 	for n := range min(len(from.Partitions), len(to.Partitions)) {
 		before, after := &from.Partitions[n], &to.Partitions[n]
-		// Each change of the replicas comes with a partition epoch of its own.
+		// Every change to the replicas or the ISR bumps the partition epoch.
 		if before.Leader != after.Leader || before.LeaderEpoch != after.LeaderEpoch || before.PartitionEpoch != after.PartitionEpoch ||
 			before.CrashEpoch != after.CrashEpoch {
 			d.Changed = append(d.Changed, PartitionChange{Topic: to, Partition: int32(n), Old: *before})

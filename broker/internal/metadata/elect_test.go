@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// TestWhomAnUncleanElectionTakes: broker 1 is the last in sync, and goes. Broker 2 stands before broker 3 among the replicas.
-func TestWhomAnUncleanElectionTakes(t *testing.T) {
+// TestUncleanElectionCandidate fences broker 1, the last ISR member. Broker 2 precedes broker 3 in the replica list.
+func TestUncleanElectionCandidate(t *testing.T) {
 	for name, c := range map[string]struct {
 		emptied, caughtUp, added, alone bool
 		older                           int16 // by how many levels

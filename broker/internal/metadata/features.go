@@ -6,13 +6,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Feature is a feature of the cluster (KIP-584) and the levels of it that this
-// program supports; level 0 is the feature not in force. A feature whose server
-// side is not served must not be one: clients act on it.
+// Feature is a cluster feature (KIP-584) and the range of levels that this binary supports; level 0 means disabled.
+// Clients act on advertised features, so a feature must not be listed unless its server side is implemented.
 type Feature struct {
 	Name     string
 	Min, Max int16
-	Level    int16 // that the cluster needs before the feature can be above 0
+	Level    int16 // the cluster level required to enable the feature
 }
 
 // The names of features, as Kafka's tools spell them.
@@ -22,13 +21,12 @@ const (
 	WeirVersion        = "weir.version"        // the level of the cluster; see level.go
 )
 
-// Features are the features that this program supports. A new cluster has all of
-// them at their highest level.
+// Features returns the features that this binary supports. A new cluster has all of them at their highest level.
 func Features() []Feature {
 	return []Feature{{MetadataVersion, 7, 30, BaseLevel}, {TransactionVersion, 0, 2, BaseLevel}, {WeirVersion, 0, Level, BaseLevel}}
 }
 
-// NewFeatures is the command that puts the features of a new cluster in force.
+// NewFeatures returns the command that enables the features of a new cluster.
 func NewFeatures() SetFeatures {
 	c := SetFeatures{Features: map[string]int16{}}
 	for _, f := range Features() {
@@ -37,19 +35,18 @@ func NewFeatures() SetFeatures {
 	return c
 }
 
-// FeatureChange says how a level may move.
+// FeatureChange is the upgrade type of a feature update.
 type FeatureChange int8
 
-// The changes that UpdateFeatures asks for, with Kafka's numbers. No change loses
-// anything here, so that an unsafe downgrade is as good as a safe one.
+// The upgrade types of UpdateFeatures, with Kafka's numbers. No downgrade loses data in Weir, so unsafe and safe
+// downgrades are equivalent.
 const (
 	Upgrade         FeatureChange = 1
 	SafeDowngrade   FeatureChange = 2
 	UnsafeDowngrade FeatureChange = 3
 )
 
-// CheckFeature returns a *RefusalError with INVALID_UPDATE_VERSION where a feature
-// may not be brought to a level.
+// CheckFeature returns a *RefusalError with INVALID_UPDATE_VERSION if a feature cannot be set to a level.
 func (i *Image) CheckFeature(name string, level int16, change FeatureChange) error {
 	refuse := func(why string) error {
 		return Refuse(kerr.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", level, name, why)
@@ -66,11 +63,11 @@ func (i *Image) CheckFeature(name string, level int16, change FeatureChange) err
 	case level < Features()[at].Min || level > Features()[at].Max:
 		return refuse("This broker does not support the version.")
 	case level < now && change == Upgrade:
-		return refuse("Lowering a version takes a downgrade.")
+		return refuse("Lowering a version requires a downgrade.")
 	case level > now && change != Upgrade:
-		return refuse("Raising a version takes an upgrade.")
+		return refuse("Raising a version requires an upgrade.")
 	case level < now && name == MetadataVersion:
-		return refuse("The metadata version is never lowered.")
+		return refuse("The metadata version cannot be lowered.")
 	}
 	return i.CheckLevel(SetFeatures{Features: map[string]int16{name: level}})
 }

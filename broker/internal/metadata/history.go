@@ -2,34 +2,36 @@ package metadata
 
 import "slices"
 
-// Raft assumes that no voter forgets. When voters are restored from a backup and form a majority, the log goes on from an
-// earlier point, and uses the same indexes, terms and leader epochs again for other things. Neither raft nor replication
-// can see that on a broker that has the lost part.
+// Raft assumes that voters never lose their logs. When voters restored from a backup form a majority, the log continues
+// from an earlier point and reuses indexes, terms and leader epochs for different entries. Neither Raft nor replication
+// can detect this on a broker that still has the discarded entries.
 //
-// So an image remembers its last anchors: the commands with which a restored cluster must begin, which are the empty one of a
-// starting broker, a fence or a registration. A broker remembers its Position. If that lies in the lost part, then either an
-// anchor of the new history comes before it that the broker does not have, or the first anchor has skipped its index.
+// So an image remembers its most recent anchors. These are the commands with which a restored cluster must start: the
+// no-op of a starting broker, a fence or a registration. Each broker stores its Position. If that position is in the
+// discarded part, then either the new history has an earlier anchor that the broker lacks, or its first anchor skipped
+// the position's index.
 //
-// A checksum over all commands would be simpler, but an older version drops what it does not know from its snapshots, and
-// brokers would then disagree about one history. A list that is dropped only finds fewer forks. No command depends on it.
+// A checksum over all commands would be simpler, but an older version drops unknown fields from its snapshots, and brokers
+// with the same history would then disagree. Dropping the list only means that fewer forks are detected. No command
+// depends on it.
 
-// keptAnchors is how many anchors an image remembers.
-const keptAnchors = 1000
+// maxAnchors is how many anchors an image remembers.
+const maxAnchors = 1000
 
-// Anchor names one command in one history.
+// Anchor identifies one command in one history.
 type Anchor struct {
 	Index       int64 `json:"index"`
 	Previous    int64 `json:"previous"`             // the index of the command before it
-	Incarnation ID    `json:"incarnation,omitzero"` // of a registration, which makes it unique
+	Incarnation ID    `json:"incarnation,omitzero"` // set for a registration, which makes the anchor unique
 }
 
-// Position names an image and the history that led to it.
+// Position identifies an image and the history that led to it.
 type Position struct {
 	Version int64  `json:"version"`
-	Last    Anchor `json:"last,omitzero"` // the last one up to Version; zero where that is not known
+	Last    Anchor `json:"last,omitzero"` // the last anchor up to Version; zero if unknown
 }
 
-// Position returns that of the image.
+// Position returns the image's position.
 func (i *Image) Position() Position {
 	p := Position{Version: i.version}
 	if n := len(i.anchors); n > 0 {
@@ -38,7 +40,7 @@ func (i *Image) Position() Position {
 	return p
 }
 
-// Follows reports whether the image may have come from the one at a position. False is certain.
+// Follows reports whether the image may descend from the image at p. A false result is definite; a true one is not.
 func (i *Image) Follows(p Position) bool {
 	for _, a := range slices.Backward(i.anchors) {
 		switch {
@@ -48,11 +50,11 @@ func (i *Image) Follows(p Position) bool {
 			return p.Version <= i.version && (p.Last == a || p.Last == Anchor{})
 		}
 	}
-	return p.Version <= i.version // it is older than all that are remembered
+	return p.Version <= i.version // p is older than all remembered anchors
 }
 
-// noteAnchor remembers a command if it is an anchor. The image is the one that the command has made, with the old version.
-func (i *Image) noteAnchor(c Command, index int64) {
+// recordAnchor records c if it is an anchor. The image is the result of c, but still has the previous version.
+func (i *Image) recordAnchor(c Command, index int64) {
 	a := Anchor{Index: index, Previous: i.version}
 	switch c := c.(type) {
 	case RegisterBroker:
@@ -61,5 +63,5 @@ func (i *Image) noteAnchor(c Command, index int64) {
 	default:
 		return
 	}
-	i.anchors = append(slices.Clip(i.anchors[max(0, len(i.anchors)-keptAnchors+1):]), a)
+	i.anchors = append(slices.Clip(i.anchors[max(0, len(i.anchors)-maxAnchors+1):]), a)
 }

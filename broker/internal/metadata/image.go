@@ -1,8 +1,6 @@
-// Package metadata is the cluster as an immutable value: topics, brokers,
-// configs, features and producer ids. A change is a Command; Apply turns an
-// image and a command into the next image and never touches the old one, so an
-// image may be read from any goroutine without a lock. The package is pure: it
-// decides what a command changes and acts on nothing.
+// Package metadata models the cluster as an immutable value: topics, brokers, configs, features and producer ids. A change
+// is a Command. Apply turns an image and a command into the next image and never modifies the old one, so an image may be
+// read from any goroutine without a lock. The package is pure: it computes state and has no side effects.
 package metadata
 
 import (
@@ -15,17 +13,16 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// ID is a topic id, directory id or incarnation id. Its text is Kafka's: 22
-// characters of unpadded URL-safe base64.
+// ID is a topic id, directory id or incarnation id. Its text form is Kafka's: 22 characters of unpadded URL-safe base64.
 type ID [16]byte
 
-// String returns Kafka's text of the id.
+// String returns the id in Kafka's text form.
 func (id ID) String() string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// MarshalText writes Kafka's text of the id.
+// MarshalText encodes the id in Kafka's text form.
 func (id ID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
-// UnmarshalText reads Kafka's text of an id.
+// UnmarshalText parses Kafka's text form of an id.
 func (id *ID) UnmarshalText(text []byte) error {
 	raw, err := base64.RawURLEncoding.DecodeString(string(text))
 	if err != nil {
@@ -44,26 +41,26 @@ const ProducerIDBlock = 1000
 // Partition is one partition of a topic. Its slices are shared between images
 // and must not be modified.
 type Partition struct {
-	Leader         int32   `json:"leader"` // -1 while nobody serves it
+	Leader         int32   `json:"leader"` // -1 if the partition is offline
 	LeaderEpoch    int32   `json:"leader_epoch"`
 	PartitionEpoch int32   `json:"partition_epoch"`
 	Replicas       []int32 `json:"replicas"`
 	ISR            []int32 `json:"isr"`
-	// Adding and Removing are the replicas that a reassignment under way brings and takes away.
+	// Adding and Removing are the replicas that an ongoing reassignment adds and removes.
 	Adding   []int32 `json:"adding,omitempty"`
 	Removing []int32 `json:"removing,omitempty"`
 	// Emptied are the replicas that have lost their whole log, and have not been in sync since.
 	Emptied []int32 `json:"emptied,omitempty"`
-	// FormerISR are the replicas that have left the ISR with all their records since its members last registered, the
-	// latest first. Each has more than an older copy of a member's directory can have.
+	// FormerISR lists the replicas that left the ISR with their logs intact since its members last registered, most recent
+	// first. Each has more records than an older backup of a member's directory can have.
 	FormerISR []int32 `json:"former_isr,omitempty"`
-	// MinISR is that of the reassignment under way.
+	// MinISR is the Reassignment.MinISR of the ongoing reassignment.
 	MinISR int32 `json:"min_isr,omitempty"`
-	// UncleanEpoch is the latest leader epoch whose leader may have begun without committed records, 0 for none. Followers
-	// keep a copy of what they truncate of earlier epochs. No command depends on it, so it needs no level.
+	// UncleanEpoch is the latest leader epoch whose leader may have been missing committed records, or 0. Followers keep a
+	// copy of any records from earlier epochs that they truncate. No command depends on it, so it needs no level.
 	UncleanEpoch int32 `json:"unclean_epoch,omitempty"`
-	// CrashEpoch is the same for the latest broker that came back from a crash and stayed in the ISR. It has lost nothing, unless its
-	// directory was replaced by a copy from the same run, which nothing shows.
+	// CrashEpoch is like UncleanEpoch, for the latest broker that restarted after a crash and stayed in the ISR. That broker
+	// lost nothing, unless its directory was replaced with a copy from the same run, which cannot be detected.
 	CrashEpoch int32 `json:"crash_epoch,omitempty"`
 }
 
@@ -92,14 +89,13 @@ type Broker struct {
 	Incarnation ID         `json:"incarnation"`
 	Directory   ID         `json:"directory"`
 	Endpoints   []Endpoint `json:"endpoints"`
-	Fenced      bool       `json:"fenced,omitempty"` // not in service: it leads nothing
+	Fenced      bool       `json:"fenced,omitempty"` // a fenced broker leads no partitions
 	Peer        string     `json:"peer,omitempty"`   // host:port at which other brokers reach it
-	// Level is that of its binary; see level.go. It is sent no request of a higher level.
+	// Level is the highest level that the broker's binary supports; see level.go. It is sent no request above that level.
 	Level int16 `json:"level,omitempty"`
 }
 
-// Endpoint returns the address of a listener, and false where the broker has none
-// of that name.
+// Endpoint returns the address of the named listener, or false if the broker has no such listener.
 func (b *Broker) Endpoint(listener string) (Endpoint, bool) {
 	i := slices.IndexFunc(b.Endpoints, func(e Endpoint) bool { return e.Listener == listener })
 	if i < 0 {
@@ -108,7 +104,7 @@ func (b *Broker) Endpoint(listener string) (Endpoint, bool) {
 	return b.Endpoints[i], true
 }
 
-// ResourceType says what a config override belongs to, with Kafka's numbers.
+// ResourceType is the type of a config resource, with Kafka's numbers.
 type ResourceType int8
 
 // The types of resources that have configs.
@@ -117,8 +113,8 @@ const (
 	BrokerResource ResourceType = 4
 )
 
-// Resource names what a config override belongs to: a topic by its name, a broker
-// by its decimal id, all brokers by the empty name.
+// Resource identifies the owner of config overrides: a topic by name, a broker by decimal id, or all brokers by the
+// empty name.
 type Resource struct {
 	Type ResourceType `json:"type"`
 	Name string       `json:"name"`
@@ -130,31 +126,31 @@ type TopicPartition struct {
 	Partition int32
 }
 
-// Image is the cluster after one entry of the metadata log. It is immutable and
-// shares what did not change with the image it came from.
+// Image is the cluster metadata as of one entry in the metadata log. It is immutable and shares unchanged data with the
+// previous image.
 type Image struct {
-	clusterID    string
-	version      int64
-	nextProducer int64
-	features     map[string]int16
-	brokers      []Broker // sorted by id
-	configs      map[Resource]map[string]string
-	topics       *btree.Map[string, *Topic]
-	ids          *btree.Map[string, *Topic]
-	looseNames   *btree.Map[string, string] // name with every '.' as '_', to the name
-	deleted      []ID                       // of topics, the oldest first
-	anchors      []Anchor                   // the oldest first
-	partitions   int
-	last         *touched
-	fresh        *Topic // nobody else has this one yet, while a command is applied
+	clusterID     string
+	version       int64
+	nextProducer  int64
+	features      map[string]int16
+	brokers       []Broker // sorted by id
+	configs       map[Resource]map[string]string
+	topics        *btree.Map[string, *Topic]
+	ids           *btree.Map[string, *Topic]
+	collisionKeys *btree.Map[string, string] // maps a name with every '.' replaced by '_' to the real name
+	deleted       []ID                       // deleted topic ids, oldest first
+	anchors       []Anchor                   // the oldest first
+	partitions    int
+	last          *touched
+	fresh         *Topic // a topic not yet shared with other images; the current command may modify it in place
 }
 
-// Empty returns the image of a cluster that knows nothing yet.
+// Empty returns an empty image.
 func Empty() *Image {
 	return &Image{
-		topics:     &btree.Map[string, *Topic]{},
-		ids:        &btree.Map[string, *Topic]{},
-		looseNames: &btree.Map[string, string]{},
+		topics:        &btree.Map[string, *Topic]{},
+		ids:           &btree.Map[string, *Topic]{},
+		collisionKeys: &btree.Map[string, string]{},
 	}
 }
 
@@ -191,11 +187,10 @@ func (i *Image) Partition(topic string, index int32) (*Partition, bool) {
 // TopicByID returns the topic of that id.
 func (i *Image) TopicByID(id ID) (*Topic, bool) { return i.ids.Get(string(id[:])) }
 
-// Topics returns every topic sorted by name, in a slice of the caller's own.
+// Topics returns a new slice of all topics, sorted by name.
 func (i *Image) Topics() []*Topic { return i.topics.Values() }
 
-// TopicsFrom walks the topics in order of name, from the first that is not before
-// name.
+// TopicsFrom iterates over the topics in name order, starting at the first name that is not less than name.
 func (i *Image) TopicsFrom(name string) iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
 		i.topics.Ascend(name, func(_ string, t *Topic) bool { return yield(t) })
@@ -208,7 +203,7 @@ func (i *Image) TopicCount() int { return i.topics.Len() }
 // PartitionCount returns how many partitions all topics have together.
 func (i *Image) PartitionCount() int { return i.partitions }
 
-// CountPartitions returns how many partitions f is true of. It looks at all.
+// CountPartitions scans all partitions and returns how many satisfy f.
 func (i *Image) CountPartitions(f func(p *Partition) bool) (n int) {
 	i.topics.Scan(func(_ string, t *Topic) bool {
 		for at := range t.Partitions {
@@ -221,7 +216,7 @@ func (i *Image) CountPartitions(f func(p *Partition) bool) (n int) {
 	return n
 }
 
-// Unused reports whether the cluster has no topic, no configuration, and has given out no producer id.
+// Unused reports whether the cluster has no topics or configs, and has allocated no producer ids.
 func (i *Image) Unused() bool {
 	return i.topics.Len() == 0 && len(i.configs) == 0 && i.nextProducer == 0
 }
@@ -229,8 +224,7 @@ func (i *Image) Unused() bool {
 // Features returns the finalized features; the caller must not modify them.
 func (i *Image) Features() map[string]int16 { return i.features }
 
-// Config returns the overrides of a resource, never the defaults; nil where there
-// are none. The caller must not modify them.
+// Config returns a resource's overrides without defaults, or nil if there are none. The caller must not modify them.
 func (i *Image) Config(r Resource) map[string]string {
 	if r.Type == TopicResource {
 		if t, ok := i.topics.Get(r.Name); ok {
@@ -241,9 +235,9 @@ func (i *Image) Config(r Resource) map[string]string {
 	return i.configs[r]
 }
 
-// Offline returns the image in which nobody leads the given partitions: how a
-// node shows partitions that it could not open. It is a view for readers; no
-// command may be applied to it, nor to the image while the view is made: copies leave marks in what they are made of.
+// Offline returns an image in which the given partitions have no leader. A node uses it to publish partitions that it
+// could not open. The result is a read-only view: no command may be applied to it. Nor may one be applied to i during the
+// call, because copying a B-tree writes to the original.
 func (i *Image) Offline(down map[TopicPartition]bool) *Image {
 	if len(down) == 0 {
 		return i
@@ -277,11 +271,11 @@ func compareTopicPartition(a, b TopicPartition) int {
 func (i *Image) edit() *Image {
 	next := *i
 	next.fresh = nil
-	next.topics, next.ids, next.looseNames = i.topics.Copy(), i.ids.Copy(), i.looseNames.Copy()
+	next.topics, next.ids, next.collisionKeys = i.topics.Copy(), i.ids.Copy(), i.collisionKeys.Copy()
 	return &next
 }
 
-// put adds or replaces a topic of an image made by edit.
+// put adds or replaces a topic in an image returned by edit.
 func (i *Image) put(t *Topic) {
 	if old, ok := i.topics.Get(t.Name); ok {
 		i.drop(old)
@@ -289,15 +283,15 @@ func (i *Image) put(t *Topic) {
 	i.touch(t.Name)
 	i.topics.Set(t.Name, t)
 	i.ids.Set(string(t.ID[:]), t)
-	i.looseNames.Set(looseName(t.Name), t.Name)
+	i.collisionKeys.Set(collisionKey(t.Name), t.Name)
 	i.partitions += len(t.Partitions)
 }
 
-// drop removes a topic of an image made by edit.
+// drop removes a topic from an image returned by edit.
 func (i *Image) drop(t *Topic) {
 	i.touch(t.Name)
 	i.topics.Delete(t.Name)
 	i.ids.Delete(string(t.ID[:]))
-	i.looseNames.Delete(looseName(t.Name))
+	i.collisionKeys.Delete(collisionKey(t.Name))
 	i.partitions -= len(t.Partitions)
 }

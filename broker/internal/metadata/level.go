@@ -10,39 +10,39 @@ import (
 )
 
 // Every broker computes the metadata from the same log, so all must give each entry the same meaning. A level is a set of
-// commands, fields and rules. A broker registers with the highest level that its binary knows. The cluster has a level of
+// commands, fields and rules. A broker registers with the highest level that its binary supports. The cluster has a level of
 // its own, the feature weir.version, which an operator raises once every broker supports it, and which is never lowered.
 //
 // The invariant: the log holds no entry above the cluster's level, and no broker below that level can register. So until
-// the level is raised, any broker can go back to its older binary. Raising the level by itself with the last upgraded
-// broker would save the operator a command, but would end that choice unannounced.
+// the level is raised, any broker can roll back to its older binary. Raising it automatically when the last broker is
+// upgraded would save the operator a command, but would remove that option without warning.
 //
 // To add a command, or a field or rule that changes what an entry does: add a level below, return it from the command's
-// level method or ask Image.Level in the rule, and have proposers leave the new part out while the cluster is below it.
+// level method or check Image.Level in the rule, and have proposers omit the new part while the cluster is below it.
 
-// The levels, each with what it has added.
+// The levels, and what each one added.
 const (
-	// LevelLostEnds has Lost.Ends, and the request with which a leader has its followers delete records.
+	// LevelLostEnds added Lost.Ends, and the request with which a leader makes its followers delete records.
 	LevelLostEnds = 2
-	// LevelEmptied has Partition.Emptied. Levels up to this one are older than weir.version: a cluster has them as long
-	// as all its brokers do.
+	// LevelEmptied added Partition.Emptied. Levels up to this one predate weir.version: a cluster has them as long as all
+	// its brokers do.
 	LevelEmptied = 3
-	// LevelRestored has weir.version itself, Lost.Restored, Lost.Ahead, Partition.FormerISR, Reassignment.MinISR and
+	// LevelRestored added weir.version itself, Lost.Restored, Lost.Ahead, Partition.FormerISR, Reassignment.MinISR and
 	// AllocateProducerIDs.Floor, and a new leader epoch when a replica is removed; between brokers, the producer checkpoint and
 	// the purged offset of a log.
 	LevelRestored = 4
 
-	// Level is that of this binary.
+	// Level is the highest level that this binary supports.
 	Level = LevelRestored
-	// BaseLevel is that of a cluster whose weir.version was never raised.
+	// BaseLevel is the level of a cluster whose weir.version was never raised.
 	BaseLevel = LevelEmptied
 )
 
 // Level is the level of the cluster.
 func (i *Image) Level() int16 { return max(i.features[WeirVersion], BaseLevel) }
 
-// below returns the brokers that do not know a level.
-func (i *Image) below(level int16) (ids []string) {
+// brokersBelow returns the ids of the brokers that do not support a level.
+func (i *Image) brokersBelow(level int16) (ids []string) {
 	for _, b := range i.brokers {
 		if b.Level < level {
 			ids = append(ids, strconv.Itoa(int(b.ID)))
@@ -51,17 +51,17 @@ func (i *Image) below(level int16) (ids []string) {
 	return ids
 }
 
-// allKnow reports whether every broker knows a level. It is for the levels up to BaseLevel, whose entries keep their meaning.
-func (i *Image) allKnow(level int16) bool {
+// allSupport reports whether every broker supports a level. Use it only for levels up to BaseLevel, whose rules are frozen.
+func (i *Image) allSupport(level int16) bool {
 	return !slices.ContainsFunc(i.brokers, func(b Broker) bool { return b.Level < level })
 }
 
-// CheckLevel refuses a command that some broker would not understand, now or after a rollback. Proposers call it, so that
+// CheckLevel rejects a command that some broker would not understand, now or after a rollback. Proposers call it, so that
 // such a command never gets into the log.
 func (i *Image) CheckLevel(c Command) error {
 	if set, ok := c.(SetFeatures); ok {
 		if level, ok := set.Features[WeirVersion]; ok {
-			return i.checkRaise(level)
+			return i.checkUpgrade(level)
 		}
 	}
 	level := c.level()
@@ -69,13 +69,13 @@ func (i *Image) CheckLevel(c Command) error {
 		return nil
 	}
 	fix := "run weir cluster upgrade"
-	if old := i.below(level); len(old) > 0 {
+	if old := i.brokersBelow(level); len(old) > 0 {
 		fix = fmt.Sprintf("upgrade broker %s, then %s", strings.Join(old, ", "), fix)
 	}
 	return Refuse(kerr.UnsupportedVersion, "%s needs %s %d, and the cluster has %d; %s", c.kind(), WeirVersion, level, i.Level(), fix)
 }
 
-// CheckBinary refuses a broker whose binary has a lower level than the cluster was raised to.
+// CheckBinary rejects a broker whose binary is below the cluster's level.
 func (i *Image) CheckBinary(level int16) error {
 	if raised := i.features[WeirVersion]; level < raised {
 		return Refuse(kerr.UnsupportedVersion, "the cluster has %s %d, and the binary of this broker supports up to %d; "+
@@ -84,24 +84,24 @@ func (i *Image) CheckBinary(level int16) error {
 	return nil
 }
 
-// checkRaise refuses a level that the cluster cannot be given.
-func (i *Image) checkRaise(level int16) error {
+// checkUpgrade returns an error if the cluster cannot be set to a level.
+func (i *Image) checkUpgrade(level int16) error {
 	if now := i.features[WeirVersion]; level < now {
 		return Refuse(kerr.InvalidUpdateVersion, "%s is %d, and is never lowered", WeirVersion, now)
 	}
-	if old := i.below(level); len(old) > 0 {
+	if old := i.brokersBelow(level); len(old) > 0 {
 		return Refuse(kerr.InvalidUpdateVersion, "broker %s does not support %s %d; restart it with the new version of Weir first, "+
-			"or run weir cluster remove if it is gone for good", strings.Join(old, ", "), WeirVersion, level)
+			"or run weir cluster remove if it is permanently gone", strings.Join(old, ", "), WeirVersion, level)
 	}
 	if at := slices.IndexFunc(i.brokers, func(b Broker) bool { return b.Fenced }); at >= 0 && level > i.features[WeirVersion] {
 		return Refuse(kerr.InvalidUpdateVersion, "broker %d is down, and may come back with an older version; start it first, "+
-			"or run weir cluster remove if it is gone for good", i.brokers[at].ID)
+			"or run weir cluster remove if it is permanently gone", i.brokers[at].ID)
 	}
 	return nil
 }
 
-// checkKnown returns an error that wraps ErrUndecodable where the cluster has a level that this binary does not know.
-func (i *Image) checkKnown() error {
+// checkSupported returns an error that wraps ErrUndecodable if this binary does not support the cluster's level.
+func (i *Image) checkSupported() error {
 	if i.Level() > Level {
 		return fmt.Errorf("%w: the cluster has %s %d, and this version of Weir supports up to %d", ErrUndecodable, WeirVersion, i.Level(), Level)
 	}

@@ -19,7 +19,7 @@ type cluster struct {
 
 var topicT = metadata.ID{1}
 
-// newCluster has a broker of each given level, with ids from 1.
+// newCluster returns a cluster with one broker for each given level, with ids from 1.
 func newCluster(t *testing.T, levels ...int16) *cluster {
 	c := &cluster{t, metadata.Empty()}
 	for i, level := range levels {
@@ -28,7 +28,7 @@ func newCluster(t *testing.T, levels ...int16) *cluster {
 	return c
 }
 
-// upgraded has four brokers, the level of this binary, and t on the given replicas.
+// upgraded returns a cluster of four brokers at this binary's level, with topic t on the given replicas.
 func upgraded(t *testing.T, replicas ...int32) *cluster {
 	c := newCluster(t, metadata.Level, metadata.Level, metadata.Level, metadata.Level)
 	c.must(metadata.NewFeatures())
@@ -44,7 +44,7 @@ func raise(level int16) metadata.SetFeatures {
 	return metadata.SetFeatures{Features: map[string]int16{metadata.WeirVersion: level}}
 }
 
-// try applies a command. The image goes through a snapshot, so that a field which that forgets is noticed.
+// try applies a command. It round-trips the image through a snapshot, to catch fields that snapshots omit.
 func (c *cluster) try(cmd metadata.Command) error {
 	c.Helper()
 	img, r := metadata.ApplyCommand(c.img, c.img.Version()+1, cmd)
@@ -94,7 +94,7 @@ func (c *cluster) setISR(isr ...int32) {
 	c.must(metadata.ChangeInSync{Broker: p.Leader, Epoch: c.img.Life(p.Leader), Partitions: []metadata.InSync{want}})
 }
 
-func TestTheLevelOfAClusterFollowsAllItsBrokers(t *testing.T) {
+func TestClusterLevelRequiresAllBrokers(t *testing.T) {
 	c := newCluster(t, metadata.Level, metadata.BaseLevel, metadata.Level)
 	restored := registration(1, metadata.Level, metadata.Lost{Restored: true})
 	c.refuses(restored, kerr.UnsupportedVersion, "upgrade broker 2, then run weir cluster upgrade")
@@ -121,11 +121,11 @@ func TestTheLevelOfAClusterFollowsAllItsBrokers(t *testing.T) {
 	}
 }
 
-func TestALevelAboveThatOfTheBinaryIsNotUnderstood(t *testing.T) {
+func TestUnsupportedLevelIsUndecodable(t *testing.T) {
 	newCluster(t, metadata.Level+1).refuses(raise(metadata.Level+1), metadata.ErrUndecodable, "supports up to")
 }
 
-func TestARestoredDirectoryIsToldInWordsThatAllBrokersKnow(t *testing.T) {
+func TestRestoredFallsBackToEndsBeforeUpgrade(t *testing.T) {
 	lost := metadata.Lost{Restored: true, Ends: []metadata.PartitionID{{Topic: topicT}}}
 	if l := lost.For(newCluster(t, metadata.Level).img, 1); l.Restored || len(l.Ends) != 1 {
 		t.Errorf("before the level is raised: %+v", l)
@@ -135,7 +135,7 @@ func TestARestoredDirectoryIsToldInWordsThatAllBrokersKnow(t *testing.T) {
 	}
 }
 
-func TestARestoredBrokerYieldsToAReplicaWithMore(t *testing.T) {
+func TestRestoredBrokerYieldsToNewerReplica(t *testing.T) {
 	restore := func(c *cluster, id int32) { c.must(registration(id, metadata.Level, metadata.Lost{Restored: true})) }
 	for name, tc := range map[string]struct {
 		before  func(c *cluster)
@@ -176,14 +176,14 @@ func move(minISR int32, to ...int32) metadata.Reassign {
 	return metadata.Reassign{Partitions: []metadata.Reassignment{{Topic: topicT, Replicas: to, MinISR: minISR}}}
 }
 
-func TestAReassignmentLeavesEnoughCopies(t *testing.T) {
+func TestReassignmentKeepsEnoughInSyncReplicas(t *testing.T) {
 	for name, tc := range map[string]struct {
 		isr        []int32 // of the replicas 1, 2, 3
 		move       metadata.Reassign
-		waits, end []int32 // an ISR with which it waits, and one with which it ends
+		waits, end []int32 // an ISR with which the reassignment waits, and one with which it completes
 	}{
 		"fewer replicas wait for all that stay": {[]int32{1, 2}, move(1, 1, 3), []int32{1, 2}, []int32{1, 2, 3}},
-		"one that is out of sync is a copy too": {[]int32{1}, move(2, 1, 2), []int32{1}, []int32{1, 2}},
+		"an out-of-sync replica is waited for":  {[]int32{1}, move(2, 1, 2), []int32{1}, []int32{1, 2}},
 		"a replacement waits for the minimum":   {[]int32{1}, move(2, 4, 2, 3), []int32{1, 4}, []int32{1, 4, 2}},
 		"and for no more than that":             {[]int32{1, 2}, move(2, 1, 3, 4), []int32{1, 2}, []int32{1, 2, 4}},
 		"the minimum is at most all replicas":   {[]int32{1, 2, 3}, move(5, 1, 2, 4), []int32{1, 3, 4}, []int32{1, 2, 4}},
@@ -194,17 +194,17 @@ func TestAReassignmentLeavesEnoughCopies(t *testing.T) {
 			c.setISR(tc.isr...)
 			c.must(tc.move)
 			if c.setISR(tc.waits...); len(c.partition().Removing) == 0 {
-				t.Fatalf("it has ended with %+v", c.partition())
+				t.Fatalf("the reassignment completed with %+v", c.partition())
 			}
 			c.setISR(tc.end...)
 			if p := c.partition(); !slices.Equal(p.Replicas, tc.move.Partitions[0].Replicas) || p.MinISR != 0 {
-				t.Errorf("it has not ended: %+v", p)
+				t.Errorf("the reassignment did not complete: %+v", p)
 			}
 		})
 	}
 }
 
-func TestTheRemovalOfAReplicaBeginsALeaderEpoch(t *testing.T) {
+func TestRemovingAReplicaBumpsLeaderEpoch(t *testing.T) {
 	c := upgraded(t, 1, 2, 3)
 	for _, step := range []struct {
 		what  string
@@ -212,11 +212,11 @@ func TestTheRemovalOfAReplicaBeginsALeaderEpoch(t *testing.T) {
 		epoch int32
 	}{
 		{"another order", func() { c.must(move(2, 1, 3, 2)) }, 0},
-		{"a follower less", func() { c.must(move(2, 1, 2)) }, 1},
-		{"a replica more", func() { c.must(move(2, 1, 2, 3)) }, 1},
+		{"removing a follower", func() { c.must(move(2, 1, 2)) }, 1},
+		{"adding a replica", func() { c.must(move(2, 1, 2, 3)) }, 1},
 		{"its cancellation", func() { c.must(move(2)) }, 2},
 		{"a replacement", func() { c.must(move(2, 1, 4)) }, 2},
-		{"its end", func() { c.setISR(1, 2, 4) }, 3},
+		{"its completion", func() { c.setISR(1, 2, 4) }, 3},
 		{"the removal of the leader", func() { c.must(move(2, 4)) }, 4},
 	} {
 		if step.do(); c.partition().LeaderEpoch != step.epoch {
@@ -231,7 +231,7 @@ func TestTheRemovalOfAReplicaBeginsALeaderEpoch(t *testing.T) {
 	}
 }
 
-func TestACancellationLeavesEnoughCopies(t *testing.T) {
+func TestCancellationKeepsEnoughInSyncReplicas(t *testing.T) {
 	c := upgraded(t, 1, 2)
 	c.must(move(2, 3, 4))
 	c.setISR(1, 3)
@@ -240,7 +240,7 @@ func TestACancellationLeavesEnoughCopies(t *testing.T) {
 	c.must(move(2))
 }
 
-func TestOnlyADeletionShowsThatATopicWasDeleted(t *testing.T) {
+func TestWasDeletedIgnoresUnknownIDs(t *testing.T) {
 	c := upgraded(t, 1)
 	unknown := metadata.ID{2}
 	c.refuses(metadata.DeleteTopics{IDs: []metadata.ID{topicT, unknown}}, kerr.UnknownTopicID, "no topic")
@@ -249,7 +249,7 @@ func TestOnlyADeletionShowsThatATopicWasDeleted(t *testing.T) {
 	}
 }
 
-func TestAPartitionGoesOnAboveTheEpochOfItsLogs(t *testing.T) {
+func TestLeaderEpochIsRaisedAboveLogEpoch(t *testing.T) {
 	c := upgraded(t, 1, 2)
 	c.must(registration(2, metadata.Level, metadata.Lost{Ahead: []metadata.LogEpoch{{PartitionID: metadata.PartitionID{Topic: topicT}, Epoch: 7}}}))
 	if p := c.partition(); p.Leader != 1 || p.LeaderEpoch != 8 || p.UncleanEpoch != 8 {
@@ -257,7 +257,7 @@ func TestAPartitionGoesOnAboveTheEpochOfItsLogs(t *testing.T) {
 	}
 }
 
-func TestAnImageKnowsItsOwnHistory(t *testing.T) {
+func TestFollowsDetectsForks(t *testing.T) {
 	register := func(c *cluster, incarnation byte) {
 		cmd := registration(1, metadata.Level, metadata.Lost{})
 		cmd.Broker.Incarnation = metadata.ID{incarnation}
@@ -272,14 +272,14 @@ func TestAnImageKnowsItsOwnHistory(t *testing.T) {
 		t.Error("it follows an image that is ahead of it")
 	}
 	if elected, _ := metadata.ApplyCommand(restored.img, changed.Version+2, metadata.SetFeatures{}); elected.Follows(changed) {
-		t.Error("it follows a command at an index that an election has taken here")
+		t.Error("it follows a command at an index that an election used in this history")
 	}
 	register(restored, 2)
 	register(restored, 3)
 	if !restored.img.Follows(backup) || !original.img.Follows(changed) || !restored.img.Follows(metadata.Position{}) {
-		t.Error("an image does not know its past")
+		t.Error("an image does not follow its own history")
 	}
 	if restored.img.Follows(changed) || restored.img.Follows(original.img.Position()) {
-		t.Error("an image takes another history for its own")
+		t.Error("an image follows a different history")
 	}
 }

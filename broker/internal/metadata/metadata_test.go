@@ -126,7 +126,7 @@ func showDelta(d metadata.Delta) string {
 	return b.String()
 }
 
-// commands draws commands over a few names, so that they meet.
+// commands generates commands over a small set of names, so that they interact.
 func commands() *rapid.Generator[metadata.Command] {
 	name := rapid.SampledFrom([]string{"a", "b", "a.b", "a_b", "__consumer_offsets", "", "x y"})
 	id := rapid.Custom(func(t *rapid.T) metadata.ID { return metadata.ID{byte(rapid.IntRange(0, 6).Draw(t, "id"))} })
@@ -169,7 +169,7 @@ func commands() *rapid.Generator[metadata.Command] {
 	})
 }
 
-// entries draws a log of commands and, now and then, garbage.
+// entries generates a log of commands, some of them corrupted.
 func entries(t *rapid.T) [][]byte {
 	log := [][]byte{}
 	for _, c := range rapid.SliceOfN(commands(), 0, 25).Draw(t, "log") {
@@ -252,8 +252,7 @@ func TestOldImagesNeverChange(t *testing.T) {
 	})
 }
 
-// applyDelta changes topics as a delta says, from nothing but the delta and the
-// old topics.
+// applyDelta updates topics using only the delta and the old topics.
 func applyDelta(topics map[string]metadata.Topic, d metadata.Delta) {
 	for _, t := range d.Deleted {
 		delete(topics, t.Name)
@@ -304,15 +303,15 @@ func TestADiffAppliedToTheOldImageGivesTheNew(t *testing.T) {
 		for _, name := range []string{"", "a", "b", "a.b", "a_b", "x y"} {
 			r := metadata.Resource{Type: metadata.BrokerResource, Name: name}
 			if slices.Contains(d.Configs, r) == maps.Equal(from.Config(r), to.Config(r)) {
-				t.Fatalf("configs of broker %q: told %v", name, d.Configs)
+				t.Fatalf("configs of broker %q: diff reports %v", name, d.Configs)
 			}
 		}
 	})
 }
 
-// TestADiffOfRelatedImagesIsThatOfStrangers: images that came from one another are compared by what
-// changed on the way, others by everything.
-func TestADiffOfRelatedImagesIsThatOfStrangers(t *testing.T) {
+// TestIncrementalDiffMatchesFullDiff checks that related images, which are compared incrementally, give the same delta as
+// unrelated ones, which are compared in full.
+func TestIncrementalDiffMatchesFullDiff(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		log := entries(t)
 		cut := rapid.IntRange(0, len(log)).Draw(t, "cut")
@@ -324,19 +323,19 @@ func TestADiffOfRelatedImagesIsThatOfStrangers(t *testing.T) {
 				down[metadata.TopicPartition{Topic: topic.Name}] = true
 			}
 		}
-		stranger, err := metadata.Restore([]byte(bytesOf(t, to)))
+		unrelated, err := metadata.Restore([]byte(bytesOf(t, to)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, from := range []*metadata.Image{from, from.Offline(down)} {
-			if diff := cmp.Diff(showDelta(metadata.Diff(from, stranger)), showDelta(metadata.Diff(from, to))); diff != "" {
+			if diff := cmp.Diff(showDelta(metadata.Diff(from, unrelated)), showDelta(metadata.Diff(from, to))); diff != "" {
 				t.Fatal(diff)
 			}
 		}
 	})
 }
 
-// TestManyChangesBetweenTwoImages: more than an image remembers one by one.
+// TestManyChangesBetweenTwoImages makes more changes than the touched list holds.
 func TestManyChangesBetweenTwoImages(t *testing.T) {
 	from := bigImage(t, 900)
 	to := from
@@ -346,7 +345,7 @@ func TestManyChangesBetweenTwoImages(t *testing.T) {
 		to, _ = metadata.ApplyCommand(to, int64(i)+3, c)
 	}
 	if n := len(metadata.Diff(from, to).Reconfigured); n != 700 {
-		t.Errorf("%d topics are told to differ, want 700", n)
+		t.Errorf("%d topics are reported as changed, want 700", n)
 	}
 }
 
@@ -378,14 +377,14 @@ func FuzzRestore(f *testing.F) {
 func TestRestoreRefusesWhatSnapshotNeverWrites(t *testing.T) {
 	topic := `{"name":"a","id":"AQAAAAAAAAAAAAAAAAAAAA","partitions":[{"leader":1}]}`
 	for name, data := range map[string]string{
-		"no JSON":               `{`,
-		"a later version":       `{"v":1}`,
-		"a null topic":          `{"v":0,"topics":[null]}`,
-		"a topic without parts": `{"v":0,"topics":[{"name":"a","id":"AQAAAAAAAAAAAAAAAAAAAA"}]}`,
-		"a topic twice":         `{"v":0,"topics":[` + topic + `,` + topic + `]}`,
-		"brokers out of order":  `{"v":0,"brokers":[{"id":2},{"id":1}]}`,
-		"an id too short":       `{"v":0,"topics":[{"name":"a","id":"AQ"}]}`,
-		"an id of other bytes":  `{"v":0,"topics":[{"name":"a","id":"!!!"}]}`,
+		"bad JSON":                   `{`,
+		"a later version":            `{"v":1}`,
+		"a null topic":               `{"v":0,"topics":[null]}`,
+		"a topic without partitions": `{"v":0,"topics":[{"name":"a","id":"AQAAAAAAAAAAAAAAAAAAAA"}]}`,
+		"a topic twice":              `{"v":0,"topics":[` + topic + `,` + topic + `]}`,
+		"brokers out of order":       `{"v":0,"brokers":[{"id":2},{"id":1}]}`,
+		"an id too short":            `{"v":0,"topics":[{"name":"a","id":"AQ"}]}`,
+		"an id that is not base64":   `{"v":0,"topics":[{"name":"a","id":"!!!"}]}`,
 	} {
 		if _, err := metadata.Restore([]byte(data)); !errors.Is(err, metadata.ErrSnapshot) {
 			t.Errorf("%s: %v", name, err)
@@ -410,7 +409,7 @@ func TestAnOfflineViewHasNoLeaderAndLeavesTheImageAlone(t *testing.T) {
 		t.Fatal("the view shows another leader by id")
 	}
 	if img.Offline(nil) != img {
-		t.Fatal("nothing offline is another image")
+		t.Fatal("Offline(nil) returned a different image")
 	}
 }
 
@@ -451,7 +450,7 @@ func BenchmarkChangeOneOfTenThousand(b *testing.B) {
 	}
 }
 
-func TestPlaceGoesRoundTheBrokers(t *testing.T) {
+func TestPlaceIsRoundRobin(t *testing.T) {
 	img := metadata.Empty()
 	for id := range int32(3) {
 		img, _ = metadata.ApplyCommand(img, int64(id), metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: id + 1}})
@@ -477,18 +476,18 @@ func TestPlaceGoesRoundTheBrokers(t *testing.T) {
 	}
 }
 
-// TestPlaceTakesBrokersThatAreAway only where there are too few others, and never to lead.
-func TestPlaceTakesBrokersThatAreAway(t *testing.T) {
+// TestPlaceUsesFencedBrokers checks that they are used only if there are too few others, and never as leaders.
+func TestPlaceUsesFencedBrokers(t *testing.T) {
 	img := metadata.Empty()
 	for id := range int32(4) {
 		img, _ = metadata.ApplyCommand(img, int64(id), metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: id + 1}})
 	}
 	for factor, want := range map[int32][][]int32{2: {{3, 4}, {4, 3}}, 3: {{3, 4, 1}, {4, 3, 2}}, 4: {{3, 4, 1, 2}, {4, 3, 2, 1}}} {
-		away := img
+		fenced := img
 		for id := range int32(2) {
-			away, _ = metadata.ApplyCommand(away, 9, metadata.FenceBroker{ID: id + 1, Epoch: int64(id)})
+			fenced, _ = metadata.ApplyCommand(fenced, 9, metadata.FenceBroker{ID: id + 1, Epoch: int64(id)})
 		}
-		if got, err := away.Place(2, factor, 0); err != nil || !cmp.Equal(got, want) {
+		if got, err := fenced.Place(2, factor, 0); err != nil || !cmp.Equal(got, want) {
 			t.Errorf("%d replicas: %v, %v", factor, got, err)
 		}
 	}
@@ -508,7 +507,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-func TestTheListOfBrokersAnswersByID(t *testing.T) {
+func TestBrokerLookup(t *testing.T) {
 	img := bigImage(t, 1)
 	if b, ok := img.Broker(1); !ok || b.Epoch != 1 {
 		t.Fatal("broker 1 is not there")
@@ -528,9 +527,9 @@ func TestTheListOfBrokersAnswersByID(t *testing.T) {
 	}
 }
 
-// TestManyPartitionsOfATopicAreChangedAtOnce, as when a broker has caught up. A copy of the topic for each of them would keep
-// the metadata busy for seconds.
-func TestManyPartitionsOfATopicAreChangedAtOnce(t *testing.T) {
+// TestBulkISRChangeCopiesTopicOnce changes many partitions, as when a broker has caught up. Copying the topic for each
+// partition would block metadata updates for seconds.
+func TestBulkISRChangeCopiesTopicOnce(t *testing.T) {
 	img := metadata.Empty()
 	for id := range int32(2) {
 		img, _ = metadata.ApplyCommand(img, int64(id)+1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: id}})
@@ -542,11 +541,11 @@ func TestManyPartitionsOfATopicAreChangedAtOnce(t *testing.T) {
 	for i := range int32(all) {
 		change.Partitions = append(change.Partitions, metadata.InSync{Topic: metadata.ID{1}, Partition: i, ISR: []int32{0}})
 	}
-	var begun, done runtime.MemStats
-	runtime.ReadMemStats(&begun)
+	var memBefore, done runtime.MemStats
+	runtime.ReadMemStats(&memBefore)
 	after, _ := metadata.ApplyCommand(before, 4, change)
-	if runtime.ReadMemStats(&done); done.TotalAlloc-begun.TotalAlloc > 50<<20 {
-		t.Errorf("%d bytes were allocated for %d partitions", done.TotalAlloc-begun.TotalAlloc, all)
+	if runtime.ReadMemStats(&done); done.TotalAlloc-memBefore.TotalAlloc > 50<<20 {
+		t.Errorf("%d bytes were allocated for %d partitions", done.TotalAlloc-memBefore.TotalAlloc, all)
 	}
 	behind := func(p *metadata.Partition) bool { return len(p.ISR) < 2 }
 	if old, now := before.CountPartitions(behind), after.CountPartitions(behind); old != 0 || now != all {
@@ -554,17 +553,17 @@ func TestManyPartitionsOfATopicAreChangedAtOnce(t *testing.T) {
 	}
 }
 
-// TestBrokersOfTwoVersionsAgreeOnWhatIsLost: an older one would ignore the ends, and keep the replicas in sync.
-func TestBrokersOfTwoVersionsAgreeOnWhatIsLost(t *testing.T) {
+// TestLostOmitsEndsForOlderBrokers covers mixed versions: an older broker would ignore Ends and keep the replicas in the ISR.
+func TestLostOmitsEndsForOlderBrokers(t *testing.T) {
 	lost := metadata.Lost{Cache: true, Ends: []metadata.PartitionID{{Partition: 1}}}
 	img := metadata.Empty()
-	for id, level := range []int16{1, 2, 2} { // broker 0 registered itself with its former version
+	for id, level := range []int16{1, 2, 2} { // broker 0 last registered with its previous version
 		img, _ = metadata.ApplyCommand(img, int64(id)+1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: int32(id), Level: level}})
 	}
 	if all := lost.For(img, 0); len(all.Ends) != 1 {
-		t.Errorf("among brokers that know ends: %+v", all)
+		t.Errorf("among brokers that support Ends: %+v", all)
 	}
 	if all := lost.For(img, 1); len(all.Ends) != 0 || !all.Cache {
-		t.Errorf("beside an older broker: %+v", all)
+		t.Errorf("with an older broker: %+v", all)
 	}
 }

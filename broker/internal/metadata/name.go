@@ -6,21 +6,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// The topics that the cluster keeps for itself.
+// The names of the internal topics.
 const (
 	ConsumerOffsets  = "__consumer_offsets"
 	TransactionState = "__transaction_state"
-	// ClusterMetadata is the folder of the metadata log; no image has it as a topic.
+	// ClusterMetadata names the directory of the metadata log. It is never a topic in an image.
 	ClusterMetadata = "__cluster_metadata"
 )
 
 const maxNameLength = 249
 
-// IsInternal says whether a topic of that name belongs to the cluster.
+// IsInternal reports whether name is an internal topic.
 func IsInternal(name string) bool { return name == ConsumerOffsets || name == TransactionState }
 
-// CheckName returns a *RefusalError with INVALID_TOPIC_EXCEPTION where no topic may be
-// called name.
+// CheckName returns a *RefusalError with INVALID_TOPIC_EXCEPTION if name is not a valid topic name.
 func CheckName(name string) error {
 	switch {
 	case name == "":
@@ -42,24 +41,21 @@ func nameByte(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
 }
 
-// looseName is the name under which two topics would share a metric: Kafka's
-// meters write '.' as '_'.
-func looseName(name string) string { return strings.ReplaceAll(name, ".", "_") }
+// collisionKey returns the key under which two topic names collide: Kafka's metric names replace '.' with '_'.
+func collisionKey(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
-// checkFree refuses a name that is taken, or that differs from a taken one only
-// in '.' and '_'.
+// checkFree rejects a name that is in use, or that differs from an existing name only in '.' and '_'.
 func (i *Image) checkFree(name string) error {
 	if _, ok := i.topics.Get(name); ok {
 		return Refuse(kerr.TopicAlreadyExists, "topic %q already exists", name)
 	}
-	if other, ok := i.looseNames.Get(looseName(name)); ok {
+	if other, ok := i.collisionKeys.Get(collisionKey(name)); ok {
 		return Refuse(kerr.InvalidTopicException, "topic name %q collides with topic %q", name, other)
 	}
 	return nil
 }
 
-// CheckNew returns the *RefusalError a topic of that name would get from the image,
-// before anything is proposed.
+// CheckNew returns a *RefusalError if no topic with this name can be created, so that callers can check before proposing.
 func (i *Image) CheckNew(name string) error {
 	if err := CheckName(name); err != nil {
 		return err

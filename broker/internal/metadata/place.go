@@ -6,33 +6,32 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Place spreads the replicas of new partitions over the brokers in service: the
-// leaders go round from broker number start on, the followers take the next
-// brokers in turn. Where these are too few, brokers that are away get replicas too, and catch up when they are back.
-// It returns a *RefusalError with INVALID_REPLICATION_FACTOR where there are not enough brokers.
+// Place assigns the replicas of new partitions to the unfenced brokers. Leaders are assigned round-robin from position
+// start, and followers go to the subsequent brokers. If there are too few unfenced brokers, fenced ones get replicas too,
+// and catch up when they return. It returns a *RefusalError with INVALID_REPLICATION_FACTOR if there are not enough brokers.
 func (i *Image) Place(partitions, factor int32, start uint32) ([][]int32, error) {
-	var here, away []int32
+	var unfenced, fenced []int32
 	for _, b := range i.brokers {
 		if b.Fenced {
-			away = append(away, b.ID)
+			fenced = append(fenced, b.ID)
 		} else {
-			here = append(here, b.ID)
+			unfenced = append(unfenced, b.ID)
 		}
 	}
-	if factor <= 0 || int(factor) > len(i.brokers) || len(here) == 0 {
+	if factor <= 0 || int(factor) > len(i.brokers) || len(unfenced) == 0 {
 		return nil, Refuse(kerr.InvalidReplicationFactor,
-			"replication factor %d cannot be met: there are %d brokers, %d of them in service", factor, len(i.brokers), len(here))
+			"replication factor %d cannot be met: there are %d brokers, %d of them online", factor, len(i.brokers), len(unfenced))
 	}
 	if partitions <= 0 {
-		return nil, Refuse(kerr.InvalidPartitions, "number of partitions %d is not above zero", partitions)
+		return nil, Refuse(kerr.InvalidPartitions, "number of partitions %d must be greater than zero", partitions)
 	}
 	out := make([][]int32, partitions)
 	for p := range out {
 		replicas := make([]int32, factor)
 		for r := range replicas {
-			from, at := here, r
-			if r >= len(here) {
-				from, at = away, r-len(here)
+			from, at := unfenced, r
+			if r >= len(unfenced) {
+				from, at = fenced, r-len(unfenced)
 			}
 			replicas[r] = from[(int(start%uint32(len(from)))+p+at)%len(from)]
 		}
@@ -41,8 +40,8 @@ func (i *Image) Place(partitions, factor int32, start uint32) ([][]int32, error)
 	return out, nil
 }
 
-// Widen returns, for a topic with fewer replicas than wanted, where its partitions are to be: they keep their replicas, and
-// new ones come to the next brokers in service. nil says that there is nothing to do, or that replicas are on their way.
+// IncreaseReplication returns the reassignments that raise a topic's replication factor. Partitions keep their replicas
+// and get new ones on the next unfenced brokers. It returns nil if there is nothing to do or replicas are already being added.
 func (i *Image) Widen(t *Topic, factor int32) []Reassignment {
 	factor = min(factor, i.LiveBrokers())
 	var all []Reassignment

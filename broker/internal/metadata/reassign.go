@@ -6,18 +6,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Reassignment is where the replicas of one partition are to be. Without Replicas it takes back one that is under way.
+// Reassignment is the target replica list of one partition. Without Replicas, it cancels the ongoing reassignment.
 type Reassignment struct {
 	Topic     ID      `json:"topic"`
 	Partition int32   `json:"partition"`
 	Replicas  []int32 `json:"replicas,omitempty"`
-	// MinISR is the topic's min.insync.replicas, which the image does not know where a broker's file sets it. Without it,
-	// as below LevelRestored, only the new replicas are waited for.
+	// MinISR is the topic's min.insync.replicas, which the image does not have if it is set in a broker's config file. If it
+	// is zero, as below LevelRestored, the reassignment waits only for the new replicas.
 	MinISR int32 `json:"min_isr,omitempty"`
 }
 
-// Reassign moves partitions to other brokers; each stands for itself. The new replicas are added first. The old ones go
-// when all new ones are in sync, and enough copies remain without them.
+// Reassign moves partitions to other brokers. Each succeeds or fails independently. The new replicas are added first. The
+// old ones are removed once all new ones are in the ISR and enough in-sync replicas remain without them.
 type Reassign struct {
 	Partitions []Reassignment `json:"partitions"`
 }
@@ -30,14 +30,14 @@ func (c Reassign) apply(img *Image, _ int64) (*Image, Result) {
 }
 
 func (i *Image) reassign(r Reassignment) error {
-	t, p, err := i.at(r.Topic, r.Partition)
+	t, p, err := i.lookupPartition(r.Topic, r.Partition)
 	if err != nil {
 		return err
 	}
 	before, want := without(p.Replicas, p.Adding), r.Replicas
 	if want == nil {
 		if len(p.Adding)+len(p.Removing) == 0 {
-			return Refuse(kerr.NoReassignmentInProgress, "no reassignment of %s-%d is under way", t.Name, r.Partition)
+			return Refuse(kerr.NoReassignmentInProgress, "no reassignment of %s-%d is in progress", t.Name, r.Partition)
 		}
 		want = before
 	} else if err := i.CheckReplicas(want); err != nil {
@@ -48,40 +48,40 @@ func (i *Image) reassign(r Reassignment) error {
 	if len(left) == 0 && len(p.ISR) > 0 {
 		return Refuse(kerr.InvalidReplicaAssignment, "only %v have all records of %s-%d", p.ISR, t.Name, r.Partition)
 	}
-	if len(left) < len(p.ISR) && len(left) < min(int(r.MinISR), len(all)) { // it drops replicas that an earlier one has added
+	if len(left) < len(p.ISR) && len(left) < min(int(r.MinISR), len(all)) { // this drops replicas that an earlier reassignment added
 		return Refuse(kerr.InvalidReplicaAssignment, "this would leave %s-%d with the ISR %v, below min.insync.replicas; "+
 			"wait for its other replicas, or keep %v in the assignment", t.Name, r.Partition, left, without(p.ISR, left))
 	}
 	p.MinISR = r.MinISR
 	p.Adding, p.Removing = without(want, before), without(before, want)
 	p.Replicas, p.ISR = all, left
-	p.nextEpoch()
-	i.arrive(&p, &t.Partitions[r.Partition], i.unclean(t))
-	i.set(t, r.Partition, p)
+	p.bumpPartitionEpoch()
+	i.completeReassignment(&p, &t.Partitions[r.Partition], i.uncleanEnabled(t))
+	i.setPartition(t, r.Partition, p)
 	return nil
 }
 
-// arrive ends the reassignment of a partition once that is safe. was is the partition before the command.
+// completeReassignment completes a partition's reassignment if that is safe. was is the partition before the command.
 //
-// The removal of a replica begins a new leader epoch. A broker that lags behind in the metadata would otherwise go on fetching,
-// join the ISR when it is assigned again, and then reach the removal and delete its log, perhaps as the leader.
-func (i *Image) arrive(p, was *Partition, unclean bool) {
+// Removing a replica bumps the leader epoch. Otherwise a broker with stale metadata would keep fetching, join the ISR when
+// it is assigned again, and only then apply the removal and delete its log, possibly while it is the leader.
+func (i *Image) completeReassignment(p, was *Partition, unclean bool) {
 	target := without(p.Replicas, p.Removing)
 	left := without(p.ISR, p.Removing)
-	if len(without(p.Adding, p.ISR)) == 0 && len(left) >= p.copiesNeeded(len(target)) {
+	if len(without(p.Adding, p.ISR)) == 0 && len(left) >= p.requiredISRSize(len(target)) {
 		p.Replicas, p.ISR, p.Adding, p.Removing, p.MinISR = target, left, nil, nil, 0
 	}
 	outside := func(id int32) bool { return slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id) }
 	p.Emptied, p.FormerISR = keep(p.Emptied, outside), keep(p.FormerISR, outside)
 	i.elect(p, unclean)
 	if len(without(was.Replicas, p.Replicas)) > 0 && p.LeaderEpoch == was.LeaderEpoch && i.Level() >= LevelRestored {
-		p.nextLeaderEpoch()
+		p.bumpLeaderEpoch()
 	}
 }
 
-// copiesNeeded is how many of the replicas that stay must be in sync before a reassignment deletes the others. One that
-// lowers the replication factor waits for all of them, as in Kafka.
-func (p *Partition) copiesNeeded(staying int) int {
+// requiredISRSize returns how many of the remaining replicas must be in the ISR before a reassignment deletes the others.
+// A reassignment that lowers the replication factor waits for all of them, as in Kafka.
+func (p *Partition) requiredISRSize(staying int) int {
 	switch {
 	case p.MinISR == 0 || len(p.Removing) == 0:
 		return 1

@@ -8,11 +8,11 @@ import (
 	"slices"
 )
 
-// ErrSnapshot is what Restore says of bytes that are no snapshot.
+// ErrSnapshot is returned by Restore for data that is not a valid snapshot.
 var ErrSnapshot = errors.New("unreadable metadata snapshot")
 
-// snapshotVersion is the layout of a snapshot. Those of a cluster above BaseLevel say 1, although the layout is the same:
-// versions that do not know weir.version refuse that, where they would silently drop the newer fields.
+// snapshotVersion returns the format version of an image's snapshot. It is 1 above BaseLevel although the layout is the
+// same, so that versions that predate weir.version reject the snapshot instead of silently dropping the newer fields.
 func snapshotVersion(img *Image) int {
 	if img.Level() > BaseLevel {
 		return 1
@@ -20,8 +20,7 @@ func snapshotVersion(img *Image) int {
 	return 0
 }
 
-// snapshot is an image on disk, everything in a fixed order, so that equal images
-// have equal snapshots.
+// snapshot is the on-disk form of an image. Everything is in a fixed order, so equal images have equal snapshots.
 type snapshot struct {
 	Version      int              `json:"v"`
 	Index        int64            `json:"index"`
@@ -61,7 +60,7 @@ func Restore(b []byte) (*Image, error) {
 	img := Empty()
 	img.version, img.clusterID, img.nextProducer, img.features = s.Index, s.ClusterID, s.NextProducer, s.Features
 	img.brokers, img.deleted, img.anchors = s.Brokers, s.Deleted, s.Anchors
-	if err := img.checkKnown(); err != nil {
+	if err := img.checkSupported(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	if s.Version != snapshotVersion(img) {
@@ -81,7 +80,7 @@ func Restore(b []byte) (*Image, error) {
 			return nil, fmt.Errorf("%w: a topic without name or partitions", ErrSnapshot)
 		}
 		if _, taken := img.TopicByID(t.ID); taken || img.checkFree(t.Name) != nil {
-			return nil, fmt.Errorf("%w: topic %s stands twice", ErrSnapshot, t.Name)
+			return nil, fmt.Errorf("%w: topic %s appears twice", ErrSnapshot, t.Name)
 		}
 		img.put(t)
 	}

@@ -2,33 +2,32 @@ package metadata
 
 import "slices"
 
-// touched is the list of the topics that changes have put or dropped, the last one first. An image
-// shares it with the one that it came from, so that a comparison of the two looks at what lies between
-// them and not at every topic.
+// touched is a linked list of the topics that were put or dropped, most recent first. An image shares the list's tail
+// with its predecessor, so Diff can compare only the topics that changed in between instead of all topics.
 type touched struct {
 	topic  string
 	before *touched
 	length int
 }
 
-// mostTouched is how long a list may become. It then begins anew, which costs the next comparison a look
-// at every topic, and lets the memory of old names go.
-const mostTouched = 1000
+// maxTouched is the maximum length of the list. The list then restarts, which frees the old names and makes the next
+// Diff compare all topics.
+const maxTouched = 1000
 
-// touch notes that a topic of an image made by edit changes.
+// touch records a change to a topic in an image returned by edit.
 func (i *Image) touch(topic string) {
 	t := &touched{topic: topic, before: i.last, length: 1}
 	if i.last != nil {
 		t.length = i.last.length + 1
 	}
-	if t.length > mostTouched {
+	if t.length > maxTouched {
 		t.before, t.length = nil, 1
 	}
 	i.last = t
 }
 
 // touchedSince returns the names of the topics that may differ from those of an earlier image, sorted.
-// known is false where the list does not reach back to it.
+// known is false if the list does not reach back to that image.
 func (i *Image) touchedSince(earlier *Image) (topics []string, known bool) {
 	t := i.last
 	for ; t != nil && t != earlier.last; t = t.before {
@@ -38,8 +37,8 @@ func (i *Image) touchedSince(earlier *Image) (topics []string, known bool) {
 	return slices.Compact(topics), t != nil
 }
 
-// some returns those of the named topics that there are.
-func (i *Image) some(names []string) []*Topic {
+// topicsNamed returns those of the named topics that exist.
+func (i *Image) topicsNamed(names []string) []*Topic {
 	var topics []*Topic
 	for _, name := range names {
 		if t, ok := i.topics.Get(name); ok {

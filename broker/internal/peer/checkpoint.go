@@ -2,10 +2,10 @@ package peer
 
 import "github.com/weirstream/weir/broker/internal/metadata"
 
-// KeyCheckpoint asks a leader for the state with which a follower continues after records that it cannot get.
+// KeyCheckpoint requests the state that a follower needs to continue after records that the leader no longer has.
 const KeyCheckpoint int16 = 1020
 
-// KnowsCheckpoint is the level from which brokers answer KeyCheckpoint, and read CopyPart.Again and CopyPart.Purged.
+// CheckpointLevel is the first level at which brokers serve KeyCheckpoint and read the Refetch and Purged fetch fields.
 const KnowsCheckpoint = metadata.LevelRestored
 
 // Checkpoint is the request of a follower whose log ends at End. The response is a partition.Checkpoint.

@@ -18,41 +18,41 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// ErrUnreached says that a request never came to the broker, so that it certainly had no effect.
-var ErrUnreached = errors.New("broker cannot be reached")
+// ErrUnreachable means that a request never reached the broker, so it definitely had no effect.
+var ErrUnreachable = errors.New("broker cannot be reached")
 
-var errEnded = errors.New("the connection ended")
+var errConnClosed = errors.New("the connection was closed")
 
-// Gone tells whether an error says that nobody is at the other end any more, as after the death of a process. One that is
-// slow or cut off leaves requests without an answer instead.
+// IsGone reports whether err shows that the remote process is gone: the connection was refused, reset or closed. A slow or
+// partitioned broker causes timeouts instead.
 func Gone(err error) bool {
-	signs := []error{errEnded, io.EOF, io.ErrUnexpectedEOF, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE}
-	return slices.ContainsFunc(signs, func(sign error) bool { return errors.Is(err, sign) })
+	goneErrors := []error{errConnClosed, io.EOF, io.ErrUnexpectedEOF, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE}
+	return slices.ContainsFunc(goneErrors, func(target error) bool { return errors.Is(err, target) })
 }
 
-// Client asks other brokers, each over a few connections that it keeps. It is safe for concurrent use.
+// Client sends requests to other brokers over a small connection pool per broker. It is safe for concurrent use.
 type Client struct {
 	env    env.Env
 	format *kmsg.RequestFormatter
 
 	mu     sync.Mutex
 	closed bool
-	idle   map[string][]*link
+	idle   map[string][]*pooledConn
 }
 
-// link is a connection on which one request is under way at a time. Somebody always reads, so that the end of an
-// idle connection is noticed before it is used again.
-type link struct {
+// pooledConn is a connection with at most one request in flight. A goroutine always reads from it, so that a closed idle
+// connection is detected before it is reused.
+type pooledConn struct {
 	*Conn
-	answers chan []byte // has room for one; closed when the connection ends
+	responses chan []byte // capacity 1; closed when the connection closes
 }
 
 // NewClient returns a client without connections.
 func NewClient(e env.Env) *Client {
-	return &Client{env: e, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)), idle: map[string][]*link{}}
+	return &Client{env: e, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)), idle: map[string][]*pooledConn{}}
 }
 
-// Close ends all connections that are not in use, and each of the others after its use.
+// Close closes all idle connections. Connections in use are closed when their requests complete.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,25 +65,25 @@ func (c *Client) Close() {
 	}
 }
 
-// Dial makes a connection that the caller alone uses.
+// Dial opens a connection for the caller's exclusive use.
 func (c *Client) Dial(ctx context.Context, addr string) (*Conn, error) {
 	nc, err := c.env.Net.Dial(ctx, addr)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnreached, err)
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	conn := &Conn{nc: nc, clock: c.env.Clock}
-	conn.in = bufio.NewReaderSize(patient{conn}, 64<<10)
+	conn.in = bufio.NewReaderSize(timeoutReader{conn}, 64<<10)
 	return conn, nil
 }
 
-// take returns a connection that is not in use.
-func (c *Client) take(ctx context.Context, addr string) (*link, error) {
+// acquire returns an idle connection, or dials a new one.
+func (c *Client) acquire(ctx context.Context, addr string) (*pooledConn, error) {
 	c.mu.Lock()
 	for n := len(c.idle[addr]); n > 0; n = len(c.idle[addr]) {
 		l := c.idle[addr][n-1]
 		c.idle[addr] = c.idle[addr][:n-1]
 		select {
-		case <-l.answers: // it has ended, or the broker speaks out of turn
+		case <-l.responses: // the connection is closed, or the broker sent an unsolicited response
 			_ = l.Close()
 		default:
 			c.mu.Unlock()
@@ -95,19 +95,19 @@ func (c *Client) take(ctx context.Context, addr string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{Conn: conn, answers: make(chan []byte, 1)}
+	l := &pooledConn{Conn: conn, responses: make(chan []byte, 1)}
 	go l.read()
 	return l, nil
 }
 
-// read hands answers over until the connection ends, or brings one that nobody has asked for.
-func (l *link) read() {
-	defer close(l.answers)
+// read delivers responses until the connection closes or an unsolicited response arrives.
+func (l *pooledConn) read() {
+	defer close(l.responses)
 	for {
-		answer, err := l.Receive()
+		response, err := l.Receive()
 		if err == nil {
 			select {
-			case l.answers <- bytes.Clone(answer):
+			case l.responses <- bytes.Clone(response):
 				continue
 			default:
 			}
@@ -117,10 +117,10 @@ func (l *link) read() {
 	}
 }
 
-// maxIdle is how many connections to one broker are kept.
+// maxIdle is the maximum number of idle connections per broker.
 const maxIdle = 8
 
-func (c *Client) put(addr string, l *link) {
+func (c *Client) release(addr string, l *pooledConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed || len(c.idle[addr]) >= maxIdle {
@@ -130,10 +130,10 @@ func (c *Client) put(addr string, l *link) {
 	c.idle[addr] = append(c.idle[addr], l)
 }
 
-// roundTrip sends a request and waits for its answer. An error that does not wrap ErrUnreached leaves open what became
-// of the request.
-func (c *Client) roundTrip(ctx context.Context, addr string, send func(l *link) error) ([]byte, error) {
-	l, err := c.take(ctx, addr)
+// roundTrip sends a request and waits for the response. Unless an error wraps ErrUnreachable, the request may have taken
+// effect.
+func (c *Client) roundTrip(ctx context.Context, addr string, send func(l *pooledConn) error) ([]byte, error) {
+	l, err := c.acquire(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -141,44 +141,44 @@ func (c *Client) roundTrip(ctx context.Context, addr string, send func(l *link) 
 	defer stop()
 	if err := send(l); err != nil {
 		_ = l.Close()
-		return nil, fmt.Errorf("%w: %w", ErrUnreached, err)
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	answer, ok := <-l.answers
+	response, ok := <-l.responses
 	switch {
 	case !ok && ctx.Err() != nil:
-		return nil, fmt.Errorf("ask broker at %s: %w", addr, ctx.Err())
+		return nil, fmt.Errorf("request to broker at %s: %w", addr, ctx.Err())
 	case !ok:
-		return nil, fmt.Errorf("ask broker at %s: %w", addr, errEnded)
+		return nil, fmt.Errorf("request to broker at %s: %w", addr, errConnClosed)
 	case stop():
-		c.put(addr, l)
+		c.release(addr, l)
 	}
-	return answer, nil
+	return response, nil
 }
 
-// Call sends a private request and reads the answer into value.
+// Call sends a private request and decodes the response into value.
 func (c *Client) Call(ctx context.Context, addr string, key int16, request, value any) error {
 	data, err := json.Marshal(request)
 	if err != nil {
 		return fmt.Errorf("encode a request to a broker: %w", err)
 	}
-	answer, err := c.roundTrip(ctx, addr, func(l *link) error {
+	response, err := c.roundTrip(ctx, addr, func(l *pooledConn) error {
 		return l.Send(key, func(dst []byte) []byte { return append(dst, data...) })
 	})
 	if err != nil {
 		return err
 	}
-	return readAnswer(answer, value)
+	return readResponse(response, value)
 }
 
-// Ask sends one of Kafka's requests, whose version is set.
+// Request sends a Kafka protocol request, whose version must already be set.
 func (c *Client) Ask(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response, error) {
-	answer, err := c.roundTrip(ctx, addr, func(l *link) error { return l.write(c.format.AppendRequest(nil, req, 1)) })
+	response, err := c.roundTrip(ctx, addr, func(l *pooledConn) error { return l.write(c.format.AppendRequest(nil, req, 1)) })
 	if err != nil {
 		return nil, err
 	}
 	resp := req.ResponseKind()
-	if err := wire.ReadResponse(resp, answer); err != nil {
-		return nil, fmt.Errorf("%w: %w", errAnswer, err)
+	if err := wire.ReadResponse(resp, response); err != nil {
+		return nil, fmt.Errorf("%w: %w", errBadResponse, err)
 	}
 	return resp, nil
 }

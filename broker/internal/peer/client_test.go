@@ -18,8 +18,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// other is a broker at "b:1" that answers each request as a function says; nil ends the connection.
-func other(t *testing.T, n *env.MemNetwork, answer func(key int16) []byte) {
+// fakeBroker starts a broker at "b:1" that responds with the given function. A nil response closes the connection.
+func fakeBroker(t *testing.T, n *env.MemNetwork, response func(key int16) []byte) {
 	t.Helper()
 	l, err := n.Listen(t.Context(), "b:1")
 	if err != nil {
@@ -32,12 +32,12 @@ func other(t *testing.T, n *env.MemNetwork, answer func(key int16) []byte) {
 			if err != nil {
 				return
 			}
-			go serve(c, answer)
+			go serve(c, response)
 		}
 	}()
 }
 
-func serve(c net.Conn, answer func(key int16) []byte) {
+func serve(c net.Conn, response func(key int16) []byte) {
 	defer c.Close()
 	for {
 		var size [4]byte
@@ -48,7 +48,7 @@ func serve(c net.Conn, answer func(key int16) []byte) {
 		if _, err := io.ReadFull(c, frame); err != nil {
 			return
 		}
-		body := answer(int16(binary.BigEndian.Uint16(frame)))
+		body := response(int16(binary.BigEndian.Uint16(frame)))
 		if body == nil {
 			return
 		}
@@ -59,26 +59,26 @@ func serve(c net.Conn, answer func(key int16) []byte) {
 	}
 }
 
-func TestCallsTellWhatBecameOfThem(t *testing.T) {
-	heard := peer.AppendAnswer(nil, peer.Heard{Index: 7}, nil)
+func TestCallErrors(t *testing.T) {
+	success := peer.AppendAnswer(nil, peer.Heard{Index: 7}, nil)
 	for name, c := range map[string]struct {
-		answer    func(int16) []byte
-		nobody    bool
-		want      error
-		unreached bool
-		gone      bool
+		response    func(int16) []byte
+		noListener  bool
+		want        error
+		unreachable bool
+		gone        bool
 	}{
-		"answered":        {answer: func(int16) []byte { return heard }},
-		"refused":         {answer: func(int16) []byte { return peer.AppendAnswer(nil, nil, kerr.NotController) }, want: kerr.NotController},
-		"nobody is there": {nobody: true, unreached: true, gone: true},
-		"it ends":         {answer: func(int16) []byte { return nil }, gone: true},
-		"it is slow":      {answer: func(int16) []byte { time.Sleep(time.Minute); return heard }, want: context.DeadlineExceeded},
+		"success":           {response: func(int16) []byte { return success }},
+		"refused":           {response: func(int16) []byte { return peer.AppendAnswer(nil, nil, kerr.NotController) }, want: kerr.NotController},
+		"no listener":       {noListener: true, unreachable: true, gone: true},
+		"connection closed": {response: func(int16) []byte { return nil }, gone: true},
+		"slow broker":       {response: func(int16) []byte { time.Sleep(time.Minute); return success }, want: context.DeadlineExceeded},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := env.NewMemNetwork()
-				if !c.nobody {
-					other(t, n, c.answer)
+				if !c.noListener {
+					fakeBroker(t, n, c.response)
 				}
 				e := env.Real()
 				e.Net = n
@@ -88,59 +88,59 @@ func TestCallsTellWhatBecameOfThem(t *testing.T) {
 				defer cancel()
 				var got peer.Heard
 				err := client.Call(ctx, "b:1", peer.KeyHeartbeat, peer.Heartbeat{Node: 1}, &got)
-				if c.want != nil && !errors.Is(err, c.want) || errors.Is(err, peer.ErrUnreached) != c.unreached || peer.Gone(err) != c.gone {
-					t.Errorf("%v: unreached %v, gone %v", err, errors.Is(err, peer.ErrUnreached), peer.Gone(err))
+				if c.want != nil && !errors.Is(err, c.want) || errors.Is(err, peer.ErrUnreachable) != c.unreachable || peer.Gone(err) != c.gone {
+					t.Errorf("%v: unreached %v, gone %v", err, errors.Is(err, peer.ErrUnreachable), peer.Gone(err))
 				}
 				if fine := c.want == nil && !c.gone; fine != (err == nil) || fine && got.Index != 7 {
 					t.Errorf("%+v, %v", got, err)
 				}
-				time.Sleep(2 * time.Minute) // the slow one ends
+				time.Sleep(2 * time.Minute) // let the slow handler finish
 			})
 		})
 	}
 }
 
-// TestConnectionsAreUsedAgain, and those that ended meanwhile are not.
-func TestConnectionsAreUsedAgain(t *testing.T) {
+// TestConnectionsAreReused also checks that closed connections are not.
+func TestConnectionsAreReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := env.NewMemNetwork()
-		other(t, n, func(int16) []byte { return peer.AppendAnswer(nil, peer.Heard{}, nil) })
+		fakeBroker(t, n, func(int16) []byte { return peer.AppendAnswer(nil, peer.Heard{}, nil) })
 		e := env.Real()
 		dials := 0
-		e.Net = counting{n, &dials}
+		e.Net = countingNetwork{n, &dials}
 		client := peer.NewClient(e)
 		defer client.Close()
-		ask := func() {
+		call := func() {
 			t.Helper()
 			if err := client.Call(t.Context(), "b:1", peer.KeyHeartbeat, peer.Heartbeat{}, new(peer.Heard)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		ask()
-		ask()
+		call()
+		call()
 		if dials != 1 {
 			t.Errorf("%d connections for two requests", dials)
 		}
 		n.CutAll()
 		synctest.Wait()
-		ask()
+		call()
 		if dials != 2 {
 			t.Errorf("%d connections, want a second after the first has broken", dials)
 		}
 	})
 }
 
-type counting struct {
+type countingNetwork struct {
 	env.Network
 	dials *int
 }
 
-func (c counting) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (c countingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	*c.dials++
 	return c.Network.Dial(ctx, addr)
 }
 
-func TestCopyRequestsAndAnswersAreReadAsWritten(t *testing.T) {
+func TestReplicaFetchRoundTrip(t *testing.T) {
 	id := peer.PartitionID{Topic: [16]byte{1, 2}, Index: 3}
 	want := peer.CopyRequest{Node: 1, Epoch: 1 << 40, MaxWait: 500, MaxBytes: 1 << 20, Parts: []peer.CopyAsk{
 		{PartitionID: id, LeaderEpoch: 4, Tail: isr.Tail{Epoch: -1, End: 0}, Synced: 0, Wants: true},
@@ -152,17 +152,17 @@ func TestCopyRequestsAndAnswersAreReadAsWritten(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if err := got.Read(text[:len(text)-1]); err == nil {
-		t.Error("a torn request is read")
+		t.Error("a truncated request was decoded")
 	}
 	part := peer.CopyPart{PartitionID: id, LeaderEpoch: 5, Code: 6, Parted: true, At: isr.Tail{Epoch: 2, End: 9}, HighWatermark: 8, LogStart: 1, Records: 3}
-	answer, err := peer.ReadCopyAnswer(append(part.Append([]byte{0, 0}), "abc"...))
+	response, err := peer.ReadCopyAnswer(append(part.Append([]byte{0, 0}), "abc"...))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p, records, more, err := answer.Next(); p != part || string(records) != "abc" || !more || err != nil {
+	if p, records, more, err := response.Next(); p != part || string(records) != "abc" || !more || err != nil {
 		t.Errorf("%+v with %q, %v, %v", p, records, more, err)
 	}
-	if _, _, more, err := answer.Next(); more || err != nil {
+	if _, _, more, err := response.Next(); more || err != nil {
 		t.Errorf("at the end: %v, %v", more, err)
 	}
 	if _, err := peer.ReadCopyAnswer([]byte{0, byte(kerr.NotController.Code)}); !errors.Is(err, kerr.NotController) {

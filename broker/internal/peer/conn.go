@@ -12,27 +12,26 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// maxAnswer bounds one answer, in bytes.
-const maxAnswer = 256 << 20
+// maxResponseBytes is the maximum size of a response.
+const maxResponseBytes = 256 << 20
 
-var errTooLarge = errors.New("the answer of a broker is too large")
+var errTooLarge = errors.New("broker response is too large")
 
-// Conn is a connection to a broker. Requests are answered in their order. One goroutine may send while another
-// receives.
+// Conn is a connection to a broker. Responses arrive in request order. One goroutine may send while another receives.
 type Conn struct {
-	nc       net.Conn
-	clock    env.Clock
-	patience time.Duration // 0 is without end
-	in       *bufio.Reader
-	out      []byte
-	body     []byte
-	next     int32
+	nc          net.Conn
+	clock       env.Clock
+	readTimeout time.Duration // 0 means no timeout
+	in          *bufio.Reader
+	out         []byte
+	body        []byte
+	next        int32
 }
 
-// clientID is how brokers name themselves to one another.
+// clientID is the client id of inter-broker requests.
 const clientID = "weir-broker"
 
-// Send sends a private request, whose bytes body appends.
+// Send sends a private request. body appends the request's payload.
 func (c *Conn) Send(key int16, body func(dst []byte) []byte) error {
 	c.next++
 	b := binary.BigEndian.AppendUint32(c.out[:0], 0)
@@ -51,14 +50,14 @@ func (c *Conn) write(b []byte) error {
 	return err
 }
 
-// Receive returns the next answer without its header. The bytes are valid until the next call.
+// Receive returns the next response without its header. The bytes are valid until the next call.
 func (c *Conn) Receive() ([]byte, error) {
 	var head [8]byte
 	if _, err := io.ReadFull(c.in, head[:]); err != nil {
 		return nil, err
 	}
 	n := int(binary.BigEndian.Uint32(head[:])) - 4
-	if n < 0 || n > maxAnswer {
+	if n < 0 || n > maxResponseBytes {
 		return nil, fmt.Errorf("%w: %d bytes", errTooLarge, n)
 	}
 	if cap(c.body) < n {
@@ -69,22 +68,22 @@ func (c *Conn) Receive() ([]byte, error) {
 	return c.body, err
 }
 
-// Patience bounds how long the broker may be silent while Receive waits. A large answer on a slow network may take longer,
-// as long as something arrives.
-func (c *Conn) Patience(d time.Duration) { c.patience = d }
+// SetReadTimeout limits how long Receive waits for more bytes. A large response on a slow network may take longer in
+// total, as long as data keeps arriving.
+func (c *Conn) Patience(d time.Duration) { c.readTimeout = d }
 
-// patient reads from a connection that may not be silent for too long.
-type patient struct{ *Conn }
+// timeoutReader applies the connection's read timeout to each read.
+type timeoutReader struct{ *Conn }
 
-// Read waits for the next bytes.
-func (c patient) Read(b []byte) (int, error) {
-	if c.patience > 0 {
-		if err := c.nc.SetReadDeadline(c.clock.Now().Add(c.patience)); err != nil {
+// Read implements io.Reader.
+func (c timeoutReader) Read(b []byte) (int, error) {
+	if c.readTimeout > 0 {
+		if err := c.nc.SetReadDeadline(c.clock.Now().Add(c.readTimeout)); err != nil {
 			return 0, err
 		}
 	}
 	return c.nc.Read(b)
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (c *Conn) Close() error { return c.nc.Close() }

@@ -1,6 +1,6 @@
-// Package peer is how brokers speak to one another: in Kafka's frames, with Kafka's own requests where there are any
-// that fit, and beside them with a few private ones. Their API keys are on no list that clients get, and only a listener
-// for brokers takes them.
+// Package peer implements the inter-broker protocol. It uses Kafka's framing, Kafka's own requests where they fit, and a
+// few private requests. The private API keys are not advertised to clients, and only the inter-broker listener accepts
+// them.
 package peer
 
 import (
@@ -14,65 +14,65 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// The keys of private requests, far behind those of Kafka.
+// The API keys of private requests, well above Kafka's range.
 const (
-	KeyIntroduce int16 = 1000 + iota // who are you
-	KeyRaft                          // what the voters of the metadata log tell one another
-	KeyPropose                       // a change of the metadata, for its leader
-	KeyHeartbeat                     // a broker is alive
-	KeyJoin                          // a node wants to be part of the cluster
-	KeyQuorum                        // how far each node has the metadata log
-	KeyCopy                          // records for a follower
-	KeyAwait                         // a change of the metadata is to be in force
-	KeyDelete                        // records are to be deleted, as their leader has done
+	KeyIntroduce int16 = 1000 + iota // exchange node identities
+	KeyRaft                          // a Raft RPC for the metadata log
+	KeyPropose                       // forward a metadata command to the Raft leader
+	KeyHeartbeat                     // broker heartbeat
+	KeyJoin                          // add a node to the cluster
+	KeyQuorum                        // describe the metadata quorum
+	KeyCopy                          // fetch records for a follower
+	KeyAwait                         // wait until a metadata change is applied
+	KeyDelete                        // delete records that the leader has deleted
 )
 
-// Version is that of all private requests. A broker that speaks a later one asks for this one where metadata.Broker
-// has a lower Level.
+// Version is the version of all private requests. A broker that supports a later version must fall back to this one for
+// peers with a lower metadata.Broker.Level.
 const Version = 0
 
-// Introduction is what a node says about itself: in the response to KeyIntroduce, and in the request where it announces itself.
+// NodeInfo describes a node. It is the response to KeyIdentify, and also the request when a node announces itself.
 type Introduction struct {
 	Node    int32  `json:"node"`
 	Cluster string `json:"cluster,omitempty"`
-	Life    string `json:"life"`            // drawn at each start: tells a node that it has asked itself
-	Empty   bool   `json:"empty,omitempty"` // it has no metadata
-	// Young says that a cluster was founded and has not decided on anything yet.
-	Young     bool     `json:"young,omitempty"`
-	Voters    []Voter  `json:"voters,omitempty"`    // that an empty node wants to found a cluster with; else all members of its cluster
-	Addresses []string `json:"addresses,omitempty"` // at which it may be reached, the best first
+	Life    string `json:"life"`            // random for each start; lets a node detect that it called itself
+	Empty   bool   `json:"empty,omitempty"` // the node has no metadata
+	// JustBootstrapped means that the cluster was bootstrapped and has not committed any command yet.
+	JustBootstrapped bool     `json:"young,omitempty"`
+	Voters           []Voter  `json:"voters,omitempty"`    // for an empty node, the voters to bootstrap with; otherwise all cluster members
+	Addresses        []string `json:"addresses,omitempty"` // in order of preference
 }
 
-// Voter is a node with a vote on the metadata.
+// Voter is a voting member of the metadata quorum.
 type Voter struct {
 	Node    int32  `json:"node"`
 	Address string `json:"address"`
 }
 
-// ForLeader is part of the requests that are meant for the raft leader. Another process may have its address by now, such as
-// the same broker with an empty disk, which leads a log of its own.
+// ForLeader is embedded in requests for the Raft leader. Another process may have taken over the leader's address, such as
+// the same broker with an empty disk, which leads a separate log.
 type ForLeader struct {
-	Leader string `json:"leader,omitempty"` // the Life of the process that is meant; "" for any
+	Leader string `json:"leader,omitempty"` // the incarnation of the intended process; "" for any
 }
 
-// Raft is one request of the metadata log's, of a kind that names its type.
+// Raft wraps one Raft RPC. Kind identifies its type.
 type Raft struct {
 	Cluster  string          `json:"cluster"`
-	From     string          `json:"from,omitempty"` // the Life of the sender
+	From     string          `json:"from,omitempty"` // the sender's incarnation
 	Sole     bool            `json:"sole,omitempty"` // the sender is the only voter of its log
-	To       *int32          `json:"to,omitempty"`   // the node that is meant: another one may have its address by now
+	To       *int32          `json:"to,omitempty"`   // the intended node, since another may have taken over its address
 	Kind     string          `json:"kind"`
 	Request  json.RawMessage `json:"request"`
 	Snapshot []byte          `json:"snapshot,omitempty"`
 }
 
-// Propose is a command as the metadata log has it.
+// Propose carries a command, encoded as a metadata log entry.
 type Propose struct {
 	ForLeader
 	Entry json.RawMessage `json:"entry"`
 }
 
-// Proposed is what became of it.
+// ProposeResponse is the result of a proposed command.
 type Proposed struct {
 	Index int64      `json:"index"`
 	First int64      `json:"first,omitempty"`
@@ -80,63 +80,63 @@ type Proposed struct {
 	Items []*Refusal `json:"items,omitempty"`
 }
 
-// Heartbeat says that a life of a broker goes on. Before it has begun, the epoch is 0.
+// Heartbeat reports that a broker is alive. Epoch is 0 until the broker is registered.
 type Heartbeat struct {
 	ForLeader
 	Node  int32 `json:"node"`
 	Epoch int64 `json:"epoch"`
-	// Position is what the broker has applied of the metadata.
+	// Position is the broker's applied metadata position.
 	Position metadata.Position `json:"position,omitzero"`
-	// IfReady has a leader that has not passed its barrier refuse at once.
+	// IfReady makes a leader that has not passed its barrier fail immediately instead of waiting.
 	IfReady bool `json:"if_ready,omitempty"`
 }
 
-// Await is a change of the metadata, by its index.
+// Await asks a broker to respond once it has applied the metadata up to Index.
 type Await struct {
 	Index int64 `json:"index"`
 }
 
-// Delete names, for each partition, the offset before which the leader of an epoch has deleted all records.
+// Delete asks a follower to delete the records that the leader has deleted.
 type Delete struct {
 	Parts []Deletion `json:"parts"`
 }
 
-// Deletion is that of one partition.
+// Deletion is one partition of a Delete request.
 type Deletion struct {
 	PartitionID
 	LeaderEpoch int32 `json:"epoch"`
-	Start       int64 `json:"start"` // of the log from now on
+	Start       int64 `json:"start"` // the new log start offset
 }
 
-// Deleted tells of each partition why it still has them, nil where it does not.
+// DeleteResponse has one error per partition, nil on success.
 type Deleted struct {
 	Errs []*Refusal `json:"errs"`
 }
 
-// Heard answers with the index of the last change of the metadata.
+// HeartbeatResponse carries the index of the latest metadata change.
 type Heard struct {
 	Index  int64 `json:"index"`
 	Forked bool  `json:"forked,omitempty"` // the leader's history does not contain the broker's position
 }
 
-// Join asks for a place in the cluster: under an id, or under one that the cluster chooses where Node is -1.
+// Join asks to join the cluster as Node, or with an id that the cluster chooses if Node is -1.
 type Join struct {
 	ForLeader
 	Node     int32             `json:"node"`
 	Address  string            `json:"address"`
-	Back     bool              `json:"back,omitempty"`    // it has its data, and was removed while it was away
-	Level    int16             `json:"level,omitempty"`   // of its binary; 0 up to metadata.BaseLevel
-	Position metadata.Position `json:"position,omitzero"` // with Back: what it has applied of the metadata
+	Rejoin   bool              `json:"back,omitempty"`    // the node has its data, and was removed while it was offline
+	Level    int16             `json:"level,omitempty"`   // the binary's level; 0 for levels up to metadata.BaseLevel
+	Position metadata.Position `json:"position,omitzero"` // with Rejoin: the node's applied metadata position
 }
 
-// Joined is the place.
+// JoinResponse is the response to Join.
 type Joined struct {
 	Node    int32  `json:"node"`
 	Cluster string `json:"cluster"`
 	Index   uint64 `json:"index,omitempty"` // of the entry that added it as a non-voter, or a later one; 0 for a voter
 }
 
-// Quorum is how far the nodes have the metadata log, as its leader knows.
+// Quorum is the replication state of the metadata log, as seen by its leader.
 type Quorum struct {
 	Leader int32    `json:"leader"`
 	Term   int32    `json:"term"`
@@ -150,17 +150,17 @@ type Member struct {
 	Address  string `json:"address"`
 	Votes    bool   `json:"votes,omitempty"`
 	Index    int64  `json:"index"`     // of its last entry; -1 where that is not known
-	Heard    int64  `json:"heard"`     // when it last answered, in milliseconds; -1 for never
-	CaughtUp int64  `json:"caught_up"` // when it last had everything
+	Heard    int64  `json:"heard"`     // time of its last response, in Unix milliseconds; -1 for never
+	CaughtUp int64  `json:"caught_up"` // when it was last caught up
 }
 
-// Refusal is an error on its way to another broker.
+// Refusal is the wire form of an error.
 type Refusal struct {
 	Code   int16  `json:"code"`
 	Detail string `json:"detail"`
 }
 
-// Refused turns an error into what can be sent; nil stays nil.
+// NewRefusal converts an error to its wire form. It returns nil for nil.
 func Refused(err error) *Refusal {
 	if err == nil {
 		return nil
@@ -172,7 +172,7 @@ func Refused(err error) *Refusal {
 	return &Refusal{Code: code, Detail: err.Error()}
 }
 
-// Err is the error again.
+// Err converts r back to an error.
 func (r *Refusal) Err() error {
 	if r == nil {
 		return nil
@@ -184,7 +184,7 @@ func (r *Refusal) Err() error {
 	return metadata.Refuse(code, "%s", r.Detail)
 }
 
-// AppendAnswer appends the answer to a private request: a code, and the value or the text of the error.
+// AppendResponse appends the response to a private request: an error code, then the value or the error message.
 func AppendAnswer(dst []byte, value any, err error) []byte {
 	if err == nil {
 		var data []byte
@@ -196,19 +196,19 @@ func AppendAnswer(dst []byte, value any, err error) []byte {
 	return append(binary.BigEndian.AppendUint16(dst, uint16(r.Code)), r.Detail...)
 }
 
-// errAnswer says that what came back is no answer.
-var errAnswer = errors.New("unreadable answer of a broker")
+// errBadResponse means that a response could not be decoded.
+var errBadResponse = errors.New("malformed broker response")
 
-// readAnswer reads what AppendAnswer wrote.
-func readAnswer(b []byte, value any) error {
+// readResponse decodes the output of AppendResponse.
+func readResponse(b []byte, value any) error {
 	if len(b) < 2 {
-		return errAnswer
+		return errBadResponse
 	}
 	if code := int16(binary.BigEndian.Uint16(b)); code != 0 {
 		return (&Refusal{Code: code, Detail: string(b[2:])}).Err()
 	}
 	if err := json.Unmarshal(b[2:], value); err != nil {
-		return fmt.Errorf("%w: %w", errAnswer, err)
+		return fmt.Errorf("%w: %w", errBadResponse, err)
 	}
 	return nil
 }

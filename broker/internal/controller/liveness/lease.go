@@ -5,29 +5,43 @@ import (
 	"time"
 )
 
-// Lease is the time until which the controller will not fence this broker. Each heartbeat response extends it, but only once
-// the broker has applied all metadata up to the index in that response: a broker that was cut off gets the first response
-// before it learns that others lead its partitions by now.
+// Lease is the time until which the controller will not fence this broker. Each heartbeat response extends it.
+//
+// The invariant: while the lease is valid, the controller has not fenced this broker for missing heartbeats, so its
+// partitions have not been taken over without its knowledge. The broker counts the session timeout from when it sent a
+// heartbeat, and the controller from when it received it, so the lease always expires first. This requires clocks that run
+// at the same rate, but not clocks that agree. (The controller fences sooner only if the process is gone from its address.)
+//
+// A response extends the lease only once the broker has applied the metadata up to the index in that response. For example,
+// broker 1 is cut off from the network at index 10. Its lease expires after 3 s, and at index 20 the controller fences it
+// and elects broker 2. When the network recovers, a heartbeat response with index 20 may arrive before the entries do. If
+// it counted immediately, broker 1 would trust its leadership again based on index 10. Instead the grant stays pending until
+// index 20 is applied, and by then broker 1 knows that it no longer leads.
+//
+// Leader epochs alone protect acks=all writes, since a deposed leader cannot advance its high watermark. But they do not stop
+// an isolated leader from treating its log as complete: it would report OFFSET_OUT_OF_RANGE or a sequence gap for records
+// that the new leader has, and clients would reset or write duplicates. Without a lease, it withholds such responses.
+// Checking with the controller before each of them would also be safe, but would add a round trip to every empty fetch.
 type Lease struct {
 	until   atomic.Pointer[time.Time]
-	pending []grant // that do not count yet, the oldest first
+	pending []grant // grants whose index is not applied yet, oldest first
 }
 
-// grant says that, until a time, no other broker takes over the partitions that this one leads at an index of the metadata.
+// grant guarantees that, until a given time, no other broker takes over the partitions that this one leads as of index.
 type grant struct {
 	index int64
 	until time.Time
 }
 
-// Begin starts the lease with a registration.
-func (l *Lease) Begin(until time.Time) { l.until.Store(&until) }
+// Start starts the lease when the broker registers.
+func (l *Lease) Start(until time.Time) { l.until.Store(&until) }
 
-// Grant takes a heartbeat response.
+// Grant records a heartbeat response.
 func (l *Lease) Grant(index int64, until time.Time) {
 	l.pending = append(l.pending, grant{index, until})
 }
 
-// Applied takes how far this broker has applied the metadata. It is for the goroutine that calls Grant.
+// Applied activates the pending grants up to the applied index. It must be called from the goroutine that calls Grant.
 func (l *Lease) Applied(index int64) {
 	for len(l.pending) > 0 && l.pending[0].index <= index {
 		l.until.Store(&l.pending[0].until)
@@ -35,7 +49,7 @@ func (l *Lease) Applied(index int64) {
 	}
 }
 
-// Valid reports whether the broker is certainly unfenced. Any goroutine may ask.
+// Valid reports whether the lease is valid at now. It may be called from any goroutine.
 func (l *Lease) Valid(now time.Time) bool {
 	until := l.until.Load()
 	return until != nil && now.Before(*until)

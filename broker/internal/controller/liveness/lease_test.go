@@ -13,21 +13,21 @@ func TestAGrantCountsOnceItsMetadataIsApplied(t *testing.T) {
 	check := func(what string, seconds int, want bool) {
 		t.Helper()
 		if s.Valid(at(seconds)) != want {
-			t.Fatalf("%s: sure after %d s: %v", what, seconds, !want)
+			t.Fatalf("%s: valid after %d s: %v", what, seconds, !want)
 		}
 	}
-	check("nothing is promised", 0, false)
+	check("no grant", 0, false)
 	s.Grant(10, at(3))
 	s.Applied(10)
-	check("promised", 2, true)
+	check("granted", 2, true)
 	check("cut off", 3, false)
 	s.Grant(20, at(13))
 	s.Applied(10)
-	check("heard again, with old metadata", 10, false)
+	check("reconnected, with old metadata", 10, false)
 	s.Grant(25, at(14))
 	s.Applied(22)
-	check("the change is in force", 12, true)
-	check("the later promise waits", 13, false)
+	check("the change is applied", 12, true)
+	check("the later grant is pending", 13, false)
 	s.Applied(25)
-	check("all is in force", 13, true)
+	check("everything is applied", 13, true)
 }

@@ -1,5 +1,5 @@
 // Package liveness decides which brokers are alive. The controller has a Tracker, which finds the brokers to fence; each
-// broker has a Lease, which says until when it cannot have been fenced.
+// broker has a Lease, the time until which it cannot have been fenced.
 package liveness
 
 import (
@@ -11,94 +11,94 @@ import (
 // HeartbeatInterval is how often a broker sends a heartbeat.
 const HeartbeatInterval = 500 * time.Millisecond
 
-// Tracker finds the brokers whose heartbeats the controller misses. It is not safe for concurrent use.
+// Tracker finds the brokers that have stopped sending heartbeats. It is not safe for concurrent use.
 type Tracker struct {
 	SessionTimeout time.Duration // broker.session.timeout.ms
 	term           uint64
-	looked         time.Time
-	seen           map[int32]session
+	lastCheck      time.Time
+	sessions       map[int32]session
 	last           *formerLeader // nil if none is known
 }
 
-// session is when a life of a broker was last heard of.
+// session is the heartbeat state of one broker epoch.
 type session struct {
-	epoch int64
-	at    time.Time
-	asked bool // whether it is there, and has not answered yet
-	gone  bool // nobody was at its address
-	lost  bool // it is being taken out of service
+	epoch    int64
+	lastSeen time.Time
+	probing  bool // a probe is in flight
+	gone     bool // a probe found that the process is gone
+	lost     bool // the broker is being fenced
 }
 
-// formerLeader is the leader before this one, and when it was last heard of.
+// formerLeader is the previous Raft leader, and the time of the last contact with it.
 type formerLeader struct {
 	node int32
 	at   time.Time
 }
 
-// Follows takes that another node leads, and when it was last heard of.
-func (w *Tracker) Follows(leader int32, at time.Time) {
+// ObserveLeader records that another node is the leader, and the time of the last contact with it.
+func (t *Tracker) ObserveLeader(leader int32, at time.Time) {
 	if !at.IsZero() {
-		w.last = &formerLeader{leader, at}
+		t.last = &formerLeader{leader, at}
 	}
 }
 
-// Heartbeat records a heartbeat, unless its broker epoch is stale. It reports whether the broker may go on: one that was found
-// lost must not rely on its place any more, until it has seen that others took it.
-func (w *Tracker) Heartbeat(id int32, epoch int64, now time.Time) bool {
-	s, ok := w.seen[id]
+// Heartbeat records a heartbeat, unless its broker epoch is stale. It reports whether the broker may renew its lease. A
+// broker that is being fenced may not until the fencing is committed, so that it learns of the new leaders first.
+func (t *Tracker) Heartbeat(id int32, epoch int64, now time.Time) bool {
+	s, ok := t.sessions[id]
 	if ok && s.epoch == epoch {
-		w.seen[id] = session{epoch: epoch, at: now, lost: s.lost}
+		t.sessions[id] = session{epoch: epoch, lastSeen: now, lost: s.lost}
 	}
 	return !s.lost
 }
 
-// Probed takes what came of asking a late broker whether it is there.
-func (w *Tracker) Probed(id int32, epoch int64, gone bool) {
-	if s, ok := w.seen[id]; ok && s.epoch == epoch {
-		s.asked, s.gone = false, gone
-		w.seen[id] = s
+// Probed records the result of probing a late broker.
+func (t *Tracker) Probed(id int32, epoch int64, gone bool) {
+	if s, ok := t.sessions[id]; ok && s.epoch == epoch {
+		s.probing, s.gone = false, gone
+		t.sessions[id] = s
 	}
 }
 
-// begin forgets what was seen. A new leader has heard nobody yet, nor has one that was paused itself: all brokers get their
-// time, but for the former leader.
-func (w *Tracker) begin(now time.Time, term uint64, brokers []metadata.Broker) {
-	w.seen = map[int32]session{}
+// reset restarts all sessions. A leader that is new or was paused has missed heartbeats itself, so every broker gets a full
+// session timeout, except the former leader, whose session runs from the last contact.
+func (t *Tracker) reset(now time.Time, term uint64, brokers []metadata.Broker) {
+	t.sessions = map[int32]session{}
 	for _, b := range brokers {
 		at := now
-		if last := w.last; term != w.term && last != nil && b.ID == last.node && last.at.Before(now) {
+		if last := t.last; term != t.term && last != nil && b.ID == last.node && last.at.Before(now) {
 			at = last.at
 		}
-		w.seen[b.ID] = session{epoch: b.Epoch, at: at}
+		t.sessions[b.ID] = session{epoch: b.Epoch, lastSeen: at}
 	}
-	w.term = term
+	t.term = term
 }
 
-// overdue is how long a broker may be silent before it is asked whether it is there: a heartbeat is missing.
-const overdue = HeartbeatInterval * 3 / 2
+// probeAfter is how long a broker may be silent before it is probed: long enough to have missed one heartbeat.
+const probeAfter = HeartbeatInterval * 3 / 2
 
-// Check returns the brokers in service that are lost, because they were silent for too long or nobody is at their address
-// any more, and those that are to be asked.
-func (w *Tracker) Check(now time.Time, term uint64, brokers []metadata.Broker) (lost, late []metadata.Broker) {
-	if term != w.term || now.Sub(w.looked) > w.SessionTimeout/2 {
-		w.begin(now, term, brokers)
+// Check returns the unfenced brokers to fence, because their session has expired or their process is gone, and the late
+// brokers to probe.
+func (t *Tracker) Check(now time.Time, term uint64, brokers []metadata.Broker) (lost, late []metadata.Broker) {
+	if term != t.term || now.Sub(t.lastCheck) > t.SessionTimeout/2 {
+		t.reset(now, term, brokers)
 	}
-	w.looked, w.last = now, nil // old news if this node leads again without another one between
+	t.lastCheck, t.last = now, nil // last would be stale if this node is reelected with no other leader in between
 	for _, b := range brokers {
-		s, ok := w.seen[b.ID]
+		s, ok := t.sessions[b.ID]
 		switch {
 		case !ok || s.epoch != b.Epoch:
-			w.seen[b.ID] = session{epoch: b.Epoch, at: now}
+			t.sessions[b.ID] = session{epoch: b.Epoch, lastSeen: now}
 		case b.Fenced:
 			s.lost = false
-			w.seen[b.ID] = s
-		case s.lost || s.gone || now.Sub(s.at) > w.SessionTimeout:
+			t.sessions[b.ID] = s
+		case s.lost || s.gone || now.Sub(s.lastSeen) > t.SessionTimeout:
 			s.lost = true
-			w.seen[b.ID] = s
+			t.sessions[b.ID] = s
 			lost = append(lost, b)
-		case !s.asked && now.Sub(s.at) > overdue:
-			s.asked = true
-			w.seen[b.ID] = s
+		case !s.probing && now.Sub(s.lastSeen) > probeAfter:
+			s.probing = true
+			t.sessions[b.ID] = s
 			late = append(late, b)
 		}
 	}

@@ -19,69 +19,69 @@ func TestTheTrackerFindsLostBrokers(t *testing.T) {
 		}
 		return ids
 	}
-	type look struct {
+	type step struct {
 		ms         int
 		term       uint64
 		before     func(w *Tracker)
 		lost, late []int32
 	}
-	for name, looks := range map[string][]look{
-		"a broker that is silent is asked, and lost after its time": {
+	for name, steps := range map[string][]step{
+		"a silent broker is probed, and lost after the session timeout": {
 			{ms: 0, term: 1},
 			{ms: 700, term: 1, before: func(w *Tracker) { w.Heartbeat(1, 10, at(700)) }},
 			{ms: 900, term: 1, late: []int32{2}},
-			{ms: 1000, term: 1}, // it is being asked
+			{ms: 1000, term: 1}, // the probe is in flight
 			{ms: 1500, term: 1, before: func(w *Tracker) { w.Probed(2, 20, false); w.Heartbeat(1, 10, at(1500)) }, late: []int32{2}},
 			{ms: 2900, term: 1, before: func(w *Tracker) { w.Heartbeat(1, 10, at(2900)) }},
 			{ms: 3100, term: 1, lost: []int32{2}},
 		},
-		"a process that has ended is lost at once": {
+		"a dead process is lost immediately": {
 			{ms: 0, term: 1},
 			{ms: 800, term: 1, late: []int32{1, 2}},
 			{ms: 1000, term: 1, before: func(w *Tracker) { w.Probed(1, 10, false); w.Heartbeat(1, 10, at(900)); w.Probed(2, 20, true) }, lost: []int32{2}},
 		},
-		"a heartbeat is worth more than an earlier refusal": {
+		"a heartbeat overrides an earlier failed probe": {
 			{ms: 0, term: 1},
 			{ms: 800, term: 1, late: []int32{1, 2}},
 			{ms: 1000, term: 1, before: func(w *Tracker) { w.Heartbeat(1, 10, at(900)); w.Probed(2, 20, true); w.Heartbeat(2, 20, at(950)) }},
 		},
-		"a broker that is found lost goes, even if it is heard then": {
+		"a lost broker is fenced even if a heartbeat follows": {
 			{ms: 0, term: 1},
 			{ms: 800, term: 1, late: []int32{1, 2}},
 			{ms: 1000, term: 1, before: func(w *Tracker) { w.Heartbeat(1, 10, at(900)); w.Probed(2, 20, true) }, lost: []int32{2}},
 			{ms: 1200, term: 1, before: func(w *Tracker) {
 				if w.Heartbeat(2, 20, at(1100)) || !w.Heartbeat(1, 10, at(1100)) {
-					t.Error("broker 2 may go on, or broker 1 may not")
+					t.Error("broker 2 may renew its lease, or broker 1 may not")
 				}
 			}, lost: []int32{2}},
 		},
-		"an earlier life tells nothing of this one": {
+		"an earlier broker epoch is ignored": {
 			{ms: 0, term: 1},
 			{ms: 800, term: 1, late: []int32{1, 2}},
 			{ms: 1000, term: 1, before: func(w *Tracker) { w.Probed(2, 19, true); w.Heartbeat(2, 19, at(1000)) }},
 		},
-		"a new leader counts the silence of the formerLeader one": {
+		"a new leader counts the silence of the former leader": {
 			{ms: 0, term: 1},
-			{ms: 200, term: 2, before: func(w *Tracker) { w.Follows(2, at(-700)) }, late: []int32{2}},
+			{ms: 200, term: 2, before: func(w *Tracker) { w.ObserveLeader(2, at(-700)) }, late: []int32{2}},
 			{ms: 1400, term: 2, late: []int32{1}},
 			{ms: 2400, term: 2, lost: []int32{2}},
 		},
-		"a leader that leads again has old news of the formerLeader one": {
-			{ms: 0, term: 1, before: func(w *Tracker) { w.Follows(2, at(-2900)) }, late: []int32{2}},
+		"a reelected leader ignores its stale contact with the former leader": {
+			{ms: 0, term: 1, before: func(w *Tracker) { w.ObserveLeader(2, at(-2900)) }, late: []int32{2}},
 			{ms: 200, term: 1, before: func(w *Tracker) { w.Heartbeat(2, 20, at(200)) }},
 			{ms: 400, term: 3},
 		},
-		"a former leader that was never heard of gets its time": {
-			{ms: 0, term: 1, before: func(w *Tracker) { w.Follows(2, time.Time{}) }},
+		"a former leader without any contact gets a full session": {
+			{ms: 0, term: 1, before: func(w *Tracker) { w.ObserveLeader(2, time.Time{}) }},
 		},
-		"a leader that stood still gives everybody time": {
+		"a paused leader restarts all sessions": {
 			{ms: 0, term: 1},
 			{ms: 9000, term: 1},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := Tracker{SessionTimeout: 3 * time.Second}
-			for _, l := range looks {
+			for _, l := range steps {
 				if l.before != nil {
 					l.before(&w)
 				}

@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// addressBook says where other nodes are reached. Three sources count, in this order: an address at which the node's
-// running process was found, the configuration, and what the metadata has recorded. The metadata alone would not do,
-// because a new address gets into it only with the help of the node that has moved.
+// addressBook resolves the addresses of other nodes. It uses three sources, in this order: the address at which the node's
+// running process was found, the configuration, and the metadata. The metadata alone is not enough, because committing a
+// new address may require the vote of the node that moved.
 type addressBook struct {
 	configured func(node int32) string // "" for none
 
@@ -19,15 +19,15 @@ type addressBook struct {
 	nodes map[int32]*entry
 }
 
-// entry is what is known of one node.
+// entry is the discovered address of one node.
 type entry struct {
 	address     string          // "" before the node was found
 	incarnation string          // of the process that was found there
-	unchanged   context.Context //nolint:containedctx // ends when another process of the node is found
-	change      context.CancelFunc
+	ctx         context.Context //nolint:containedctx // canceled when another process of the node is found
+	cancel      context.CancelFunc
 }
 
-// address is where a node is reached.
+// address returns a node's address.
 func (b *addressBook) address(node int32, recorded string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,8 +40,8 @@ func (b *addressBook) address(node int32, recorded string) string {
 	return recorded
 }
 
-// untilRestart returns a context that ends with parent, which is the same in every call, or when the node is found to
-// have started again.
+// untilRestart returns a context that is canceled when the node is found to have restarted. parent must be the same in
+// every call.
 func (b *addressBook) untilRestart(parent context.Context, node int32) context.Context {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -50,45 +50,45 @@ func (b *addressBook) untilRestart(parent context.Context, node int32) context.C
 		e = new(entry)
 		b.nodes[node] = e
 	}
-	if e.unchanged == nil {
-		e.unchanged, e.change = context.WithCancel(parent)
+	if e.ctx == nil {
+		e.ctx, e.cancel = context.WithCancel(parent)
 	}
-	return e.unchanged
+	return e.ctx
 }
 
-// AddressOf is where a node is reached, given the address that the metadata has recorded for it.
+// AddressOf returns a node's address, given the address recorded in the metadata.
 func (n *Node) AddressOf(node int32, recorded string) string {
 	return n.transport.book.address(node, recorded)
 }
 
-// Knows reports whether a process of a node was found already.
-func (n *Node) Knows(node int32, incarnation string) bool {
+// HasAddress reports whether SetAddress was called for this incarnation of a node.
+func (n *Node) HasAddress(node int32, incarnation string) bool {
 	b := &n.transport.book
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.nodes[node] != nil && b.nodes[node].incarnation == incarnation
 }
 
-// Found notes where a process of a node is. Entries that were on their way to its predecessor are sent again at once.
-func (n *Node) Found(node int32, incarnation, address string) {
+// SetAddress records where a node's process was found. Requests in flight to its previous process are retried immediately.
+func (n *Node) SetAddress(node int32, incarnation, address string) {
 	b := &n.transport.book
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if old := b.nodes[node]; old != nil && old.change != nil {
-		old.change()
+	if old := b.nodes[node]; old != nil && old.cancel != nil {
+		old.cancel()
 	}
 	b.nodes[node] = &entry{address: address, incarnation: incarnation}
 }
 
 var errMoving = errors.New("the address of the node is being changed")
 
-// Readdress changes the address of a member in raft's configuration, and not whether it votes.
+// UpdateAddress changes a member's address in the Raft configuration, and keeps its suffrage.
 //
 // Raft v1.8.0 replaces its record of the member under a lock, but reads it without one after a response to AppendEntries
 // (updateLastAppended). So responses to requests for the old address become errors meanwhile. Raft sends those requests
 // again, and takes the lock before it does.
-func (n *Node) Readdress(s raft.Server, to raft.ServerAddress, timeout time.Duration) error {
-	// Raft takes no change before the last one is committed, which may need the responses that are about to be held back.
+func (n *Node) UpdateAddress(s raft.Server, to raft.ServerAddress, timeout time.Duration) error {
+	// Raft accepts no change until the previous one is committed, which may need the responses that are about to be dropped.
 	if err := n.Barrier(timeout).Error(); err != nil {
 		return err
 	}

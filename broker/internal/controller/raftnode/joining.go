@@ -9,15 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var errCatchingUp = errors.New("this node has just joined, and takes no part in elections until it has copied the metadata log")
+var errCatchingUp = errors.New("this node has just joined, and takes no part in elections until it has replicated the metadata log")
 
-// heldTimeout stands for an election timeout that never expires.
+// heldTimeout is an election timeout that effectively never expires.
 const heldTimeout = 365 * 24 * time.Hour
 
 // joining keeps a node out of elections until its log has the entry with which it joined.
 //
-// A node that was emptied joins under its old id, and copies the log from the start. Up to that entry, the vote that its
-// configuration shows is that of its predecessor. If the leader fails meanwhile, two such nodes would elect one another,
+// A wiped node joins under its old id, and replicates the log from the start. Until it reaches that entry, its
+// configuration shows its predecessor's vote. If the leader failed in that window, two such nodes could elect each other,
 // and one whose predecessor was the sole voter would elect itself, without the committed entries that follow.
 //
 // Raft counts its own vote without the transport, so it is the election timer that has to be held.
@@ -27,7 +27,7 @@ type joining struct {
 	held   atomic.Bool
 }
 
-// hold changes the configuration of a node that has joined at an index; 0 is for one that has not.
+// hold disables the election timer of a node that joined at index. It does nothing if index is 0.
 func (j *joining) hold(conf *raft.Config, index uint64) {
 	if index == 0 {
 		return
@@ -41,8 +41,8 @@ func (j *joining) hold(conf *raft.Config, index uint64) {
 	j.held.Store(true)
 }
 
-// missesLeader reports whether the leader of a held node has been silent for too long. Raft forgets it only when the timer fires.
-func (j *joining) missesLeader(silence time.Duration) bool {
+// leaderTimedOut reports whether a held node's leader has been silent for too long. Raft only notices when its timer fires.
+func (j *joining) leaderTimedOut(silence time.Duration) bool {
 	return j.held.Load() && silence > 2*j.normal.HeartbeatTimeout
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestAJoiningNodeStaysOutOfElections: its log has one entry, by which it is the sole voter, and it has joined at the second.
+// TestAJoiningNodeStaysOutOfElections uses a node that joined at index 2, and whose only entry makes it the sole voter.
 func TestAJoiningNodeStaysOutOfElections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Clock: env.RealClock(), ID: 1, Address: "node-1", Logger: slog.New(slog.DiscardHandler)}
@@ -35,7 +35,7 @@ func TestAJoiningNodeStaysOutOfElections(t *testing.T) {
 		if at, _ := node.LeaderAddress(); err != nil || at != "node-2" {
 			t.Fatalf("after a heartbeat the leader is at %q: %v", at, err)
 		}
-		time.Sleep(time.Minute) // in simulated time, for an election that must not come
+		time.Sleep(time.Minute) // simulated time, in which no election may start
 		if at, _ := node.LeaderAddress(); at != "" {
 			t.Errorf("it still names the silent leader at %s", at)
 		}

@@ -10,8 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger hands raft's log lines to slog, each one level down: what raft
-// calls news is detail of one room to an operator.
+// raftLogger forwards Raft's log lines to slog, one level lower, because they are internal details to an operator.
 type raftLogger struct {
 	to      *slog.Logger
 	name    string
@@ -24,9 +23,9 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	attrs := []any{slog.String("event", msg)}
 	args = append(slices.Clip(l.implied), args...)
 	for i := 0; i+1 < len(args); i += 2 {
-		attrs = append(attrs, slog.Any(fmt.Sprint(args[i]), plain(args[i+1])))
+		attrs = append(attrs, slog.Any(fmt.Sprint(args[i]), formatValue(args[i+1])))
 	}
-	switch msg { // said several times a second while a node is down; the controller tells it once
+	switch msg { // logged several times a second while a node is down; the controller logs it once
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC", "failed to contact":
 		level = hclog.Debug
 	}
@@ -40,8 +39,8 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	}
 }
 
-// plain renders hclog's own way to ask for a format.
-func plain(v any) any {
+// formatValue expands an hclog.Format value.
+func formatValue(v any) any {
 	if f, ok := v.(hclog.Format); ok && len(f) > 0 {
 		return fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 	}

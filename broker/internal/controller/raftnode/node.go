@@ -20,31 +20,31 @@ import (
 // ErrStopped reports that the node has shut down.
 var ErrStopped = errors.New("the controller has stopped")
 
-// Options say who a node is, and how it reaches the others.
+// Options configures a node's identity and how it reaches other nodes.
 type Options struct {
 	ID          int32
 	Address     string // where other nodes reach this one
 	ClusterID   string
-	Incarnation string // names this process
+	Incarnation string // identifies this process
 	Clock       env.Clock
 	Logger      *slog.Logger
-	Peers       *peer.Client // nil where nobody can be reached
-	// Known returns the address that the configuration has for a node, "" for none; nil knows none.
-	Known func(node int32) string
-	// Voters are those with which an empty node bootstraps a cluster, none for itself alone. Member says that an empty node
-	// has joined an existing cluster instead, whose leader will send it the log.
+	Peers       *peer.Client // nil for a standalone node
+	// ConfiguredAddress returns a node's configured address, or "". It may be nil.
+	ConfiguredAddress func(node int32) string
+	// Voters are the voters with which an empty node bootstraps a cluster; if empty, it is the only voter. Member means that
+	// the empty node has joined an existing cluster instead, whose leader will send it the log.
 	Voters []peer.Voter
 	Member bool
-	// JoinedAt is peer.Joined.Index, if the node has joined at this start. The stores remember it for later ones.
+	// JoinedAt is peer.JoinResponse.Index, if the node joined during this start. The stores remember it for later starts.
 	JoinedAt uint64
 }
 
-// Stores are what a node keeps on disk; raftstore.Stores is one.
+// Stores is a node's persistent state. raftstore.Stores implements it.
 type Stores interface {
 	Raft() (raft.LogStore, raft.StableStore, raft.SnapshotStore)
 	Fresh() bool             // nothing is stored yet
-	Join(index uint64) error // notes that the node has joined an existing cluster, with the entry at an index
-	Member() bool            // whether it ever has
+	Join(index uint64) error // records that the node joined an existing cluster with the entry at index
+	Member() bool            // whether Join was ever called
 	JoinedAt() uint64        // that index, until the node is registered
 }
 
@@ -54,16 +54,16 @@ type Node struct {
 	transport *transport
 }
 
-// Start starts a node on its stores. Its requests to other nodes end with ctx.
+// Start starts a node on its stores. Canceling ctx cancels its requests to other nodes.
 func Start(ctx context.Context, o Options, stores Stores, machine raft.FSM) (*Node, error) {
 	conf := raft.DefaultConfig()
 	conf.LocalID = ID(o.ID)
 	conf.Logger = &raftLogger{to: o.Logger, name: "raft"}
 	conf.MaxAppendEntries = 1024
 	conf.NoLegacyTelemetry = true
-	conf.CommitTimeout = 20 * time.Millisecond // after which followers hear of a commit at the latest
+	conf.CommitTimeout = 20 * time.Millisecond // the longest that followers wait to learn of a commit
 	conf.TrailingLogs = 0                      // the log store keeps what an older snapshot needs
-	conf.SnapshotInterval = 24 * time.Hour     // snapshots are asked for
+	conf.SnapshotInterval = 24 * time.Hour     // the controller triggers snapshots itself
 	conf.SnapshotThreshold = 1 << 62
 	t := newTransport(ctx, &o)
 	log, stable, snapshots := stores.Raft()
@@ -72,10 +72,10 @@ func Start(ctx context.Context, o Options, stores Stores, machine raft.FSM) (*No
 	case stores.Fresh() && o.Member:
 		err = stores.Join(o.JoinedAt)
 	case stores.Fresh() && !stores.Member():
-		err = raft.BootstrapCluster(conf, log, stable, snapshots, t, o.firstVoters())
+		err = raft.BootstrapCluster(conf, log, stable, snapshots, t, o.initialConfiguration())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("begin metadata log: %w", err)
+		return nil, fmt.Errorf("initialize metadata log: %w", err)
 	}
 	t.joining.hold(conf, stores.JoinedAt())
 	node, err := raft.NewRaft(conf, machine, log, stable, snapshots, t)
@@ -89,8 +89,8 @@ func Start(ctx context.Context, o Options, stores Stores, machine raft.FSM) (*No
 	return &Node{Raft: node, transport: t}, nil
 }
 
-// firstVoters is the configuration of a new cluster.
-func (o *Options) firstVoters() (c raft.Configuration) {
+// initialConfiguration returns the Raft configuration of a new cluster.
+func (o *Options) initialConfiguration() (c raft.Configuration) {
 	voters := o.Voters
 	if len(voters) == 0 {
 		voters = []peer.Voter{{Node: o.ID, Address: o.Address}}
@@ -107,10 +107,10 @@ func (n *Node) Stop() error {
 	return n.Shutdown().Error()
 }
 
-// ID is raft's id of a node.
+// ID returns a node's Raft server id.
 func ID(node int32) raft.ServerID { return raft.ServerID(strconv.Itoa(int(node))) }
 
-// NodeOf is the node with a raft id, -1 where it has none of ours.
+// NodeOf returns the node id for a Raft server id, or -1 if it is not a number.
 func NodeOf(id raft.ServerID) int32 {
 	n, err := strconv.ParseInt(string(id), 10, 32)
 	if err != nil {
@@ -119,13 +119,13 @@ func NodeOf(id raft.ServerID) int32 {
 	return int32(n)
 }
 
-// Self is this node as a server of the group.
+// Self returns this node as a Raft server.
 func (n *Node) Self() raft.Server { return raft.Server{ID: n.transport.id, Address: n.transport.addr} }
 
-// Servers are the members of the group by the latest configuration, voters or not.
+// Servers returns the voters and non-voters in the latest configuration.
 func (n *Node) Servers() []raft.Server { return n.GetConfiguration().Configuration().Servers }
 
-// Voters are the members that vote.
+// Voters returns the voting members.
 func (n *Node) Voters() []raft.ServerID { return voters(n.Raft) }
 
 // Sole reports whether this node is the only voter.
@@ -140,39 +140,39 @@ func voters(node *raft.Raft) (ids []raft.ServerID) {
 	return ids
 }
 
-// LeaderAddress is where the leader is reached, "" without one, and whether it is this node.
+// LeaderAddress returns the leader's address, or "" if there is no leader, and whether the leader is this node.
 func (n *Node) LeaderAddress() (at string, self bool) {
 	addr, id := n.LeaderWithID()
-	if id == "" || n.transport.joining.missesLeader(n.transport.clock.Now().Sub(n.LastContact())) {
+	if id == "" || n.transport.joining.leaderTimedOut(n.transport.clock.Now().Sub(n.LastContact())) {
 		return "", false
 	}
 	return n.AddressOf(NodeOf(id), string(addr)), id == n.transport.id
 }
 
-// ForLeader names the process that this node takes for the leader.
+// ForLeader identifies the process that this node believes to be the leader.
 func (n *Node) ForLeader() peer.ForLeader {
 	_, id := n.LeaderWithID()
 	sender, _ := n.transport.senders.Load(id)
-	life, _ := sender.(string) // none for this node, or one of an older version
-	return peer.ForLeader{Leader: life}
+	incarnation, _ := sender.(string) // empty if the leader is this node or runs an older version
+	return peer.ForLeader{Leader: incarnation}
 }
 
-// Contact returns what this node, as the leader, has last heard of another.
+// Contact returns another node's replication progress, as seen by this node as the leader.
 func (n *Node) Contact(id raft.ServerID) Contact { return n.transport.contact(id) }
 
-// ConfirmedSince reports whether a majority of the voters has taken this node for the leader at a time or later.
+// ConfirmedSince reports whether a majority of the voters has acknowledged this node as the leader at or after since.
 func (n *Node) ConfirmedSince(since time.Time) bool {
-	lead := 0
+	margin := 0
 	for _, s := range n.Servers() {
 		switch {
 		case s.Suffrage != raft.Voter:
-		case s.ID == n.transport.id || !n.Contact(s.ID).asked.Before(since):
-			lead++
+		case s.ID == n.transport.id || !n.Contact(s.ID).heartbeatSent.Before(since):
+			margin++
 		default:
-			lead--
+			margin--
 		}
 	}
-	return lead > 0
+	return margin > 0
 }
 
 // Elect makes a sole voter the leader without waiting for a timeout.
@@ -192,13 +192,13 @@ func (n *Node) Elect(ctx context.Context) error {
 	}
 }
 
-// Claim lets the node at a member's address see a request of this cluster, as it would if there were a leader. It refuses it.
+// Claim sends a request from this cluster to a member's address, as a leader would. The receiver reports and rejects it.
 func (n *Node) Claim(ctx context.Context, member raft.Server) {
 	t := n.transport
 	_ = t.call(ctx, member, VoteTimeout, kindClaim, raft.RPCHeader{ID: []byte(t.id), Addr: []byte(t.addr)}, new(struct{}), nil)
 }
 
-// Receive answers a request of another node.
+// Receive handles a request from another node.
 func (n *Node) Receive(ctx context.Context, q *peer.Raft) (json.RawMessage, error) {
 	response, err := n.transport.receive(ctx, q)
 	if err != nil {

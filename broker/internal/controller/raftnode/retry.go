@@ -11,31 +11,31 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Raft doubles its pause after each failure to replicate, up to ten seconds, and nothing resets that when the node is back.
-// A returning broker would wait so long for its metadata, and so would every failover that needs its vote. The pause cannot
-// be configured, so the transport does not report such failures: it repeats the request at a fixed interval. That is safe,
-// since raft has to cope with late and repeated requests anyway.
+// Raft doubles its backoff after each replication failure, up to ten seconds, and does not reset it when the node returns.
+// A returning broker would wait that long for its metadata, and so would every failover that needs its vote. The backoff
+// is not configurable, so the transport hides these failures and retries at a fixed interval. That is safe, since Raft has
+// to tolerate late and duplicate requests anyway.
 const (
 	appendRetry   = 100 * time.Millisecond
 	snapshotRetry = time.Second
 )
 
-// maxRefusals is how often entries are sent again that a node could not store, as on a full disk, before raft tries
-// earlier ones.
-const maxRefusals = 50
+// maxRejections is how many times to send entries that a node failed to store, as on a full disk, before Raft falls back
+// to earlier entries.
+const maxRejections = 50
 
 var errNotStored = errors.New("the node has not stored the entries")
 
-// replicate sends entries until the node answers.
+// replicate sends entries until the node responds.
 func (t *transport) replicate(to raft.Server, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	refusals := 0
+	rejections := 0
 	return t.retry(to, args.Term, appendRetry, func(ctx context.Context) error {
 		*resp = raft.AppendEntriesResponse{}
 		err := t.call(ctx, to, AppendTimeout, kindAppend, args, resp, nil)
 		if err != nil || resp.Success || resp.NoRetryBackoff || resp.Term > args.Term {
 			return err
 		}
-		if refusals++; refusals < maxRefusals {
+		if rejections++; rejections < maxRejections {
 			return errNotStored
 		}
 		resp.NoRetryBackoff = true
@@ -43,10 +43,10 @@ func (t *transport) replicate(to raft.Server, args *raft.AppendEntriesRequest, r
 	})
 }
 
-// retry repeats a request of the leader of a term until it succeeds, or raft has no use for it any more.
+// retry repeats a leader's request until it succeeds, or until replicatesTo is false.
 func (t *transport) retry(to raft.Server, term uint64, interval time.Duration, send func(ctx context.Context) error) error {
 	for {
-		ctx := t.book.untilRestart(t.outside, NodeOf(to.ID))
+		ctx := t.book.untilRestart(t.lifetime, NodeOf(to.ID))
 		err := send(ctx)
 		if err == nil || !t.replicatesTo(to, term) {
 			return err
@@ -58,7 +58,7 @@ func (t *transport) retry(to raft.Server, term uint64, interval time.Duration, s
 // replicatesTo reports whether this node still leads in a term, and a server is still a member at its address.
 func (t *transport) replicatesTo(to raft.Server, term uint64) bool {
 	node := t.node.Load()
-	if node == nil || t.outside.Err() != nil || node.State() != raft.Leader || node.CurrentTerm() != term {
+	if node == nil || t.lifetime.Err() != nil || node.State() != raft.Leader || node.CurrentTerm() != term {
 		return false
 	}
 	return slices.ContainsFunc(node.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {

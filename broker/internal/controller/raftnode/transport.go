@@ -21,53 +21,53 @@ import (
 
 var errNoPeers = errors.New("this node is the only controller")
 
-// The kinds of raft's requests.
+// The kinds of Raft requests.
 const (
 	kindAppend   = "append"
 	kindVote     = "vote"
 	kindPreVote  = "pre-vote"
 	kindSnapshot = "snapshot"
 	kindTimeout  = "timeout"
-	kindClaim    = "claim" // not raft's: see Node.Claim
+	kindClaim    = "claim" // not part of Raft; see Node.Claim
 )
 
-// How long raft waits for an answer. What is not answered is sent again.
+// Timeouts for Raft requests. A request that times out is retried.
 const (
 	VoteTimeout     = time.Second
 	AppendTimeout   = 5 * time.Second
 	snapshotTimeout = time.Minute
 )
 
-// transport brings raft's requests to other nodes, as private requests among brokers. A node that is alone sends
-// itself the one with which it becomes leader.
+// transport sends Raft RPCs to other nodes as private inter-broker requests. A standalone node uses it only to send itself
+// the TimeoutNow request that makes it the leader.
 type transport struct {
-	id      raft.ServerID
-	addr    raft.ServerAddress
-	cluster string
-	life    string   // of this process
-	senders sync.Map // by raft.ServerID: the process of each node that has last sent a request
-	clock   env.Clock
-	peers   *peer.Client // nil where nobody can be reached
-	book    addressBook
-	joining joining
-	node    atomic.Pointer[raft.Raft] // nil while it starts
-	inbox   chan raft.RPC
-	beat    atomic.Pointer[func(raft.RPC)] // takes heartbeats past the requests that wait for a disk
-	done    chan struct{}                  // closed when raft has ended
+	id               raft.ServerID
+	addr             raft.ServerAddress
+	cluster          string
+	incarnation      string   // of this process
+	senders          sync.Map // raft.ServerID to the incarnation that sent that node's last request
+	clock            env.Clock
+	peers            *peer.Client // nil for a standalone node
+	book             addressBook
+	joining          joining
+	node             atomic.Pointer[raft.Raft] // nil during startup
+	inbox            chan raft.RPC
+	heartbeatHandler atomic.Pointer[func(raft.RPC)] // lets heartbeats bypass requests that wait for the disk
+	done             chan struct{}                  // closed when Raft has shut down
 
-	mu      sync.Mutex
-	heard   map[raft.ServerID]Contact            // guarded by mu
-	moving  map[raft.ServerID]raft.ServerAddress // guarded by mu; see Node.Readdress
-	outside context.Context                      //nolint:containedctx // of the node: raft's calls have none
+	mu       sync.Mutex
+	contacts map[raft.ServerID]Contact            // guarded by mu
+	moving   map[raft.ServerID]raft.ServerAddress // guarded by mu; see Node.UpdateAddress
+	lifetime context.Context                      //nolint:containedctx // the node's lifetime; Raft's calls take no context
 }
 
-// Contact is what a leader knows of the log of another node.
+// Contact is a follower's replication progress, as seen by the leader.
 type Contact struct {
-	Last     uint64 // index of its last entry
-	Told     uint64 // index up to which it knows that entries are committed
-	At       time.Time
-	CaughtUp time.Time
-	asked    time.Time // when the last heartbeat was sent to which it has agreed
+	Last          uint64 // index of its last entry
+	Committed     uint64 // the commit index that it has received
+	At            time.Time
+	CaughtUp      time.Time
+	heartbeatSent time.Time // send time of the last heartbeat that it acknowledged
 }
 
 var (
@@ -77,27 +77,26 @@ var (
 
 func newTransport(ctx context.Context, o *Options) *transport {
 	return &transport{
-		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, life: o.Incarnation, clock: o.Clock, peers: o.Peers,
-		book:  addressBook{configured: o.Known, nodes: map[int32]*entry{}},
-		inbox: make(chan raft.RPC), done: make(chan struct{}), heard: map[raft.ServerID]Contact{}, outside: ctx,
+		id: ID(o.ID), addr: raft.ServerAddress(o.Address), cluster: o.ClusterID, incarnation: o.Incarnation, clock: o.Clock, peers: o.Peers,
+		book:  addressBook{configured: o.ConfiguredAddress, nodes: map[int32]*entry{}},
+		inbox: make(chan raft.RPC), done: make(chan struct{}), contacts: map[raft.ServerID]Contact{}, lifetime: ctx,
 		moving: map[raft.ServerID]raft.ServerAddress{},
 	}
 }
 
-// elect tells the own node to stand for election now. It returns before the
-// election is over.
+// elect makes the local node start an election now. It returns before the election is over.
 func (t *transport) elect(ctx context.Context) error {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.id), Addr: []byte(t.addr)}
 	_, err := t.deliver(ctx, raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}})
 	return err
 }
 
-// deliver hands a request to the own node and waits for its answer.
+// deliver passes a request to the local node and waits for the response.
 func (t *transport) deliver(ctx context.Context, rpc raft.RPC) (any, error) {
 	reply := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = reply
 	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.bypassesInbox(a) {
-		(*t.beat.Load())(rpc)
+		(*t.heartbeatHandler.Load())(rpc)
 	} else {
 		select {
 		case t.inbox <- rpc:
@@ -117,18 +116,18 @@ func (t *transport) deliver(ctx context.Context, rpc raft.RPC) (any, error) {
 	}
 }
 
-// bypassesInbox reports whether a request may be handled beside raft's main loop: a heartbeat that changes neither the term nor
-// the role. Raft sets the term without a lock, so a late heartbeat could otherwise put it back below the term of the log.
+// bypassesInbox reports whether a request may be handled outside Raft's main loop: a heartbeat that changes neither the term
+// nor the role. Raft sets the term without a lock, so a late heartbeat could otherwise lower it below the log's term.
 func (t *transport) bypassesInbox(a *raft.AppendEntriesRequest) bool {
 	node := t.node.Load()
-	return isHeartbeat(a) && t.beat.Load() != nil && node != nil && node.State() == raft.Follower && node.CurrentTerm() == a.Term
+	return isHeartbeat(a) && t.heartbeatHandler.Load() != nil && node != nil && node.State() == raft.Follower && node.CurrentTerm() == a.Term
 }
 
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return a.Term != 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
 }
 
-// receive takes a request of another node.
+// receive handles a request from another node.
 func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 	if r.Cluster != t.cluster {
 		return nil, fmt.Errorf("this is cluster %s, the request comes from cluster %s: %w", t.cluster, r.Cluster, kerr.InconsistentClusterID)
@@ -150,7 +149,7 @@ func (t *transport) receive(ctx context.Context, r *peer.Raft) (any, error) {
 	return response, errors.Join(err, t.joining.release(t.node.Load()))
 }
 
-// decode reads a request as raft takes it.
+// decode converts a request to a Raft RPC.
 func decode(r *peer.Raft) (raft.RPC, error) {
 	var rpc raft.RPC
 	switch r.Kind {
@@ -170,7 +169,7 @@ func decode(r *peer.Raft) (raft.RPC, error) {
 	if err := json.Unmarshal(r.Request, rpc.Command); err != nil {
 		return rpc, fmt.Errorf("raft request: %w: %w", kerr.InvalidRequest, err)
 	}
-	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && slices.ContainsFunc(a.Entries, unknown) {
+	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && slices.ContainsFunc(a.Entries, isUnknownEntry) {
 		return rpc, fmt.Errorf("raft request with an entry that this version does not know: %w", kerr.InvalidRequest)
 	}
 	return rpc, nil
@@ -179,10 +178,10 @@ func decode(r *peer.Raft) (raft.RPC, error) {
 // FromLeader reports whether a request is of a kind that only a leader sends, or is a claim.
 func FromLeader(r *peer.Raft) bool { return r.Kind != kindVote && r.Kind != kindPreVote }
 
-// unknown tells of an entry that raft would panic on, now and at each start from then on.
-func unknown(e *raft.Log) bool { return e == nil || e.Type > raft.LogConfiguration }
+// isUnknownEntry reports whether Raft would panic on an entry, both now and at every later start.
+func isUnknownEntry(e *raft.Log) bool { return e == nil || e.Type > raft.LogConfiguration }
 
-// call sends a request to another node and reads the answer into response.
+// call sends a request to another node and decodes the result into response.
 func (t *transport) call(ctx context.Context, to raft.Server, timeout time.Duration, kind string, request, response any, snapshot []byte) error {
 	if t.peers == nil {
 		return errNoPeers
@@ -194,7 +193,7 @@ func (t *transport) call(ctx context.Context, to raft.Server, timeout time.Durat
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	node := NodeOf(to.ID)
-	q := peer.Raft{Cluster: t.cluster, From: t.life, Sole: t.sole(), To: &node, Kind: kind, Request: data, Snapshot: snapshot}
+	q := peer.Raft{Cluster: t.cluster, From: t.incarnation, Sole: t.sole(), To: &node, Kind: kind, Request: data, Snapshot: snapshot}
 	return t.peers.Call(ctx, t.book.address(node, string(to.Address)), peer.KeyRaft, q, response)
 }
 
@@ -216,12 +215,12 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if !resp.Success {
 		return nil
 	}
-	c := t.heard[id]
-	c.Last, c.Told, c.At = args.PrevLogEntry+uint64(len(args.Entries)), args.LeaderCommitIndex, now
+	c := t.contacts[id]
+	c.Last, c.Committed, c.At = args.PrevLogEntry+uint64(len(args.Entries)), args.LeaderCommitIndex, now
 	if c.Last >= args.LeaderCommitIndex {
 		c.CaughtUp = now
 	}
-	t.heard[id] = c
+	t.contacts[id] = c
 	return nil
 }
 
@@ -231,39 +230,39 @@ func (t *transport) sole() bool {
 	return node != nil && !t.joining.held.Load() && slices.Equal(voters(node), []raft.ServerID{t.id})
 }
 
-// heartbeat sends one, and notes that the node has agreed.
+// heartbeat sends a heartbeat and records the acknowledgment.
 func (t *transport) heartbeat(to raft.Server, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	*resp = raft.AppendEntriesResponse{}
-	asked := t.clock.Now()
-	if err := t.call(t.outside, to, VoteTimeout, kindAppend, args, resp, nil); err != nil || !resp.Success {
+	heartbeatSent := t.clock.Now()
+	if err := t.call(t.lifetime, to, VoteTimeout, kindAppend, args, resp, nil); err != nil || !resp.Success {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.heard[to.ID]
-	c.asked = asked
-	t.heard[to.ID] = c
+	c := t.contacts[to.ID]
+	c.heartbeatSent = heartbeatSent
+	t.contacts[to.ID] = c
 	return nil
 }
 
-// contact returns what was heard of a node last.
+// contact returns a node's last known progress.
 func (t *transport) contact(id raft.ServerID) Contact {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.heard[id]
+	return t.contacts[id]
 }
 
 // RequestVote asks for a vote.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindVote, args, resp, nil)
+	return t.call(t.lifetime, raft.Server{ID: id, Address: target}, VoteTimeout, kindVote, args, resp, nil)
 }
 
 // RequestPreVote asks whether a vote would be given.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindPreVote, args, resp, nil)
+	return t.call(t.lifetime, raft.Server{ID: id, Address: target}, VoteTimeout, kindPreVote, args, resp, nil)
 }
 
-// InstallSnapshot sends a snapshot, whole: an image is small.
+// InstallSnapshot sends a snapshot in a single request, since images are small.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	snapshot, err := io.ReadAll(data)
 	if err != nil {
@@ -275,12 +274,12 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	})
 }
 
-// TimeoutNow has a node stand for election.
+// TimeoutNow makes a node start an election.
 func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.call(t.outside, raft.Server{ID: id, Address: target}, VoteTimeout, kindTimeout, args, resp, nil)
+	return t.call(t.lifetime, raft.Server{ID: id, Address: target}, VoteTimeout, kindTimeout, args, resp, nil)
 }
 
-// AppendEntriesPipeline is not offered: one request at a time is enough for metadata.
+// AppendEntriesPipeline is not supported: one request at a time is enough for metadata.
 func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -293,4 +292,4 @@ func (t *transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte 
 
 func (t *transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) { t.beat.Store(&f) }
+func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) { t.heartbeatHandler.Store(&f) }

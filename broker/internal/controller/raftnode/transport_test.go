@@ -17,15 +17,15 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestRaftGetsNothingThatItWouldFailOn: a request of another cluster, or of a later version, must not end this node.
-func TestRaftGetsNothingThatItWouldFailOn(t *testing.T) {
-	over, cancel := context.WithCancel(t.Context())
+// TestInvalidRequestsNeverReachRaft checks that a request from another cluster or a later version cannot crash this node.
+func TestInvalidRequestsNeverReachRaft(t *testing.T) {
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	for name, c := range map[string]struct {
 		cluster, kind, request string
 		want                   error
 	}{
-		"sound":              {"c", kindAppend, `{"Entries":[{"Index":1,"Type":0}]}`, context.Canceled}, // it waits for raft
+		"valid":              {"c", kindAppend, `{"Entries":[{"Index":1,"Type":0}]}`, context.Canceled}, // it waits for raft
 		"of another cluster": {"d", kindAppend, `{}`, kerr.InconsistentClusterID},
 		"of an unknown kind": {"c", "gossip", `{}`, kerr.InvalidRequest},
 		"no request at all":  {"c", kindVote, `[`, kerr.InvalidRequest},
@@ -33,13 +33,13 @@ func TestRaftGetsNothingThatItWouldFailOn(t *testing.T) {
 		"an unknown entry":   {"c", kindAppend, `{"Entries":[{"Index":1,"Type":77}]}`, kerr.InvalidRequest},
 	} {
 		tr := newTransport(t.Context(), &Options{ClusterID: "c", Clock: env.RealClock(), ID: 1, Address: "a:1"})
-		if _, err := tr.receive(over, &peer.Raft{Cluster: c.cluster, Kind: c.kind, Request: json.RawMessage(c.request)}); !errors.Is(err, c.want) {
+		if _, err := tr.receive(canceled, &peer.Raft{Cluster: c.cluster, Kind: c.kind, Request: json.RawMessage(c.request)}); !errors.Is(err, c.want) {
 			t.Errorf("a request %s: %v, want %v", name, err, c.want)
 		}
 	}
 }
 
-func TestASoleVoterReachesNobody(t *testing.T) {
+func TestStandaloneTransportHasNoPeers(t *testing.T) {
 	s := newTransport(t.Context(), &Options{Clock: env.RealClock(), ID: 1, Address: "node-1"})
 	for _, err := range []error{
 		s.AppendEntries("2", "x", new(raft.AppendEntriesRequest), new(raft.AppendEntriesResponse)), s.RequestVote("2", "x", nil, nil), s.RequestPreVote("2", "x", nil, nil),
@@ -68,7 +68,7 @@ func TestOnlyAHeartbeatOfTheCurrentTermBypassesTheInbox(t *testing.T) {
 	}
 }
 
-func TestRaftSpeaksQuietlyThroughSlog(t *testing.T) {
+func TestRaftLoggerLowersLevels(t *testing.T) {
 	var out strings.Builder
 	l := hclog.Logger(&raftLogger{to: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
@@ -97,10 +97,10 @@ level=DEBUG msg=raft event=n k=1
 		t.Error("levels")
 	}
 	l.SetLevel(hclog.Trace)
-	l.StandardLogger(nil).Print("nobody reads this")
+	l.StandardLogger(nil).Print("discarded")
 }
 
-// TestARequestForAnotherNodeIsRefused: two brokers have swapped their addresses, and one must not vote for both.
+// TestARequestForAnotherNodeIsRefused covers two brokers that swapped addresses: one must not vote for both.
 func TestARequestForAnotherNodeIsRefused(t *testing.T) {
 	tr := newTransport(t.Context(), &Options{ClusterID: "c", Clock: env.RealClock(), ID: 1})
 	_, err := tr.receive(t.Context(), &peer.Raft{Cluster: "c", To: new(int32(2)), Kind: kindVote, Request: json.RawMessage(`{}`)})

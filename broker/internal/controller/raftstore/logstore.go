@@ -18,7 +18,7 @@ import (
 // The headers of the record that holds an entry.
 const (
 	headerType      = "type"      // one byte, raft's number
-	headerExtension = "extension" // raft's Extensions, where there are any
+	headerExtension = "extension" // Raft's Extensions, if any
 )
 
 var (
@@ -27,23 +27,22 @@ var (
 	// replaced entries and refuses whatever follows the snapshot, so it has to be started again on the same stores.
 	ErrRestart = errors.New("a snapshot has replaced uncommitted metadata entries")
 	// ErrGap reports entries that are missing from the log.
-	ErrGap = errors.New("metadata entries do not follow one another")
+	ErrGap = errors.New("metadata entries are not contiguous")
 )
 
-// logStore is raft's LogStore over a commitlog: the entry of index i is the batch
-// at offset i-1, the batch's epoch is the term. The entries are in memory too, as
-// there are few between two snapshots: raft panics when it cannot read one.
+// logStore implements raft.LogStore on a commitlog: the entry at index i is the batch at offset i-1, and the batch's epoch
+// is the term. The entries are also kept in memory, because Raft panics if a read fails and there are few between snapshots.
 type logStore struct {
-	log     *commitlog.Log
-	healthy func() error                // nil while what raft must never forget is stored
-	spare   func() uint64               // the last index that no snapshot will need the log for
-	covered func() (index, term uint64) // of the last entry that the newest snapshot has
-	failed  chan<- error                // told when entries can no longer be stored
+	log          *commitlog.Log
+	healthy      func() error                // returns nil if the term and vote are durable
+	compactIndex func() uint64               // the last index that no retained snapshot needs
+	lastIncluded func() (index, term uint64) // the last entry in the newest snapshot
+	failed       chan<- error                // receives the error once entries can no longer be stored
 
-	dropped uint64   // the first entry that others will take the place of, 0 for none; of whoever has the turn
-	turn    env.Turn // of whoever changes the log, which takes as long as the disk does
-	mu      sync.RWMutex
-	entries []*raft.Log // those of the log, in order; read meanwhile, and changed by whoever has the turn
+	replaceFrom uint64   // the first entry that is waiting to be replaced, or 0; guarded by writeLock
+	writeLock   env.Turn // held while changing the log, including disk I/O
+	mu          sync.RWMutex
+	entries     []*raft.Log // the log's entries in order; changing them requires both writeLock and mu
 }
 
 var (
@@ -52,8 +51,8 @@ var (
 )
 
 // openLogStore reads the whole log.
-func openLogStore(log *commitlog.Log, healthy func() error, taken *snapshots, failed chan<- error) (*logStore, error) {
-	s := &logStore{log: log, healthy: healthy, spare: taken.spare, covered: taken.covered, failed: failed, turn: env.NewTurn()}
+func openLogStore(log *commitlog.Log, healthy func() error, snaps *snapshots, failed chan<- error) (*logStore, error) {
+	s := &logStore{log: log, healthy: healthy, compactIndex: snaps.compactIndex, lastIncluded: snaps.lastIncluded, failed: failed, writeLock: env.NewTurn()}
 	for at := log.StartOffset(); at < log.EndOffset(); {
 		next, err := s.load(at)
 		if err != nil {
@@ -61,15 +60,15 @@ func openLogStore(log *commitlog.Log, healthy func() error, taken *snapshots, fa
 		}
 		at = next
 	}
-	_, err := s.dropConflicting() // a crash may have come between a snapshot and that
+	_, err := s.dropConflicting() // the node may have crashed between installing a snapshot and this step
 	return s, err
 }
 
-// dropConflicting empties a log that has another entry than the newest snapshot at that one's last index. Such a log ends
-// with entries that were never committed, and nothing tells where they begin. Kept for the older snapshot, they would be
-// replayed, or sent to other nodes. The caller has the turn.
+// dropConflicting empties the log if its entry at the newest snapshot's last index has a different term. Such a log ends in
+// uncommitted entries, and there is no way to know where they start. If kept for the older snapshot, they would be replayed
+// or sent to other nodes. The caller must hold writeLock.
 func (s *logStore) dropConflicting() (dropped bool, err error) {
-	index, term := s.covered()
+	index, term := s.lastIncluded()
 	var e raft.Log
 	if found := s.GetLog(index, &e) == nil; !found || e.Term == term {
 		return false, nil
@@ -77,8 +76,8 @@ func (s *logStore) dropConflicting() (dropped bool, err error) {
 	if err := s.log.TruncateTo(s.log.StartOffset()); err != nil {
 		return false, fmt.Errorf("drop replaced metadata entries: %w", err)
 	}
-	s.dropped = 0
-	s.hold(nil)
+	s.replaceFrom = 0
+	s.setEntries(nil)
 	return true, nil
 }
 
@@ -164,19 +163,18 @@ func decodeEntry(b record.Batch) (*raft.Log, error) {
 		}
 	}
 	if e.Type >= entryTypes {
-		return nil, fmt.Errorf("%w: no type that this version knows", errEntry)
+		return nil, fmt.Errorf("%w: unknown entry type", errEntry)
 	}
 	return e, nil
 }
 
-// entryTypes is the first number that no type of entry has: raft panics on an
-// entry of unknown type.
+// entryTypes is the number of known entry types. Raft panics on an entry of unknown type.
 const entryTypes = raft.LogConfiguration + 1
 
-// IsMonotonic says that indexes have no gaps.
+// IsMonotonic reports that indexes have no gaps.
 func (s *logStore) IsMonotonic() bool { return true }
 
-// FirstIndex returns the index of the first entry, 0 where there is none.
+// FirstIndex returns the index of the first entry, or 0 if the log is empty.
 func (s *logStore) FirstIndex() (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -186,7 +184,7 @@ func (s *logStore) FirstIndex() (uint64, error) {
 	return s.entries[0].Index, nil
 }
 
-// LastIndex returns the index of the last entry, 0 where there is none.
+// LastIndex returns the index of the last entry, or 0 if the log is empty.
 func (s *logStore) LastIndex() (uint64, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -196,7 +194,7 @@ func (s *logStore) LastIndex() (uint64, error) {
 	return s.entries[len(s.entries)-1].Index, nil
 }
 
-// lastTerm returns the term of the last entry, 0 where there is none.
+// lastTerm returns the term of the last entry, or 0 if the log is empty.
 func (s *logStore) lastTerm() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -206,7 +204,7 @@ func (s *logStore) lastTerm() uint64 {
 	return s.entries[len(s.entries)-1].Term
 }
 
-// GetLog fills e with the entry of an index.
+// GetLog fills e with the entry at index.
 func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -217,7 +215,7 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 	return nil
 }
 
-// StoreLog is StoreLogs of one entry.
+// StoreLog stores a single entry.
 func (s *logStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs appends entries and returns when they are durable.
@@ -225,15 +223,15 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	if err := s.healthy(); err != nil {
 		return err
 	}
-	s.turn.Take()
-	defer s.turn.Leave()
-	if err := s.leap(entries); err != nil {
+	s.writeLock.Take()
+	defer s.writeLock.Leave()
+	if err := s.skipToSnapshot(entries); err != nil {
 		return err
 	}
 	end, before := s.log.EndOffset(), s.entries
-	replaces := s.dropped > 0 && len(entries) > 0 && entries[0].Index == s.dropped
+	replaces := s.replaceFrom > 0 && len(entries) > 0 && entries[0].Index == s.replaceFrom
 	if replaces {
-		end = int64(s.dropped) - 1
+		end = int64(s.replaceFrom) - 1
 	}
 	kept := make([]*raft.Log, 0, len(entries))
 	for n, e := range entries {
@@ -247,23 +245,23 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 		if err := s.log.TruncateTo(end); err != nil {
 			return fmt.Errorf("drop replaced metadata entries: %w", err)
 		}
-		before = slices.Clip(s.entries[:s.dropped-s.entries[0].Index]) // others may read the rest
-		s.dropped = 0
+		before = slices.Clip(s.entries[:s.replaceFrom-s.entries[0].Index]) // concurrent readers may still use the rest
+		s.replaceFrom = 0
 	}
 	if err := s.write(kept); err != nil {
 		err = fmt.Errorf("store metadata entries: %w", err)
 		if replaces {
-			return s.fail(err) // raft would take those that are gone for stored
+			return s.fail(err) // Raft would assume that the truncated entries are still stored
 		}
-		return s.giveUp(err, end)
+		return s.rollBack(err, end)
 	}
-	s.hold(append(before, kept...))
+	s.setEntries(append(before, kept...))
 	return nil
 }
 
-// leap has the log go on behind a snapshot that the leader has sent, because it has the entries no more that this node
-// lacks. The caller has the turn.
-func (s *logStore) leap(entries []*raft.Log) error {
+// skipToSnapshot restarts the log after a snapshot from the leader, which no longer has the entries that this node is
+// missing. The caller must hold writeLock.
+func (s *logStore) skipToSnapshot(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
 	}
@@ -271,26 +269,25 @@ func (s *logStore) leap(entries []*raft.Log) error {
 	if next <= s.log.EndOffset() {
 		return nil
 	}
-	if covered, _ := s.covered(); covered < uint64(next) {
+	if covered, _ := s.lastIncluded(); covered < uint64(next) {
 		return nil
 	}
 	if err := s.log.BeginAt(next); err != nil {
-		return s.giveUp(fmt.Errorf("begin the metadata log behind a snapshot: %w", err), s.log.EndOffset())
+		return s.rollBack(fmt.Errorf("restart the metadata log after a snapshot: %w", err), s.log.EndOffset())
 	}
-	s.hold(nil)
+	s.setEntries(nil)
 	return nil
 }
 
-// hold replaces the entries in memory.
-func (s *logStore) hold(entries []*raft.Log) {
+// setEntries replaces the entries in memory.
+func (s *logStore) setEntries(entries []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.entries = entries
 }
 
-// giveUp takes back what a failed write may have appended. A full disk may have
-// room later; after any other failure nothing is stored any more.
-func (s *logStore) giveUp(err error, end int64) error {
+// rollBack truncates whatever a failed write may have appended. A full disk is retriable; any other failure is fatal.
+func (s *logStore) rollBack(err error, end int64) error {
 	undo := error(nil)
 	if s.log.EndOffset() > end {
 		undo = s.log.TruncateTo(end)
@@ -301,17 +298,16 @@ func (s *logStore) giveUp(err error, end int64) error {
 	return s.fail(errors.Join(err, undo))
 }
 
-// fail tells that entries can no longer be stored.
+// fail reports that entries can no longer be stored.
 func (s *logStore) fail(err error) error {
 	select {
 	case s.failed <- err:
-	default: // somebody reported before us
+	default: // a failure was already reported
 	}
 	return err
 }
 
-// appendBytes is how much goes into one append, more only for a larger entry; it
-// must leave room below the size of a segment.
+// appendBytes is the target size of one append; a single larger entry exceeds it. It must be well below the segment size.
 const appendBytes = 1 << 20
 
 // write appends entries and waits until they are durable.
@@ -330,13 +326,13 @@ func (s *logStore) write(entries []*raft.Log) error {
 	return s.log.Sync()
 }
 
-// DeleteRange deletes a prefix, which a snapshot has replaced, but for what an older snapshot would need.
+// DeleteRange deletes a prefix that a snapshot has replaced, except for the entries that an older snapshot needs.
 //
-// A suffix, which another leader has replaced, stays until StoreLogs brings the entries that take its place. If that
-// fails, on a full disk, raft still believes in its last entry, and without it would refuse all later ones.
+// A suffix that another leader has replaced stays until StoreLogs brings the replacement. If that call fails, as on a full
+// disk, Raft still assumes that it has its last entry, and would reject all later entries if it were gone.
 func (s *logStore) DeleteRange(from, to uint64) error {
-	s.turn.Take()
-	defer s.turn.Leave()
+	s.writeLock.Take()
+	defer s.writeLock.Leave()
 	if len(s.entries) == 0 || from > to {
 		return nil
 	}
@@ -346,21 +342,21 @@ func (s *logStore) DeleteRange(from, to uint64) error {
 		if dropped, err := s.dropConflicting(); dropped || err != nil {
 			return s.fail(cmp.Or(err, ErrRestart))
 		}
-		if covered, _ := s.covered(); to >= last && to > covered { // nothing is old that no snapshot has: it was replaced
-			s.dropped = max(first, covered+1)
+		if covered, _ := s.lastIncluded(); to >= last && to > covered { // entries past the snapshot are being replaced, not compacted
+			s.replaceFrom = max(first, covered+1)
 		}
-		to = min(to, last, s.spare())
+		to = min(to, last, s.compactIndex())
 		if to < first {
 			return nil
 		}
-		s.log.SetHighWatermark(int64(to)) // else their files stay
+		s.log.SetHighWatermark(int64(to)) // otherwise the segments are not deleted
 		if err := s.log.SetStartOffset(int64(to)); err != nil {
 			return fmt.Errorf("drop old metadata entries: %w", err)
 		}
-		s.hold(append([]*raft.Log(nil), s.entries[to-first+1:]...))
+		s.setEntries(append([]*raft.Log(nil), s.entries[to-first+1:]...))
 	case to >= last:
 		if from <= last {
-			s.dropped = from
+			s.replaceFrom = from
 		}
 	default:
 		return fmt.Errorf("%w: %d to %d is inside %d to %d", ErrGap, from, to, first, last)

@@ -35,7 +35,7 @@ func entries() *rapid.Generator[*raft.Log] {
 	})
 }
 
-func TestAnEntryComesBackAsItWas(t *testing.T) {
+func TestEntryRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := entries().Draw(t, "entry")
 		b := encodeEntry(want)
@@ -52,7 +52,7 @@ func TestAnEntryComesBackAsItWas(t *testing.T) {
 	})
 }
 
-func TestABatchThatIsNoEntryIsRefused(t *testing.T) {
+func TestInvalidEntryBatchIsRejected(t *testing.T) {
 	build := func(values int, headers ...record.Header) record.Batch {
 		b := record.NewBuilder(record.Options{})
 		for range values {
@@ -84,11 +84,11 @@ func stored(from, to uint64) (out []*raft.Log) {
 
 func TestTheLogStoreKeepsARangeOfEntries(t *testing.T) {
 	fs := env.NewMemFS()
-	s, giveBack := openForTest(t, fs)
-	defer giveBack()
+	s, release := openForTest(t, fs)
+	defer release()
 	log := s.log
-	spare := uint64(0)
-	log.spare = func() uint64 { return spare }
+	compactIndex := uint64(0)
+	log.compactIndex = func() uint64 { return compactIndex }
 	bounds := func() [2]uint64 {
 		first, err := log.FirstIndex()
 		last, err2 := log.LastIndex()
@@ -112,19 +112,19 @@ func TestTheLogStoreKeepsARangeOfEntries(t *testing.T) {
 		}
 	}
 	for _, step := range []struct {
-		from, to, spare uint64
-		want            [2]uint64
-		fails           bool
+		from, to, compactIndex uint64
+		want                   [2]uint64
+		fails                  bool
 	}{
 		{5, 6, 0, [2]uint64{1, 10}, true},
 		{6, 5, 0, [2]uint64{1, 10}, false},
 		{11, 12, 0, [2]uint64{1, 10}, false},
-		{9, 12, 0, [2]uint64{1, 10}, false}, // until there is something in their place
+		{9, 12, 0, [2]uint64{1, 10}, false}, // kept until they are replaced
 		{1, 3, 0, [2]uint64{1, 10}, false},
 		{1, 7, 3, [2]uint64{4, 10}, false},
 		{1, 2, 9, [2]uint64{4, 10}, false},
 	} {
-		spare = step.spare
+		compactIndex = step.compactIndex
 		if err := log.DeleteRange(step.from, step.to); (err != nil) != step.fails {
 			t.Fatal(step, err)
 		}
@@ -142,7 +142,7 @@ func TestTheLogStoreKeepsARangeOfEntries(t *testing.T) {
 			t.Errorf("entry %d: %q %v", i, e.Data, err)
 		}
 	}
-	spare = 99
+	compactIndex = 99
 	if err := log.DeleteRange(1, 99); err != nil || bounds() != [2]uint64{0, 0} {
 		t.Fatal(err, bounds())
 	}
@@ -156,13 +156,13 @@ func TestTheLogStoreKeepsARangeOfEntries(t *testing.T) {
 	}
 }
 
-// TestTheLogGoesOnBehindASnapshotOfTheLeader: a node that is new, or was away for long, lacks entries that nobody has any
-// more.
-func TestTheLogGoesOnBehindASnapshotOfTheLeader(t *testing.T) {
-	for name, had := range map[string]uint64{"a new node": 0, "one that was away": 10} {
+// TestLogContinuesAfterLeaderSnapshot covers a node that is new or was offline for long, and is missing entries that no
+// other node still has.
+func TestLogContinuesAfterLeaderSnapshot(t *testing.T) {
+	for name, had := range map[string]uint64{"a new node": 0, "a lagging node": 10} {
 		t.Run(name, func(t *testing.T) {
 			fs := env.NewMemFS()
-			s, giveBack := openForTest(t, fs)
+			s, release := openForTest(t, fs)
 			if err := errors.Join(s.stable.SetUint64([]byte(keyTerm), 1), s.log.StoreLogs(stored(1, had))); err != nil {
 				t.Fatal(err)
 			}
@@ -182,20 +182,20 @@ func TestTheLogGoesOnBehindASnapshotOfTheLeader(t *testing.T) {
 				if err := errors.Join(err, err2); err != nil || first != 21 || last != 22 {
 					t.Errorf("the log has %d to %d: %v", first, last, err)
 				}
-				giveBack()
-				s, giveBack = openForTest(t, fs)
+				release()
+				s, release = openForTest(t, fs)
 			}
-			giveBack()
+			release()
 		})
 	}
 }
 
-// TestTheEntryBehindASnapshotIsReplaced: the first of the log is not old for that.
-func TestTheEntryBehindASnapshotIsReplaced(t *testing.T) {
-	for name, had := range map[string]uint64{"a new node": 0, "one that was away": 10} {
+// TestEntryAfterSnapshotIsReplaced checks that deleting from the log's first entry is not always treated as compaction.
+func TestEntryAfterSnapshotIsReplaced(t *testing.T) {
+	for name, had := range map[string]uint64{"a new node": 0, "a lagging node": 10} {
 		t.Run(name, func(t *testing.T) {
-			s, giveBack := openForTest(t, env.NewMemFS())
-			defer giveBack()
+			s, release := openForTest(t, env.NewMemFS())
+			defer release()
 			if err := s.log.StoreLogs(stored(1, had)); err != nil {
 				t.Fatal(err)
 			}
@@ -215,12 +215,12 @@ func TestTheEntryBehindASnapshotIsReplaced(t *testing.T) {
 	}
 }
 
-// TestEntriesCanBeReadWhileOthersAreStored: raft sends them to other voters, however slow the disk is.
+// TestEntriesCanBeReadWhileOthersAreStored checks that a slow disk does not stop Raft from replicating to other voters.
 func TestEntriesCanBeReadWhileOthersAreStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := env.NewMemFS()
-		s, giveBack := openForTest(t, disk)
-		defer giveBack()
+		s, release := openForTest(t, disk)
+		defer release()
 		if err := s.log.StoreLogs(stored(1, 3)); err != nil {
 			t.Fatal(err)
 		}
@@ -247,11 +247,11 @@ func TestEntriesCanBeReadWhileOthersAreStored(t *testing.T) {
 	})
 }
 
-// TestEntriesStayUntilOthersTakeTheirPlace: raft forgets its last entry only when it has stored another one.
-func TestEntriesStayUntilOthersTakeTheirPlace(t *testing.T) {
+// TestEntriesStayUntilReplaced exists because Raft forgets its last entry only after it has stored another one.
+func TestEntriesStayUntilReplaced(t *testing.T) {
 	disk := env.NewMemFS()
-	s, giveBack := openForTest(t, disk)
-	defer giveBack()
+	s, release := openForTest(t, disk)
+	defer release()
 	if err := s.log.StoreLogs(stored(1, 5)); err != nil {
 		t.Fatal(err)
 	}
@@ -276,11 +276,11 @@ func TestEntriesStayUntilOthersTakeTheirPlace(t *testing.T) {
 	}
 }
 
-// TestReplacedEntriesNeedRoom: once they are gone and nothing is in their place, raft has to begin anew.
-func TestReplacedEntriesNeedRoom(t *testing.T) {
+// TestFailedReplacementIsFatal checks that Raft must restart if entries were truncated and their replacement was not stored.
+func TestFailedReplacementIsFatal(t *testing.T) {
 	disk := env.NewMemFS()
-	s, giveBack := openForTest(t, disk)
-	defer giveBack()
+	s, release := openForTest(t, disk)
+	defer release()
 	if err := s.log.StoreLogs(stored(1, 5)); err != nil {
 		t.Fatal(err)
 	}
@@ -298,15 +298,15 @@ func TestReplacedEntriesNeedRoom(t *testing.T) {
 	select {
 	case <-failed:
 	default:
-		t.Error("nobody is told")
+		t.Error("the failure was not reported")
 	}
 }
 
-func TestFilesGoWithTheEntriesThatASnapshotReplaced(t *testing.T) {
+func TestCompactionDeletesSegments(t *testing.T) {
 	fs := env.NewMemFS()
-	s, giveBack := openForTest(t, fs)
-	defer giveBack()
-	s.log.spare = func() uint64 { return 99 }
+	s, release := openForTest(t, fs)
+	defer release()
+	s.log.compactIndex = func() uint64 { return 99 }
 	for i := range uint64(4) {
 		e := stored(i+1, i+1)[0]
 		e.Data = make([]byte, 9<<20) // two do not fit into a segment
@@ -340,14 +340,14 @@ func TestASnapshotReplacesALogThatConflictsWithIt(t *testing.T) {
 		crash             bool
 	}{{10, 2, 0, false}, {7, 2, 0, false}, {10, 2, 0, true}, {10, 1, 10, false}} {
 		disk := env.NewMemFS()
-		s, giveBack := openForTest(t, disk)
+		s, release := openForTest(t, disk)
 		sink, err := s.snapshots.Create(raft.SnapshotVersionMax, c.index, c.term, raft.Configuration{}, 1, nil)
 		if err := errors.Join(err, s.stable.SetUint64([]byte(keyTerm), 2), s.log.StoreLogs(stored(1, 10)), sink.Close()); err != nil {
 			t.Fatal(err)
 		}
 		if c.crash {
-			giveBack()
-			s, giveBack = openForTest(t, disk)
+			release()
+			s, release = openForTest(t, disk)
 		} else if err := s.log.DeleteRange(1, 10); errors.Is(err, ErrRestart) != (c.last == 0) {
 			t.Errorf("%+v: %v", c, err)
 		}
@@ -357,6 +357,6 @@ func TestASnapshotReplacesALogThatConflictsWithIt(t *testing.T) {
 		if err := s.log.StoreLogs(stored(c.index+1, c.index+1)); err != nil {
 			t.Errorf("%+v: %v", c, err)
 		}
-		giveBack()
+		release()
 	}
 }

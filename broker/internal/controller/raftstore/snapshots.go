@@ -27,8 +27,8 @@ const (
 
 var errSnapshotFile = errors.New("unreadable snapshot file")
 
-// snapshots is raft's SnapshotStore: one file a snapshot, beside the log,
-// written under another name and renamed once it is durable. A file is
+// snapshots implements raft.SnapshotStore with one file per snapshot, next to the log. A file is written under a temporary
+// name and renamed once it is durable. Its layout is:
 //
 //	magic (8 bytes) | length of head (4) | head as JSON | image | CRC32C of all before (4)
 type snapshots struct {
@@ -39,7 +39,7 @@ type snapshots struct {
 
 var _ raft.SnapshotStore = (*snapshots)(nil)
 
-// snapshotHead is what raft knows about a snapshot.
+// snapshotHead is a snapshot's Raft metadata.
 type snapshotHead struct {
 	Index         uint64             `json:"index"`
 	Term          uint64             `json:"term"`
@@ -51,7 +51,7 @@ func snapshotName(index, term uint64) string {
 	return fmt.Sprintf("%020d-%010d%s", index, term, snapshotSuffix)
 }
 
-// Create begins a snapshot, which is written by Close of the sink.
+// Create starts a snapshot, which is written when the sink is closed.
 func (s *snapshots) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, configIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	head, err := json.Marshal(snapshotHead{Index: index, Term: term, Configuration: c, ConfigIndex: configIndex})
 	if err != nil {
@@ -64,8 +64,8 @@ func (s *snapshots) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Co
 	return sink, nil
 }
 
-// List returns the readable snapshots, the newest first. An unreadable one is
-// passed over: an older one and the log may still make it good.
+// List returns the readable snapshots, newest first. It skips unreadable ones, since an older snapshot plus the log may
+// still restore the state.
 func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	names, err := s.names()
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	for _, name := range names {
 		meta, _, err := s.read(name)
 		if err != nil {
-			s.logger.Warn("snapshot is passed over", slog.String("file", name), slog.Any("error", err))
+			s.logger.Warn("skipping unreadable snapshot", slog.String("file", name), slog.Any("error", err))
 			continue
 		}
 		metas = append(metas, meta)
@@ -149,9 +149,9 @@ func parseSnapshot(data []byte) (snapshotHead, []byte, error) {
 	return head, body[n:], nil
 }
 
-// spare returns the index up to which the log may go: that of the oldest snapshot
-// kept, once there are so many that one may be lost.
-func (s *snapshots) spare() uint64 {
+// compactIndex returns the index up to which the log may be deleted: that of the oldest retained snapshot. It returns 0
+// until there are enough snapshots to survive the loss of one.
+func (s *snapshots) compactIndex() uint64 {
 	metas, err := s.List()
 	if err != nil || len(metas) < keptSnapshots {
 		return 0
@@ -159,8 +159,8 @@ func (s *snapshots) spare() uint64 {
 	return metas[keptSnapshots-1].Index
 }
 
-// covered returns the index and term of the last entry that the newest snapshot has, 0 without one.
-func (s *snapshots) covered() (index, term uint64) {
+// lastIncluded returns the index and term of the last entry in the newest snapshot, or 0 if there is none.
+func (s *snapshots) lastIncluded() (index, term uint64) {
 	metas, err := s.List()
 	if err != nil || len(metas) == 0 {
 		return 0, 0
@@ -168,9 +168,8 @@ func (s *snapshots) covered() (index, term uint64) {
 	return metas[0].Index, metas[0].Term
 }
 
-// retire removes what is older than the newest snapshots that can be read. A file it cannot remove only
-// takes up space.
-func (s *snapshots) retire() {
+// prune removes the files older than the newest readable snapshots. A failure only wastes space, so it is just logged.
+func (s *snapshots) prune() {
 	names, err := s.names()
 	kept := 0
 	for _, name := range names {
@@ -181,7 +180,7 @@ func (s *snapshots) retire() {
 		}
 	}
 	if err != nil {
-		s.logger.Warn("old snapshots stay", slog.Any("error", err))
+		s.logger.Warn("failed to remove old snapshots", slog.Any("error", err))
 	}
 }
 
@@ -203,7 +202,7 @@ func (k *snapshotSink) Close() error {
 	if err := env.WriteFileAtomic(k.store.fs, filepath.Join(k.store.dir, k.name), data); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	k.store.retire()
+	k.store.prune()
 	return nil
 }
 

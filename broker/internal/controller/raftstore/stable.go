@@ -12,36 +12,34 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// quorumFormat marks a quorum-state of ours; Kafka's has no such field.
+// quorumFormat marks a quorum-state file as Weir's; Kafka's has no such field.
 const quorumFormat = "weir"
 
 // raisedVersion is the version of quorum-state in a cluster whose level was raised. The layout is that of version 0.
 const raisedVersion = 1
 
-// ErrQuorumState reports a quorum-state file that cannot be read, or that does not fit the log.
+// ErrQuorumState reports a quorum-state file that cannot be read, or that does not match the log.
 var ErrQuorumState = errors.New("unreadable quorum-state")
 
-// quorumState is the content of the file quorum-state: what raft must never
-// forget.
+// quorumState is the content of the quorum-state file: Raft's persistent term and vote.
 type quorumState struct {
 	Format   string `json:"format"`
 	Version  int    `json:"v"`
 	Term     uint64 `json:"term"`
 	VoteTerm uint64 `json:"vote_term"`
 	Vote     string `json:"vote"`
-	// Member is set in a node that has joined a cluster: without entries it waits for them, and founds none.
+	// Member is set once the node has joined a cluster. With an empty log it then waits for entries instead of bootstrapping.
 	Member bool `json:"member,omitempty"`
-	// Newcomer is set until the cluster has registered the node: one that had another disk before holds less than others think.
+	// Newcomer is set until the node is registered. If its disk was replaced, it has less data than the cluster assumes.
 	Newcomer bool `json:"newcomer,omitempty"`
 	// JoinedAt is the index of the entry with which a newcomer has joined.
 	JoinedAt uint64 `json:"joined_at,omitempty"`
 }
 
-// stable is raft's StableStore. A write that fails leaves the old file whole. The
-// current term may be in memory alone for a while, as raft would panic on the
-// failure: then no vote and no entry is stored before the file is written, so
-// nobody ever sees a term that a crash could take back. A full disk is tried
-// again; after any other failure the store is broken and says so to failed.
+// stable implements raft.StableStore. A failed write leaves the old file intact. Raft would panic if storing the term
+// failed, so the term may exist only in memory for a while. No vote or entry is stored until the file is written, so no
+// other node sees a term that a crash could roll back. Writes are retried after a full disk; any other failure is permanent
+// and is sent to failed.
 type stable struct {
 	fs     env.FS
 	name   string
@@ -49,13 +47,13 @@ type stable struct {
 
 	mu      sync.Mutex
 	state   quorumState
-	pending bool // the file is behind the state
+	pending bool // state has changes that are not in the file
 	broken  error
 }
 
 var _ raft.StableStore = (*stable)(nil)
 
-// openStable reads the file; found says whether there was one.
+// openStable reads the file; found reports whether it existed.
 func openStable(fsys env.FS, name string, failed chan<- error) (s *stable, found bool, err error) {
 	s = &stable{fs: fsys, name: name, failed: failed, state: quorumState{Format: quorumFormat}}
 	data, err := env.ReadFile(fsys, name)
@@ -83,7 +81,7 @@ func parseQuorumState(data []byte) (quorumState, error) {
 	return q, nil
 }
 
-// The keys under which raft stores what it must not forget.
+// The keys that Raft uses in its stable store.
 const (
 	keyTerm     = "CurrentTerm"
 	keyVoteTerm = "LastVoteTerm"
@@ -101,7 +99,7 @@ func (s *stable) Set(key, value []byte) error {
 	return s.write()
 }
 
-// Get returns the vote, empty where there is none.
+// Get returns the vote, or nil if there is none.
 func (s *stable) Get(key []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,8 +109,8 @@ func (s *stable) Get(key []byte) ([]byte, error) {
 	return []byte(s.state.Vote), nil
 }
 
-// SetUint64 stores the current term. The term of a vote waits for the vote: raft
-// sets both before it answers anyone, and half a vote is no vote.
+// SetUint64 stores the current term. The vote's term is not written until the vote itself is set: Raft sets both before it
+// responds, and they must be stored atomically.
 func (s *stable) SetUint64(key []byte, value uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,13 +123,13 @@ func (s *stable) SetUint64(key []byte, value uint64) error {
 			return nil
 		}
 		s.state.Term = value
-		_ = s.write() // see the type; whole tries again
+		_ = s.write() // see the comment on stable; flush retries
 		return nil
 	}
 	return fmt.Errorf("quorum-state has no %s", key)
 }
 
-// GetUint64 returns a term, 0 where there is none.
+// GetUint64 returns a term, or 0 if there is none.
 func (s *stable) GetUint64(key []byte) (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,9 +142,8 @@ func (s *stable) GetUint64(key []byte) (uint64, error) {
 	return 0, nil
 }
 
-// whole returns nil once everything that was set is durable; it writes what an
-// earlier failure left behind.
-func (s *stable) whole() error {
+// flush returns nil once all changes are durable. It retries an earlier failed write.
+func (s *stable) flush() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.pending {
@@ -175,12 +172,12 @@ func (s *stable) write() error {
 	s.broken = err
 	select {
 	case s.failed <- err:
-	default: // somebody reported before us
+	default: // a failure was already reported
 	}
 	return err
 }
 
-// Join notes that the node has its place in a cluster, since the entry at an index; 0 if that is not known.
+// Join records that the node joined a cluster with the entry at index, which is 0 if unknown.
 func (s *Stores) Join(index uint64) error {
 	s.stable.mu.Lock()
 	defer s.stable.mu.Unlock()
@@ -189,14 +186,14 @@ func (s *Stores) Join(index uint64) error {
 	return s.stable.write()
 }
 
-// JoinedAt returns the index that Join has noted, or 0 once the node is registered.
+// JoinedAt returns the index that Join recorded, or 0 once the node is registered.
 func (s *Stores) JoinedAt() uint64 {
 	s.stable.mu.Lock()
 	defer s.stable.mu.Unlock()
 	return s.stable.state.JoinedAt
 }
 
-// Newcomer reports whether the cluster has not registered this node yet since it has joined.
+// Newcomer reports whether the node has joined a cluster but has not registered yet.
 func (s *Stores) Newcomer() bool {
 	s.stable.mu.Lock()
 	defer s.stable.mu.Unlock()
@@ -221,7 +218,7 @@ func (s *Stores) Member() bool {
 }
 
 // ExcludeOlderVersions marks the directory so that the versions of Weir that do not know weir.version refuse to start on it.
-// They would ignore the newer parts of the metadata, and could be elected with what they make of the rest.
+// They would ignore the newer parts of the metadata, and could be elected leader with an incomplete image.
 func (s *Stores) ExcludeOlderVersions() {
 	s.stable.mu.Lock()
 	defer s.stable.mu.Unlock()

@@ -25,11 +25,11 @@ import (
 const DirName = metadata.ClusterMetadata + "-0"
 
 // moveAside is the fix for a metadata log that a broker in a cluster cannot use.
-const moveAside = "move this directory aside, and start with --join and the address of another broker: the node copies the metadata from the others"
+const moveAside = "move this directory aside, and start with --join and the address of another broker: the node fetches the metadata from the others"
 
 // ErrForeign is returned when the metadata log is not one of ours, such as that
 // of a Kafka controller. Nothing in it was touched.
-var ErrForeign = errors.New("the folder holds a metadata log that is not Weir's")
+var ErrForeign = errors.New("the directory holds a metadata log that is not Weir's")
 
 // logID is the topic id that marks a metadata log as ours.
 func logID() metadata.ID {
@@ -45,7 +45,7 @@ type Stores struct {
 	fresh     bool // nothing was ever stored
 }
 
-// Raft returns the stores as raft takes them.
+// Raft returns the stores as Raft's interfaces.
 func (s *Stores) Raft() (raft.LogStore, raft.StableStore, raft.SnapshotStore) {
 	return s.log, s.stable, s.snapshots
 }
@@ -56,11 +56,10 @@ func (s *Stores) Fresh() bool { return s.fresh }
 // Close closes the log, after raft has shut down.
 func (s *Stores) Close() error { return s.log.log.Close() }
 
-// Open opens the metadata log of a directory or begins one. Failures that
-// come later and end the node are sent to failed.
+// Open opens or creates the metadata log in a data directory. Later fatal failures are sent to failed.
 func Open(dir *commitlog.Dir, node int32, logger *slog.Logger, failed chan<- error) (s *Stores, err error) {
-	folder, fsys := filepath.Join(dir.Path(), DirName), dir.FS()
-	if _, err := checkOurs(fsys, folder); err != nil {
+	logDir, fsys := filepath.Join(dir.Path(), DirName), dir.FS()
+	if _, err := checkOurs(fsys, logDir); err != nil {
 		return nil, err
 	}
 	log, err := dir.Open(metadata.ClusterMetadata, 0, logID(), logConfig(), stateless{})
@@ -72,24 +71,23 @@ func Open(dir *commitlog.Dir, node int32, logger *slog.Logger, failed chan<- err
 			err = errors.Join(err, log.Close())
 		}
 	}()
-	s = &Stores{id: raft.ServerID(strconv.Itoa(int(node))), snapshots: &snapshots{fs: fsys, dir: folder, logger: logger}}
+	s = &Stores{id: raft.ServerID(strconv.Itoa(int(node))), snapshots: &snapshots{fs: fsys, dir: logDir, logger: logger}}
 	var found bool
-	if s.stable, found, err = openStable(fsys, filepath.Join(folder, "quorum-state"), failed); err != nil {
+	if s.stable, found, err = openStable(fsys, filepath.Join(logDir, "quorum-state"), failed); err != nil {
 		return nil, err
 	}
-	if s.log, err = openLogStore(log, s.stable.whole, s.snapshots, failed); err != nil {
+	if s.log, err = openLogStore(log, s.stable.flush, s.snapshots, failed); err != nil {
 		return nil, err
 	}
-	if err := s.checkWhole(found); err != nil {
-		return nil, fmt.Errorf("%s: %w", folder, err)
+	if err := s.checkComplete(found); err != nil {
+		return nil, fmt.Errorf("%s: %w", logDir, err)
 	}
-	return s, s.checkConfirmed()
+	return s, s.checkNoLostEntries()
 }
 
-// checkWhole finds what is missing, and whether there is anything at all. The
-// term is durable before the first entry, and a snapshot before the entries it
-// replaces are dropped, so no crash leaves either gap.
-func (s *Stores) checkWhole(found bool) error {
+// checkComplete checks that no part of the state is missing, and sets fresh. The term is durable before the first entry,
+// and a snapshot is durable before the entries that it replaces are dropped, so a crash cannot cause either gap.
+func (s *Stores) checkComplete(found bool) error {
 	first, err := s.log.FirstIndex()
 	if err != nil {
 		return err
@@ -98,17 +96,17 @@ func (s *Stores) checkWhole(found bool) error {
 	if err != nil {
 		return err
 	}
-	taken, err := s.snapshots.List()
+	snaps, err := s.snapshots.List()
 	if err != nil {
 		return err
 	}
 	covered, term := uint64(0), s.log.lastTerm()
-	if len(taken) > 0 {
-		covered, term = taken[0].Index, max(term, taken[0].Term)
+	if len(snaps) > 0 {
+		covered, term = snaps[0].Index, max(term, snaps[0].Term)
 	}
 	switch {
 	case !found && (last > 0 || covered > 0):
-		return fmt.Errorf("%w: it is missing beside a log that has entries", ErrQuorumState)
+		return fmt.Errorf("%w: it is missing although the log has entries", ErrQuorumState)
 	case s.stable.state.Term < term:
 		return fmt.Errorf("%w: its term %d is behind term %d of the log", ErrQuorumState, s.stable.state.Term, term)
 	case last > 0 && first > covered+1:
@@ -123,13 +121,13 @@ func (s *Stores) checkWhole(found bool) error {
 	return nil
 }
 
-// checkConfirmed refuses the log of a voter that has lost entries which the other voters may count on.
-func (s *Stores) checkConfirmed() error {
+// checkNoLostEntries rejects the log of a voter that has lost entries that the other voters may rely on.
+func (s *Stores) checkNoLostEntries() error {
 	if !s.log.log.Short() {
 		return nil
 	}
-	taken, err := s.snapshots.List()
-	if err != nil || !s.amongOthers(taken) {
+	snaps, err := s.snapshots.List()
+	if err != nil || !s.oneOfSeveralVoters(snaps) {
 		return err
 	}
 	return &commitlog.FileError{
@@ -139,11 +137,11 @@ func (s *Stores) checkConfirmed() error {
 	}
 }
 
-// amongOthers tells whether this node is one of several voters, by the newest configuration that it knows.
-func (s *Stores) amongOthers(taken []*raft.SnapshotMeta) bool {
+// oneOfSeveralVoters reports whether this node is one of several voters in its newest configuration.
+func (s *Stores) oneOfSeveralVoters(snaps []*raft.SnapshotMeta) bool {
 	var all raft.Configuration
-	if len(taken) > 0 {
-		all = taken[0].Configuration
+	if len(snaps) > 0 {
+		all = snaps[0].Configuration
 	}
 	for _, e := range s.log.entries {
 		if e.Type == raft.LogConfiguration {
@@ -159,7 +157,7 @@ func (s *Stores) amongOthers(taken []*raft.SnapshotMeta) bool {
 	return self && others
 }
 
-// Empty tells whether a directory has no metadata, so that its node has no cluster yet.
+// Empty reports whether a data directory has no metadata, which means that its node has no cluster yet.
 func Empty(fsys env.FS, dir string) (bool, error) {
 	entries, err := fsys.ReadDir(filepath.Join(dir, DirName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -193,29 +191,28 @@ func CheckOurs(fsys env.FS, dir string) error {
 	return commitlog.CheckKafka(fsys, dir)
 }
 
-// checkOurs refuses a folder with a metadata log that Weir did not write. The
-// topic id or the quorum-state shows whose it is; a crash at the very beginning
-// may leave neither, but then there is no entry either.
-func checkOurs(fsys env.FS, folder string) (ours bool, err error) {
-	entries, err := fsys.ReadDir(folder)
+// checkOurs rejects a directory with a metadata log that Weir did not write. The topic id or quorum-state identifies the
+// writer. A crash during creation may leave neither, but then the log has no entries either.
+func checkOurs(fsys env.FS, logDir string) (ours bool, err error) {
+	entries, err := fsys.ReadDir(logDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("read %s: %w", folder, err)
+		return false, fmt.Errorf("read %s: %w", logDir, err)
 	}
-	other := "" // a file that says it is not Weir's
+	other := "" // a file that identifies another writer
 	for _, e := range entries {
 		name := e.Name()
 		if strings.HasSuffix(name, ".checkpoint") {
-			return false, foreign(folder, name+" is a snapshot of Kafka")
+			return false, foreign(logDir, name+" is a Kafka snapshot")
 		}
 		if name != "partition.metadata" && name != "quorum-state" {
 			continue
 		}
-		data, err := env.ReadFile(fsys, filepath.Join(folder, name))
+		data, err := env.ReadFile(fsys, filepath.Join(logDir, name))
 		if err != nil {
-			return false, fmt.Errorf("read %s: %w", filepath.Join(folder, name), err)
+			return false, fmt.Errorf("read %s: %w", filepath.Join(logDir, name), err)
 		}
 		known, mine := owner(name, data)
 		if known && !mine {
@@ -224,27 +221,27 @@ func checkOurs(fsys env.FS, folder string) (ours bool, err error) {
 		ours = ours || mine
 	}
 	if other != "" {
-		return false, notOurs(folder, other, ours)
+		return false, notOurs(logDir, other, ours)
 	}
-	return ours, checkEmpty(fsys, folder, entries, ours)
+	return ours, checkEmpty(fsys, logDir, entries, ours)
 }
 
-func foreign(folder, why string) error {
-	return fmt.Errorf("%s: %w (%s); name another log.dirs", folder, ErrForeign, why)
+func foreign(logDir, why string) error {
+	return fmt.Errorf("%s: %w (%s); name another log.dirs", logDir, ErrForeign, why)
 }
 
-// notOurs explains a file that says that it is not Weir's. If another one says that the log is, the first is damaged.
-func notOurs(folder, file string, ours bool) error {
+// notOurs returns the error for a file that identifies another writer. If a second file identifies Weir, the first is damaged.
+func notOurs(logDir, file string, ours bool) error {
 	if !ours {
-		return foreign(folder, file+" is another program's")
+		return foreign(logDir, file+" was written by another program")
 	}
 	return &commitlog.FileError{
-		Path: folder, Err: commitlog.ErrCorrupt, Reason: file + " is damaged",
+		Path: logDir, Err: commitlog.ErrCorrupt, Reason: file + " is damaged",
 		Fix: "restore the data directory from a backup; or, in a cluster, " + moveAside,
 	}
 }
 
-// owner says whether a file tells who wrote the log, and whether it was Weir.
+// owner reports whether a file identifies the log's writer, and whether that is Weir.
 func owner(name string, data []byte) (known, ours bool) {
 	if name == "quorum-state" {
 		var q struct {
@@ -263,26 +260,25 @@ func owner(name string, data []byte) (known, ours bool) {
 	return false, false
 }
 
-// checkEmpty refuses a log without our topic id that has data: a crash between
-// making the folder and naming it leaves none.
-func checkEmpty(fsys env.FS, folder string, entries []fs.DirEntry, ours bool) error {
+// checkEmpty rejects a log that has data but not Weir's topic id. A crash between creating the directory and writing the id
+// leaves no data.
+func checkEmpty(fsys env.FS, logDir string, entries []fs.DirEntry, ours bool) error {
 	for _, e := range entries {
 		if ours || !strings.HasSuffix(e.Name(), ".log") {
 			continue
 		}
-		info, err := fsys.Stat(filepath.Join(folder, e.Name()))
+		info, err := fsys.Stat(filepath.Join(logDir, e.Name()))
 		if err != nil {
-			return fmt.Errorf("read %s: %w", folder, err)
+			return fmt.Errorf("read %s: %w", logDir, err)
 		}
 		if info.Size() > 0 {
-			return fmt.Errorf("%s: %w (nothing tells who wrote it); name another log.dirs", folder, ErrForeign)
+			return fmt.Errorf("%s: %w (its origin is unknown); name another log.dirs", logDir, ErrForeign)
 		}
 	}
 	return nil
 }
 
-// logConfig keeps everything until a snapshot drops it, and answers only after
-// fsync.
+// logConfig retains everything until a snapshot replaces it, and acknowledges writes only after fsync.
 func logConfig() commitlog.Config {
 	return commitlog.Config{
 		SegmentBytes: 16 << 20, SegmentMs: math.MaxInt64, IndexIntervalBytes: 4096, SegmentIndexBytes: 1 << 20,
@@ -290,7 +286,7 @@ func logConfig() commitlog.Config {
 	}
 }
 
-// stateless keeps no state beside the metadata log.
+// stateless is a no-op state for the metadata log, which needs none.
 type stateless struct{}
 
 func (stateless) Reset()              {}

@@ -30,11 +30,11 @@ func imageFiles(t *testing.T, fs env.FS) []string {
 	return names
 }
 
-// TestADamagedSnapshotTakesNobodysPlace: two that can be read are kept, as one may be lost.
-func TestADamagedSnapshotTakesNobodysPlace(t *testing.T) {
+// TestDamagedSnapshotIsNotCountedAsRetained checks that two readable snapshots are kept, since one may be lost.
+func TestDamagedSnapshotIsNotCountedAsRetained(t *testing.T) {
 	disk := env.NewMemFS()
-	s, giveBack := openForTest(t, disk)
-	defer giveBack()
+	s, release := openForTest(t, disk)
+	defer release()
 	for _, c := range []struct {
 		index uint64
 		want  []uint64
@@ -64,18 +64,18 @@ func TestADamagedSnapshotTakesNobodysPlace(t *testing.T) {
 	}
 }
 
-// openForTest opens the stores of a directory that nobody uses.
-func openForTest(t *testing.T, fs env.FS) (s *Stores, giveBack func()) {
+// openForTest opens the stores of an unused directory.
+func openForTest(t *testing.T, fs env.FS) (s *Stores, release func()) {
 	t.Helper()
-	s, giveBack, err := tryOpen(t, fs)
+	s, release, err := tryOpen(t, fs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s, giveBack
+	return s, release
 }
 
-// tryOpen opens the stores; with an error the directory is given back already.
-func tryOpen(t *testing.T, fs env.FS) (s *Stores, giveBack func(), err error) {
+// tryOpen opens the stores. On error, the directory is already released.
+func tryOpen(t *testing.T, fs env.FS) (s *Stores, release func(), err error) {
 	t.Helper()
 	e := env.Real()
 	e.FS = fs
@@ -83,7 +83,7 @@ func tryOpen(t *testing.T, fs env.FS) (s *Stores, giveBack func(), err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	giveBack = func() {
+	release = func() {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := dir.Run(ctx); err != nil {
@@ -92,9 +92,9 @@ func tryOpen(t *testing.T, fs env.FS) (s *Stores, giveBack func(), err error) {
 	}
 	s, err = Open(dir, 1, slog.New(slog.DiscardHandler), make(chan error, 1))
 	if err != nil {
-		giveBack()
+		release()
 	}
-	return s, giveBack, err
+	return s, release, err
 }
 
 // damage changes one byte in the middle of a file.
@@ -118,35 +118,35 @@ func TestTheIndexOfAJoinIsKeptUntilTheNodeIsRegistered(t *testing.T) {
 		want uint64
 	}{
 		{func(s *Stores) error { return s.Join(7) }, 0},
-		{func(s *Stores) error { return s.Join(0) }, 7}, // it asked again, and a leader of an older version answered
+		{func(s *Stores) error { return s.Join(0) }, 7}, // a retried join, handled by a leader of an older version
 		{func(s *Stores) error { s.Registered(); return nil }, 7},
 		{func(*Stores) error { return nil }, 0},
 	} {
-		s, giveBack := openForTest(t, disk)
+		s, release := openForTest(t, disk)
 		if got := s.JoinedAt(); got != c.want {
 			t.Errorf("start %d: joined at %d, want %d", i, got, c.want)
 		}
 		if err := c.then(s); err != nil {
 			t.Error(err)
 		}
-		giveBack()
+		release()
 	}
 }
 
 func TestTheStoredTermNeverGoesDown(t *testing.T) {
 	disk := env.NewMemFS()
-	s, giveBack := openForTest(t, disk)
+	s, release := openForTest(t, disk)
 	if err := errors.Join(s.stable.SetUint64([]byte(keyTerm), 7), s.stable.SetUint64([]byte(keyTerm), 6)); err != nil {
 		t.Fatal(err)
 	}
-	giveBack()
+	release()
 	again, _, err := openStable(disk, s.stable.name, nil)
 	if err != nil || again.state.Term != 7 {
 		t.Errorf("%+v, %v", again, err)
 	}
 }
 
-func TestTheStableStoreTellsTheTruth(t *testing.T) {
+func TestStableStoreDurability(t *testing.T) {
 	fs := env.NewMemFS()
 	if err := fs.MkdirAll("/q", 0o755); err != nil {
 		t.Fatal(err)
@@ -198,11 +198,11 @@ func TestTheStableStoreTellsTheTruth(t *testing.T) {
 		return nil
 	})
 	must(s.SetUint64([]byte(keyTerm), 5)) // raft would panic
-	if !env.IsNoSpace(s.whole()) || s.Set([]byte(keyVote), []byte("me")) == nil {
+	if !env.IsNoSpace(s.flush()) || s.Set([]byte(keyVote), []byte("me")) == nil {
 		t.Fatal("a vote was stored on a full disk")
 	}
 	fs.OnOp(nil)
-	must(s.whole())
+	must(s.flush())
 	if got := reopen(); got != "5 4me" {
 		t.Fatal(got)
 	}
@@ -218,18 +218,18 @@ func TestTheStableStoreTellsTheTruth(t *testing.T) {
 	if err := <-failed; !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
-	if !errors.Is(s.whole(), syscall.EIO) || s.Set([]byte(keyVote), []byte("me")) == nil || s.SetUint64([]byte(keyVoteTerm), 6) == nil {
-		t.Fatal("a store that failed goes on")
+	if !errors.Is(s.flush(), syscall.EIO) || s.Set([]byte(keyVote), []byte("me")) == nil || s.SetUint64([]byte(keyVoteTerm), 6) == nil {
+		t.Fatal("a failed store still accepts writes")
 	}
 	if got := reopen(); got != "5 4me" {
 		t.Fatal(got)
 	}
 }
 
-func TestAFileThatIsNoSnapshotIsRefused(t *testing.T) {
+func TestInvalidSnapshotFileIsRejected(t *testing.T) {
 	store := &snapshots{fs: env.NewMemFS(), dir: "/s", logger: slog.New(slog.DiscardHandler)}
 	if _, err := store.List(); err == nil {
-		t.Fatal("a list without a folder")
+		t.Fatal("List succeeded without a directory")
 	}
 	if err := store.fs.MkdirAll("/s", 0o755); err != nil {
 		t.Fatal(err)
@@ -258,7 +258,7 @@ func TestAFileThatIsNoSnapshotIsRefused(t *testing.T) {
 		t.Fatal(meta, string(image), err)
 	}
 	if _, _, err := store.Open("none"); err == nil {
-		t.Fatal("opened nothing")
+		t.Fatal("opened a missing snapshot")
 	}
 	whole, err := env.ReadFile(store.fs, "/s/"+sink.ID())
 	if err != nil {
@@ -266,7 +266,7 @@ func TestAFileThatIsNoSnapshotIsRefused(t *testing.T) {
 	}
 	for n := range whole {
 		if _, _, err := parseSnapshot(whole[:n]); !errors.Is(err, errSnapshotFile) {
-			t.Fatalf("cut at %d: %v", n, err)
+			t.Fatalf("truncated at %d: %v", n, err)
 		}
 		flipped := bytes.Clone(whole)
 		flipped[n] ^= 0x40

@@ -14,33 +14,33 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 
-// What other nodes ask of this one.
+// This file handles requests from other nodes.
 
-// Take commits a command of another node's, if this one leads.
+// HandlePropose commits a command forwarded by another node, if this node is the leader.
 func (c *Controller) Take(ctx context.Context, q peer.Propose) (peer.Proposed, error) {
 	cmd, err := metadata.Decode(q.Entry)
 	if err != nil {
 		return peer.Proposed{}, fmt.Errorf("%w: %w", kerr.InvalidRequest, err)
 	}
-	r, err := c.leadsAs(q.ForLeader)
+	r, err := c.checkLeaderFor(q.ForLeader)
 	if err != nil {
 		return peer.Proposed{}, err
 	}
-	result, err := c.lead(ctx, r, cmd)
+	result, err := c.commitAsLeader(ctx, r, cmd)
 	if err != nil {
 		return peer.Proposed{}, err
 	}
-	answer := peer.Proposed{Index: result.Index, First: result.First, Err: peer.Refused(result.Err)}
+	resp := peer.Proposed{Index: result.Index, First: result.First, Err: peer.Refused(result.Err)}
 	for _, item := range result.Items {
-		answer.Items = append(answer.Items, peer.Refused(item))
+		resp.Items = append(resp.Items, peer.Refused(item))
 	}
-	return answer, nil
+	return resp, nil
 }
 
-// errFenced answers a heartbeat that comes too late.
-var errFenced = errors.New("this broker is being taken out of service, because it was not heard of")
+// errFenced is the response to a heartbeat that arrives too late.
+var errFenced = errors.New("this broker is being fenced because it missed its heartbeats")
 
-// Quorum describes the nodes of the metadata log as its leader sees them.
+// Quorum describes the metadata quorum as seen by its leader.
 func (c *Controller) Quorum(ctx context.Context) (peer.Quorum, error) {
 	r := c.running.Load()
 	if r == nil {
@@ -48,7 +48,7 @@ func (c *Controller) Quorum(ctx context.Context) (peer.Quorum, error) {
 	}
 	if at, self := r.node.LeaderAddress(); !self {
 		if at == "" {
-			if lost := c.majority(ctx, r); lost != "" {
+			if lost := c.checkMajority(ctx, r); lost != "" {
 				return peer.Quorum{}, metadata.Refuse(kerr.LeaderNotAvailable, "%s", lost)
 			}
 			return peer.Quorum{}, fmt.Errorf("%w: %w", errNoLeader, kerr.LeaderNotAvailable)
@@ -69,15 +69,15 @@ func (c *Controller) Quorum(ctx context.Context) (peer.Quorum, error) {
 		m := peer.Member{Node: raftnode.NodeOf(s.ID), Address: string(s.Address), Votes: s.Suffrage == raft.Voter, Index: q.Index, Heard: now, CaughtUp: now}
 		if s.ID != r.node.Self().ID {
 			seen := r.node.Contact(s.ID)
-			m.Index, m.Heard, m.CaughtUp = int64(seen.Last), millisOf(seen.At), millisOf(seen.CaughtUp)
+			m.Index, m.Heard, m.CaughtUp = int64(seen.Last), unixMillis(seen.At), unixMillis(seen.CaughtUp)
 		}
 		q.Nodes = append(q.Nodes, m)
 	}
 	return q, nil
 }
 
-// millisOf is a time as the protocol has it, -1 for none.
-func millisOf(at time.Time) int64 {
+// unixMillis converts a time to the protocol's form, in which -1 means none.
+func unixMillis(at time.Time) int64 {
 	if at.IsZero() {
 		return -1
 	}

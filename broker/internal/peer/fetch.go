@@ -7,63 +7,63 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// A follower tells its leader with each CopyRequest what has changed since the last one on the connection, and nothing
-// else. The leader answers with what has changed on its side: records that were asked for, high watermarks. So the cost
-// follows the traffic, not the number of partitions. A request that comes while another one waits for records ends that
-// wait.
+// Replica fetches are incremental. Each ReplicaFetchRequest lists only the partitions whose state changed since the
+// previous request on the connection, and the response has only what changed on the leader: requested records and high
+// watermarks. The cost therefore depends on the traffic, not on the number of partitions. A new request ends the wait of
+// an earlier one that is still waiting for records.
 
-// PartitionID names a partition among brokers.
+// PartitionID identifies a partition in inter-broker requests.
 type PartitionID struct {
 	Topic [16]byte
 	Index int32
 }
 
-// CopyRequest is what a follower has to say.
+// ReplicaFetchRequest is a follower's fetch request.
 type CopyRequest struct {
 	Node     int32
-	Epoch    int64 // of the follower's life
+	Epoch    int64 // the follower's broker epoch
 	MaxWait  int32 // milliseconds
 	MaxBytes int32
 	Parts    []CopyAsk
 }
 
-// CopyAsk is how far a follower has one partition.
+// ReplicaFetchPartition is the follower's position in one partition.
 type CopyAsk struct {
 	PartitionID
 	LeaderEpoch int32
 	Tail        isr.Tail
 	Synced      int64
-	Wants       bool // the records behind the tail; else only its progress is told
-	Leave       bool // it follows no more
+	Wants       bool // fetch the records after Tail; if false, only report progress
+	Leave       bool // the broker no longer follows the partition
 }
 
-// CopyPart is what a leader tells of one partition.
+// ReplicaFetchResult is the leader's response for one partition.
 type CopyPart struct {
 	PartitionID
 	LeaderEpoch int32
 	Code        int16
-	Parted      bool // the logs part at At, or before it
-	// Again says, with Parted, that the follower is to copy the whole log again. Purged is the leader's purged offset, or 0. Both
-	// are for followers from the level KnowsCheckpoint on.
+	Parted      bool // the logs diverge at or before At
+	// Refetch, with Diverged, makes the follower fetch the whole log again. Purged is the leader's purged offset, or 0. Both
+	// are sent only to followers at CheckpointLevel or above.
 	Again  bool
 	Purged int64
-	// At ends, where records follow, at the offset that they were asked for.
+	// If records follow, At.End is the fetch offset that they were requested for.
 	At                      isr.Tail
 	HighWatermark, LogStart int64
-	Records                 int // bytes that follow; -1 where the follower still has to wait for its records
+	Records                 int // size in bytes of the records that follow; -1 if the follower's fetch is still pending
 }
 
 const (
-	wantsBit  = 1
-	leaveBit  = 2
-	askSize   = 16 + 4 + 4 + 4 + 8 + 8 + 1
-	partSize  = 16 + 4 + 4 + 2 + 1 + 4 + 8 + 8 + 8 + 4
-	partedBit = 1
-	againBit  = 2
-	purgedBit = 4 // Purged follows the flags
+	wantRecordsBit     = 1
+	removeBit          = 2
+	fetchPartitionSize = 16 + 4 + 4 + 4 + 8 + 8 + 1
+	fetchResultSize    = 16 + 4 + 4 + 2 + 1 + 4 + 8 + 8 + 8 + 4
+	divergedBit        = 1
+	refetchBit         = 2
+	purgedBit          = 4 // Purged follows the flags
 )
 
-// Append appends the request.
+// Append appends the encoded request to dst.
 func (r *CopyRequest) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(r.Node))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(r.Epoch))
@@ -80,33 +80,33 @@ func (r *CopyRequest) Append(dst []byte) []byte {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(p.Synced))
 		flags := byte(0)
 		if p.Wants {
-			flags |= wantsBit
+			flags |= wantRecordsBit
 		}
 		if p.Leave {
-			flags |= leaveBit
+			flags |= removeBit
 		}
 		dst = append(dst, flags)
 	}
 	return dst
 }
 
-// Read reads a request, reusing the memory of the last one.
+// Read decodes a request, reusing the memory of the previous one.
 func (r *CopyRequest) Read(b []byte) error {
 	in := wire.NewReader(b, false)
 	r.Node, r.Epoch, r.MaxWait, r.MaxBytes = in.Int32(), in.Int64(), in.Int32(), in.Int32()
 	r.Parts = r.Parts[:0]
-	for range in.ArrayLen(askSize) {
+	for range in.ArrayLen(fetchPartitionSize) {
 		p := CopyAsk{PartitionID: PartitionID{in.UUID(), in.Int32()}, LeaderEpoch: in.Int32()}
 		p.Tail = isr.Tail{Epoch: in.Int32(), End: in.Int64()}
 		p.Synced = in.Int64()
 		flags := in.Int8()
-		p.Wants, p.Leave = flags&wantsBit != 0, flags&leaveBit != 0
+		p.Wants, p.Leave = flags&wantRecordsBit != 0, flags&removeBit != 0
 		r.Parts = append(r.Parts, p)
 	}
 	return in.Done()
 }
 
-// Append appends what stands before the records of the partition.
+// Append appends the header that precedes the partition's records.
 func (p *CopyPart) Append(dst []byte) []byte {
 	dst = append(dst, p.Topic[:]...)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(p.Index))
@@ -114,10 +114,10 @@ func (p *CopyPart) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(p.Code))
 	flags := byte(0)
 	if p.Parted {
-		flags |= partedBit
+		flags |= divergedBit
 	}
 	if p.Again {
-		flags |= againBit
+		flags |= refetchBit
 	}
 	if p.Purged > 0 {
 		dst = binary.BigEndian.AppendUint64(append(dst, flags|purgedBit), uint64(p.Purged))
@@ -131,27 +131,27 @@ func (p *CopyPart) Append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(p.Records))
 }
 
-// CopyAnswer reads the parts of an answer one after the other.
-type CopyAnswer struct{ in wire.Reader }
+// ReplicaFetchResponse iterates over the partitions of a fetch response.
+type ReplicaFetchResponse struct{ in wire.Reader }
 
-// ReadCopyAnswer begins to read an answer. The error is that of the whole request.
-func ReadCopyAnswer(b []byte) (CopyAnswer, error) {
-	a := CopyAnswer{wire.NewReader(b, false)}
+// ReadReplicaFetchResponse starts decoding a response. An error applies to the whole request.
+func ReadCopyAnswer(b []byte) (ReplicaFetchResponse, error) {
+	a := ReplicaFetchResponse{wire.NewReader(b, false)}
 	if code := a.in.Int16(); code != 0 {
 		return a, (&Refusal{Code: code, Detail: string(a.in.Span(a.in.Remaining()))}).Err()
 	}
 	return a, a.in.Err()
 }
 
-// Next returns the next part with its records, which alias the answer, and false at the end.
-func (a *CopyAnswer) Next() (p CopyPart, records []byte, more bool, err error) {
-	if a.in.Remaining() < partSize {
+// Next returns the next partition and its records, which alias the response. more is false at the end.
+func (a *ReplicaFetchResponse) Next() (p CopyPart, records []byte, more bool, err error) {
+	if a.in.Remaining() < fetchResultSize {
 		return p, nil, false, a.in.Done()
 	}
 	p.PartitionID, p.LeaderEpoch = PartitionID{a.in.UUID(), a.in.Int32()}, a.in.Int32()
 	p.Code = a.in.Int16()
 	flags := a.in.Int8()
-	p.Parted, p.Again = flags&partedBit != 0, flags&againBit != 0
+	p.Parted, p.Again = flags&divergedBit != 0, flags&refetchBit != 0
 	if flags&purgedBit != 0 {
 		p.Purged = a.in.Int64()
 	}

@@ -1,0 +1,254 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/weirstream/weir/broker/internal/controller/liveness"
+	"github.com/weirstream/weir/broker/internal/controller/raftnode"
+	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/broker/internal/peer"
+	"github.com/weirstream/weir/internal/env"
+)
+
+const (
+	// leaderLoopInterval is how often the Raft leader checks the brokers and voters.
+	leaderLoopInterval = 200 * time.Millisecond
+	// uncleanElectionInterval is how often it looks for offline partitions that have since enabled unclean leader election.
+	uncleanElectionInterval = 5 * time.Second
+)
+
+// leaderLoop fences brokers, promotes voters and elects partition leaders while this node leads the metadata log.
+func (c *Controller) leaderLoop(ctx context.Context, r *running) error {
+	due, stop := env.Every(c.o.Env.Clock, leaderLoopInterval)
+	defer stop()
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	lastRebalance := c.o.Env.Clock.Now()
+	lastUnclean := lastRebalance
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-due:
+		}
+		if r.node.State() != raft.Leader {
+			r.observeLeader()
+			continue
+		}
+		if len(r.node.Servers()) < 2 || c.barrier(ctx, r) != nil {
+			continue
+		}
+		image, now := r.machine.image.Load(), c.o.Env.Clock.Now()
+		if err := c.reconcileVoters(r, image); err != nil && !errors.Is(err, raft.ErrNotLeader) && !errors.Is(err, raft.ErrRaftShutdown) {
+			c.o.Logger.Warn("failed to update the metadata voters", slog.Any("error", err))
+		}
+		if len(image.Brokers()) < 2 {
+			continue
+		}
+		c.fenceExpired(ctx, r, image, now, &probes)
+		if now.Sub(lastUnclean) >= uncleanElectionInterval {
+			lastUnclean = now
+			if lost := image.Leaderless(); len(lost) > 0 {
+				c.proposeBestEffort(ctx, r, metadata.ElectLeaders{Unclean: true, Partitions: lost})
+			}
+		}
+		if c.o.PreferEvery > 0 && now.Sub(lastRebalance) >= c.o.PreferEvery {
+			lastRebalance = now
+			c.electPreferred(ctx, r, image)
+		}
+	}
+}
+
+// observeLeader gives the tracker the time of the last contact with the leader, in case this node succeeds it.
+func (r *running) observeLeader() {
+	if _, id := r.node.LeaderWithID(); id != "" {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.tracker.ObserveLeader(raftnode.NodeOf(id), r.node.LastContact())
+	}
+}
+
+// fenceExpired fences the brokers whose sessions have expired, and probes those with a late heartbeat.
+func (c *Controller) fenceExpired(ctx context.Context, r *running, image *metadata.Image, now time.Time, probes *sync.WaitGroup) {
+	r.mu.Lock()
+	lost, late := r.tracker.Check(now, r.node.CurrentTerm(), image.Brokers())
+	r.mu.Unlock()
+	for _, b := range late {
+		probes.Go(func() { c.probeBroker(ctx, r, b) })
+	}
+	for _, b := range lost {
+		c.o.Logger.Warn("fencing broker: it is not responding", slog.Int("node", int(b.ID)), slog.String("address", b.Peer))
+		c.proposeBestEffort(ctx, r, metadata.FenceBroker{ID: b.ID, Epoch: b.Epoch})
+	}
+}
+
+// probeBroker checks whether a broker is still at its address. This detects a dead process well before the session timeout.
+func (c *Controller) probeBroker(ctx context.Context, r *running, b metadata.Broker) {
+	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
+	defer cancel()
+	var there peer.Introduction
+	err := c.o.Peers.Call(ctx, r.brokerAddress(&b), peer.KeyIntroduce, struct{}{}, &there)
+	replaced := err == nil && (there.Empty || there.Node != b.ID || there.Cluster != c.o.ClusterID)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.tracker.Probed(b.ID, b.Epoch, replaced || peer.Gone(err))
+}
+
+// electPreferred moves leadership back to the preferred replica of each partition.
+func (c *Controller) electPreferred(ctx context.Context, r *running, image *metadata.Image) {
+	var cmd metadata.ElectLeaders
+	for _, t := range image.Topics() {
+		for i := range t.Partitions {
+			if t.Partitions[i].CanElectPreferred(image) {
+				cmd.Partitions = append(cmd.Partitions, metadata.PartitionID{Topic: t.ID, Partition: int32(i)})
+			}
+		}
+	}
+	if len(cmd.Partitions) > 0 {
+		c.proposeBestEffort(ctx, r, cmd)
+	}
+}
+
+// proposeBestEffort proposes a command of the leader loop. A failure is only logged, since a later iteration retries.
+func (c *Controller) proposeBestEffort(ctx context.Context, r *running, cmd metadata.Command) {
+	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	defer cancel()
+	if _, err := c.submit(ctx, r.node, cmd); err != nil {
+		c.o.Logger.Debug("metadata change failed", slog.Any("error", err))
+	}
+}
+
+// heartbeatLoop sends heartbeats to the leader, renews the lease, and unfences this broker if it was fenced.
+func (c *Controller) heartbeatLoop(ctx context.Context, r *running) error {
+	due, stop := env.Every(c.o.Env.Clock, liveness.HeartbeatInterval)
+	defer stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-due:
+		}
+		image, epoch := c.Image(), c.brokerEpoch.Load()
+		if c.removed(image, epoch) {
+			return errRemoved
+		}
+		if len(image.Brokers()) < 2 || epoch == 0 || c.o.Dir.Err() != nil { // with a failed disk, let others take over
+			continue
+		}
+		until := c.o.Env.Clock.Now().Add(c.o.SessionTimeout)
+		resp, err := c.sendHeartbeat(ctx, r, epoch)
+		if err != nil {
+			c.o.Logger.Debug("heartbeat to the controller failed", slog.Any("error", err))
+			continue
+		}
+		c.lease.Grant(resp.Index, until)
+		c.lease.Applied(c.Image().Version())
+		if self, ok := image.Broker(c.o.NodeID); ok && self.Fenced && self.Epoch == epoch && !c.leaving.Load() {
+			c.o.Logger.Warn("this broker was fenced; unfencing it")
+			ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+			_, err := c.propose(ctx, r, metadata.UnfenceBroker{ID: c.o.NodeID, Epoch: epoch})
+			cancel()
+			if err != nil {
+				c.o.Logger.Warn("failed to unfence this broker", slog.Any("error", err))
+			}
+		}
+	}
+}
+
+// removed reports whether this broker has been unregistered since it registered.
+func (c *Controller) removed(image *metadata.Image, epoch int64) bool {
+	_, member := image.Broker(c.o.NodeID)
+	return !member && epoch > 0 && image.Version() >= epoch
+}
+
+var errRemoved = errors.New("this broker was removed from its cluster while it was offline; restart it to rejoin")
+
+// HasLease reports whether this broker holds a valid lease, so that no other broker can have taken over without its knowledge.
+func (c *Controller) Sure() bool {
+	return len(c.Image().Brokers()) < 2 || c.lease.Valid(c.o.Env.Clock.Now())
+}
+
+// sendHeartbeat sends a heartbeat to the leader. With epoch 0, it only queries the current index.
+func (c *Controller) sendHeartbeat(ctx context.Context, r *running, epoch int64) (resp peer.Heard, err error) {
+	req := peer.Heartbeat{ForLeader: r.node.ForLeader(), Node: c.o.NodeID, Epoch: epoch, Position: c.position(r)}
+	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
+	defer cancel()
+	at, self := r.node.LeaderAddress()
+	switch {
+	case r.forked.Load() != nil:
+		return resp, errForked
+	case at == "":
+		return resp, errNoLeader
+	case self:
+		resp, err = c.Hear(ctx, req)
+	default:
+		err = c.o.Peers.Call(ctx, at, peer.KeyHeartbeat, req, &resp)
+	}
+	if err == nil && resp.Forked && !self && req.Leader != "" { // trust only the process that leads this node's log
+		r.markForked(at)
+		return resp, errForked
+	}
+	return resp, err
+}
+
+// Leave performs a controlled shutdown. It waits until no partition depends on this broker alone, or until ctx is done,
+// and then hands over leadership, so that clients can move immediately. It reports whether other brokers took over.
+func (c *Controller) Leave(ctx context.Context) (left bool, err error) {
+	r, epoch := c.running.Load(), c.brokerEpoch.Load()
+	if epoch == 0 || !c.hasLivePeers() {
+		return false, nil
+	}
+	for c.isSoleISRMember() && c.sleep(ctx, leaderBackoff) {
+	}
+	c.leaving.Store(true)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), voteTimeout)
+	defer cancel()
+	result, err := c.propose(ctx, r, metadata.FenceBroker{ID: c.o.NodeID, Epoch: epoch})
+	if err == nil {
+		err = c.Await(ctx, result.Index)
+	}
+	if err != nil {
+		return false, fmt.Errorf("other brokers will take over only once they detect that this one is gone: %w", err)
+	}
+	if r.node.State() == raft.Leader {
+		for !c.allKnowCommitted(r, result.Index) && c.sleep(ctx, time.Millisecond) { // or they learn only after an election
+		}
+		if err := r.node.LeadershipTransfer().Error(); err != nil {
+			return true, fmt.Errorf("transfer leadership of the metadata log: %w", err)
+		}
+	}
+	return true, nil
+}
+
+// allKnowCommitted reports whether all unfenced brokers know that the entry at index is committed. It runs on the leader.
+func (c *Controller) allKnowCommitted(r *running, index int64) bool {
+	image := c.Image()
+	return !slices.ContainsFunc(r.node.Servers(), func(s raft.Server) bool {
+		return image.InService(raftnode.NodeOf(s.ID)) && r.node.Contact(s.ID).Committed < uint64(index)
+	})
+}
+
+// hasLivePeers reports whether any other broker is unfenced.
+func (c *Controller) hasLivePeers() bool {
+	for _, b := range c.Image().Brokers() {
+		if b.ID != c.o.NodeID && !b.Fenced {
+			return true
+		}
+	}
+	return false
+}
+
+// isSoleISRMember reports whether this broker is the only ISR member of a partition that has another unfenced replica,
+// which should catch up soon.
+func (c *Controller) isSoleISRMember() bool {
+	image := c.Image()
+	return image.CountPartitions(func(p *metadata.Partition) bool { return p.DependsOn(image, c.o.NodeID) }) > 0
+}
