@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/bench/process"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // Touch uses that much memory for a moment, see [process.Touch].
@@ -183,8 +184,8 @@ func (w *window) end(ctx context.Context) error {
 
 // watch measures the broker over the window and waits for its end.
 func (w *window) watch(ctx context.Context, l Load, r *Result) error {
-	if err := pause(ctx, time.Until(w.from)); err != nil {
-		return err
+	if !env.Sleep(ctx, env.RealClock(), time.Until(w.from)) {
+		return ctx.Err()
 	}
 	from, err := l.mark()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/bench/process"
+	"github.com/weirstream/weir/internal/env"
 )
 
 const (
@@ -76,7 +77,7 @@ func untilCompacted(ctx context.Context, admin *kadm.Client, pid int, full int64
 	ctx, cancel := context.WithTimeoutCause(ctx, 3*time.Minute, errNotCompacted)
 	defer cancel()
 	for last := full; last > full/2 || time.Since(changed.At) < time.Second; {
-		if err := pause(ctx, 20*time.Millisecond); err != nil {
+		if !env.Sleep(ctx, env.RealClock(), 20*time.Millisecond) {
 			return changed, context.Cause(ctx)
 		}
 		size, err := logSize(ctx, admin, compactTopic)

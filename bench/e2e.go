@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // EndToEnd produces single records with acks=all at a fixed rate, whatever the
@@ -82,7 +84,8 @@ func (f *flow) send(ctx context.Context, wait func(context.Context, time.Time) e
 		f.sent.Store(n)
 		if f.window.over(now) {
 			f.ended.Store(true)
-			return pause(ctx, time.Second) // the last answers come
+			env.Sleep(ctx, env.RealClock(), time.Second) // wait for the last responses
+			return ctx.Err()
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/bench/process"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // footprint is what a broker costs before it does anything, and what it takes to come back.
@@ -95,8 +96,8 @@ func (f *footprint) measureIdle(ctx context.Context, start func() (*Broker, erro
 		return err
 	}
 	defer b.Kill()
-	if err := pause(ctx, time.Second); err != nil {
-		return err
+	if !env.Sleep(ctx, env.RealClock(), time.Second) {
+		return ctx.Err()
 	}
 	if f.idle, err = process.Resident(b.PID()); err != nil {
 		return err
@@ -112,8 +113,8 @@ func (f *footprint) measurePartitions(ctx context.Context, start func() (*Broker
 		return err
 	}
 	defer b.Kill()
-	if err := pause(ctx, time.Second); err != nil {
-		return err
+	if !env.Sleep(ctx, env.RealClock(), time.Second) {
+		return ctx.Err()
 	}
 	partitions := manyPartitions
 	if isKafka {
@@ -186,8 +187,8 @@ func firstProduce(ctx context.Context, addr, topic string, started time.Time) (t
 		if err == nil {
 			return time.Since(started), nil
 		}
-		if err := pause(ctx, time.Millisecond); err != nil {
-			return 0, err
+		if !env.Sleep(ctx, env.RealClock(), time.Millisecond) {
+			return 0, ctx.Err()
 		}
 	}
 }
@@ -213,8 +214,8 @@ func perConnection(ctx context.Context, addr string, memory func() (int64, error
 			return 0, noEOF(err)
 		}
 	}
-	if err := pause(ctx, 3*time.Second); err != nil { // read buffers go back after a second
-		return 0, err
+	if !env.Sleep(ctx, env.RealClock(), 3*time.Second) { // read buffers go back after a second
+		return 0, ctx.Err()
 	}
 	after, err := memory()
 	return (after - before) / int64(n), err
@@ -233,8 +234,8 @@ func perPartition(ctx context.Context, addr string, memory func() (int64, error)
 			return 0, fmt.Errorf("%d partitions: %w", made, err)
 		}
 	}
-	if err := pause(ctx, time.Second); err != nil {
-		return 0, err
+	if !env.Sleep(ctx, env.RealClock(), time.Second) {
+		return 0, ctx.Err()
 	}
 	after, err := memory()
 	return (after - before) / int64(n), err

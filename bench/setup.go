@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // prepare makes the topic anew, so that every run begins with an empty one.
@@ -84,8 +86,8 @@ func createReplicated(ctx context.Context, addr, topic string, partitions, repli
 		} else if ctx.Err() != nil {
 			return fmt.Errorf("create topic %s: %w", topic, err)
 		}
-		if err := pause(ctx, 50*time.Millisecond); err != nil {
-			return err
+		if !env.Sleep(ctx, env.RealClock(), 50*time.Millisecond) {
+			return ctx.Err()
 		}
 	}
 }
@@ -109,13 +111,4 @@ func empty(offsets kadm.ListedOffsets, partitions int) bool {
 		}
 	})
 	return n == partitions
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/topicname"
 )
 
 // ErrConfig means that a [Config] cannot work; the text names the field.
@@ -115,8 +116,8 @@ func (c Config) withDefaults() (Config, error) {
 		if slices.Contains(c.Topics, own) {
 			return bad("Topics", fmt.Sprintf("has %s, which the consumer writes itself", own))
 		}
-		if err := legal(own); err != nil {
-			return bad("Group", err.Error())
+		if err := topicname.Check(own); err != nil {
+			return bad("Group", "must be usable in topic names: "+err.Error())
 		}
 	}
 	reach, err := kafka.FromProperties(c.ClientProperties, func(name string) ([]byte, error) { return env.ReadFile(env.Real().FS, name) })
@@ -142,22 +143,6 @@ func (c Config) withDefaults() (Config, error) {
 		c.Logger = slog.Default() // warnings have to be seen by those who did not think of them
 	}
 	return c, nil
-}
-
-// longestTopic is how long the name of a topic may be.
-const longestTopic = 249
-
-// legal refuses names that Kafka gives to no topic.
-func legal(topic string) error {
-	if len(topic) > longestTopic {
-		return fmt.Errorf("is too long: its topic %s has more than %d characters", topic, longestTopic)
-	}
-	for _, c := range topic {
-		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-' {
-			return fmt.Errorf("has %q, which the names of its topics %s and so on cannot have", c, topic)
-		}
-	}
-	return nil
 }
 
 // order is the order as the flow knows it.

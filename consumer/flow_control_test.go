@@ -189,16 +189,16 @@ func TestBadConfigurations(t *testing.T) {
 		t.Errorf("no handler: %v", err)
 	}
 	for want, change := range map[string]func(*Config){
-		"Brokers":          func(c *Config) { c.Brokers = nil },
-		"Group is empty":   func(c *Config) { c.Group = "" },
-		"Group has '/'":    func(c *Config) { c.Group = "a/b" },
-		"Group is too":     func(c *Config) { c.Group = strings.Repeat("g", 245) },
-		"Topics is empty":  func(c *Config) { c.Topics = nil },
-		"Topics has dlq.g": func(c *Config) { c.Topics = []string{"dlq.g"} },
-		"Order":            func(c *Config) { c.Order = 7 },
-		"Workers":          func(c *Config) { c.Workers = -1 },
-		"Retries":          func(c *Config) { c.Retries = []time.Duration{-1} },
-		"ClientProperties": func(c *Config) { c.ClientProperties = map[string]string{"security.protocol": "tls"} },
+		"Brokers":                               func(c *Config) { c.Brokers = nil },
+		"Group is empty":                        func(c *Config) { c.Group = "" },
+		`"a/b.retry" is not a valid topic name`: func(c *Config) { c.Group = "a/b" },
+		"Group must be usable in topic names":   func(c *Config) { c.Group = strings.Repeat("g", 245) },
+		"Topics is empty":                       func(c *Config) { c.Topics = nil },
+		"Topics has dlq.g":                      func(c *Config) { c.Topics = []string{"dlq.g"} },
+		"Order":                                 func(c *Config) { c.Order = 7 },
+		"Workers":                               func(c *Config) { c.Workers = -1 },
+		"Retries":                               func(c *Config) { c.Retries = []time.Duration{-1} },
+		"ClientProperties":                      func(c *Config) { c.ClientProperties = map[string]string{"security.protocol": "tls"} },
 	} {
 		c := good
 		change(&c)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -76,10 +77,8 @@ func (s *session) forceRejoin(ctx context.Context, member string) {
 			return
 		}
 		s.c.Logger.Warn("cannot join the group anew for now", slog.Any("error", err))
-		select {
-		case <-ctx.Done():
+		if !env.Sleep(ctx, env.RealClock(), askAgain) {
 			return
-		case <-time.After(askAgain):
 		}
 	}
 }
@@ -156,10 +155,8 @@ func (s *session) ends(ctx context.Context, of map[string][]int32) (kadm.ListedO
 			return ends, err
 		}
 		s.c.Logger.Debug("partitions do not tell their ends for now", slog.Any("error", err))
-		select {
-		case <-ctx.Done():
+		if !env.Sleep(ctx, env.RealClock(), look) {
 			return nil, ctx.Err()
-		case <-time.After(look):
 		}
 	}
 }
@@ -192,10 +189,7 @@ func (s *session) revoked(ctx context.Context, _ *kgo.Client, revoked map[string
 	s.drain(parts)
 	err := s.commit(ctx)
 	for try := 1; err != nil && kafka.IsRetriable(err) && try < commitTries; try++ { // with the generation that the member has by then
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Duration(try) * look):
-		}
+		env.Sleep(ctx, env.RealClock(), time.Duration(try)*look)
 		err = s.commit(ctx)
 	}
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -80,7 +81,8 @@ func (s *sending) close() {
 // undelivered deals with records that were not taken. A broker refuses a batch whole, so only a record that is sent alone
 // tells whether it is the one. Those that were taken may come twice then, and later than others of their key.
 func (s *session) undelivered(it *flow.Item, err error) {
-	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 10*time.Second) {
+	backoff := env.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
+	for attempt := 1; ; attempt++ {
 		switch {
 		case s.life.Err() != nil:
 			return
@@ -105,10 +107,8 @@ func (s *session) undelivered(it *flow.Item, err error) {
 			continue
 		}
 		s.c.Logger.Warn("cannot send for now", slog.Any("error", err))
-		select {
-		case <-s.life.Done():
+		if !backoff.Wait(s.life, env.RealClock(), attempt) {
 			return
-		case <-time.After(wait):
 		}
 	}
 }

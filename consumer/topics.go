@@ -17,6 +17,7 @@ import (
 	"github.com/weirstream/weir/consumer/internal/flow"
 	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -137,10 +138,8 @@ func prepare(ctx context.Context, c *Config) (*topics, error) {
 		default:
 			c.Logger.Warn("cannot reach Kafka for now", slog.Any("brokers", c.Brokers), slog.Any("error", err))
 		}
-		select {
-		case <-ctx.Done():
+		if !env.Sleep(ctx, env.RealClock(), wait) {
 			return nil, ctx.Err()
-		case <-time.After(wait):
 		}
 	}
 }
@@ -205,7 +204,8 @@ func (p *preparation) found(ctx context.Context, t *topics, there map[string]int
 		if there[topic] > 0 {
 			continue
 		}
-		if err := p.create(ctx, topic, int32(partitions), map[string]string{"retention.ms": retention, "max.message.bytes": strconv.Itoa(takes)}); err != nil {
+		configs := map[string]*string{"retention.ms": &retention, "max.message.bytes": new(strconv.Itoa(takes))}
+		if err := p.create(ctx, topic, int32(partitions), configs); err != nil {
 			return err
 		}
 	}
@@ -284,23 +284,13 @@ func number(config kadm.ResourceConfig, key string) (int64, bool) {
 	return n, err == nil
 }
 
-func (p *preparation) create(ctx context.Context, topic string, partitions int32, config map[string]string) error {
-	values := map[string]*string{}
-	for key, value := range config {
-		values[key] = &value
-	}
-	resp, err := p.adm.CreateTopic(ctx, partitions, -1, values, topic)
-	if err == nil {
-		err = resp.Err
-	}
-	switch {
-	case err == nil:
+func (p *preparation) create(ctx context.Context, topic string, partitions int32, configs map[string]*string) error {
+	created, err := kafka.EnsureTopic(ctx, p.cl, kafka.Topic{Name: topic, Partitions: partitions, Replicas: -1, Configs: configs})
+	if created {
 		p.c.Logger.Info("created a topic", slog.String("topic", topic), slog.Int("partitions", int(partitions)))
-	case errors.Is(err, kerr.TopicAlreadyExists): // by another member
-	case final(err):
-		return fmt.Errorf("create topic %s, which the group needs (%d partitions); somebody with the right to may create it: %w", topic, partitions, err)
-	default:
-		return fmt.Errorf("create topic %s: %w", topic, err)
 	}
-	return nil
+	if err != nil && final(err) {
+		return fmt.Errorf("the group needs topic %s (%d partitions), which an authorized user can create: %w", topic, partitions, err)
+	}
+	return err
 }

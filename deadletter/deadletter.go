@@ -124,10 +124,7 @@ func (s *Server) Run(ctx context.Context) error {
 	go func() {
 		defer close(s.ready)
 		for ctx.Err() == nil && s.desk.Refresh(ctx) != nil {
-			select { // the desk tells why, as long as it lasts
-			case <-time.After(time.Second):
-			case <-ctx.Done():
-			}
+			env.Sleep(ctx, env.RealClock(), time.Second) // Refresh reports the error itself
 		}
 	}()
 	s.desk.Run(ctx, lookEvery)

@@ -44,7 +44,7 @@ func TestBadInput(t *testing.T) {
 		"garbage": "want a whole number", "garbled time": "want milliseconds since 1970", "far": "a hundred years away",
 		"nowhere": "topic missing does not exist", "no such partition": "none with the number 9", "internal": "internal topic",
 		large: "MESSAGE_TOO_LARGE", "explode": "want schedule, cancel",
-		"long name": "at most 249 letters", "strange name": "at most 249 letters", "long id": "commands take at most",
+		"long name": "not a valid topic name", "strange name": "not a valid topic name", "long id": "commands take at most",
 	}
 	b.send(
 		plain("delay-5min", "garbage", "delay.ms", "soon", "delay.target.topic", "orders"),

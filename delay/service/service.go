@@ -192,23 +192,13 @@ func endOf(ctx context.Context, err error) error {
 
 // await waits for a broker.
 func (s *Service) await(ctx context.Context) error {
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	for attempt := 1; ; attempt++ {
 		err := s.cl.Ping(ctx)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
 		s.log.Warn("no broker answers", slog.Any("brokers", s.cluster.Brokers), slog.Any("error", err))
-		s.pause(ctx, pause)
-	}
-}
-
-func (s *Service) pause(ctx context.Context, d time.Duration) {
-	over := make(chan struct{})
-	timer := s.machine.Clock.AfterFunc(d, func() { close(over) })
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-over:
+		env.Backoff{Min: minBackoff, Max: maxBackoff}.Wait(ctx, s.machine.Clock, attempt)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/delay/internal/owner"
 	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/member"
 	"github.com/weirstream/weir/internal/rendezvous"
@@ -317,29 +318,31 @@ func (s *Service) start(ctx context.Context, p *plan, n int32, dir string, engin
 }
 
 const (
-	firstPause = 100 * time.Millisecond
-	lastPause  = 5 * time.Second
-	// fencedPause lets another owner work until the group says whose the timeline is.
-	fencedPause = time.Second
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 5 * time.Second
+	// minFencedBackoff lets another owner run until the group has decided which member owns the partition.
+	minFencedBackoff = time.Second
 )
 
 // supervise keeps an owner at work. Each run finds out by itself what the last one had committed.
 func (s *Service) supervise(ctx context.Context, n int32, o *owner.Owner) {
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+	for failures := 1; ; failures++ {
 		began := s.machine.Clock.Now()
 		err := o.Run(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if s.machine.Clock.Now().Sub(began) > lastPause {
-			pause = firstPause
+		if s.machine.Clock.Now().Sub(began) > maxBackoff {
+			failures = 1
 		}
+		backoff := env.Backoff{Min: minBackoff, Max: maxBackoff}
 		if errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch) {
-			pause = max(pause, fencedPause)
+			backoff.Min = minFencedBackoff
 		}
+		wait := backoff.Delay(failures)
 		s.health.note(n, err, s.machine.Clock.Now())
-		s.log.Warn("a timeline begins again", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("in", pause))
-		s.pause(ctx, pause)
+		s.log.Warn("a timeline begins again", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("in", wait))
+		env.Sleep(ctx, s.machine.Clock, wait)
 	}
 }
 

@@ -3,11 +3,12 @@
 package delayformat
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/weirstream/weir/internal/topicname"
 )
 
 // Tier is a topic in which records wait. Its delay is that of records that name none. Any
@@ -87,23 +88,11 @@ func ParseTier(topic string) (time.Duration, error) {
 // microseconds, and its record would wait for ever.
 const MaxDelay = 100 * 365 * day
 
-// longestTopic is Kafka's bound.
-const longestTopic = 249
-
 // CheckTarget refuses topics to which no record is sent on: those of Kafka and of the delay
 // service itself, for which a writer of a tier may have no rights.
 func CheckTarget(topic string) error {
 	if strings.HasPrefix(topic, "__") {
 		return fmt.Errorf("%s is an internal topic; records are not sent to it", topic)
 	}
-	if topic == "" {
-		return errors.New("a topic needs a name")
-	}
-	other := func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '.' && r != '_' && r != '-'
-	}
-	if len(topic) > longestTopic || topic == "." || topic == ".." || strings.ContainsFunc(topic, other) {
-		return fmt.Errorf("%.60q is no name of a topic; want at most %d letters, digits, dots, underscores and dashes", topic, longestTopic)
-	}
-	return nil
+	return topicname.Check(topic)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // Topic is a topic to create.
@@ -57,14 +59,14 @@ func EnsureTopic(ctx context.Context, cl *kgo.Client, t Topic) (created bool, er
 // awaitTopic waits a while until a broker knows a topic that the controller has. Asking also replaces what the client has
 // cached, which is that the topic is missing.
 func awaitTopic(ctx context.Context, cl *kgo.Client, name string) error {
-	for pause := 10 * time.Millisecond; ; pause *= 2 {
-		if exists, err := hasTopic(ctx, cl, name); exists || err != nil || pause > 2*time.Second {
+	const maxAttempts = 9 // about 2.5 seconds
+	backoff := env.Backoff{Min: 10 * time.Millisecond, Max: 2 * time.Second}
+	for attempt := 1; ; attempt++ {
+		if exists, err := hasTopic(ctx, cl, name); exists || err != nil || attempt == maxAttempts {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Wait(ctx, env.RealClock(), attempt) {
 			return ctx.Err()
-		case <-time.After(pause):
 		}
 	}
 }

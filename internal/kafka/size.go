@@ -3,11 +3,12 @@ package kafka
 import (
 	"bytes"
 	"fmt"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/topicname"
 )
 
 const (
@@ -15,7 +16,6 @@ const (
 	batchOverhead = 65
 	// requestOverhead is more than a produce request needs around one batch.
 	requestOverhead = 1024
-	maxTopicLength  = 249
 )
 
 // Size returns the bytes of an uncompressed batch that holds one record, as a producer counts them against its limit.
@@ -58,12 +58,8 @@ func (u *TxnProducer) CompressedSize(r *kgo.Record) int {
 
 // CheckTopic returns an error if no topic can have this name.
 func CheckTopic(name string) error {
-	illegal := func(c rune) bool {
-		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-'
-	}
-	if name == "" || name == "." || name == ".." || len(name) > maxTopicLength || strings.ContainsFunc(name, illegal) {
-		return fmt.Errorf("%w: %.300q; the name of a topic has 1 to %d ASCII letters, digits, '.', '_' and '-'",
-			kerr.InvalidTopicException, name, maxTopicLength)
+	if err := topicname.Check(name); err != nil {
+		return fmt.Errorf("%w: %w", kerr.InvalidTopicException, err)
 	}
 	return nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // TxnProducer sends records in transactions: from the first Send to Commit, all of them count or
@@ -28,7 +30,10 @@ type TxnProducer struct {
 // OpenTxnProducer makes the producer of a transactional id, and waits until it has fenced the
 // earlier ones. The broker aborts a transaction that is older than timeout.
 func OpenTxnProducer(ctx context.Context, c Cluster, id string, timeout time.Duration, opts ...kgo.Opt) (*TxnProducer, error) {
-	opts = append([]kgo.Opt{kgo.TransactionalID(id), kgo.TransactionTimeout(timeout), kgo.RetryBackoffFn(again), OffsetsByName()}, opts...)
+	// The first retry is quick: Apache Kafka rejects the first records of a transaction (CONCURRENT_TRANSACTIONS) for the few
+	// milliseconds that it takes to complete the previous one.
+	backoff := kgo.RetryBackoffFn(env.Backoff{Min: 10 * time.Millisecond, Max: time.Second}.Delay)
+	opts = append([]kgo.Opt{kgo.TransactionalID(id), kgo.TransactionTimeout(timeout), backoff, OffsetsByName()}, opts...)
 	cl, err := c.Client(context.WithoutCancel(ctx), opts...)
 	if err != nil {
 		return nil, err
@@ -42,12 +47,6 @@ func OpenTxnProducer(ctx context.Context, c Cluster, id string, timeout time.Dur
 
 // InTransaction reports whether Send was called since the last commit or abort.
 func (u *TxnProducer) InTransaction() bool { return u.open }
-
-// again is how long a producer waits after so many failures. Apache Kafka refuses the first records of a transaction while
-// it still ends the one before (CONCURRENT_TRANSACTIONS), which takes some milliseconds.
-func again(failures int) time.Duration {
-	return min(5*time.Millisecond<<min(max(failures, 0), 10), time.Second)
-}
 
 // RejectedError is a failure of some records, by index, that the broker would refuse again. The
 // transaction has to be aborted.

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // Options say who joins what.
@@ -55,7 +57,7 @@ func Run(ctx context.Context, o Options, changed func(Membership)) {
 	for ctx.Err() == nil {
 		if err := m.stay(ctx); err != nil && ctx.Err() == nil {
 			o.Log.Warn("group of workers", slog.String("group", o.Group), slog.Any("error", err))
-			wait(ctx, o.Heartbeat)
+			env.Sleep(ctx, env.RealClock(), o.Heartbeat)
 		}
 	}
 	m.leave(context.WithoutCancel(ctx))
@@ -69,15 +71,6 @@ type member struct {
 	seen       time.Time // when the group last knew us
 }
 
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
-}
-
 // stay joins and sends heartbeats until the group changes.
 func (m *member) stay(ctx context.Context) error {
 	if err := m.join(ctx); err != nil {
@@ -87,7 +80,7 @@ func (m *member) stay(ctx context.Context) error {
 	m.seen = time.Now()
 	m.changed(m.membership)
 	for {
-		if wait(ctx, m.Heartbeat); ctx.Err() != nil {
+		if env.Sleep(ctx, env.RealClock(), m.Heartbeat); ctx.Err() != nil {
 			return nil //nolint:nilerr // the worker stops
 		}
 		err := m.beat(ctx)

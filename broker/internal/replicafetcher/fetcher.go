@@ -28,6 +28,8 @@ const (
 	// later, and producers wait meanwhile. A partition that fails again waits twice as long each time, up to seldom.
 	soon   = 10 * time.Millisecond
 	seldom = time.Second
+	// logAfterFailures is the number of consecutive failures at which a partition logs an error, after about a second.
+	logAfterFailures = 8
 )
 
 // follower is one partition that follows a leader in one epoch.
@@ -39,13 +41,13 @@ type follower struct {
 	fetcher   *fetcher
 
 	// What follows is the fetcher's to guard.
-	asked  bool          // for the records behind the log
-	queued bool          // its progress is to be told
-	synced int64         // as it was told last
-	wait   time.Duration // after the last failure; 0 while all is well
-	rests  bool          // it waits so long
-	gone   bool
-	begins bool // it waits for a checkpoint, and takes nothing else meanwhile
+	asked    bool  // for the records behind the log
+	queued   bool  // its progress is to be told
+	synced   int64 // as it was told last
+	failures int   // consecutive failures
+	rests    bool  // it waits so long
+	gone     bool
+	begins   bool // it waits for a checkpoint, and takes nothing else meanwhile
 }
 
 // Advanced has the progress of a sync told. A log that was found damaged counts as shorter, and its records are asked for again.
@@ -404,11 +406,10 @@ func (f *fetcher) again(c *follower, err error) {
 		f.mu.Unlock()
 		return
 	}
-	before := c.wait
-	if c.wait = 0; err != nil {
-		c.wait = min(max(soon, 2*before), seldom)
+	if c.failures++; err == nil {
+		c.failures = 0
 	}
-	wait := c.wait
+	failures := c.failures
 	c.rests = err != nil
 	f.mu.Unlock()
 	ask := func() {
@@ -424,8 +425,8 @@ func (f *fetcher) again(c *follower, err error) {
 	case errors.Is(err, commitlog.ErrOffline):
 		return // for good
 	}
-	f.o.Clock.AfterFunc(wait, ask)
-	if before < seldom && wait == seldom && !errors.Is(err, commitlog.ErrNoSpace) { // a full disk is told of once
+	f.o.Clock.AfterFunc(env.Backoff{Min: soon, Max: seldom}.Delay(failures), ask)
+	if failures == logAfterFailures && !errors.Is(err, commitlog.ErrNoSpace) { // a full disk is told of once
 		f.o.Logger.Error("a partition cannot be copied from its leader", slog.String("topic", c.partition.Topic()),
 			slog.Int("partition", int(c.partition.Index())), slog.Int("leader", int(f.leader)), slog.Any("error", err))
 	}

@@ -270,16 +270,16 @@ func TestAFollowerActsOnWhatItsLeaderSays(t *testing.T) {
 		want   []string
 	}{
 		"here are records":             {[]move{brings(5, batch(5, 5))}, []string{"0s: 0 behind 6 of epoch 5"}},
-		"I do not lead":                {[]move{refusal(kerr.NotLeaderForPartition)}, []string{"10ms: 0 behind 5 of epoch 3"}},
-		"your epoch is over":           {[]move{refusal(kerr.FencedLeaderEpoch)}, []string{"10ms: 0 behind 5 of epoch 3"}},
-		"that offset is out of range":  {[]move{refusal(kerr.OffsetOutOfRange)}, []string{"10ms: 0 behind 5 of epoch 3"}},
-		"no, again and again":          {slices.Repeat([]move{refusal(kerr.UnknownLeaderEpoch)}, 3), []string{"10ms: 0 behind 5 of epoch 3", "30ms: 0 behind 5 of epoch 3", "70ms: 0 behind 5 of epoch 3"}},
-		"no, many times at once":       {[]move{crowd}, []string{"10ms: 0 behind 5 of epoch 3"}},
+		"I do not lead":                {[]move{refusal(kerr.NotLeaderForPartition)}, []string{"~10ms: 0 behind 5 of epoch 3"}},
+		"your epoch is over":           {[]move{refusal(kerr.FencedLeaderEpoch)}, []string{"~10ms: 0 behind 5 of epoch 3"}},
+		"that offset is out of range":  {[]move{refusal(kerr.OffsetOutOfRange)}, []string{"~10ms: 0 behind 5 of epoch 3"}},
+		"no, again and again":          {slices.Repeat([]move{refusal(kerr.UnknownLeaderEpoch)}, 3), []string{"~10ms: 0 behind 5 of epoch 3", "~30ms: 0 behind 5 of epoch 3", "~70ms: 0 behind 5 of epoch 3"}},
+		"no, many times at once":       {[]move{crowd}, []string{"~10ms: 0 behind 5 of epoch 3"}},
 		"our logs part earlier":        {[]move{parts}, []string{"0s: 0 behind 2 of epoch 3"}},
 		"mine begins later":            {[]move{later}, []string{"0s: 0 behind 9 of epoch -1"}},
 		"records of an earlier leader": {[]move{old}, nil},
 		"records from another place":   {[]move{brings(4, batch(4, 5))}, []string{"0s: 0 behind 5 of epoch 3"}},
-		"a damaged batch":              {[]move{brings(5, broken)}, []string{"10ms: 0 behind 5 of epoch 3"}},
+		"a damaged batch":              {[]move{brings(5, broken)}, []string{"~10ms: 0 behind 5 of epoch 3"}},
 		"your life is over":            {[]move{{whole: binary.BigEndian.AppendUint16(nil, uint16(kerr.StaleBrokerEpoch.Code))}}, []string{"50ms: 0 behind 5 of epoch 3"}},
 		"half a sentence":              {[]move{cut}, []string{"50ms: 0 behind 5 of epoch 3"}},
 		"nothing":                      {[]move{{silent: true}}, []string{"5.55s: 0 behind 5 of epoch 3"}},
@@ -288,12 +288,28 @@ func TestAFollowerActsOnWhatItsLeaderSays(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f, asked := follow(t, 1, 25*time.Second, nil, c.script...)
-				if diff := cmp.Diff(append([]string{first}, c.want...), asked); diff != "" {
+				if diff := diffWithJitter(append([]string{first}, c.want...), asked); diff != "" {
 					t.Errorf("%s%s", diff, f.said)
 				}
 			})
 		})
 	}
+}
+
+// diffWithJitter compares lines that begin with a time. A wanted time that is marked with "~" may be off by 20%.
+func diffWithJitter(want, got []string) string {
+	got = slices.Clone(got)
+	for i := range min(len(want), len(got)) {
+		wantTime, _, _ := strings.Cut(want[i], ":")
+		gotTime, request, _ := strings.Cut(got[i], ":")
+		if nominal, ok := strings.CutPrefix(wantTime, "~"); ok {
+			w, _ := time.ParseDuration(nominal)
+			if g, _ := time.ParseDuration(gotTime); (g - w).Abs() <= w/5 {
+				got[i] = wantTime + ":" + request
+			}
+		}
+	}
+	return cmp.Diff(want, got)
 }
 
 // TestABadPartitionHoldsUpNoOther: a batch of one is damaged at the leader, for good. People are told so, once.

@@ -100,10 +100,7 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 			s.warnedPartial = true
 			s.warn("the last line of the file has no line feed; it is sent when it gets one", s.sent.end)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollInterval):
-		}
+		env.Sleep(ctx, env.RealClock(), pollInterval)
 	}
 	return plugin.Batch{}, ctx.Err()
 }

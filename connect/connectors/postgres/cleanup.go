@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // remains says what a connector leaves in the database.
@@ -66,7 +67,7 @@ func (s *settings) mayBeShared(ctx context.Context, db *pgx.Conn) (shared bool, 
 func (s *settings) letGo(ctx context.Context, db *pgx.Conn) error {
 	err := s.dropSlot(ctx, db)
 	for end := time.Now().Add(release); client.Code(err) == inUse && time.Now().Before(end) && ctx.Err() == nil; {
-		pause(ctx, release/100)
+		env.Sleep(ctx, env.RealClock(), release/100)
 		err = s.dropSlot(ctx, db)
 	}
 	return err

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // Source reads the changes of a database.
@@ -184,7 +185,7 @@ func (s *source) start(ctx context.Context, todo plan) error {
 // photograph takes a snapshot, of a slot that is created or of one that is there.
 func (s *source) photograph(ctx context.Context, todo plan) error {
 	if s.at.tables != nil {
-		pause(ctx, s.Duration("snapshot.delay.ms"))
+		env.Sleep(ctx, env.RealClock(), s.Duration("snapshot.delay.ms"))
 	}
 	from, err := s.exported(ctx, todo.create)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // largestBatch bounds the text of the changes in a batch.
@@ -60,7 +61,7 @@ func (s *source) follow(ctx context.Context) error {
 	}
 	stream, err := s.openStream(ctx, from)
 	for end := time.Now().Add(handOver); client.Code(err) == inUse && time.Now().Before(end) && ctx.Err() == nil; {
-		pause(ctx, handOver/50)
+		env.Sleep(ctx, env.RealClock(), handOver/50)
 		stream, err = s.openStream(ctx, from)
 	}
 	if err != nil {
@@ -79,15 +80,6 @@ const (
 	inUse    = "55006"
 	handOver = 5 * time.Second // the server may take a while to see that an earlier connection has ended
 )
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
-}
 
 // changes returns the next changes. A batch ends with a transaction of the server, unless that
 // is larger than a batch.

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/sourcetxn"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // The pauses between the tries of a task that fails.
 const (
-	firstPause   = time.Second
-	longestPause = time.Minute
+	minBackoff = time.Second
+	maxBackoff = time.Minute
 	// settled is how long a task has to run until a failure counts as the first again.
 	settled = 2 * time.Minute
 )
@@ -73,8 +74,9 @@ func (a attempt) timeout() time.Duration {
 // succeed stays failed. Calls of tell do not overlap.
 func Supervise(ctx context.Context, counts *Counts, run func(ctx context.Context, started func()) error, tell func(State)) {
 	var last attempt
-	pause, trial := firstPause, time.Duration(0)
-	for ctx.Err() == nil {
+	var trial time.Duration
+	backoff := env.Backoff{Min: minBackoff, Max: maxBackoff}
+	for failures := 1; ctx.Err() == nil; failures++ {
 		now := try(ctx, counts, run, func(ctx context.Context, written int64) {
 			if trial > 0 {
 				tell(State{Err: last.err})
@@ -88,18 +90,12 @@ func Supervise(ctx context.Context, counts *Counts, run func(ctx context.Context
 			return
 		}
 		if now.lasted > settled {
-			pause = firstPause
+			failures = 1
 		}
 		last, trial = now, now.trial(last.started)
-		wait := max(pause, 4*now.timeout()) // such a try holds up consumers, and fills the topic with aborted records
+		wait := max(backoff.Delay(failures), 4*now.timeout()) // such a try holds up consumers, and fills the topic with aborted records
 		tell(State{Err: now.err, Next: time.Now().Add(wait)})
-		t := time.NewTimer(wait)
-		select {
-		case <-ctx.Done():
-		case <-t.C:
-		}
-		t.Stop()
-		pause = min(2*pause, longestPause)
+		env.Sleep(ctx, env.RealClock(), wait)
 	}
 }
 

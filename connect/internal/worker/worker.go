@@ -19,6 +19,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/provider"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/member"
 )
@@ -149,7 +150,8 @@ func (w *Worker) Run(ctx context.Context) error {
 
 // learn creates and reads the topics. A Kafka that is not there yet is waited for.
 func (w *Worker) learn(ctx context.Context) error {
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	backoff := env.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
+	for attempt := 1; ; attempt++ {
 		w.stage.set("it waits for a broker at " + strings.Join(w.cluster.Brokers, ", "))
 		err := w.cl.Ping(ctx)
 		if err != nil {
@@ -165,12 +167,8 @@ func (w *Worker) learn(ctx context.Context) error {
 			w.stage.set(err.Error())
 			w.log.Warn("the worker waits for more brokers", slog.Any("error", err))
 		}
-		t := time.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-			t.Stop()
+		if !backoff.Wait(ctx, env.RealClock(), attempt) {
 			return errors.Join(ctx.Err(), err)
-		case <-t.C:
 		}
 	}
 	w.stage.set("it reads its topics")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // How much is changed in one transaction.
@@ -46,10 +48,7 @@ func (b *batch) flush(ctx context.Context) error {
 		return nil
 	}
 	if wait := time.Until(b.due); wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+		env.Sleep(ctx, env.RealClock(), wait)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

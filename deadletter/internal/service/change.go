@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/deadletter/internal/index"
 	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/rest"
 )
@@ -119,9 +120,7 @@ func (d *Desk) visible(ctx context.Context, p index.Place) error {
 		if err != nil || spans[spot{p.Topic, p.Partition}].to > p.Offset {
 			return err
 		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
+		if !env.Sleep(ctx, env.RealClock(), 5*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

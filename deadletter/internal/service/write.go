@@ -91,7 +91,7 @@ func (d *Desk) write(ctx context.Context, topic string, changes []*change) (outc
 		}
 		d.o.Log.Debug("retrying the update of dead letters", slog.String("topic", topic), slog.Any("error", err))
 		// The backoff scales with the attempt's duration, so that a competing process can commit a few transactions.
-		backoff := kafka.Backoff{Min: time.Since(start) + 20*time.Millisecond, Max: maxWriteBackoff}
+		backoff := env.Backoff{Min: time.Since(start) + 20*time.Millisecond, Max: maxWriteBackoff}
 		if !backoff.Wait(ctx, env.RealClock(), attempt) {
 			return outcome{}, ctx.Err()
 		}

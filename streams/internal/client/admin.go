@@ -185,15 +185,9 @@ func (a *Admin) Create(ctx context.Context, topics []runtime.Topic, replication 
 		for k, v := range t.Config {
 			config[k] = &v
 		}
-		resp, err := a.adm.CreateTopic(ctx, t.Partitions, replication, config, t.Name)
-		if err == nil {
-			err = resp.Err
-		}
-		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			if resp.ErrMessage != "" {
-				err = fmt.Errorf("%w: %s", err, resp.ErrMessage)
-			}
-			return classify(fmt.Errorf("topic %s: %w", t.Name, err))
+		topic := kafka.Topic{Name: t.Name, Partitions: t.Partitions, Replicas: replication, Configs: config}
+		if _, err := kafka.EnsureTopic(ctx, a.cl, topic); err != nil {
+			return classify(err)
 		}
 	}
 	return nil

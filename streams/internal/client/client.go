@@ -275,17 +275,6 @@ func (w *Worker) unread(topic string, partitions int32) bool {
 // Kill implements runtime.Log.
 func (w *Worker) Kill() { w.kill() }
 
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
-}
-
 func list(tps map[string][]int32) []runtime.TP {
 	var all []runtime.TP
 	for topic, partitions := range tps {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
@@ -29,7 +30,7 @@ type tails struct {
 type tail struct {
 	next, end int64
 	due       time.Time
-	wait      time.Duration
+	probes    int // since the last record
 }
 
 type tailAnswer struct {
@@ -44,7 +45,7 @@ func (t *tails) begin(tp runtime.TP, at int64) {
 }
 
 func (t *tail) move(next int64) {
-	t.next, t.wait, t.due = next, firstTailWait, time.Now().Add(firstTailWait)
+	t.next, t.probes, t.due = next, 0, time.Now().Add(firstTailWait)
 }
 
 // follow notes what a poll brought, and appends the progress that the broker has told of.
@@ -85,8 +86,8 @@ func (t *tails) askDue(ctx context.Context) {
 	for tp, of := range t.of {
 		// One that seems to be at its end is asked too, rarely: a new leader may have told an end that was too low.
 		if !now.Before(of.due) && (of.next < of.end || now.Sub(of.due) >= idleTailWait) {
-			of.wait = min(2*of.wait, lastTailWait)
-			of.due = now.Add(of.wait)
+			of.probes++
+			of.due = now.Add(env.Backoff{Min: 2 * firstTailWait, Max: lastTailWait}.Delay(of.probes))
 			due = append(due, tailAnswer{tp: tp, of: of, next: of.next})
 		}
 	}

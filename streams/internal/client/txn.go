@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
@@ -136,8 +137,8 @@ func (w *Worker) persist(ctx context.Context, offsets []runtime.Offset, f func()
 			return classifyLookup(err) // the coordinator may not know a new partition yet, and a topic of a pattern may go
 		}
 		w.ids.checked = time.Time{} // a topic that was unknown may be a new one by the next attempt
-		if err := pause(ctx, time.Duration(try)*50*time.Millisecond); err != nil {
-			return err
+		if !env.Sleep(ctx, env.RealClock(), time.Duration(try)*50*time.Millisecond) {
+			return ctx.Err()
 		}
 	}
 }

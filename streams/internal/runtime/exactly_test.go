@@ -553,9 +553,9 @@ func TestExactlyOnceWhateverFails(t *testing.T) {
 // TestExactlyOnceWithManyFailures fails one step of sixty, in many runs.
 func TestExactlyOnceWithManyFailures(t *testing.T) {
 	t.Parallel()
-	seeds := testkit.Size(60, 90, 300)
+	seeds := testkit.Size(180, 270, 900) // few runs restore records, and which ones do depends on backoff jitter
 	runs, restored := often(t, uint64(seeds), newPromise, (*promise).check)
-	if runs < 3*seeds || restored < seeds/3 {
+	if runs < 3*seeds || restored < seeds/9 {
 		t.Errorf("%d starts and %d restored records: the failures show nothing", runs, restored)
 	}
 	t.Logf("%d runs, %d starts, %d records restored", seeds, runs, restored)

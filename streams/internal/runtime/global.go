@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
@@ -67,10 +68,7 @@ func ReadGlobals(ctx context.Context, t *task.GlobalTables, kafka TopicReader, s
 			failures = 0
 		}
 		log.Warn("reading of global tables starts again", slog.Any("error", err))
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(backoff(failures), globalCheck)):
-		}
+		env.Sleep(ctx, env.RealClock(), min(backoff(failures), globalCheck))
 	}
 }
 

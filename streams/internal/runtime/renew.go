@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
@@ -105,8 +106,8 @@ func (s *Setup) checkDeleted(ctx context.Context, admin Admin) error {
 		if time.Now().After(late) {
 			return s.confirmDeleted(ctx, admin, suspects, now)
 		}
-		if err := sleep(ctx, shown/10); err != nil {
-			return err
+		if !env.Sleep(ctx, env.RealClock(), shown/10) {
+			return ctx.Err()
 		}
 	}
 	return nil
@@ -193,7 +194,7 @@ func (s *Setup) findAdded(ctx context.Context, admin Admin, g *graph.Topology, o
 		return nil
 	}
 	consumed, err := admin.Consumed(ctx)
-	for failures := 0; errors.Is(err, ErrRetry) && sleep(ctx, backoff(failures)) == nil; failures++ {
+	for failures := 0; errors.Is(err, ErrRetry) && env.Sleep(ctx, env.RealClock(), backoff(failures)); failures++ {
 		consumed, err = admin.Consumed(ctx)
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
@@ -54,7 +55,8 @@ const shown = 5 * time.Second
 // used as they are, if their partition counts fit.
 func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*Setup, error) {
 	late := time.Now().Add(shown)
-	for wait := 50 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := env.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
+	for attempt := 1; ; attempt++ {
 		s, err := prepare(ctx, admin, app, g, o)
 		if err == nil {
 			return s, s.findAdded(ctx, admin, g, o)
@@ -68,7 +70,7 @@ func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 			}
 			o.Log.Warn("source topics exist, but a broker does not know them yet", slog.Any("error", err))
 		}
-		if sleep(ctx, wait) != nil {
+		if !backoff.Wait(ctx, env.RealClock(), attempt) {
 			return nil, err
 		}
 	}
@@ -227,7 +229,8 @@ func ensure(ctx context.Context, admin Admin, wanted []Topic, replication int16)
 	for _, t := range wanted {
 		names = append(names, t.Name)
 	}
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	backoff := env.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
+	for attempt := 1; ; attempt++ {
 		there, err := admin.Topics(ctx, names)
 		if err != nil {
 			return nil, fmt.Errorf("describe internal topics: %w", err)
@@ -239,8 +242,8 @@ func ensure(ctx context.Context, admin Admin, wanted []Topic, replication int16)
 		if err := admin.Create(ctx, missing, replication); err != nil {
 			return nil, fmt.Errorf("create internal topics: %w", err)
 		}
-		if err := sleep(ctx, wait); err != nil {
-			return nil, fmt.Errorf("wait for internal topics: %w", err)
+		if !backoff.Wait(ctx, env.RealClock(), attempt) {
+			return nil, fmt.Errorf("wait for internal topics: %w", ctx.Err())
 		}
 	}
 }
@@ -260,15 +263,4 @@ func compare(wanted []Topic, there map[string]Topic) (missing []Topic, err error
 			"reset the application (weir streams reset) or give it another id", ErrPartitions, strings.Join(bad, "; "))
 	}
 	return missing, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
 }

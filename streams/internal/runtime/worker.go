@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/processor"
@@ -404,9 +405,9 @@ func (w *Worker) acked(s *slot) map[string]int64 {
 	return acked
 }
 
-// backoff returns how long to wait after a number of failures in a row.
+// backoff returns how long to wait after a failure, given the number of consecutive failures before it.
 func backoff(failures int) time.Duration {
-	return min(100*time.Millisecond<<min(failures, 10), 10*time.Second)
+	return env.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}.Delay(failures + 1)
 }
 
 // rewind drops what was not committed and lets every task start again from its

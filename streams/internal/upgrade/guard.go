@@ -91,7 +91,8 @@ func (g *Guard) Check(ctx context.Context) error {
 		return fmt.Errorf("describe topic %s: %w", g.app.Topic(), err) // a wrong address is not retried
 	}
 	start := time.Now()
-	for wait := 50 * time.Millisecond; ; wait = min(2*wait, maxBackoff) {
+	backoff := env.Backoff{Min: 50 * time.Millisecond, Max: maxBackoff}
+	for attempt := 1; ; attempt++ {
 		err := g.attempt(ctx, g.checkAtStart)
 		if !errors.Is(err, runtime.ErrRetry) {
 			return err
@@ -100,7 +101,7 @@ func (g *Guard) Check(ctx context.Context) error {
 			return running
 		}
 		g.log.Warn("cannot check the topology yet", slog.Any("error", err))
-		if !env.Sleep(ctx, env.RealClock(), wait) {
+		if !backoff.Wait(ctx, env.RealClock(), attempt) {
 			return ctx.Err()
 		}
 	}

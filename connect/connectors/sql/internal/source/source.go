@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // source reads some tables, one after the other.
@@ -87,14 +88,8 @@ func (s *source) wait(ctx context.Context) error {
 			next = scan.due
 		}
 	}
-	t := time.NewTimer(time.Until(next))
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
+	env.Sleep(ctx, env.RealClock(), time.Until(next))
+	return ctx.Err()
 }
 
 // Close implements plugin.Source.
