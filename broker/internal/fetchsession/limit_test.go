@@ -61,7 +61,8 @@ func TestSessionsRejectOverlongTopicNames(t *testing.T) {
 	if f, err := beginFetch(c, now, Request{Fetch: longest}); err != nil || f.ID != 1 {
 		t.Errorf("session %d, %v", f.ID, err)
 	}
-	if _, err := beginFetch(c, now, Request{ID: 1, Epoch: 1, Fetch: long}); !errors.Is(err, kerr.FetchSessionIDNotFound) || c.Partitions() != 0 {
+	if _, err := beginFetch(c, now, Request{ID: 1, Epoch: 1, Fetch: long}); !errors.Is(err, kerr.FetchSessionIDNotFound) ||
+		c.Partitions() != 0 {
 		t.Errorf("%v with %d partitions", err, c.Partitions())
 	}
 }

@@ -38,9 +38,9 @@ type Deps struct {
 	// Current blocks until Image includes everything that the cluster committed before the call. It may be nil if
 	// Image is never stale.
 	Current func(ctx context.Context) error
-	// Await blocks until Image includes the given index of the metadata log. Vanished returns the brokers that appear
-	// to have just died. Both are nil on a standalone node.
-	Await    func(ctx context.Context, index int64) error
+	// Await blocks until Image includes the given index of the metadata log. It is nil on a standalone node.
+	Await func(ctx context.Context, index int64) error
+	// Vanished returns the leaders that appear to have just died. It is nil on a standalone node.
 	Vanished func(ctx context.Context) []int32
 	// Quorum describes the metadata quorum.
 	Quorum func(ctx context.Context) (peer.Quorum, error)

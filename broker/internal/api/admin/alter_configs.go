@@ -14,7 +14,9 @@ import (
 // AlterConfigs handles key 33, versions 0 to 2 (KIP-133). The configs in the request replace all dynamic configs of
 // the resource.
 func AlterConfigs(d Deps) route.Route {
-	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) *route.Pending {
+	return route.New(0, 2, func(
+		ctx context.Context, s *route.Session, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse,
+	) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) {
 			requested := make([]alteration, len(req.Resources))
 			for i, r := range req.Resources {

@@ -14,7 +14,9 @@ import (
 // AlterPartitionReassignments handles key 45, versions 0 and 1 (KIP-455). It starts or cancels reassignments, and
 // ListPartitionReassignments reports those in progress. In v1 a request can forbid changing the replication factor (KIP-860).
 func AlterPartitionReassignments(d Deps) route.Route {
-	return route.New(0, 1, func(ctx context.Context, s *route.Session, req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse) *route.Pending {
+	return route.New(0, 1, func(
+		ctx context.Context, s *route.Session, req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.AlterPartitionAssignmentsResponse,
+	) *route.Pending {
 		resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {
 			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
@@ -53,7 +55,9 @@ func AlterPartitionReassignments(d Deps) route.Route {
 }
 
 // checkReassignment validates a reassignment before it is proposed.
-func checkReassignment(img *metadata.Image, topic string, requested *kmsg.AlterPartitionAssignmentsRequestTopicPartition, resize bool) error {
+func checkReassignment(
+	img *metadata.Image, topic string, requested *kmsg.AlterPartitionAssignmentsRequestTopicPartition, allowFactorChange bool,
+) error {
 	p, ok := img.Partition(topic, requested.Partition)
 	switch {
 	case !ok:
@@ -66,8 +70,10 @@ func checkReassignment(img *metadata.Image, topic string, requested *kmsg.AlterP
 	if err := img.CheckReplicas(requested.Replicas); err != nil {
 		return err
 	}
-	if !resize && len(requested.Replicas) != len(p.Replicas)-len(p.Adding) {
-		return metadata.Refuse(kerr.InvalidReplicationFactor, "the partition has %d replicas, and the request does not allow changing the replication factor", len(p.Replicas)-len(p.Adding))
+	if !allowFactorChange && len(requested.Replicas) != len(p.Replicas)-len(p.Adding) {
+		return metadata.Refuse(kerr.InvalidReplicationFactor,
+			"the partition has %d replicas, and the request does not allow changing the replication factor",
+			len(p.Replicas)-len(p.Adding))
 	}
 	return nil
 }

@@ -13,7 +13,9 @@ import (
 // AlterReplicaLogDirs handles key 34, versions 1 and 2 (KIP-113). A node has a single log directory, so nothing ever
 // moves: a replica is already in that directory, and any other is LOG_DIR_NOT_FOUND.
 func AlterReplicaLogDirs(d Deps) route.Route {
-	return route.New(1, 2, func(ctx context.Context, s *route.Session, req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse) *route.Pending {
+	return route.New(1, 2, func(
+		ctx context.Context, s *route.Session, req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse,
+	) *route.Pending {
 		authErr := route.AuthorizeCluster(d.Authorizer, s, route.Alter)
 		return route.Go(ctx, func(context.Context) {
 			for _, dir := range req.Dirs {

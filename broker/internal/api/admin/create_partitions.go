@@ -14,12 +14,16 @@ import (
 // partitions keep their records and numbers. Unlike Kafka, Weir rejects the request for internal topics, because most
 // groups would lose their offsets.
 func CreatePartitions(d Deps) route.Route {
-	return route.New(0, 3, func(ctx context.Context, s *route.Session, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) *route.Pending {
+	return route.New(0, 3, func(
+		ctx context.Context, s *route.Session, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse,
+	) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) { d.createPartitions(ctx, s, req, resp) })
 	})
 }
 
-func (d *Deps) createPartitions(ctx context.Context, s *route.Session, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
+func (d *Deps) createPartitions(
+	ctx context.Context, s *route.Session, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse,
+) {
 	img := d.Image()
 	duplicated := duplicates(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
 	seen := map[string]bool{}
@@ -69,23 +73,24 @@ func (d *Deps) planPartitions(img *metadata.Image, t *kmsg.CreatePartitionsReque
 	}
 	from := int32(len(topic.Partitions))
 	n := metadata.NewPartitions{Topic: t.Topic, From: from}
-	grow := int64(t.Count) - int64(from)
+	added := int64(t.Count) - int64(from)
 	factor := len(topic.Partitions[0].Replicas)
 	switch {
 	case topic.Internal: // after a restart, groups and transactions would hash to different partitions
 		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q is internal; its partition count (%d) cannot be changed", t.Topic, from)
-	case grow == 0:
+	case added == 0:
 		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q already has %d partitions", t.Topic, from)
-	case grow < 0:
+	case added < 0:
 		return n, metadata.Refuse(kerr.InvalidPartitions, "topic %q has %d partitions, which cannot be decreased to %d", t.Topic, from, t.Count)
-	case grow > int64(limit):
+	case added > int64(limit):
 		return n, tooManyPartitions()
 	case t.Assignment == nil:
 		var err error
-		n.Assignments, err = img.Place(int32(grow), int32(factor), uint32(img.PartitionCount()))
+		n.Assignments, err = img.Place(int32(added), int32(factor), uint32(img.PartitionCount()))
 		return n, err
-	case int64(len(t.Assignment)) != grow:
-		return n, metadata.Refuse(kerr.InvalidReplicaAssignment, "the request adds %d partitions but has %d replica assignments", grow, len(t.Assignment))
+	case int64(len(t.Assignment)) != added:
+		return n, metadata.Refuse(kerr.InvalidReplicaAssignment,
+			"the request adds %d partitions but has %d replica assignments", added, len(t.Assignment))
 	}
 	for _, a := range t.Assignment {
 		if err := checkAssignment(img, a.Replicas, factor); err != nil {

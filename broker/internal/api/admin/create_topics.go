@@ -17,7 +17,9 @@ import (
 // or fails independently. -1 selects the default partition count or replication factor (KIP-464). The response includes
 // the configs since v5 (KIP-525) and the topic id since v7.
 func CreateTopics(d Deps) route.Route {
-	return route.New(2, 7, func(ctx context.Context, s *route.Session, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) *route.Pending {
+	return route.New(2, 7, func(
+		ctx context.Context, s *route.Session, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse,
+	) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) { d.createTopics(ctx, s, req, resp) })
 	})
 }
@@ -143,7 +145,8 @@ func manualAssignment(img *metadata.Image, t *kmsg.CreateTopicsRequestTopic) ([]
 	replicas := make([][]int32, len(t.ReplicaAssignment))
 	for _, a := range t.ReplicaAssignment {
 		if a.Partition < 0 || int(a.Partition) >= len(replicas) {
-			return nil, metadata.Refuse(kerr.InvalidReplicaAssignment, "partition %d: partitions must be numbered from 0 without gaps", a.Partition)
+			return nil, metadata.Refuse(kerr.InvalidReplicaAssignment,
+				"partition %d: partitions must be numbered from 0 without gaps", a.Partition)
 		}
 		if replicas[a.Partition] != nil {
 			return nil, metadata.Refuse(kerr.InvalidReplicaAssignment, "partition %d is assigned twice", a.Partition)
@@ -162,7 +165,8 @@ func checkAssignment(img *metadata.Image, replicas []int32, factor int) error {
 		return err
 	}
 	if len(replicas) != factor {
-		return metadata.Refuse(kerr.InvalidReplicaAssignment, "inconsistent replica counts: %d in one partition and %d in another", len(replicas), factor)
+		return metadata.Refuse(kerr.InvalidReplicaAssignment,
+			"inconsistent replica counts: %d in one partition and %d in another", len(replicas), factor)
 	}
 	return nil
 }

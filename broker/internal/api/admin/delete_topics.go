@@ -13,7 +13,9 @@ import (
 // DeleteTopics handles key 20, versions 1 to 6. Topics are identified by name, or since v6 by id (KIP-516). All topics of
 // a request are proposed as one command, but each succeeds or fails independently.
 func DeleteTopics(d Deps) route.Route {
-	return route.New(1, 6, func(ctx context.Context, s *route.Session, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) *route.Pending {
+	return route.New(1, 6, func(
+		ctx context.Context, s *route.Session, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse,
+	) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) { d.deleteTopics(ctx, s, req, resp) })
 	})
 }

@@ -19,7 +19,9 @@ const (
 // DescribeCluster handles key 60, versions 0 to 2 (KIP-700; v1 endpoint types,
 // KIP-919; v2 fenced brokers).
 func DescribeCluster(d Deps) route.Route {
-	return route.New(0, 2, func(_ context.Context, s *route.Session, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) *route.Pending {
+	return route.New(0, 2, func(
+		_ context.Context, s *route.Session, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse,
+	) *route.Pending {
 		img := d.Image()
 		resp.EndpointType, resp.ControllerID, resp.ClusterAuthorizedOperations = brokerEndpoints, -1, operationsOmitted
 		if req.Version >= 1 && req.EndpointType != brokerEndpoints {

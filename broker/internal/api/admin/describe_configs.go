@@ -23,7 +23,9 @@ import (
 // Identical entries in a request get one response entry. A response entry is so much larger than its request entry
 // that duplicates could exhaust memory.
 func DescribeConfigs(d Deps) route.Route {
-	return route.New(1, 4, func(ctx context.Context, s *route.Session, req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) *route.Pending {
+	return route.New(1, 4, func(
+		ctx context.Context, s *route.Session, req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse,
+	) *route.Pending {
 		img := d.Image()
 		seen := map[configQuery]bool{}
 		for i := range req.Resources {
@@ -50,7 +52,9 @@ type configQuery struct {
 	keys string
 }
 
-func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *metadata.Image, req *kmsg.DescribeConfigsRequest, r *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
+func (d *Deps) describeResource(
+	ctx context.Context, s *route.Session, img *metadata.Image, req *kmsg.DescribeConfigsRequest, r *kmsg.DescribeConfigsRequestResource,
+) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	switch r.ResourceType { //nolint:exhaustive // other types are handled below
 	case kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeGroupConfig:
 		return d.describeReadOnly(ctx, s, img, r)
@@ -94,7 +98,9 @@ func (d *Deps) describeResource(ctx context.Context, s *route.Session, img *meta
 }
 
 // describeReadOnly describes the resource types that have no alterable configs.
-func (d *Deps) describeReadOnly(ctx context.Context, s *route.Session, img *metadata.Image, r *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
+func (d *Deps) describeReadOnly(
+	ctx context.Context, s *route.Session, img *metadata.Image, r *kmsg.DescribeConfigsRequestResource,
+) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	err := route.AuthorizeCluster(d.Authorizer, s, route.DescribeConfigs)
 	if r.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
 		err = route.AuthorizeGroup(d.Authorizer, s, route.DescribeConfigs, r.ResourceName)
@@ -120,7 +126,9 @@ func (d *Deps) describeReadOnly(ctx context.Context, s *route.Session, img *meta
 }
 
 // describeKey describes one key. values is in order of precedence.
-func describeKey(k *config.Key, values []config.Candidate, req *kmsg.DescribeConfigsRequest, r metadata.Resource) kmsg.DescribeConfigsResponseResourceConfig {
+func describeKey(
+	k *config.Key, values []config.Candidate, req *kmsg.DescribeConfigsRequest, r metadata.Resource,
+) kmsg.DescribeConfigsResponseResourceConfig {
 	out := kmsg.NewDescribeConfigsResponseResourceConfig()
 	out.Name, out.Value = k.Name, visibleValue(k, values[0])
 	out.ReadOnly = r.Type == metadata.BrokerResource && !k.Dynamic
@@ -146,7 +154,9 @@ func describeKey(k *config.Key, values []config.Candidate, req *kmsg.DescribeCon
 }
 
 // resolveResource authorizes and looks up the resource of a config request, and returns it with its config keys.
-func (d *Deps) resolveResource(s *route.Session, img *metadata.Image, t kmsg.ConfigResourceType, name string, op route.Operation) (metadata.Resource, *config.Set, error) {
+func (d *Deps) resolveResource(
+	s *route.Session, img *metadata.Image, t kmsg.ConfigResourceType, name string, op route.Operation,
+) (metadata.Resource, *config.Set, error) {
 	none := metadata.Resource{}
 	switch t { //nolint:exhaustive // other types have no configs in Weir
 	case kmsg.ConfigResourceTypeTopic:

@@ -31,7 +31,9 @@ type LogSize struct {
 // directories, which Weir does not have. A request with the private tagged field of package dirstatus also gets a
 // directory report.
 func DescribeLogDirs(d Deps) route.Route {
-	return route.New(1, 5, func(ctx context.Context, s *route.Session, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) *route.Pending {
+	return route.New(1, 5, func(
+		ctx context.Context, s *route.Session, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse,
+	) *route.Pending {
 		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{}
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Describe); err != nil {
 			resp.ErrorCode = route.Code(err) // since v3; older versions only get an empty list

@@ -16,7 +16,9 @@ import (
 // DescribeQuorum handles key 55, versions 0 to 2 (KIP-595; v1 timestamps, KIP-836; v2 nodes, KIP-853). It returns the
 // leader of the metadata log, the voters, and the log end offset of each node. Any broker can serve it by querying the leader.
 func DescribeQuorum(d Deps) route.Route {
-	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse) *route.Pending {
+	return route.New(0, 2, func(
+		ctx context.Context, s *route.Session, req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse,
+	) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Describe); err != nil {
 			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil
@@ -30,7 +32,8 @@ func DescribeQuorum(d Deps) route.Route {
 					one := kmsg.NewDescribeQuorumResponseTopicPartition()
 					one.Partition = p.Partition
 					if t.Topic != metadata.ClusterMetadata || p.Partition != 0 {
-						d.setError(metadata.Refuse(kerr.UnknownTopicOrPartition, "only %s-0 has a quorum", metadata.ClusterMetadata), &one.ErrorCode, &one.ErrorMessage)
+						d.setError(metadata.Refuse(kerr.UnknownTopicOrPartition, "only %s-0 has a quorum", metadata.ClusterMetadata),
+							&one.ErrorCode, &one.ErrorMessage)
 					} else if d.setError(err, &one.ErrorCode, &one.ErrorMessage); err == nil {
 						fillQuorumState(&q, &one)
 						resp.Nodes = voterNodes(&q)

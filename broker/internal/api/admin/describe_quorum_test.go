@@ -19,10 +19,12 @@ func TestDescribeQuorumReturnsVotersAndObservers(t *testing.T) {
 	}
 	resp := describe()
 	p := resp.Topics[0].Partitions[0]
-	if p.ErrorCode != 0 || p.LeaderID != 1 || p.LeaderEpoch != 7 || p.HighWatermark != 9 || len(p.CurrentVoters) != 1 || len(p.Observers) != 1 {
+	if p.ErrorCode != 0 || p.LeaderID != 1 || p.LeaderEpoch != 7 || p.HighWatermark != 9 || len(p.CurrentVoters) != 1 ||
+		len(p.Observers) != 1 {
 		t.Fatalf("%+v", p)
 	}
-	if v, o := p.CurrentVoters[0], p.Observers[0]; v.ReplicaID != 1 || v.LogEndOffset != 9 || v.LastFetchTimestamp != 1 || o.ReplicaID != 2 || o.LogEndOffset != 4 || o.LastCaughtUpTimestamp != -1 {
+	if v, o := p.CurrentVoters[0], p.Observers[0]; v.ReplicaID != 1 || v.LogEndOffset != 9 || v.LastFetchTimestamp != 1 ||
+		o.ReplicaID != 2 || o.LogEndOffset != 4 || o.LastCaughtUpTimestamp != -1 {
 		t.Errorf("%+v %+v", v, o)
 	}
 	if len(resp.Nodes) != 1 || resp.Nodes[0].NodeID != 1 || resp.Nodes[0].Listeners[0].Port != 9093 {

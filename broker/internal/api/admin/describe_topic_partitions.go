@@ -14,7 +14,9 @@ import (
 // DescribeTopicPartitions handles key 75, version 0 (KIP-966). It returns topics sorted by name, a limited number of
 // partitions per response, and a cursor for the next page. An empty topic list means all topics.
 func DescribeTopicPartitions(d Deps) route.Route {
-	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.DescribeTopicPartitionsRequest, resp *kmsg.DescribeTopicPartitionsResponse) *route.Pending {
+	return route.New(0, 0, func(
+		_ context.Context, s *route.Session, req *kmsg.DescribeTopicPartitionsRequest, resp *kmsg.DescribeTopicPartitionsResponse,
+	) *route.Pending {
 		img := d.Image()
 		a := partitionsPage{d: &d, s: s, img: img, resp: resp}
 		a.remaining = int(min(max(req.ResponsePartitionLimit, 1), d.brokerInt(img, "max.request.partition.size.limit")))

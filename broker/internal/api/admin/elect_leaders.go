@@ -17,7 +17,9 @@ const unclean = 1
 // leadership back to the preferred replica, and an unclean election gives a leaderless partition to any replica. A null
 // topic list means all partitions that need an election.
 func ElectLeaders(d Deps) route.Route {
-	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) *route.Pending {
+	return route.New(0, 2, func(
+		ctx context.Context, s *route.Session, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse,
+	) *route.Pending {
 		resp.Topics = []kmsg.ElectLeadersResponseTopic{}
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {
 			resp.ErrorCode = route.Code(err) // v1

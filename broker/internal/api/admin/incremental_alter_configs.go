@@ -12,7 +12,9 @@ import (
 // IncrementalAlterConfigs handles key 44, versions 0 and 1 (KIP-339). It sets and deletes individual keys, and appends
 // to and subtracts from lists. Keys that are not in the request keep their values.
 func IncrementalAlterConfigs(d Deps) route.Route {
-	return route.New(0, 1, func(ctx context.Context, s *route.Session, req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse) *route.Pending {
+	return route.New(0, 1, func(
+		ctx context.Context, s *route.Session, req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse,
+	) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) {
 			requested := make([]alteration, len(req.Resources))
 			for i, r := range req.Resources {

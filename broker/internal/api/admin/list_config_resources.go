@@ -14,7 +14,9 @@ import (
 // ListConfigResources handles key 74, versions 0 and 1 (KIP-714; v1 types other than client metrics, KIP-1142).
 // Kafka lists groups and client metrics only if they have configs, which they never do in Weir.
 func ListConfigResources(d Deps) route.Route {
-	return route.New(0, 1, func(_ context.Context, s *route.Session, req *kmsg.ListConfigResourcesRequest, resp *kmsg.ListConfigResourcesResponse) *route.Pending {
+	return route.New(0, 1, func(
+		_ context.Context, s *route.Session, req *kmsg.ListConfigResourcesRequest, resp *kmsg.ListConfigResourcesResponse,
+	) *route.Pending {
 		resp.ConfigResources = []kmsg.ListConfigResourcesResponseConfigResource{}
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.DescribeConfigs); err != nil {
 			resp.ErrorCode = route.Code(err)

@@ -12,7 +12,9 @@ import (
 
 // ListPartitionReassignments handles key 46, version 0 (KIP-455). It returns the reassignments in progress.
 func ListPartitionReassignments(d Deps) route.Route {
-	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.ListPartitionReassignmentsRequest, resp *kmsg.ListPartitionReassignmentsResponse) *route.Pending {
+	return route.New(0, 0, func(
+		_ context.Context, s *route.Session, req *kmsg.ListPartitionReassignmentsRequest, resp *kmsg.ListPartitionReassignmentsResponse,
+	) *route.Pending {
 		resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Describe); err != nil {
 			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
@@ -35,7 +37,9 @@ func ListPartitionReassignments(d Deps) route.Route {
 }
 
 // appendReassigning appends a topic with its partitions that are being reassigned, if it has any.
-func appendReassigning(to []kmsg.ListPartitionReassignmentsResponseTopic, t *metadata.Topic, requested func(p int32) bool) []kmsg.ListPartitionReassignmentsResponseTopic {
+func appendReassigning(
+	to []kmsg.ListPartitionReassignmentsResponseTopic, t *metadata.Topic, requested func(p int32) bool,
+) []kmsg.ListPartitionReassignmentsResponseTopic {
 	out := kmsg.NewListPartitionReassignmentsResponseTopic()
 	out.Topic = t.Name
 	for i := range t.Partitions {
@@ -44,7 +48,8 @@ func appendReassigning(to []kmsg.ListPartitionReassignmentsResponseTopic, t *met
 			continue
 		}
 		one := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
-		one.Partition, one.Replicas, one.AddingReplicas, one.RemovingReplicas = int32(i), cloneIDs(p.Replicas), cloneIDs(p.Adding), cloneIDs(p.Removing)
+		one.Partition, one.Replicas = int32(i), cloneIDs(p.Replicas)
+		one.AddingReplicas, one.RemovingReplicas = cloneIDs(p.Adding), cloneIDs(p.Removing)
 		out.Partitions = append(out.Partitions, one)
 	}
 	if len(out.Partitions) == 0 {

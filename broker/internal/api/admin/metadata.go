@@ -18,7 +18,9 @@ import (
 // topic is returned with its leaders in the same response. Kafka first returns UNKNOWN_TOPIC_OR_PARTITION, which makes
 // clients retry after 0.1 to 1 s and kafka-go's Writer fail.
 func Metadata(d Deps) route.Route {
-	return route.New(0, 13, func(ctx context.Context, s *route.Session, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) *route.Pending {
+	return route.New(0, 13, func(
+		ctx context.Context, s *route.Session, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse,
+	) *route.Pending {
 		a := metadataBuilder{d: &d, s: s, req: req, resp: resp}
 		missing := a.missingTopics()
 		if len(missing) == 0 && !d.multiBroker() {
@@ -84,7 +86,8 @@ func (a *metadataBuilder) awaitFresh(ctx context.Context) {
 
 // hasUnknownTopic reports whether a requested topic is unknown here but may have just been created via another broker.
 func (a *metadataBuilder) hasUnknownTopic(img *metadata.Image) bool {
-	return a.d.Current != nil && slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return lookup(img, keyOf(&t)) == nil })
+	return a.d.Current != nil &&
+		slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return lookup(img, keyOf(&t)) == nil })
 }
 
 // hasDeadLeader reports whether the leader of a requested partition has died and no successor is known yet.

@@ -152,7 +152,8 @@ func TestMetadataOfAPartitionThatIsOfflineHasNoLeader(t *testing.T) {
 	c.img = c.img.Offline(map[metadata.TopicPartition]bool{{Topic: "a", Partition: 1}: true})
 	resp := roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 12, Topics: topicsNamed("a")})
 	p := resp.Topics[0].Partitions
-	if p[0].ErrorCode != 0 || p[0].Leader != 1 || p[1].ErrorCode != kerr.LeaderNotAvailable.Code || p[1].Leader != -1 || !cmp.Equal(p[1].OfflineReplicas, []int32{1}) {
+	if p[0].ErrorCode != 0 || p[0].Leader != 1 || p[1].ErrorCode != kerr.LeaderNotAvailable.Code || p[1].Leader != -1 ||
+		!cmp.Equal(p[1].OfflineReplicas, []int32{1}) {
 		t.Fatalf("%+v", p)
 	}
 }

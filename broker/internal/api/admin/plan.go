@@ -67,7 +67,8 @@ func (d *Deps) assignReplicas(img *metadata.Image, w topicSpec) ([][]int32, erro
 	case w.partitions <= 0:
 		return nil, metadata.Refuse(kerr.InvalidPartitions, "number of partitions must be greater than 0, got %d", w.partitions)
 	case w.factor <= 0:
-		return nil, metadata.Refuse(kerr.InvalidReplicationFactor, "replication factor must be greater than 0, or -1 for the default, got %d", w.factor)
+		return nil, metadata.Refuse(kerr.InvalidReplicationFactor,
+			"replication factor must be greater than 0, or -1 for the default, got %d", w.factor)
 	case w.partitions > maxPartitions:
 		return nil, tooManyPartitions()
 	}

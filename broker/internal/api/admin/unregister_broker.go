@@ -12,7 +12,9 @@ import (
 // UnregisterBroker handles key 64, version 0 (KIP-631). It removes a decommissioned broker from the cluster and from
 // the metadata quorum.
 func UnregisterBroker(d Deps) route.Route {
-	return route.New(0, 0, func(ctx context.Context, s *route.Session, req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse) *route.Pending {
+	return route.New(0, 0, func(
+		ctx context.Context, s *route.Session, req *kmsg.UnregisterBrokerRequest, resp *kmsg.UnregisterBrokerResponse,
+	) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {
 			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil

@@ -15,7 +15,9 @@ import (
 //
 // Versions: 1 upgrade type and validate-only; 2 a single top-level error.
 func UpdateFeatures(d Deps) route.Route {
-	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse) *route.Pending {
+	return route.New(0, 2, func(
+		ctx context.Context, s *route.Session, req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse,
+	) *route.Pending {
 		if err := route.AuthorizeCluster(d.Authorizer, s, route.Alter); err != nil {
 			d.setError(err, &resp.ErrorCode, &resp.ErrorMessage)
 			return nil
@@ -56,7 +58,8 @@ func planFeatures(img *metadata.Image, req *kmsg.UpdateFeaturesRequest) (metadat
 		}
 		if err := img.CheckFeature(u.Feature, u.MaxVersionLevel, change); err != nil {
 			if req.Version >= 2 {
-				err = metadata.Refuse(kerr.InvalidUpdateVersion, "The update failed for all features since the following feature had an error: %v", err)
+				err = metadata.Refuse(kerr.InvalidUpdateVersion,
+					"The update failed for all features since the following feature had an error: %v", err)
 			}
 			return c, err
 		}

@@ -30,7 +30,9 @@ func validSoftware(name string) bool { return len(name) < 256 && softwarePattern
 // table returns all routes. image returns the metadata, whose version serves as the finalized features epoch.
 func APIVersions(table func() []route.Route, image func() *metadata.Image) route.Route {
 	const highest = 4
-	r := route.NewRaw[*kmsg.ApiVersionsRequest](0, highest, func(_ context.Context, s *route.Session, version int16, body []byte) (route.Response, *route.Pending, error) {
+	r := route.NewRaw[*kmsg.ApiVersionsRequest](0, highest, func(
+		_ context.Context, s *route.Session, version int16, body []byte,
+	) (route.Response, *route.Pending, error) {
 		resp := kmsg.NewPtrApiVersionsResponse()
 		if version < 0 || version > highest {
 			resp.ErrorCode = kerr.UnsupportedVersion.Code

@@ -25,13 +25,13 @@ func (f *fetch) delay() *route.Pending {
 	f.mu.Lock()
 	f.pending.Reset()
 	f.waitID++
-	f.waiting, f.registering, f.due, f.sum = true, true, false, 0
-	if f.timer == nil {
-		f.timer = new(waitTimer)
-		f.timer.fetch.Store(f)
-		f.timer.timer = f.deps.Clock.AfterFunc(f.request.maxWait, f.timer.fire)
+	f.waiting, f.registering, f.due, f.readableBytes = true, true, false, 0
+	if f.expiry == nil {
+		f.expiry = new(waitTimer)
+		f.expiry.fetch.Store(f)
+		f.expiry.timer = f.deps.Clock.AfterFunc(f.request.maxWait, f.expiry.fire)
 	} else {
-		f.timer.timer.Reset(f.request.maxWait)
+		f.expiry.timer.Reset(f.request.maxWait)
 	}
 	f.mu.Unlock()
 	all := f.register()
@@ -80,9 +80,9 @@ func (w *fetchWatch) Advanced(p *partition.Partition) {
 	}
 	wait := f.waitID
 	n, err := f.readable(p, f.readRequest(w.index))
-	f.sum += n - w.bytes
+	f.readableBytes += n - w.bytes
 	w.bytes = n
-	due := err != nil || f.sum >= f.request.minBytes || n == 0 && p.Doubtful()
+	due := err != nil || f.readableBytes >= f.request.minBytes || n == 0 && p.Doubtful()
 	f.mu.Unlock()
 	if due {
 		f.tryComplete(wait, false)
@@ -104,7 +104,7 @@ func (a *waitTimer) fire() {
 		return
 	}
 	f.mu.Lock()
-	wait, due := f.waitID, f.timer == a
+	wait, due := f.waitID, f.expiry == a
 	f.mu.Unlock()
 	if due {
 		f.tryComplete(wait, true)
@@ -149,9 +149,9 @@ func (f *fetch) claim(wait uint64, expired bool) bool {
 		return false
 	}
 	f.waiting = false
-	if !expired && (!f.timer.timer.Stop() || f.tooLargeToPool()) {
-		f.timer.fetch.Store(nil)
-		f.timer = nil
+	if !expired && (!f.expiry.timer.Stop() || f.tooLargeToPool()) {
+		f.expiry.fetch.Store(nil)
+		f.expiry = nil
 	}
 	return true
 }

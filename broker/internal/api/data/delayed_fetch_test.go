@@ -29,20 +29,20 @@ func TestStaleCallbackDoesNotCompleteReusedFetch(t *testing.T) {
 		if !ok || c.pending == nil {
 			t.Fatal("fetch was not delayed")
 		}
-		alarm, wait, watch := f.timer, f.waitID, &f.watches[0]
-		alarm.timer.Stop()
-		alarm.timer = firedTimer{}
+		expiry, wait, watch := f.expiry, f.waitID, &f.watches[0]
+		expiry.timer.Stop()
+		expiry.timer = firedTimer{}
 		f.Hurry()
 		watch.Advanced(other)
 		c.body()
 
 		pending := f.start()
-		if pending == nil || f.timer == nil || f.timer == alarm {
+		if pending == nil || f.expiry == nil || f.expiry == expiry {
 			t.Fatal("fetch was not delayed again with a new timer")
 		}
 		c = &call{r: r, ready: make(chan struct{})}
 		pending.Wait(c)
-		alarm.fire()
+		expiry.fire()
 		f.tryComplete(wait, false)
 		watch.Advanced(other)
 		synctest.Wait()

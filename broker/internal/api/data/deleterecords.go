@@ -17,7 +17,9 @@ import (
 //
 // Versions: 2 flexible.
 func DeleteRecords(d Deps) route.Route {
-	return route.New(0, 2, func(ctx context.Context, s *route.Session, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse) *route.Pending {
+	return route.New(0, 2, func(
+		ctx context.Context, s *route.Session, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse,
+	) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) {
 			image := d.Image()
 			var all []*deletion

@@ -16,7 +16,9 @@ import (
 //
 // Versions: 0.
 func DescribeProducers(d Deps) route.Route {
-	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.DescribeProducersRequest, resp *kmsg.DescribeProducersResponse) *route.Pending {
+	return route.New(0, 0, func(
+		_ context.Context, s *route.Session, req *kmsg.DescribeProducersRequest, resp *kmsg.DescribeProducersResponse,
+	) *route.Pending {
 		image := d.Image()
 		seen := map[metadata.TopicPartition]bool{}
 		for _, rt := range req.Topics {

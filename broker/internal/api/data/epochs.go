@@ -16,7 +16,9 @@ import (
 //
 // Versions: 2 current leader epoch (KIP-320); 3 replica id; 4 flexible.
 func OffsetForLeaderEpoch(d Deps) route.Route {
-	return route.New(2, 4, func(ctx context.Context, s *route.Session, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) *route.Pending {
+	return route.New(2, 4, func(
+		ctx context.Context, s *route.Session, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse,
+	) *route.Pending {
 		requested := d.findEpochPartitions(s, req)
 		early := slices.DeleteFunc(slices.Clone(requested), func(a epochQuery) bool { return a.err != nil || !a.partition.Expects(a.current) })
 		if len(early) == 0 {

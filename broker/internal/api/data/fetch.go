@@ -22,10 +22,9 @@ const DefaultFetchMaxBytes = 55 << 20
 // available, it becomes a delayed fetch until there are enough or max wait expires. If there is any data, the response
 // has at least one batch, however large.
 //
-// Versions: 4 isolation level; 5 log start offset; 7 sessions (KIP-227); 9 leader
-// epochs (KIP-320); 10 zstd, which older versions get too (KIP-110); 11 rack (KIP-392, ignored); 12 flexible; 13
-// topic ids (KIP-516); 15 replica state as a tag; 16 leader hints (KIP-951); 17 and
-// 18 follower-only fields.
+// Versions: 4 isolation level; 5 log start offset; 7 sessions (KIP-227); 9 leader epochs (KIP-320); 10 zstd (KIP-110),
+// which older versions get too; 11 rack (KIP-392, ignored); 12 flexible; 13 topic ids (KIP-516); 15 replica state as a
+// tagged field; 16 leader hints (KIP-951); 17 and 18 follower-only fields.
 func Fetch(d Deps) route.Route { return fetchWithMemory(d, newFetchMemory(maxMemory)) }
 
 func fetchWithMemory(d Deps, memory *fetchMemory) route.Route {
@@ -37,7 +36,9 @@ func fetchWithMemory(d Deps, memory *fetchMemory) route.Route {
 	}
 	sessions := &fetchSessions{cache: fetchsession.NewCache(d.FetchSessions, fetchsession.DefaultEvictAfter, d.Random)}
 	var pool sync.Pool
-	return route.NewRaw[*kmsg.FetchRequest](4, 18, func(_ context.Context, s *route.Session, version int16, body []byte) (route.Response, *route.Pending, error) {
+	return route.NewRaw[*kmsg.FetchRequest](4, 18, func(
+		_ context.Context, s *route.Session, version int16, body []byte,
+	) (route.Response, *route.Pending, error) {
 		f, ok := pool.Get().(*fetch)
 		if !ok {
 			f = &fetch{deps: &d, sessions: sessions, memory: memory, pool: &pool}
@@ -81,15 +82,15 @@ type fetch struct {
 	selected fetchsession.Fetch
 	response fetchResponse
 
-	mu          sync.Mutex // guards the fields below; held briefly, because goroutines that sync logs take it
-	waiting     bool
-	registering bool       // watches are being registered; only delay may complete the wait
-	due         bool       // the wait became due while registering
-	waitID      uint64     // identifies the current wait
-	sum         int        // readable bytes across all watches
-	timer       *waitTimer // the max wait timer; nil until needed
-	watches     []fetchWatch
-	pending     route.Pending
+	mu            sync.Mutex // guards the fields below; held briefly, because goroutines that sync logs take it
+	waiting       bool
+	registering   bool       // watches are being registered; only delay may complete the wait
+	due           bool       // the wait became due while registering
+	waitID        uint64     // identifies the current wait
+	readableBytes int        // readable bytes across all watches
+	expiry        *waitTimer // the max wait timer; nil until needed
+	watches       []fetchWatch
+	pending       route.Pending
 }
 
 // start applies the request to its fetch session. It returns nil if the response can be sent immediately, and otherwise

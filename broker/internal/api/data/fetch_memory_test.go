@@ -29,7 +29,7 @@ func TestFetchResponseIsIndependentOfMemoryLimit(t *testing.T) {
 			memory := r.limitMemory(limit)
 			var all []byte
 			for _, offset := range []int64{0, 1, 5} {
-				for range 2 { // the second fetch uses the position hints of the first
+				for range 2 { // the second fetch finds the read hints that the first left
 					req := fetchFrom(12, "t", id, offset)
 					for i := range int32(40) {
 						p := kmsg.NewFetchRequestTopicPartition()

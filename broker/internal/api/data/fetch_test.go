@@ -53,7 +53,8 @@ func TestFetchReturnsWhatWasProducedInEveryVersion(t *testing.T) {
 					r.Fatalf("version %d: code %d, high watermark %d, %d bytes", version, p.ErrorCode, p.HighWatermark, len(p.RecordBatches))
 				}
 				b, rest, _ := record.Split(p.RecordBatches)
-				if b.BaseOffset() != 0 || b.LeaderEpoch() != 3 || b.Check() != nil || record.Batch(rest).BaseOffset() != 3 || record.Batch(rest).Check() != nil {
+				if b.BaseOffset() != 0 || b.LeaderEpoch() != 3 || b.Check() != nil || record.Batch(rest).BaseOffset() != 3 ||
+					record.Batch(rest).Check() != nil {
 					r.Fatalf("version %d: the batches differ from what was produced", version)
 				}
 				if len(got.Topics[0].Partitions) != 2 || got.Topics[0].Partitions[1].HighWatermark != 1 {
@@ -209,7 +210,7 @@ func TestDelayedFetchFailsWhenTopicIsDeleted(t *testing.T) {
 	})
 }
 
-func TestHurryCompletesFetchAndIsIdempotent(t *testing.T) {
+func TestForcedCompletionIsImmediateAndIdempotent(t *testing.T) {
 	withHarness(t, func(r *harness) {
 		id := r.topic("t", 1)
 		wait := fetchFrom(13, "t", id, 0, 0)

@@ -305,8 +305,8 @@ func awaitResponse[Resp kmsg.Response](r *harness, c *call) Resp {
 	if err := resp.ReadFrom(body); err != nil {
 		r.Fatalf("version %d: %v in %x", c.version, err, body)
 	}
-	if again := resp.AppendTo(nil); string(again) != string(body) {
-		r.Fatalf("version %d: the response is\n%x, kmsg writes it as\n%x", c.version, body, again)
+	if reencoded := resp.AppendTo(nil); string(reencoded) != string(body) {
+		r.Fatalf("version %d: the response is\n%x, kmsg writes it as\n%x", c.version, body, reencoded)
 	}
 	return resp
 }

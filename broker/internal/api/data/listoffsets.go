@@ -21,7 +21,9 @@ import (
 // flexible; 7 largest timestamp (KIP-734); 8 earliest local (KIP-405); 9 latest
 // tiered (KIP-1005); 10 timeout (KIP-1075); 11 earliest pending upload (KIP-1023).
 func ListOffsets(d Deps) route.Route {
-	return route.New(1, 11, func(ctx context.Context, s *route.Session, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) *route.Pending {
+	return route.New(1, 11, func(
+		ctx context.Context, s *route.Session, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse,
+	) *route.Pending {
 		l := offsetList{deps: &d, version: req.Version, committed: req.IsolationLevel == 1}
 		l.resolve(s, req, resp)
 		if !l.blocks {
@@ -90,7 +92,9 @@ func (l *offsetList) resolve(s *route.Session, req *kmsg.ListOffsetsRequest, res
 }
 
 // addQuery adds the query for one partition, or returns why it cannot be served.
-func (l *offsetList) addQuery(t *topicRef, version int16, requested *kmsg.ListOffsetsRequestTopicPartition, resp *kmsg.ListOffsetsResponseTopicPartition) error {
+func (l *offsetList) addQuery(
+	t *topicRef, version int16, requested *kmsg.ListOffsetsRequestTopicPartition, resp *kmsg.ListOffsetsResponseTopicPartition,
+) error {
 	since, needsHighWatermark, searched := offsetRules(requested.Timestamp)
 	if version < since {
 		return kerr.UnsupportedVersion

@@ -51,8 +51,8 @@ func TestWriteTxnMarkers(t *testing.T) {
 		for _, version := range []int16{1, 2} {
 			r.txns.markers = nil
 			got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](r, markersRequest(version, 5, -1, 6)))
-			fenced, foreign := kerr.TransactionCoordinatorFenced.Code, kerr.InvalidProducerIDMapping.Code
-			if diff := cmp.Diff([]int16{0, fenced, foreign, foreign, 0, fenced}, got); diff != "" {
+			fenced, invalidID := kerr.TransactionCoordinatorFenced.Code, kerr.InvalidProducerIDMapping.Code
+			if diff := cmp.Diff([]int16{0, fenced, invalidID, invalidID, 0, fenced}, got); diff != "" {
 				t.Errorf("version %d:\n%s", version, diff)
 			}
 			want := &txn.WriteMarkers{
@@ -126,7 +126,8 @@ func TestDescribeProducers(t *testing.T) {
 			t.Fatalf("%+v", got)
 		}
 		open, plain := got[0].ActiveProducers[0], got[0].ActiveProducers[1]
-		if open.ProducerID != 4 || open.ProducerEpoch != 2 || open.CurrentTxnStartOffset != 2 || open.LastSequence != 0 || open.CoordinatorEpoch != -1 {
+		if open.ProducerID != 4 || open.ProducerEpoch != 2 || open.CurrentTxnStartOffset != 2 || open.LastSequence != 0 ||
+			open.CoordinatorEpoch != -1 {
 			t.Errorf("in a transaction: %+v", open)
 		}
 		if plain.ProducerID != 8 || plain.CurrentTxnStartOffset != -1 || plain.LastSequence != 5 || plain.LastTimestamp <= 0 {

@@ -277,7 +277,8 @@ func TestApiVersions(t *testing.T) {
 			if as >= 4 {
 				supported = 3
 			}
-			if len(resp.SupportedFeatures) != supported || len(resp.FinalizedFeatures) != finalized || (resp.FinalizedFeaturesEpoch == 5) != (as >= 3) {
+			if len(resp.SupportedFeatures) != supported || len(resp.FinalizedFeatures) != finalized ||
+				(resp.FinalizedFeaturesEpoch == 5) != (as >= 3) {
 				r.Errorf("version %d: features %+v %+v", version, resp.SupportedFeatures, resp.FinalizedFeatures)
 			}
 			if k := resp.ApiKeys[0]; k.ApiKey != 0 || k.MinVersion != 0 || k.MaxVersion != 13 {

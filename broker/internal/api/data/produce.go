@@ -30,7 +30,9 @@ const minProduceVersion = 3
 // transaction implicitly (KIP-890); 13 topic ids (KIP-516).
 func Produce(d Deps) route.Route {
 	var ops sync.Pool
-	return route.NewRaw[*kmsg.ProduceRequest](0, 13, func(ctx context.Context, s *route.Session, version int16, body []byte) (route.Response, *route.Pending, error) {
+	return route.NewRaw[*kmsg.ProduceRequest](0, 13, func(
+		ctx context.Context, s *route.Session, version int16, body []byte,
+	) (route.Response, *route.Pending, error) {
 		if version < minProduceVersion {
 			return nil, nil, fmt.Errorf("%w: version %d is advertised but not supported", wire.ErrMalformed, version)
 		}

@@ -39,8 +39,8 @@ func TestTransactionIsVerifiedOrJoined(t *testing.T) {
 		withHarness(t, func(r *harness) {
 			id := r.topic("t", 2)
 			c := r.start(txnProduce(version, -1, id, txnBatch(4, 0), txnBatch(4, 0)))
-			behind := r.start(txnProduce(version, -1, id, txnBatch(4, 1)))
-			if c.done() || behind.done() {
+			second := r.start(txnProduce(version, -1, id, txnBatch(4, 1)))
+			if c.done() || second.done() {
 				r.Fatalf("version %d: responded before the coordinator replied", version)
 			}
 			e := r.txns.reply(r, nil, nil, nil)
@@ -54,7 +54,7 @@ func TestTransactionIsVerifiedOrJoined(t *testing.T) {
 					r.Errorf("version %d: %+v", version, p)
 				}
 			}
-			if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, behind)); p.ErrorCode != 0 || p.BaseOffset != 1 {
+			if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, second)); p.ErrorCode != 0 || p.BaseOffset != 1 {
 				r.Errorf("version %d, second request: %+v", version, p)
 			}
 			if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, txnProduce(version, -1, id, txnBatch(4, 2)))); p.ErrorCode != 0 {

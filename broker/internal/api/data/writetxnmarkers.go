@@ -16,7 +16,9 @@ import (
 //
 // Versions: 1 flexible; 2 transaction version (KIP-890).
 func WriteTxnMarkers(d Deps) route.Route {
-	return route.New(1, 2, func(_ context.Context, s *route.Session, req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse) *route.Pending {
+	return route.New(1, 2, func(
+		_ context.Context, s *route.Session, req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse,
+	) *route.Pending {
 		var err error
 		if !d.Authorizer.Authorize(s, route.Alter, route.Cluster, route.ClusterName) {
 			err = route.AuthorizeCluster(d.Authorizer, s, route.ClusterAction)

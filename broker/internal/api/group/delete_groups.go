@@ -14,7 +14,9 @@ import (
 //
 // Versions: 2 flexible.
 func DeleteGroups(c Coordinator, a route.Authorizer) route.Route {
-	return route.New(0, 2, func(_ context.Context, s *route.Session, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) *route.Pending {
+	return route.New(0, 2, func(
+		_ context.Context, s *route.Session, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse,
+	) *route.Pending {
 		ids := slices.DeleteFunc(req.Groups, route.Seen[string]{}.Duplicate)
 		resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(ids))
 		p := route.NewPending()

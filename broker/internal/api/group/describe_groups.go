@@ -17,7 +17,9 @@ import (
 // Versions: 3 authorized operations (KIP-430); 4 instance ids (KIP-345); 5 flexible; 6
 // GROUP_ID_NOT_FOUND (KIP-1043), while older versions report an unknown group as Dead.
 func DescribeGroups(c Coordinator, a route.Authorizer) route.Route {
-	return route.New(0, 6, func(_ context.Context, s *route.Session, req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse) *route.Pending {
+	return route.New(0, 6, func(
+		_ context.Context, s *route.Session, req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse,
+	) *route.Pending {
 		ids := slices.DeleteFunc(req.Groups, route.Seen[string]{}.Duplicate)
 		resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(ids))
 		p := route.NewPending()

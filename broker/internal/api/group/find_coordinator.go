@@ -33,9 +33,13 @@ const (
 //
 // Versions: 1 key type (KIP-98); 3 flexible; 4 several keys (KIP-699); 6 share groups (KIP-932).
 // Share groups are not supported. Requests for a share coordinator get INVALID_REQUEST, which clients do not retry.
-func FindCoordinator(groups Coordinator, transactions func(id string) int32, images Images, topics Topics, a route.Authorizer, log *slog.Logger) route.Route {
+func FindCoordinator(
+	groups Coordinator, transactions func(id string) int32, images Images, topics Topics, a route.Authorizer, log *slog.Logger,
+) route.Route {
 	f := finder{groups, transactions, images, a}
-	return route.New(0, 6, func(ctx context.Context, s *route.Session, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) *route.Pending {
+	return route.New(0, 6, func(
+		ctx context.Context, s *route.Session, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse,
+	) *route.Pending {
 		keys := req.CoordinatorKeys
 		if req.Version < 4 {
 			keys = []string{req.CoordinatorKey}
@@ -43,7 +47,8 @@ func FindCoordinator(groups Coordinator, transactions func(id string) int32, ima
 		k, err := f.kind(req.CoordinatorType)
 		image := images()
 		_, exists := image.Topic(k.topic)
-		if exists && len(image.Brokers()) == 1 || err != nil || !slices.ContainsFunc(keys, func(key string) bool { return k.authorize(s, key) == nil }) {
+		if exists && len(image.Brokers()) == 1 || err != nil ||
+			!slices.ContainsFunc(keys, func(key string) bool { return k.authorize(s, key) == nil }) {
 			f.fill(s, req, k, err, keys, resp)
 			return nil
 		}
@@ -99,7 +104,9 @@ func (f finder) kind(t int8) (kind, error) {
 	return kind{}, fmt.Errorf("unknown coordinator type: %w", kerr.InvalidRequest)
 }
 
-func (f finder) fill(s *route.Session, req *kmsg.FindCoordinatorRequest, k kind, requestErr error, keys []string, resp *kmsg.FindCoordinatorResponse) {
+func (f finder) fill(
+	s *route.Session, req *kmsg.FindCoordinatorRequest, k kind, requestErr error, keys []string, resp *kmsg.FindCoordinatorResponse,
+) {
 	image := f.images()
 	for _, key := range keys {
 		r := kmsg.NewFindCoordinatorResponseCoordinator()

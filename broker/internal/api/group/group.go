@@ -62,7 +62,9 @@ func checkUTF8(group string) error {
 }
 
 // resolve looks up a requested topic by name or by id, and authorizes op on it.
-func resolve(a route.Authorizer, s *route.Session, op route.Operation, i *metadata.Image, name string, id metadata.ID, byID bool) (*metadata.Topic, error) {
+func resolve(
+	a route.Authorizer, s *route.Session, op route.Operation, i *metadata.Image, name string, id metadata.ID, byID bool,
+) (*metadata.Topic, error) {
 	if byID {
 		t, ok := i.TopicByID(id)
 		if !ok {

@@ -78,11 +78,13 @@ func TestMemberLifecycle(t *testing.T) {
 				l := withVersion(kmsg.NewPtrLeaveGroupRequest(), upTo(5))
 				l.Group, l.MemberID = "g", j.MemberID
 				l.Members = []kmsg.LeaveGroupRequestMember{{MemberID: j.MemberID}}
-				if r := roundTrip[*kmsg.LeaveGroupResponse](c, l); r.ErrorCode != 0 || upTo(5) >= 3 && (len(r.Members) != 1 || r.Members[0].ErrorCode != 0) {
+				if r := roundTrip[*kmsg.LeaveGroupResponse](c, l); r.ErrorCode != 0 || upTo(5) >= 3 && (len(r.Members) != 1 ||
+					r.Members[0].ErrorCode != 0) {
 					t.Errorf("leave: %+v", r)
 				}
 				wantCode := kerr.UnknownMemberID.Code
-				if r := roundTrip[*kmsg.LeaveGroupResponse](c, l); upTo(5) < 3 && r.ErrorCode != wantCode || upTo(5) >= 3 && r.Members[0].ErrorCode != wantCode {
+				if r := roundTrip[*kmsg.LeaveGroupResponse](c, l); upTo(5) < 3 && r.ErrorCode != wantCode ||
+					upTo(5) >= 3 && r.Members[0].ErrorCode != wantCode {
 					t.Errorf("second leave: %+v", r)
 				}
 				c.checkDeleted(upTo(2))
@@ -124,7 +126,8 @@ func (c *cluster) checkDescribed(version int16, member string) {
 		c.Errorf("operations: %b", g.AuthorizedOperations)
 	}
 	unknown := r.Groups[1]
-	if unknown.State != "Dead" || (unknown.ErrorCode == kerr.GroupIDNotFound.Code) != (version >= 6) || (unknown.ErrorMessage != nil) != (version >= 6) {
+	if unknown.State != "Dead" || (unknown.ErrorCode == kerr.GroupIDNotFound.Code) != (version >= 6) ||
+		(unknown.ErrorMessage != nil) != (version >= 6) {
 		c.Errorf("describe unknown group: %+v", unknown)
 	}
 	l := withVersion(kmsg.NewPtrListGroupsRequest(), min(version, 5))
@@ -196,7 +199,8 @@ func TestFindCoordinator(t *testing.T) {
 					if r.ErrorCode != 0 || r.NodeID != 1 || r.Host != "here" || r.Port != 9092 {
 						t.Errorf("version %d: %+v", version, r)
 					}
-				} else if len(r.Coordinators) != 2 || r.Coordinators[1].Key != "h" || r.Coordinators[1].NodeID != 1 || r.Coordinators[1].Host != "here" {
+				} else if len(r.Coordinators) != 2 || r.Coordinators[1].Key != "h" || r.Coordinators[1].NodeID != 1 ||
+					r.Coordinators[1].Host != "here" {
 					t.Errorf("version %d: %+v", version, r)
 				}
 			}
@@ -211,7 +215,7 @@ func TestFindCoordinator(t *testing.T) {
 	}{
 		"id beyond the partitions": {4, 1, nil, func(c *cluster) { c.create(metadata.TransactionState, metadata.ID{15: 9}) }, kerr.CoordinatorNotAvailable},
 		"share groups":             {6, 2, nil, nil, kerr.InvalidRequest},
-		"no such type":             {4, 3, nil, nil, kerr.InvalidRequest},
+		"unknown type":             {4, 3, nil, nil, kerr.InvalidRequest},
 		"group denied":             {4, 0, deny{{route.Describe, route.Group, "g"}: true}, nil, kerr.GroupAuthorizationFailed},
 		"id denied":                {2, 1, deny{{route.Describe, route.TransactionalID, "g"}: true}, nil, kerr.TransactionalIDAuthorizationFailed},
 		"another listener":         {4, 0, nil, func(c *cluster) { c.session.Listener = "OTHER" }, kerr.CoordinatorNotAvailable},
@@ -399,7 +403,8 @@ func TestOffsetCommitErrors(t *testing.T) {
 		c.load()
 		id, generation := c.member()
 		r := roundTrip[*kmsg.OffsetCommitResponse](c, commitRequest(9, id, generation, 5, 0, 2, -1))
-		if p := r.Topics[0].Partitions; p[0].ErrorCode != 0 || p[1].ErrorCode != kerr.UnknownTopicOrPartition.Code || p[2].ErrorCode != kerr.UnknownTopicOrPartition.Code {
+		if p := r.Topics[0].Partitions; p[0].ErrorCode != 0 || p[1].ErrorCode != kerr.UnknownTopicOrPartition.Code ||
+			p[2].ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Errorf("partitions: %+v", p)
 		}
 		unknown := commitRequest(9, id, generation, 5, 0)
@@ -409,7 +414,8 @@ func TestOffsetCommitErrors(t *testing.T) {
 		}
 		unknown = commitRequest(10, id, generation, 5, 0)
 		unknown.Topics[0].TopicID = [16]byte{1}
-		if r := roundTrip[*kmsg.OffsetCommitResponse](c, unknown); r.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicID.Code || r.Topics[0].TopicID != [16]byte{1} {
+		if r := roundTrip[*kmsg.OffsetCommitResponse](c, unknown); r.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicID.Code ||
+			r.Topics[0].TopicID != [16]byte{1} {
 			t.Errorf("topic id: %+v", r)
 		}
 		if r := roundTrip[*kmsg.OffsetCommitResponse](c, commitRequest(9, id, generation+1, 5, 0, 1)); r.Topics[0].Partitions[1].ErrorCode != kerr.IllegalGeneration.Code {
@@ -441,7 +447,8 @@ func TestOffsetCommitRetention(t *testing.T) {
 func TestOffsetFetch(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.load()
-		if r := roundTrip[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0, 1)); r.Groups[0].ErrorCode != 0 || r.Groups[0].Topics[0].Partitions[1].Offset != -1 || *r.Groups[0].Topics[0].Partitions[1].Metadata != "" {
+		if r := roundTrip[*kmsg.OffsetFetchResponse](c, fetchRequest(9, 0, 1)); r.Groups[0].ErrorCode != 0 ||
+			r.Groups[0].Topics[0].Partitions[1].Offset != -1 || *r.Groups[0].Topics[0].Partitions[1].Metadata != "" {
 			t.Errorf("unknown group: %+v", r)
 		}
 		roundTrip[*kmsg.OffsetCommitResponse](c, commitRequest(9, "", -1, 5, 1, 0))
@@ -453,7 +460,8 @@ func TestOffsetFetch(t *testing.T) {
 		all := fetchRequest(9)
 		all.Groups[0].Topics = nil
 		r := roundTrip[*kmsg.OffsetFetchResponse](c, all)
-		if g := r.Groups[0]; len(g.Topics) != 2 || g.Topics[0].Topic != "t" || len(g.Topics[0].Partitions) != 2 || g.Topics[0].Partitions[1].Offset != 5 {
+		if g := r.Groups[0]; len(g.Topics) != 2 || g.Topics[0].Topic != "t" || len(g.Topics[0].Partitions) != 2 ||
+			g.Topics[0].Partitions[1].Offset != 5 {
 			t.Errorf("all: %+v", g)
 		}
 		old := fetchRequest(2)

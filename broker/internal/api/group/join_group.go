@@ -20,7 +20,9 @@ import (
 // Versions: 1 rebalance timeout (KIP-62); 4 MEMBER_ID_REQUIRED (KIP-394); 5 static members (KIP-345); 6
 // flexible; 7 protocol type (KIP-559); 8 reason (KIP-800); 9 skip assignment (KIP-814).
 func JoinGroup(c Coordinator, a route.Authorizer, random io.Reader) route.Route {
-	return route.New(0, 9, func(_ context.Context, s *route.Session, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) *route.Pending {
+	return route.New(0, 9, func(
+		_ context.Context, s *route.Session, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse,
+	) *route.Pending {
 		resp.Generation, resp.MemberID = -1, req.MemberID
 		unique, err := newUUID(random)
 		if err == nil {

@@ -17,7 +17,9 @@ import (
 //
 // Versions: 3 flexible; 4 filter by state (KIP-518); 5 filter by type (KIP-848).
 func ListGroups(c Coordinator, a route.Authorizer) route.Route {
-	return route.New(0, 5, func(_ context.Context, s *route.Session, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) *route.Pending {
+	return route.New(0, 5, func(
+		_ context.Context, s *route.Session, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse,
+	) *route.Pending {
 		n := int(c.Partitions())
 		found := make([][]kmsg.ListGroupsResponseGroup, n)
 		failed := make([]error, n)

@@ -18,7 +18,9 @@ import (
 // Versions: 2 to 4 per-request retention time; 6 leader epoch (KIP-320); 7 static members
 // (KIP-345); 8 flexible; 9 GROUP_ID_NOT_FOUND (KIP-848); 10 topic ids.
 func OffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Route {
-	return route.New(2, 10, func(_ context.Context, s *route.Session, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) *route.Pending {
+	return route.New(2, 10, func(
+		_ context.Context, s *route.Session, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse,
+	) *route.Pending {
 		e := &group.CommitOffsets{
 			Version: req.Version, Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID,
 			Generation: req.Generation, Retention: retention(req),
@@ -46,7 +48,10 @@ func retention(req *kmsg.OffsetCommitRequest) time.Duration {
 
 // prepareCommit creates a response entry for each partition and adds the valid offsets to the event. For each offset in
 // the event it returns a pointer to its error code in the response.
-func prepareCommit(e *group.CommitOffsets, image *metadata.Image, s *route.Session, a route.Authorizer, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) []*int16 {
+func prepareCommit(
+	e *group.CommitOffsets, image *metadata.Image, s *route.Session, a route.Authorizer,
+	req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse,
+) []*int16 {
 	var codes []*int16
 	requestErr := route.AuthorizeGroup(a, s, route.Read, req.Group)
 	if requestErr == nil {

@@ -15,7 +15,9 @@ import (
 //
 // Versions: 0.
 func OffsetDelete(c Coordinator, images Images, a route.Authorizer) route.Route {
-	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) *route.Pending {
+	return route.New(0, 0, func(
+		_ context.Context, s *route.Session, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse,
+	) *route.Pending {
 		if err := route.AuthorizeGroup(a, s, route.Delete, req.Group); err != nil {
 			resp.ErrorCode = route.Code(err)
 			return nil

@@ -21,7 +21,9 @@ import (
 // (KIP-447); 8 several groups (KIP-709); 9 member epoch (KIP-848), which groups of the classic
 // protocol do not have; 10 topic ids.
 func OffsetFetch(c Coordinator, images Images, a route.Authorizer) route.Route {
-	return route.New(1, 10, func(_ context.Context, s *route.Session, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) *route.Pending {
+	return route.New(1, 10, func(
+		_ context.Context, s *route.Session, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse,
+	) *route.Pending {
 		seen := route.Seen[string]{}
 		groups := slices.DeleteFunc(req.Groups, func(g kmsg.OffsetFetchRequestGroup) bool { return seen.Duplicate(g.Group) })
 		if req.Version < 8 {

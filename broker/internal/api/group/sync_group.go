@@ -15,7 +15,9 @@ import (
 //
 // Versions: 3 static members (KIP-345); 4 flexible; 5 protocol type and name (KIP-559).
 func SyncGroup(c Coordinator, a route.Authorizer) route.Route {
-	return route.New(0, 5, func(_ context.Context, s *route.Session, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) *route.Pending {
+	return route.New(0, 5, func(
+		_ context.Context, s *route.Session, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse,
+	) *route.Pending {
 		if req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil) { // Kafka requires them too
 			resp.ErrorCode = kerr.InconsistentGroupProtocol.Code
 			return nil

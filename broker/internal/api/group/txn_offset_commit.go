@@ -25,9 +25,12 @@ const (
 // Versions: 2 leader epoch (KIP-320); 3 flexible, member and generation (KIP-447); 4
 // TRANSACTION_ABORTABLE; 5 the group is added to the transaction implicitly (KIP-890).
 func TxnOffsetCommit(c Coordinator, images Images, a route.Authorizer) route.Route {
-	return route.New(0, 5, func(_ context.Context, s *route.Session, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) *route.Pending {
+	return route.New(0, 5, func(
+		_ context.Context, s *route.Session, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse,
+	) *route.Pending {
 		e := &group.CommitInTransaction{
-			TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch, Add: req.Version >= txnCommitImplicitAddVersion,
+			TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch,
+			Add:   req.Version >= txnCommitImplicitAddVersion,
 			Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation,
 		}
 		codes := prepareTxnCommit(e, images(), s, a, req, resp)
@@ -56,7 +59,10 @@ func checkTxnCommit(a route.Authorizer, s *route.Session, req *kmsg.TxnOffsetCom
 
 // prepareTxnCommit creates a response entry for each partition and adds the valid offsets to the event. For each offset
 // in the event it returns a pointer to its error code in the response.
-func prepareTxnCommit(e *group.CommitInTransaction, image *metadata.Image, s *route.Session, a route.Authorizer, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) []*int16 {
+func prepareTxnCommit(
+	e *group.CommitInTransaction, image *metadata.Image, s *route.Session, a route.Authorizer,
+	req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse,
+) []*int16 {
 	var codes []*int16
 	requestErr := checkTxnCommit(a, s, req)
 	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))

@@ -29,10 +29,10 @@ type Response interface {
 	Respond(out *wire.Out) error
 }
 
-// Poll is a Response that waits only for more data, such as a delayed fetch. Hurry forces it to complete with the data
-// available, because the connection is closing or the broker is stopping. Hurry may be called at any time, even after
-// completion, from any goroutine, and must not block.
+// Poll is a Response that waits only for more data, such as a delayed fetch.
 type Poll interface {
+	// Hurry completes the response with the data available, because the connection is closing or the broker is
+	// stopping. It may be called at any time, even after completion, from any goroutine, and must not block.
 	Hurry()
 }
 

@@ -15,7 +15,9 @@ import (
 //
 // Versions: 2 PRODUCER_FENCED (KIP-588); 3 flexible; 4 TRANSACTION_ABORTABLE (KIP-890).
 func AddOffsetsToTxn(d Deps) route.Route {
-	return route.New(0, 4, func(_ context.Context, s *route.Session, req *kmsg.AddOffsetsToTxnRequest, resp *kmsg.AddOffsetsToTxnResponse) *route.Pending {
+	return route.New(0, 4, func(
+		_ context.Context, s *route.Session, req *kmsg.AddOffsetsToTxnRequest, resp *kmsg.AddOffsetsToTxnResponse,
+	) *route.Pending {
 		err := d.checkTransactionalID(s, req.TransactionalID)
 		if err == nil {
 			err = route.AuthorizeGroup(d.Authorizer, s, route.Read, req.Group)

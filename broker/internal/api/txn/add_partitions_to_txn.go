@@ -17,7 +17,9 @@ import (
 // Versions: 2 PRODUCER_FENCED (KIP-588); 3 flexible; 4 batched transactions and verify-only, for brokers;
 // 5 partitions added implicitly by Produce (KIP-890).
 func AddPartitionsToTxn(d Deps) route.Route {
-	return route.New(0, 5, func(_ context.Context, s *route.Session, req *kmsg.AddPartitionsToTxnRequest, resp *kmsg.AddPartitionsToTxnResponse) *route.Pending {
+	return route.New(0, 5, func(
+		_ context.Context, s *route.Session, req *kmsg.AddPartitionsToTxnRequest, resp *kmsg.AddPartitionsToTxnResponse,
+	) *route.Pending {
 		if req.Version >= 4 {
 			return d.addForBroker(s, req, resp)
 		}

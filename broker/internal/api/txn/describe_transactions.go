@@ -14,7 +14,9 @@ import (
 // DescribeTransactions handles DescribeTransactions (65). It returns the state of transactional ids and the partitions
 // in their transactions (KIP-664). Topics that the client is not authorized to describe are omitted.
 func DescribeTransactions(d Deps) route.Route {
-	return route.New(0, 0, func(_ context.Context, s *route.Session, req *kmsg.DescribeTransactionsRequest, resp *kmsg.DescribeTransactionsResponse) *route.Pending {
+	return route.New(0, 0, func(
+		_ context.Context, s *route.Session, req *kmsg.DescribeTransactionsRequest, resp *kmsg.DescribeTransactionsResponse,
+	) *route.Pending {
 		ids := slices.DeleteFunc(req.TransactionalIDs, route.Seen[string]{}.Duplicate)
 		resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(ids))
 		p := route.NewPending()

@@ -18,7 +18,9 @@ import (
 // Versions: 2 flexible; 3 a producer can resume with its id and epoch (KIP-360); 4 PRODUCER_FENCED (KIP-588);
 // 5 TRANSACTION_ABORTABLE (KIP-890).
 func InitProducerID(d Deps) route.Route {
-	return route.New(0, 5, func(ctx context.Context, s *route.Session, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) *route.Pending {
+	return route.New(0, 5, func(
+		ctx context.Context, s *route.Session, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse,
+	) *route.Pending {
 		resp.ProducerID, resp.ProducerEpoch = -1, -1
 		if err := d.checkInit(s, req); err != nil {
 			resp.ErrorCode = route.Code(err)

@@ -24,7 +24,9 @@ const maxPatternBytes = 1 << 10
 //
 // Versions: 1 duration filter (KIP-994); 2 filter by a regular expression that must match the whole id (KIP-1152).
 func ListTransactions(d Deps) route.Route {
-	return route.New(0, 2, func(_ context.Context, s *route.Session, req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) *route.Pending {
+	return route.New(0, 2, func(
+		_ context.Context, s *route.Session, req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse,
+	) *route.Pending {
 		event, err := listEvent(req, resp)
 		if err != nil {
 			resp.ErrorCode = route.Code(err)
@@ -82,7 +84,9 @@ func listEvent(req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsRes
 }
 
 // fillList merges the results of all partitions, skipping those that this broker does not coordinate.
-func (d *Deps) fillList(resp *kmsg.ListTransactionsResponse, s *route.Session, found [][]kmsg.ListTransactionsResponseTransactionState, failed []error) {
+func (d *Deps) fillList(
+	resp *kmsg.ListTransactionsResponse, s *route.Session, found [][]kmsg.ListTransactionsResponseTransactionState, failed []error,
+) {
 	for _, err := range failed {
 		if err != nil && !errors.Is(err, kerr.NotCoordinator) {
 			resp.ErrorCode = route.LogCode(d.Logger, err)

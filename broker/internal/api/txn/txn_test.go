@@ -245,7 +245,7 @@ func TestBrokersAddAndVerify(t *testing.T) {
 		p := h.init(5, "tx")
 		addOrVerify := func(version int16, verify bool, partitions ...int32) string {
 			req := kmsg.NewPtrAddPartitionsToTxnRequest()
-			for _, id := range []string{"tx", "nobody"} {
+			for _, id := range []string{"tx", "unknown"} {
 				x := kmsg.NewAddPartitionsToTxnRequestTransaction()
 				x.TransactionalID, x.ProducerID, x.ProducerEpoch, x.VerifyOnly = id, p.ProducerID, p.ProducerEpoch, verify
 				x.Topics = []kmsg.AddPartitionsToTxnRequestTransactionTopic{{Topic: "t", Partitions: partitions}}
@@ -344,7 +344,7 @@ func TestDescribeTransactionsHidesUnauthorizedResources(t *testing.T) {
 			}
 			return strings.Join(out, " ")
 		}
-		h.want("all", describe("tx", "nobody", ""), "tx=ok1 0 nobody=TRANSACTIONAL_ID_NOT_FOUND0 0 =INVALID_REQUEST0 0")
+		h.want("all", describe("tx", "unknown", ""), "tx=ok1 0 unknown=TRANSACTIONAL_ID_NOT_FOUND0 0 =INVALID_REQUEST0 0")
 		h.deps.Authorizer = deny(route.Describe, route.Topic, "t")
 		h.want("a topic", describe("tx"), "tx=ok0 0")
 		h.deps.Authorizer = deny(route.Describe, route.TransactionalID, "tx")
