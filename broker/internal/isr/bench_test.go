@@ -7,15 +7,15 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// BenchmarkAlone is what a partition without other replicas pays for each append and each sync.
-func BenchmarkAlone(b *testing.B) {
-	s := Lead(1, metadata.Partition{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}, Progress{}, 0, Rules{Synced: true, MinInSync: 1}, time.Time{})
+// BenchmarkSingleReplica measures the cost of each append and sync for a partition without followers.
+func BenchmarkSingleReplica(b *testing.B) {
+	s := NewSet(1, metadata.Partition{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}, Progress{}, 0, Config{Synced: true, MinInSync: 1}, time.Time{})
 	at := int64(0)
 	for b.Loop() {
 		at++
-		s.Own(Progress{End: at, Synced: at})
+		s.SetLeaderProgress(Progress{End: at, Synced: at})
 		if s.HighWatermark() != at {
-			b.Fatal("the high watermark stays behind")
+			b.Fatal("the high watermark did not advance")
 		}
 	}
 }

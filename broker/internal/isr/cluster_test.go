@@ -11,33 +11,33 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// cluster is one partition on three brokers, with the commands of the real metadata. Everything that takes time in
-// life is a step of its own, and the steps come in any order: messages are late, lost and repeated, brokers learn
-// of changes at different times, and a crash takes what was not synced.
+// cluster simulates one partition on three brokers, using the real metadata commands. Every asynchronous event is a
+// separate step, and steps run in random order: messages are delayed, lost and duplicated, brokers see metadata changes
+// at different times, and a crash loses unsynced records.
 type cluster struct {
-	rand      *rand.Rand
-	now       time.Time
-	lag       time.Duration
-	images    []*metadata.Image // the newest last
-	brokers   []*broker
-	requests  []metadata.ChangeInSync
-	late      []*fetch // requests whose followers wait no more; they may arrive all the same
-	slow      int32    // a broker that seldom hears of changes; -1 for none
-	next      int
-	all       int // so many records are appended, and then the partition is idle
-	parts     int // how often a follower's log parted from its leader's
-	faults    faults
-	cutToHigh bool // a bug to plant: a follower cuts its log at its high watermark when its leader changes (KIP-101)
+	rand           *rand.Rand
+	now            time.Time
+	lag            time.Duration
+	images         []*metadata.Image // the newest last
+	brokers        []*broker
+	requests       []metadata.ChangeInSync
+	late           []*fetch // fetches that their followers abandoned; they may still arrive
+	slow           int32    // a broker that rarely receives metadata updates; -1 for none
+	next           int
+	maxRecords     int // the partition goes idle after this many records
+	truncations    int // how often a follower's log diverged from its leader's
+	faults         faults
+	truncateToHigh bool // injected bug: a follower truncates to its high watermark on a leader change (KIP-101)
 
 	actions   []action
-	committed []entry // what a leader has served once
-	steps     []step  // what happened, for people
+	committed []entry // records that a leader has served
+	steps     []step  // event trace, printed on failure
 }
 
-// step is something that has happened.
+// step is one entry of the event trace.
 type step struct {
-	what string
-	to   *broker
+	action string
+	to     *broker
 }
 
 type entry struct {
@@ -47,45 +47,45 @@ type entry struct {
 
 // broker is one replica. Its log survives a crash up to synced.
 type broker struct {
-	id     int32
-	up     bool
-	life   int64 // the broker's epoch
-	bare   bool  // its disk was replaced, and the metadata does not know yet
-	log    []entry
-	synced int
-	high   int64
-	seen   int // the image that it knows
-	set    *Set
-	fetch  *fetch
+	id           int32
+	up           bool
+	brokerEpoch  int64
+	diskReplaced bool // its disk was replaced, and the metadata does not show that yet
+	log          []entry
+	synced       int
+	high         int64
+	seen         int // index of the latest image it has applied
+	set          *Set
+	fetch        *fetch
 }
 
-// fetch is a follower's request under way, with the answer once there is one.
+// fetch is a follower's in-flight request, and its response once there is one.
 type fetch struct {
-	from     int32
-	life     int64
-	epoch    int32
-	tail     Tail
-	synced   int64
-	answered bool
-	at       Tail
-	parted   bool
-	records  []entry
-	high     int64
+	from        int32
+	brokerEpoch int64
+	epoch       int32
+	tail        Tail
+	synced      int64
+	responded   bool
+	at          Tail
+	diverged    bool
+	records     []entry
+	high        int64
 }
 
 func newCluster(seed uint64) *cluster {
 	c := &cluster{rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1000, 0), images: []*metadata.Image{metadata.Empty()}, actions: actions()}
-	c.slow, c.all = int32(c.rand.IntN(4))-1, math.MaxInt
-	if seed%5 == 4 { // disks are replaced here, and the partition is idle for long: a broker that was in sync once seems to be so still
-		c.all = 1 + c.rand.IntN(50)
-		c.actions = slices.Insert(c.actions, 0, action{weight: 3, name: "get another disk", down: true, do: (*cluster).replace})
+	c.slow, c.maxRecords = int32(c.rand.IntN(4))-1, math.MaxInt
+	if seed%5 == 4 { // replace disks and go idle, so that a broker's stale progress still looks caught up
+		c.maxRecords = 1 + c.rand.IntN(50)
+		c.actions = slices.Insert(c.actions, 0, action{weight: 3, name: "replace disk", down: true, do: (*cluster).replaceDisk})
 	}
 	if c.lag = 10 * time.Second; seed%2 == 0 {
-		c.lag = math.MaxInt64 // nobody is ever late
+		c.lag = math.MaxInt64 // no replica is ever removed for lag
 	}
 	for id := range int32(3) {
 		c.apply(metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: id}})
-		c.brokers = append(c.brokers, &broker{id: id, up: true, life: int64(len(c.images) - 1)})
+		c.brokers = append(c.brokers, &broker{id: id, up: true, brokerEpoch: int64(len(c.images) - 1)})
 	}
 	c.apply(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", ID: metadata.ID{1}, Assignments: [][]int32{{0, 1, 2}}}}})
 	return c
@@ -108,7 +108,7 @@ func (c *cluster) state() metadata.Partition { return stateOf(c.images[len(c.ima
 
 func (c *cluster) view(b *broker) metadata.Partition { return stateOf(c.images[b.seen]) }
 
-// EpochEnd is that of the broker's log, in which a leader has begun its own epoch.
+// history returns the epoch history of a broker's log. For a leader it includes the current epoch.
 func (c *cluster) history(b *broker) tails {
 	var l tails
 	for i, e := range b.log {
@@ -125,14 +125,14 @@ func (c *cluster) history(b *broker) tails {
 
 func (b *broker) progress() Progress { return Progress{int64(len(b.log)), int64(b.synced)} }
 
-func (b *broker) cut(end int) {
+func (b *broker) truncate(end int) {
 	b.log = b.log[:end:end]
 	b.synced = min(b.synced, end)
 	b.high = min(b.high, int64(end))
 }
 
-// learn has a broker see a later image.
-func (c *cluster) learn(b *broker) {
+// applyMetadata advances a broker to a later image.
+func (c *cluster) applyMetadata(b *broker) {
 	before := c.view(b)
 	b.seen += c.rand.IntN(len(c.images) - b.seen)
 	v := c.view(b)
@@ -142,25 +142,25 @@ func (c *cluster) learn(b *broker) {
 		}
 		return
 	}
-	c.begin(b)
+	c.startEpoch(b)
 }
 
-// begin gives a broker its role in an epoch that is new to it.
-func (c *cluster) begin(b *broker) {
+// startEpoch gives a broker its role in a new leader epoch.
+func (c *cluster) startEpoch(b *broker) {
 	c.abandon(b)
 	b.set = nil
 	v := c.view(b)
-	if v.Leader != b.id && c.cutToHigh {
-		b.cut(int(b.high))
+	if v.Leader != b.id && c.truncateToHigh {
+		b.truncate(int(b.high))
 	}
 	if v.Leader == b.id {
-		s := Lead(b.id, v, b.progress(), b.high, Rules{Synced: true, MinInSync: 1, MaxLag: c.lag}, c.now)
+		s := NewSet(b.id, v, b.progress(), b.high, Config{Synced: true, MinInSync: 1, MaxLag: c.lag}, c.now)
 		s.faults = c.faults
 		b.set = &s
 	}
 }
 
-// abandon has a follower wait no more for an answer.
+// abandon makes a follower stop waiting for its response.
 func (c *cluster) abandon(b *broker) {
 	if b.fetch != nil {
 		c.late = append(c.late, b.fetch)
@@ -168,29 +168,29 @@ func (c *cluster) abandon(b *broker) {
 	b.fetch = nil
 }
 
-// ask has a follower ask its leader, unless it waits for an answer.
-func (c *cluster) ask(b *broker) {
+// sendFetch makes a follower fetch from its leader, unless a fetch is in flight.
+func (c *cluster) sendFetch(b *broker) {
 	if v := c.view(b); b.fetch == nil && b.set == nil && v.Leader >= 0 {
 		tail := c.history(b).tail()
 		tail.End = int64(len(b.log))
-		b.fetch = &fetch{from: b.id, life: b.life, epoch: v.LeaderEpoch, tail: tail, synced: int64(b.synced)}
+		b.fetch = &fetch{from: b.id, brokerEpoch: b.brokerEpoch, epoch: v.LeaderEpoch, tail: tail, synced: int64(b.synced)}
 	}
 }
 
-// some returns one of the brokers of which f is true, or nil.
-func (c *cluster) some(f func(b *broker) bool) *broker {
-	those := slices.DeleteFunc(slices.Clone(c.brokers), func(b *broker) bool { return !f(b) })
-	if len(those) == 0 {
+// pick returns a random broker that satisfies f, or nil.
+func (c *cluster) pick(f func(b *broker) bool) *broker {
+	matching := slices.DeleteFunc(slices.Clone(c.brokers), func(b *broker) bool { return !f(b) })
+	if len(matching) == 0 {
 		return nil
 	}
-	return those[c.rand.IntN(len(those))]
+	return matching[c.rand.IntN(len(matching))]
 }
 
-func leads(b *broker) bool { return b.set != nil }
+func isLeader(b *broker) bool { return b.set != nil }
 
-// answer has a broker that leads take the request of some follower.
-func (c *cluster) answer() {
-	l, f := c.some(leads), c.some(func(b *broker) bool { return b.fetch != nil && !b.fetch.answered })
+// serveFetch makes a random leader serve a random follower's fetch.
+func (c *cluster) serveFetch() {
+	l, f := c.pick(isLeader), c.pick(func(b *broker) bool { return b.fetch != nil && !b.fetch.responded })
 	var r *fetch
 	if f != nil {
 		r = f.fetch
@@ -198,39 +198,39 @@ func (c *cluster) answer() {
 	if len(c.late) > 0 && c.rand.IntN(8) == 0 {
 		r = c.late[c.rand.IntN(len(c.late))]
 	}
-	if r == nil || r.answered || l == nil || l.id == r.from {
+	if r == nil || r.responded || l == nil || l.id == r.from {
 		return
 	}
-	if from, ok := c.images[l.seen].Broker(r.from); !ok || from.Epoch != r.life || CheckEpoch(r.epoch, c.view(l).LeaderEpoch) != nil {
+	if from, ok := c.images[l.seen].Broker(r.from); !ok || from.Epoch != r.brokerEpoch || CheckEpoch(r.epoch, c.view(l).LeaderEpoch) != nil {
 		return
 	}
-	at, parted, err := Parting(c.history(l), r.tail)
+	at, diverged, err := FindDivergence(c.history(l), r.tail)
 	if err != nil {
 		return
 	}
-	if r.answered, r.at, r.parted = true, at, parted; parted {
+	if r.responded, r.at, r.diverged = true, at, diverged; diverged {
 		return
 	}
-	if l.set.Fetched(r.from, r.life, Progress{r.tail.End, r.synced}, c.now) == nil && r.tail.End <= int64(len(l.log)) {
+	if l.set.RecordFetch(r.from, r.brokerEpoch, Progress{r.tail.End, r.synced}, c.now) == nil && r.tail.End <= int64(len(l.log)) {
 		rest := l.log[r.tail.End:]
 		r.records, r.high = slices.Clone(rest[:min(len(rest), 1+c.rand.IntN(20))]), l.set.HighWatermark()
 	}
 }
 
-// take has a follower take its answer.
-func (c *cluster) take(b *broker) {
+// receiveFetch makes a follower process its fetch response.
+func (c *cluster) receiveFetch(b *broker) {
 	r := b.fetch
-	if r == nil || !r.answered {
+	if r == nil || !r.responded {
 		return
 	}
 	b.fetch = nil
-	if r.parted {
-		c.parts++
-		b.cut(int(Cut(c.history(b), int64(len(b.log)), r.at)))
+	if r.diverged {
+		c.truncations++
+		b.truncate(int(TruncationOffset(c.history(b), int64(len(b.log)), r.at)))
 		return
 	}
 	b.log = append(b.log, r.records...)
-	if c.rand.IntN(8) == 0 { // most followers hear late of what is committed
+	if c.rand.IntN(8) == 0 { // followers usually learn the high watermark late
 		b.high = max(b.high, min(r.high, int64(len(b.log))))
 	}
 }
@@ -238,50 +238,50 @@ func (c *cluster) take(b *broker) {
 func (c *cluster) crash(b *broker) {
 	c.abandon(b)
 	b.up, b.set = false, nil
-	b.cut(b.synced + c.rand.IntN(len(b.log)-b.synced+1))
-	b.high = min(b.high, int64(c.rand.IntN(len(b.log)+1))) // the checkpoint is old
+	b.truncate(b.synced + c.rand.IntN(len(b.log)-b.synced+1))
+	b.high = min(b.high, int64(c.rand.IntN(len(b.log)+1))) // the checkpoint is stale
 }
 
-// replace gives a broker that does not run an empty disk, once nobody counts on it.
-func (c *cluster) replace(b *broker) {
+// replaceDisk gives a stopped broker an empty disk, once it is out of the ISR.
+func (c *cluster) replaceDisk(b *broker) {
 	c.fence(b)
 	if !slices.Contains(c.state().ISR, b.id) {
-		b.cut(0)
-		b.bare = true
+		b.truncate(0)
+		b.diskReplaced = true
 	}
 }
 
-// restart begins another life of a broker. It registers before it serves.
+// restart starts a broker with a new broker epoch. It registers before it serves.
 func (c *cluster) restart(b *broker) {
 	b.up, b.synced = true, len(b.log) // recovery syncs what it keeps
 	self := metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: b.id, Fenced: c.rand.IntN(2) == 0}}
-	if b.bare {
-		b.bare, self.Lost.Logs = false, []metadata.PartitionID{{Topic: metadata.ID{1}}}
+	if b.diskReplaced {
+		b.diskReplaced, self.Lost.Logs = false, []metadata.PartitionID{{Topic: metadata.ID{1}}}
 	}
 	c.apply(self)
-	b.life, b.seen = int64(len(c.images)-1), len(c.images)-1
-	c.begin(b)
+	b.brokerEpoch, b.seen = int64(len(c.images)-1), len(c.images)-1
+	c.startEpoch(b)
 }
 
-// review has a leader ask for another in-sync set. The request may be lost, or come more than once and late.
-func (c *cluster) review() {
-	passed := time.Duration(c.rand.IntN(300)) * time.Millisecond
+// proposeISR makes a leader propose an ISR change. The request may be lost, delayed or duplicated.
+func (c *cluster) proposeISR() {
+	elapsed := time.Duration(c.rand.IntN(300)) * time.Millisecond
 	if c.rand.IntN(8) == 0 {
-		passed *= 20
+		elapsed *= 20
 	}
-	c.now = c.now.Add(passed)
-	b := c.some(leads)
+	c.now = c.now.Add(elapsed)
+	b := c.pick(isLeader)
 	if b == nil {
 		return
 	}
 	v := c.view(b)
-	if want := b.set.Review(c.now, c.images[b.seen].Life); want != nil {
+	if want := b.set.ProposeISR(c.now, c.images[b.seen].Life); want != nil {
 		in := metadata.InSync{Topic: metadata.ID{1}, LeaderEpoch: v.LeaderEpoch, PartitionEpoch: v.PartitionEpoch, ISR: want}
-		c.requests = append(c.requests, metadata.ChangeInSync{Broker: b.id, Epoch: b.life, Partitions: []metadata.InSync{in}})
+		c.requests = append(c.requests, metadata.ChangeInSync{Broker: b.id, Epoch: b.brokerEpoch, Partitions: []metadata.InSync{in}})
 	}
 }
 
-// step lets one thing happen.
+// step runs one random action.
 func (c *cluster) step() {
 	b := c.brokers[c.rand.IntN(len(c.brokers))]
 	at := c.rand.IntN(100)
@@ -296,11 +296,11 @@ func (c *cluster) step() {
 	}
 }
 
-// action is something that can happen to a broker. The weights of all are 100.
+// action is an event that can happen to a broker. The weights add up to 100.
 type action struct {
 	weight int
 	name   string
-	down   bool // happens to a broker that does not run
+	down   bool // applies to a stopped broker
 	do     func(c *cluster, b *broker)
 }
 
@@ -310,43 +310,43 @@ func actions() []action {
 		{weight: 12, name: "sync", do: func(_ *cluster, b *broker) {
 			b.synced = len(b.log)
 			if b.set != nil {
-				b.set.Own(b.progress())
+				b.set.SetLeaderProgress(b.progress())
 			}
 		}},
-		{weight: 15, name: "ask", do: (*cluster).ask},
-		{weight: 15, name: "answer", do: func(c *cluster, _ *broker) { c.answer() }},
-		{weight: 15, name: "take", do: (*cluster).take},
-		{weight: 8, name: "learn", do: func(c *cluster, b *broker) {
+		{weight: 15, name: "send fetch", do: (*cluster).sendFetch},
+		{weight: 15, name: "serve fetch", do: func(c *cluster, _ *broker) { c.serveFetch() }},
+		{weight: 15, name: "receive fetch", do: (*cluster).receiveFetch},
+		{weight: 8, name: "apply metadata", do: func(c *cluster, b *broker) {
 			if b.id != c.slow || c.rand.IntN(20) == 0 {
-				c.learn(b)
+				c.applyMetadata(b)
 			}
 		}},
-		{weight: 9, name: "review", do: func(c *cluster, _ *broker) { c.review() }},
-		{weight: 4, name: "request", do: func(c *cluster, _ *broker) {
+		{weight: 9, name: "propose ISR", do: func(c *cluster, _ *broker) { c.proposeISR() }},
+		{weight: 4, name: "alter ISR", do: func(c *cluster, _ *broker) {
 			if n := len(c.requests); n > 0 {
 				c.apply(c.requests[max(0, n-1-c.rand.IntN(4))])
 			}
 		}},
 		{weight: 1, name: "fence", do: (*cluster).fence},
-		{weight: 5, name: "unfence", do: func(c *cluster, b *broker) { c.apply(metadata.UnfenceBroker{ID: b.id, Epoch: b.life}) }},
+		{weight: 5, name: "unfence", do: func(c *cluster, b *broker) { c.apply(metadata.UnfenceBroker{ID: b.id, Epoch: b.brokerEpoch}) }},
 		{weight: 1, name: "crash", do: (*cluster).crash},
 		{weight: 4, name: "restart", down: true, do: (*cluster).restart},
 		{weight: 1, name: "fence", down: true, do: (*cluster).fence},
 	}
 }
 
-func (c *cluster) fence(b *broker) { c.apply(metadata.FenceBroker{ID: b.id, Epoch: b.life}) }
+func (c *cluster) fence(b *broker) { c.apply(metadata.FenceBroker{ID: b.id, Epoch: b.brokerEpoch}) }
 
-// append has some leader append a record.
+// append makes a random leader append a record.
 func (c *cluster) append(*broker) {
-	if b := c.some(leads); b != nil && c.next < c.all {
+	if b := c.pick(isLeader); b != nil && c.next < c.maxRecords {
 		c.next++
 		b.log = append(b.log, entry{c.view(b).LeaderEpoch, c.next})
-		b.set.Own(b.progress())
+		b.set.SetLeaderProgress(b.progress())
 	}
 }
 
-// check looks at what must hold after every step.
+// check verifies the invariants that must hold after every step.
 func (c *cluster) check() error {
 	for _, b := range c.brokers {
 		if b.set == nil {
@@ -375,7 +375,7 @@ func (c *cluster) check() error {
 	return nil
 }
 
-// run takes steps until something is wrong.
+// run executes steps until an invariant is violated.
 func (c *cluster) run(steps int) error {
 	for range steps {
 		c.step()
@@ -386,53 +386,53 @@ func (c *cluster) run(steps int) error {
 	return nil
 }
 
-const stepsOfASeed = 2000
+const stepsPerSeed = 2000
 
-// TestNothingCommittedIsLost runs one cluster a seed.
+// TestNothingCommittedIsLost simulates one cluster for each seed.
 func TestNothingCommittedIsLost(t *testing.T) {
 	seeds := uint64(400)
 	if testing.Short() {
 		seeds = 40
 	}
-	committed, parts := 0, 0
+	committed, truncations := 0, 0
 	for seed := range seeds {
 		c := newCluster(seed)
-		if err := c.run(stepsOfASeed); err != nil {
+		if err := c.run(stepsPerSeed); err != nil {
 			for _, s := range c.steps {
-				t.Log(s.what, s.to.id)
+				t.Log(s.action, s.to.id)
 			}
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		committed, parts = committed+len(c.committed), parts+c.parts
+		committed, truncations = committed+len(c.committed), truncations+c.truncations
 	}
-	if committed < int(seeds)*20 || parts < int(seeds)/4 {
-		t.Errorf("%d records committed and %d logs cut in %d clusters: too few to tell anything", committed, parts, seeds)
+	if committed < int(seeds)*20 || truncations < int(seeds)/4 {
+		t.Errorf("%d records committed and %d truncations in %d clusters: too few to be meaningful", committed, truncations, seeds)
 	}
-	t.Logf("%d records were committed, and logs cut %d times", committed, parts)
+	t.Logf("%d records were committed, and logs were truncated %d times", committed, truncations)
 }
 
-// TestPlantedBugsAreFound tests the test above.
+// TestPlantedBugsAreFound checks that the simulation above detects known bugs.
 func TestPlantedBugsAreFound(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs thousands of clusters")
 	}
 	for name, plant := range map[string]func(c *cluster){
-		"a request whose answer is lost counts as refused": func(c *cluster) { c.faults.forgetAsked = true },
-		"a replica joins before it has caught up":          func(c *cluster) { c.faults.joinEarly = true },
-		"a replica joins at the watermark of a new leader": func(c *cluster) { c.faults.joinAtHigh = true },
-		"what is written counts as synced":                 func(c *cluster) { c.faults.countWritten = true },
-		"a follower cuts its log at its high watermark":    func(c *cluster) { c.cutToHigh = true },
+		"a proposal whose response is lost counts as rejected": func(c *cluster) { c.faults.forgetPending = true },
+		"a replica joins before it has caught up":              func(c *cluster) { c.faults.joinEarly = true },
+		"a replica joins at a new leader's high watermark":     func(c *cluster) { c.faults.joinAtHigh = true },
+		"written records count as synced":                      func(c *cluster) { c.faults.countWritten = true },
+		"a follower truncates to its high watermark":           func(c *cluster) { c.truncateToHigh = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(10_000) {
 				c := newCluster(seed)
 				plant(c)
-				if err := c.run(stepsOfASeed); err != nil {
+				if err := c.run(stepsPerSeed); err != nil {
 					t.Logf("seed %d: %v", seed, err)
 					return
 				}
 			}
-			t.Error("nobody noticed")
+			t.Error("no seed detected the bug")
 		})
 	}
 }

@@ -6,82 +6,84 @@ import (
 	"time"
 )
 
-// A tombstone or a transaction marker cancels earlier records. A follower that has those records and never gets what cancels them
-// serves deleted keys and aborted records once it leads. So a follower may continue behind its log only if the leader still has
-// every tombstone and marker from there on, or if it has had none of the records that they cancel:
+// A tombstone or a transaction marker cancels earlier records. A follower that has those records but never receives
+// the tombstone or marker would serve deleted keys and aborted records once it becomes leader. So a follower may resume
+// at its log end only if the leader still has every tombstone and marker from there on, or if the follower never
+// received the records that they cancel. That is the case if one of the following holds:
 //
-//   - Its log ends at or after the leader's purged offset. That is so after any absence shorter than delete.retention.ms.
-//   - Or it has copied all its records from this leader in this epoch, and the leader has removed nothing ahead of it meanwhile.
+//   - Its log ends at or after the leader's purged offset. This is true after any outage shorter than delete.retention.ms.
+//   - It fetched all its records from this leader in this epoch, and the leader has purged nothing ahead of it since.
 //
-// Any other follower empties its log and copies it again. The leader keeps what lies ahead of a follower as long as that makes
-// progress, and for MaxLag more, so a copy ends however long it takes.
+// Any other follower must resync: it empties its log and replicates it from scratch. The leader keeps the tombstones
+// and markers ahead of a follower while that follower makes progress, and for MaxLag after that, so even a slow resync
+// completes.
 //
-// The alternative, to remove only what every replica has, lets logs grow for as long as a replica is away. It also fails for a
-// replica that had the tombstone and lost it, by damage or with a backup.
+// The alternative is to purge only what every replica has. That lets logs grow for as long as a replica is down. It also
+// fails for a replica that had the tombstone and lost it through corruption or a restore from backup.
 
-// Verdict says what a follower has to do before it gets records.
-type Verdict int
+// ResumeAction is what a follower must do before it can fetch records.
+type ResumeAction int
 
 const (
-	// Continue gives it the records behind its log.
-	Continue Verdict = iota
-	// LeaveFirst has it wait until it is out of the ISR. It lacks committed records, and may be about to truncate more.
-	LeaveFirst
-	// CopyAgain has it empty its log.
-	CopyAgain
+	// Continue lets the follower fetch from its log end.
+	Continue ResumeAction = iota
+	// LeaveISRFirst makes the follower wait until it is out of the ISR. It lacks committed records and may truncate more.
+	LeaveISRFirst
+	// Resync makes the follower empty its log and replicate it from scratch.
+	Resync
 )
 
-// Source is where the log of a leader is incomplete.
-type Source struct {
+// LeaderLog describes what has been removed from the leader's log.
+type LeaderLog struct {
 	Start  int64 // all records before it are deleted
-	Purged int64 // tombstones or markers before it may be removed
+	Purged int64 // tombstones or markers before it may have been removed
 }
 
-// Resume judges a follower whose log ends at an offset and does not part from the leader's. It is called before Fetched.
-func (s *Set) Resume(id int32, life, end int64, from Source, now time.Time) Verdict {
+// CheckResume decides how a follower resumes whose log ends at end and has not diverged. Call it before RecordFetch.
+func (s *Set) CheckResume(id int32, brokerEpoch, end int64, from LeaderLog, now time.Time) ResumeAction {
 	i := slices.IndexFunc(s.followers, func(f follower) bool { return f.id == id })
 	if i < 0 {
-		return Continue // Fetched refuses it
+		return Continue // RecordFetch rejects it
 	}
 	f := &s.followers[i]
-	if !f.safe || end != f.End {
-		f.movedAt = now
+	if !f.canResume || end != f.End {
+		f.progressAt = now
 	}
-	f.safe = end <= from.Start || end >= from.Purged || f.safe && life == f.life && end >= f.End
-	f.lacks = !f.safe || end < s.high
+	f.canResume = end <= from.Start || end >= from.Purged || f.canResume && brokerEpoch == f.brokerEpoch && end >= f.End
+	f.lacksCommitted = !f.canResume || end < s.high
 	switch {
-	case f.lacks && (slices.Contains(s.state.ISR, id) || slices.Contains(s.asked, id)):
-		return LeaveFirst
-	case !f.safe:
-		return CopyAgain
+	case f.lacksCommitted && (slices.Contains(s.state.ISR, id) || slices.Contains(s.pending, id)):
+		return LeaveISRFirst
+	case !f.canResume:
+		return Resync
 	}
 	return Continue
 }
 
-// Safe reports whether the last verdict on a follower still lets it continue: nothing ahead of it was removed since.
-func (s *Set) Safe(id int32) bool {
-	return slices.ContainsFunc(s.followers, func(f follower) bool { return f.id == id && f.safe })
+// CanResume reports whether the last CheckResume still holds for a follower: nothing ahead of it was purged since.
+func (s *Set) CanResume(id int32) bool {
+	return slices.ContainsFunc(s.followers, func(f follower) bool { return f.id == id && f.canResume })
 }
 
-// KeepFrom is the offset from which on the leader keeps tombstones and markers for its followers.
+// KeepFrom returns the lowest offset at which the leader must keep tombstones and markers for its followers.
 func (s *Set) KeepFrom(now time.Time) int64 {
 	from := int64(math.MaxInt64)
 	for i := range s.followers {
-		if f := &s.followers[i]; f.safe && now.Sub(f.movedAt) <= s.rules.MaxLag {
+		if f := &s.followers[i]; f.canResume && now.Sub(f.progressAt) <= s.config.MaxLag {
 			from = min(from, f.End)
 		}
 	}
 	return from
 }
 
-// Purge reports whether tombstones and markers below an offset may be removed now, and if so counts them as removed.
+// Purge reports whether tombstones and markers below upTo may be removed now. If so, it records them as removed.
 func (s *Set) Purge(upTo int64, now time.Time) bool {
 	if upTo > s.KeepFrom(now) {
 		return false
 	}
 	for i := range s.followers {
 		f := &s.followers[i]
-		f.safe = f.safe && f.End >= upTo
+		f.canResume = f.canResume && f.End >= upTo
 	}
 	return true
 }

@@ -1,19 +1,17 @@
-// Package isr decides what the replicas of one partition have in common: how far all of them have the
-// log (the high watermark), which of them keep up (the in-sync set), and where the log of a follower parts
-// from its leader's.
+// Package isr implements the replication rules for one partition: the high watermark, membership in the in-sync
+// replica set (ISR), and the offset at which a follower's log diverges from the leader's.
 //
-// Whoever leads a partition has a Set for as long as its epoch lasts:
+// A partition leader keeps one Set for each leader epoch:
 //
-//	s := replica.Lead(self, state, own, highWatermark, rules, now)
-//	s.Own(progress)                    // after each append and each sync
-//	s.Fetched(id, life, progress, now) // when a follower asks for what lies behind its log
-//	ask := s.Review(now, lives)        // now and then: the in-sync set to ask the controller for
-//	s.Update(state)                    // when the metadata says something new
+//	s := isr.NewSet(self, state, own, highWatermark, config, now)
+//	s.SetLeaderProgress(progress)                 // after each append and each sync
+//	s.RecordFetch(id, brokerEpoch, progress, now) // on each follower fetch
+//	want := s.ProposeISR(now, brokerEpochOf)      // periodically: the ISR to request from the controller
+//	s.Update(state, now)                          // when the partition metadata changes
 //	s.HighWatermark()
 //
-// One rule carries the rest: a replica that may be in the in-sync set counts, whatever the leader has heard. A
-// request for another set may have been granted although its answer was lost. Any member can become the next
-// leader, so the high watermark never passes what one of them has.
+// The central rule is that the high watermark waits for every replica that may be in the ISR, including those in a
+// pending ISR change. See [Set.ProposeISR].
 package isr
 
 import (
@@ -26,82 +24,81 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// Progress is how far the log of a replica reaches.
+// Progress is the log end offset and the synced offset of a replica.
 type Progress struct {
 	End    int64 // the offset of the next record
 	Synced int64 // everything before it is on the replica's disk
 }
 
-// Rules are what the configuration says about the replicas of a partition.
-type Rules struct {
-	// Synced has a replica count for what is on its disk; else it counts for what is in its log.
+// Config holds the replication settings of a partition.
+type Config struct {
+	// Synced counts only records that a replica has synced to disk. Otherwise all appended records count.
 	Synced bool
-	// MinInSync is how many replicas must be in sync before anything is committed. It is never more than
-	// there are replicas.
+	// MinInSync is min.insync.replicas: the ISR size below which nothing is committed. It is capped at the
+	// replication factor.
 	MinInSync int
-	// MaxLag is how long a replica may be behind before it is asked out of the in-sync set.
+	// MaxLag is how long a replica may lag before the leader proposes to remove it from the ISR.
 	MaxLag time.Duration
 }
 
-// Set is what a leader knows of the replicas of its partition during one epoch. It is not safe for
-// concurrent use.
+// Set is the leader's view of a partition's replicas during one leader epoch. It is not safe for concurrent use.
 type Set struct {
-	self      int32
-	rules     Rules
-	state     metadata.Partition // as the metadata has it
-	own       Progress
-	begin     int64 // the log end when the epoch began: whatever earlier leaders have committed lies before it
-	high      int64
-	followers []follower
-	asked     []int32 // replicas that the controller was asked to have in the set since the last Update
-	faults    faults
+	self       int32
+	config     Config
+	state      metadata.Partition // from the latest metadata
+	own        Progress
+	epochStart int64 // the log end at the start of the epoch; earlier leaders committed nothing beyond it
+	high       int64
+	followers  []follower
+	pending    []int32 // members of every ISR proposed since the last Update
+	faults     faults
 }
 
-// follower is another replica, as far as it has told in this epoch.
+// follower is the state of another replica, as reported by its fetches in this epoch.
 type follower struct {
-	id   int32
-	life int64 // of the broker, in which it had the progress
+	id          int32
+	brokerEpoch int64 // the broker epoch in which it reported Progress
 	Progress
-	caughtUp time.Time // when the leader's log last ended where the follower is now
-	next     mark      // that the follower has to reach to have caught up later than that
-	keepsUp  bool
-	counts   bool      // the high watermark waits for it
-	safe     bool      // it has missed no tombstone or marker; see Resume
-	lacks    bool      // it has reported a log without all committed records
-	movedAt  time.Time // when it last made progress, or was in the ISR
+	caughtUpAt     time.Time    // the last time at which the leader had nothing that the follower now lacks
+	target         logEndSample // the follower must reach this to advance caughtUpAt
+	nearlyCaughtUp bool
+	counted        bool      // the high watermark waits for it
+	canResume      bool      // it has missed no tombstone or marker; see CheckResume
+	lacksCommitted bool      // it reported a log that lacks committed records
+	progressAt     time.Time // when it last made progress or was in the ISR
 }
 
-// mark is where the leader's log ended at a time.
-type mark struct {
+// logEndSample is the leader's log end offset at a point in time.
+type logEndSample struct {
 	end int64
 	at  time.Time
 }
 
-// faults are bugs to plant: with one of them set the tests must fail.
+// faults are injectable bugs. The tests must fail if any of them is set.
 type faults struct {
-	forgetAsked  bool // a request whose answer is lost counts as refused
-	joinEarly    bool // a replica joins before it has caught up
-	joinAtHigh   bool // a replica joins at the high watermark that a new leader knows
-	countWritten bool // what is written counts as synced
+	forgetPending bool // a proposal whose response is lost is treated as rejected
+	joinEarly     bool // a replica joins before it has caught up
+	joinAtHigh    bool // a replica joins at a new leader's stale high watermark
+	countWritten  bool // written records are treated as synced
 }
 
-// Lead returns the set of a leader whose epoch begins. high is the high watermark that it knows from
-// its time as a follower, or from the checkpoint: later ones may have been served.
-func Lead(self int32, state metadata.Partition, own Progress, high int64, rules Rules, now time.Time) Set {
-	s := Set{self: self, rules: rules, own: own, begin: own.End, high: high}
-	s.adopt(state, now)
+// NewSet returns the Set for a new leader epoch. high is the high watermark that the leader learned as a follower or
+// read from the checkpoint. It may be stale: an earlier leader may have served a higher one.
+func NewSet(self int32, state metadata.Partition, own Progress, high int64, config Config, now time.Time) Set {
+	s := Set{self: self, config: config, own: own, epochStart: own.End, high: high}
+	s.applyState(state, now)
 	return s
 }
 
-// Update takes over what the metadata says of the partition in the same epoch. A state that is not newer is ignored.
+// Update applies new partition metadata within the same leader epoch. It ignores a state that is not newer.
 func (s *Set) Update(state metadata.Partition, now time.Time) {
 	if state.PartitionEpoch > s.state.PartitionEpoch {
-		s.asked = nil
-		s.adopt(state, now)
+		s.pending = nil
+		s.applyState(state, now)
 	}
 }
 
-func (s *Set) adopt(state metadata.Partition, now time.Time) {
+func (s *Set) applyState(state metadata.Partition, now time.Time) {
 	s.state = state
 	old := s.followers
 	s.followers = nil
@@ -111,156 +108,170 @@ func (s *Set) adopt(state metadata.Partition, now time.Time) {
 		}
 		f := follower{id: id, Progress: Progress{-1, -1}}
 		if slices.Contains(state.ISR, id) {
-			f.caughtUp = now // it is given the time to ask
+			f.caughtUpAt = now // grace period for its first fetch
 		}
 		if i := slices.IndexFunc(old, func(o follower) bool { return o.id == id }); i >= 0 {
 			f = old[i]
 		}
 		s.followers = append(s.followers, f)
 	}
-	s.count()
+	s.updateCounted()
 }
 
-// Silent tells whether a replica, or any one for -1, has told nothing since it came into the set.
-func (s *Set) Silent(id int32) bool {
+// AwaitsFetch reports whether a follower, or any follower if id is -1, has not fetched since it was added to the Set.
+func (s *Set) AwaitsFetch(id int32) bool {
 	return slices.ContainsFunc(s.followers, func(f follower) bool { return f.End < 0 && (f.id == id || id < 0) })
 }
 
-// State is what the set knows of the metadata.
+// State returns the partition metadata that was last applied.
 func (s *Set) State() metadata.Partition { return s.state }
 
-// SetRules puts other rules in force.
-func (s *Set) SetRules(r Rules) { s.rules = r }
+// SetConfig replaces the replication settings.
+func (s *Set) SetConfig(r Config) { s.config = r }
 
-// Own takes the progress of the leader's own log.
-func (s *Set) Own(p Progress) { s.own = p }
+// SetLeaderProgress records the progress of the leader's own log.
+func (s *Set) SetLeaderProgress(p Progress) { s.own = p }
 
-// Fetched takes the progress of a follower whose log does not part from the leader's (see Parting), and the epoch of its
-// broker's life. UNKNOWN_LEADER_EPOCH says that the broker is no replica yet, as far as the leader knows.
-func (s *Set) Fetched(id int32, life int64, p Progress, now time.Time) error {
+// RecordFetch records the progress and broker epoch of a follower whose log has not diverged (see FindDivergence). It
+// returns UNKNOWN_LEADER_EPOCH if the leader's metadata does not list the broker as a replica yet.
+func (s *Set) RecordFetch(id int32, brokerEpoch int64, p Progress, now time.Time) error {
 	i := slices.IndexFunc(s.followers, func(f follower) bool { return f.id == id })
 	if i < 0 {
-		return fmt.Errorf("broker %d holds no replica: %w", id, kerr.UnknownLeaderEpoch)
+		return fmt.Errorf("broker %d is not a replica: %w", id, kerr.UnknownLeaderEpoch)
 	}
 	f := &s.followers[i]
-	f.life, f.Progress = life, Progress{End: p.End, Synced: min(p.Synced, p.End)}
-	if s.reach(f.Progress) >= f.next.end {
-		if f.next.at.After(f.caughtUp) {
-			f.caughtUp = f.next.at
+	f.brokerEpoch, f.Progress = brokerEpoch, Progress{End: p.End, Synced: min(p.Synced, p.End)}
+	if s.replicatedOffset(f.Progress) >= f.target.end {
+		if f.target.at.After(f.caughtUpAt) {
+			f.caughtUpAt = f.target.at
 		}
-		f.next = mark{s.own.End, now}
+		f.target = logEndSample{s.own.End, now}
 	}
-	if s.reach(f.Progress) >= s.own.End {
-		f.caughtUp = now
+	if s.replicatedOffset(f.Progress) >= s.own.End {
+		f.caughtUpAt = now
 	}
-	f.keepsUp = s.near(f, now)
-	s.count()
+	f.nearlyCaughtUp = s.nearlyCaughtUp(f, now)
+	s.updateCounted()
 	return nil
 }
 
-// near tells whether a replica is so close to the leader that it can soon join. The high watermark waits for it then, and with it all
-// producers and consumers, so it must not lack seconds.
-func (s *Set) near(f *follower, now time.Time) bool {
-	return now.Sub(f.caughtUp) <= min(s.rules.MaxLag, time.Second)
+// nearlyCaughtUp reports whether a replica is close enough to the leader to join the ISR soon. The high watermark then
+// waits for it, and so do all producers and consumers, so the allowed lag is at most one second.
+func (s *Set) nearlyCaughtUp(f *follower, now time.Time) bool {
+	return now.Sub(f.caughtUpAt) <= min(s.config.MaxLag, time.Second)
 }
 
-// reach is how far a replica counts.
-func (s *Set) reach(p Progress) int64 {
-	if s.rules.Synced && !s.faults.countWritten {
+// replicatedOffset returns the offset up to which a replica counts as having the log.
+func (s *Set) replicatedOffset(p Progress) int64 {
+	if s.config.Synced && !s.faults.countWritten {
 		return p.Synced
 	}
 	return p.End
 }
 
-// count decides for whom the high watermark waits: for all that may be in the in-sync set, and for others
-// that keep up. Without those a busy partition would always be ahead of a replica that wants to join.
-func (s *Set) count() {
+// updateCounted selects the followers that the high watermark waits for: all that may be in the ISR, and those that are
+// nearly caught up. Without the latter, a replica could never reach the high watermark of a busy partition to join.
+func (s *Set) updateCounted() {
 	for i := range s.followers {
 		f := &s.followers[i]
-		f.counts = f.keepsUp || slices.Contains(s.state.ISR, f.id) || slices.Contains(s.asked, f.id)
+		f.counted = f.nearlyCaughtUp || slices.Contains(s.state.ISR, f.id) || slices.Contains(s.pending, f.id)
 	}
 }
 
-// HighWatermark is the offset before which every record is committed: whoever may become the next leader has it.
+// HighWatermark returns the offset below which all records are committed: every electable replica has them.
 func (s *Set) HighWatermark() int64 {
-	if len(s.state.ISR) < s.least() {
+	if len(s.state.ISR) < s.minISR() {
 		return s.high
 	}
-	to := s.reach(s.own)
+	to := s.replicatedOffset(s.own)
 	for i := range s.followers {
-		if f := &s.followers[i]; f.counts {
-			to = min(to, s.reach(f.Progress))
+		if f := &s.followers[i]; f.counted {
+			to = min(to, s.replicatedOffset(f.Progress))
 		}
 	}
 	s.high = max(s.high, to)
 	return s.high
 }
 
-// Complete tells whether the high watermark has passed all that earlier leaders may have committed. A new leader may know an old one.
-func (s *Set) Complete() bool { return s.high >= s.begin }
+// HighWatermarkCurrent reports whether the high watermark covers everything that earlier leaders may have committed.
+// A new leader may start with a stale one.
+func (s *Set) HighWatermarkCurrent() bool { return s.high >= s.epochStart }
 
-func (s *Set) least() int { return min(s.rules.MinInSync, len(s.state.Replicas)) }
+func (s *Set) minISR() int { return min(s.config.MinInSync, len(s.state.Replicas)) }
 
-// Enough tells whether so many replicas are in sync that a producer may ask for the acknowledgement of all.
-func (s *Set) Enough() bool { return len(s.state.ISR) >= s.least() }
+// HasMinISR reports whether the ISR is large enough to accept writes with acks=all.
+func (s *Set) HasMinISR() bool { return len(s.state.ISR) >= s.minISR() }
 
-// Review returns the in-sync set that the controller is to be asked for, with the partition epoch that the
-// leader knows, or nil where the present one is right. lives tells the epoch of a broker's life, 0 while it is not in
-// service. It is called now and then, so that a request that was refused or lost is repeated.
+// ProposeISR returns the ISR to request from the controller at the current partition epoch, or nil if no change is
+// needed. brokerEpochOf returns a broker's epoch, or 0 while it is fenced. The caller calls ProposeISR periodically,
+// which also retries a request that was rejected or lost.
 //
-// There is no way to take a request back. When the controller refuses one, an earlier one may still be on its way
-// to it. Only a later partition epoch, which Update brings, ends all of them.
-func (s *Set) Review(now time.Time, lives func(id int32) int64) []int32 {
+// Invariant: every replica that the controller may consider in sync has all records below the high watermark, because
+// any of them can be elected. The leader learns of ISR changes late, so the high watermark waits for the union of the
+// last known ISR and every ISR proposed since (s.pending). An added replica counts from the moment it is proposed, and
+// a removed one counts until the metadata confirms the removal.
+//
+// Example: the ISR is {1, 2}. Broker 3 catches up at offset 111, and leader 1 proposes {1, 2, 3}. The controller commits
+// the change, but the response is lost, and broker 3 stalls. If the leader ignored broker 3, it would acknowledge
+// records up to offset 130. Were it to crash then, the controller could elect broker 3, and 19 acknowledged records
+// would be lost. Instead the high watermark stays at 111.
+//
+// A proposal cannot be withdrawn. Only a newer partition epoch, delivered by Update, clears s.pending, because the
+// controller rejects requests with an older one. So a leader that no longer wants a pending change proposes the
+// unchanged ISR, {1, 2} in the example. Whichever request the controller applies first bumps the partition epoch.
+//
+// The alternative is to drop a proposal when its request times out or is rejected. That is unsafe: a request that timed
+// out may have been applied, and when one attempt is rejected, an earlier one may still be in flight.
+func (s *Set) ProposeISR(now time.Time, brokerEpochOf func(id int32) int64) []int32 {
 	if len(s.followers) == 0 {
 		return nil
 	}
 	var want []int32
 	for _, id := range s.state.Replicas {
 		i := slices.IndexFunc(s.followers, func(f follower) bool { return f.id == id })
-		if i < 0 || s.belongs(&s.followers[i], now, lives(id)) {
+		if i < 0 || s.belongsInISR(&s.followers[i], now, brokerEpochOf(id)) {
 			want = append(want, id)
 		}
 	}
-	if same(want, s.state.ISR) && len(s.asked) == 0 {
+	if sameMembers(want, s.state.ISR) && len(s.pending) == 0 {
 		want = nil
 	}
-	if !s.faults.forgetAsked {
-		s.asked = append(s.asked, want...)
-		slices.Sort(s.asked)
-		s.asked = slices.Compact(s.asked)
+	if !s.faults.forgetPending {
+		s.pending = append(s.pending, want...)
+		slices.Sort(s.pending)
+		s.pending = slices.Compact(s.pending)
 	}
-	s.count()
+	s.updateCounted()
 	return want
 }
 
-// belongs tells whether a follower is to be in the in-sync set. To join it needs everything that this
-// leader or an earlier one has committed: a new leader may know an old high watermark, but all that was
-// committed before lies in the log that it began with. What it had in an earlier life counts for nothing: its disk may
-// have been replaced since (KIP-903).
-func (s *Set) belongs(f *follower, now time.Time, life int64) bool {
-	live := life > 0
-	if s.reach(f.Progress) >= s.own.End {
-		f.caughtUp = now // it has nothing to report while nothing is written
+// belongsInISR reports whether a follower should be in the ISR. To join, it needs everything that this leader or an
+// earlier one committed. A new leader's high watermark may be stale, so the follower must also reach the start of the
+// epoch. Progress from an earlier broker epoch is ignored, because the disk may have been replaced since (KIP-903).
+func (s *Set) belongsInISR(f *follower, now time.Time, brokerEpoch int64) bool {
+	live := brokerEpoch > 0
+	if s.replicatedOffset(f.Progress) >= s.own.End {
+		f.caughtUpAt = now // an idle partition gives it nothing to fetch
 	}
-	behind := now.Sub(f.caughtUp) > s.rules.MaxLag
-	f.keepsUp = live && s.near(f, now) && f.End >= 0
+	lagging := now.Sub(f.caughtUpAt) > s.config.MaxLag
+	f.nearlyCaughtUp = live && s.nearlyCaughtUp(f, now) && f.End >= 0
 	if slices.Contains(s.state.ISR, f.id) {
-		f.movedAt = now
+		f.progressAt = now
 	}
 	switch {
-	case !live || behind || f.lacks:
+	case !live || lagging || f.lacksCommitted:
 		return false
 	case slices.Contains(s.state.ISR, f.id) || s.faults.joinEarly:
 		return true
-	case f.life != life:
+	case f.brokerEpoch != brokerEpoch:
 		return false
 	case s.faults.joinAtHigh:
-		return s.reach(f.Progress) >= s.high
+		return s.replicatedOffset(f.Progress) >= s.high
 	}
-	return s.reach(f.Progress) >= max(s.HighWatermark(), s.begin)
+	return s.replicatedOffset(f.Progress) >= max(s.HighWatermark(), s.epochStart)
 }
 
-// same tells whether two sets without duplicates are equal.
-func same(a, b []int32) bool {
+// sameMembers reports whether two sets without duplicates are equal.
+func sameMembers(a, b []int32) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(id int32) bool { return !slices.Contains(b, id) })
 }

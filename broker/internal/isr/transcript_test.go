@@ -12,66 +12,66 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// TestTranscripts has broker 1 lead a partition. Each answer shows the high watermark and whom it waits for.
+// TestTranscripts runs a partition led by broker 1. Each output shows the high watermark and the followers it waits for.
 //
-//	lead     epoch=, replicas=(1,2,3), isr=, end=, synced=, high=; min= in sync; pagecache
-//	own      end= and synced= of the leader's log
-//	fetched  id=, end=, synced=; life= of the broker, or 1
-//	wait     so many seconds; a follower may be behind for 10
-//	review   live=(1,2,3): the in-sync set to ask the controller for; life= of all, or 1
-//	update   epoch= of the partition, isr=
-//	part     two logs as epochs that end at an offset: where the follower cuts its own, again and again
+//	lead      starts an epoch: epoch=, replicas=(1,2,3), isr=, end=, synced=, high=, min= (min ISR), pagecache
+//	progress  sets end= and synced= of the leader's log
+//	fetched   records a follower fetch: id=, end=, synced=, broker-epoch= (default 1)
+//	wait      advances the clock by seconds=; MaxLag is 10 seconds
+//	propose   prints the ISR proposal: live=(1,2,3) are the unfenced brokers, all with broker-epoch= (default 1)
+//	update    applies metadata: epoch= (partition epoch), isr=
+//	truncate  takes two logs as epoch:end pairs and prints each truncation of the follower
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/transcripts", func(t *testing.T, path string) {
 		var s Set
 		now := time.Unix(0, 0)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			said := ""
+			output := ""
 			switch d.Cmd {
 			case "lead":
 				state := metadata.Partition{Leader: 1, LeaderEpoch: number[int32](t, d, "epoch"), Replicas: brokers(t, d, "replicas"), ISR: brokers(t, d, "isr")}
-				rules := Rules{Synced: !d.HasArg("pagecache"), MinInSync: max(1, number[int](t, d, "min")), MaxLag: 10 * time.Second}
-				s = Lead(1, state, progress(t, d), number[int64](t, d, "high"), rules, now)
-			case "own":
-				s.Own(progress(t, d))
+				config := Config{Synced: !d.HasArg("pagecache"), MinInSync: max(1, number[int](t, d, "min")), MaxLag: 10 * time.Second}
+				s = NewSet(1, state, progress(t, d), number[int64](t, d, "high"), config, now)
+			case "progress":
+				s.SetLeaderProgress(progress(t, d))
 			case "fetched":
-				if err := s.Fetched(number[int32](t, d, "id"), max(1, number[int64](t, d, "life")), progress(t, d), now); err != nil {
-					said = err.Error() + "\n"
+				if err := s.RecordFetch(number[int32](t, d, "id"), max(1, number[int64](t, d, "broker-epoch")), progress(t, d), now); err != nil {
+					output = err.Error() + "\n"
 				}
 			case "wait":
 				now = now.Add(time.Duration(number[int](t, d, "seconds")) * time.Second)
-			case "review":
-				live, life := brokers(t, d, "live"), max(1, number[int64](t, d, "life"))
-				said = "asks for nothing\n"
-				lives := func(id int32) int64 {
+			case "propose":
+				live, brokerEpoch := brokers(t, d, "live"), max(1, number[int64](t, d, "broker-epoch"))
+				output = "no ISR change\n"
+				brokerEpochOf := func(id int32) int64 {
 					if slices.Contains(live, id) {
-						return life
+						return brokerEpoch
 					}
 					return 0
 				}
-				if ask := s.Review(now, lives); ask != nil {
-					said = fmt.Sprintf("asks for %v in place of %v\n", ask, s.state.ISR)
+				if proposed := s.ProposeISR(now, brokerEpochOf); proposed != nil {
+					output = fmt.Sprintf("proposes ISR %v to replace %v\n", proposed, s.state.ISR)
 				}
 			case "update":
 				state := s.state
 				state.PartitionEpoch, state.ISR = number[int32](t, d, "epoch"), brokers(t, d, "isr")
 				s.Update(state, now)
-			case "part":
-				return part(t, d)
+			case "truncate":
+				return runTruncation(t, d)
 			default:
 				t.Fatalf("unknown command %s", d.Cmd)
 			}
 			var waits []int32
 			for _, f := range s.followers {
-				if f.counts {
+				if f.counted {
 					waits = append(waits, f.id)
 				}
 			}
-			said += fmt.Sprintf("high watermark %d, waits for %v", s.HighWatermark(), waits)
-			if !s.Enough() {
-				said += ", too few in sync"
+			output += fmt.Sprintf("high watermark %d, waits for %v", s.HighWatermark(), waits)
+			if !s.HasMinISR() {
+				output += ", under min ISR"
 			}
-			return said + "\n"
+			return output + "\n"
 		})
 	})
 }
@@ -106,10 +106,10 @@ func progress(t *testing.T, d *datadriven.TestData) Progress {
 	return Progress{End: number[int64](t, d, "end"), Synced: number[int64](t, d, "synced")}
 }
 
-// tails is a log as the ends of its epochs, in order.
+// tails models a log as the ordered end offsets of its epochs.
 type tails []Tail
 
-// EpochEnd is that of a log.
+// EpochEnd implements History.
 func (l tails) EpochEnd(epoch int32) (int32, int64) {
 	n := slices.IndexFunc(l, func(t Tail) bool { return t.Epoch > epoch })
 	switch {
@@ -123,7 +123,7 @@ func (l tails) EpochEnd(epoch int32) (int32, int64) {
 	return l[n-1].Epoch, l[n-1].End
 }
 
-// tail is the end of the log.
+// tail returns the end of the log.
 func (l tails) tail() Tail {
 	if len(l) == 0 {
 		return Tail{Epoch: -1}
@@ -131,8 +131,8 @@ func (l tails) tail() Tail {
 	return l[len(l)-1]
 }
 
-// cut ends the log at an offset.
-func (l tails) cut(end int64) tails {
+// truncate returns the log truncated to end.
+func (l tails) truncate(end int64) tails {
 	var out tails
 	begin := int64(0)
 	for _, t := range l {
@@ -156,24 +156,24 @@ func readTails(t *testing.T, text string) (l tails) {
 	return l
 }
 
-func part(t *testing.T, d *datadriven.TestData) string {
+func runTruncation(t *testing.T, d *datadriven.TestData) string {
 	t.Helper()
 	first, second, _ := strings.Cut(d.Input, "\n")
 	leader, follower := readTails(t, strings.TrimPrefix(first, "leader")), readTails(t, strings.TrimPrefix(second, "follower"))
-	said := ""
+	output := ""
 	for {
-		at, parted, err := Parting(leader, follower.tail())
+		at, diverged, err := FindDivergence(leader, follower.tail())
 		if err != nil {
-			return said + err.Error() + "\n"
+			return output + err.Error() + "\n"
 		}
-		if !parted {
-			return said + fmt.Sprintf("goes on at %d\n", follower.tail().End)
+		if !diverged {
+			return output + fmt.Sprintf("resumes at %d\n", follower.tail().End)
 		}
-		end := Cut(follower, follower.tail().End, at)
-		said += fmt.Sprintf("epoch %d ends at %d: cuts from %d to %d\n", at.Epoch, at.End, follower.tail().End, end)
+		end := TruncationOffset(follower, follower.tail().End, at)
+		output += fmt.Sprintf("epoch %d ends at %d: truncates from %d to %d\n", at.Epoch, at.End, follower.tail().End, end)
 		if end >= follower.tail().End {
-			t.Fatal("a cut that does not shorten the log")
+			t.Fatal("the truncation did not shorten the log")
 		}
-		follower = follower.cut(end)
+		follower = follower.truncate(end)
 	}
 }

@@ -10,26 +10,26 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// What a producer waits for, as Produce spells it.
+// The values of acks in a Produce request.
 const (
 	AcksNone   int16 = 0
 	AcksLeader int16 = 1
 	AcksAll    int16 = -1
 )
 
-// AppendRequest says how bytes are to be appended.
+// AppendRequest holds the parameters of an append.
 type AppendRequest struct {
-	Acks           int16
-	Timeout        time.Duration // how long acks=all may take
-	Internal       bool          // the broker's own batches: several at once, control batches, no timestamp rules
-	Bumped         bool          // markers carry an epoch later than that of the transaction (KIP-890)
-	Decided        bool          // a coordinator rests on the batches already: no producer is refused
-	CurrentEpoch   int32         // the leader epoch the caller believes in; -1 for any
-	ProduceVersion int16
-	Token          int // handed back to the Completion
+	Acks               int16
+	Timeout            time.Duration // how long acks=all may take
+	Internal           bool          // written by the broker: allows multiple batches and control batches, skips timestamp checks
+	Bumped             bool          // markers carry a later producer epoch than their transaction (KIP-890)
+	SkipProducerChecks bool          // a coordinator has already applied the batches, so they must not be rejected
+	CurrentEpoch       int32         // the leader epoch that the caller expects; -1 for any
+	ProduceVersion     int16
+	Token              int // passed back to the Completion
 }
 
-// AppendResult is what an append is answered with.
+// AppendResult is the result of an append.
 type AppendResult struct {
 	BaseOffset    int64 // -1 when nothing was appended
 	LogAppendTime int64 // milliseconds; -1 under create time
@@ -38,30 +38,28 @@ type AppendResult struct {
 	Message       string
 }
 
-// Completion receives the outcome of an append, exactly once. A *kerr.Error tells of a rule,
-// other errors wrap a sentinel of commitlog. After REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER or a
-// storage error the data may be in the log all the same. Appended must not block, and may call
-// the partition.
+// Completion receives the outcome of an append, exactly once. A *kerr.Error is a protocol error; other errors wrap a
+// commitlog sentinel. After REQUEST_TIMED_OUT, NOT_LEADER_OR_FOLLOWER or a storage error the data may still be in the
+// log. Appended must not block. It may call methods of the partition.
 type Completion interface {
 	Appended(token int, r AppendResult, err error)
 }
 
-// Append checks the bytes, appends them and completes: before it returns with acks 0 and 1, and
-// whenever they are refused; with acks=all once the high watermark has passed them, or with
-// REQUEST_TIMED_OUT when that takes too long. The call itself never waits for a disk to sync.
-// Appends happen in the order of the calls, and so do the completions of acks=all. The bytes are
-// stamped in place and must stay untouched until Append returns.
+// Append validates and appends a batch. With acks=0, acks=1 or a rejected batch, it calls done before it returns. With
+// acks=all, done is called once the high watermark has passed the batch, or with REQUEST_TIMED_OUT after the timeout.
+// Append itself never waits for a disk sync. Batches are appended in call order, and acks=all completions keep that
+// order. The offset and epoch are written into buf in place, so the caller must not touch it until Append returns.
 //
-// A batch that an idempotent producer repeats is not appended again; it completes like the
-// original, so with acks=all it waits until the original is durable.
+// A duplicate batch from an idempotent producer is not appended again. It completes like the original, so with acks=all
+// it waits until the original is durable.
 func (p *Partition) Append(buf []byte, r AppendRequest, done Completion) {
 	now := p.env.Clock.Now()
 	c := p.config.Load()
 	b := record.Batch(buf)
 	if !r.Internal {
-		var no *refusal
-		if b, no = p.validate(buf, r, c, now); no != nil {
-			p.refused(r, done, p.nothing(no), no.err)
+		var rejected *rejection
+		if b, rejected = p.validate(buf, r, c, now); rejected != nil {
+			p.reject(r, done, p.rejectedResult(rejected), rejected.err)
 			return
 		}
 	}
@@ -69,19 +67,19 @@ func (p *Partition) Append(buf []byte, r AppendRequest, done Completion) {
 	p.appendAndUnlock(b, r, c, now, done)
 }
 
-// refused completes an append that was refused before it was ordered.
-func (p *Partition) refused(r AppendRequest, done Completion, result AppendResult, err error) {
+// reject completes an append that was rejected before it reached the log.
+func (p *Partition) reject(r AppendRequest, done Completion, result AppendResult, err error) {
 	p.meter.Refused()
 	done.Appended(r.Token, result, err)
 }
 
-// appendAndUnlock appends a checked batch under the mutex, releases it, and completes.
+// appendAndUnlock appends a validated batch, releases the mutex, and completes the append unless it has to wait.
 func (p *Partition) appendAndUnlock(b record.Batch, r AppendRequest, c *Config, now time.Time, done Completion) {
 	w, wait := p.appendLocked(b, r, c, now)
 	if wait {
 		w.done = done
 		p.queue.push(w)
-		p.arm(w.deadline)
+		p.armTimer(w.deadline)
 	}
 	p.mu.Unlock()
 	if !wait {
@@ -90,55 +88,55 @@ func (p *Partition) appendAndUnlock(b record.Batch, r AppendRequest, c *Config, 
 		}
 		done.Appended(r.Token, w.result, w.err)
 	}
-	p.settle()
+	p.runCallbacks()
 }
 
-// nothing is the result of an append that was refused.
-func (p *Partition) nothing(no *refusal) AppendResult {
+// rejectedResult returns the result of a rejected append.
+func (p *Partition) rejectedResult(rejected *rejection) AppendResult {
 	return AppendResult{
 		BaseOffset: -1, LogAppendTime: record.NoTimestamp, LogStart: p.log.StartOffset(),
-		RecordErrors: no.records, Message: no.message,
+		RecordErrors: rejected.records, Message: rejected.message,
 	}
 }
 
-// appendLocked appends a checked batch and reports whether its answer has to wait.
+// appendLocked appends a validated batch and reports whether its completion has to wait for the high watermark.
 func (p *Partition) appendLocked(b record.Batch, r AppendRequest, c *Config, now time.Time) (w waiter, wait bool) {
-	w = waiter{token: r.Token, result: p.nothing(&refusal{})}
-	if w.err = p.mayAppend(r); w.err != nil {
+	w = waiter{token: r.Token, result: p.rejectedResult(&rejection{})}
+	if w.err = p.checkAppend(r); w.err != nil {
 		return w, false
 	}
-	dup, repeated, err := p.checkProducers(b, r)
+	dup, duplicate, err := p.checkProducers(b, r)
 	if err != nil {
-		if w.err = err; p.doubtful() {
-			w.err = p.elsewhere()
+		if w.err = err; p.leaseExpired() {
+			w.err = p.notLeaderError()
 		}
 		return w, false
 	}
 	first, last := dup.First, dup.Last
-	if !repeated {
+	if !duplicate {
 		if first, last, w.err = p.write(b, r); w.err != nil {
 			return w, false
 		}
-		p.copies.stir()
-		p.advance()
+		p.replicaWatchers.markChanged()
+		p.advanceHighWatermark()
 		p.meter.Appended(len(b), int(last-first+1))
 	}
 	w.result.BaseOffset = first
 	if c.LogAppendTime && !r.Internal {
 		w.result.LogAppendTime = b.MaxTimestamp()
-		if repeated {
+		if duplicate {
 			w.result.LogAppendTime = dup.Timestamp
 		}
 	}
 	w.need, w.deadline = last+1, now.Add(r.Timeout)
-	early := p.faults.AnswerBeforeSync || p.faults.MarkerBeforeSync && r.Internal
+	early := p.faults.AckBeforeSync || p.faults.MarkerBeforeSync && r.Internal
 	return w, r.Acks == AcksAll && p.hw.Load() < w.need && !early
 }
 
-// write appends a checked batch to the log, and sees to what follows from markers. The caller holds the mutex.
+// write appends a validated batch to the log and applies the effects of markers. The caller holds the mutex.
 func (p *Partition) write(b record.Batch, r AppendRequest) (first, last int64, err error) {
 	if err := p.log.Room(r.Internal); err != nil {
-		p.crowded = true
+		p.diskFull = true
 		return -1, -1, err
 	}
 	epoch, _ := p.leadership()
@@ -148,18 +146,18 @@ func (p *Partition) write(b record.Batch, r AppendRequest) (first, last int64, e
 	if first, last, err = p.log.Append(b, epoch); err != nil || !r.Internal {
 		return first, last, err
 	}
-	p.ended(b, r.Bumped)
+	p.invalidateVerifications(b, r.Bumped)
 	return first, last, p.indexAborted()
 }
 
-// mayAppend decides what does not depend on the batch. The caller holds the mutex.
-func (p *Partition) mayAppend(r AppendRequest) error {
+// checkAppend runs the checks that do not depend on the batch. The caller holds the mutex.
+func (p *Partition) checkAppend(r AppendRequest) error {
 	epoch, leader := p.leadership()
 	switch {
 	case p.closed != nil:
 		return p.closed
 	case p.failed != nil:
-		return p.failed // a repeated batch could wait for a sync that never comes
+		return p.failed // otherwise a duplicate batch could wait for a sync that never comes
 	case r.Acks != AcksAll && r.Acks != AcksLeader && r.Acks != AcksNone:
 		return kerr.InvalidRequiredAcks
 	}
@@ -168,35 +166,36 @@ func (p *Partition) mayAppend(r AppendRequest) error {
 	}
 	switch {
 	case !leader:
-		return p.elsewhere()
-	case r.Acks == AcksAll && !p.replicas.Enough():
+		return p.notLeaderError()
+	case r.Acks == AcksAll && !p.replicas.HasMinISR():
 		return kerr.NotEnoughReplicas
 	}
 	return nil
 }
 
-// doubtful tells whether another broker may lead by now. What producers have sent to that one is missing here: to call it a gap
-// would make them begin anew, and send again what is stored there.
-func (p *Partition) doubtful() bool {
-	return p.sure != nil && len(p.replicas.State().ISR) > 1 && !p.sure()
+// leaseExpired reports whether another broker may have become the leader. Batches sent to that broker are missing here.
+// Reporting that as a sequence gap would make producers reset their sequences and resend batches that are already stored.
+func (p *Partition) leaseExpired() bool {
+	return p.hasLease != nil && len(p.replicas.State().ISR) > 1 && !p.hasLease()
 }
 
-// Doubtful tells the same to a reader that finds nothing: there may be more at the other broker.
+// LeaseExpired reports whether another broker may have become the leader. A reader that finds no records must then
+// assume that the other broker may have more.
 func (p *Partition) Doubtful() bool {
-	if p.sure == nil || p.sure() {
+	if p.hasLease == nil || p.hasLease() {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.doubtful()
+	return p.leaseExpired()
 }
 
-// checkProducers asks the producer state about every batch; several arrive only from the broker.
+// checkProducers checks every batch against the producer state. Only internal appends have multiple batches.
 func (p *Partition) checkProducers(b record.Batch, r AppendRequest) (producer.Duplicate, bool, error) {
 	if !r.Internal {
 		return p.producers.Check(b, producer.Client)
 	}
-	if r.Decided {
+	if r.SkipProducerChecks {
 		return producer.Duplicate{}, false, nil
 	}
 	for rest := []byte(b); len(rest) > 0; {
@@ -205,31 +204,31 @@ func (p *Partition) checkProducers(b record.Batch, r AppendRequest) (producer.Du
 		if one, rest, err = record.Split(rest); err != nil {
 			return producer.Duplicate{}, false, kerr.InvalidRecord
 		}
-		if _, _, err = p.producers.Check(one, coordinated(r.Bumped)); err != nil {
+		if _, _, err = p.producers.Check(one, coordinatorOrigin(r.Bumped)); err != nil {
 			return producer.Duplicate{}, false, err
 		}
 	}
 	return producer.Duplicate{}, false, nil
 }
 
-// Check tells whether a batch or marker of a coordinator would be appended now, as far as its producer
-// is concerned; bumped as in AppendRequest. The error is one that Append would answer.
+// Check reports whether the producer state would accept a coordinator's batch or marker now, and returns the error that
+// Append would. bumped has the same meaning as in AppendRequest.
 func (p *Partition) Check(b record.Batch, bumped bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, _, err := p.producers.Check(b, coordinated(bumped))
+	_, _, err := p.producers.Check(b, coordinatorOrigin(bumped))
 	return err
 }
 
-func coordinated(bumped bool) producer.Origin {
+func coordinatorOrigin(bumped bool) producer.Origin {
 	if bumped {
 		return producer.Bumped
 	}
 	return producer.Coordinator
 }
 
-// arm sees to it that the timer fires no later than at the deadline. The caller holds the mutex.
-func (p *Partition) arm(deadline time.Time) {
+// armTimer makes the timer fire no later than the deadline. The caller holds the mutex.
+func (p *Partition) armTimer(deadline time.Time) {
 	if !p.timerAt.IsZero() && !deadline.Before(p.timerAt) {
 		return
 	}
@@ -242,13 +241,13 @@ func (p *Partition) arm(deadline time.Time) {
 	p.timer.Reset(in)
 }
 
-// expire answers the appends that have waited long enough.
+// expire fails the appends whose deadline has passed.
 func (p *Partition) expire() {
 	p.mu.Lock()
 	p.timerAt = time.Time{}
 	if next, any := p.queue.expire(p.env.Clock.Now()); any && p.closed == nil {
-		p.arm(next)
+		p.armTimer(next)
 	}
 	p.mu.Unlock()
-	p.settle()
+	p.runCallbacks()
 }

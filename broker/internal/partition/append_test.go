@@ -20,7 +20,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func TestAppendAnswersAtOnceUnlessItWaitsForDurability(t *testing.T) {
+func TestAppendCompletesImmediatelyUnlessItNeedsSync(t *testing.T) {
 	cases := map[string]struct {
 		durability commitlog.Durability
 		acks       int16
@@ -34,8 +34,8 @@ func TestAppendAnswersAtOnceUnlessItWaitsForDurability(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, func(o *partition.Options) { o.Config.Durability = c.durability })
-			var got answers
+			r := newFixture(t, func(o *partition.Options) { o.Config.Durability = c.durability })
+			var got outcomes
 			r.p.Append(batch(3), partition.AppendRequest{Acks: c.acks, Timeout: time.Hour, CurrentEpoch: -1, Token: 7}, &got)
 			if waiting := got.len() == 0; waiting != c.waits || r.p.Status().Waiting != got.missing(1) {
 				t.Fatalf("waits: %v, want %v", waiting, c.waits)
@@ -52,15 +52,15 @@ func TestAppendAnswersAtOnceUnlessItWaitsForDurability(t *testing.T) {
 	}
 }
 
-// TestOnlyWhoWaitsForASyncIsKeptInMemory appends while a sync is at work: what is answered at once must
-// survive that the process is killed.
-func TestOnlyWhoWaitsForASyncIsKeptInMemory(t *testing.T) {
+// TestOnlyAcksAllIsBufferedDuringSync appends while a sync is running. A batch that is acknowledged immediately must be
+// written to the file, so that it survives a process kill.
+func TestOnlyAcksAllIsBufferedDuringSync(t *testing.T) {
 	for acks, written := range map[int16]bool{partition.AcksAll: false, partition.AcksLeader: true, partition.AcksNone: true} {
 		fs := env.NewMemFS()
-		r := openRig(t, fs, nil)
-		r.p.Append(batch(1), partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1}, new(answers))
+		r := openFixture(t, fs, nil)
+		r.p.Append(batch(1), partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1}, new(outcomes))
 		size := r.log.Size()
-		var got answers
+		var got outcomes
 		fs.OnOp(func(op env.Op) error {
 			if op.Kind == env.OpSync && strings.HasSuffix(op.Name, ".log") && r.log.EndOffset() == 1 {
 				r.p.Append(batch(1), partition.AppendRequest{Acks: acks, Timeout: time.Hour, CurrentEpoch: -1}, &got)
@@ -69,7 +69,7 @@ func TestOnlyWhoWaitsForASyncIsKeptInMemory(t *testing.T) {
 		})
 		r.sync()
 		if grown := r.log.Size() > size; grown != written || got.len() == 1 != written {
-			t.Errorf("acks=%d: written %v, answered %v, want %v", acks, grown, got.len() == 1, written)
+			t.Errorf("acks=%d: written %v, completed %v, want %v", acks, grown, got.len() == 1, written)
 		}
 		r.sync()
 		if a := got.only(t); a.err != nil || a.r.BaseOffset != 1 || r.p.HighWatermark() != 2 || r.log.Size() == size {
@@ -79,9 +79,9 @@ func TestOnlyWhoWaitsForASyncIsKeptInMemory(t *testing.T) {
 	}
 }
 
-func TestAcksAllAreAnsweredInTheOrderOfAppends(t *testing.T) {
-	r := newRig(t, nil)
-	var got answers
+func TestAcksAllCompletesInAppendOrder(t *testing.T) {
+	r := newFixture(t, nil)
+	var got outcomes
 	for i := range 10 {
 		r.p.Append(batch(1), partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1, Token: i}, &got)
 	}
@@ -96,7 +96,7 @@ func TestAcksAllAreAnsweredInTheOrderOfAppends(t *testing.T) {
 	}
 }
 
-func TestRefusedBatchesAreNotAppended(t *testing.T) {
+func TestRejectedBatchesAreNotAppended(t *testing.T) {
 	now := time.Now()
 	stamped := func(ms ...int64) []byte {
 		b := record.NewBuilder(record.Options{})
@@ -114,7 +114,7 @@ func TestRefusedBatchesAreNotAppended(t *testing.T) {
 		b.Append(now.UnixMilli(), []byte{}, nil, nil)
 		return b.Build()
 	}
-	noKey := partition.RecordError{Index: 1, Message: "a compacted topic takes no record without a key"}
+	noKey := partition.RecordError{Index: 1, Message: "a compacted topic cannot accept a record without a key"}
 	badTime := func(i int32) partition.RecordError {
 		return partition.RecordError{Index: i, Message: "the timestamp is out of the topic's range"}
 	}
@@ -143,22 +143,22 @@ func TestRefusedBatchesAreNotAppended(t *testing.T) {
 		"a null key and a bad timestamp":      {options: compacted, bytes: stampedNull(now.UnixMilli(), early), want: kerr.InvalidRecord, records: []partition.RecordError{{Index: 0, Message: noKey.Message}, badTime(1)}},
 		"records that do not decode, deep":    {options: func(o *partition.Options) { o.Config.Deep = true }, bytes: edit(batch(2), true, func(b record.Batch) { b[64] = 8 }), want: kerr.InvalidRecord},
 		"a body that does not decompress":     {options: compacted, bytes: edit(packed(compress.Gzip), true, func(b record.Batch) { b[63] = 9 }), want: kerr.InvalidRecord},
-		"a bomb":                              {options: func(o *partition.Options) { o.Config.Deep, o.Config.MaxDecompressed = true, 10 }, bytes: packed(compress.Zstd), want: kerr.InvalidRecord},
+		"a decompression bomb":                {options: func(o *partition.Options) { o.Config.Deep, o.Config.MaxDecompressed = true, 10 }, bytes: packed(compress.Zstd), want: kerr.InvalidRecord},
 		"acks of 2":                           {bytes: batch(1), request: partition.AppendRequest{Acks: 2}, want: kerr.InvalidRequiredAcks},
 		"an older leader epoch":               {bytes: batch(1), request: partition.AppendRequest{CurrentEpoch: 2}, want: kerr.FencedLeaderEpoch},
 		"a newer leader epoch":                {bytes: batch(1), request: partition.AppendRequest{CurrentEpoch: 4}, want: kerr.UnknownLeaderEpoch},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, c.options)
-			r.p.Lead(alone(3))
+			r := newFixture(t, c.options)
+			r.p.Lead(singleReplica(3))
 			if c.request.CurrentEpoch == 0 {
 				c.request.CurrentEpoch = -1
 			}
 			if c.request.ProduceVersion == 0 {
 				c.request.ProduceVersion = 9
 			}
-			var got answers
+			var got outcomes
 			r.p.Append(slices.Clone(c.bytes), c.request, &got)
 			a := got.only(t)
 			if !errors.Is(a.err, c.want) || a.r.BaseOffset != -1 {
@@ -177,13 +177,13 @@ func TestRefusedBatchesAreNotAppended(t *testing.T) {
 	}
 }
 
-// TestTheFirstBadRecordsAreNamed: an answer that named each would be larger than the batch.
-func TestTheFirstBadRecordsAreNamed(t *testing.T) {
+// TestOnlyFirstInvalidRecordsAreReported matters because a response listing all of them would be larger than the batch.
+func TestOnlyFirstInvalidRecordsAreReported(t *testing.T) {
 	for name, o := range map[string]func(*partition.Options){
 		"without a key": func(o *partition.Options) { o.Config.Compact = true },
 		"too old":       func(o *partition.Options) { o.Config.BeforeMax = time.Hour },
 	} {
-		r := newRig(t, o)
+		r := newFixture(t, o)
 		b := record.NewBuilder(record.Options{})
 		for range 5000 {
 			b.Append(1, nil, nil, nil)
@@ -195,7 +195,7 @@ func TestTheFirstBadRecordsAreNamed(t *testing.T) {
 	}
 }
 
-func TestWhatTheRulesAllow(t *testing.T) {
+func TestValidBatchesAreAccepted(t *testing.T) {
 	now := time.Now().UnixMilli()
 	cases := map[string]struct {
 		options func(*partition.Options)
@@ -214,8 +214,8 @@ func TestWhatTheRulesAllow(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, c.options)
-			var got answers
+			r := newFixture(t, c.options)
+			var got outcomes
 			r.p.Append(c.bytes, partition.AppendRequest{Acks: 1, CurrentEpoch: -1, ProduceVersion: max(c.version, 7)}, &got)
 			if a := got.only(t); a.err != nil {
 				t.Fatal(a.err, a.r.Message)
@@ -231,8 +231,8 @@ func TestWhatTheRulesAllow(t *testing.T) {
 	}
 }
 
-func TestMaxTimestampIsCorrectedWhereRecordsAreWalked(t *testing.T) {
-	r := newRig(t, func(o *partition.Options) { o.Config.Deep = true })
+func TestDeepValidationCorrectsMaxTimestamp(t *testing.T) {
+	r := newFixture(t, func(o *partition.Options) { o.Config.Deep = true })
 	r.append(edit(stampedNull(5, 9, 7), true, func(b record.Batch) { b[42] = 200 }))
 	r.sync()
 	if got := r.read(0)[0]; got.MaxTimestamp() != 9 || got.Check() != nil {
@@ -242,7 +242,7 @@ func TestMaxTimestampIsCorrectedWhereRecordsAreWalked(t *testing.T) {
 
 func TestLogAppendTimeIsTheBrokersClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(o *partition.Options) { o.Config.LogAppendTime = true })
+		r := newFixture(t, func(o *partition.Options) { o.Config.LogAppendTime = true })
 		first := time.Now().UnixMilli()
 		b := idempotent(5, 0, 2)
 		if a := r.append(slices.Clone(b)); a.err != nil || a.r.LogAppendTime != first {
@@ -256,13 +256,13 @@ func TestLogAppendTimeIsTheBrokersClock(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if a := r.append(b); a.err != nil || a.r.LogAppendTime != first || a.r.BaseOffset != 0 {
-			t.Fatalf("a duplicate tells the original's time: %+v", a)
+			t.Fatalf("a duplicate must return the original's time: %+v", a)
 		}
 	})
 }
 
 func TestTopicsMayChooseTheCodec(t *testing.T) {
-	r := newRig(t, func(o *partition.Options) { o.Config.Recompress, o.Config.Codec = true, compress.LZ4 })
+	r := newFixture(t, func(o *partition.Options) { o.Config.Recompress, o.Config.Codec = true, compress.LZ4 })
 	r.append(packed(compress.Gzip))
 	r.append(batch(1))
 	r.append(packed(compress.LZ4))
@@ -278,16 +278,16 @@ func TestTopicsMayChooseTheCodec(t *testing.T) {
 	}
 }
 
-func TestDuplicatesAreAnsweredLikeTheOriginal(t *testing.T) {
-	r := newRig(t, nil)
+func TestDuplicatesCompleteLikeTheOriginal(t *testing.T) {
+	r := newFixture(t, nil)
 	r.append(batch(2))
-	var got answers
+	var got outcomes
 	all := partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1}
 	r.p.Append(idempotent(5, 0, 3), all, &got)
 	r.p.Append(idempotent(5, 3, 1), all, &got)
 	r.p.Append(idempotent(5, 0, 3), all, &got) // again, before anything is synced
 	if got.len() != 0 {
-		t.Fatal("a duplicate of an unsynced batch was answered")
+		t.Fatal("a duplicate of an unsynced batch was acknowledged")
 	}
 	r.sync()
 	r.p.Append(idempotent(5, 0, 3), all, &got) // again, now that it is durable
@@ -310,8 +310,8 @@ func TestDuplicatesAreAnsweredLikeTheOriginal(t *testing.T) {
 
 func TestAppendsTimeOutAndTheirDataStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, nil)
-		var got answers
+		r := newFixture(t, nil)
+		var got outcomes
 		for i, d := range []time.Duration{3 * time.Second, time.Second, 2 * time.Second} {
 			r.p.Append(batch(1), partition.AppendRequest{Acks: -1, Timeout: d, CurrentEpoch: -1, Token: i}, &got)
 		}
@@ -331,7 +331,7 @@ func TestAppendsTimeOutAndTheirDataStays(t *testing.T) {
 		if !slices.Equal(got.tokens(), []int{1, 2, 0}) || got.all()[2].err != nil || r.p.HighWatermark() != 3 {
 			t.Fatal(got.all())
 		}
-		r.p.Append(batch(1), partition.AppendRequest{Acks: -1, CurrentEpoch: -1, Token: 9}, &got) // no time at all
+		r.p.Append(batch(1), partition.AppendRequest{Acks: -1, CurrentEpoch: -1, Token: 9}, &got) // zero timeout
 		synctest.Wait()
 		if a := got.all()[3]; a.token != 9 || !errors.Is(a.err, kerr.RequestTimedOut) {
 			t.Fatal(a)
@@ -339,7 +339,7 @@ func TestAppendsTimeOutAndTheirDataStays(t *testing.T) {
 	})
 }
 
-func TestClosingAnswersEveryone(t *testing.T) {
+func TestCloseAndFollowFailPendingAppends(t *testing.T) {
 	gone := errors.New("gone")
 	cases := map[string]struct {
 		end  func(p *partition.Partition)
@@ -350,8 +350,8 @@ func TestClosingAnswersEveryone(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, nil)
-			var got answers
+			r := newFixture(t, nil)
+			var got outcomes
 			for range 3 {
 				r.p.Append(batch(1), partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1}, &got)
 			}
@@ -369,19 +369,19 @@ func TestClosingAnswersEveryone(t *testing.T) {
 			if !errors.Is(err, c.want) {
 				t.Fatal(err)
 			}
-			r.sync() // a sync that comes later disturbs nobody
+			r.sync() // a later sync has no effect
 			if r.p.HighWatermark() != 0 {
-				t.Fatal("moved without leading")
+				t.Fatal("the high watermark advanced on a non-leader")
 			}
 		})
 	}
 }
 
-func TestLeadershipOnlyGoesForward(t *testing.T) {
-	r := newRig(t, nil)
-	r.p.Lead(alone(5))
+func TestOlderLeaderEpochIsIgnored(t *testing.T) {
+	r := newFixture(t, nil)
+	r.p.Lead(singleReplica(5))
 	r.p.Follow(1, 4)
-	r.p.Lead(alone(3))
+	r.p.Lead(singleReplica(3))
 	if s := r.p.Status(); !s.Leader || s.Epoch != 5 {
 		t.Fatalf("%+v", s)
 	}
@@ -389,24 +389,24 @@ func TestLeadershipOnlyGoesForward(t *testing.T) {
 	if s := r.p.Status(); s.Leader || s.Epoch != 6 {
 		t.Fatalf("%+v", s)
 	}
-	r.p.Lead(alone(7))
+	r.p.Lead(singleReplica(7))
 	r.append(batch(1))
 	r.sync()
 	if b := r.read(0)[0]; b.LeaderEpoch() != 7 {
 		t.Fatal(b.LeaderEpoch())
 	}
 	r.p.Close(errors.New("gone"))
-	r.p.Lead(alone(9))
+	r.p.Lead(singleReplica(9))
 	r.p.Follow(1, 9)
 	if s := r.p.Status(); s.Leader || s.Epoch != 7 {
-		t.Fatalf("closed for good: %+v", s)
+		t.Fatalf("the role changed after Close: %+v", s)
 	}
 }
 
 func TestInternalAppends(t *testing.T) {
-	r := newRig(t, nil)
+	r := newFixture(t, nil)
 	in := partition.AppendRequest{Acks: 1, Internal: true, CurrentEpoch: -1}
-	var got answers
+	var got outcomes
 	r.p.Append(append(batch(2), packed(compress.Zstd)...), in, &got)
 	r.p.Append(record.NewEndTxn(5, 1, record.Control{Type: record.Commit, CoordinatorEpoch: 4}, 0), in, &got)
 	r.p.Append(record.NewEndTxn(5, 1, record.Control{Type: record.Commit, CoordinatorEpoch: 3}, 0), in, &got)
@@ -447,7 +447,7 @@ func packed(c compress.Codec) []byte {
 	return b.Build()
 }
 
-// stampedNull has a record without a key for each timestamp but the last, which has one.
+// stampedNull returns a batch with one record for each timestamp. Only the last record has a key.
 func stampedNull(ms ...int64) []byte {
 	b := record.NewBuilder(record.Options{})
 	for i, m := range ms {

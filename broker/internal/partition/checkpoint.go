@@ -8,23 +8,23 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// The producer state of a replica, and with it the last stable offset and the index of aborted transactions, follows from all
-// batches that were ever appended, deleted ones included. A follower that cannot get some of them takes the leader's state at
-// the offset where it continues.
+// A replica's producer state, and with it the last stable offset and the aborted transaction index, is derived from all
+// batches ever appended, including deleted ones. A follower that cannot fetch some of them instead loads the leader's
+// state as of the offset where it resumes.
 //
-// To start from an empty state there is not enough. The follower would not know a transaction that is still open, and as a
-// leader it would store a retry of a deleted batch a second time.
+// Starting from an empty state would not be enough. The follower would miss transactions that are still open, and as
+// leader it would append a retry of a deleted batch a second time.
 
 // Checkpoint is what a follower needs to continue at an offset without the records before it.
 type Checkpoint struct {
-	Offset    int64  `json:"offset"`    // where a batch begins, or the log ends
-	Producers []byte `json:"producers"` // a snapshot of their state at Offset; nil for none
+	Offset    int64  `json:"offset"`    // a batch boundary or the log end
+	Producers []byte `json:"producers"` // a producer state snapshot at Offset; nil for none
 	Deleted   int64  `json:"deleted"`   // records from here to the leader's log start were lost, not deleted
 }
 
-// Checkpoint returns the checkpoint for a follower whose log ends at an offset: at that offset, or at the log start if that is later.
+// Checkpoint returns the checkpoint for a follower whose log ends at end. It is taken at end or the log start, if later.
 func (p *Partition) Checkpoint(epoch int32, end int64) (Checkpoint, error) {
-	if err := p.fence(epoch); err != nil {
+	if err := p.checkLeader(epoch); err != nil {
 		return Checkpoint{}, err
 	}
 	state := producer.New()
@@ -33,39 +33,39 @@ func (p *Partition) Checkpoint(epoch int32, end int64) (Checkpoint, error) {
 		return Checkpoint{}, fmt.Errorf("read the producer state for a follower: %w", err)
 	}
 	if offset < p.log.PurgedOffset() {
-		// Compaction may have removed the marker of a transaction that was open there, and the follower would wait for it for
-		// ever. It has no need of one that has ended: if batches of it are left, the first of them begins it again.
+		// Compaction may have removed the marker of a transaction that was open at this offset, and the follower would wait
+		// for it forever. Transactions that have ended can be dropped: if any of their batches remain, the first reopens them.
 		open := map[int64]int64{}
 		for _, i := range p.Producers() {
 			open[i.ID] = i.TxnFirst
 		}
 		state.ForgetTransactions(func(id, first int64) bool { now, known := open[id]; return !known || now != first })
 	}
-	return Checkpoint{Offset: offset, Producers: state.Snapshot(), Deleted: p.log.DeletedOffset()}, p.fence(epoch)
+	return Checkpoint{Offset: offset, Producers: state.Snapshot(), Deleted: p.log.DeletedOffset()}, p.checkLeader(epoch)
 }
 
-// NeedsCheckpoint reports whether a follower has to call BeginAt before it can copy batches from the leader of an epoch, whose
-// log begins at start.
+// NeedsCheckpoint reports whether a follower must call ResetToCheckpoint before it can append batches from the leader of
+// an epoch. start is the leader's log start offset.
 func (p *Partition) NeedsCheckpoint(epoch int32, batches []byte, start int64) bool {
-	if now, leads := p.leadership(); leads || now != epoch {
+	if current, leads := p.leadership(); leads || current != epoch {
 		return false
 	}
 	if _, gap := p.log.Gap(); gap {
-		return false // Copy truncates it first
+		return false // AppendFromLeader truncates it first
 	}
-	if p.stateless.Load() || p.skips(batches, start) || p.unmarked.Load() && start >= p.log.EndOffset() && start > 0 {
+	if p.stateLost.Load() || p.leavesGap(batches, start) || p.markersPurged.Load() && start >= p.log.EndOffset() && start > 0 {
 		return true
 	}
 	if start != p.log.EndOffset() || start <= p.hw.Load() {
 		return false
 	}
-	// The leader has forgotten the epochs before its start, so it cannot tell whether the last records here ever were its own.
+	// The leader has dropped the epochs before its log start, so it cannot check whether the last records here diverged.
 	tail, _ := p.Tail()
 	return tail.Epoch != epoch
 }
 
-// skips reports whether the leader has no batch that continues this log.
-func (p *Partition) skips(batches []byte, start int64) bool {
+// leavesGap reports whether the leader's records start beyond the end of this log.
+func (p *Partition) leavesGap(batches []byte, start int64) bool {
 	end := p.log.EndOffset()
 	if start <= end {
 		return false
@@ -74,12 +74,12 @@ func (p *Partition) skips(batches []byte, start int64) bool {
 	return err != nil || b.BaseOffset() > end
 }
 
-// emptied reports whether the log has no batches although there have been some.
+// emptied reports whether the log once had batches but has none now.
 func (p *Partition) emptied() bool { return p.log.EndOffset() > 0 && p.log.Size() == 0 }
 
-// BeginAt drops the whole log of a follower, and continues at a checkpoint of the leader of an epoch. Records that the
-// leader has lost are saved aside.
-func (p *Partition) BeginAt(epoch int32, c Checkpoint) error {
+// ResetToCheckpoint discards a follower's whole log and resumes at a checkpoint from the leader of an epoch. Records that
+// the leader has lost are saved to -stray files.
+func (p *Partition) ResetToCheckpoint(epoch int32, c Checkpoint) error {
 	end, lost := max(0, c.Offset-1), c.Deleted < min(c.Offset, p.log.EndOffset()) && !p.emptied()
 	if lost {
 		end = c.Deleted
@@ -87,8 +87,8 @@ func (p *Partition) BeginAt(epoch int32, c Checkpoint) error {
 	if end < p.log.EndOffset() {
 		p.log.CheckHeaders(end)
 	}
-	err := p.cut(epoch, func(log commitlog.Resting) error {
-		if err := p.truncate(log, end, lost); err != nil { // a log only begins again beyond its end
+	err := p.runTruncation(epoch, func(log commitlog.Resting) error {
+		if err := p.truncateLog(log, end, lost); err != nil { // a log can only restart beyond its end
 			return err
 		}
 		if err := log.BeginAt(c.Offset, c.Producers); err != nil {
@@ -98,8 +98,8 @@ func (p *Partition) BeginAt(epoch int32, c Checkpoint) error {
 		return nil
 	})
 	if err == nil {
-		p.stateless.Store(false)
-		p.unmarked.Store(false)
+		p.stateLost.Store(false)
+		p.markersPurged.Store(false)
 	}
 	return err
 }

@@ -17,42 +17,42 @@ import (
 )
 
 // pair returns broker 0, which leads in epoch 5 and is alone in the ISR, and broker 1, which follows it.
-func pair(t *testing.T) (leader, follower *rig) {
+func pair(t *testing.T) (leader, follower *fixture) {
 	t.Helper()
-	leader, follower = newRig(t, nil), newRig(t, func(o *partition.Options) { o.NodeID = 1 })
-	leader.p.Lead(ledAlone(0, 5))
+	leader, follower = newFixture(t, nil), newFixture(t, func(o *partition.Options) { o.NodeID = 1 })
+	leader.p.Lead(leaderOnlyISR(0, 5))
 	follower.p.Follow(0, 5)
 	return leader, follower
 }
 
-// ledAlone is a partition of brokers 0 and 1 whose ISR has only the leader.
-func ledAlone(leader, epoch int32) metadata.Partition {
+// leaderOnlyISR returns a partition on brokers 0 and 1 whose ISR has only the leader.
+func leaderOnlyISR(leader, epoch int32) metadata.Partition {
 	return metadata.Partition{Leader: leader, LeaderEpoch: epoch, PartitionEpoch: epoch, Replicas: []int32{0, 1}, ISR: []int32{leader}}
 }
 
-// crash cuts the power, and returns the partition of broker 1 after the next start, as its only replica.
-func (r *rig) crash() *rig {
+// crash simulates a power loss and restarts the partition on broker 1 as its only replica.
+func (r *fixture) crash() *fixture {
 	r.t.Helper()
 	disk, _ := r.fs.(*env.MemFS).Crash(env.KeepNothing, 1)
-	next := &rig{t: r.t, fs: disk, change: r.change}
+	next := &fixture{t: r.t, fs: disk, change: r.change}
 	next.lead = metadata.Partition{Leader: 1, LeaderEpoch: 9, Replicas: []int32{1}, ISR: []int32{1}}
 	next.open("/data")
 	next.sync()
 	return next
 }
 
-func (r *rig) purge(offset int64) {
+func (r *fixture) purge(offset int64) {
 	r.t.Helper()
 	r.sync()
-	r.p.Review(func(int32) int64 { return 0 }) // the follower is away
+	r.p.ProposeISR(func(int32) int64 { return 0 }) // the follower is fenced
 	if _, err := r.p.DeleteRecords(offset); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func wantSameState(t *testing.T, leader, follower *rig) {
+func wantSameState(t *testing.T, leader, follower *fixture) {
 	t.Helper()
-	state := func(r *rig) []any {
+	state := func(r *fixture) []any {
 		s := r.p.Status()
 		return []any{s.End, s.LastStable, r.p.Producers(), r.log.AbortedIn(leader.log.StartOffset(), s.End)}
 	}
@@ -61,28 +61,28 @@ func wantSameState(t *testing.T, leader, follower *rig) {
 	}
 }
 
-func TestAFollowerHasItsLeadersStateWhateverItMissed(t *testing.T) {
+func TestFollowerStateMatchesLeaderAfterMissedRecords(t *testing.T) {
 	t.Parallel()
 	idempotent := func(n int) []byte { return produced(record.Options{Producer: &record.Producer{ID: 9}}, n) }
-	for name, missed := range map[string]func(a *rig){
-		"the commit":          func(a *rig) { a.end(marker(0, record.Commit)); a.purge(2); a.append(batch(1)) },
-		"everything":          func(a *rig) { a.end(marker(0, record.Abort)); a.purge(2) },
-		"part of an open one": func(a *rig) { a.append(inTxn(5, 0, 1)); a.purge(2); a.append(batch(1)) },
-		"the begin of an open one": func(a *rig) {
+	for name, missed := range map[string]func(a *fixture){
+		"the commit":                  func(a *fixture) { a.end(marker(0, record.Commit)); a.purge(2); a.append(batch(1)) },
+		"everything":                  func(a *fixture) { a.end(marker(0, record.Abort)); a.purge(2) },
+		"part of an open transaction": func(a *fixture) { a.append(inTxn(5, 0, 1)); a.purge(2); a.append(batch(1)) },
+		"the start of an open transaction": func(a *fixture) {
 			a.append(inTxn(6, 0, 0))
 			a.end(marker(0, record.Commit))
 			a.purge(3)
 			a.append(batch(1))
 		},
-		"part of one that aborts": func(a *rig) {
+		"part of an aborted transaction": func(a *fixture) {
 			a.append(batch(1))
 			a.purge(2)
 			a.append(inTxn(5, 0, 1))
 			a.end(marker(0, record.Abort))
 		},
-		"all batches of a producer": func(a *rig) { a.append(idempotent(2)); a.purge(3) },
-		"the first half of a batch": func(a *rig) { a.end(marker(0, record.Commit)); a.append(idempotent(4)); a.purge(4) },
-		"the commit in old segments": func(a *rig) {
+		"all batches of a producer": func(a *fixture) { a.append(idempotent(2)); a.purge(3) },
+		"the first half of a batch": func(a *fixture) { a.end(marker(0, record.Commit)); a.append(idempotent(4)); a.purge(4) },
+		"the commit in old segments": func(a *fixture) {
 			a.end(marker(0, record.Commit))
 			for range 100 {
 				a.append(batch(10))
@@ -106,13 +106,14 @@ func TestAFollowerHasItsLeadersStateWhateverItMissed(t *testing.T) {
 	}
 }
 
-// TestStateOfDivergentRecordsGoesAlthoughTheyAreDeleted: the leader cannot tell where the logs part before its start.
-func TestStateOfDivergentRecordsGoesAlthoughTheyAreDeleted(t *testing.T) {
+// TestStateOfDeletedDivergentRecordsIsDropped covers logs that diverge before the leader's log start, where the leader
+// cannot detect it.
+func TestStateOfDeletedDivergentRecordsIsDropped(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	b.p.Lead(metadata.Partition{Leader: 1, LeaderEpoch: 6, Replicas: []int32{0, 1}, ISR: []int32{0, 1}})
 	b.append(inTxn(5, 0, 0))
-	a.p.Lead(ledAlone(0, 7))
+	a.p.Lead(leaderOnlyISR(0, 7))
 	b.p.Follow(0, 7)
 	a.append(batch(1))
 	a.append(batch(1))
@@ -121,23 +122,23 @@ func TestStateOfDivergentRecordsGoesAlthoughTheyAreDeleted(t *testing.T) {
 	wantSameState(t, a, b)
 }
 
-// TestAnEmptiedLogTakesItsLeadersState although it ends where the log of the leader begins.
-func TestAnEmptiedLogTakesItsLeadersState(t *testing.T) {
+// TestEmptiedLogLoadsLeaderState covers an empty log that ends exactly at the leader's log start.
+func TestEmptiedLogLoadsLeaderState(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	a.append(inTxn(5, 0, 0))
 	a.append(batch(1))
 	a.append(batch(1))
 	a.purge(1)
-	if err := errors.Join(b.p.BeginAt(5, partition.Checkpoint{Offset: 2}), b.p.Cut(5, isr.Tail{Epoch: -1, End: 1})); err != nil {
+	if err := errors.Join(b.p.ResetToCheckpoint(5, partition.Checkpoint{Offset: 2}), b.p.Truncate(5, isr.Tail{Epoch: -1, End: 1})); err != nil {
 		t.Fatal(err)
 	}
 	follow(t, a, b, 1, 5)
 	wantSameState(t, a, b)
 }
 
-// TestStateDoesNotOutliveAHoleUnderAnOldLeader, which sends no checkpoint.
-func TestStateDoesNotOutliveAHoleUnderAnOldLeader(t *testing.T) {
+// TestGapResetsStateUnderOldLeaderVersion covers a leader that sends no checkpoint.
+func TestGapResetsStateUnderOldLeaderVersion(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	a.append(inTxn(5, 0, 0))
@@ -146,7 +147,7 @@ func TestStateDoesNotOutliveAHoleUnderAnOldLeader(t *testing.T) {
 	b.reopen()
 	b.p.Follow(0, 5)
 	for range 2 {
-		if err := b.p.Copy(5, stamped(batch(1), 2, 5), 3, 2); err != nil {
+		if err := b.p.AppendFromLeader(5, stamped(batch(1), 2, 5), 3, 2); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -155,7 +156,7 @@ func TestStateDoesNotOutliveAHoleUnderAnOldLeader(t *testing.T) {
 	}
 }
 
-func TestCheckpointsThatFail(t *testing.T) {
+func TestCheckpointErrors(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	if _, err := a.p.Checkpoint(4, 0); !errors.Is(err, kerr.FencedLeaderEpoch) {
@@ -164,8 +165,8 @@ func TestCheckpointsThatFail(t *testing.T) {
 	if _, err := a.p.Checkpoint(5, 1); !errors.Is(err, commitlog.ErrOffsetOutOfRange) {
 		t.Error("beyond the end:", err)
 	}
-	if err := a.p.BeginAt(5, partition.Checkpoint{Offset: 9}); !errors.Is(err, kerr.NotLeaderForPartition) {
-		t.Error("a leader begins again:", err)
+	if err := a.p.ResetToCheckpoint(5, partition.Checkpoint{Offset: 9}); !errors.Is(err, kerr.NotLeaderForPartition) {
+		t.Error("reset on a leader:", err)
 	}
 	b.fs.(*env.MemFS).OnOp(func(op env.Op) error {
 		if op.Kind == env.OpWrite {
@@ -173,7 +174,7 @@ func TestCheckpointsThatFail(t *testing.T) {
 		}
 		return nil
 	})
-	err := b.p.BeginAt(5, partition.Checkpoint{Offset: 9, Producers: []byte{1}})
+	err := b.p.ResetToCheckpoint(5, partition.Checkpoint{Offset: 9, Producers: []byte{1}})
 	if !errors.Is(err, commitlog.ErrNoSpace) || b.p.EndOffset() != 0 {
 		t.Errorf("on a full disk: %v, and the log ends at %d", err, b.p.EndOffset())
 	}

@@ -17,117 +17,117 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// promises is what a partition has told the world: batches it acknowledged with acks=all, and
-// batches that it let a consumer read. No power cut may take either away.
-type promises struct {
-	acked, read []promise
+// guarantees are the records that must survive a power loss: those acknowledged with acks=all, and those that a consumer
+// has read.
+type guarantees struct {
+	acked, read []guarantee
 }
 
-type promise struct {
+type guarantee struct {
 	offset   int64
 	value    string
 	producer record.Producer
 }
 
-// cutImage is the disk after a power cut, and what had been promised when the power failed.
-type cutImage struct {
-	fs   *env.MemFS
-	lost env.Lost
-	made promises
+// crashImage is the disk after a power loss, with the guarantees given up to that point.
+type crashImage struct {
+	fs         *env.MemFS
+	lost       env.Lost
+	guaranteed guarantees
 }
 
-// workload drives one partition on a disk that forgets, and cuts the power at some operations.
+// workload drives one partition on a disk that loses unsynced data, and simulates power loss at random operations.
 type workload struct {
-	t      testing.TB
-	rng    *rand.Rand
-	rig    *rig
-	fs     *env.MemFS
-	made   promises
-	images []cutImage
-	next   map[int64]int32 // next sequence by producer
-	serial int
-	broken []error
-	mu     sync.Mutex // syncs of several files run side by side
+	t          testing.TB
+	rng        *rand.Rand
+	fixture    *fixture
+	fs         *env.MemFS
+	guaranteed guarantees
+	images     []crashImage
+	next       map[int64]int32 // next sequence by producer
+	serial     int
+	broken     []error
+	mu         sync.Mutex // several files are synced concurrently
 }
 
-// pending notes a batch once it is acknowledged.
+// pending records a batch once it is acknowledged.
 type pending struct {
 	w *workload
-	p promise
+	p guarantee
 }
 
 func (d pending) Appended(_ int, r partition.AppendResult, err error) {
 	if err == nil {
 		d.p.offset = r.BaseOffset
-		d.w.made.acked = append(d.w.made.acked, d.p)
+		d.w.guaranteed.acked = append(d.w.guaranteed.acked, d.p)
 	}
 }
 
-type silent struct{}
+type ignoreResult struct{}
 
-func (silent) Appended(int, partition.AppendResult, error) {}
+func (ignoreResult) Appended(int, partition.AppendResult, error) {}
 
 func (w *workload) append() {
 	w.serial++
 	id := int64(w.rng.IntN(3))
-	p := promise{value: fmt.Sprintf("value-%d-%s", w.serial, strings.Repeat("x", w.rng.IntN(300))), producer: record.Producer{ID: id, Sequence: w.next[id]}}
+	p := guarantee{value: fmt.Sprintf("value-%d-%s", w.serial, strings.Repeat("x", w.rng.IntN(300))), producer: record.Producer{ID: id, Sequence: w.next[id]}}
 	w.next[id]++
 	all := partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1}
 	if w.rng.IntN(4) == 0 {
 		all.Acks = 1
-		w.rig.p.Append(p.batch(), all, silent{})
+		w.fixture.p.Append(p.batch(), all, ignoreResult{})
 		return
 	}
-	w.rig.p.Append(p.batch(), all, pending{w, p})
+	w.fixture.p.Append(p.batch(), all, pending{w, p})
 	if w.rng.IntN(5) == 0 {
-		w.rig.p.Append(p.batch(), all, pending{w, p}) // the client repeats it
+		w.fixture.p.Append(p.batch(), all, pending{w, p}) // the client retries it
 	}
 }
 
-func (p promise) batch() []byte {
+func (p guarantee) batch() []byte {
 	b := record.NewBuilder(record.Options{Producer: &p.producer})
 	b.Append(1, []byte("k"), []byte(p.value), nil)
 	return b.Build()
 }
 
-// read reads on from what was read before, as a consumer does.
+// read continues from the last offset read, as a consumer does.
 func (w *workload) read() {
 	from := int64(0)
-	if n := len(w.made.read); n > 0 {
-		from = w.made.read[n-1].offset + 1
+	if n := len(w.guaranteed.read); n > 0 {
+		from = w.guaranteed.read[n-1].offset + 1
 	}
-	for _, b := range w.rig.read(from) {
+	for _, b := range w.fixture.read(from) {
 		for r, err := range b.Records(1 << 20) {
 			if err != nil {
 				w.t.Fatal(err)
 			}
-			w.made.read = append(w.made.read, promise{offset: r.Offset, value: string(r.Value)})
+			w.guaranteed.read = append(w.guaranteed.read, guarantee{offset: r.Offset, value: string(r.Value)})
 		}
 	}
-	if s := w.rig.p.Status(); s.HighWatermark > w.rig.log.SyncedOffset() {
+	if s := w.fixture.p.Status(); s.HighWatermark > w.fixture.log.SyncedOffset() {
 		w.broken = append(w.broken, fmt.Errorf("watermark-above-synced: offset %d", s.HighWatermark-1))
 	}
 }
 
-func (w *workload) cut() {
+func (w *workload) crash() {
 	policy := env.Policies()[w.rng.IntN(len(env.Policies()))]
 	fs, lost := w.fs.Crash(policy, w.rng.Uint64())
-	made := promises{slices.Clone(w.made.acked), slices.Clone(w.made.read)}
-	w.images = append(w.images, cutImage{fs, lost, made})
+	guaranteed := guarantees{slices.Clone(w.guaranteed.acked), slices.Clone(w.guaranteed.read)}
+	w.images = append(w.images, crashImage{fs, lost, guaranteed})
 }
 
-// runCrashes runs one seeded workload and returns every broken invariant of every cut, and the
-// fingerprints of the crash states that lost something.
+// runCrashes runs one seeded workload. It returns the invariant violations of all crashes, and the fingerprints of the
+// crash states that lost data.
 func runCrashes(t testing.TB, seed uint64, faults partition.Faults) (broken []error, lossy []uint64) {
 	t.Helper()
 	w := &workload{t: t, rng: rand.New(rand.NewPCG(seed, 1)), fs: env.NewMemFS(), next: map[int64]int32{}}
-	w.rig = openRig(t, w.fs, func(o *partition.Options) { o.Faults = faults })
+	w.fixture = openFixture(t, w.fs, func(o *partition.Options) { o.Faults = faults })
 	ops := 0
 	w.fs.OnOp(func(op env.Op) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if ops++; op.Kind.Changes() && w.rng.IntN(40) == 0 {
-			w.cut()
+			w.crash()
 		}
 		return nil
 	})
@@ -136,16 +136,16 @@ func runCrashes(t testing.TB, seed uint64, faults partition.Faults) (broken []er
 		case 0, 1, 2:
 			w.append()
 		case 3:
-			w.rig.sync()
+			w.fixture.sync()
 		default:
 			w.read()
 		}
 		if w.rng.IntN(15) == 0 {
-			w.cut()
+			w.crash()
 		}
 	}
 	w.fs.OnOp(nil)
-	w.rig.close()
+	w.fixture.close()
 	broken = w.broken
 	for _, image := range w.images {
 		if image.lost.Bytes > 0 {
@@ -156,10 +156,10 @@ func runCrashes(t testing.TB, seed uint64, faults partition.Faults) (broken []er
 	return broken, lossy
 }
 
-// verify restarts the partition on what the power cut left and looks for every promise.
-func (c cutImage) verify(t testing.TB) (broken []error) {
+// verify restarts the partition on the crash image and checks every guarantee.
+func (c crashImage) verify(t testing.TB) (broken []error) {
 	t.Helper()
-	r := openRig(t, c.fs, nil)
+	r := openFixture(t, c.fs, nil)
 	defer r.close()
 	kept, tail := map[int64]string{}, map[int64]int64{} // values by offset, last offsets by producer
 	for from := int64(0); ; {
@@ -181,8 +181,8 @@ func (c cutImage) verify(t testing.TB) (broken []error) {
 	if len(kept) != int(r.log.EndOffset()) {
 		broken = append(broken, fmt.Errorf("recovered-not-served: %d of %d offsets readable", len(kept), r.log.EndOffset()))
 	}
-	last := map[int64]promise{}
-	for _, p := range c.made.acked {
+	last := map[int64]guarantee{}
+	for _, p := range c.guaranteed.acked {
 		if kept[p.offset] != p.value {
 			broken = append(broken, fmt.Errorf("acked-lost: offset %d", p.offset))
 		}
@@ -190,7 +190,7 @@ func (c cutImage) verify(t testing.TB) (broken []error) {
 			last[p.producer.ID] = p
 		}
 	}
-	for _, p := range c.made.read {
+	for _, p := range c.guaranteed.read {
 		if kept[p.offset] != p.value {
 			broken = append(broken, fmt.Errorf("read-then-lost: offset %d", p.offset))
 		}
@@ -199,7 +199,7 @@ func (c cutImage) verify(t testing.TB) (broken []error) {
 		return broken
 	}
 	for id, p := range last {
-		// A snapshot keeps a producer's last batch only: an older one may be refused, but not taken again.
+		// A snapshot keeps a producer's last batch only: an older one may be rejected, but not appended again.
 		a := r.append(p.batch())
 		if again := a.err == nil && a.r.BaseOffset == p.offset; !again && (a.err == nil || tail[id] == p.offset) {
 			broken = append(broken, fmt.Errorf("duplicate-appended: offset %d, repeated at %d: %w", p.offset, a.r.BaseOffset, a.err))
@@ -208,12 +208,12 @@ func (c cutImage) verify(t testing.TB) (broken []error) {
 	return broken
 }
 
-// plant reads which bug the run is to have.
+// plant returns the injected bug that WEIR_PLANT selects.
 func plant(t testing.TB) partition.Faults {
 	t.Helper()
 	switch name := os.Getenv("WEIR_PLANT"); name {
 	case "ackearly":
-		return partition.Faults{AnswerBeforeSync: true}
+		return partition.Faults{AckBeforeSync: true}
 	case "hwearly":
 		return partition.Faults{WatermarkBeforeSync: true}
 	case "markearly":
@@ -221,30 +221,30 @@ func plant(t testing.TB) partition.Faults {
 	case "lsoearly":
 		return partition.Faults{StableAtWatermark: true}
 	default:
-		return partition.Faults{} // bugs of other rooms
+		return partition.Faults{} // bugs in other packages
 	}
 }
 
-func TestNoPowerCutTakesBackWhatWasPromised(t *testing.T) {
+func TestAckedAndReadRecordsSurvivePowerLoss(t *testing.T) {
 	faults := plant(t)
 	seeds := testkit.Size[uint64](8, 60, 300)
-	cuts := map[uint64]bool{}
+	states := map[uint64]bool{}
 	for seed := range seeds {
 		broken, lossy := runCrashes(t, seed, faults)
 		if len(broken) > 0 {
 			t.Fatalf("seed %d: %v", seed, firstOfEach(broken))
 		}
 		for _, l := range lossy {
-			cuts[l] = true
+			states[l] = true
 		}
 	}
-	t.Logf("%d distinct crash states lost unsynced bytes", len(cuts))
-	if len(cuts) < 3*int(seeds) {
+	t.Logf("%d distinct crash states lost unsynced bytes", len(states))
+	if len(states) < 3*int(seeds) {
 		t.Fatal("the workload hardly ever loses anything: it tests nothing")
 	}
 }
 
-// firstOfEach keeps the first breach of every invariant.
+// firstOfEach keeps the first violation of each invariant.
 func firstOfEach(broken []error) error {
 	seen := map[string]bool{}
 	var out []error
@@ -260,7 +260,7 @@ func firstOfEach(broken []error) error {
 
 func TestPlantedBugsAreFound(t *testing.T) {
 	cases := map[string]partition.Faults{
-		"acked-lost: offset ":     {AnswerBeforeSync: true},
+		"acked-lost: offset ":     {AckBeforeSync: true},
 		"read-then-lost: offset ": {WatermarkBeforeSync: true},
 	}
 	for want, faults := range cases {

@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// AwaitEpoch returns once this broker knows a leader epoch, or a later one: a client may have heard of it first, and would
-// come again only after a second. It gives up after a while, and when ctx ends.
-func (p *Partition) AwaitEpoch(ctx context.Context, epoch int32, within time.Duration) {
-	known := make(news, 1)
-	w := Watch{Watcher: known}
+// AwaitEpoch waits until this broker knows the given leader epoch or a later one. A client may learn of an epoch first,
+// and would back off for a second if it got an error. AwaitEpoch gives up after the timeout or when ctx is done.
+func (p *Partition) AwaitEpoch(ctx context.Context, epoch int32, timeout time.Duration) {
+	changed := make(changeSignal, 1)
+	w := Watch{Watcher: changed}
 	p.Watch(&w)
 	defer w.Cancel()
-	late := make(chan struct{})
-	timer := p.env.Clock.AfterFunc(within, func() { close(late) })
+	timedOut := make(chan struct{})
+	timer := p.env.Clock.AfterFunc(timeout, func() { close(timedOut) })
 	defer timer.Stop()
 	for p.Expects(epoch) {
 		select {
-		case <-known:
-		case <-late:
+		case <-changed:
+		case <-timedOut:
 			return
 		case <-ctx.Done():
 			return
@@ -26,17 +26,17 @@ func (p *Partition) AwaitEpoch(ctx context.Context, epoch int32, within time.Dur
 	}
 }
 
-// Expects tells whether a leader epoch is later than the one that this broker knows.
+// IsFutureEpoch reports whether a leader epoch is later than the one that this broker knows.
 func (p *Partition) Expects(epoch int32) bool {
-	now, _ := p.leadership()
-	return epoch > now
+	current, _ := p.leadership()
+	return epoch > current
 }
 
-// news has room for one.
-type news chan struct{}
+// changeSignal is a Watcher that signals a channel of capacity 1.
+type changeSignal chan struct{}
 
-// Advanced tells that something has changed.
-func (n news) Advanced(*Partition) {
+// Advanced signals the channel without blocking.
+func (n changeSignal) Advanced(*Partition) {
 	select {
 	case n <- struct{}{}:
 	default:

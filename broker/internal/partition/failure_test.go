@@ -13,14 +13,14 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-var errDisk = errors.New("disk says no")
+var errDisk = errors.New("injected disk error")
 
-func TestAFailedSyncIsToldToEveryoneWhoWaits(t *testing.T) {
+func TestFailedSyncFailsAllPendingAppends(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, nil)
+	r := openFixture(t, fs, nil)
 	r.append(idempotent(5, 0, 1))
 	r.sync()
-	var got answers
+	var got outcomes
 	all := partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1}
 	r.p.Append(idempotent(5, 1, 1), all, &got)
 	r.p.Append(batch(1), all, &got)
@@ -28,7 +28,7 @@ func TestAFailedSyncIsToldToEveryoneWhoWaits(t *testing.T) {
 	if err := r.log.Sync(); !errors.Is(err, commitlog.ErrOffline) {
 		t.Fatal(err)
 	}
-	r.p.Append(idempotent(5, 1, 1), all, &got) // the batch that will never be durable, again
+	r.p.Append(idempotent(5, 1, 1), all, &got) // retry the batch that will never be durable
 	r.p.Append(batch(1), all, &got)
 	if got.len() != 4 {
 		t.Fatal(got.len())
@@ -43,9 +43,9 @@ func TestAFailedSyncIsToldToEveryoneWhoWaits(t *testing.T) {
 	}
 }
 
-func TestAFailedWriteIsNotADefiniteRefusal(t *testing.T) {
+func TestFailedWriteIsNotAProtocolError(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, nil)
+	r := openFixture(t, fs, nil)
 	fs.OnOp(env.FailNth(env.OpWrite, 1, errDisk))
 	a := r.append(batch(1))
 	var protocol *kerr.Error
@@ -54,25 +54,25 @@ func TestAFailedWriteIsNotADefiniteRefusal(t *testing.T) {
 	}
 }
 
-func TestAFullDiskRefusesAndRecovers(t *testing.T) {
+func TestFullDiskRejectsAppendsAndRecovers(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, nil)
+	r := openFixture(t, fs, nil)
 	r.append(idempotent(5, 0, 1))
 	r.sync()
 	fs.SetCapacity(1)
 	next := int32(1)
 	a := r.append(idempotent(5, next, 1))
 	for ; a.err == nil; a = r.append(idempotent(5, next, 1)) {
-		next++ // into what the segment has reserved
+		next++ // fills the segment's preallocated space
 	}
 	if !errors.Is(a.err, commitlog.ErrNoSpace) {
 		t.Fatal(a.err)
 	}
 	if a := r.append(idempotent(5, next-1, 1)); a.err != nil || a.r.BaseOffset != int64(next-1) {
-		t.Fatalf("a batch that is there, again: %+v", a)
+		t.Fatalf("a duplicate of a stored batch: %+v", a)
 	}
 	if n := len(r.read(0)); n != 1 {
-		t.Fatal("reads go on", n)
+		t.Fatal("reads must still work", n)
 	}
 	fs.SetCapacity(0)
 	if err := r.dir.MakeRoom(); err != nil {
@@ -83,8 +83,8 @@ func TestAFullDiskRefusesAndRecovers(t *testing.T) {
 	}
 }
 
-func TestABatchLargerThanASegmentIsRefused(t *testing.T) {
-	r := newRig(t, nil)
+func TestBatchLargerThanSegmentIsRejected(t *testing.T) {
+	r := newFixture(t, nil)
 	b := record.NewBuilder(record.Options{})
 	b.Append(0, []byte("k"), make([]byte, 16<<10), nil)
 	if a := r.append(b.Build()); !errors.Is(a.err, commitlog.ErrTooLarge) || r.log.EndOffset() != 0 {
@@ -92,9 +92,9 @@ func TestABatchLargerThanASegmentIsRefused(t *testing.T) {
 	}
 }
 
-func TestReadErrorsOfTheDiskReachTheReader(t *testing.T) {
+func TestDiskReadErrorsReachTheReader(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, nil)
+	r := openFixture(t, fs, nil)
 	r.append(stampedNull(5))
 	r.sync()
 	fs.OnOp(func(op env.Op) error {
@@ -116,12 +116,12 @@ func TestReadErrorsOfTheDiskReachTheReader(t *testing.T) {
 	}
 }
 
-func TestRecoveredTailIsServedAtOnce(t *testing.T) {
+func TestRecoveredTailIsServedImmediately(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, nil)
+	r := openFixture(t, fs, nil)
 	r.append(batch(2))
 	after, _ := fs.Crash(env.KeepAll, 1) // the process died, the machine did not
-	r2 := openRig(t, after, nil)
+	r2 := openFixture(t, after, nil)
 	if s := r2.p.Status(); s.HighWatermark != 2 || r2.log.SyncedOffset() != 2 {
 		t.Fatalf("%+v", s)
 	}

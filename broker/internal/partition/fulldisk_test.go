@@ -17,22 +17,22 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestAnAbortIsKnownWhateverTheIndexTakes: a transaction index that cannot be written when a transaction is
-// aborted hides its records all the same, at once and after every kind of stop.
-func TestAnAbortIsKnownWhateverTheIndexTakes(t *testing.T) {
-	noRoom := func(op env.Op) error {
+// TestAbortSurvivesFailedIndexWrite checks that aborted records stay hidden if the transaction index cannot be written,
+// both immediately and after every kind of shutdown.
+func TestAbortSurvivesFailedIndexWrite(t *testing.T) {
+	failIndexWrites := func(op env.Op) error {
 		if strings.Contains(op.Name, ".txnindex") && (op.Kind == env.OpCreate || op.Kind == env.OpWrite) {
 			return syscall.ENOSPC
 		}
 		return nil
 	}
-	for name, stop := range map[string]func(r *rig, fs *env.MemFS) *env.MemFS{
-		"a stop with room": func(r *rig, fs *env.MemFS) *env.MemFS {
+	for name, stop := range map[string]func(r *fixture, fs *env.MemFS) *env.MemFS{
+		"a shutdown with free space": func(r *fixture, fs *env.MemFS) *env.MemFS {
 			fs.OnOp(nil)
 			r.close()
 			return fs
 		},
-		"a stop without room": func(r *rig, fs *env.MemFS) *env.MemFS {
+		"a shutdown on a full disk": func(r *fixture, fs *env.MemFS) *env.MemFS {
 			r.p.Close(errors.New("stopped"))
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
@@ -42,14 +42,14 @@ func TestAnAbortIsKnownWhateverTheIndexTakes(t *testing.T) {
 			fs.OnOp(nil)
 			return fs
 		},
-		"a power cut": func(r *rig, fs *env.MemFS) *env.MemFS {
+		"a power loss": func(r *fixture, fs *env.MemFS) *env.MemFS {
 			if err := r.dir.Checkpoint(); err != nil {
 				t.Errorf("checkpoint: %v", err)
 			}
 			after, _ := fs.Crash(env.KeepNothing, 1)
 			return after
 		},
-		"a power cut later": func(r *rig, fs *env.MemFS) *env.MemFS {
+		"a later power loss": func(r *fixture, fs *env.MemFS) *env.MemFS {
 			fs.OnOp(nil)
 			if err := r.dir.Checkpoint(); err != nil || r.log.RecoveryPoint() != r.log.EndOffset() {
 				t.Errorf("checkpoint at %d of %d: %v", r.log.RecoveryPoint(), r.log.EndOffset(), err)
@@ -60,11 +60,11 @@ func TestAnAbortIsKnownWhateverTheIndexTakes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := env.NewMemFS()
-			r := openRig(t, fs, nil)
+			r := openFixture(t, fs, nil)
 			for i := range int32(2) {
 				r.append(inTxnOf(record.Producer{ID: 5, Sequence: i}, "x"))
 				if i == 1 {
-					fs.OnOp(noRoom)
+					fs.OnOp(failIndexWrites)
 				}
 				r.end(marker(0, record.Abort))
 				r.sync()
@@ -72,27 +72,27 @@ func TestAnAbortIsKnownWhateverTheIndexTakes(t *testing.T) {
 			want := r.log.AbortedIn(0, 100)
 			res, err := r.p.Read(partition.ReadRequest{MaxBytes: 1 << 20, MinOne: true, ReadCommitted: true, CurrentEpoch: -1})
 			if err != nil || len(res.Aborted) != 2 || len(want) != 2 {
-				t.Fatalf("a reader is told of %+v, %v", res.Aborted, err)
+				t.Fatalf("the read returned %+v, %v", res.Aborted, err)
 			}
 			res.Range.Release()
-			r = openRig(t, stop(r, fs), nil)
+			r = openFixture(t, stop(r, fs), nil)
 			if diff := cmp.Diff(want, r.log.AbortedIn(0, 100)); diff != "" {
-				t.Errorf("known after the next start (-want +got):\n%s", diff)
+				t.Errorf("aborted transactions after a restart (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-// TestAFollowerKnowsOfAnAbortThoughTheRestFindsNoRoom: what came before the batch that failed is in the log.
-func TestAFollowerKnowsOfAnAbortThoughTheRestFindsNoRoom(t *testing.T) {
+// TestFollowerIndexesAbortBeforeFailedBatch matters because the batches before the failed one are in the log.
+func TestFollowerIndexesAbortBeforeFailedBatch(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, nil)
+	r := openFixture(t, fs, nil)
 	r.p.Follow(2, 5)
 	large := strings.Repeat("x", 9000)
 	all := slices.Concat(
 		stamped(inTxnOf(record.Producer{ID: 5}, "x"), 1, 5), stamped(marker(0, record.Abort), 2, 5), stamped(inTxnOf(record.Producer{ID: 6}, large), 3, 5),
 	)
-	if err := errors.Join(r.p.Copy(5, stamped(batch(1), 0, 5), 0, 0), r.log.Sync(), r.dir.Checkpoint()); err != nil {
+	if err := errors.Join(r.p.AppendFromLeader(5, stamped(batch(1), 0, 5), 0, 0), r.log.Sync(), r.dir.Checkpoint()); err != nil {
 		t.Fatal(err)
 	}
 	fs.OnOp(func(op env.Op) error {
@@ -101,24 +101,24 @@ func TestAFollowerKnowsOfAnAbortThoughTheRestFindsNoRoom(t *testing.T) {
 		}
 		return nil
 	})
-	if err := r.p.Copy(5, all, 0, 0); !errors.Is(err, commitlog.ErrNoSpace) || r.p.EndOffset() != 3 {
+	if err := r.p.AppendFromLeader(5, all, 0, 0); !errors.Is(err, commitlog.ErrNoSpace) || r.p.EndOffset() != 3 {
 		t.Fatalf("the log ends at %d: %v", r.p.EndOffset(), err)
 	}
 	fs.OnOp(nil)
 	r.close()
-	r = openRig(t, fs, nil)
+	r = openFixture(t, fs, nil)
 	if got := r.log.AbortedIn(0, 100); len(got) != 1 {
-		t.Errorf("aborted are %+v", got)
+		t.Errorf("aborted transactions: %+v", got)
 	}
 }
 
-// TestATransactionLeavesNoGapOnAFullDisk: of the batches in flight the first is refused, and the second finds
-// room. It has to wait for the first to come again.
-func TestATransactionLeavesNoGapOnAFullDisk(t *testing.T) {
+// TestTransactionLeavesNoGapOnFullDisk has two batches in flight. The first is rejected for lack of space. The second
+// would fit, but must be rejected until the first is retried.
+func TestTransactionLeavesNoGapOnFullDisk(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, nil)
+	r := openFixture(t, fs, nil)
 	send := func(sequence int32) (*partition.Verification, error) {
-		var got answers
+		var got outcomes
 		b := inTxnOf(record.Producer{ID: 5, Sequence: sequence}, "x")
 		v := r.p.AppendVerified(b, partition.AppendRequest{Acks: 1, CurrentEpoch: -1, ProduceVersion: 12}, &got)
 		if v != nil {
@@ -128,10 +128,10 @@ func TestATransactionLeavesNoGapOnAFullDisk(t *testing.T) {
 	}
 	fs.SetCapacity(1)
 	for a := r.append(batch(1)); a.err == nil; a = r.append(batch(1)) {
-		continue // into what the segment has reserved
+		continue // fills the segment's preallocated space
 	}
 	if v, err := send(0); v != nil || !errors.Is(err, commitlog.ErrNoSpace) {
-		t.Fatalf("on a full disk: %v, asked %v", err, v != nil)
+		t.Fatalf("on a full disk: %v, verification started: %v", err, v != nil)
 	}
 	fs.SetCapacity(0)
 	if err := r.dir.MakeRoom(); err != nil {
@@ -142,7 +142,7 @@ func TestATransactionLeavesNoGapOnAFullDisk(t *testing.T) {
 	}
 	for sequence := range int32(2) {
 		if _, err := send(sequence); err != nil {
-			t.Errorf("batch %d with room: %v", sequence, err)
+			t.Errorf("batch %d with free space: %v", sequence, err)
 		}
 	}
 }

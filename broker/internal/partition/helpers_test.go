@@ -11,42 +11,42 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// alone is a partition with one replica.
-func alone(epoch int32) metadata.Partition { return among(epoch, 0) }
+// singleReplica returns a partition with one replica.
+func singleReplica(epoch int32) metadata.Partition { return withISR(epoch, 0) }
 
-// among is a partition that broker 0 leads, with replicas that are in sync.
-func among(epoch int32, inSync ...int32) metadata.Partition {
+// withISR returns a partition that broker 0 leads, with all the given replicas in the ISR.
+func withISR(epoch int32, inSync ...int32) metadata.Partition {
 	return metadata.Partition{LeaderEpoch: epoch, PartitionEpoch: epoch, Replicas: inSync, ISR: inSync}
 }
 
-type answer struct {
+type outcome struct {
 	token int
 	r     partition.AppendResult
 	err   error
 }
 
-// answers is a Completion that keeps what it is told.
-type answers struct {
+// outcomes is a Completion that records every result.
+type outcomes struct {
 	mu  sync.Mutex
-	got []answer
+	got []outcome
 }
 
-func (a *answers) Appended(token int, r partition.AppendResult, err error) {
+func (a *outcomes) Appended(token int, r partition.AppendResult, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.got = append(a.got, answer{token, r, err})
+	a.got = append(a.got, outcome{token, r, err})
 }
 
-func (a *answers) all() []answer {
+func (a *outcomes) all() []outcome {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.got)
 }
 
-func (a *answers) len() int          { return len(a.all()) }
-func (a *answers) missing(n int) int { return n - a.len() }
+func (a *outcomes) len() int          { return len(a.all()) }
+func (a *outcomes) missing(n int) int { return n - a.len() }
 
-func (a *answers) tokens() []int {
+func (a *outcomes) tokens() []int {
 	var out []int
 	for _, got := range a.all() {
 		out = append(out, got.token)
@@ -54,16 +54,16 @@ func (a *answers) tokens() []int {
 	return out
 }
 
-func (a *answers) only(t testing.TB) answer {
+func (a *outcomes) only(t testing.TB) outcome {
 	t.Helper()
 	if got := a.all(); len(got) == 1 {
 		return got[0]
 	}
-	t.Fatalf("%d answers, want 1", a.len())
-	return answer{}
+	t.Fatalf("%d completions, want 1", a.len())
+	return outcome{}
 }
 
-// contents reads a range, releases it, and cuts it into batches.
+// contents reads a range, releases it, and splits it into batches.
 func contents(t testing.TB, r commitlog.Range) []record.Batch {
 	t.Helper()
 	if r.Len() == 0 {

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// The timestamps of ListOffsets that ask for a place and not for a time (KIP-79, 734, 405, 1005).
+// The special ListOffsets timestamps that select a position instead of a time (KIP-79, 734, 405, 1005).
 const (
 	TimeLatest         int64 = -1
 	TimeEarliest       int64 = -2
@@ -18,23 +18,22 @@ const (
 	TimeEarliestUpload int64 = -6
 )
 
-// OffsetForTime answers ListOffsets: the first record whose timestamp is at least ts, in
-// milliseconds, among those that a reader may see, or one of the special places above. It
-// returns -1, -1, -1 when there is no such record. The error is one of fencing, or the log's, or
-// says that this broker does not know where the partition ends.
+// OffsetForTime implements ListOffsets. It returns the first visible record whose timestamp is at least ts, in
+// milliseconds, or one of the special positions above. It returns -1, -1, -1 if there is no such record. The error is a
+// fencing error, a log error, or one from checkEndKnown.
 func (p *Partition) OffsetForTime(ts int64, readCommitted bool, currentEpoch int32) (offset, timestamp int64, epoch int32, err error) {
-	if err := p.fence(currentEpoch); err != nil {
+	if err := p.checkLeader(currentEpoch); err != nil {
 		return -1, -1, -1, err
 	}
-	unsure := p.knowsEnd() // before the limit, which may grow meanwhile
+	endErr := p.checkEndKnown() // before reading the limit, which may advance meanwhile
 	limit := p.hw.Load()
 	if readCommitted {
 		limit = p.LastStable()
 	}
 	switch ts {
 	case TimeLatest:
-		if unsure != nil {
-			return -1, -1, -1, unsure
+		if endErr != nil {
+			return -1, -1, -1, endErr
 		}
 		epoch, _ := p.leadership()
 		return limit, -1, epoch, nil
@@ -46,7 +45,7 @@ func (p *Partition) OffsetForTime(ts int64, readCommitted bool, currentEpoch int
 	case TimeMax:
 		found, ok, err := p.log.MaxTimestamp()
 		if err != nil || !ok || found.Offset >= limit {
-			return -1, -1, -1, cmp.Or(err, unsure)
+			return -1, -1, -1, cmp.Or(err, endErr)
 		}
 		return found.Offset, found.Timestamp, found.Epoch, nil
 	}
@@ -55,29 +54,28 @@ func (p *Partition) OffsetForTime(ts int64, readCommitted bool, currentEpoch int
 	}
 	found, ok, err := p.log.OffsetForTime(ts, limit)
 	if err != nil || !ok || found.Offset >= limit {
-		return -1, -1, -1, cmp.Or(err, unsure)
+		return -1, -1, -1, cmp.Or(err, endErr)
 	}
 	return found.Offset, found.Timestamp, found.Epoch, nil
 }
 
-// knowsEnd returns an error while there may be more than this broker can tell of: it leads since a moment ago, and its high watermark is
-// behind what was committed before (KIP-207), or it may lead no more. Clients that took its word would think that records were lost that others
-// have read, and begin anew, or go on without them.
-func (p *Partition) knowsEnd() error {
+// checkEndKnown returns an error if the partition may have more committed records than this broker knows of. Either it
+// was just elected and its high watermark is stale (KIP-207), or it may no longer be the leader. A client that trusted
+// such an end offset would conclude that records were lost, and reset its position or continue without them.
+func (p *Partition) checkEndKnown() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case !p.replicas.Complete():
+	case !p.replicas.HighWatermarkCurrent():
 		return kerr.OffsetNotAvailable
-	case p.doubtful():
-		return p.elsewhere()
+	case p.leaseExpired():
+		return p.notLeaderError()
 	}
 	return nil
 }
 
-// epochAt is the leader epoch that the record at an offset was, or will be, appended in; -1 when
-// the log knows of none. The ends of epochs grow with the epochs, so it is the first that ends
-// behind the offset.
+// epochAt returns the leader epoch in which the record at an offset was or will be appended, or -1 if the log has no
+// epochs. End offsets grow with the epoch, so it searches for the first epoch that ends after the offset.
 func (p *Partition) epochAt(offset int64) int32 {
 	latest, ok := p.log.LatestEpoch()
 	if !ok {
@@ -93,38 +91,37 @@ func (p *Partition) epochAt(offset int64) int32 {
 	return latest
 }
 
-// EpochEnd answers OffsetForLeaderEpoch: the largest epoch not above the given one that has
-// data, and the offset at which it ends; -1 and -1 when none is known. The error is one of
-// fencing.
+// EpochEnd implements OffsetForLeaderEpoch. It returns the largest epoch with data that is not above the given one, and
+// its end offset, or -1, -1 if there is none. The only errors are fencing errors.
 func (p *Partition) EpochEnd(currentEpoch, epoch int32) (int32, int64, error) {
-	if err := p.fence(currentEpoch); err != nil {
+	if err := p.checkLeader(currentEpoch); err != nil {
 		return -1, -1, err
 	}
 	found, end := p.log.EpochEnd(epoch)
 	if (end < 0 || end >= p.log.EndOffset()) && p.Doubtful() {
-		return -1, -1, p.notLeading() // a consumer would take what the other broker has since then for lost
+		return -1, -1, p.notLeading() // a consumer would mistake the new leader's later records for truncated ones
 	}
 	return found, end, nil
 }
 
-// deletedAtOnce is how many partitions delete side by side: they share the syncs that this takes.
-const deletedAtOnce = 128
+// maxConcurrentDeletes is how many partitions delete records at a time. Concurrent deletions share their syncs.
+const maxConcurrentDeletes = 128
 
-// SideBySide calls f for each of some deletions, many at a time, and returns when all are done.
+// DeleteConcurrently calls f concurrently for each index below deletions, and waits for all calls.
 func SideBySide(deletions int, f func(i int)) {
 	var deleting errgroup.Group
-	deleting.SetLimit(deletedAtOnce)
+	deleting.SetLimit(maxConcurrentDeletes)
 	for i := range deletions {
 		deleting.Go(func() error { f(i); return nil })
 	}
-	_ = deleting.Wait() // f keeps its own errors
+	_ = deleting.Wait() // f records its own errors
 }
 
-// DeleteRecords moves the log start up to an offset, -1 for the high watermark, and returns the
-// new start. POLICY_VIOLATION tells that the topic does not delete, OFFSET_OUT_OF_RANGE that the
-// offset lies above the high watermark. A lower offset than the start changes nothing.
+// DeleteRecords advances the log start to an offset, -1 for the high watermark, and returns the new log start. It returns
+// POLICY_VIOLATION if cleanup.policy does not include delete, and OFFSET_OUT_OF_RANGE if the offset is above the high
+// watermark. An offset below the log start changes nothing.
 func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
-	if err := p.fence(-1); err != nil {
+	if err := p.checkLeader(-1); err != nil {
 		return -1, err
 	}
 	if !p.config.Load().Delete {
@@ -140,7 +137,7 @@ func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 	if err := p.log.SetStartOffset(offset); err != nil {
 		return -1, err
 	}
-	p.watch.notify(p)
-	p.copies.notify(p) // a follower that leads one day must not bring them back
+	p.watchers.notify(p)
+	p.replicaWatchers.notify(p) // followers must delete too, or the records would reappear after a leader change
 	return p.log.StartOffset(), nil
 }

@@ -1,10 +1,9 @@
-// Package partition is one partition on this broker: it holds the log, the rules that a batch
-// must pass, the producers, and everyone who waits for data to become durable or readable.
+// Package partition implements one partition replica on this broker. It combines the log, batch validation, the producer
+// state, and the requests that wait for data to become durable or readable.
 //
-// Three offsets rule it. The log end is where the next batch goes. The high watermark is what all
-// replicas in sync have: in fsync mode, what they have on their disks. Only below it do consumers
-// read and acks=all answer. The last stable offset is the high watermark held back by open
-// transactions. One mutex orders appends; reads take none.
+// Three offsets matter. The log end offset is where the next batch goes. The high watermark is the offset that all ISR
+// members have reached, on disk in fsync mode. Consumers read only below it, and acks=all completes only below it. The
+// last stable offset is the high watermark, held back by open transactions. One mutex orders appends; reads take no lock.
 package partition
 
 import (
@@ -24,8 +23,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Options are what a partition is made of. Log must have been opened with Producers as its
-// replayer, and from then on only the partition uses either.
+// Options configures a Partition. Log must have been opened with Producers as its replayer, and from then on only the
+// partition may use either.
 type Options struct {
 	Topic     string
 	Index     int32
@@ -36,36 +35,35 @@ type Options struct {
 	Env       env.Env
 	Config    Config
 	Logger    *slog.Logger   // nil logs nothing
-	Coders    *record.Coders // shared by partitions; nil pools for this one alone
+	Coders    *record.Coders // shared by partitions; nil creates a private pool
 	Meter     Meter          // nil counts nothing
-	Faults    Faults         // planted bugs, for tests of the tests
-	// MaxLag is how long a follower may be behind before it is asked out of the in-sync set.
+	Faults    Faults         // injected bugs, to test the crash tests
+	// MaxLag is how long a follower may lag before the leader proposes to remove it from the ISR.
 	MaxLag time.Duration
-	// Sure tells whether nobody can have made another broker the leader unheard; nil is always.
-	Sure func() bool
+	// HasLease reports whether the broker's lease is valid, so that no other broker can have been elected. Nil means always.
+	HasLease func() bool
 }
 
-// Config is what the topic's configuration says about a partition.
+// Config holds the topic configuration that applies to a partition.
 type Config struct {
 	Durability      commitlog.Durability
-	MinInSync       int // replicas without which acks=all is refused; no more than there are count
-	MaxMessageBytes int // of a batch as it is sent; 0 is unlimited
+	MinInSync       int // min.insync.replicas, capped at the replication factor
+	MaxMessageBytes int // limits a batch as sent; 0 is unlimited
 	LogAppendTime   bool
-	// BeforeMax and AfterMax bound how far a record's timestamp may lie before and after the
-	// broker's clock, in whole milliseconds; 0 or less is unlimited, and less than a millisecond a bound
-	// of 0. Only create time is held to them. A bound on the past costs a walk over every record.
+	// BeforeMax and AfterMax limit how far a record's timestamp may be before or after the broker's clock, in whole
+	// milliseconds. Zero or less is unlimited, and a positive value below a millisecond is a limit of 0. They apply only to
+	// create time. Setting BeforeMax requires decoding every record.
 	BeforeMax, AfterMax time.Duration
 	Compact, Delete     bool // cleanup.policy
-	Deep                bool // walk every record of every batch
-	// Recompress stores batches under Codec, whatever the producer chose.
+	Deep                bool // decode every record of every batch
+	// Recompress stores batches with Codec, regardless of the producer's codec.
 	Recompress bool
 	Codec      record.Codec
-	// MaxDecompressed bounds what a batch may decompress to where records are walked; 0 is
-	// DefaultMaxDecompressed.
+	// MaxDecompressed limits the decompressed size of a batch whose records are decoded; 0 means DefaultMaxDecompressed.
 	MaxDecompressed int
 }
 
-// DefaultMaxDecompressed bounds the decompressed size of one batch unless Config says otherwise.
+// DefaultMaxDecompressed is the default limit on the decompressed size of one batch.
 const DefaultMaxDecompressed = 256 << 20
 
 func (c *Config) maxDecompressed() int {
@@ -75,8 +73,8 @@ func (c *Config) maxDecompressed() int {
 	return DefaultMaxDecompressed
 }
 
-// Meter counts what the partition takes in. Its methods are called on the append path from any
-// goroutine and must neither block nor allocate.
+// Meter counts a partition's traffic. Its methods are called on the append path from any goroutine, and must neither
+// block nor allocate.
 type Meter interface {
 	Appended(bytes, records int)
 	Refused()
@@ -89,17 +87,17 @@ func (noMeter) Appended(int, int) {}
 func (noMeter) Refused()          {}
 func (noMeter) Fetched(int)       {}
 
-// Faults are bugs to plant: with one of them set the crash tests must fail.
+// Faults are injectable bugs. The crash tests must fail if any of them is set.
 type Faults struct {
-	AnswerBeforeSync    bool // acks=all answers as soon as the batch is written
+	AckBeforeSync       bool // acks=all completes as soon as the batch is written
 	WatermarkBeforeSync bool // the high watermark follows the log end
-	MarkerBeforeSync    bool // markers answer as soon as they are written
-	StableAtWatermark   bool // open transactions hold nobody back
+	MarkerBeforeSync    bool // markers complete as soon as they are written
+	StableAtWatermark   bool // open transactions do not hold back the last stable offset
 }
 
 // Partition is one partition of a topic. All methods are safe for concurrent use.
 type Partition struct {
-	// What a read looks at lies together.
+	// The fields that reads use are adjacent, for cache locality.
 	log   *commitlog.Log
 	role  atomic.Uint64 // see packRole
 	hw    atomic.Int64
@@ -117,36 +115,36 @@ type Partition struct {
 	scratch sync.Pool // *[]byte, bodies of compressed batches
 	config  atomic.Pointer[Config]
 
-	mu        sync.Mutex // orders appends; guards what follows and, with the log, the producers
-	producers *producer.State
-	replicas  isr.Set // of the present epoch, while this broker leads
-	standing  Standing
-	verifying map[author]*Verification // nil until the first
-	queue     queue
-	settling  bool  // somebody answers the waiters that are due
-	crowded   bool  // the disk had no room for a batch
-	reviewed  int64 // the high watermark at the last review
-	timer     env.Timer
-	timerAt   time.Time   // when timer fires; zero when it is not armed
-	closed    error       // why the partition was closed
-	failed    error       // why what is written may never be durable
-	silent    atomic.Bool // some follower has told nothing yet
-	stateless atomic.Bool // the log was emptied, and the producers with it; see NeedsCheckpoint
-	unmarked  atomic.Bool // the leader has removed markers beyond the end of this log
-	moved     *MovedError // who leads, nil unless somebody is followed
+	mu             sync.Mutex // orders appends; guards the fields below and, with the log, the producer state
+	producers      *producer.State
+	replicas       isr.Set // for the current epoch, while this broker leads
+	followerState  FollowerState
+	verifying      map[producerKey]*Verification // allocated on first use
+	queue          queue
+	completing     bool  // a goroutine is completing the waiters that are due
+	diskFull       bool  // a batch was rejected because the disk was full
+	lastCheckedHW  int64 // the high watermark at the last ProposeISR
+	timer          env.Timer
+	timerAt        time.Time   // when timer fires; zero when it is not armed
+	closed         error       // why the partition was closed
+	failed         error       // the error after which written data may never become durable
+	anyAwaitsFetch atomic.Bool // some follower has not fetched yet
+	stateLost      atomic.Bool // the log was emptied, and the producer state with it; see NeedsCheckpoint
+	markersPurged  atomic.Bool // the leader has removed markers beyond the end of this log
+	moved          *MovedError // the current leader; nil unless this broker is a follower
 
-	watch  watchers
-	copies watchers // what feeds followers
-	maxLag time.Duration
-	sure   func() bool
+	watchers        watchers
+	replicaWatchers watchers // replication watchers; see WatchEnd
+	maxLag          time.Duration
+	hasLease        func() bool
 }
 
-// New returns a partition that leads and follows nobody yet. Its high watermark is the checkpointed one:
-// whether more is committed depends on the other replicas. It subscribes to the log's syncs.
+// New returns a partition that is neither leader nor follower yet, and subscribes it to the log's syncs. It starts at
+// the checkpointed high watermark, because whether more is committed depends on the other replicas.
 func New(o Options) *Partition {
 	p := &Partition{
 		topic: o.Topic, index: o.Index, id: o.TopicID, nodeID: o.NodeID, log: o.Log, env: o.Env,
-		coders: o.Coders, meter: o.Meter, faults: o.Faults, producers: o.Producers, maxLag: o.MaxLag, sure: o.Sure,
+		coders: o.Coders, meter: o.Meter, faults: o.Faults, producers: o.Producers, maxLag: o.MaxLag, hasLease: o.HasLease,
 	}
 	p.logger = slog.New(slog.DiscardHandler)
 	if o.Logger != nil {
@@ -162,13 +160,13 @@ func New(o Options) *Partition {
 	hw := max(o.Log.StartOffset(), min(o.Log.CheckpointedHighWatermark(), o.Log.EndOffset()))
 	p.hw.Store(hw)
 	p.log.SetHighWatermark(hw)
-	p.producers.Passed(hw)
-	p.lso.Store(p.stable(hw))
+	p.producers.SetHighWatermark(hw)
+	p.lso.Store(p.stableOffset(hw))
 	p.failed = p.indexAborted()
-	p.stateless.Store(o.Log.Short() && p.emptied())
-	p.unmarked.Store(o.Log.PurgedOffset() > o.Log.EndOffset())
+	p.stateLost.Store(o.Log.Short() && p.emptied())
+	p.markersPurged.Store(o.Log.PurgedOffset() > o.Log.EndOffset())
 	p.role.Store(packRole(0, false))
-	o.Log.OnSync(p.synced)
+	o.Log.OnSync(p.onSync)
 	o.Log.SetKeeper(p)
 	return p
 }
@@ -179,23 +177,22 @@ func (p *Partition) Topic() string { return p.topic }
 // Index is the partition's number within its topic.
 func (p *Partition) Index() int32 { return p.index }
 
-// TopicID is the id of the topic.
+// TopicID is the topic's ID.
 func (p *Partition) TopicID() [16]byte { return p.id }
 
-// SetConfig puts a new topic configuration in force for the appends and reads that follow. The
-// durability of the log itself is the log's to change.
+// SetConfig applies a new topic configuration to subsequent appends and reads. The log's own durability setting is
+// changed separately, on the log.
 func (p *Partition) SetConfig(c Config) {
 	p.config.Store(&c)
 	p.mu.Lock()
-	p.replicas.SetRules(p.rules())
-	p.advance()
+	p.replicas.SetConfig(p.isrConfig())
+	p.advanceHighWatermark()
 	p.mu.Unlock()
-	p.settle()
+	p.runCallbacks()
 }
 
-// Lead makes this broker the leader in the epoch of the state, or tells the leader of a change in the
-// same epoch. What all replicas in sync have becomes readable; a sole replica asks nobody. A lower epoch than the
-// present one is ignored.
+// Lead makes this broker the leader in the state's epoch, or applies a metadata change within the same epoch. Records
+// that all ISR members have become readable, immediately so for a single replica. An older epoch is ignored.
 func (p *Partition) Lead(state metadata.Partition) {
 	p.mu.Lock()
 	epoch, leads := p.leadership()
@@ -208,66 +205,67 @@ func (p *Partition) Lead(state metadata.Partition) {
 		p.replicas.Update(state, now)
 	} else {
 		if !leads || state.LeaderEpoch > epoch+1 {
-			p.forgetFailed() // their producers may have gone on under another leader
+			p.dropFailedVerifications() // their producers may have continued under another leader
 		}
 		p.log.AssignEpoch(state.LeaderEpoch)
-		p.limitPurged()
-		p.replicas = isr.Lead(p.nodeID, state, p.progress(), p.hw.Load(), p.rules(), now)
+		p.clampPurgedOffset()
+		p.replicas = isr.NewSet(p.nodeID, state, p.progress(), p.hw.Load(), p.isrConfig(), now)
 		p.role.Store(packRole(state.LeaderEpoch, true))
 		p.moved = nil
-		p.stateless.Store(false) // followers take their producers from this replica now
+		p.stateLost.Store(false) // this replica's producer state is now authoritative
 	}
-	p.silent.Store(p.replicas.Silent(-1))
-	p.advance()
-	if !p.replicas.Enough() {
+	p.anyAwaitsFetch.Store(p.replicas.AwaitsFetch(-1))
+	p.advanceHighWatermark()
+	if !p.replicas.HasMinISR() {
 		p.queue.fail(kerr.NotEnoughReplicasAfterAppend)
 	}
 	if p.hw.Load() < p.log.EndOffset() {
 		p.log.RequestSync()
 	}
 	p.mu.Unlock()
-	p.settle()
-	p.watch.notify(p)
-	p.copies.notify(p)
+	p.runCallbacks()
+	p.watchers.notify(p)
+	p.replicaWatchers.notify(p)
 }
 
-// MovedError is a NOT_LEADER_OR_FOLLOWER that says who leads now, -1 for nobody. The metadata in force may not say it yet.
+// MovedError is a NOT_LEADER_OR_FOLLOWER that names the current leader, -1 for none. The applied metadata may not show
+// that leader yet.
 type MovedError struct{ Leader, Epoch int32 }
 
-// Error says who leads.
+// Error names the current leader.
 func (e *MovedError) Error() string {
 	return fmt.Sprintf("broker %d leads in epoch %d: %v", e.Leader, e.Epoch, e.Unwrap())
 }
 
-// Unwrap returns what clients are told.
+// Unwrap returns the error that clients receive.
 func (*MovedError) Unwrap() error { return kerr.NotLeaderForPartition }
 
-// Standing is what a follower has to know of the metadata before it truncates its log.
-type Standing struct {
+// FollowerState is the metadata that a follower needs before it truncates its log.
+type FollowerState struct {
 	InISR        bool
 	UncleanEpoch int32 // the latest leader epoch whose leader may have lacked committed records; 0 for none
 }
 
-// SetStanding is called before Follow.
-func (p *Partition) SetStanding(s Standing) {
+// SetFollowerState must be called before Follow.
+func (p *Partition) SetFollowerState(s FollowerState) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.standing = s
+	p.followerState = s
 }
 
-// InSyncSince reports whether this replica was in the ISR when it last heard, and that was in a given leader epoch or later.
+// InSyncSince reports whether the latest metadata has this replica in the ISR, in the given leader epoch or a later one.
 func (p *Partition) InSyncSince(epoch int32) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known, leads := p.leadership()
-	return known >= epoch && (leads || p.standing.InISR)
+	return known >= epoch && (leads || p.followerState.InISR)
 }
 
-// Follow makes this broker a follower of a leader in the given epoch. Whoever waits for an append is
-// answered NOT_LEADER_OR_FOLLOWER: its outcome is the new leader's to tell.
+// Follow makes this broker a follower in the given epoch. Pending appends fail with NOT_LEADER_OR_FOLLOWER, because their
+// outcome now depends on the new leader.
 func (p *Partition) Follow(leader, epoch int32) {
 	p.mu.Lock()
-	if now, _ := p.leadership(); epoch < now || p.closed != nil {
+	if current, _ := p.leadership(); epoch < current || p.closed != nil {
 		p.mu.Unlock()
 		return
 	}
@@ -275,45 +273,46 @@ func (p *Partition) Follow(leader, epoch int32) {
 	p.moved = &MovedError{leader, epoch}
 	p.queue.fail(p.moved)
 	p.mu.Unlock()
-	p.settle()
-	p.watch.notify(p)
-	p.copies.notify(p)
+	p.runCallbacks()
+	p.watchers.notify(p)
+	p.replicaWatchers.notify(p)
 }
 
-// Review returns the in-sync set that the leader wants to have instead of the one it knows, and false where that is
-// right. lives tells the epoch of a broker's life, 0 while it is not in service.
-func (p *Partition) Review(lives func(id int32) int64) (metadata.InSync, bool) {
+// ProposeISR returns the ISR change that the leader wants, or false if none is needed. brokerEpochOf returns a broker's
+// epoch, or 0 while it is fenced. See isr.Set.ProposeISR.
+func (p *Partition) ProposeISR(brokerEpochOf func(id int32) int64) (metadata.InSync, bool) {
 	now := p.env.Clock.Now()
 	want := metadata.InSync{Topic: p.id, Partition: p.index}
 	p.mu.Lock()
 	if _, leads := p.leadership(); leads {
-		want.ISR = p.replicas.Review(now, lives)
+		want.ISR = p.replicas.ProposeISR(now, brokerEpochOf)
 		state := p.replicas.State()
 		want.LeaderEpoch, want.PartitionEpoch = state.LeaderEpoch, state.PartitionEpoch
-		p.advance()
-		if high := p.hw.Load(); high > p.reviewed {
-			p.reviewed = high
-		} else if p.doubtful() {
-			p.queue.fail(p.elsewhere()) // those who wait may be served by the broker that has taken over
-			p.watch.stir()
+		p.advanceHighWatermark()
+		if high := p.hw.Load(); high > p.lastCheckedHW {
+			p.lastCheckedHW = high
+		} else if p.leaseExpired() {
+			p.queue.fail(p.notLeaderError()) // waiting clients can retry on the broker that took over
+			p.watchers.markChanged()
 		}
 	}
 	p.mu.Unlock()
-	p.settle()
+	p.runCallbacks()
 	return want, want.ISR != nil
 }
 
-// Crowded tells whether the disk had no room for a batch since the last call. Replicas on other disks may have.
-func (p *Partition) Crowded() bool {
+// TakeDiskFull reports whether a batch was rejected for lack of disk space since the last call. Replicas on other disks
+// may still have space.
+func (p *Partition) TakeDiskFull() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	crowded := p.crowded
-	p.crowded = false
-	return crowded
+	diskFull := p.diskFull
+	p.diskFull = false
+	return diskFull
 }
 
-// Close ends the partition's service: every waiter, and every later call, is answered with the
-// cause, which must not claim that an append failed for good. The log is not closed.
+// Close stops serving the partition. All pending and later calls fail with cause, which must not imply that an append
+// definitely failed. The log is not closed.
 func (p *Partition) Close(cause error) {
 	p.mu.Lock()
 	if p.closed != nil {
@@ -328,21 +327,21 @@ func (p *Partition) Close(cause error) {
 		p.timer.Stop()
 	}
 	p.mu.Unlock()
-	p.settle()
-	p.watch.notify(p)
-	p.copies.notify(p)
+	p.runCallbacks()
+	p.watchers.notify(p)
+	p.replicaWatchers.notify(p)
 }
 
-// Status is a glance at a partition; the offsets were not all true at the same instant.
+// Status is a snapshot of a partition. Its offsets are not read atomically.
 type Status struct {
 	Leader                                bool
 	Epoch                                 int32
 	Start, End, HighWatermark, LastStable int64
 	Size                                  int64 // bytes of the log
-	Waiting                               int   // appends and others that wait for the high watermark
+	Waiting                               int   // appends and other requests waiting for the high watermark
 }
 
-// Status returns the partition's present offsets and role.
+// Status returns the partition's current offsets and role.
 func (p *Partition) Status() Status {
 	p.mu.Lock()
 	waiting := p.queue.len()
@@ -357,16 +356,16 @@ func (p *Partition) Status() Status {
 // EndOffset is the offset that the next record gets.
 func (p *Partition) EndOffset() int64 { return p.log.EndOffset() }
 
-// DeletedOffset is the offset below which other replicas are to delete records.
+// DeletedOffset is the offset below which followers must delete their records.
 func (p *Partition) DeletedOffset() int64 { return p.log.DeletedOffset() }
 
-// Leads tells whether this broker leads in an epoch.
+// Leads reports whether this broker is the leader in the given epoch.
 func (p *Partition) Leads(epoch int32) bool {
-	now, leads := p.leadership()
-	return leads && now == epoch
+	current, leads := p.leadership()
+	return leads && current == epoch
 }
 
-// Leading tells whether this broker leads.
+// Leading reports whether this broker is the leader.
 func (p *Partition) Leading() bool {
 	_, leads := p.leadership()
 	return leads
@@ -375,8 +374,8 @@ func (p *Partition) Leading() bool {
 // HighWatermark is the offset below which consumers may read.
 func (p *Partition) HighWatermark() int64 { return p.hw.Load() }
 
-// LastStable is the offset below which consumers that ask for committed data may read. It is never below
-// the log start, where the records of an open transaction may be deleted.
+// LastStable returns the last stable offset, the limit for read_committed consumers. It is never below the log start,
+// even if records of an open transaction were deleted.
 func (p *Partition) LastStable() int64 { return max(p.lso.Load(), p.log.StartOffset()) }
 
 // Producers lists the producers with state on this partition.
@@ -386,7 +385,7 @@ func (p *Partition) Producers() []producer.Info {
 	return p.producers.Producers()
 }
 
-// LastBatches tells compaction what it has to leave of the producers that may write again.
+// LastBatches returns the last batch of each known producer, which compaction must keep.
 func (p *Partition) LastBatches() map[int64]commitlog.ProducerLast {
 	last := map[int64]commitlog.ProducerLast{}
 	for _, i := range p.Producers() {
@@ -395,12 +394,12 @@ func (p *Partition) LastBatches() map[int64]commitlog.ProducerLast {
 	return last
 }
 
-// ExpireProducers forgets producers that have been idle for the given time and have no open
-// transaction, and returns how many.
+// ExpireProducers removes producers that have been idle for the given time and have no open transaction. It returns the
+// number removed.
 func (p *Partition) ExpireProducers(idle time.Duration) (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.forgetFailed()
+	p.dropFailedVerifications()
 	p.log.WithReplayer(func() { n = p.producers.Expire(p.env.Clock.Now().UnixMilli(), idle.Milliseconds()) })
 	return n
 }
@@ -418,9 +417,9 @@ func (p *Partition) leadership() (epoch int32, leader bool) {
 	return int32(role >> 1), role&1 != 0
 }
 
-// fence checks the leader epoch of a read and demands that this broker leads. Whoever comes with the epoch in which it did
-// hears that another one leads now: FENCED_LEADER_EPOCH, which Kafka says then, costs clients seconds of looking.
-func (p *Partition) fence(epoch int32) error {
+// checkLeader checks that this broker is the leader and that the request's epoch matches. A former leader returns
+// NOT_LEADER_OR_FOLLOWER even for an older epoch. Kafka returns FENCED_LEADER_EPOCH, which costs clients seconds of retries.
+func (p *Partition) checkLeader(epoch int32) error {
 	current, leader := p.leadership()
 	if !leader && epoch <= current {
 		return p.notLeading()
@@ -434,11 +433,11 @@ func (p *Partition) notLeading() error {
 	if p.closed != nil {
 		return p.closed
 	}
-	return p.elsewhere()
+	return p.notLeaderError()
 }
 
-// elsewhere says who leads, as far as that is known. The caller holds the mutex.
-func (p *Partition) elsewhere() error {
+// notLeaderError returns NOT_LEADER_OR_FOLLOWER, with the current leader if it is known. The caller holds the mutex.
+func (p *Partition) notLeaderError() error {
 	if p.moved != nil {
 		return p.moved
 	}

@@ -7,8 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// waiter is an append, or who asks for the end of the log, whose answer is due when the high
-// watermark reaches need.
+// waiter is an append or an AwaitCommit call that completes when the high watermark reaches need.
 type waiter struct {
 	need     int64
 	deadline time.Time
@@ -18,11 +17,11 @@ type waiter struct {
 	err      error
 }
 
-// queue holds waiters in the order of their appends: those that are due stand in front of those
-// that wait. Its slices are reused, so that a steady stream of appends allocates nothing.
+// queue holds waiters in append order: first those that are due, then those still waiting. Its slices are reused, so a
+// steady stream of appends allocates nothing.
 type queue struct {
 	due     []waiter
-	taken   int // how many of due were popped
+	popped  int // how many of due were popped
 	waiting []waiter
 }
 
@@ -30,8 +29,8 @@ func (q *queue) push(w waiter) { q.waiting = append(q.waiting, w) }
 
 func (q *queue) len() int { return len(q.waiting) }
 
-// reach makes the waiters due that need no more than hw, up to the first that does.
-func (q *queue) reach(hw int64) {
+// releaseUpTo marks waiters as due, in order, until it finds one that needs more than hw.
+func (q *queue) releaseUpTo(hw int64) {
 	n := slices.IndexFunc(q.waiting, func(w waiter) bool { return w.need > hw })
 	if n < 0 {
 		n = len(q.waiting)
@@ -39,7 +38,7 @@ func (q *queue) reach(hw int64) {
 	q.release(n)
 }
 
-// fail makes all waiters due with an error.
+// fail marks all waiters as due with an error.
 func (q *queue) fail(err error) {
 	for i := range q.waiting {
 		q.waiting[i].err = err
@@ -47,8 +46,7 @@ func (q *queue) fail(err error) {
 	q.release(len(q.waiting))
 }
 
-// expire makes the waiters due whose deadline is not after now, and returns the earliest
-// deadline of the others.
+// expire marks the waiters whose deadline has passed as due, and returns the earliest deadline of the rest.
 func (q *queue) expire(now time.Time) (next time.Time, any bool) {
 	kept := q.waiting[:0]
 	for _, w := range q.waiting {
@@ -72,14 +70,14 @@ func (q *queue) release(n int) {
 	q.waiting = slices.Delete(q.waiting, 0, n)
 }
 
-// pop takes the first waiter that is due.
+// pop removes and returns the first waiter that is due.
 func (q *queue) pop() (waiter, bool) {
-	if q.taken == len(q.due) {
+	if q.popped == len(q.due) {
 		clear(q.due)
-		q.due, q.taken = q.due[:0], 0
+		q.due, q.popped = q.due[:0], 0
 		return waiter{}, false
 	}
-	w := q.due[q.taken]
-	q.taken++
+	w := q.due[q.popped]
+	q.popped++
 	return w, true
 }

@@ -12,32 +12,31 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// ReadRequest asks for data from an offset on.
+// ReadRequest holds the parameters of a read.
 type ReadRequest struct {
 	Offset        int64
 	MaxBytes      int
 	MinOne        bool // a first batch is returned even when it is larger than MaxBytes
 	ReadCommitted bool
 	Replica       bool  // a follower: it reads up to the log end
-	CurrentEpoch  int32 // the leader epoch the reader believes in; -1 for any
-	// Into is memory for the bytes: a range that fits is copied to its beginning.
+	CurrentEpoch  int32 // the leader epoch that the reader expects; -1 for any
+	// Into is an optional buffer. A range that fits is copied to its start.
 	Into []byte
 }
 
-// ReadResult is what a read found. The reader releases Range when it is done with the bytes; one
-// of length 0 holds nothing and needs no release.
+// ReadResult is the result of a read. The caller releases Range when it is done with the bytes. An empty range needs no
+// release.
 type ReadResult struct {
 	HighWatermark, LastStable, LogStart int64
 	Range                               commitlog.Range
-	Aborted                             []commitlog.AbortedTxn // that have batches in the range, by their markers
+	Aborted                             []commitlog.AbortedTxn // those with batches in Range, in marker order
 }
 
-// Read returns whole batches from the one that holds the offset on, never more than a reader may
-// see: up to the last stable offset, the high watermark or, for replicas, the log end. Beyond
-// that, up to the log end, there is nothing to read yet and no error; further on, and before the
-// log start, the error is OFFSET_OUT_OF_RANGE. Read takes no lock and never waits.
+// Read returns whole batches, starting with the one that contains the offset. It reads up to the last stable offset, the
+// high watermark or, for replicas, the log end. An offset between that limit and the log end returns no data and no
+// error. An offset outside the log returns OFFSET_OUT_OF_RANGE. Read takes no lock and never waits.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
-	if err := p.fence(r.CurrentEpoch); err != nil {
+	if err := p.checkLeader(r.CurrentEpoch); err != nil {
 		return ReadResult{HighWatermark: -1, LastStable: -1, LogStart: -1}, err
 	}
 	res := ReadResult{LastStable: p.LastStable(), HighWatermark: p.hw.Load(), LogStart: p.log.StartOffset()}
@@ -56,12 +55,12 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 		return res, nil
 	}
 	var err error
-	res.Range, err = p.rangeOf(r, limit)
+	res.Range, err = p.readRange(r, limit)
 	if errors.Is(err, commitlog.ErrOffsetOutOfRange) {
-		return res, kerr.OffsetOutOfRange // the start of the log moved in between
+		return res, kerr.OffsetOutOfRange // the log start advanced concurrently
 	}
 	if err != nil {
-		return res, p.unreadable(r.Offset, err)
+		return res, p.readError(r.Offset, err)
 	}
 	if r.ReadCommitted && res.Range.Len() > 0 {
 		res.Aborted, err = p.abortedIn(r.Offset, limit, res.Range)
@@ -69,11 +68,11 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	return res, err
 }
 
-// unreadable returns what a reader is told of an error of the log.
-func (p *Partition) unreadable(offset int64, err error) error {
+// readError translates a log error into the error for the client.
+func (p *Partition) readError(offset int64, err error) error {
 	switch {
 	case commitlog.IsDamage(err) && p.log.Replicated():
-		return kerr.KafkaStorageError // clients retry, and another replica is about to lead
+		return kerr.KafkaStorageError // clients retry, and another replica is about to become leader
 	case errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrShort):
 		p.logger.Error("the log is damaged", slog.Int64("offset", offset), slog.Any("err", err))
 		return kerr.CorruptMessage
@@ -81,8 +80,8 @@ func (p *Partition) unreadable(offset int64, err error) error {
 	return err
 }
 
-// outOfRange refuses an offset that the log does not have. A consumer would begin anew that comes from the other broker, if one has
-// taken over.
+// outOfRange returns the error for an offset outside the log. If another broker may have taken over, an offset beyond the
+// end may be valid there, and OFFSET_OUT_OF_RANGE would make the consumer reset its position.
 func (p *Partition) outOfRange(beyond bool) error {
 	if beyond && p.Doubtful() {
 		return p.notLeading()
@@ -90,17 +89,17 @@ func (p *Partition) outOfRange(beyond bool) error {
 	return kerr.OffsetOutOfRange
 }
 
-// rangeOf returns the batches up to a limit. A replica needs every one: those without records say how far a
-// producer has come.
-func (p *Partition) rangeOf(r ReadRequest, limit int64) (commitlog.Range, error) {
+// readRange returns the batches up to a limit. A replica also needs the empty batches, because they carry producer
+// sequence numbers.
+func (p *Partition) readRange(r ReadRequest, limit int64) (commitlog.Range, error) {
 	if r.Replica {
 		return p.log.Read(r.Offset, limit, r.MaxBytes, r.MinOne)
 	}
 	return p.log.ReadInto(r.Into, r.Offset, limit, r.MaxBytes, r.MinOne)
 }
 
-// Touch brings what Read looks at first, for an offset of each partition, into the processor's caches,
-// for Touched of them at most. This reduces cache misses for fetches that read many partitions.
+// Prefetch loads the data that Read accesses first, for one offset of each partition, into the CPU caches. It takes at
+// most MaxPrefetch partitions. This reduces cache misses for fetches that read many partitions.
 func Touch(ps []*Partition, from []int64) {
 	var logs [Touched]*commitlog.Log
 	for i, p := range ps {
@@ -109,14 +108,14 @@ func Touch(ps []*Partition, from []int64) {
 	commitlog.Touch(logs[:len(ps)], from)
 }
 
-// Touched is how many partitions are touched at a time at most.
+// MaxPrefetch is the maximum number of partitions in one Prefetch call.
 const Touched = commitlog.Touched
 
-// Fetched counts bytes of Range that go to a client.
+// Fetched counts bytes that are sent to a client.
 func (p *Partition) Fetched(bytes int) { p.meter.Fetched(bytes) }
 
-// abortedIn returns the aborted transactions that have batches in a range, which begins with an offset
-// and ends before limit. Where there are any, the range is walked for its last offset.
+// abortedIn returns the aborted transactions with batches in a range that starts at from and ends before limit. If there
+// are candidates, it scans the batch headers to find the range's last offset.
 func (p *Partition) abortedIn(from, limit int64, in commitlog.Range) ([]commitlog.AbortedTxn, error) {
 	all := p.log.AbortedIn(from, limit)
 	if len(all) == 0 {

@@ -18,9 +18,9 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func TestReadsSeeWhatTheirKindMaySee(t *testing.T) {
-	r := newRig(t, nil)
-	r.p.Lead(alone(3))
+func TestReadLimits(t *testing.T) {
+	r := newFixture(t, nil)
+	r.p.Lead(singleReplica(3))
 	r.append(batch(3))
 	r.append(batch(2))
 	r.sync()
@@ -46,9 +46,9 @@ func TestReadsSeeWhatTheirKindMaySee(t *testing.T) {
 		"a replica":                        {partition.ReadRequest{Offset: 8, Replica: true}, 8, 1, nil},
 		"committed, before a transaction":  {partition.ReadRequest{Offset: 3, ReadCommitted: true}, 3, 1, nil},
 		"committed, inside a transaction":  {partition.ReadRequest{Offset: 5, ReadCommitted: true}, 0, 0, nil},
-		"committed, behind a transaction":  {partition.ReadRequest{Offset: 7, ReadCommitted: true}, 0, 0, nil},
-		"too little room, but one batch":   {partition.ReadRequest{Offset: 0, MaxBytes: 1, MinOne: true}, 0, 1, nil},
-		"too little room":                  {partition.ReadRequest{Offset: 0, MaxBytes: 1}, 0, 0, nil},
+		"committed, after a transaction":   {partition.ReadRequest{Offset: 7, ReadCommitted: true}, 0, 0, nil},
+		"MaxBytes too small, with MinOne":  {partition.ReadRequest{Offset: 0, MaxBytes: 1, MinOne: true}, 0, 1, nil},
+		"MaxBytes too small":               {partition.ReadRequest{Offset: 0, MaxBytes: 1}, 0, 0, nil},
 		"the right epoch":                  {partition.ReadRequest{Offset: 0, CurrentEpoch: 3}, 0, 4, nil},
 		"an older epoch":                   {partition.ReadRequest{Offset: 0, CurrentEpoch: 2}, 0, 0, kerr.FencedLeaderEpoch},
 		"a newer epoch":                    {partition.ReadRequest{Offset: 0, CurrentEpoch: 4}, 0, 0, kerr.UnknownLeaderEpoch},
@@ -78,9 +78,9 @@ func TestReadsSeeWhatTheirKindMaySee(t *testing.T) {
 }
 
 func TestTransactionsHoldReadersBackUntilTheirMarkerIsDurable(t *testing.T) {
-	r := newRig(t, nil)
+	r := newFixture(t, nil)
 	in := partition.AppendRequest{Acks: 1, Internal: true, CurrentEpoch: -1}
-	var got answers
+	var got outcomes
 	r.append(transactional(5, 2))
 	r.append(transactional(6, 1))
 	r.p.Append(record.NewEndTxn(5, 0, record.Control{Type: record.Abort}, 0), in, &got) // 3
@@ -123,44 +123,44 @@ func TestTransactionsHoldReadersBackUntilTheirMarkerIsDurable(t *testing.T) {
 }
 
 func TestOffsetsByTime(t *testing.T) {
-	r := newRig(t, nil)
-	r.p.Lead(alone(2))
+	r := newFixture(t, nil)
+	r.p.Lead(singleReplica(2))
 	r.append(stampedNull(10, 30, 20)) // 0..2
 	r.append(stampedNull(40, 50))     // 3..4
 	r.sync()
-	r.p.Lead(alone(3))
+	r.p.Lead(singleReplica(3))
 	r.append(transactional(5, 1)) // 5
 	r.append(stampedNull(60))     // 6
 	r.sync()
 	late := time.Now().Add(time.Hour).UnixMilli()
 	r.append(stampedNull(late)) // 7, not synced
-	type place struct {
+	type position struct {
 		Offset, Timestamp int64
 		Epoch             int32
 	}
-	none := place{-1, -1, -1}
+	none := position{-1, -1, -1}
 	cases := map[string]struct {
 		ts        int64
 		committed bool
-		want      place
+		want      position
 	}{
-		"latest":                     {partition.TimeLatest, false, place{7, -1, 3}},
-		"latest, committed":          {partition.TimeLatest, true, place{5, -1, 3}},
-		"earliest":                   {partition.TimeEarliest, false, place{0, -1, 2}},
-		"earliest local":             {partition.TimeEarliestLocal, false, place{0, -1, 2}},
+		"latest":                     {partition.TimeLatest, false, position{7, -1, 3}},
+		"latest, committed":          {partition.TimeLatest, true, position{5, -1, 3}},
+		"earliest":                   {partition.TimeEarliest, false, position{0, -1, 2}},
+		"earliest local":             {partition.TimeEarliestLocal, false, position{0, -1, 2}},
 		"latest tiered":              {partition.TimeLatestTiered, false, none},
 		"earliest to upload":         {partition.TimeEarliestUpload, false, none},
-		"before all":                 {0, false, place{0, 10, 2}},
-		"inside a batch":             {11, false, place{1, 30, 2}},
-		"exactly":                    {40, false, place{3, 40, 2}},
-		"between batches":            {31, false, place{3, 40, 2}},
+		"before all":                 {0, false, position{0, 10, 2}},
+		"inside a batch":             {11, false, position{1, 30, 2}},
+		"exactly":                    {40, false, position{3, 40, 2}},
+		"between batches":            {31, false, position{3, 40, 2}},
 		"above the last stable":      {51, true, none},
 		"above the high watermark":   {late, false, none},
 		"the largest is not durable": {partition.TimeMax, false, none},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			var got place
+			var got position
 			var err error
 			got.Offset, got.Timestamp, got.Epoch, err = r.p.OffsetForTime(c.ts, c.committed, -1)
 			if d := cmp.Diff(c.want, got); d != "" || err != nil {
@@ -190,7 +190,7 @@ func TestOffsetsByTime(t *testing.T) {
 }
 
 func TestDeleteRecords(t *testing.T) {
-	r := newRig(t, nil)
+	r := newFixture(t, nil)
 	r.append(batch(3))
 	r.append(batch(3))
 	r.sync()
@@ -225,8 +225,8 @@ type counter struct{ n int }
 
 func (c *counter) Advanced(*partition.Partition) { c.n++ }
 
-func TestWatchersAreToldOfWhatTheyMayRead(t *testing.T) {
-	r := newRig(t, nil)
+func TestWatchersAreNotifiedOfReadableData(t *testing.T) {
+	r := newFixture(t, nil)
 	var a, b, c counter
 	watchA, watchB, watchC := partition.Watch{Watcher: &a}, partition.Watch{Watcher: &b}, partition.Watch{Watcher: &c}
 	for _, w := range []*partition.Watch{&watchA, &watchB, &watchC} {
@@ -236,7 +236,7 @@ func TestWatchersAreToldOfWhatTheyMayRead(t *testing.T) {
 		r.append(batch(1))
 	}
 	if a.n != 0 {
-		t.Fatal("told before anything is durable")
+		t.Fatal("notified before anything is durable")
 	}
 	r.sync()
 	if a.n != 1 || b.n != 1 {
@@ -253,7 +253,7 @@ func TestWatchersAreToldOfWhatTheyMayRead(t *testing.T) {
 		t.Fatal(err, b.n)
 	}
 	r.p.Follow(1, 2)
-	r.p.Lead(alone(3))
+	r.p.Lead(singleReplica(3))
 	r.p.Close(errors.New("gone"))
 	if b.n != 6 || c.n != 6 {
 		t.Fatal(b.n, c.n)
@@ -263,8 +263,8 @@ func TestWatchersAreToldOfWhatTheyMayRead(t *testing.T) {
 	new(partition.Watch).Cancel()
 }
 
-func TestPageCacheReadersSeeEveryAppendAtOnce(t *testing.T) {
-	r := newRig(t, func(o *partition.Options) { o.Config.Durability = commitlog.PageCache })
+func TestPageCacheReadersSeeAppendsImmediately(t *testing.T) {
+	r := newFixture(t, func(o *partition.Options) { o.Config.Durability = commitlog.PageCache })
 	var w counter
 	watch := partition.Watch{Watcher: &w}
 	r.p.Watch(&watch)
@@ -275,24 +275,24 @@ func TestPageCacheReadersSeeEveryAppendAtOnce(t *testing.T) {
 	}
 }
 
-func TestWhoCatchesUpFindsWhatWasAppendedBefore(t *testing.T) {
+func TestAwaitCommit(t *testing.T) {
 	for name, c := range map[string]struct {
-		end  func(r *rig, cancel context.CancelFunc)
+		end  func(r *fixture, cancel context.CancelFunc)
 		want int64
 	}{
-		"synced":    {func(r *rig, _ context.CancelFunc) { r.sync() }, 3},
-		"deadline":  {func(*rig, context.CancelFunc) { time.Sleep(time.Second) }, 0}, // the bubble's clock moves, nobody waits
-		"cancelled": {func(_ *rig, cancel context.CancelFunc) { cancel() }, 0},
-		"closed":    {func(r *rig, _ context.CancelFunc) { r.p.Close(errDisk) }, 0},
-		"follows":   {func(r *rig, _ context.CancelFunc) { r.p.Follow(1, 2) }, 0},
-		"sync fails": {func(r *rig, _ context.CancelFunc) {
+		"synced":    {func(r *fixture, _ context.CancelFunc) { r.sync() }, 3},
+		"deadline":  {func(*fixture, context.CancelFunc) { time.Sleep(time.Second) }, 0}, // synctest's fake clock, so no real wait
+		"cancelled": {func(_ *fixture, cancel context.CancelFunc) { cancel() }, 0},
+		"closed":    {func(r *fixture, _ context.CancelFunc) { r.p.Close(errDisk) }, 0},
+		"follows":   {func(r *fixture, _ context.CancelFunc) { r.p.Follow(1, 2) }, 0},
+		"sync fails": {func(r *fixture, _ context.CancelFunc) {
 			r.fs.(*env.MemFS).OnOp(env.FailNth(env.OpSync, 1, errDisk))
 			_ = r.log.Sync()
 		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, nil)
+				r := newFixture(t, nil)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				r.p.CatchUp(ctx, time.Now().Add(time.Second)) // there is nothing to wait for
@@ -304,7 +304,7 @@ func TestWhoCatchesUpFindsWhatWasAppendedBefore(t *testing.T) {
 				}()
 				synctest.Wait()
 				if caught.Load() || !r.p.Behind() {
-					t.Fatal("caught up with what is not synced")
+					t.Fatal("AwaitCommit returned before the sync")
 				}
 				c.end(r, cancel)
 				synctest.Wait()
@@ -312,16 +312,16 @@ func TestWhoCatchesUpFindsWhatWasAppendedBefore(t *testing.T) {
 					t.Fatalf("returned: %v, high watermark %d", caught.Load(), r.p.HighWatermark())
 				}
 				if name != "deadline" && name != "cancelled" {
-					r.p.CatchUp(t.Context(), time.Now().Add(time.Hour)) // in vain, or not needed
+					r.p.CatchUp(t.Context(), time.Now().Add(time.Hour)) // must return immediately
 				}
 			})
 		})
 	}
 }
 
-func TestSettingPageCacheReleasesWhoWaits(t *testing.T) {
-	r := newRig(t, nil)
-	var got answers
+func TestSwitchToPageCacheReleasesWaiters(t *testing.T) {
+	r := newFixture(t, nil)
+	var got outcomes
 	r.p.Append(batch(1), partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1}, &got)
 	r.p.SetConfig(partition.Config{Durability: commitlog.PageCache})
 	if a := got.only(t); a.err != nil {
@@ -329,8 +329,8 @@ func TestSettingPageCacheReleasesWhoWaits(t *testing.T) {
 	}
 }
 
-func TestIdleProducersAreForgotten(t *testing.T) {
-	r := newRig(t, nil)
+func TestIdleProducersExpire(t *testing.T) {
+	r := newFixture(t, nil)
 	r.append(idempotent(5, 0, 1))
 	if n := r.p.ExpireProducers(time.Hour); n != 0 || len(r.p.Producers()) != 1 {
 		t.Fatal(n)
@@ -340,9 +340,9 @@ func TestIdleProducersAreForgotten(t *testing.T) {
 	}
 }
 
-// TestProducersExpireWhileRetentionSavesThem: retention that empties a log rolls it, with a snapshot.
-func TestProducersExpireWhileRetentionSavesThem(t *testing.T) {
-	r := newRig(t, nil)
+// TestExpireProducersRacesWithRetention matters because retention that empties a log rolls it and writes a snapshot.
+func TestExpireProducersRacesWithRetention(t *testing.T) {
+	r := newFixture(t, nil)
 	r.log.SetConfig(commitlog.Config{Delete: true, RetentionMs: 1})
 	var retention sync.WaitGroup
 	for id := range int64(30) {
@@ -365,24 +365,24 @@ func TestProducersExpireWhileRetentionSavesThem(t *testing.T) {
 	}
 }
 
-// TestRetentionWorksOnAnIdleLogAfterACrash, with no append to tell the log how far it is committed.
+// TestRetentionWorksOnAnIdleLogAfterACrash covers a log that gets no append to update its high watermark.
 func TestRetentionWorksOnAnIdleLogAfterACrash(t *testing.T) {
 	disk := env.NewMemFS()
-	r := openRig(t, disk, nil)
+	r := openFixture(t, disk, nil)
 	old := record.NewBuilder(record.Options{})
 	old.Append(1, nil, nil, nil)
 	r.append(old.Build())
 	r.sync()
 	crashed, _ := disk.Crash(env.KeepNothing, 1)
-	r = openRig(t, crashed, nil)
+	r = openFixture(t, crashed, nil)
 	r.log.SetConfig(commitlog.Config{Delete: true, RetentionMs: 1})
 	if err := r.dir.Retain(); err != nil || r.log.StartOffset() != 1 {
 		t.Errorf("the log starts at %d, want 1: %v", r.log.StartOffset(), err)
 	}
 }
 
-func TestNames(t *testing.T) {
-	r := newRig(t, nil)
+func TestAccessors(t *testing.T) {
+	r := newFixture(t, nil)
 	if r.p.Topic() != "t" || r.p.Index() != 4 || r.p.TopicID() != [16]byte{1} {
 		t.Fatal(r.p.Topic(), r.p.Index())
 	}

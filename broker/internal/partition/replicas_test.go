@@ -12,29 +12,29 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestALeaderCommitsNothingAlone leads a partition that another replica has to store, too.
-func TestALeaderCommitsNothingAlone(t *testing.T) {
+// TestLeaderDoesNotCommitWithoutFollower leads a partition with a second replica that never fetches.
+func TestLeaderDoesNotCommitWithoutFollower(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, func(o *partition.Options) { o.Config.MinInSync = 2 })
+	r := openFixture(t, fs, func(o *partition.Options) { o.Config.MinInSync = 2 })
 	r.append(batch(2))
 	r.sync()
-	r.p.Lead(among(5, 0, 1))
+	r.p.Lead(withISR(5, 0, 1))
 	all := partition.AppendRequest{Acks: partition.AcksAll, Timeout: time.Hour, CurrentEpoch: -1}
-	var got answers
+	var got outcomes
 	r.p.Append(batch(3), all, &got)
 	r.sync()
 	if s := r.p.Status(); s.HighWatermark != 2 || s.End != 5 || got.len() != 0 || len(r.read(2)) != 0 {
-		t.Fatalf("%+v, %d answers: committed without the other replica", s, got.len())
+		t.Fatalf("%+v, %d completions: committed without the other replica", s, got.len())
 	}
 
-	// One in sync is too few for acks=all, and nothing is committed meanwhile. Who waits is told at once.
-	state := among(5, 0, 1)
+	// Below min.insync.replicas, acks=all is rejected and nothing is committed. Pending appends fail immediately.
+	state := withISR(5, 0, 1)
 	state.PartitionEpoch, state.ISR = 6, []int32{0}
 	r.p.Lead(state)
 	if a := got.only(t); !errors.Is(a.err, kerr.NotEnoughReplicasAfterAppend) {
 		t.Fatal(a.err)
 	}
-	var refused answers
+	var refused outcomes
 	r.p.Append(batch(1), all, &refused)
 	if a := refused.only(t); !errors.Is(a.err, kerr.NotEnoughReplicas) || r.p.HighWatermark() != 2 {
 		t.Fatal(a.err, r.p.HighWatermark())
@@ -45,78 +45,78 @@ func TestALeaderCommitsNothingAlone(t *testing.T) {
 	}
 }
 
-// TestADoubtfulLeaderFindsNoGaps: what is missing here may lie at the leader that has taken over.
-func TestADoubtfulLeaderFindsNoGaps(t *testing.T) {
-	sure := true
-	r := newRig(t, func(o *partition.Options) { o.Sure = func() bool { return sure } })
+// TestLeaderWithoutLeaseReportsNoSequenceGap matters because the missing batches may be on a new leader.
+func TestLeaderWithoutLeaseReportsNoSequenceGap(t *testing.T) {
+	hasLease := true
+	r := newFixture(t, func(o *partition.Options) { o.HasLease = func() bool { return hasLease } })
 	r.p.Follow(1, 4)
 	all := partition.AppendRequest{Acks: partition.AcksAll, Timeout: time.Hour, CurrentEpoch: -1}
 	for _, c := range []struct {
-		state metadata.Partition
-		sure  bool
-		want  error
+		state    metadata.Partition
+		hasLease bool
+		want     error
 	}{
-		{among(5, 0, 1), true, kerr.OutOfOrderSequenceNumber},
-		{among(5, 0, 1), false, kerr.NotLeaderForPartition},
-		{alone(6), false, kerr.OutOfOrderSequenceNumber}, // nobody else can lead
+		{withISR(5, 0, 1), true, kerr.OutOfOrderSequenceNumber},
+		{withISR(5, 0, 1), false, kerr.NotLeaderForPartition},
+		{singleReplica(6), false, kerr.OutOfOrderSequenceNumber}, // no other broker can be elected
 	} {
-		sure = c.sure
+		hasLease = c.hasLease
 		r.p.Lead(c.state)
-		var got answers
+		var got outcomes
 		if r.log.EndOffset() == 0 {
 			r.append(idempotent(9, 0, 1))
 		}
 		r.p.Append(idempotent(9, 7, 1), all, &got)
 		if a := got.only(t); !errors.Is(a.err, c.want) {
-			t.Errorf("sure %v with %v in sync: %v, want %v", c.sure, c.state.ISR, a.err, c.want)
+			t.Errorf("lease %v, ISR %v: %v, want %v", c.hasLease, c.state.ISR, a.err, c.want)
 		} else if moved, ok := errors.AsType[*partition.MovedError](a.err); ok {
-			t.Errorf("sent to broker %d, which led before", moved.Leader)
+			t.Errorf("redirected to broker %d, the former leader", moved.Leader)
 		}
 	}
 }
 
-// TestALeaderThatRestartsDoesNotTakeItsTailForCommitted begins at the checkpointed high watermark.
-func TestALeaderThatRestartsDoesNotTakeItsTailForCommitted(t *testing.T) {
-	r := newRig(t, nil)
+// TestRestartedLeaderDoesNotCommitItsTail checks that it starts at the checkpointed high watermark.
+func TestRestartedLeaderDoesNotCommitItsTail(t *testing.T) {
+	r := newFixture(t, nil)
 	r.append(batch(2))
 	r.sync()
-	r.p.Lead(among(5, 0, 1))
+	r.p.Lead(withISR(5, 0, 1))
 	r.append(batch(3))
 	r.close()
-	r.lead = among(6, 0, 1)
+	r.lead = withISR(6, 0, 1)
 	r.open("/data")
 	if s := r.p.Status(); s.HighWatermark != 2 || s.End != 5 {
 		t.Fatalf("%+v", s)
 	}
-	r.p.Lead(alone(7))
+	r.p.Lead(singleReplica(7))
 	if hw := r.p.HighWatermark(); hw != 5 {
 		t.Fatal("a sole replica commits what it has; the high watermark is", hw)
 	}
 }
 
-// TestTheEndIsToldOnceItIsKnown: where a partition ends, a leader says that knows all that was committed, and that surely leads.
-func TestTheEndIsToldOnceItIsKnown(t *testing.T) {
-	sure := true
-	r := newRig(t, func(o *partition.Options) { o.Sure = func() bool { return sure } })
+// TestEndOffsetRequiresCurrentHighWatermarkAndLease checks when ListOffsets may return the end of a partition.
+func TestEndOffsetRequiresCurrentHighWatermarkAndLease(t *testing.T) {
+	hasLease := true
+	r := newFixture(t, func(o *partition.Options) { o.HasLease = func() bool { return hasLease } })
 	r.append(batch(2))
 	r.sync()
-	r.p.Lead(among(5, 0, 1))
+	r.p.Lead(withISR(5, 0, 1))
 	r.append(batch(3))
 	r.sync()
 	for _, c := range []struct {
-		state metadata.Partition
-		sure  bool
-		end   int64
-		want  error
+		state    metadata.Partition
+		hasLease bool
+		end      int64
+		want     error
 	}{
-		{among(5, 0, 1), true, 2, nil},
-		{among(6, 0, 1), true, -1, kerr.OffsetNotAvailable}, // the leader before may have committed all five
-		{alone(7), true, 5, nil},
-		{among(8, 0, 1), true, 5, nil},
-		{among(8, 0, 1), false, -1, kerr.NotLeaderForPartition},
-		{alone(9), false, 5, nil}, // nobody else can lead
+		{withISR(5, 0, 1), true, 2, nil},
+		{withISR(6, 0, 1), true, -1, kerr.OffsetNotAvailable}, // the previous leader may have committed all five
+		{singleReplica(7), true, 5, nil},
+		{withISR(8, 0, 1), true, 5, nil},
+		{withISR(8, 0, 1), false, -1, kerr.NotLeaderForPartition},
+		{singleReplica(9), false, 5, nil}, // no other broker can be elected
 	} {
-		sure = c.sure
+		hasLease = c.hasLease
 		r.p.Lead(c.state)
 		for _, at := range []int64{partition.TimeLatest, 1 << 60} {
 			end, _, _, err := r.p.OffsetForTime(at, false, -1)
@@ -124,7 +124,7 @@ func TestTheEndIsToldOnceItIsKnown(t *testing.T) {
 				c.end = -1
 			}
 			if end != c.end || !errors.Is(err, c.want) {
-				t.Errorf("at %d in epoch %d, sure %v: %d, %v; want %d, %v", at, c.state.LeaderEpoch, c.sure, end, err, c.end, c.want)
+				t.Errorf("at %d in epoch %d, lease %v: %d, %v; want %d, %v", at, c.state.LeaderEpoch, c.hasLease, end, err, c.end, c.want)
 			}
 		}
 		if start, _, _, err := r.p.OffsetForTime(partition.TimeEarliest, false, -1); start != 0 || err != nil {

@@ -35,7 +35,7 @@ func savedIn(t *testing.T, disk env.FS, dir string) (offsets []int64) {
 	return slices.Compact(offsets)
 }
 
-func (r *rig) saved() []int64 { return savedIn(r.t.(*testing.T), r.fs, "/data/t-4") }
+func (r *fixture) saved() []int64 { return savedIn(r.t.(*testing.T), r.fs, "/data/t-4") }
 
 func span(from, to int64) (offsets []int64) {
 	for o := from; o < to; o++ {
@@ -44,12 +44,12 @@ func span(from, to int64) (offsets []int64) {
 	return offsets
 }
 
-// thousand returns a follower in epoch 5 with 1,000 records of epoch 3 in several segments, committed up to an offset.
-func thousand(t *testing.T, high int64) *rig {
+// loadedFollower returns a follower in epoch 5 with 1,000 records of epoch 3 in several segments, committed up to high.
+func loadedFollower(t *testing.T, high int64) *fixture {
 	t.Helper()
 	_, r := pair(t)
 	for offset := int64(0); offset < 1000; offset += 10 {
-		if err := r.p.Copy(5, stamped(batch(10), offset, 3), high, 0); err != nil {
+		if err := r.p.AppendFromLeader(5, stamped(batch(10), offset, 3), high, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -57,29 +57,29 @@ func thousand(t *testing.T, high int64) *rig {
 	return r
 }
 
-func (r *rig) cutAt(end int64) error { return r.p.Cut(5, isr.Tail{Epoch: 3, End: end}) }
+func (r *fixture) truncateTo(end int64) error { return r.p.Truncate(5, isr.Tail{Epoch: 3, End: end}) }
 
 func TestCommittedRecordsAreSavedBeforeATruncation(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		high    int64
-		unclean int32
-		cuts    []int64
-		want    []int64
+		high        int64
+		unclean     int32
+		truncations []int64
+		want        []int64
 	}{
-		"an ordinary failover":                {high: 500, cuts: []int64{700, 500}},
-		"the same, after an unclean election": {high: 500, unclean: 3, cuts: []int64{500}},
-		"below the high watermark":            {high: 500, cuts: []int64{490}, want: span(490, 1000)},
-		"everything":                          {high: 500, cuts: []int64{0}, want: span(0, 1000)},
-		"again and again":                     {high: 1000, cuts: []int64{990, 980, 970, 30}, want: span(30, 1000)},
-		"an unclean election":                 {unclean: 4, cuts: []int64{900, 100}, want: span(100, 1000)},
+		"an ordinary failover":                {high: 500, truncations: []int64{700, 500}},
+		"the same, after an unclean election": {high: 500, unclean: 3, truncations: []int64{500}},
+		"below the high watermark":            {high: 500, truncations: []int64{490}, want: span(490, 1000)},
+		"everything":                          {high: 500, truncations: []int64{0}, want: span(0, 1000)},
+		"repeated truncations":                {high: 1000, truncations: []int64{990, 980, 970, 30}, want: span(30, 1000)},
+		"an unclean election":                 {unclean: 4, truncations: []int64{900, 100}, want: span(100, 1000)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := thousand(t, c.high)
-			r.p.SetStanding(partition.Standing{UncleanEpoch: c.unclean})
-			for _, end := range c.cuts {
-				if err := r.cutAt(end); err != nil || r.p.EndOffset() != end {
-					t.Fatalf("cut at %d: the log ends at %d: %v", end, r.p.EndOffset(), err)
+			r := loadedFollower(t, c.high)
+			r.p.SetFollowerState(partition.FollowerState{UncleanEpoch: c.unclean})
+			for _, end := range c.truncations {
+				if err := r.truncateTo(end); err != nil || r.p.EndOffset() != end {
+					t.Fatalf("truncate to %d: the log ends at %d: %v", end, r.p.EndOffset(), err)
 				}
 			}
 			r.reopen()
@@ -93,11 +93,11 @@ func TestCommittedRecordsAreSavedBeforeATruncation(t *testing.T) {
 	}
 }
 
-// TestACrashWithinATruncationLosesNothing: each record is in the log or in a stray file, and the next cut saves too.
-func TestACrashWithinATruncationLosesNothing(t *testing.T) {
+// TestCrashDuringTruncationLosesNothing checks that each record is in the log or a -stray file, and still counts as committed.
+func TestCrashDuringTruncationLosesNothing(t *testing.T) {
 	t.Parallel()
 	for _, end := range []int64{0, 110} {
-		r := thousand(t, 1000)
+		r := loadedFollower(t, 1000)
 		disk := r.fs.(*env.MemFS)
 		var left []*env.MemFS
 		disk.OnOp(func(env.Op) error {
@@ -107,26 +107,26 @@ func TestACrashWithinATruncationLosesNothing(t *testing.T) {
 			}
 			return nil
 		})
-		if err := r.cutAt(end); err != nil {
+		if err := r.truncateTo(end); err != nil {
 			t.Fatal(err)
 		}
 		for i, disk := range left {
-			next := &rig{t: t, fs: disk, lead: among(1, 0, 1)}
+			next := &fixture{t: t, fs: disk, lead: withISR(1, 0, 1)}
 			next.open("/data")
 			kept := next.p.EndOffset()
 			if all := slices.Compact(slices.Sorted(slices.Values(append(span(0, kept), next.saved()...)))); len(all) != 1000 {
-				t.Fatalf("cut at %d, crash %d: %d records are left", end, i, len(all))
+				t.Fatalf("truncate to %d, crash %d: %d records are left", end, i, len(all))
 			}
 			if kept < 1000 && next.p.HighWatermark() != kept {
-				t.Fatalf("cut at %d, crash %d: %+v, want all committed", end, i, next.p.Status())
+				t.Fatalf("truncate to %d, crash %d: %+v, want all committed", end, i, next.p.Status())
 			}
 		}
 	}
 }
 
-func TestNothingIsTruncatedThatCannotBeSaved(t *testing.T) {
+func TestTruncationFailsIfRecordsCannotBeSaved(t *testing.T) {
 	t.Parallel()
-	r := thousand(t, 1000)
+	r := loadedFollower(t, 1000)
 	r.fs.(*env.MemFS).OnOp(func(op env.Op) error {
 		if op.Kind == env.OpWrite && strings.HasSuffix(op.Name, "-stray") {
 			return syscall.ENOSPC
@@ -134,7 +134,7 @@ func TestNothingIsTruncatedThatCannotBeSaved(t *testing.T) {
 		return nil
 	})
 	for range 2 {
-		if err := r.cutAt(110); !errors.Is(err, commitlog.ErrNoSpace) || r.p.Status().HighWatermark != 1000 {
+		if err := r.truncateTo(110); !errors.Is(err, commitlog.ErrNoSpace) || r.p.Status().HighWatermark != 1000 {
 			t.Fatalf("%v with %+v", err, r.p.Status())
 		}
 	}
@@ -143,30 +143,30 @@ func TestNothingIsTruncatedThatCannotBeSaved(t *testing.T) {
 	}
 }
 
-// TestABatchAcrossTheEndOfALogShowsThatTheLogsDiffer, unless the leader's log starts within it.
-func TestABatchAcrossTheEndOfALogShowsThatTheLogsDiffer(t *testing.T) {
+// TestBatchSpanningLogEndMeansDivergence covers the case in which the leader's log does not start inside that batch.
+func TestBatchSpanningLogEndMeansDivergence(t *testing.T) {
 	t.Parallel()
-	r := thousand(t, 1000)
-	if err := r.p.Copy(5, stamped(batch(20), 990, 3), 1010, 0); err != nil || r.p.EndOffset() != 990 || len(r.saved()) != 10 {
-		t.Errorf("%v; the log ends at %d, saved are %v", err, r.p.EndOffset(), r.saved())
+	r := loadedFollower(t, 1000)
+	if err := r.p.AppendFromLeader(5, stamped(batch(20), 990, 3), 1010, 0); err != nil || r.p.EndOffset() != 990 || len(r.saved()) != 10 {
+		t.Errorf("%v; the log ends at %d, saved: %v", err, r.p.EndOffset(), r.saved())
 	}
 }
 
-func TestABatchThatIsFetchedAgainIsNotSaved(t *testing.T) {
+func TestRefetchedBatchIsNotSaved(t *testing.T) {
 	t.Parallel()
-	r := thousand(t, 1000)
-	if err := r.p.Copy(5, stamped(batch(10), 990, 3), 1000, 1000); err != nil || r.p.EndOffset() != 990 || len(r.saved()) > 0 {
-		t.Errorf("%v; the log ends at %d, saved are %v", err, r.p.EndOffset(), r.saved())
+	r := loadedFollower(t, 1000)
+	if err := r.p.AppendFromLeader(5, stamped(batch(10), 990, 3), 1000, 1000); err != nil || r.p.EndOffset() != 990 || len(r.saved()) > 0 {
+		t.Errorf("%v; the log ends at %d, saved: %v", err, r.p.EndOffset(), r.saved())
 	}
 }
 
-// TestRecordsThatTheLeaderHasLostAreSaved when a follower has to continue behind them.
+// TestRecordsThatTheLeaderHasLostAreSaved covers a follower that has to resume after them.
 func TestRecordsThatTheLeaderHasLostAreSaved(t *testing.T) {
 	t.Parallel()
 	for deleted, want := range map[int64][]int64{2000: nil, 900: span(900, 1000)} {
-		r := thousand(t, 1000)
-		if err := r.p.BeginAt(5, partition.Checkpoint{Offset: 2000, Deleted: deleted}); err != nil || !slices.Equal(r.saved(), want) {
-			t.Errorf("deleted up to %d: %v, and saved are %v", deleted, err, r.saved())
+		r := loadedFollower(t, 1000)
+		if err := r.p.ResetToCheckpoint(5, partition.Checkpoint{Offset: 2000, Deleted: deleted}); err != nil || !slices.Equal(r.saved(), want) {
+			t.Errorf("deleted up to %d: %v, saved: %v", deleted, err, r.saved())
 		}
 	}
 }
@@ -183,8 +183,8 @@ func TestSavedRecordsStayWhenTheirPartitionMoves(t *testing.T) {
 		"deleted":                  {990, (*commitlog.Dir).Delete, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := thousand(t, 1000)
-			if err := errors.Join(r.cutAt(c.cut), c.remove(r.dir, "t", 4)); err != nil {
+			r := loadedFollower(t, 1000)
+			if err := errors.Join(r.truncateTo(c.cut), c.remove(r.dir, "t", 4)); err != nil {
 				t.Fatal(err)
 			}
 			r.close()
@@ -203,10 +203,10 @@ func TestSavedRecordsStayWhenTheirPartitionMoves(t *testing.T) {
 	}
 }
 
-// TestADamagedFollowerTruncatesOnlyOutsideTheISR, and only after its leader has seen the short log.
-func TestADamagedFollowerTruncatesOnlyOutsideTheISR(t *testing.T) {
+// TestDamagedFollowerTruncatesOnlyOutsideISR also checks that it waits until the leader has seen the short log.
+func TestDamagedFollowerTruncatesOnlyOutsideISR(t *testing.T) {
 	t.Parallel()
-	r := thousand(t, 500)
+	r := loadedFollower(t, 500)
 	const file = "/data/t-4/00000000000000000000.log"
 	data, err := env.ReadFile(r.fs, file)
 	if err != nil {
@@ -216,34 +216,35 @@ func TestADamagedFollowerTruncatesOnlyOutsideTheISR(t *testing.T) {
 	if err := env.WriteFile(r.fs, file, data); err != nil {
 		t.Fatal(err)
 	}
-	r.p.SetStanding(partition.Standing{InISR: true})
+	r.p.SetFollowerState(partition.FollowerState{InISR: true})
 	first := stamped(batch(10), 0, 3)
-	if err := r.cutAt(20); !errors.Is(err, partition.ErrDamaged) || !r.p.Damaged() {
-		t.Error("a cut in the damaged segment:", err)
+	if err := r.truncateTo(20); !errors.Is(err, partition.ErrDamaged) || !r.p.Damaged() {
+		t.Error("a truncation in the damaged segment:", err)
 	}
-	if err := r.p.Copy(5, first, 500, 0); !errors.Is(err, partition.ErrDamaged) {
+	if err := r.p.AppendFromLeader(5, first, 500, 0); !errors.Is(err, partition.ErrDamaged) {
 		t.Error("in the ISR:", err)
 	}
-	r.p.SetStanding(partition.Standing{})
-	if err := r.p.Copy(5, nil, 500, 0); !errors.Is(err, partition.ErrDamaged) || r.p.EndOffset() != 1000 {
+	r.p.SetFollowerState(partition.FollowerState{})
+	if err := r.p.AppendFromLeader(5, nil, 500, 0); !errors.Is(err, partition.ErrDamaged) || r.p.EndOffset() != 1000 {
 		t.Errorf("without a response to the short log: %v, and the log ends at %d", err, r.p.EndOffset())
 	}
-	if err := errors.Join(r.p.Copy(5, first, 500, 0), r.p.Copy(5, first, 500, 0)); err != nil || r.p.EndOffset() != 10 || r.p.Damaged() {
+	if err := errors.Join(r.p.AppendFromLeader(5, first, 500, 0), r.p.AppendFromLeader(5, first, 500, 0)); err != nil || r.p.EndOffset() != 10 || r.p.Damaged() {
 		t.Errorf("%v, and the log ends at %d", err, r.p.EndOffset())
 	}
-	if err := r.p.Copy(5, stamped(batch(1), 10, 6), 500, 0); !errors.Is(err, record.ErrCorrupt) {
+	if err := r.p.AppendFromLeader(5, stamped(batch(1), 10, 6), 500, 0); !errors.Is(err, record.ErrCorrupt) {
 		t.Error("a batch of a later epoch than the leader's:", err)
 	}
 }
 
-// TestADeletionWaitsUntilTheLogsAreCompared: records of an earlier leader above the high watermark may be that one's alone.
-func TestADeletionWaitsUntilTheLogsAreCompared(t *testing.T) {
+// TestDeletionWaitsUntilLogsAreCompared matters because an earlier leader's records above the high watermark may not
+// exist on the current leader.
+func TestDeletionWaitsUntilLogsAreCompared(t *testing.T) {
 	t.Parallel()
-	r := thousand(t, 900)
+	r := loadedFollower(t, 900)
 	if !r.p.MayDiverge(5, 950) || r.p.MayDiverge(5, 900) {
 		t.Errorf("with %+v", r.p.Status())
 	}
-	if err := r.p.Copy(5, stamped(batch(10), 1000, 5), 900, 0); err != nil || r.p.MayDiverge(5, 950) {
+	if err := r.p.AppendFromLeader(5, stamped(batch(10), 1000, 5), 900, 0); err != nil || r.p.MayDiverge(5, 950) {
 		t.Errorf("with a record of this leader: %v", err)
 	}
 }

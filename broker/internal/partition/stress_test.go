@@ -14,13 +14,12 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// TestConcurrentUseKeepsTheLaws has several producers, consumers and a syncer at one partition:
-// each append is answered once, offsets have no gaps, nobody reads above the high watermark,
-// and what is read never changes.
-func TestConcurrentUseKeepsTheLaws(t *testing.T) {
-	r := newRig(t, nil)
+// TestConcurrentUseKeepsInvariants runs several producers, consumers and a syncer on one partition. Each append
+// completes once, offsets have no gaps, no consumer reads above the high watermark, and read data never changes.
+func TestConcurrentUseKeepsInvariants(t *testing.T) {
+	r := newFixture(t, nil)
 	const producers, each = 4, 150
-	var got answers
+	var got outcomes
 	var wg, readers sync.WaitGroup
 	stop := make(chan struct{})
 	for id := range producers {
@@ -87,8 +86,8 @@ func TestConcurrentUseKeepsTheLaws(t *testing.T) {
 
 // TestCompletionsMayCallThePartition appends from a completion, as pipelined work does.
 func TestCompletionsMayCallThePartition(t *testing.T) {
-	r := newRig(t, nil)
-	var got answers
+	r := newFixture(t, nil)
+	var got outcomes
 	all := partition.AppendRequest{Acks: -1, Timeout: time.Hour, CurrentEpoch: -1}
 	r.p.Append(batch(1), all, after(func() {
 		r.p.Append(batch(1), all, &got)
@@ -105,9 +104,9 @@ type after func()
 
 func (f after) Appended(int, partition.AppendResult, error) { f() }
 
-func TestClosingDuringAppendsAnswersEachOnce(t *testing.T) {
-	r := newRig(t, nil)
-	var got answers
+func TestCloseDuringAppendsCompletesEachOnce(t *testing.T) {
+	r := newFixture(t, nil)
+	var got outcomes
 	var wg sync.WaitGroup
 	for id := range 4 {
 		wg.Go(func() {
@@ -147,7 +146,7 @@ func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{16 << 10, 64 << 10} {
 		for name, acks := range map[string]int16{"acks=1": 1, "acks=all": -1} {
 			b.Run(fmt.Sprintf("%dKiB/%s", size>>10, name), func(b *testing.B) {
-				r := diskRig(b)
+				r := diskFixture(b)
 				batch := sized(size)
 				request := partition.AppendRequest{Acks: acks, Timeout: time.Minute, CurrentEpoch: -1}
 				b.SetBytes(int64(len(batch)))
@@ -166,7 +165,7 @@ func BenchmarkAppend(b *testing.B) {
 }
 
 func BenchmarkRead(b *testing.B) {
-	r := diskRig(b)
+	r := diskFixture(b)
 	for range 64 {
 		r.append(sized(16 << 10))
 	}

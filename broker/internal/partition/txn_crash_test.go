@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// txnState is what the coordinator has done about a transaction.
+// txnState is the coordinator's decision on a transaction.
 type txnState int
 
 const (
@@ -35,59 +35,59 @@ type crashTxn struct {
 	values   map[int64]string
 }
 
-// txnPromises is what a reader of committed records was shown, and how the transactions stood.
-type txnPromises struct {
-	txns []crashTxn
-	of   map[string]int // index of the transaction by value
-	read map[int64]string
+// txnGuarantees holds the records that a read_committed consumer has seen, and the state of each transaction.
+type txnGuarantees struct {
+	txns       []crashTxn
+	txnByValue map[string]int // index of the transaction by value
+	read       map[int64]string
 }
 
-// txnCut is the disk after a power cut.
-type txnCut struct {
-	fs   *env.MemFS
-	lost env.Lost
-	made txnPromises
+// txnCrashImage is the disk after a power loss.
+type txnCrashImage struct {
+	fs         *env.MemFS
+	lost       env.Lost
+	guaranteed txnGuarantees
 }
 
-// txnWorkload is transactions of a few producers, some of version 2, with a reader of committed
-// records, on a disk that forgets.
+// txnWorkload runs transactions of a few producers, some with transaction version 2, and a read_committed consumer, on a
+// disk that loses unsynced data.
 type txnWorkload struct {
-	t      testing.TB
-	rng    *rand.Rand
-	rig    *rig
-	fs     *env.MemFS
-	made   txnPromises
-	open   [4]int   // index of each producer's open transaction, or -1
-	epochs [4]int16 // of each producer; odd ones are of version 2 and get a new one with each marker
-	next   [4]int32
-	from   int64 // where the reader goes on
-	cuts   []txnCut
-	broken []error
-	serial int
-	mu     sync.Mutex // syncs of several files run side by side
+	t          testing.TB
+	rng        *rand.Rand
+	fixture    *fixture
+	fs         *env.MemFS
+	guaranteed txnGuarantees
+	open       [4]int   // index of each producer's open transaction, or -1
+	epochs     [4]int16 // by producer; odd producers use version 2 and bump the epoch with each marker
+	next       [4]int32
+	from       int64 // the consumer's position
+	images     []txnCrashImage
+	broken     []error
+	serial     int
+	mu         sync.Mutex // several files are synced concurrently
 }
 
 func (w *txnWorkload) produce() {
 	id := w.rng.IntN(len(w.open))
 	if w.open[id] < 0 {
-		w.open[id] = len(w.made.txns)
-		w.made.txns = append(w.made.txns, crashTxn{producer: record.Producer{ID: int64(id), Epoch: w.epochs[id]}, values: map[int64]string{}})
+		w.open[id] = len(w.guaranteed.txns)
+		w.guaranteed.txns = append(w.guaranteed.txns, crashTxn{producer: record.Producer{ID: int64(id), Epoch: w.epochs[id]}, values: map[int64]string{}})
 	}
 	at := w.open[id]
 	w.serial++
 	value := fmt.Sprintf("value-%d-%s", w.serial, strings.Repeat("x", w.rng.IntN(400)))
-	w.made.of[value] = at
+	w.guaranteed.txnByValue[value] = at
 	by := record.Producer{ID: int64(id), Epoch: w.epochs[id], Sequence: w.next[id]}
 	w.next[id]++
 	done := appendedAt(func(offset int64, err error) {
 		if err != nil {
 			w.t.Fatalf("append: %v", err)
 		}
-		w.made.txns[at].values[offset] = value
+		w.guaranteed.txns[at].values[offset] = value
 	})
-	ask := w.rig.p.AppendVerified(inTxnOf(by, value), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
-	if ask != nil {
-		ask.Answer(nil)
+	verification := w.fixture.p.AppendVerified(inTxnOf(by, value), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
+	if verification != nil {
+		verification.Answer(nil)
 	}
 }
 
@@ -101,7 +101,7 @@ func inTxnOf(by record.Producer, value string) []byte {
 	return b.Build()
 }
 
-// end has a coordinator end the open transaction of a producer.
+// end writes the marker for a random producer's open transaction, as a coordinator would.
 func (w *txnWorkload) end() {
 	id := w.rng.IntN(len(w.open))
 	at := w.open[id]
@@ -110,8 +110,8 @@ func (w *txnWorkload) end() {
 	}
 	w.open[id] = -1
 	kind := record.Abort
-	if w.made.txns[at].state = txnAborting; w.rng.IntN(2) == 0 {
-		kind, w.made.txns[at].state = record.Commit, txnCommitting
+	if w.guaranteed.txns[at].state = txnAborting; w.rng.IntN(2) == 0 {
+		kind, w.guaranteed.txns[at].state = record.Commit, txnCommitting
 	}
 	bumped := id%2 == 1
 	if bumped {
@@ -120,15 +120,15 @@ func (w *txnWorkload) end() {
 	}
 	done := appendedAt(func(_ int64, err error) {
 		if err == nil {
-			w.made.txns[at].ended = true
+			w.guaranteed.txns[at].ended = true
 		}
 	})
 	marker := record.NewEndTxn(int64(id), w.epochs[id], record.Control{Type: kind}, 1)
-	w.rig.p.Append(marker, partition.AppendRequest{Acks: -1, Timeout: time.Hour, Internal: true, Bumped: bumped, CurrentEpoch: -1}, done)
+	w.fixture.p.Append(marker, partition.AppendRequest{Acks: -1, Timeout: time.Hour, Internal: true, Bumped: bumped, CurrentEpoch: -1}, done)
 }
 
-// committed reads like a client that wants committed records: it skips what the answer says is aborted.
-func committed(t testing.TB, p *partition.Partition, from int64, each func(offset int64, value string)) (next int64) {
+// readCommitted reads like a read_committed consumer: it skips the transactions that the response lists as aborted.
+func readCommitted(t testing.TB, p *partition.Partition, from int64, each func(offset int64, value string)) (next int64) {
 	t.Helper()
 	for {
 		res, err := p.Read(partition.ReadRequest{Offset: from, MaxBytes: 1000, MinOne: true, ReadCommitted: true, CurrentEpoch: -1})
@@ -139,11 +139,11 @@ func committed(t testing.TB, p *partition.Partition, from int64, each func(offse
 		if len(batches) == 0 {
 			return from
 		}
-		aborted, behind := map[int64]bool{}, slices.SortedFunc(slices.Values(res.Aborted), func(a, b commitlog.AbortedTxn) int { return int(a.First - b.First) })
+		aborted, upcoming := map[int64]bool{}, slices.SortedFunc(slices.Values(res.Aborted), func(a, b commitlog.AbortedTxn) int { return int(a.First - b.First) })
 		for _, b := range batches {
-			for len(behind) > 0 && behind[0].First <= b.LastOffset() {
-				aborted[behind[0].ProducerID] = true
-				behind = behind[1:]
+			for len(upcoming) > 0 && upcoming[0].First <= b.LastOffset() {
+				aborted[upcoming[0].ProducerID] = true
+				upcoming = upcoming[1:]
 			}
 			from = b.NextOffset()
 			if b.IsControl() {
@@ -164,15 +164,15 @@ func committed(t testing.TB, p *partition.Partition, from int64, each func(offse
 }
 
 func (w *txnWorkload) read() {
-	w.from = committed(w.t, w.rig.p, w.from, func(offset int64, value string) {
-		w.made.read[offset] = value
-		w.broken = append(w.broken, w.made.judge(offset, value)...)
+	w.from = readCommitted(w.t, w.fixture.p, w.from, func(offset int64, value string) {
+		w.guaranteed.read[offset] = value
+		w.broken = append(w.broken, w.guaranteed.checkVisible(offset, value)...)
 	})
 }
 
-// judge says whether a reader of committed records may see a value.
-func (m *txnPromises) judge(offset int64, value string) []error {
-	switch m.txns[m.of[value]].state {
+// checkVisible returns an error if a read_committed consumer must not see a value.
+func (m *txnGuarantees) checkVisible(offset int64, value string) []error {
+	switch m.txns[m.txnByValue[value]].state {
 	case txnOpen:
 		return []error{fmt.Errorf("open-seen: offset %d", offset)}
 	case txnAborting:
@@ -182,8 +182,8 @@ func (m *txnPromises) judge(offset int64, value string) []error {
 	return nil
 }
 
-func (m *txnPromises) clone() txnPromises {
-	c := txnPromises{of: maps.Clone(m.of), read: maps.Clone(m.read)}
+func (m *txnGuarantees) clone() txnGuarantees {
+	c := txnGuarantees{txnByValue: maps.Clone(m.txnByValue), read: maps.Clone(m.read)}
 	for _, t := range m.txns {
 		t.values = maps.Clone(t.values)
 		c.txns = append(c.txns, t)
@@ -191,24 +191,24 @@ func (m *txnPromises) clone() txnPromises {
 	return c
 }
 
-func (w *txnWorkload) cut() {
+func (w *txnWorkload) crash() {
 	policy := env.Policies()[w.rng.IntN(len(env.Policies()))]
 	fs, lost := w.fs.Crash(policy, w.rng.Uint64())
-	w.cuts = append(w.cuts, txnCut{fs, lost, w.made.clone()})
+	w.images = append(w.images, txnCrashImage{fs, lost, w.guaranteed.clone()})
 }
 
 func runTxnCrashes(t testing.TB, seed uint64, faults partition.Faults) (broken []error, lossy []uint64) {
 	t.Helper()
 	w := &txnWorkload{
 		t: t, rng: rand.New(rand.NewPCG(seed, 7)), fs: env.NewMemFS(), open: [4]int{-1, -1, -1, -1},
-		made: txnPromises{of: map[string]int{}, read: map[int64]string{}},
+		guaranteed: txnGuarantees{txnByValue: map[string]int{}, read: map[int64]string{}},
 	}
-	w.rig = openRig(t, w.fs, func(o *partition.Options) { o.Faults = faults })
+	w.fixture = openFixture(t, w.fs, func(o *partition.Options) { o.Faults = faults })
 	w.fs.OnOp(func(op env.Op) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if op.Kind.Changes() && w.rng.IntN(6) == 0 {
-			w.cut()
+			w.crash()
 		}
 		return nil
 	})
@@ -219,41 +219,41 @@ func runTxnCrashes(t testing.TB, seed uint64, faults partition.Faults) (broken [
 		case 3, 4:
 			w.end()
 		case 5:
-			w.rig.sync()
+			w.fixture.sync()
 		default:
 			w.read()
 		}
 	}
 	w.fs.OnOp(nil)
-	w.rig.close()
+	w.fixture.close()
 	broken = w.broken
-	for _, cut := range w.cuts {
-		if cut.lost.Bytes > 0 {
-			lossy = append(lossy, cut.fs.Fingerprint())
+	for _, image := range w.images {
+		if image.lost.Bytes > 0 {
+			lossy = append(lossy, image.fs.Fingerprint())
 		}
-		broken = append(broken, cut.verify(t)...)
+		broken = append(broken, image.verify(t)...)
 	}
 	return broken, lossy
 }
 
-// verify restarts the partition and reads it as before, then ends what is open, as the coordinator
-// would, and reads again.
-func (c txnCut) verify(t testing.TB) (broken []error) {
+// verify restarts the partition and reads it. It then ends the open transactions, as the coordinator would, and reads
+// again.
+func (c txnCrashImage) verify(t testing.TB) (broken []error) {
 	t.Helper()
-	r := openRig(t, c.fs, nil)
+	r := openFixture(t, c.fs, nil)
 	defer r.close()
 	check := func() {
 		seen, stable := map[int64]string{}, r.p.LastStable()
-		committed(t, r.p, r.p.Status().Start, func(offset int64, value string) {
+		readCommitted(t, r.p, r.p.Status().Start, func(offset int64, value string) {
 			seen[offset] = value
-			broken = append(broken, c.made.judge(offset, value)...)
+			broken = append(broken, c.guaranteed.checkVisible(offset, value)...)
 		})
-		for offset, value := range c.made.read {
+		for offset, value := range c.guaranteed.read {
 			if seen[offset] != value {
 				broken = append(broken, fmt.Errorf("read-then-lost: offset %d", offset))
 			}
 		}
-		for _, txn := range c.made.txns {
+		for _, txn := range c.guaranteed.txns {
 			for offset, value := range txn.values {
 				if txn.state == txnCommitting && txn.ended && offset < stable && seen[offset] != value {
 					broken = append(broken, fmt.Errorf("commit-lost: offset %d", offset))
@@ -267,7 +267,7 @@ func (c txnCut) verify(t testing.TB) (broken []error) {
 			continue
 		}
 		kind := record.Abort
-		for _, txn := range c.made.txns {
+		for _, txn := range c.guaranteed.txns {
 			if txn.producer.ID == i.ID && txn.producer.Epoch == i.Epoch && txn.state == txnCommitting && txn.values[i.TxnFirst] != "" {
 				kind = record.Commit
 			}
@@ -282,24 +282,24 @@ func (c txnCut) verify(t testing.TB) (broken []error) {
 	return broken
 }
 
-// TestNoPowerCutBreaksATransaction: committed records stay, records of open and aborted transactions
-// are never shown to who wants committed ones, before a power cut and after it.
-func TestNoPowerCutBreaksATransaction(t *testing.T) {
+// TestTransactionsSurvivePowerLoss checks that committed records survive, and that a read_committed consumer never sees
+// records of open or aborted transactions, before or after a power loss.
+func TestTransactionsSurvivePowerLoss(t *testing.T) {
 	faults := plant(t)
-	seeds, least := testkit.Size[uint64](10, 80, 400), testkit.Size(50, 400, 2000)
-	cuts := map[uint64]bool{}
+	seeds, minStates := testkit.Size[uint64](10, 80, 400), testkit.Size(50, 400, 2000)
+	states := map[uint64]bool{}
 	for seed := range seeds {
 		broken, lossy := runTxnCrashes(t, seed, faults)
 		if len(broken) > 0 {
 			t.Fatalf("seed %d: %v", seed, firstOfEach(broken))
 		}
 		for _, l := range lossy {
-			cuts[l] = true
+			states[l] = true
 		}
 	}
-	t.Logf("%d distinct crash states lost unsynced bytes", len(cuts))
-	if len(cuts) < least {
-		t.Fatalf("%d crash states of %d seeds: the workload hardly ever loses anything", len(cuts), seeds)
+	t.Logf("%d distinct crash states lost unsynced bytes", len(states))
+	if len(states) < minStates {
+		t.Fatalf("%d crash states of %d seeds: the workload hardly ever loses anything", len(states), seeds)
 	}
 }
 

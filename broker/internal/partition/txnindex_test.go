@@ -13,50 +13,50 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestDamagedTransactionIndexIsRebuilt: the log tells which transactions were aborted, whatever the
-// indexes say after a clean stop.
+// TestDamagedTransactionIndexIsRebuilt checks that aborted transactions are recovered from the log if an index is damaged
+// after a clean shutdown.
 func TestDamagedTransactionIndexIsRebuilt(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, func(o *partition.Options) { o.Config.MaxMessageBytes = 1 << 20 })
+	r := openFixture(t, fs, func(o *partition.Options) { o.Config.MaxMessageBytes = 1 << 20 })
 	want := r.transactions()
 	names := indexesIn(t, fs)
 	if len(want) != 40 || len(names) < 3 {
 		t.Fatalf("%d aborted transactions in %d indexes", len(want), len(names))
 	}
 	for what, damage := range map[string]func(b []byte) []byte{
-		"torn":          func(b []byte) []byte { return b[:len(b)-7] },
-		"foreign bytes": func(b []byte) []byte { return append(b, "what?"...) },
-		"zeroes":        func(b []byte) []byte { return append(b[:34], make([]byte, len(b)-34)...) },
-		"a zero entry":  func([]byte) []byte { return make([]byte, 34) },
+		"torn":             func(b []byte) []byte { return b[:len(b)-7] },
+		"trailing garbage": func(b []byte) []byte { return append(b, "what?"...) },
+		"zeroes":           func(b []byte) []byte { return append(b[:34], make([]byte, len(b)-34)...) },
+		"a zero entry":     func([]byte) []byte { return make([]byte, 34) },
 	} {
 		for at, name := range names {
-			sound, err := env.ReadFile(fs, name)
+			original, err := env.ReadFile(fs, name)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := env.WriteFile(fs, name, damage([]byte(string(sound)))); err != nil {
+			if err := env.WriteFile(fs, name, damage([]byte(string(original)))); err != nil {
 				t.Fatal(err)
 			}
-			r = openRig(t, fs, nil)
+			r = openFixture(t, fs, nil)
 			if diff := cmp.Diff(want, r.log.AbortedIn(0, r.log.EndOffset())); diff != "" {
 				t.Errorf("%s, index %d (-want +got):\n%s", what, at, diff)
 			}
 			r.close()
-			if again, err := env.ReadFile(fs, name); err != nil || string(again) != string(sound) {
-				t.Errorf("%s, index %d: the file is not as it was: %v", what, at, err)
+			if again, err := env.ReadFile(fs, name); err != nil || string(again) != string(original) {
+				t.Errorf("%s, index %d: the file was not restored: %v", what, at, err)
 			}
 		}
 	}
 }
 
-// TestLostIndexesAreRebuilt: who deletes the indexes of a stopped broker to have them made again gets
-// those of transactions too.
+// TestLostIndexesAreRebuilt checks that deleting a stopped broker's indexes to force a rebuild also rebuilds the
+// transaction indexes.
 func TestLostIndexesAreRebuilt(t *testing.T) {
 	fs := env.NewMemFS()
-	r := openRig(t, fs, nil)
+	r := openFixture(t, fs, nil)
 	want := r.transactions()
 	for at, name := range indexesIn(t, fs) {
-		sound, err := env.ReadFile(fs, name)
+		original, err := env.ReadFile(fs, name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,19 +65,19 @@ func TestLostIndexesAreRebuilt(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		r = openRig(t, fs, nil)
+		r = openFixture(t, fs, nil)
 		if diff := cmp.Diff(want, r.log.AbortedIn(0, r.log.EndOffset())); diff != "" {
 			t.Errorf("index %d (-want +got):\n%s", at, diff)
 		}
 		r.close()
-		if again, err := env.ReadFile(fs, name); err != nil || string(again) != string(sound) {
-			t.Errorf("index %d: the file is not as it was: %v", at, err)
+		if again, err := env.ReadFile(fs, name); err != nil || string(again) != string(original) {
+			t.Errorf("index %d: the file was not restored: %v", at, err)
 		}
 	}
 }
 
-// transactions writes some over several segments, closes the log and returns those that were aborted.
-func (r *rig) transactions() []commitlog.AbortedTxn {
+// transactions writes transactions over several segments, closes the log, and returns the aborted ones.
+func (r *fixture) transactions() []commitlog.AbortedTxn {
 	r.t.Helper()
 	for i := range int32(60) {
 		by := record.Producer{ID: 5, Sequence: i}
@@ -103,9 +103,9 @@ func indexesIn(t *testing.T, fs *env.MemFS) (names []string) {
 	return names
 }
 
-// TestAbortedListIsThatOfTheRange: rule 78.
-func TestAbortedListIsThatOfTheRange(t *testing.T) {
-	r := newRig(t, nil)
+// TestAbortedListCoversOnlyTheRange checks that a read lists only the aborted transactions that overlap its batches.
+func TestAbortedListCoversOnlyTheRange(t *testing.T) {
+	r := newFixture(t, nil)
 	for i := range int32(6) { // offsets 2i and 2i+1
 		r.append(inTxnOf(record.Producer{ID: 5, Sequence: i}, strings.Repeat("x", 300)))
 		r.end(marker(0, record.Abort))
@@ -127,10 +127,10 @@ func TestAbortedListIsThatOfTheRange(t *testing.T) {
 	}
 }
 
-// TestLastStableIsNotBelowTheStart: records of an open transaction may be deleted; who asks for the end of
-// committed data is not sent to where nothing is.
+// TestLastStableIsNotBelowTheStart deletes records of an open transaction. A read_committed consumer that seeks to the
+// end must not get an offset below the log start.
 func TestLastStableIsNotBelowTheStart(t *testing.T) {
-	r := newRig(t, nil)
+	r := newFixture(t, nil)
 	for i := range int32(3) {
 		r.append(inTxnOf(record.Producer{ID: 5, Sequence: i}, "x"))
 	}

@@ -11,48 +11,48 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// What a partition keeps for verifications: batches and bytes that wait for one answer, and failed
-// verifications whose first sequence is remembered.
+// Limits on verifications: the batches and bytes that may wait for one result, and the number of failed verifications
+// whose first sequence is remembered.
 const (
 	maxHeldBatches = 64
 	maxHeldBytes   = 64 << 20
 	maxFailed      = 10_000
 )
 
-// bumpingProduceVersion is the first Produce version of clients with an epoch for each transaction (KIP-890).
+// bumpingProduceVersion is the first Produce version whose clients bump the epoch for each transaction (KIP-890).
 const bumpingProduceVersion = 12
 
-// author is a producer in one epoch.
-type author struct {
+// producerKey is a producer ID and epoch.
+type producerKey struct {
 	id    int64
 	epoch int16
 }
 
-// Verification is the question to a transaction's coordinator whether this partition is part of the
-// transaction (KIP-890), and the batches that wait for the answer. Whoever got it asks, and gives the
-// answer exactly once.
+// Verification is a pending check with the transaction coordinator that this partition belongs to a transaction
+// (KIP-890). It holds the batches that wait for the result. The caller that receives it must query the coordinator and
+// call Complete exactly once.
 type Verification struct {
 	ProducerID    int64
 	ProducerEpoch int16
 
-	partition *Partition // whose mutex guards what follows
-	asking    bool
-	void      bool  // a marker came since, so the answer is about a transaction that has ended
+	partition *Partition // its mutex guards the fields below
+	inFlight  bool
+	stale     bool  // a marker was written since, so the result refers to a finished transaction
 	lowest    int32 // sequence of the first batch; nothing may be appended before it
 	held      []heldAppend
 	bytes     int
 }
 
-// heldAppend is a checked batch, in bytes of its own.
+// heldAppend is a copy of a validated batch that waits for a verification.
 type heldAppend struct {
 	batch   record.Batch
 	request AppendRequest
 	done    Completion
 }
 
-// AppendVerified is Append for what a client produces. The first batch of a transaction on this
-// partition is copied and waits, and whatever its producer sends after it waits behind it; the caller
-// that sent the first gets the Verification to ask about. Nothing else waits or costs anything.
+// AppendVerified is Append for client batches. A transaction's first batch on this partition is copied and held, as are
+// the producer's later batches, until the transaction is verified. The call for the first batch returns the
+// Verification; all others return nil. Other batches are appended without delay or extra cost.
 func (p *Partition) AppendVerified(buf []byte, r AppendRequest, done Completion) *Verification {
 	if len(buf) < record.HeaderSize || !record.Batch(buf).IsTransactional() {
 		p.Append(buf, r, done)
@@ -60,27 +60,27 @@ func (p *Partition) AppendVerified(buf []byte, r AppendRequest, done Completion)
 	}
 	now := p.env.Clock.Now()
 	c := p.config.Load()
-	b, no := p.validate(buf, r, c, now)
-	if no != nil {
-		p.refused(r, done, p.nothing(no), no.err)
+	b, rejected := p.validate(buf, r, c, now)
+	if rejected != nil {
+		p.reject(r, done, p.rejectedResult(rejected), rejected.err)
 		return nil
 	}
 	p.mu.Lock()
-	v, err := p.toVerify(b, r)
+	v, err := p.verificationFor(b, r)
 	if err == nil && v != nil {
 		err = v.hold(b, r, done)
 	}
 	switch {
 	case err != nil:
 		p.mu.Unlock()
-		p.refused(r, done, p.nothing(&refusal{}), err)
+		p.reject(r, done, p.rejectedResult(&rejection{}), err)
 		return nil
 	case v == nil:
 		p.appendAndUnlock(b, r, c, now, done)
 		return nil
 	}
-	first := !v.asking
-	v.asking = true
+	first := !v.inFlight
+	v.inFlight = true
 	p.mu.Unlock()
 	if !first {
 		return nil
@@ -88,25 +88,25 @@ func (p *Partition) AppendVerified(buf []byte, r AppendRequest, done Completion)
 	return v
 }
 
-// toVerify returns the verification that a batch has to wait for, or nil when it can be appended or
-// refused at once. The caller holds the mutex.
-func (p *Partition) toVerify(b record.Batch, r AppendRequest) (*Verification, error) {
-	by := author{b.ProducerID(), b.ProducerEpoch()}
+// verificationFor returns the verification that a batch must wait for, or nil if it can be appended or rejected
+// immediately. The caller holds the mutex.
+func (p *Partition) verificationFor(b record.Batch, r AppendRequest) (*Verification, error) {
+	by := producerKey{b.ProducerID(), b.ProducerEpoch()}
 	v := p.verifying[by]
-	if v != nil && v.asking {
+	if v != nil && v.inFlight {
 		return v, nil
 	}
 	if p.producers.InTransaction(by.id, by.epoch) {
 		return nil, nil
 	}
-	if err := p.mayAppend(r); err != nil {
+	if err := p.checkAppend(r); err != nil {
 		return nil, err
 	}
-	if _, repeated, err := p.checkProducers(b, r); repeated || err != nil {
+	if _, duplicate, err := p.checkProducers(b, r); duplicate || err != nil {
 		return nil, err
 	}
-	if r.ProduceVersion >= bumpingProduceVersion && b.BaseSequence() != 0 && !p.producers.Knows(by.id) {
-		// The transaction began in a topic of this name that was deleted since. Its records are lost.
+	if r.ProduceVersion >= bumpingProduceVersion && b.BaseSequence() != 0 && !p.producers.Has(by.id) {
+		// The transaction started in an earlier topic with this name, which was deleted. Its records are lost.
 		return nil, kerr.OutOfOrderSequenceNumber
 	}
 	if v != nil { // it failed before
@@ -118,11 +118,11 @@ func (p *Partition) toVerify(b record.Batch, r AppendRequest) (*Verification, er
 		v = &Verification{ProducerID: by.id, ProducerEpoch: by.epoch, partition: p, lowest: b.BaseSequence()}
 	}
 	if p.verifying == nil {
-		p.verifying = make(map[author]*Verification)
+		p.verifying = make(map[producerKey]*Verification)
 	}
 	if err := p.log.Room(false); err != nil {
 		if len(p.verifying) <= maxFailed {
-			p.verifying[by] = v // else a later batch that finds room would leave a gap before this one
+			p.verifying[by] = v // otherwise a later batch that finds space would leave a sequence gap
 		}
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (p *Partition) toVerify(b record.Batch, r AppendRequest) (*Verification, er
 	return v, nil
 }
 
-// hold keeps a batch until the answer. Clients have a few in flight; a flood is told to come again.
+// hold keeps a batch until the result arrives. Clients have only a few in flight; any excess gets a retriable error.
 func (v *Verification) hold(b record.Batch, r AppendRequest, done Completion) error {
 	if len(v.held) == maxHeldBatches || len(v.held) > 0 && v.bytes+len(b) > maxHeldBytes {
 		return kerr.NotEnoughReplicas
@@ -140,61 +140,62 @@ func (v *Verification) hold(b record.Batch, r AppendRequest, done Completion) er
 	return nil
 }
 
-// Wanted tells whether the answer can still have the batches appended here.
+// Needed reports whether the held batches can still be appended here if the verification succeeds.
 func (v *Verification) Wanted() bool {
 	v.partition.mu.Lock()
 	defer v.partition.mu.Unlock()
-	return !v.void && v.partition.closed == nil && v.partition.Leading()
+	return !v.stale && v.partition.closed == nil && v.partition.Leading()
 }
 
-// Answer appends the batches that waited, in their order, or completes all of them with the error.
+// Complete appends the held batches in order if err is nil, and otherwise fails all of them with err.
 func (v *Verification) Answer(err error) {
 	p := v.partition
 	now := p.env.Clock.Now()
 	c := p.config.Load()
 	p.mu.Lock()
-	err = v.verdict(err)
-	var over []waiter
+	err = v.result(err)
+	var completed []waiter
 	for _, h := range v.held {
-		w, wait := waiter{token: h.request.Token, result: p.nothing(&refusal{}), err: err}, false
+		w, wait := waiter{token: h.request.Token, result: p.rejectedResult(&rejection{}), err: err}, false
 		if err == nil {
 			w, wait = p.appendLocked(h.batch, h.request, c, now)
 			if w.err != nil && !p.producers.InTransaction(v.ProducerID, v.ProducerEpoch) {
-				err = w.err // what comes behind it would leave a gap
+				err = w.err // appending later batches would leave a sequence gap
 			}
 		}
 		w.done = h.done
 		if wait {
 			p.queue.push(w)
-			p.arm(w.deadline)
+			p.armTimer(w.deadline)
 			continue
 		}
-		over = append(over, w)
+		completed = append(completed, w)
 	}
-	v.held, v.bytes, v.asking = nil, 0, false
-	by := author{v.ProducerID, v.ProducerEpoch}
-	if again := err != nil && retriable(err) && len(p.verifying) <= maxFailed; !again && p.verifying[by] == v {
+	v.held, v.bytes, v.inFlight = nil, 0, false
+	by := producerKey{v.ProducerID, v.ProducerEpoch}
+	if keep := err != nil && retriable(err) && len(p.verifying) <= maxFailed; !keep && p.verifying[by] == v {
 		delete(p.verifying, by)
 	}
 	p.mu.Unlock()
-	for _, w := range over {
+	for _, w := range completed {
 		if w.err != nil {
 			p.meter.Refused()
 		}
 		w.done.Appended(w.token, w.result, w.err)
 	}
-	p.settle()
+	p.runCallbacks()
 }
 
-// verdict is what the coordinator says, unless the partition has moved or the transaction has ended. The caller holds the mutex.
-func (v *Verification) verdict(err error) error {
+// result returns the coordinator's result, or an error if the partition has moved or the transaction has ended. The
+// caller holds the mutex.
+func (v *Verification) result(err error) error {
 	p := v.partition
 	switch {
 	case p.closed != nil:
 		return p.closed
 	case !p.Leading():
-		return p.elsewhere()
-	case err == nil && v.void:
+		return p.notLeaderError()
+	case err == nil && v.stale:
 		return kerr.InvalidTxnState
 	}
 	return err
@@ -205,29 +206,28 @@ func retriable(err error) bool {
 	return ok && e.Retriable || errors.Is(err, commitlog.ErrNoSpace)
 }
 
-// ended makes the answers void that are under way for the transactions that markers end; those of older
-// epochs are refused anyway. The first batch of the next transaction may be waiting here already. The
-// caller holds the mutex.
-func (p *Partition) ended(batches record.Batch, bumped bool) {
+// invalidateVerifications invalidates the in-flight verifications of the transactions that these markers end. Those of
+// older epochs are rejected anyway. It leaves other epochs alone, because the first batch of the next transaction may
+// already be waiting. The caller holds the mutex.
+func (p *Partition) invalidateVerifications(batches record.Batch, bumped bool) {
 	if len(p.verifying) == 0 {
 		return
 	}
 	for rest := []byte(batches); len(rest) > 0; {
 		var b record.Batch
-		b, rest, _ = record.Split(rest) // was split before
-		by := author{b.ProducerID(), machine.Marker{ProducerEpoch: b.ProducerEpoch(), Bumped: bumped}.Ended()}
+		b, rest, _ = record.Split(rest) // already split successfully
+		by := producerKey{b.ProducerID(), machine.Marker{ProducerEpoch: b.ProducerEpoch(), Bumped: bumped}.Ended()}
 		if v := p.verifying[by]; v != nil && b.IsControl() {
-			v.void = true
+			v.stale = true
 			delete(p.verifying, by)
 		}
 	}
 }
 
-// forgetFailed forgets the verifications that failed and were not tried again. The caller holds the
-// mutex.
-func (p *Partition) forgetFailed() {
+// dropFailedVerifications removes the verifications that failed and were not retried. The caller holds the mutex.
+func (p *Partition) dropFailedVerifications() {
 	for by, v := range p.verifying {
-		if !v.asking {
+		if !v.inFlight {
 			delete(p.verifying, by)
 		}
 	}

@@ -5,44 +5,42 @@ import (
 	"sync/atomic"
 )
 
-// Watcher is told that a fetch on a partition may have more to return.
+// Watcher is notified when a fetch on a partition may have more to return.
 type Watcher interface {
-	// Advanced is called when readable data grew, when the leader or the start of the log
-	// changed, and when the partition was closed. Calls are joined: one may stand for many
-	// appends. It runs on the goroutine that caused the change, outside the partition's locks,
-	// and must not block. It may still be running, once, when the cancellation returns.
+	// Advanced is called when readable data has grown, the leader or the log start has changed, or the partition was
+	// closed. Calls are coalesced, so one may cover many appends. It runs on the goroutine that caused the change, outside
+	// the partition's locks, and must not block. One call may still be running when Cancel returns.
 	Advanced(p *Partition)
 }
 
-// Watch is a place among those that watch a partition. Its holder makes it, and may use it again once
-// it was cancelled.
+// Watch is a Watcher's registration on a partition. The caller allocates it and may reuse it after Cancel.
 type Watch struct {
 	Watcher Watcher
-	in      *watchers // the list that it was put into last
-	at      int       // its index there and one; 0 outside
+	in      *watchers // the list that it was last added to
+	at      int       // its index in that list plus one; 0 if it is not in the list
 }
 
-// Watch tells w's Watcher of every change from now on, until Cancel. Whoever looks at the partition
-// after Watch returned misses nothing.
-func (p *Partition) Watch(w *Watch) { p.watch.add(w) }
+// Watch notifies w's Watcher of every change until Cancel. A caller that checks the partition after Watch has returned
+// misses no change.
+func (p *Partition) Watch(w *Watch) { p.watchers.add(w) }
 
-// WatchEnd is Watch for who feeds a follower: it is told of every append as well, before that is synced.
-func (p *Partition) WatchEnd(w *Watch) { p.copies.add(w) }
+// WatchEnd is Watch for replication. The Watcher is also notified of every append, before it is synced.
+func (p *Partition) WatchEnd(w *Watch) { p.replicaWatchers.add(w) }
 
-// Cancel ends the watch, if there is one.
+// Cancel unregisters the watch, if it is registered.
 func (w *Watch) Cancel() {
 	if w.in != nil {
 		w.in.remove(w)
 	}
 }
 
-// watchers is a set from which entries leave in constant time.
+// watchers is a set with constant-time removal.
 type watchers struct {
-	count atomic.Int32
-	moved atomic.Bool // something changed that nobody was told of yet
-	mu    sync.Mutex
-	list  []*Watch
-	spare sync.Pool // *[]Watcher
+	count   atomic.Int32
+	changed atomic.Bool // there is a change that the watchers have not been notified of
+	mu      sync.Mutex
+	list    []*Watch
+	spare   sync.Pool // *[]Watcher
 }
 
 func (s *watchers) add(w *Watch) {
@@ -69,17 +67,17 @@ func (s *watchers) remove(w *Watch) {
 	s.count.Store(int32(last))
 }
 
-// stir notes a change; stirred reports, once, that there was one.
-func (s *watchers) stir() {
+// markChanged records a change. takeChanged reports it once.
+func (s *watchers) markChanged() {
 	if s.count.Load() > 0 {
-		s.moved.Store(true)
+		s.changed.Store(true)
 	}
 }
 
-func (s *watchers) stirred() bool { return s.moved.Load() && s.moved.Swap(false) }
+func (s *watchers) takeChanged() bool { return s.changed.Load() && s.changed.Swap(false) }
 
-// notify tells every watcher. A change that is noted before a watcher was added is visible to
-// that watcher's first look; one noted after it finds the watcher in the list.
+// notify calls every watcher. A change made before a watcher was added is visible to that watcher's first check. For a
+// later change, the watcher is already in the list.
 func (s *watchers) notify(p *Partition) {
 	if s.count.Load() == 0 {
 		return

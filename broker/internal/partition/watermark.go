@@ -9,72 +9,71 @@ import (
 	"github.com/weirstream/weir/broker/internal/isr"
 )
 
-// synced is told by the log how far its bytes are durable, or that they never will be.
-func (p *Partition) synced(upTo int64, err error) {
+// onSync is the log's sync callback. It reports how far the log is durable, or that a sync failed permanently.
+func (p *Partition) onSync(upTo int64, err error) {
 	p.mu.Lock()
 	if err != nil {
 		p.logger.Error("sync failed", slog.Any("err", err))
 		p.failed = err
 		p.queue.fail(err)
 	} else {
-		p.advance()
-		p.copies.stir() // a follower's leader waits for it
+		p.advanceHighWatermark()
+		p.replicaWatchers.markChanged() // on a follower, the leader is waiting for this progress
 	}
 	p.mu.Unlock()
-	p.settle()
+	p.runCallbacks()
 }
 
-// rules are what the replicas of the partition are held to.
-func (p *Partition) rules() isr.Rules {
+// isrConfig returns the partition's replication settings.
+func (p *Partition) isrConfig() isr.Config {
 	c := p.config.Load()
-	return isr.Rules{Synced: c.Durability == commitlog.Fsync && !p.faults.WatermarkBeforeSync, MinInSync: c.MinInSync, MaxLag: p.maxLag}
+	return isr.Config{Synced: c.Durability == commitlog.Fsync && !p.faults.WatermarkBeforeSync, MinInSync: c.MinInSync, MaxLag: p.maxLag}
 }
 
-// progress is how far the own log reaches.
+// progress returns the end and synced offsets of the local log.
 func (p *Partition) progress() isr.Progress {
 	return isr.Progress{End: p.log.EndOffset(), Synced: p.log.SyncedOffset()}
 }
 
-// advance moves the high watermark as far as the replicas allow and releases the waiters below it. The caller
-// holds the mutex and calls settle after releasing it.
-func (p *Partition) advance() {
+// advanceHighWatermark moves the high watermark as far as the replicas allow and releases the waiters below it. The
+// caller holds the mutex, and calls runCallbacks after releasing it.
+func (p *Partition) advanceHighWatermark() {
 	if _, leader := p.leadership(); !leader {
 		return
 	}
-	p.replicas.Own(p.progress())
+	p.replicas.SetLeaderProgress(p.progress())
 	p.commit(p.replicas.HighWatermark())
 }
 
-// commit moves the high watermark up. The caller holds the mutex.
+// commit raises the high watermark. The caller holds the mutex.
 func (p *Partition) commit(to int64) {
 	if to <= p.hw.Load() {
 		return
 	}
-	p.recommit(to)
-	p.queue.reach(to)
-	p.watch.stir()
-	p.copies.stir()
+	p.setHighWatermark(to)
+	p.queue.releaseUpTo(to)
+	p.watchers.markChanged()
+	p.replicaWatchers.markChanged()
 }
 
-// Behind says whether the leader's log has records that nobody may read yet.
+// HasUncommitted reports whether this broker is the leader and its log has records above the high watermark.
 func (p *Partition) Behind() bool {
 	_, leader := p.leadership()
 	return leader && p.hw.Load() < p.log.EndOffset()
 }
 
-// CatchUp returns once what was appended before the call is below the high watermark: a producer
-// that was answered earlier, as acks 1 and 0 are, looks for the end of the log and finds what it
-// wrote. It gives up at the deadline, when ctx ends, and when a failed sync, another leader or
-// Close means that it would wait in vain.
+// AwaitCommit waits until everything appended before the call is below the high watermark. This lets a producer that used
+// acks=0 or acks=1 query the end offset and see its own writes. It gives up at the deadline, when ctx is done, and after a
+// failed sync, a leader change or Close.
 func (p *Partition) CatchUp(ctx context.Context, deadline time.Time) {
 	p.mu.Lock()
 	if !p.Behind() || p.closed != nil || p.failed != nil {
 		p.mu.Unlock()
 		return
 	}
-	done := make(caughtUp)
+	done := make(doneChan)
 	p.queue.push(waiter{need: p.log.EndOffset(), deadline: deadline, done: done})
-	p.arm(deadline)
+	p.armTimer(deadline)
 	p.mu.Unlock()
 	select {
 	case <-done:
@@ -82,46 +81,45 @@ func (p *Partition) CatchUp(ctx context.Context, deadline time.Time) {
 	}
 }
 
-// caughtUp is closed by whatever ends a wait.
-type caughtUp chan struct{}
+// doneChan is a Completion that closes a channel.
+type doneChan chan struct{}
 
-// Appended ends the wait.
-func (c caughtUp) Appended(int, AppendResult, error) { close(c) }
+// Appended closes the channel.
+func (c doneChan) Appended(int, AppendResult, error) { close(c) }
 
-// stable is the last stable offset under a high watermark. The caller holds the mutex.
-func (p *Partition) stable(hw int64) int64 {
+// stableOffset returns the last stable offset for a high watermark. The caller holds the mutex.
+func (p *Partition) stableOffset(hw int64) int64 {
 	if p.faults.StableAtWatermark {
 		return hw
 	}
 	return p.producers.LastStable(hw)
 }
 
-// settle answers the waiters that are due, in the order of their appends, and wakes the watchers
-// if the readable data grew. One goroutine answers at a time; others leave their waiters to it,
-// and so does a completion that calls the partition. The caller must not hold the mutex.
-func (p *Partition) settle() {
+// runCallbacks completes the waiters that are due, in append order, and notifies the watchers of changes. Only one
+// goroutine runs completions at a time. Concurrent callers, including a completion that calls back into the partition,
+// leave their waiters to it. The caller must not hold the mutex.
+func (p *Partition) runCallbacks() {
 	p.mu.Lock()
-	if !p.settling {
-		p.settling = true
+	if !p.completing {
+		p.completing = true
 		for w, ok := p.queue.pop(); ok; w, ok = p.queue.pop() {
 			p.mu.Unlock()
 			w.done.Appended(w.token, w.result, w.err)
 			p.mu.Lock()
 		}
-		p.settling = false
+		p.completing = false
 	}
 	p.mu.Unlock()
-	if p.watch.stirred() {
-		p.watch.notify(p)
+	if p.watchers.takeChanged() {
+		p.watchers.notify(p)
 	}
-	if p.copies.stirred() {
-		p.copies.notify(p)
+	if p.replicaWatchers.takeChanged() {
+		p.replicaWatchers.notify(p)
 	}
 }
 
-// indexAborted hands the transactions that were found aborted to the log's index, which passes
-// over those that it kept through a recovery. An error says that the log cannot be used any more, and so is
-// not read either.
+// indexAborted adds newly aborted transactions to the log's transaction index, which skips those that it kept through a
+// recovery. An error means that the log is unusable, for reads too.
 func (p *Partition) indexAborted() error {
 	var all []commitlog.AbortedTxn
 	for _, a := range p.producers.TakeAborted() {

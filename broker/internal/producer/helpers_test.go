@@ -6,9 +6,9 @@ import (
 	"reflect"
 )
 
-func everything(reflect.Type) bool { return true }
+func exportAll(reflect.Type) bool { return true }
 
-// sealed puts version 1 and the right CRC in front of the rest of a snapshot.
+// sealed prepends version 1 and a valid CRC to a snapshot body.
 func sealed(body []byte) []byte {
 	out := binary.BigEndian.AppendUint32([]byte{0, 1}, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 	return append(out, body...)

@@ -9,23 +9,23 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// ErrCorrupt reports bytes that are no producer snapshot of a known version.
+// ErrCorrupt means that the data is not a valid producer snapshot of a known version.
 var ErrCorrupt = errors.New("producer snapshot is corrupt")
 
-// Kafka's .snapshot file, version 1, big endian: version int16, CRC32C uint32 of all that
-// follows, number of producers int32, then for each: producer id int64, epoch int16, last
-// sequence int32, last offset int64, offset delta int32, timestamp int64, coordinator epoch
-// int32, first offset of the open transaction int64. Absent values are -1. Kafka writes one entry
-// a producer; here each remembered batch has one, oldest first, as a client may repeat any of
-// them after a restart. Readers that keep the last entry of a producer, as Kafka does, lose nothing.
+// The format is Kafka's .snapshot file, version 1, big endian: version int16, CRC32C uint32 of the rest, entry count
+// int32, and then for each entry: producer ID int64, epoch int16, last sequence int32, last offset int64, offset delta
+// int32, timestamp int64, coordinator epoch int32, first offset of the open transaction int64. Absent values are -1.
+//
+// Kafka writes one entry for each producer. Weir writes one for each remembered batch, oldest first, because a client may
+// retry any of them after a restart. A reader that keeps only a producer's last entry, as Kafka does, loses nothing.
 const (
 	snapshotVersion = 1
 	snapshotHeader  = 2 + 4 + 4
-	snapshotCRC     = 2 // where the CRC stands; what it covers follows it
+	snapshotCRC     = 2 // position of the CRC, which covers everything after it
 	snapshotEntry   = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
 )
 
-// Snapshot encodes the state, producers by id; transactions that ended are not in it.
+// Snapshot encodes the state, ordered by producer ID. Completed transactions are not included.
 func (s *State) Snapshot() []byte {
 	be := binary.BigEndian
 	out := make([]byte, snapshotHeader, snapshotHeader+len(s.producers)*snapshotEntry)
@@ -59,8 +59,7 @@ func (e *entry) append(out []byte, id int64, b batch, txnFirst int64) []byte {
 	return be.AppendUint64(out, uint64(txnFirst))
 }
 
-// Load replaces the state by a snapshot's. On an error, which wraps ErrCorrupt, the state is
-// empty.
+// Load replaces the state with a snapshot. On error, which wraps ErrCorrupt, the state is empty.
 func (s *State) Load(snapshot []byte) error {
 	s.Reset()
 	if err := checkSnapshot(snapshot); err != nil {
@@ -80,8 +79,7 @@ func (s *State) Load(snapshot []byte) error {
 	return nil
 }
 
-// loadEntry takes over one entry. A further one of the same producer has to continue the one
-// before it.
+// loadEntry loads one entry. A further entry for the same producer must be consistent with the previous one.
 func (s *State) loadEntry(p []byte) (id int64, ok bool) {
 	be := binary.BigEndian
 	id = int64(be.Uint64(p))
@@ -92,11 +90,11 @@ func (s *State) loadEntry(p []byte) (id int64, ok bool) {
 		timestamp:    int64(be.Uint64(p[26:])),
 	}
 	epoch, txnFirst := int16(be.Uint16(p[8:])), int64(be.Uint64(p[38:]))
-	e, again := s.producers[id]
+	e, exists := s.producers[id]
 	switch {
 	case id < 0 || txnFirst < none || b.delta < 0:
 		return id, false
-	case !again:
+	case !exists:
 		e = s.entry(id)
 		e.epoch = epoch
 	case e.epoch != epoch || e.txnFirst != none || e.n == 0 || e.n == Window || b.lastOffset < 0:
@@ -124,11 +122,11 @@ func checkSnapshot(b []byte) error {
 	return nil
 }
 
-// Reset forgets everything: the log is empty, or is about to be replayed.
+// Reset clears the state, for a log that is empty or about to be replayed.
 func (s *State) Reset() {
 	clear(s.producers)
-	s.room = maxProducers
-	s.open, s.decided, s.aborted = nil, nil, nil
+	s.evictAt = maxProducers
+	s.open, s.completed, s.aborted = nil, nil, nil
 }
 
 func checksum(snapshot []byte) uint32 {

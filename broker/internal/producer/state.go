@@ -1,8 +1,7 @@
-// Package producer knows, for one partition, what each idempotent or transactional producer has
-// written (KIP-98): the last few batches, so that a repeated one is recognised; the open
-// transactions, so that the last stable offset is known; and Kafka's .snapshot file of all that.
-// It follows the log: Replay is the only way its durable state changes, so a replayed log gives
-// the state that the live partition had.
+// Package producer tracks the idempotent and transactional producers of one partition (KIP-98). It keeps each producer's
+// last few batches to detect duplicates, and the open transactions to compute the last stable offset. It reads and writes
+// this state as Kafka's .snapshot file. The durable state changes only through Replay, so replaying a log reproduces the
+// state of the live partition.
 package producer
 
 import (
@@ -16,27 +15,27 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// Window is how many batches of a producer are remembered. Clients may have as many in flight.
+// Window is how many batches are remembered for each producer. Clients may have that many in flight.
 const Window = 5
 
-// maxProducers is how many producers are remembered, but for those with open transactions. One that is
-// forgotten is unknown when it comes back, as after it expired.
+// maxProducers limits how many producers are remembered; those with open transactions are never evicted. An evicted
+// producer is treated like an expired one when it returns.
 const maxProducers = 100_000
 
 // none stands for an absent offset or coordinator epoch.
 const none = -1
 
-// Origin says who appends a batch, and with it how much is checked.
+// Origin identifies the source of a batch, which determines the checks that apply.
 type Origin int
 
 // The origins of a batch on a leader; a follower's batches are not checked at all.
 const (
 	Client      Origin = iota // epoch and sequence
 	Coordinator               // epoch only: offset commits and markers carry no sequence
-	Bumped                    // as Coordinator; a marker is of a later epoch than the transaction that it ends (KIP-890)
+	Bumped                    // like Coordinator, but a marker has a later epoch than the transaction it ends (KIP-890)
 )
 
-// batch is what is kept of one appended batch.
+// batch is the metadata of one appended batch.
 type batch struct {
 	lastSequence int32
 	delta        int32
@@ -44,7 +43,7 @@ type batch struct {
 	timestamp    int64
 }
 
-// firstSequence goes back delta places; below 0 the numbers continue from 2^31-1.
+// firstSequence returns lastSequence minus delta, wrapping around from 0 to 2^31-1.
 func (b batch) firstSequence() int32 {
 	return int32((int64(b.lastSequence) - int64(b.delta)) & math.MaxInt32)
 }
@@ -56,7 +55,7 @@ type entry struct {
 	timestamp        int64 // of the last batch, in milliseconds
 	newest           int64 // offset of the last batch or marker
 	txnFirst         int64 // first offset of the open transaction, or none
-	seen             int64 // when expiry first found the producer idle since; 0 after each append
+	idleSince        int64 // when Expire first saw the producer idle; reset to 0 by each append
 	batches          [Window]batch
 	n                int // how many of batches are filled, oldest first
 }
@@ -90,46 +89,48 @@ func (e *entry) lastOffset() int64 {
 	return e.batches[e.n-1].lastOffset
 }
 
-// txn is a transaction by its producer and the offsets of its first batch and of its marker.
+// txn is a transaction: its producer and the offsets of its first batch and its marker.
 type txn struct {
 	producerID  int64
 	first, last int64
 }
 
-// State is the producer state of one partition. It is not safe for concurrent use: whoever
-// appends to the partition's log serialises every call. It satisfies commitlog.Replayer.
+// State is the producer state of one partition. It is not safe for concurrent use: the code that appends to the log must
+// serialize all calls. It implements commitlog.Replayer.
 type State struct {
 	producers map[int64]*entry
-	room      int   // how many producers there may be until some are forgotten
+	evictAt   int   // the number of producers at which eviction starts
 	open      []txn // by first offset; last is not set
-	decided   []txn // ended, but the high watermark has not passed the marker yet
+	completed []txn // ended, but the high watermark has not passed the marker yet
 	aborted   []Aborted
 }
 
 // New returns the state of an empty log.
 func New() *State {
-	return &State{producers: make(map[int64]*entry), room: maxProducers}
+	return &State{producers: make(map[int64]*entry), evictAt: maxProducers}
 }
 
-// Duplicate is the place that a repeated batch already has in the log.
+// Duplicate is the position of the original of a duplicate batch.
 type Duplicate struct {
 	First, Last int64 // offsets
 	Timestamp   int64 // max timestamp of the batch as it was appended, in milliseconds
 }
 
-// Check tells whether a batch may be appended next. When dup is true it is one of the producer's
-// last batches again and must not be appended; its place is returned. A refusal is a *kerr.Error:
-// OUT_OF_ORDER_SEQUENCE_NUMBER for a gap or an older repetition, INVALID_PRODUCER_EPOCH for an
-// epoch before the known one or a marker that comes too late, INVALID_TXN_STATE for a plain write inside a transaction,
-// TRANSACTION_COORDINATOR_FENCED for a marker of an older coordinator. Batches without a producer
-// always pass. Check changes nothing.
+// Check reports whether a batch may be appended next, without changing the state. If dup is true, the batch duplicates
+// one of the producer's last batches and must not be appended; d is the original's position. Batches without a producer
+// always pass. The error is a *kerr.Error:
+//
+//   - OUT_OF_ORDER_SEQUENCE_NUMBER for a gap, or a duplicate older than Window
+//   - INVALID_PRODUCER_EPOCH for an old epoch or a late marker
+//   - INVALID_TXN_STATE for a non-transactional write inside a transaction
+//   - TRANSACTION_COORDINATOR_FENCED for a marker from an older coordinator
 func (s *State) Check(b record.Batch, origin Origin) (d Duplicate, dup bool, err error) {
 	if !b.HasProducer() {
 		return d, false, nil
 	}
 	e, known := s.producers[b.ProducerID()]
 	if !known {
-		return d, false, nil // the state may have expired, so any sequence is a beginning
+		return d, false, nil // the state may have expired, so any sequence is accepted
 	}
 	if origin == Client {
 		if d, dup = e.find(b); dup {
@@ -153,14 +154,14 @@ func (s *State) Check(b record.Batch, origin Origin) (d Duplicate, dup bool, err
 	return d, false, nil
 }
 
-// InTransaction tells whether a producer has a transaction open here in the given epoch.
+// InTransaction reports whether a producer has an open transaction on this partition in the given epoch.
 func (s *State) InTransaction(id int64, epoch int16) bool {
 	e, ok := s.producers[id]
 	return ok && e.txnFirst != none && e.epoch == epoch
 }
 
-// Knows tells whether anything is remembered of a producer.
-func (s *State) Knows(id int64) bool { return s.producers[id] != nil }
+// Has reports whether there is any state for a producer.
+func (s *State) Has(id int64) bool { return s.producers[id] != nil }
 
 func (e *entry) find(b record.Batch) (Duplicate, bool) {
 	if b.ProducerEpoch() != e.epoch {
@@ -178,9 +179,8 @@ func (e *entry) find(b record.Batch) (Duplicate, bool) {
 	return Duplicate{}, false
 }
 
-// checkMarker refuses a marker of the past: of an older coordinator, or one that has ended an earlier
-// transaction and comes again, when the producer has begun the next one in the marker's own epoch. At
-// the last epoch there is no later one.
+// checkMarker rejects a stale marker: one from an older coordinator, or a retried marker of an earlier transaction after
+// the producer has started the next one in the marker's epoch. The maximum epoch is exempt, as it cannot be bumped.
 func (e *entry) checkMarker(b record.Batch, origin Origin) error {
 	if origin == Bumped && b.ProducerEpoch() == e.epoch && e.txnFirst != none && e.epoch != math.MaxInt16 {
 		return kerr.InvalidProducerEpoch
@@ -195,8 +195,8 @@ func (e *entry) checkMarker(b record.Batch, origin Origin) error {
 	return nil
 }
 
-// checkSequence demands 0 in a new epoch, else the successor of the last sequence. A producer
-// of which only a marker is known has no last sequence, and starts at 0 too.
+// checkSequence requires sequence 0 in a new epoch, and otherwise the successor of the last sequence. A producer that is
+// known only from a marker has no last sequence, and also starts at 0.
 func (e *entry) checkSequence(b record.Batch) error {
 	want := int32(0)
 	if last := e.lastSequence(); b.ProducerEpoch() == e.epoch && last != record.NoSequence {
@@ -208,8 +208,8 @@ func (e *entry) checkSequence(b record.Batch) error {
 	return nil
 }
 
-// Replay takes over a batch that is in the log. It believes what the log says and refuses
-// nothing; a batch without a producer, or bytes that make no sense, change nothing.
+// Replay applies a batch that is in the log. It trusts the log and rejects nothing. A batch that has no producer or is
+// malformed changes nothing.
 func (s *State) Replay(b record.Batch) {
 	if len(b) < record.HeaderSize || !b.HasProducer() || b.BaseOffset() < 0 || b.LastOffset() < b.BaseOffset() {
 		return
@@ -220,7 +220,7 @@ func (s *State) Replay(b record.Batch) {
 	}
 	e := s.entry(b.ProducerID())
 	e.setEpoch(b.ProducerEpoch())
-	e.timestamp, e.newest, e.seen = b.MaxTimestamp(), b.LastOffset(), 0
+	e.timestamp, e.newest, e.idleSince = b.MaxTimestamp(), b.LastOffset(), 0
 	e.add(batch{
 		lastSequence: b.LastSequence(),
 		delta:        b.LastOffsetDelta(),
@@ -236,18 +236,18 @@ func (s *State) Replay(b record.Batch) {
 func (s *State) entry(id int64) *entry {
 	e, ok := s.producers[id]
 	if !ok {
-		s.makeRoom()
+		s.evictIfFull()
 		e = &entry{epoch: record.NoProducerEpoch, coordinatorEpoch: none, timestamp: record.NoTimestamp, newest: none, txnFirst: none}
 		s.producers[id] = e
 	}
 	return e
 }
 
-// makeRoom forgets a tenth of the producers once they are too many: of those without an open transaction
-// the ones that have appended nothing for the longest part of the log. Offsets tell that, as clients
-// choose timestamps. So many at once cost little for each producer that is new.
-func (s *State) makeRoom() {
-	if len(s.producers) < s.room {
+// evictIfFull evicts a tenth of the producers when the limit is reached: the least recently active ones without an open
+// transaction. Recency is measured by offset, because clients choose the timestamps. Evicting in bulk keeps the amortized
+// cost for each new producer low.
+func (s *State) evictIfFull() {
+	if len(s.producers) < s.evictAt {
 		return
 	}
 	var idle []int64
@@ -260,7 +260,7 @@ func (s *State) makeRoom() {
 	if n := min(len(idle), len(s.producers)-maxProducers+maxProducers/10); n > 0 {
 		maps.DeleteFunc(s.producers, func(_ int64, e *entry) bool { return e.txnFirst == none && e.newest <= idle[n-1] })
 	}
-	s.room = max(maxProducers, len(s.producers)+maxProducers/10)
+	s.evictAt = max(maxProducers, len(s.producers)+maxProducers/10)
 }
 
 func (s *State) begin(t txn) {
@@ -268,7 +268,7 @@ func (s *State) begin(t txn) {
 	s.open = slices.Insert(s.open, at, t)
 }
 
-// ForgetTransactions forgets the open transactions of which ended reports so, by their producers and first offsets.
+// ForgetTransactions drops the open transactions for which ended returns true.
 func (s *State) ForgetTransactions(ended func(producerID, first int64) bool) {
 	s.open = slices.DeleteFunc(s.open, func(t txn) bool {
 		if !ended(t.producerID, t.first) {
@@ -287,9 +287,9 @@ func (s *State) replayMarker(b record.Batch) {
 	e := s.entry(b.ProducerID())
 	e.setEpoch(b.ProducerEpoch())
 	e.coordinatorEpoch = c.CoordinatorEpoch
-	e.timestamp, e.newest, e.seen = b.MaxTimestamp(), b.LastOffset(), 0
+	e.timestamp, e.newest, e.idleSince = b.MaxTimestamp(), b.LastOffset(), 0
 	if e.n > 0 {
-		e.batches[e.n-1].timestamp = e.timestamp // a snapshot has one time for both
+		e.batches[e.n-1].timestamp = e.timestamp // a snapshot stores one timestamp for both
 	}
 	if e.txnFirst == none {
 		return
@@ -297,7 +297,7 @@ func (s *State) replayMarker(b record.Batch) {
 	t := txn{producerID: b.ProducerID(), first: e.txnFirst, last: b.LastOffset()}
 	e.txnFirst = none
 	s.open = slices.DeleteFunc(s.open, func(o txn) bool { return o.producerID == t.producerID })
-	s.decided = append(s.decided, t)
+	s.completed = append(s.completed, t)
 	if c.Type != record.Abort {
 		return
 	}
@@ -312,7 +312,7 @@ func (s *State) replayMarker(b record.Batch) {
 type Aborted struct {
 	ProducerID  int64
 	First, Last int64 // offsets of its first batch and of its marker
-	LastStable  int64 // the last stable offset that the marker left
+	LastStable  int64 // the last stable offset after the marker
 }
 
 // TakeAborted returns the transactions whose abort was replayed since the last call.
@@ -322,21 +322,21 @@ func (s *State) TakeAborted() []Aborted {
 	return out
 }
 
-// Passed tells that the high watermark is now hw: markers below it are decided for good.
-func (s *State) Passed(hw int64) {
-	if len(s.decided) > 0 {
-		s.decided = slices.DeleteFunc(s.decided, func(t txn) bool { return t.last < hw })
+// SetHighWatermark drops the completed transactions whose markers are below the new high watermark hw.
+func (s *State) SetHighWatermark(hw int64) {
+	if len(s.completed) > 0 {
+		s.completed = slices.DeleteFunc(s.completed, func(t txn) bool { return t.last < hw })
 	}
 }
 
-// LastStable returns the last stable offset under the high watermark hw: the first offset of the
-// earliest transaction that is open, or whose marker hw has not passed; hw without such.
+// LastStable returns the last stable offset for the high watermark hw. That is the first offset of the earliest
+// transaction that is open or whose marker is not below hw, or hw if there is none.
 func (s *State) LastStable(hw int64) int64 {
 	stable := hw
 	if len(s.open) > 0 {
 		stable = min(stable, s.open[0].first)
 	}
-	for _, t := range s.decided {
+	for _, t := range s.completed {
 		if t.last >= hw {
 			stable = min(stable, t.first)
 		}
@@ -344,24 +344,24 @@ func (s *State) LastStable(hw int64) int64 {
 	return stable
 }
 
-// Expire forgets producers that have appended nothing for idle milliseconds and have no open
-// transaction, and returns how many. A producer's idle time starts at the first Expire after its
-// last append or after a load, so that old record timestamps never cost a live producer its state.
+// Expire removes producers that have appended nothing for idle milliseconds and have no open transaction, and returns the
+// number removed. Idle time starts at the first Expire after a producer's last append or after a load, so old record
+// timestamps never cause an active producer to expire.
 func (s *State) Expire(now, idle int64) int {
 	before := len(s.producers)
 	maps.DeleteFunc(s.producers, func(_ int64, e *entry) bool {
 		if e.txnFirst != none {
 			return false
 		}
-		if e.seen == 0 {
-			e.seen = now
+		if e.idleSince == 0 {
+			e.idleSince = now
 		}
-		return now-e.seen >= idle
+		return now-e.idleSince >= idle
 	})
 	return before - len(s.producers)
 }
 
-// Info describes one producer, as DescribeProducers answers it.
+// Info describes one producer for DescribeProducers.
 type Info struct {
 	ID               int64
 	Epoch            int16
@@ -372,7 +372,7 @@ type Info struct {
 	LastOffset       int64 // of the last batch of records; -1 when only a marker is known
 }
 
-// Producers lists the known producers by id.
+// Producers lists the known producers, ordered by ID.
 func (s *State) Producers() []Info {
 	out := make([]Info, 0, len(s.producers))
 	for _, id := range s.ids() {

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-const top = 1<<31 - 1 // the largest sequence number
+const maxSequence = 1<<31 - 1 // the largest sequence number
 
 type spec struct {
 	id    int64
@@ -43,7 +43,7 @@ func marker(id int64, epoch int16, kind record.ControlType, coordinator int32, o
 	return b
 }
 
-// log is a partition's log as far as the state is concerned.
+// log is a minimal partition log that feeds a producer state.
 type log struct {
 	state   *producer.State
 	batches []record.Batch
@@ -59,7 +59,7 @@ func (l *log) put(b record.Batch) {
 	l.state.Replay(b)
 }
 
-// try appends what the state admits.
+// try appends a batch if the state accepts it.
 func (l *log) try(b record.Batch, o producer.Origin) (producer.Duplicate, bool, error) {
 	d, dup, err := l.state.Check(b, o)
 	if err == nil && !dup {
@@ -78,7 +78,7 @@ func TestSequencesOfOneProducer(t *testing.T) {
 		want   error
 	}{
 		"an unknown producer may start anywhere":       {next: spec{id: 1, seq: 17}},
-		"the successor is taken":                       {before: five, next: spec{id: 1, seq: 6}},
+		"the successor is accepted":                    {before: five, next: spec{id: 1, seq: 6}},
 		"the last batch again":                         {before: five, next: spec{id: 1, seq: 5}, isDup: true, dup: 5},
 		"a batch in the middle again":                  {before: five, next: spec{id: 1, seq: 1, n: 2}, isDup: true, dup: 1},
 		"the oldest of five again":                     {before: five, next: spec{id: 1, seq: 0}, isDup: true, dup: 0},
@@ -88,11 +88,11 @@ func TestSequencesOfOneProducer(t *testing.T) {
 		"an older epoch":                               {before: []spec{{id: 1, epoch: 3}}, next: spec{id: 1, epoch: 2, seq: 1}, want: kerr.InvalidProducerEpoch},
 		"an older epoch with a known sequence":         {before: []spec{{id: 1, epoch: 3}}, next: spec{id: 1, epoch: 2}, want: kerr.InvalidProducerEpoch},
 		"a new epoch starts at 0":                      {before: five, next: spec{id: 1, epoch: 1, seq: 0}},
-		"a new epoch does not go on":                   {before: five, next: spec{id: 1, epoch: 1, seq: 6}, want: kerr.OutOfOrderSequenceNumber},
-		"0 follows the largest int32":                  {before: []spec{{id: 1, seq: top}}, next: spec{id: 1, seq: 0}},
-		"a batch may span the wrap":                    {before: []spec{{id: 1, seq: top - 1, n: 4}}, next: spec{id: 1, seq: 2}},
-		"a batch that spans the wrap again":            {before: []spec{{id: 1, seq: top - 1, n: 4}}, next: spec{id: 1, seq: top - 1, n: 4}, isDup: true},
-		"1 does not follow the largest int32":          {before: []spec{{id: 1, seq: top}}, next: spec{id: 1, seq: 1}, want: kerr.OutOfOrderSequenceNumber},
+		"a new epoch does not continue the sequence":   {before: five, next: spec{id: 1, epoch: 1, seq: 6}, want: kerr.OutOfOrderSequenceNumber},
+		"0 follows the largest int32":                  {before: []spec{{id: 1, seq: maxSequence}}, next: spec{id: 1, seq: 0}},
+		"a batch may span the wrap":                    {before: []spec{{id: 1, seq: maxSequence - 1, n: 4}}, next: spec{id: 1, seq: 2}},
+		"a batch that spans the wrap again":            {before: []spec{{id: 1, seq: maxSequence - 1, n: 4}}, next: spec{id: 1, seq: maxSequence - 1, n: 4}, isDup: true},
+		"1 does not follow the largest int32":          {before: []spec{{id: 1, seq: maxSequence}}, next: spec{id: 1, seq: 1}, want: kerr.OutOfOrderSequenceNumber},
 		"producers do not disturb one another":         {before: append(slices.Clone(five), spec{id: 2, seq: 100}), next: spec{id: 1, seq: 6}},
 		"a plain write inside an open transaction":     {before: []spec{{id: 1, seq: 0, txn: true}}, next: spec{id: 1, seq: 1}, want: kerr.InvalidTxnState},
 		"a transactional write inside the transaction": {before: []spec{{id: 1, seq: 0, txn: true}}, next: spec{id: 1, seq: 1, txn: true}},
@@ -113,7 +113,7 @@ func TestSequencesOfOneProducer(t *testing.T) {
 	}
 }
 
-func TestDuplicateTellsWhereTheOriginalIs(t *testing.T) {
+func TestDuplicateReturnsOriginalPosition(t *testing.T) {
 	l := newLog()
 	l.put(data(spec{id: 9, n: 4}))
 	l.put(data(spec{id: 1, seq: 8, n: 3, ts: 77}))
@@ -186,17 +186,17 @@ func TestLastStableOffset(t *testing.T) {
 	l.put(data(spec{id: 2, txn: true}))                                           // 2
 	l.put(data(spec{id: 1, seq: 1, txn: true}))                                   // 3
 	stable(4, 1)                                                                  // the earliest open one
-	stable(1, 1)                                                                  // a transaction above the watermark does not matter
+	stable(1, 1)                                                                  // a transaction above the high watermark does not matter
 	l.put(marker(1, 0, record.Abort, 0, 0))                                       // 4
-	stable(4, 1)                                                                  // the marker is not below the watermark yet
-	stable(5, 2)                                                                  // now it is, and the second transaction holds
-	l.state.Passed(4)                                                             //
+	stable(4, 1)                                                                  // the marker is not below the high watermark yet
+	stable(5, 2)                                                                  // now it is, and the second transaction is the limit
+	l.state.SetHighWatermark(4)                                                   //
 	stable(4, 1)                                                                  // 4 is not below 4
-	l.state.Passed(5)                                                             //
+	l.state.SetHighWatermark(5)                                                   //
 	l.put(marker(2, 0, record.Commit, 0, 0))                                      // 5
 	stable(5, 2)                                                                  //
 	stable(6, 6)                                                                  //
-	l.state.Passed(6)                                                             //
+	l.state.SetHighWatermark(6)                                                   //
 	stable(6, 6)                                                                  //
 	l.put(marker(2, 0, record.Abort, 0, 0))                                       // 6: ends nothing
 	want := []producer.Aborted{{ProducerID: 1, First: 1, Last: 4, LastStable: 2}} // only the real abort
@@ -204,7 +204,7 @@ func TestLastStableOffset(t *testing.T) {
 		t.Fatal(d)
 	}
 	if l.state.TakeAborted() != nil {
-		t.Fatal("told twice")
+		t.Fatal("returned twice")
 	}
 }
 
@@ -242,10 +242,10 @@ func TestIdleProducersExpire(t *testing.T) {
 	}
 }
 
-// TestAFloodOfProducersIsBounded: those that were idle the longest are forgotten, none in a transaction, and
-// a snapshot brings no more than there may be.
-func TestAFloodOfProducersIsBounded(t *testing.T) {
-	const most, working, committing, open = 100_000, 1, 2, 3
+// TestProducerCountIsBounded checks that the longest-idle producers are evicted, that none in a transaction is, and that
+// the limit also holds after loading a snapshot.
+func TestProducerCountIsBounded(t *testing.T) {
+	const limit, working, committing, open = 100_000, 1, 2, 3
 	l := newLog()
 	put := func(b record.Batch) {
 		b.SetBaseOffset(l.end)
@@ -254,7 +254,7 @@ func TestAFloodOfProducersIsBounded(t *testing.T) {
 	}
 	flood := func(first uint64) {
 		one := data(spec{ts: 1 << 60})
-		for n := range uint64(most + 10) {
+		for n := range uint64(limit + 10) {
 			if n%1000 == 0 {
 				put(data(spec{id: working}))
 				put(marker(committing, 0, record.Commit, 0, 0))
@@ -266,12 +266,12 @@ func TestAFloodOfProducersIsBounded(t *testing.T) {
 	check := func(when string) {
 		t.Helper()
 		left := l.state.Producers()
-		if len(left) > most || len(left) < most*8/10 {
+		if len(left) > limit || len(left) < limit*8/10 {
 			t.Errorf("%s %d producers are left", when, len(left))
 		}
 		for i, id := range []int64{working, committing, open} {
 			if left[i].ID != id {
-				t.Errorf("%s producer %d is forgotten", when, id)
+				t.Errorf("%s producer %d was evicted", when, id)
 			}
 		}
 	}
@@ -303,7 +303,7 @@ func TestSnapshotIsKafkasFormat(t *testing.T) {
 	}
 }
 
-func TestSnapshotKeepsWhatTheNextCheckNeeds(t *testing.T) {
+func TestSnapshotKeepsDuplicatesAndOpenTransactions(t *testing.T) {
 	l := newLog()
 	l.put(data(spec{id: 1, seq: 0, n: 2}))
 	l.put(data(spec{id: 1, seq: 2, n: 2}))
@@ -326,7 +326,7 @@ func TestSnapshotKeepsWhatTheNextCheckNeeds(t *testing.T) {
 	}
 }
 
-func TestBadSnapshotsAreRefusedAndLeaveNothing(t *testing.T) {
+func TestCorruptSnapshotsAreRejectedAndClearState(t *testing.T) {
 	l := newLog()
 	l.put(data(spec{id: 1}))
 	l.put(data(spec{id: 2}))
@@ -350,7 +350,7 @@ func TestBadSnapshotsAreRefusedAndLeaveNothing(t *testing.T) {
 	}
 }
 
-func TestSnapshotsThatContradictThemselvesAreRefused(t *testing.T) {
+func TestInconsistentSnapshotsAreRejected(t *testing.T) {
 	one := newLog()
 	one.put(data(spec{id: 3}))
 	entry := one.state.Snapshot()[10:]
@@ -374,7 +374,7 @@ func TestSnapshotsThatContradictThemselvesAreRefused(t *testing.T) {
 	}
 }
 
-func TestResetForgetsEverything(t *testing.T) {
+func TestResetClearsState(t *testing.T) {
 	l := newLog()
 	l.put(data(spec{id: 1, txn: true}))
 	l.put(marker(1, 0, record.Abort, 0, 0))
@@ -385,7 +385,7 @@ func TestResetForgetsEverything(t *testing.T) {
 	}
 }
 
-func TestReplayIgnoresWhatMakesNoSense(t *testing.T) {
+func TestReplayIgnoresMalformedBatches(t *testing.T) {
 	s := producer.New()
 	s.Replay(nil)
 	s.Replay(make([]byte, 60))
@@ -396,8 +396,8 @@ func TestReplayIgnoresWhatMakesNoSense(t *testing.T) {
 	}
 }
 
-// step draws one append as a partition may see it: mostly in order, sometimes repeated, stale,
-// torn out of sequence, transactional or a marker.
+// step draws one append as a partition may see it: usually in order, but sometimes duplicated, stale, out of sequence,
+// transactional or a marker.
 func step(t *rapid.T, next map[int64]int32, l *log) {
 	id := rapid.Int64Range(0, 3).Draw(t, "id")
 	n := rapid.IntRange(1, 3).Draw(t, "n")
@@ -434,7 +434,7 @@ func TestReplayingTheLogGivesTheLiveState(t *testing.T) {
 		for _, b := range l.batches {
 			fromStart.Replay(b)
 		}
-		if d := cmp.Diff(l.state, fromStart, cmp.AllowUnexported(producer.State{}), cmp.Exporter(everything)); d != "" {
+		if d := cmp.Diff(l.state, fromStart, cmp.AllowUnexported(producer.State{}), cmp.Exporter(exportAll)); d != "" {
 			t.Fatal("replay from the start: " + d)
 		}
 		if snapshot == nil {
@@ -457,15 +457,15 @@ func TestReplayingTheLogGivesTheLiveState(t *testing.T) {
 			t.Fatal("snapshots differ")
 		}
 		// Transactions that ended before the snapshot are below the high watermark of a recovered log.
-		l.state.Passed(l.end)
-		fromSnapshot.Passed(l.end)
+		l.state.SetHighWatermark(l.end)
+		fromSnapshot.SetHighWatermark(l.end)
 		if a, b := l.state.LastStable(l.end), fromSnapshot.LastStable(l.end); a != b {
 			t.Fatalf("last stable offset %d and %d", a, b)
 		}
 	})
 }
 
-func TestAcceptedSequencesHaveNoGapsAndNoRepetitions(t *testing.T) {
+func TestAcceptedSequencesHaveNoGapsOrDuplicates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l, next := newLog(), map[int64]int32{}
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {

@@ -10,24 +10,24 @@ import (
 )
 
 const (
-	checkpointsAtOnce = 4
-	checkpointTimeout = time.Minute // the leader may have to read a whole segment
+	maxCheckpointFetches = 4
+	checkpointTimeout    = time.Minute // the leader may have to read a whole segment
 )
 
-// begin has a partition continue at a checkpoint of the leader. It runs in the background, because producers of the other
-// partitions wait for this fetcher.
-func (f *fetcher) begin(ctx context.Context, c *follower) {
+// startCheckpointFetch resets a partition to a checkpoint from the leader. It runs in the background, because producers
+// to the other partitions are waiting for this fetcher.
+func (f *fetcher) startCheckpointFetch(ctx context.Context, c *follower) {
 	f.mu.Lock()
-	c.begins = true
+	c.awaitsCheckpoint = true
 	f.mu.Unlock()
-	f.beginning.Go(func() {
-		f.turns <- struct{}{}
+	f.checkpointFetches.Go(func() {
+		f.checkpointSlots <- struct{}{}
 		err := f.fetchCheckpoint(ctx, c)
-		<-f.turns
+		<-f.checkpointSlots
 		f.mu.Lock()
-		c.begins = false
+		c.awaitsCheckpoint = false
 		f.mu.Unlock()
-		f.again(c, err)
+		f.refetch(c, err)
 	})
 }
 
@@ -37,7 +37,7 @@ func (f *fetcher) fetchCheckpoint(ctx context.Context, c *follower) error {
 	var at partition.Checkpoint
 	q := peer.Checkpoint{PartitionID: c.id, LeaderEpoch: c.epoch, End: c.partition.EndOffset()}
 	if err := f.o.Peers.Call(ctx, f.o.Address(f.leader), peer.KeyCheckpoint, q, &at); err != nil {
-		return fmt.Errorf("ask for the producer state: %w", err)
+		return fmt.Errorf("fetch producer state: %w", err)
 	}
-	return c.partition.BeginAt(c.epoch, at)
+	return c.partition.ResetToCheckpoint(c.epoch, at)
 }

@@ -13,15 +13,15 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// otherLeader serves a script at an address, and counts the connections that it accepts.
-func otherLeader(t *testing.T, n env.Network, addr string, moves ...move) *atomic.Int32 {
+// otherLeader serves a script at an address and counts the connections that it accepts.
+func otherLeader(t *testing.T, n env.Network, addr string, script ...reply) *atomic.Int32 {
 	t.Helper()
 	at, err := n.Listen(t.Context(), addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = at.Close() })
-	l := &leader{t: t, began: time.Now(), moves: moves}
+	l := &leader{t: t, start: time.Now(), script: script}
 	accepted := new(atomic.Int32)
 	go func() {
 		for c := net.Conn(nil); ; {
@@ -35,12 +35,12 @@ func otherLeader(t *testing.T, n env.Network, addr string, moves ...move) *atomi
 	return accepted
 }
 
-// TestProbesShareAConnection: every Metadata request probes the leaders.
+// TestProbesShareAConnection matters because every Metadata request probes the leaders.
 func TestProbesShareAConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var accepted *atomic.Int32
-		follow(t, 1, 10*time.Second, func(f *lagging) {
+		follow(t, 1, 10*time.Second, func(f *fixture) {
 			accepted = otherLeader(t, f.net, "b:2")
 			f.o.Address = func(int32) string { return "b:2" }
 			for i := range 20 {
@@ -53,21 +53,21 @@ func TestProbesShareAConnection(t *testing.T) {
 	})
 }
 
-// TestAFetcherFollowsItsLeaderToANewAddress although the old one still responds, and at once although the partition has failed
-// there for long.
-func TestAFetcherFollowsItsLeaderToANewAddress(t *testing.T) {
+// TestFetcherFollowsLeaderToNewAddress checks that the fetcher switches although the old address still responds, and
+// that it does not wait out the backoff that the partition built up there.
+func TestFetcherFollowsLeaderToNewAddress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		refusals := slices.Repeat([]move{refusal(kerr.NotLeaderForPartition)}, 100)
-		f, _ := follow(t, 1, 10500*time.Millisecond, func(f *lagging) {
-			otherLeader(t, f.net, "b:2", brings(5, batch(5, 5)))
+		errorReplies := slices.Repeat([]reply{errorReply(kerr.NotLeaderForPartition)}, 100)
+		f, _ := follow(t, 1, 10500*time.Millisecond, func(f *fixture) {
+			otherLeader(t, f.net, "b:2", recordsReply(5, batch(5, 5)))
 			var addr atomic.Pointer[string]
 			addr.Store(new("b:1"))
 			f.o.Address = func(int32) string { return *addr.Load() }
 			time.AfterFunc(10100*time.Millisecond, func() { addr.Store(new("b:2")) })
-		}, refusals...)
+		}, errorReplies...)
 		if end := f.partitions[0].EndOffset(); end != 6 {
-			t.Errorf("the log ends at %d, want 6: %s", end, f.said)
+			t.Errorf("the log ends at %d, want 6: %s", end, f.logged)
 		}
 	})
 }

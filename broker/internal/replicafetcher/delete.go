@@ -11,19 +11,19 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// deletion is what one replica has to delete.
+// deletion identifies a pending DeleteRecords on one replica.
 type deletion struct {
 	node int32
-	part int // an index
+	part int // index into the partitions passed to Delete
 }
 
-// Delete has the other replicas of partitions that this broker leads delete what it has deleted, so that it does not come back with
-// another leader. It returns nil for each partition of which all replicas in service have done so, else why that is not sure.
+// Delete propagates DeleteRecords to the followers of partitions that this broker leads, so that the records do not
+// reappear after a leader change. The error for a partition is nil once all its unfenced replicas have confirmed.
 func (f *Followers) Delete(ctx context.Context, led []*partition.Partition) []error {
 	errs := make([]error, len(led))
 	done := map[deletion]bool{}
 	for {
-		left := map[int32][]int{} // by broker
+		remaining := map[int32][]int{} // by broker
 		for i, p := range led {
 			if s := p.Status(); !s.Leader {
 				errs[i] = kerr.NotLeaderForPartition
@@ -32,29 +32,29 @@ func (f *Followers) Delete(ctx context.Context, led []*partition.Partition) []er
 			errs[i] = nil
 			for _, node := range f.o.Replicas(idOf(p)) {
 				if !done[deletion{node, i}] {
-					left[node] = append(left[node], i)
+					remaining[node] = append(remaining[node], i)
 					errs[i] = kerr.RequestTimedOut
 				}
 			}
 		}
-		if len(left) == 0 || ctx.Err() != nil {
+		if len(remaining) == 0 || ctx.Err() != nil {
 			return errs
 		}
-		if !f.deleteAt(ctx, led, left, done) {
-			env.Sleep(ctx, f.o.Clock, retry)
+		if !f.sendDeletes(ctx, led, remaining, done) {
+			env.Sleep(ctx, f.o.Clock, retryDelay)
 		}
 	}
 }
 
-// deleteAt asks each broker once and notes what is done, and tells whether that is all.
-func (f *Followers) deleteAt(ctx context.Context, led []*partition.Partition, left map[int32][]int, done map[deletion]bool) bool {
-	var mu sync.Mutex // guards what follows
+// sendDeletes sends one request to each broker, records the successes in done, and reports whether all succeeded.
+func (f *Followers) sendDeletes(ctx context.Context, led []*partition.Partition, remaining map[int32][]int, done map[deletion]bool) bool {
+	var mu sync.Mutex // guards all and done
 	all := true
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout) // a broker that hangs is soon out of service
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout) // a broker that hangs will soon be fenced
 	defer cancel()
-	var asking sync.WaitGroup
-	for node, parts := range left {
-		asking.Go(func() {
+	var wg sync.WaitGroup
+	for node, parts := range remaining {
+		wg.Go(func() {
 			var q peer.Delete
 			for _, i := range parts {
 				p := led[i]
@@ -73,6 +73,6 @@ func (f *Followers) deleteAt(ctx context.Context, led []*partition.Partition, le
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return all
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 
-// deleting answers one request to delete records.
-func (l *leader) deleting(c net.Conn, answer func(q peer.Delete) peer.Deleted) {
+// serveDeletes serves requests to delete records on one connection.
+func (l *leader) serveDeletes(c net.Conn, respond func(q peer.Delete) peer.Deleted) {
 	defer func() { _ = c.Close() }()
 	for frame := range l.requests(c) {
 		var q peer.Delete
@@ -26,7 +26,7 @@ func (l *leader) deleting(c net.Conn, answer func(q peer.Delete) peer.Deleted) {
 			l.t.Error(err)
 			return
 		}
-		body := peer.AppendAnswer(nil, answer(q), nil)
+		body := peer.AppendAnswer(nil, respond(q), nil)
 		out := append(binary.BigEndian.AppendUint32(nil, uint32(4+len(body))), frame[4:8]...)
 		if _, err := c.Write(append(out, body...)); err != nil {
 			return
@@ -34,31 +34,31 @@ func (l *leader) deleting(c net.Conn, answer func(q peer.Delete) peer.Deleted) {
 	}
 }
 
-// TestDeletionsWaitForTheFollowers in service, for as long as the client does.
-func TestDeletionsWaitForTheFollowers(t *testing.T) {
-	const patience = 990 * time.Millisecond
-	no := &peer.Refusal{Code: kerr.UnknownLeaderEpoch.Code}
+// TestDeleteWaitsForFollowers checks that Delete waits for all unfenced followers, up to the client's timeout.
+func TestDeleteWaitsForFollowers(t *testing.T) {
+	const timeout = 990 * time.Millisecond
+	rejection := &peer.Refusal{Code: kerr.UnknownLeaderEpoch.Code}
 	for name, c := range map[string]struct {
-		answers  []*peer.Refusal // of the follower, the last one for ever
-		leaves   time.Duration   // when the follower leaves service
-		follows  bool            // another broker leads
-		want     error
-		takes    time.Duration
-		requests int
+		responses   []*peer.Refusal // from the follower; the last one repeats
+		fencedAfter time.Duration   // when the follower is fenced
+		follows     bool            // another broker leads
+		want        error
+		takes       time.Duration
+		requests    int
 	}{
-		"the follower does it":       {answers: []*peer.Refusal{nil}, requests: 1},
-		"it does not know the epoch": {answers: []*peer.Refusal{no, no, nil}, takes: 2 * retry, requests: 3},
-		"it never does":              {answers: []*peer.Refusal{no}, want: kerr.RequestTimedOut, takes: patience, requests: 20},
-		"it is out of service":       {answers: []*peer.Refusal{no}, leaves: 70 * time.Millisecond, takes: 2 * retry, requests: 2},
-		"this broker leads no more":  {answers: []*peer.Refusal{no}, follows: true, want: kerr.NotLeaderForPartition},
+		"the follower deletes":       {responses: []*peer.Refusal{nil}, requests: 1},
+		"it does not know the epoch": {responses: []*peer.Refusal{rejection, rejection, nil}, takes: 2 * retryDelay, requests: 3},
+		"it always fails":            {responses: []*peer.Refusal{rejection}, want: kerr.RequestTimedOut, takes: timeout, requests: 20},
+		"it is fenced":               {responses: []*peer.Refusal{rejection}, fencedAfter: 70 * time.Millisecond, takes: 2 * retryDelay, requests: 2},
+		"this broker is a follower":  {responses: []*peer.Refusal{rejection}, follows: true, want: kerr.NotLeaderForPartition},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var asked []peer.Deletion
+				var requests []peer.Deletion
 				var got error
 				var took time.Duration
-				follow(t, 1, 10*time.Second, func(f *lagging) {
-					p, began := f.partitions[0], time.Now()
+				follow(t, 1, 10*time.Second, func(f *fixture) {
+					p, start := f.partitions[0], time.Now()
 					if !c.follows {
 						p.Lead(metadata.Partition{Leader: 1, LeaderEpoch: 6, Replicas: []int32{1, 2}, ISR: []int32{1, 2}})
 					}
@@ -71,31 +71,31 @@ func TestDeletionsWaitForTheFollowers(t *testing.T) {
 					l.serving.Go(func() {
 						for conn, err := at.Accept(); err == nil; conn, err = at.Accept() {
 							l.serving.Go(func() {
-								l.deleting(conn, func(q peer.Delete) peer.Deleted {
-									asked = append(asked, q.Parts...)
-									return peer.Deleted{Errs: c.answers[min(len(asked), len(c.answers))-1:][:1]}
+								l.serveDeletes(conn, func(q peer.Delete) peer.Deleted {
+									requests = append(requests, q.Parts...)
+									return peer.Deleted{Errs: c.responses[min(len(requests), len(c.responses))-1:][:1]}
 								})
 							})
 						}
 					})
 					f.o.Address = func(int32) string { return "c:1" }
 					f.o.Replicas = func(peer.PartitionID) []int32 {
-						if c.leaves > 0 && time.Since(began) > c.leaves {
+						if c.fencedAfter > 0 && time.Since(start) > c.fencedAfter {
 							return nil
 						}
 						return []int32{2}
 					}
-					ctx, cancel := context.WithTimeout(t.Context(), patience)
+					ctx, cancel := context.WithTimeout(t.Context(), timeout)
 					defer cancel()
 					got = f.Delete(ctx, f.partitions)[0]
-					took = time.Since(began)
+					took = time.Since(start)
 					f.o.Peers.Close()
 				})
-				if !errors.Is(got, c.want) || took != c.takes || len(asked) != c.requests {
-					t.Errorf("%v after %v and %d requests", got, took, len(asked))
+				if !errors.Is(got, c.want) || took != c.takes || len(requests) != c.requests {
+					t.Errorf("%v after %v and %d requests", got, took, len(requests))
 				}
-				if slices.ContainsFunc(asked, func(d peer.Deletion) bool { return d.LeaderEpoch != 6 || d.Start != 0 || d.Topic != [16]byte{1} }) {
-					t.Error(asked)
+				if slices.ContainsFunc(requests, func(d peer.Deletion) bool { return d.LeaderEpoch != 6 || d.Start != 0 || d.Topic != [16]byte{1} }) {
+					t.Error(requests)
 				}
 			})
 		})

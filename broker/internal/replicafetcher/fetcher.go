@@ -20,19 +20,19 @@ import (
 
 const (
 	dialTimeout = 2 * time.Second
-	// grace is how long a leader may be silent beyond the time that a request waits for records.
-	grace = 5 * time.Second
-	// retry is how long a fetcher waits after a failure.
-	retry = 50 * time.Millisecond
-	// soon is how long a partition waits after its first failure. Mostly the new leader hears of its election a moment
-	// later, and producers wait meanwhile. A partition that fails again waits twice as long each time, up to seldom.
-	soon   = 10 * time.Millisecond
-	seldom = time.Second
+	// readGrace is how long a leader may take to respond beyond the request's MaxWait.
+	readGrace = 5 * time.Second
+	// retryDelay is how long a fetcher waits after a failed connection or request.
+	retryDelay = 50 * time.Millisecond
+	// minBackoff is how long a partition waits after its first failure. It is short because the usual cause is a new
+	// leader that learns of its election a moment later, and producers are waiting. It doubles up to maxBackoff.
+	minBackoff = 10 * time.Millisecond
+	maxBackoff = time.Second
 	// logAfterFailures is the number of consecutive failures at which a partition logs an error, after about a second.
 	logAfterFailures = 8
 )
 
-// follower is one partition that follows a leader in one epoch.
+// follower is the fetch state of one partition for one leader and leader epoch.
 type follower struct {
 	partition.Watch
 	id        peer.PartitionID
@@ -40,114 +40,114 @@ type follower struct {
 	epoch     int32
 	fetcher   *fetcher
 
-	// What follows is the fetcher's to guard.
-	asked    bool  // for the records behind the log
-	queued   bool  // its progress is to be told
-	synced   int64 // as it was told last
-	failures int   // consecutive failures
-	rests    bool  // it waits so long
-	gone     bool
-	begins   bool // it waits for a checkpoint, and takes nothing else meanwhile
+	// The fields below are guarded by fetcher.mu.
+	fetching         bool  // a fetch from the log end is outstanding
+	queued           bool  // its progress goes into the next request
+	synced           int64 // the synced offset last reported to the leader
+	failures         int   // consecutive failures
+	backingOff       bool  // a backoff timer is running
+	removed          bool
+	awaitsCheckpoint bool // it is waiting for a checkpoint and ignores responses meanwhile
 }
 
-// Advanced has the progress of a sync told. A log that was found damaged counts as shorter, and its records are asked for again.
+// Advanced reports progress after a sync. A log that was found damaged appears shorter, and its records are refetched.
 func (c *follower) Advanced(p *partition.Partition) {
-	told := c.fetcher.toldOf(c) // first: a request that leaves in between must not look like a loss
+	reported := c.fetcher.reportedSynced(c) // read first, so that a request sent in between does not look like data loss
 	switch _, synced := p.Tail(); {
-	case synced > told:
-		c.fetcher.tell(c)
-	case synced < told:
-		c.fetcher.again(c, nil)
+	case synced > reported:
+		c.fetcher.enqueue(c)
+	case synced < reported:
+		c.fetcher.refetch(c, nil)
 	}
 }
 
-// fetcher follows one leader.
+// fetcher replicates all partitions that one broker leads.
 type fetcher struct {
 	o      *Options
 	leader int32
-	wake   chan struct{} // has room for one: there is something to tell
+	wake   chan struct{} // capacity 1; signals that there is something to send
 
-	beginning sync.WaitGroup // requests for checkpoints
-	turns     chan struct{}  // has room for those that run at a time
+	checkpointFetches sync.WaitGroup // checkpoint requests in flight
+	checkpointSlots   chan struct{}  // semaphore that limits them
 
-	mu     sync.Mutex
-	copies map[peer.PartitionID]*follower
-	due    []*follower // each once
-	left   []peer.PartitionID
-	failed error     // nil once the leader answers
-	since  time.Time // it has failed
-	said   string    // what was logged last, and when
-	saidAt time.Time
+	mu           sync.Mutex
+	followers    map[peer.PartitionID]*follower
+	queue        []*follower // partitions for the next request, without duplicates
+	removed      []peer.PartitionID
+	failed       error     // nil once the leader responds
+	failingSince time.Time // when the current run of failures started
+	lastLogged   string    // the last logged failure, and when it was logged
+	lastLoggedAt time.Time
 }
 
 func newFetcher(o *Options, leader int32) *fetcher {
 	return &fetcher{
-		o: o, leader: leader, wake: make(chan struct{}, 1), turns: make(chan struct{}, checkpointsAtOnce),
-		copies: map[peer.PartitionID]*follower{},
+		o: o, leader: leader, wake: make(chan struct{}, 1), checkpointSlots: make(chan struct{}, maxCheckpointFetches),
+		followers: map[peer.PartitionID]*follower{},
 	}
 }
 
 func (f *fetcher) add(c *follower) {
 	f.mu.Lock()
-	f.copies[c.id] = c // before anything can be told of it: the answer would be taken for an old one
+	f.followers[c.id] = c // before the first request for it, or the response would be dropped as stale
 	f.mu.Unlock()
 	c.Watcher = c
 	c.partition.WatchEnd(&c.Watch)
-	f.tell(c)
+	f.enqueue(c)
 }
 
 func (f *fetcher) remove(c *follower) {
 	c.Cancel()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c.gone = true
-	delete(f.copies, c.id)
-	f.left = append(f.left, c.id)
-	f.stir()
+	c.removed = true
+	delete(f.followers, c.id)
+	f.removed = append(f.removed, c.id)
+	f.wakeUp()
 }
 
-// toldOf is how far the leader knows a log to be synced.
-func (f *fetcher) toldOf(c *follower) int64 {
+// reportedSynced returns the synced offset that was last reported to the leader.
+func (f *fetcher) reportedSynced(c *follower) int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return c.synced
 }
 
-// tell has the progress of a partition told with the next request.
-func (f *fetcher) tell(c *follower) {
+// enqueue includes a partition's progress in the next request.
+func (f *fetcher) enqueue(c *follower) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !c.queued && !c.gone {
+	if !c.queued && !c.removed {
 		c.queued = true
-		f.due = append(f.due, c)
+		f.queue = append(f.queue, c)
 	}
-	f.stir()
+	f.wakeUp()
 }
 
-func (f *fetcher) stir() {
+func (f *fetcher) wakeUp() {
 	select {
 	case f.wake <- struct{}{}:
 	default:
 	}
 }
 
-// run keeps a connection to the leader while there is anything to follow.
+// run keeps a connection to the leader while there are partitions to fetch.
 func (f *fetcher) run(ctx context.Context) error {
-	defer f.beginning.Wait()
-	for f.wanted(ctx) {
+	defer f.checkpointFetches.Wait()
+	for f.awaitPartitions(ctx) {
 		if err := f.session(ctx); ctx.Err() == nil {
-			f.report(err)
-			env.Sleep(ctx, f.o.Clock, retry)
+			f.recordStatus(err)
+			env.Sleep(ctx, f.o.Clock, retryDelay)
 		}
 	}
 	return nil
 }
 
-// wanted waits until there is something to follow, and tells whether that came before ctx ended.
-func (f *fetcher) wanted(ctx context.Context) bool {
+// awaitPartitions waits until there is a partition to fetch. It returns false if ctx is done first.
+func (f *fetcher) awaitPartitions(ctx context.Context) bool {
 	for {
 		f.mu.Lock()
-		n := len(f.copies)
+		n := len(f.followers)
 		f.mu.Unlock()
 		if n > 0 {
 			return ctx.Err() == nil
@@ -160,100 +160,100 @@ func (f *fetcher) wanted(ctx context.Context) bool {
 	}
 }
 
-// repeatAfter is how long the same failure is not logged again.
-const repeatAfter = time.Minute
+// logRepeatInterval is how long an identical failure is not logged again.
+const logRepeatInterval = time.Minute
 
-// report takes why nothing is fetched, or nil, and logs what is new.
-func (f *fetcher) report(err error) {
+// recordStatus records why fetching failed, or nil on success, and logs new failures.
+func (f *fetcher) recordStatus(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := f.o.Clock.Now()
 	if f.failed == nil || err == nil {
-		f.since = now
+		f.failingSince = now
 	}
 	f.failed = err
 	if err == nil {
 		return
 	}
-	said := err.Error()
+	message := err.Error()
 	if peer.Gone(err) {
-		said = "gone" // the text has ports, which change
+		message = "gone" // the error text includes port numbers, which vary
 	}
-	if said == f.said && now.Sub(f.saidAt) < repeatAfter {
+	if message == f.lastLogged && now.Sub(f.lastLoggedAt) < logRepeatInterval {
 		return
 	}
-	f.said, f.saidAt = said, now
-	f.o.Logger.Warn("a leader cannot be followed", slog.Int("leader", int(f.leader)), slog.Any("error", err))
+	f.lastLogged, f.lastLoggedAt = message, now
+	f.o.Logger.Warn("cannot fetch from leader", slog.Int("leader", int(f.leader)), slog.Any("error", err))
 }
 
-// vanished tells whether the connection to the leader has just ended, and none has worked since.
-func (f *fetcher) vanished() bool {
+// leaderDead reports whether the connection to the leader was lost within failoverWindow and has not worked since.
+func (f *fetcher) leaderDead() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.failed != nil && len(f.copies) > 0 && peer.Gone(f.failed) && f.o.Clock.Now().Sub(f.since) < mourning
+	return f.failed != nil && len(f.followers) > 0 && peer.Gone(f.failed) && f.o.Clock.Now().Sub(f.failingSince) < failoverWindow
 }
 
-// knock finds out whether anybody is at the address of the leader. It asks on a pooled connection, so it dials only after that
-// has ended.
+// ping checks whether the leader's process is still alive. It uses a pooled connection, so it dials only if that
+// connection has closed.
 //
-// It waits for a response. An open port is no sign of life: a process that is just ending may close it last. A fixed pause
-// instead of a request would be too short on a busy machine, or slow down all requests for metadata.
-func (f *fetcher) knock(ctx context.Context) {
+// It waits for a response, because an open port proves nothing: an exiting process may close its listener last. A fixed
+// delay instead of a request would either be too short on a busy machine or slow down every Metadata request.
+func (f *fetcher) ping(ctx context.Context) {
 	f.mu.Lock()
-	n := len(f.copies)
+	n := len(f.followers)
 	f.mu.Unlock()
 	addr := f.o.Address(f.leader)
 	if n == 0 || addr == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lastBreath)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	if err := f.o.Peers.Call(ctx, addr, peer.KeyIntroduce, struct{}{}, new(struct{})); peer.Gone(err) {
-		f.report(err)
+		f.recordStatus(err)
 	}
 }
 
-// lastBreath is how long the end of a process may take, once its clients have seen it. A machine that does not answer in that
-// time is for others to judge.
-const lastBreath = 100 * time.Millisecond
+// pingTimeout is how long a process may take to finish exiting after its clients have noticed. A machine that does not
+// respond in that time is not reported as dead; that decision is left to the controller.
+const pingTimeout = 100 * time.Millisecond
 
-// mourning is how long another broker may need to take over from one that has died. A leader that cannot be reached for
-// longer can be reached by others.
-const mourning = 5 * time.Second
+// failoverWindow is how long another broker may need to take over from a dead one. A leader that is unreachable for
+// longer is evidently still reachable by others.
+const failoverWindow = 5 * time.Second
 
-var errAlone = errors.New("there is no address for the leader, or this broker is not registered yet")
+var errNotReady = errors.New("the leader's address is unknown, or this broker is not registered yet")
 
-// session follows the leader over one connection until that fails.
+// session fetches from the leader over one connection until it fails.
 func (f *fetcher) session(ctx context.Context) error {
 	addr, epoch := f.o.Address(f.leader), f.o.Epoch()
 	if addr == "" || epoch == 0 {
-		return errAlone
+		return errNotReady
 	}
-	g, live := errgroup.WithContext(ctx)
-	g.Go(func() error { return f.watchAddress(live, addr) })
+	g, sessionCtx := errgroup.WithContext(ctx)
+	g.Go(func() error { return f.watchAddress(sessionCtx, addr) })
 	g.Go(func() error {
-		dialing, cancel := context.WithTimeout(live, dialTimeout)
-		conn, err := f.o.Peers.Dial(dialing, addr)
+		dialCtx, cancel := context.WithTimeout(sessionCtx, dialTimeout)
+		conn, err := f.o.Peers.Dial(dialCtx, addr)
 		cancel()
 		if err != nil {
 			return err
 		}
-		f.anew()
-		context.AfterFunc(live, func() { _ = conn.Close() })
-		var open atomic.Int32 // requests that wait for an answer
-		g.Go(func() error { return f.send(live, conn, epoch, &open) })
-		return f.receive(live, conn, &open)
+		f.resetSession()
+		context.AfterFunc(sessionCtx, func() { _ = conn.Close() })
+		var inFlight atomic.Int32 // requests awaiting a response
+		g.Go(func() error { return f.send(sessionCtx, conn, epoch, &inFlight) })
+		return f.receive(sessionCtx, conn, &inFlight)
 	})
 	return g.Wait()
 }
 
-// addressCheck is how often a session compares the leader's address with the one that it has dialed.
-const addressCheck = 250 * time.Millisecond
+// addressCheckInterval is how often a session compares the leader's address with the one that it dialed.
+const addressCheckInterval = 250 * time.Millisecond
 
-// watchAddress returns an error once the leader has another address. The connection to the old one need not fail: another
-// broker may have taken that address, or packets to it may be dropped.
+// watchAddress returns an error once the leader's address changes. The old connection may never fail by itself: another
+// broker may have taken over that address, or packets to it may be dropped.
 func (f *fetcher) watchAddress(ctx context.Context, addr string) error {
-	due, stop := env.Every(f.o.Clock, addressCheck)
+	due, stop := env.Every(f.o.Clock, addressCheckInterval)
 	defer stop()
 	for {
 		select {
@@ -261,26 +261,26 @@ func (f *fetcher) watchAddress(ctx context.Context, addr string) error {
 			return nil
 		case <-due:
 		}
-		if now := f.o.Address(f.leader); now != addr {
-			return fmt.Errorf("the leader has moved from %s to %q", addr, now)
+		if current := f.o.Address(f.leader); current != addr {
+			return fmt.Errorf("the leader has moved from %s to %q", addr, current)
 		}
 	}
 }
 
-// anew has everything told: the leader knows nothing of a new connection.
-func (f *fetcher) anew() {
+// resetSession queues every partition, because the leader has no state for a new connection.
+func (f *fetcher) resetSession() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.due, f.left = f.due[:0], f.left[:0]
-	for _, c := range f.copies {
-		c.asked, c.queued, c.synced = false, true, -1
-		f.due = append(f.due, c)
+	f.queue, f.removed = f.queue[:0], f.removed[:0]
+	for _, c := range f.followers {
+		c.fetching, c.queued, c.synced = false, true, -1
+		f.queue = append(f.queue, c)
 	}
-	f.stir()
+	f.wakeUp()
 }
 
-// send tells the leader what is new, and sees to it that a request always waits for records.
-func (f *fetcher) send(ctx context.Context, conn *peer.Conn, epoch int64, open *atomic.Int32) error {
+// send reports progress to the leader and keeps at least one request waiting there for records.
+func (f *fetcher) send(ctx context.Context, conn *peer.Conn, epoch int64, inFlight *atomic.Int32) error {
 	r := peer.CopyRequest{Node: f.o.NodeID, Epoch: epoch, MaxWait: int32(f.o.MaxWait.Milliseconds()), MaxBytes: int32(f.o.MaxBytes)}
 	for {
 		select {
@@ -288,68 +288,68 @@ func (f *fetcher) send(ctx context.Context, conn *peer.Conn, epoch int64, open *
 		case <-ctx.Done():
 			return nil
 		}
-		f.fill(&r)
-		if len(r.Parts) == 0 && open.Load() > 0 {
+		f.fillRequest(&r)
+		if len(r.Parts) == 0 && inFlight.Load() > 0 {
 			continue
 		}
-		open.Add(1)
+		inFlight.Add(1)
 		if err := conn.Send(peer.KeyCopy, r.Append); err != nil {
-			return fmt.Errorf("ask for records: %w", err)
+			return fmt.Errorf("send replica fetch: %w", err)
 		}
 	}
 }
 
-// fill puts into a request what there is to tell.
-func (f *fetcher) fill(r *peer.CopyRequest) {
+// fillRequest moves the queued and removed partitions into a request.
+func (f *fetcher) fillRequest(r *peer.CopyRequest) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r.Parts = r.Parts[:0]
-	for _, id := range f.left {
+	for _, id := range f.removed {
 		r.Parts = append(r.Parts, peer.CopyAsk{PartitionID: id, Leave: true})
 	}
-	for _, c := range f.due {
-		if c.queued = false; c.gone {
+	for _, c := range f.queue {
+		if c.queued = false; c.removed {
 			continue
 		}
-		ask := peer.CopyAsk{PartitionID: c.id, LeaderEpoch: c.epoch, Wants: !c.asked}
-		ask.Tail, ask.Synced = c.partition.Tail()
-		c.asked, c.synced = true, ask.Synced
-		r.Parts = append(r.Parts, ask)
+		entry := peer.CopyAsk{PartitionID: c.id, LeaderEpoch: c.epoch, Wants: !c.fetching}
+		entry.Tail, entry.Synced = c.partition.Tail()
+		c.fetching, c.synced = true, entry.Synced
+		r.Parts = append(r.Parts, entry)
 	}
-	f.due, f.left = f.due[:0], f.left[:0]
+	f.queue, f.removed = f.queue[:0], f.removed[:0]
 }
 
-// receive takes answers until the connection ends.
-func (f *fetcher) receive(ctx context.Context, conn *peer.Conn, open *atomic.Int32) error {
-	conn.Patience(f.o.MaxWait + grace)
+// receive processes responses until the connection closes.
+func (f *fetcher) receive(ctx context.Context, conn *peer.Conn, inFlight *atomic.Int32) error {
+	conn.Patience(f.o.MaxWait + readGrace)
 	for {
 		b, err := conn.Receive()
 		if err != nil {
-			return fmt.Errorf("wait for records: %w", err)
+			return fmt.Errorf("read replica fetch response: %w", err)
 		}
-		answer, err := peer.ReadCopyAnswer(b)
+		resp, err := peer.ReadCopyAnswer(b)
 		if err != nil {
 			return err
 		}
-		f.report(nil)
+		f.recordStatus(nil)
 		for {
-			part, records, more, err := answer.Next()
+			part, records, more, err := resp.Next()
 			if err != nil {
 				return err
 			}
 			if !more {
 				break
 			}
-			f.take(ctx, &part, records)
+			f.handlePartition(ctx, &part, records)
 		}
-		open.Add(-1)
-		f.stir()
+		inFlight.Add(-1)
+		f.wakeUp()
 	}
 }
 
-// take brings one partition in line with what its leader tells. Whatever is wrong with it holds up no other one.
-func (f *fetcher) take(ctx context.Context, part *peer.CopyPart, records []byte) {
-	c := f.addressee(part)
+// handlePartition applies the leader's response for one partition. An error in it does not block other partitions.
+func (f *fetcher) handlePartition(ctx context.Context, part *peer.CopyPart, records []byte) {
+	c := f.followerFor(part)
 	if c == nil {
 		return
 	}
@@ -358,51 +358,51 @@ func (f *fetcher) take(ctx context.Context, part *peer.CopyPart, records []byte)
 	case err != nil:
 	case len(records) > 0 && part.At.End != tail.End:
 	case part.Again:
-		err = c.partition.CopyAgain(c.epoch)
+		err = c.partition.Resync(c.epoch)
 	case part.Parted:
-		err = c.partition.Cut(c.epoch, part.At)
+		err = c.partition.Truncate(c.epoch, part.At)
 	case c.partition.MissedPurge(part.Purged, part.LogStart):
-		err = c.missedPurge(part)
+		err = c.handleMissedPurge(part)
 	default:
 		if err = c.partition.InheritPurged(part.Purged); err != nil {
 			break
 		}
 		if c.partition.NeedsCheckpoint(c.epoch, records, part.LogStart) && f.o.Level(f.leader) >= peer.KnowsCheckpoint {
-			f.begin(ctx, c)
+			f.startCheckpointFetch(ctx, c)
 			return
 		}
-		err = c.partition.Copy(c.epoch, records, part.HighWatermark, part.LogStart)
+		err = c.partition.AppendFromLeader(c.epoch, records, part.HighWatermark, part.LogStart)
 	}
 	if err != nil || part.Parted || part.Records >= 0 {
-		f.again(c, err)
+		f.refetch(c, err)
 	}
 }
 
-// addressee returns the follower that a part is for, or nil if it answers a request of an earlier epoch, or for a log that is
-// being replaced.
-func (f *fetcher) addressee(part *peer.CopyPart) *follower {
+// followerFor returns the follower that a partition response belongs to. It returns nil if the response is from an
+// earlier epoch, or if the log is being reset to a checkpoint.
+func (f *fetcher) followerFor(part *peer.CopyPart) *follower {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if c := f.copies[part.PartitionID]; c != nil && part.LeaderEpoch == c.epoch && !c.begins {
+	if c := f.followers[part.PartitionID]; c != nil && part.LeaderEpoch == c.epoch && !c.awaitsCheckpoint {
 		return c
 	}
 	return nil
 }
 
-// missedPurge empties a log that lacks tombstones or markers which the leader has removed, if the leader sends records for it
-// all the same. Committed records are saved first, because only the leader knows whether its own log is whole. An answer with
-// nothing but the high watermark is ignored: the leader has yet to see how far this log reaches, and decides then.
-func (c *follower) missedPurge(part *peer.CopyPart) error {
+// handleMissedPurge resyncs a log that lacks tombstones or markers which the leader has purged, if the leader still sent
+// records for it. Committed records are saved first, because only the leader knows whether its own log is intact. A
+// response with only a high watermark is ignored: the leader has not seen this log's end yet, and will decide then.
+func (c *follower) handleMissedPurge(part *peer.CopyPart) error {
 	if part.Records < 0 {
 		return nil
 	}
-	return c.partition.SaveAndCopyAgain(c.epoch)
+	return c.partition.SaveAndResync(c.epoch)
 }
 
-// again has the records behind a log asked for once more: at once, or a while after a failure.
-func (f *fetcher) again(c *follower, err error) {
+// refetch requests records from the log end again: immediately if err is nil, otherwise after a backoff.
+func (f *fetcher) refetch(c *follower, err error) {
 	f.mu.Lock()
-	if err != nil && c.rests { // the leader says the same to whatever it was told meanwhile
+	if err != nil && c.backingOff { // the leader repeats the error for every request that was in flight
 		f.mu.Unlock()
 		return
 	}
@@ -410,24 +410,24 @@ func (f *fetcher) again(c *follower, err error) {
 		c.failures = 0
 	}
 	failures := c.failures
-	c.rests = err != nil
+	c.backingOff = err != nil
 	f.mu.Unlock()
-	ask := func() {
+	fetch := func() {
 		f.mu.Lock()
-		c.asked, c.rests = false, false
+		c.fetching, c.backingOff = false, false
 		f.mu.Unlock()
-		f.tell(c)
+		f.enqueue(c)
 	}
 	switch {
 	case err == nil:
-		ask()
+		fetch()
 		return
 	case errors.Is(err, commitlog.ErrOffline):
-		return // for good
+		return // permanent
 	}
-	f.o.Clock.AfterFunc(env.Backoff{Min: soon, Max: seldom}.Delay(failures), ask)
-	if failures == logAfterFailures && !errors.Is(err, commitlog.ErrNoSpace) { // a full disk is told of once
-		f.o.Logger.Error("a partition cannot be copied from its leader", slog.String("topic", c.partition.Topic()),
+	f.o.Clock.AfterFunc(env.Backoff{Min: minBackoff, Max: maxBackoff}.Delay(failures), fetch)
+	if failures == logAfterFailures && !errors.Is(err, commitlog.ErrNoSpace) { // a full disk is logged once, elsewhere
+		f.o.Logger.Error("cannot replicate partition from its leader", slog.String("topic", c.partition.Topic()),
 			slog.Int("partition", int(c.partition.Index())), slog.Int("leader", int(f.leader)), slog.Any("error", err))
 	}
 }

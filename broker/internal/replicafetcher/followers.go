@@ -1,6 +1,6 @@
-// Package replicafetcher keeps the partitions that this broker follows in line with their leaders. One fetcher for each
-// leader asks for records over one connection, appends what comes, cuts logs that part from their leader's, and tells
-// how far each is on the disk.
+// Package replicafetcher replicates the partitions that this broker follows. There is one fetcher for each leader. It
+// fetches over a single connection, appends the records, truncates logs that have diverged from the leader's, and
+// reports how far each log is synced to disk.
 package replicafetcher
 
 import (
@@ -18,39 +18,39 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Options are what followers need. All but the limits are required.
+// Options configures Followers. All fields except the limits are required.
 type Options struct {
 	NodeID int32
 	Clock  env.Clock
 	Logger *slog.Logger
 	Peers  *peer.Client
-	// Address is where a broker takes requests of other brokers, "" where that is not known.
+	// Address returns a broker's inter-broker address, or "" if it is unknown.
 	Address func(node int32) string
-	// Epoch is that of this broker's life, 0 before it is registered.
+	// Epoch returns this broker's epoch, or 0 before it is registered.
 	Epoch func() int64
-	// Level is the metadata.Broker.Level of a broker, 0 where that is not known.
+	// Level returns a broker's metadata.Broker.Level, or 0 if it is unknown.
 	Level func(node int32) int16
-	// Replicas are the other brokers in service with a replica of a partition, as far as they can be asked to delete records.
+	// Replicas returns the other unfenced replicas of a partition that support requests to delete records.
 	Replicas func(id peer.PartitionID) []int32
 
 	MaxWait  time.Duration // replica.fetch.wait.max.ms; 500 ms
 	MaxBytes int           // replica.fetch.response.max.bytes; 4 MiB
 }
 
-// Followers are the partitions that this broker follows. All methods are safe for concurrent use.
+// Followers manages the partitions that this broker follows. All methods are safe for concurrent use.
 type Followers struct {
 	o       Options
 	started chan *fetcher
 
-	mu       sync.Mutex
-	fetchers map[int32]*fetcher // by leader; kept once there is one
-	copies   map[peer.PartitionID]*follower
+	mu        sync.Mutex
+	fetchers  map[int32]*fetcher // by leader; never removed
+	followers map[peer.PartitionID]*follower
 
-	looking chan struct{} // holds one value while somebody looks for the leaders, and guards looked
-	looked  time.Time     // when the last look began
+	probing   chan struct{} // held while the leaders are being probed; guards lastProbe
+	lastProbe time.Time     // when the last probe started
 }
 
-// New returns followers of nobody.
+// New returns a Followers without any partitions.
 func New(o Options) *Followers {
 	if o.MaxWait == 0 {
 		o.MaxWait = 500 * time.Millisecond
@@ -58,10 +58,10 @@ func New(o Options) *Followers {
 	if o.MaxBytes == 0 {
 		o.MaxBytes = 4 << 20
 	}
-	return &Followers{o: o, started: make(chan *fetcher), fetchers: map[int32]*fetcher{}, copies: map[peer.PartitionID]*follower{}, looking: make(chan struct{}, 1)}
+	return &Followers{o: o, started: make(chan *fetcher), fetchers: map[int32]*fetcher{}, followers: map[peer.PartitionID]*follower{}, probing: make(chan struct{}, 1)}
 }
 
-// Run fetches until ctx ends. Follow waits for it.
+// Run fetches until ctx is done. Follow blocks until Run is running.
 func (f *Followers) Run(ctx context.Context) error {
 	var g errgroup.Group
 	for {
@@ -74,12 +74,12 @@ func (f *Followers) Run(ctx context.Context) error {
 	}
 }
 
-// Follow has a partition follow its leader in an epoch, or nobody where the leader is -1.
+// Follow starts fetching a partition from the leader of an epoch. If leader is -1, it only stops the previous fetch.
 func (f *Followers) Follow(ctx context.Context, p *partition.Partition, leader, epoch int32) {
 	id := idOf(p)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	old := f.copies[id]
+	old := f.followers[id]
 	if old != nil && old.partition == p && old.epoch == epoch && old.fetcher.leader == leader {
 		return
 	}
@@ -98,49 +98,49 @@ func (f *Followers) Follow(ctx context.Context, p *partition.Partition, leader, 
 		}
 	}
 	c := &follower{id: id, partition: p, epoch: epoch, fetcher: to}
-	f.copies[id] = c
+	f.followers[id] = c
 	to.add(c)
 }
 
-// Vanished returns the leaders that have probably just died, which the metadata does not tell yet. It looks for them first: a
-// client that asks may have noticed before this broker.
+// DeadLeaders returns the leaders that have probably just died, before the metadata shows it. It probes them first,
+// because the client that is requesting metadata may have noticed the failure before this broker did.
 func (f *Followers) Vanished(ctx context.Context) []int32 {
-	f.look(ctx)
+	f.probe(ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var gone []int32
+	var dead []int32
 	for leader, from := range f.fetchers {
-		if from.vanished() {
-			gone = append(gone, leader)
+		if from.leaderDead() {
+			dead = append(dead, leader)
 		}
 	}
-	return gone
+	return dead
 }
 
-// look finds out whether anybody is at the addresses of the leaders. Callers that come meanwhile share the next look.
-func (f *Followers) look(ctx context.Context) {
-	came := f.o.Clock.Now()
+// probe pings all leaders. Callers that arrive during a probe share the next one.
+func (f *Followers) probe(ctx context.Context) {
+	calledAt := f.o.Clock.Now()
 	select {
-	case f.looking <- struct{}{}:
+	case f.probing <- struct{}{}:
 	case <-ctx.Done():
 		return
 	}
-	defer func() { <-f.looking }()
-	if !f.looked.Before(came) {
+	defer func() { <-f.probing }()
+	if !f.lastProbe.Before(calledAt) {
 		return
 	}
-	f.looked = f.o.Clock.Now()
+	f.lastProbe = f.o.Clock.Now()
 	f.mu.Lock()
 	all := slices.Collect(maps.Values(f.fetchers))
 	f.mu.Unlock()
 	var g sync.WaitGroup
 	for _, from := range all {
-		g.Go(func() { from.knock(ctx) })
+		g.Go(func() { from.ping(ctx) })
 	}
 	g.Wait()
 }
 
-// Leave ends the following of a partition.
+// Leave stops fetching a partition.
 func (f *Followers) Leave(p *partition.Partition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -151,10 +151,10 @@ func idOf(p *partition.Partition) peer.PartitionID {
 	return peer.PartitionID{Topic: p.TopicID(), Index: p.Index()}
 }
 
-// leave ends it. The caller holds the mutex.
+// leave stops fetching a partition. The caller holds the mutex.
 func (f *Followers) leave(id peer.PartitionID) {
-	if c := f.copies[id]; c != nil {
-		delete(f.copies, id)
+	if c := f.followers[id]; c != nil {
+		delete(f.followers, id)
 		c.fetcher.remove(c)
 	}
 }

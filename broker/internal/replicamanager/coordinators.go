@@ -20,51 +20,51 @@ import (
 // appendTimeout is how long a coordinator waits for its own records to be durable.
 const appendTimeout = 30 * time.Second
 
-// Coordinators host a machine on every partition of an internal topic. Keys are spread over as many
-// partitions as the topic has. A client may delete the topic, or create it with a count of its own,
-// so each count has a runtime of its own.
+// Coordinators hosts a coordinator state machine on each partition of an internal topic. Keys are hashed over the
+// topic's partitions. A client may delete the topic or create it with a different partition count, so each count gets
+// its own runtime.
 type Coordinators struct {
 	topic   string
-	options coordinator.Options // Partitions is what the topic is created with
+	options coordinator.Options // Partitions is the count that the topic is created with
 	runtime atomic.Pointer[coordinator.Runtime]
-	made    chan *coordinator.Runtime // for run to drive; the one before ends
+	created chan *coordinator.Runtime // passes a new runtime to run, which stops the previous one
 }
 
 func newCoordinators(topic string, o coordinator.Options) *Coordinators {
-	return &Coordinators{topic: topic, options: o, made: make(chan *coordinator.Runtime)}
+	return &Coordinators{topic: topic, options: o, created: make(chan *coordinator.Runtime)}
 }
 
-// follow makes a runtime for as many partitions as the topic has, or is to have. It is called for each
-// image, before partitions of it are led. While there is no topic the last runtime stays, hosting nothing.
-func (c *Coordinators) follow(ctx context.Context, image *metadata.Image) {
+// ensureRuntime creates a runtime for the topic's actual or default partition count. It is called for each image, before
+// this node leads any partition in it. While the topic does not exist, the last runtime stays and hosts nothing.
+func (c *Coordinators) ensureRuntime(ctx context.Context, image *metadata.Image) {
 	o := c.options
-	now := c.runtime.Load()
+	current := c.runtime.Load()
 	t, ok := image.Topic(c.topic)
 	if ok {
 		o.Partitions = int32(len(t.Partitions))
 	}
-	if now != nil && (!ok || now.Partitions() == o.Partitions) {
+	if current != nil && (!ok || current.Partitions() == o.Partitions) {
 		return
 	}
 	next := coordinator.New(o)
 	c.runtime.Store(next)
 	select {
-	case c.made <- next:
+	case c.created <- next:
 	case <-ctx.Done():
 	}
 }
 
-// run hosts machines until ctx ends.
+// run hosts the state machines until ctx is done.
 func (c *Coordinators) run(ctx context.Context) error {
 	var g errgroup.Group
 	stop := func() {}
 	for {
 		select {
-		case r := <-c.made:
+		case r := <-c.created:
 			stop()
-			var live context.Context
-			live, stop = context.WithCancel(ctx)
-			g.Go(func() error { return r.Run(live) })
+			var runCtx context.Context
+			runCtx, stop = context.WithCancel(ctx)
+			g.Go(func() error { return r.Run(runCtx) })
 		case <-ctx.Done():
 			stop()
 			return g.Wait()
@@ -72,22 +72,21 @@ func (c *Coordinators) run(ctx context.Context) error {
 	}
 }
 
-func (c *Coordinators) lead(index, epoch int32, p *partition.Partition) {
+func (c *Coordinators) load(index, epoch int32, p *partition.Partition) {
 	c.runtime.Load().Load(index, epoch, internalLog{p, epoch, c.options.Env.Clock})
 }
 
-func (c *Coordinators) resign(index int32) { c.runtime.Load().Unload(index, -1) }
+func (c *Coordinators) unload(index int32) { c.runtime.Load().Unload(index, -1) }
 
-// The server lets nobody in before the first image, so the methods that handlers call find
-// a runtime.
+// The server accepts no requests before the first image is applied, so the methods below always find a runtime.
 
-// Partition is where a key is kept.
+// Partition returns the partition that stores a key.
 func (c *Coordinators) Partition(key string) int32 { return c.runtime.Load().Partition(key) }
 
-// Partitions is how many partitions keys are spread over.
+// Partitions returns the number of partitions that keys are hashed over.
 func (c *Coordinators) Partitions() int32 { return c.runtime.Load().Partitions() }
 
-// Submit lets a machine decide.
+// Submit passes an event to the state machine of a partition.
 func (c *Coordinators) Submit(index int32, event any, done coordinator.Done) {
 	c.runtime.Load().Submit(index, event, done)
 }
@@ -97,8 +96,8 @@ func (c *Coordinators) Query(index int32, event any) (any, error) {
 	return c.runtime.Load().Query(index, event)
 }
 
-// deleted lets groups forget the offsets of topics that are gone.
-func (c *Coordinators) deleted(topics []*metadata.Topic) {
+// notifyDeleted makes the groups drop their offsets for deleted topics.
+func (c *Coordinators) notifyDeleted(topics []*metadata.Topic) {
 	if len(topics) == 0 {
 		return
 	}
@@ -109,31 +108,31 @@ func (c *Coordinators) deleted(topics []*metadata.Topic) {
 	c.runtime.Load().Broadcast(&event)
 }
 
-// internalLog is a partition of an internal topic as its coordinator sees it. The epoch in which the
-// coordinator was loaded fences it once the partition has another leader.
+// internalLog adapts a partition of an internal topic for its coordinator. It carries the leader epoch in which the
+// coordinator was loaded, so the coordinator is fenced once the leader changes.
 type internalLog struct {
 	p     *partition.Partition
 	epoch int32
 	clock env.Clock
 }
 
-// Append writes batches; done is called when they are committed. A batch that was refused would cost all groups of the
-// partition their machine.
+// Append writes batches and calls done when they are committed. It skips the producer checks, because a rejected batch
+// would unload the state machine of every group on the partition.
 func (l internalLog) Append(batches []byte, done func(err error)) {
-	l.p.Append(batches, partition.AppendRequest{Acks: -1, Timeout: appendTimeout, Internal: true, Decided: true, CurrentEpoch: l.epoch}, appended(done))
+	l.p.Append(batches, partition.AppendRequest{Acks: -1, Timeout: appendTimeout, Internal: true, SkipProducerChecks: true, CurrentEpoch: l.epoch}, completionFunc(done))
 }
 
-// Doubtful tells whether another broker may lead by now.
+// LeaseExpired reports whether another broker may have become the leader.
 func (l internalLog) Doubtful() bool { return l.p.Doubtful() }
 
-// Check tells whether the log would take a batch or marker.
+// Check reports whether the log would accept a batch or marker.
 func (l internalLog) Check(batch record.Batch, bumped bool) error { return l.p.Check(batch, bumped) }
 
-// appended turns a function into a completion.
-type appended func(err error)
+// completionFunc adapts a function to partition.Completion.
+type completionFunc func(err error)
 
-// Appended passes the outcome on.
-func (f appended) Appended(_ int, _ partition.AppendResult, err error) { f(err) }
+// Appended calls f with the error.
+func (f completionFunc) Appended(_ int, _ partition.AppendResult, err error) { f(err) }
 
 // Read returns whole batches, committed or not.
 func (l internalLog) Read(from int64, maxBytes int) (batches []byte, next int64, err error) {
@@ -145,7 +144,7 @@ func (l internalLog) Read(from int64, maxBytes int) (batches []byte, next int64,
 	return copyRange(r.Range, from)
 }
 
-// commitTimeout is how long a load waits for the end of its log at a time.
+// commitTimeout bounds each wait of a loading coordinator for its log to be committed.
 const commitTimeout = time.Second
 
 // Committed waits until the high watermark has passed an offset.
@@ -157,7 +156,7 @@ func (l internalLog) Committed(ctx context.Context, end int64) error {
 	return nil
 }
 
-// copyRange copies a range out of the log and finds the offset behind it.
+// copyRange copies a range out of the log and returns the next offset after it.
 func copyRange(r commitlog.Range, from int64) (batches []byte, next int64, err error) {
 	batches = make([]byte, r.Len())
 	if _, err := r.ReadAt(batches, 0); err != nil {

@@ -12,60 +12,60 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// A leftover is the directory of a partition that the metadata does not assign to this broker. Mostly its topic was deleted,
-// or the partition was moved, while the broker was away. But the metadata may as well have been lost, or restored from a
-// backup, and then the directory is the only copy of its records. So a leftover is deleted only on proof; that its topic
-// is unknown is none. Directories whose names end in -stray are not partitions, and are never deleted.
+// A leftover is a partition directory that the metadata does not assign to this broker. Usually the topic was deleted
+// or the partition was reassigned while the broker was down. But the metadata may also have been lost or restored from
+// a backup, and then the directory is the only copy of its records. So a leftover is deleted only if the metadata proves
+// that this is safe; an unknown topic is not proof. Directories ending in -stray are not partitions and are never deleted.
 
-// leftover is such a directory.
+// leftover is a partition directory that is not assigned to this broker.
 type leftover struct {
 	commitlog.Found
-	epoch    int32 // the latest leader epoch that its checkpoint has; it may be too low
+	epoch    int32 // the latest leader epoch in its checkpoint file; may be too low
 	reported bool
 }
 
-// verdict is what the metadata says about a directory.
-type verdict int
+// dirStatus is the status of a directory according to the metadata.
+type dirStatus int
 
 const (
-	unexplained verdict = iota // it stays, and is looked at again with the next image
-	assigned                   // it is a replica of this broker
-	deleted                    // its topic was deleted
-	moved                      // its partition is complete on other brokers
+	unexplained dirStatus = iota // it is kept and checked again with the next image
+	assigned                     // it is a replica of this broker
+	deleted                      // its topic was deleted
+	moved                        // its partition is fully replicated on other brokers
 )
 
-// judge compares a directory with a current image.
-func judge(dir leftover, image *metadata.Image, node int32) verdict {
+// classifyDir determines the status of a directory from an up-to-date image.
+func classifyDir(dir leftover, image *metadata.Image, node int32) dirStatus {
 	t, _ := image.Topic(dir.Topic)
 	p, exists := image.Partition(dir.Topic, dir.Partition)
 	switch {
-	case dir.Diverged && (!exists || roleOf(p, node) == none): // the image is of another history, and proves nothing
+	case dir.Diverged && (!exists || roleOf(p, node) == none): // the metadata history diverged, so the image proves nothing
 	case dir.HasID && image.WasDeleted(dir.TopicID):
 		return deleted
-	case exists && roleOf(p, node) != none: // under another topic id it is set aside when the partition is opened
+	case exists && roleOf(p, node) != none: // if the topic ID differs, open renames it to -stray
 		return assigned
-	case dir.Blank: // no proof can be found for it, and none is needed
+	case dir.Blank: // it holds no records, so no proof is needed
 		return deleted
-	case exists && dir.HasID && t.ID == dir.TopicID && complete(p, dir.epoch):
+	case exists && dir.HasID && t.ID == dir.TopicID && fullyReplicated(p, dir.epoch):
 		return moved
 	}
 	return unexplained
 }
 
-// complete reports whether all replicas of a partition have what a former one had in a leader epoch. An unclean election since
-// then was an order to go on without its records, not to erase them.
-func complete(p *metadata.Partition, epoch int32) bool {
+// fullyReplicated reports whether all current replicas have the records that a former replica had in a leader epoch.
+// It is false after a later unclean election: that was a decision to continue without those records, not to erase them.
+func fullyReplicated(p *metadata.Partition, epoch int32) bool {
 	return p.Leader >= 0 && len(p.ISR) == len(p.Replicas) && p.UncleanEpoch <= epoch
 }
 
-// findLeftovers lists the directories once, at the start. Later ones come from abandon.
+// findLeftovers scans the data directory once, at startup. Later leftovers come from closeAndKeep.
 func (r *Replicas) findLeftovers(image *metadata.Image) {
 	found, err := r.o.Dir.Logs()
 	if err != nil {
-		r.o.Logger.Warn("data directory cannot be listed", slog.Any("err", err))
+		r.o.Logger.Warn("cannot list the data directory", slog.Any("err", err))
 	}
 	for _, dir := range found {
-		if dir.Topic != metadata.ClusterMetadata && judge(leftover{Found: dir}, image, r.o.NodeID) != assigned {
+		if dir.Topic != metadata.ClusterMetadata && classifyDir(leftover{Found: dir}, image, r.o.NodeID) != assigned {
 			r.addLeftover(dir)
 		}
 	}
@@ -74,28 +74,28 @@ func (r *Replicas) findLeftovers(image *metadata.Image) {
 func (r *Replicas) addLeftover(dir commitlog.Found) {
 	var history epochs.History
 	name := filepath.Join(r.o.Dir.Path(), layout.TP{Topic: dir.Topic, Partition: dir.Partition}.String(), layout.EpochFile)
-	epoch := int32(0) // without the file, the one that keeps most
+	epoch := int32(0) // without the file, assume the most conservative epoch
 	if data, err := env.ReadFile(r.o.Dir.FS(), name); err == nil && history.Decode(data) == nil {
 		epoch, _ = history.Latest()
 	}
 	r.leftovers = append(r.leftovers, &leftover{Found: dir, epoch: max(epoch, 0)})
 }
 
-// sweep deletes the leftovers that an image accounts for, before its partitions are opened.
-func (r *Replicas) sweep(image *metadata.Image) {
+// deleteLeftovers deletes the leftovers that an image proves obsolete. It runs before the image's partitions are opened.
+func (r *Replicas) deleteLeftovers(image *metadata.Image) {
 	var gone []layout.TP
 	for _, dir := range r.leftovers {
-		if judge(*dir, image, r.o.NodeID) == deleted {
+		if classifyDir(*dir, image, r.o.NodeID) == deleted {
 			gone = append(gone, layout.TP{Topic: dir.Topic, Partition: dir.Partition})
 		}
 	}
-	r.forget(gone)
+	r.removeFromCheckpoints(gone)
 	r.leftovers = slices.DeleteFunc(r.leftovers, func(dir *leftover) bool {
-		v := judge(*dir, image, r.o.NodeID)
+		v := classifyDir(*dir, image, r.o.NodeID)
 		log := r.o.Logger.With(slog.String("topic", dir.Topic), slog.Int("partition", int(dir.Partition)))
 		if v == unexplained && !dir.reported {
 			dir.reported = true
-			log.Warn("a directory belongs to no partition of this broker, and may be the only copy of its records; it is kept and not served")
+			log.Warn("partition directory is not assigned to this broker but may be the only copy of its records; it is kept and not served")
 		}
 		if v == unexplained || v == assigned {
 			return v == assigned
@@ -105,23 +105,23 @@ func (r *Replicas) sweep(image *metadata.Image) {
 			remove = r.o.Dir.DeleteMoved
 		}
 		if err := remove(dir.Topic, dir.Partition); err != nil {
-			log.Error("a leftover directory is not deleted yet", slog.Any("err", err))
+			log.Error("cannot delete a leftover partition directory, will retry", slog.Any("err", err))
 			return false
 		}
-		log.Info("the directory of a deleted or moved partition is deleted")
+		log.Info("removed the directory of a deleted or reassigned partition")
 		return true
 	})
 }
 
-// abandon closes a partition that is no longer this broker's, and keeps its directory as a leftover.
-func (r *Replicas) abandon(t *metadata.Topic, index int32, p replica, cause error) {
+// closeAndKeep closes a partition that is no longer assigned to this broker, and keeps its directory as a leftover.
+func (r *Replicas) closeAndKeep(t *metadata.Topic, index int32, p replica, cause error) {
 	if c := r.coordinators(t.Name); c != nil {
-		c.resign(index)
+		c.unload(index)
 	}
 	r.o.Followers.Leave(p.Partition)
 	p.Close(cause)
 	if err := p.log.Close(); err != nil { // the next start recovers it
-		r.o.Logger.Error("close a log", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.Any("err", err))
+		r.o.Logger.Error("cannot close log", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.Any("err", err))
 	}
 	r.addLeftover(commitlog.Found{Topic: t.Name, Partition: index, TopicID: t.ID, HasID: true})
 }

@@ -1,8 +1,8 @@
-// Package replicamanager is what this node holds of the cluster's partitions, by role. It opens the logs of
-// partitions that the node leads or follows, and takes those off the disk that are no longer its own. On
-// internal topics it hosts the coordinators of the partitions that the node leads.
+// Package replicamanager manages the partition replicas on this node. It opens the logs of the partitions that the node
+// leads or follows, and deletes those that are no longer assigned to it. For internal topics it also hosts the
+// coordinators of the partitions that the node leads.
 //
-// Reconcile alone changes any of that: it compares what is held with an image of the metadata.
+// All changes go through Reconcile, which compares the hosted partitions with a metadata image.
 package replicamanager
 
 import (
@@ -23,79 +23,79 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Options are what the replicas of a node need. All are required.
+// Options configures Replicas. All fields are required.
 type Options struct {
 	Env    env.Env
 	Dir    *commitlog.Dir
 	NodeID int32
 	Logger *slog.Logger
-	// Image returns the metadata in force: empty before the first Reconcile has returned.
+	// Image returns the applied metadata. It is empty until the first Reconcile has returned.
 	Image func() *metadata.Image
-	// Configs returns what an image says about the log and the rules of a topic's partitions.
+	// Configs returns the log and partition configuration of a topic in an image.
 	Configs func(image *metadata.Image, t *metadata.Topic) (commitlog.Config, partition.Config)
 	Meters  Meters
-	// Followers keep partitions in line with their leaders on other brokers.
+	// Followers replicates partitions from their leaders on other brokers.
 	Followers Followers
-	// Propose commits a change of the metadata. Life is the broker epoch, 0 before this broker is registered.
+	// Propose commits a metadata change. BrokerEpoch returns this broker's epoch, or 0 before it is registered.
 	Propose func(ctx context.Context, c metadata.Command) (metadata.Result, error)
 	Life    func() int64
-	// Ask sends a request to another broker. done is called once, from any goroutine.
+	// SendRequest sends a request to another broker. done is called once, from any goroutine.
 	Ask func(node int32, req kmsg.Request, done func(resp kmsg.Response, err error))
-	// MaxLag is how long a replica may be behind and stay in sync.
+	// MaxLag is how long a replica may lag and stay in the ISR.
 	MaxLag time.Duration
-	// Sure tells whether nobody can have made other brokers leaders unheard.
+	// HasLease reports whether this broker's lease is valid, so that no other broker can have taken over its partitions.
 	Sure func() bool
-	// Groups and Transactions host the coordinators. Their Partitions are those that their topics are created
-	// with; their Sender is set here.
+	// Groups and Transactions configure the coordinators. Their Partitions fields are the partition counts that the
+	// internal topics are created with. New sets their Sender fields.
 	Groups, Transactions coordinator.Options
 }
 
-// Followers follow partitions.
+// Followers replicates partitions from their leaders.
 type Followers interface {
-	// Follow copies from a leader in an epoch, from nobody where the leader is -1.
+	// Follow starts fetching from the leader of an epoch. If leader is -1, nothing is fetched.
 	Follow(ctx context.Context, p *partition.Partition, leader, epoch int32)
 	Leave(p *partition.Partition)
 }
 
-// Meters count what partitions take in.
+// Meters provides the traffic counters of each topic.
 type Meters interface {
 	Topic(name string) partition.Meter
-	// Forget is told of a topic that is deleted.
+	// Forget drops the counters of a deleted topic.
 	Forget(name string)
 }
 
-// Replicas are the partitions that this node holds. Only Reconcile changes them, topic by topic, so that
-// a change costs what it changes; everybody reads without a lock.
+// Replicas holds the partitions that this node hosts. Only Reconcile changes them, one topic at a time, so the cost of
+// a change is proportional to its size. Readers take no lock.
 type Replicas struct {
 	// Groups are the coordinators of consumer groups.
 	Groups *Coordinators
-	// Transactions brings partitions and the coordinators of transactions together.
+	// Transactions routes requests between partitions and transaction coordinators.
 	Transactions *Transactions
 
 	o      Options
 	coders record.Coders
-	topics sync.Map // *held by name
+	topics sync.Map // *hostedTopic by name
 
-	leftovers []*leftover // for Reconcile alone
+	leftovers []*leftover // used only by Reconcile
 }
 
-// held is one topic on this node.
-type held struct {
+// hostedTopic is one topic on this node.
+type hostedTopic struct {
 	id         metadata.ID
-	partitions []replica // by index; none where this node holds none
+	partitions []replica // by index; the zero value where this node has no replica
 }
 
-// replica is a partition with its log. The zero replica is none.
+// replica is a partition with its log. The zero value means that there is no replica.
 type replica struct {
 	*partition.Partition
 	log *commitlog.Log
-	// replaced says that a directory with another topic id was set aside for the log. That id may as well have been damaged.
+	// replaced is set if a directory with another topic ID was renamed to -stray for this log. That ID may just be corrupt.
 	replaced bool
 }
 
-func (r replica) none() bool { return r.Partition == nil }
+func (r replica) absent() bool { return r.Partition == nil }
 
-// New returns the replicas of a node before the first Reconcile: none.
+// New returns a Replicas that hosts no partitions until the first Reconcile.
 func New(o Options) *Replicas {
 	r := &Replicas{o: o}
 	r.Transactions = &Transactions{replicas: r}
@@ -105,30 +105,30 @@ func New(o Options) *Replicas {
 	return r
 }
 
-// Run hosts the coordinators, and sees to the in-sync sets, until ctx ends. Reconcile waits for it.
+// Run hosts the coordinators and maintains the ISRs until ctx is done. Reconcile blocks until Run is running.
 func (r *Replicas) Run(ctx context.Context) error {
 	var g errgroup.Group
 	g.Go(func() error { return r.Groups.run(ctx) })
 	g.Go(func() error { return r.Transactions.Coordinators.run(ctx) })
-	g.Go(func() error { return r.watchInSync(ctx) })
+	g.Go(func() error { return r.isrLoop(ctx) })
 	return g.Wait()
 }
 
-// Partition returns a partition that this node holds; one that it follows refuses what takes a leader.
-// The error is NOT_LEADER_OR_FOLLOWER where the node does not hold a partition that there is, and
-// UNKNOWN_TOPIC_OR_PARTITION where there is none.
+// Partition returns a partition that this node hosts. If the node is a follower, the partition rejects leader-only
+// operations. The error is NOT_LEADER_OR_FOLLOWER if the partition exists but is not hosted here, and
+// UNKNOWN_TOPIC_OR_PARTITION if it does not exist.
 func (r *Replicas) Partition(topic string, index int32) (*partition.Partition, error) {
 	h := r.topic(topic)
 	if h == nil || index < 0 || int(index) >= len(h.partitions) {
 		return nil, kerr.UnknownTopicOrPartition
 	}
-	if p := h.partitions[index]; !p.none() {
+	if p := h.partitions[index]; !p.absent() {
 		return p.Partition, nil
 	}
 	return nil, kerr.NotLeaderForPartition
 }
 
-// ByID is Partition for a topic that is named by its id.
+// ByID is like Partition, but looks the topic up by ID.
 func (r *Replicas) ByID(topic metadata.ID, index int32) (*partition.Partition, error) {
 	t, ok := r.o.Image().TopicByID(topic)
 	if !ok {
@@ -141,12 +141,12 @@ func (r *Replicas) ByID(topic metadata.ID, index int32) (*partition.Partition, e
 	return p, err
 }
 
-// Lost lists the partitions whose logs had to begin anew, and those whose logs have lost a part. On a new disk nothing
-// tells of earlier logs, and every empty one may have had records. With suspect every log may lack its end.
-func (r *Replicas) Lost(newDisk, suspect bool) (whole, ends []metadata.PartitionID) {
+// Lost lists the partitions whose logs were lost entirely, and those whose logs lost some records. A new disk has no
+// trace of earlier logs, so with newDisk every empty log counts as lost. With suspect every log may have lost its tail.
+func (r *Replicas) Lost(newDisk, suspect bool) (whole, partial []metadata.PartitionID) {
 	for _, h := range r.topics.Range {
-		for i, p := range h.(*held).partitions { //nolint:errcheck,forcetypeassert // nothing else is in it
-			if p.none() {
+		for i, p := range h.(*hostedTopic).partitions { //nolint:errcheck,forcetypeassert // the only type stored
+			if p.absent() {
 				continue
 			}
 			id := metadata.PartitionID{Topic: p.TopicID(), Partition: int32(i)}
@@ -154,19 +154,19 @@ func (r *Replicas) Lost(newDisk, suspect bool) (whole, ends []metadata.Partition
 			case p.log.Missing(), p.replaced, newDisk && p.log.EndOffset() == 0:
 				whole = append(whole, id)
 			case p.log.Short(), suspect:
-				ends = append(ends, id)
+				partial = append(partial, id)
 			}
 		}
 	}
-	return whole, ends
+	return whole, partial
 }
 
-// Ahead lists the logs that have a later leader epoch than an image, which was current after they were last written.
+// LogsAheadOf lists the logs with a later leader epoch than an image that was current after their last write.
 func (r *Replicas) Ahead(image *metadata.Image) (logs []metadata.LogEpoch) {
 	for _, t := range image.Topics() {
 		h := r.topic(t.Name)
 		for i := 0; h != nil && h.id == t.ID && i < min(len(h.partitions), len(t.Partitions)); i++ {
-			if p := h.partitions[i]; !p.none() {
+			if p := h.partitions[i]; !p.absent() {
 				if epoch, _ := p.log.LatestEpoch(); epoch > t.Partitions[i].LeaderEpoch {
 					logs = append(logs, metadata.LogEpoch{PartitionID: metadata.PartitionID{Topic: t.ID, Partition: int32(i)}, Epoch: epoch})
 				}
@@ -176,27 +176,26 @@ func (r *Replicas) Ahead(image *metadata.Image) (logs []metadata.LogEpoch) {
 	return logs
 }
 
-// topic returns what this node holds of a topic, or nil.
-func (r *Replicas) topic(name string) *held {
+// topic returns the hosted partitions of a topic, or nil.
+func (r *Replicas) topic(name string) *hostedTopic {
 	if h, ok := r.topics.Load(name); ok {
-		return h.(*held) //nolint:errcheck,forcetypeassert // nothing else is in it
+		return h.(*hostedTopic) //nolint:errcheck,forcetypeassert // the only type stored
 	}
 	return nil
 }
 
-// Each visits every partition held.
+// Each calls f for every hosted partition.
 func (r *Replicas) Each(f func(p *partition.Partition)) {
 	for _, h := range r.topics.Range {
-		for _, p := range h.(*held).partitions { //nolint:errcheck,forcetypeassert // nothing else is in it
-			if !p.none() {
+		for _, p := range h.(*hostedTopic).partitions { //nolint:errcheck,forcetypeassert // the only type stored
+			if !p.absent() {
 				f(p.Partition)
 			}
 		}
 	}
 }
 
-// Close answers everybody who waits and closes every partition; the logs are the
-// directory's to sync.
+// Close fails all pending requests and closes every partition. Syncing the logs is left to commitlog.Dir.
 func (r *Replicas) Close() {
 	r.Each(func(p *partition.Partition) { p.Close(kerr.NotLeaderForPartition) })
 }

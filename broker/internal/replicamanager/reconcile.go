@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/producer"
 )
 
-// role is what a node is to a partition.
+// role is a node's role for a partition.
 type role int
 
 const (
@@ -39,33 +39,32 @@ func roleOf(p *metadata.Partition, node int32) role {
 	return none
 }
 
-// Reconcile puts an image in force, as controller.Options asks for it: every partition gets the role that
-// the image has for this node. What could not be opened is returned as joined
-// *controller.PartitionError; the rest serves.
+// Reconcile applies an image, as controller.Options requires: every partition takes the role that the image assigns to
+// this node. Partitions that fail to open are returned as joined *controller.PartitionError values; the others are served.
 func (r *Replicas) Reconcile(ctx context.Context, from, to *metadata.Image) error {
-	r.Groups.follow(ctx, to)
-	r.Transactions.Coordinators.follow(ctx, to)
+	r.Groups.ensureRuntime(ctx, to)
+	r.Transactions.Coordinators.ensureRuntime(ctx, to)
 	delta := metadata.Diff(from, to)
-	r.forget(r.heldOfDeleted(delta.Deleted, to))
+	r.removeFromCheckpoints(r.partitionsToDelete(delta.Deleted, to))
 	for _, t := range delta.Deleted {
 		r.drop(t, to)
 	}
 	if from == nil {
 		r.findLeftovers(to)
 	}
-	r.sweep(to)
-	err := r.assign(ctx, touched(delta), to)
+	r.deleteLeftovers(to)
+	err := r.assignRoles(ctx, changedTopics(delta), to)
 	if err == nil {
 		r.o.Dir.Recovered()
 	}
 	r.reconfigure(delta, to)
-	r.Groups.deleted(delta.Deleted)
+	r.Groups.notifyDeleted(delta.Deleted)
 	return err
 }
 
-// touched are the topics with a partition whose role may change, each once: two openings
-// of one log would fail one another.
-func touched(delta metadata.Delta) []*metadata.Topic {
+// changedTopics returns the topics with a partition whose role may change. Each is listed once, because two concurrent
+// opens of the same log would conflict.
+func changedTopics(delta metadata.Delta) []*metadata.Topic {
 	topics := slices.Clone(delta.Created)
 	for _, change := range delta.Grown {
 		topics = append(topics, change.New)
@@ -77,11 +76,11 @@ func touched(delta metadata.Delta) []*metadata.Topic {
 	return slices.Compact(topics)
 }
 
-// assign gives every partition of the topics its role. Nobody finds a new one before it has that.
-func (r *Replicas) assign(ctx context.Context, topics []*metadata.Topic, image *metadata.Image) error {
-	all := make([]*held, len(topics))
+// assignRoles applies the role of every partition of the topics. A new partition becomes visible only after that.
+func (r *Replicas) assignRoles(ctx context.Context, topics []*metadata.Topic, image *metadata.Image) error {
+	all := make([]*hostedTopic, len(topics))
 	for n, t := range topics {
-		all[n] = &held{id: t.ID, partitions: make([]replica, len(t.Partitions))}
+		all[n] = &hostedTopic{id: t.ID, partitions: make([]replica, len(t.Partitions))}
 		if old := r.topic(t.Name); old != nil && old.id == t.ID {
 			copy(all[n].partitions, old.partitions)
 		}
@@ -89,7 +88,7 @@ func (r *Replicas) assign(ctx context.Context, topics []*metadata.Topic, image *
 	err := r.openMissing(all, topics, image)
 	for n, t := range topics {
 		for i, p := range all[n].partitions {
-			if !p.none() && !r.assume(ctx, t, int32(i), p) {
+			if !p.absent() && !r.applyRole(ctx, t, int32(i), p) {
 				all[n].partitions[i] = replica{}
 			}
 		}
@@ -98,13 +97,13 @@ func (r *Replicas) assign(ctx context.Context, topics []*metadata.Topic, image *
 	return err
 }
 
-// assume gives an open partition its role, and tells whether this node keeps it. A coordinator is
-// hosted only while its partition is led.
-func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p replica) bool {
+// applyRole applies the role of an open partition and reports whether this node still hosts it. A coordinator is
+// loaded only while this node leads its partition.
+func (r *Replicas) applyRole(ctx context.Context, t *metadata.Topic, index int32, p replica) bool {
 	state := &t.Partitions[index]
-	if state.Leader >= 0 && slices.Contains(state.ISR, r.o.NodeID) { // the cluster counts on this log, so it must not be cut at a gap
+	if state.Leader >= 0 && slices.Contains(state.ISR, r.o.NodeID) { // the cluster relies on this log: do not truncate it at a gap
 		if err := p.log.AcceptGaps(); err != nil {
-			r.o.Logger.Warn("the next start tells of a lost segment again", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.Any("err", err))
+			r.o.Logger.Warn("cannot record a lost segment as accepted; the next start will report it again", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.Any("err", err))
 		}
 	}
 	p.log.SetReplicated(r.othersInISR(state))
@@ -114,14 +113,14 @@ func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p
 		r.o.Followers.Leave(p.Partition)
 		p.Lead(*state)
 		if c != nil {
-			c.lead(index, state.LeaderEpoch, p.Partition)
+			c.load(index, state.LeaderEpoch, p.Partition)
 		}
 		return true
 	case follower:
 		if c != nil {
-			c.resign(index)
+			c.unload(index)
 		}
-		p.SetStanding(partition.Standing{InISR: slices.Contains(state.ISR, r.o.NodeID), UncleanEpoch: max(state.UncleanEpoch, state.CrashEpoch)})
+		p.SetFollowerState(partition.FollowerState{InISR: slices.Contains(state.ISR, r.o.NodeID), UncleanEpoch: max(state.UncleanEpoch, state.CrashEpoch)})
 		p.Follow(state.Leader, state.LeaderEpoch)
 		r.o.Followers.Follow(ctx, p.Partition, state.Leader, state.LeaderEpoch)
 		return true
@@ -129,7 +128,7 @@ func (r *Replicas) assume(ctx context.Context, t *metadata.Topic, index int32, p
 	}
 	moved := &partition.MovedError{Leader: state.Leader, Epoch: state.LeaderEpoch}
 	if last, _ := p.Tail(); last.End > 0 && last.Epoch < state.UncleanEpoch && !p.InSyncSince(state.UncleanEpoch) {
-		r.abandon(t, index, p, moved) // it may have records that an unclean election has left out
+		r.closeAndKeep(t, index, p, moved) // it may have records that an unclean election dropped
 		return false
 	}
 	r.remove(t.Name, index, p, moved)
@@ -141,7 +140,7 @@ func (r *Replicas) othersInISR(state *metadata.Partition) bool {
 	return slices.ContainsFunc(state.ISR, func(id int32) bool { return id != r.o.NodeID })
 }
 
-// coordinators returns those on the partitions of a topic, nil for most topics.
+// coordinators returns the coordinators of an internal topic, or nil for any other topic.
 func (r *Replicas) coordinators(topic string) *Coordinators {
 	switch topic {
 	case metadata.ConsumerOffsets:
@@ -152,19 +151,19 @@ func (r *Replicas) coordinators(topic string) *Coordinators {
 	return nil
 }
 
-// openers is how many logs are opened at a time: most of them wait for a sync that they share.
-const openers = 128
+// maxConcurrentOpens limits how many logs are opened at a time. It is high because most wait for a shared sync.
+const maxConcurrentOpens = 128
 
-// openMissing opens the partitions that this node has a role for and does not hold yet.
-func (r *Replicas) openMissing(all []*held, topics []*metadata.Topic, image *metadata.Image) error {
+// openMissing opens the partitions that are assigned to this node but not open yet.
+func (r *Replicas) openMissing(all []*hostedTopic, topics []*metadata.Topic, image *metadata.Image) error {
 	var mu sync.Mutex // guards errs
 	var errs []error
 	var g errgroup.Group
-	g.SetLimit(openers)
+	g.SetLimit(maxConcurrentOpens)
 	for n, t := range topics {
 		partitions := all[n].partitions
 		for i := range t.Partitions {
-			if roleOf(&t.Partitions[i], r.o.NodeID) == none || !partitions[i].none() {
+			if roleOf(&t.Partitions[i], r.o.NodeID) == none || !partitions[i].absent() {
 				continue
 			}
 			g.Go(func() error {
@@ -180,22 +179,22 @@ func (r *Replicas) openMissing(all []*held, topics []*metadata.Topic, image *met
 			})
 		}
 	}
-	_ = g.Wait() // what failed is in errs
+	_ = g.Wait() // failures are collected in errs
 	return errors.Join(errs...)
 }
 
 // open recovers or creates the log of a partition.
 func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (replica, error) {
-	forLog, rules := r.o.Configs(image, t)
+	logConfig, partitionConfig := r.o.Configs(image, t)
 	producers := producer.New()
-	log, err := r.o.Dir.Open(t.Name, index, t.ID, forLog, producers)
+	log, err := r.o.Dir.Open(t.Name, index, t.ID, logConfig, producers)
 	replaced := errors.Is(err, commitlog.ErrForeign)
 	if replaced {
-		log, err = r.openBesideStray(t, index, forLog, producers)
+		log, err = r.openAfterStray(t, index, logConfig, producers)
 	}
-	if commitlog.IsDamage(err) && r.othersInISR(&t.Partitions[index]) { // they have what recovery cuts off
+	if commitlog.IsDamage(err) && r.othersInISR(&t.Partitions[index]) { // other replicas have the records that recovery truncates
 		if err = r.o.Dir.ResetRecoveryPoint(t.Name, index); err == nil {
-			log, err = r.o.Dir.Open(t.Name, index, t.ID, forLog, producers)
+			log, err = r.o.Dir.Open(t.Name, index, t.ID, logConfig, producers)
 		}
 	}
 	if err != nil {
@@ -203,19 +202,19 @@ func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (
 	}
 	p := partition.New(partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, NodeID: r.o.NodeID, Log: log, Producers: producers, Env: r.o.Env,
-		Config: rules, Logger: r.o.Logger, Coders: &r.coders, Meter: r.o.Meters.Topic(t.Name), MaxLag: r.o.MaxLag, Sure: r.o.Sure,
+		Config: partitionConfig, Logger: r.o.Logger, Coders: &r.coders, Meter: r.o.Meters.Topic(t.Name), MaxLag: r.o.MaxLag, HasLease: r.o.Sure,
 	})
 	return replica{Partition: p, log: log, replaced: replaced}, nil
 }
 
-// openBesideStray sets the folder of another topic of the same name aside: the
-// metadata says which id the name has now.
-func (r *Replicas) openBesideStray(t *metadata.Topic, index int32, c commitlog.Config, producers *producer.State) (*commitlog.Log, error) {
+// openAfterStray renames the directory of an earlier topic with the same name to -stray, and opens a new log. The
+// metadata decides which topic ID the name refers to.
+func (r *Replicas) openAfterStray(t *metadata.Topic, index int32, c commitlog.Config, producers *producer.State) (*commitlog.Log, error) {
 	kept, err := r.o.Dir.SetAside(t.Name, index)
 	if err != nil {
 		return nil, err
 	}
-	r.o.Logger.Warn("folder of a former topic is set aside", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.String("kept", kept))
+	r.o.Logger.Warn("renamed the directory of an earlier topic with the same name to -stray", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.String("kept", kept))
 	return r.o.Dir.Open(t.Name, index, t.ID, c, producers)
 }
 
@@ -229,25 +228,25 @@ func (r *Replicas) drop(t *metadata.Topic, image *metadata.Image) {
 	proven := image.WasDeleted(t.ID)
 	for i, p := range h.partitions {
 		switch {
-		case p.none():
+		case p.absent():
 		case proven:
 			r.remove(t.Name, int32(i), p, kerr.UnknownTopicOrPartition)
 		default:
-			r.abandon(t, int32(i), p, kerr.UnknownTopicOrPartition)
+			r.closeAndKeep(t, int32(i), p, kerr.UnknownTopicOrPartition)
 		}
 	}
 	r.o.Meters.Forget(t.Name)
 }
 
-// heldOfDeleted lists the partitions that drop is going to delete.
-func (r *Replicas) heldOfDeleted(topics []*metadata.Topic, image *metadata.Image) (all []layout.TP) {
+// partitionsToDelete lists the partitions that drop is going to delete.
+func (r *Replicas) partitionsToDelete(topics []*metadata.Topic, image *metadata.Image) (all []layout.TP) {
 	for _, t := range topics {
 		h := r.topic(t.Name)
 		if h == nil || h.id != t.ID || !image.WasDeleted(t.ID) {
 			continue
 		}
 		for i, p := range h.partitions {
-			if !p.none() {
+			if !p.absent() {
 				all = append(all, layout.TP{Topic: t.Name, Partition: int32(i)})
 			}
 		}
@@ -255,22 +254,22 @@ func (r *Replicas) heldOfDeleted(topics []*metadata.Topic, image *metadata.Image
 	return all
 }
 
-// forget takes the partitions of deleted topics out of the checkpoints. They are deleted also if that fails: the disk may be
-// full, and the next checkpoint is written without them.
-func (r *Replicas) forget(all []layout.TP) {
+// removeFromCheckpoints removes the partitions of deleted topics from the checkpoint files. The partitions are deleted
+// even if this fails: the disk may be full, and the next checkpoint omits them anyway.
+func (r *Replicas) removeFromCheckpoints(all []layout.TP) {
 	if len(all) == 0 {
 		return // an election must not wait for a checkpoint that is being written
 	}
 	if err := r.o.Dir.Forget(all...); err != nil {
-		r.o.Logger.Warn("deleted partitions stay in the checkpoints until those are next written", slog.Any("err", err))
+		r.o.Logger.Warn("cannot remove deleted partitions from the checkpoint files; the next checkpoint will omit them", slog.Any("err", err))
 	}
 }
 
-// remove closes a partition that is no longer this node's and takes its folder off the disk. Whoever waits
-// for it is answered with the cause.
+// remove closes a partition that is no longer assigned to this node and deletes its directory. Pending requests fail
+// with cause.
 func (r *Replicas) remove(topic string, index int32, p replica, cause error) {
 	if c := r.coordinators(topic); c != nil {
-		c.resign(index)
+		c.unload(index)
 	}
 	r.o.Followers.Leave(p.Partition)
 	p.Close(cause)
@@ -279,12 +278,12 @@ func (r *Replicas) remove(topic string, index int32, p replica, cause error) {
 		remove = r.o.Dir.DeleteMoved
 	}
 	if err := remove(topic, index); err != nil {
-		r.o.Logger.Error("delete a partition's folder", slog.String("topic", topic), slog.Int("partition", int(index)), slog.Any("err", err))
+		r.o.Logger.Error("cannot delete partition directory", slog.String("topic", topic), slog.Int("partition", int(index)), slog.Any("err", err))
 	}
 }
 
-// reconfigure hands changed configs to the partitions they belong to: those of
-// one topic, or all of them when a broker's defaults changed.
+// reconfigure applies changed configs to the affected partitions: those of one topic, or all of them if the broker
+// defaults changed.
 func (r *Replicas) reconfigure(delta metadata.Delta, image *metadata.Image) {
 	for _, change := range delta.Reconfigured {
 		r.configure(change.New, image)
@@ -302,11 +301,11 @@ func (r *Replicas) configure(t *metadata.Topic, image *metadata.Image) {
 	if h == nil {
 		return
 	}
-	forLog, rules := r.o.Configs(image, t)
+	logConfig, partitionConfig := r.o.Configs(image, t)
 	for _, p := range h.partitions {
-		if !p.none() {
-			p.log.SetConfig(forLog)
-			p.SetConfig(rules)
+		if !p.absent() {
+			p.log.SetConfig(logConfig)
+			p.SetConfig(partitionConfig)
 		}
 	}
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// The versions in which brokers ask one another about transactions: those with an epoch for each (KIP-890).
+// The versions of inter-broker transaction requests. They support an epoch bump for each transaction (KIP-890).
 const (
 	addVersion    = 5
 	markerVersion = 2
 )
 
-// ask has a coordinator on another broker add partitions to a transaction, or verify them.
-func (t *Transactions) ask(leader int32, e *txn.AddPartitions, done func(errs []error, err error)) {
+// addPartitionsRemote asks a coordinator on another broker to add partitions to a transaction, or to verify them.
+func (t *Transactions) addPartitionsRemote(leader int32, e *txn.AddPartitions, done func(errs []error, err error)) {
 	in := kmsg.NewAddPartitionsToTxnRequestTransaction()
 	in.TransactionalID, in.ProducerID, in.ProducerEpoch, in.VerifyOnly = e.TransactionalID, e.ProducerID, e.ProducerEpoch, e.Verify
-	for _, tp := range e.Partitions { // each as a topic of its own, so that the answers have the same order
+	for _, tp := range e.Partitions { // one topic entry for each partition, so that the response has the same order
 		topic := kmsg.NewAddPartitionsToTxnRequestTransactionTopic()
 		topic.Topic, topic.Partitions = tp.Topic, []int32{tp.Partition}
 		in.Topics = append(in.Topics, topic)
@@ -28,8 +28,8 @@ func (t *Transactions) ask(leader int32, e *txn.AddPartitions, done func(errs []
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.SetVersion(addVersion)
 	req.Transactions = append(req.Transactions, in)
-	t.replicas.o.Ask(leader, req, func(answer kmsg.Response, err error) {
-		resp, ok := answer.(*kmsg.AddPartitionsToTxnResponse)
+	t.replicas.o.Ask(leader, req, func(response kmsg.Response, err error) {
+		resp, ok := response.(*kmsg.AddPartitionsToTxnResponse)
 		switch {
 		case err != nil || !ok:
 			done(nil, kerr.CoordinatorNotAvailable)
@@ -51,44 +51,44 @@ func (t *Transactions) ask(leader int32, e *txn.AddPartitions, done func(errs []
 	})
 }
 
-// deliver has a marker written to partitions wherever they are led.
-func (t *Transactions) deliver(w *txn.WriteMarkers, done func(errs []error)) {
-	places := map[int32][]int{} // indexes of partitions by their leader, -1 for this node
+// routeMarkers writes a marker to each partition, locally or through its leader.
+func (t *Transactions) routeMarkers(w *txn.WriteMarkers, done func(errs []error)) {
+	byLeader := map[int32][]int{} // indexes of partitions by their leader, -1 for this node
 	for i, tp := range w.Partitions {
-		leader, _ := t.away(tp.Topic, tp.Partition)
-		places[leader] = append(places[leader], i)
+		leader, _ := t.remoteLeader(tp.Topic, tp.Partition)
+		byLeader[leader] = append(byLeader[leader], i)
 	}
 	errs := make([]error, len(w.Partitions))
-	var left atomic.Int32
-	left.Store(int32(len(places)) + 1)
-	over := func() {
-		if left.Add(-1) == 0 {
+	var remaining atomic.Int32
+	remaining.Store(int32(len(byLeader)) + 1)
+	finishOne := func() {
+		if remaining.Add(-1) == 0 {
 			done(errs)
 		}
 	}
-	for leader, of := range places {
+	for leader, indexes := range byLeader {
 		part := *w
-		part.Partitions = make([]txn.TopicPartition, len(of))
-		for n, i := range of {
+		part.Partitions = make([]txn.TopicPartition, len(indexes))
+		for n, i := range indexes {
 			part.Partitions[n] = w.Partitions[i]
 		}
-		take := func(answers []error) {
-			for n, i := range of {
-				errs[i] = answers[n]
+		collect := func(results []error) {
+			for n, i := range indexes {
+				errs[i] = results[n]
 			}
-			over()
+			finishOne()
 		}
 		if leader < 0 {
-			t.WriteMarkers(&part, take)
+			t.WriteMarkers(&part, collect)
 			continue
 		}
-		t.writeAway(leader, &part, take)
+		t.writeMarkersRemote(leader, &part, collect)
 	}
-	over()
+	finishOne()
 }
 
-// writeAway has another broker write a marker to partitions that it leads.
-func (t *Transactions) writeAway(leader int32, w *txn.WriteMarkers, done func(errs []error)) {
+// writeMarkersRemote asks another broker to write a marker to partitions that it leads.
+func (t *Transactions) writeMarkersRemote(leader int32, w *txn.WriteMarkers, done func(errs []error)) {
 	marker := kmsg.NewWriteTxnMarkersRequestMarker()
 	marker.ProducerID, marker.ProducerEpoch, marker.CoordinatorEpoch, marker.Committed = w.ProducerID, w.ProducerEpoch, w.CoordinatorEpoch, w.Commit
 	if w.Bumped {
@@ -102,19 +102,19 @@ func (t *Transactions) writeAway(leader int32, w *txn.WriteMarkers, done func(er
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.SetVersion(markerVersion)
 	req.Markers = append(req.Markers, marker)
-	t.replicas.o.Ask(leader, req, func(answer kmsg.Response, err error) {
+	t.replicas.o.Ask(leader, req, func(response kmsg.Response, err error) {
 		errs := make([]error, len(w.Partitions))
-		resp, ok := answer.(*kmsg.WriteTxnMarkersResponse)
-		whole := err == nil && ok && len(resp.Markers) == 1 && len(resp.Markers[0].Topics) == len(errs)
+		resp, ok := response.(*kmsg.WriteTxnMarkersResponse)
+		valid := err == nil && ok && len(resp.Markers) == 1 && len(resp.Markers[0].Topics) == len(errs)
 		for i := range errs {
-			if errs[i] = kerr.NotLeaderForPartition; !whole {
+			if errs[i] = kerr.NotLeaderForPartition; !valid {
 				continue
 			}
 			for _, p := range resp.Markers[0].Topics[i].Partitions {
 				errs[i] = kerr.ErrorForCode(p.ErrorCode)
 			}
-			// The leader of a new topic may not know it yet. Taken for deleted, it would never get its marker.
-			if _, there := t.replicas.o.Image().Partition(w.Partitions[i].Topic, w.Partitions[i].Partition); there && errors.Is(errs[i], kerr.UnknownTopicOrPartition) {
+			// The leader of a new topic may not know it yet. If it were treated as deleted, it would never get its marker.
+			if _, exists := t.replicas.o.Image().Partition(w.Partitions[i].Topic, w.Partitions[i].Partition); exists && errors.Is(errs[i], kerr.UnknownTopicOrPartition) {
 				errs[i] = kerr.NotLeaderForPartition
 			}
 		}

@@ -15,34 +15,34 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// Transactions brings the two sides of a transaction together: partitions ask its
-// coordinator whether they are part of it, and the coordinator has its end written
-// to them. On one node both are calls, among brokers they are requests of Kafka's.
+// Transactions routes requests between partitions and transaction coordinators: partitions verify with the coordinator
+// that they belong to a transaction, and the coordinator writes markers to them. Within a node these are function
+// calls; between brokers they are Kafka requests.
 type Transactions struct {
-	// Coordinators host the transactions, on the partitions of __transaction_state.
+	// Coordinators hosts the transaction coordinators on the partitions of __transaction_state.
 	Coordinators *Coordinators
 
 	replicas *Replicas
 }
 
-// AddPartitions asks the coordinator of a transactional id.
+// AddPartitions sends e to the coordinator of its transactional ID.
 func (t *Transactions) AddPartitions(e *txn.AddPartitions, done func(errs []error, err error)) {
 	index := t.Coordinators.Partition(e.TransactionalID)
-	if leader, away := t.away(metadata.TransactionState, index); away {
-		t.ask(leader, e, done)
+	if leader, remote := t.remoteLeader(metadata.TransactionState, index); remote {
+		t.addPartitionsRemote(leader, e, done)
 		return
 	}
 	t.Coordinators.Submit(index, e, func(value any, err error) {
 		errs, ok := value.([]error)
 		if err == nil && (!ok || len(errs) != len(e.Partitions)) {
-			err = fmt.Errorf("bug: the coordinator answers %d partitions with %T", len(e.Partitions), value)
+			err = fmt.Errorf("bug: the coordinator responded for %d partitions with %T", len(e.Partitions), value)
 		}
 		done(errs, err)
 	})
 }
 
-// away returns the leader of a partition, and whether that is another broker.
-func (t *Transactions) away(topic string, index int32) (int32, bool) {
+// remoteLeader returns the leader of a partition and true if it is another broker. Otherwise it returns -1 and false.
+func (t *Transactions) remoteLeader(topic string, index int32) (int32, bool) {
 	p, ok := t.replicas.o.Image().Partition(topic, index)
 	if !ok || p.Leader < 0 || p.Leader == t.replicas.o.NodeID {
 		return -1, false
@@ -50,11 +50,11 @@ func (t *Transactions) away(topic string, index int32) (int32, bool) {
 	return p.Leader, true
 }
 
-// Send does what a coordinator asks for.
+// Send executes a request from a coordinator.
 func (t *Transactions) Send(s machine.Send, done func(value any, err error)) {
 	switch r := s.Request.(type) {
 	case *txn.WriteMarkers:
-		t.deliver(r, func(errs []error) { done(errs, nil) })
+		t.routeMarkers(r, func(errs []error) { done(errs, nil) })
 	case *group.JoinTransaction:
 		e := &txn.AddPartitions{
 			TransactionalID: r.TransactionalID, ProducerID: r.ProducerID, ProducerEpoch: r.ProducerEpoch, Verify: !r.Add,
@@ -71,21 +71,21 @@ func (t *Transactions) Send(s machine.Send, done func(value any, err error)) {
 	}
 }
 
-// WriteMarkers ends a transaction on partitions of this node, on all of them at
-// once, and answers when every marker is durable or refused.
+// WriteMarkers writes a transaction marker to partitions on this node concurrently. It calls done when every marker is
+// durable or rejected.
 func (t *Transactions) WriteMarkers(w *txn.WriteMarkers, done func(errs []error)) {
-	all := &marking{errs: make([]error, len(w.Partitions)), done: done}
-	all.left.Store(int32(len(w.Partitions)) + 1)
+	all := &markerWrite{errs: make([]error, len(w.Partitions)), done: done}
+	all.remaining.Store(int32(len(w.Partitions)) + 1)
 	control := record.EndTxn(w.Commit, w.CoordinatorEpoch)
 	now := t.replicas.o.Env.Clock.Now().UnixMilli()
 	for i, tp := range w.Partitions {
-		p, err := t.find(tp)
+		p, err := t.markerPartition(tp)
 		switch {
 		case err != nil:
-			all.end(i, err)
+			all.recordResult(i, err)
 		case tp.Topic == metadata.ConsumerOffsets:
 			m := machine.Marker{ProducerID: w.ProducerID, ProducerEpoch: w.ProducerEpoch, CoordinatorEpoch: w.CoordinatorEpoch, Commit: w.Commit, Bumped: w.Bumped}
-			t.replicas.Groups.runtime.Load().Mark(tp.Partition, m, func(_ any, err error) { all.end(i, err) })
+			t.replicas.Groups.runtime.Load().Mark(tp.Partition, m, func(_ any, err error) { all.recordResult(i, err) })
 		default:
 			request := partition.AppendRequest{Acks: partition.AcksAll, Timeout: appendTimeout, Internal: true, Bumped: w.Bumped, CurrentEpoch: -1, Token: i}
 			p.Append(record.NewEndTxn(w.ProducerID, w.ProducerEpoch, control, now), request, all)
@@ -94,10 +94,9 @@ func (t *Transactions) WriteMarkers(w *txn.WriteMarkers, done func(errs []error)
 	all.finish()
 }
 
-// find returns a partition of this node. UNKNOWN_TOPIC_OR_PARTITION says that it is
-// deleted for good, and its marker is forgotten. So a partition that is only not
-// open yet, as at the start, has another error.
-func (t *Transactions) find(tp txn.TopicPartition) (*partition.Partition, error) {
+// markerPartition returns a partition on this node. UNKNOWN_TOPIC_OR_PARTITION means that it is permanently deleted, and
+// the coordinator drops its marker. So a partition that is merely not open yet, as at startup, gets a different error.
+func (t *Transactions) markerPartition(tp txn.TopicPartition) (*partition.Partition, error) {
 	p, err := t.replicas.Partition(tp.Topic, tp.Partition)
 	if err == nil {
 		return p, nil
@@ -110,19 +109,21 @@ func (t *Transactions) find(tp txn.TopicPartition) (*partition.Partition, error)
 	return nil, err
 }
 
-// marking is a WriteMarkers under way.
-type marking struct {
-	errs []error // one place for each partition, written before left counts it
-	left atomic.Int32
-	done func(errs []error)
+// markerWrite tracks a WriteMarkers call in progress.
+type markerWrite struct {
+	errs      []error // one slot for each partition, written before remaining is decremented
+	remaining atomic.Int32
+	done      func(errs []error)
 }
 
-// Appended takes the outcome of one partition.
-func (m *marking) Appended(token int, _ partition.AppendResult, err error) { m.end(token, err) }
+// Appended records the result for one partition.
+func (m *markerWrite) Appended(token int, _ partition.AppendResult, err error) {
+	m.recordResult(token, err)
+}
 
-// end takes the outcome of one partition. NOT_COORDINATOR is about the group's
-// coordinator; here the partition has no leader to write the marker.
-func (m *marking) end(i int, err error) {
+// recordResult records the result for one partition. NOT_COORDINATOR comes from the group coordinator. To the
+// transaction coordinator it means that this node does not lead the partition, so it is translated.
+func (m *markerWrite) recordResult(i int, err error) {
 	if errors.Is(err, kerr.NotCoordinator) {
 		err = kerr.NotLeaderForPartition
 	}
@@ -130,8 +131,8 @@ func (m *marking) end(i int, err error) {
 	m.finish()
 }
 
-func (m *marking) finish() {
-	if m.left.Add(-1) == 0 {
+func (m *markerWrite) finish() {
+	if m.remaining.Add(-1) == 0 {
 		m.done(m.errs)
 	}
 }

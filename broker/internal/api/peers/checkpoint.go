@@ -7,7 +7,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 
-// checkpoint answers peer.KeyCheckpoint.
+// checkpoint handles peer.KeyCheckpoint.
 func (c *Copying) checkpoint(_ context.Context, q peer.Checkpoint) (partition.Checkpoint, error) {
 	p, err := c.Find(q.PartitionID)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// TestAFollowerOfAnyLevelIsToldToCopyAgain: an older one truncates to 0, and gets nothing that it cannot read.
-func TestAFollowerOfAnyLevelIsToldToCopyAgain(t *testing.T) {
+// TestResyncWorksForAllFollowerLevels checks that an older follower truncates to 0 and gets no fields it cannot read.
+func TestResyncWorksForAllFollowerLevels(t *testing.T) {
 	t.Parallel()
 	for level, purged := range map[int16]int64{peer.KnowsCheckpoint - 1: 0, peer.KnowsCheckpoint: 2} {
 		l := newLeader(t, 1)
@@ -25,35 +25,35 @@ func TestAFollowerOfAnyLevelIsToldToCopyAgain(t *testing.T) {
 		if err := l.logs[0].SetPurgedOffset(2); err != nil {
 			t.Fatal(err)
 		}
-		ask := wants(0)
-		ask.Tail = isr.Tail{Epoch: 5, End: 1}
-		r, out := request(ask), new(wire.Out)
-		resp, _, err := l.route.Start(l.live, &route.Session{}, peer.Version, r.Append(nil))
+		entry := fetchFromStart(0)
+		entry.Tail = isr.Tail{Epoch: 5, End: 1}
+		r, out := request(entry), new(wire.Out)
+		resp, _, err := l.route.Start(l.connCtx, &route.Session{}, peer.Version, r.Append(nil))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := resp.Respond(out); err != nil {
 			t.Fatal(err)
 		}
-		answer, _ := peer.ReadCopyAnswer(out.Buf)
-		part, _, _, err := answer.Next()
+		response, _ := peer.ReadCopyAnswer(out.Buf)
+		part, _, _, err := response.Next()
 		if err != nil || !part.Parted || part.At.End != 0 || part.Again != (purged > 0) || part.Purged != purged {
 			t.Errorf("level %d: %+v, %v", level, part, err)
 		}
 	}
 }
 
-// TestAFollowerThatIsBehindDeletesOnlyWithACheckpoint: else it would forget its producers.
-func TestAFollowerThatIsBehindDeletesOnlyWithACheckpoint(t *testing.T) {
+// TestLaggingFollowerNeedsCheckpointBeforeDelete guards against a follower losing its producer state.
+func TestLaggingFollowerNeedsCheckpointBeforeDelete(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, 1)
 	l.partitions[0].Follow(2, 6)
-	copies := Copying{Find: l.find}
-	a, err := copies.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{{LeaderEpoch: 6, Start: 9}}})
+	replication := Copying{Find: l.find}
+	a, err := replication.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{{LeaderEpoch: 6, Start: 9}}})
 	if err != nil || !errors.Is(a.Errs[0].Err(), kerr.ReplicaNotAvailable) || l.partitions[0].EndOffset() != 0 {
 		t.Errorf("%v, %v, and the log ends at %d", a.Errs[0], err, l.partitions[0].EndOffset())
 	}
-	_, err = copies.checkpoint(t.Context(), peer.Checkpoint{PartitionID: peer.PartitionID{Index: 7}})
+	_, err = replication.checkpoint(t.Context(), peer.Checkpoint{PartitionID: peer.PartitionID{Index: 7}})
 	if !errors.Is(err, kerr.UnknownTopicID) {
 		t.Error("the checkpoint of another partition:", err)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 
-// delete has followers delete what their leader has deleted.
+// delete handles peer.KeyDelete: the follower deletes the records that its leader has deleted.
 func (c *Copying) delete(_ context.Context, q peer.Delete) (peer.Deleted, error) {
 	a := peer.Deleted{Errs: make([]*peer.Refusal, len(q.Parts))}
 	partition.SideBySide(len(q.Parts), func(i int) {
@@ -17,10 +17,11 @@ func (c *Copying) delete(_ context.Context, q peer.Delete) (peer.Deleted, error)
 		p, err := c.Find(d.PartitionID)
 		switch {
 		case err != nil:
-		case p.NeedsCheckpoint(d.LeaderEpoch, nil, d.Start), p.MayDiverge(d.LeaderEpoch, d.Start): // its fetcher sees to that, and the leader retries
+		case p.NeedsCheckpoint(d.LeaderEpoch, nil, d.Start), p.MayDiverge(d.LeaderEpoch, d.Start):
+			// The fetcher resolves this, and the leader retries.
 			err = kerr.ReplicaNotAvailable
 		default:
-			err = p.Copy(d.LeaderEpoch, nil, d.Start, d.Start) // only what is committed is deleted
+			err = p.AppendFromLeader(d.LeaderEpoch, nil, d.Start, d.Start) // only committed records are deleted
 		}
 		a.Errs[i] = peer.Refused(err)
 	})

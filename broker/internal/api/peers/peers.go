@@ -1,5 +1,5 @@
-// Package peers answers what only other brokers ask: the private keys of package peer. They are on no list that clients
-// get, and are served on listeners for brokers alone.
+// Package peers handles inter-broker requests: the private API keys of package peer. They are not advertised to clients
+// and are served only on inter-broker listeners.
 package peers
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-// Controller keeps the metadata of this node; controller.Controller is one.
+// Controller maintains this node's metadata. controller.Controller implements it.
 type Controller interface {
 	Introduce(ctx context.Context, caller peer.Introduction) (peer.Introduction, error)
 	Raft(ctx context.Context, q peer.Raft) (json.RawMessage, error)
@@ -24,46 +24,46 @@ type Controller interface {
 }
 
 // Table lists the private routes.
-func Table(c Controller, copies Copying) []route.Route {
+func Table(c Controller, replication Copying) []route.Route {
 	return []route.Route{
-		answer(peer.KeyIntroduce, "PeerIntroduce", c.Introduce),
-		answer(peer.KeyRaft, "PeerRaft", c.Raft),
-		answer(peer.KeyPropose, "PeerPropose", c.Take),
-		answer(peer.KeyHeartbeat, "PeerHeartbeat", c.Hear),
-		answer(peer.KeyJoin, "PeerJoin", c.Admit),
-		answer(peer.KeyQuorum, "PeerQuorum", func(ctx context.Context, _ struct{}) (peer.Quorum, error) { return c.Quorum(ctx) }),
-		answer(peer.KeyAwait, "PeerAwait", func(ctx context.Context, q peer.Await) (struct{}, error) { return struct{}{}, c.Await(ctx, q.Index) }),
-		answer(peer.KeyDelete, "PeerDelete", copies.delete),
-		answer(peer.KeyCheckpoint, "PeerCheckpoint", copies.checkpoint),
-		copyRoute(copies),
+		jsonRoute(peer.KeyIntroduce, "PeerIntroduce", c.Introduce),
+		jsonRoute(peer.KeyRaft, "PeerRaft", c.Raft),
+		jsonRoute(peer.KeyPropose, "PeerPropose", c.Take),
+		jsonRoute(peer.KeyHeartbeat, "PeerHeartbeat", c.Hear),
+		jsonRoute(peer.KeyJoin, "PeerJoin", c.Admit),
+		jsonRoute(peer.KeyQuorum, "PeerQuorum", func(ctx context.Context, _ struct{}) (peer.Quorum, error) { return c.Quorum(ctx) }),
+		jsonRoute(peer.KeyAwait, "PeerAwait", func(ctx context.Context, q peer.Await) (struct{}, error) { return struct{}{}, c.Await(ctx, q.Index) }),
+		jsonRoute(peer.KeyDelete, "PeerDelete", replication.delete),
+		jsonRoute(peer.KeyCheckpoint, "PeerCheckpoint", replication.checkpoint),
+		fetchRoute(replication),
 	}
 }
 
-// Introduce answers peer.KeyIntroduce for a node without a cluster, which answers nothing else.
-func Introduce(who func() peer.Introduction) route.Route {
-	return answer(peer.KeyIntroduce, "PeerIntroduce", func(context.Context, struct{}) (peer.Introduction, error) { return who(), nil })
+// Introduce handles peer.KeyIntroduce for a node that has no cluster yet and serves no other request.
+func Introduce(introduce func() peer.Introduction) route.Route {
+	return jsonRoute(peer.KeyIntroduce, "PeerIntroduce", func(context.Context, struct{}) (peer.Introduction, error) { return introduce(), nil })
 }
 
-// answer declares a route whose requests and answers are JSON.
-func answer[Req, Resp any](key int16, name string, f func(ctx context.Context, q Req) (Resp, error)) route.Route {
+// jsonRoute declares a route whose requests and responses are JSON.
+func jsonRoute[Req, Resp any](key int16, name string, f func(ctx context.Context, q Req) (Resp, error)) route.Route {
 	return route.NewPrivate(key, peer.Version, name, func(ctx context.Context, _ *route.Session, _ int16, body []byte) (route.Response, *route.Pending, error) {
 		var q Req
 		if err := json.Unmarshal(body, &q); err != nil {
 			return nil, nil, fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 		}
-		a := new(told)
+		a := new(jsonResponse)
 		return a, route.Go(ctx, func(ctx context.Context) { a.value, a.err = f(ctx, q) }), nil
 	})
 }
 
-// told is an answer as JSON.
-type told struct {
+// jsonResponse is a response that is encoded as JSON.
+type jsonResponse struct {
 	value any
 	err   error
 }
 
-// Respond appends the answer.
-func (a *told) Respond(out *wire.Out) error {
+// Respond encodes the response.
+func (a *jsonResponse) Respond(out *wire.Out) error {
 	out.Buf = peer.AppendAnswer(out.Buf, a.value, a.err)
 	return nil
 }

@@ -23,16 +23,17 @@ func stamped(b []byte, offset int64, epoch int32) []byte {
 	})
 }
 
-// TestAFollowerTakesWhateverItsLeaderHas: coordinators and compaction write batches that no producer may send.
-func TestAFollowerTakesWhateverItsLeaderHas(t *testing.T) {
-	r := newRig(t, nil)
+// TestFollowerAcceptsAnyLeaderBatch matters because coordinators and compaction write batches that no producer may send.
+func TestFollowerAcceptsAnyLeaderBatch(t *testing.T) {
+	r := newFixture(t, nil)
 	r.p.Follow(2, 5)
 	unnumbered := record.Options{Producer: &record.Producer{ID: 7, Sequence: -1}, Transactional: true} // offsets of a transaction
 	var all []byte
 	all = append(all, stamped(produced(unnumbered, 1), 0, 3)...)
-	all = append(all, stamped(edit(batch(2), true, func(b record.Batch) { binary.BigEndian.PutUint32(b[23:], 5) }), 1, 3)...) // four records are gone
+	// Four records of this batch were compacted away.
+	all = append(all, stamped(edit(batch(2), true, func(b record.Batch) { binary.BigEndian.PutUint32(b[23:], 5) }), 1, 3)...)
 	all = append(all, stamped(batch(1), 7, 5)...)
-	if err := r.p.Copy(5, all, 8, 0); err != nil {
+	if err := r.p.AppendFromLeader(5, all, 8, 0); err != nil {
 		t.Fatal(err)
 	}
 	if s := r.p.Status(); s.End != 8 || s.HighWatermark != 8 {
@@ -40,57 +41,57 @@ func TestAFollowerTakesWhateverItsLeaderHas(t *testing.T) {
 	}
 	broken := stamped(batch(1), 8, 5)
 	broken[len(broken)-1]++
-	if err := r.p.Copy(5, broken, 9, 0); !errors.Is(err, record.ErrCorrupt) || r.p.EndOffset() != 8 {
+	if err := r.p.AppendFromLeader(5, broken, 9, 0); !errors.Is(err, record.ErrCorrupt) || r.p.EndOffset() != 8 {
 		t.Errorf("a damaged batch: %v, and the log ends at %d", err, r.p.EndOffset())
 	}
 }
 
-// follow copies what the leader has, as the broker of a follower does, until there is no more.
-func follow(t *testing.T, leader, follower *rig, id, epoch int32) (cuts int) {
+// follow replicates from the leader as the fetcher does, until it has caught up. It returns the number of truncations.
+func follow(t *testing.T, leader, follower *fixture, id, epoch int32) (truncations int) {
 	t.Helper()
 	for range 20 {
 		tail, synced := follower.p.Tail()
-		at, parted, err := leader.p.Followed(id, 1, epoch, tail, synced)
+		at, diverged, err := leader.p.RecordFollowerFetch(id, 1, epoch, tail, synced)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if parted {
-			cuts++
-			if err := follower.p.Cut(epoch, at); err != nil {
+		if diverged {
+			truncations++
+			if err := follower.p.Truncate(epoch, at); err != nil {
 				t.Fatal(err)
 			}
 			continue
 		}
-		feed, err := leader.p.Feed(epoch, tail.End, 1<<20, true)
+		result, err := leader.p.ReadForFollower(epoch, tail.End, 1<<20, true)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var batches []byte
-		for _, b := range contents(t, feed.Range) {
+		for _, b := range contents(t, result.Range) {
 			batches = append(batches, b...)
 		}
-		if follower.p.NeedsCheckpoint(epoch, batches, feed.LogStart) {
+		if follower.p.NeedsCheckpoint(epoch, batches, result.LogStart) {
 			c, err := leader.p.Checkpoint(epoch, tail.End)
-			if err = errors.Join(err, follower.p.BeginAt(epoch, c)); err != nil {
+			if err = errors.Join(err, follower.p.ResetToCheckpoint(epoch, c)); err != nil {
 				t.Fatal(err)
 			}
 			continue
 		}
-		if err := follower.p.Copy(epoch, batches, feed.HighWatermark, feed.LogStart); err != nil {
+		if err := follower.p.AppendFromLeader(epoch, batches, result.HighWatermark, result.LogStart); err != nil {
 			t.Fatal(err)
 		}
 		if len(batches) == 0 {
-			return cuts
+			return truncations
 		}
 		follower.sync()
 	}
 	t.Fatal("the logs do not become equal")
-	return cuts
+	return truncations
 }
 
-func TestAFollowerGetsEqualToItsLeader(t *testing.T) {
-	a, b := newRig(t, nil), newRig(t, func(o *partition.Options) { o.NodeID = 1 })
-	state := among(5, 0, 1)
+func TestFollowerConvergesWithLeader(t *testing.T) {
+	a, b := newFixture(t, nil), newFixture(t, func(o *partition.Options) { o.NodeID = 1 })
+	state := withISR(5, 0, 1)
 	a.p.Lead(state)
 	b.p.Follow(0, 5)
 	a.append(batch(3))
@@ -102,17 +103,17 @@ func TestAFollowerGetsEqualToItsLeader(t *testing.T) {
 		t.Fatalf("%+v and %+v, want 3 committed", a.p.Status(), b.p.Status())
 	}
 
-	// The leader has more when it loses its place. What nobody else has goes.
+	// The leader has unreplicated records when it loses leadership. They are truncated.
 	a.append(batch(4))
 	b.p.Lead(metadata.Partition{Leader: 1, LeaderEpoch: 6, PartitionEpoch: 6, Replicas: []int32{0, 1}, ISR: []int32{0, 1}})
 	a.p.Follow(1, 6)
 	b.append(batch(1))
 	b.sync()
-	if cuts := follow(t, b, a, 0, 6); cuts != 1 || a.p.EndOffset() != 4 || b.p.HighWatermark() != 4 {
-		t.Errorf("%d cuts, %+v and %+v", cuts, a.p.Status(), b.p.Status())
+	if truncations := follow(t, b, a, 0, 6); truncations != 1 || a.p.EndOffset() != 4 || b.p.HighWatermark() != 4 {
+		t.Errorf("%d truncations, %+v and %+v", truncations, a.p.Status(), b.p.Status())
 	}
 
-	// A log that begins behind the follower's end is taken up where it begins.
+	// If the leader's log starts after the follower's end, the follower resumes at that start.
 	b.append(batch(5))
 	b.sync()
 	if err := b.log.SetStartOffset(9); err != nil {
@@ -123,10 +124,11 @@ func TestAFollowerGetsEqualToItsLeader(t *testing.T) {
 	}
 }
 
-// TestAFollowerThatIsBehindDeletesWithinABatch: clients delete up to any record, and the leader's log begins with the whole batch.
-func TestAFollowerThatIsBehindDeletesWithinABatch(t *testing.T) {
-	a, b := newRig(t, nil), newRig(t, func(o *partition.Options) { o.NodeID = 1 })
-	a.p.Lead(among(5, 0))
+// TestLaggingFollowerHandlesLogStartInsideBatch matters because clients can delete up to any record, while the leader
+// sends the whole batch.
+func TestLaggingFollowerHandlesLogStartInsideBatch(t *testing.T) {
+	a, b := newFixture(t, nil), newFixture(t, func(o *partition.Options) { o.NodeID = 1 })
+	a.p.Lead(withISR(5, 0))
 	b.p.Follow(0, 5)
 	a.append(batch(4))
 	a.append(batch(10))
@@ -134,7 +136,7 @@ func TestAFollowerThatIsBehindDeletesWithinABatch(t *testing.T) {
 	if _, err := a.p.DeleteRecords(7); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.p.Copy(5, nil, 14, 7); err != nil { // it hears of that before it asks for records
+	if err := b.p.AppendFromLeader(5, nil, 14, 7); err != nil { // it learns the log start before it fetches records
 		t.Fatal(err)
 	}
 	a.p.Lead(metadata.Partition{LeaderEpoch: 5, PartitionEpoch: 6, Replicas: []int32{0, 1}, ISR: []int32{0}})
@@ -143,16 +145,16 @@ func TestAFollowerThatIsBehindDeletesWithinABatch(t *testing.T) {
 	}
 }
 
-// TestALogThatPartsWithinADeletedBatch: the leader knows no more where its epoch began.
-func TestALogThatPartsWithinADeletedBatch(t *testing.T) {
-	a, b := newRig(t, nil), newRig(t, func(o *partition.Options) { o.NodeID = 1 })
+// TestDivergenceInsideDeletedBatch covers a leader that no longer knows where its epoch started.
+func TestDivergenceInsideDeletedBatch(t *testing.T) {
+	a, b := newFixture(t, nil), newFixture(t, func(o *partition.Options) { o.NodeID = 1 })
 	a.p.Follow(1, 5)
 	b.p.Lead(metadata.Partition{Leader: 1, LeaderEpoch: 5, PartitionEpoch: 5, Replicas: []int32{0, 1}, ISR: []int32{0, 1}})
 	b.append(batch(4))
 	b.sync()
 	follow(t, b, a, 0, 5)
 	for range 4 {
-		b.append(batch(1)) // nobody else has these
+		b.append(batch(1)) // not replicated
 	}
 	a.p.Lead(metadata.Partition{LeaderEpoch: 6, PartitionEpoch: 6, Replicas: []int32{0, 1}, ISR: []int32{0}})
 	a.append(batch(10))
@@ -166,20 +168,20 @@ func TestALogThatPartsWithinADeletedBatch(t *testing.T) {
 	}
 }
 
-func TestFollowersAreRefusedByWhomTheyDoNotFollow(t *testing.T) {
-	r := newRig(t, nil)
-	r.p.Lead(among(5, 0, 1))
+func TestReplicationRejectsWrongEpochOrRole(t *testing.T) {
+	r := newFixture(t, nil)
+	r.p.Lead(withISR(5, 0, 1))
 	tail := isr.Tail{Epoch: -1}
 	for name, c := range map[string]struct {
 		do   func() error
 		want error
 	}{
-		"an earlier epoch":      {func() error { _, _, err := r.p.Followed(1, 1, 4, tail, 0); return err }, kerr.FencedLeaderEpoch},
-		"a later epoch":         {func() error { _, _, err := r.p.Followed(1, 1, 6, tail, 0); return err }, kerr.UnknownLeaderEpoch},
-		"no replica":            {func() error { _, _, err := r.p.Followed(9, 1, 5, tail, 0); return err }, kerr.UnknownLeaderEpoch},
-		"feed of another epoch": {func() error { _, err := r.p.Feed(4, 0, 100, true); return err }, kerr.FencedLeaderEpoch},
-		"a leader copies":       {func() error { return r.p.Copy(5, nil, 0, 0) }, kerr.NotLeaderForPartition},
-		"a leader cuts":         {func() error { return r.p.Cut(5, tail) }, kerr.NotLeaderForPartition},
+		"an earlier epoch":      {func() error { _, _, err := r.p.RecordFollowerFetch(1, 1, 4, tail, 0); return err }, kerr.FencedLeaderEpoch},
+		"a later epoch":         {func() error { _, _, err := r.p.RecordFollowerFetch(1, 1, 6, tail, 0); return err }, kerr.UnknownLeaderEpoch},
+		"not a replica":         {func() error { _, _, err := r.p.RecordFollowerFetch(9, 1, 5, tail, 0); return err }, kerr.UnknownLeaderEpoch},
+		"read in another epoch": {func() error { _, err := r.p.ReadForFollower(4, 0, 100, true); return err }, kerr.FencedLeaderEpoch},
+		"a leader replicates":   {func() error { return r.p.AppendFromLeader(5, nil, 0, 0) }, kerr.NotLeaderForPartition},
+		"a leader truncates":    {func() error { return r.p.Truncate(5, tail) }, kerr.NotLeaderForPartition},
 	} {
 		if err := c.do(); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
@@ -187,16 +189,16 @@ func TestFollowersAreRefusedByWhomTheyDoNotFollow(t *testing.T) {
 	}
 	closed := errors.New("closed")
 	r.p.Close(closed)
-	if _, _, err := r.p.Followed(1, 1, 5, tail, 0); !errors.Is(err, closed) {
+	if _, _, err := r.p.RecordFollowerFetch(1, 1, 5, tail, 0); !errors.Is(err, closed) {
 		t.Error(err)
 	}
 }
 
-// TestACutWaitsForTheDiskAlone: whoever else wants the partition meanwhile is answered.
-func TestACutWaitsForTheDiskAlone(t *testing.T) {
+// TestTruncateDoesNotBlockOthersDuringSync checks that the partition stays usable while a truncation waits for the disk.
+func TestTruncateDoesNotBlockOthersDuringSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := env.NewMemFS()
-		r := openRig(t, disk, nil)
+		r := openFixture(t, disk, nil)
 		r.append(batch(3))
 		r.sync()
 		r.append(batch(2))
@@ -211,14 +213,14 @@ func TestACutWaitsForTheDiskAlone(t *testing.T) {
 		done := make(chan error, 2)
 		go func() { done <- r.log.Sync() }()
 		synctest.Wait()
-		go func() { done <- r.p.Cut(5, isr.Tail{Epoch: 1, End: 3}) }()
+		go func() { done <- r.p.Truncate(5, isr.Tail{Epoch: 1, End: 3}) }()
 		synctest.Wait()
 		if s := r.p.Status(); s.End != 5 {
-			t.Errorf("the log ends at %d while a sync is under way", s.End)
+			t.Errorf("the log ends at %d while a sync is running", s.End)
 		}
 		close(busy)
 		if err := errors.Join(<-done, <-done); err != nil || r.p.EndOffset() != 3 {
-			t.Errorf("the cut log ends at %d: %v", r.p.EndOffset(), err)
+			t.Errorf("the truncated log ends at %d: %v", r.p.EndOffset(), err)
 		}
 		r.close()
 	})

@@ -26,7 +26,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// leader is broker 1. It leads some partitions in epoch 5, and broker 2 is in sync with it, in life 7.
+// leader is broker 1. It leads some partitions in epoch 5. Broker 2 is in the ISR and has broker epoch 7.
 type leader struct {
 	t          *testing.T
 	partitions []*partition.Partition
@@ -34,8 +34,8 @@ type leader struct {
 	route      route.Route
 	conn       uint64
 	level      int16           // of the followers
-	live       context.Context // of the connection
-	end        context.CancelFunc
+	connCtx    context.Context // of the connection
+	closeConn  context.CancelFunc
 }
 
 func newLeader(t *testing.T, partitions int) *leader {
@@ -57,14 +57,14 @@ func newLeader(t *testing.T, partitions int) *leader {
 		p.Lead(metadata.Partition{Leader: 1, LeaderEpoch: 5, Replicas: []int32{1, 2}, ISR: []int32{1, 2}})
 		l.partitions, l.logs = append(l.partitions, p), append(l.logs, log)
 	}
-	l.route = copyRoute(Copying{
+	l.route = fetchRoute(Copying{
 		Clock: e.Clock,
 		Find:  l.find,
 		Level: func(int32) int16 { return l.level },
 		Epoch: func(node int32) int64 { return map[int32]int64{2: 7, 3: 8}[node] },
 	})
-	l.live, l.end = context.WithCancel(t.Context())
-	t.Cleanup(l.end)
+	l.connCtx, l.closeConn = context.WithCancel(t.Context())
+	t.Cleanup(l.closeConn)
 	return l
 }
 
@@ -81,33 +81,33 @@ func (l *leader) write(index int32, bytes int) {
 	b := record.NewBuilder(record.Options{})
 	b.Append(1, nil, make([]byte, bytes), nil)
 	request := partition.AppendRequest{Acks: partition.AcksLeader, CurrentEpoch: -1, ProduceVersion: 9}
-	l.partitions[index].Append(b.Build(), request, appended(func(err error) {
+	l.partitions[index].Append(b.Build(), request, completionFunc(func(err error) {
 		if err != nil {
 			l.t.Error(err)
 		}
 	}))
 }
 
-// appended takes what became of an append.
-type appended func(err error)
+// completionFunc adapts a function to partition.Completion.
+type completionFunc func(err error)
 
-// Appended passes it on.
-func (f appended) Appended(_ int, _ partition.AppendResult, err error) { f(err) }
+// Appended calls f with the error.
+func (f completionFunc) Appended(_ int, _ partition.AppendResult, err error) { f(err) }
 
-// wants asks for the records behind an empty log.
-func wants(index int32) peer.CopyAsk {
+// fetchFromStart returns the fetch of a follower whose log is empty.
+func fetchFromStart(index int32) peer.CopyAsk {
 	return peer.CopyAsk{PartitionID: peer.PartitionID{Topic: [16]byte{1}, Index: index}, LeaderEpoch: 5, Tail: isr.Tail{Epoch: -1}, Wants: true}
 }
 
-// request is one of broker 2.
-func request(asks ...peer.CopyAsk) peer.CopyRequest {
-	return peer.CopyRequest{Node: 2, Epoch: 7, MaxWait: 500, MaxBytes: 1 << 20, Parts: asks}
+// request returns a request from broker 2.
+func request(entries ...peer.CopyAsk) peer.CopyRequest {
+	return peer.CopyRequest{Node: 2, Epoch: 7, MaxWait: 500, MaxBytes: 1 << 20, Parts: entries}
 }
 
-// ask begins a request. What it returns waits for the answer.
-func (l *leader) ask(r peer.CopyRequest) func() []string {
+// fetch starts a request and returns a function that waits for the response.
+func (l *leader) fetch(r peer.CopyRequest) func() []string {
 	l.t.Helper()
-	resp, pending, err := l.route.Start(l.live, &route.Session{ConnID: l.conn}, peer.Version, r.Append(nil))
+	resp, pending, err := l.route.Start(l.connCtx, &route.Session{ConnID: l.conn}, peer.Version, r.Append(nil))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -124,13 +124,13 @@ func (l *leader) ask(r peer.CopyRequest) func() []string {
 	}
 }
 
-// waiter is told of an answer.
+// waiter is signaled when a response is ready.
 type waiter chan struct{}
 
 func (w waiter) Ready() { w <- struct{}{} }
 
-// read puts an answer into words.
-func (l *leader) read(resp route.Response) (said []string) {
+// read formats a response as one line for each partition.
+func (l *leader) read(resp route.Response) (lines []string) {
 	l.t.Helper()
 	var out wire.Out
 	if err := resp.Respond(&out); err != nil {
@@ -153,23 +153,23 @@ func (l *leader) read(resp route.Response) (said []string) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	answer, err := peer.ReadCopyAnswer(all)
+	response, err := peer.ReadCopyAnswer(all)
 	if err != nil {
 		return []string{err.Error()}
 	}
 	for {
-		part, records, more, err := answer.Next()
+		part, records, more, err := response.Next()
 		if err != nil {
 			l.t.Fatal(err)
 		}
 		if !more {
-			return said
+			return lines
 		}
-		said = append(said, fmt.Sprintf("%d: %s", part.Index, inWords(&part, records)))
+		lines = append(lines, fmt.Sprintf("%d: %s", part.Index, describe(&part, records)))
 	}
 }
 
-func inWords(part *peer.CopyPart, records []byte) string {
+func describe(part *peer.CopyPart, records []byte) string {
 	switch err := kerr.ErrorForCode(part.Code); {
 	case err != nil:
 		return strings.SplitN(err.Error(), ":", 2)[0]
@@ -189,10 +189,10 @@ func inWords(part *peer.CopyPart, records []byte) string {
 	return fmt.Sprintf("offsets %v, committed to %d", offsets, part.HighWatermark)
 }
 
-// TestAFollowerIsToldWhyItGetsNothing: each of these is something that a follower has to act on.
-func TestAFollowerIsToldWhyItGetsNothing(t *testing.T) {
+// TestFetchErrors covers the responses that a follower has to act on.
+func TestFetchErrors(t *testing.T) {
 	change := func(f func(r *peer.CopyRequest)) peer.CopyRequest {
-		r := request(wants(0))
+		r := request(fetchFromStart(0))
 		f(&r)
 		return r
 	}
@@ -200,28 +200,28 @@ func TestAFollowerIsToldWhyItGetsNothing(t *testing.T) {
 		request peer.CopyRequest
 		want    string
 	}{
-		"nothing is wrong":        {request(wants(0)), "0: offsets [0], committed to 0"},
-		"a life that is over":     {change(func(r *peer.CopyRequest) { r.Epoch = 6 }), "STALE_BROKER_EPOCH"},
-		"a broker nobody knows":   {change(func(r *peer.CopyRequest) { r.Node = 9 }), "STALE_BROKER_EPOCH"},
-		"a broker that copies it": {change(func(r *peer.CopyRequest) { r.Node, r.Epoch = 3, 8 }), "0: UNKNOWN_LEADER_EPOCH"},
-		"an unknown partition":    {request(wants(4)), "4: UNKNOWN_TOPIC_ID"},
-		"an earlier leader":       {change(func(r *peer.CopyRequest) { r.Parts[0].LeaderEpoch = 4 }), "0: FENCED_LEADER_EPOCH"},
-		"a later leader":          {change(func(r *peer.CopyRequest) { r.Parts[0].LeaderEpoch = 6 }), "0: UNKNOWN_LEADER_EPOCH"},
-		"another history":         {change(func(r *peer.CopyRequest) { r.Parts[0].Tail = isr.Tail{Epoch: 3, End: 8} }), "0: epoch 3 ends at 0"},
-		"no room for an answer":   {change(func(r *peer.CopyRequest) { r.MaxBytes = -5 }), "0: offsets [0], committed to 0"},
+		"nothing is wrong":     {request(fetchFromStart(0)), "0: offsets [0], committed to 0"},
+		"a stale broker epoch": {change(func(r *peer.CopyRequest) { r.Epoch = 6 }), "STALE_BROKER_EPOCH"},
+		"an unknown broker":    {change(func(r *peer.CopyRequest) { r.Node = 9 }), "STALE_BROKER_EPOCH"},
+		"not a replica":        {change(func(r *peer.CopyRequest) { r.Node, r.Epoch = 3, 8 }), "0: UNKNOWN_LEADER_EPOCH"},
+		"an unknown partition": {request(fetchFromStart(4)), "4: UNKNOWN_TOPIC_ID"},
+		"an earlier leader":    {change(func(r *peer.CopyRequest) { r.Parts[0].LeaderEpoch = 4 }), "0: FENCED_LEADER_EPOCH"},
+		"a later leader":       {change(func(r *peer.CopyRequest) { r.Parts[0].LeaderEpoch = 6 }), "0: UNKNOWN_LEADER_EPOCH"},
+		"a diverged log":       {change(func(r *peer.CopyRequest) { r.Parts[0].Tail = isr.Tail{Epoch: 3, End: 8} }), "0: epoch 3 ends at 0"},
+		"negative MaxBytes":    {change(func(r *peer.CopyRequest) { r.MaxBytes = -5 }), "0: offsets [0], committed to 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLeader(t, 1)
 			l.write(0, 10)
-			if got := l.ask(c.request)(); len(got) != 1 || !strings.HasPrefix(got[0], c.want) {
+			if got := l.fetch(c.request)(); len(got) != 1 || !strings.HasPrefix(got[0], c.want) {
 				t.Errorf("%q, want %q", got, c.want)
 			}
 		})
 	}
 }
 
-func TestARequestThatMakesNoSenseEndsTheConnection(t *testing.T) {
-	r := request(wants(0))
+func TestMalformedRequestClosesConnection(t *testing.T) {
+	r := request(fetchFromStart(0))
 	whole := r.Append(nil)
 	count := slices.Clone(whole)
 	copy(count[20:], []byte{0x7f, 0xff, 0xff, 0xff})
@@ -235,48 +235,49 @@ func TestARequestThatMakesNoSenseEndsTheConnection(t *testing.T) {
 	}
 }
 
-// TestARequestWaitsForRecords until there are some, the follower has more to say, or its time is over.
-func TestARequestWaitsForRecords(t *testing.T) {
+// TestFetchWaitsForRecords checks that a fetch waits until there are records, another request arrives, or MaxWait passes.
+func TestFetchWaitsForRecords(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile func(l *leader)
 		after     time.Duration
 		want      []string
 	}{
-		"nothing comes":  {func(*leader) {}, 500 * time.Millisecond, nil},
-		"a record comes": {func(l *leader) { l.write(0, 10) }, 100 * time.Millisecond, []string{"0: offsets [0], committed to 0"}},
-		"there is more":  {func(l *leader) { l.ask(request()) }, 100 * time.Millisecond, nil},
-		"the follower was no replica for a moment": {func(l *leader) {
+		"nothing happens":  {func(*leader) {}, 500 * time.Millisecond, nil},
+		"a record arrives": {func(l *leader) { l.write(0, 10) }, 100 * time.Millisecond, []string{"0: offsets [0], committed to 0"}},
+		"another request":  {func(l *leader) { l.fetch(request()) }, 100 * time.Millisecond, nil},
+		"the follower was briefly not a replica": {func(l *leader) {
 			l.partitions[0].Lead(metadata.Partition{Leader: 1, LeaderEpoch: 5, PartitionEpoch: 1, Replicas: []int32{1}, ISR: []int32{1}})
 			l.partitions[0].Lead(metadata.Partition{Leader: 1, LeaderEpoch: 5, PartitionEpoch: 2, Replicas: []int32{1, 2}, ISR: []int32{1}})
 		}, 100 * time.Millisecond, []string{"0: UNKNOWN_LEADER_EPOCH"}},
-		"another one leads": {func(l *leader) { l.partitions[1].Follow(2, 6) }, 100 * time.Millisecond, []string{"1: NOT_LEADER_FOR_PARTITION"}},
+		"the leader changes": {func(l *leader) { l.partitions[1].Follow(2, 6) }, 100 * time.Millisecond, []string{"1: NOT_LEADER_FOR_PARTITION"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, began := newLeader(t, 2), time.Now()
-				answer := l.ask(request(wants(0), wants(1)))
+				l, start := newLeader(t, 2), time.Now()
+				response := l.fetch(request(fetchFromStart(0), fetchFromStart(1)))
 				time.AfterFunc(100*time.Millisecond, func() { c.meanwhile(l) })
-				if got := answer(); !cmp.Equal(got, c.want) || time.Since(began) != c.after {
-					t.Errorf("%q after %v", got, time.Since(began))
+				if got := response(); !cmp.Equal(got, c.want) || time.Since(start) != c.after {
+					t.Errorf("%q after %v", got, time.Since(start))
 				}
 			})
 		})
 	}
 }
 
-// TestWhatDoesNotFitComesNext: nobody wakes a request for records that were there before, so they must not be forgotten.
-func TestWhatDoesNotFitComesNext(t *testing.T) {
+// TestPartitionsThatDoNotFitGoInNextResponse matters because existing records trigger no wakeup, so the session has to
+// remember them.
+func TestPartitionsThatDoNotFitGoInNextResponse(t *testing.T) {
 	l := newLeader(t, 4)
-	var asks []peer.CopyAsk
+	var entries []peer.CopyAsk
 	for i, size := range []int{300 << 10, 300 << 10, 3 << 20, 10} {
 		l.write(int32(i), size)
-		asks = append(asks, wants(int32(i)))
+		entries = append(entries, fetchFromStart(int32(i)))
 	}
-	r := request(asks...)
+	r := request(entries...)
 	r.MaxBytes = 500 << 10
-	got := [][]string{l.ask(r)()}
+	got := [][]string{l.fetch(r)()}
 	for r.Parts = nil; len(got) < 3; {
-		got = append(got, l.ask(r)())
+		got = append(got, l.fetch(r)())
 	}
 	want := [][]string{
 		{"0: offsets [0], committed to 0"}, {"1: offsets [0], committed to 0"}, {"2: offsets [0], committed to 0"},
@@ -284,75 +285,75 @@ func TestWhatDoesNotFitComesNext(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	if last := l.ask(r)(); !cmp.Equal(last, []string{"3: offsets [0], committed to 0"}) {
+	if last := l.fetch(r)(); !cmp.Equal(last, []string{"3: offsets [0], committed to 0"}) {
 		t.Error(last)
 	}
 }
 
-// stored writes a record, and returns how a follower asks that has it.
-func (l *leader) stored() peer.CopyAsk {
+// writeReplicated writes a record and returns the fetch of a follower that already has it.
+func (l *leader) writeReplicated() peer.CopyAsk {
 	l.t.Helper()
 	l.write(0, 10)
 	if err := l.logs[0].Sync(); err != nil {
 		l.t.Fatal(err)
 	}
-	ask := wants(0)
-	ask.Tail, ask.Synced = isr.Tail{Epoch: 5, End: 1}, 1
-	return ask
+	entry := fetchFromStart(0)
+	entry.Tail, entry.Synced = isr.Tail{Epoch: 5, End: 1}, 1
+	return entry
 }
 
-// TestAFollowerHearsOfDeletedRecords though nothing else happens to the partition: else they would be back when it leads.
-func TestAFollowerHearsOfDeletedRecords(t *testing.T) {
+// TestFollowerLearnsLogStartOfIdlePartition guards against deleted records reappearing when the follower becomes leader.
+func TestFollowerLearnsLogStartOfIdlePartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeader(t, 1)
-		ask := l.stored()
-		if got := l.ask(request(ask))(); !cmp.Equal(got, []string{"0: committed from 0 to 1"}) {
+		entry := l.writeReplicated()
+		if got := l.fetch(request(entry))(); !cmp.Equal(got, []string{"0: committed from 0 to 1"}) {
 			t.Fatal(got)
 		}
-		answer := l.ask(request())
+		response := l.fetch(request())
 		if _, err := l.partitions[0].DeleteRecords(1); err != nil {
 			t.Fatal(err)
 		}
-		if got := answer(); !cmp.Equal(got, []string{"0: committed from 1 to 1"}) {
+		if got := response(); !cmp.Equal(got, []string{"0: committed from 1 to 1"}) {
 			t.Error(got)
 		}
 	})
 }
 
-// TestAFollowerThatComesBackHearsOfDeletedRecords though it has everything.
-func TestAFollowerThatComesBackHearsOfDeletedRecords(t *testing.T) {
+// TestReconnectedFollowerLearnsLogStart covers a follower that has no records left to fetch.
+func TestReconnectedFollowerLearnsLogStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeader(t, 1)
-		ask := l.stored()
-		l.ask(request(ask))()
+		entry := l.writeReplicated()
+		l.fetch(request(entry))()
 		if _, err := l.partitions[0].DeleteRecords(1); err != nil {
 			t.Fatal(err)
 		}
 		l.conn++
-		if got := l.ask(request(ask))(); !cmp.Equal(got, []string{"0: committed from 1 to 1"}) {
+		if got := l.fetch(request(entry))(); !cmp.Equal(got, []string{"0: committed from 1 to 1"}) {
 			t.Error(got)
 		}
 	})
 }
 
-// TestAFollowerDeletesWhatItsLeaderHas deleted, and says why where it does not.
-func TestAFollowerDeletesWhatItsLeaderHas(t *testing.T) {
+// TestFollowerAppliesLeaderDeletion also checks the errors for deletions that it cannot apply.
+func TestFollowerAppliesLeaderDeletion(t *testing.T) {
 	l := newLeader(t, 2)
 	l.write(0, 10)
 	l.write(0, 10)
 	l.partitions[0].Follow(2, 6)
-	copies := Copying{Find: l.find}
+	replication := Copying{Find: l.find}
 	at := func(index, epoch int32) peer.Deletion {
 		return peer.Deletion{PartitionID: peer.PartitionID{Topic: [16]byte{1}, Index: index}, LeaderEpoch: epoch, Start: 1}
 	}
-	early, err := copies.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{at(0, 6)}})
+	early, err := replication.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{at(0, 6)}})
 	if err != nil || !errors.Is(early.Errs[0].Err(), kerr.ReplicaNotAvailable) {
 		t.Errorf("before its log is compared with the new leader's: %v, %v", early.Errs[0], err)
 	}
-	if err := l.partitions[0].Copy(6, nil, 2, 0); err != nil {
+	if err := l.partitions[0].AppendFromLeader(6, nil, 2, 0); err != nil {
 		t.Fatal(err)
 	}
-	a, err := copies.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{at(0, 5), at(1, 5), at(7, 5), at(0, 6)}})
+	a, err := replication.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{at(0, 5), at(1, 5), at(7, 5), at(0, 6)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -365,26 +366,26 @@ func TestAFollowerDeletesWhatItsLeaderHas(t *testing.T) {
 	}
 	another := kerr.NotLeaderForPartition.Code
 	if !cmp.Equal(codes, []int16{another, another, kerr.UnknownTopicID.Code, 0}) || l.partitions[0].Status().Start != 1 {
-		t.Errorf("%v; the log begins at %d", codes, l.partitions[0].Status().Start)
+		t.Errorf("%v; the log starts at %d", codes, l.partitions[0].Status().Start)
 	}
 }
 
-// TestNothingIsLeftOfAConnection that ends while its request is taken.
-func TestNothingIsLeftOfAConnection(t *testing.T) {
+// TestClosedSessionLeavesNoWatches covers a connection that closes while its request is being handled.
+func TestClosedSessionLeavesNoWatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeader(t, 1)
 		s := &session{c: &Copying{Clock: env.RealClock(), Epoch: func(int32) int64 { return 7 }, Find: func(peer.PartitionID) (*partition.Partition, error) {
 			return l.partitions[0], nil
-		}}, feeds: map[peer.PartitionID]*feed{}}
+		}}, partitions: map[peer.PartitionID]*sessionPartition{}}
 		s.c.Level = func(int32) int16 { return 0 }
-		s.end()
-		r := request(wants(0))
+		s.close()
+		r := request(fetchFromStart(0))
 		if _, pending, err := s.handle(r.Append(nil)); pending != nil || err != nil {
-			t.Error("it waits:", err)
+			t.Error("the request is pending:", err)
 		}
 		l.write(0, 10)
-		if len(s.news) > 0 || len(s.feeds) > 0 {
-			t.Errorf("the partition still tells %d", len(s.news))
+		if len(s.queue) > 0 || len(s.partitions) > 0 {
+			t.Errorf("%d partitions are still queued", len(s.queue))
 		}
 	})
 }

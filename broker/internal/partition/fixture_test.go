@@ -15,8 +15,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// rig is a partition on a log of its own, where nothing is synced until a test says so.
-type rig struct {
+// fixture is a partition with its own log. Nothing is synced until the test calls sync.
+type fixture struct {
 	t      testing.TB
 	fs     env.FS
 	change func(*partition.Options)
@@ -25,7 +25,7 @@ type rig struct {
 	p      *partition.Partition
 	meter  meter
 	epoch  int32
-	lead   metadata.Partition // what open leads; alone where it has no replicas
+	lead   metadata.Partition // the state that open passes to Lead; a single replica if unset
 }
 
 type meter struct {
@@ -48,28 +48,28 @@ func (m *meter) Refused() {
 	m.refused++
 }
 
-func newRig(t testing.TB, change func(*partition.Options)) *rig {
+func newFixture(t testing.TB, change func(*partition.Options)) *fixture {
 	t.Helper()
-	return openRig(t, env.NewMemFS(), change)
+	return openFixture(t, env.NewMemFS(), change)
 }
 
-// diskRig is a rig on a real disk.
-func diskRig(t testing.TB) *rig {
+// diskFixture returns a fixture on a real disk.
+func diskFixture(t testing.TB) *fixture {
 	t.Helper()
-	r := &rig{t: t, fs: env.Real().FS}
+	r := &fixture{t: t, fs: env.Real().FS}
 	r.open(t.TempDir())
 	t.Cleanup(r.close)
 	return r
 }
 
-func openRig(t testing.TB, fs env.FS, change func(*partition.Options)) *rig {
+func openFixture(t testing.TB, fs env.FS, change func(*partition.Options)) *fixture {
 	t.Helper()
-	r := &rig{t: t, fs: fs, change: change}
+	r := &fixture{t: t, fs: fs, change: change}
 	r.open("/data")
 	return r
 }
 
-func (r *rig) open(path string) {
+func (r *fixture) open(path string) {
 	r.t.Helper()
 	e := env.Real()
 	e.FS = r.fs
@@ -96,14 +96,14 @@ func (r *rig) open(path string) {
 	r.p = partition.New(o)
 	r.epoch++
 	if r.lead.Replicas == nil {
-		r.p.Lead(alone(r.epoch))
+		r.p.Lead(singleReplica(r.epoch))
 		return
 	}
 	r.p.Lead(r.lead)
 }
 
 // close stops cleanly.
-func (r *rig) close() {
+func (r *fixture) close() {
 	r.t.Helper()
 	r.p.Close(errors.New("stopped"))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -113,13 +113,13 @@ func (r *rig) close() {
 	}
 }
 
-func (r *rig) reopen() {
+func (r *fixture) reopen() {
 	r.t.Helper()
 	r.close()
 	r.open("/data")
 }
 
-func (r *rig) sync() {
+func (r *fixture) sync() {
 	r.t.Helper()
 	if err := r.log.Sync(); err != nil {
 		r.t.Fatal(err)
@@ -127,15 +127,15 @@ func (r *rig) sync() {
 }
 
 // append appends without waiting.
-func (r *rig) append(b []byte) answer {
+func (r *fixture) append(b []byte) outcome {
 	r.t.Helper()
-	var a answers
+	var a outcomes
 	r.p.Append(b, partition.AppendRequest{Acks: 1, CurrentEpoch: -1, ProduceVersion: 9}, &a)
 	return a.only(r.t)
 }
 
-// read returns what a consumer gets from an offset on.
-func (r *rig) read(from int64) []record.Batch {
+// read returns the batches that a consumer gets, starting at an offset.
+func (r *fixture) read(from int64) []record.Batch {
 	r.t.Helper()
 	res, err := r.p.Read(partition.ReadRequest{Offset: from, MaxBytes: 1 << 20, MinOne: true, CurrentEpoch: -1})
 	if err != nil {
