@@ -324,7 +324,7 @@ func TestClassIsWhereTheErrorBegan(t *testing.T) {
 		{nil, ""},
 		{errors.New("x"), "*errors.errorString"},
 		{fmt.Errorf("value: %w", fmt.Errorf("json: %w", syntax)), "*json.SyntaxError"},
-		{fmt.Errorf("a: %w", typed{errors.New("x")}), "deadletter.typed"},
+		{fmt.Errorf("a: %w", typed{errors.New("x")}), "dlqheaders.typed"},
 		{fmt.Errorf("%w: %w", errors.New("bad input"), syntax), "*json.SyntaxError"},
 		{errors.Join(syntax, errors.New("x")), "*errors.joinError"},
 	} {
