@@ -85,7 +85,8 @@ func checkPure(f *File) []string {
 	for _, spec := range f.AST.Imports {
 		path := strings.Trim(spec.Path.Value, `"`)
 		if slices.Contains([]string{"net", "os", "sync", "sync/atomic", "syscall", "golang.org/x/sync/errgroup"}, path) {
-			out = append(out, fmt.Sprintf("%s:%d: a pure package must not import %s; move the side effect to its caller", f.Path, f.line(spec.Pos()), path))
+			out = append(out, fmt.Sprintf("%s:%d: a pure package must not import %s; move the side effect to its caller",
+				f.Path, f.line(spec.Pos()), path))
 		}
 	}
 	ast.Inspect(f.AST, func(node ast.Node) bool {
@@ -94,7 +95,8 @@ func checkPure(f *File) []string {
 			out = append(out, fmt.Sprintf("%s:%d: a pure package must not start goroutines", f.Path, f.line(x.Pos())))
 		case *ast.SelectorExpr:
 			if name, ok := x.X.(*ast.Ident); ok && f.importPath(name.Name) == "time" && readsClock(x.Sel.Name) {
-				out = append(out, fmt.Sprintf("%s:%d: a pure package must not use time.%s; take the time as a parameter", f.Path, f.line(x.Pos()), x.Sel.Name))
+				out = append(out, fmt.Sprintf("%s:%d: a pure package must not use time.%s; take the time as a parameter",
+					f.Path, f.line(x.Pos()), x.Sel.Name))
 			}
 		}
 		return true

@@ -62,7 +62,8 @@ func checkTable(packages []*ParsedPackage, rules Rules) []string {
 		}
 		for _, imported := range p.Imports {
 			if !mayImport(entry, imported) {
-				out = append(out, fmt.Sprintf("%s must not import %s: imports must point to lower layers; declare the interface you need in %s", p.Path, imported, p.Path))
+				out = append(out, fmt.Sprintf("%s must not import %s: imports must point to lower layers; declare the interface you need in %s",
+					p.Path, imported, p.Path))
 			}
 		}
 	}

@@ -121,7 +121,9 @@ func (r *Registry) Meter(name, help string, labels Labels) *Meter {
 	m.counter = prometheus.NewCounter(prometheus.CounterOpts{Name: name + "_total", Help: help, ConstLabels: labels})
 	m.collectors = []prometheus.Collector{m.counter}
 	for i, window := range []string{"1m", "5m", "15m"} {
-		opts := prometheus.GaugeOpts{Name: name + "_rate", Help: help + " Moving rate per second.", ConstLabels: withLabel(labels, "window", window)}
+		opts := prometheus.GaugeOpts{
+			Name: name + "_rate", Help: help + " Moving rate per second.", ConstLabels: withLabel(labels, "window", window),
+		}
 		m.collectors = append(m.collectors, prometheus.NewGaugeFunc(opts, m.rates[i].Rate))
 		r.describe(metric.Description{Name: opts.Name, Kind: metric.Gauge, Help: opts.Help}, opts.ConstLabels)
 	}

@@ -9,7 +9,8 @@ import (
 
 func TestHandler(t *testing.T) {
 	t.Parallel()
-	h := Handler([]Description{{Name: "n_total", Kind: Counter, Help: "Things.", Labels: []string{"a", "b"}}}, func(context.Context) (s Samples) {
+	metrics := []Description{{Name: "n_total", Kind: Counter, Help: "Things.", Labels: []string{"a", "b"}}}
+	h := Handler(metrics, func(context.Context) (s Samples) {
 		s.Add("n_total", 2, "y", "\"\\\n\xff")
 		s.Add("n_total", 123456789012, "x", "")
 		s.Add("undeclared", 1)

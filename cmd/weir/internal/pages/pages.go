@@ -30,7 +30,8 @@ func configPage() (string, error) {
 		return "", err
 	}
 	var b strings.Builder
-	b.WriteString("# Configuration\n\nRendered from the declarations in `broker`. Keys that Kafka also has use Kafka's names and defaults.\n" +
+	b.WriteString("# Configuration\n\nRendered from the declarations in `broker`. " +
+		"Keys that Kafka also has use Kafka's names and defaults.\n" +
 		"In order of precedence, a value comes from a flag (`--set key=value`), a `WEIR_*` variable, a `KAFKA_*` variable,\n" +
 		"the properties file, or the container image's defaults (`WEIR_IMAGE_*`).\n" +
 		"An unknown key is an error; an unknown `KAFKA_*` variable logs a warning.\n")
@@ -69,7 +70,8 @@ func keyTable(b *strings.Builder, title string, set *config.Set, include func(co
 func protocolPage() string {
 	var b strings.Builder
 	b.WriteString("# Protocol\n\nRendered from the API table. A broker advertises exactly these versions in ApiVersions.\n" +
-		"As in Kafka, Produce versions 0 to 2 are advertised for compatibility with old clients, but rejected.\n\n| key | API | versions |\n|---|---|---|\n")
+		"As in Kafka, Produce versions 0 to 2 are advertised for compatibility with old clients, but rejected.\n\n" +
+		"| key | API | versions |\n|---|---|---|\n")
 	apis := broker.APIs()
 	slices.SortFunc(apis, func(a, b broker.API) int { return int(a.Key) - int(b.Key) })
 	for _, a := range apis {
@@ -84,8 +86,8 @@ func metricsPage() string {
 	metricTable(&b, "Broker", "`/metrics` on the admin listener serves these, along with the standard Go runtime and process metrics.\n"+
 		"Rates are updated every five seconds and decay like Kafka's meters. A summary has a `quantile` label and a `_count` counter.",
 		broker.Metrics())
-	metricTable(&b, "Connect", "`/metrics` on the REST listener of a [Connect worker](connect.md) serves these for the connectors and tasks\n"+
-		"that run on that worker.", metric.Connect())
+	metricTable(&b, "Connect", "`/metrics` on the REST listener of a [Connect worker](connect.md) serves these for the connectors\n"+
+		"and tasks that run on that worker.", metric.Connect())
 	metricTable(&b, "Delay", "`/metrics` of the [delay service](delay.md) serves these, along with the Go runtime and process metrics.",
 		metric.Delay())
 	metricTable(&b, "Dead letters", "`/metrics` of [`weir dlq serve`](dead-letters.md) serves these.", metric.DeadLetters())
