@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	chunk      = 1 << 20   // read at once
-	maxBatch   = 256 << 20 // what a batch may declare as its size
-	maxRecords = 1 << 30   // what it may decompress to
+	chunk      = 1 << 20   // read size
+	maxBatch   = 256 << 20 // largest valid batch length
+	maxRecords = 1 << 30   // largest decompressed size of a batch
 )
 
-// errDamaged reports bytes that are no batch.
-var errDamaged = errors.New("no whole batch")
+// errDamaged reports bytes that are not a valid batch.
+var errDamaged = errors.New("incomplete or invalid batch")
 
-// window reads a file from front to back in large pieces.
+// window reads a file sequentially in large chunks.
 type window struct {
 	file env.File
 	size int64
@@ -25,7 +25,7 @@ type window struct {
 	buf  []byte
 }
 
-// bytes returns n bytes at a position, valid until the next call; fewer where the file ends.
+// bytes returns n bytes at pos, or fewer at the end of the file. They are valid until the next call.
 func (w *window) bytes(pos int64, n int) ([]byte, error) {
 	n = int(min(int64(n), w.size-pos))
 	if pos < w.at || pos+int64(n) > w.at+int64(len(w.buf)) {
@@ -38,8 +38,8 @@ func (w *window) bytes(pos int64, n int) ([]byte, error) {
 	return w.buf[pos-w.at:][:n], nil
 }
 
-// batches shows visit each batch of a .log file with its position, and returns where the next one
-// would begin. The error wraps errDamaged when the bytes there are no whole batch.
+// batches calls visit with each batch of a .log file and its position, and returns the position at which it stopped. The
+// error wraps errDamaged if the bytes there are not a complete batch.
 func batches(fsys env.FS, name string, visit func(pos int64, b record.Batch) error) (pos int64, err error) {
 	h, size, err := openFile(fsys, name)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Batch is a record batch as a .log file holds it.
+// Batch is a record batch as stored in a .log file.
 type Batch struct {
 	Position      int64    `json:"position"`
 	Size          int      `json:"size"`
@@ -27,7 +27,7 @@ type Batch struct {
 	Codec         string   `json:"codec"`
 	MaxTimestamp  int64    `json:"max_timestamp"`
 	AppendTime    bool     `json:"append_time,omitempty"`
-	DeleteHorizon *int64   `json:"delete_horizon,omitempty"` // from when on tombstones may go, in milliseconds
+	DeleteHorizon *int64   `json:"delete_horizon,omitempty"` // when tombstones may be removed, in milliseconds
 	ProducerID    int64    `json:"producer_id"`
 	ProducerEpoch int16    `json:"producer_epoch"`
 	BaseSequence  int32    `json:"base_sequence"`
@@ -38,7 +38,7 @@ type Batch struct {
 	Records       []Record `json:"records,omitempty"`
 }
 
-// Record is one record. Decoded is what it says where the topic is one of Kafka's internal ones.
+// Record is one record. For Kafka's internal topics, Decoded describes its contents.
 type Record struct {
 	Offset    int64             `json:"offset"`
 	Timestamp int64             `json:"timestamp"`
@@ -48,7 +48,7 @@ type Record struct {
 	Decoded   string            `json:"decoded,omitempty"`
 }
 
-// Entry is one thing that a file holds: exactly one of the fields beside File is set.
+// Entry is one item in a file. Exactly one field besides File is set.
 type Entry struct {
 	File  string `json:"file"`
 	Batch *Batch `json:"batch,omitempty"`
@@ -67,27 +67,27 @@ type IndexEntry struct {
 	Timestamp *int64 `json:"timestamp,omitempty"`
 }
 
-// DumpOptions say how much is shown.
+// DumpOptions select how much Dump shows.
 type DumpOptions struct {
 	Records bool // the records of each batch
 }
 
-// Dump shows visit what a file holds, or each file of a partition's or log directory, by name.
-// Bytes that make no sense are shown as a problem, and end their file. The error is one of reading,
-// or visit's, or wraps ErrNothing.
+// Dump calls visit with the contents of a file, or of each file in a partition directory or log directory, in name order.
+// Invalid bytes are reported as a Problem, and the rest of that file is skipped. The error is a read error, comes from visit,
+// or wraps ErrNothing.
 func Dump(fsys env.FS, path string, o DumpOptions, visit func(Entry) error) error {
 	f, err := open(fsys, path)
 	if err != nil {
 		return err
 	}
-	if !f.ours() {
+	if !f.hasLogFiles() {
 		return fmt.Errorf("%s: %w", path, ErrNothing)
 	}
 	partitions, err := f.partitions()
 	if err != nil {
 		return err
 	}
-	for _, each := range append([]folder{f}, partitions...) {
+	for _, each := range append([]directory{f}, partitions...) {
 		for _, name := range each.names {
 			if err := each.dump(name, o, visit); err != nil {
 				return err
@@ -97,7 +97,7 @@ func Dump(fsys env.FS, path string, o DumpOptions, visit func(Entry) error) erro
 	return nil
 }
 
-func (f folder) dump(name string, o DumpOptions, visit func(Entry) error) error {
+func (f directory) dump(name string, o DumpOptions, visit func(Entry) error) error {
 	path := filepath.Join(f.path, name)
 	base, suffix, ok := segment.ParseName(name)
 	if holdsBatches(suffix) {
@@ -121,7 +121,7 @@ func (f folder) dump(name string, o DumpOptions, visit func(Entry) error) error 
 	if width == 0 {
 		return nil
 	}
-	data = withoutRoom(data, width)
+	data = trimPadding(data, width)
 	for at := 0; at < len(data); at += width {
 		e := indexEntry(path, base, suffix, at, data[at:min(at+width, len(data))])
 		if err := visit(e); err != nil || e.Problem != nil {
@@ -131,7 +131,7 @@ func (f folder) dump(name string, o DumpOptions, visit func(Entry) error) error 
 	return nil
 }
 
-// holdsBatches reports whether a suffix is that of a .log file, or of records that were cut off one and saved.
+// holdsBatches reports whether a suffix belongs to a .log file, or to a -stray file of truncated records.
 func holdsBatches(suffix string) bool {
 	return suffix == segment.LogSuffix || strings.HasPrefix(suffix, segment.LogSuffix+".") && strings.HasSuffix(suffix, layout.StraySuffix)
 }
@@ -150,9 +150,9 @@ func indexEntry(path string, base int64, suffix string, pos int, data []byte) En
 		if t, ok := layout.ParseTxn(data); ok {
 			return Entry{File: path, Aborted: &t}
 		}
-		return Entry{File: path, Problem: &Problem{File: path, Position: int64(pos), What: noTxn, Means: badTxns}}
+		return Entry{File: path, Problem: &Problem{File: path, Position: int64(pos), What: invalidTxn, Means: badTxns}}
 	}
-	return Entry{File: path, Problem: &Problem{File: path, Position: int64(pos), What: partOfEntry, Means: badIndex}}
+	return Entry{File: path, Problem: &Problem{File: path, Position: int64(pos), What: partialEntry, Means: badIndex}}
 }
 
 func dumpProducers(path string, data []byte, visit func(Entry) error) error {
@@ -168,9 +168,9 @@ func dumpProducers(path string, data []byte, visit func(Entry) error) error {
 	return nil
 }
 
-func (f folder) dumpLog(path string, o DumpOptions, visit func(Entry) error) error {
+func (f directory) dumpLog(path string, o DumpOptions, visit func(Entry) error) error {
 	pos, err := batches(f.fs, path, func(pos int64, b record.Batch) error {
-		shown, err := f.show(pos, b, o)
+		shown, err := f.describe(pos, b, o)
 		if err := visit(Entry{File: path, Batch: shown}); err != nil {
 			return err
 		}
@@ -185,8 +185,8 @@ func (f folder) dumpLog(path string, o DumpOptions, visit func(Entry) error) err
 	return err
 }
 
-// show describes a batch; an error tells what is wrong with it.
-func (f folder) show(pos int64, b record.Batch, o DumpOptions) (*Batch, error) {
+// describe converts a batch for output. The error says why it is invalid.
+func (f directory) describe(pos int64, b record.Batch, o DumpOptions) (*Batch, error) {
 	out := &Batch{
 		Position: pos, Size: len(b), BaseOffset: b.BaseOffset(), LastOffset: b.LastOffset(), Count: b.Count(),
 		LeaderEpoch: b.LeaderEpoch(), Codec: b.Codec().String(), MaxTimestamp: b.MaxTimestamp(), AppendTime: b.IsLogAppendTime(),

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// decode says what a record of an internal topic tells, "" for other topics.
+// decode describes a record of an internal topic. It returns "" for other topics.
 func decode(topic string, key, value []byte) string {
 	switch topic {
 	case metadata.ConsumerOffsets:
@@ -19,8 +19,7 @@ func decode(topic string, key, value []byte) string {
 	return ""
 }
 
-// decodeGroup reads a record of __consumer_offsets: its key, and what of the value every version
-// begins with.
+// decodeGroup decodes a __consumer_offsets record: its key, and the leading value fields that all versions share.
 func decodeGroup(key, value []byte) string {
 	k := field.NewReader(key)
 	version := k.Int16()
@@ -33,7 +32,7 @@ func decodeGroup(key, value []byte) string {
 		}
 		text := fmt.Sprintf("offset of group %q for %s-%d", group, topic, partition)
 		if value == nil {
-			return text + ": forgotten"
+			return text + ": deleted"
 		}
 		v := field.NewReader(value)
 		v.Int16()
@@ -48,7 +47,7 @@ func decodeGroup(key, value []byte) string {
 		}
 		text := fmt.Sprintf("group %q", group)
 		if value == nil {
-			return text + ": gone"
+			return text + ": deleted"
 		}
 		v := field.NewReader(value)
 		v.Int16()
@@ -70,7 +69,7 @@ func decodeTransaction(key, value []byte) string {
 	}
 	text := fmt.Sprintf("transactional id %q", id)
 	if value == nil {
-		return text + ": gone"
+		return text + ": deleted"
 	}
 	v := field.NewReader(value)
 	v.Int16()

@@ -1,5 +1,5 @@
-// Package logdir looks into a log directory that nobody serves, Weir's or Apache Kafka's: it shows
-// what its files hold and finds what is wrong with them. It never changes anything.
+// Package logdir inspects a log directory of Weir or Apache Kafka that no broker is using. It dumps and verifies the files,
+// and never changes them.
 package logdir
 
 import (
@@ -16,19 +16,19 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// ErrNothing reports a path that is no log directory, no partition's directory and no file of one.
-var ErrNothing = errors.New("nothing of a log directory")
+// ErrNothing reports a path that is not a log directory, a partition directory, or a file in one.
+var ErrNothing = errors.New("not a log directory, partition directory or log file")
 
 // Problem is one thing that is wrong with a file.
 type Problem struct {
 	File     string `json:"file"`
 	Position int64  `json:"position"` // in bytes; -1 for the file as a whole
 	What     string `json:"what"`
-	Means    string `json:"means"` // what comes of it
+	Means    string `json:"means"` // the consequence
 }
 
-// folder is one directory with its files, by name.
-type folder struct {
+// directory is a directory and the sorted names of its files.
+type directory struct {
 	fs    env.FS
 	path  string
 	names []string
@@ -36,23 +36,23 @@ type folder struct {
 }
 
 // open lists a directory, or the one file that path names with its directory.
-func open(fsys env.FS, path string) (folder, error) {
+func open(fsys env.FS, path string) (directory, error) {
 	info, err := fsys.Stat(path)
 	if err != nil {
-		return folder{}, fmt.Errorf("look at %s: %w", path, err)
+		return directory{}, fmt.Errorf("inspect %s: %w", path, err)
 	}
 	dir, one := path, ""
 	if !info.IsDir() {
 		dir, one = filepath.Dir(path), filepath.Base(path)
 	}
 	dir = filepath.Clean(dir)
-	f := folder{fs: fsys, path: dir}
+	f := directory{fs: fsys, path: dir}
 	if t, ok := layout.ParseTP(filepath.Base(dir)); ok {
 		f.topic = t.Topic
 	}
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
-		return folder{}, fmt.Errorf("list %s: %w", dir, err)
+		return directory{}, fmt.Errorf("list %s: %w", dir, err)
 	}
 	for _, e := range entries {
 		if one == "" || e.Name() == one {
@@ -63,9 +63,9 @@ func open(fsys env.FS, path string) (folder, error) {
 	return f, nil
 }
 
-// partitions are the directories of partitions in a log directory.
-func (f folder) partitions() ([]folder, error) {
-	var out []folder
+// partitions returns the partition directories in a log directory.
+func (f directory) partitions() ([]directory, error) {
+	var out []directory
 	for _, name := range f.names {
 		if _, ok := layout.ParseTP(name); !ok {
 			continue
@@ -73,7 +73,7 @@ func (f folder) partitions() ([]folder, error) {
 		path := filepath.Join(f.path, name)
 		info, err := f.fs.Stat(path)
 		if err != nil {
-			return nil, fmt.Errorf("look at %s: %w", path, err)
+			return nil, fmt.Errorf("inspect %s: %w", path, err)
 		}
 		if !info.IsDir() {
 			continue
@@ -87,8 +87,8 @@ func (f folder) partitions() ([]folder, error) {
 	return out, nil
 }
 
-// bases are the base offsets of the segments, in order.
-func (f folder) bases() (bases []int64) {
+// bases returns the base offsets of the segments, in order.
+func (f directory) bases() (bases []int64) {
 	for _, name := range f.names {
 		if base, suffix, ok := segment.ParseName(name); ok && suffix == segment.LogSuffix {
 			bases = append(bases, base)
@@ -97,9 +97,9 @@ func (f folder) bases() (bases []int64) {
 	return bases
 }
 
-func (f folder) has(name string) bool { return slices.Contains(f.names, name) }
+func (f directory) has(name string) bool { return slices.Contains(f.names, name) }
 
-func (f folder) read(name string) ([]byte, error) {
+func (f directory) read(name string) ([]byte, error) {
 	data, err := env.ReadFile(f.fs, filepath.Join(f.path, name))
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, err)
@@ -107,8 +107,8 @@ func (f folder) read(name string) ([]byte, error) {
 	return data, nil
 }
 
-// ours tells whether anything in the directory looks like a file of a log.
-func (f folder) ours() bool {
+// hasLogFiles reports whether anything in the directory looks like a log file.
+func (f directory) hasLogFiles() bool {
 	return slices.ContainsFunc(f.names, func(name string) bool {
 		_, _, ok := segment.ParseName(name)
 		_, isTP := layout.ParseTP(name)
@@ -116,7 +116,7 @@ func (f folder) ours() bool {
 	})
 }
 
-// openFile opens a file to be read.
+// openFile opens a file for reading and returns its size.
 func openFile(fsys env.FS, name string) (env.File, int64, error) {
 	h, err := fsys.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {

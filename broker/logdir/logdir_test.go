@@ -16,9 +16,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// written makes a log directory with a partition of several segments and an aborted transaction, not
-// stopped cleanly.
-func written(t *testing.T) *env.MemFS {
+// crashedDisk creates a log directory without a clean shutdown. Its partition has several segments and aborted transactions.
+func crashedDisk(t *testing.T) *env.MemFS {
 	t.Helper()
 	fsys := env.NewMemFS()
 	d, err := commitlog.OpenDir(env.Env{Clock: env.RealClock(), FS: fsys, Rand: rand.Reader}, "/data", commitlog.DirOptions{ClusterID: "c"})
@@ -63,8 +62,8 @@ func change(t *testing.T, fsys env.FS, name string, f func(b []byte) []byte) {
 	}
 }
 
-func TestASoundDirectoryHasNoProblems(t *testing.T) {
-	fsys := written(t)
+func TestValidDirectoryHasNoProblems(t *testing.T) {
+	fsys := crashedDisk(t)
 	for _, path := range []string{"/data", "/data/a-0"} {
 		r, err := Verify(fsys, path)
 		if err != nil || len(r.Problems) != 0 || r.Partitions != 1 || r.Segments < 3 || r.Records != 24 || r.Batches != 24 || r.CleanStopped {
@@ -86,34 +85,34 @@ func TestEachProblemIsFound(t *testing.T) {
 		what   string
 		means  string
 	}{
-		"a flipped byte":         {first + ".log", set(70, 0xff), 0, "crc", badBatch},
-		"a torn batch":           {first + ".log", func(b []byte) []byte { return b[:len(b)-1] }, -2, "no whole batch", badBatch},
-		"a torn header":          {first + ".log", func(b []byte) []byte { return b[:20] }, 0, "no whole batch: 20 bytes", badBatch},
-		"a huge length":          {first + ".log", set(8, 0x7f), 0, "length", badBatch},
-		"an old magic":           {first + ".log", set(16, 1), 0, "no whole batch", badBatch},
-		"offsets that go back":   {first + ".log", func(b []byte) []byte { n := record.Batch(b).Length(); return append(b, b[:n]...) }, -2, "after", badOrder},
-		"offsets beyond":         {first + ".log", set(7, 99), 0, "belongs to the next segment", badOrder},
-		"an index position":      {first + ".index", set(7, 3), 0, "no batch begins", badIndex},
-		"an index offset":        {first + ".index", set(3, 99), 0, "is not at position", badIndex},
-		"an index out of order":  {first + ".index", func(b []byte) []byte { return append(b, b[:8]...) }, -2, "after offset", badIndex},
-		"part of an entry":       {first + ".index", func(b []byte) []byte { return append(b, 1) }, -2, "part of an entry", badIndex},
-		"a timestamp too large":  {first + ".timeindex", set(0, 1), 0, "the largest of the segment", badIndex},
-		"a timestamp of nothing": {first + ".timeindex", set(11, 99), 0, "the segment ends at", badIndex},
-		"timestamps go back":     {first + ".timeindex", func(b []byte) []byte { return append(b, b[:12]...) }, -2, "after timestamp", badIndex},
-		"a transaction version":  {first + ".txnindex", set(0, 1), 0, "version 0", badTxns},
-		"a marker elsewhere":     {first + ".txnindex", set(25, 99), 0, "not in the segment", badTxns},
-		"a marker that is none":  {first + ".txnindex", set(25, 2), 0, "no abort marker", badTxns},
-		"a marker before all":    {first + ".txnindex", set(25, 0), 0, "no aborted transaction", badTxns},
-		"markers out of order":   {first + ".txnindex", func(b []byte) []byte { return append(b, b[:34]...) }, -2, "after", badTxns},
-		"an id that is none":     {"/data/a-0/partition.metadata", replace("version: 7"), -1, "partition.metadata", badStart},
-		"epochs that are none":   {"/data/a-0/leader-epoch-checkpoint", replace("x"), -1, "checkpoint", badEpochs},
-		"an epoch beyond":        {"/data/a-0/leader-epoch-checkpoint", replace("0\n1\n3 999\n"), -1, "begins at 999", badEpochs},
-		"recovery points":        {"/data/recovery-point-offset-checkpoint", replace("x"), -1, "checkpoint", badPoints},
-		"a point beyond the log": {"/data/recovery-point-offset-checkpoint", replace("0\n1\na 0 999\n"), -1, "the log ends at 24", "durable"},
-		"meta.properties":        {"/data/meta.properties", replace("x"), -1, "version", badStart},
+		"a flipped byte":              {first + ".log", set(70, 0xff), 0, "crc", badBatch},
+		"a torn batch":                {first + ".log", func(b []byte) []byte { return b[:len(b)-1] }, -2, "invalid batch", badBatch},
+		"a torn header":               {first + ".log", func(b []byte) []byte { return b[:20] }, 0, "invalid batch: 20 bytes", badBatch},
+		"a huge length":               {first + ".log", set(8, 0x7f), 0, "length", badBatch},
+		"an old magic":                {first + ".log", set(16, 1), 0, "invalid batch", badBatch},
+		"offsets that go back":        {first + ".log", func(b []byte) []byte { n := record.Batch(b).Length(); return append(b, b[:n]...) }, -2, "after", badOrder},
+		"offsets beyond":              {first + ".log", set(7, 99), 0, "belongs to the next segment", badOrder},
+		"an index position":           {first + ".index", set(7, 3), 0, "no batch begins", badIndex},
+		"an index offset":             {first + ".index", set(3, 99), 0, "is not at position", badIndex},
+		"an index out of order":       {first + ".index", func(b []byte) []byte { return append(b, b[:8]...) }, -2, "after offset", badIndex},
+		"a partial entry":             {first + ".index", func(b []byte) []byte { return append(b, 1) }, -2, "partial entry", badIndex},
+		"a timestamp too large":       {first + ".timeindex", set(0, 1), 0, "the largest of the segment", badIndex},
+		"a time entry beyond the end": {first + ".timeindex", set(11, 99), 0, "the segment ends at", badIndex},
+		"timestamps go back":          {first + ".timeindex", func(b []byte) []byte { return append(b, b[:12]...) }, -2, "after timestamp", badIndex},
+		"a transaction version":       {first + ".txnindex", set(0, 1), 0, "version 0", badTxns},
+		"a marker elsewhere":          {first + ".txnindex", set(25, 99), 0, "not in the segment", badTxns},
+		"not an abort marker":         {first + ".txnindex", set(25, 2), 0, "no abort marker", badTxns},
+		"a marker before its batches": {first + ".txnindex", set(25, 0), 0, "not a version 0", badTxns},
+		"markers out of order":        {first + ".txnindex", func(b []byte) []byte { return append(b, b[:34]...) }, -2, "after", badTxns},
+		"an invalid topic ID":         {"/data/a-0/partition.metadata", replace("version: 7"), -1, "partition.metadata", badStart},
+		"invalid epochs":              {"/data/a-0/leader-epoch-checkpoint", replace("x"), -1, "checkpoint", badEpochs},
+		"an epoch beyond":             {"/data/a-0/leader-epoch-checkpoint", replace("0\n1\n3 999\n"), -1, "begins at 999", badEpochs},
+		"recovery points":             {"/data/recovery-point-offset-checkpoint", replace("x"), -1, "checkpoint", badPoints},
+		"a point beyond the log":      {"/data/recovery-point-offset-checkpoint", replace("0\n1\na 0 999\n"), -1, "the log ends at 24", "durable"},
+		"meta.properties":             {"/data/meta.properties", replace("x"), -1, "version", badStart},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fsys := written(t)
+			fsys := crashedDisk(t)
 			change(t, fsys, c.file, c.change)
 			r, err := Verify(fsys, "/data")
 			if err != nil {
@@ -131,10 +130,10 @@ func TestEachProblemIsFound(t *testing.T) {
 	}
 }
 
-// TestMissingTransactionIndex: what was aborted must stand in the index of the segment with the marker.
+// An aborted transaction must be in the index of the segment that has its marker.
 func TestMissingTransactionIndex(t *testing.T) {
 	const first = "/data/a-0/00000000000000000000"
-	fsys := written(t)
+	fsys := crashedDisk(t)
 	if err := fsys.Remove(first + ".txnindex"); err != nil {
 		t.Fatal(err)
 	}
@@ -143,14 +142,14 @@ func TestMissingTransactionIndex(t *testing.T) {
 		t.Fatalf("%+v, %v", r.Problems, err)
 	}
 	for i, p := range r.Problems {
-		if p.File != first+".txnindex" || p.Position != -1 || p.Means != lostTxns || !strings.Contains(p.What, "no entry of the abort marker") {
+		if p.File != first+".txnindex" || p.Position != -1 || p.Means != lostTxns || !strings.Contains(p.What, "no entry for the abort marker") {
 			t.Errorf("%d: %+v", i, p)
 		}
 	}
 }
 
 func TestLeftoversAndSnapshots(t *testing.T) {
-	fsys := written(t)
+	fsys := crashedDisk(t)
 	r, err := Verify(fsys, "/data")
 	if err != nil || len(r.Problems) > 0 {
 		t.Fatal(r, err)
@@ -167,7 +166,7 @@ func TestLeftoversAndSnapshots(t *testing.T) {
 }
 
 func TestDumpShowsEveryKindOfFile(t *testing.T) {
-	fsys := written(t)
+	fsys := crashedDisk(t)
 	kinds := map[string]int{}
 	err := Dump(fsys, "/data", DumpOptions{Records: true}, func(e Entry) error {
 		switch {
@@ -200,24 +199,24 @@ func TestDumpShowsEveryKindOfFile(t *testing.T) {
 	}
 }
 
-// TestDumpOfIndexes: Kafka sets room aside in an index, megabytes of zeroes that are no entries; what is
-// none either way is shown as a problem and ends the file.
+// Kafka preallocates indexes with megabytes of zeros, which are not entries. Any other invalid entry is reported as a problem
+// and ends the dump of the file.
 func TestDumpOfIndexes(t *testing.T) {
 	const first = "/data/a-0/00000000000000000000"
 	for name, c := range map[string]struct {
 		suffix string
 		change func(b []byte) []byte
-		shown  func(sound int) int
+		shown  func(valid int) int
 		what   string
 	}{
-		"room":                {".index", func(b []byte) []byte { return append(b, make([]byte, 8<<10)...) }, func(n int) int { return n }, ""},
-		"room for timestamps": {".timeindex", func(b []byte) []byte { return append(b, make([]byte, 12<<10)...) }, func(n int) int { return n }, ""},
-		"torn":                {".index", func(b []byte) []byte { return append(b, 1) }, func(n int) int { return n }, "part of an entry"},
-		"torn transactions":   {".txnindex", func(b []byte) []byte { return b[:len(b)-1] }, func(n int) int { return n - 1 }, "part of an entry"},
-		"another version":     {".txnindex", func(b []byte) []byte { b[1] = 7; return b }, func(int) int { return 0 }, "no aborted transaction in version 0"},
+		"padding":            {".index", func(b []byte) []byte { return append(b, make([]byte, 8<<10)...) }, func(n int) int { return n }, ""},
+		"time index padding": {".timeindex", func(b []byte) []byte { return append(b, make([]byte, 12<<10)...) }, func(n int) int { return n }, ""},
+		"torn":               {".index", func(b []byte) []byte { return append(b, 1) }, func(n int) int { return n }, "partial entry"},
+		"torn transactions":  {".txnindex", func(b []byte) []byte { return b[:len(b)-1] }, func(n int) int { return n - 1 }, "partial entry"},
+		"another version":    {".txnindex", func(b []byte) []byte { b[1] = 7; return b }, func(int) int { return 0 }, "not a version 0 aborted transaction entry"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fsys := written(t)
+			fsys := crashedDisk(t)
 			entries := func() (n int, problem string) {
 				err := Dump(fsys, first+c.suffix, DumpOptions{}, func(e Entry) error {
 					if e.Problem != nil {
@@ -232,13 +231,13 @@ func TestDumpOfIndexes(t *testing.T) {
 				}
 				return n, problem
 			}
-			sound, problem := entries()
-			if sound == 0 || problem != "" {
-				t.Fatalf("%d entries, %s", sound, problem)
+			valid, problem := entries()
+			if valid == 0 || problem != "" {
+				t.Fatalf("%d entries, %s", valid, problem)
 			}
 			change(t, fsys, first+c.suffix, c.change)
-			if n, problem := entries(); n != c.shown(sound) || problem != c.what {
-				t.Errorf("%d entries of %d, problem %q", n, sound, problem)
+			if n, problem := entries(); n != c.shown(valid) || problem != c.what {
+				t.Errorf("%d entries of %d, problem %q", n, valid, problem)
 			}
 		})
 	}
@@ -247,9 +246,9 @@ func TestDumpOfIndexes(t *testing.T) {
 func TestInternalTopicsAreDecoded(t *testing.T) {
 	for _, c := range []struct{ topic, key, value, want string }{
 		{"__consumer_offsets", "\x00\x01\x00\x01g\x00\x01t\x00\x00\x00\x03", "\x00\x03\x00\x00\x00\x00\x00\x00\x00\x2a", `offset of group "g" for t-3: 42`},
-		{"__consumer_offsets", "\x00\x01\x00\x01g\x00\x01t\x00\x00\x00\x03", "", `offset of group "g" for t-3: forgotten`},
+		{"__consumer_offsets", "\x00\x01\x00\x01g\x00\x01t\x00\x00\x00\x03", "", `offset of group "g" for t-3: deleted`},
 		{"__consumer_offsets", "\x00\x02\x00\x01g", "\x00\x03\x00\x01c\x00\x00\x00\x05", `group "g": generation 5, protocol type "c"`},
-		{"__consumer_offsets", "\x00\x02\x00\x01g", "", `group "g": gone`},
+		{"__consumer_offsets", "\x00\x02\x00\x01g", "", `group "g": deleted`},
 		{"__consumer_offsets", "\x00\x09\x00\x01g", "", `group "g": record of type 9`},
 		{"__consumer_offsets", "\x00\x01\x00\x09g", "x", "unreadable"},
 		{"__consumer_offsets", "\x00\x02\x00\x09g", "x", "unreadable"},
@@ -257,7 +256,7 @@ func TestInternalTopicsAreDecoded(t *testing.T) {
 		{"__consumer_offsets", "\x00\x01\x00\x01g\x00\x01t\x00\x00\x00\x03", "x", "unreadable"},
 		{"__transaction_state", "\x00\x00\x00\x01x", "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x07\x00\x02\x00\x00\x03\xe8\x01", `transactional id "x": producer 7 epoch 2, Ongoing, timeout 1000 ms`},
 		{"__transaction_state", "\x00\x00\x00\x01x", "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x07\x00\x02\x00\x00\x03\xe8\x63", "state 99"},
-		{"__transaction_state", "\x00\x00\x00\x01x", "", `transactional id "x": gone`},
+		{"__transaction_state", "\x00\x00\x00\x01x", "", `transactional id "x": deleted`},
 		{"__transaction_state", "\x00\x00\x00\x01x", "y", "unreadable"},
 		{"__transaction_state", "\x00\x05", "", "record of type 5"},
 		{"other", "k", "v", ""},
@@ -272,8 +271,8 @@ func TestInternalTopicsAreDecoded(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeRead(t *testing.T) {
-	fsys := written(t)
+func TestUnreadablePathsReturnErrors(t *testing.T) {
+	fsys := crashedDisk(t)
 	if err := errors.Join(fsys.MkdirAll("/empty", 0o750), env.WriteFile(fsys, "/file", nil)); err != nil {
 		t.Fatal(err)
 	}

@@ -23,28 +23,29 @@ const (
 	timeWidth   = 12 // of a .timeindex: timestamp, relative offset
 )
 
-// What comes of a problem.
+// The consequences of problems.
 const (
-	badBatch = "a broker that was not stopped cleanly cuts the log here; one that was copies it again from another replica in the ISR, " +
-		"or else answers fetches of it with an error and never compacts the log"
-	badOrder    = "readers that seek an offset may miss records"
-	badIndex    = "the broker builds the index again when it finds this; no record is lost"
-	lostTxns    = "readers of committed data are shown aborted records; delete the .index and .timeindex files of the segment while no broker runs, and the next start reads it again"
-	badTxns     = "readers of committed data may be shown aborted records"
+	badBatch = "after an unclean shutdown the broker truncates the log here; after a clean one it refetches it from another ISR member, " +
+		"or else responds to fetches of it with an error and never compacts the log"
+	badOrder = "readers that seek an offset may miss records"
+	badIndex = "the broker rebuilds the index when it detects this; no record is lost"
+	lostTxns = "read_committed consumers receive aborted records; stop the broker and delete the segment's .index and .timeindex files, " +
+		"so that the next startup rebuilds its indexes"
+	badTxns     = "read_committed consumers may receive aborted records"
 	badSnapshot = "an older snapshot is used and the log is read from there"
-	badEpochs   = "the whole log is read at the next start"
-	badPoints   = "the next start reads the logs from their beginning"
+	badEpochs   = "the whole log is read at the next startup"
+	badPoints   = "the next startup reads the logs from their beginning"
 	badStart    = "a broker refuses to start on the directory"
-	leftover    = "a compaction was interrupted; the next start finishes or undoes it"
+	leftover    = "a compaction was interrupted; the next startup finishes or undoes it"
 )
 
-// What is wrong with an entry of an index.
+// Problems with index entries.
 const (
-	partOfEntry = "part of an entry"
-	noTxn       = "no aborted transaction in version 0"
+	partialEntry = "partial entry"
+	invalidTxn   = "not a version 0 aborted transaction entry"
 )
 
-// Report is what Verify found.
+// Report is the result of Verify.
 type Report struct {
 	Partitions   int       `json:"partitions"`
 	Segments     int       `json:"segments"`
@@ -52,29 +53,29 @@ type Report struct {
 	Records      int64     `json:"records"`
 	Bytes        int64     `json:"bytes"` // of segments
 	Indexes      int       `json:"indexes"`
-	CleanStopped bool      `json:"clean_stopped"` // the marker of a clean stop is there
+	CleanStopped bool      `json:"clean_stopped"` // the clean shutdown marker exists
 	Problems     []Problem `json:"problems"`
 }
 
-// verifier gathers a report.
+// verifier builds a report.
 type verifier struct {
 	report Report
 	ends   map[layout.TP]int64 // log ends
-	open   map[int64]bool      // producers in a transaction with records, of the partition
+	open   map[int64]bool      // producers with a non-empty open transaction in the current partition
 }
 
 func (v *verifier) problem(file string, pos int64, means, what string, args ...any) {
 	v.report.Problems = append(v.report.Problems, Problem{File: file, Position: pos, What: fmt.Sprintf(what, args...), Means: means})
 }
 
-// Verify reads all of a log directory, or of one partition's: every batch with its checksum and its
-// records, every index, snapshot and checkpoint. The error is one of reading, or wraps ErrNothing.
+// Verify checks a whole log directory or partition directory: every batch with its checksum and records, and every index,
+// snapshot and checkpoint. The error is a read error, or wraps ErrNothing.
 func Verify(fsys env.FS, path string) (Report, error) {
 	f, err := open(fsys, path)
 	if err != nil {
 		return Report{}, err
 	}
-	if !f.ours() {
+	if !f.hasLogFiles() {
 		return Report{}, fmt.Errorf("%s: %w", path, ErrNothing)
 	}
 	partitions, err := f.partitions()
@@ -86,20 +87,20 @@ func Verify(fsys env.FS, path string) (Report, error) {
 		partitions = append(partitions, f)
 	}
 	for _, p := range partitions {
-		if err := v.partition(p); err != nil {
+		if err := v.checkPartition(p); err != nil {
 			return Report{}, err
 		}
 	}
 	if f.topic == "" {
-		if err := v.directory(f); err != nil {
+		if err := v.checkDirectory(f); err != nil {
 			return Report{}, err
 		}
 	}
 	return v.report, nil
 }
 
-// directory checks the files of a log directory itself.
-func (v *verifier) directory(f folder) error {
+// checkDirectory checks the top-level files of a log directory.
+func (v *verifier) checkDirectory(f directory) error {
 	v.report.CleanStopped = f.has(layout.CleanFile)
 	for name, means := range map[string]string{
 		layout.RecoveryFile: badPoints, layout.CleanerFile: badPoints, layout.StartFile: badStart, layout.WatermarkFile: badStart,
@@ -136,16 +137,16 @@ func (v *verifier) directory(f folder) error {
 	return nil
 }
 
-// segmentState is what the indexes of a segment are held to.
+// segmentState holds the facts about a segment that its indexes are checked against.
 type segmentState struct {
 	base, end int64
 	size      int64
 	starts    map[int64]int64 // base offsets by position
 	newest    int64           // largest timestamp
-	aborts    map[int64]bool  // offsets of abort markers, and whether records are there that they abort
+	aborts    map[int64]bool  // offsets of abort markers, and whether the log still has records that they abort
 }
 
-func (v *verifier) partition(f folder) error {
+func (v *verifier) checkPartition(f directory) error {
 	v.report.Partitions++
 	v.open = map[int64]bool{}
 	bases := f.bases()
@@ -155,12 +156,12 @@ func (v *verifier) partition(f folder) error {
 		if i+1 < len(bases) {
 			next = bases[i+1]
 		}
-		s, err := v.log(f, base, next)
+		s, err := v.checkSegment(f, base, next)
 		if err != nil {
 			return err
 		}
 		end = s.end
-		for _, check := range []func(folder, segmentState) error{v.index, v.timeIndex, v.txnIndex} {
+		for _, check := range []func(directory, segmentState) error{v.checkIndex, v.checkTimeIndex, v.checkTxnIndex} {
 			if err := check(f, s); err != nil {
 				return err
 			}
@@ -169,11 +170,11 @@ func (v *verifier) partition(f folder) error {
 	if tp, ok := layout.ParseTP(filepath.Base(f.path)); ok && len(bases) > 0 {
 		v.ends[tp] = end
 	}
-	return v.others(f, end)
+	return v.checkOtherFiles(f, end)
 }
 
-// log checks the batches of one segment, which next follows, -1 for none.
-func (v *verifier) log(f folder, base, next int64) (segmentState, error) {
+// checkSegment checks the batches of one segment. next is the base offset of the following segment, or -1.
+func (v *verifier) checkSegment(f directory, base, next int64) (segmentState, error) {
 	path := filepath.Join(f.path, segment.Name(base, segment.LogSuffix))
 	s := segmentState{base: base, end: base, starts: map[int64]int64{}, newest: record.NoTimestamp, aborts: map[int64]bool{}}
 	v.report.Segments++
@@ -182,10 +183,10 @@ func (v *verifier) log(f folder, base, next int64) (segmentState, error) {
 		v.report.Batches++
 		v.report.Records += int64(b.Count())
 		v.report.Bytes += int64(len(b))
-		if what := wrong(b); what != nil {
+		if what := checkBatch(b); what != nil {
 			v.problem(path, pos, badBatch, "%v", what)
 		} else {
-			v.follow(b, s)
+			v.trackTxn(b, s)
 		}
 		if b.BaseOffset() < s.end || b.LastOffset() < b.BaseOffset() {
 			v.problem(path, pos, badOrder, "offsets %d to %d after %d", b.BaseOffset(), b.LastOffset(), s.end-1)
@@ -205,8 +206,8 @@ func (v *verifier) log(f folder, base, next int64) (segmentState, error) {
 	return s, err
 }
 
-// follow notes who is in a transaction, and what ends with an abort.
-func (v *verifier) follow(b record.Batch, s segmentState) {
+// trackTxn tracks open transactions and abort markers.
+func (v *verifier) trackTxn(b record.Batch, s segmentState) {
 	switch id := b.ProducerID(); {
 	case !b.IsTransactional():
 	case !b.IsControl():
@@ -219,8 +220,8 @@ func (v *verifier) follow(b record.Batch, s segmentState) {
 	}
 }
 
-// wrong tells what is wrong inside a batch.
-func wrong(b record.Batch) error {
+// checkBatch checks the checksum and records of a batch.
+func checkBatch(b record.Batch) error {
 	if err := b.Intact(); err != nil {
 		return err
 	}
@@ -245,7 +246,7 @@ func wrong(b record.Batch) error {
 }
 
 // entries reads an index.
-func (v *verifier) entries(f folder, s segmentState, suffix string, width int) (path string, data []byte, err error) {
+func (v *verifier) entries(f directory, s segmentState, suffix string, width int) (path string, data []byte, err error) {
 	name := segment.Name(s.base, suffix)
 	path = filepath.Join(f.path, name)
 	data, err = f.read(name)
@@ -256,23 +257,23 @@ func (v *verifier) entries(f folder, s segmentState, suffix string, width int) (
 		return path, nil, err
 	}
 	v.report.Indexes++
-	data = withoutRoom(data, width)
+	data = trimPadding(data, width)
 	if over := len(data) % width; over != 0 {
-		v.problem(path, int64(len(data)-over), badIndex, partOfEntry)
+		v.problem(path, int64(len(data)-over), badIndex, partialEntry)
 		data = data[:len(data)-over]
 	}
 	return path, data, nil
 }
 
-// withoutRoom is an index without the zeroes at its end, which are room that Kafka has set aside.
-func withoutRoom(data []byte, width int) []byte {
+// trimPadding removes the trailing zeros of an index, which Kafka preallocates.
+func trimPadding(data []byte, width int) []byte {
 	for len(data) >= width && len(bytes.Trim(data[len(data)-width:], "\x00")) == 0 {
 		data = data[:len(data)-width]
 	}
 	return data
 }
 
-func (v *verifier) index(f folder, s segmentState) error {
+func (v *verifier) checkIndex(f directory, s segmentState) error {
 	path, data, err := v.entries(f, s, segment.IndexSuffix, offsetWidth)
 	last, lastPos := int64(-1), int64(-1)
 	for at := 0; at < len(data); at += offsetWidth {
@@ -291,7 +292,7 @@ func (v *verifier) index(f folder, s segmentState) error {
 	return err
 }
 
-func (v *verifier) timeIndex(f folder, s segmentState) error {
+func (v *verifier) checkTimeIndex(f directory, s segmentState) error {
 	path, data, err := v.entries(f, s, segment.TimeSuffix, timeWidth)
 	last, lastOffset := int64(-1), int64(-1)
 	for at := 0; at < len(data); at += timeWidth {
@@ -309,14 +310,14 @@ func (v *verifier) timeIndex(f folder, s segmentState) error {
 	return err
 }
 
-func (v *verifier) txnIndex(f folder, s segmentState) error {
+func (v *verifier) checkTxnIndex(f directory, s segmentState) error {
 	path, data, err := v.entries(f, s, segment.TxnSuffix, layout.TxnWidth)
 	last := int64(-1)
 	for at := 0; at < len(data); at += layout.TxnWidth {
 		t, ok := layout.ParseTxn(data[at:])
 		switch {
 		case !ok:
-			v.problem(path, int64(at), badTxns, noTxn)
+			v.problem(path, int64(at), badTxns, invalidTxn)
 		case t.Last <= last:
 			v.problem(path, int64(at), badTxns, "marker %d after %d", t.Last, last)
 		case t.Last < s.base || t.Last >= s.end:
@@ -331,20 +332,20 @@ func (v *verifier) txnIndex(f folder, s segmentState) error {
 	}
 	for _, marker := range slices.Sorted(maps.Keys(s.aborts)) {
 		if s.aborts[marker] {
-			v.problem(path, -1, lostTxns, "no entry of the abort marker at offset %d", marker)
+			v.problem(path, -1, lostTxns, "no entry for the abort marker at offset %d", marker)
 		}
 	}
 	return err
 }
 
-// others checks the small files of a partition whose log has an end.
-func (v *verifier) others(f folder, end int64) error {
+// checkOtherFiles checks the small files of a partition, given its log end offset.
+func (v *verifier) checkOtherFiles(f directory, end int64) error {
 	for _, name := range f.names {
 		path := filepath.Join(f.path, name)
 		_, suffix, isSegment := segment.ParseName(name)
 		ext := filepath.Ext(name)
 		if ext == layout.SwapSuffix || ext == layout.CleanedSuffix {
-			v.problem(path, -1, leftover, "left of a compaction")
+			v.problem(path, -1, leftover, "left over from a compaction")
 		}
 		snapshot := isSegment && suffix == segment.SnapshotSuffix && f.topic != metadata.ClusterMetadata
 		if !snapshot && name != layout.EpochFile && name != layout.TopicFile {
@@ -360,13 +361,13 @@ func (v *verifier) others(f folder, end int64) error {
 			}
 			continue
 		}
-		v.small(path, name, data, end)
+		v.checkMetadata(path, name, data, end)
 	}
 	return nil
 }
 
-// small checks partition.metadata or the leader epochs.
-func (v *verifier) small(path, name string, data []byte, end int64) {
+// checkMetadata checks partition.metadata or the leader epoch checkpoint.
+func (v *verifier) checkMetadata(path, name string, data []byte, end int64) {
 	if name == layout.TopicFile {
 		if _, _, err := layout.ParseTopicID(data); err != nil {
 			v.problem(path, -1, badStart, "%v", err)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// benchLog returns a log on the real disk. Nothing syncs: what is measured is the page cache.
+// benchLog returns a log on the real disk. Nothing is synced, so the benchmarks measure the page cache.
 func benchLog(b *testing.B) *Log {
 	b.Helper()
 	d, err := OpenDir(env.Real(), b.TempDir(), DirOptions{})
@@ -131,7 +131,7 @@ func BenchmarkClean(b *testing.B) {
 					b.Fatal(err)
 				}
 				l := openLog(b, d, "a", Config{SegmentBytes: 16 << 20, IndexIntervalBytes: 4096, Compact: true}, nil)
-				l.SetKeeper(all())
+				l.SetKeeper(allowAll())
 				value, n, written := make([]byte, 80), 0, 0
 				for half := range 2 {
 					for written < (half+1)*size/2 {

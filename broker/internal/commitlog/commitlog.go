@@ -1,19 +1,20 @@
-// Package commitlog keeps partitions on disk: segmented logs in Kafka's file formats, in one
-// directory per broker that syncs, recovers and cleans them together.
+// Package commitlog stores partitions on disk as segmented logs in Kafka's file formats. Each broker has one log
+// directory, which syncs, recovers and cleans its logs together.
 //
-// What a crash may take is decided here and nowhere else:
+// This package alone defines what a crash can lose:
 //
-//   - A batch is written before Append returns, and durable once SyncedOffset has passed it. One
-//     syncer per directory makes all dirty logs durable together, new files and directories first.
-//   - Everything below the recovery point of a log was durable, with its indexes and leader
-//     epochs, before that recovery point was. Recovery after an unclean stop reads from there,
-//     cuts the log at the first batch that is not whole, and syncs what it kept before anyone
-//     sees it. What it cuts off it sets aside, unless that can only be the torn end of unsynced writes.
-//   - Indexes hold nothing that the log does not; a bad one is built again.
-//   - After a write or sync has failed with anything but a full disk, the directory is offline:
-//     nothing is tried again, because a second fsync can succeed over bytes that are gone.
+//   - A batch is written before Append returns, and is durable once SyncedOffset has passed it. One syncer per directory
+//     makes all dirty logs durable together, new files and directories first.
+//   - Everything below a log's recovery point, including indexes and leader epochs, was durable before that recovery
+//     point was written. After an unclean shutdown, recovery reads from there, truncates the log at the first invalid
+//     batch, and syncs the rest before serving it. The truncated bytes are saved in -stray files, unless they can only
+//     be the torn tail of unsynced writes.
+//   - Indexes hold nothing that the log does not, so a corrupt index is rebuilt.
+//   - If a write or sync fails for any reason but a full disk, the directory goes offline. Nothing is retried, because a
+//     second fsync can report success for data that was lost.
 //
-// Lock order: Dir.settling, Dir.turn, those of whoever calls Log.AtRest, Dir.points, Log.mu, then those of indexes, files, the trash and the maps of Dir.
+// Lock order: Dir.recoverySync, Dir.syncLock, the locks of the caller of Log.Quiesce, Dir.checkpointMu, Log.mu, and then
+// the locks of indexes, files, the trash and Dir's maps.
 package commitlog
 
 import (
@@ -25,32 +26,30 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/search"
 )
 
-// What goes wrong with storage. All errors of this package wrap one of these or an error of the
-// file system.
+// Storage errors. Every error of this package wraps one of these or a file system error.
 var (
 	// ErrOffsetOutOfRange reports an offset before the log's start or after its end.
 	ErrOffsetOutOfRange = errors.New("offset out of range")
 	// ErrClosed reports a log or directory that was closed or deleted.
 	ErrClosed = errors.New("log is closed")
-	// ErrOffline reports a directory that a failed write or sync has put out of use.
+	// ErrOffline reports a directory that went offline after a failed write or sync.
 	ErrOffline = errors.New("log directory is offline")
-	// ErrTooLarge reports batches that together are larger than a segment, or than a start would believe
-	// one to be.
+	// ErrTooLarge reports batches that together exceed the segment size, or the largest batch size that recovery accepts.
 	ErrTooLarge = errors.New("batches are too large")
-	// ErrNoSpace reports a full disk. Nothing was appended; the log can be read and tried again.
+	// ErrNoSpace reports a full disk. Nothing was appended. The log stays readable, and the append can be retried.
 	ErrNoSpace = errors.New("no space left in log directory")
 	// ErrLocked reports a directory that another process uses.
 	ErrLocked = layout.ErrLocked
 	// ErrForeign reports a directory of another cluster or node, or files that another topic owns.
 	ErrForeign = layout.ErrForeign
-	// ErrCorrupt reports files that cannot be read as what they should be.
+	// ErrCorrupt reports files that cannot be parsed.
 	ErrCorrupt = layout.ErrCorrupt
 )
 
-// FileError is a file or directory that stops the broker, with what to do about it.
+// FileError reports a file or directory that stops the broker, and how to fix it.
 type FileError = layout.FileError
 
-// Durability says when appended bytes are made durable.
+// Durability selects when appended bytes are synced.
 type Durability int
 
 const (
@@ -60,8 +59,7 @@ const (
 	PageCache
 )
 
-// Config is what a topic's configuration says about a log. A zero field has the effect of the
-// default that is named with it.
+// Config holds the topic settings that apply to a log. A zero field selects the default given in its comment.
 type Config struct {
 	SegmentBytes       int64 // 1 GiB
 	SegmentMs          int64 // 7 days
@@ -75,13 +73,12 @@ type Config struct {
 	Durability         Durability
 	FlushMessages      int64 // never, in PageCache
 	FlushMs            int64 // never, in PageCache
-	Compact, Delete    bool  // cleanup.policy; without Delete nothing is retained away
+	Compact, Delete    bool  // cleanup.policy; without Delete, retention removes nothing
 	MinDirtyRatio      float64
 	MinLagMs           int64 // min.compaction.lag.ms
 	MaxLagMs           int64 // max.compaction.lag.ms; none when not positive, or too long to ever pass
 	DeleteRetentionMs  int64
-	// MaxDecompressed bounds, in bytes, what one batch may decompress to where the log has to
-	// look at records; 256 MiB.
+	// MaxDecompressed limits the decompressed size of a batch, in bytes, when the log has to read its records; 256 MiB.
 	MaxDecompressed int
 }
 
@@ -96,7 +93,7 @@ func (c Config) withDefaults() *Config {
 	return &c
 }
 
-// rollMs is how old the active segment may become: what is to be compacted has to be sealed.
+// rollMs returns the maximum age of the active segment. Only sealed segments are compacted, so MaxLagMs limits it too.
 func (c Config) rollMs() int64 {
 	if c.Compact && c.MaxLagMs > 0 {
 		return min(c.SegmentMs, c.MaxLagMs)
@@ -110,18 +107,18 @@ func fill[T int | int64](field *T, value T) {
 	}
 }
 
-// Replayer is told of every batch of a log in offset order. The log calls it one at a time, from Open,
-// appends, truncations, the end of its use, and whenever a segment is rolled, which retention does too. Any
-// other code that changes the replayer must do so inside Log.WithReplayer.
+// Replayer receives every batch of a log in offset order. The log never calls it concurrently. It is called from Open,
+// appends, truncations and Close, and whenever a segment is rolled, which retention also does. Any other code that changes
+// the replayer must do so inside Log.WithReplayer.
 type Replayer = recovery.Replayer
 
-// AbortedTxn is an aborted transaction, as the .txnindex tells of it.
+// AbortedTxn is an aborted transaction, as stored in the .txnindex.
 type AbortedTxn = layout.AbortedTxn
 
 // TimeOffset is a record found by its timestamp.
 type TimeOffset = search.TimeOffset
 
-// Faults are bugs to plant: with one of them set the crash tests must fail.
+// Faults are injected bugs. With any of them set, the crash tests must fail.
 type Faults struct {
 	SkipSync bool // syncs report success without syncing
 }

@@ -12,10 +12,9 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// TestACompactionLosesNothingToAPowerCut cuts the power before each operation of appends,
-// transactions and compactions. What a new process finds must hold, for each key, the value that was
-// acknowledged last or a later one, and be the same after it has compacted the log itself.
-func TestACompactionLosesNothingToAPowerCut(t *testing.T) {
+// TestCompactionSurvivesPowerFailure simulates a power failure before each disk operation of appends, transactions and
+// compactions. After recovery each key must have its last acknowledged value or a later one, also after another compaction.
+func TestCompactionSurvivesPowerFailure(t *testing.T) {
 	fsys := env.NewMemFS()
 	c := compacted()
 	c.SegmentBytes, c.DeleteRetentionMs, c.MinDirtyRatio = 500, 0, 0.1
@@ -30,7 +29,7 @@ func TestACompactionLosesNothingToAPowerCut(t *testing.T) {
 		for _, policy := range append(env.Policies(), env.KeepAll) {
 			recoveries++
 			disk, _ := fsys.Crash(policy, uint64(op.Index))
-			at := fmt.Sprintf("cut before operation %d (%s %s), policy %d", op.Index, op.Kind, op.Name, policy)
+			at := fmt.Sprintf("power failure before operation %d (%s %s), policy %d", op.Index, op.Kind, op.Name, policy)
 			if err := checkCompacted(disk, c, acked, later); err != nil {
 				t.Errorf("%s: %v", at, err)
 			}
@@ -76,20 +75,20 @@ func TestACompactionLosesNothingToAPowerCut(t *testing.T) {
 	t.Logf("%d recoveries", recoveries)
 }
 
-// checkCompacted opens what a power cut has left.
+// checkCompacted recovers and checks a disk after a power failure.
 func checkCompacted(disk *env.MemFS, c Config, acked map[string]string, later map[string][]string) error {
 	d, err := OpenDir(testEnv(disk), dataDir, DirOptions{})
 	if err != nil {
 		return err
 	}
-	l, err := d.Open("a", 0, topicID("a"), c, &tally{})
+	l, err := d.Open("a", 0, topicID("a"), c, &fakeReplayer{})
 	if err != nil {
 		return err
 	}
 	if gap, ok := l.Gap(); ok {
-		return fmt.Errorf("a segment at %d is said to be lost", gap)
+		return fmt.Errorf("a segment at %d is reported as lost", gap)
 	}
-	if err := lead(l); err != nil {
+	if err := initLikePartition(l); err != nil {
 		return err
 	}
 	got, err := values(l)
@@ -109,23 +108,22 @@ func checkCompacted(disk *env.MemFS, c Config, acked map[string]string, later ma
 	d.Clean(context.Background())
 	again, _ := disk.Crash(env.KeepNothing, 0)
 	if d, err = OpenDir(testEnv(again), dataDir, DirOptions{}); err != nil {
-		return fmt.Errorf("after the second cut: %w", err)
+		return fmt.Errorf("after the second crash: %w", err)
 	}
-	if l, err = d.Open("a", 0, topicID("a"), c, &tally{}); err != nil {
-		return fmt.Errorf("after the second cut: %w", err)
+	if l, err = d.Open("a", 0, topicID("a"), c, &fakeReplayer{}); err != nil {
+		return fmt.Errorf("after the second crash: %w", err)
 	}
-	if err := lead(l); err != nil {
+	if err := initLikePartition(l); err != nil {
 		return err
 	}
 	after, err := values(l)
 	if err != nil || !maps.Equal(got, after) {
-		return fmt.Errorf("after the second cut: %v, not %v (%w)", after, got, err)
+		return fmt.Errorf("after the second crash: %v, not %v (%w)", after, got, err)
 	}
 	return nil
 }
 
-// lastStable finds the offset of the first transaction that is open in a log, and shows those that
-// are aborted.
+// lastStable returns the first offset of the oldest open transaction in a log, and calls abort for each aborted one.
 func lastStable(data []byte, abort func(AbortedTxn) error) (int64, error) {
 	first := map[int64]int64{}
 	for len(data) > 0 {
@@ -156,16 +154,16 @@ func lastStable(data []byte, abort func(AbortedTxn) error) (int64, error) {
 	return stable, nil
 }
 
-// lead does what a partition does that opens a log: it notes the transactions whose markers reached
-// the disk before their index did, and says what is stable.
-func lead(l *Log) error {
+// initLikePartition does what a partition does after opening its log: it indexes the transactions whose markers reached the
+// disk before their index entries, and sets the last stable offset.
+func initLikePartition(l *Log) error {
 	data, err := readAll(l, l.StartOffset())
 	if err != nil {
 		return err
 	}
 	at, err := lastStable(data, func(t AbortedTxn) error { return l.AppendAborted(t) })
-	keeper := all()
-	keeper.at.Store(at)
-	l.SetKeeper(keeper)
+	guard := allowAll()
+	guard.at.Store(at)
+	l.SetKeeper(guard)
 	return err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func TestAnUnreadableLogIsLeftAlone(t *testing.T) {
+func TestUnreadableLogIsUncleanable(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l, other := openCompacted(t, d, "a", compacted()), openCompacted(t, d, "b", compacted())
@@ -30,14 +30,14 @@ func TestAnUnreadableLogIsLeftAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	damaged := mustAll(t, l)
+	damaged := mustReadAll(t, l)
 	for range 2 {
 		d.Clean(t.Context())
 	}
 	if s := d.CleanerStats(); s.Uncleanable != 1 || s.UncleanableBytes != l.Size() {
-		t.Errorf("figures %+v", s)
+		t.Errorf("stats %+v", s)
 	}
-	if n := len(*l.segs.Load()); n != before || !bytes.Equal(mustAll(t, l), damaged) {
+	if n := len(*l.segs.Load()); n != before || !bytes.Equal(mustReadAll(t, l), damaged) {
 		t.Errorf("%d segments of %d", n, before)
 	}
 	if n := len(*other.segs.Load()); n > 3 {
@@ -46,7 +46,7 @@ func TestAnUnreadableLogIsLeftAlone(t *testing.T) {
 	checkSegmentFiles(t, fsys, l)
 }
 
-func TestAFullDiskPutsCompactionOff(t *testing.T) {
+func TestFullDiskPostponesCompaction(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openCompacted(t, d, "a", compacted())
@@ -65,15 +65,14 @@ func TestAFullDiskPutsCompactionOff(t *testing.T) {
 	}
 }
 
-// TestEveryFailureOfCompaction lets each operation of a compaction fail once: the directory goes
-// offline or the log is left alone, and opening it again finds the same values. A lack of descriptors
-// only puts it off.
+// TestEveryFailureOfCompaction makes each disk operation of a compaction fail once. The directory goes offline or the log
+// becomes uncleanable, and reopening it finds the same values. A lack of file descriptors only postpones the compaction.
 func TestEveryFailureOfCompaction(t *testing.T) {
 	opens := []env.OpKind{env.OpOpen, env.OpCreate, env.OpSyncDir, env.OpSyncFS, env.OpList}
 	for errno, c := range map[syscall.Errno]struct {
-		fails  func(env.OpKind) bool
-		lasts  bool
-		enough int
+		fails     func(env.OpKind) bool
+		permanent bool
+		enough    int
 	}{
 		syscall.EIO:    {func(env.OpKind) bool { return true }, true, 20},
 		syscall.EMFILE: {func(k env.OpKind) bool { return slices.Contains(opens, k) }, false, 0},
@@ -102,12 +101,12 @@ func TestEveryFailureOfCompaction(t *testing.T) {
 			if failed := d.Err() != nil || d.CleanerStats().Uncleanable > 0; failed {
 				failures++
 			}
-			if !c.lasts {
+			if !c.permanent {
 				d.trash.Empty(true)
 				checkSegmentFiles(t, fsys, l)
 				d.Clean(t.Context())
 				if segs := len(*l.segs.Load()); segs > 3 {
-					t.Errorf("%v in operation %d: %d segments after another try", errno, n, segs)
+					t.Errorf("%v in operation %d: %d segments after a retry", errno, n, segs)
 				}
 			}
 			disk, _ := fsys.Crash(env.KeepAll, 0)
@@ -116,16 +115,16 @@ func TestEveryFailureOfCompaction(t *testing.T) {
 				t.Errorf("%v in operation %d: %s", errno, n, diff)
 			}
 		}
-		if failures < c.enough || !c.lasts && failures > 0 {
+		if failures < c.enough || !c.permanent && failures > 0 {
 			t.Errorf("%v: %d failures", errno, failures)
 		}
 	}
 }
 
-func TestACutOrDeletedLogIsNotCompacted(t *testing.T) {
+func TestTruncatedOrDeletedLogIsNotCompacted(t *testing.T) {
 	for name, disturb := range map[string]func(d *Dir, l *Log) error{
-		"cut":     func(_ *Dir, l *Log) error { return l.TruncateTo(30) },
-		"emptied": func(_ *Dir, l *Log) error { return l.TruncateTo(0) },
+		"truncated": func(_ *Dir, l *Log) error { return l.TruncateTo(30) },
+		"emptied":   func(_ *Dir, l *Log) error { return l.TruncateTo(0) },
 		"retained": func(d *Dir, l *Log) error {
 			l.SetHighWatermark(l.EndOffset())
 			return l.SetStartOffset(25)
@@ -152,7 +151,7 @@ func TestACutOrDeletedLogIsNotCompacted(t *testing.T) {
 			d.Clean(t.Context())
 			fsys.OnOp(nil)
 			if !once || d.CleanerStats().Uncleanable != 0 || d.Err() != nil {
-				t.Errorf("disturbed %v, figures %+v, %v", once, d.CleanerStats(), d.Err())
+				t.Errorf("disturbed %v, stats %+v, %v", once, d.CleanerStats(), d.Err())
 			}
 			if name == "deleted" || name == "stopped" {
 				return
@@ -170,8 +169,8 @@ func TestACutOrDeletedLogIsNotCompacted(t *testing.T) {
 	}
 }
 
-// TestALogThatIsCutAndFilledAgainKeepsWhatIsNew: its segments may end where they did when the compaction read them.
-func TestALogThatIsCutAndFilledAgainKeepsWhatIsNew(t *testing.T) {
+// The refilled segments may end at the same offsets as those that the compaction read.
+func TestCompactionKeepsRecordsAppendedAfterTruncation(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openCompacted(t, d, "a", compacted())
@@ -206,8 +205,8 @@ func TestALogThatIsCutAndFilledAgainKeepsWhatIsNew(t *testing.T) {
 	}
 }
 
-// TestALogThatIsCutWhileItIsReadIsCompactedLater: files that are missing then are no damage.
-func TestALogThatIsCutWhileItIsReadIsCompactedLater(t *testing.T) {
+// Files that are missing because of the truncation do not count as damage.
+func TestTruncationDuringCompactionIsNotDamage(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	c := compacted()
@@ -230,11 +229,11 @@ func TestALogThatIsCutWhileItIsReadIsCompactedLater(t *testing.T) {
 	d.Clean(t.Context())
 	fsys.OnOp(nil)
 	if n := d.CleanerStats().Uncleanable; n > 0 || !once {
-		t.Errorf("disturbed %v, and %d logs are given up", once, n)
+		t.Errorf("disturbed %v, and %d logs are uncleanable", once, n)
 	}
 }
 
-func TestACutLowersTheCleanerOffset(t *testing.T) {
+func TestTruncationLowersCleanerOffset(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openCompacted(t, d, "a", compacted())
@@ -273,15 +272,15 @@ func TestAnUnreadableCleanerCheckpointOnlyCostsWork(t *testing.T) {
 	}
 }
 
-// TestAPlanIsNotAppliedToOtherSegments: the first one is deleted while other logs are compacted, and the next would be one
-// with records that are not stable yet.
+// The first segment is deleted while other logs are being compacted. The plan would then extend to a segment with records
+// that are not stable yet.
 func TestAPlanIsNotAppliedToOtherSegments(t *testing.T) {
 	d := openDir(t, env.NewMemFS(), DirOptions{})
 	l := openCompacted(t, d, "a", compacted())
 	churn(t, l, 50, 3)
-	segs, keeper := *l.segs.Load(), new(stable)
-	keeper.at.Store(segs[2].Base)
-	l.SetKeeper(keeper)
+	segs, guard := *l.segs.Load(), new(fakeGuard)
+	guard.at.Store(segs[2].Base)
+	l.SetKeeper(guard)
 	p, err := l.plan()
 	if err != nil || p.Segments != 2 {
 		t.Fatalf("%+v, %v", p.Plan, err)
@@ -290,8 +289,8 @@ func TestAPlanIsNotAppliedToOtherSegments(t *testing.T) {
 	if err := l.SetStartOffset(segs[1].Base); err != nil {
 		t.Fatal(err)
 	}
-	before := mustAll(t, l)
-	if err := d.compact(t.Context(), l, p); !errors.Is(err, errStale) || !bytes.Equal(mustAll(t, l), before) {
-		t.Errorf("%v; %d bytes are left of %d", err, len(mustAll(t, l)), len(before))
+	before := mustReadAll(t, l)
+	if err := d.compact(t.Context(), l, p); !errors.Is(err, errStale) || !bytes.Equal(mustReadAll(t, l), before) {
+		t.Errorf("%v; %d bytes are left of %d", err, len(mustReadAll(t, l)), len(before))
 	}
 }

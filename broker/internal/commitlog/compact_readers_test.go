@@ -13,13 +13,13 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func TestReadersOfOldFilesGoOn(t *testing.T) {
+func TestOpenRangesSurviveCompaction(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openCompacted(t, d, "a", compacted())
 	churn(t, l, 60, 3)
 	old := *l.segs.Load()
-	want := mustAll(t, l)
+	want := mustReadAll(t, l)
 	var ranges []Range
 	for from := int64(0); from < 60; from += 5 {
 		r, err := l.Read(from, 60, 1<<20, true)
@@ -30,7 +30,7 @@ func TestReadersOfOldFilesGoOn(t *testing.T) {
 	}
 	d.Clean(t.Context())
 	d.trash.Empty(true)
-	if bytes.Equal(mustAll(t, l), want) {
+	if bytes.Equal(mustReadAll(t, l), want) {
 		t.Fatal("nothing was compacted")
 	}
 	for _, r := range ranges {
@@ -43,13 +43,13 @@ func TestReadersOfOldFilesGoOn(t *testing.T) {
 		}
 		r.Release()
 	}
-	// One that looks into the old list late does not take the new file for the old one.
+	// A late reader with the old segment list must not mistake the new file for the old one.
 	if _, err := l.read(old, search.Query{UpTo: 60, MaxBytes: 1 << 20, MinOne: true}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a file that is gone: %v", err)
 	}
 }
 
-func mustAll(t testing.TB, l *Log) []byte {
+func mustReadAll(t testing.TB, l *Log) []byte {
 	t.Helper()
 	data, err := readAll(l, l.StartOffset())
 	if err != nil {
@@ -95,12 +95,12 @@ func TestConsumersReadAcrossSwaps(t *testing.T) {
 	readers.Wait()
 }
 
-// Of a segment whose newest record is gone an empty batch is left. Some clients take an answer of
-// these for the end of the log, so each read below the end begins with records, as far as there are any.
-func TestReadersMeetRecords(t *testing.T) {
+// Compaction leaves an empty batch in a segment whose last record was removed. Some clients treat a response with only such
+// batches as the end of the log, so every read starts with a non-empty batch if there is one.
+func TestReadIntoSkipsEmptyBatches(t *testing.T) {
 	d := openDir(t, env.NewMemFS(), DirOptions{ClusterID: "c"})
 	l := openCompacted(t, d, "a", compacted())
-	for i, key := range "abbccddeef" { // two to a segment, whose last is soon replaced
+	for i, key := range "abbccddeef" { // two per segment, and the second is superseded by the next record
 		mustAppend(t, l, pair(string(key), make([]byte, 400), int64(i)))
 	}
 	if err := l.Sync(); err != nil {
@@ -136,6 +136,6 @@ func TestReadersMeetRecords(t *testing.T) {
 		t.Fatal("compaction left no empty batch: this test shows nothing")
 	}
 	if b := first(consume, empty-1, empty); b.NextOffset() != empty {
-		t.Errorf("where no record follows, a consumer at %d learns nothing of the end %d", empty-1, empty)
+		t.Errorf("with no records left, a consumer at %d does not advance to %d", empty-1, empty)
 	}
 }

@@ -21,20 +21,20 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// stable is a Keeper of a log without producers.
-type stable struct{ at atomic.Int64 }
+// fakeGuard is a CompactionGuard for a log without producers.
+type fakeGuard struct{ at atomic.Int64 }
 
-func (s *stable) LastStable() int64 { return s.at.Load() }
+func (s *fakeGuard) LastStable() int64 { return s.at.Load() }
 
-func (s *stable) LastBatches() map[int64]ProducerLast { return nil }
+func (s *fakeGuard) LastBatches() map[int64]ProducerLast { return nil }
 
-func (s *stable) KeepFrom() int64 { return 1 << 60 }
+func (s *fakeGuard) KeepFrom() int64 { return 1 << 60 }
 
-func (s *stable) Purge(_ int64, swap func()) { swap() }
+func (s *fakeGuard) Purge(_ int64, swap func()) { swap() }
 
-// all is a Keeper that lets everything be compacted.
-func all() *stable {
-	s := &stable{}
+// allowAll returns a CompactionGuard that lets everything be compacted.
+func allowAll() *fakeGuard {
+	s := &fakeGuard{}
 	s.at.Store(1 << 60)
 	return s
 }
@@ -66,12 +66,11 @@ func churn(t testing.TB, l *Log, n, keys int) {
 func openCompacted(t testing.TB, d *Dir, topic string, c Config) *Log {
 	t.Helper()
 	l := openLog(t, d, topic, c, nil)
-	l.SetKeeper(all())
+	l.SetKeeper(allowAll())
 	return l
 }
 
-// values reads a log as consumers of committed data do: the newest value of each key, nil for a
-// tombstone.
+// values reads a log like a read_committed consumer and returns the newest value of each key, empty for a tombstone.
 func values(l *Log) (map[string]string, error) {
 	out := map[string]string{}
 	next, end := l.StartOffset(), l.EndOffset()
@@ -149,9 +148,9 @@ func TestCompactionKeepsTheNewestOfEachKey(t *testing.T) {
 	}
 	d.Clean(t.Context())
 	if s := d.CleanerStats(); s.Uncleanable != 0 || s.Recopied >= 1 || s.MapUsed <= 0 || s.Dirtiest != 0 {
-		t.Errorf("figures %+v", s)
+		t.Errorf("stats %+v", s)
 	}
-	for range 3 { // and again, with what was compacted before
+	for range 3 { // repeat on top of the compacted segments
 		churn(t, l, 100, 7)
 		want = mustValues(t, l)
 		d.Clean(t.Context())
@@ -191,7 +190,7 @@ func readBatch(t testing.TB, l *Log, from int64) record.Batch {
 	return buf
 }
 
-// checkSegmentFiles holds a directory to nothing but the files of the log's segments.
+// checkSegmentFiles checks that the directory has no segment files except those of the log's current segments.
 func checkSegmentFiles(t testing.TB, fsys env.FS, l *Log) {
 	t.Helper()
 	entries, err := fsys.ReadDir(l.path)
@@ -206,7 +205,7 @@ func checkSegmentFiles(t testing.TB, fsys env.FS, l *Log) {
 	}
 }
 
-func TestCompactionWaits(t *testing.T) {
+func TestCompactionPreconditions(t *testing.T) {
 	d := openDir(t, env.NewMemFS(), DirOptions{})
 	count := func(l *Log) int { return len(*l.segs.Load()) }
 	for _, c := range []struct {
@@ -218,8 +217,8 @@ func TestCompactionWaits(t *testing.T) {
 		{name: "control", cleaned: true},
 		{name: "other policy", change: func(c *Config) { c.Compact, c.Delete = false, true }},
 		{name: "both policies", change: func(c *Config) { c.Delete = true }, cleaned: true},
-		{name: "nobody knows what must stay", prepare: func(l *Log) { l.keeper.Store(nil) }},
-		{name: "nothing is stable", prepare: func(l *Log) { l.SetKeeper(&stable{}) }},
+		{name: "no guard", prepare: func(l *Log) { l.guard.Store(nil) }},
+		{name: "nothing is stable", prepare: func(l *Log) { l.SetKeeper(&fakeGuard{}) }},
 		{name: "ratio out of reach", change: func(c *Config) { c.MinDirtyRatio = 1.1 }},
 		{name: "ratio out of reach, records too old", change: func(c *Config) { c.MinDirtyRatio, c.MaxLagMs = 1.1, 1000 }, cleaned: true},
 		{name: "records too young", change: func(c *Config) { c.MinLagMs = 1 << 60 }},
@@ -256,7 +255,7 @@ func TestAnOldActiveSegmentIsSealedForCompaction(t *testing.T) {
 	}
 }
 
-func TestSmallSegmentsAreWrittenTogether(t *testing.T) {
+func TestSmallSegmentsAreMerged(t *testing.T) {
 	d := openDir(t, env.NewMemFS(), DirOptions{})
 	l := openCompacted(t, d, "a", compacted())
 	churn(t, l, 2000, 10)
@@ -277,7 +276,7 @@ func TestALogLargerThanTheMapIsCompactedInRounds(t *testing.T) {
 	if diff := cmp.Diff(want, mustValues(t, l)); diff != "" {
 		t.Error(diff)
 	}
-	if n := bytes.Count(mustAll(t, l), []byte("value ")); n > 130 { // an active segment beside the hundred
+	if n := bytes.Count(mustReadAll(t, l), []byte("value ")); n > 130 { // 100 keys plus the active segment
 		t.Errorf("%d records of 100 keys", n)
 	}
 }
@@ -295,10 +294,10 @@ func TestAbortedTransactionsAreCompactedWithTheirIndex(t *testing.T) {
 	transact(t, l, 8, false, "key 2", "aborted")
 	churn(t, l, 30, 1)
 	want := map[string]string{"key 0": "value 42 of key 0", "key 1": "committed"}
-	for round, index := range []int{2, 0, 0} { // each round begins anew
-		d.points.Lock()
+	for round, index := range []int{2, 0, 0} { // each round starts from scratch
+		d.checkpointMu.Lock()
 		d.cleaned.Offsets = map[layout.TP]int64{}
-		d.points.Unlock()
+		d.checkpointMu.Unlock()
 		d.Clean(t.Context())
 		if diff := cmp.Diff(want, mustValues(t, l)); diff != "" {
 			t.Errorf("round %d: %s", round, diff)
@@ -313,7 +312,7 @@ func TestAbortedTransactionsAreCompactedWithTheirIndex(t *testing.T) {
 		}
 	}
 	markers := 0
-	for data := mustAll(t, l); len(data) > 0; {
+	for data := mustReadAll(t, l); len(data) > 0; {
 		b, rest, err := record.Split(data)
 		if err != nil {
 			t.Fatal(err)
@@ -345,14 +344,14 @@ func transact(t testing.TB, l *Log, id int64, commit bool, key, value string) {
 	}
 }
 
-func TestCompactionKeepsToItsRate(t *testing.T) {
+func TestCompactionIsThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := openDir(t, env.NewMemFS(), DirOptions{Cleaner: CleanerOptions{BytesPerSecond: 1000}})
 		l := openCompacted(t, d, "a", compacted())
 		churn(t, l, 100, 3)
-		size, began := l.Size(), time.Now()
+		size, startTime := l.Size(), time.Now()
 		d.Clean(t.Context())
-		if took := time.Since(began); took < time.Duration(size/1000)*time.Second || took > time.Duration(size/300)*time.Second {
+		if took := time.Since(startTime); took < time.Duration(size/1000)*time.Second || took > time.Duration(size/300)*time.Second {
 			t.Errorf("%d bytes took %v", size, took)
 		}
 		churn(t, l, 100, 3)
@@ -386,8 +385,8 @@ func TestRunCompacts(t *testing.T) {
 	})
 }
 
-// TestTheCleanerDeletesToo: a log that is compacted is looked at for old segments as often as for dirty ones.
-func TestTheCleanerDeletesToo(t *testing.T) {
+// The cleaner checks a compacted log for expired segments as often as for dirty ones.
+func TestCleanerAppliesRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := openDir(t, env.NewMemFS(), DirOptions{RetentionCheck: time.Hour})
 		c := compacted()
@@ -400,7 +399,7 @@ func TestTheCleanerDeletesToo(t *testing.T) {
 			churn(t, l, 100, 3)
 			l.SetHighWatermark(100)
 		}
-		time.Sleep(16 * time.Second) // in the bubble: past a look of the cleaner
+		time.Sleep(16 * time.Second) // fake time: past one cleaner interval
 		synctest.Wait()
 		if both.StartOffset() != 100 || other.StartOffset() != 0 {
 			t.Errorf("the logs start at %d and %d", both.StartOffset(), other.StartOffset())
@@ -408,7 +407,7 @@ func TestTheCleanerDeletesToo(t *testing.T) {
 	})
 }
 
-func TestTheCleanerHeedsNewOptions(t *testing.T) {
+func TestCleanerAppliesNewOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := openDir(t, env.NewMemFS(), DirOptions{Cleaner: CleanerOptions{Every: time.Hour}})
 		l := openCompacted(t, d, "a", compacted())
@@ -425,9 +424,8 @@ func TestTheCleanerHeedsNewOptions(t *testing.T) {
 	})
 }
 
-// TestAMillionCommitsOfTenKeysStaySmall is __consumer_offsets under churn: a commit is a record of
-// its own in a batch of several.
-func TestAMillionCommitsOfTenKeysStaySmall(t *testing.T) {
+// TestMillionCommitsOfTenKeysStaySmall simulates __consumer_offsets under churn: each commit is one record in a larger batch.
+func TestMillionCommitsOfTenKeysStaySmall(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a million commits")
 	}

@@ -14,64 +14,64 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// The crash tests run a script against a disk that can lose its power before each of its
-// operations, and look at what a new process finds after each of those cuts. A violation carries
-// the name of the invariant it breaks:
+// The crash tests run a script against a simulated disk, simulate a power failure before each disk operation, and check what
+// a new process recovers. A violation is reported with the name of the invariant that it breaks:
 //
 //	acked-lost              an offset below a reported SyncedOffset is gone
-//	foreign-data            an offset holds what was never appended there, or was cut off
-//	start-regressed         a start offset that was acknowledged is forgotten
-//	start-ahead             records are gone that nothing has deleted
+//	foreign-data            an offset holds data that was never appended there, or was truncated
+//	start-regressed         an acknowledged start offset is lost
+//	start-ahead             records are gone although nothing deleted them
 //	deleted-is-back         a deleted partition has data
-//	watermark-above-synced  what a recovery serves does not survive the next power cut
-//	replayer-differs        the replayer is not at the log's end
-//	index-astray            an offset or timestamp is not found where it is
-//	epoch-beyond-end        a leader epoch begins at or after the log's end
-//	unopenable              a directory or log cannot be opened, or takes no append
+//	watermark-above-synced  data served after recovery does not survive the next power failure
+//	replayer-differs        the replayer is not at the log end
+//	index-wrong             a lookup by offset or timestamp returns the wrong batch
+//	false-gap               a gap is reported although no segment was lost
+//	epoch-beyond-end        a leader epoch starts at or after the log end
+//	unopenable              a directory or log cannot be opened, or rejects appends
 
-// model is what the script knows of one partition.
+// model is the expected state of one partition.
 type model struct {
 	exists  bool
 	acked   int64              // SyncedOffset as it was reported
 	end     int64              // of what was appended
 	start   int64              // acknowledged
 	ahead   int64              // how far retention may have gone
-	batches map[int64][]string // by base offset: what may stand there
+	batches map[int64][]string // the acceptable batches at each base offset
 }
 
-// world is one run of a script.
-type world struct {
+// crashRun is one run of a script.
+type crashRun struct {
 	t          testing.TB
 	fs         *env.MemFS
 	faults     Faults
 	config     Config
 	dir        *Dir
 	logs       map[string]*Log
-	mu         sync.Mutex // guards what follows, which the disk's hook reads
+	mu         sync.Mutex // guards the fields below, which the disk hook reads
 	models     map[string]*model
 	serial     int
 	recoveries int
 	lossy      map[uint64]bool // fingerprints of states that lost unsynced bytes
 	violations []string
-	during     func() // done once, within the next sync of a file
+	during     func() // called once, during the next sync of a segment
 	stride     int
 	seed       uint64
 }
 
-func newWorld(t testing.TB, c Config, faults Faults, stride int) *world {
-	w := &world{
+func newCrashRun(t testing.TB, c Config, faults Faults, stride int) *crashRun {
+	w := &crashRun{
 		t: t, fs: env.NewMemFS(), faults: faults, config: c, logs: map[string]*Log{},
 		models: map[string]*model{}, lossy: map[uint64]bool{}, stride: stride, during: func() {},
 	}
 	w.dir = openDir(t, w.fs, w.options())
-	w.fs.OnOp(w.cut)
+	w.fs.OnOp(w.crashBefore)
 	return w
 }
 
-func (w *world) options() DirOptions { return DirOptions{ClusterID: "c", Faults: w.faults} }
+func (w *crashRun) options() DirOptions { return DirOptions{ClusterID: "c", Faults: w.faults} }
 
-// cut looks at every policy's idea of a power cut before the operation.
-func (w *world) cut(op env.Op) error {
+// crashBefore simulates a power failure before the operation, once for each crash policy.
+func (w *crashRun) crashBefore(op env.Op) error {
 	if op.Kind == env.OpSync && strings.HasSuffix(op.Name, segment.LogSuffix) {
 		w.mu.Lock()
 		f := w.during
@@ -94,18 +94,18 @@ func (w *world) cut(op env.Op) error {
 			w.lossy[disk.Fingerprint()] = true
 		}
 		w.recoveries++
-		at := fmt.Sprintf("power cut before operation %d (%s %s), policy %d, seed %d", op.Index, op.Kind, op.Name, policy, w.seed)
+		at := fmt.Sprintf("power failure before operation %d (%s %s), policy %d, seed %d", op.Index, op.Kind, op.Name, policy, w.seed)
 		w.check(disk, at)
 	}
 	return nil
 }
 
-func (w *world) violate(at, name, format string, args ...any) {
+func (w *crashRun) violate(at, name, format string, args ...any) {
 	w.violations = append(w.violations, fmt.Sprintf("%s: %s; %s", name, fmt.Sprintf(format, args...), at))
 }
 
-// check opens what a power cut has left and holds it to the invariants.
-func (w *world) check(disk *env.MemFS, at string) {
+// check recovers a disk after a power failure and checks the invariants.
+func (w *crashRun) check(disk *env.MemFS, at string) {
 	d, err := OpenDir(testEnv(disk), dataDir, DirOptions{ClusterID: "c", Faults: w.faults})
 	if err != nil {
 		w.violate(at, "unopenable", "%v", err)
@@ -113,7 +113,7 @@ func (w *world) check(disk *env.MemFS, at string) {
 	}
 	ends := map[string]int64{}
 	for topic, m := range w.models {
-		f := &tally{}
+		f := &fakeReplayer{}
 		l, err := d.Open(topic, 0, topicID(topic), w.config, f)
 		if err != nil {
 			w.violate(at, "unopenable", "%v", err)
@@ -122,21 +122,21 @@ func (w *world) check(disk *env.MemFS, at string) {
 		w.checkLog(l, m, f, at)
 		ends[topic] = l.EndOffset()
 	}
-	// Whatever is served now must survive that the power fails once more.
+	// Everything that is served now must survive a second power failure.
 	again, _ := disk.Crash(env.KeepNothing, 0)
 	d, err = OpenDir(testEnv(again), dataDir, DirOptions{ClusterID: "c", Faults: w.faults})
 	if err != nil {
-		w.violate(at, "unopenable", "after the second cut: %v", err)
+		w.violate(at, "unopenable", "after the second crash: %v", err)
 		return
 	}
 	for topic := range w.models {
 		l, err := d.Open(topic, 0, topicID(topic), w.config, nil)
 		if err != nil {
-			w.violate(at, "unopenable", "after the second cut: %v", err)
+			w.violate(at, "unopenable", "after the second crash: %v", err)
 			continue
 		}
 		if l.EndOffset() < ends[topic] {
-			w.violate(at, "watermark-above-synced", "%s served up to %d, a second cut leaves %d", topic, ends[topic], l.EndOffset())
+			w.violate(at, "watermark-above-synced", "%s served up to %d, a second crash leaves %d", topic, ends[topic], l.EndOffset())
 		}
 		if _, _, err := l.Append(batchOf(0, 1, "after"), 9); err != nil {
 			w.violate(at, "unopenable", "append: %v", err)
@@ -146,9 +146,9 @@ func (w *world) check(disk *env.MemFS, at string) {
 	}
 }
 
-func (w *world) checkLog(l *Log, m *model, f *tally, at string) {
+func (w *crashRun) checkLog(l *Log, m *model, f *fakeReplayer, at string) {
 	if gap, ok := l.Gap(); ok {
-		w.violate(at, "gap-imagined", "a segment at %d is said to be lost", gap)
+		w.violate(at, "false-gap", "a segment at %d is reported as lost", gap)
 	}
 	topic, start, end := l.tp.Topic, l.StartOffset(), l.EndOffset()
 	if !m.exists && end > 0 {
@@ -161,7 +161,7 @@ func (w *world) checkLog(l *Log, m *model, f *tally, at string) {
 		w.violate(at, "watermark-above-synced", "%s ends at %d, synced %d", topic, end, l.SyncedOffset())
 	}
 	if start < m.start {
-		w.violate(at, "start-regressed", "%s starts at %d, was told %d", topic, start, m.start)
+		w.violate(at, "start-regressed", "%s starts at %d, acknowledged %d", topic, start, m.start)
 	}
 	if start > m.ahead {
 		w.violate(at, "start-ahead", "%s starts at %d, deleted up to %d", topic, start, m.ahead)
@@ -179,7 +179,7 @@ func (w *world) checkLog(l *Log, m *model, f *tally, at string) {
 	w.checkData(l, m, f, data, at)
 }
 
-func (w *world) checkData(l *Log, m *model, f *tally, data []byte, at string) {
+func (w *crashRun) checkData(l *Log, m *model, f *fakeReplayer, data []byte, at string) {
 	topic, next, crc := l.tp.Topic, l.StartOffset(), uint32(0)
 	first := true
 	for len(data) > 0 {
@@ -202,29 +202,29 @@ func (w *world) checkData(l *Log, m *model, f *tally, data []byte, at string) {
 	if next != l.EndOffset() {
 		w.violate(at, "acked-lost", "%s lost offset %d of %d", topic, next, l.EndOffset())
 	}
-	if crc != 0 && (f.next != next || f.crc != crc) || f.wrong != "" {
-		w.violate(at, "replayer-differs", "%s replayer at %d, log at %d %s", topic, f.next, next, f.wrong)
+	if crc != 0 && (f.next != next || f.crc != crc) || f.problem != "" {
+		w.violate(at, "replayer-differs", "%s replayer at %d, log at %d %s", topic, f.next, next, f.problem)
 	}
 }
 
 // checkIndex looks a batch up by its last offset and by its largest timestamp. Timestamps of the
 // script ascend.
-func (w *world) checkIndex(l *Log, b record.Batch, at string) {
+func (w *crashRun) checkIndex(l *Log, b record.Batch, at string) {
 	r, err := l.Read(b.LastOffset(), b.NextOffset(), 1, true)
 	if err != nil || r.Len() != len(b) {
-		w.violate(at, "index-astray", "offset %d: %d bytes of %d, %v", b.LastOffset(), r.Len(), len(b), err)
+		w.violate(at, "index-wrong", "offset %d: %d bytes of %d, %v", b.LastOffset(), r.Len(), len(b), err)
 		return
 	}
 	r.Release()
 	found, ok, err := l.OffsetForTime(b.MaxTimestamp(), l.EndOffset())
 	if err != nil || !ok || found.Offset != b.LastOffset() {
-		w.violate(at, "index-astray", "timestamp %d: offset %d, not %d (%v)", b.MaxTimestamp(), found.Offset, b.LastOffset(), err)
+		w.violate(at, "index-wrong", "timestamp %d: offset %d, not %d (%v)", b.MaxTimestamp(), found.Offset, b.LastOffset(), err)
 	}
 }
 
 // Steps of scripts.
 
-func (w *world) open(topic string) {
+func (w *crashRun) open(topic string) {
 	w.mu.Lock()
 	if w.models[topic] == nil {
 		w.models[topic] = &model{batches: map[int64][]string{}}
@@ -232,7 +232,7 @@ func (w *world) open(topic string) {
 	m := w.models[topic]
 	m.exists = true
 	w.mu.Unlock()
-	l := openLog(w.t, w.dir, topic, w.config, &tally{})
+	l := openLog(w.t, w.dir, topic, w.config, &fakeReplayer{})
 	l.OnSync(func(synced int64, err error) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -244,7 +244,7 @@ func (w *world) open(topic string) {
 }
 
 // append adds batches of n records each, with unique contents and ascending timestamps.
-func (w *world) append(topic string, epoch int32, sizes ...int) {
+func (w *crashRun) append(topic string, epoch int32, sizes ...int) {
 	l := w.logs[topic]
 	for _, n := range sizes {
 		w.mu.Lock()
@@ -266,28 +266,28 @@ func (w *world) append(topic string, epoch int32, sizes ...int) {
 	}
 }
 
-// syncAppending appends while the sync is at work.
-func (w *world) syncAppending(topic string, epoch int32, sizes ...int) {
+// syncAppending appends while a sync is in progress.
+func (w *crashRun) syncAppending(topic string, epoch int32, sizes ...int) {
 	w.mu.Lock()
 	w.during = func() { w.append(topic, epoch, sizes...) }
 	w.mu.Unlock()
 	w.sync(topic)
 }
 
-func (w *world) sync(topic string) {
+func (w *crashRun) sync(topic string) {
 	if err := w.logs[topic].Sync(); err != nil {
 		w.t.Fatalf("sync: %v", err)
 	}
 	w.logs[topic].SetHighWatermark(w.logs[topic].SyncedOffset())
 }
 
-func (w *world) update(topic string, f func(m *model)) {
+func (w *crashRun) update(topic string, f func(m *model)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f(w.models[topic])
 }
 
-func (w *world) deleteRecords(topic string, before int64) {
+func (w *crashRun) deleteRecords(topic string, before int64) {
 	w.update(topic, func(m *model) { m.ahead = max(m.ahead, before) })
 	if err := w.logs[topic].SetStartOffset(before); err != nil {
 		w.t.Fatalf("set start: %v", err)
@@ -295,7 +295,7 @@ func (w *world) deleteRecords(topic string, before int64) {
 	w.update(topic, func(m *model) { m.start = max(m.start, before) })
 }
 
-func (w *world) retain() {
+func (w *crashRun) retain() {
 	for topic, l := range w.logs {
 		w.update(topic, func(m *model) { m.ahead = max(m.ahead, l.CheckpointedHighWatermark()) })
 	}
@@ -308,8 +308,8 @@ func (w *world) retain() {
 	w.dir.trash.Empty(true)
 }
 
-func (w *world) truncate(topic string, to int64) {
-	w.update(topic, func(m *model) { // the batch that holds the offset goes too
+func (w *crashRun) truncate(topic string, to int64) {
+	w.update(topic, func(m *model) { // the batch that contains the offset is removed too
 		whole := int64(0)
 		for o := range m.batches {
 			if o <= to {
@@ -332,13 +332,13 @@ func (w *world) truncate(topic string, to int64) {
 	})
 }
 
-func (w *world) checkpoint() {
+func (w *crashRun) checkpoint() {
 	if err := w.dir.Checkpoint(); err != nil {
 		w.t.Fatalf("checkpoint: %v", err)
 	}
 }
 
-func (w *world) delete(topic string) {
+func (w *crashRun) delete(topic string) {
 	w.update(topic, func(m *model) { m.acked, m.start = 0, 0 })
 	if err := w.dir.Delete(topic, 0); err != nil {
 		w.t.Fatalf("delete: %v", err)
@@ -348,13 +348,13 @@ func (w *world) delete(topic string) {
 	w.dir.trash.Empty(true)
 }
 
-func (w *world) stop() {
+func (w *crashRun) stop() {
 	if err := w.dir.close(); err != nil {
 		w.t.Fatalf("stop: %v", err)
 	}
 }
 
-func (w *world) restart() {
+func (w *crashRun) restart() {
 	w.stop()
 	w.dir = openDir(w.t, w.fs, w.options())
 	topics := slices.Collect(func(yield func(string) bool) {
@@ -376,13 +376,13 @@ func (w *world) restart() {
 type script struct {
 	name   string
 	config Config
-	run    func(w *world)
+	run    func(w *crashRun)
 }
 
 func scripts() []script {
 	small := Config{SegmentBytes: 6000, IndexIntervalBytes: 300, RetentionBytes: 9000, Delete: true, RetentionMs: -1}
 	return []script{
-		{"append and roll", small, func(w *world) {
+		{"append and roll", small, func(w *crashRun) {
 			w.open("a")
 			for range 6 {
 				w.append("a", 1, 3, 1, 5)
@@ -391,7 +391,7 @@ func scripts() []script {
 			}
 			w.sync("a")
 		}},
-		{"append while a sync is at work", Config{SegmentBytes: 6000, IndexIntervalBytes: 300, Preallocate: true}, func(w *world) {
+		{"append during a sync", Config{SegmentBytes: 6000, IndexIntervalBytes: 300, Preallocate: true}, func(w *crashRun) {
 			w.open("a")
 			w.open("b")
 			for i := range int32(4) {
@@ -409,7 +409,7 @@ func scripts() []script {
 			w.syncAppending("a", 10, 2)
 			w.restart()
 		}},
-		{"many logs in one round", small, func(w *world) {
+		{"many logs in one round", small, func(w *crashRun) {
 			for _, topic := range []string{"a", "b", "c", "d", "e", "f"} {
 				w.open(topic)
 				w.append(topic, 1, 3, 9, 12)
@@ -424,7 +424,7 @@ func scripts() []script {
 				w.checkpoint()
 			}
 		}},
-		{"retention and start offset", small, func(w *world) {
+		{"retention and start offset", small, func(w *crashRun) {
 			w.open("a")
 			for i := range 5 {
 				w.append("a", int32(i), 9, 9, 9)
@@ -443,7 +443,7 @@ func scripts() []script {
 			w.append("a", 9, 4)
 			w.sync("a")
 		}},
-		{"truncate", small, func(w *world) {
+		{"truncate", small, func(w *crashRun) {
 			w.open("a")
 			for i := range 5 {
 				w.append("a", int32(2*i), 9, 9, 9)
@@ -458,7 +458,7 @@ func scripts() []script {
 			w.append("a", 20, 3)
 			w.sync("a")
 		}},
-		{"delete and create again", small, func(w *world) {
+		{"delete and create again", small, func(w *crashRun) {
 			w.open("a")
 			w.open("b")
 			for i := range 4 {
@@ -473,7 +473,7 @@ func scripts() []script {
 				w.sync("a")
 			}
 		}},
-		{"clean stop and restart", small, func(w *world) {
+		{"clean stop and restart", small, func(w *crashRun) {
 			w.open("a")
 			w.open("b")
 			for i := range 4 {
@@ -488,15 +488,15 @@ func scripts() []script {
 	}
 }
 
-// planted returns the bug that the environment asks to plant; the crash tests have to fail then.
+// planted returns the fault that WEIR_PLANT selects. The crash tests must fail with it.
 func planted() Faults { return Faults{SkipSync: os.Getenv("WEIR_PLANT") == "nosync"} }
 
-func TestNothingAcknowledgedIsLostToAPowerCut(t *testing.T) {
+func TestAcknowledgedDataSurvivesPowerFailure(t *testing.T) {
 	stride := testkit.Size(7, 3, 1)
 	recoveries, lossy := 0, map[uint64]bool{}
 	for _, s := range scripts() {
 		t.Run(s.name, func(t *testing.T) {
-			w := newWorld(t, s.config, planted(), stride)
+			w := newCrashRun(t, s.config, planted(), stride)
 			s.run(w)
 			w.fs.OnOp(nil)
 			for i, v := range w.violations {
@@ -520,7 +520,7 @@ func TestNothingAcknowledgedIsLostToAPowerCut(t *testing.T) {
 
 func TestACrashTestWithoutSyncFails(t *testing.T) {
 	s := scripts()[0]
-	w := newWorld(t, s.config, Faults{SkipSync: true}, 3)
+	w := newCrashRun(t, s.config, Faults{SkipSync: true}, 3)
 	s.run(w)
 	w.fs.OnOp(nil)
 	if !slices.ContainsFunc(w.violations, func(v string) bool {

@@ -5,34 +5,34 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/scrub"
 )
 
-// IsDamage reports whether an error of a read or of Dir.Open may mean that a segment is damaged, shortened or gone.
+// IsDamage reports whether an error from a read or from Dir.Open may mean that a segment is damaged, truncated or missing.
 func IsDamage(err error) bool { return scrub.IsDamage(err) }
 
-// Damaged returns the base offset of the first segment that was found damaged, or before one that is missing. It counts as a gap
-// until the log is truncated there with SaveAndTruncateTo. A start forgets it, and the next reader finds it again.
+// Damaged returns the base offset of the first segment that was found damaged, or that precedes a missing one. It counts as a
+// gap until SaveAndTruncateTo truncates the log there. This state is lost on restart, and the next read detects it again.
 func (l *Log) Damaged() (offset int64, ok bool) { return l.scrub.Damaged(l.start.Load()) }
 
-// CheckHeaders looks for damage that a truncation at an offset would meet. Damaged has the result.
+// CheckHeaders checks for damage that a truncation at offset would run into. Damaged returns the result.
 func (l *Log) CheckHeaders(offset int64) { l.scrub.CheckHeaders(offset) }
 
-// SetReplicated says whether another replica is in the ISR. If so, reads and compactions fail at a missing segment instead of
-// skipping it, because its records can be copied again.
+// SetReplicated records whether another replica is in the ISR. If so, reads and compactions fail at a missing segment
+// instead of skipping it, because its records can be fetched again.
 func (l *Log) SetReplicated(yes bool) { l.scrub.Replicated.Store(yes) }
 
-// Replicated is what SetReplicated has said.
+// Replicated returns the value set by SetReplicated.
 func (l *Log) Replicated() bool { return l.scrub.Replicated.Load() }
 
 func (l *Log) scrubState() scrub.State {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	epoch, _ := l.epochs.Latest()
-	return scrub.State{Usable: l.usable() == nil, Cuts: l.cuts, Epoch: epoch}
+	return scrub.State{Usable: l.usable() == nil, Truncations: l.truncations, Epoch: epoch}
 }
 
-// ResetRecoveryPoint has the next Open of a log, after one that failed, check all of its batches. It then ends at the first damaged
-// one, and sets the rest aside.
+// ResetRecoveryPoint makes the next Open of a log verify all batches. Call it after a failed Open. The log is then truncated
+// at the first damaged batch, and the rest is saved in -stray files.
 func (d *Dir) ResetRecoveryPoint(topic string, partition int32) error {
-	d.points.Lock()
-	defer d.points.Unlock()
-	return d.lowerPoint(&Log{tp: layout.TP{Topic: topic, Partition: partition}}, 0)
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
+	return d.lowerRecoveryPoint(&Log{tp: layout.TP{Topic: topic, Partition: partition}}, 0)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// scrubbed is a committed log of ten batches, three in a segment, in a directory that runs.
-type scrubbed struct {
+// scrubFixture is a committed log of ten batches, three per segment, in a running directory.
+type scrubFixture struct {
 	*Log
 	t      *testing.T
 	disk   *env.MemFS
@@ -26,16 +26,16 @@ type scrubbed struct {
 }
 
 // Write counts the errors that are logged.
-func (s *scrubbed) Write(line []byte) (int, error) {
+func (s *scrubFixture) Write(line []byte) (int, error) {
 	if strings.Contains(string(line), "a segment is damaged") {
 		s.errors.Add(1)
 	}
 	return len(line), nil
 }
 
-func newScrubbed(t *testing.T) *scrubbed {
+func newScrubFixture(t *testing.T) *scrubFixture {
 	t.Helper()
-	s := &scrubbed{t: t, disk: env.NewMemFS(), size: int64(len(pair("k", []byte("v"), 1)))}
+	s := &scrubFixture{t: t, disk: env.NewMemFS(), size: int64(len(pair("k", []byte("v"), 1)))}
 	s.start()
 	for range 10 {
 		mustAppend(t, s.Log, pair("k", []byte("v"), 1))
@@ -46,7 +46,7 @@ func newScrubbed(t *testing.T) *scrubbed {
 	return s
 }
 
-func (s *scrubbed) start() {
+func (s *scrubFixture) start() {
 	s.t.Helper()
 	e := env.Real()
 	e.FS = s.disk
@@ -69,12 +69,12 @@ func (s *scrubbed) start() {
 	s.stop = func() { cancel(); running.Wait() }
 }
 
-func (s *scrubbed) file(base int64, suffix string) string {
+func (s *scrubFixture) file(base int64, suffix string) string {
 	return "/data/t-0/" + segment.Name(base, suffix)
 }
 
 // flip inverts bits of a byte of the batch at an offset.
-func (s *scrubbed) flip(offset, pos int64, bits byte) {
+func (s *scrubFixture) flip(offset, pos int64, bits byte) {
 	s.t.Helper()
 	f, err := s.disk.OpenFile(s.file(offset/3*3, ".log"), os.O_RDWR, 0)
 	if err != nil {
@@ -90,7 +90,7 @@ func (s *scrubbed) flip(offset, pos int64, bits byte) {
 	}
 }
 
-func (s *scrubbed) remove(base int64, suffixes ...string) {
+func (s *scrubFixture) remove(base int64, suffixes ...string) {
 	s.t.Helper()
 	for _, suffix := range suffixes {
 		if err := s.disk.Remove(s.file(base, suffix)); err != nil {
@@ -99,33 +99,33 @@ func (s *scrubbed) remove(base int64, suffixes ...string) {
 	}
 }
 
-// read reads one batch as a follower does, and lets the scrubber see that.
-func (s *scrubbed) read(offset int64) error {
+// read reads one batch like a follower, and waits for a scrubber round.
+func (s *scrubFixture) read(offset int64) error {
 	r, err := s.ReadAsReplica(offset, 1, true)
 	r.Release()
 	time.Sleep(1100 * time.Millisecond)
 	return err
 }
 
-func TestDamageIsFoundAndCutOff(t *testing.T) {
+func TestDamageIsDetectedAndTruncated(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		harm    func(s *scrubbed)
-		refused bool // the read fails; else the reader has to come again
+		corrupt func(s *scrubFixture)
+		refused bool // the read fails; otherwise detection needs a repeated read
 	}{
-		"a record":               {func(s *scrubbed) { s.flip(4, s.size-2, 1) }, false},
-		"a leader epoch":         {func(s *scrubbed) { s.flip(4, 12, 1) }, false},
-		"a magic byte":           {func(s *scrubbed) { s.flip(4, 16, 1) }, true},
-		"a length":               {func(s *scrubbed) { s.flip(4, 9, 1) }, true},
-		"a higher base offset":   {func(s *scrubbed) { s.flip(4, 7, 1) }, true},
-		"a lower base offset":    {func(s *scrubbed) { s.flip(4, 7, 4) }, true},
-		"a file that has gone":   {func(s *scrubbed) { s.remove(3, ".log") }, true},
-		"a file that is shorter": {func(s *scrubbed) { _ = env.WriteFile(s.disk, s.file(3, ".log"), nil) }, true},
+		"a record":             {func(s *scrubFixture) { s.flip(4, s.size-2, 1) }, false},
+		"a leader epoch":       {func(s *scrubFixture) { s.flip(4, 12, 1) }, false},
+		"a magic byte":         {func(s *scrubFixture) { s.flip(4, 16, 1) }, true},
+		"a length":             {func(s *scrubFixture) { s.flip(4, 9, 1) }, true},
+		"a higher base offset": {func(s *scrubFixture) { s.flip(4, 7, 1) }, true},
+		"a lower base offset":  {func(s *scrubFixture) { s.flip(4, 7, 4) }, true},
+		"a missing file":       {func(s *scrubFixture) { s.remove(3, ".log") }, true},
+		"a truncated file":     {func(s *scrubFixture) { _ = env.WriteFile(s.disk, s.file(3, ".log"), nil) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newScrubbed(t)
-				c.harm(s)
+				s := newScrubFixture(t)
+				c.corrupt(s)
 				if err := s.read(4); IsDamage(err) != c.refused {
 					t.Error("the first read:", err)
 				}
@@ -136,11 +136,11 @@ func TestDamageIsFoundAndCutOff(t *testing.T) {
 					_ = s.read(4)
 				}
 				if epoch, end, _ := s.Tail(); epoch != -1 || end != 3 || s.errors.Load() != 1 {
-					t.Fatalf("the log counts up to %d in epoch %d, with %d errors logged", end, epoch, s.errors.Load())
+					t.Fatalf("the tail is at %d in epoch %d, with %d errors logged", end, epoch, s.errors.Load())
 				}
 				err := s.AtRest(func(l Resting) error { return l.SaveAndTruncateTo(3) })
 				if _, gap := s.Gap(); err != nil || gap || s.EndOffset() != 3 {
-					t.Fatalf("after the cut the log ends at %d, gap %v: %v", s.EndOffset(), gap, err)
+					t.Fatalf("after truncation the log ends at %d, gap %v: %v", s.EndOffset(), gap, err)
 				}
 				mustAppend(t, s.Log, pair("k", []byte("v"), 1))
 				if err := s.read(3); err != nil {
@@ -151,11 +151,11 @@ func TestDamageIsFoundAndCutOff(t *testing.T) {
 	}
 }
 
-// TestASegmentOfAnEarlierProcessIsVerifiedWhenItIsRead: some clients check no checksum, and do not come again.
+// Some clients do not verify checksums, so they never repeat the read.
 func TestASegmentOfAnEarlierProcessIsVerifiedWhenItIsRead(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScrubbed(t)
+		s := newScrubFixture(t)
 		s.flip(5, s.size-2, 1)
 		if err := s.read(3); err != nil || s.errors.Load() > 0 {
 			t.Fatal("a segment that was just written is read again:", err)
@@ -177,12 +177,12 @@ func TestASegmentOfAnEarlierProcessIsVerifiedWhenItIsRead(t *testing.T) {
 	})
 }
 
-// TestAMissingSegmentIsSkippedOnlyWithoutAnotherReplica, by readers and by compaction.
+// This applies both to readers and to compaction.
 func TestAMissingSegmentIsSkippedOnlyWithoutAnotherReplica(t *testing.T) {
 	t.Parallel()
 	for _, replicated := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newScrubbed(t)
+			s := newScrubFixture(t)
 			s.stop()
 			s.remove(3, ".log", ".index", ".timeindex")
 			s.start()
@@ -190,7 +190,7 @@ func TestAMissingSegmentIsSkippedOnlyWithoutAnotherReplica(t *testing.T) {
 			if err := s.read(3); IsDamage(err) != replicated || s.errors.Load() != 1 {
 				t.Errorf("replicated %v: %v, with %d errors logged", replicated, err, s.errors.Load())
 			}
-			s.SetKeeper(all())
+			s.SetKeeper(allowAll())
 			s.SetConfig(compacted())
 			s.dir.Clean(t.Context())
 			if refused := s.dir.CleanerStats().Uncleanable > 0; refused != replicated {
@@ -200,11 +200,11 @@ func TestAMissingSegmentIsSkippedOnlyWithoutAnotherReplica(t *testing.T) {
 	}
 }
 
-// TestHeadersAreCheckedBeforeATruncation, which would take the directory offline at a damaged one.
+// A truncation that ran into a damaged header would take the directory offline.
 func TestHeadersAreCheckedBeforeATruncation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScrubbed(t)
+		s := newScrubFixture(t)
 		s.flip(6, 16, 1)
 		for _, offset := range []int64{5, 8} {
 			s.CheckHeaders(offset)

@@ -28,17 +28,17 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// DirOptions say whose directory it is and how it is kept.
+// DirOptions configure a log directory.
 type DirOptions struct {
-	// ClusterID and NodeID must be those that the directory was made for. With an empty ClusterID
-	// the directory's own is taken, and one is drawn for a new directory.
+	// ClusterID and NodeID must match the directory's meta.properties. If ClusterID is empty, the directory's own is used,
+	// and a new directory gets a random one.
 	ClusterID string
 	NodeID    int32
 	Logger    *slog.Logger
-	// MaxOpenFiles bounds the files held open, but for those in use; 2,048.
+	// MaxOpenFiles limits the open files, except for those in use; 2,048.
 	MaxOpenFiles int
-	// ReadAheadBytes bounds the memory for what lies ahead of readers of small ranges, in windows of
-	// 64 KiB, each made when it is first needed and kept; 64 MiB.
+	// ReadAheadBytes limits the read-ahead memory for small reads; 64 MiB. It is allocated on demand, in windows of 64 KiB,
+	// and never freed.
 	ReadAheadBytes int64
 	// RetentionCheck, CheckpointEvery and WatermarkEvery are how often Run looks for segments to
 	// delete (5 min), writes recovery points (60 s) and high watermarks (5 s).
@@ -47,70 +47,69 @@ type DirOptions struct {
 	Faults                                          Faults
 }
 
-// CleanerOptions say what compaction may take of the machine.
+// CleanerOptions limit the resources that compaction uses.
 type CleanerOptions struct {
 	Disabled       bool
 	Every          time.Duration // how often Run looks for logs to compact; 15 s
-	MapBytes       int64         // for the offsets of keys; 128 MiB
-	MapLoad        float64       // how full they may become; 0.9
+	MapBytes       int64         // size of the offset map; 128 MiB
+	MapLoad        float64       // its load factor; 0.9
 	BytesPerSecond float64       // read, on average; no limit when not positive
 }
 
 // Dir is one log directory. All methods are safe for concurrent use.
 type Dir struct {
-	env     env.Env
-	disk    *space.Disk // the file system of env
-	path    string
-	options DirOptions
-	logger  *slog.Logger
-	faults  Faults
-	claim   *claim.Claim
-	clean   atomic.Bool // the logs that are not open are as a clean stop has left them
-	epoch   int64       // for the marker of a clean stop
-	files   *segment.Pool
-	trash   *trash.Bin
-	failed  atomic.Pointer[error]
-	refused atomic.Pointer[error]
-	told    atomic.Bool
-	begun   atomic.Bool // the cluster knows what was lost before this life of the broker
+	env             env.Env
+	disk            *space.Disk // the file system of env
+	path            string
+	options         DirOptions
+	logger          *slog.Logger
+	faults          Faults
+	claim           *claim.Claim
+	clean           atomic.Bool // the logs that are not open are in their clean shutdown state
+	epoch           int64       // for the clean shutdown marker
+	files           *segment.Pool
+	trash           *trash.Bin
+	failed          atomic.Pointer[error]
+	refused         atomic.Pointer[error]
+	offlineNotified atomic.Bool
+	registered      atomic.Bool // the broker is registered, so the cluster knows what was lost before this run
 
-	turn    env.Turn // of one round of syncing, or of a truncation
-	queueMu sync.Mutex
-	queue   []*Log
-	spare   []*Log
-	wake    chan struct{}
+	syncLock env.Turn // held for one sync round, or for a truncation
+	queueMu  sync.Mutex
+	queue    []*Log
+	spare    []*Log
+	wake     chan struct{}
 
-	points     sync.Mutex         // guards the checkpoints and orders their writing
-	gone       map[layout.TP]bool // deleted since they were last written
-	recovery   *checkpoint.File
-	starts     *checkpoint.File
-	watermarks *checkpoint.File
-	cleaned    *checkpoint.File
+	checkpointMu sync.Mutex         // guards the checkpoints and orders their writes
+	deleted      map[layout.TP]bool // deleted since the checkpoints were last written
+	recovery     *checkpoint.File
+	starts       *checkpoint.File
+	watermarks   *checkpoint.File
+	cleaned      *checkpoint.File
 
-	coders    record.Coders
-	cleaner   atomic.Pointer[CleanerOptions]
-	recleaned chan struct{} // receives when they change
-	cleaning  compaction.Figures
-	scrubber  scrub.Scrubber
+	coders         record.Coders
+	cleaner        atomic.Pointer[CleanerOptions]
+	cleanerChanged chan struct{} // signaled when the cleaner options change
+	cleanerStats   compaction.Recorder
+	scrubber       scrub.Scrubber
 
-	opening  chan struct{} // has room for the logs that are read at a time
-	settling settling
+	opening      chan struct{} // semaphore for the logs that are being opened
+	recoverySync groupSync
 
 	mu     sync.Mutex
 	closed bool
 	logs   map[layout.TP]*Log // nil while one is being opened
 }
 
-// Identify returns whose directory it is, and false where that is not known yet.
+// Identify returns the owner of a directory, or false if it has none yet.
 func Identify(fsys env.FS, path string) (claim.Owner, bool, error) { return claim.Identify(fsys, path) }
 
-// CheckKafka refuses a directory of Kafka with a *FileError. The caller knows that it has no metadata of ours.
+// CheckKafka returns a *FileError for a data directory of Apache Kafka. Call it only if there is no Weir metadata.
 func CheckKafka(fsys env.FS, path string) error { return claim.CheckKafka(fsys, path) }
 
-// OpenDir takes a directory into use: it locks it, makes meta.properties in a new one, and reads
-// the checkpoints. A *FileError tells of a directory that is locked, of another cluster or node,
-// or unreadable; then nothing was changed. A recovery checkpoint that makes no sense only means
-// that recovery reads the logs from their start.
+// OpenDir locks a log directory, creates meta.properties in a new one, and reads the checkpoints. If the directory is
+// locked, unreadable, or belongs to another cluster or node, it returns a *FileError and changes nothing. A corrupt
+// recovery point checkpoint is not an error: recovery then reads the logs from their start.
 func OpenDir(e env.Env, path string, o DirOptions) (*Dir, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -118,15 +117,17 @@ func OpenDir(e env.Env, path string, o DirOptions) (*Dir, error) {
 	o = o.withDefaults()
 	disk := space.New(e.FS, path, o.Logger)
 	e.FS = disk
-	c, err := claim.Take(e, path, claim.Owner{Cluster: o.ClusterID, Node: o.NodeID}, o.Logger)
+	c, err := claim.Acquire(e, path, claim.Owner{Cluster: o.ClusterID, Node: o.NodeID}, o.Logger)
 	if err != nil {
 		return nil, err
 	}
-	disk.Begin(c.Volume)
+	disk.Init(c.Volume)
 	d := &Dir{
 		env: e, disk: disk, path: path, options: o, logger: o.Logger, faults: o.Faults, claim: c, epoch: c.Epoch,
 		recovery: c.Recovery, starts: c.Starts, watermarks: c.Watermarks, cleaned: c.Cleaned,
-		turn: env.NewTurn(), settling: settling{turn: env.NewTurn()}, wake: make(chan struct{}, 1), recleaned: make(chan struct{}, 1), opening: make(chan struct{}, openedAtOnce), logs: map[layout.TP]*Log{}, gone: map[layout.TP]bool{},
+		syncLock: env.NewTurn(), recoverySync: groupSync{lock: env.NewTurn()}, wake: make(chan struct{}, 1),
+		cleanerChanged: make(chan struct{}, 1), opening: make(chan struct{}, maxConcurrentOpens),
+		logs: map[layout.TP]*Log{}, deleted: map[layout.TP]bool{},
 	}
 	d.clean.Store(c.Clean)
 	d.SetCleaner(o.Cleaner)
@@ -167,26 +168,26 @@ func (d *Dir) now() int64 { return d.env.Clock.Now().UnixMilli() }
 
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-// Confirm makes the meta.properties that a directory with logs has lost. The caller knows by now that the
-// logs are those of ClusterID.
-func (d *Dir) Confirm() error { return d.claim.Confirm() }
+// EnsureMeta recreates meta.properties in a directory that has logs but lost the file. The caller must have verified that
+// the logs belong to ClusterID.
+func (d *Dir) Confirm() error { return d.claim.EnsureMeta() }
 
-// ClusterID is the id of the cluster that the directory belongs to.
+// ClusterID returns the ID of the cluster that the directory belongs to.
 func (d *Dir) ClusterID() string { return d.claim.Meta.Cluster }
 
-// ID is the directory's own id (KIP-858).
+// ID returns the directory ID (KIP-858).
 func (d *Dir) ID() string { return d.claim.Meta.Directory }
 
-// StoppedCleanly tells whether the last process that used the directory stopped in order.
+// StoppedCleanly reports whether the previous process that used the directory shut down cleanly.
 func (d *Dir) StoppedCleanly() bool { return d.claim.Clean }
 
-// CleanEpoch is the broker epoch in the marker of the last clean stop, -1 without one.
+// CleanEpoch returns the broker epoch in the clean shutdown marker, or -1 if there is none.
 func (d *Dir) CleanEpoch() int64 { return d.claim.Epoch }
 
-// RefuseWrites makes Room return an error from now on. Everything else goes on.
+// RefuseWrites makes CheckWritable return an error from now on. Nothing else is affected.
 func (d *Dir) RefuseWrites(why error) { d.refused.Store(&why) }
 
-// WritesRefused returns that error, or nil.
+// WritesRefused returns the error passed to RefuseWrites, or nil.
 func (d *Dir) WritesRefused() error {
 	if why := d.refused.Load(); why != nil {
 		return *why
@@ -194,26 +195,26 @@ func (d *Dir) WritesRefused() error {
 	return nil
 }
 
-// Path is the directory's name.
+// Path returns the path of the directory.
 func (d *Dir) Path() string { return d.path }
 
-// FS is the file system that the directory is on, for whoever keeps more in it: what is written through it
-// finds room on a full disk as long as there is a reserve.
+// FS returns the directory's file system, for callers that store other files in it. On a full disk, writes through it can
+// use the space reserve.
 func (d *Dir) FS() env.FS { return d.disk }
 
-// Full tells whether the disk is full, so that producers are refused.
+// Full reports whether the disk is full, in which case producers are rejected.
 func (d *Dir) Full() bool { return d.disk.Full() }
 
-// Space returns the size of the disk and what is free of it, in bytes, if the machine tells.
+// Space returns the total and free bytes of the disk, if the operating system reports them.
 func (d *Dir) Space() (total, free int64, err error) { return d.claim.Volume.Space() }
 
-// Found is a partition's directory on disk.
+// LogInfo describes a partition directory on disk.
 type Found struct {
 	Topic     string
 	Partition int32
 	TopicID   [16]byte
-	HasID     bool // false when the directory does not tell its topic's id
-	Blank     bool // it has neither an id nor records: a power cut came before its first sync
+	HasID     bool // false if the directory has no readable topic ID
+	Blank     bool // it has neither an ID nor records: the power failed before its first sync
 	Diverged  bool // see layout.DivergedFile
 }
 
@@ -234,36 +235,36 @@ func (d *Dir) Logs() ([]Found, error) {
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return nil, err
 		}
-		_, unmarked := d.env.FS.Stat(filepath.Join(path, layout.DivergedFile))
+		_, statErr := d.env.FS.Stat(filepath.Join(path, layout.DivergedFile))
 		out = append(out, Found{
 			Topic: t.Topic, Partition: t.Partition, TopicID: id, HasID: known && err == nil,
-			Blank: !known && err == nil && claim.HoldsNothing(d.env.FS, path), Diverged: unmarked == nil,
+			Blank: !known && err == nil && claim.IsBlank(d.env.FS, path), Diverged: statErr == nil,
 		})
 	}
 	return out, nil
 }
 
-// Open returns the log of a partition: an empty one if it has no directory, else what is on disk,
-// recovered if the last process did not stop cleanly. r, which may be nil, is brought up to the
-// log's end. A directory of another topic id is refused, untouched, with a *FileError that wraps
-// ErrForeign. Several logs may be opened at once; none twice.
+// Open returns the log of a partition. It creates an empty log if there is no directory, and recovers an existing one if
+// the previous process did not shut down cleanly. The log is replayed into r, which may be nil. A directory with another
+// topic ID is left untouched, and Open returns a *FileError that wraps ErrForeign. Different logs may be opened
+// concurrently, but no log may be open twice.
 func (d *Dir) Open(topic string, partition int32, topicID [16]byte, c Config, r Replayer) (*Log, error) {
 	t := layout.TP{Topic: topic, Partition: partition}
 	if err := d.reserve(t); err != nil {
 		return nil, err
 	}
-	l := &Log{dir: d, tp: t, id: topicID, path: filepath.Join(d.path, t.String()), replayer: r, held: d.files.Held()}
+	l := &Log{dir: d, tp: t, id: topicID, path: filepath.Join(d.path, t.String()), replayer: r, buffer: d.files.WriteBuffer()}
 	l.txns.FS, l.txns.Logger = d.env.FS, d.logger
 	l.scrub.Scrubber, l.scrub.Segments, l.scrub.State = &d.scrubber, &l.segs, l.scrubState
-	l.heldFrom.Store(math.MaxInt64)
-	l.noted.Store(-1)
+	l.bufferedFrom.Store(math.MaxInt64)
+	l.firstMarker.Store(-1)
 	l.config.Store(c.withDefaults())
 	l.segs.Store(new([]*segment.Segment))
 	d.opening <- struct{}{}
 	err := d.open(l)
 	<-d.opening
-	if err == nil && l.unsure {
-		err = d.settle(l)
+	if err == nil && l.needsSync {
+		err = d.syncBeforeOpen(l)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -271,8 +272,8 @@ func (d *Dir) Open(topic string, partition int32, topicID [16]byte, c Config, r 
 		err = ErrClosed
 	}
 	if err != nil {
-		d.clean.Store(false) // the next opening must not trust what this one began
-		l.release()          // nobody else has it
+		d.clean.Store(false) // the next Open must not trust what this one left half done
+		l.release()          // the log is not shared yet
 		delete(d.logs, t)
 		return nil, fmt.Errorf("open log %s: %w", t, err)
 	}
@@ -302,9 +303,9 @@ func (d *Dir) open(l *Log) error {
 	}
 	entries, err := d.env.FS.ReadDir(l.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		lost := d.missLog(l.tp)
+		lost := d.reportMissingLog(l.tp)
 		l.missing = lost > 0
-		if err := d.forgetPoints(l.tp, lost); err != nil {
+		if err := d.clearCheckpoints(l.tp, lost); err != nil {
 			return err
 		}
 		if err := d.env.FS.MkdirAll(l.path, 0o750); err != nil {
@@ -327,46 +328,45 @@ func (d *Dir) open(l *Log) error {
 			Fix:    "move it away if its topic was deleted",
 		}
 	}
-	if entries, err = l.settleSwaps(entries); err != nil {
+	if entries, err = l.recoverSwaps(entries); err != nil {
 		return err
 	}
 	l.newDir = !d.clean.Load()
 	return l.recover(entries)
 }
 
-// Forget takes partitions out of the checkpoints, in one write, before Delete removes their directories. The checkpoints go by
-// name, so after a crash in between, a topic that was created again would seem to have lost its directories.
+// RemoveFromCheckpoints removes partitions from the checkpoints, in one write. Call it before Delete. Checkpoints are keyed
+// by name, so otherwise a crash in between would make a recreated topic seem to have lost its directories.
 func (d *Dir) Forget(all ...layout.TP) error {
-	d.points.Lock()
+	d.checkpointMu.Lock()
 	d.mu.Lock()
 	for _, t := range all {
-		d.gone[t] = true
+		d.deleted[t] = true
 		if l := d.logs[t]; l != nil {
-			l.doomed = true
+			l.deleting = true
 		}
 	}
 	d.mu.Unlock()
-	d.points.Unlock()
+	d.checkpointMu.Unlock()
 	for _, t := range all {
-		if err := d.forgetPoints(t, 0); err != nil { // the first that writes does so for all
+		if err := d.clearCheckpoints(t, 0); err != nil { // the first write covers all partitions
 			return err
 		}
 	}
 	return nil
 }
 
-// Delete takes a partition's log out of use and off the disk: at once under another name, so that
-// the partition can be created again, and for good after file.delete.delay.ms. Ranges stay
-// readable. A partition that has no directory is no error.
+// Delete closes a partition's log and deletes it. The directory is renamed immediately, so that the partition can be
+// recreated, and is removed after file.delete.delay.ms. Open ranges stay readable. A missing directory is not an error.
 func (d *Dir) Delete(topic string, partition int32) error {
 	return d.remove(layout.TP{Topic: topic, Partition: partition}, layout.DeleteSuffix)
 }
 
-// DeleteMoved is Delete for a partition that has moved to other brokers. Those do not have what is in its -stray files, so a
-// directory with any is renamed to end in -stray, and keeps them.
+// DeleteMoved is Delete for a partition that was reassigned to other brokers. They do not have the records in its -stray
+// files, so a directory with such files is renamed to end in -stray and keeps them.
 func (d *Dir) DeleteMoved(topic string, partition int32) error {
 	t := layout.TP{Topic: topic, Partition: partition}
-	found, err := stray.Found(d.env.FS, filepath.Join(d.path, t.String()))
+	found, err := stray.Exists(d.env.FS, filepath.Join(d.path, t.String()))
 	switch {
 	case err != nil:
 		return fmt.Errorf("delete log %s: %w", t, err)
@@ -376,7 +376,7 @@ func (d *Dir) DeleteMoved(topic string, partition int32) error {
 	return d.remove(t, layout.DeleteSuffix)
 }
 
-// remove renames a partition's directory to end in a suffix, and has its log removed.
+// remove renames a partition's directory to end in suffix, and schedules the removal of its log files.
 func (d *Dir) remove(t layout.TP, suffix string) error {
 	d.mu.Lock()
 	l, open := d.logs[t]
@@ -386,61 +386,61 @@ func (d *Dir) remove(t layout.TP, suffix string) error {
 	}
 	delete(d.logs, t)
 	d.mu.Unlock()
-	from, to := filepath.Join(d.path, t.String()), filepath.Join(d.path, t.AsideName(d.newID(), suffix))
+	from, to := filepath.Join(d.path, t.String()), filepath.Join(d.path, t.RetiredName(d.newID(), suffix))
 	delay := int64(0)
 	var err error
 	if open {
 		delay = l.config.Load().FileDeleteDelayMs
-		err = l.moveAway(to)
+		err = l.closeAndRename(to)
 	} else {
 		err = ignoreMissing(d.env.FS.Rename(from, to))
 	}
 	if env.IsNoSpace(err) && suffix == layout.DeleteSuffix {
-		to, delay, err = from, 0, nil // removed where it is, before a later topic gets the name
+		to, delay, err = from, 0, nil // remove it in place, before a later topic reuses the name
 	}
 	if err != nil {
-		return d.refuse("delete log", err)
+		return d.failUnlessFull("delete log", err)
 	}
-	d.points.Lock()
-	d.gone[t] = true
-	d.points.Unlock()
+	d.checkpointMu.Lock()
+	d.deleted[t] = true
+	d.checkpointMu.Unlock()
 	paths := []string{to}
 	if suffix == layout.StraySuffix {
-		d.logger.Warn("a partition has moved to other brokers, and the records that were saved aside stay", slog.String("dir", to))
-		paths, err = stray.Others(d.env.FS, to)
+		d.logger.Warn("partition was reassigned to other brokers, keeping its -stray files", slog.String("dir", to))
+		paths, err = stray.Removable(d.env.FS, to)
 	}
 	d.trash.Add(delay, paths...)
-	// Without a descriptor the next checkpoint syncs the directory.
-	return cmp.Or(d.note("sync deletion", d.env.FS.SyncDir(d.path)), err)
+	// If no file descriptor is available, the next checkpoint syncs the directory.
+	return cmp.Or(d.failUnlessTransient("sync deletion", d.env.FS.SyncDir(d.path)), err)
 }
 
-// SetAside renames the directory of a partition that is not open and that the metadata does not
-// know by its id: the name is free again, and the data stays for a person to look at. It returns
-// the new path, once that is durable. A partition that has no directory is no error.
+// Quarantine renames a partition directory to end in -stray. It is for a log that is not open and whose topic ID is not in
+// the metadata. This frees the name and keeps the data for an operator to inspect. Quarantine returns the new path once
+// the rename is durable. A missing directory is not an error.
 func (d *Dir) SetAside(topic string, partition int32) (string, error) {
 	t := layout.TP{Topic: topic, Partition: partition}
 	d.mu.Lock()
 	_, open := d.logs[t]
 	d.mu.Unlock()
 	if open {
-		return "", fmt.Errorf("set aside log %s: %w", t, ErrLocked)
+		return "", fmt.Errorf("quarantine log %s: %w", t, ErrLocked)
 	}
-	to := filepath.Join(d.path, t.AsideName(d.newID(), layout.StraySuffix))
+	to := filepath.Join(d.path, t.RetiredName(d.newID(), layout.StraySuffix))
 	err := ignoreMissing(d.env.FS.Rename(filepath.Join(d.path, t.String()), to))
 	if err == nil {
 		err = d.env.FS.SyncDir(d.path)
 	}
 	if err != nil {
-		return "", d.refuse("set aside log", err)
+		return "", d.failUnlessFull("quarantine log", err)
 	}
-	d.points.Lock()
-	d.gone[t] = true
-	d.points.Unlock()
+	d.checkpointMu.Lock()
+	d.deleted[t] = true
+	d.checkpointMu.Unlock()
 	return to, nil
 }
 
-// moveAway ends the log's use and renames its directory.
-func (l *Log) moveAway(to string) error {
+// closeAndRename closes the log and renames its directory.
+func (l *Log) closeAndRename(to string) error {
 	l.closed.Store(true)
 	l.mu.Lock()
 	defer l.mu.Unlock()

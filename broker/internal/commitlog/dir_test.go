@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-func TestADirectoryThatIsNotOursIsRefusedUntouched(t *testing.T) {
+func TestForeignDirectoryIsRejectedUnchanged(t *testing.T) {
 	meta := "version=1\nnode.id=3\ncluster.id=theirs\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n"
 	for name, c := range map[string]struct {
 		file, text string
@@ -67,13 +67,13 @@ func TestADirectoryInUseIsRefused(t *testing.T) {
 	openDir(t, fsys, DirOptions{})
 }
 
-func TestADirectoryIsReadAsTheProcessBeforeHasLeftIt(t *testing.T) {
-	disk := written(t, 3, Config{})
+func TestDirectoryIsRereadAfterLocking(t *testing.T) {
+	disk := crashedDisk(t, 3, Config{})
 	disk.OnOp(func(op env.Op) error {
 		if op.Name != dataDir+"/"+layout.LockFile {
 			return nil
 		}
-		disk.OnOp(nil) // that process stops while this one comes to the lock
+		disk.OnOp(nil) // the previous process stops just before this one takes the lock
 		return env.WriteFile(disk, dataDir+"/"+layout.StartFile, []byte("0\n1\na 0 2\n"))
 	})
 	if l := openLog(t, openDir(t, disk, DirOptions{}), "a", Config{}, nil); l.StartOffset() != 2 {
@@ -94,11 +94,11 @@ func TestTheDirectoryKeepsItsIdentity(t *testing.T) {
 	}
 }
 
-func TestAStrayIsRefusedUntouched(t *testing.T) {
-	disk := written(t, 3, Config{})
+func TestLogWithOtherTopicIDIsRejectedUnchanged(t *testing.T) {
+	disk := crashedDisk(t, 3, Config{})
 	d := openDir(t, disk, DirOptions{})
 	before := disk.Fingerprint()
-	_, err := d.Open("a", 0, topicID("another"), Config{}, &tally{})
+	_, err := d.Open("a", 0, topicID("another"), Config{}, &fakeReplayer{})
 	if !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), dataDir+"/a-0") {
 		t.Errorf("error is %v", err)
 	}
@@ -123,7 +123,7 @@ func TestPartitionMetadata(t *testing.T) {
 		"bad id":        {"version: 0\ntopic_id: YQ", false},
 		"with newline":  {"version: 0\ntopic_id: YQAAAAAAAAAAAAAAAAAAAA\n", true},
 	} {
-		disk := written(t, 3, Config{})
+		disk := crashedDisk(t, 3, Config{})
 		if err := env.WriteFile(disk, dataDir+"/a-0/"+layout.TopicFile, []byte(c.text)); err != nil {
 			t.Fatal(err)
 		}
@@ -138,8 +138,8 @@ func TestPartitionMetadata(t *testing.T) {
 	}
 }
 
-// TestAFullDiskSpoilsNoPartition: a log that was begun on it is opened when there is room.
-func TestAFullDiskSpoilsNoPartition(t *testing.T) {
+// A log whose creation failed on a full disk can be opened once there is space.
+func TestFullDiskDoesNotCorruptNewPartition(t *testing.T) {
 	disk := env.NewMemFS()
 	d := openDir(t, disk, DirOptions{})
 	disk.OnOp(func(op env.Op) error { // half of it is written
@@ -231,12 +231,12 @@ func trashDirs(t *testing.T, fsys env.FS) (n int) {
 	return n
 }
 
-func TestSetAsideKeepsTheDataUnderAnotherName(t *testing.T) {
+func TestQuarantineKeepsDataUnderAnotherName(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openLog(t, d, "a", Config{}, nil)
 	if _, err := d.SetAside("a", 0); !errors.Is(err, ErrLocked) {
-		t.Errorf("an open log was set aside: %v", err)
+		t.Errorf("an open log was quarantined: %v", err)
 	}
 	if _, _, err := l.Append(batchOf(compress.None, 1, "x"), 0); err != nil {
 		t.Fatal(err)
@@ -249,7 +249,7 @@ func TestSetAsideKeepsTheDataUnderAnotherName(t *testing.T) {
 	}
 	to, err := d.SetAside("a", 0)
 	if err != nil || !strings.HasSuffix(to, layout.StraySuffix) {
-		t.Fatalf("set aside to %q: %v", to, err)
+		t.Fatalf("quarantined as %q: %v", to, err)
 	}
 	crashed, _ := fsys.Crash(env.KeepNothing, 1)
 	if entries, err := crashed.ReadDir(to); err != nil || len(entries) == 0 {
@@ -287,7 +287,7 @@ func TestRunSyncsManyLogsInFewRounds(t *testing.T) {
 		synctest.Wait()
 		for i := range logs {
 			if synced[i] != 2 || logs[i].SyncedOffset() != 2 {
-				t.Errorf("log %d synced to %d, told %d", i, logs[i].SyncedOffset(), synced[i])
+				t.Errorf("log %d synced to %d, reported %d", i, logs[i].SyncedOffset(), synced[i])
 			}
 			logs[i].SetHighWatermark(2)
 		}
@@ -311,7 +311,7 @@ func TestRunSyncsManyLogsInFewRounds(t *testing.T) {
 	})
 }
 
-// start runs the directory and returns what stops it.
+// start runs the directory and returns a function that stops it.
 func start(t *testing.T, d *Dir) (stop func()) {
 	t.Helper()
 	ctx, cancel := contextWithCancel(t)
@@ -363,7 +363,7 @@ func TestPageCacheSyncsByCountAndTime(t *testing.T) {
 	})
 }
 
-func TestTenThousandPartitionsStayWithinTheOpenFiles(t *testing.T) {
+func TestManyPartitionsStayWithinOpenFileLimit(t *testing.T) {
 	n := testkit.Size(500, 2000, 10000)
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{MaxOpenFiles: 100})
@@ -405,8 +405,8 @@ func TestTenThousandPartitionsStayWithinTheOpenFiles(t *testing.T) {
 	}
 }
 
-// TestWhatAFailedRollMeans: a want of descriptors or space passes, anything else is the directory's end.
-func TestWhatAFailedRollMeans(t *testing.T) {
+// A lack of file descriptors or space is transient. Any other error takes the directory offline.
+func TestFailedRollIsTransientOrFatal(t *testing.T) {
 	for _, row := range []struct {
 		err     error
 		offline bool
@@ -433,25 +433,25 @@ func TestWhatAFailedRollMeans(t *testing.T) {
 			end := l.EndOffset()
 			first, _, err := l.Append(batchOf(0, 1, strings.Repeat("x", 90)), 0)
 			if errors.Is(err, ErrOffline) != row.offline || err == nil && first != end {
-				t.Fatalf("append once it has passed: offset %d, want %d, %v", first, end, err)
+				t.Fatalf("append after the error has cleared: offset %d, want %d, %v", first, end, err)
 			}
 			if disk, _ := fsys.Crash(env.KeepAll, 0); openLog(t, openDir(t, disk, DirOptions{}), "a", c, nil).EndOffset() != l.EndOffset() {
-				t.Error("a new start finds another end")
+				t.Error("the end offset differs after a restart")
 			}
 		})
 	}
 }
 
-// TestACleanStopWritesNothingForUntouchedLogs, and for those that were touched what it always does.
-func TestACleanStopWritesNothingForUntouchedLogs(t *testing.T) {
+// Logs that had appends are written as usual.
+func TestCleanShutdownWritesNothingForUnchangedLogs(t *testing.T) {
 	fsys := env.NewMemFS()
-	for life, row := range []struct{ touch, least, most int }{{200, 400, 4000}, {0, 0, 10}, {1, 4, 40}, {0, 0, 10}} {
+	for run, row := range []struct{ touch, minOps, maxBytes int }{{200, 400, 4000}, {0, 0, 10}, {1, 4, 40}, {0, 0, 10}} {
 		d := openDir(t, fsys, DirOptions{})
-		replayers := make([]tally, 200)
+		replayers := make([]fakeReplayer, 200)
 		for i := range replayers {
 			l := openLog(t, d, fmt.Sprint("t", i), Config{}, &replayers[i])
 			if i < row.touch {
-				mustAppend(t, l, batchOf(0, int64(1000+life), "x"))
+				mustAppend(t, l, batchOf(0, int64(1000+run), "x"))
 			}
 		}
 		d.Recovered()
@@ -459,21 +459,21 @@ func TestACleanStopWritesNothingForUntouchedLogs(t *testing.T) {
 		if err := d.close(); err != nil {
 			t.Fatal(err)
 		}
-		if n := fsys.Ops() - before; n < row.least || n > row.most {
-			t.Errorf("life %d: %d operations of a stop change the disk, want %d to %d", life, n, row.least, row.most)
+		if n := fsys.Ops() - before; n < row.minOps || n > row.maxBytes {
+			t.Errorf("run %d: %d disk changes at shutdown, want %d to %d", run, n, row.minOps, row.maxBytes)
 		}
-		fsys, _ = fsys.Crash(env.KeepNothing, 0) // what is there is durable
+		fsys, _ = fsys.Crash(env.KeepNothing, 0) // everything must be durable
 	}
 	d := openDir(t, fsys, DirOptions{})
 	for name, want := range map[string]int64{"t0": 2, "t1": 1} {
-		f := &tally{}
+		f := &fakeReplayer{}
 		if l := openLog(t, d, name, Config{}, f); l.EndOffset() != want || f.next != want {
 			t.Errorf("%s ends at %d, its replayer at %d, want %d", name, l.EndOffset(), f.next, want)
 		}
 	}
 }
 
-func TestOpeningFailsWithoutHarmWhenTheDiskDoes(t *testing.T) {
+func TestOpenDirCanBeRetriedAfterDiskError(t *testing.T) {
 	failure := errors.New("input/output error")
 	for _, kind := range []env.OpKind{env.OpCreate, env.OpWrite, env.OpSync, env.OpRename, env.OpSyncDir, env.OpMkdir, env.OpList, env.OpOpen} {
 		for nth := 1; nth < 12; nth++ {
@@ -495,7 +495,7 @@ func TestOpeningFailsWithoutHarmWhenTheDiskDoes(t *testing.T) {
 	}
 }
 
-func TestEveryFailureOfTheDiskIsToldAndLosesNothing(t *testing.T) {
+func TestEveryDiskErrorIsReportedAndLosesNothing(t *testing.T) {
 	failure := errors.New("input/output error")
 	c := Config{SegmentBytes: 700, IndexIntervalBytes: 100, Delete: true, RetentionMs: -1, RetentionBytes: 1400}
 	for _, kind := range []env.OpKind{env.OpOpen, env.OpCreate, env.OpRead, env.OpWrite, env.OpTruncate, env.OpSync, env.OpSyncDir, env.OpRename, env.OpRemove} {
@@ -503,13 +503,13 @@ func TestEveryFailureOfTheDiskIsToldAndLosesNothing(t *testing.T) {
 			fsys := env.NewMemFS()
 			d := openDir(t, fsys, DirOptions{})
 			fsys.OnOp(env.FailNth(kind, nth, failure))
-			acked, low, err := life(d, c)
+			acked, low, err := exerciseLog(d, c)
 			fsys.OnOp(nil)
 			if err != nil && !errors.Is(err, failure) && !errors.Is(err, ErrOffline) {
 				t.Errorf("%s %d: %v", kind, nth, err)
 			}
 			disk, _ := fsys.Crash(env.KeepNothing, 0)
-			l := openLog(t, openDir(t, disk, DirOptions{}), "a", c, &tally{})
+			l := openLog(t, openDir(t, disk, DirOptions{}), "a", c, &fakeReplayer{})
 			if l.EndOffset() < acked || l.StartOffset() > max(low, acked) {
 				t.Errorf("%s %d: acked-lost: log is %d to %d, acknowledged %d", kind, nth, l.StartOffset(), l.EndOffset(), acked)
 			}
@@ -520,9 +520,9 @@ func TestEveryFailureOfTheDiskIsToldAndLosesNothing(t *testing.T) {
 	}
 }
 
-// life is what a log may go through; it stops at the first error.
-func life(d *Dir, c Config) (acked, low int64, err error) {
-	l, err := d.Open("a", 0, topicID("a"), c, &tally{})
+// exerciseLog runs appends, syncs, retention and truncations on a log. It stops at the first error.
+func exerciseLog(d *Dir, c Config) (acked, low int64, err error) {
+	l, err := d.Open("a", 0, topicID("a"), c, &fakeReplayer{})
 	if err != nil {
 		return 0, 0, err
 	}

@@ -22,17 +22,17 @@ func TestAFailedSyncTakesTheDirectoryOffline(t *testing.T) {
 			fsys := env.NewMemFS()
 			d := openDir(t, fsys, DirOptions{})
 			l, other := openLog(t, d, "a", Config{}, nil), openLog(t, d, "b", Config{}, nil)
-			var told []error
-			l.OnSync(func(_ int64, err error) { told = append(told, err) })
-			other.OnSync(func(_ int64, err error) { told = append(told, err) })
+			var reported []error
+			l.OnSync(func(_ int64, err error) { reported = append(reported, err) })
+			other.OnSync(func(_ int64, err error) { reported = append(reported, err) })
 			mustAppend(t, l, batchOf(0, 1, "x"))
 			failure := errors.New("input/output error")
 			fsys.OnOp(env.FailNth(kind, 1, failure))
 			if err := l.Sync(); !errors.Is(err, ErrOffline) || !errors.Is(err, failure) {
 				t.Errorf("sync: %v", err)
 			}
-			if len(told) != 2 || !errors.Is(told[0], ErrOffline) || !errors.Is(told[1], ErrOffline) {
-				t.Errorf("listeners were told %v", told)
+			if len(reported) != 2 || !errors.Is(reported[0], ErrOffline) || !errors.Is(reported[1], ErrOffline) {
+				t.Errorf("listeners received %v", reported)
 			}
 			if err := l.Sync(); !errors.Is(err, ErrOffline) {
 				t.Errorf("second sync: %v", err)
@@ -53,7 +53,7 @@ func TestAFailedSyncTakesTheDirectoryOffline(t *testing.T) {
 				t.Errorf("stop: %v", err)
 			}
 			if _, err := fsys.Stat(dataDir + "/" + layout.CleanFile); err == nil {
-				t.Error("marker of a clean stop after a failure")
+				t.Error("clean shutdown marker after a failure")
 			}
 		})
 	}
@@ -73,8 +73,8 @@ func TestAFailedWriteTakesTheDirectoryOffline(t *testing.T) {
 	}
 }
 
-// TestAStartAfterAFailedSyncBelievesTheDisk: the machine still reads what it could not write.
-func TestAStartAfterAFailedSyncBelievesTheDisk(t *testing.T) {
+// The page cache still holds the data that could not be written.
+func TestStartupAfterFailedSyncDropsPageCache(t *testing.T) {
 	for _, kind := range []env.OpKind{env.OpSync, env.OpSyncFS} {
 		t.Run(kind.String(), func(t *testing.T) {
 			fsys := env.NewMemFS()
@@ -98,31 +98,31 @@ func TestAStartAfterAFailedSyncBelievesTheDisk(t *testing.T) {
 				t.Fatalf("sync: %v", err)
 			}
 			for range 2 {
-				fsys, _ = fsys.Crash(env.KeepAll, 0) // the process ends, the machine goes on
+				fsys, _ = fsys.Crash(env.KeepAll, 0) // the process dies, but the machine keeps running
 				l := openLog(t, openDir(t, fsys, DirOptions{}), "0", Config{}, nil)
 				if l.EndOffset() != 1 || l.SyncedOffset() != 1 {
 					t.Errorf("log ends at %d, synced up to %d; the disk has one record", l.EndOffset(), l.SyncedOffset())
 				}
 			}
-			if _, err := fsys.Stat(dataDir + "/" + layout.DoubtFile); !errors.Is(err, fs.ErrNotExist) {
+			if _, err := fsys.Stat(dataDir + "/" + layout.FailedSyncFile); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("the marker stays: %v", err)
 			}
 		})
 	}
 }
 
-// TestALackOfDescriptorsPasses: nothing that has to be opened can be, but for what is open already.
-func TestALackOfDescriptorsPasses(t *testing.T) {
+// Every open fails, while files that are already open keep working.
+func TestDescriptorExhaustionIsTransient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := env.NewMemFS()
 		d := openDir(t, fsys, DirOptions{MaxOpenFiles: 1})
 		c := Config{SegmentBytes: 700, IndexIntervalBytes: 100}
-		l := openLog(t, d, "a", c, &tally{})
+		l := openLog(t, d, "a", c, &fakeReplayer{})
 		mustAppend(t, l, batchOf(0, 1, "x"))
 		if err := l.Sync(); err != nil {
 			t.Fatal(err)
 		}
-		for range 3 { // one of them begins a segment
+		for range 3 { // one of them rolls a segment
 			mustAppend(t, l, batchOf(0, 1, strings.Repeat("x", 230)))
 		}
 		fsys.OnOp(func(op env.Op) error {
@@ -149,21 +149,21 @@ func TestALackOfDescriptorsPasses(t *testing.T) {
 			t.Errorf("synced up to %d when there are descriptors again", l.SyncedOffset())
 		}
 		disk, _ := fsys.Crash(env.KeepNothing, 0)
-		if l = openLog(t, openDir(t, disk, DirOptions{}), "a", c, &tally{}); l.EndOffset() != 4 {
-			t.Errorf("after a power cut the log ends at %d", l.EndOffset())
+		if l = openLog(t, openDir(t, disk, DirOptions{}), "a", c, &fakeReplayer{}); l.EndOffset() != 4 {
+			t.Errorf("after a power failure the log ends at %d", l.EndOffset())
 		}
 	})
 }
 
-// TestACutIsWholeOrNone: whatever lacks a descriptor while a log is checkpointed and cut, the log is as it was or ends at the
-// cut, and so does all that hangs on it. Else the directory is offline, and the next start makes it so.
-func TestACutIsWholeOrNone(t *testing.T) {
+// Whichever operation runs out of file descriptors during a checkpoint and a truncation, the log and its derived state are
+// either unchanged or fully truncated. Otherwise the directory goes offline, and recovery completes the truncation.
+func TestTruncationIsAtomic(t *testing.T) {
 	for n, hit := 1, true; hit; n++ {
-		fsys, state := env.NewMemFS(), &tally{}
+		fsys, state := env.NewMemFS(), &fakeReplayer{}
 		d := openDir(t, fsys, DirOptions{})
 		l := openLog(t, d, "a", Config{SegmentBytes: 1000, IndexIntervalBytes: 100}, state)
 		for i := range int64(50) {
-			mustAppend(t, l, batchOf(0, 1000+i, "some value that takes its room"))
+			mustAppend(t, l, batchOf(0, 1000+i, "some value that takes up space"))
 		}
 		if err := l.Sync(); err != nil {
 			t.Fatal(err)
@@ -186,10 +186,10 @@ func TestACutIsWholeOrNone(t *testing.T) {
 			err = l.TruncateTo(12)
 		}
 		if err == nil && (l.EndOffset() != 12 || state.next != 12) {
-			t.Errorf("lack %d: the log ends at %d, the state at %d", n, l.EndOffset(), state.next)
+			t.Errorf("failure %d: the log ends at %d, the state at %d", n, l.EndOffset(), state.next)
 		}
 		if err != nil && d.Err() == nil {
-			t.Errorf("lack %d: %v", n, err)
+			t.Errorf("failure %d: %v", n, err)
 		}
 		if err == nil {
 			mustAppend(t, l, batchOf(0, 1000, "another value"))
@@ -197,11 +197,11 @@ func TestACutIsWholeOrNone(t *testing.T) {
 		disk, _ := fsys.Crash(env.KeepAll, 0)
 		d = openDir(t, disk, DirOptions{})
 		if point, end := d.recovery.Offsets[layout.TP{Topic: "a"}], l.EndOffset(); point > 12 {
-			t.Errorf("lack %d: recovery would begin at %d of %d", n, point, end)
+			t.Errorf("failure %d: recovery would begin at %d of %d", n, point, end)
 		}
 		l = openLog(t, d, "a", Config{}, state)
-		if _, err := readAll(l, 0); err != nil || state.wrong != "" || state.next != l.EndOffset() || l.EndOffset() > 13 {
-			t.Errorf("lack %d: after a start the log ends at %d, the state at %d: %v %s", n, l.EndOffset(), state.next, err, state.wrong)
+		if _, err := readAll(l, 0); err != nil || state.problem != "" || state.next != l.EndOffset() || l.EndOffset() > 13 {
+			t.Errorf("failure %d: after a restart the log ends at %d, the state at %d: %v %s", n, l.EndOffset(), state.next, err, state.problem)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestACutIsWholeOrNone(t *testing.T) {
 func TestAFullDiskRefusesAppendsAndNothingElse(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
-	l := openLog(t, d, "a", Config{SegmentBytes: 4000}, &tally{})
+	l := openLog(t, d, "a", Config{SegmentBytes: 4000}, &fakeReplayer{})
 	payload := strings.Repeat("x", 700)
 	want := int64(0)
 	fsys.SetCapacity(10000)
@@ -234,21 +234,21 @@ func TestAFullDiskRefusesAppendsAndNothingElse(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk, _ := fsys.Crash(env.KeepNothing, 0)
-	l = openLog(t, openDir(t, disk, DirOptions{}), "a", Config{SegmentBytes: 4000}, &tally{})
+	l = openLog(t, openDir(t, disk, DirOptions{}), "a", Config{SegmentBytes: 4000}, &fakeReplayer{})
 	if l.EndOffset() != want {
-		t.Errorf("after a power cut the log ends at %d, not %d", l.EndOffset(), want)
+		t.Errorf("after a power failure the log ends at %d, not %d", l.EndOffset(), want)
 	}
 	if data, err := readAll(l, 0); err != nil || bytes.Count(data, []byte(payload)) != int(want) {
 		t.Errorf("read: %d records, %v", bytes.Count(data, []byte(payload)), err)
 	}
 }
 
-// TestASegmentThatCannotBeDeletedIsTriedAgain: until then a start does not take it for a part of the log.
-func TestASegmentThatCannotBeDeletedIsTriedAgain(t *testing.T) {
+// Until the retry succeeds, a restart must not treat the segment as part of the log.
+func TestFailedSegmentDeletionIsRetried(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	c := Config{SegmentBytes: 700, Delete: true, RetentionMs: 1, RetentionBytes: -1}
-	l := openLog(t, d, "a", c, &tally{})
+	l := openLog(t, d, "a", c, &fakeReplayer{})
 	for range 10 {
 		mustAppend(t, l, batchOf(0, 1, strings.Repeat("x", 230)))
 	}
@@ -266,7 +266,7 @@ func TestASegmentThatCannotBeDeletedIsTriedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk, _ := fsys.Crash(env.KeepAll, 0)
-	if l := openLog(t, openDir(t, disk, DirOptions{}), "a", c, &tally{}); l.StartOffset() != 10 {
+	if l := openLog(t, openDir(t, disk, DirOptions{}), "a", c, &fakeReplayer{}); l.StartOffset() != 10 {
 		t.Errorf("after a crash the log starts at %d", l.StartOffset())
 	}
 	fsys.OnOp(nil)
@@ -275,8 +275,8 @@ func TestASegmentThatCannotBeDeletedIsTriedAgain(t *testing.T) {
 	}
 }
 
-// TestWhatCannotBeRemovedIsTriedAgain: deleted files do not stay until the next start.
-func TestWhatCannotBeRemovedIsTriedAgain(t *testing.T) {
+// Deleted files must not stay until the next restart.
+func TestFailedRemovalIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := env.NewMemFS()
 		d := openDir(t, fsys, DirOptions{})
@@ -302,8 +302,8 @@ func TestWhatCannotBeRemovedIsTriedAgain(t *testing.T) {
 	})
 }
 
-// TestADoubtThatCannotBeNotedIsNotedAtTheStop: the next start must not believe the cache.
-func TestADoubtThatCannotBeNotedIsNotedAtTheStop(t *testing.T) {
+// The next startup must not trust the page cache.
+func TestFailedSyncMarkerIsRetriedAtShutdown(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openLog(t, d, "a", Config{}, nil)
@@ -322,13 +322,13 @@ func TestADoubtThatCannotBeNotedIsNotedAtTheStop(t *testing.T) {
 	if err := d.close(); !errors.Is(err, ErrOffline) {
 		t.Fatal(err)
 	}
-	if _, err := fsys.Stat(dataDir + "/" + layout.DoubtFile); err != nil {
+	if _, err := fsys.Stat(dataDir + "/" + layout.FailedSyncFile); err != nil {
 		t.Errorf("no marker: %v", err)
 	}
 }
 
-// TestALogWhoseDirectoryCannotBeRenamedIsDeletedWhereItIs: its name is free for a topic that comes later.
-func TestALogWhoseDirectoryCannotBeRenamedIsDeletedWhereItIs(t *testing.T) {
+// The name must be free for a later topic.
+func TestLogIsDeletedInPlaceIfRenameFails(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	for _, topic := range []string{"a", "b"} {
@@ -348,22 +348,22 @@ func TestALogWhoseDirectoryCannotBeRenamedIsDeletedWhereItIs(t *testing.T) {
 		t.Fatalf("a later topic of the name: %v", err)
 	}
 	d.trash.Empty(false)
-	for topic, there := range map[string]bool{"a": true, "b": false} {
-		if _, err := fsys.Stat(dataDir + "/" + topic + "-0"); (err == nil) != there {
+	for topic, exists := range map[string]bool{"a": true, "b": false} {
+		if _, err := fsys.Stat(dataDir + "/" + topic + "-0"); (err == nil) != exists {
 			t.Errorf("%s: %v", topic, err)
 		}
 	}
 }
 
-// TestACutRaisesNoCheckpoint: after a write that failed the files are written anew, and a cut behind what they say changes nothing.
-func TestACutRaisesNoCheckpoint(t *testing.T) {
+// After a failed write the checkpoints are rewritten. A truncation above their offsets must leave those unchanged.
+func TestTruncationNeverRaisesCheckpoints(t *testing.T) {
 	d := openDir(t, env.NewMemFS(), DirOptions{})
-	l := openLog(t, d, "a", Config{}, &tally{})
-	d.recovery.Offsets[l.tp], d.recovery.Unsure = 5, true
-	d.cleaned.Offsets[l.tp], d.cleaned.Unsure = 4, true
-	d.points.Lock()
-	defer d.points.Unlock()
-	if err := errors.Join(d.lowerPoint(l, 12), d.lowerCleaned(l, 12)); err != nil {
+	l := openLog(t, d, "a", Config{}, &fakeReplayer{})
+	d.recovery.Offsets[l.tp], d.recovery.WriteFailed = 5, true
+	d.cleaned.Offsets[l.tp], d.cleaned.WriteFailed = 4, true
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
+	if err := errors.Join(d.lowerRecoveryPoint(l, 12), d.lowerCleaned(l, 12)); err != nil {
 		t.Fatal(err)
 	}
 	if point, cleaned := d.recovery.Offsets[l.tp], d.cleaned.Offsets[l.tp]; point != 5 || cleaned != 4 {

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// stamped is a batch of one record as a leader has stored it.
+// stamped returns a batch of one record with the offset and epoch that a leader assigned.
 func stamped(offset int64, epoch int32, value string) record.Batch {
 	b := record.Batch(batchOf(0, 1, value))
 	b.SetBaseOffset(offset)
@@ -22,8 +22,8 @@ func stamped(offset int64, epoch int32, value string) record.Batch {
 	return b
 }
 
-func TestAppendAsFollowerKeepsStamps(t *testing.T) {
-	l := openLog(t, openDir(t, env.NewMemFS(), DirOptions{}), "a", Config{}, &tally{})
+func TestAppendAsFollowerKeepsOffsetsAndEpochs(t *testing.T) {
+	l := openLog(t, openDir(t, env.NewMemFS(), DirOptions{}), "a", Config{}, &fakeReplayer{})
 	b := record.Batch(batchOf(0, 1, "x", "y"))
 	for i, base := range []int64{0, 2, 100, math.MaxInt32 * 3} {
 		b.SetBaseOffset(base)
@@ -54,9 +54,9 @@ func TestAppendAsFollowerKeepsStamps(t *testing.T) {
 	}
 }
 
-// TestAFollowerTakesWhatItsOwnSegmentsAreTooSmallFor: its leader has taken each batch, and a run of them is larger still.
-func TestAFollowerTakesWhatItsOwnSegmentsAreTooSmallFor(t *testing.T) {
-	l := openLog(t, openDir(t, env.NewMemFS(), DirOptions{}), "a", Config{SegmentBytes: 500}, &tally{})
+// The leader has accepted each batch, and a fetch response with several of them is larger still.
+func TestFollowerAcceptsBatchesLargerThanSegment(t *testing.T) {
+	l := openLog(t, openDir(t, env.NewMemFS(), DirOptions{}), "a", Config{SegmentBytes: 500}, &fakeReplayer{})
 	run := slices.Concat(stamped(0, 1, "a"), stamped(1, 1, strings.Repeat("b", 900)), stamped(2, 1, "c"), stamped(3, 1, strings.Repeat("d", 300)))
 	if err := l.AppendAsFollower(run); err != nil {
 		t.Fatal(err)
@@ -69,9 +69,9 @@ func TestAFollowerTakesWhatItsOwnSegmentsAreTooSmallFor(t *testing.T) {
 	}
 }
 
-// TestAFollowersWatermarkPromisesNothingUnsynced: a follower hears that records are committed before it has them on its disk.
-// When a power cut takes those, nothing is damaged.
-func TestAFollowersWatermarkPromisesNothingUnsynced(t *testing.T) {
+// A follower may learn that records are committed before it has synced them. If a power failure loses those records, that
+// must not count as damage.
+func TestFollowerCheckpointsOnlySyncedHighWatermark(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openLog(t, d, "a", Config{Durability: Fsync}, nil)
@@ -82,18 +82,18 @@ func TestAFollowersWatermarkPromisesNothingUnsynced(t *testing.T) {
 	if err := d.checkpointWatermarks(); err != nil {
 		t.Fatal(err)
 	}
-	var said strings.Builder
+	var logged strings.Builder
 	disk, _ := fsys.Crash(env.KeepNothing, 0)
-	l = openLog(t, openDir(t, disk, DirOptions{Logger: slog.New(slog.NewTextHandler(&said, nil))}), "a", Config{Durability: Fsync}, nil)
-	if l.EndOffset() != 1 || l.CheckpointedHighWatermark() != 1 || strings.Contains(said.String(), "ERROR") {
-		t.Errorf("the log ends at %d, its high watermark is %d; %s", l.EndOffset(), l.CheckpointedHighWatermark(), &said)
+	l = openLog(t, openDir(t, disk, DirOptions{Logger: slog.New(slog.NewTextHandler(&logged, nil))}), "a", Config{Durability: Fsync}, nil)
+	if l.EndOffset() != 1 || l.CheckpointedHighWatermark() != 1 || strings.Contains(logged.String(), "ERROR") {
+		t.Errorf("the log ends at %d, its high watermark is %d; %s", l.EndOffset(), l.CheckpointedHighWatermark(), &logged)
 	}
 }
 
-func TestTruncationCutsEverythingBack(t *testing.T) {
+func TestTruncationRewindsDerivedState(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
-	f := &tally{}
+	f := &fakeReplayer{}
 	c := Config{SegmentBytes: 700, IndexIntervalBytes: 100}
 	l := openLog(t, d, "a", c, f)
 	for i := range 20 {
@@ -127,7 +127,7 @@ func TestTruncationCutsEverythingBack(t *testing.T) {
 	}
 }
 
-func TestTruncationBeforeTheStartBeginsAnewThere(t *testing.T) {
+func TestTruncationBeforeStartResetsLog(t *testing.T) {
 	fsys := env.NewMemFS()
 	c := Config{SegmentBytes: 300, Delete: true, RetentionMs: -1, RetentionBytes: -1}
 	d := openDir(t, fsys, DirOptions{})

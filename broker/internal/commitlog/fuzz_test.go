@@ -11,12 +11,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// fuzzed makes a directory with a log of several segments that was not stopped cleanly, and names its files.
-func fuzzed(t testing.TB) (disk *env.MemFS, files []string) {
+// fuzzFixture creates a log of several segments that was not shut down cleanly, and lists its files.
+func fuzzFixture(t testing.TB) (disk *env.MemFS, files []string) {
 	t.Helper()
 	disk = env.NewMemFS()
 	d := openDir(t, disk, DirOptions{})
-	l := openLog(t, d, "t", Config{SegmentBytes: 600, IndexIntervalBytes: 1}, &tally{})
+	l := openLog(t, d, "t", Config{SegmentBytes: 600, IndexIntervalBytes: 1}, &fakeReplayer{})
 	l.AssignEpoch(0)
 	for i := range 8 {
 		mustAppend(t, l, batchOf(compress.None, int64(1000*i), "a", "b", string(make([]byte, 100))))
@@ -43,11 +43,11 @@ func fuzzed(t testing.TB) (disk *env.MemFS, files []string) {
 	return disk, files
 }
 
-// FuzzOpen: whatever stands in one file of a data directory (a segment, an index, a snapshot, a
-// checkpoint), the directory and its log open, or say which file is corrupt; what the log then
-// holds are intact batches in order. The first byte picks the file, the second where the rest goes.
+// FuzzOpen corrupts one file of a data directory: a segment, an index, a snapshot or a checkpoint. The directory and its log
+// must either open or report the corrupt file, and an opened log must hold complete batches in order. The first input byte
+// selects the file, and the second the position at which the rest is written.
 func FuzzOpen(f *testing.F) {
-	_, files := fuzzed(f)
+	_, files := fuzzFixture(f)
 	for i := range files {
 		f.Add([]byte{byte(i), 0})
 		f.Add([]byte{byte(i), 0, '0', '\n', '9', '\n'})
@@ -57,7 +57,7 @@ func FuzzOpen(f *testing.F) {
 		if len(in) < 2 || len(in) > 4096 {
 			return
 		}
-		disk, files := fuzzed(t)
+		disk, files := fuzzFixture(t)
 		rewrite(t, disk, files[int(in[0])%len(files)], func(old []byte) []byte {
 			at := min(int(in[1]), len(old))
 			return slices.Concat(old[:at], in[2:], old[min(len(old), at+len(in)-2):])
@@ -67,19 +67,19 @@ func FuzzOpen(f *testing.F) {
 			wantsCorrupt(t, err)
 			return
 		}
-		l, err := d.Open("t", 0, topicID("t"), Config{SegmentBytes: 600, IndexIntervalBytes: 1}, &tally{})
+		l, err := d.Open("t", 0, topicID("t"), Config{SegmentBytes: 600, IndexIntervalBytes: 1}, &fakeReplayer{})
 		if err != nil {
 			wantsCorrupt(t, err)
 			return
 		}
 		data, err := readAll(l, l.StartOffset())
 		if err != nil {
-			return // what was overwritten in place below the recovery point shows when it is read
+			return // corruption below the recovery point is only detected on read
 		}
 		for next := int64(-1); len(data) > 0; {
 			b, rest, err := record.Split(data)
 			if err != nil || b.BaseOffset() < next {
-				t.Fatalf("batch %d behind %d: %v", b.BaseOffset(), next, err)
+				t.Fatalf("batch %d after %d: %v", b.BaseOffset(), next, err)
 			}
 			next, data = b.NextOffset(), rest
 		}

@@ -11,12 +11,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// withoutSegment returns a disk with a stopped log, of which the .log file of the nth segment has got a suffix.
+// withoutSegment returns a disk with a closed log in which the nth segment's .log file was renamed to end in suffix.
 func withoutSegment(t *testing.T, n int, suffix string) (disk *env.MemFS, file string, base int64) {
 	t.Helper()
 	disk, l, bases := segmented(t)
 	if suffix == segment.DeletedSuffix { // as retention does
-		if err := l.noteFirst(bases[n+1]); err != nil {
+		if err := l.markFirst(bases[n+1]); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -34,8 +34,8 @@ func restarted(t *testing.T, disk *env.MemFS) (*env.MemFS, *Log) {
 	return disk, openLog(t, openDir(t, disk, DirOptions{}), "a", Config{}, nil)
 }
 
-func TestAGapIsToldUntilItIsClosed(t *testing.T) {
-	for _, how := range []string{"cut", "accepted", "put back"} {
+func TestGapIsReportedUntilResolved(t *testing.T) {
+	for _, how := range []string{"truncated", "accepted", "put back"} {
 		for n := range 3 {
 			disk, file, base := withoutSegment(t, n, layout.StraySuffix)
 			var l *Log
@@ -48,7 +48,7 @@ func TestAGapIsToldUntilItIsClosed(t *testing.T) {
 			var err error
 			want := l.EndOffset()
 			switch how {
-			case "cut":
+			case "truncated":
 				err, want = l.TruncateTo(base), base
 			case "accepted":
 				err = l.AcceptGaps()
@@ -67,14 +67,14 @@ func TestAGapIsToldUntilItIsClosed(t *testing.T) {
 	}
 }
 
-func TestADeletionThatWasCutShortLeavesNoGap(t *testing.T) {
+func TestInterruptedDeletionLeavesNoGap(t *testing.T) {
 	disk, _, _ := withoutSegment(t, 0, segment.DeletedSuffix)
 	if _, l := restarted(t, disk); l.Short() {
-		t.Error("the log is said to lack records")
+		t.Error("the log reports lost records")
 	}
 }
 
-func TestAGapOutlastsADiskThatRefusesItsNote(t *testing.T) {
+func TestGapSurvivesMarkerErrors(t *testing.T) {
 	refuse := func(op env.Op) error {
 		if op.Kind == env.OpRename && strings.HasSuffix(op.Name, segment.IndexSuffix) || strings.HasSuffix(op.Name, segment.GapSuffix) {
 			return syscall.EIO
@@ -86,7 +86,7 @@ func TestAGapOutlastsADiskThatRefusesItsNote(t *testing.T) {
 		disk, _ = disk.Crash(env.KeepAll, 1)
 		disk.OnOp(refuse)
 		if _, err := openDir(t, disk, DirOptions{}).Open("a", 0, topicID("a"), Config{}, nil); !errors.Is(err, syscall.EIO) {
-			t.Errorf("the start ends with %v", err)
+			t.Errorf("Open returned %v", err)
 		}
 		return disk
 	}
@@ -94,7 +94,7 @@ func TestAGapOutlastsADiskThatRefusesItsNote(t *testing.T) {
 	disk, l := restarted(t, refused(disk))
 	disk.OnOp(refuse)
 	if err := l.AcceptGaps(); !errors.Is(err, syscall.EIO) || l.Short() {
-		t.Errorf("accepted: %v, short %v", err, l.Short())
+		t.Errorf("accepted: %v, lost records %v", err, l.Short())
 	}
 	if disk, l = restarted(t, disk); !l.Short() {
 		t.Error("the gap is forgotten")
@@ -105,7 +105,7 @@ func TestAGapOutlastsADiskThatRefusesItsNote(t *testing.T) {
 	refused(disk)
 }
 
-func TestAForeignFileIsNoGap(t *testing.T) {
+func TestUnrelatedFileIsNotAGap(t *testing.T) {
 	disk, file, _ := withoutSegment(t, 0, segment.DeletedSuffix)
 	if err := errors.Join(disk.Remove(file+segment.DeletedSuffix), disk.Remove(firstSegment+segment.IndexSuffix)); err != nil { // as retention does
 		t.Fatal(err)
@@ -114,6 +114,6 @@ func TestAForeignFileIsNoGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, l := restarted(t, disk); l.Short() {
-		t.Error("the log is said to lack records")
+		t.Error("the log reports lost records")
 	}
 }

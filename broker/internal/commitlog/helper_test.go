@@ -15,20 +15,20 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// chance is repeatable randomness for an Env.
-type chance struct {
+// seededRand is a deterministic random source for an Env.
+type seededRand struct {
 	mu  sync.Mutex
 	src *rand.ChaCha8
 }
 
-func (c *chance) Read(p []byte) (int, error) {
+func (c *seededRand) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.src.Read(p)
 }
 
 func testEnv(fsys env.FS) env.Env {
-	return env.Env{Clock: env.RealClock(), FS: fsys, Rand: &chance{src: rand.NewChaCha8([32]byte{1})}}
+	return env.Env{Clock: env.RealClock(), FS: fsys, Rand: &seededRand{src: rand.NewChaCha8([32]byte{1})}}
 }
 
 const dataDir = "/data"
@@ -74,8 +74,8 @@ func mustAppend(t testing.TB, l *Log, batch []byte) (first, last int64) {
 	return first, last
 }
 
-// readAll returns the bytes of the log from an offset to its end, and on to the new end if it grows:
-// what was left to read may have been compacted into what is beyond.
+// readAll returns the bytes of the log from an offset to its end. If the log grows, it continues to the new end, because
+// compaction may have removed the remaining records in favor of later ones.
 func readAll(l *Log, from int64) ([]byte, error) {
 	var out []byte
 	for from < l.EndOffset() {
@@ -108,29 +108,29 @@ func readAll(l *Log, from int64) ([]byte, error) {
 	return out, nil
 }
 
-// tally is a replayer that remembers the last batch and complains of disorder.
-type tally struct {
-	next  int64
-	crc   uint32
-	wrong string
+// fakeReplayer remembers the last batch and detects batches that are out of order.
+type fakeReplayer struct {
+	next    int64
+	crc     uint32
+	problem string
 }
 
-func (f *tally) Reset() { f.next, f.crc = 0, 0 }
+func (f *fakeReplayer) Reset() { f.next, f.crc = 0, 0 }
 
-func (f *tally) Replay(b record.Batch) {
+func (f *fakeReplayer) Replay(b record.Batch) {
 	if b.BaseOffset() < f.next {
-		f.wrong = fmt.Sprintf("batch %d after %d", b.BaseOffset(), f.next)
+		f.problem = fmt.Sprintf("batch %d after %d", b.BaseOffset(), f.next)
 	}
 	f.next, f.crc = b.NextOffset(), b.CRC()
 }
 
-func (f *tally) Snapshot() []byte {
+func (f *fakeReplayer) Snapshot() []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(f.next))
 	b = binary.BigEndian.AppendUint32(b, f.crc)
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-func (f *tally) Load(b []byte) error {
+func (f *fakeReplayer) Load(b []byte) error {
 	f.Reset()
 	if len(b) != 16 || crc32.ChecksumIEEE(b[:12]) != binary.BigEndian.Uint32(b[12:]) {
 		return ErrCorrupt
@@ -139,7 +139,7 @@ func (f *tally) Load(b []byte) error {
 	return nil
 }
 
-// rewrite changes a file's bytes in segment.Place, durably.
+// rewrite changes the contents of a file durably.
 func rewrite(t testing.TB, fsys env.FS, name string, change func([]byte) []byte) {
 	t.Helper()
 	data, err := env.ReadFile(fsys, name)

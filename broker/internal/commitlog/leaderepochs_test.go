@@ -8,8 +8,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func TestLeaderEpochsComeBackFromTheLog(t *testing.T) {
-	for name, spoil := range map[string]func(fsys *env.MemFS) error{
+func TestLeaderEpochsAreRebuiltFromLog(t *testing.T) {
+	for name, corrupt := range map[string]func(fsys *env.MemFS) error{
 		"missing": func(fsys *env.MemFS) error { return ignoreMissing(fsys.Remove(dataDir + "/a-0/" + layout.EpochFile)) },
 		"garbage": func(fsys *env.MemFS) error {
 			return env.WriteFile(fsys, dataDir+"/a-0/"+layout.EpochFile, []byte("0\n1\nx y\n"))
@@ -33,7 +33,7 @@ func TestLeaderEpochsComeBackFromTheLog(t *testing.T) {
 			if err := d.close(); err != nil {
 				t.Fatal(err)
 			}
-			if err := spoil(fsys); err != nil {
+			if err := corrupt(fsys); err != nil {
 				t.Fatal(err)
 			}
 			fsys, _ = fsys.Crash(env.KeepAll, 0)
@@ -50,8 +50,8 @@ func TestLeaderEpochsComeBackFromTheLog(t *testing.T) {
 	}
 }
 
-// TestALeaderThatWroteNothingLeavesNoEpoch: the next one goes on with records of an earlier leader. Were they taken for
-// later ones, a follower would cut them off again and again.
+// The next leader continues with records of an earlier epoch. If they were attributed to the later epoch, a follower would
+// truncate them repeatedly.
 func TestALeaderThatWroteNothingLeavesNoEpoch(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
@@ -79,9 +79,9 @@ func TestALeaderThatWroteNothingLeavesNoEpoch(t *testing.T) {
 	}
 }
 
-// TestTheTailIsOfOneTime reads it while batches come, each of a leader of its own. The epoch of one moment beside the end of
-// another would name a place that the leader's log does not have, and the follower would cut off what it has just copied.
-func TestTheTailIsOfOneTime(t *testing.T) {
+// TestTailIsConsistentSnapshot calls Tail during appends that each have a new epoch. An epoch and an end offset from different
+// moments would not match the leader's log, and the follower would truncate what it has just fetched.
+func TestTailIsConsistentSnapshot(t *testing.T) {
 	l := openLog(t, openDir(t, env.NewMemFS(), DirOptions{}), "a", Config{}, nil)
 	const all = 3000
 	done := make(chan error, 1)
@@ -95,7 +95,7 @@ func TestTheTailIsOfOneTime(t *testing.T) {
 	for end := int64(0); end < all; {
 		var epoch int32
 		if epoch, end, _ = l.Tail(); int64(epoch) != end-1 {
-			t.Fatalf("a log that ends at %d is said to end with epoch %d", end, epoch)
+			t.Fatalf("a log that ends at %d reports last epoch %d", end, epoch)
 		}
 	}
 	if err := <-done; err != nil {

@@ -22,56 +22,56 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Log is one partition on disk. All methods are safe for concurrent use; appends are ordered by
-// one mutex, reads take none that an append holds while it writes.
+// Log is one partition on disk. All methods are safe for concurrent use. One mutex orders the appends. Reads take no lock
+// that an append holds while it writes.
 type Log struct {
-	// What a read looks at lies together.
-	dir      *Dir
-	segs     atomic.Pointer[[]*segment.Segment] // by base offset; the last takes appends
-	start    atomic.Int64
-	end      atomic.Int64
-	heldFrom atomic.Int64 // the first offset that is held, or MaxInt64
-	mark     atomic.Pointer[search.Mark]
-	config   atomic.Pointer[Config]
-	closed   atomic.Bool
-	scrub    scrub.Log
+	// The fields that reads use are adjacent, for cache locality.
+	dir          *Dir
+	segs         atomic.Pointer[[]*segment.Segment] // by base offset; the last is the active segment
+	start        atomic.Int64
+	end          atomic.Int64
+	bufferedFrom atomic.Int64 // the first buffered offset, or MaxInt64
+	mark         atomic.Pointer[search.Mark]
+	config       atomic.Pointer[Config]
+	closed       atomic.Bool
+	scrub        scrub.Log
 
-	tp       layout.TP
-	id       [16]byte
-	path     string // guarded by mu; changes when the log is deleted
-	replayer Replayer
-	synced   atomic.Int64
-	point    atomic.Int64 // recovery point
-	hw       atomic.Int64
-	keeper   atomic.Pointer[Keeper]
+	tp            layout.TP
+	id            [16]byte
+	path          string // guarded by mu; changes when the log is deleted
+	replayer      Replayer
+	synced        atomic.Int64
+	recoveryPoint atomic.Int64 // recovery point
+	hw            atomic.Int64
+	guard         atomic.Pointer[CompactionGuard]
 	// uncleanable is set when the log's files cannot be read by a compaction.
 	uncleanable atomic.Bool
-	cuts        int64 // how often the log was cut; a change needs Dir.points and mu
-	// firstBase is the base of the first segment as the last sync has left it.
-	firstBase atomic.Int64
-	noted     atomic.Int64 // see noteFirst; -1 without a note
-	purged    purged.Mark
-	epochs    epochs.History
+	truncations int64 // number of truncations; a change needs Dir.checkpointMu and mu
+	// firstBase is the base offset of the first segment as of the last sync.
+	firstBase   atomic.Int64
+	firstMarker atomic.Int64 // see markFirst; -1 without a marker
+	purged      purged.Mark
+	epochs      epochs.History
 
-	mu       sync.Mutex
-	dirty    []*segment.Segment // with unsynced bytes, oldest first
-	unsynced []string           // small files that the next sync covers too
-	syncing  bool               // a round is at work on small files
-	inRound  bool               // a round is at work
-	held     segment.Held       // see AppendForSync
-	half     bool               // a cut has begun and not ended
-	newFiles bool               // the log's directory has entries that are not synced
-	newDir   bool               // the log's own entry is not synced
-	timer    env.Timer          // of flush.ms
-	onSync   func(synced int64, err error)
-	txns     aborted.Index
-	doomed   bool    // it is about to be deleted, and stays out of the checkpoints; guarded by Dir.points
-	missing  bool    // its files were gone when it was opened
-	lost     int64   // the end of what was durable once and is gone, 0 for nothing
-	gaps     []int64 // the first offsets of segments whose files are lost, in order
-	marked   bool    // there is a marker that AppendAborted was not told of yet
-	unsure   bool    // it was recovered, and is to be synced before it is open
-	rested   int64   // the end at which a clean stop has left its snapshot and indexes, or -1
+	mu            sync.Mutex
+	dirty         []*segment.Segment  // with unsynced bytes, oldest first
+	unsynced      []string            // small files that the next sync covers too
+	syncing       bool                // a sync round is covering small files
+	inRound       bool                // a sync round is in progress
+	buffer        segment.WriteBuffer // see AppendForSync
+	truncating    bool                // a truncation has started and not finished
+	newFiles      bool                // the log's directory has entries that are not synced
+	newDir        bool                // the log's own entry is not synced
+	timer         env.Timer           // of flush.ms
+	onSync        func(synced int64, err error)
+	txns          aborted.Index
+	deleting      bool    // about to be deleted, so left out of the checkpoints; guarded by Dir.checkpointMu
+	missing       bool    // its files were missing when it was opened
+	lost          int64   // the former end offset if durable records were lost, or 0
+	gaps          []int64 // the first offsets of segments whose files are lost, in order
+	markerPending bool    // a marker was appended and AppendAborted has not been called yet
+	needsSync     bool    // it was recovered, and must be synced before Open returns
+	cleanEnd      int64   // the end offset at which a clean shutdown wrote its snapshot and indexes, or -1
 
 	queued bool // guarded by Dir.queueMu
 }
@@ -86,7 +86,7 @@ func (l *Log) EndOffset() int64 { return l.end.Load() }
 func (l *Log) SyncedOffset() int64 { return l.synced.Load() }
 
 // RecoveryPoint is the offset from which a recovery would have to read.
-func (l *Log) RecoveryPoint() int64 { return l.point.Load() }
+func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
 
 // Size is the length of all segments in bytes.
 func (l *Log) Size() int64 {
@@ -97,21 +97,21 @@ func (l *Log) Size() int64 {
 	return size
 }
 
-// OnSync has f called after each sync of this log, with SyncedOffset, and once with an error that
-// wraps ErrOffline when the directory fails. f is called under no lock, from any goroutine. It is
-// to be set once, before the first append.
+// OnSync registers f, which is called with SyncedOffset after each sync of this log, and once with an error that wraps
+// ErrOffline if the directory fails. f is called from any goroutine, with no lock held. Call OnSync once, before the first
+// append.
 func (l *Log) OnSync(f func(synced int64, err error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.onSync = f
 }
 
-// SetConfig puts a configuration in force for what happens from now on.
+// SetConfig applies a new configuration to future operations.
 func (l *Log) SetConfig(c Config) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.config.Store(c.withDefaults())
-	_ = l.writeHeld() // a failure is told to every log
+	_ = l.flushBuffer() // a failure is reported to every log
 	if c.Durability == Fsync && l.synced.Load() < l.end.Load() {
 		l.dir.schedule(l)
 	}
@@ -124,8 +124,8 @@ func (l *Log) WithReplayer(f func()) {
 	f()
 }
 
-// SetHighWatermark says up to where the log is committed: nothing from there on is retained
-// away, and the checkpoint of high watermarks tells the offset to the next start.
+// SetHighWatermark records the offset up to which the log is committed. Retention deletes nothing from there on, and the
+// offset is checkpointed for the next startup.
 func (l *Log) SetHighWatermark(offset int64) { l.hw.Store(offset) }
 
 // CheckpointedHighWatermark is the high watermark last set, or found on disk when the log was
@@ -142,8 +142,8 @@ func (l *Log) EpochEnd(epoch int32) (foundEpoch int32, end int64) {
 	return l.epochs.End(epoch, l.EndOffset())
 }
 
-// Tail returns the leader epoch of the last record, -1 without one, and the ends of the log and of what is durable, as they
-// were at one time. A later epoch may have begun behind the last record. A log with a gap counts up to there, in no epoch.
+// Tail returns a consistent snapshot of the last record's leader epoch (-1 if there is none), the log end offset and the
+// synced offset. A later epoch may have started after the last record. A log with a gap ends at the gap, with epoch -1.
 func (l *Log) Tail() (epoch int32, end, synced int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,24 +154,24 @@ func (l *Log) Tail() (epoch int32, end, synced int64) {
 	return l.epochs.Of(end), end, l.synced.Load()
 }
 
-// AssignEpoch notes that the leader of an epoch begins at the end of the log.
+// AssignEpoch records that a leader epoch starts at the log end offset.
 func (l *Log) AssignEpoch(epoch int32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.epochs.Assign(epoch, l.EndOffset(), false)
 }
 
-// Missing tells whether the log has begun anew because its files were gone.
+// Missing reports whether the log was recreated empty because its files were missing.
 func (l *Log) Missing() bool { return l.missing }
 
-// Short tells whether the log lacks records that were durable once: they are damaged, or gone. The next start says
-// so too if this one ends before Dir.SetBrokerEpoch.
+// LostRecords reports whether records that were once durable are damaged or missing. If the process stops before
+// Dir.SetBrokerEpoch, the next run reports the loss too.
 func (l *Log) Short() bool {
 	_, gap := l.Gap()
 	return gap || l.lost > 0
 }
 
-// usable returns why the log cannot be used.
+// usable returns an error if the log is closed or offline.
 func (l *Log) usable() error {
 	if l.closed.Load() {
 		return ErrClosed
@@ -179,33 +179,31 @@ func (l *Log) usable() error {
 	return l.dir.Err()
 }
 
-// Room returns nil, or an error that wraps ErrNoSpace while the disk is full and a batch has to wait: one of a
-// producer from the beginning, one of the broker's own when such have had their part of the reserve.
-func (l *Log) Room(own bool) error {
-	if disk := l.dir.disk; own && disk.Spent() || !own && disk.Full() {
-		return errWait
+// CheckWritable returns an error that wraps ErrNoSpace if a batch must be rejected because the disk is full. Producer
+// batches are rejected immediately. The broker's internal batches are rejected once they have used their part of the reserve.
+func (l *Log) Room(internal bool) error {
+	if disk := l.dir.disk; internal && disk.Exhausted() || !internal && disk.Full() {
+		return errDiskFull
 	}
 	return l.dir.WritesRefused()
 }
 
-var errWait = fmt.Errorf("%w: %w", ErrNoSpace, syscall.ENOSPC)
+var errDiskFull = fmt.Errorf("%w: %w", ErrNoSpace, syscall.ENOSPC)
 
 func (l *Log) active() *segment.Segment {
 	segs := *l.segs.Load()
 	return segs[len(segs)-1]
 }
 
-// Append stamps the batches, whole v2 batches that were checked, with the log's next offsets and
-// the epoch, in segment.Place, and writes them with one call. It returns the first and last offset. When
-// it returns nil the bytes can be read and, in mode Fsync, their sync is scheduled. The buffer is
-// the caller's again. The error ErrNoSpace means that nothing was appended; after ErrOffline that
-// is not known.
+// Append sets the offsets and the leader epoch of validated v2 batches, in place, and writes them with one call. It returns
+// the first and last offset. On success the batches are readable and, in Fsync mode, a sync is scheduled. The caller may
+// reuse the buffer. ErrNoSpace means that nothing was appended. After ErrOffline the outcome is unknown.
 func (l *Log) Append(batches []byte, epoch int32) (first, last int64, err error) {
 	return l.append(batches, epoch, false)
 }
 
-// append is Append, and AppendForSync where the batches may be held.
-func (l *Log) append(batches []byte, epoch int32, mayHold bool) (first, last int64, err error) {
+// append implements Append and, with mayBuffer, AppendForSync.
+func (l *Log) append(batches []byte, epoch int32, mayBuffer bool) (first, last int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {
@@ -225,27 +223,27 @@ func (l *Log) append(batches []byte, epoch int32, mayHold bool) (first, last int
 	if next == first {
 		return -1, -1, fmt.Errorf("%w: nothing to append", record.ErrInvalid)
 	}
-	if most := min(l.config.Load().SegmentBytes, segment.MaxBatch); int64(len(batches)) > most {
-		return -1, -1, fmt.Errorf("%w: %d of %d bytes", ErrTooLarge, len(batches), most)
+	if maxBytes := min(l.config.Load().SegmentBytes, segment.MaxBatch); int64(len(batches)) > maxBytes {
+		return -1, -1, fmt.Errorf("%w: %d of %d bytes", ErrTooLarge, len(batches), maxBytes)
 	}
-	return first, next - 1, l.write(batches, next, mayHold)
+	return first, next - 1, l.write(batches, next, mayBuffer)
 }
 
-// copied is how many bytes of a leader's batches are written with one call, but for a larger batch.
-const copied = 256 << 10
+// followerChunk is the maximum size of one write of replicated batches, unless a single batch is larger.
+const followerChunk = 256 << 10
 
-// AppendAsFollower appends batches as a leader has stamped them. Their offsets ascend from the log's end on. They may leave
-// out some, whose records a compaction has removed. As with AppendForSync the bytes may stay in memory until a sync begins.
+// AppendAsFollower appends batches with the offsets and epochs that the leader assigned. Offsets ascend from the log end, and
+// may skip records that compaction has removed. As with AppendForSync, the bytes may be buffered until the next sync.
 //
-// No batch is too large for a segment: the leader has taken it, perhaps under another configuration. After an error the
-// batches before the one that failed are in the log.
+// No batch is rejected as too large for a segment, because the leader has accepted it, perhaps under another configuration.
+// After an error, the batches before the failed one are in the log.
 func (l *Log) AppendAsFollower(batches []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
-	most := int(min(copied, l.config.Load().SegmentBytes))
+	maxBytes := int(min(followerChunk, l.config.Load().SegmentBytes))
 	for len(batches) > 0 {
 		n, next := 0, l.end.Load()
 		for n < len(batches) {
@@ -256,7 +254,7 @@ func (l *Log) AppendAsFollower(batches []byte) error {
 			if b.BaseOffset() < next || b.LastOffsetDelta() < 0 {
 				return fmt.Errorf("%w: batch at %d, log ends at %d", ErrOffsetOutOfRange, b.BaseOffset(), next)
 			}
-			if n > 0 && n+len(b) > most {
+			if n > 0 && n+len(b) > maxBytes {
 				break
 			}
 			n, next = n+len(b), b.NextOffset()
@@ -269,10 +267,10 @@ func (l *Log) AppendAsFollower(batches []byte) error {
 	return nil
 }
 
-// write appends stamped batches that end before the offset next. The caller holds mu.
-func (l *Log) write(batches []byte, next int64, mayHold bool) error {
+// write appends batches that already have their offsets and end before next. The caller holds mu.
+func (l *Log) write(batches []byte, next int64, mayBuffer bool) error {
 	c := l.config.Load()
-	if !mayHold || !l.hold(c, batches, next) {
+	if !mayBuffer || !l.tryBuffer(c, batches, next) {
 		if err := l.writeThrough(c, batches, next); err != nil {
 			return err
 		}
@@ -283,18 +281,18 @@ func (l *Log) write(batches []byte, next int64, mayHold bool) error {
 		l.epochs.Assign(b.LeaderEpoch(), b.BaseOffset(), true)
 		if l.replayer != nil {
 			l.replayer.Replay(b)
-			l.marked = l.marked || b.IsControl()
+			l.markerPending = l.markerPending || b.IsControl()
 		}
 	}
 	l.end.Store(next)
-	l.dir.disk.Took(len(batches))
+	l.dir.disk.RecordAppend(len(batches))
 	l.scheduleSync(c)
 	return nil
 }
 
-// writeThrough writes batches behind what is held, to a new segment where the old one is full.
+// writeThrough flushes the buffer and writes batches after it, rolling the segment if it is full.
 func (l *Log) writeThrough(c *Config, batches []byte, next int64) error {
-	if err := l.writeHeld(); err != nil {
+	if err := l.flushBuffer(); err != nil {
 		return err
 	}
 	if s := l.active(); l.mustRoll(s, s.Size(), c, batches, next) {
@@ -303,28 +301,28 @@ func (l *Log) writeThrough(c *Config, batches []byte, next int64) error {
 			base = record.Batch(batches).BaseOffset()
 		}
 		if err := l.roll(base); err != nil {
-			return l.dir.refuse("roll", err)
+			return l.dir.failUnlessFull("roll", err)
 		}
 	}
 	s := l.active()
 	h, err := l.open(s)
 	if err != nil {
-		return l.dir.refuse("open segment", err)
+		return l.dir.failUnlessFull("open segment", err)
 	}
 	s.Reserve(h, s.Size()+int64(len(batches)), c.SegmentBytes, c.Preallocate)
 	if err := s.Append(h, batches, next, c.IndexIntervalBytes); err != nil {
-		_ = s.Trim() // else the file is cut when it is sealed or closed
-		return l.dir.refuse("append", err)
+		_ = s.Trim() // on failure, the file is trimmed when it is sealed or closed
+		return l.dir.failUnlessFull("append", err)
 	}
 	return l.writeIndex(s)
 }
 
-// writeIndex writes entries that are only in memory, once they are many.
+// writeIndex flushes the in-memory index entries once enough have accumulated.
 func (l *Log) writeIndex(s *segment.Segment) error {
-	if !s.Unwritten() {
+	if !s.NeedsIndexFlush() {
 		return nil
 	}
-	return l.dir.note("write index", s.FlushIndexes())
+	return l.dir.failUnlessTransient("write index", s.FlushIndexes())
 }
 
 // open opens the active segment for writing and keeps it open until a sync has covered it.
@@ -346,7 +344,7 @@ func (l *Log) open(s *segment.Segment) (env.File, error) {
 	return h, nil
 }
 
-// scheduleSync sees to the durability of what was just appended. The caller holds mu.
+// scheduleSync schedules a sync after an append, as the durability mode requires. The caller holds mu.
 func (l *Log) scheduleSync(c *Config) {
 	if c.Durability == Fsync {
 		l.dir.schedule(l)
@@ -365,8 +363,7 @@ func (l *Log) scheduleSync(c *Config) {
 	}
 }
 
-// mustRoll tells whether the batches, behind size bytes of the segment, have to go to a new one. The
-// caller holds mu.
+// mustRoll reports whether the batches need a new segment, given that s holds size bytes. The caller holds mu.
 func (l *Log) mustRoll(s *segment.Segment, size int64, c *Config, batches []byte, next int64) bool {
 	if next-1-s.Base > math.MaxInt32 {
 		return true
@@ -389,11 +386,11 @@ func (l *Log) mustRoll(s *segment.Segment, size int64, c *Config, batches []byte
 		s.Full(c.SegmentIndexBytes)
 }
 
-// roll seals the active segment and begins a new one at an offset not before the log's end. What
-// can fail for want of space comes first: the new file must not exist unless the segment does,
-// because its name ends the one before it. The caller holds mu.
+// roll seals the active segment and starts a new one at base, which must not be before the log end. Steps that can fail on a
+// full disk come first. The new file must not exist unless the roll succeeds, because its name defines where the previous
+// segment ends. The caller holds mu.
 func (l *Log) roll(base int64) error {
-	if err := l.writeHeld(); err != nil {
+	if err := l.flushBuffer(); err != nil {
 		return err
 	}
 	old := l.active()
@@ -414,8 +411,8 @@ func (l *Log) roll(base int64) error {
 	if old.Size() == 0 {
 		segs = slices.Delete(segs, len(segs)-2, len(segs)-1)
 	}
-	if l.noted.Load() < 0 || len(segs) == 1 {
-		if err := l.noteFirst(segs[0].Base); err != nil {
+	if l.firstMarker.Load() < 0 || len(segs) == 1 {
+		if err := l.markFirst(segs[0].Base); err != nil {
 			return err
 		}
 	}
@@ -430,8 +427,7 @@ func (l *Log) roll(base int64) error {
 	return nil
 }
 
-// seal writes the index of a segment that takes no more appends and frees the space that it did
-// not need; the next sync covers it.
+// seal writes the indexes of a finished segment and frees its unused preallocated space. The next sync covers the files.
 func (l *Log) seal(s *segment.Segment) error {
 	if s.Size() == 0 {
 		return nil
@@ -444,20 +440,19 @@ func (l *Log) seal(s *segment.Segment) error {
 }
 
 func (l *Log) newSegment(base int64) *segment.Segment {
-	return l.adopt(segment.New(l.dir.files, l.path, base))
+	return l.initAge(segment.New(l.dir.files, l.path, base))
 }
 
-// adopt begins to count the age of a segment.
-func (l *Log) adopt(s *segment.Segment) *segment.Segment {
+// initAge sets the creation time and roll jitter of a segment.
+func (l *Log) initAge(s *segment.Segment) *segment.Segment {
 	s.Created, s.Jitter = l.dir.now(), l.dir.random(l.config.Load().SegmentJitterMs)
 	return s
 }
 
-// createSegment makes the file of a segment, so that the log's end is on disk even while it is
-// empty.
+// createSegment creates the file of a segment, so that the log end offset is on disk even while the segment is empty.
 func (l *Log) createSegment(base int64) (*segment.Segment, error) {
 	s := l.newSegment(base)
-	// A segment of this name that was set aside has left its aborted transactions, and new ones would be appended to them.
+	// A quarantined segment of the same name may have left its transaction index, and new entries would be appended to it.
 	if err := ignoreMissing(l.dir.env.FS.Remove(s.Prefix + segment.TxnSuffix)); err != nil {
 		return nil, fmt.Errorf("remove transaction index: %w", err)
 	}
@@ -488,8 +483,8 @@ func (l *Log) writeSnapshot() error {
 	return nil
 }
 
-// drop takes a segment that is no longer listed off the disk: at once under another name, and
-// for good after delay. The caller holds mu.
+// drop deletes a segment that is no longer listed. Its files are renamed immediately and removed after delay. The caller
+// holds mu.
 func (l *Log) drop(s *segment.Segment, delay int64) error {
 	return l.dropWith(s, delay, segment.TxnSuffix, segment.SnapshotSuffix)
 }

@@ -209,8 +209,8 @@ func TestOffsetForTimeIsExactToTheRecord(t *testing.T) {
 	}
 }
 
-// TestTimeLookupsGetPastWhatTheyCannotRead: a batch that is too large or no records is found by its header.
-func TestTimeLookupsGetPastWhatTheyCannotRead(t *testing.T) {
+// A batch that is too large or has undecodable records is matched by its header.
+func TestTimeLookupsTolerateUnreadableBatches(t *testing.T) {
 	l := openLog(t, openDir(t, env.NewMemFS(), DirOptions{}), "a", Config{MaxDecompressed: 1000}, nil)
 	mustAppend(t, l, batchOf(compress.None, 4, "x"))
 	mustAppend(t, l, batchOf(compress.Zstd, 5, strings.Repeat("x", 100000)))
@@ -256,7 +256,7 @@ func TestRetentionDropsTheOldestSegments(t *testing.T) {
 				c.config.SegmentBytes = 700
 				l := openLog(t, d, "a", c.config, nil)
 				now := time.Now().UnixMilli()
-				for i := range int64(10) { // two to a segment, a day between
+				for i := range int64(10) { // two per segment, one day apart
 					mustAppend(t, l, batchOf(0, now-(10-i)*day, strings.Repeat("x", 230)))
 				}
 				if err := l.Sync(); err != nil {
@@ -270,7 +270,7 @@ func TestRetentionDropsTheOldestSegments(t *testing.T) {
 					t.Errorf("log is %d to %d, want %d to 10", l.StartOffset(), l.EndOffset(), c.start)
 				}
 				if _, err := l.Read(0, 10, 10, true); c.start > 0 && !errors.Is(err, ErrOffsetOutOfRange) {
-					t.Errorf("read of what is deleted: %v", err)
+					t.Errorf("read of deleted records: %v", err)
 				}
 				if first, _ := mustAppend(t, l, batchOf(0, now, "x")); first != 10 {
 					t.Errorf("next offset %d", first)
@@ -280,7 +280,7 @@ func TestRetentionDropsTheOldestSegments(t *testing.T) {
 	}
 }
 
-func TestRetentionWithoutTimestampsGoesByTheFile(t *testing.T) {
+func TestRetentionWithoutTimestampsUsesModTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := openDir(t, env.NewMemFS(), DirOptions{})
 		l := openLog(t, d, "a", Config{Delete: true, RetentionBytes: -1, RetentionMs: 1000}, nil)
@@ -296,11 +296,11 @@ func TestRetentionWithoutTimestampsGoesByTheFile(t *testing.T) {
 	})
 }
 
-// TestRetentionMakesRoomOnAFullDisk: the active segment stays where there is no room for another.
-func TestRetentionMakesRoomOnAFullDisk(t *testing.T) {
+// The active segment stays if there is no space for a new one.
+func TestRetentionFreesSpaceOnFullDisk(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
-	l := openLog(t, d, "a", Config{SegmentBytes: 700, Delete: true, RetentionMs: 1, RetentionBytes: -1}, &tally{})
+	l := openLog(t, d, "a", Config{SegmentBytes: 700, Delete: true, RetentionMs: 1, RetentionBytes: -1}, &fakeReplayer{})
 	for range 10 { // two to a segment
 		mustAppend(t, l, batchOf(0, 1, strings.Repeat("x", 230)))
 	}
@@ -314,8 +314,8 @@ func TestRetentionMakesRoomOnAFullDisk(t *testing.T) {
 	}
 }
 
-// TestABatchThatNoStartWouldBelieveIsRefused: a length beyond that bound is garbage to a recovery.
-func TestABatchThatNoStartWouldBelieveIsRefused(t *testing.T) {
+// Recovery would treat a longer batch as corruption.
+func TestBatchAboveMaxBatchIsRejected(t *testing.T) {
 	l := openLog(t, openDir(t, env.NewMemFS(), DirOptions{}), "a", Config{}, nil)
 	b := record.Batch(make([]byte, segment.MaxBatch+1))
 	copy(b, batchOf(0, 1, "x"))
@@ -325,7 +325,7 @@ func TestABatchThatNoStartWouldBelieveIsRefused(t *testing.T) {
 	}
 }
 
-func TestAStricterDurabilityCoversWhatIsThere(t *testing.T) {
+func TestSwitchToFsyncSyncsExistingData(t *testing.T) {
 	d := openDir(t, env.NewMemFS(), DirOptions{})
 	l := openLog(t, d, "a", Config{Durability: PageCache}, nil)
 	mustAppend(t, l, batchOf(0, 1, "x"))
@@ -385,8 +385,8 @@ func TestAbortedTransactionsSurvive(t *testing.T) {
 	}
 }
 
-// The bytes of the small files are Kafka's.
-func TestFilesAreKafkas(t *testing.T) {
+// The small files are byte for byte in Kafka's formats.
+func TestFilesMatchKafkaFormats(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{ClusterID: "cluster", NodeID: 3})
 	l := openLog(t, d, "a", Config{IndexIntervalBytes: 100, Delete: true, RetentionMs: -1, RetentionBytes: -1}, nil)
@@ -464,19 +464,19 @@ func TestReadersAndAppendersDoNotDisturbEachOther(t *testing.T) {
 	stop()
 }
 
-func TestAnySequenceOfOperationsKeepsTheLogWhole(t *testing.T) {
+func TestAnySequenceOfOperationsKeepsLogIntact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fsys := env.NewMemFS()
 		c := Config{
 			SegmentBytes: int64(rapid.IntRange(300, 3000).Draw(t, "segment")), Delete: true, RetentionMs: -1, RetentionBytes: -1,
 			IndexIntervalBytes: rapid.IntRange(1, 1000).Draw(t, "interval"),
 		}
-		reopen := func() (*Dir, *Log, *tally) {
+		reopen := func() (*Dir, *Log, *fakeReplayer) {
 			d, err := OpenDir(testEnv(fsys), dataDir, DirOptions{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			f := &tally{}
+			f := &fakeReplayer{}
 			l, err := d.Open("a", 0, topicID("a"), c, f)
 			if err != nil {
 				t.Fatal(err)
@@ -486,7 +486,7 @@ func TestAnySequenceOfOperationsKeepsTheLogWhole(t *testing.T) {
 		d, l, f := reopen()
 		var want []string // value by offset
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
-			switch rapid.SampledFrom([]string{"append", "append", "append", "truncate", "stop", "cut", "delete"}).Draw(t, "step") {
+			switch rapid.SampledFrom([]string{"append", "append", "append", "truncate", "stop", "crash", "delete"}).Draw(t, "step") {
 			case "append":
 				var values []string
 				for range rapid.IntRange(1, 5).Draw(t, "records") {
@@ -507,7 +507,7 @@ func TestAnySequenceOfOperationsKeepsTheLogWhole(t *testing.T) {
 					t.Fatal(err)
 				}
 				d, l, f = reopen()
-			case "cut":
+			case "crash":
 				if err := l.Sync(); err != nil {
 					t.Fatal(err)
 				}
@@ -519,8 +519,8 @@ func TestAnySequenceOfOperationsKeepsTheLogWhole(t *testing.T) {
 				}
 			}
 		}
-		if l.EndOffset() != int64(len(want)) || f.next > l.EndOffset() || f.wrong != "" {
-			t.Fatalf("log ends at %d, replayer at %d %s, want %d", l.EndOffset(), f.next, f.wrong, len(want))
+		if l.EndOffset() != int64(len(want)) || f.next > l.EndOffset() || f.problem != "" {
+			t.Fatalf("log ends at %d, replayer at %d %s, want %d", l.EndOffset(), f.next, f.problem, len(want))
 		}
 		data, err := readAll(l, l.StartOffset())
 		if err != nil {

@@ -12,45 +12,44 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestLostFilesAreReported takes files away from a directory that was stopped in order. The start says what
-// is gone, and says nothing when nothing is.
+// TestLostFilesAreReported removes files from a directory after a clean shutdown. Startup must log what is missing, and log
+// nothing if nothing is.
 func TestLostFilesAreReported(t *testing.T) {
 	for _, c := range []struct {
 		lost func(fsys *env.MemFS) error
 		want string
 	}{
 		{func(*env.MemFS) error { return nil }, ""},
-		{func(m *env.MemFS) error { return m.RemoveAll(dataDir + "/a-0") }, "the folder of a partition is missing"},
+		{func(m *env.MemFS) error { return m.RemoveAll(dataDir + "/a-0") }, "partition directory is missing"},
 		{func(m *env.MemFS) error { return m.Remove(firstSegment + ".log") }, "missing=" + firstSegment + ".log"},
 	} {
 		fsys := env.NewMemFS()
 		d := openDir(t, fsys, DirOptions{})
 		l := openLog(t, d, "a", Config{SegmentBytes: 1000, IndexIntervalBytes: 100}, nil)
 		for i := range 50 {
-			mustAppend(t, l, batchOf(0, int64(1000+i), "some value that takes its room"))
+			mustAppend(t, l, batchOf(0, int64(1000+i), "some value that takes up space"))
 		}
 		if err := errors.Join(l.Sync(), d.close(), c.lost(fsys)); err != nil {
 			t.Fatal(err)
 		}
-		var said bytes.Buffer
-		d = openDir(t, fsys, DirOptions{Logger: slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+		var logged bytes.Buffer
+		d = openDir(t, fsys, DirOptions{Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 		openLog(t, d, "a", Config{}, nil)
-		if got := said.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
-			t.Errorf("the start says %q, want %q", got, c.want)
+		if got := logged.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("startup logged %q, want %q", got, c.want)
 		}
 	}
 }
 
-// TestALostIdentityWaits: a directory with logs and no meta.properties gets one when the caller knows
-// whose logs they are, and not before.
-func TestALostIdentityWaits(t *testing.T) {
-	disk := written(t, 3, Config{})
+// A directory with logs but no meta.properties gets the file only after the caller has verified the cluster ID.
+func TestMissingMetaIsWrittenOnlyByEnsureMeta(t *testing.T) {
+	disk := crashedDisk(t, 3, Config{})
 	if err := disk.Remove(dataDir + "/" + layout.MetaFile); err != nil {
 		t.Fatal(err)
 	}
 	d := openDir(t, disk, DirOptions{ClusterID: "perhaps"})
 	if _, err := disk.Stat(dataDir + "/" + layout.MetaFile); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("meta.properties was made at once: %v", err)
+		t.Errorf("meta.properties was created too early: %v", err)
 	}
 	if err := d.Confirm(); err != nil {
 		t.Fatal(err)
@@ -61,8 +60,8 @@ func TestALostIdentityWaits(t *testing.T) {
 	}
 }
 
-// TestIndexFilesAreThereFromTheStart: Kafka's tools open them beside the .log.
-func TestIndexFilesAreThereFromTheStart(t *testing.T) {
+// Kafka's tools open the indexes along with the .log file.
+func TestIndexFilesExistAfterFirstAppend(t *testing.T) {
 	fsys := env.NewMemFS()
 	l := openLog(t, openDir(t, fsys, DirOptions{}), "a", Config{}, nil)
 	mustAppend(t, l, batchOf(0, 1000, "a"))
@@ -73,12 +72,11 @@ func TestIndexFilesAreThereFromTheStart(t *testing.T) {
 	}
 }
 
-// TestALossIsToldUntilItIsKnown: a start that ends before the broker is registered must not make the next one believe that all
-// is well.
-func TestALossIsToldUntilItIsKnown(t *testing.T) {
+// If the process stops before the broker is registered, the next run must report the loss again.
+func TestLossIsReportedUntilBrokerRegisters(t *testing.T) {
 	const all, left = 9, 5
 	for name, c := range map[string]struct {
-		harm    func(fsys *env.MemFS) error
+		corrupt func(fsys *env.MemFS) error
 		missing bool
 		end     int64
 	}{
@@ -90,8 +88,8 @@ func TestALossIsToldUntilItIsKnown(t *testing.T) {
 			data[len(data)/all*left+70]++
 			return env.WriteFile(fsys, firstSegment+".log", data)
 		}, false, left},
-		"no file":   {func(fsys *env.MemFS) error { return fsys.Remove(firstSegment + ".log") }, true, 0},
-		"no folder": {func(fsys *env.MemFS) error { return fsys.RemoveAll(dataDir + "/a-0") }, true, 0},
+		"no file":      {func(fsys *env.MemFS) error { return fsys.Remove(firstSegment + ".log") }, true, 0},
+		"no directory": {func(fsys *env.MemFS) error { return fsys.RemoveAll(dataDir + "/a-0") }, true, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := env.NewMemFS()
@@ -105,21 +103,21 @@ func TestALossIsToldUntilItIsKnown(t *testing.T) {
 				t.Fatal(err)
 			}
 			disk, _ = disk.Crash(env.KeepNothing, 1)
-			if err := c.harm(disk); err != nil {
+			if err := c.corrupt(disk); err != nil {
 				t.Fatal(err)
 			}
-			for life := range 4 {
+			for run := range 4 {
 				disk, _ = disk.Crash(env.KeepAll, 1)
 				d = openDir(t, disk, DirOptions{})
 				l = openLog(t, d, "a", Config{}, nil)
 				l.SetHighWatermark(l.EndOffset())
-				if known := life == 3; l.Short() == known || l.Missing() != (c.missing && !known) || l.EndOffset() != c.end {
-					t.Errorf("life %d: missing %v, short %v, ends at %d", life, l.Missing(), l.Short(), l.EndOffset())
+				if known := run == 3; l.Short() == known || l.Missing() != (c.missing && !known) || l.EndOffset() != c.end {
+					t.Errorf("run %d: missing %v, lost records %v, ends at %d", run, l.Missing(), l.Short(), l.EndOffset())
 				}
 				if point := d.recovery.Offsets[l.tp]; point > c.end {
-					t.Errorf("life %d: recovery would begin at %d, behind the log's end %d", life, point, c.end)
+					t.Errorf("run %d: recovery would start at %d, after the log's end %d", run, point, c.end)
 				}
-				if life == 2 {
+				if run == 2 {
 					d.SetBrokerEpoch(1)
 				}
 				if err := d.Checkpoint(); err != nil {

@@ -12,20 +12,20 @@ import (
 // Range is a run of whole batches in one segment's file, or a copy of them in memory.
 type Range = segment.Range
 
-// Read returns whole batches of one segment, from the batch that holds the offset from (or the
-// first one after it) up to, and without, the one that holds upTo. They are at most maxBytes
-// long, but for a first batch that is longer and minOne is set. The range is empty when there is
-// nothing to return. The error is ErrOffsetOutOfRange when from lies outside the log.
+// Read returns whole batches from one segment. The range starts with the batch that contains the offset from, or the first
+// one after it, and ends before the batch that contains upTo. It is at most maxBytes long, unless minOne is set and the
+// first batch is longer. It is empty if there is nothing to return. If from is outside the log, the error is
+// ErrOffsetOutOfRange.
 func (l *Log) Read(from, upTo int64, maxBytes int, minOne bool) (Range, error) {
 	return l.readRange(search.Query{From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne})
 }
 
-// ReadInto is Read for consumers. The range begins with a batch that has records, where there is one:
-// compaction leaves headers alone, and some clients take an answer of these for the end of the log.
+// ReadInto is Read for consumers. The range starts with a non-empty batch if there is one, because compaction leaves empty
+// batches, and some clients treat a response that has only those as the end of the log.
 //
-// into is memory for the batches: a range that fits into it is copied to its beginning,
-// mostly by the one read that finds the batches too, or is one that was read ahead (Range.Lent tells),
-// when less than half of a window is wanted where a reader has stopped.
+// A range that fits the buffer into is copied to its start, usually by the same read that locates the batches. If a
+// sequential reader requests less than half a read-ahead window, the range may point into that window instead.
+// Range.InCallerBuffer distinguishes the two cases.
 func (l *Log) ReadInto(into []byte, from, upTo int64, maxBytes int, minOne bool) (Range, error) {
 	return l.readRange(search.Query{Into: into, From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne, Records: true})
 }
@@ -34,26 +34,26 @@ func (l *Log) readRange(q search.Query) (Range, error) {
 	if err := l.usable(); err != nil {
 		return Range{}, err
 	}
-	if err := l.reach(q.UpTo); err != nil {
+	if err := l.flushUpTo(q.UpTo); err != nil {
 		return Range{}, err
 	}
 	var r Range
-	err := l.onSegments(func(segs []*segment.Segment) (err error) {
+	err := l.withSegments(func(segs []*segment.Segment) (err error) {
 		r, err = l.read(segs, q)
 		return err
 	})
-	l.scrub.Read()
+	l.scrub.Enqueue()
 	if errors.Is(err, fs.ErrNotExist) && q.From < l.start.Load() {
-		return Range{}, ErrOffsetOutOfRange // deleted since the start was looked at
+		return Range{}, ErrOffsetOutOfRange // deleted since the start offset was checked
 	}
 	return r, err
 }
 
-// Touched is how many logs are touched at a time at most.
-const Touched = segment.Touched
+// MaxPrefetch is the maximum number of logs for one call of Prefetch.
+const Touched = segment.MaxPrefetch
 
-// Touch brings what ReadInto looks at first, for an offset of each log, into the processor's caches. Of
-// many logs little is there, and what is waited for one after the other in reading is here waited for at once.
+// Prefetch loads the data that ReadInto needs first, for one offset of each log, into the CPU cache. With many logs most of
+// it is not cached. Prefetching overlaps the cache misses that the reads would otherwise take one by one.
 func Touch(logs []*Log, from []int64) {
 	var newest [Touched]*segment.Segment
 	for i, l := range logs {
@@ -61,12 +61,11 @@ func Touch(logs []*Log, from []int64) {
 			newest[i] = l.active()
 		}
 	}
-	segment.Touch(newest[:len(logs)], from)
+	segment.Prefetch(newest[:len(logs)], from)
 }
 
-// onSegments calls f with the log's segments, and again if they were compacted or deleted from
-// under it.
-func (l *Log) onSegments(f func(segs []*segment.Segment) error) error {
+// withSegments calls f with the log's segments, and retries if they were compacted or deleted during the call.
+func (l *Log) withSegments(f func(segs []*segment.Segment) error) error {
 	for {
 		segs := l.segs.Load()
 		if err := f(*segs); !errors.Is(err, fs.ErrNotExist) || l.segs.Load() == segs {
@@ -75,7 +74,7 @@ func (l *Log) onSegments(f func(segs []*segment.Segment) error) error {
 	}
 }
 
-// read is readRange of a list of segments.
+// read implements readRange for one list of segments.
 func (l *Log) read(segs []*segment.Segment, q search.Query) (Range, error) {
 	end := l.end.Load()
 	if q.From < l.start.Load() || q.From > end {
@@ -89,7 +88,7 @@ func (l *Log) read(segs []*segment.Segment, q search.Query) (Range, error) {
 	return v.Read(q)
 }
 
-// view is the log as it is now, with a list of its segments.
+// view returns the current state of the log for a search over segs.
 func (l *Log) view(segs []*segment.Segment) search.View {
 	c := l.config.Load()
 	return search.View{
@@ -98,17 +97,16 @@ func (l *Log) view(segs []*segment.Segment) search.View {
 	}
 }
 
-// OffsetForTime returns the first record at or after the log's start, and below upTo, whose
-// timestamp is at least ts, in milliseconds. It looks into the records of one batch, or of a few
-// whose headers promise too much.
+// OffsetForTime returns the first record between the log start and upTo whose timestamp is at least ts, in milliseconds. It
+// decodes one batch, or a few if their headers overstate the maximum timestamp.
 func (l *Log) OffsetForTime(ts, upTo int64) (found TimeOffset, ok bool, err error) {
 	if err := l.usable(); err != nil {
 		return found, false, err
 	}
-	if err := l.reach(upTo); err != nil {
+	if err := l.flushUpTo(upTo); err != nil {
 		return found, false, err
 	}
-	err = l.onSegments(func(segs []*segment.Segment) (err error) {
+	err = l.withSegments(func(segs []*segment.Segment) (err error) {
 		v := l.view(segs)
 		found, ok, err = v.Since(ts, upTo)
 		return err
@@ -122,10 +120,10 @@ func (l *Log) MaxTimestamp() (found TimeOffset, ok bool, err error) {
 	if err := l.usable(); err != nil {
 		return found, false, err
 	}
-	if err := l.reach(math.MaxInt64); err != nil {
+	if err := l.flushUpTo(math.MaxInt64); err != nil {
 		return found, false, err
 	}
-	err = l.onSegments(func(segs []*segment.Segment) (err error) {
+	err = l.withSegments(func(segs []*segment.Segment) (err error) {
 		v := l.view(segs)
 		found, ok, err = v.Newest(l.awaitAppend)
 		return err
@@ -133,7 +131,7 @@ func (l *Log) MaxTimestamp() (found TimeOffset, ok bool, err error) {
 	return found, ok, err
 }
 
-// awaitAppend waits for the end of an append that is under way.
+// awaitAppend waits until an append in progress has finished.
 func (l *Log) awaitAppend() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -37,8 +37,8 @@ func (f *countingFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-// several returns a log of batches of many sizes in several segments.
-func several(t *testing.T, fsys env.FS) *Log {
+// mixedLog returns a log with batches of many sizes in several segments.
+func mixedLog(t *testing.T, fsys env.FS) *Log {
 	l := openLog(t, openDir(t, fsys, DirOptions{}), "a", Config{SegmentBytes: 30_000, IndexIntervalBytes: 4096}, nil)
 	for i := range 60 {
 		mustAppend(t, l, batchOf(0, int64(i), strings.Repeat("v", i*i%2500), "second"))
@@ -55,26 +55,26 @@ func bytesOf(t *testing.T, r Range) []byte {
 	return got
 }
 
-func TestReadingIntoMemoryFindsWhatReadingFinds(t *testing.T) {
-	l := several(t, env.NewMemFS())
+func TestReadIntoMatchesRead(t *testing.T) {
+	l := mixedLog(t, env.NewMemFS())
 	end := l.EndOffset()
 	copied, left := 0, 0
 	for from := int64(0); from < end; from += 3 {
 		for _, upTo := range []int64{from + 1, from + 2, from + 7, end} {
-			for _, most := range []int{0, 1, 60, 61, 500, 4000, 4096, 9000, 1 << 20} {
-				for _, room := range []int{0, 60, 700, 4096, 40_000} {
-					minOne := (int(from)+most+room)%2 == 0
-					want, err := l.Read(from, upTo, most, minOne)
+			for _, maxBytes := range []int{0, 1, 60, 61, 500, 4000, 4096, 9000, 1 << 20} {
+				for _, bufSize := range []int{0, 60, 700, 4096, 40_000} {
+					minOne := (int(from)+maxBytes+bufSize)%2 == 0
+					want, err := l.Read(from, upTo, maxBytes, minOne)
 					if err != nil {
 						t.Fatal(err)
 					}
-					got, err := l.ReadInto(make([]byte, room), from, upTo, most, minOne)
+					got, err := l.ReadInto(make([]byte, bufSize), from, upTo, maxBytes, minOne)
 					if err != nil {
 						t.Fatal(err)
 					}
-					if !bytes.Equal(bytesOf(t, got), bytesOf(t, want)) || got.Lent() && got.Len() > room || !got.InMemory() && want.Len() > 0 && want.Len() <= room {
+					if !bytes.Equal(bytesOf(t, got), bytesOf(t, want)) || got.Lent() && got.Len() > bufSize || !got.InMemory() && want.Len() > 0 && want.Len() <= bufSize {
 						t.Fatalf("[%d, %d) max %d min one %v into %d: %d bytes, in memory %v, want %d",
-							from, upTo, most, minOne, room, got.Len(), got.InMemory(), want.Len())
+							from, upTo, maxBytes, minOne, bufSize, got.Len(), got.InMemory(), want.Len())
 					}
 					if got.InMemory() {
 						copied++
@@ -92,15 +92,15 @@ func TestReadingIntoMemoryFindsWhatReadingFinds(t *testing.T) {
 	}
 }
 
-func TestAReaderThatGoesOnReadsOnce(t *testing.T) {
-	for _, most := range []int{4096, 20_000} { // a part of a segment, which is read ahead, and most of one
+func TestSequentialReaderNeedsOneReadPerFetch(t *testing.T) {
+	for _, maxBytes := range []int{4096, 20_000} { // a part of a segment, which is read ahead, and most of one
 		fsys := &countingFS{FS: env.NewMemFS()}
-		l := several(t, fsys)
+		l := mixedLog(t, fsys)
 		into := make([]byte, 64<<10)
-		answers := int64(0)
-		for from := int64(0); from < l.EndOffset(); answers++ {
+		responses := int64(0)
+		for from := int64(0); from < l.EndOffset(); responses++ {
 			before := fsys.reads.Load()
-			r, err := l.ReadInto(into, from, l.EndOffset(), most, true)
+			r, err := l.ReadInto(into, from, l.EndOffset(), maxBytes, true)
 			if err != nil || !r.InMemory() {
 				t.Fatalf("at %d: %d bytes, in memory %v, %v", from, r.Len(), r.InMemory(), err)
 			}
@@ -116,8 +116,8 @@ func TestAReaderThatGoesOnReadsOnce(t *testing.T) {
 			}
 			r.Release()
 		}
-		if n, ahead := fsys.reads.Load(), most == 4096; ahead != (n < answers/2) {
-			t.Errorf("%d answers of %d bytes took %d reads", answers, most, n)
+		if n, ahead := fsys.reads.Load(), maxBytes == 4096; ahead != (n < responses/2) {
+			t.Errorf("%d responses of %d bytes took %d reads", responses, maxBytes, n)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestACopyOutlivesItsLog(t *testing.T) {
 	r.Release()
 }
 
-func TestAFileThatWasCutUnderneathIsNotCopied(t *testing.T) {
+func TestReadIntoFailsOnTruncatedFile(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openLog(t, d, "a", Config{}, nil)
@@ -160,9 +160,9 @@ func TestAFileThatWasCutUnderneathIsNotCopied(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := l.ReadInto(make([]byte, 20_000), 0, 1, 20_000, true); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("at once: %v", err)
+		t.Errorf("in the first read: %v", err)
 	}
 	if _, err := l.ReadInto(make([]byte, 20_000), 0, 1, 1, true); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("behind its header: %v", err)
+		t.Errorf("after its header: %v", err)
 	}
 }

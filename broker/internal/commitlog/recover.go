@@ -18,29 +18,28 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// contents are the segments of a log's directory.
+// contents lists the segments in a log's directory.
 type contents struct {
 	sizes map[int64]int64 // of .log files, by base offset
 	bases []int64
 }
 
-// recover brings the log to life from the entries of its directory, none for a new one: it cuts
-// off what the last process did not finish, and syncs what it did not sync or, with PageCache, has
-// it synced soon.
+// recover loads the log from the entries of its directory, which are nil for a new log. It truncates the writes that the
+// previous process did not finish, and syncs the rest. In PageCache mode the sync is only scheduled.
 func (l *Log) recover(entries []fs.DirEntry) error {
-	files, err := l.takeStock(entries)
+	files, err := l.scanFiles(entries)
 	if err != nil {
 		return err
 	}
 	l.purged.Load(entries)
-	point, start := l.dir.pointsOf(l, len(files.bases) == 0)
+	point, start := l.dir.loadCheckpoints(l, len(files.bases) == 0)
 	known, err := l.loadEpochs()
 	if err != nil {
 		return err
 	}
 	clean := l.dir.clean.Load()
 	if !known && len(files.bases) > 0 {
-		clean, point = false, 0 // every batch tells its epoch
+		clean, point = false, 0 // rebuild the epochs from the batches
 	}
 	segs, err := l.listSegments(files, start)
 	if err != nil {
@@ -54,29 +53,28 @@ func (l *Log) recover(entries []fs.DirEntry) error {
 	if err := l.restore(entries, start, point, clean); err != nil {
 		return err
 	}
-	if l.rested = -1; clean && !changed && (l.replayer == nil || slices.Contains(segment.Snapshots(entries), l.end.Load())) {
-		l.rested = l.end.Load()
+	if l.cleanEnd = -1; clean && !changed && (l.replayer == nil || slices.Contains(segment.Snapshots(entries), l.end.Load())) {
+		l.cleanEnd = l.end.Load()
 	}
 	if !clean && point == 0 && len(entries) > 0 {
-		l.unsynced = append(l.unsynced, filepath.Join(l.path, layout.TopicFile)) // perhaps it never was
+		l.unsynced = append(l.unsynced, filepath.Join(l.path, layout.TopicFile)) // it may never have been synced
 	}
 	return l.syncRecovered(point, clean, changed)
 }
 
-// syncRecovered sees to it that what was recovered becomes durable: soon, or by Dir.settle before the
-// log is opened. changed says that something was cut off: bytes after the cut must not come back once
-// others follow it.
+// syncRecovered arranges for the recovered data to be synced, either in the background or by Dir.syncBeforeOpen. changed is
+// set if the log was truncated. That must be durable first, so that the truncated bytes cannot reappear after new appends.
 func (l *Log) syncRecovered(point int64, clean, changed bool) error {
 	end := l.end.Load()
-	l.point.Store(min(point, end))
+	l.recoveryPoint.Store(min(point, end))
 	l.synced.Store(min(point, end))
-	unsure := !clean && end > max(point, l.start.Load())
+	needsSync := !clean && end > max(point, l.start.Load())
 	switch {
-	case unsure && !changed && l.config.Load().Durability == PageCache:
-		l.dir.schedule(l) // what nobody was promised need not hold up the start
+	case needsSync && !changed && l.config.Load().Durability == PageCache:
+		l.dir.schedule(l) // PageCache promises no durability, so startup need not wait
 		return nil
-	case changed || unsure:
-		l.unsure = true
+	case changed || needsSync:
+		l.needsSync = true
 		return nil
 	}
 	l.synced.Store(end)
@@ -88,7 +86,7 @@ func (l *Log) syncRecovered(point int64, clean, changed bool) error {
 	return nil
 }
 
-// listSegments makes the segments of the files that were found, at least one.
+// listSegments returns the segments for the files that were found. There is always at least one.
 func (l *Log) listSegments(files contents, start int64) ([]*segment.Segment, error) {
 	if len(files.bases) == 0 && start == 0 {
 		return []*segment.Segment{l.newSegment(0)}, nil
@@ -100,7 +98,7 @@ func (l *Log) listSegments(files contents, start int64) ([]*segment.Segment, err
 	segs := make([]*segment.Segment, len(files.bases))
 	for i, base := range files.bases {
 		segs[i] = l.newSegment(base)
-		segs[i].Loaded(false)
+		segs[i].SetLoaded(false)
 		segs[i].Reads.Unverified = true
 		segs[i].SetSize(files.sizes[base])
 		if i > 0 {
@@ -110,47 +108,48 @@ func (l *Log) listSegments(files contents, start int64) ([]*segment.Segment, err
 	return segs, nil
 }
 
-// restore brings what hangs on the log's batches in line with them; below the offset sound, and
-// everywhere after a clean stop, it was durable.
-func (l *Log) restore(entries []fs.DirEntry, start, sound int64, clean bool) error {
+// restore makes the state that is derived from the log consistent with its batches. That state was durable below validTo,
+// and everywhere after a clean shutdown.
+func (l *Log) restore(entries []fs.DirEntry, start, validTo int64, clean bool) error {
 	if clean {
-		sound = math.MaxInt64
+		validTo = math.MaxInt64
 	}
-	if err := l.forgetGaps(l.end.Load()); err != nil {
+	if err := l.clearGaps(l.end.Load()); err != nil {
 		return err
 	}
-	if err := l.beginAt(start); err != nil {
+	if err := l.initStart(start); err != nil {
 		return err
 	}
 	if l.newFiles = l.newFiles || !l.dir.clean.Load() && start > 0; !l.newFiles {
 		l.firstBase.Store((*l.segs.Load())[0].Base)
 	}
-	l.epochs.CutEnd(l.end.Load())
-	l.epochs.CutStart(l.start.Load())
-	if err := l.txns.Load(*l.segs.Load(), l.end.Load(), sound, l.replayer != nil); err != nil {
+	l.epochs.TruncateEnd(l.end.Load())
+	l.epochs.TruncateStart(l.start.Load())
+	if err := l.txns.Load(*l.segs.Load(), l.end.Load(), validTo, l.replayer != nil); err != nil {
 		return err
 	}
 	snapshots := segment.Snapshots(entries)
-	if l.txns.Behind() < min(sound, l.PurgedOffset()) {
-		// The index is rebuilt where compaction has removed markers. A transaction that a snapshot there has open may never end.
+	if l.txns.StaleFrom() < min(validTo, l.PurgedOffset()) {
+		// The index is rebuilt over a range where compaction has removed markers. A transaction that is open in a snapshot
+		// from that range might never end.
 		snapshots = slices.DeleteFunc(snapshots, func(offset int64) bool { return offset < l.PurgedOffset() && offset <= l.end.Load() })
 	}
-	if err := l.replay(snapshots, l.txns.Behind()); err != nil {
+	if err := l.replay(snapshots, l.txns.StaleFrom()); err != nil {
 		return err
 	}
 	return l.writeTopicID(entries)
 }
 
-// takeStock lists the segments and removes what belongs to none: at once, as a new file may need the
-// name soon, but for the .deleted ones, which can be large.
-func (l *Log) takeStock(entries []fs.DirEntry) (contents, error) {
+// scanFiles lists the segments and removes orphaned files. They are removed immediately, because a new file may soon need
+// the name. The exception is .deleted files, which can be large and go to the trash.
+func (l *Log) scanFiles(entries []fs.DirEntry) (contents, error) {
 	c := contents{sizes: map[int64]int64{}}
-	var spare []string
+	var orphans []string
 	for _, e := range entries {
 		base, suffix, ok := segment.ParseName(e.Name())
 		path := filepath.Join(l.path, e.Name())
 		switch {
-		case strings.HasSuffix(e.Name(), layout.StraySuffix): // for a person to look at
+		case strings.HasSuffix(e.Name(), layout.StraySuffix): // kept for an operator to inspect
 		case filepath.Ext(e.Name()) == segment.DeletedSuffix:
 			l.dir.trash.Add(0, path)
 		case ok && suffix == segment.LogSuffix:
@@ -161,7 +160,7 @@ func (l *Log) takeStock(entries []fs.DirEntry) (contents, error) {
 			c.sizes[base] = info.Size()
 			c.bases = append(c.bases, base)
 		case filepath.Ext(e.Name()) == layout.TmpSuffix, ok && suffix != segment.SnapshotSuffix && suffix != segment.GapSuffix:
-			spare = append(spare, e.Name())
+			orphans = append(orphans, e.Name())
 		}
 	}
 	slices.Sort(c.bases)
@@ -169,38 +168,39 @@ func (l *Log) takeStock(entries []fs.DirEntry) (contents, error) {
 		return c, err
 	}
 	if err := l.checkFirst(entries, c.bases); err != nil {
-		return c, fmt.Errorf("note first segment: %w", err)
+		return c, fmt.Errorf("mark first segment: %w", err)
 	}
 	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == layout.DivergedFile }) {
-		l.gaps = slices.Insert(l.gaps, 0, 0) // all of it is saved aside and copied again
+		l.gaps = slices.Insert(l.gaps, 0, 0) // the whole log is saved in -stray files and fetched again
 	}
-	return c, l.removeSpare(spare, c)
+	return c, l.removeOrphans(orphans, c)
 }
 
-// removeSpare removes those of the named files that belong to no segment.
-func (l *Log) removeSpare(names []string, c contents) error {
+// removeOrphans removes those of the named files that belong to no segment.
+func (l *Log) removeOrphans(names []string, c contents) error {
 	for _, name := range names {
 		base, _, _ := segment.ParseName(name)
 		if filepath.Ext(name) != layout.TmpSuffix && slices.Contains(c.bases, base) {
 			continue
 		}
 		if err := ignoreMissing(l.dir.env.FS.Remove(filepath.Join(l.path, name))); err != nil {
-			return fmt.Errorf("remove what was left over: %w", err)
+			return fmt.Errorf("remove leftover file: %w", err)
 		}
 	}
 	return nil
 }
 
-// pointsOf returns what the checkpoints say of a log, and sets its high watermark. An empty folder they do not speak of.
-func (d *Dir) pointsOf(l *Log, empty bool) (point, start int64) {
-	d.points.Lock()
-	defer d.points.Unlock()
+// loadCheckpoints returns a log's recovery point and start offset, and sets its high watermark. An empty directory counts
+// as missing if the checkpoints show that it had records.
+func (d *Dir) loadCheckpoints(l *Log, empty bool) (point, start int64) {
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
 	l.hw.Store(d.watermarks.Offsets[l.tp])
 	l.missing = l.missing || empty && max(d.recovery.Offsets[l.tp], l.hw.Load()) > 0
 	return d.recovery.Offsets[l.tp], d.starts.Offsets[l.tp]
 }
 
-// loadEpochs reads the leader epochs; known is false when there are none that make sense.
+// loadEpochs reads the leader epoch checkpoint. known is false if it is missing or corrupt.
 func (l *Log) loadEpochs() (known bool, err error) {
 	data, err := env.ReadFile(l.dir.env.FS, filepath.Join(l.path, layout.EpochFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -210,38 +210,39 @@ func (l *Log) loadEpochs() (known bool, err error) {
 		return false, err
 	}
 	if err := l.epochs.Decode(data); err != nil {
-		l.dir.logger.Warn("leader epochs are unreadable, the log will tell them", slog.String("log", l.tp.String()), slog.Any("error", err))
+		l.dir.logger.Warn("leader epoch checkpoint is unreadable, rebuilding it from the log",
+			slog.String("log", l.tp.String()), slog.Any("error", err))
 		return false, nil
 	}
 	return true, nil
 }
 
-// recoverSegments finds the end of the log. The bytes behind it are dropped, or set aside where they may be more
-// than the torn end of unsynced writes.
+// recoverSegments finds the end of the log. The bytes after it are deleted, or saved in -stray files if they may be more
+// than the torn tail of unsynced writes.
 func (l *Log) recoverSegments(segs []*segment.Segment, point int64, clean bool) (changed bool, err error) {
-	l.dir.points.Lock()
+	l.dir.checkpointMu.Lock()
 	cleaned := l.dir.cleaned.Offsets[l.tp]
-	l.dir.points.Unlock()
-	promised := int64(0)
+	l.dir.checkpointMu.Unlock()
+	acked := int64(0)
 	if l.config.Load().Durability == Fsync {
-		promised = l.hw.Load()
+		acked = l.hw.Load()
 	}
-	stop := recovery.Stop{
-		Segments: segs, Clean: clean, Point: point, Promised: promised, Cleaned: cleaned,
+	stop := recovery.State{
+		Segments: segs, Clean: clean, RecoveryPoint: point, Acked: acked, Cleaned: cleaned,
 		Interval: l.config.Load().IndexIntervalBytes, Epochs: &l.epochs,
-		Logger: l.dir.logger.With(slog.String("log", l.tp.String())), Now: l.dir.now(), Sync: l.syncAside,
+		Logger: l.dir.logger.With(slog.String("log", l.tp.String())), Now: l.dir.now(), Sync: l.syncStray,
 	}
-	found, err := stop.Find()
+	found, err := stop.FindEnd()
 	if err != nil {
 		return false, err
 	}
-	if found.Short {
-		if err := l.dir.admit(l, found.Offset); err != nil {
+	if found.LostRecords {
+		if err := l.dir.recordLoss(l, found.Offset); err != nil {
 			return false, err
 		}
 	}
-	for i := found.First; i < found.Keep && found.Unsure; i++ {
-		if err := l.holdDirty(segs[i], i < len(segs)-1); err != nil {
+	for i := found.First; i < found.Keep && found.MaybeUnsynced; i++ {
+		if err := l.markDirty(segs[i], i < len(segs)-1); err != nil {
 			return false, err
 		}
 	}
@@ -257,31 +258,31 @@ func (l *Log) recoverSegments(segs []*segment.Segment, point int64, clean bool) 
 	return found.Changed, nil
 }
 
-// syncAside makes durable what was cut off and set aside.
-func (l *Log) syncAside(file string) error {
+// syncStray makes a new -stray file durable.
+func (l *Log) syncStray(file string) error {
 	if err := l.syncDir(l.path, file); err != nil {
-		return l.dir.fail("sync damaged batches set aside", err)
+		return l.dir.fail("sync -stray file", err)
 	}
 	return nil
 }
 
-// dropBeyond takes a segment out of the log that lies beyond its end.
+// dropBeyond removes a segment that lies beyond the log end.
 func (l *Log) dropBeyond(s *segment.Segment, end recovery.End) error {
 	logger := l.dir.logger.With(slog.String("log", l.tp.String()), slog.Int64("segment", s.Base), slog.Int64("end", end.Offset))
-	if !end.Aside || s.Size() == 0 {
-		logger.Warn("segment beyond the end of the log dropped")
+	if !end.SaveRest || s.Size() == 0 {
+		logger.Warn("deleting segment beyond the log end")
 		return l.drop(s, l.config.Load().FileDeleteDelayMs)
 	}
-	suffix := layout.AsideSuffix(l.dir.now())
-	logger.Error("segment beyond the end of the log set aside", slog.String("file", s.Prefix+segment.LogSuffix+suffix))
+	suffix := layout.StraySuffixAt(l.dir.now())
+	logger.Error("renaming segment beyond the log end to -stray", slog.String("file", s.Prefix+segment.LogSuffix+suffix))
 	l.newFiles = true
 	defer s.Retire()
 	return s.Rename(suffix)
 }
 
-// holdDirty keeps the file of a recovered segment open until a sync has covered it, with the indexes if it
-// is sealed.
-func (l *Log) holdDirty(s *segment.Segment, sealed bool) error {
+// markDirty keeps the file of a recovered segment open until a sync has covered it. For a sealed segment, that sync also
+// covers the indexes.
+func (l *Log) markDirty(s *segment.Segment, sealed bool) error {
 	if s.Size() == 0 {
 		return nil
 	}
@@ -297,9 +298,9 @@ func (l *Log) holdDirty(s *segment.Segment, sealed bool) error {
 	return nil
 }
 
-// beginAt sets the start of the log. A log that ends before its start has lost what was in
-// between, and begins anew there.
-func (l *Log) beginAt(start int64) error {
+// initStart sets the log start offset. A log that ends before that offset has lost the records in between, and restarts
+// empty there.
+func (l *Log) initStart(start int64) error {
 	segs := *l.segs.Load()
 	start = max(start, segs[0].Base)
 	l.start.Store(start)
@@ -332,15 +333,15 @@ func (l *Log) writeTopicID(entries []fs.DirEntry) error {
 	}
 	name := filepath.Join(l.path, layout.TopicFile)
 	if err := env.WriteFile(l.dir.env.FS, name, layout.EncodeTopicID(l.id)); err != nil {
-		return errors.Join(err, ignoreMissing(l.dir.env.FS.Remove(name))) // a full disk may have taken a part, which says nothing
+		return errors.Join(err, ignoreMissing(l.dir.env.FS.Remove(name))) // a full disk may have left a partial file
 	}
 	l.unsynced = append(l.unsynced, name)
 	l.newFiles = true
 	return nil
 }
 
-// replay brings the replayer to the log's end, from a snapshot up to an offset on. The caller holds mu, or
-// has the log for itself.
+// replay brings the replayer to the log end, starting from the newest snapshot at or before upTo. The caller holds mu, or
+// has exclusive access to the log.
 func (l *Log) replay(snapshots []int64, upTo int64) error {
 	if l.replayer == nil {
 		return nil
@@ -355,19 +356,19 @@ func (l *Log) replayTo(r Replayer, segs []*segment.Segment) *recovery.Replay {
 	}
 }
 
-// ReplayUntil brings r, which is not the log's own replayer, to an offset of the log, or to the base of the batch that holds it,
-// and returns which. It reads the headers of at most one segment, and holds up no append.
+// ReplayUntil replays the log into r, which is not the log's own replayer. It stops at offset, or at the base offset of the
+// batch that contains it, and returns where it stopped. It reads the headers of at most one segment and blocks no append.
 func (l *Log) ReplayUntil(r Replayer, offset int64) (reached int64, err error) {
-	if err := cmp.Or(l.usable(), l.reach(offset+1)); err != nil {
+	if err := cmp.Or(l.usable(), l.flushUpTo(offset+1)); err != nil {
 		return 0, err
 	}
-	err = l.onSegments(func(segs []*segment.Segment) error {
+	err = l.withSegments(func(segs []*segment.Segment) error {
 		replay := l.replayTo(r, segs)
 		entries, err := replay.FS.ReadDir(replay.Dir)
 		if err == nil {
 			reached, err = replay.Until(segment.Snapshots(entries), offset)
 		}
-		if offset < (*l.segs.Load())[0].Base || offset > l.end.Load() { // a snapshot may have gone with its segment meanwhile
+		if offset < (*l.segs.Load())[0].Base || offset > l.end.Load() { // a snapshot may have been deleted with its segment
 			return ErrOffsetOutOfRange
 		}
 		return err

@@ -17,12 +17,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// written makes a log of n batches of one record, synced but not stopped, and returns its disk.
-func written(t *testing.T, n int, c Config) *env.MemFS {
+// crashedDisk writes and syncs a log of n one-record batches, and returns its disk without a clean shutdown.
+func crashedDisk(t *testing.T, n int, c Config) *env.MemFS {
 	t.Helper()
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
-	l := openLog(t, d, "a", c, &tally{})
+	l := openLog(t, d, "a", c, &fakeReplayer{})
 	for i := range n {
 		mustAppend(t, l, batchOf(0, int64(1000+i), fmt.Sprintf("value %d %s", i, strings.Repeat("x", 90))))
 	}
@@ -35,7 +35,7 @@ func written(t *testing.T, n int, c Config) *env.MemFS {
 
 const firstSegment = dataDir + "/a-0/00000000000000000000"
 
-func TestATornTailIsCutToTheLastWholeBatch(t *testing.T) {
+func TestTornTailIsTruncated(t *testing.T) {
 	one := batchOf(0, 5000, "one more")
 	record.Batch(one).SetBaseOffset(10)
 	badCRC := bytes.Clone(one)
@@ -62,13 +62,13 @@ func TestATornTailIsCutToTheLastWholeBatch(t *testing.T) {
 		"offset went back":   early,
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk := written(t, 10, Config{IndexIntervalBytes: 200})
+			disk := crashedDisk(t, 10, Config{IndexIntervalBytes: 200})
 			before, err := env.ReadFile(disk, firstSegment+segment.LogSuffix)
 			if err != nil {
 				t.Fatal(err)
 			}
 			rewrite(t, disk, firstSegment+segment.LogSuffix, func(b []byte) []byte { return append(b, tail...) })
-			f := &tally{}
+			f := &fakeReplayer{}
 			l := openLog(t, openDir(t, disk, DirOptions{}), "a", Config{}, f)
 			if l.EndOffset() != 10 || l.SyncedOffset() != 10 || f.next != 10 {
 				t.Errorf("log ends at %d, synced %d, replayer %d", l.EndOffset(), l.SyncedOffset(), f.next)
@@ -81,8 +81,8 @@ func TestATornTailIsCutToTheLastWholeBatch(t *testing.T) {
 	}
 }
 
-// setAside returns what was set aside of the log: the bytes of each .log by its base offset.
-func setAside(t *testing.T, fsys env.FS) map[int64]string {
+// strayFiles returns the contents of the log's -stray files by base offset.
+func strayFiles(t *testing.T, fsys env.FS) map[int64]string {
 	t.Helper()
 	entries, err := fsys.ReadDir(dataDir + "/a-0")
 	if err != nil {
@@ -103,8 +103,7 @@ func setAside(t *testing.T, fsys env.FS) map[int64]string {
 	return found
 }
 
-// TestTheLogEndsAtTheFirstBadBatch: what follows was durable once unless nothing speaks for it, and stays
-// for a person to look at.
+// The data after the bad batch is saved for an operator if there is any sign that it was once durable.
 func TestTheLogEndsAtTheFirstBadBatch(t *testing.T) {
 	for _, row := range []struct {
 		name       string
@@ -112,18 +111,18 @@ func TestTheLogEndsAtTheFirstBadBatch(t *testing.T) {
 		offset     int64 // of the bad batch in it
 		hw         int64
 		durability Durability
-		aside      []int64 // segments of which something is kept
+		stray      []int64 // segments of which something is kept
 	}{
-		{"with segments behind it", 4, 7, 0, Fsync, []int64{4, 8, 12, 16}},
-		{"with segments behind it, at a segment's start", 4, 4, 0, Fsync, []int64{4, 8, 12, 16}},
-		{"with segments behind it, in the page cache", 4, 7, 0, PageCache, []int64{4, 8, 12, 16}},
+		{"with segments after it", 4, 7, 0, Fsync, []int64{4, 8, 12, 16}},
+		{"with segments after it, at a segment's start", 4, 4, 0, Fsync, []int64{4, 8, 12, 16}},
+		{"with segments after it, in the page cache", 4, 7, 0, PageCache, []int64{4, 8, 12, 16}},
 		{"below the high watermark", 16, 17, 18, Fsync, []int64{16}},
 		{"at the high watermark", 16, 17, 17, Fsync, nil},
-		{"below a high watermark that nobody synced for", 16, 17, 18, PageCache, nil},
+		{"below an unsynced high watermark", 16, 17, 18, PageCache, nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			c := Config{SegmentBytes: 700, FileDeleteDelayMs: 1000, Durability: row.durability}
-			disk := written(t, 20, c)
+			disk := crashedDisk(t, 20, c)
 			before, want := map[int64]string{}, map[int64]string{}
 			for base := int64(0); base < 20; base += 4 {
 				data, err := env.ReadFile(disk, dataDir+"/a-0/"+segment.Name(base, segment.LogSuffix))
@@ -138,7 +137,7 @@ func TestTheLogEndsAtTheFirstBadBatch(t *testing.T) {
 				before[row.segment] = string(b)
 				return b
 			})
-			for _, base := range row.aside {
+			for _, base := range row.stray {
 				want[base] = before[base]
 			}
 			if len(want) > 0 {
@@ -149,17 +148,17 @@ func TestTheLogEndsAtTheFirstBadBatch(t *testing.T) {
 			}
 			for range 2 {
 				d := openDir(t, disk, DirOptions{})
-				l := openLog(t, d, "a", c, &tally{})
+				l := openLog(t, d, "a", c, &fakeReplayer{})
 				d.trash.Empty(true)
 				if l.EndOffset() != row.offset {
 					t.Fatalf("log ends at %d, not %d", l.EndOffset(), row.offset)
 				}
 				disk, _ = disk.Crash(env.KeepNothing, 0)
-				if diff := cmp.Diff(want, setAside(t, disk)); diff != "" {
-					t.Errorf("set aside: %s", diff)
+				if diff := cmp.Diff(want, strayFiles(t, disk)); diff != "" {
+					t.Errorf("stray files: %s", diff)
 				}
 			}
-			l := openLog(t, openDir(t, disk, DirOptions{}), "a", c, &tally{})
+			l := openLog(t, openDir(t, disk, DirOptions{}), "a", c, &fakeReplayer{})
 			if first, _ := mustAppend(t, l, batchOf(0, 1, "next")); first != row.offset {
 				t.Errorf("next offset is %d", first)
 			}
@@ -167,7 +166,7 @@ func TestTheLogEndsAtTheFirstBadBatch(t *testing.T) {
 	}
 }
 
-// TestDamageWhereRecoveryBegins: the index leads there, and nothing before it was looked at.
+// The index points at the damaged batch, so no earlier batch has been checked.
 func TestDamageWhereRecoveryBegins(t *testing.T) {
 	c := Config{IndexIntervalBytes: 100}
 	fsys := env.NewMemFS()
@@ -187,26 +186,26 @@ func TestDamageWhereRecoveryBegins(t *testing.T) {
 	}
 }
 
-// TestHolesThatACompactionLeftAreNoDamage: Kafka's leaves no batch behind for the end of a segment.
-func TestHolesThatACompactionLeftAreNoDamage(t *testing.T) {
+// Kafka's compaction leaves no placeholder batch at the end of a segment.
+func TestCompactionHolesAreNotDamage(t *testing.T) {
 	c := Config{SegmentBytes: 700, FileDeleteDelayMs: 1, Compact: true}
 	beyond := dataDir + "/a-0/00000000000000000008" + segment.LogSuffix
 	for _, row := range []struct {
 		name    string
 		compact bool
-		cleaned int64 // what the checkpoint says
+		cleaned int64 // the cleaner offset in the checkpoint
 		damage  bool
 		end     int64
-		aside   bool // the segment beyond the hole
+		stray   bool // the segment beyond the hole
 	}{
 		{"below the cleaner's offset", true, 8, false, 20, false},
-		{"below the cleaner's offset, with a policy of today", false, 8, false, 20, false},
+		{"below the cleaner's offset, with compaction since disabled", false, 8, false, 20, false},
 		{"above it", true, 4, false, 7, true},
 		{"in a log that is not compacted", false, 0, false, 7, true},
-		{"below the cleaner's offset, behind damage", true, 8, true, 7, true},
+		{"below the cleaner's offset, after damage", true, 8, true, 7, true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			disk := written(t, 20, c)
+			disk := crashedDisk(t, 20, c)
 			rewrite(t, disk, dataDir+"/a-0/00000000000000000004"+segment.LogSuffix, func(b []byte) []byte {
 				for at := 0; ; {
 					one, _, err := record.Split(b[at:])
@@ -229,14 +228,14 @@ func TestHolesThatACompactionLeftAreNoDamage(t *testing.T) {
 			c.Compact = row.compact
 			for start := range 2 {
 				d := openDir(t, disk, DirOptions{})
-				f := &tally{}
+				f := &fakeReplayer{}
 				l := openLog(t, d, "a", c, f)
 				d.trash.Empty(true)
-				if l.EndOffset() != row.end || f.next != row.end || f.wrong != "" {
-					t.Fatalf("start %d: the log ends at %d, the replayer at %d %s", start, l.EndOffset(), f.next, f.wrong)
+				if l.EndOffset() != row.end || f.next != row.end || f.problem != "" {
+					t.Fatalf("start %d: the log ends at %d, the replayer at %d %s", start, l.EndOffset(), f.next, f.problem)
 				}
 				disk, _ = disk.Crash(env.KeepAll, 0)
-				if _, err := disk.Stat(beyond); (err != nil) != row.aside || (setAside(t, disk)[8] != "") != row.aside {
+				if _, err := disk.Stat(beyond); (err != nil) != row.stray || (strayFiles(t, disk)[8] != "") != row.stray {
 					t.Fatalf("start %d: %v", start, err)
 				}
 			}
@@ -244,7 +243,7 @@ func TestHolesThatACompactionLeftAreNoDamage(t *testing.T) {
 	}
 }
 
-func TestABadIndexIsBuiltAgain(t *testing.T) {
+func TestCorruptIndexIsRebuilt(t *testing.T) {
 	for name, change := range map[string]func([]byte) []byte{
 		"missing":        nil,
 		"empty":          func([]byte) []byte { return nil },
@@ -259,7 +258,7 @@ func TestABadIndexIsBuiltAgain(t *testing.T) {
 			for _, suffix := range []string{segment.IndexSuffix, segment.TimeSuffix} {
 				t.Run(fmt.Sprintf("%s%s clean=%v", name, suffix, clean), func(t *testing.T) {
 					c := Config{SegmentBytes: 3000, IndexIntervalBytes: 300}
-					disk := written(t, 100, c)
+					disk := crashedDisk(t, 100, c)
 					d := openDir(t, disk, DirOptions{})
 					openLog(t, d, "a", c, nil)
 					if err := d.Checkpoint(); err != nil {
@@ -309,7 +308,7 @@ func checkLookups(t *testing.T, l *Log, n int64) {
 	}
 }
 
-// counting counts the bytes read from .log files.
+// countLogReads counts the bytes read from .log files.
 func countLogReads(fsys *env.MemFS, read *int) {
 	fsys.OnOp(func(op env.Op) error {
 		if op.Kind == env.OpRead && strings.HasSuffix(op.Name, segment.LogSuffix) {
@@ -344,11 +343,11 @@ func TestRecoveryReadsOnlyFromTheRecoveryPoint(t *testing.T) {
 	}
 }
 
-func TestAStartWithPageCacheDoesNotWaitForTheDisk(t *testing.T) {
+func TestPageCacheRecoveryDoesNotWaitForSync(t *testing.T) {
 	for durability, want := range map[Durability]int64{Fsync: 10, PageCache: 0} {
-		disk := written(t, 10, Config{})
+		disk := crashedDisk(t, 10, Config{})
 		d := openDir(t, disk, DirOptions{})
-		l := openLog(t, d, "a", Config{Durability: durability}, &tally{})
+		l := openLog(t, d, "a", Config{Durability: durability}, &fakeReplayer{})
 		if l.EndOffset() != 10 || l.SyncedOffset() != want {
 			t.Errorf("durability %d: the log ends at %d and is synced up to %d, want 10 and %d", durability, l.EndOffset(), l.SyncedOffset(), want)
 		}
@@ -358,10 +357,10 @@ func TestAStartWithPageCacheDoesNotWaitForTheDisk(t *testing.T) {
 	}
 }
 
-func TestACleanStopSkipsTheScan(t *testing.T) {
-	disk := written(t, 2000, Config{IndexIntervalBytes: 4096})
+func TestCleanShutdownSkipsScan(t *testing.T) {
+	disk := crashedDisk(t, 2000, Config{IndexIntervalBytes: 4096})
 	d := openDir(t, disk, DirOptions{})
-	openLog(t, d, "a", Config{}, &tally{})
+	openLog(t, d, "a", Config{}, &fakeReplayer{})
 	d.Recovered()
 	d.SetBrokerEpoch(42)
 	if err := d.close(); err != nil {
@@ -373,27 +372,27 @@ func TestACleanStopSkipsTheScan(t *testing.T) {
 	if !d.clean.Load() || d.epoch != 42 {
 		t.Errorf("clean %v, epoch %d", d.clean.Load(), d.epoch)
 	}
-	f := &tally{}
+	f := &fakeReplayer{}
 	l := openLog(t, d, "a", Config{}, f)
 	if l.EndOffset() != 2000 || f.next != 2000 || read > 32<<10 {
 		t.Errorf("log ends at %d, replayer at %d, %d bytes read", l.EndOffset(), f.next, read)
 	}
 	disk, _ = disk.Crash(env.KeepAll, 0)
 	if openDir(t, disk, DirOptions{}).clean.Load() {
-		t.Error("the marker of a clean stop was still there after a start")
+		t.Error("the clean shutdown marker still exists after startup")
 	}
 }
 
-// TestAStopIsCleanOnceAllWasRecovered: what nobody has looked at since a crash is not taken for sound.
-func TestAStopIsCleanOnceAllWasRecovered(t *testing.T) {
-	open := func(t *testing.T, d *Dir) { openLog(t, d, "a", Config{}, &tally{}) }
+// A log that has not been recovered since a crash must not be marked as clean.
+func TestShutdownIsCleanOnlyAfterFullRecovery(t *testing.T) {
+	open := func(t *testing.T, d *Dir) { openLog(t, d, "a", Config{}, &fakeReplayer{}) }
 	fail := func(t *testing.T, d *Dir) {
 		disk, ok := d.disk.FS.(*env.MemFS)
 		if !ok {
 			t.Fatal("no disk in memory")
 		}
 		disk.OnOp(env.FailNth(env.OpOpen, 1, syscall.EMFILE))
-		if _, err := d.Open("a", 0, topicID("a"), Config{}, &tally{}); !errors.Is(err, syscall.EMFILE) {
+		if _, err := d.Open("a", 0, topicID("a"), Config{}, &fakeReplayer{}); !errors.Is(err, syscall.EMFILE) {
 			t.Fatalf("open: %v", err)
 		}
 		disk.OnOp(nil)
@@ -401,23 +400,23 @@ func TestAStopIsCleanOnceAllWasRecovered(t *testing.T) {
 	recovered := func(_ *testing.T, d *Dir) { d.Recovered() }
 	type step = func(*testing.T, *Dir)
 	for name, row := range map[string]struct {
-		before, life []step // after a crash, and after the stop that ended that life
-		clean        bool
+		before, run []step // the first run after a crash, and the run after that
+		clean       bool
 	}{
-		"nothing was opened":                     {life: nil},
-		"a log was opened, perhaps not all":      {life: []step{open}},
-		"an opening failed":                      {life: []step{fail}},
-		"all was recovered":                      {life: []step{open, recovered}, clean: true},
-		"the second try succeeds":                {life: []step{fail, open, recovered}, clean: true},
-		"nothing was opened after a clean stop":  {before: []step{open, recovered}, clean: true},
-		"an opening failed after a clean stop":   {before: []step{open, recovered}, life: []step{fail}},
-		"the next try after that was successful": {before: []step{open, recovered}, life: []step{fail, open, recovered}, clean: true},
+		"nothing was opened":                    {run: nil},
+		"a log was opened, perhaps not all":     {run: []step{open}},
+		"Open failed":                           {run: []step{fail}},
+		"all was recovered":                     {run: []step{open, recovered}, clean: true},
+		"the second attempt succeeds":           {run: []step{fail, open, recovered}, clean: true},
+		"nothing was opened after a clean stop": {before: []step{open, recovered}, clean: true},
+		"Open failed after a clean stop":        {before: []step{open, recovered}, run: []step{fail}},
+		"a retry after that succeeded":          {before: []step{open, recovered}, run: []step{fail, open, recovered}, clean: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk := written(t, 10, Config{})
-			for _, life := range [][]step{row.before, row.life} {
+			disk := crashedDisk(t, 10, Config{})
+			for _, run := range [][]step{row.before, row.run} {
 				d := openDir(t, disk, DirOptions{})
-				for _, do := range life {
+				for _, do := range run {
 					do(t, d)
 				}
 				if err := d.close(); err != nil {
@@ -433,7 +432,7 @@ func TestAStopIsCleanOnceAllWasRecovered(t *testing.T) {
 
 func TestACorruptRecoveryCheckpointMeansFullRecovery(t *testing.T) {
 	for _, text := range []string{"", "garbage", "0\n2\na 0 5\n", "1\n0\n", "0\n1\na zero 5\n", "0\n1\na 0 -5\n", "\x00\x00"} {
-		disk := written(t, 10, Config{})
+		disk := crashedDisk(t, 10, Config{})
 		if err := env.WriteFile(disk, dataDir+"/"+layout.RecoveryFile, []byte(text)); err != nil {
 			t.Fatal(err)
 		}
@@ -444,11 +443,11 @@ func TestACorruptRecoveryCheckpointMeansFullRecovery(t *testing.T) {
 	}
 }
 
-func TestACorruptSnapshotGivesWayToAnOlderOne(t *testing.T) {
+func TestCorruptSnapshotFallsBackToOlderOne(t *testing.T) {
 	c := Config{SegmentBytes: 700}
-	disk := written(t, 20, c)
+	disk := crashedDisk(t, 20, c)
 	d := openDir(t, disk, DirOptions{})
-	openLog(t, d, "a", c, &tally{})
+	openLog(t, d, "a", c, &fakeReplayer{})
 	if err := d.close(); err != nil {
 		t.Fatal(err)
 	}
@@ -459,10 +458,10 @@ func TestACorruptSnapshotGivesWayToAnOlderOne(t *testing.T) {
 		if err := env.WriteFile(disk, dataDir+"/a-0/00000000000000000555"+segment.SnapshotSuffix, []byte("stray")); err != nil {
 			t.Fatal(err)
 		}
-		f := &tally{}
+		f := &fakeReplayer{}
 		openLog(t, openDir(t, disk, DirOptions{}), "a", c, f)
-		if f.next != 20 || f.wrong != "" {
-			t.Errorf("replayer at %d %s", f.next, f.wrong)
+		if f.next != 20 || f.problem != "" {
+			t.Errorf("replayer at %d %s", f.next, f.problem)
 		}
 		for _, gone := range []string{names[i], "00000000000000000555"} {
 			if _, err := disk.Stat(dataDir + "/a-0/" + gone + segment.SnapshotSuffix); !errors.Is(err, fs.ErrNotExist) {
@@ -472,25 +471,25 @@ func TestACorruptSnapshotGivesWayToAnOlderOne(t *testing.T) {
 	}
 }
 
-// TestAReplayerSeesDeletedRecordsThatAreThere: their producer may not have heard of them.
-func TestAReplayerSeesDeletedRecordsThatAreThere(t *testing.T) {
-	disk := written(t, 3, Config{})
+// Their producer may not have received the acknowledgment, and may retry.
+func TestReplayerSeesDeletedRecordsStillOnDisk(t *testing.T) {
+	disk := crashedDisk(t, 3, Config{})
 	d := openDir(t, disk, DirOptions{})
 	l := openLog(t, d, "a", Config{}, nil)
 	if err := errors.Join(l.Sync(), l.SetStartOffset(3)); err != nil {
 		t.Fatal(err)
 	}
 	disk, _ = disk.Crash(env.KeepNothing, 0)
-	f := &tally{}
+	f := &fakeReplayer{}
 	l = openLog(t, openDir(t, disk, DirOptions{}), "a", Config{}, f)
 	if l.StartOffset() != 3 || l.EndOffset() != 3 || f.next != 3 {
 		t.Errorf("log is %d to %d, replayer at %d", l.StartOffset(), l.EndOffset(), f.next)
 	}
 }
 
-func TestLeftoversOfAnEarlierProcessAreClearedAway(t *testing.T) {
+func TestLeftoverFilesAreRemoved(t *testing.T) {
 	c := Config{}
-	disk := written(t, 3, c)
+	disk := crashedDisk(t, 3, c)
 	for _, name := range []string{"00000000000000000000.log.deleted", "00000000000000000000.log.cleaned", "00000000000000000009.index", "leader-epoch-checkpoint.tmp"} {
 		if err := env.WriteFile(disk, dataDir+"/a-0/"+name, []byte("x")); err != nil {
 			t.Fatal(err)
@@ -519,12 +518,12 @@ func TestLeftoversOfAnEarlierProcessAreClearedAway(t *testing.T) {
 }
 
 func TestALogThatEndsBeforeItsStartBeginsThere(t *testing.T) {
-	disk := written(t, 3, Config{})
+	disk := crashedDisk(t, 3, Config{})
 	if err := env.WriteFile(disk, dataDir+"/"+layout.StartFile, []byte("0\n1\na 0 50\n")); err != nil {
 		t.Fatal(err)
 	}
 	d := openDir(t, disk, DirOptions{})
-	l := openLog(t, d, "a", Config{}, &tally{})
+	l := openLog(t, d, "a", Config{}, &fakeReplayer{})
 	if l.StartOffset() != 50 || l.EndOffset() != 50 {
 		t.Fatalf("log is %d to %d", l.StartOffset(), l.EndOffset())
 	}
@@ -532,7 +531,7 @@ func TestALogThatEndsBeforeItsStartBeginsThere(t *testing.T) {
 	if err := d.close(); err != nil {
 		t.Fatal(err)
 	}
-	l = openLog(t, openDir(t, disk, DirOptions{}), "a", Config{}, &tally{})
+	l = openLog(t, openDir(t, disk, DirOptions{}), "a", Config{}, &fakeReplayer{})
 	if l.StartOffset() != 50 || l.EndOffset() != 51 {
 		t.Errorf("log is %d to %d", l.StartOffset(), l.EndOffset())
 	}
@@ -542,10 +541,10 @@ func TestAnUnreadableSegmentFailsTheOpenOnly(t *testing.T) {
 	failure := errors.New("input/output error")
 	for _, kind := range []env.OpKind{env.OpRead, env.OpOpen, env.OpList} {
 		for nth := 1; nth < 9; nth++ {
-			disk := written(t, 3, Config{})
+			disk := crashedDisk(t, 3, Config{})
 			d := openDir(t, disk, DirOptions{})
 			disk.OnOp(env.FailNth(kind, nth, failure))
-			l, err := d.Open("a", 0, topicID("a"), Config{}, &tally{})
+			l, err := d.Open("a", 0, topicID("a"), Config{}, &fakeReplayer{})
 			disk.OnOp(nil)
 			if err != nil {
 				if !errors.Is(err, failure) {

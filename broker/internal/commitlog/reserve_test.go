@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// reservingFS notes what segments reserve and to what they are cut.
+// reservingFS records the sizes to which segments are preallocated and truncated.
 type reservingFS struct {
 	env.FS
 	reserved, cut []int64
@@ -43,14 +43,14 @@ func (f *reservingFile) Truncate(size int64) error {
 	return f.File.Truncate(size)
 }
 
-func TestSpaceIsReservedAsASegmentGrowsAndGivenBack(t *testing.T) {
+func TestSegmentSpaceIsPreallocatedAndTrimmed(t *testing.T) {
 	for name, c := range map[string]struct {
 		config   Config
 		err      error
 		reserved []int64
 	}{
 		"by growth":    {Config{SegmentBytes: 8_500_000}, nil, []int64{5_062_500, 6_187_500, 7_312_500, 8_437_500, 8_500_000}},
-		"at once":      {Config{SegmentBytes: 8_500_000, Preallocate: true}, nil, []int64{8_500_000, 8_500_000}},
+		"up front":     {Config{SegmentBytes: 8_500_000, Preallocate: true}, nil, []int64{8_500_000, 8_500_000}},
 		"not possible": {Config{SegmentBytes: 8_500_000}, errors.ErrUnsupported, []int64{5_062_500}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestSpaceIsReservedAsASegmentGrowsAndGivenBack(t *testing.T) {
 				t.Errorf("reserved up to %d, want %d", fsys.reserved, c.reserved)
 			}
 			if want := []int64{8_500_000}; !slices.Equal(fsys.cut, want) {
-				t.Errorf("cut to %d, want %d", fsys.cut, want)
+				t.Errorf("truncated to %d, want %d", fsys.cut, want)
 			}
 			if err := l.Close(); err != nil {
 				t.Fatal(err)

@@ -17,23 +17,22 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// SetBrokerEpoch tells the epoch that the marker of a clean stop is to carry: the broker is registered, and the cluster knows
-// which logs are missing or short.
+// SetBrokerEpoch sets the epoch for the clean shutdown marker. Call it once the broker is registered, so that the cluster
+// knows which logs are missing or have lost records.
 func (d *Dir) SetBrokerEpoch(epoch int64) {
-	d.begun.Store(true)
+	d.registered.Store(true)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.epoch = epoch
 }
 
-// Recovered tells that every log that is still needed was opened after an unclean stop, or after an
-// Open that failed: until then nothing is known of the others, and no marker of a clean stop is left.
+// MarkRecovered records that every log that is still needed has been opened since an unclean shutdown or a failed Open.
+// Until then the state of the other logs is unknown, and no clean shutdown marker is written.
 func (d *Dir) Recovered() { d.clean.Store(true) }
 
-// Run syncs, cleans and checkpoints the directory until ctx ends. Then it closes all logs, leaves
-// the marker of a clean stop if the logs that are not open deserve it, and unlocks the directory;
-// whoever appends or uses a log's replayer must have stopped. The error wraps ErrOffline when the
-// directory failed at any time: the marker is missing then.
+// Run syncs, cleans and checkpoints the directory until ctx is canceled. It then closes all logs, writes the clean shutdown
+// marker if the unopened logs are clean too, and unlocks the directory. All appends and other uses of the replayers must
+// have stopped by then. If the directory failed at any time, the error wraps ErrOffline and no marker is written.
 func (d *Dir) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	workers.Go(func() { d.runSyncer(ctx) })
@@ -43,7 +42,7 @@ func (d *Dir) Run(ctx context.Context) error {
 	retention, stop1 := env.Every(d.env.Clock, o.RetentionCheck)
 	points, stop2 := env.Every(d.env.Clock, o.CheckpointEvery)
 	watermarks, stop3 := env.Every(d.env.Clock, o.WatermarkEvery)
-	room, stop4 := env.Every(d.env.Clock, lookForRoom)
+	spaceCheck, stop4 := env.Every(d.env.Clock, spaceCheckInterval)
 	for {
 		var err error
 		select {
@@ -61,18 +60,18 @@ func (d *Dir) Run(ctx context.Context) error {
 		case <-watermarks:
 			err = d.checkpointWatermarks()
 			d.trash.Empty(false)
-		case <-room:
+		case <-spaceCheck:
 			err = d.MakeRoom()
 		}
 		d.warn(err)
 	}
 }
 
-// lookForRoom is how often a full disk is looked at.
-const lookForRoom = time.Second
+// spaceCheckInterval is how often a full disk is checked for free space.
+const spaceCheckInterval = time.Second
 
-// MakeRoom deletes at once, while the disk is full, what would be deleted later, and lets producers go on when
-// there is room. Run does so every second.
+// ReclaimSpace runs retention and pending deletions immediately if the disk is full, and accepts producers again once there
+// is enough space. Run calls it every second.
 func (d *Dir) MakeRoom() error {
 	if !d.disk.Full() {
 		return nil
@@ -83,38 +82,38 @@ func (d *Dir) MakeRoom() error {
 		return err
 	}
 	for _, l := range d.openLogs() {
-		err = errors.Join(err, l.reserveAgain())
+		err = errors.Join(err, l.retryPreallocation())
 	}
 	return err
 }
 
-// reserveAgain lets the active segment reserve space, which the full disk had refused.
-func (l *Log) reserveAgain() error {
+// retryPreallocation lets the active segment preallocate space again after that failed on a full disk.
+func (l *Log) retryPreallocation() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.usable() != nil {
-		return nil // told already, or closed
+		return nil // closed, or the failure was already reported
 	}
-	if err := l.writeHeld(); err != nil {
+	if err := l.flushBuffer(); err != nil {
 		return err
 	}
 	if err := l.active().Trim(); err != nil {
-		return l.dir.refuse("trim segment", err)
+		return l.dir.failUnlessFull("trim segment", err)
 	}
 	return nil
 }
 
-// warn tells of upkeep that failed, unless all of the directory has, or the disk is full: that is told once.
+// warn logs a maintenance failure. An offline directory and a full disk are skipped, because they are logged once elsewhere.
 func (d *Dir) warn(err error) {
 	if err != nil && !errors.Is(err, ErrOffline) && !errors.Is(err, ErrNoSpace) {
-		d.logger.Warn("upkeep of log directory failed", slog.String("dir", d.path), slog.Any("error", err))
+		d.logger.Warn("log directory maintenance failed", slog.String("dir", d.path), slog.Any("error", err))
 	}
 }
 
-// Retain deletes the segments that retention or the logs' starts have left behind.
+// ApplyRetention deletes the segments that have expired or are before their log's start offset.
 func (d *Dir) Retain() error { return d.retain(func(*Config) bool { return true }) }
 
-// retain does so for the logs that are wanted.
+// retain applies retention to the logs that wanted selects.
 func (d *Dir) retain(wanted func(*Config) bool) error {
 	var errs []error
 	for _, l := range d.openLogs() {
@@ -133,159 +132,156 @@ func (d *Dir) Checkpoint() error {
 	if err := d.saveManyEpochs(); err != nil {
 		return err
 	}
-	d.points.Lock()
-	defer d.points.Unlock()
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
 	candidates := map[*Log]int64{}
 	for _, l := range d.openLogs() {
-		if at, ok, err := l.candidate(); err != nil {
+		if at, ok, err := l.nextRecoveryPoint(); err != nil {
 			return err
-		} else if ok && !l.doomed {
+		} else if ok && !l.deleting {
 			candidates[l] = at
 		}
 	}
-	offsets := d.present(d.recovery)
+	offsets := d.liveOffsets(d.recovery)
 	for l, at := range candidates {
 		offsets[l.tp] = at
 	}
 	if err := d.recovery.Write(d.env.FS, offsets); err != nil {
-		return d.refuse("write recovery points", err)
+		return d.failUnlessFull("write recovery points", err)
 	}
 	for l, at := range candidates {
-		l.point.Store(at)
+		l.recoveryPoint.Store(at)
 	}
-	err := errors.Join(d.writeStarts(), d.writeWatermarks(), d.cleaned.Write(d.env.FS, d.present(d.cleaned)))
+	err := errors.Join(d.writeStarts(), d.writeWatermarks(), d.cleaned.Write(d.env.FS, d.liveOffsets(d.cleaned)))
 	if err == nil {
-		clear(d.gone)
+		clear(d.deleted)
 	}
 	return err
 }
 
-// present returns what a checkpoint holds of partitions that were not deleted. The caller holds
-// points.
-func (d *Dir) present(c *checkpoint.File) map[layout.TP]int64 {
+// liveOffsets returns a checkpoint's offsets without the deleted partitions. The caller holds checkpointMu.
+func (d *Dir) liveOffsets(c *checkpoint.File) map[layout.TP]int64 {
 	offsets := maps.Clone(c.Offsets)
-	for t := range d.gone {
+	for t := range d.deleted {
 		delete(offsets, t)
 	}
 	return offsets
 }
 
-// candidate returns the recovery point that the log can have, after seeing to it that the leader
-// epochs before it are durable. It stays where it is while the small files of a sealed segment
-// are not.
-func (l *Log) candidate() (at int64, ok bool, err error) {
+// nextRecoveryPoint saves the leader epochs and returns the offset to which the recovery point can advance. It cannot advance
+// while the small files of a sealed segment are unsynced.
+func (l *Log) nextRecoveryPoint() (at int64, ok bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at = l.synced.Load()
-	if l.closed.Load() || at == l.point.Load() || len(l.unsynced) > 0 || l.syncing {
+	if l.closed.Load() || at == l.recoveryPoint.Load() || len(l.unsynced) > 0 || l.syncing {
 		return 0, false, nil
 	}
-	if err := l.dir.note("write index", l.active().FlushIndexes()); err != nil {
+	if err := l.dir.failUnlessTransient("write index", l.active().FlushIndexes()); err != nil {
 		return 0, false, err
 	}
-	if ok, err := l.completeAborted(); !ok || err != nil {
+	if ok, err := l.flushAborted(); !ok || err != nil {
 		return 0, false, err
 	}
 	if err := l.saveEpochs(); err != nil {
-		return 0, false, l.dir.refuse("write leader epochs", err)
+		return 0, false, l.dir.failUnlessFull("write leader epochs", err)
 	}
 	return at, true, nil
 }
 
-// saveEpochs makes the leader epochs durable if their file lacks something.
+// saveEpochs writes the leader epoch checkpoint durably if it is out of date.
 func (l *Log) saveEpochs() error {
 	data, dirty := l.epochs.Encode()
 	if !dirty {
 		return nil
 	}
 	if err := env.WriteFileAtomic(l.dir.env.FS, filepath.Join(l.path, layout.EpochFile), data); err != nil {
-		l.epochs.Unsaved()
+		l.epochs.MarkDirty()
 		return err
 	}
 	return nil
 }
 
-// lowerPoint makes a lower recovery point durable, before what is beyond it is cut off. The caller
-// holds points.
-func (d *Dir) lowerPoint(l *Log, to int64) error {
-	if at, told := d.recovery.Offsets[l.tp]; told && at > to || d.recovery.Unsure {
+// lowerRecoveryPoint durably lowers the recovery point before a truncation. The caller holds checkpointMu.
+func (d *Dir) lowerRecoveryPoint(l *Log, to int64) error {
+	if at, ok := d.recovery.Offsets[l.tp]; ok && at > to || d.recovery.WriteFailed {
 		offsets := maps.Clone(d.recovery.Offsets)
 		checkpoint.Lower(offsets, l.tp, to)
 		if err := d.recovery.Write(d.env.FS, offsets); err != nil {
-			return d.refuse("write recovery points", err)
+			return d.failUnlessFull("write recovery points", err)
 		}
 	}
-	l.point.Store(min(l.point.Load(), to))
+	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), to))
 	return nil
 }
 
-// forgetPoints removes what the checkpoints say of a partition that is created again.
-// They seldom say anything; if they do, they are written without all that is gone, so that the other
-// partitions of a topic find nothing left. The end of records that are missing stays with the high watermarks.
-func (d *Dir) forgetPoints(t layout.TP, missing int64) error {
-	d.points.Lock()
-	defer d.points.Unlock()
+// clearCheckpoints removes the checkpoint entries of a partition that is being recreated. Usually there are none. Otherwise
+// the checkpoints are rewritten without all deleted partitions, so that the topic's other partitions need no further write.
+// If records were lost, their end offset, missing, is kept in the high watermark checkpoint.
+func (d *Dir) clearCheckpoints(t layout.TP, missing int64) error {
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
 	files := []*checkpoint.File{d.watermarks, d.recovery, d.starts, d.cleaned}
-	if !slices.ContainsFunc(files, func(c *checkpoint.File) bool { _, told := c.Offsets[t]; return told }) {
-		delete(d.gone, t)
+	if !slices.ContainsFunc(files, func(c *checkpoint.File) bool { _, ok := c.Offsets[t]; return ok }) {
+		delete(d.deleted, t)
 		return nil
 	}
-	d.gone[t] = true
+	d.deleted[t] = true
 	for _, c := range files {
-		offsets := d.present(c)
+		offsets := d.liveOffsets(c)
 		if c == d.watermarks && missing > 0 {
 			offsets[t] = missing
 		}
 		if err := c.Write(d.env.FS, offsets); err != nil {
-			return d.refuse("write checkpoint", err)
+			return d.failUnlessFull("write checkpoint", err)
 		}
 	}
-	clear(d.gone)
+	clear(d.deleted)
 	return nil
 }
 
-// missLog reports a log that the checkpoints know and whose directory is not there, and returns where it ended, 0 for any
-// other.
-func (d *Dir) missLog(t layout.TP) (end int64) {
-	d.points.Lock()
-	defer d.points.Unlock()
+// reportMissingLog is called for a log without a directory. If the checkpoints show that it had records, it logs an error
+// and returns the former end offset. Otherwise it returns 0.
+func (d *Dir) reportMissingLog(t layout.TP) (end int64) {
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
 	end = max(d.recovery.Offsets[t], d.watermarks.Offsets[t])
-	if end == 0 || d.gone[t] {
+	if end == 0 || d.deleted[t] {
 		return 0
 	}
-	d.logger.Error("the folder of a partition is missing: it begins anew, without its records",
+	d.logger.Error("partition directory is missing, recreating it without its records",
 		slog.String("folder", filepath.Join(d.path, t.String())), slog.Int64("had_records_up_to", end),
-		slog.String("fix", "other replicas bring them back; without any, stop this node and put the folder in its place from a backup"))
+		slog.String("fix", "they are fetched from other replicas; if there are none, stop this node and restore the directory from a backup"))
 	return end
 }
 
-// admit notes, before anything is appended, that a log ends at an offset and once went further. The high watermarks say so
-// until the cluster knows. No other checkpoint may speak of records that are still to come.
-func (d *Dir) admit(l *Log, end int64) error {
-	d.points.Lock()
-	defer d.points.Unlock()
+// recordLoss records, before any append, that a log ends at the offset end but was once longer. The high watermark checkpoint
+// keeps the former end until the cluster knows of the loss. The other checkpoints are lowered, so that they do not cover
+// records that have yet to be appended.
+func (d *Dir) recordLoss(l *Log, end int64) error {
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
 	l.lost = max(l.hw.Load(), d.recovery.Offsets[l.tp], d.cleaned.Offsets[l.tp])
-	offsets := d.present(d.watermarks)
+	offsets := d.liveOffsets(d.watermarks)
 	offsets[l.tp] = l.lost
 	if err := d.watermarks.Write(d.env.FS, offsets); err != nil {
-		return d.refuse("write high watermarks", err)
+		return d.failUnlessFull("write high watermarks", err)
 	}
-	return errors.Join(d.lowerPoint(l, end), d.lowerCleaned(l, end))
+	return errors.Join(d.lowerRecoveryPoint(l, end), d.lowerCleaned(l, end))
 }
 
-// writeStarts checkpoints the start offsets that the names of the segments do not tell for sure:
-// until a sync has covered the removal of older ones, those may be back after a power cut. The
-// caller holds points.
+// writeStarts checkpoints the start offsets that cannot be derived safely from the segment names. Until their deletion is
+// synced, older segments may reappear after a power failure. The caller holds checkpointMu.
 func (d *Dir) writeStarts() error {
-	offsets := d.present(d.starts)
+	offsets := d.liveOffsets(d.starts)
 	for _, l := range d.openLogs() {
 		delete(offsets, l.tp)
-		if start := l.start.Load(); start > l.sureStart() {
+		if start := l.start.Load(); start > l.durableStart() {
 			offsets[l.tp] = start
 		}
 	}
 	if err := d.starts.Write(d.env.FS, offsets); err != nil {
-		return d.refuse("write log starts", err)
+		return d.failUnlessFull("write log starts", err)
 	}
 	return nil
 }
@@ -294,31 +290,31 @@ func (d *Dir) checkpointWatermarks() error {
 	if err := d.Err(); err != nil {
 		return err
 	}
-	d.points.Lock()
-	defer d.points.Unlock()
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
 	return d.writeWatermarks()
 }
 
-// writeWatermarks checkpoints the high watermarks. The caller holds points.
+// writeWatermarks checkpoints the high watermarks. The caller holds checkpointMu.
 func (d *Dir) writeWatermarks() error {
-	offsets := d.present(d.watermarks)
-	for _, l := range slices.DeleteFunc(d.openLogs(), func(l *Log) bool { return l.doomed }) {
+	offsets := d.liveOffsets(d.watermarks)
+	for _, l := range slices.DeleteFunc(d.openLogs(), func(l *Log) bool { return l.deleting }) {
 		offsets[l.tp] = l.hw.Load()
-		if l.config.Load().Durability == Fsync { // a follower may hear that something is committed before it has synced that
+		if l.config.Load().Durability == Fsync { // a follower may learn that records are committed before it has synced them
 			offsets[l.tp] = min(offsets[l.tp], l.synced.Load())
 		}
-		if !d.begun.Load() {
+		if !d.registered.Load() {
 			offsets[l.tp] = max(offsets[l.tp], l.lost)
 		}
 	}
 	if err := d.watermarks.Write(d.env.FS, offsets); err != nil {
-		return d.refuse("write high watermarks", err)
+		return d.failUnlessFull("write high watermarks", err)
 	}
 	return nil
 }
 
-// Close makes the log durable with its indexes, leader epochs and a snapshot of its replayer, and
-// ends its use. A second call, or one after Delete, does nothing.
+// Close syncs the log with its indexes, leader epochs and a snapshot of its replayer, and closes it. A second call, or a
+// call after Delete, does nothing.
 func (l *Log) Close() error {
 	d := l.dir
 	if l.closed.Load() || d.Err() != nil {
@@ -344,41 +340,41 @@ func (l *Log) Close() error {
 	return err
 }
 
-// finish writes what a clean stop leaves to be synced: nothing for a log that took no appends since
-// the last one.
+// finish writes the files that a clean shutdown has to sync. It writes nothing if the log has had no appends since the last
+// clean shutdown.
 func (l *Log) finish() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.writeHeld(); err != nil {
+	if err := l.flushBuffer(); err != nil {
 		return err
 	}
 	s := l.active()
 	if err := s.Trim(); err != nil {
-		return l.dir.refuse("trim segment", err)
+		return l.dir.failUnlessFull("trim segment", err)
 	}
-	rested := l.rested == l.end.Load()
-	s.NoteTime()
-	if s.Size() > 0 && (!rested || !s.Flushed()) {
+	unchanged := l.cleanEnd == l.end.Load()
+	s.IndexTime()
+	if s.Size() > 0 && (!unchanged || !s.Flushed()) {
 		l.unsynced = append(l.unsynced, s.Prefix+segment.IndexSuffix, s.Prefix+segment.TimeSuffix)
 	}
-	if err := l.dir.note("write index", s.FlushIndexes()); err != nil {
+	if err := l.dir.failUnlessTransient("write index", s.FlushIndexes()); err != nil {
 		return err
 	}
-	if rested || l.end.Load() == 0 {
+	if unchanged || l.end.Load() == 0 {
 		return nil
 	}
-	if err := l.txns.Complete(*l.segs.Load()); err != nil {
-		return l.dir.refuse("write transaction index", err)
+	if err := l.txns.Flush(*l.segs.Load()); err != nil {
+		return l.dir.failUnlessFull("write transaction index", err)
 	}
 	if err := l.writeSnapshot(); err != nil {
-		return l.dir.refuse("write snapshot", err)
+		return l.dir.failUnlessFull("write snapshot", err)
 	}
 	return nil
 }
 
-// release lets go of files and timers. The caller holds mu.
+// release closes the log's files and stops its timer. The caller holds mu.
 func (l *Log) release() {
-	l.held.Drop()
+	l.buffer.Drop()
 	if l.timer != nil {
 		l.timer.Stop()
 	}
@@ -392,7 +388,7 @@ func (l *Log) release() {
 	}
 }
 
-// close is the end of Run.
+// close shuts the directory down at the end of Run.
 func (d *Dir) close() error {
 	d.mu.Lock()
 	d.closed = true
@@ -416,9 +412,9 @@ func (d *Dir) close() error {
 		err = env.WriteFileAtomic(d.env.FS, filepath.Join(d.path, layout.CleanFile), layout.EncodeClean(epoch))
 	}
 	if errors.Is(err, ErrOffline) {
-		d.claim.Doubt() // it may not have been possible when the disk failed
+		d.claim.MarkSyncFailed() // writing the marker may have failed when the disk did
 	}
-	d.tellOfflineIf(err)
+	d.notifyIfOffline(err)
 	for _, l := range logs {
 		l.closed.Store(true)
 		l.mu.Lock()
@@ -431,8 +427,8 @@ func (d *Dir) close() error {
 	return errors.Join(err, d.claim.Close())
 }
 
-func (d *Dir) tellOfflineIf(err error) {
+func (d *Dir) notifyIfOffline(err error) {
 	if errors.Is(err, ErrOffline) {
-		d.tellOffline(err)
+		d.notifyOffline(err)
 	}
 }

@@ -6,10 +6,9 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestDeletedRecordsStayDeletedBeforeTheirSegmentsDo cuts the power when the checkpoint
-// no longer has to tell the start, as a segment begins there, but the removal of the
-// segments before it is not durable yet.
-func TestDeletedRecordsStayDeletedBeforeTheirSegmentsDo(t *testing.T) {
+// The power fails when the checkpoint no longer needs the start offset, because a segment starts there, but the deletion of
+// the earlier segments is not durable yet.
+func TestStartOffsetSurvivesUnsyncedSegmentDeletion(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openLog(t, d, "a", Config{SegmentBytes: 150}, nil)
@@ -40,6 +39,6 @@ func TestDeletedRecordsStayDeletedBeforeTheirSegmentsDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(d.starts.Offsets) != 0 {
-		t.Errorf("the checkpoint still tells %v", d.starts.Offsets)
+		t.Errorf("the checkpoint still has %v", d.starts.Offsets)
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 )
 
-// replaceBy finishes a rewritten segment and puts it in the place of the old ones, whose aborted
-// transactions are those given, unless the log was cut since it had been so often. It returns the segment that stands there now.
-// Tombstones or markers below the offset purged go with the old segments.
-func (l *Log) replaceBy(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn, cuts, purged int64) (*segment.Segment, error) {
+// replaceBy finishes a rewritten segment, swaps it in for the old ones, and returns the segment that the log then has. aborted
+// lists its aborted transactions. The swap removes tombstones or markers below the offset purged. It fails with errStale if
+// the log's truncation count has changed.
+func (l *Log) replaceBy(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn, truncations, purged int64) (*segment.Segment, error) {
 	if o.Same() {
 		return old[0], o.Discard()
 	}
@@ -29,21 +29,20 @@ func (l *Log) replaceBy(o *segment.Rewrite, old []*segment.Segment, aborted []Ab
 	if err != nil {
 		return nil, l.dir.fail("sync compacted segment", err)
 	}
-	s := l.adopt(o.Segment)
+	s := l.initAge(o.Segment)
 	err = errStale
-	(*l.keeper.Load()).Purge(purged, func() { err = l.swap(o, old, s, aborted, cuts, purged) })
+	(*l.guard.Load()).Purge(purged, func() { err = l.swap(o, old, s, aborted, truncations, purged) })
 	return s, err
 }
 
-// cutSince tells whether the log was cut since it had been so often.
-func (l *Log) cutSince(cuts int64) bool {
+// truncatedSince reports whether the log's truncation count differs from the given one.
+func (l *Log) truncatedSince(truncations int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.cuts != cuts
+	return l.truncations != truncations
 }
 
-// syncDir makes files durable, and the entries of their directory. Where a deletion has moved the
-// directory away there is nothing to sync.
+// syncDir syncs files and their directory. If a deletion has renamed the directory, there is nothing to sync.
 func (l *Log) syncDir(dir string, files ...string) error {
 	if l.dir.faults.SkipSync {
 		return nil
@@ -56,8 +55,9 @@ func (l *Log) syncDir(dir string, files ...string) error {
 	return ignoreMissing(l.dir.env.FS.SyncDir(dir))
 }
 
-// swap puts s, which is o, in the place of old segments. One that was cut may have been filled up to where it ended before.
-func (l *Log) swap(o *segment.Rewrite, old []*segment.Segment, s *segment.Segment, aborted []AbortedTxn, cuts, purged int64) error {
+// swap replaces the old segments with s, the segment of o. It checks the truncation count, because a truncated segment may
+// have been refilled up to its former end.
+func (l *Log) swap(o *segment.Rewrite, old []*segment.Segment, s *segment.Segment, aborted []AbortedTxn, truncations, purged int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {
@@ -65,11 +65,11 @@ func (l *Log) swap(o *segment.Rewrite, old []*segment.Segment, s *segment.Segmen
 	}
 	segs := *l.segs.Load()
 	at := slices.Index(segs, old[0])
-	if l.cuts != cuts || at < 0 || at+len(old) >= len(segs) || !slices.Equal(segs[at:at+len(old)], old) || segs[at+len(old)].Base != s.Next() {
+	if l.truncations != truncations || at < 0 || at+len(old) >= len(segs) || !slices.Equal(segs[at:at+len(old)], old) || segs[at+len(old)].Base != s.Next() {
 		return errStale
 	}
 	if err := l.purged.Raise(l.dir.env.FS, l.path, purged); err != nil {
-		return l.dir.refuse("compact", err)
+		return l.dir.failUnlessFull("compact", err)
 	}
 	l.newFiles = true
 	trash, err := o.Swap(old, func() error { return l.syncDir(l.path) })
@@ -87,32 +87,31 @@ func (l *Log) swap(o *segment.Rewrite, old []*segment.Segment, s *segment.Segmen
 	return nil
 }
 
-// settleSwaps ends the compactions that the last process was at, and returns the entries that the
-// log's directory has then.
-func (l *Log) settleSwaps(entries []fs.DirEntry) ([]fs.DirEntry, error) {
-	changed, err := segment.Settle(l.dir.files, l.path, entries)
+// recoverSwaps resolves the compactions that the previous process left unfinished, and returns the updated directory entries.
+func (l *Log) recoverSwaps(entries []fs.DirEntry) ([]fs.DirEntry, error) {
+	changed, err := segment.RecoverSwaps(l.dir.files, l.path, entries)
 	if segment.IsDamage(err) {
 		return nil, &FileError{
 			Path: l.path, Reason: "holds a compacted segment that is damaged: " + err.Error(), Err: ErrCorrupt,
-			Fix: "move the .swap files of that number away: the segments that they were to replace may still be there",
+			Fix: "move the .swap files with that base offset elsewhere: the segments that they were to replace may still be there",
 		}
 	}
 	if err != nil || !changed {
 		return entries, err
 	}
-	l.dir.logger.Info("interrupted compaction settled", slog.String("log", l.tp.String()))
+	l.dir.logger.Info("recovered from an interrupted compaction", slog.String("log", l.tp.String()))
 	if err := l.dir.env.FS.SyncDir(l.path); err != nil {
 		return nil, fmt.Errorf("sync directory: %w", err)
 	}
 	return l.dir.env.FS.ReadDir(l.path)
 }
 
-// CleanerStats are figures of a directory's compactions.
+// CleanerStats are the compaction statistics of a directory.
 type CleanerStats = compaction.Stats
 
-// CleanerStats returns the present figures.
+// CleanerStats returns the current statistics.
 func (d *Dir) CleanerStats() CleanerStats {
-	s := d.cleaning.Stats()
+	s := d.cleanerStats.Stats()
 	for _, l := range d.openLogs() {
 		if l.uncleanable.Load() {
 			s.Uncleanable++

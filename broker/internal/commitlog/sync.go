@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	// manyFiles is how many dirty files are cheaper to sync as a whole file system.
+	// manyFiles is the number of dirty files at which syncing the whole file system is cheaper.
 	manyFiles = 8
-	// syncsAtOnce is how many files sync side by side; the disk's cache is flushed for them together.
-	syncsAtOnce = 4
-	// patience is how long a log waits for a descriptor that its sync lacks.
-	patience = 100 * time.Millisecond
+	// maxConcurrentSyncs is how many files are synced in parallel, so that they share a flush of the disk cache.
+	maxConcurrentSyncs = 4
+	// syncRetryBackoff is the delay before a sync that ran out of file descriptors is retried.
+	syncRetryBackoff = 100 * time.Millisecond
 )
 
-// job is what one round of syncing does for one log.
+// job is the work of one sync round for one log.
 type job struct {
-	log   *Log
-	mark  search.Mark // the log's end as the round found it
-	segs  []synced    // data files
-	small []string
-	dirs  []string
-	first int64                 // base of the log's first segment
-	late  atomic.Pointer[error] // why some of it could not be opened, and is left to a later round
+	log      *Log
+	mark     search.Mark // the log end when the round started
+	segs     []synced    // data files
+	small    []string
+	dirs     []string
+	first    int64                 // base of the log's first segment
+	retryErr atomic.Pointer[error] // set if a file could not be opened; the job is then left to a later round
 }
 
 // synced is a segment with the size that the round covers.
@@ -44,7 +44,7 @@ type synced struct {
 	h    env.File
 }
 
-// schedule has the syncer sync a log soon; rounds that overlap cover each other's logs.
+// schedule queues a log for the syncer. Logs that are queued during one round share the next.
 func (d *Dir) schedule(l *Log) {
 	d.queueMu.Lock()
 	if !l.queued {
@@ -70,21 +70,21 @@ func (d *Dir) takeQueue() []*Log {
 	return logs
 }
 
-// runSyncer syncs what is scheduled until ctx ends.
+// runSyncer syncs the scheduled logs until ctx is canceled.
 func (d *Dir) runSyncer(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.wake:
-			_ = d.sync(d.takeQueue()) // tells every log, and the directory stays offline
+			_ = d.sync(d.takeQueue()) // a failure is reported to every log, and the directory stays offline
 		}
 	}
 }
 
-// sync makes the logs durable up to their present ends, all of them in one round, and tells their
-// listeners. After a failure, now or earlier, it tells every log of the directory. A log that lacks a
-// descriptor is tried again soon, and the error says so.
+// sync makes the logs durable up to their current ends, in one round, and notifies their listeners. If the directory is or
+// goes offline, it notifies all of its logs. A log that runs out of file descriptors is retried soon, and sync returns that
+// error.
 func (d *Dir) sync(logs []*Log) error {
 	err := d.Err()
 	var jobs []job
@@ -92,24 +92,24 @@ func (d *Dir) sync(logs []*Log) error {
 		jobs, err = d.round(logs)
 	}
 	if errors.Is(err, ErrOffline) {
-		d.tellOffline(err)
+		d.notifyOffline(err)
 	}
 	if err != nil {
 		return err
 	}
 	for i := range jobs {
 		l := jobs[i].log
-		if late := jobs[i].late.Load(); late != nil {
-			err = fmt.Errorf("sync: %w", *late)
-			d.env.Clock.AfterFunc(patience, func() { d.schedule(l) })
+		if retryErr := jobs[i].retryErr.Load(); retryErr != nil {
+			err = fmt.Errorf("sync: %w", *retryErr)
+			d.env.Clock.AfterFunc(syncRetryBackoff, func() { d.schedule(l) })
 			continue
 		}
-		l.tell(l.synced.Load(), nil)
+		l.notify(l.synced.Load(), nil)
 	}
 	return err
 }
 
-func (l *Log) tell(synced int64, err error) {
+func (l *Log) notify(synced int64, err error) {
 	l.mu.Lock()
 	f := l.onSync
 	l.mu.Unlock()
@@ -118,26 +118,26 @@ func (l *Log) tell(synced int64, err error) {
 	}
 }
 
-// tellOffline tells every open log, once, that nothing more will be durable.
-func (d *Dir) tellOffline(err error) {
-	if d.told.Swap(true) {
+// notifyOffline notifies every open log, once, that nothing more will become durable.
+func (d *Dir) notifyOffline(err error) {
+	if d.offlineNotified.Swap(true) {
 		return
 	}
 	for _, l := range d.openLogs() {
-		l.tell(l.synced.Load(), err)
+		l.notify(l.synced.Load(), err)
 	}
 }
 
 // round does the work of sync.
 func (d *Dir) round(logs []*Log) ([]job, error) {
-	d.turn.Take()
-	defer d.turn.Leave()
+	d.syncLock.Take()
+	defer d.syncLock.Leave()
 	if err := d.Err(); err != nil {
 		return nil, err // a round failed while this one waited: its bytes may be gone
 	}
 	jobs, err := d.makeDurable(logs)
 	for i := range jobs {
-		jobs[i].log.covered(&jobs[i], err)
+		jobs[i].log.finishSync(&jobs[i], err)
 	}
 	if err != nil {
 		return nil, d.fail("sync", err)
@@ -145,12 +145,12 @@ func (d *Dir) round(logs []*Log) ([]job, error) {
 	return jobs, nil
 }
 
-// makeDurable writes what the logs hold and syncs their files: each as soon as it is known, so that
-// the disk is at work while the next is written, or all with their file system.
+// makeDurable flushes the logs' buffers and syncs their files. With few logs, each sync starts immediately and overlaps the
+// next log's write. With many files, it syncs the whole file system.
 func (d *Dir) makeDurable(logs []*Log) ([]job, error) {
 	jobs := make([]job, len(logs))
 	var syncs errgroup.Group
-	syncs.SetLimit(syncsAtOnce)
+	syncs.SetLimit(maxConcurrentSyncs)
 	early := 1 < len(logs) && len(logs) < manyFiles
 	files := 0
 	for i, l := range logs {
@@ -181,11 +181,11 @@ func (d *Dir) makeDurable(logs []*Log) ([]job, error) {
 	return jobs, syncs.Wait()
 }
 
-// capture lists what a sync of the log up to its present end has to cover.
+// capture fills j with the files that a sync of the log up to its current end has to cover.
 func (l *Log) capture(j *job) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.writeHeld(); err != nil {
+	if err := l.flushBuffer(); err != nil {
 		return err
 	}
 	s := l.active()
@@ -210,15 +210,15 @@ func (l *Log) capture(j *job) error {
 	return nil
 }
 
-// covered notes what a round has made durable for the log. What it had to leave is for the next one.
-func (l *Log) covered(j *job, err error) {
+// finishSync records what a round has made durable. Anything that it could not sync is left for the next round.
+func (l *Log) finishSync(j *job, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.syncing, l.inRound = false, false
-	done := err == nil && j.late.Load() == nil
+	done := err == nil && j.retryErr.Load() == nil
 	for _, s := range j.segs {
 		s.seg.Log.Release()
-		if done && s.seg.Dirty && s.seg.Size() == s.size && l.held.Bytes() == nil {
+		if done && s.seg.Dirty && s.seg.Size() == s.size && l.buffer.Bytes() == nil {
 			s.seg.Dirty = false
 			s.seg.Log.Release()
 			l.dirty = slices.DeleteFunc(l.dirty, func(d *segment.Segment) bool { return d == s.seg })
@@ -237,7 +237,7 @@ func (l *Log) covered(j *job, err error) {
 	}
 }
 
-// start begins to sync the files and directories of a job.
+// start starts syncing the files and directories of a job.
 func (d *Dir) start(syncs *errgroup.Group, j *job) {
 	if d.faults.SkipSync {
 		return
@@ -246,23 +246,23 @@ func (d *Dir) start(syncs *errgroup.Group, j *job) {
 		syncs.Go(s.h.Sync)
 	}
 	for _, name := range j.small {
-		syncs.Go(func() error { return j.unlessLate(d.syncFile(name)) })
+		syncs.Go(func() error { return j.deferIfNoDescriptor(d.syncFile(name)) })
 	}
 	for _, dir := range j.dirs {
-		syncs.Go(func() error { return j.unlessLate(ignoreMissing(d.env.FS.SyncDir(dir))) })
+		syncs.Go(func() error { return j.deferIfNoDescriptor(ignoreMissing(d.env.FS.SyncDir(dir))) })
 	}
 }
 
-// unlessLate passes an error on, but for one that came before any sync was tried.
-func (j *job) unlessLate(err error) error {
+// deferIfNoDescriptor returns err, unless it is a lack of file descriptors. No fsync was attempted then, so a retry is safe.
+func (j *job) deferIfNoDescriptor(err error) error {
 	if !env.IsNoDescriptor(err) {
 		return err
 	}
-	j.late.Store(&err)
+	j.retryErr.Store(&err)
 	return nil
 }
 
-// syncFile syncs a file by name; one that is gone needs none.
+// syncFile syncs a file by name. A missing file is not an error.
 func (d *Dir) syncFile(name string) error {
 	f := d.files.File(name)
 	h, err := f.Acquire(false)
@@ -274,7 +274,7 @@ func (d *Dir) syncFile(name string) error {
 	return h.Sync()
 }
 
-// Err returns nil, or what put the directory out of use, wrapping ErrOffline.
+// Err returns the error that took the directory offline, wrapping ErrOffline, or nil.
 func (d *Dir) Err() error {
 	if failed := d.failed.Load(); failed != nil {
 		return *failed
@@ -282,8 +282,8 @@ func (d *Dir) Err() error {
 	return nil
 }
 
-// fail puts the directory out of use and returns why; the first failure is the one remembered. A lack of
-// descriptors passes: what could not be opened was not harmed.
+// fail takes the directory offline and returns the first failure. A lack of file descriptors is transient and leaves it
+// online, because a file that could not be opened was not modified.
 func (d *Dir) fail(what string, err error) error {
 	if env.IsNoDescriptor(err) {
 		return fmt.Errorf("%s: %w", what, err)
@@ -291,26 +291,25 @@ func (d *Dir) fail(what string, err error) error {
 	failed := fmt.Errorf("%w: %s: %w", ErrOffline, what, err)
 	if d.failed.CompareAndSwap(nil, &failed) {
 		d.logger.Error("log directory is offline", slog.String("dir", d.path), slog.Any("error", failed))
-		d.claim.Doubt()
+		d.claim.MarkSyncFailed()
 	}
 	select {
-	case d.wake <- struct{}{}: // the syncer tells the logs
+	case d.wake <- struct{}{}: // the syncer notifies the logs
 	default:
 	}
 	return d.Err()
 }
 
-// refuse judges the failure of something that an append needs: a full disk passes as well.
-func (d *Dir) refuse(what string, err error) error {
+// failUnlessFull is fail for an operation that an append needs. A full disk gives ErrNoSpace and leaves the directory online.
+func (d *Dir) failUnlessFull(what string, err error) error {
 	if env.IsNoSpace(err) {
 		return fmt.Errorf("%w: %s: %w", ErrNoSpace, what, err)
 	}
 	return d.fail(what, err)
 }
 
-// note judges the failure of something that can wait: a full disk and a lack of descriptors are passed
-// over.
-func (d *Dir) note(what string, err error) error {
+// failUnlessTransient is fail for an operation that can wait. It ignores a full disk and a lack of file descriptors.
+func (d *Dir) failUnlessTransient(what string, err error) error {
 	if err == nil || env.IsNoSpace(err) || env.IsNoDescriptor(err) {
 		return nil
 	}

@@ -27,25 +27,25 @@ func appendSmall(t *testing.T, l *Log, until int64) {
 func reopen(t *testing.T, fsys *env.MemFS, found ...AbortedTxn) (*env.MemFS, *Log) {
 	t.Helper()
 	disk, _ := fsys.Crash(env.KeepAll, 0)
-	l := openLog(t, openDir(t, disk, DirOptions{}), "a", threeBatchSegments(), new(tally))
+	l := openLog(t, openDir(t, disk, DirOptions{}), "a", threeBatchSegments(), new(fakeReplayer))
 	if err := l.AppendAborted(found...); err != nil {
 		t.Fatal(err)
 	}
 	return disk, l
 }
 
-// TestALostAbortMarkerLeavesTheIndex: the marker is written again at a later offset. With both entries in the index, a client
-// would drop the producer's committed transactions that follow. A segment that was emptied is the case that matters.
-func TestALostAbortMarkerLeavesTheIndex(t *testing.T) {
+// The marker is written again at a later offset. With both entries in the index, a client would drop the producer's later
+// committed transactions. The important case is a segment that was emptied.
+func TestLostAbortMarkerIsRemovedFromIndex(t *testing.T) {
 	for _, end := range []int64{2, 3, 4} { // the second segment begins at 3
-		for _, how := range []string{"truncation", "power cut"} {
+		for _, how := range []string{"truncation", "power failure"} {
 			t.Run(fmt.Sprint(how, " at ", end), func(t *testing.T) {
 				fsys, l := reopen(t, env.NewMemFS())
 				appendSmall(t, l, 5)
 				if err := l.AppendAborted(AbortedTxn{ProducerID: 7, First: 1, Last: 4, LastStable: 5}); err != nil {
 					t.Fatal(err)
 				}
-				if how == "power cut" {
+				if how == "power failure" {
 					rewrite(t, fsys, l.fileOf(end/3*3, segment.LogSuffix), func(b []byte) []byte { return b[:int(end%3)*len(batchOf(0, 1, "x"))] })
 					fsys, l = reopen(t, fsys)
 				} else if err := l.TruncateTo(end); err != nil {
@@ -68,7 +68,7 @@ func TestALostAbortMarkerLeavesTheIndex(t *testing.T) {
 	}
 }
 
-// TestAnIndexWithATransactionTwiceIsRebuilt: earlier versions have left such files.
+// Earlier versions wrote such files.
 func TestAnIndexWithATransactionTwiceIsRebuilt(t *testing.T) {
 	for _, marker := range []int64{5, 7} { // in the segment of the stale entry, and in the next
 		fsys, l := reopen(t, env.NewMemFS())
@@ -87,7 +87,7 @@ func TestAnIndexWithATransactionTwiceIsRebuilt(t *testing.T) {
 
 // unloadable is a replayer that must not be given a snapshot.
 type unloadable struct {
-	tally
+	fakeReplayer
 	t *testing.T
 }
 
@@ -96,7 +96,7 @@ func (u *unloadable) Load([]byte) error {
 	return nil
 }
 
-// TestARebuildAmongPurgedMarkersLoadsNoSnapshot: it could have a transaction open whose marker is gone.
+// A snapshot could have an open transaction whose marker was purged.
 func TestARebuildAmongPurgedMarkersLoadsNoSnapshot(t *testing.T) {
 	fsys, l := reopen(t, env.NewMemFS())
 	appendSmall(t, l, 10)

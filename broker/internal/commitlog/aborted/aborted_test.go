@@ -10,8 +10,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 )
 
-// TestListIsASliceWithShortcuts drives the list beside a plain slice.
-func TestListIsASliceWithShortcuts(t *testing.T) {
+// TestListMatchesSliceModel compares the list with a plain slice under random operations.
+func TestListMatchesSliceModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var list List
 		var model []layout.AbortedTxn
@@ -25,17 +25,17 @@ func TestListIsASliceWithShortcuts(t *testing.T) {
 				list.Add(one)
 				model, next = append(model, one), last+1
 			},
-			"cut the end": func(t *rapid.T) {
+			"truncate end": func(t *rapid.T) {
 				end := offset("end")
 				left := slices.DeleteFunc(slices.Clone(model), func(x layout.AbortedTxn) bool { return x.Last >= end })
-				if cut := list.CutEnd(end); cut != (len(left) < len(model)) {
-					t.Fatalf("CutEnd(%d) = %v with %v", end, cut, model)
+				if cut := list.TruncateEnd(end); cut != (len(left) < len(model)) {
+					t.Fatalf("TruncateEnd(%d) = %v with %v", end, cut, model)
 				}
 				model = left
 			},
-			"cut the start": func(t *rapid.T) {
+			"truncate start": func(t *rapid.T) {
 				start := offset("start")
-				list.CutStart(start)
+				list.TruncateStart(start)
 				model = slices.DeleteFunc(slices.Clone(model), func(x layout.AbortedTxn) bool { return x.Last < start })
 			},
 			"replace by nothing": func(t *rapid.T) {
@@ -52,13 +52,13 @@ func TestListIsASliceWithShortcuts(t *testing.T) {
 				if got := list.Encode(0, math.MaxInt64); string(got) != string(all) || list.Len() != len(model) {
 					t.Fatalf("%d transactions, want %v", list.Len(), model)
 				}
-				if last := offset("last"); list.Knows(last) != (len(model) > 0 && model[len(model)-1].Last >= last) {
-					t.Fatalf("Knows(%d) with %v", last, model)
+				if last := offset("last"); list.Covers(last) != (len(model) > 0 && model[len(model)-1].Last >= last) {
+					t.Fatalf("Covers(%d) with %v", last, model)
 				}
 				if n := len(model); n > 0 {
 					for _, x := range []layout.AbortedTxn{{Last: model[n-1].Last, LastStable: stable}, {Last: next, LastStable: stable - 1}, {Last: next, LastStable: stable}} {
-						if want := x.Last == next && x.LastStable >= model[n-1].LastStable; list.Follows(x) != want {
-							t.Fatalf("Follows(%v) = %v with %v", x, !want, model)
+						if want := x.Last == next && x.LastStable >= model[n-1].LastStable; list.CanAppend(x) != want {
+							t.Fatalf("CanAppend(%v) = %v with %v", x, !want, model)
 						}
 					}
 				}
@@ -71,9 +71,8 @@ func TestListIsASliceWithShortcuts(t *testing.T) {
 	})
 }
 
-// TestInStopsWhereLaterOnesCannotMatter: a reader gets what has batches in its range, and nothing
-// that began behind it.
-func TestInStopsWhereLaterOnesCannotMatter(t *testing.T) {
+// A reader gets the transactions with batches in its range, and none that started after it.
+func TestInReturnsOverlappingTransactions(t *testing.T) {
 	var list List
 	for _, x := range []layout.AbortedTxn{
 		{ProducerID: 1, First: 0, Last: 10, LastStable: 5},

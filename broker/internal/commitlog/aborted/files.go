@@ -14,52 +14,52 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Index is the aborted transactions of a log, in memory and in the .txnindex files of its segments. What is
-// in memory is always right. A file that cannot be written now is written later, by Complete: until then no
-// recovery point and no clean stop may tell a start to believe it. The methods, but for those of List, are
-// called one at a time.
+// Index holds the aborted transactions of a log, in memory and in the .txnindex files of its segments. The in-memory list
+// is authoritative. A file that cannot be written now is written later, by Flush. Until then the log must not advance its
+// recovery point or record a clean shutdown, because the next startup would trust the file. Only the methods of List are
+// safe for concurrent use.
 type Index struct {
 	List
-	FS     env.FS
-	Logger *slog.Logger
-	behind int64 // from here on the files may lack something; MaxInt64 for nowhere
-	lacks  bool  // so does the list, until the first Append
+	FS         env.FS
+	Logger     *slog.Logger
+	staleFrom  int64 // the files may be incomplete from this offset on; MaxInt64 if they are complete
+	incomplete bool  // the list is incomplete too, until the first Append
 }
 
-// Behind is the offset from which on the files are not to be believed, or MaxInt64.
-func (x *Index) Behind() int64 { return x.behind }
+// StaleFrom returns the offset from which the files cannot be trusted, or MaxInt64.
+func (x *Index) StaleFrom() int64 { return x.staleFrom }
 
-// Load reads the files of all segments of a log that ends at an offset, as far as they are sound: up to the
-// offset sound, which is MaxInt64 after a clean stop, and up to the first segment whose file makes no sense or
-// was deleted with the others. The rest comes with the first Append, if told says that there will be one.
-func (x *Index) Load(segs []*segment.Segment, end, sound int64, told bool) error {
-	x.behind, x.lacks = math.MaxInt64, false
-	stopped := sound == math.MaxInt64
-	if !told {
-		sound = end
+// Load reads the index files of a log that ends at the offset end. It trusts them up to validTo, which is MaxInt64 after a
+// clean shutdown, and up to the first segment whose file is corrupt or was deleted with the other indexes. If willReplay
+// is set, the first Append supplies the remaining transactions.
+func (x *Index) Load(segs []*segment.Segment, end, validTo int64, willReplay bool) error {
+	x.staleFrom, x.incomplete = math.MaxInt64, false
+	cleanShutdown := validTo == math.MaxInt64
+	if !willReplay {
+		validTo = end
 	}
-	wrong := false // a file has entries that must go, although its segment may be empty
+	invalid := false // a file has entries that must be removed, although its segment may be empty
 	for i, s := range segs {
-		doubt, err := x.read(s, stopped || i < len(segs)-1 && s.Next() <= sound)
+		staleFrom, err := x.read(s, cleanShutdown || i < len(segs)-1 && s.Next() <= validTo)
 		if err != nil {
 			return err
 		}
-		if doubt != math.MaxInt64 && told {
-			sound, wrong = min(sound, doubt), true
+		if staleFrom != math.MaxInt64 && willReplay {
+			validTo, invalid = min(validTo, staleFrom), true
 			break
 		}
 	}
-	if sound < end || wrong {
-		x.CutEnd(sound)
-		x.behind, x.lacks = sound, true
+	if validTo < end || invalid {
+		x.TruncateEnd(validTo)
+		x.staleFrom, x.incomplete = validTo, true
 	}
 	return nil
 }
 
-// read reads the file of one segment, and returns the offset from which on the index cannot be believed, or MaxInt64. A file
-// that is not there can, as most segments have none, but not where the index of times is missing too, which every segment
-// with records has once it is complete: somebody wants the indexes made again.
-func (x *Index) read(s *segment.Segment, complete bool) (doubt int64, err error) {
+// read loads the file of one segment and returns the offset from which the index cannot be trusted, or MaxInt64. A missing
+// file is normal, because most segments have none. The exception is when the time index is missing too. Every complete,
+// non-empty segment has one, so an operator must have deleted the indexes to have them rebuilt.
+func (x *Index) read(s *segment.Segment, complete bool) (staleFrom int64, err error) {
 	data, err := env.ReadFile(x.FS, s.Prefix+segment.TxnSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		if !complete || s.Size() == 0 {
@@ -75,7 +75,7 @@ func (x *Index) read(s *segment.Segment, complete bool) (doubt int64, err error)
 			return s.Base, nil
 		}
 		t, ok := layout.ParseTxn(entry)
-		if !ok || t.Last < s.Base || t.Last >= s.Next() || !x.Follows(t) {
+		if !ok || t.Last < s.Base || t.Last >= s.Next() || !x.CanAppend(t) {
 			return s.Base, nil
 		}
 		if earlier, found := x.overlapped(t); found {
@@ -86,29 +86,29 @@ func (x *Index) read(s *segment.Segment, complete bool) (doubt int64, err error)
 	return math.MaxInt64, nil
 }
 
-// Append takes in transactions by the order of their markers, but for those that are known, and returns the
-// names of the files to sync. After an error the list has them all the same.
+// Append adds transactions in marker order, skipping known ones, and returns the names of the files to sync. The
+// in-memory list has the transactions even after an error.
 func (x *Index) Append(segs []*segment.Segment, txns ...layout.AbortedTxn) (files []string, err error) {
 	from := int64(0)
-	if x.lacks {
-		from, x.lacks = x.behind, false
+	if x.incomplete {
+		from, x.incomplete = x.staleFrom, false
 	}
 	for _, t := range txns {
-		if t.Last < from || x.Knows(t.Last) {
+		if t.Last < from || x.Covers(t.Last) {
 			continue
 		}
 		x.Add(t)
-		if x.behind != math.MaxInt64 {
-			continue // Complete writes it
+		if x.staleFrom != math.MaxInt64 {
+			continue // Flush writes it
 		}
 		file, err := x.write(segs, t)
 		if err != nil {
-			x.behind = t.Last
+			x.staleFrom = t.Last
 			return files, err
 		}
 		files = append(files, file)
 	}
-	return files, x.Complete(segs)
+	return files, x.Flush(segs)
 }
 
 // write adds a transaction to the file of the segment that holds its marker.
@@ -135,14 +135,14 @@ func (x *Index) write(segs []*segment.Segment, t layout.AbortedTxn) (file string
 	return name, nil
 }
 
-// Complete writes what the files lack. Each is replaced at once, so that a crash leaves the old one to be
-// found out again, and is durable then.
-func (x *Index) Complete(segs []*segment.Segment) error {
-	if x.behind == math.MaxInt64 || x.lacks {
+// Flush rewrites the stale files durably. Each file is replaced atomically, so a crash leaves the old one, which the next
+// startup finds stale again.
+func (x *Index) Flush(segs []*segment.Segment) error {
+	if x.staleFrom == math.MaxInt64 || x.incomplete {
 		return nil
 	}
 	for _, s := range segs {
-		if s.Size() > 0 && s.Next() <= x.behind { // an emptied segment may still have the file of its old batches
+		if s.Size() > 0 && s.Next() <= x.staleFrom { // an emptied segment may still have the file of its old batches
 			continue
 		}
 		data := x.Encode(s.Base, s.Next())
@@ -157,18 +157,18 @@ func (x *Index) Complete(segs []*segment.Segment) error {
 		if err := env.WriteFileAtomic(x.FS, name, data); err != nil {
 			return err
 		}
-		x.Logger.Info("transaction index completed", slog.String("file", name), slog.Int("transactions", len(data)/layout.TxnWidth))
+		x.Logger.Info("rewrote transaction index", slog.String("file", name), slog.Int("transactions", len(data)/layout.TxnWidth))
 	}
-	x.behind = math.MaxInt64
+	x.staleFrom = math.MaxInt64
 	return nil
 }
 
-// Truncate forgets transactions whose markers lie at or beyond the end of a log that was cut there.
+// Truncate removes the transactions whose markers are at or after the end of a truncated log.
 func (x *Index) Truncate(segs []*segment.Segment, end int64) error {
-	if x.CutEnd(end) {
-		x.behind = min(x.behind, segs[len(segs)-1].Base)
+	if x.TruncateEnd(end) {
+		x.staleFrom = min(x.staleFrom, segs[len(segs)-1].Base)
 	}
-	return x.Complete(segs)
+	return x.Flush(segs)
 }
 
 func ignoreMissing(err error) error {

@@ -1,5 +1,5 @@
-// Package checkpoint keeps an offset of each partition of a log directory in a file of Kafka's
-// format: recovery points, log starts, high watermarks, and how far logs are compacted.
+// Package checkpoint stores one offset per partition of a log directory, in Kafka's checkpoint file format. It is used for
+// recovery points, log start offsets, high watermarks and cleaner offsets.
 package checkpoint
 
 import (
@@ -11,15 +11,15 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// File is a checkpoint and what it holds. It is not safe for concurrent use.
+// File is a checkpoint file and its contents. It is not safe for concurrent use.
 type File struct {
-	Path    string
-	Offsets map[layout.TP]int64 // as last read or written
-	Unsure  bool                // a write has failed: the file may hold either
+	Path        string
+	Offsets     map[layout.TP]int64 // as last read or written
+	WriteFailed bool                // the file may hold either the old or the new offsets
 }
 
-// Read loads a checkpoint; a missing file is empty. A file that is no checkpoint gives an error that
-// wraps layout.ErrCorrupt, and an empty File.
+// Read loads a checkpoint. A missing file counts as empty. For a malformed file, Read returns an empty File and an error
+// that wraps layout.ErrCorrupt.
 func Read(fsys env.FS, path string) (*File, error) {
 	f := &File{Path: path, Offsets: map[layout.TP]int64{}}
 	data, err := env.ReadFile(fsys, path)
@@ -36,23 +36,22 @@ func Read(fsys env.FS, path string) (*File, error) {
 	return f, err
 }
 
-// Lower has the offset of a partition, where there is one, be no higher than to.
+// Lower caps the offset of a partition, if it has one.
 func Lower(offsets map[layout.TP]int64, t layout.TP, to int64) {
-	if at, told := offsets[t]; told {
+	if at, ok := offsets[t]; ok {
 		offsets[t] = min(at, to)
 	}
 }
 
-// Write makes the offsets durable, unless the file holds them already. They are the File's from then
-// on.
+// Write stores the offsets durably, unless the file already holds them. The File takes ownership of the map.
 func (f *File) Write(fsys env.FS, offsets map[layout.TP]int64) error {
-	if !f.Unsure && maps.Equal(f.Offsets, offsets) {
+	if !f.WriteFailed && maps.Equal(f.Offsets, offsets) {
 		return nil
 	}
-	f.Unsure = true
+	f.WriteFailed = true
 	if err := env.WriteFileAtomic(fsys, f.Path, layout.EncodeOffsets(offsets)); err != nil {
 		return err
 	}
-	f.Offsets, f.Unsure = offsets, false
+	f.Offsets, f.WriteFailed = offsets, false
 	return nil
 }

@@ -16,7 +16,7 @@ const path = "/data/recovery-point-offset-checkpoint"
 
 type points = map[layout.TP]int64
 
-// diskWith is a disk with a checkpoint of that text.
+// diskWith returns a disk with a checkpoint file that contains text.
 func diskWith(t testing.TB, text string) *env.MemFS {
 	t.Helper()
 	disk := env.NewMemFS()
@@ -37,22 +37,22 @@ func TestRead(t *testing.T) {
 		text string
 		want points // nil if it is corrupt
 	}{
-		"as Kafka begins":      {"", points{}},
-		"no entries":           {"0\n0\n", points{}},
-		"entries":              {"0\n2\na.b-c 0 17\nt 3 0\n", points{{Topic: "a.b-c"}: 17, {Topic: "t", Partition: 3}: 0}},
-		"the largest":          {"0\n1\nt 2147483647 9223372036854775807\n", points{{Topic: "t", Partition: 2147483647}: 9223372036854775807}},
-		"another version":      {"1\n0\n", nil},
-		"no count":             {"0\n", nil},
-		"a count that is none": {"0\nx\n", nil},
-		"torn":                 {"0\n2\nt 0 1\n", nil},
-		"torn in a line":       {"0\n1\nt 0 1", nil},
-		"more than said":       {"0\n1\nt 0 1\nt 1 1\n", nil},
-		"a field too few":      {"0\n1\nt 0\n", nil},
-		"a field too many":     {"0\n1\nt 0 1 2\n", nil},
-		"no number":            {"0\n1\nt 0 x\n", nil},
-		"negative":             {"0\n1\nt 0 -1\n", nil},
-		"partition too large":  {"0\n1\nt 2147483648 1\n", nil},
-		"zeros":                {"\x00\x00\x00\x00\x00\x00\x00\x00", nil},
+		"Kafka's empty file":  {"", points{}},
+		"no entries":          {"0\n0\n", points{}},
+		"entries":             {"0\n2\na.b-c 0 17\nt 3 0\n", points{{Topic: "a.b-c"}: 17, {Topic: "t", Partition: 3}: 0}},
+		"the largest":         {"0\n1\nt 2147483647 9223372036854775807\n", points{{Topic: "t", Partition: 2147483647}: 9223372036854775807}},
+		"another version":     {"1\n0\n", nil},
+		"no count":            {"0\n", nil},
+		"invalid count":       {"0\nx\n", nil},
+		"torn":                {"0\n2\nt 0 1\n", nil},
+		"torn in a line":      {"0\n1\nt 0 1", nil},
+		"more than the count": {"0\n1\nt 0 1\nt 1 1\n", nil},
+		"a field too few":     {"0\n1\nt 0\n", nil},
+		"a field too many":    {"0\n1\nt 0 1 2\n", nil},
+		"not a number":        {"0\n1\nt 0 x\n", nil},
+		"negative":            {"0\n1\nt 0 -1\n", nil},
+		"partition too large": {"0\n1\nt 2147483648 1\n", nil},
+		"zeros":               {"\x00\x00\x00\x00\x00\x00\x00\x00", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, err := Read(diskWith(t, tc.text), path)
@@ -60,7 +60,7 @@ func TestRead(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 			if tc.want == nil {
-				tc.want = points{} // what cannot be told counts for nothing
+				tc.want = points{} // a corrupt file yields no offsets
 			}
 			if diff := cmp.Diff(tc.want, f.Offsets); diff != "" || f.Path != path {
 				t.Error(f.Path, diff)
@@ -82,8 +82,8 @@ func TestMissingFileIsEmpty(t *testing.T) {
 	}
 }
 
-// TestWrite: what was written is there after a crash, what is there already is not
-// written again, and what could not be written is tried the next time.
+// TestWrite checks that written offsets survive a crash, that unchanged offsets are not rewritten, and that a failed write
+// is retried.
 func TestWrite(t *testing.T) {
 	disk := diskWith(t, "")
 	f, err := Read(disk, path)
@@ -109,7 +109,7 @@ func TestWrite(t *testing.T) {
 	}
 	ops := disk.Ops()
 	if err := f.Write(disk, maps.Clone(first)); err != nil || disk.Ops() != ops {
-		t.Errorf("%d operations to write what is there, %v", disk.Ops()-ops, err)
+		t.Errorf("%d operations to write unchanged offsets, %v", disk.Ops()-ops, err)
 	}
 	full := errors.New("disk full")
 	for _, kind := range []env.OpKind{env.OpWrite, env.OpSync, env.OpRename, env.OpSyncDir} {
@@ -127,8 +127,7 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// FuzzRead: whatever stands in a checkpoint, it is corrupt or means offsets that can be
-// written and read again.
+// FuzzRead checks that any file is either reported as corrupt or yields offsets that survive a round trip.
 func FuzzRead(f *testing.F) {
 	f.Add("")
 	f.Add("0\n0\n")

@@ -1,5 +1,5 @@
-// Package claim takes a log directory into use: it locks it, makes sure whose it is, and reads what
-// the last process has left about the directory as a whole.
+// Package claim acquires a log directory: it locks the directory, verifies its owner, and reads the directory-level state
+// that the previous process left.
 package claim
 
 import (
@@ -17,20 +17,20 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Owner is whom a directory must have been made for. With an empty Cluster the directory's own is
-// taken, and one is drawn for a new directory.
+// Owner is the cluster and node that a directory must belong to. If Cluster is empty, the directory's own cluster ID is
+// used, and a new directory gets a random one.
 type Owner struct {
 	Cluster string
 	Node    int32
 }
 
-// Claim is a directory in use, with what it said when it was taken.
+// Claim is a locked directory, with the state that it had when it was acquired.
 type Claim struct {
 	Meta  layout.Meta
-	Clean bool  // the last process stopped in order
-	Epoch int64 // of the broker that did, -1 when it did not say
+	Clean bool  // the previous process shut down cleanly
+	Epoch int64 // the broker epoch at that shutdown, or -1 if unknown
 
-	Volume env.Volume // that the directory is on, open from the beginning
+	Volume env.Volume // the directory's file system, opened up front
 
 	Recovery, Starts, Watermarks, Cleaned *checkpoint.File
 
@@ -40,11 +40,10 @@ type Claim struct {
 	lock  io.Closer
 }
 
-// Take locks a directory, makes meta.properties in a new one, and ends the clean stop that a marker
-// may tell of. A *layout.FileError tells of a directory that is locked, of another cluster or node,
-// or unreadable; then nothing was changed. Recovery points and cleaner offsets that make no sense
-// are as good as none.
-func Take(e env.Env, path string, o Owner, logger *slog.Logger) (*Claim, error) {
+// Acquire locks a directory, creates meta.properties in a new one, and removes the clean shutdown marker. If the directory
+// is locked, unreadable, or belongs to another cluster or node, it returns a *layout.FileError and changes nothing.
+// Corrupt recovery points and cleaner offsets are treated as missing.
+func Acquire(e env.Env, path string, o Owner, logger *slog.Logger) (*Claim, error) {
 	c := &Claim{env: e, path: path, Epoch: -1}
 	if err := c.read(o, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, err // before anything is changed
@@ -57,7 +56,7 @@ func Take(e env.Env, path string, o Owner, logger *slog.Logger) (*Claim, error) 
 	if errors.Is(err, env.ErrLocked) {
 		return nil, &layout.FileError{
 			Path: path, Reason: "is in use by another process", Err: layout.ErrLocked,
-			Fix: "stop that process, or name another directory in log.dirs",
+			Fix: "stop that process, or set log.dirs to another directory",
 		}
 	}
 	if err != nil {
@@ -66,11 +65,11 @@ func Take(e env.Env, path string, o Owner, logger *slog.Logger) (*Claim, error) 
 	if c.Volume, err = e.FS.Volume(path); err != nil {
 		return nil, errors.Join(err, c.lock.Close())
 	}
-	if err = c.settleDoubt(logger); err == nil {
-		err = c.read(o, logger) // again, as whoever had the lock has left it
+	if err = c.handleFailedSync(logger); err == nil {
+		err = c.read(o, logger) // again, because the previous lock holder may have changed the files
 	}
 	if err == nil {
-		err = c.begin()
+		err = c.initialize()
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -78,23 +77,23 @@ func Take(e env.Env, path string, o Owner, logger *slog.Logger) (*Claim, error) 
 	return c, nil
 }
 
-// Close lets go of the directory.
+// Close releases the directory.
 func (c *Claim) Close() error { return errors.Join(c.Volume.Close(), c.lock.Close()) }
 
-// read finds out what the directory says, and whether it is the owner's.
+// read loads the directory's state and verifies its owner.
 func (c *Claim) read(o Owner, logger *slog.Logger) error {
 	m, err := readMeta(c.env.FS, c.path)
 	if c.fresh = errors.Is(err, fs.ErrNotExist); err != nil && !c.fresh {
 		return err
 	}
-	if err := c.adopt(m, o); err != nil {
+	if err := c.checkOwner(m, o); err != nil {
 		return err
 	}
 	return c.readCheckpoints(logger)
 }
 
-// adopt compares what the directory says with whose it should be.
-func (c *Claim) adopt(m layout.Meta, o Owner) error {
+// checkOwner compares meta.properties with the expected owner.
+func (c *Claim) checkOwner(m layout.Meta, o Owner) error {
 	if c.fresh {
 		c.Meta = layout.Meta{Cluster: o.Cluster, Node: o.Node, Directory: layout.FormatID(NewID(c.env.Rand))}
 		if o.Cluster == "" {
@@ -106,7 +105,7 @@ func (c *Claim) adopt(m layout.Meta, o Owner) error {
 		return &layout.FileError{
 			Path: filepath.Join(c.path, layout.MetaFile), Err: layout.ErrForeign,
 			Reason: fmt.Sprintf("%s is %s, not %s", key, has, want),
-			Fix:    "name the directory of this node in log.dirs, or set " + key + " to what it was",
+			Fix:    "set log.dirs to this node's directory, or set " + key + " to its previous value",
 		}
 	}
 	if o.Cluster != "" && o.Cluster != m.Cluster {
@@ -122,25 +121,25 @@ func (c *Claim) adopt(m layout.Meta, o Owner) error {
 	return nil
 }
 
-// directoryID names a directory that was made before directories had ids, the same each time.
+// directoryID derives a stable ID for a directory that was created before directories had IDs.
 func directoryID(m layout.Meta) string {
-	return layout.FormatID(md5.Sum([]byte(m.Cluster + "/" + fmt.Sprint(m.Node)))) //nolint:gosec // only to spread names
+	return layout.FormatID(md5.Sum([]byte(m.Cluster + "/" + fmt.Sprint(m.Node)))) //nolint:gosec // not used for security
 }
 
-// NewID draws an id, none that a command line takes for a flag.
+// NewID returns a random ID that cannot be mistaken for a command-line flag.
 func NewID(rand io.Reader) (id [16]byte) {
 	_, _ = io.ReadFull(rand, id[:]) // never fails by its contract
 	id[0] &= 0x7f
 	return id
 }
 
-// readCheckpoints reads all of them. Without a start, or a high watermark, deleted records come
-// back, so those have to make sense; the others only save work.
+// readCheckpoints reads all checkpoints. Log start offsets and high watermarks must be valid, because deleted records
+// reappear without them. The other checkpoints only save work.
 func (c *Claim) readCheckpoints(logger *slog.Logger) error {
 	for _, f := range []struct {
-		into **checkpoint.File
-		name string
-		lack string // what comes of an unreadable one
+		into   **checkpoint.File
+		name   string
+		effect string // the consequence if the file is corrupt; empty if that is fatal
 	}{
 		{&c.Recovery, layout.RecoveryFile, "all logs will be read"},
 		{&c.Cleaned, layout.CleanerFile, "logs are compacted from their start"},
@@ -151,13 +150,13 @@ func (c *Claim) readCheckpoints(logger *slog.Logger) error {
 		file, err := checkpoint.Read(c.env.FS, path)
 		*f.into = file
 		switch {
-		case errors.Is(err, layout.ErrCorrupt) && f.lack == "":
+		case errors.Is(err, layout.ErrCorrupt) && f.effect == "":
 			return &layout.FileError{
 				Path: path, Reason: err.Error(), Err: layout.ErrCorrupt,
-				Fix: "restore the file, or remove it: deleted records that are still on disk come back then",
+				Fix: "restore the file, or remove it: deleted records that are still on disk will then reappear",
 			}
 		case errors.Is(err, layout.ErrCorrupt):
-			logger.Warn("checkpoint is unreadable", slog.String("effect", f.lack), slog.String("file", path), slog.Any("error", err))
+			logger.Warn("checkpoint is unreadable", slog.String("effect", f.effect), slog.String("file", path), slog.Any("error", err))
 		case err != nil:
 			return err
 		}
@@ -165,13 +164,13 @@ func (c *Claim) readCheckpoints(logger *slog.Logger) error {
 	return nil
 }
 
-// begin makes the first changes to the directory: its meta.properties if it is new, and the end
-// of the clean stop that a marker may tell of.
-func (c *Claim) begin() error {
-	if used, err := c.holdsLogs(); err != nil {
+// initialize makes the first changes to the directory: it writes meta.properties if the directory is new, and removes the
+// clean shutdown marker.
+func (c *Claim) initialize() error {
+	if used, err := c.hasLogs(); err != nil {
 		return err
 	} else if !used {
-		if err := c.Confirm(); err != nil {
+		if err := c.EnsureMeta(); err != nil {
 			return err
 		}
 	}
@@ -193,8 +192,8 @@ func (c *Claim) begin() error {
 	return nil
 }
 
-// holdsLogs tells whether there are partitions in the directory.
-func (c *Claim) holdsLogs() (bool, error) {
+// hasLogs reports whether the directory contains partitions.
+func (c *Claim) hasLogs() (bool, error) {
 	entries, err := c.env.FS.ReadDir(c.path)
 	if err != nil {
 		return false, fmt.Errorf("list log directory: %w", err)
@@ -205,9 +204,9 @@ func (c *Claim) holdsLogs() (bool, error) {
 	}), nil
 }
 
-// Confirm makes meta.properties where it is missing. In a directory with logs that waits until their
-// cluster has taken this node in: a wrong cluster id would be held against the next start, too.
-func (c *Claim) Confirm() error {
+// EnsureMeta creates meta.properties if it is missing. For a directory with logs, this is delayed until their cluster has
+// accepted this node, because a wrong cluster ID in the file would make the next startup fail too.
+func (c *Claim) EnsureMeta() error {
 	if !c.fresh {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Identify returns whose directory it is, and false where that is not known yet.
+// Identify returns the owner of a directory, or false if it has none yet.
 func Identify(fsys env.FS, dir string) (Owner, bool, error) {
 	m, err := readMeta(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -21,8 +21,8 @@ func Identify(fsys env.FS, dir string) (Owner, bool, error) {
 	return Owner{Cluster: m.Cluster, Node: m.Node}, err == nil, err
 }
 
-// CheckKafka refuses a directory that Kafka has made and that has more than a meta.properties, with a
-// *layout.FileError. It is for a directory without metadata of ours: with that, it was taken over before.
+// CheckKafka returns a *layout.FileError if Apache Kafka created the directory and it contains more than meta.properties.
+// Call it only for a directory without Weir metadata. One with such metadata was taken over earlier.
 func CheckKafka(fsys env.FS, dir string) error {
 	meta, err := env.ReadFile(fsys, filepath.Join(dir, layout.MetaFile))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && layout.IsOurs(meta) {
@@ -40,15 +40,14 @@ func CheckKafka(fsys env.FS, dir string) error {
 		if isLog && e.IsDir() || strings.HasSuffix(e.Name(), "checkpoint") {
 			return &layout.FileError{
 				Path: dir, Reason: "is a data directory of Apache Kafka, which has " + e.Name(), Err: layout.ErrForeign,
-				Fix: "name another directory in log.dirs",
+				Fix: "set log.dirs to another directory",
 			}
 		}
 	}
 	return nil
 }
 
-// readMeta returns fs.ErrNotExist when the directory has no meta.properties, a *layout.FileError when it
-// makes no sense.
+// readMeta returns fs.ErrNotExist if the directory has no meta.properties, and a *layout.FileError if the file is corrupt.
 func readMeta(fsys env.FS, dir string) (layout.Meta, error) {
 	path := filepath.Join(dir, layout.MetaFile)
 	data, err := env.ReadFile(fsys, path)
@@ -59,15 +58,15 @@ func readMeta(fsys env.FS, dir string) (layout.Meta, error) {
 	if err != nil {
 		err = &layout.FileError{
 			Path: path, Reason: reason(err), Err: layout.ErrCorrupt,
-			Fix: "restore the file, or name another directory in log.dirs",
+			Fix: "restore the file, or set log.dirs to another directory",
 		}
 	}
 	return m, err
 }
 
-// TopicID reads the partition.metadata of a partition's directory. known is false when the file is missing, or is what a
-// power cut leaves of a file that was never synced. As it is synced before anything else in its
-// directory counts as synced, nothing durable can be in there then.
+// TopicID reads the partition.metadata file in a partition directory. known is false if the file is missing, or if a power
+// failure hit before its first sync. That file is synced before anything else in the directory counts as synced, so the
+// directory holds no durable data in that case.
 func TopicID(fsys env.FS, dir string) (id [16]byte, known bool, err error) {
 	path := filepath.Join(dir, layout.TopicFile)
 	data, err := env.ReadFile(fsys, path)
@@ -87,14 +86,14 @@ func TopicID(fsys env.FS, dir string) (id [16]byte, known bool, err error) {
 	return id, known, err
 }
 
-// reason is what an error says beside that it wraps ErrCorrupt.
+// reason returns the message of err without the ErrCorrupt prefix.
 func reason(err error) string {
 	return strings.TrimPrefix(err.Error(), fmt.Sprint(layout.ErrCorrupt, ": "))
 }
 
-// HoldsNothing reports whether a directory has only empty files, apart from the small ones that describe a log. A directory
-// that merely has the name of a partition may be somebody else's, so any other content counts.
-func HoldsNothing(fsys env.FS, dir string) bool {
+// IsBlank reports whether a directory has only empty files, apart from a log's small metadata files. A directory that is
+// merely named like a partition may belong to another program, so any other content counts.
+func IsBlank(fsys env.FS, dir string) bool {
 	entries, err := fsys.ReadDir(dir)
 	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		info, err := e.Info()

@@ -1,21 +1,17 @@
-// Package cleaner decides what a compaction leaves of a log: of each key the newest committed
-// record, and whatever else readers still need. It is handed batches and hands back what is left
-// of them; files are its caller's.
+// Package cleaner decides which records survive log compaction: the newest committed record of each key, and whatever
+// else readers still need. It filters batches in memory; the caller does the file I/O.
 //
-// A round goes over the log twice. Index takes the batches that no round has seen yet, and notes
-// the newest offset of each key, as far as memory goes. Filter then takes every batch from the
-// log's beginning on, and returns what stays:
+// A round makes two passes over the log. Index reads the batches that no round has seen yet and records the newest offset
+// of each key, until the offset map is full. Filter then reads every batch from the log start and applies these rules:
 //
-//   - A record stays when it is its key's newest, or lies beyond what was indexed. One without a
-//     key goes.
-//   - A tombstone stays until the delete horizon of its batch has passed. The first round that
-//     finds one there sets the horizon (KIP-534).
-//   - Records of aborted transactions go, and count for nothing. A marker stays until a round has
-//     met no batch of its transaction, and then until its own horizon has passed.
-//   - Tombstones and markers that a replica has yet to copy stay, whatever their horizon.
-//   - The last batch of a producer that may write again stays, empty if need be: it carries the
-//     sequence number.
-//   - Offsets never change, and batches that lose nothing are not touched.
+//   - A record is kept if it is the newest of its key, or is beyond the indexed range. Records without a key are removed.
+//   - A tombstone is kept until the delete horizon of its batch has passed. The first round that finds the tombstone
+//     sets the horizon (KIP-534).
+//   - Records of aborted transactions are removed and supersede nothing. A marker is kept until a round sees no batch of
+//     its transaction, and then until its own horizon has passed.
+//   - Tombstones and markers that a replica has not fetched yet are kept, regardless of their horizon.
+//   - The last batch of an active producer is kept, even if empty, because it carries the sequence number.
+//   - Offsets never change, and batches that lose no records are not modified.
 package cleaner
 
 import (
@@ -27,58 +23,57 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// Last is the newest that the log holds of a producer.
+// Last describes the newest data of a producer in the log.
 type Last struct {
 	Offset int64 // of its last record; -1 when only a marker is known
 	Epoch  int16
 }
 
-// Options are what a round goes by. Times are in milliseconds.
+// Options configure a round. Times are in milliseconds.
 type Options struct {
 	Map             *OffsetMap
 	From            int64 // the first offset to be indexed
 	Now             int64
-	DeleteRetention int64                   // how long tombstones and markers stay
-	Awaited         func(offset int64) bool // reports whether a replica has yet to copy an offset; may be nil
+	DeleteRetention int64                   // how long tombstones and markers are kept
+	Unreplicated    func(offset int64) bool // reports whether a replica still has to fetch an offset; may be nil
 	Aborted         []layout.AbortedTxn     // all that have batches from From on
-	Producers       map[int64]Last          // those that may write again
+	Producers       map[int64]Last          // active producers, which may write again
 	Coders          *record.Coders          // may be nil
 	MaxDecompressed int                     // bytes of one batch
 }
 
 // Round is one compaction of one log. It is not safe for concurrent use.
 type Round struct {
-	options  Options
-	end      int64 // what lies from here on is not indexed
-	purged   int64 // see Purged
-	txns     txns
-	inflated []byte
-	ahead    [64]entry // scratch of the records looked at together
-	records  []byte    // scratch of what stays of a batch's records
-	batch    []byte    // scratch of the batch made of them
+	options   Options
+	end       int64 // offsets from here on are not indexed
+	purged    int64 // see Purged
+	txns      txns
+	inflated  []byte
+	lookahead [64]entry // scratch space for records that are looked up together
+	records   []byte    // scratch space for the retained records of a batch
+	batch     []byte    // scratch space for the rewritten batch
 }
 
-// New returns a round that has seen nothing.
+// New starts a round.
 func New(o Options) *Round {
 	r := &Round{options: o, end: o.From}
 	r.txns.reset(o.Aborted, o.From)
 	return r
 }
 
-// End is the offset up to which the round compacts: what follows the last record indexed.
+// End returns the offset up to which the round compacts, which is the one after the last indexed record.
 func (r *Round) End() int64 { return r.end }
 
-// Purged is the offset after the last tombstone or marker that Filter has removed because its time was over, or 0.
+// Purged returns the offset after the last expired tombstone or marker that Filter has removed, or 0.
 func (r *Round) Purged() int64 { return r.purged }
 
-// expired reports whether the tombstones or the marker of a batch may go.
+// expired reports whether the tombstones or the marker of a batch may be removed.
 func (r *Round) expired(b record.Batch) bool {
-	return b.HasDeleteHorizon() && b.BaseTimestamp() <= r.options.Now && (r.options.Awaited == nil || !r.options.Awaited(b.LastOffset()))
+	return b.HasDeleteHorizon() && b.BaseTimestamp() <= r.options.Now && (r.options.Unreplicated == nil || !r.options.Unreplicated(b.LastOffset()))
 }
 
-// Index takes the next batch from Options.From on, in offset order. full tells that the map has
-// no room for more: the round ends before the first record without a place. Errors are those of a
-// batch that cannot be read.
+// Index adds the keys of a batch to the offset map. Batches must be passed in offset order, from Options.From on. If the
+// map is full, the round ends before the first record that did not fit. An error means that the batch is unreadable.
 func (r *Round) Index(b record.Batch) (full bool, err error) {
 	if err := b.Intact(); err != nil {
 		return false, err
@@ -86,15 +81,15 @@ func (r *Round) Index(b record.Batch) (full bool, err error) {
 	if b.NextOffset() <= r.end {
 		return false, nil
 	}
-	r.txns.reach(b.LastOffset())
+	r.txns.advanceTo(b.LastOffset())
 	if b.IsControl() {
-		if _, err := r.txns.marker(b); err != nil {
+		if _, err := r.txns.onMarker(b); err != nil {
 			return false, err
 		}
 		r.end = b.NextOffset()
 		return false, nil
 	}
-	if !r.txns.data(b) {
+	if !r.txns.onData(b) {
 		if at, err := r.index(b); err != nil || at >= 0 {
 			r.end = max(r.end, at)
 			return at >= 0, err
@@ -104,7 +99,7 @@ func (r *Round) Index(b record.Batch) (full bool, err error) {
 	return false, nil
 }
 
-// index notes the records of a batch and returns the offset of the first without a place, or -1.
+// index adds the records of a batch to the map and returns the offset of the first one that does not fit, or -1.
 func (r *Round) index(b record.Batch) (full int64, err error) {
 	body, err := r.body(b)
 	if err != nil {
@@ -122,7 +117,7 @@ func (r *Round) index(b record.Batch) (full int64, err error) {
 	return -1, w.Err()
 }
 
-// entry is what a round wants to know of a record.
+// entry holds the fields of a record that compaction needs.
 type entry struct {
 	offset, timestamp int64
 	hash              Hash // when keyed
@@ -130,19 +125,19 @@ type entry struct {
 	raw               []byte
 }
 
-// next returns the next records of a walk, valid until the next call, with their places in the
-// offset map at hand; none ends the walk.
+// next returns the next records from w, valid until the next call, and prefetches their slots in the offset map. It
+// returns no records at the end of the batch.
 func (r *Round) next(w *record.Walker) []entry {
 	n := 0
-	for n < len(r.ahead) && w.Next() {
-		r.ahead[n] = r.entry(w)
+	for n < len(r.lookahead) && w.Next() {
+		r.lookahead[n] = r.entry(w)
 		n++
 	}
-	r.options.Map.touch(r.ahead[:n])
-	return r.ahead[:n]
+	r.options.Map.prefetch(r.lookahead[:n])
+	return r.lookahead[:n]
 }
 
-// entry is the record that a walk is at.
+// entry returns the current record of w.
 func (r *Round) entry(w *record.Walker) entry {
 	rec := w.Record()
 	e := entry{offset: rec.Offset, timestamp: rec.Timestamp, keyed: rec.Key != nil, tombstone: rec.Value == nil, raw: w.Raw()}
@@ -161,31 +156,31 @@ func (r *Round) body(b record.Batch) ([]byte, error) {
 	return body, err
 }
 
-// Rewind begins a walk of Filter at the log's beginning, with the aborted transactions that have
-// batches in the log now. Index must not be called any more.
+// Rewind starts a Filter pass at the log start, given the aborted transactions that currently have batches in the log.
+// Index must not be called afterwards.
 func (r *Round) Rewind(aborted []layout.AbortedTxn) { r.txns.reset(aborted, 0) }
 
-// Filter takes the next batch from the log's beginning on and returns what stays of it: b itself,
-// a smaller batch that is valid until the next call, or nil.
+// Filter returns the retained part of a batch: b itself, a smaller batch that is valid until the next call, or nil.
+// Batches must be passed in offset order, from the log start on.
 func (r *Round) Filter(b record.Batch) (record.Batch, error) {
 	if err := b.Intact(); err != nil {
 		return nil, err
 	}
-	r.txns.reach(b.LastOffset())
+	r.txns.advanceTo(b.LastOffset())
 	if b.IsControl() {
 		return r.filterControl(b)
 	}
-	gone := r.txns.data(b)
+	removed := r.txns.onData(b)
 	left := b
-	if !gone && b.Count() > 0 && b.BaseOffset() < r.end {
+	if !removed && b.Count() > 0 && b.BaseOffset() < r.end {
 		var err error
 		if left, err = r.filterRecords(b); err != nil {
 			return nil, err
 		}
-		gone = left == nil
+		removed = left == nil
 	}
 	switch last, active := r.options.Producers[b.ProducerID()]; {
-	case !gone && b.Count() > 0:
+	case !removed && b.Count() > 0:
 		return left, nil
 	case !active || last.Offset != b.LastOffset():
 		return nil, nil
@@ -196,16 +191,16 @@ func (r *Round) Filter(b record.Batch) (record.Batch, error) {
 	return r.batch, nil
 }
 
-// Rest returns what is to stay of the last batch of a segment although Filter gave nothing: where
-// it ends must be known. The bytes are the caller's.
-func Rest(b record.Batch) record.Batch {
+// Placeholder returns a stand-in for the last batch of a segment that Filter removed entirely, so that the segment still
+// shows its end offset. The caller owns the bytes.
+func Placeholder(b record.Batch) record.Batch {
 	if b.IsControl() {
 		return slices.Clone(b)
 	}
 	return b.Emptied(nil)
 }
 
-// filterRecords returns what stays of a batch with records.
+// filterRecords returns the retained part of a non-empty data batch.
 func (r *Round) filterRecords(b record.Batch) (record.Batch, error) {
 	body, err := r.body(b)
 	if err != nil {
@@ -213,19 +208,19 @@ func (r *Round) filterRecords(b record.Batch) (record.Batch, error) {
 	}
 	expired := r.expired(b)
 	kept := record.Kept{MaxTimestamp: record.NoTimestamp, Horizon: -1}
-	out, whole, seen, tombstones := r.records[:0], true, 0, false
+	out, unchanged, seen, tombstones := r.records[:0], true, 0, false
 	w := b.Walk(body)
 	for entries := r.next(&w); len(entries) > 0; entries = r.next(&w) {
 		for i := range entries {
 			e := &entries[i]
-			if !r.stays(e, expired) {
-				if whole {
-					out, whole = append(out, body[:seen]...), false
+			if !r.retains(e, expired) {
+				if unchanged {
+					out, unchanged = append(out, body[:seen]...), false
 				}
 				continue
 			}
 			seen += len(e.raw)
-			if !whole {
+			if !unchanged {
 				out = append(out, e.raw...)
 			}
 			kept.Count++
@@ -241,14 +236,14 @@ func (r *Round) filterRecords(b record.Batch) (record.Batch, error) {
 		return nil, nil
 	case tombstones && !b.HasDeleteHorizon():
 		return r.withHorizon(b, body, kept)
-	case whole:
+	case unchanged:
 		return b, nil
 	}
 	return r.keep(b, out, kept)
 }
 
-// stays decides about one record of a batch whose delete horizon has passed or not.
-func (r *Round) stays(e *entry, expired bool) bool {
+// retains reports whether to keep a record. expired is set if the delete horizon of its batch has passed.
+func (r *Round) retains(e *entry, expired bool) bool {
 	switch {
 	case e.offset >= r.end:
 		return true
@@ -267,13 +262,13 @@ func (r *Round) keep(b record.Batch, records []byte, kept record.Kept) (record.B
 	return out, err
 }
 
-// withHorizon writes the records that stay of a batch relative to the delete horizon that it gets.
+// withHorizon sets the delete horizon of a batch and re-encodes the retained records relative to it.
 func (r *Round) withHorizon(b record.Batch, body []byte, kept record.Kept) (record.Batch, error) {
 	kept.Horizon = r.options.Now + r.options.DeleteRetention
 	out := r.records[:0]
 	w := b.Walk(body)
 	for w.Next() {
-		if e := r.entry(&w); b.IsControl() || r.stays(&e, false) {
+		if e := r.entry(&w); b.IsControl() || r.retains(&e, false) {
 			out = w.AppendRebased(out, kept.Horizon)
 		}
 	}
@@ -284,9 +279,9 @@ func (r *Round) withHorizon(b record.Batch, body []byte, kept record.Kept) (reco
 	return r.keep(b, out, kept)
 }
 
-// filterControl returns what stays of a control batch: all of it, or nothing.
+// filterControl returns a control batch if it is retained, and otherwise nil.
 func (r *Round) filterControl(b record.Batch) (record.Batch, error) {
-	needed, err := r.txns.marker(b)
+	needed, err := r.txns.onMarker(b)
 	last, active := r.options.Producers[b.ProducerID()]
 	switch {
 	case err != nil:
@@ -304,62 +299,62 @@ func (r *Round) filterControl(b record.Batch) (record.Batch, error) {
 	return b, nil
 }
 
-// TakeAborted returns the aborted transactions whose markers Filter has met since the last call
-// and whose batches are not all gone, in the order of the markers.
+// TakeAborted returns, in marker order, the aborted transactions whose markers Filter has seen since the last call and
+// that still had batches in the log.
 func (r *Round) TakeAborted() []layout.AbortedTxn {
 	out := r.txns.kept
 	r.txns.kept = nil
 	return out
 }
 
-// txns follows the transactions through a walk over the log.
+// txns tracks transactions during a pass over the log.
 type txns struct {
-	ahead []layout.AbortedTxn // aborted, not reached yet, by first offset
-	open  map[int64]*txn      // by producer
-	kept  []layout.AbortedTxn
+	pending []layout.AbortedTxn // aborted, not reached yet, by first offset
+	open    map[int64]*txn      // by producer
+	kept    []layout.AbortedTxn
 }
 
-// txn is a transaction that the walk is in.
+// txn is a transaction that is open at the current position of the pass.
 type txn struct {
 	aborted bool
 	entry   layout.AbortedTxn // when aborted
-	met     bool              // some batch of it
+	seen    bool              // the pass has seen one of its batches
 }
 
-// reset begins a walk that meets all markers from an offset on.
+// reset starts a pass that sees all markers from an offset on.
 func (t *txns) reset(aborted []layout.AbortedTxn, from int64) {
-	t.ahead = slices.DeleteFunc(slices.Clone(aborted), func(a layout.AbortedTxn) bool { return a.Last < from })
-	slices.SortFunc(t.ahead, func(a, b layout.AbortedTxn) int { return cmp.Compare(a.First, b.First) })
+	t.pending = slices.DeleteFunc(slices.Clone(aborted), func(a layout.AbortedTxn) bool { return a.Last < from })
+	slices.SortFunc(t.pending, func(a, b layout.AbortedTxn) int { return cmp.Compare(a.First, b.First) })
 	t.open, t.kept = map[int64]*txn{}, nil
 }
 
-// reach opens the aborted transactions that begin at or before an offset.
-func (t *txns) reach(offset int64) {
-	for len(t.ahead) > 0 && t.ahead[0].First <= offset {
-		t.open[t.ahead[0].ProducerID] = &txn{aborted: true, entry: t.ahead[0]}
-		t.ahead = t.ahead[1:]
+// advanceTo opens the aborted transactions that start at or before offset.
+func (t *txns) advanceTo(offset int64) {
+	for len(t.pending) > 0 && t.pending[0].First <= offset {
+		t.open[t.pending[0].ProducerID] = &txn{aborted: true, entry: t.pending[0]}
+		t.pending = t.pending[1:]
 	}
 }
 
-// data tells whether a batch belongs to a transaction that is aborted.
-func (t *txns) data(b record.Batch) (aborted bool) {
+// onData records a data batch and reports whether it belongs to an aborted transaction.
+func (t *txns) onData(b record.Batch) (aborted bool) {
 	if !b.IsTransactional() {
 		return false
 	}
 	open := t.open[b.ProducerID()]
 	if open == nil || open.aborted && open.entry.Last < b.BaseOffset() {
-		open = &txn{} // and not the one before, had its marker been lost
+		open = &txn{} // do not continue the previous transaction if its marker was lost
 		t.open[b.ProducerID()] = open
 	}
-	open.met = true
+	open.seen = true
 	return open.aborted
 }
 
-// marker ends a transaction, and tells whether some batch of it was met. Control batches that end
-// none are always needed.
-func (t *txns) marker(b record.Batch) (needed bool, err error) {
+// onMarker closes a transaction and reports whether the pass has seen any of its batches. Control batches that are not
+// transaction markers are always needed.
+func (t *txns) onMarker(b record.Batch) (needed bool, err error) {
 	if b.Count() == 0 {
-		return false, nil // Kafka leaves these of a transaction that is all gone
+		return false, nil // Kafka leaves these after removing a whole transaction
 	}
 	c, err := b.Control()
 	if err != nil {
@@ -370,7 +365,7 @@ func (t *txns) marker(b record.Batch) (needed bool, err error) {
 	}
 	open := t.open[b.ProducerID()]
 	delete(t.open, b.ProducerID())
-	if open == nil || !open.met {
+	if open == nil || !open.seen {
 		return false, nil
 	}
 	if open.aborted {

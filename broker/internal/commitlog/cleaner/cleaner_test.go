@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// step is one round over what the one before left.
+// step is one round over the output of the previous one.
 type step struct {
 	from, now int64 // retention is 100
 	want      string
@@ -29,27 +29,27 @@ func TestRounds(t *testing.T) {
 			steps: []step{{want: "0-2 2:a=2\n3-3 3:c=1\n4-5 4:b=2 5:d=1\n"}},
 		},
 		{
-			name:  "a batch that loses every record goes",
+			name:  "a batch that loses every record is removed",
 			log:   "a=1\na=2\na=3 b=1\n",
 			steps: []step{{want: "2-3 2:a=3 3:b=1\n"}},
 		},
 		{
-			name:  "the last batch stays, empty if need be",
+			name:  "the last batch stays, even if empty",
 			log:   "a=1\n-=2\n",
 			steps: []step{{want: "0-0 0:a=1\n1-1\n"}, {from: 2, want: "0-0 0:a=1\n1-1\n"}},
 		},
 		{
-			name:  "a record without a key goes",
+			name:  "a record without a key is removed",
 			log:   "-=1 a=1\n-=2\nb=1\n",
 			steps: []step{{want: "0-1 1:a=1\n3-3 3:b=1\n"}},
 		},
 		{
-			name:  "an empty key is a key, an empty value no tombstone",
+			name:  "an empty key is a key, an empty value is not a tombstone",
 			log:   "=1\n=2\na=\n",
 			steps: []step{{want: "1-1 1:=2\n2-2 2:a=\n"}, {from: 3, now: 1000, want: "1-1 1:=2\n2-2 2:a=\n"}},
 		},
 		{
-			name: "a tombstone gets a horizon, and goes when that has passed",
+			name: "a tombstone gets a horizon, and is removed when that has passed",
 			log:  "a=1\na=~ b=1\nc=1\n",
 			steps: []step{
 				{now: 1000, want: "1-2 horizon 1100 1:a=~ 2:b=1\n3-3 3:c=1\n"},
@@ -58,7 +58,7 @@ func TestRounds(t *testing.T) {
 			},
 		},
 		{
-			name: "a tombstone that is not the newest goes at once",
+			name: "a tombstone that is not the newest is removed immediately",
 			log:  "a=~\na=1\nb=1\n",
 			steps: []step{
 				{now: 1000, want: "1-1 1:a=1\n2-2 2:b=1\n"},
@@ -83,7 +83,7 @@ func TestRounds(t *testing.T) {
 			},
 		},
 		{
-			name: "an aborted record goes and leaves the value before it",
+			name: "an aborted record is removed and the previous value stays",
 			log:  "a=1\nt7: a=2 b=1\nt7 abort\nc=1\n",
 			steps: []step{
 				{now: 1000, want: "0-0 0:a=1\n3-3 t7 abort\n4-4 4:c=1\n"},
@@ -140,7 +140,7 @@ func TestRounds(t *testing.T) {
 			},
 		},
 		{
-			name:  "what was compacted before counts less than what was not",
+			name:  "dirty records supersede compacted ones",
 			log:   "a=1 b=1\nc=1\na=2\n",
 			steps: []step{{from: 2, want: "0-1 1:b=1\n2-2 2:c=1\n3-3 3:a=2\n"}},
 		},
@@ -164,7 +164,7 @@ func TestRounds(t *testing.T) {
 	}
 }
 
-func TestAbortedTransactionsStayIndexedWhileABatchOfThemWasMet(t *testing.T) {
+func TestAbortedTransactionsStayIndexedWhileTheyHaveBatches(t *testing.T) {
 	log, aborted := parse(t, "t7: a=1\nt7 abort\nt8: b=1\nt8 commit\n", 0, record.None)
 	for round, want := range []int{1, 0, 0} {
 		log, aborted, _ = clean(t, log, Options{Now: 1000, DeleteRetention: 100, Aborted: aborted})
@@ -183,13 +183,13 @@ func TestAnEntryWhoseMarkerIsLostDoesNotAbortTheNextTransaction(t *testing.T) {
 	}
 }
 
-func TestAFullMapEndsTheRoundBeforeTheFirstKeyWithoutAPlace(t *testing.T) {
+func TestFullMapEndsRoundAtFirstKeyThatDoesNotFit(t *testing.T) {
 	keys := make([]string, 0, 200)
 	for i := range 200 {
 		keys = append(keys, "k"+string(rune('A'+i%26))+string(rune('a'+i/26))+"=1")
 	}
 	log, _ := parse(t, "x=0\n-=0\n"+strings.Join(keys, " ")+"\nx=1\n", 0, record.None)
-	m := NewOffsetMap(0, 0.5, 1<<40, seeds()) // 64 places, half of them used
+	m := NewOffsetMap(0, 0.5, 1<<40, seeds()) // 64 slots, half of them usable
 	left, _, end := clean(t, log, Options{Map: m})
 	if end != 2+31 || m.Used() != 1 {
 		t.Errorf("compacted up to %d, map used %v", end, m.Used())
@@ -216,12 +216,12 @@ func TestBatchesThatLoseNothingAreTheSameBytes(t *testing.T) {
 	for _, b := range log {
 		left, err := r.Filter(b)
 		if err != nil || &left[0] != &b[0] {
-			t.Errorf("batch at %d was made anew: %v", b.BaseOffset(), err)
+			t.Errorf("batch at %d was rewritten: %v", b.BaseOffset(), err)
 		}
 	}
 }
 
-func TestLogAppendTimeStandsForEveryRecord(t *testing.T) {
+func TestLogAppendTimeAppliesToEveryRecord(t *testing.T) {
 	log, _ := parse(t, "a=1 a=~\n", 0, record.None)
 	log[0].SetAppendTime(77)
 	left, _, _ := clean(t, log, Options{Now: 1000, DeleteRetention: 100})
@@ -251,21 +251,21 @@ func TestControlBatchesOfOtherKindsStay(t *testing.T) {
 }
 
 func TestADamagedBatchIsAnError(t *testing.T) {
-	for name, spoil := range map[string]func(b record.Batch) record.Batch{
+	for name, corrupt := range map[string]func(b record.Batch) record.Batch{
 		"crc":     func(b record.Batch) record.Batch { b[len(b)-1] ^= 1; return b },
 		"records": func(b record.Batch) record.Batch { return reseal(b, 61) },
 		"codec":   func(b record.Batch) record.Batch { return reseal(b, 22) },
 	} {
 		log, _ := parse(t, "a=1 b=1\n", 0, record.None)
-		b := spoil(log[0])
+		b := corrupt(log[0])
 		r := New(Options{Map: NewOffsetMap(1<<10, 0.9, 10, seeds()), MaxDecompressed: 100})
 		if _, err := r.Index(b); !errors.Is(err, record.ErrCorrupt) && !errors.Is(err, record.ErrInvalid) {
-			t.Errorf("%s: index says %v", name, err)
+			t.Errorf("%s: Index returned %v", name, err)
 		}
 		r = New(Options{Map: NewOffsetMap(1<<10, 0.9, 10, seeds()), MaxDecompressed: 100, From: 5})
 		r.Rewind(nil)
 		if _, err := r.Filter(b); !errors.Is(err, record.ErrCorrupt) && !errors.Is(err, record.ErrInvalid) {
-			t.Errorf("%s: filter says %v", name, err)
+			t.Errorf("%s: Filter returned %v", name, err)
 		}
 	}
 	marker := record.NewEndTxn(9, 0, record.Control{Type: record.Commit}, 1)
@@ -274,16 +274,16 @@ func TestADamagedBatchIsAnError(t *testing.T) {
 	_, err := r.Index(marker)
 	r.Rewind(nil)
 	if _, err2 := r.Filter(marker); err == nil || err2 == nil {
-		t.Errorf("a marker that is none: %v, %v", err, err2)
+		t.Errorf("an invalid marker: %v, %v", err, err2)
 	}
 	large, _ := parse(t, "a="+strings.Repeat("x", 1000)+"\n", 0, record.Zstd)
 	r = New(Options{Map: NewOffsetMap(1<<10, 0.9, 10, seeds()), MaxDecompressed: 100})
 	if _, err := r.Index(large[0]); !errors.Is(err, compress.ErrTooLarge) {
-		t.Errorf("a batch that decompresses to more than it may: %v", err)
+		t.Errorf("a batch that decompresses beyond the limit: %v", err)
 	}
 }
 
-// reseal changes a byte and makes the checksum hold again.
+// reseal changes a byte and recomputes the checksum.
 func reseal(b record.Batch, at int) record.Batch {
 	b[at] ^= 7
 	b.SetMaxTimestamp(b.MaxTimestamp())

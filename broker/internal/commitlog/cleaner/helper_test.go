@@ -10,10 +10,9 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// Logs are written one batch a line. The records of a batch are key=value; the key - and the value
-// ~ are null. In front of them stands who wrote them: nothing, "p7:" for the idempotent producer 7,
-// "t7:" for its transaction, and "t7 commit" or "t7 abort" for the end of that. What a round leaves
-// is shown with the offsets of the batch in front, its delete horizon, and those of the records.
+// Test logs are written with one batch per line. Records are key=value, where the key - and the value ~ mean null. An optional
+// prefix names the producer: "p7:" for idempotent producer 7, and "t7:" for its transaction, which "t7 commit" or "t7 abort"
+// ends. The output of a round also shows the offset range and delete horizon of each batch, and the offset of each record.
 
 // tester is a *testing.T or a *rapid.T.
 type tester interface {
@@ -23,7 +22,7 @@ type tester interface {
 	Fatalf(format string, args ...any)
 }
 
-// parse makes the batches of a log that begins at an offset, and what its transaction index tells.
+// parse builds the batches of a log that starts at an offset, and its transaction index.
 func parse(t tester, text string, at int64, codec record.Codec) (log []record.Batch, aborted []layout.AbortedTxn) {
 	t.Helper()
 	first := map[int64]int64{}
@@ -147,7 +146,7 @@ func null(b []byte, as string) string {
 
 func seeds() [2]maphash.Seed { return [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()} }
 
-// clean does one round and returns what it leaves, the aborted transactions among it, and its end.
+// clean runs one round and returns the retained batches, their aborted transactions, and the round's end offset.
 func clean(t tester, log []record.Batch, o Options) (left []record.Batch, aborted []layout.AbortedTxn, end int64) {
 	t.Helper()
 	if o.Map == nil {
@@ -171,7 +170,7 @@ func clean(t tester, log []record.Batch, o Options) (left []record.Batch, aborte
 			t.Fatal(err)
 		}
 		if kept == nil && i == len(log)-1 {
-			kept = Rest(b)
+			kept = Placeholder(b)
 		}
 		if kept != nil {
 			left = append(left, append(record.Batch(nil), kept...))

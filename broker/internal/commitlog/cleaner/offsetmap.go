@@ -5,26 +5,25 @@ import (
 	"math/bits"
 )
 
-// slotBytes is what one key costs, whatever its length.
+// slotBytes is the memory used per key, regardless of key length.
 const slotBytes = 24
 
-// OffsetMap holds the newest offset of each key in a bounded amount of memory. Keys are known by a
-// hash of 128 bits under seeds that no client knows, so that two keys are never taken for one.
+// OffsetMap holds the newest offset of each key in a bounded amount of memory. Keys are identified by a 128-bit hash with
+// seeds that no client knows, so collisions do not happen in practice.
 //
-// It is as large as its keys ask for, and grows part by part, so that hardly any memory is held twice
-// meanwhile. Nearly every look at a large map misses the processor's caches: with several keys, call touch
-// first, and they miss all at once.
+// The map grows on demand, one shard at a time, so that little memory is held twice during a resize. Nearly every lookup
+// in a large map misses the CPU cache. To look up several keys, call prefetch first, so that the misses overlap.
 type OffsetMap struct {
-	parts []part // of the same number of keys, by the last bits of their hash; a power of two
-	seeds [2]maphash.Seed
-	most  int // slots of a part
-	load  float64
+	shards   []shard // selected by the low bits of the hash; the count is a power of two
+	seeds    [2]maphash.Seed
+	maxSlots int // per shard
+	load     float64
 
-	touched uint64 // means nothing, and keeps touch from being compiled to nothing
+	sink uint64 // keeps the compiler from optimizing prefetch away
 }
 
-// part is an open hash table.
-type part struct {
+// shard is an open-addressing hash table.
+type shard struct {
 	slots []slot
 	used  int
 }
@@ -36,62 +35,60 @@ type slot struct {
 }
 
 const (
-	minSlots = 64   // make the smallest map worth having
-	partSize = 4096 // slots of a part, at least, where there are several
-	maxParts = 256
+	minSlots      = 64   // the smallest useful shard
+	minShardSlots = 4096 // minimum slots per shard, if there are several
+	maxShards     = 256
 )
 
-// NewOffsetMap returns an empty map that takes at least one key and at most so many as are wanted,
-// as long as they fill no more than the share load of so many bytes.
+// NewOffsetMap returns an empty map with capacity for up to wanted keys, and for at least one. The capacity is limited by
+// the memory budget in bytes and by the load factor.
 func NewOffsetMap(bytes int64, load float64, wanted int64, seeds [2]maphash.Seed) *OffsetMap {
 	load = min(max(load, 0.1), 0.95)
 	slots := max(minSlots, bytes/slotBytes)
 	if need := float64(wanted)/load + 1; need < float64(slots) {
 		slots = max(minSlots, int64(need))
 	}
-	parts := 1
-	for parts < maxParts && slots/int64(2*parts) >= partSize {
-		parts *= 2
+	shards := 1
+	for shards < maxShards && slots/int64(2*shards) >= minShardSlots {
+		shards *= 2
 	}
-	m := &OffsetMap{parts: make([]part, parts), seeds: seeds, most: int(slots) / parts, load: load}
-	for i := range m.parts {
-		m.parts[i].slots = make([]slot, minSlots)
+	m := &OffsetMap{shards: make([]shard, shards), seeds: seeds, maxSlots: int(slots) / shards, load: load}
+	for i := range m.shards {
+		m.shards[i].slots = make([]slot, minSlots)
 	}
 	return m
 }
 
-// Hash is what the map knows of a key.
+// Hash identifies a key in the map.
 type Hash struct{ high, low uint64 }
 
-// Hash returns what Put and Get want of a key.
+// Hash returns the hash of a key, for Put and Get.
 func (m *OffsetMap) Hash(key []byte) Hash {
 	return Hash{maphash.Bytes(m.seeds[0], key), maphash.Bytes(m.seeds[1], key)}
 }
 
-// touch brings what the map holds of some keys into the processor's caches. Its reads do not depend
-// on one another, so that the processor waits for many at a time.
-func (m *OffsetMap) touch(entries []entry) {
+// prefetch loads the slots of some keys into the CPU cache. The loads are independent, so the CPU overlaps them.
+func (m *OffsetMap) prefetch(entries []entry) {
 	sum := uint64(0)
 	for i := range entries {
 		h := entries[i].hash
-		p := m.part(h)
+		p := m.shard(h)
 		s := &p.slots[p.home(h)]
 		sum += s.high + uint64(s.next)
 	}
-	m.touched = sum
+	m.sink = sum
 }
 
-// Put notes an offset of a key, not before any that was noted. It reports false when there is no
-// room for the key and the map does not know it.
+// Put records the offset of a key. Offsets must not decrease. It returns false if the key is new and the map is full.
 func (m *OffsetMap) Put(h Hash, offset int64) bool {
-	p := m.part(h)
+	p := m.shard(h)
 	s := p.find(h)
 	if s.next == 0 {
 		if p.used >= m.limit(len(p.slots)) {
-			if len(p.slots) == m.most {
+			if len(p.slots) == m.maxSlots {
 				return false
 			}
-			p.grow(min(2*len(p.slots), m.most))
+			p.grow(min(2*len(p.slots), m.maxSlots))
 			s = p.find(h)
 		}
 		p.used++
@@ -102,30 +99,30 @@ func (m *OffsetMap) Put(h Hash, offset int64) bool {
 }
 
 // Get returns the newest offset of a key, -1 for an unknown one.
-func (m *OffsetMap) Get(h Hash) int64 { return m.part(h).find(h).next - 1 }
+func (m *OffsetMap) Get(h Hash) int64 { return m.shard(h).find(h).next - 1 }
 
-// Used is the share of the map's places that are taken.
+// Used returns the fraction of the map's capacity that is in use.
 func (m *OffsetMap) Used() float64 {
 	used := 0
-	for i := range m.parts {
-		used += m.parts[i].used
+	for i := range m.shards {
+		used += m.shards[i].used
 	}
-	return float64(used) / float64(len(m.parts)*m.limit(m.most))
+	return float64(used) / float64(len(m.shards)*m.limit(m.maxSlots))
 }
 
-// limit is how many keys so many slots may hold.
+// limit returns how many keys the given number of slots may hold.
 func (m *OffsetMap) limit(slots int) int { return int(float64(slots) * m.load) }
 
-func (m *OffsetMap) part(h Hash) *part { return &m.parts[h.high&uint64(len(m.parts)-1)] }
+func (m *OffsetMap) shard(h Hash) *shard { return &m.shards[h.high&uint64(len(m.shards)-1)] }
 
-// home is where the slot of a key is looked for first.
-func (p *part) home(h Hash) uint64 {
+// home returns the first slot to probe for a key.
+func (p *shard) home(h Hash) uint64 {
 	at, _ := bits.Mul64(h.high, uint64(len(p.slots)))
 	return at
 }
 
 // find returns the slot of a key, or the empty one where it would go.
-func (p *part) find(h Hash) *slot {
+func (p *shard) find(h Hash) *slot {
 	for at := p.home(h); ; {
 		s := &p.slots[at]
 		if s.next == 0 || s.Hash == h {
@@ -137,7 +134,7 @@ func (p *part) find(h Hash) *slot {
 	}
 }
 
-func (p *part) grow(slots int) {
+func (p *shard) grow(slots int) {
 	old := p.slots
 	p.slots = make([]slot, slots)
 	for i := range old {

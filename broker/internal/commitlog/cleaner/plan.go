@@ -1,40 +1,40 @@
 package cleaner
 
-// Segment is what a plan has to know of one segment.
+// Segment describes one segment for planning.
 type Segment struct {
 	Base, Next int64
 	Size       int64 // bytes
-	First      int64 // timestamp of the first batch in milliseconds; asked for with a MaxLag only
-	Largest    int64 // timestamp; asked for with a MinLag only
+	First      int64 // timestamp of the first batch in milliseconds; needed only with MaxLag
+	Largest    int64 // largest timestamp; needed only with MinLag
 }
 
-// Bounds say how far a log may be compacted, and when it should be.
+// Bounds limit how far a log may be compacted, and determine when compaction is due.
 type Bounds struct {
 	Start    int64 // of the log
 	Cleaned  int64 // offset up to which it was compacted the last time, 0 for never
-	Until    int64 // what lies from here on is not stable
-	Now      int64 // milliseconds, as all times
+	Until    int64 // offsets from here on are not stable
+	Now      int64 // milliseconds, like all times here
 	MinLag   int64
 	MaxLag   int64 // none when not positive
 	MinRatio float64
 }
 
-// Plan is what to compact of a log.
+// Plan describes which part of a log to compact.
 type Plan struct {
 	From         int64   // the first offset that was never compacted
 	Segments     int     // how many, from the oldest, may be compacted
-	Clean, Dirty int64   // bytes of them before From, and from it on
-	Ratio        float64 // the dirty part
+	Clean, Dirty int64   // their bytes before From, and from it on
+	Ratio        float64 // the dirty ratio
 	Overdue      int64   // by how much the oldest dirty record has passed MaxLag, in milliseconds
 	Due          bool
 }
 
-// Decide returns what to compact of a log, given its segments but for the active one, oldest first.
-// Segments after the first that must wait are left alone.
+// Decide plans the compaction of a log, given its sealed segments, oldest first. The plan stops at the first segment that
+// cannot be compacted yet.
 func Decide(segments []Segment, b Bounds) Plan {
 	p := Plan{From: b.Cleaned}
 	if n := len(segments); n == 0 || b.Cleaned < b.Start || b.Cleaned > segments[n-1].Next {
-		p.From = b.Start // whoever wrote the checkpoint had another log
+		p.From = b.Start // the checkpoint was written for a different log
 	}
 	for _, s := range segments {
 		dirty := s.Next > p.From

@@ -14,8 +14,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// committed replays a log as a reader of committed records does, and returns the value of each key
-// that has one.
+// committed replays a log like a read_committed consumer, and returns the value of each key that has one.
 func committed(t tester, log []record.Batch, aborted []layout.AbortedTxn) map[string]string {
 	t.Helper()
 	values := map[string]string{}
@@ -40,10 +39,9 @@ func committed(t tester, log []record.Batch, aborted []layout.AbortedTxn) map[st
 	return values
 }
 
-// TestAReaderSeesTheSameValuesAfterAnyRounds: whatever was appended, and wherever rounds begin, are
-// cut short by a full map, or come late, a reader of committed records ends with the same values;
-// the log's end and the producers' last batches are still there; a round repeated once all
-// horizons have passed leaves one record of each key.
+// For any appends and any rounds, including late ones and those stopped by a full map, a read_committed consumer ends with the
+// same values. The log end and the producers' last batches are preserved. After all horizons have passed, further rounds
+// leave one record per key.
 func TestAReaderSeesTheSameValuesAfterAnyRounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var log []record.Batch
@@ -127,7 +125,7 @@ func TestAReaderSeesTheSameValuesAfterAnyRounds(t *testing.T) {
 			case what == 8:
 				end(id, "abort")
 			default:
-				round(NewOffsetMap(0, 0, 1000, seeds())) // room for six keys
+				round(NewOffsetMap(0, 0, 1000, seeds())) // capacity for six keys
 			}
 		}
 		for id := range maps.Clone(open) {

@@ -1,4 +1,4 @@
-// Package compaction writes the segments of a log anew with the records that package cleaner leaves.
+// Package compaction rewrites the segments of a log with the records that package cleaner retains.
 package compaction
 
 import (
@@ -13,54 +13,53 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// Job is one round on one log. It needs no lock of the log: the segments take no appends.
+// Job is one round of compaction on one log. It does not need the log's lock, because its segments are sealed.
 type Job struct {
-	Plan     cleaner.Plan
-	Segments []*segment.Segment // to compact; after Run those that came of them
-	Round    *cleaner.Round
-	Offsets  *cleaner.OffsetMap
-	Pace     Pacer
-	Files    *segment.Pool
+	Plan      cleaner.Plan
+	Segments  []*segment.Segment // the input; after Run, the output
+	Round     *cleaner.Round
+	Offsets   *cleaner.OffsetMap
+	Throttler Throttler
+	Files     *segment.Pool
 
-	SegmentBytes       int64 // the largest segment that small ones are written together to
+	SegmentBytes       int64 // small segments are merged up to this size
 	SegmentIndexBytes  int
 	IndexIntervalBytes int
-	RefuseHoles        bool // a missing segment is an error; else its neighbours are merged, and nothing shows the loss any more
+	RefuseHoles        bool // a missing segment is an error; otherwise its neighbors are merged, which hides the loss
 
 	// Aborted returns the aborted transactions of the log from an offset on.
 	Aborted func(from int64) []layout.AbortedTxn
-	// Replace finishes a segment and puts it in the place of old ones. It returns what stands there then.
+	// Replace finishes a rewritten segment and swaps it in for the old ones. It returns the segment that the log then has.
 	Replace func(o *segment.Rewrite, old []*segment.Segment, aborted []layout.AbortedTxn) (*segment.Segment, error)
-	// Judge says what a failed write means for the log.
-	Judge func(*segment.WriteError) error
+	// OnWriteError handles a failed write and returns the error to report.
+	OnWriteError func(*segment.WriteError) error
 
 	read, written int64
 }
 
-// errFull ends the indexing of a log whose keys do not all find a place.
+// errFull stops indexing when the offset map cannot hold more keys.
 var errFull = errors.New("offset map is full")
 
-// Run does the round. After an error the segments that were replaced before stay so.
+// Run performs the round. After an error, segments that were already replaced stay replaced.
 func (j *Job) Run(ctx context.Context) error {
 	err := j.index(ctx)
 	for err == nil {
 		before := len(j.Segments)
 		if err = j.rewrite(ctx); len(j.Segments) > before/2 {
-			break // what became small is written together
+			break // another pass is only useful to merge segments that have become small
 		}
 	}
 	return err
 }
 
-// index takes the batches from the plan's beginning on into the offset map, and forgets the
-// segments behind the one where the map is full.
+// index fills the offset map from the start of the plan. If the map becomes full, it drops the later segments from the job.
 func (j *Job) index(ctx context.Context) error {
 	for i, s := range j.Segments {
 		if s.Next() <= j.Plan.From {
 			continue
 		}
 		err := s.Each(func(b record.Batch, _ bool) error {
-			if err := j.pass(ctx, b); err != nil {
+			if err := j.throttle(ctx, b); err != nil {
 				return err
 			}
 			full, err := j.Round.Index(b)
@@ -80,24 +79,23 @@ func (j *Job) index(ctx context.Context) error {
 	return nil
 }
 
-// rewrite writes the segments anew, small ones together, and swaps them in one by one. j.Segments are
-// what came of them.
+// rewrite filters the segments, merges small ones, and swaps the results in one by one. It leaves them in j.Segments.
 func (j *Job) rewrite(ctx context.Context) error {
 	j.Round.Rewind(j.Aborted(j.Segments[0].Base))
 	end := int64(0) // of the last batch that was read
 	filter := func(b record.Batch) (record.Batch, error) {
 		end = b.NextOffset()
-		if err := j.pass(ctx, b); err != nil {
+		if err := j.throttle(ctx, b); err != nil {
 			return nil, err
 		}
 		return j.Round.Filter(b)
 	}
-	var made []*segment.Segment
+	var output []*segment.Segment
 	for rest := j.Segments; len(rest) > 0; {
 		out := segment.NewRewrite(j.Files, filepath.Dir(rest[0].Prefix), rest[0].Base, j.IndexIntervalBytes)
 		n, err := 0, error(nil)
-		for err == nil && n < len(rest) && (n == 0 || out.Takes(rest[n], j.SegmentBytes, j.SegmentIndexBytes)) {
-			err = out.Copy(rest[n], filter, cleaner.Rest)
+		for err == nil && n < len(rest) && (n == 0 || out.Fits(rest[n], j.SegmentBytes, j.SegmentIndexBytes)) {
+			err = out.Copy(rest[n], filter, cleaner.Placeholder)
 			err = cmp.Or(err, j.checkEnd(rest[n], end))
 			n++
 		}
@@ -106,15 +104,15 @@ func (j *Job) rewrite(ctx context.Context) error {
 			s, err = j.Replace(out, rest[:n], j.Round.TakeAborted())
 		}
 		if failed, ok := errors.AsType[*segment.WriteError](err); ok {
-			err = j.Judge(failed)
+			err = j.OnWriteError(failed)
 		}
 		if err != nil {
 			return errors.Join(err, out.Discard())
 		}
 		j.written += out.Written()
-		made, rest = append(made, s), rest[n:]
+		output, rest = append(output, s), rest[n:]
 	}
-	j.Segments = made
+	j.Segments = output
 	return nil
 }
 
@@ -125,8 +123,8 @@ func (j *Job) checkEnd(s *segment.Segment, end int64) error {
 	return s.CheckEnd(end)
 }
 
-// pass counts a batch that was read, and waits until the next may be.
-func (j *Job) pass(ctx context.Context, b record.Batch) error {
+// throttle counts a batch as read and waits as long as the rate limit requires.
+func (j *Job) throttle(ctx context.Context, b record.Batch) error {
 	j.read += int64(len(b))
-	return j.Pace.wait(ctx, len(b))
+	return j.Throttler.wait(ctx, len(b))
 }

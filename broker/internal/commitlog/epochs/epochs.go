@@ -1,5 +1,5 @@
-// Package epochs is the history of a log's leaders, from which followers and consumers learn where
-// a leader's records end (KIP-101, KIP-279).
+// Package epochs implements the leader epoch cache of a log, which followers and consumers use to find where a leader's
+// records end (KIP-101, KIP-279).
 package epochs
 
 import (
@@ -9,21 +9,20 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 )
 
-// History is each epoch with the offset of its first batch. The zero value knows none. It is safe
-// for concurrent use.
+// History maps each leader epoch to the offset of its first batch. The zero value is empty. It is safe for concurrent use.
 type History struct {
 	mu    sync.Mutex
 	list  []layout.EpochStart // both fields ascend
-	dirty bool                // the file lacks an epoch that has data, or holds one that is cut
+	dirty bool                // the file lacks an epoch that has data, or has one that was truncated
 }
 
-// Assign begins an epoch at an offset, unless a later one has begun. data tells that the epoch
-// has a batch, from when on the file needs to know of it.
+// Assign starts an epoch at an offset, unless a later epoch has started. data is set if the epoch has a batch. Only then
+// does it have to be saved to the file.
 func (e *History) Assign(epoch int32, start int64, data bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for n := len(e.list); data && n > 0 && e.list[n-1].Epoch > epoch && e.list[n-1].Start <= start; n-- {
-		e.list, e.dirty = e.list[:n-1], true // its leader has written nothing before an earlier one's records went on
+		e.list, e.dirty = e.list[:n-1], true // that leader wrote nothing before records of an earlier epoch continued
 	}
 	if n := len(e.list); epoch < 0 || n > 0 && e.list[n-1].Epoch >= epoch {
 		e.dirty = e.dirty || data && n > 0 && e.list[n-1] == layout.EpochStart{Epoch: epoch, Start: start}
@@ -63,7 +62,7 @@ func (e *History) End(epoch int32, logEnd int64) (int32, int64) {
 	return e.list[above-1].Epoch, e.list[above].Start
 }
 
-// Of returns the epoch of the record before an offset, -1 where none is known.
+// Of returns the epoch of the record before the offset next, or -1 if it is unknown.
 func (e *History) Of(next int64) int32 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -75,8 +74,8 @@ func (e *History) Of(next int64) int32 {
 	return -1
 }
 
-// CutEnd forgets epochs that begin at or after the end of the log.
-func (e *History) CutEnd(end int64) {
+// TruncateEnd removes the epochs that start at or after the log end offset.
+func (e *History) TruncateEnd(end int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	n := len(e.list)
@@ -84,8 +83,8 @@ func (e *History) CutEnd(end int64) {
 	e.dirty = e.dirty || len(e.list) != n
 }
 
-// CutStart forgets epochs that end at or before the start of the log.
-func (e *History) CutStart(start int64) {
+// TruncateStart removes the epochs that end at or before the log start offset.
+func (e *History) TruncateStart(start int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	keep := 0
@@ -101,7 +100,7 @@ func (e *History) CutStart(start int64) {
 	}
 }
 
-// Encode returns the contents of the file. The caller reports a success through saved.
+// Encode returns the file contents and clears the dirty flag. If the write fails, the caller must call MarkDirty.
 func (e *History) Encode() (data []byte, dirty bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -109,15 +108,15 @@ func (e *History) Encode() (data []byte, dirty bool) {
 	return layout.EncodeEpochs(e.list), dirty
 }
 
-// Behind tells whether the file lacks something.
-func (e *History) Behind() bool {
+// Dirty reports whether the file is out of date.
+func (e *History) Dirty() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.dirty
 }
 
-// Unsaved tells that writing what encode returned has failed.
-func (e *History) Unsaved() {
+// MarkDirty records that writing the result of Encode has failed.
+func (e *History) MarkDirty() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.dirty = true

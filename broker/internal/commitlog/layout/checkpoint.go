@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Checkpoint files are text: a line with the version, 0; a line with the number of entries; one
-// line for each, of fields between single spaces.
+// Checkpoint files are text. The first line has the version (0), the second the number of entries, and each further line
+// one entry, with fields separated by single spaces.
 
 func encodeLines(lines []string) []byte {
 	var b bytes.Buffer
@@ -26,10 +26,10 @@ func encodeLines(lines []string) []byte {
 func parseLines(data []byte, fields int) ([][]string, error) {
 	lines := strings.Split(string(data), "\n")
 	if len(lines) < 3 || lines[0] != "0" || lines[len(lines)-1] != "" {
-		return nil, fmt.Errorf("%w: no checkpoint of version 0", ErrCorrupt)
+		return nil, fmt.Errorf("%w: not a version 0 checkpoint", ErrCorrupt)
 	}
 	if n, err := strconv.Atoi(lines[1]); err != nil || n != len(lines)-3 {
-		return nil, fmt.Errorf("%w: %d entries, said to be %q", ErrCorrupt, len(lines)-3, lines[1])
+		return nil, fmt.Errorf("%w: %d entries, but the header says %q", ErrCorrupt, len(lines)-3, lines[1])
 	}
 	var out [][]string
 	for _, line := range lines[2 : len(lines)-1] {
@@ -42,7 +42,7 @@ func parseLines(data []byte, fields int) ([][]string, error) {
 	return out, nil
 }
 
-// EncodeOffsets writes an offset checkpoint of partitions.
+// EncodeOffsets encodes a checkpoint with one offset per partition.
 func EncodeOffsets(offsets map[TP]int64) []byte {
 	lines := make([]string, 0, len(offsets))
 	for t, o := range offsets {
@@ -52,8 +52,7 @@ func EncodeOffsets(offsets map[TP]int64) []byte {
 	return encodeLines(lines)
 }
 
-// ParseOffsets reads what EncodeOffsets made, or the empty file that Kafka begins with. Errors wrap
-// ErrCorrupt.
+// ParseOffsets parses the output of EncodeOffsets, or the empty file that Kafka creates at first. Errors wrap ErrCorrupt.
 func ParseOffsets(data []byte) (map[TP]int64, error) {
 	if len(data) == 0 {
 		return map[TP]int64{}, nil
@@ -89,7 +88,7 @@ func EncodeEpochs(list []EpochStart) []byte {
 	return encodeLines(lines)
 }
 
-// ParseEpochs reads what EncodeEpochs made: both fields ascend. Errors wrap ErrCorrupt.
+// ParseEpochs parses the output of EncodeEpochs. Both fields must ascend. Errors wrap ErrCorrupt.
 func ParseEpochs(data []byte) ([]EpochStart, error) {
 	entries, err := parseLines(data, 2)
 	if err != nil {

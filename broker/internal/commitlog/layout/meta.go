@@ -13,7 +13,7 @@ type Meta struct {
 	Node               int32
 }
 
-// metaHead begins every meta.properties of Weir, and none of Kafka, which writes the time into the second line.
+// metaHead starts every meta.properties that Weir writes. Kafka's differ, because they have a timestamp on the second line.
 const metaHead = "#\n#\n"
 
 // Encode writes the file.
@@ -21,7 +21,7 @@ func (m Meta) Encode() []byte {
 	return fmt.Appendf(nil, metaHead+"node.id=%d\ndirectory.id=%s\nversion=1\ncluster.id=%s\n", m.Node, m.Directory, m.Cluster)
 }
 
-// IsOurs tells a meta.properties that Encode made from one of Kafka.
+// IsOurs reports whether a meta.properties file was written by Weir rather than Kafka.
 func IsOurs(meta []byte) bool { return bytes.HasPrefix(meta, []byte(metaHead)) }
 
 // ParseMeta reads the file. Errors wrap ErrCorrupt.
@@ -50,8 +50,8 @@ func EncodeTopicID(id [16]byte) []byte {
 	return fmt.Appendf(nil, "version: 0\ntopic_id: %s", FormatID(id))
 }
 
-// ParseTopicID reads partition.metadata. known is false for what a power cut leaves of a file that
-// was never synced: nothing, or zeroes. Errors wrap ErrCorrupt.
+// ParseTopicID parses partition.metadata. known is false if the file is empty or all zeros, as an unsynced file is after a
+// power failure. Errors wrap ErrCorrupt.
 func ParseTopicID(data []byte) (id [16]byte, known bool, err error) {
 	if len(bytes.Trim(data, "\x00")) == 0 {
 		return id, false, nil
@@ -66,7 +66,7 @@ func ParseTopicID(data []byte) (id [16]byte, known bool, err error) {
 	return id, false, fmt.Errorf("%w: not a partition.metadata of version 0", ErrCorrupt)
 }
 
-// EncodeClean is the marker of a clean stop, with the broker epoch (KIP-966).
+// EncodeClean returns the contents of the clean shutdown marker, with the broker epoch (KIP-966).
 func EncodeClean(epoch int64) []byte {
 	return fmt.Appendf(nil, `{"version":0,"brokerEpoch":%d}`, epoch)
 }

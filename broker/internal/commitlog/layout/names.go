@@ -1,6 +1,5 @@
-// Package layout is what the files of a log directory are called and what stands in the small
-// ones: checkpoints, leader epochs, ids, the transaction index, the marker of a clean stop. All but
-// the files named .weir_* are Kafka's. Nothing here touches a disk.
+// Package layout defines the file names in a log directory and the formats of its small files: checkpoints, leader epochs,
+// IDs, the transaction index and the clean shutdown marker. All files except .weir_* follow Kafka. The package does no I/O.
 package layout
 
 import (
@@ -12,26 +11,25 @@ import (
 	"strings"
 )
 
-// Why a directory cannot be used.
+// Reasons why a directory cannot be used.
 var (
-	// ErrCorrupt reports bytes that are not what their file should hold.
+	// ErrCorrupt reports a file that cannot be parsed.
 	ErrCorrupt = errors.New("log directory is corrupt")
 	// ErrLocked reports a directory that another process uses.
 	ErrLocked = errors.New("log directory is in use")
 	// ErrForeign reports a directory of another cluster or node, or files that another topic owns.
-	ErrForeign = errors.New("log directory belongs to another")
+	ErrForeign = errors.New("log directory belongs to another cluster, node or topic")
 )
 
-// FileError is a file or directory that stops the broker, with what to do about it. It reads as
-// one line for people.
+// FileError reports a file or directory that stops the broker, and how to fix it. Its message is one line, for operators.
 type FileError struct {
 	Path   string
 	Reason string
-	Fix    string // what a person can do
+	Fix    string // what the operator can do
 	Err    error  // one of the above
 }
 
-// Error tells the path, the reason and the way out.
+// Error returns the path, the reason and the fix.
 func (e *FileError) Error() string { return fmt.Sprintf("%s: %s; %s", e.Path, e.Reason, e.Fix) }
 
 // Unwrap returns the sentinel.
@@ -39,22 +37,22 @@ func (e *FileError) Unwrap() error { return e.Err }
 
 // Names of files in a log directory, and in the directories of its partitions.
 const (
-	LockFile      = ".lock"
-	MetaFile      = "meta.properties"
-	CleanFile     = ".kafka_cleanshutdown"
-	DoubtFile     = ".weir_failedsync"
-	ReserveFile   = ".weir_reserve"
-	RecoveryFile  = "recovery-point-offset-checkpoint"
-	WatermarkFile = "replication-offset-checkpoint"
-	StartFile     = "log-start-offset-checkpoint"
-	CleanerFile   = "cleaner-offset-checkpoint"
-	EpochFile     = "leader-epoch-checkpoint"
-	TopicFile     = "partition.metadata"
+	LockFile       = ".lock"
+	MetaFile       = "meta.properties"
+	CleanFile      = ".kafka_cleanshutdown"
+	FailedSyncFile = ".weir_failedsync"
+	ReserveFile    = ".weir_reserve"
+	RecoveryFile   = "recovery-point-offset-checkpoint"
+	WatermarkFile  = "replication-offset-checkpoint"
+	StartFile      = "log-start-offset-checkpoint"
+	CleanerFile    = "cleaner-offset-checkpoint"
+	EpochFile      = "leader-epoch-checkpoint"
+	TopicFile      = "partition.metadata"
 	// DivergedFile marks a log that may differ from its leader's anywhere, although their leader epochs agree.
 	DivergedFile = ".weir_diverged"
 )
 
-// Suffixes of what is not, or no longer, part of a log.
+// Suffixes of files and directories that are not yet, or no longer, part of a log.
 const (
 	CleanedSuffix = ".cleaned"
 	SwapSuffix    = ".swap"
@@ -63,17 +61,16 @@ const (
 	TmpSuffix     = ".tmp"
 )
 
-// AsideSuffix ends the names of files that are set aside at a time, in milliseconds, so that they replace
-// none that were earlier.
-func AsideSuffix(now int64) string { return fmt.Sprintf(".%d%s", now, StraySuffix) }
+// StraySuffixAt returns the suffix for a stray file. It includes the time in milliseconds, to avoid overwriting earlier ones.
+func StraySuffixAt(now int64) string { return fmt.Sprintf(".%d%s", now, StraySuffix) }
 
-// firstPrefix is unlike the names of segments, so that no pattern for those takes the note along.
+// firstPrefix differs from segment names, so that a glob for segments does not match the marker.
 const firstPrefix = ".weir_first_"
 
-// FirstName is the name of the empty file that says where the first segment of a log begins.
+// FirstName returns the name of the empty marker file that records the base offset of a log's first segment.
 func FirstName(base int64) string { return fmt.Sprintf("%s%020d", firstPrefix, base) }
 
-// ParseFirst reads what FirstName made.
+// ParseFirst parses a name returned by FirstName.
 func ParseFirst(name string) (base int64, ok bool) {
 	digits, ok := strings.CutPrefix(name, firstPrefix)
 	if !ok {
@@ -83,7 +80,7 @@ func ParseFirst(name string) (base int64, ok bool) {
 	return base, err == nil && base >= 0 && FirstName(base) == name
 }
 
-// TP names a partition.
+// TP identifies a topic partition.
 type TP struct {
 	Topic     string
 	Partition int32
@@ -105,9 +102,9 @@ func ParseTP(name string) (TP, bool) {
 	return TP{Topic: name[:at], Partition: int32(n)}, true
 }
 
-// AsideName is what a partition's directory is called once it is deleted or set aside: no name that
-// a partition can have, and no longer than a file system takes.
-func (t TP) AsideName(unique [16]byte, suffix string) string {
+// RetiredName returns the name for a deleted or quarantined partition directory. It is never a valid partition name, and it
+// fits the file system's length limit.
+func (t TP) RetiredName(unique [16]byte, suffix string) string {
 	suffix = fmt.Sprintf("-%d.%s%s", t.Partition, hex.EncodeToString(unique[:]), suffix)
 	return t.Topic[:min(len(t.Topic), 255-len(suffix))] + suffix
 }
@@ -115,11 +112,11 @@ func (t TP) AsideName(unique [16]byte, suffix string) string {
 // FormatID writes a 16-byte id as Kafka does: base64 of the URL alphabet without padding.
 func FormatID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// ParseID reads what FormatID made. Errors wrap ErrCorrupt.
+// ParseID parses the output of FormatID. Errors wrap ErrCorrupt.
 func ParseID(text string) (id [16]byte, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) != len(id) {
-		return id, fmt.Errorf("%w: %q is no id", ErrCorrupt, text)
+		return id, fmt.Errorf("%w: %q is not a valid ID", ErrCorrupt, text)
 	}
 	return [16]byte(b), nil
 }

@@ -2,11 +2,11 @@ package layout
 
 import "encoding/binary"
 
-// AbortedTxn is an aborted transaction, as the .txnindex tells of it.
+// AbortedTxn is an aborted transaction, as stored in the .txnindex.
 type AbortedTxn struct {
 	ProducerID  int64
 	First, Last int64 // offsets of its first batch and of its marker
-	LastStable  int64 // the last stable offset that the marker left
+	LastStable  int64 // the last stable offset after the marker
 }
 
 // TxnWidth is the size of an entry of a .txnindex. The index holds the aborted transactions whose
@@ -24,9 +24,8 @@ func AppendTxn(dst []byte, t AbortedTxn) []byte {
 	return dst
 }
 
-// ParseTxn reads the entry that b begins with, at least TxnWidth bytes; ok is false for one that
-// makes no sense, such as the zeroes that a power cut leaves of a file that grew: a marker comes
-// after what it aborts.
+// ParseTxn parses the entry at the start of b, which must have at least TxnWidth bytes. ok is false for an invalid entry. A
+// marker must follow the batches that it aborts, so this rejects the zeros that a power failure can leave in a file.
 func ParseTxn(b []byte) (t AbortedTxn, ok bool) {
 	be := binary.BigEndian
 	t = AbortedTxn{

@@ -1,5 +1,5 @@
 // Package purged stores the purged offset of a log: the offset after the last tombstone or transaction marker that compaction
-// has removed from it, here or at the replica that it was copied from.
+// has removed from it, either here or on the replica that it was fetched from.
 //
 // The offset is the name of an empty file in the log's directory. Changes to a directory survive a crash in their order, so the
 // offset is durable no later than the compacted segment that follows it. Earlier versions ignore the file.
@@ -19,7 +19,7 @@ import (
 
 const prefix = ".weir_purged_"
 
-// Mark is the purged offset of one log. Offset may be called at any time, the other methods one at a time.
+// Mark is the purged offset of one log. Offset is safe for concurrent use; the other methods are not.
 type Mark struct{ offset atomic.Int64 }
 
 // Offset is 0 for a log that has lost no tombstone or marker.
@@ -49,7 +49,7 @@ func (m *Mark) Set(fsys env.FS, dir string, offset int64) error {
 	return nil
 }
 
-// Raise is Set for a higher offset, and does nothing for another.
+// Raise calls Set if offset is higher than the current one.
 func (m *Mark) Raise(fsys env.FS, dir string, offset int64) error {
 	if offset <= m.Offset() {
 		return nil

@@ -15,12 +15,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Replayer keeps a state that follows from the batches of a log, and is told of each in offset order.
+// Replayer maintains state that is derived from the batches of a log. It receives each batch in offset order.
 type Replayer interface {
 	Reset()
 	// Load replaces the state by a snapshot; an error leaves it empty.
 	Load(snapshot []byte) error
-	// Replay takes over a batch. Unless it is a control batch, b may end after its header.
+	// Replay applies a batch. Unless it is a control batch, b may contain only the header.
 	Replay(b record.Batch)
 	Snapshot() []byte
 }
@@ -35,10 +35,11 @@ type Replay struct {
 	Logger   *slog.Logger
 }
 
-// Run loads the newest snapshot that is whole, up to an offset, and shows the batches after it, those before
-// the log's start too as long as they are there: a producer that did not hear of its batch before the records
-// were deleted sends it again. Snapshots beyond the end are removed, and those between segments but for the
-// newest. So are those before the first segment: the batches that lead from them to the log are gone.
+// Run loads the newest valid snapshot at or before upTo and replays the batches after it. That includes batches before the
+// log start offset that are still on disk, because a producer may retry a batch that was deleted before it was acknowledged.
+//
+// Run removes snapshots beyond the log end, and those that are not at a segment boundary, except the newest. It also
+// removes those before the first segment, because the batches between them and the log are gone.
 func (r *Replay) Run(snapshots []int64, upTo, end int64) error {
 	r.To.Reset()
 	from, loaded := int64(0), false
@@ -75,8 +76,8 @@ func (r *Replay) Run(snapshots []int64, upTo, end int64) error {
 	return nil
 }
 
-// Until brings the replayer to an offset, or to the base of the batch that holds it, and returns which. It changes no file, so
-// it may run beside appends. It skips the rest of a segment from a damaged batch on, as readers have to.
+// Until replays up to offset, or up to the base offset of the batch that contains it, and returns where it stopped. It
+// changes no file, so it may run concurrently with appends. Like a reader, it skips the rest of a segment after a damaged batch.
 func (r *Replay) Until(snapshots []int64, offset int64) (int64, error) {
 	r.To.Reset()
 	from := int64(0)
@@ -106,11 +107,11 @@ func (r *Replay) Until(snapshots []int64, offset int64) (int64, error) {
 	return offset, nil
 }
 
-// load hands a snapshot to the replayer; one that it refuses is removed.
+// load passes a snapshot to the replayer, and removes the file if the replayer rejects it.
 func (r *Replay) load(name string) (ok bool, err error) {
 	data, err := env.ReadFile(r.FS, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil // it went with its segment
+		return false, nil // it was deleted with its segment
 	}
 	if err != nil {
 		return false, err
@@ -123,8 +124,8 @@ func (r *Replay) load(name string) (ok bool, err error) {
 	return true, nil
 }
 
-// segment shows the batches of one segment from an offset on, as far as they end before the offset until. It returns until, or
-// the base of the batch that holds it.
+// segment replays the batches of one segment from the offset from, as long as they end before until. It returns until, or
+// the base offset of the batch that contains it.
 func (r *Replay) segment(s *segment.Segment, from, until int64) (int64, error) {
 	if err := s.Ready(r.Interval); err != nil {
 		return until, err

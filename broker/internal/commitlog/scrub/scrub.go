@@ -1,12 +1,12 @@
-// Package scrub finds damaged segments while the broker runs. Fetches send files without looking at them, so it verifies in the
-// background those that readers may be in trouble with:
+// Package scrub finds damaged segments while the broker runs. Fetches send file contents without checking them, so the
+// scrubber verifies, in the background, the segments that may be causing trouble for readers:
 //
 //   - a segment in which a read or a compaction has failed;
-//   - one that is read at the same offset again and again, as consumers and followers do after a bad checksum;
-//   - a sealed one that another process has written, when it is read.
+//   - a segment that is read repeatedly at the same offset, as consumers and followers do after a bad checksum;
+//   - a sealed segment that an earlier process wrote, when it is read.
 //
-// It only reports. To scan all segments in turn would cost disk time on every healthy broker, and take days to reach the one that
-// blocks a reader.
+// The scrubber only reports damage. Scanning all segments in turn would cost disk time on every healthy broker, and could
+// take days to reach the one that blocks a reader.
 package scrub
 
 import (
@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	every = time.Second // how often the reads are looked at
-	// A segment is not verified again for rest, and ten times as long as that takes.
-	rest = 5 * time.Second
+	interval = time.Second // how often recent reads are examined
+	// After a verification, a segment is skipped for cooldown plus ten times the duration of the verification.
+	cooldown = 5 * time.Second
 )
 
 // Scrubber verifies the segments of one log directory.
@@ -34,21 +34,21 @@ type Scrubber struct {
 	Env    env.Env
 	Logger *slog.Logger
 
-	mu   sync.Mutex
-	read []*Log // since the last round
+	mu    sync.Mutex
+	queue []*Log // since the last round
 }
 
-// State is what a log says under its lock, so that no append, cut or swap is half done.
+// State is a snapshot taken under the log's lock, so that no append, truncation or swap is half done.
 type State struct {
-	Usable bool
-	Cuts   int64 // how often it was cut
-	Epoch  int32 // the latest leader epoch, -1 for none
+	Usable      bool
+	Truncations int64 // number of truncations
+	Epoch       int32 // the latest leader epoch, -1 for none
 }
 
 // Log is one log as the scrubber sees it. All methods are safe for concurrent use.
 type Log struct {
 	queued atomic.Bool
-	// Replicated says that another replica is in the ISR, so that damage can be repaired.
+	// Replicated is set if another replica is in the ISR, so that damage can be repaired.
 	Replicated atomic.Bool
 	damaged    atomic.Pointer[segment.Segment] // the first that was found
 
@@ -57,17 +57,17 @@ type Log struct {
 	State    func() State
 }
 
-// Read has the next round look at the log, after a read has left its note in a segment.
-func (l *Log) Read() {
+// Enqueue makes the next round examine the log. Call it after a read was recorded in a segment.
+func (l *Log) Enqueue() {
 	if l.queued.Load() || l.queued.Swap(true) {
 		return
 	}
 	l.Scrubber.mu.Lock()
 	defer l.Scrubber.mu.Unlock()
-	l.Scrubber.read = append(l.Scrubber.read, l)
+	l.Scrubber.queue = append(l.Scrubber.queue, l)
 }
 
-// Suspect has all segments verified if an error may come from damage.
+// Suspect schedules the verification of all segments if err may be caused by damage.
 func (l *Log) Suspect(err error) {
 	if !IsDamage(err) {
 		return
@@ -75,11 +75,11 @@ func (l *Log) Suspect(err error) {
 	for _, s := range *l.Segments.Load() {
 		s.Reads.Suspect.Store(true)
 	}
-	l.Read()
+	l.Enqueue()
 }
 
-// Damaged returns the base offset of the first segment that was found damaged, while that is in the log and has records from
-// the offset start on.
+// Damaged returns the base offset of the first segment that was found damaged, provided that it is still in the log and has
+// records at or after start.
 func (l *Log) Damaged(start int64) (base int64, ok bool) {
 	s := l.damaged.Load()
 	if s == nil || s.Next() <= start || !slices.Contains(*l.Segments.Load(), s) {
@@ -88,9 +88,9 @@ func (l *Log) Damaged(start int64) (base int64, ok bool) {
 	return s.Base, true
 }
 
-// Run verifies until ctx ends.
+// Run verifies segments until ctx is canceled.
 func (sc *Scrubber) Run(ctx context.Context) {
-	due, stop := env.Every(sc.Env.Clock, every)
+	due, stop := env.Every(sc.Env.Clock, interval)
 	defer stop()
 	for {
 		select {
@@ -108,26 +108,26 @@ type job struct {
 	seg *segment.Segment
 }
 
-// round verifies the segments that a reader may be blocked in, and then others for as long as a round lasts. Those that it leaves
-// out come up again if they are still read.
+// round verifies the segments that may be blocking a reader, and then others until the interval is used up. Skipped segments
+// are queued again if they are still being read.
 func (sc *Scrubber) round(ctx context.Context) {
 	sc.mu.Lock()
-	logs := sc.read
-	sc.read = nil
+	logs := sc.queue
+	sc.queue = nil
 	sc.mu.Unlock()
-	began := sc.Env.Clock.Now()
+	start := sc.Env.Clock.Now()
 	var urgent, others []job
 	for _, l := range logs {
-		urgent, others = l.due(began, urgent, others)
+		urgent, others = l.due(start, urgent, others)
 	}
 	for i, j := range append(urgent, others...) {
-		if ctx.Err() != nil || i >= len(urgent) && sc.Env.Clock.Now().Sub(began) > every {
+		if ctx.Err() != nil || i >= len(urgent) && sc.Env.Clock.Now().Sub(start) > interval {
 			return
 		}
 		r := &j.seg.Reads
 		r.Suspect.Store(false)
 		j.log.check(j.seg, sc.pacer(ctx))
-		r.Unverified, r.NotBefore = false, sc.Env.Clock.Now().Add(rest+10*timeFor(j.seg.Size()))
+		r.Unverified, r.NotBefore = false, sc.Env.Clock.Now().Add(cooldown+10*timeFor(j.seg.Size()))
 	}
 }
 
@@ -137,7 +137,7 @@ func (l *Log) due(now time.Time, urgent, others []job) (_, _ []job) {
 	segs := *l.Segments.Load()
 	for i, s := range segs {
 		r := &s.Reads
-		at, suspect := r.Take(), r.Suspect.Load()
+		at, suspect := r.TakeLowest(), r.Suspect.Load()
 		if at < 0 && !suspect {
 			continue
 		}
@@ -146,7 +146,7 @@ func (l *Log) due(now time.Time, urgent, others []job) (_, _ []job) {
 		switch {
 		case now.Before(r.NotBefore):
 			if suspect {
-				l.Read()
+				l.Enqueue()
 			}
 		case suspect || repeated:
 			urgent = append(urgent, job{l, s})
@@ -157,8 +157,8 @@ func (l *Log) due(now time.Time, urgent, others []job) (_, _ []job) {
 	return urgent, others
 }
 
-// CheckHeaders verifies at once the batch headers of the segment that holds an offset. A truncation there walks them, and cannot
-// stop halfway.
+// CheckHeaders synchronously verifies the batch headers of the segment that contains offset. A truncation scans those
+// headers and cannot be abandoned halfway.
 func (l *Log) CheckHeaders(offset int64) {
 	for _, s := range slices.Backward(*l.Segments.Load()) {
 		if s.Base <= offset {
@@ -168,18 +168,18 @@ func (l *Log) CheckHeaders(offset int64) {
 	}
 }
 
-// check verifies a segment, with the checksums if there is a pace to read them at, and notes damage.
+// check verifies a segment and records any damage. If pace is nil, it checks only the headers, not the checksums.
 func (l *Log) check(s *segment.Segment, pace func(bytes int) error) {
 	before := l.State()
 	segs := *l.Segments.Load()
 	v := verification{fs: l.Scrubber.Env.FS, seg: s, sealed: s != segs[len(segs)-1], size: s.Size(), pace: pace}
-	v.epoch = l.State().Epoch // after the size: an append notes its epoch last
+	v.epoch = l.State().Epoch // after the size, because an append records its epoch last
 	err := v.run()
 	if !IsDamage(err) {
 		return
 	}
-	if now := l.State(); !now.Usable || now.Cuts != before.Cuts || !slices.Contains(*l.Segments.Load(), s) {
-		return // it was cut, compacted or deleted meanwhile
+	if now := l.State(); !now.Usable || now.Truncations != before.Truncations || !slices.Contains(*l.Segments.Load(), s) {
+		return // it was truncated, compacted or deleted in the meantime
 	}
 	if base, known := l.Damaged(0); known && base <= s.Base {
 		return
@@ -189,7 +189,7 @@ func (l *Log) check(s *segment.Segment, pace func(bytes int) error) {
 		"or stop this node and restore the file from a backup, or from the -stray file of the same segment on another broker. " +
 		"Only if there is no copy, delete the records up to the end of the segment"
 	if l.Replicated.Load() {
-		fix = "this replica leaves the ISR and copies the records again; check the disk"
+		fix = "this replica leaves the ISR and fetches the records again; check the disk"
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		fix += "; to free space, lower retention.ms or retention.bytes"

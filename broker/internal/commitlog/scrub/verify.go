@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	bytesPerSecond = 64 << 20
-	pauseAfter     = 1 << 20 // bytes
+	bytesPerSecond  = 64 << 20
+	sleepAfterBytes = 1 << 20 // bytes
 )
 
-// IsDamage reports whether an error of reading may mean that a file is damaged, shortened or gone.
+// IsDamage reports whether a read error may mean that a file is damaged, truncated or missing.
 func IsDamage(err error) bool {
 	return segment.IsDamage(err) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EIO)
 }
 
 func timeFor(bytes int64) time.Duration { return time.Duration(bytes) * time.Second / bytesPerSecond }
 
-// pacer returns a function that counts bytes as read, and waits so that readers keep most of the disk.
+// pacer returns a function that counts bytes as read and sleeps, so that readers keep most of the disk bandwidth.
 func (sc *Scrubber) pacer(ctx context.Context) func(bytes int) error {
 	read := int64(0)
 	return func(bytes int) error {
-		if read += int64(bytes); read < pauseAfter {
+		if read += int64(bytes); read < sleepAfterBytes {
 			return nil
 		}
 		env.Sleep(ctx, sc.Env.Clock, timeFor(read))
@@ -39,21 +39,21 @@ func (sc *Scrubber) pacer(ctx context.Context) func(bytes int) error {
 	}
 }
 
-// verification is one walk over a segment.
+// verification is one pass over a segment.
 type verification struct {
 	fs     env.FS
 	seg    *segment.Segment
 	sealed bool
 	size   int64
-	epoch  int32                 // no batch has a later one; -1 where that is not known
+	epoch  int32                 // no batch has a later one; -1 if unknown
 	pace   func(bytes int) error // nil to read the headers only
 }
 
-// run returns the first thing that is wrong with the segment.
+// run returns the first problem in the segment.
 func (v *verification) run() error {
 	s := v.seg
 	if v.size > 0 {
-		if _, err := v.fs.Stat(s.Log.Name()); err != nil { // an open file is readable without its name
+		if _, err := v.fs.Stat(s.Log.Name()); err != nil { // an open file stays readable after it is unlinked
 			return err
 		}
 	}
@@ -76,7 +76,7 @@ func (v *verification) run() error {
 	}
 }
 
-// batch checks a batch that follows others up to an offset. Its checksum covers neither base offset nor leader epoch.
+// batch checks a batch whose predecessor ended at end. The checksum covers neither the base offset nor the leader epoch.
 func (v *verification) batch(b record.Batch, end int64) error {
 	switch {
 	case v.seg.OutOfOrder(b, end):

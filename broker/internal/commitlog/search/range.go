@@ -1,5 +1,4 @@
-// Package search finds what readers ask for in the segments of a log: ranges of batches by offset, and
-// records by timestamp.
+// Package search looks up data in the segments of a log: ranges of batches by offset, and records by timestamp.
 package search
 
 import (
@@ -16,7 +15,7 @@ type View struct {
 	Start           int64              // the first offset of the log
 	Mark            *Mark              // nil for none
 	Interval        int                // bytes between the entries of an index
-	RefuseHoles     bool               // offsets that no segment has are an error; else they are skipped
+	RefuseHoles     bool               // offsets that no segment has are an error; otherwise they are skipped
 	MaxDecompressed int                // bounds what one batch may decompress to
 }
 
@@ -26,24 +25,24 @@ type Mark struct {
 	Offset, Pos int64
 }
 
-// Query is a range that a reader wants: from the batch that holds From, or the first one after it, up to and
-// without the one that holds UpTo.
+// Query selects a range. It starts with the batch that contains From, or the first one after it, and ends before the batch
+// that contains UpTo.
 type Query struct {
 	Into       []byte // memory that the range may be read into
 	From, UpTo int64
 	MaxBytes   int
 	MinOne     bool // the first batch may be longer
-	Records    bool // pass over batches without any
+	Records    bool // skip leading empty batches
 	Ordered    bool // check the offsets of all batches in and next to the range
 }
 
 // Read returns a range within one segment; an empty one when there is nothing to return.
 func (v *View) Read(q Query) (segment.Range, error) {
-	for _, s := range v.Segments[holding(v.Segments, q.From):] {
+	for _, s := range v.Segments[segmentFor(v.Segments, q.From):] {
 		if s.Base >= q.UpTo {
 			break
 		}
-		s.Reads.Note(max(q.From, s.Base))
+		s.Reads.Record(max(q.From, s.Base))
 		r, found, err := v.readSegment(s, &q)
 		if err != nil {
 			s.Reads.Suspect.Store(true)
@@ -52,15 +51,15 @@ func (v *View) Read(q Query) (segment.Range, error) {
 			return r, err
 		}
 	}
-	if q.Records { // none: the headers that are left tell a reader how far it has come
+	if q.Records { // there are only empty batches, whose headers still advance the reader's position
 		q.Records = false
 		return v.Read(q)
 	}
 	return segment.Range{}, nil
 }
 
-// holding returns the index of the segment that holds an offset, 0 for an offset before all.
-func holding(segs []*segment.Segment, offset int64) int {
+// segmentFor returns the index of the segment that contains offset, or 0 if the offset is before all segments.
+func segmentFor(segs []*segment.Segment, offset int64) int {
 	i, found := slices.BinarySearchFunc(segs, offset, func(s *segment.Segment, o int64) int {
 		return int(min(1, max(-1, s.Base-o)))
 	})
@@ -70,11 +69,11 @@ func holding(segs []*segment.Segment, offset int64) int {
 	return max(0, i)
 }
 
-// readSegment is Read within one segment; found tells whether it holds a batch to return.
+// readSegment is Read within one segment. found reports whether the segment has a batch to return.
 func (v *View) readSegment(s *segment.Segment, q *Query) (r segment.Range, found bool, err error) {
 	size := s.Size()
 	if size == 0 {
-		return r, false, v.hole(s, q.From)
+		return r, false, v.checkHole(s, q.From)
 	}
 	interval := v.Interval
 	if err := s.Ready(interval); err != nil {
@@ -82,7 +81,7 @@ func (v *View) readSegment(s *segment.Segment, q *Query) (r segment.Range, found
 	}
 	sc := s.Headers(nil)
 	defer sc.Close()
-	sc.Lend(q.Into, q.MaxBytes)
+	sc.SetBuffer(q.Into, q.MaxBytes)
 	p, ok, err := v.first(s, sc, q, size)
 	if err != nil || !ok || p.End > q.UpTo {
 		return r, ok, err
@@ -92,19 +91,19 @@ func (v *View) readSegment(s *segment.Segment, q *Query) (r segment.Range, found
 		return r, true, err
 	}
 	if limit := p.Pos + int64(q.MaxBytes); end <= limit {
-		s.Reached(sc, q.UpTo, end)
+		s.CachePosition(sc, q.UpTo, end)
 	} else if end, err = s.Boundary(sc, p, limit); err != nil || end == p.Pos && !q.MinOne {
 		return r, true, err
 	}
 	if end == p.Pos {
 		end = p.Pos + int64(p.Size)
-		s.Reached(sc, p.End, end)
+		s.CachePosition(sc, p.End, end)
 	}
 	r, err = rangeOf(s, sc, q, p.Pos, end, size)
 	return r, true, err
 }
 
-// rangeOf returns the batches between two positions of a segment of a size.
+// rangeOf returns the batches between two positions of a segment with the given size.
 func rangeOf(s *segment.Segment, sc *segment.Scanner, q *Query, from, to, size int64) (segment.Range, error) {
 	if q.Ordered {
 		begin, err := s.Floor(q.From - 1)
@@ -121,8 +120,8 @@ func rangeOf(s *segment.Segment, sc *segment.Scanner, q *Query, from, to, size i
 	return s.Range(sc, from, int(to-from))
 }
 
-// checkOrder walks the headers from one position to the batch after another. No checksum covers the base offset of a batch, so
-// only its neighbours show that it is damaged. A follower would take a wrong one for the work of compaction.
+// checkOrder scans the headers from the position from through the batch after to. No checksum covers a batch's base offset,
+// so only its neighbors show that it is damaged. A follower would mistake a wrong base offset for a compaction gap.
 func checkOrder(s *segment.Segment, from, to, size int64) error {
 	sc := s.Headers(nil)
 	defer sc.Close()
@@ -139,10 +138,10 @@ func checkOrder(s *segment.Segment, from, to, size int64) error {
 }
 
 // first finds the batch that a range begins with.
-func (v *View) first(s *segment.Segment, sc *segment.Scanner, q *Query, size int64) (p segment.Place, ok bool, err error) {
+func (v *View) first(s *segment.Segment, sc *segment.Scanner, q *Query, size int64) (p segment.BatchInfo, ok bool, err error) {
 	p, ok, err = s.FindOffset(sc, q.From, size, v.Interval)
 	if err == nil && !ok {
-		err = v.hole(s, q.From)
+		err = v.checkHole(s, q.From)
 	}
 	if ok && q.Records && p.Records == 0 {
 		p, ok, err = s.Find(sc, p.Pos+int64(p.Size), size, func(b record.Batch) bool { return b.Count() > 0 })
@@ -151,16 +150,16 @@ func (v *View) first(s *segment.Segment, sc *segment.Scanner, q *Query, size int
 	return p, ok, err
 }
 
-// hole returns the error for a segment that has no batch from an offset on, if any.
-func (v *View) hole(s *segment.Segment, from int64) error {
+// checkHole returns the error for a segment that has no batch from an offset on, if any.
+func (v *View) checkHole(s *segment.Segment, from int64) error {
 	if !v.RefuseHoles || s == v.Segments[len(v.Segments)-1] {
 		return nil
 	}
 	return s.CheckEnd(from)
 }
 
-// position returns where the first batch at or after an offset begins, looking from after on; the
-// end of the segment is cheap to find, and so is the synced offset.
+// position returns the file position of the first batch at or after offset, searching from the position after. The segment
+// end and the synced offset need no search.
 func (v *View) position(s *segment.Segment, sc *segment.Scanner, offset, after, size int64) (int64, error) {
 	if offset >= s.Next() {
 		return size, nil

@@ -12,8 +12,8 @@ type TimeOffset struct {
 	Epoch     int32 // of the leader that appended it, -1 when unknown
 }
 
-// Since returns the first record from the log's start on, and below upTo, whose timestamp is at least ts, in
-// milliseconds. It looks into the records of one batch, or of a few whose headers promise too much.
+// Since returns the first record between the log start and upTo whose timestamp is at least ts, in milliseconds. It decodes
+// one batch, or a few if their headers overstate the maximum timestamp.
 func (v *View) Since(ts, upTo int64) (found TimeOffset, ok bool, err error) {
 	for _, s := range v.Segments {
 		if s.Base >= upTo {
@@ -57,9 +57,9 @@ func (v *View) searchTime(s *segment.Segment, ts, upTo int64) (found TimeOffset,
 	return TimeOffset{}, false, err
 }
 
-// searchBatch returns the first record of a batch for which want holds. Where a client wrote bytes that are
-// no records, the header stands for them: a search for a time must get past.
-func (v *View) searchBatch(sc *segment.Scanner, p segment.Place, want func(record.Record) bool) (found TimeOffset, ok bool, err error) {
+// searchBatch returns the first record of a batch that matches want. If a client wrote undecodable records, the batch header
+// is used instead, so that a timestamp search does not fail on them.
+func (v *View) searchBatch(sc *segment.Scanner, p segment.BatchInfo, want func(record.Record) bool) (found TimeOffset, ok bool, err error) {
 	buf := make([]byte, p.Size)
 	if err := sc.ReadFull(buf, p.Pos); err != nil {
 		return found, false, err

@@ -10,26 +10,25 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Pool bounds how many files are open, and how much of them is kept in memory: to be written together,
-// and read ahead. A file is opened when it is acquired and stays open while anyone holds it; of those
-// that nobody holds, the least recently used are closed.
+// Pool limits the number of open files and the memory for write buffers and read-ahead. A file is opened when it is acquired
+// and stays open while it is referenced. Unreferenced files are closed in least recently used order.
 type Pool struct {
-	fs    env.FS
-	max   int
-	mu    sync.Mutex
-	open  int
-	scans sync.Pool // of *Scanner
-	holds sync.Pool // of *[heldMost]byte
-	held  atomic.Int32
-	idle  File // head of a ring: oldest next, newest prev
+	fs           env.FS
+	max          int
+	mu           sync.Mutex
+	open         int
+	scans        sync.Pool // of *Scanner
+	buffers      sync.Pool // of *[maxBufferBytes]byte
+	buffersInUse atomic.Int32
+	idle         File // head of a ring: oldest next, newest prev
 
 	windows windows
 }
 
-// NewPool returns a pool that holds at most limit files open, but for those in use, and takes at most so
-// many bytes of memory to read ahead.
+// NewPool returns a pool that keeps at most limit files open, except for those in use, and uses at most ahead bytes for
+// read-ahead.
 func NewPool(fsys env.FS, limit int, ahead int64) *Pool {
-	p := &Pool{fs: fsys, max: limit, windows: windows{most: int(ahead / windowSize)}}
+	p := &Pool{fs: fsys, max: limit, windows: windows{limit: int(ahead / windowSize)}}
 	p.idle.prev, p.idle.next = &p.idle, &p.idle
 	return p
 }
@@ -44,7 +43,7 @@ type File struct {
 	retired    bool
 }
 
-// File returns a file by name; opening waits for Acquire.
+// File returns a file by name. It is not opened until Acquire.
 func (p *Pool) File(name string) *File { return &File{pool: p, name: name} }
 
 func (f *File) unlink() {
@@ -54,9 +53,8 @@ func (f *File) unlink() {
 	}
 }
 
-// Acquire opens the file if need be, creating it if it is missing and create is set. Each
-// success needs one release, until which the handle stays open. A retired file that nobody holds
-// counts as missing: another may have its name by now.
+// Acquire opens the file if necessary, and creates a missing file if create is set. The handle stays open until the matching
+// Release. A retired, unreferenced file counts as missing, because another file may have its name by now.
 func (f *File) Acquire(create bool) (env.File, error) {
 	p := f.pool
 	p.mu.Lock()
@@ -82,7 +80,7 @@ func (f *File) Acquire(create bool) (env.File, error) {
 	return f.handle, nil
 }
 
-// Release gives back what Acquire returned.
+// Release drops a reference taken by Acquire.
 func (f *File) Release() {
 	p := f.pool
 	p.mu.Lock()
@@ -107,7 +105,7 @@ func (p *Pool) evict(n int) {
 	}
 }
 
-// close closes an idle File. What is in it was synced or need not be, so an error tells nothing.
+// close closes an idle File. Its data was synced or does not need to be, so errors are ignored.
 func (f *File) close() {
 	f.unlink()
 	if f.handle != nil {
@@ -117,7 +115,7 @@ func (f *File) close() {
 	}
 }
 
-// Retire closes the file as soon as nobody holds it, and never keeps it open again.
+// Retire closes the file as soon as it is unreferenced, and prevents it from being reopened.
 func (f *File) Retire() {
 	f.pool.mu.Lock()
 	defer f.pool.mu.Unlock()
@@ -127,8 +125,7 @@ func (f *File) Retire() {
 	}
 }
 
-// Rename moves the file on disk; holders keep theirs. One that does not exist yet will be made
-// under the new name.
+// Rename renames the file on disk. Open handles stay valid. A file that does not exist yet will be created under the new name.
 func (f *File) Rename(to string) error {
 	f.pool.mu.Lock()
 	defer f.pool.mu.Unlock()
@@ -139,7 +136,7 @@ func (f *File) Rename(to string) error {
 	return nil
 }
 
-// Name is where the file is now.
+// Name returns the current path of the file.
 func (f *File) Name() string {
 	f.pool.mu.Lock()
 	defer f.pool.mu.Unlock()

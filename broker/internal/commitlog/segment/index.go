@@ -16,23 +16,22 @@ import (
 const (
 	offsetWidth = 8  // relative offset uint32, position uint32
 	timeWidth   = 12 // timestamp int64, relative offset uint32
-	// keepTail and flushTail are how many bytes of newest entries are kept in memory at least,
-	// and how many unwritten ones are collected before they are written.
+	// keepTail is the minimum size, in bytes, of the newest entries that stay in memory. flushTail is how many bytes of
+	// unwritten entries accumulate before they are written.
 	keepTail  = 8 << 10
 	flushTail = 4 << 10
 )
 
-// index is a file of entries of one width in ascending order. The newest entries are in memory,
-// where a reader at the log's end finds them; they reach the file in bunches, because whatever
-// the file lacks is found again in the log.
+// index is a file of fixed-width entries in ascending order. The newest entries are in memory, for readers at the log end.
+// They are written in bulk, which is safe because missing entries can be rebuilt from the log.
 type index struct {
 	file    *File
 	width   int
 	mu      sync.Mutex
-	count   int    // entries in all
+	count   int    // total number of entries
 	tail    []byte // the newest of them
 	flushed int    // entries that the file holds
-	spare   []byte // what the file holds beyond them, since a cut; the next flush ends it
+	stale   []byte // stale bytes that a truncation left in the file after them; the next flush removes them
 }
 
 func (x *index) add(entry []byte) {
@@ -54,26 +53,26 @@ func (x *index) unwritten() int {
 	return (x.count - x.flushed) * x.width
 }
 
-// settled tells whether the file holds all entries and no others, be it by what a cut has left. The
-// caller holds mu.
-func (x *index) settled() bool {
-	return bytes.Equal(x.tail[len(x.tail)-(x.count-x.flushed)*x.width:], x.spare)
+// matchesFile reports whether the file holds exactly the entries, counting stale bytes that happen to equal the unwritten
+// ones. The caller holds mu.
+func (x *index) matchesFile() bool {
+	return bytes.Equal(x.tail[len(x.tail)-(x.count-x.flushed)*x.width:], x.stale)
 }
 
-// complete tells whether a flush has nothing to write.
+// complete reports whether flush has nothing to write.
 func (x *index) complete() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.settled()
+	return x.matchesFile()
 }
 
-// flush writes what the file lacks. It is not called concurrently with add or cut.
+// flush writes the unwritten entries. It must not be called concurrently with add or truncate.
 func (x *index) flush() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	n := (x.count - x.flushed) * x.width
-	if x.settled() {
-		x.flushed, x.spare = x.count, nil
+	if x.matchesFile() {
+		x.flushed, x.stale = x.count, nil
 		return nil
 	}
 	h, err := x.file.Acquire(true)
@@ -84,20 +83,20 @@ func (x *index) flush() error {
 	if _, err := h.WriteAt(x.tail[len(x.tail)-n:], int64(x.flushed*x.width)); err != nil {
 		return fmt.Errorf("write index: %w", err)
 	}
-	if len(x.spare) > n {
+	if len(x.stale) > n {
 		if err := h.Truncate(int64(x.count * x.width)); err != nil {
-			return fmt.Errorf("cut index: %w", err)
+			return fmt.Errorf("truncate index: %w", err)
 		}
 	}
-	x.flushed, x.spare = x.count, nil
+	x.flushed, x.stale = x.count, nil
 	if drop := (len(x.tail) - keepTail) / x.width * x.width; drop > keepTail {
 		x.tail = append([]byte(nil), x.tail[drop:]...)
 	}
 	return nil
 }
 
-// forget drops the entries in memory; all of them are in the file.
-func (x *index) forget() {
+// dropCache frees the in-memory entries if all of them are in the file.
+func (x *index) dropCache() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.flushed == x.count {
@@ -105,9 +104,9 @@ func (x *index) forget() {
 	}
 }
 
-// cut keeps the first n entries. The file is cut when the next entries are written, or never where
-// they turn out to be those that it holds.
-func (x *index) cut(n int) error {
+// truncate keeps the first n entries. A short stale tail stays in the file until the next flush, which writes nothing if the
+// new entries turn out to be the same.
+func (x *index) truncate(n int) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	before := x.count - len(x.tail)/x.width
@@ -124,29 +123,28 @@ func (x *index) cut(n int) error {
 	defer x.file.Release()
 	size, err := h.Size()
 	if err != nil {
-		return fmt.Errorf("cut index: %w", err)
+		return fmt.Errorf("truncate index: %w", err)
 	}
-	x.spare = nil
+	x.stale = nil
 	keep := int64(x.flushed * x.width)
 	if rest := size - keep; rest > 0 && rest <= flushTail {
-		x.spare = make([]byte, rest)
-		return ReadFull(h, x.spare, keep)
+		x.stale = make([]byte, rest)
+		return ReadFull(h, x.stale, keep)
 	}
 	if size > keep {
 		if err := h.Truncate(keep); err != nil {
-			return fmt.Errorf("cut index: %w", err)
+			return fmt.Errorf("truncate index: %w", err)
 		}
 	}
 	return nil
 }
 
-// load takes over what is in the file, provided that ok holds for each entry with the one before
-// it, nil at first. It reports whether it does; an index that is not sound is empty. Part of an
-// entry at the end is what a power cut may leave; torn says whether that is expected.
-func (x *index) load(torn bool, ok func(prev, entry []byte) bool) (sound bool, err error) {
+// load reads the file and reports whether it is valid. ok is called for each entry and its predecessor, which is nil for the
+// first. An invalid index is left empty. A power failure can leave a partial last entry, which is accepted if torn is set.
+func (x *index) load(torn bool, ok func(prev, entry []byte) bool) (valid bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.count, x.flushed, x.tail, x.spare = 0, 0, nil, nil
+	x.count, x.flushed, x.tail, x.stale = 0, 0, nil, nil
 	data, err := env.ReadFile(x.file.pool.fs, x.file.Name())
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
@@ -172,8 +170,8 @@ func (x *index) load(torn bool, ok func(prev, entry []byte) bool) (sound bool, e
 	return true, nil
 }
 
-// search returns the number of leading entries for which before holds; it must hold for a
-// beginning of the index. last is the entry before that place, valid when n > 0.
+// search returns the number of leading entries for which before is true. before must be true for a prefix of the index and
+// false afterwards. last is the final entry of that prefix, valid if n > 0.
 func (x *index) search(before func(entry []byte) bool) (n int, last [timeWidth]byte, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -213,13 +211,13 @@ func (x *index) last() (entry [timeWidth]byte, ok bool, err error) {
 	return entry, n > 0, err
 }
 
-// An offset entry tells where the batch that ends with an offset begins in the file.
+// An offset entry maps the last offset of a batch to the batch's file position.
 
 func offsetEntry(entry []byte) (relative uint32, pos int64) {
 	return binary.BigEndian.Uint32(entry), int64(binary.BigEndian.Uint32(entry[4:]))
 }
 
-func soundOffsets(size int64) func(prev, entry []byte) bool {
+func validOffsets(size int64) func(prev, entry []byte) bool {
 	return func(prev, entry []byte) bool {
 		relative, pos := offsetEntry(entry)
 		if relative > math.MaxInt32 || pos >= size || pos == 0 {
@@ -233,13 +231,13 @@ func soundOffsets(size int64) func(prev, entry []byte) bool {
 	}
 }
 
-// A time entry tells the largest timestamp up to and with the batch that ends with an offset.
+// A time entry holds the largest timestamp up to and including the batch with a given last offset.
 
 func timeEntry(entry []byte) (timestamp int64, relative uint32) {
 	return int64(binary.BigEndian.Uint64(entry)), binary.BigEndian.Uint32(entry[8:])
 }
 
-func soundTimes(prev, entry []byte) bool {
+func validTimes(prev, entry []byte) bool {
 	timestamp, relative := timeEntry(entry)
 	if relative > math.MaxInt32 || timestamp < 0 {
 		return false

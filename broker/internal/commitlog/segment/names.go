@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Suffixes of a segment's files, as Kafka has them.
+// Suffixes of a segment's files, as in Kafka.
 const (
 	LogSuffix      = ".log"
 	IndexSuffix    = ".index"
@@ -22,7 +22,7 @@ const (
 // Name is the name of a segment's file.
 func Name(base int64, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }
 
-// ParseName reads what Name made.
+// ParseName parses a name returned by Name.
 func ParseName(name string) (base int64, suffix string, ok bool) {
 	digits, suffix, found := strings.Cut(name, ".")
 	if !found || len(digits) != 20 {

@@ -8,42 +8,41 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Range is a run of whole batches in one segment's file, or a copy of them in memory. Until Release
-// the file stays open and readable, even if the log is deleted meanwhile. The zero Range is empty and
-// needs no Release, nor does one in the memory that was lent.
+// Range is a run of whole batches in one segment's file, or a copy of them in memory. The file stays open and readable until
+// Release, even if the log is deleted. The zero Range is empty. Neither it nor a Range in the caller's buffer needs Release.
 type Range struct {
 	file   *File
 	handle env.File
 	pos    int64
 	n      int
-	held   []byte  // instead of the file
-	window *window // that holds them; nil for memory that was lent
+	data   []byte  // instead of the file
+	window *window // holds the bytes; nil for the caller's buffer
 }
 
-// Copied is a range of bytes that are copied.
+// Copied returns a range that holds a copy of b.
 func Copied(b []byte) Range {
 	if len(b) == 0 {
 		return Range{}
 	}
-	return Range{n: len(b), held: append([]byte(nil), b...)}
+	return Range{n: len(b), data: append([]byte(nil), b...)}
 }
 
 // Len is the length in bytes.
 func (r Range) Len() int { return r.n }
 
-// InMemory tells whether the batches need no file.
-func (r Range) InMemory() bool { return r.held != nil }
+// InMemory reports whether the batches are in memory rather than in a file.
+func (r Range) InMemory() bool { return r.data != nil }
 
-// Lent tells whether the batches were copied into the memory that was lent.
-func (r Range) Lent() bool { return r.held != nil && r.window == nil }
+// InCallerBuffer reports whether the batches were copied into the buffer that the caller supplied.
+func (r Range) Lent() bool { return r.data != nil && r.window == nil }
 
-// ReadAt reads as io.ReaderAt says, off counting from the beginning of the range.
+// ReadAt implements io.ReaderAt. off is relative to the start of the range.
 func (r Range) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 || off >= int64(r.n) {
 		return 0, io.EOF
 	}
-	if r.held != nil {
-		n := copy(p, r.held[off:])
+	if r.data != nil {
+		n := copy(p, r.data[off:])
 		if n < len(p) {
 			return n, io.EOF
 		}
@@ -73,7 +72,7 @@ func (r Range) File() (f *os.File, pos int64, ok bool) {
 	return nil, 0, false
 }
 
-// Release gives the file back; the range must not be used after it.
+// Release drops the reference to the file or window. The range must not be used afterwards.
 func (r Range) Release() {
 	if r.file != nil {
 		r.file.Release()
@@ -83,18 +82,17 @@ func (r Range) Release() {
 	}
 }
 
-// Range returns the n bytes from pos on: as they were read ahead, in the memory lent to the scanner where
-// they fit, or in the file.
+// Range returns n bytes at pos: from the read-ahead window, in the scanner's caller buffer if they fit, or else in the file.
 func (s *Segment) Range(sc *Scanner, pos int64, n int) (Range, error) {
 	if held := sc.windowBytes(pos, n); held != nil {
-		return Range{n: n, held: held, window: sc.window}, nil
+		return Range{n: n, data: held, window: sc.window}, nil
 	}
-	held, err := sc.lentBytes(pos, n)
+	held, err := sc.callerBytes(pos, n)
 	if err != nil {
 		return Range{}, err
 	}
 	if held != nil {
-		return Range{n: n, held: held}, nil
+		return Range{n: n, data: held}, nil
 	}
 	h, err := s.Log.Acquire(false)
 	if err != nil {

@@ -9,26 +9,26 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// Reads is what package scrub knows of the readers of a segment.
+// Reads tracks the reads of a segment for package scrub.
 type Reads struct {
-	lowest  atomic.Int64 // offset that was read since Take, plus one; 0 for none
+	lowest  atomic.Int64 // offset that was read since TakeLowest, plus one; 0 for none
 	Suspect atomic.Bool  // a read has failed
 
 	// The scrubber owns these once the log is open.
-	Unverified bool      // another process has written the segment
-	Previous   int64     // what Take returned last, plus one
+	Unverified bool      // an earlier process wrote the segment
+	Previous   int64     // the last result of TakeLowest, plus one
 	NotBefore  time.Time // when it may be verified again
 }
 
-// Note takes the offset of a read. Readers that move forward only load a word.
-func (r *Reads) Note(offset int64) {
+// Record records the offset of a read. For readers that move forward it costs one atomic load.
+func (r *Reads) Record(offset int64) {
 	if low := r.lowest.Load(); low == 0 || offset+1 < low {
 		r.lowest.Store(offset + 1)
 	}
 }
 
-// Take returns the lowest offset that was read since the last call, or -1.
-func (r *Reads) Take() int64 { return r.lowest.Swap(0) - 1 }
+// TakeLowest returns the lowest offset that was read since the last call, or -1.
+func (r *Reads) TakeLowest() int64 { return r.lowest.Swap(0) - 1 }
 
 // CheckEnd returns an error that wraps record.ErrCorrupt if the batches of a sealed segment end before the next segment begins.
 // Rolls and compactions leave no such hole, unless it is too wide for the offsets of one segment.

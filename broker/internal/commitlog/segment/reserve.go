@@ -3,35 +3,33 @@ package segment
 import "github.com/weirstream/weir/internal/env"
 
 const (
-	// reserveFrom is the size from which a segment's space is reserved ahead of its appends.
-	// Smaller logs may be many, and are not worth it.
+	// reserveFrom is the segment size at which preallocation starts. There may be many smaller logs, and they gain little.
 	reserveFrom = 4 << 20
-	// reserveShare and reserveMost bound what is reserved beyond the end: a share of what is there.
-	reserveShare = 8
-	reserveMost  = 8 << 20
+	// reserveDivisor and maxReserve limit the space preallocated beyond the end, to a fraction of the size and to a maximum.
+	reserveDivisor = 8
+	maxReserve     = 8 << 20
 )
 
-// space is what a segment's file has beyond its size.
+// space tracks the disk space that a segment's file has beyond its size.
 type space struct {
-	reserved int64 // position up to which the file system has set blocks aside
-	refused  bool  // it does not set any aside
-	spare    bool  // the file may hold blocks or bytes beyond the size
+	reserved  int64 // position up to which blocks are preallocated
+	refused   bool  // preallocation has failed
+	needsTrim bool  // the file may hold blocks or bytes beyond the size
 }
 
-// Reserve has the file system set blocks aside for an append that ends at a position, and for some
-// to come, as far as limit; with whole, from the first append on and for the whole segment. To find
-// them block by block takes a quarter of an append's time. It reports whether there is space up to the
-// end, which is no condition of an append. What is left unused goes back by Trim.
+// Reserve preallocates blocks for an append that ends at the position end, and for some later ones, up to limit. With whole,
+// it preallocates the entire segment on the first append. Allocating block by block takes a quarter of an append's time.
+// Reserve reports whether space is reserved up to end, but an append may proceed either way. Trim frees the unused space.
 func (s *Segment) Reserve(h env.File, end, limit int64, whole bool) bool {
-	p, able := h.(env.Preallocator)
-	if end <= s.space.reserved || s.space.refused || !able || end < reserveFrom && !whole {
+	p, ok := h.(env.Preallocator)
+	if end <= s.space.reserved || s.space.refused || !ok || end < reserveFrom && !whole {
 		return end <= s.space.reserved
 	}
 	to := max(end, limit)
 	if !whole {
-		to = min(end+min(end/reserveShare, reserveMost), to)
+		to = min(end+min(end/reserveDivisor, maxReserve), to)
 	}
-	s.space.spare = true
+	s.space.needsTrim = true
 	if p.Preallocate(to) != nil {
 		s.space.refused = true
 		return false
@@ -40,13 +38,12 @@ func (s *Segment) Reserve(h env.File, end, limit int64, whole bool) bool {
 	return true
 }
 
-// Spare says that the file may have something beyond the segment's size.
-func (s *Segment) Spare() { s.space.spare = true }
+// MarkNeedsTrim records that the file may have blocks or bytes beyond the segment's size.
+func (s *Segment) MarkNeedsTrim() { s.space.needsTrim = true }
 
-// Trim cuts the file to the segment's size where it may be longer: by blocks that were reserved, or
-// by the bytes of an append that failed.
+// Trim truncates the file to the segment's size if it may have preallocated blocks or the bytes of a failed append.
 func (s *Segment) Trim() error {
-	if !s.space.spare {
+	if !s.space.needsTrim {
 		return nil
 	}
 	h, err := s.Log.Acquire(false)

@@ -17,28 +17,27 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// A rewritten segment takes the place of old ones in steps that a power cut may end anywhere:
+// A rewritten segment replaces old ones in three steps. A power failure may interrupt any of them.
 //
-//  1. Its files are written as .cleaned and synced, with their directory. An opening log that
-//     finds a .cleaned file removes it, and every .swap of the same or a later offset (Settle).
-//  2. They are renamed to .swap, and the directory is synced. From then on an opening log finishes
-//     the swap: what the new segment covers goes, and the .swap files get their names.
-//  3. The old files are renamed to .deleted, and .swap to the names of a segment, the .log first.
+//  1. Its files are written as .cleaned and synced, along with their directory. If recovery finds a .cleaned file, it
+//     removes that file and every .swap file with the same or a later offset (RecoverSwaps).
+//  2. The files are renamed to .swap, and the directory is synced. From then on recovery finishes the swap: it removes the
+//     segments that the new one covers, and gives the .swap files their final names.
+//  3. The old files are renamed to .deleted, and the .swap files get their final names, the .log first.
 //
-// A new segment ends with the offset that its last old one ended with, even if that takes an empty
-// batch, so it tells itself what it covers, and segments follow one another without holes.
+// A new segment has the same end offset as the last segment that it replaces, even if that takes an empty batch. Recovery
+// can therefore derive the covered range from the file itself, and there are no holes between segments.
 
-// Rewrite is a segment that is made of others, in files beside theirs. It is not safe for
-// concurrent use.
+// Rewrite is a segment that is being built from others, in temporary files next to theirs. It is not safe for concurrent use.
 type Rewrite struct {
 	*Segment
-	pool     *Pool
-	interval int
-	buf      []byte
-	written  int64        // with what is in buf
-	rest     record.Batch // what stands for the end of the newest segment copied
-	same     bool         // nothing was left out so far
-	sources  int
+	pool        *Pool
+	interval    int
+	buf         []byte
+	written     int64        // including the bytes in buf
+	placeholder record.Batch // placeholder for the removed last batch of the latest source segment
+	same        bool         // nothing has been removed so far
+	sources     int
 }
 
 // writeChunk is about how many bytes are written at once.
@@ -46,11 +45,10 @@ const writeChunk = 1 << 20
 
 // NewRewrite returns an empty segment with a base offset. It touches nothing on disk.
 func NewRewrite(pool *Pool, dir string, base int64, interval int) *Rewrite {
-	return &Rewrite{Segment: newBeside(pool, dir, base, layout.CleanedSuffix), pool: pool, interval: interval, same: true}
+	return &Rewrite{Segment: newWithSuffix(pool, dir, base, layout.CleanedSuffix), pool: pool, interval: interval, same: true}
 }
 
-// Each shows visit every batch of the segment, whole and valid until it returns, and whether it is
-// the last.
+// Each calls visit with every batch of the segment, and whether it is the last. The batch is valid until visit returns.
 func (s *Segment) Each(visit func(b record.Batch, last bool) error) error {
 	h, err := s.Log.Acquire(false)
 	if err != nil {
@@ -74,20 +72,19 @@ func (s *Segment) Each(visit func(b record.Batch, last bool) error) error {
 	}
 }
 
-// WriteError tells that a rewritten segment cannot be written, as opposed to read from.
+// WriteError reports a failure to write a rewritten segment, as opposed to a failure to read its sources.
 type WriteError struct{ Err error }
 
-// Error tells what failed.
+// Error implements the error interface.
 func (e *WriteError) Error() string { return "write compacted segment: " + e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *WriteError) Unwrap() error { return e.Err }
 
-// Copy appends what filter leaves of the batches of the next old segment: its argument, another
-// batch, or nil. rest makes what stands for a last batch of which nothing is left, should the
-// segment end with it. Errors of writing are *WriteError.
-func (o *Rewrite) Copy(s *Segment, filter func(record.Batch) (record.Batch, error), rest func(record.Batch) record.Batch) error {
-	o.rest = nil
+// Copy appends the filtered batches of the next old segment. filter returns its argument, another batch, or nil. If it removes
+// the last batch, placeholder builds a stand-in, which is written if the new segment ends there. Write errors are *WriteError.
+func (o *Rewrite) Copy(s *Segment, filter func(record.Batch) (record.Batch, error), placeholder func(record.Batch) record.Batch) error {
+	o.placeholder = nil
 	o.sources++
 	return s.Each(func(b record.Batch, last bool) error {
 		left, err := filter(b)
@@ -97,7 +94,7 @@ func (o *Rewrite) Copy(s *Segment, filter func(record.Batch) (record.Batch, erro
 		if left == nil {
 			o.same = false
 			if last {
-				o.rest = rest(b)
+				o.placeholder = placeholder(b)
 			}
 			return nil
 		}
@@ -109,16 +106,16 @@ func (o *Rewrite) Copy(s *Segment, filter func(record.Batch) (record.Batch, erro
 // Written is how many bytes were appended.
 func (o *Rewrite) Written() int64 { return o.written }
 
-// Takes tells whether a further segment surely fits.
-func (o *Rewrite) Takes(s *Segment, maxBytes int64, maxIndex int) bool {
+// Fits reports whether another segment is certain to fit.
+func (o *Rewrite) Fits(s *Segment, maxBytes int64, maxIndex int) bool {
 	return o.written+s.Size() <= min(maxBytes, math.MaxInt32) && s.Next()-1-o.Base <= math.MaxInt32 && !o.Full(maxIndex)
 }
 
-// Same tells that the segment is the one it was made of.
+// Same reports whether the segment is identical to its single source.
 func (o *Rewrite) Same() bool { return o.same && o.sources == 1 }
 
 func (o *Rewrite) append(b record.Batch) error {
-	o.Note(b, o.written, o.interval)
+	o.IndexBatch(b, o.written, o.interval)
 	o.buf = append(o.buf, b...)
 	o.written += int64(len(b))
 	if len(o.buf) >= writeChunk {
@@ -127,8 +124,7 @@ func (o *Rewrite) append(b record.Batch) error {
 	return nil
 }
 
-// flush writes what is in memory. The file is made, and emptied of an attempt that failed, with
-// its first bytes.
+// flush writes the buffer. The first write creates the file, or empties one that a failed attempt left.
 func (o *Rewrite) flush() error {
 	h, err := o.Log.Acquire(true)
 	if err != nil {
@@ -155,8 +151,8 @@ func (o *Rewrite) flush() error {
 // Finish completes the segment, which ends before the offset next, with its transaction index.
 // Nothing is synced.
 func (o *Rewrite) Finish(next int64, txns []byte) error {
-	if o.rest != nil {
-		if err := o.append(o.rest); err != nil {
+	if o.placeholder != nil {
+		if err := o.append(o.placeholder); err != nil {
 			return err
 		}
 	}
@@ -164,7 +160,7 @@ func (o *Rewrite) Finish(next int64, txns []byte) error {
 		return err
 	}
 	err := o.Seal()
-	for _, f := range []*File{o.offsets.file, o.times.file} { // Kafka's tools want them even if empty
+	for _, f := range []*File{o.offsets.file, o.times.file} { // Kafka's tools need them even if empty
 		if err == nil {
 			if _, err = f.Acquire(true); err == nil {
 				f.Release()
@@ -181,7 +177,7 @@ func (o *Rewrite) Finish(next int64, txns []byte) error {
 	return nil
 }
 
-// Files are the names of the segment's files until Swap; not all need exist.
+// Files returns the names of the segment's files before Swap. Some may not exist.
 func (o *Rewrite) Files() (names []string) {
 	for _, suffix := range []string{LogSuffix, IndexSuffix, TimeSuffix, TxnSuffix} {
 		names = append(names, o.Prefix+suffix+layout.CleanedSuffix)
@@ -202,10 +198,9 @@ func (o *Rewrite) Discard() error {
 	return errors.Join(errs...)
 }
 
-// Swap is steps 2 and 3, once the files are durable: sync is the syncing of their directory. It
-// returns the names that the old segments can be removed by. They can be read until they are
-// retired, which is to follow when readers are sent to the new one. A sync that lacks a descriptor is as
-// if Swap had not been called.
+// Swap performs steps 2 and 3 once the files are durable. sync must sync their directory. Swap returns the paths of the old
+// files, for removal. The old segments stay readable until they are retired, which the caller does after switching readers
+// to the new one. If sync fails for lack of file descriptors, Swap undoes its changes.
 func (o *Rewrite) Swap(old []*Segment, sync func() error) (trash []string, err error) {
 	rename := func(from, to string) error {
 		name := o.Prefix + TxnSuffix
@@ -233,11 +228,10 @@ func (o *Rewrite) Swap(old []*Segment, sync func() error) (trash []string, err e
 	return trash, rename(layout.SwapSuffix, "")
 }
 
-// Settle ends the swaps that the last process, or Kafka, was at in a directory with the given
-// entries: those whose files are all there as .swap are finished, others undone. It tells whether
-// it changed the directory, which it does not sync. Damage is that of a .swap file, which the
-// error names.
-func Settle(pool *Pool, dir string, entries []fs.DirEntry) (changed bool, err error) {
+// RecoverSwaps resolves the swaps that the previous process, or Kafka, left unfinished in a directory with the given entries.
+// Those whose files were all renamed to .swap are finished, and the others are undone. It reports whether it changed the
+// directory, which it does not sync. A damage error refers to a .swap file and names it.
+func RecoverSwaps(pool *Pool, dir string, entries []fs.DirEntry) (changed bool, err error) {
 	undone := int64(math.MaxInt64)
 	swaps := map[int64][]string{} // suffixes by base offset
 	for _, e := range entries {
@@ -305,7 +299,7 @@ func complete(pool *Pool, dir string, base int64, suffixes []string, entries []f
 
 // swapEnd returns the offset that a segment with .swap files covers up to.
 func swapEnd(pool *Pool, dir string, base int64) (end int64, err error) {
-	s := newBeside(pool, dir, base, layout.SwapSuffix)
+	s := newWithSuffix(pool, dir, base, layout.SwapSuffix)
 	h, err := s.Log.Acquire(false)
 	if err != nil {
 		return 0, err

@@ -9,74 +9,74 @@ import (
 )
 
 const (
-	headerChunk = 4 << 10   // read at once when only headers are wanted
-	nearChunk   = 512       // read at first when one header is probably all that is wanted
-	bodyChunk   = 256 << 10 // read at once when whole batches are
+	headerChunk = 4 << 10   // read size when only headers are needed
+	nearChunk   = 512       // first read size when one header is probably enough
+	bodyChunk   = 256 << 10 // read size when whole batches are needed
 )
 
-// MaxBatch is what a batch's length may be, in bytes, before it is taken for garbage.
+// MaxBatch is the largest valid batch length in bytes. A larger one is treated as corruption.
 const MaxBatch = 256 << 20
 
 // Scanner walks the batches of a segment's file without decoding them. Its buffer is reused:
 // what Next returns is valid until the following call.
 type Scanner struct {
-	pool  *Pool
-	file  *File
-	src   io.ReaderAt // nil until the file is opened
-	open  bool        // the scanner did that
-	pos   int64       // of the batch that Next returns
-	end   int64
-	chunk int
-	whole bool   // Next returns whole batches, else only their headers
-	own   []byte // its memory
-	buf   []byte // what was read last, in own or lent
-	at    int64  // file position of buf[0]
-	cuts  uint32 // of the segment when the scanner was made
+	pool        *Pool
+	file        *File
+	src         io.ReaderAt // nil until the file is opened
+	open        bool        // the scanner opened the file itself
+	pos         int64       // of the batch that Next returns
+	end         int64
+	chunk       int
+	whole       bool   // Next returns whole batches, not only their headers
+	own         []byte // the scanner's own buffer
+	buf         []byte // the last read, in own, callerBuf or window
+	at          int64  // file position of buf[0]
+	truncations uint32 // the segment's count when the scanner was created
 
-	lent   []byte  // the caller's memory
-	wanted int64   // how much of the file the caller wants in it
-	lentAt int64   // file position of lent[0]
-	filled int     // how much of lent holds bytes of the file
-	window *window // holds what was read ahead, or nil
+	callerBuf []byte  // see SetBuffer
+	wanted    int64   // how many bytes the caller wants in it
+	callerAt  int64   // file position of callerBuf[0]
+	filled    int     // how much of callerBuf holds file data
+	window    *window // holds what was read ahead, or nil
 }
 
 func (s *Scanner) reset(src io.ReaderAt, file *File, whole bool) {
 	s.src, s.file, s.whole, s.at = src, file, whole, 0
-	s.buf, s.lent, s.filled = nil, nil, 0
+	s.buf, s.callerBuf, s.filled = nil, nil, 0
 	s.chunk = headerChunk
 	if whole {
 		s.chunk = bodyChunk
 	}
 }
 
-// seek goes on at another place of the same file; what was read already is not read again.
+// seek continues at another position of the same file. Buffered bytes are not read again.
 func (s *Scanner) seek(from, end int64) { s.pos, s.end = from, end }
 
-// first says how much is read at once at first, within bounds.
-func (s *Scanner) first(n int64) { s.chunk = int(min(max(n, nearChunk), headerChunk)) }
+// setFirstChunk sets the size of the next read, within bounds.
+func (s *Scanner) setFirstChunk(n int64) { s.chunk = int(min(max(n, nearChunk), headerChunk)) }
 
-// Lend makes the scanner read batches of n bytes at most into p, with the header of the first where
-// it can, for Range to return them.
-func (s *Scanner) Lend(p []byte, n int) { s.lent, s.wanted = p, int64(n) }
+// SetBuffer makes the scanner read up to n bytes of batches into p, for Range to return. If possible, the read that fetches
+// the first header fills p too.
+func (s *Scanner) SetBuffer(p []byte, n int) { s.callerBuf, s.wanted = p, int64(n) }
 
-// ahead reads what may be wanted of a segment from pos on, if that has room in the memory lent.
-func (s *Scanner) ahead(g *Segment, pos, limit int64) {
+// readAhead reads the bytes that the caller may want from pos on, if they fit the caller's buffer.
+func (s *Scanner) readAhead(g *Segment, pos, limit int64) {
 	n := int(min(s.wanted, limit-pos))
-	if n > len(s.lent) || n < record.HeaderSize {
+	if n > len(s.callerBuf) || n < record.HeaderSize {
 		return
 	}
-	if s.window = g.within(pos, n); s.window == nil {
+	if s.window = g.windowAt(pos, n); s.window == nil {
 		s.window = g.readAhead(s, pos, n)
 	}
 	if s.window != nil {
 		s.buf, s.at = s.window.bytes, s.window.at
 		return
 	}
-	if s.ReadFull(s.lent[:n], pos) != nil {
-		return // Next will tell
+	if s.ReadFull(s.callerBuf[:n], pos) != nil {
+		return // Next reports the error
 	}
-	s.lentAt, s.filled = pos, n
-	s.buf, s.at = s.lent[:n], pos
+	s.callerAt, s.filled = pos, n
+	s.buf, s.at = s.callerBuf[:n], pos
 }
 
 // ReadFull reads all of p from the file at a position.
@@ -91,10 +91,10 @@ func (s *Scanner) ReadFull(p []byte, off int64) error {
 	return ReadFull(s.src, p, off)
 }
 
-// has tells whether what was read last reaches up to a position.
+// has reports whether the last read extends to pos.
 func (s *Scanner) has(pos int64) bool { return s.at+int64(len(s.buf)) >= pos }
 
-// windowBytes returns n bytes from pos on as they were read ahead, and holds the window once more, or nil.
+// windowBytes returns n bytes at pos from the read-ahead window and takes a reference to it, or returns nil.
 func (s *Scanner) windowBytes(pos int64, n int) []byte {
 	if s.window == nil {
 		return nil
@@ -106,19 +106,19 @@ func (s *Scanner) windowBytes(pos int64, n int) []byte {
 	return p
 }
 
-// lentBytes returns n bytes from pos on in the memory lent, or nil where that has no room for them.
-func (s *Scanner) lentBytes(pos int64, n int) ([]byte, error) {
-	if n > len(s.lent) {
+// callerBytes returns n bytes at pos in the caller's buffer, or nil if they do not fit.
+func (s *Scanner) callerBytes(pos int64, n int) ([]byte, error) {
+	if n > len(s.callerBuf) {
 		return nil, nil
 	}
-	p := s.lent[:n:n]
-	if pos == s.lentAt && n <= s.filled {
+	p := s.callerBuf[:n:n]
+	if pos == s.callerAt && n <= s.filled {
 		return p, nil
 	}
 	return p, s.ReadFull(p, pos)
 }
 
-// Close gives the scanner back.
+// Close returns the scanner to its pool.
 func (s *Scanner) Close() {
 	if s.open {
 		s.file.Release()
@@ -126,12 +126,12 @@ func (s *Scanner) Close() {
 	if s.window != nil {
 		s.window.release()
 	}
-	s.src, s.file, s.open, s.buf, s.lent, s.window = nil, nil, false, nil, nil, nil
+	s.src, s.file, s.open, s.buf, s.callerBuf, s.window = nil, nil, false, nil, nil, nil
 	s.pool.scans.Put(s)
 }
 
-// Next returns the batch at pos and moves behind it. The error is io.EOF at the end, wraps
-// record.ErrShort or record.ErrCorrupt for bytes that are no batch, or is one of reading.
+// Next returns the batch at the current position and advances past it. The error is io.EOF at the end, wraps record.ErrShort
+// or record.ErrCorrupt for an invalid batch, and is otherwise a read error.
 func (s *Scanner) Next() (b record.Batch, pos int64, err error) {
 	pos = s.pos
 	if pos >= s.end {
@@ -161,8 +161,7 @@ func (s *Scanner) Next() (b record.Batch, pos int64, err error) {
 	return b, pos, nil
 }
 
-// bytes returns n bytes at pos; n was checked against end. What was read of them before is not read
-// again.
+// bytes returns n bytes at pos, reusing those already buffered. The caller has checked n against end.
 func (s *Scanner) bytes(n int) ([]byte, error) {
 	var have []byte
 	if off := s.pos - s.at; off >= 0 && off < int64(len(s.buf)) {
@@ -189,7 +188,7 @@ func (s *Scanner) bytes(n int) ([]byte, error) {
 	return s.buf[:n], nil
 }
 
-// ReadFull reads all of p; an early end of the file means that it was cut underneath the reader.
+// ReadFull fills p. An early EOF means that the file was truncated during the read.
 func ReadFull(src io.ReaderAt, p []byte, off int64) error {
 	n, err := src.ReadAt(p, off)
 	if n == len(p) {
@@ -201,7 +200,7 @@ func ReadFull(src io.ReaderAt, p []byte, off int64) error {
 	return fmt.Errorf("read log: %w", err)
 }
 
-// IsDamage tells bytes that are no batch from trouble in reading them.
+// IsDamage reports whether err means invalid batch data, as opposed to an I/O error.
 func IsDamage(err error) bool {
 	return errors.Is(err, record.ErrShort) || errors.Is(err, record.ErrCorrupt) ||
 		errors.Is(err, record.ErrInvalid) || errors.Is(err, record.ErrOldFormat)

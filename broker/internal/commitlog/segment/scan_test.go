@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestEveryByteIsReadOnce: a walk over whole batches, shorter and longer than what is read at once.
+// TestEveryByteIsReadOnce scans whole batches that are both shorter and longer than the read size.
 func TestEveryByteIsReadOnce(t *testing.T) {
 	var file []byte
 	var want []record.Batch

@@ -1,6 +1,5 @@
-// Package segment is one file of a log with its two sparse indexes, in Kafka's formats: it finds
-// batches by offset and by timestamp, and builds an index again when it lacks something. Files
-// are opened when they are needed and closed when others are needed more.
+// Package segment implements one log file with its two sparse indexes, in Kafka's formats. It finds batches by offset and by
+// timestamp, and rebuilds incomplete indexes. Files are opened on demand and closed when the pool needs the descriptors.
 package segment
 
 import (
@@ -18,28 +17,28 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Segment is one .log file with its indexes. Whoever owns it orders the calls that change it; any
-// number of readers may look at it meanwhile, and see bytes up to Size, which end before Next.
+// Segment is one .log file with its indexes. Its owner serializes the calls that change it. Any number of readers may use it
+// concurrently. They see the bytes up to Size, whose offsets are all below Next.
 type Segment struct {
-	// What a read looks at lies together.
-	reached reached
-	Base    int64 // offset that the segment begins with
-	Log     *File
-	next    atomic.Int64 // stored before size, so that size never covers an offset beyond next
-	size    atomic.Int64
-	window  atomic.Pointer[window] // what readers will ask for next; nil for nothing
-	loaded  atomic.Bool            // the indexes are
-	Reads   Reads
+	// The fields that reads use are adjacent, for cache locality.
+	positions positionCache
+	Base      int64 // offset that the segment begins with
+	Log       *File
+	next      atomic.Int64 // stored before size, so that size never covers an offset beyond next
+	size      atomic.Int64
+	window    atomic.Pointer[window] // the read-ahead window, or nil
+	loaded    atomic.Bool            // the indexes are loaded
+	Reads     Reads
 
 	Prefix  string // path of its files without their suffixes
 	offsets index
 	times   index
 	load    sync.Mutex // held while indexes are loaded or rebuilt
 
-	top      sync.Mutex
-	maxTime  int64 // largest timestamp, -1 for none
-	maxAt    int64 // last offset of the first batch that has it
-	timeTold int64 // timestamp of the newest time entry
+	timeMu      sync.Mutex
+	maxTime     int64 // largest timestamp, -1 for none
+	maxAt       int64 // last offset of the first batch that has it
+	indexedTime int64 // timestamp of the newest time entry
 
 	// guarded by the owner
 	since     int   // bytes since the newest index entry
@@ -52,18 +51,18 @@ type Segment struct {
 	Dirty   bool  // the owner holds the file open for bytes that are not synced
 }
 
-// New returns the segment with a base offset in a directory, empty until SetSize, its indexes
-// taken for complete. It touches nothing on disk.
-func New(pool *Pool, dir string, base int64) *Segment { return newBeside(pool, dir, base, "") }
+// New returns the segment with the given base offset in dir. It is empty until SetSize, and its indexes count as loaded. New
+// does no I/O.
+func New(pool *Pool, dir string, base int64) *Segment { return newWithSuffix(pool, dir, base, "") }
 
-// newBeside is New for a segment whose files have one more suffix, until Rename.
-func newBeside(pool *Pool, dir string, base int64, more string) *Segment {
+// newWithSuffix is New for a segment whose files have an extra suffix until Rename.
+func newWithSuffix(pool *Pool, dir string, base int64, extra string) *Segment {
 	prefix := filepath.Join(dir, Name(base, ""))
 	s := &Segment{
-		Base: base, Prefix: prefix, Log: pool.File(prefix + LogSuffix + more),
-		offsets: index{file: pool.File(prefix + IndexSuffix + more), width: offsetWidth},
-		times:   index{file: pool.File(prefix + TimeSuffix + more), width: timeWidth},
-		maxTime: record.NoTimestamp, timeTold: record.NoTimestamp, firstTime: record.NoTimestamp,
+		Base: base, Prefix: prefix, Log: pool.File(prefix + LogSuffix + extra),
+		offsets: index{file: pool.File(prefix + IndexSuffix + extra), width: offsetWidth},
+		times:   index{file: pool.File(prefix + TimeSuffix + extra), width: timeWidth},
+		maxTime: record.NoTimestamp, indexedTime: record.NoTimestamp, firstTime: record.NoTimestamp,
 	}
 	s.next.Store(base)
 	s.loaded.Store(true)
@@ -79,31 +78,30 @@ func (s *Segment) SetNext(offset int64) { s.next.Store(offset) }
 // Size is the length in bytes that readers may see.
 func (s *Segment) Size() int64 { return s.size.Load() }
 
-// SetSize sets the length: of a file that was found, or that is cut.
+// SetSize sets the length, for an existing file or after a truncation.
 func (s *Segment) SetSize(size int64) {
 	s.size.Store(size)
-	s.forget()
+	s.invalidate()
 }
 
-// Publish shows readers what was appended, up to an offset and a size.
+// Publish makes appended data visible to readers, up to the given offset and size.
 func (s *Segment) Publish(next, size int64) {
 	s.next.Store(next)
 	s.size.Store(size)
 }
 
-// Append writes batches, which end before the offset next, to the end of the file, takes them into
-// the indexes, and shows them to readers. After an error nothing was shown, and the file is cut by
-// Trim.
+// Append writes batches that end before the offset next, indexes them, and publishes them to readers. After an error nothing
+// is published, and Trim removes any partial write.
 func (s *Segment) Append(h io.WriterAt, batches []byte, next int64, interval int) error {
 	pos := s.Size()
 	if _, err := h.WriteAt(batches, pos); err != nil {
-		s.space.spare = true
+		s.space.needsTrim = true
 		return err
 	}
 	for rest := batches; len(rest) > 0; {
 		var b record.Batch
-		b, rest, _ = record.Split(rest) // whole batches are the caller's to bring
-		s.Note(b, pos, interval)
+		b, rest, _ = record.Split(rest) // the caller guarantees whole batches
+		s.IndexBatch(b, pos, interval)
 		pos += int64(len(b))
 	}
 	s.Publish(next, pos)
@@ -132,8 +130,8 @@ func (s *Segment) Oldest() (timestamp int64, err error) {
 	return b.MaxTimestamp(), nil
 }
 
-// Begins tells whether the file begins with a whole batch.
-func (s *Segment) Begins() (bool, error) {
+// StartsWithValidBatch reports whether the first batch of the file is intact.
+func (s *Segment) StartsWithValidBatch() (bool, error) {
 	h, err := s.Log.Acquire(false)
 	if err != nil {
 		return false, err
@@ -151,7 +149,7 @@ func (s *Segment) Begins() (bool, error) {
 	return err == nil, err
 }
 
-// CopyTail makes a file of what the segment's has between two positions, and syncs nothing.
+// CopyTail copies the bytes between two positions to a new file. It does not sync the file.
 func (s *Segment) CopyTail(h io.ReaderAt, from, end int64, name string) error {
 	to, err := s.Log.pool.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o640)
 	if err != nil {
@@ -164,97 +162,96 @@ func (s *Segment) CopyTail(h io.ReaderAt, from, end int64, name string) error {
 	return nil
 }
 
-// Loaded declares the indexes complete, or not, so that Ready has nothing, or something, to do.
-func (s *Segment) Loaded(yes bool) { s.loaded.Store(yes) }
+// SetLoaded sets whether the indexes are loaded. If they are not, Ready loads them.
+func (s *Segment) SetLoaded(yes bool) { s.loaded.Store(yes) }
 
-// Unwritten tells whether so much of the index is only in memory that it should be written.
-func (s *Segment) Unwritten() bool { return s.offsets.unwritten() > flushTail }
+// NeedsIndexFlush reports whether enough index entries are only in memory that they should be written.
+func (s *Segment) NeedsIndexFlush() bool { return s.offsets.unwritten() > flushTail }
 
-// Flushed tells whether the index files hold all entries and no others.
+// Flushed reports whether the index files hold exactly the current entries.
 func (s *Segment) Flushed() bool { return s.offsets.complete() && s.times.complete() }
 
-// Full tells whether an index has reached a size in bytes.
+// Full reports whether an index has reached limit bytes.
 func (s *Segment) Full(limit int) bool {
 	return s.offsets.len() >= max(1, limit/offsetWidth) || s.times.len() >= max(1, limit/timeWidth)
 }
 
-// Seal ends the appends to a segment: it frees the space that was not needed, completes and writes the
-// indexes, and keeps nothing of them in memory.
+// Seal finishes a segment that gets no more appends. It frees unused space, writes the indexes, and drops them from memory.
 func (s *Segment) Seal() error {
 	if err := s.Trim(); err != nil {
 		return err
 	}
-	s.NoteTime()
+	s.IndexTime()
 	if err := s.FlushIndexes(); err != nil {
 		return err
 	}
-	s.offsets.forget()
-	s.times.forget()
+	s.offsets.dropCache()
+	s.times.dropCache()
 	return nil
 }
 
-// Retire closes the segment's files as soon as nobody holds them.
+// Retire closes the segment's files as soon as they are unreferenced.
 func (s *Segment) Retire() {
-	s.forget()
+	s.invalidate()
 	for _, f := range []*File{s.Log, s.offsets.file, s.times.file} {
 		f.Retire()
 	}
 }
 
-// Scan starts a scanner on the segment's file, to be closed. Without a handle it opens the file when it
-// has to read from it.
+// Scan returns a scanner over the segment's file, which the caller must close. If h is nil, the scanner opens the file on
+// its first read.
 func (s *Segment) Scan(h io.ReaderAt, from, end int64, whole bool) *Scanner {
 	sc, ok := s.Log.pool.scans.Get().(*Scanner)
 	if !ok {
 		sc = &Scanner{pool: s.Log.pool}
 	}
 	sc.reset(h, s.Log, whole)
-	sc.cuts = s.reached.cuts.Load()
+	sc.truncations = s.positions.truncations.Load()
 	sc.seek(from, end)
 	return sc
 }
 
-// Headers starts a scanner for Find, FindOffset and Boundary. They read less when they follow
-// one another with the same one, which is not to be kept while the file changes below Size.
+// Headers returns a scanner for Find, FindOffset and Boundary. Consecutive calls that share a scanner read less. The scanner
+// must not be kept while the file changes below Size.
 func (s *Segment) Headers(h io.ReaderAt) *Scanner { return s.Scan(h, 0, 0, false) }
 
-// Note takes a batch, which begins at pos, into the indexes.
-func (s *Segment) Note(b record.Batch, pos int64, interval int) {
+// IndexBatch adds the batch at pos to the indexes.
+func (s *Segment) IndexBatch(b record.Batch, pos int64, interval int) {
 	if pos == 0 {
 		s.firstTime = b.MaxTimestamp()
 	}
-	s.top.Lock()
+	s.timeMu.Lock()
 	if ts := b.MaxTimestamp(); ts > s.maxTime && b.Count() > 0 { // nothing to find in an emptied batch
 		s.maxTime, s.maxAt = ts, b.LastOffset()
 	}
-	s.top.Unlock()
+	s.timeMu.Unlock()
 	if s.since > interval && pos > 0 {
 		var entry [offsetWidth]byte
 		binary.BigEndian.PutUint32(entry[:], uint32(b.LastOffset()-s.Base))
 		binary.BigEndian.PutUint32(entry[4:], uint32(pos))
 		s.offsets.add(entry[:])
-		s.NoteTime()
+		s.IndexTime()
 		s.since = 0
 	}
 	s.since += b.Length()
 }
 
-// NoteTime adds a time entry if the largest timestamp has grown since the newest.
-func (s *Segment) NoteTime() {
-	s.top.Lock()
-	defer s.top.Unlock()
-	if s.maxTime <= s.timeTold {
+// IndexTime adds a time index entry if the largest timestamp has grown since the last entry.
+func (s *Segment) IndexTime() {
+	s.timeMu.Lock()
+	defer s.timeMu.Unlock()
+	if s.maxTime <= s.indexedTime {
 		return
 	}
 	var entry [timeWidth]byte
 	binary.BigEndian.PutUint64(entry[:], uint64(s.maxTime))
 	binary.BigEndian.PutUint32(entry[8:], uint32(s.maxAt-s.Base))
 	s.times.add(entry[:])
-	s.timeTold = s.maxTime
+	s.indexedTime = s.maxTime
 }
 
-// CreateIndexes makes the index files, empty, so that Kafka's tools can read a segment that takes appends.
-// An error tells nothing: whatever an index lacks is found again in the log.
+// CreateIndexes creates empty index files, so that Kafka's tools can read the active segment. Errors are ignored, because
+// indexes can be rebuilt from the log.
 func (s *Segment) CreateIndexes() {
 	for _, f := range []*File{s.offsets.file, s.times.file} {
 		if h, err := f.pool.fs.OpenFile(f.Name(), os.O_RDWR|os.O_CREATE, 0o640); err == nil {
@@ -263,8 +260,8 @@ func (s *Segment) CreateIndexes() {
 	}
 }
 
-// FlushIndexes writes index entries that are only in memory. Kafka's tools read a time index with
-// the offset index beside it, so that there is one, if an empty one, before the first time is told.
+// FlushIndexes writes the index entries that are only in memory. Kafka's tools need the offset index to read the time index,
+// so the offset index is created, even if empty, before the first time entry is written.
 func (s *Segment) FlushIndexes() error {
 	if s.offsets.len() == 0 && !s.times.complete() {
 		if _, err := s.offsets.file.Acquire(true); err != nil {
@@ -277,12 +274,12 @@ func (s *Segment) FlushIndexes() error {
 
 // Largest returns the largest timestamp and where it is.
 func (s *Segment) Largest() (timestamp, lastOffset int64) {
-	s.top.Lock()
-	defer s.top.Unlock()
+	s.timeMu.Lock()
+	defer s.timeMu.Unlock()
 	return s.maxTime, s.maxAt
 }
 
-// Ready loads the indexes of a sealed segment, building them again where they are missing or bad.
+// Ready loads the indexes of a sealed segment, and rebuilds them if they are missing or corrupt.
 func (s *Segment) Ready(interval int) error {
 	if s.loaded.Load() {
 		return nil
@@ -292,12 +289,12 @@ func (s *Segment) Ready(interval int) error {
 	if s.loaded.Load() {
 		return nil
 	}
-	sound, err := s.loadIndexes(false)
+	valid, err := s.loadIndexes(false)
 	if err != nil {
 		return err
 	}
 	lacking := s.times.len() == 0 || s.offsets.len() == 0 && s.size.Load() > int64(2*interval)
-	if !sound || lacking && s.size.Load() > 0 {
+	if !valid || lacking && s.size.Load() > 0 {
 		if err := s.rebuild(interval); err != nil {
 			return err
 		}
@@ -307,38 +304,38 @@ func (s *Segment) Ready(interval int) error {
 }
 
 // loadIndexes reads both indexes and checks every entry of them.
-func (s *Segment) loadIndexes(torn bool) (sound bool, err error) {
-	a, err := s.offsets.load(torn, soundOffsets(s.size.Load()))
+func (s *Segment) loadIndexes(torn bool) (valid bool, err error) {
+	a, err := s.offsets.load(torn, validOffsets(s.size.Load()))
 	if err != nil {
 		return false, err
 	}
-	b, err := s.times.load(torn, soundTimes)
+	b, err := s.times.load(torn, validTimes)
 	if err != nil {
 		return false, err
 	}
-	return a && b, s.adoptTop()
+	return a && b, s.loadMaxTime()
 }
 
-// adoptTop takes the largest timestamp from the newest time entry.
-func (s *Segment) adoptTop() error {
+// loadMaxTime sets the largest timestamp from the newest time index entry.
+func (s *Segment) loadMaxTime() error {
 	entry, ok, err := s.times.last()
 	if err != nil {
 		return err
 	}
-	s.top.Lock()
-	defer s.top.Unlock()
+	s.timeMu.Lock()
+	defer s.timeMu.Unlock()
 	s.maxTime, s.maxAt = record.NoTimestamp, s.Base
 	if ok {
 		ts, relative := timeEntry(entry[:])
 		s.maxTime, s.maxAt = ts, s.Base+int64(relative)
 	}
-	s.timeTold = s.maxTime
+	s.indexedTime = s.maxTime
 	return nil
 }
 
-// rebuild makes both indexes anew from the headers of the batches.
+// rebuild recreates both indexes from the batch headers.
 func (s *Segment) rebuild(interval int) error {
-	if err := s.CutIndexes(0); err != nil {
+	if err := s.TruncateIndexes(0); err != nil {
 		return err
 	}
 	h, err := s.Log.Acquire(false)
@@ -351,22 +348,22 @@ func (s *Segment) rebuild(interval int) error {
 	for {
 		b, pos, err := sc.Next()
 		if errors.Is(err, io.EOF) || IsDamage(err) {
-			break // what is readable is indexed; the rest is for whoever reads it to find
+			break // index the readable part; a later read reports the damage
 		}
 		if err != nil {
 			return err
 		}
-		s.Note(b, pos, interval)
+		s.IndexBatch(b, pos, interval)
 	}
-	s.NoteTime()
+	s.IndexTime()
 	if err := s.FlushIndexes(); err != nil && !env.IsNoSpace(err) {
 		return err
 	}
 	return nil
 }
 
-// CutIndexes keeps the entries of batches that begin before pos.
-func (s *Segment) CutIndexes(pos int64) error {
+// TruncateIndexes keeps the entries of batches that start before pos.
+func (s *Segment) TruncateIndexes(pos int64) error {
 	n, last, err := s.offsets.search(func(e []byte) bool { _, p := offsetEntry(e); return p < pos })
 	if err != nil {
 		return err
@@ -382,22 +379,21 @@ func (s *Segment) CutIndexes(pos int64) error {
 			return err
 		}
 	}
-	if err := errors.Join(s.offsets.cut(n), s.times.cut(times)); err != nil {
+	if err := errors.Join(s.offsets.truncate(n), s.times.truncate(times)); err != nil {
 		return err
 	}
 	s.since = 0
-	return s.adoptTop()
+	return s.loadMaxTime()
 }
 
-// Resume returns the position from which a scan finds all batches that end at or after the
-// offset, and cuts the indexes back to that place, so that a scan that notes what it finds
-// completes them. 0 is the answer wherever the indexes are in doubt.
+// Resume returns a position from which a scan finds all batches that end at or after offset. It truncates the indexes to that
+// position, so that the scan can complete them with IndexBatch. It returns 0 if the indexes cannot be trusted.
 func (s *Segment) Resume(h io.ReaderAt, offset int64) (pos int64, err error) {
-	sound, err := s.loadIndexes(true)
+	valid, err := s.loadIndexes(true)
 	if err != nil {
 		return 0, err
 	}
-	if sound {
+	if valid {
 		pos, err = s.Floor(offset - 1)
 	}
 	if err != nil {
@@ -416,14 +412,14 @@ func (s *Segment) Resume(h io.ReaderAt, offset int64) (pos int64, err error) {
 		}
 	}
 	if pos == 0 {
-		return 0, s.CutIndexes(0)
+		return 0, s.TruncateIndexes(0)
 	}
 	first := s.Scan(h, 0, s.size.Load(), false)
 	defer first.Close()
 	if b, _, err := first.Next(); err == nil {
 		s.firstTime = b.MaxTimestamp()
 	}
-	return pos, s.CutIndexes(pos + 1)
+	return pos, s.TruncateIndexes(pos + 1)
 }
 
 // Floor returns the position of a batch that ends at or before the offset, 0 without one.
@@ -438,19 +434,19 @@ func (s *Segment) Floor(offset int64) (pos int64, err error) {
 	return pos, err
 }
 
-// Place is a batch in a segment's file.
-type Place struct {
+// BatchInfo describes a batch and its position in a segment's file.
+type BatchInfo struct {
 	Pos       int64
 	Size      int
 	Base, End int64 // its offsets; End is the one that follows
 	MaxTime   int64 // milliseconds
 	Epoch     int32
-	Records   int32 // 0 where compaction left nothing but the header
+	Records   int32 // 0 if compaction left only the header
 }
 
-// Find returns the first batch below limit for which want holds, looking from a position on
-// where a batch begins. ok is false when there is none.
-func (s *Segment) Find(sc *Scanner, from, limit int64, want func(record.Batch) bool) (p Place, ok bool, err error) {
+// Find returns the first batch below the position limit that matches want. The search starts at from, which must be a batch
+// boundary. ok is false if there is no match.
+func (s *Segment) Find(sc *Scanner, from, limit int64, want func(record.Batch) bool) (p BatchInfo, ok bool, err error) {
 	sc.seek(from, limit)
 	for {
 		b, pos, err := sc.Next()
@@ -461,7 +457,7 @@ func (s *Segment) Find(sc *Scanner, from, limit int64, want func(record.Batch) b
 			return p, false, fmt.Errorf("%s: %w", s.Log.Name(), err)
 		}
 		if want(b) {
-			return Place{
+			return BatchInfo{
 				Pos: pos, Size: b.Length(), Base: b.BaseOffset(), End: b.NextOffset(),
 				MaxTime: b.MaxTimestamp(), Epoch: b.LeaderEpoch(), Records: b.Count(),
 			}, true, nil
@@ -469,10 +465,9 @@ func (s *Segment) Find(sc *Scanner, from, limit int64, want func(record.Batch) b
 	}
 }
 
-// FindOffset returns the first batch that ends at or after the offset. An index that leads
-// astray is built again.
-func (s *Segment) FindOffset(sc *Scanner, offset, limit int64, interval int) (p Place, ok bool, err error) {
-	if p, ok = s.fromReached(sc, offset, limit); ok {
+// FindOffset returns the first batch that ends at or after offset. If the index points to the wrong position, it is rebuilt.
+func (s *Segment) FindOffset(sc *Scanner, offset, limit int64, interval int) (p BatchInfo, ok bool, err error) {
+	if p, ok = s.findCached(sc, offset, limit); ok {
 		return p, true, nil
 	}
 	want := func(b record.Batch) bool { return b.LastOffset() >= offset }
@@ -481,8 +476,8 @@ func (s *Segment) FindOffset(sc *Scanner, offset, limit int64, interval int) (p 
 		return p, false, err
 	}
 	p, ok, err = s.Find(sc, from, limit, want)
-	astray := ok && p.Pos == from && p.Base > offset || IsDamage(err)
-	if from == 0 || !astray {
+	misdirected := ok && p.Pos == from && p.Base > offset || IsDamage(err)
+	if from == 0 || !misdirected {
 		return p, ok, err
 	}
 	s.load.Lock()
@@ -493,9 +488,9 @@ func (s *Segment) FindOffset(sc *Scanner, offset, limit int64, interval int) (p 
 	return s.Find(sc, 0, limit, want)
 }
 
-// Boundary returns the end of the last batch that ends at or before limit, looking from a batch
-// on; the beginning of that batch when it is longer.
-func (s *Segment) Boundary(sc *Scanner, first Place, limit int64) (end int64, err error) {
+// Boundary returns the end position of the last batch that ends at or before limit, searching from the batch first. If first
+// itself exceeds limit, Boundary returns its start.
+func (s *Segment) Boundary(sc *Scanner, first BatchInfo, limit int64) (end int64, err error) {
 	if end = first.Pos + int64(first.Size); end > limit {
 		return first.Pos, nil
 	}
@@ -509,7 +504,7 @@ func (s *Segment) Boundary(sc *Scanner, first Place, limit int64) (end int64, er
 			end, next = at, -1 // not known
 		}
 	}
-	sc.first(limit - end)
+	sc.setFirstChunk(limit - end)
 	sc.seek(end, s.size.Load())
 	for limit-end >= record.HeaderSize {
 		b, _, err := sc.Next()
@@ -524,26 +519,25 @@ func (s *Segment) Boundary(sc *Scanner, first Place, limit int64) (end int64, er
 		}
 		end, next = end+int64(b.Length()), b.NextOffset()
 	}
-	s.Reached(sc, next, end)
+	s.CachePosition(sc, next, end)
 	return end, nil
 }
 
-// Rename gives the segment's files another suffix beside their own.
-func (s *Segment) Rename(more string) error {
+// Rename gives the segment's files an extra suffix after their regular one.
+func (s *Segment) Rename(extra string) error {
 	for _, f := range []struct {
 		file   *File
 		suffix string
 	}{{s.Log, LogSuffix}, {s.offsets.file, IndexSuffix}, {s.times.file, TimeSuffix}} {
-		if err := f.file.Rename(s.Prefix + f.suffix + more); err != nil {
+		if err := f.file.Rename(s.Prefix + f.suffix + extra); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// MarkDeleted renames the segment's files, and those with the other suffixes, as far as they exist,
-// closes them, and returns the names that they can be removed by. After an error the segment can be read, and
-// marked again.
+// MarkDeleted renames the segment's files to .deleted, along with any existing files that have the other suffixes. It closes
+// them and returns their paths for removal. After an error the segment stays readable, and the call can be retried.
 func (s *Segment) MarkDeleted(fsys env.FS, others ...string) (paths []string, err error) {
 	if paths, err = s.renameDeleted(fsys, others); err == nil {
 		s.Retire()

@@ -45,8 +45,7 @@ func TestThePoolClosesTheLeastRecentlyUsed(t *testing.T) {
 	}
 }
 
-// filled returns a segment of n batches of one record with timestamps 1000+i, written but for
-// index entries that are in memory.
+// filled returns a segment of n one-record batches with timestamps 1000+i. Its index entries are only in memory.
 func filled(t *testing.T, n, interval int) *Segment {
 	t.Helper()
 	return filledIn(t, NewPool(env.NewMemFS(), 10, 2*windowSize), "/", n, interval)
@@ -71,7 +70,7 @@ func filledIn(t *testing.T, pool *Pool, dir string, n, interval int) *Segment {
 		if _, err := h.WriteAt(batch, pos); err != nil {
 			t.Fatal(err)
 		}
-		s.Note(batch, pos, interval)
+		s.IndexBatch(batch, pos, interval)
 		pos += int64(len(batch))
 		s.Publish(batch.NextOffset(), pos)
 	}
@@ -81,18 +80,18 @@ func filledIn(t *testing.T, pool *Pool, dir string, n, interval int) *Segment {
 func TestIndexesFindTheSameInMemoryAndOnDisk(t *testing.T) {
 	const n = 5000 // more entries than are kept in memory
 	s := filled(t, n, 0)
-	for _, when := range []string{"in memory", "written", "forgotten", "loaded"} {
+	for _, when := range []string{"in memory", "written", "sealed", "loaded"} {
 		switch when {
 		case "written":
 			if err := s.FlushIndexes(); err != nil {
 				t.Fatal(err)
 			}
-		case "forgotten":
+		case "sealed":
 			if err := s.Seal(); err != nil {
 				t.Fatal(err)
 			}
 		case "loaded":
-			s.Loaded(false)
+			s.SetLoaded(false)
 			if err := s.Ready(0); err != nil {
 				t.Fatal(err)
 			}
@@ -136,7 +135,7 @@ func TestASegmentOfOneBatchHasBothIndexes(t *testing.T) {
 	}
 }
 
-func TestReadersGoOnWhereOneHasStopped(t *testing.T) {
+func TestPositionCacheSpeedsUpSequentialReads(t *testing.T) {
 	const n = 5000
 	s := filled(t, n, 1<<20) // no index entry but the first
 	h, err := s.Log.Acquire(false)
@@ -145,7 +144,7 @@ func TestReadersGoOnWhereOneHasStopped(t *testing.T) {
 	}
 	defer s.Log.Release()
 	counted := &countingReader{ReaderAt: h}
-	find := func(offset int64) (Place, int) {
+	find := func(offset int64) (BatchInfo, int) {
 		t.Helper()
 		counted.bytes = 0
 		sc := s.Headers(counted)
@@ -158,23 +157,23 @@ func TestReadersGoOnWhereOneHasStopped(t *testing.T) {
 	}
 	at, far := find(5 + n/2)
 	sc := s.Headers(h)
-	s.Reached(sc, at.Base, at.Pos)
+	s.CachePosition(sc, at.Base, at.Pos)
 	if p, near := find(5 + n/2); p != at || near > nearChunk || far < 10*near {
 		t.Errorf("found %v after %d bytes, before %v after %d", p, near, at, far)
 	}
-	s.Reached(sc, at.Base, at.Pos+7) // bytes within a batch
+	s.CachePosition(sc, at.Base, at.Pos+7) // bytes within a batch
 	if p, bytes := find(5 + n/2); p != at || bytes < far {
 		t.Errorf("a hint that is wrong leads to %v after %d bytes", p, bytes)
 	}
 	after, _ := find(at.Base + 1)
-	s.Reached(sc, at.Base, after.Pos) // the beginning of another batch
+	s.CachePosition(sc, at.Base, after.Pos) // the beginning of another batch
 	if p, _ := find(5 + n/2); p != at {
 		t.Errorf("a hint at another batch leads to %v", p)
 	}
-	s.SetSize(s.Size()) // a cut
-	s.Reached(sc, at.Base, at.Pos)
+	s.SetSize(s.Size()) // counts as a truncation
+	s.CachePosition(sc, at.Base, at.Pos)
 	if _, bytes := find(5 + n/2); bytes < far {
-		t.Errorf("a hint of before a cut was followed, %d bytes were read", bytes)
+		t.Errorf("a hint from before a truncation was used, %d bytes were read", bytes)
 	}
 	sc.Close()
 }
@@ -197,7 +196,7 @@ func TestNames(t *testing.T) {
 	}
 	for _, name := range []string{"42.log", "00000000000000000042", "0000000000000000004x.log", "99999999999999999999.log"} {
 		if base, _, ok := ParseName(name); ok {
-			t.Errorf("%s is taken for %d", name, base)
+			t.Errorf("%s parsed as %d", name, base)
 		}
 	}
 }

@@ -8,28 +8,27 @@ import (
 )
 
 const (
-	// windowSize is how much is read at once ahead of a reader of small ranges.
+	// windowSize is the read-ahead size for small reads.
 	windowSize = 64 << 10
-	// patience bounds what windows cost where there are too few: of so many readers that find none
-	// free, one takes the place of another segment's.
-	patience = 16
+	// evictEvery limits thrashing when there are too few windows: only one in this many readers that find no free window takes
+	// one from another segment.
+	evictEvery = 16
 )
 
-// windows are the memory for what readers of small ranges will ask for next, of a bounded number of
-// segments. Its bytes are those of the file; a segment that is cut or retired gives its window back.
+// windows is the pool of read-ahead buffers, for a bounded number of segments. A window mirrors bytes of the file, so a
+// segment releases its window when it is truncated or retired.
 type windows struct {
-	most   int
+	limit  int
 	mu     sync.Mutex
 	all    []*window
 	free   []*window
-	oldest int // of all, whose turn it is to make room
-	asked  int // for room that there is not
+	oldest int // index in all of the next window to evict
+	misses int // failed requests since the last eviction attempt
 
-	touched atomic.Uint32 // means nothing, and keeps Touch from being compiled to nothing
+	sink atomic.Uint32 // keeps the compiler from optimizing Prefetch away
 }
 
-// window is a run of bytes of a segment's file. It may be filled again only after its segment and all
-// its readers have let go of it.
+// window is a cached byte range of a segment's file. It may be refilled only after its segment and all readers have released it.
 type window struct {
 	pool  *windows
 	refs  atomic.Int32 // its segment, and readers
@@ -38,19 +37,19 @@ type window struct {
 	bytes []byte
 }
 
-// take returns a window for a segment, without bytes and with one reference, or nil.
-func (p *windows) take(s *Segment) *window {
+// acquire returns an unfilled window with one reference for a segment, or nil.
+func (p *windows) acquire(s *Segment) *window {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var w *window
 	switch n := len(p.free); {
 	case n > 0:
 		w, p.free = p.free[n-1], p.free[:n-1]
-	case len(p.all) < p.most:
+	case len(p.all) < p.limit:
 		w = &window{pool: p, bytes: make([]byte, windowSize)}
 		p.all = append(p.all, w)
 	default:
-		w = p.displace()
+		w = p.evict()
 	}
 	if w != nil {
 		w.owner = s
@@ -59,13 +58,12 @@ func (p *windows) take(s *Segment) *window {
 	return w
 }
 
-// displace takes a window from its segment, once in a while, unless readers hold it. The caller holds
-// the mutex.
-func (p *windows) displace() *window {
-	if p.asked++; p.asked < patience || len(p.all) == 0 {
+// evict occasionally takes a window from its segment, unless readers hold it. The caller holds the mutex.
+func (p *windows) evict() *window {
+	if p.misses++; p.misses < evictEvery || len(p.all) == 0 {
 		return nil
 	}
-	p.asked = 0
+	p.misses = 0
 	w := p.all[p.oldest]
 	p.oldest = (p.oldest + 1) % len(p.all)
 	if w.owner.window.CompareAndSwap(w, nil) && w.refs.Add(-1) == 0 {
@@ -74,7 +72,7 @@ func (p *windows) displace() *window {
 	return nil
 }
 
-// release lets go of a window; the last to do so gives it back.
+// release drops a reference. The last one returns the window to the pool.
 func (w *window) release() {
 	if w.refs.Add(-1) > 0 {
 		return
@@ -84,8 +82,8 @@ func (w *window) release() {
 	w.pool.free = append(w.pool.free, w)
 }
 
-// hold adds a reader, unless nobody holds the window any more.
-func (w *window) hold() bool {
+// tryRetain adds a reference, unless the window has none left.
+func (w *window) tryRetain() bool {
 	for n := w.refs.Load(); n > 0; n = w.refs.Load() {
 		if w.refs.CompareAndSwap(n, n+1) {
 			return true
@@ -94,7 +92,7 @@ func (w *window) hold() bool {
 	return false
 }
 
-// from returns n bytes of the file from pos on, or nil where the window does not have them.
+// from returns n bytes of the file at pos, or nil if the window does not contain them.
 func (w *window) from(pos int64, n int) []byte {
 	off := pos - w.at
 	if off < 0 || off+int64(n) > int64(len(w.bytes)) {
@@ -103,10 +101,10 @@ func (w *window) from(pos int64, n int) []byte {
 	return w.bytes[off : off+int64(n) : off+int64(n)]
 }
 
-// within returns the segment's window, to be released, if it has n bytes from pos on.
-func (s *Segment) within(pos int64, n int) *window {
+// windowAt returns the segment's window if it contains n bytes at pos. The caller must release it.
+func (s *Segment) windowAt(pos int64, n int) *window {
 	w := s.window.Load()
-	if w == nil || !w.hold() {
+	if w == nil || !w.tryRetain() {
 		return nil
 	}
 	if s.window.Load() == w && w.from(pos, n) != nil {
@@ -116,16 +114,15 @@ func (s *Segment) within(pos int64, n int) *window {
 	return nil
 }
 
-// readAhead makes a window of what follows pos, of which n bytes are wanted now, and returns it, to be
-// released. It returns nil where little follows, where no window is to be had, and where the file cannot
-// be read, of which the reader will hear.
+// readAhead fills a window from pos, for a reader that needs n bytes now. The caller must release it. It returns nil if little
+// data follows, if no window is available, or if the read fails. In the last case the caller's own read reports the error.
 func (s *Segment) readAhead(sc *Scanner, pos int64, n int) *window {
-	size := min(s.size.Load()-pos, windowSize) // no cut that the scanner does not know of has come before
+	size := min(s.size.Load()-pos, windowSize) // a truncation since the scanner was created is detected below
 	if size < int64(2*n) {
 		return nil
 	}
 	s.dropWindow()
-	w := s.Log.pool.windows.take(s)
+	w := s.Log.pool.windows.acquire(s)
 	if w == nil {
 		return nil
 	}
@@ -138,7 +135,7 @@ func (s *Segment) readAhead(sc *Scanner, pos int64, n int) *window {
 	if old := s.window.Swap(w); old != nil {
 		old.release()
 	}
-	if s.reached.cuts.Load() != sc.cuts {
+	if s.positions.truncations.Load() != sc.truncations {
 		if s.window.CompareAndSwap(w, nil) {
 			w.release()
 		}
@@ -148,31 +145,30 @@ func (s *Segment) readAhead(sc *Scanner, pos int64, n int) *window {
 	return w
 }
 
-// forget makes void what was learnt of the file's bytes, by those too who are reading now.
-func (s *Segment) forget() {
-	s.reached.forget()
+// invalidate discards cached positions and bytes, including those that reads in progress are about to cache.
+func (s *Segment) invalidate() {
+	s.positions.invalidate()
 	s.dropWindow()
 }
 
-// dropWindow gives the segment's window back.
+// dropWindow releases the segment's window.
 func (s *Segment) dropWindow() {
 	if w := s.window.Swap(nil); w != nil {
 		w.release()
 	}
 }
 
-// Touched is how many segments are touched at a time at most.
-const Touched = 32
+// MaxPrefetch is the maximum number of segments for one call of Prefetch.
+const MaxPrefetch = 32
 
-// Touch brings what there is to reading small ranges, from an offset of each segment on, into the
-// processor's caches; a segment may be nil. Each step reads a little of all, so that the processor waits
-// for many at a time, where in reading one after the other it would wait for each.
-func Touch(segs []*Segment, from []int64) {
-	var windows [Touched]*window
-	var at [Touched]int64
+// Prefetch loads the data for a small read, at one offset of each segment, into the CPU cache. Segments may be nil. Each loop
+// touches a little of every segment, so that the cache misses overlap instead of occurring one by one during the reads.
+func Prefetch(segs []*Segment, from []int64) {
+	var windows [MaxPrefetch]*window
+	var at [MaxPrefetch]int64
 	for i, s := range segs {
 		if s != nil {
-			windows[i], at[i] = s.window.Load(), s.hinted(from[i])
+			windows[i], at[i] = s.window.Load(), s.cachedPosition(from[i])
 		}
 	}
 	sum := uint32(0)
@@ -183,7 +179,7 @@ func Touch(segs []*Segment, from []int64) {
 	}
 	for i, s := range segs {
 		if windows[i] != nil {
-			windows[i] = s.within(at[i], record.HeaderSize)
+			windows[i] = s.windowAt(at[i], record.HeaderSize)
 		}
 	}
 	for i, w := range windows {
@@ -194,7 +190,7 @@ func Touch(segs []*Segment, from []int64) {
 	}
 	for _, w := range windows {
 		if w != nil {
-			w.pool.touched.Store(sum)
+			w.pool.sink.Store(sum)
 			w.release()
 		}
 	}

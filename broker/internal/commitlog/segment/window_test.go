@@ -11,14 +11,14 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-const step = 1000 // bytes that a reader of these tests asks for
+const step = 1000 // bytes per read in these tests
 
-// next reads as a reader that goes on does, and returns the range and the offset that follows it.
-func next(t *testing.T, s *Segment, offset int64) (Range, int64) {
+// readNext reads like a sequential consumer, and returns the range and the next offset.
+func readNext(t *testing.T, s *Segment, offset int64) (Range, int64) {
 	t.Helper()
 	sc := s.Headers(nil)
 	defer sc.Close()
-	sc.Lend(make([]byte, step), step)
+	sc.SetBuffer(make([]byte, step), step)
 	p, ok, err := s.FindOffset(sc, offset, s.Size(), 0)
 	if err != nil || !ok || p.Base != offset {
 		t.Fatalf("offset %d found at %d, %v", offset, p.Base, err)
@@ -51,7 +51,7 @@ func lastOf(b []byte) []byte {
 	return b
 }
 
-func TestReadersFindWhatWasReadAhead(t *testing.T) {
+func TestSequentialReadsUseReadAhead(t *testing.T) {
 	s := filled(t, 3000, 4096)
 	file := make([]byte, s.Size())
 	if err := ReadFull(s.Log.handle, file, 0); err != nil {
@@ -60,9 +60,9 @@ func TestReadersFindWhatWasReadAhead(t *testing.T) {
 	var got []byte
 	ranges, ahead := 0, 0
 	for offset := int64(5); offset < s.Next(); ranges++ {
-		Touch([]*Segment{nil, s}, []int64{0, offset})
+		Prefetch([]*Segment{nil, s}, []int64{0, offset})
 		var r Range
-		r, offset = next(t, s, offset)
+		r, offset = readNext(t, s, offset)
 		if r.InMemory() && !r.Lent() {
 			ahead++
 		}
@@ -73,21 +73,21 @@ func TestReadersFindWhatWasReadAhead(t *testing.T) {
 		t.Errorf("%d of %d bytes, %d of %d ranges read ahead", len(got), len(file), ahead, ranges)
 	}
 	if w := s.window.Load(); w == nil || w.refs.Load() != 1 || len(s.Log.pool.windows.all) != 1 {
-		t.Errorf("a segment that nobody reads has %d windows, %v", len(s.Log.pool.windows.all), w)
+		t.Errorf("an idle segment has %d windows, %v", len(s.Log.pool.windows.all), w)
 	}
 }
 
-func TestACutShowsNothingThatWasReadAhead(t *testing.T) {
+func TestTruncationInvalidatesReadAhead(t *testing.T) {
 	s := filled(t, 1000, 4096)
-	held, offset := next(t, s, 5)
+	held, offset := readNext(t, s, 5)
 	before := contents(t, held)
-	late := s.Headers(nil) // a reader from before the cut
+	late := s.Headers(nil) // a reader from before the truncation
 	defer late.Close()
-	late.Lend(make([]byte, step), step)
+	late.SetBuffer(make([]byte, step), step)
 	cut, end := int64(held.Len()), s.Next()
 	s.SetSize(cut)
 	if s.window.Load() != nil || !bytes.Equal(contents(t, held), before) {
-		t.Error("the cut has left a window, or taken it from its reader")
+		t.Error("the truncation has left a window, or taken it from its reader")
 	}
 	s.SetNext(offset)
 	for pos := cut; s.Next() < end; {
@@ -101,13 +101,13 @@ func TestACutShowsNothingThatWasReadAhead(t *testing.T) {
 		s.Publish(batch.NextOffset(), pos)
 	}
 	if w := s.readAhead(late, cut, step); w != nil || s.window.Load() != nil {
-		t.Error("a reader from before the cut has left a window")
+		t.Error("a reader from before the truncation has left a window")
 	}
 	for offset < end {
 		var r Range
-		r, offset = next(t, s, offset)
+		r, offset = readNext(t, s, offset)
 		if bytes.Contains(contents(t, r), []byte("value")) {
-			t.Errorf("up to %d there are values of before the cut", offset)
+			t.Errorf("up to %d there are values from before the truncation", offset)
 		}
 		r.Release()
 	}
@@ -117,36 +117,36 @@ func TestACutShowsNothingThatWasReadAhead(t *testing.T) {
 	}
 }
 
-func TestAWindowIsTakenFromItsSegmentOnceInAWhile(t *testing.T) {
+func TestWindowsAreEvictedOccasionally(t *testing.T) {
 	pool := NewPool(env.NewMemFS(), 10, windowSize)
 	a, b := filledIn(t, pool, "/a", 1000, 4096), filledIn(t, pool, "/b", 1000, 4096)
 	read := func(s *Segment, times int) (ahead bool) {
 		for range times {
-			r, _ := next(t, s, 5)
+			r, _ := readNext(t, s, 5)
 			ahead = !r.Lent()
 			r.Release()
 		}
 		return ahead
 	}
-	if !read(a, 1) || read(b, patience-1) {
+	if !read(a, 1) || read(b, evictEvery-1) {
 		t.Fatal("the first has no window, or the second has")
 	}
 	if !read(b, 1) || a.window.Load() != nil {
 		t.Error("the second is not given the window of the first in the end")
 	}
-	held, _ := next(t, b, 5)
-	if read(a, patience) {
+	held, _ := readNext(t, b, 5)
+	if read(a, evictEvery) {
 		t.Error("a window is taken from a reader")
 	}
 	if held.Release(); !read(a, 1) {
-		t.Error("a window that its reader has let go of is not free")
+		t.Error("a window that its reader has released is not free")
 	}
 	if a.Retire(); a.window.Load() != nil || len(pool.windows.free) != 1 {
 		t.Error("a retired segment keeps its window")
 	}
 }
 
-func TestWindowsPassFromReaderToReader(t *testing.T) {
+func TestConcurrentReadersShareWindows(t *testing.T) {
 	pool := NewPool(env.NewMemFS(), 10, 2*windowSize)
 	var g sync.WaitGroup
 	for i := range 3 {
@@ -155,8 +155,8 @@ func TestWindowsPassFromReaderToReader(t *testing.T) {
 			g.Go(func() {
 				for range 5 {
 					for offset := int64(5); offset < s.Next(); {
-						Touch([]*Segment{s}, []int64{offset})
-						r, after := next(t, s, offset)
+						Prefetch([]*Segment{s}, []int64{offset})
+						r, after := readNext(t, s, offset)
 						for data := contents(t, r); len(data) > 0; {
 							b, rest, err := record.Split(data)
 							if err != nil || b.BaseOffset() != offset || b.Check() != nil {

@@ -1,11 +1,11 @@
-// Package space keeps a log directory at work while its disk is full.
+// Package space keeps a log directory working while its disk is full.
 //
-// A file of reserved blocks lies in the directory. The first write that finds no room removes the file and is
-// tried again; from then on the disk counts as full and producers are refused. What the file took is left for
-// the broker's own records, which make room and end what was begun: those that delete topics, end transactions
-// and commit offsets. When there is room again, the file is made anew and producers go on.
+// The directory contains a file of preallocated blocks, the reserve. The first write that fails with ENOSPC removes that file
+// and is retried. From then on the disk counts as full, and producers are rejected. The freed blocks are left for the broker's
+// internal records, which free space and finish work in progress: topic deletions, transaction markers and offset commits.
+// When there is enough space again, the reserve is recreated and producers resume.
 //
-// The way not taken is to refuse producers while a little is still free: another program can fill the disk.
+// Rejecting producers at a free-space threshold would not be enough, because another program can fill the disk.
 package space
 
 import (
@@ -21,52 +21,52 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// The reserve is a share of the disk, and at most so many bytes.
+// The reserve is 1/reserveDivisor of the disk, and at most maxReserve bytes.
 const (
-	share = 64
-	most  = 16 << 20
+	reserveDivisor = 64
+	maxReserve     = 16 << 20
 )
 
-// Disk is a file system with a reserve. It is safe for concurrent use. Files that are only worth their room,
-// those of a compaction, do not get at the reserve.
+// Disk is a file system with a reserve. It is safe for concurrent use. Compaction output is optional work, so it cannot use
+// the reserve.
 type Disk struct {
 	env.FS
 	name   string // of the reserve
 	logger *slog.Logger
-	volume env.Volume // set by Begin
-	size   int64      // of the reserve; set by Begin
+	volume env.Volume // set by Init
+	size   int64      // of the reserve; set by Init
 
 	full     atomic.Bool
-	taken    atomic.Int64 // bytes that the broker's own records took while the disk was full
+	used     atomic.Int64 // bytes that internal records have used while the disk was full
 	releases atomic.Int64 // how often the reserve was removed
-	mu       sync.Mutex   // held by whoever makes or removes the reserve
+	mu       sync.Mutex   // held while the reserve is created or removed
 }
 
-// New returns the file system that a log directory is on. It touches nothing on disk.
+// New wraps the file system of a log directory. It does no I/O.
 func New(fsys env.FS, dir string, logger *slog.Logger) *Disk {
-	return &Disk{FS: fsys, name: filepath.Join(dir, layout.ReserveFile), logger: logger, size: most}
+	return &Disk{FS: fsys, name: filepath.Join(dir, layout.ReserveFile), logger: logger, size: maxReserve}
 }
 
-// Begin makes the reserve where it is missing. Where there is no room for it, the disk is full.
-func (d *Disk) Begin(v env.Volume) {
+// Init creates the reserve if it is missing. If there is no space for it, the disk counts as full.
+func (d *Disk) Init(v env.Volume) {
 	d.volume = v
 	if total, _, err := v.Space(); err == nil {
-		d.size = min(most, total/share)
+		d.size = min(maxReserve, total/reserveDivisor)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if _, err := d.Stat(d.name); errors.Is(err, fs.ErrNotExist) && env.IsNoSpace(d.reserve()) {
-		d.fill()
+		d.markFull()
 	}
 }
 
-// reserve reserves the blocks. The caller holds mu.
+// reserve creates the reserve file. The caller holds mu.
 func (d *Disk) reserve() error {
 	f, err := d.FS.OpenFile(d.name, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		return err
 	}
-	if p, able := f.(env.Preallocator); able {
+	if p, ok := f.(env.Preallocator); ok {
 		err = p.Preallocate(d.size)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
@@ -75,29 +75,30 @@ func (d *Disk) reserve() error {
 	return err
 }
 
-// fill notes that the disk is full.
-func (d *Disk) fill() {
+// markFull records that the disk is full.
+func (d *Disk) markFull() {
 	if !d.full.Swap(true) {
-		d.logger.Error("the disk is full: producers are refused until there is room; delete topics or records, shorten retention, or enlarge the disk",
+		d.logger.Error("the disk is full: rejecting producers until space is freed; "+
+			"delete topics or records, shorten retention, or enlarge the disk",
 			slog.String("dir", filepath.Dir(d.name)))
 	}
 }
 
-// Full tells whether producers are to be refused.
+// Full reports whether producers must be rejected.
 func (d *Disk) Full() bool { return d.full.Load() }
 
-// Spent tells whether the broker's own records have had their part of the reserve. The last quarter is left to
-// the metadata and the checkpoints, without which nothing can be deleted.
-func (d *Disk) Spent() bool { return d.full.Load() && d.taken.Load() > d.size/4*3 }
+// Exhausted reports whether internal records have used their part of the reserve. The last quarter is left for the metadata
+// and the checkpoints, without which nothing can be deleted.
+func (d *Disk) Exhausted() bool { return d.full.Load() && d.used.Load() > d.size/4*3 }
 
-// Took counts bytes that were appended to a log.
-func (d *Disk) Took(bytes int) {
+// RecordAppend counts bytes that were appended to a log.
+func (d *Disk) RecordAppend(bytes int) {
 	if d.full.Load() {
-		d.taken.Add(int64(bytes))
+		d.used.Add(int64(bytes))
 	}
 }
 
-// Recover ends the time of a full disk, and reports so, once the reserve and as much again are free.
+// Recover leaves the disk-full state once twice the size of the reserve is available, and reports whether it did.
 func (d *Disk) Recover() bool {
 	if !d.full.Load() {
 		return false
@@ -116,18 +117,18 @@ func (d *Disk) Recover() bool {
 	if missing && d.reserve() != nil {
 		return false
 	}
-	d.taken.Store(0)
+	d.used.Store(0)
 	d.full.Store(false)
-	d.logger.Info("there is room on the disk again: producers go on", slog.String("dir", filepath.Dir(d.name)))
+	d.logger.Info("disk space is available again, accepting producers", slog.String("dir", filepath.Dir(d.name)))
 	return true
 }
 
-// release makes room after a write that found none, and reports whether it did: unless the reserve was gone
-// already when the write began. releases is their number at that time.
+// release removes the reserve after a write failed with ENOSPC, and reports whether a retry may succeed. It cannot if the
+// reserve was already gone when the write started. releases is the value of d.releases at that time.
 func (d *Disk) release(releases int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.fill()
+	d.markFull()
 	if d.releases.Load() != releases {
 		return true
 	}
@@ -138,8 +139,8 @@ func (d *Disk) release(releases int64) bool {
 	return true
 }
 
-// again does something that may need room, twice if there is a reserve.
-func (d *Disk) again(do func() error) error {
+// withReserve calls do. If the disk is full, it releases the reserve and retries once.
+func (d *Disk) withReserve(do func() error) error {
 	releases := d.releases.Load()
 	err := do()
 	if env.IsNoSpace(err) && d.release(releases) {
@@ -153,7 +154,7 @@ func (d *Disk) OpenFile(name string, flag int, perm fs.FileMode) (f env.File, er
 	if filepath.Ext(name) == layout.CleanedSuffix || flag&(os.O_RDWR|os.O_WRONLY) == 0 {
 		return d.FS.OpenFile(name, flag, perm)
 	}
-	err = d.again(func() (err error) { f, err = d.FS.OpenFile(name, flag, perm); return err })
+	err = d.withReserve(func() (err error) { f, err = d.FS.OpenFile(name, flag, perm); return err })
 	if err != nil {
 		return nil, err
 	}
@@ -166,14 +167,14 @@ func (d *Disk) OpenFile(name string, flag int, perm fs.FileMode) (f env.File, er
 	return file{f, d}, nil
 }
 
-// MkdirAll makes a directory, with the reserve if need be.
+// MkdirAll creates a directory, using the reserve if necessary.
 func (d *Disk) MkdirAll(path string, perm fs.FileMode) error {
-	return d.again(func() error { return d.FS.MkdirAll(path, perm) })
+	return d.withReserve(func() error { return d.FS.MkdirAll(path, perm) })
 }
 
-// Rename renames a file, with the reserve if need be: a directory may have to grow.
+// Rename renames a file, using the reserve if necessary, because a directory may have to grow.
 func (d *Disk) Rename(from, to string) error {
-	return d.again(func() error { return d.FS.Rename(from, to) })
+	return d.withReserve(func() error { return d.FS.Rename(from, to) })
 }
 
 // file is an open file that may use the reserve.
@@ -182,7 +183,7 @@ type file struct {
 	disk *Disk
 }
 
-// WriteAt writes, with the reserve if need be.
+// WriteAt writes, using the reserve if necessary.
 func (f file) WriteAt(p []byte, off int64) (int, error) {
 	releases := f.disk.releases.Load()
 	n, err := f.File.WriteAt(p, off)
@@ -192,17 +193,17 @@ func (f file) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Preallocate reserves space for the file, if there is room without the reserve.
+// Preallocate allocates space for the file. It never uses the reserve.
 func (f file) Preallocate(size int64) error {
-	if p, able := f.File.(env.Preallocator); able {
+	if p, ok := f.File.(env.Preallocator); ok {
 		return p.Preallocate(size)
 	}
 	return errors.ErrUnsupported
 }
 
-// DropCache has the file read from the disk again.
+// DropCache evicts the file from the page cache.
 func (f file) DropCache() error {
-	if c, able := f.File.(env.Cached); able {
+	if c, ok := f.File.(env.Cached); ok {
 		return c.DropCache()
 	}
 	return errors.ErrUnsupported

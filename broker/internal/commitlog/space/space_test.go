@@ -13,17 +13,17 @@ import (
 
 const capacity = 64 << 20 // of which a sixty-fourth is reserved
 
-// full returns a disk that has a reserve and nothing else free, with what it logs.
-func full(t *testing.T) (*env.MemFS, *Disk, *bytes.Buffer) {
+// fullDisk returns a disk with no free space except the reserve, and its log output.
+func fullDisk(t *testing.T) (*env.MemFS, *Disk, *bytes.Buffer) {
 	t.Helper()
-	fsys, said := env.NewMemFS(), new(bytes.Buffer)
+	fsys, logged := env.NewMemFS(), new(bytes.Buffer)
 	fsys.SetCapacity(capacity)
-	d := New(fsys, "/", slog.New(slog.NewTextHandler(said, nil)))
+	d := New(fsys, "/", slog.New(slog.NewTextHandler(logged, nil)))
 	v, err := fsys.Volume("/")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.Begin(v)
+	d.Init(v)
 	f, err := fsys.OpenFile("/filler", os.O_RDWR|os.O_CREATE, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func full(t *testing.T) (*env.MemFS, *Disk, *bytes.Buffer) {
 	if err := f.(env.Preallocator).Preallocate(capacity - fsys.Used()); err != nil || d.Full() {
 		t.Fatalf("full %v, %v", d.Full(), err)
 	}
-	return fsys, d, said
+	return fsys, d, logged
 }
 
 func write(t *testing.T, d *Disk, name string, size int) error {
@@ -45,13 +45,13 @@ func write(t *testing.T, d *Disk, name string, size int) error {
 	return err
 }
 
-func TestTheReserveIsForWhatFindsNoRoom(t *testing.T) {
-	fsys, d, said := full(t)
+func TestReserveIsReleasedOnFullDisk(t *testing.T) {
+	fsys, d, logged := fullDisk(t)
 	if err := write(t, d, "/a.cleaned", 1); !env.IsNoSpace(err) || d.Full() {
 		t.Errorf("a compaction on a full disk: %v, producers are refused: %v", err, d.Full())
 	}
 	if err := write(t, d, "/a.log", 1000); err != nil || !d.Full() {
-		t.Fatalf("the first write that finds no room: %v, full %v", err, d.Full())
+		t.Fatalf("the first write on a full disk: %v, full %v", err, d.Full())
 	}
 	if err := write(t, d, "/b", 1<<20); !env.IsNoSpace(err) {
 		t.Errorf("more than the reserve: %v", err)
@@ -60,44 +60,44 @@ func TestTheReserveIsForWhatFindsNoRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d.Recover() || !d.Full() {
-		t.Error("the time of the full disk ends without room")
+		t.Error("recovered without free space")
 	}
 	if err := fsys.Remove("/filler"); err != nil {
 		t.Fatal(err)
 	}
 	if !d.Recover() || d.Full() || d.Recover() {
-		t.Error("there is room, and producers are refused")
+		t.Error("producers are rejected although there is space")
 	}
-	if _, err := fsys.Stat("/.weir_reserve"); err != nil || fsys.Used() != capacity/share+1000 {
-		t.Errorf("the reserve is not whole: %d bytes used, %v", fsys.Used(), err)
+	if _, err := fsys.Stat("/.weir_reserve"); err != nil || fsys.Used() != capacity/reserveDivisor+1000 {
+		t.Errorf("the reserve was not restored: %d bytes used, %v", fsys.Used(), err)
 	}
-	if lines := strings.Count(said.String(), "\n"); lines != 2 {
-		t.Errorf("told in %d lines:\n%s", lines, said)
-	}
-}
-
-func TestTheLastQuarterIsNotForTheBrokersOwnRecords(t *testing.T) {
-	_, d, _ := full(t)
-	d.Took(capacity) // while there was room
-	if err := write(t, d, "/a.log", 1); err != nil || d.Spent() {
-		t.Fatalf("spent %v, %v", d.Spent(), err)
-	}
-	d.Took(capacity/share/4*3 + 1)
-	if !d.Spent() {
-		t.Error("they may take all of it")
+	if lines := strings.Count(logged.String(), "\n"); lines != 2 {
+		t.Errorf("logged %d lines:\n%s", lines, logged)
 	}
 }
 
-func TestEveryWayToNeedRoomFindsTheReserve(t *testing.T) {
+func TestInternalRecordsCannotUseLastQuarter(t *testing.T) {
+	_, d, _ := fullDisk(t)
+	d.RecordAppend(capacity) // before the disk is full
+	if err := write(t, d, "/a.log", 1); err != nil || d.Exhausted() {
+		t.Fatalf("exhausted %v, %v", d.Exhausted(), err)
+	}
+	d.RecordAppend(capacity/reserveDivisor/4*3 + 1)
+	if !d.Exhausted() {
+		t.Error("internal records can use the whole reserve")
+	}
+}
+
+func TestEveryAllocatingOperationUsesReserve(t *testing.T) {
 	for name, do := range map[string]func(d *Disk) error{
 		"create": func(d *Disk) error { return write(t, d, "/a", 0) },
 		"mkdir":  func(d *Disk) error { return d.MkdirAll("/a", 0o750) },
 		"rename": func(d *Disk) error { return d.Rename("/filler", "/a") },
 	} {
-		fsys, d, _ := full(t)
-		room := false
+		fsys, d, _ := fullDisk(t)
+		freed := false
 		fsys.OnOp(func(op env.Op) error {
-			if room = room || op.Kind == env.OpRemove; !room && op.Kind.Changes() {
+			if freed = freed || op.Kind == env.OpRemove; !freed && op.Kind.Changes() {
 				return syscall.ENOSPC
 			}
 			return nil

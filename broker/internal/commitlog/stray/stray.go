@@ -1,5 +1,5 @@
-// Package stray names and finds the files that hold records which were cut off a log and may be the only copy. The broker never
-// reads or deletes them.
+// Package stray manages -stray files, which hold records that were truncated from a log and may be the only copy. The broker
+// never reads or deletes them.
 package stray
 
 import (
@@ -15,10 +15,10 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// name returns a path that is not taken for records of a segment that are saved at a time, in milliseconds.
+// name returns an unused path for a segment's stray file. now is in milliseconds.
 func name(fsys env.FS, s *segment.Segment, now int64) (string, error) {
 	for ; ; now++ {
-		path := s.Prefix + segment.LogSuffix + layout.AsideSuffix(now)
+		path := s.Prefix + segment.LogSuffix + layout.StraySuffixAt(now)
 		if _, err := fsys.Stat(path); err != nil {
 			return path, ignoreMissing(err)
 		}
@@ -29,12 +29,12 @@ func name(fsys env.FS, s *segment.Segment, now int64) (string, error) {
 type Saver struct {
 	FS  env.FS
 	Now int64 // milliseconds
-	// Saved makes a new file durable, with its directory entry.
-	Saved func(file string) error
+	// Sync makes a new file durable, with its directory entry.
+	Sync func(file string) error
 }
 
-// Tail copies a segment's bytes from a position on. After an error no file is left.
-func (v *Saver) Tail(s *segment.Segment, from int64) error {
+// SaveTail copies a segment's bytes from a position on. After an error no file is left.
+func (v *Saver) SaveTail(s *segment.Segment, from int64) error {
 	if v == nil || from >= s.Size() {
 		return nil
 	}
@@ -50,11 +50,11 @@ func (v *Saver) Tail(s *segment.Segment, from int64) error {
 	if err := s.CopyTail(h, from, s.Size(), path); err != nil {
 		return fmt.Errorf("save records before a truncation: %w", err)
 	}
-	return v.Saved(path)
+	return v.Sync(path)
 }
 
-// Whole renames the .log file of a segment that is about to be dropped, which needs no space and reads nothing.
-func (v *Saver) Whole(s *segment.Segment) error {
+// SaveSegment renames the .log file of a segment that is about to be dropped, which needs no space and reads nothing.
+func (v *Saver) SaveSegment(s *segment.Segment) error {
 	if v == nil || s.Size() == 0 {
 		return nil
 	}
@@ -65,27 +65,27 @@ func (v *Saver) Whole(s *segment.Segment) error {
 	if err := v.FS.Rename(s.Log.Name(), path); err != nil {
 		return ignoreMissing(err) // a file that has vanished cannot be saved
 	}
-	return v.Saved(path)
+	return v.Sync(path)
 }
 
-// Found reports whether the directory of a partition has stray files.
-func Found(fsys env.FS, dir string) (bool, error) {
+// Exists reports whether a partition directory has stray files.
+func Exists(fsys env.FS, dir string) (bool, error) {
 	entries, err := fsys.ReadDir(dir)
-	return slices.ContainsFunc(entries, is), ignoreMissing(err)
+	return slices.ContainsFunc(entries, isStray), ignoreMissing(err)
 }
 
-// Others returns the paths of all that such a directory can do without. The file with the topic id stays.
-func Others(fsys env.FS, dir string) (paths []string, err error) {
+// Removable returns the paths of everything in a partition directory except the stray files and partition.metadata.
+func Removable(fsys env.FS, dir string) (paths []string, err error) {
 	entries, err := fsys.ReadDir(dir)
 	for _, e := range entries {
-		if !is(e) && e.Name() != layout.TopicFile {
+		if !isStray(e) && e.Name() != layout.TopicFile {
 			paths = append(paths, filepath.Join(dir, e.Name()))
 		}
 	}
 	return paths, err
 }
 
-func is(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), layout.StraySuffix) }
+func isStray(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), layout.StraySuffix) }
 
 func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {

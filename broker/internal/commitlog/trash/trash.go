@@ -1,4 +1,4 @@
-// Package trash removes the deleted files and folders of a log directory when their time has come.
+// Package trash removes the deleted files and directories of a log directory after a delay.
 package trash
 
 import (
@@ -24,9 +24,9 @@ type Bin struct {
 
 // item is a path to remove at a time, in milliseconds.
 type item struct {
-	due  int64
-	path string
-	told bool // that it could not be removed
+	due    int64
+	path   string
+	logged bool // a failed removal was already logged
 }
 
 // New returns an empty bin.
@@ -34,7 +34,7 @@ func New(e env.Env, logger *slog.Logger) *Bin { return &Bin{env: e, logger: logg
 
 func (b *Bin) now() int64 { return b.env.Clock.Now().UnixMilli() }
 
-// Find takes in the folders of logs that were deleted before the last stop.
+// Find adds the directories of logs that were deleted before the last shutdown.
 func (b *Bin) Find(dir string) error {
 	entries, err := b.env.FS.ReadDir(dir)
 	if err != nil {
@@ -48,7 +48,7 @@ func (b *Bin) Find(dir string) error {
 	return nil
 }
 
-// Add has paths removed after a delay in milliseconds.
+// Add schedules paths for removal after a delay in milliseconds.
 func (b *Bin) Add(delay int64, paths ...string) {
 	due := b.now() + delay
 	b.mu.Lock()
@@ -58,7 +58,7 @@ func (b *Bin) Add(delay int64, paths ...string) {
 	}
 }
 
-// Clear removes a path at once, if it is in the bin: somebody needs the name.
+// Clear removes a path immediately if it is in the bin, so that its name can be reused.
 func (b *Bin) Clear(path string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -73,7 +73,7 @@ func (b *Bin) Clear(path string) error {
 	return nil
 }
 
-// Empty removes what is due, or everything. What cannot be removed is tried again.
+// Empty removes the paths that are due, or all of them. Failed removals are retried later.
 func (b *Bin) Empty(all bool) {
 	now := b.now()
 	var due []item
@@ -91,14 +91,14 @@ func (b *Bin) Empty(all bool) {
 		if err == nil {
 			continue
 		}
-		if !t.told {
-			b.logger.Warn("deleted file stays on disk for now", slog.String("file", t.path), slog.Any("error", err))
+		if !t.logged {
+			b.logger.Warn("cannot remove deleted file, will retry", slog.String("file", t.path), slog.Any("error", err))
 		}
 		b.mu.Lock()
-		b.items = append(b.items, item{due: now + removeAgain, path: t.path, told: true})
+		b.items = append(b.items, item{due: now + retryDelayMs, path: t.path, logged: true})
 		b.mu.Unlock()
 	}
 }
 
-// removeAgain is after how many milliseconds something is tried again that could not be removed.
-const removeAgain = 60_000
+// retryDelayMs is the delay before a failed removal is retried.
+const retryDelayMs = 60_000

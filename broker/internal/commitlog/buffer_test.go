@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// heldRig is a log on which something is appended while a sync of it is at work.
-type heldRig struct {
+// bufferFixture is a log that gets appends while it is being synced.
+type bufferFixture struct {
 	t     *testing.T
 	fs    *env.MemFS
 	dir   *Dir
@@ -21,17 +21,17 @@ type heldRig struct {
 	wrote []int // bytes of the writes to segments
 }
 
-func newHeldRig(t *testing.T, c Config) *heldRig {
-	r := &heldRig{t: t, fs: env.NewMemFS()}
+func newBufferFixture(t *testing.T, c Config) *bufferFixture {
+	r := &bufferFixture{t: t, fs: env.NewMemFS()}
 	r.dir = openDir(t, r.fs, DirOptions{})
-	r.log = openLog(t, r.dir, "a", c, &tally{})
+	r.log = openLog(t, r.dir, "a", c, &fakeReplayer{})
 	return r
 }
 
-var held = Config{SegmentBytes: 4 << 20, Preallocate: true}
+var bufferedConfig = Config{SegmentBytes: 4 << 20, Preallocate: true}
 
-// syncWhile appends one batch and syncs it, and calls f while that is at work.
-func (r *heldRig) syncWhile(f func()) {
+// syncWhile appends one batch and syncs it, and calls f during the sync.
+func (r *bufferFixture) syncWhile(f func()) {
 	r.t.Helper()
 	mustAppend(r.t, r.log, batchOf(0, 1, "first"))
 	r.fs.OnOp(func(op env.Op) error {
@@ -50,7 +50,7 @@ func (r *heldRig) syncWhile(f func()) {
 	}
 }
 
-func (r *heldRig) forSync(batches ...[]byte) {
+func (r *bufferFixture) forSync(batches ...[]byte) {
 	r.t.Helper()
 	for _, b := range batches {
 		if _, _, err := r.log.AppendForSync(b, 0); err != nil {
@@ -59,8 +59,8 @@ func (r *heldRig) forSync(batches ...[]byte) {
 	}
 }
 
-func TestAppendsWaitInMemoryWhileTheirLogIsSynced(t *testing.T) {
-	r := newHeldRig(t, held)
+func TestAppendsAreBufferedDuringSync(t *testing.T) {
+	r := newBufferFixture(t, bufferedConfig)
 	one, two := batchOf(0, 2, "second"), batchOf(0, 3, "third", "fourth")
 	r.syncWhile(func() { r.forSync(one, two) })
 	size := r.log.Size()
@@ -71,32 +71,32 @@ func TestAppendsWaitInMemoryWhileTheirLogIsSynced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(r.wrote) != 1 || r.wrote[0] != len(one)+len(two) {
-		t.Errorf("the next round wrote %d, not %d at once", r.wrote, len(one)+len(two))
+		t.Errorf("the next round wrote %d, not %d in one write", r.wrote, len(one)+len(two))
 	}
 	if r.log.SyncedOffset() != 4 || r.log.Size() != size+int64(len(one)+len(two)) {
 		t.Errorf("synced %d, size %d", r.log.SyncedOffset(), r.log.Size())
 	}
 	mustAppend(t, r.log, batchOf(0, 4, "fifth"))
-	r.forSync(batchOf(0, 5, "sixth")) // no round is at work
+	r.forSync(batchOf(0, 5, "sixth")) // no sync is in progress
 	if len(r.wrote) != 3 {
 		t.Errorf("wrote %d", r.wrote)
 	}
 }
 
-func TestAppendsAreNotHeld(t *testing.T) {
+func TestAppendsAreNotBuffered(t *testing.T) {
 	big := strings.Repeat("x", 600_000)
 	for name, c := range map[string]struct {
 		config Config
-		append func(r *heldRig)
+		append func(r *bufferFixture)
 	}{
-		"whose producer does not wait": {held, func(r *heldRig) { mustAppend(r.t, r.log, batchOf(0, 2, "second")) }},
-		"in mode PageCache":            {Config{SegmentBytes: 4 << 20, Preallocate: true, Durability: PageCache}, func(r *heldRig) { r.forSync(batchOf(0, 2, "second")) }},
-		"without reserved space":       {Config{SegmentBytes: 4 << 20}, func(r *heldRig) { r.forSync(batchOf(0, 2, "second")) }},
-		"beyond a segment":             {Config{SegmentBytes: 100, Preallocate: true}, func(r *heldRig) { r.forSync(batchOf(0, 2, "second")) }},
-		"beyond a MiB":                 {held, func(r *heldRig) { r.forSync(batchOf(0, 2, big), batchOf(0, 2, big)) }},
+		"whose producer does not wait": {bufferedConfig, func(r *bufferFixture) { mustAppend(r.t, r.log, batchOf(0, 2, "second")) }},
+		"in mode PageCache":            {Config{SegmentBytes: 4 << 20, Preallocate: true, Durability: PageCache}, func(r *bufferFixture) { r.forSync(batchOf(0, 2, "second")) }},
+		"without reserved space":       {Config{SegmentBytes: 4 << 20}, func(r *bufferFixture) { r.forSync(batchOf(0, 2, "second")) }},
+		"beyond a segment":             {Config{SegmentBytes: 100, Preallocate: true}, func(r *bufferFixture) { r.forSync(batchOf(0, 2, "second")) }},
+		"beyond a MiB":                 {bufferedConfig, func(r *bufferFixture) { r.forSync(batchOf(0, 2, big), batchOf(0, 2, big)) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newHeldRig(t, c.config)
+			r := newBufferFixture(t, c.config)
 			r.syncWhile(func() { c.append(r) })
 			if r.log.Size() == 0 || len(r.wrote) == 0 {
 				t.Errorf("wrote %d", r.wrote)
@@ -108,12 +108,12 @@ func TestAppendsAreNotHeld(t *testing.T) {
 	}
 }
 
-func TestFewLogsOfADirectoryHoldAppends(t *testing.T) {
+func TestNumberOfBufferingLogsIsLimited(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	var logs []*Log
 	for i := range 70 {
-		logs = append(logs, openLog(t, d, fmt.Sprint("t", i), held, nil))
+		logs = append(logs, openLog(t, d, fmt.Sprint("t", i), bufferedConfig, nil))
 		mustAppend(t, logs[i], batchOf(0, 1, "x"))
 	}
 	wrote, once := 0, true
@@ -135,7 +135,7 @@ func TestFewLogsOfADirectoryHoldAppends(t *testing.T) {
 		t.Fatal(err)
 	}
 	if wrote != 6 {
-		t.Errorf("%d of 70 logs wrote at once", wrote)
+		t.Errorf("%d of 70 logs wrote immediately", wrote)
 	}
 	if err := d.sync(logs); err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func TestFewLogsOfADirectoryHoldAppends(t *testing.T) {
 	}
 }
 
-func TestWhatIsHeldIsWrittenForWhoeverNeedsIt(t *testing.T) {
+func TestBufferIsFlushedOnDemand(t *testing.T) {
 	for name, need := range map[string]func(l *Log) error{
 		"a reader": func(l *Log) error {
 			r, err := l.Read(1, 3, 1000, true)
@@ -165,16 +165,16 @@ func TestWhatIsHeldIsWrittenForWhoeverNeedsIt(t *testing.T) {
 			found, _, err := l.MaxTimestamp()
 			return errors.Join(err, wantOffset(found.Offset, 2))
 		},
-		"an append":                  func(l *Log) error { _, _, err := l.Append(batchOf(0, 4, "next"), 0); return err },
-		"another durability":         func(l *Log) error { l.SetConfig(Config{SegmentBytes: 4 << 20, Durability: PageCache}); return nil },
-		"a cut":                      func(l *Log) error { return l.TruncateTo(2) },
-		"a new segment":              func(l *Log) error { l.mu.Lock(); defer l.mu.Unlock(); return l.roll(3) },
-		"the next sync":              func(l *Log) error { return l.Sync() },
-		"the end of the log's use":   func(l *Log) error { return l.Close() },
-		"the end of its directory's": func(l *Log) error { return l.dir.close() },
+		"an append":             func(l *Log) error { _, _, err := l.Append(batchOf(0, 4, "next"), 0); return err },
+		"another durability":    func(l *Log) error { l.SetConfig(Config{SegmentBytes: 4 << 20, Durability: PageCache}); return nil },
+		"a truncation":          func(l *Log) error { return l.TruncateTo(2) },
+		"a new segment":         func(l *Log) error { l.mu.Lock(); defer l.mu.Unlock(); return l.roll(3) },
+		"the next sync":         func(l *Log) error { return l.Sync() },
+		"closing the log":       func(l *Log) error { return l.Close() },
+		"closing the directory": func(l *Log) error { return l.dir.close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newHeldRig(t, held)
+			r := newBufferFixture(t, bufferedConfig)
 			r.syncWhile(func() { r.forSync(batchOf(0, 2, "second"), batchOf(0, 3, "third")) })
 			if err := need(r.log); err != nil {
 				t.Fatal(err)
@@ -203,10 +203,10 @@ func wantOffset(got, want int64) error {
 	return nil
 }
 
-func TestAHeldAppendThatCannotBeWrittenTakesTheDirectoryOffline(t *testing.T) {
-	for name, refuse := range map[string]func(r *heldRig){
-		"a broken disk": func(r *heldRig) { r.fs.OnOp(env.FailNth(env.OpWrite, 1, errors.New("input/output error"))) },
-		"a broken promise": func(r *heldRig) {
+func TestFailedBufferFlushTakesDirectoryOffline(t *testing.T) {
+	for name, refuse := range map[string]func(r *bufferFixture){
+		"a broken disk": func(r *bufferFixture) { r.fs.OnOp(env.FailNth(env.OpWrite, 1, errors.New("input/output error"))) },
+		"ENOSPC despite preallocation": func(r *bufferFixture) {
 			r.fs.OnOp(func(op env.Op) error {
 				if op.Kind == env.OpWrite {
 					return syscall.ENOSPC
@@ -216,13 +216,13 @@ func TestAHeldAppendThatCannotBeWrittenTakesTheDirectoryOffline(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newHeldRig(t, held)
-			var told error
-			r.log.OnSync(func(_ int64, err error) { told = err })
+			r := newBufferFixture(t, bufferedConfig)
+			var reported error
+			r.log.OnSync(func(_ int64, err error) { reported = err })
 			r.syncWhile(func() { r.forSync(batchOf(0, 2, "second")) })
 			refuse(r)
-			if err := r.log.Sync(); !errors.Is(err, ErrOffline) || !errors.Is(told, ErrOffline) {
-				t.Errorf("sync: %v, the listener was told %v", err, told)
+			if err := r.log.Sync(); !errors.Is(err, ErrOffline) || !errors.Is(reported, ErrOffline) {
+				t.Errorf("sync: %v, the listener received %v", err, reported)
 			}
 			if _, err := r.log.Read(0, 2, 100, true); !errors.Is(err, ErrOffline) {
 				t.Errorf("read: %v", err)
@@ -234,8 +234,8 @@ func TestAHeldAppendThatCannotBeWrittenTakesTheDirectoryOffline(t *testing.T) {
 	}
 }
 
-func TestAFullDiskRefusesWhatItWouldHaveToHold(t *testing.T) {
-	r := newHeldRig(t, Config{SegmentBytes: 4 << 20, Preallocate: true})
+func TestFullDiskRejectsAppendInsteadOfBuffering(t *testing.T) {
+	r := newBufferFixture(t, Config{SegmentBytes: 4 << 20, Preallocate: true})
 	var err error
 	r.fs.SetCapacity(1000)
 	r.syncWhile(func() { _, _, err = r.log.AppendForSync(batchOf(0, 2, strings.Repeat("x", 2000)), 0) })

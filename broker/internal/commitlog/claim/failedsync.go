@@ -12,31 +12,31 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// After a failed sync the machine's cache may hold, for every later process to read and to sync with
-// success, what the disk does not have. A marker tells the next start, which then reads from the disk.
-// It is not synced: whatever ends the cache may end the marker.
+// After a failed fsync, the page cache may hold data that is not on disk. Later processes can read that data, and their
+// fsyncs succeed. A marker file therefore makes the next startup drop the cache and read from disk. The marker itself is
+// not synced: a reboot that loses it also clears the cache.
 
-// Doubt leaves the marker, if that can be done.
-func (c *Claim) Doubt() {
-	_ = env.WriteFile(c.env.FS, filepath.Join(c.path, layout.DoubtFile), nil) // the disk fails already
+// MarkSyncFailed writes the marker, on a best-effort basis.
+func (c *Claim) MarkSyncFailed() {
+	_ = env.WriteFile(c.env.FS, filepath.Join(c.path, layout.FailedSyncFile), nil) // the disk is already failing
 }
 
-// settleDoubt has the whole directory read from the disk again if the last process left the marker.
-func (c *Claim) settleDoubt(logger *slog.Logger) error {
-	marker := filepath.Join(c.path, layout.DoubtFile)
+// handleFailedSync drops the page cache of the whole directory if the previous process left the marker.
+func (c *Claim) handleFailedSync(logger *slog.Logger) error {
+	marker := filepath.Join(c.path, layout.FailedSyncFile)
 	if _, err := c.env.FS.Stat(marker); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	logger.Warn("a sync has failed before this start, all files are read from the disk again", slog.String("dir", c.path))
+	logger.Warn("an fsync failed in the previous run, rereading all files from disk", slog.String("dir", c.path))
 	if err := dropCaches(c.env.FS, c.path); err != nil {
-		return fmt.Errorf("drop what is cached of the log directory: %w", err)
+		return fmt.Errorf("drop page cache of log directory: %w", err)
 	}
 	return c.env.FS.Remove(marker)
 }
 
-// dropCaches does so for all files of a directory and of those in it. What may not be read is not ours.
+// dropCaches drops the page cache of all files under dir. Files without read permission are not ours and are skipped.
 func dropCaches(fsys env.FS, dir string) error {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {

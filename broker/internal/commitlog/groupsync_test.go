@@ -13,12 +13,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// crew is so many logs of a directory.
-const crew = 2 * manyFiles
+// manyLogs is enough logs for a sync of the whole file system.
+const manyLogs = 2 * manyFiles
 
-func openCrew(t *testing.T, fsys env.FS) (*Dir, []*Log) {
+func openManyLogs(t *testing.T, fsys env.FS) (*Dir, []*Log) {
 	t.Helper()
-	d, logs := openDir(t, fsys, DirOptions{}), make([]*Log, crew)
+	d, logs := openDir(t, fsys, DirOptions{}), make([]*Log, manyLogs)
 	var opened sync.WaitGroup
 	for i := range logs {
 		opened.Go(func() {
@@ -46,13 +46,13 @@ func appendTo(t *testing.T, logs []*Log, epoch int32) {
 	}
 }
 
-// TestManyLogsKeepTheirEpochsOverAPowerCut cuts the power at every moment of a checkpoint of many logs, and
-// of a clean stop: a log that has the batch of an epoch knows that epoch.
-func TestManyLogsKeepTheirEpochsOverAPowerCut(t *testing.T) {
+// TestManyLogsKeepEpochsAcrossPowerFailure simulates a power failure at every step of a checkpoint of many logs, and of a
+// clean shutdown. A log that has a batch of an epoch must also have that epoch.
+func TestManyLogsKeepEpochsAcrossPowerFailure(t *testing.T) {
 	for name, end := range map[string]func(*Dir) error{"checkpoint": (*Dir).Checkpoint, "stop": (*Dir).close} {
 		t.Run(name, func(t *testing.T) {
 			fsys := env.NewMemFS()
-			d, logs := openCrew(t, fsys)
+			d, logs := openManyLogs(t, fsys)
 			appendTo(t, logs, 1)
 			if err := errors.Join(d.sync(logs), d.Checkpoint()); err != nil {
 				t.Fatal(err)
@@ -61,7 +61,7 @@ func TestManyLogsKeepTheirEpochsOverAPowerCut(t *testing.T) {
 			if err := d.sync(logs); err != nil {
 				t.Fatal(err)
 			}
-			var cuts []*env.MemFS
+			var truncations []*env.MemFS
 			syncs := 0
 			fsys.OnOp(func(op env.Op) error {
 				if op.Kind == env.OpSync || op.Kind == env.OpSyncDir || op.Kind == env.OpSyncFS {
@@ -70,7 +70,7 @@ func TestManyLogsKeepTheirEpochsOverAPowerCut(t *testing.T) {
 				if op.Kind.Changes() {
 					for _, p := range env.Policies() {
 						disk, _ := fsys.Crash(p, uint64(op.Index))
-						cuts = append(cuts, disk)
+						truncations = append(truncations, disk)
 					}
 				}
 				return nil
@@ -79,14 +79,14 @@ func TestManyLogsKeepTheirEpochsOverAPowerCut(t *testing.T) {
 				t.Fatal(err)
 			}
 			fsys.OnOp(nil)
-			if syncs > crew {
-				t.Errorf("%d syncs for %d logs", syncs, crew)
+			if syncs > manyLogs {
+				t.Errorf("%d syncs for %d logs", syncs, manyLogs)
 			}
-			for i, disk := range cuts {
-				_, logs := openCrew(t, disk)
+			for i, disk := range truncations {
+				_, logs := openManyLogs(t, disk)
 				for _, l := range logs {
 					if epoch, _ := l.LatestEpoch(); l.EndOffset() != 2 || epoch != 2 {
-						t.Fatalf("cut %d: %s ends at %d and knows epoch %d", i, l.tp, l.EndOffset(), epoch)
+						t.Fatalf("crash %d: %s ends at %d and has epoch %d", i, l.tp, l.EndOffset(), epoch)
 					}
 				}
 			}
@@ -94,33 +94,33 @@ func TestManyLogsKeepTheirEpochsOverAPowerCut(t *testing.T) {
 	}
 }
 
-// TestLogsThatAreRecoveredTogetherAreDurable, all of them, before anybody has one.
+// Every log is durable by the time its Open returns.
 func TestLogsThatAreRecoveredTogetherAreDurable(t *testing.T) {
 	fsys := env.NewMemFS()
-	_, logs := openCrew(t, fsys)
+	_, logs := openManyLogs(t, fsys)
 	appendTo(t, logs, 1)
 	for _, l := range logs {
-		if err := l.reach(1); err != nil {
+		if err := l.flushUpTo(1); err != nil {
 			t.Fatal(err)
 		}
 	}
 	killed, _ := fsys.Crash(env.KeepAll, 0)
-	_, logs = openCrew(t, killed)
+	_, logs = openManyLogs(t, killed)
 	cut, _ := killed.Crash(env.KeepNothing, 0)
-	_, after := openCrew(t, cut)
+	_, after := openManyLogs(t, cut)
 	for i, l := range logs {
 		if l.EndOffset() != after[i].EndOffset() || l.SyncedOffset() != l.EndOffset() {
-			t.Errorf("%s ended at %d, synced to %d; after a power cut at %d", l.tp, l.EndOffset(), l.SyncedOffset(), after[i].EndOffset())
+			t.Errorf("%s ended at %d, synced to %d; after a power failure at %d", l.tp, l.EndOffset(), l.SyncedOffset(), after[i].EndOffset())
 		}
 	}
 }
 
-// TestAFailedSyncOfManyEpochsTakesTheDirectoryOffline, as any other.
+// It is handled like any other failed sync.
 func TestAFailedSyncOfManyEpochsTakesTheDirectoryOffline(t *testing.T) {
 	failure := errors.New("input/output error")
 	for nth := 1; nth <= 2; nth++ {
 		fsys := env.NewMemFS()
-		d, logs := openCrew(t, fsys)
+		d, logs := openManyLogs(t, fsys)
 		appendTo(t, logs, 1)
 		if err := d.sync(logs); err != nil {
 			t.Fatal(err)
@@ -132,16 +132,15 @@ func TestAFailedSyncOfManyEpochsTakesTheDirectoryOffline(t *testing.T) {
 	}
 }
 
-// TestAPartitionThatIsNewForgetsNothingOfOthers: what a checkpoint says of partitions that went is gone
-// at once, and nothing is written for those that it does not know.
-func TestAPartitionThatIsNewForgetsNothingOfOthers(t *testing.T) {
+// The checkpoint entries of all deleted partitions are removed in one write. Partitions without entries cause no write.
+func TestRecreatedPartitionsKeepOtherCheckpointEntries(t *testing.T) {
 	fsys := env.NewMemFS()
-	d, logs := openCrew(t, fsys)
+	d, logs := openManyLogs(t, fsys)
 	appendTo(t, logs, 1)
 	if err := errors.Join(d.sync(logs), d.Checkpoint()); err != nil {
 		t.Fatal(err)
 	}
-	for i := range crew - 1 {
+	for i := range manyLogs - 1 {
 		if err := d.Delete(fmt.Sprint("t", i), 0); err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +152,7 @@ func TestAPartitionThatIsNewForgetsNothingOfOthers(t *testing.T) {
 		}
 		return nil
 	})
-	for i := range crew - 1 {
+	for i := range manyLogs - 1 {
 		openLog(t, d, fmt.Sprint("t", i), Config{}, nil)
 	}
 	if renames == 0 || renames > 4 {
@@ -161,15 +160,15 @@ func TestAPartitionThatIsNewForgetsNothingOfOthers(t *testing.T) {
 	}
 	disk, _ := fsys.Crash(env.KeepNothing, 0)
 	after := openDir(t, disk, DirOptions{})
-	if kept := after.recovery.Offsets; len(kept) != 1 || kept[logs[crew-1].tp] != 1 {
+	if kept := after.recovery.Offsets; len(kept) != 1 || kept[logs[manyLogs-1].tp] != 1 {
 		t.Errorf("recovery points after a crash: %v", kept)
 	}
 }
 
-// TestDeletionsShareACheckpoint: else a client that deletes from a thousand partitions would wait for as many syncs, one after another.
+// Otherwise a client that deletes records from a thousand partitions would wait for a thousand sequential syncs.
 func TestDeletionsShareACheckpoint(t *testing.T) {
 	fsys := env.NewMemFS()
-	d, logs := openCrew(t, fsys)
+	d, logs := openManyLogs(t, fsys)
 	for range 2 {
 		appendTo(t, logs, 1)
 	}
@@ -180,7 +179,7 @@ func TestDeletionsShareACheckpoint(t *testing.T) {
 		}
 		return nil
 	})
-	d.points.Lock()
+	d.checkpointMu.Lock()
 	var deleting sync.WaitGroup
 	for _, l := range logs {
 		deleting.Go(func() {
@@ -190,20 +189,20 @@ func TestDeletionsShareACheckpoint(t *testing.T) {
 		})
 	}
 	for _, l := range logs {
-		for tries := 0; l.StartOffset() == 0 && tries < 100_000; tries++ {
+		for attempts := 0; l.StartOffset() == 0 && attempts < 100_000; attempts++ {
 			runtime.Gosched() // until it is about to wait for the checkpoint
 		}
 	}
-	d.points.Unlock()
+	d.checkpointMu.Unlock()
 	deleting.Wait()
 	if n := written.Load(); n != 1 {
 		t.Errorf("the checkpoint was written %d times for %d logs", n, len(logs))
 	}
 	after, _ := fsys.Crash(env.KeepNothing, 0)
-	_, logs = openCrew(t, after)
+	_, logs = openManyLogs(t, after)
 	for _, l := range logs {
 		if l.StartOffset() != 1 {
-			t.Errorf("%s begins at %d after a power cut", l.tp, l.StartOffset())
+			t.Errorf("%s begins at %d after a power failure", l.tp, l.StartOffset())
 		}
 	}
 }

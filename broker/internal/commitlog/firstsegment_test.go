@@ -19,7 +19,7 @@ func segmented(t *testing.T) (disk *env.MemFS, l *Log, bases []int64) {
 	disk = env.NewMemFS()
 	l = openLog(t, openDir(t, disk, DirOptions{}), "a", Config{SegmentBytes: 1000}, nil)
 	for i := range int64(50) {
-		mustAppend(t, l, batchOf(0, 1000+i, "some value that takes its room"))
+		mustAppend(t, l, batchOf(0, 1000+i, "some value that takes up space"))
 	}
 	if err := l.Sync(); err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func removeByHand(t *testing.T, disk *env.MemFS, l *Log, bases ...int64) {
 	}
 }
 
-// wantLost fails unless a log has lost its first segments from an offset on; -1 is for none.
+// wantLost fails unless the log has lost its first segments from the given offset on. -1 means that none are lost.
 func wantLost(t *testing.T, l *Log, from int64) {
 	t.Helper()
 	deleted := from
@@ -55,7 +55,7 @@ func wantLost(t *testing.T, l *Log, from int64) {
 	}
 }
 
-func TestFirstSegmentsThatAreRemovedByHandAreMissed(t *testing.T) {
+func TestManuallyRemovedFirstSegmentsAreDetected(t *testing.T) {
 	disk, l, bases := segmented(t)
 	if err := l.SetStartOffset(bases[1]); err != nil {
 		t.Fatal(err)
@@ -65,25 +65,25 @@ func TestFirstSegmentsThatAreRemovedByHandAreMissed(t *testing.T) {
 
 	removeByHand(t, disk, l, bases[1], bases[2])
 	disk, _ = disk.Crash(env.KeepAll, 1)
-	var said strings.Builder
-	l = openLog(t, openDir(t, disk, DirOptions{Logger: slog.New(slog.NewTextHandler(&said, nil))}), "a", Config{}, nil)
+	var logged strings.Builder
+	l = openLog(t, openDir(t, disk, DirOptions{Logger: slog.New(slog.NewTextHandler(&logged, nil))}), "a", Config{}, nil)
 	wantLost(t, l, bases[1])
-	if !strings.Contains(said.String(), l.fileOf(bases[1], segment.LogSuffix)) || l.StartOffset() != bases[3] {
-		t.Errorf("the log begins at %d, and the broker says: %s", l.StartOffset(), said.String())
+	if !strings.Contains(logged.String(), l.fileOf(bases[1], segment.LogSuffix)) || l.StartOffset() != bases[3] {
+		t.Errorf("the log begins at %d, and the broker logged: %s", l.StartOffset(), logged.String())
 	}
 }
 
-func TestLostFirstSegmentsAreToldUntilTheyAreDeletedOrCopied(t *testing.T) {
+func TestLostFirstSegmentsAreReportedUntilDeletedOrRefetched(t *testing.T) {
 	for name, c := range map[string]struct {
 		do   func(l *Log, bases []int64) error
-		lost int // the segment from which they are lost afterwards
+		lost int // index of the first segment that is still lost afterwards
 	}{
-		"nothing":             {func(*Log, []int64) error { return nil }, 0},
-		"a part is deleted":   {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[1]) }, 1},
-		"they are deleted":    {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[2]) }, -1},
-		"more is deleted":     {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[3] + 1) }, -1},
-		"the log is cut":      {func(l *Log, _ []int64) error { return l.TruncateTo(0) }, -1},
-		"the log begins anew": {func(l *Log, _ []int64) error { return l.BeginAt(1000) }, -1},
+		"nothing":              {func(*Log, []int64) error { return nil }, 0},
+		"a part is deleted":    {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[1]) }, 1},
+		"they are deleted":     {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[2]) }, -1},
+		"more is deleted":      {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[3] + 1) }, -1},
+		"the log is truncated": {func(l *Log, _ []int64) error { return l.TruncateTo(0) }, -1},
+		"the log is reset":     {func(l *Log, _ []int64) error { return l.BeginAt(1000) }, -1},
 		"a deletion is refused": {func(l *Log, _ []int64) error {
 			if err := l.SetStartOffset(1000); !errors.Is(err, ErrOffsetOutOfRange) {
 				return errors.Join(errors.New("not out of range"), err)
@@ -111,16 +111,16 @@ func TestLostFirstSegmentsAreToldUntilTheyAreDeletedOrCopied(t *testing.T) {
 			_, l = restarted(t, disk)
 			wantLost(t, l, from)
 			if l.DeletedOffset() != deleted {
-				t.Errorf("deleted up to %d, and to %d after a start", deleted, l.DeletedOffset())
+				t.Errorf("deleted up to %d, and to %d after a restart", deleted, l.DeletedOffset())
 			}
 		})
 	}
 }
 
-func TestALogOfAnEarlierVersionGetsItsNote(t *testing.T) {
+func TestLogOfEarlierVersionGetsFirstMarker(t *testing.T) {
 	disk, l, bases := segmented(t)
 	removeByHand(t, disk, l, bases[0]) // as its retention did
-	if err := disk.Remove(l.noteOf(0)); err != nil {
+	if err := disk.Remove(l.firstMarkerPath(0)); err != nil {
 		t.Fatal(err)
 	}
 	disk, l = restarted(t, disk)
@@ -130,9 +130,9 @@ func TestALogOfAnEarlierVersionGetsItsNote(t *testing.T) {
 	wantLost(t, l, bases[1])
 }
 
-func TestAnOlderNoteFromABackupIsNoGap(t *testing.T) {
+func TestOlderMarkerFromBackupIsNotAGap(t *testing.T) {
 	disk, l, bases := segmented(t)
-	if err := errors.Join(l.SetStartOffset(bases[1]), env.WriteFile(disk, l.noteOf(0), nil)); err != nil {
+	if err := errors.Join(l.SetStartOffset(bases[1]), env.WriteFile(disk, l.firstMarkerPath(0), nil)); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
@@ -141,9 +141,9 @@ func TestAnOlderNoteFromABackupIsNoGap(t *testing.T) {
 	}
 }
 
-func TestAnEmptiedFolderForgetsItsNote(t *testing.T) {
+func TestEmptiedDirectoryDropsFirstMarker(t *testing.T) {
 	disk, l, bases := segmented(t)
-	if err := l.SetStartOffset(1); err != nil { // the log will begin anew here
+	if err := l.SetStartOffset(1); err != nil { // the log will restart here
 		t.Fatal(err)
 	}
 	removeByHand(t, disk, l, bases...)
@@ -153,20 +153,20 @@ func TestAnEmptiedFolderForgetsItsNote(t *testing.T) {
 	}
 }
 
-// refuseNotes has some changes to the note fail.
-func refuseNotes(disk *env.MemFS, with error, also func(op env.Op) bool) {
+// failMarkerOps makes the selected operations on the first-segment marker fail.
+func failMarkerOps(disk *env.MemFS, with error, also func(op env.Op) bool) {
 	disk.OnOp(func(op env.Op) error {
-		if _, note := layout.ParseFirst(filepath.Base(op.Name)); note && also(op) {
+		if _, isMarker := layout.ParseFirst(filepath.Base(op.Name)); isMarker && also(op) {
 			return with
 		}
 		return nil
 	})
 }
 
-func TestSegmentsAreDeletedWhereTheirNoteFindsNoRoom(t *testing.T) {
+func TestSegmentsAreDeletedWithoutSpaceForMarker(t *testing.T) {
 	disk, l, bases := segmented(t)
-	refuseNotes(disk, syscall.ENOSPC, func(op env.Op) bool { return op.Kind != env.OpRemove })
-	for _, start := range bases[1:3] { // once with a note, once without
+	failMarkerOps(disk, syscall.ENOSPC, func(op env.Op) bool { return op.Kind != env.OpRemove })
+	for _, start := range bases[1:3] { // once with a marker, once without
 		if err := l.SetStartOffset(start); err != nil || (*l.segs.Load())[0].Base != start {
 			t.Fatalf("the segments before %d stay: %v", start, err)
 		}
@@ -175,10 +175,10 @@ func TestSegmentsAreDeletedWhereTheirNoteFindsNoRoom(t *testing.T) {
 	wantLost(t, l, -1)
 }
 
-func TestNoSegmentGoesWhileItsNoteStays(t *testing.T) {
+func TestSegmentsAreKeptIfMarkerCannotBeChanged(t *testing.T) {
 	for name, do := range map[string]func(l *Log, bases []int64) error{
 		"lost ones are deleted": func(l *Log, bases []int64) error { return l.SetStartOffset(bases[1]) },
-		"the log begins anew":   func(l *Log, _ []int64) error { return l.BeginAt(1000) },
+		"the log is reset":      func(l *Log, _ []int64) error { return l.BeginAt(1000) },
 		"retention": func(l *Log, _ []int64) error {
 			l.SetConfig(Config{Delete: true, RetentionMs: -1, RetentionBytes: 1000})
 			return l.dir.Retain()
@@ -189,7 +189,7 @@ func TestNoSegmentGoesWhileItsNoteStays(t *testing.T) {
 			removeByHand(t, disk, l, bases[0])
 			disk, l = restarted(t, disk)
 			l.SetHighWatermark(l.EndOffset())
-			refuseNotes(disk, syscall.EIO, func(env.Op) bool { return true })
+			failMarkerOps(disk, syscall.EIO, func(env.Op) bool { return true })
 			if err := do(l, bases); !errors.Is(err, ErrOffline) {
 				t.Errorf("got %v, want the directory offline", err)
 			}
@@ -200,12 +200,12 @@ func TestNoSegmentGoesWhileItsNoteStays(t *testing.T) {
 	}
 }
 
-func TestAStartNamesANoteThatCannotBeRemoved(t *testing.T) {
+func TestOpenFailsIfMarkerCannotBeRemoved(t *testing.T) {
 	disk, l, bases := segmented(t)
 	removeByHand(t, disk, l, bases...)
 	disk, _ = disk.Crash(env.KeepAll, 1)
-	refuseNotes(disk, syscall.EIO, func(env.Op) bool { return true })
+	failMarkerOps(disk, syscall.EIO, func(env.Op) bool { return true })
 	if _, err := openDir(t, disk, DirOptions{}).Open("a", 0, topicID("a"), Config{}, nil); !errors.Is(err, syscall.EIO) {
-		t.Errorf("the start ends with %v", err)
+		t.Errorf("Open returned %v", err)
 	}
 }

@@ -1,0 +1,36 @@
+package compaction
+
+import (
+	"context"
+	"time"
+
+	"github.com/weirstream/weir/internal/env"
+)
+
+// Throttler limits compaction to log.cleaner.io.max.bytes.per.second.
+type Throttler struct {
+	Clock env.Clock
+	Start time.Time
+	Rate  float64 // none when not positive
+	bytes float64
+}
+
+// wait blocks until n more bytes fit the rate limit, or until ctx is canceled.
+func (p *Throttler) wait(ctx context.Context, n int) error {
+	if p.bytes += float64(n); p.Rate > 0 {
+		ahead := time.Duration(p.bytes/p.Rate*float64(time.Second)) - p.Clock.Now().Sub(p.Start)
+		if ahead > minSleep {
+			done := make(chan struct{})
+			timer := p.Clock.AfterFunc(ahead, func() { close(done) })
+			defer timer.Stop()
+			select {
+			case <-ctx.Done():
+			case <-done:
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// minSleep is the shortest wait that is worth a timer.
+const minSleep = 10 * time.Millisecond

@@ -1,0 +1,366 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/weirstream/weir/broker/internal/commitlog/recovery"
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
+	"github.com/weirstream/weir/broker/internal/commitlog/stray"
+	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/env"
+)
+
+// SetStartOffset moves the log's start up to an offset, which must not be beyond the log's end. It
+// is durable when the call returns nil. A lower offset than the start changes nothing.
+func (l *Log) SetStartOffset(offset int64) error {
+	if err := l.usable(); err != nil {
+		return err
+	}
+	if err := l.acceptLost(offset); err != nil {
+		return err
+	}
+	raised := l.raiseStart(offset) // before the lock, so that one checkpoint write serves all waiting callers
+	l.dir.checkpointMu.Lock()
+	defer l.dir.checkpointMu.Unlock()
+	if offset > l.end.Load() {
+		return fmt.Errorf("%w: start %d, log ends at %d", ErrOffsetOutOfRange, offset, l.end.Load())
+	}
+	if !raised && offset <= l.durableStart() {
+		return nil
+	}
+	if starts := l.dir.starts; starts.WriteFailed || starts.Offsets[l.tp] < offset {
+		if err := l.dir.writeStarts(); err != nil {
+			return err
+		}
+	}
+	return l.retain()
+}
+
+// durableStart returns the start offset that the segment names alone would give after a power failure now.
+func (l *Log) durableStart() int64 { return min(l.firstBase.Load(), (*l.segs.Load())[0].Base) }
+
+// raiseStart moves the start up, but not beyond the end, and reports whether it did.
+func (l *Log) raiseStart(to int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if to <= l.start.Load() || to > l.end.Load() {
+		return false
+	}
+	l.start.Store(to)
+	l.epochs.TruncateStart(to)
+	l.txns.TruncateStart(to)
+	return true
+}
+
+// retain deletes the oldest segments: those before the log start offset, and those that exceed the time or size retention,
+// as long as they are below the high watermark.
+func (l *Log) retain() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.usable(); err != nil {
+		return err
+	}
+	n, err := l.expired()
+	if err != nil || n == 0 {
+		return err
+	}
+	segs := *l.segs.Load()
+	if n == len(segs) {
+		if err := l.roll(l.end.Load()); err != nil {
+			err = l.dir.failUnlessFull("roll", err)
+			if n--; n == 0 || !errors.Is(err, ErrNoSpace) {
+				return err
+			}
+		}
+		segs = *l.segs.Load() // on a full disk the active segment stays, and deleting the others frees space
+	}
+	rest := slices.Clone(segs[n:])
+	if err := l.markFirst(rest[0].Base); err != nil {
+		return l.dir.failUnlessFull("mark first segment", err)
+	}
+	l.start.Store(max(l.start.Load(), rest[0].Base))
+	l.epochs.TruncateStart(l.start.Load())
+	l.txns.TruncateStart(l.start.Load())
+	l.segs.Store(&rest)
+	for i, s := range segs[:n] {
+		if err := l.drop(s, l.config.Load().FileDeleteDelayMs); err != nil {
+			left := slices.Concat(segs[i:n], rest) // keep them for a retry; a restart would treat their files as live
+			l.segs.Store(&left)
+			return l.dir.failUnlessFull("delete segment", err)
+		}
+	}
+	l.dir.schedule(l)
+	l.dir.logger.Info("segments deleted", slog.String("log", l.tp.String()),
+		slog.Int("count", n), slog.Int64("start", l.start.Load()))
+	return nil
+}
+
+// expired counts the oldest segments that can be deleted. The caller holds mu.
+func (l *Log) expired() (n int, err error) {
+	c := l.config.Load()
+	segs := *l.segs.Load()
+	sized := c.Delete && c.RetentionBytes >= 0
+	excess := l.Size() - c.RetentionBytes
+	for i, s := range segs {
+		last := i == len(segs)-1
+		end := l.end.Load()
+		if !last {
+			end = segs[i+1].Base
+		}
+		size := s.Size()
+		if end > l.hw.Load() || last && size == 0 {
+			break
+		}
+		old, err := l.exceedsRetentionMs(s, c)
+		if err != nil {
+			return n, err
+		}
+		tooMuch := sized && excess-size >= 0
+		if !old && !tooMuch && (last || end > l.start.Load()) {
+			break
+		}
+		excess -= size
+		n++
+	}
+	return n, nil
+}
+
+// exceedsRetentionMs reports whether the newest record of a segment is older than retention.ms. If the records have no
+// timestamps, it uses the file's modification time.
+func (l *Log) exceedsRetentionMs(s *segment.Segment, c *Config) (bool, error) {
+	if !c.Delete || c.RetentionMs < 0 {
+		return false, nil
+	}
+	if err := s.Ready(c.IndexIntervalBytes); err != nil {
+		return false, err
+	}
+	newest, _ := s.Largest()
+	if newest == record.NoTimestamp {
+		info, err := l.dir.env.FS.Stat(s.Log.Name())
+		if err != nil {
+			return false, fmt.Errorf("age of segment: %w", err)
+		}
+		newest = info.ModTime().UnixMilli()
+	}
+	return l.dir.now()-newest > c.RetentionMs, nil
+}
+
+// Quiesced is a log while no sync is running. A log can be truncated only in that state.
+type Resting struct{ log *Log }
+
+// Quiesce waits for the current sync and calls f before the next one. A caller that truncates the log under its own lock
+// should take that lock inside f, so that other users of the lock do not wait for the disk.
+func (l *Log) AtRest(f func(l Resting) error) error {
+	l.dir.syncLock.Take()
+	defer l.dir.syncLock.Leave()
+	return f(Resting{l})
+}
+
+// TruncateTo quiesces the log and calls Quiesced.TruncateTo.
+func (l *Log) TruncateTo(offset int64) error {
+	return l.AtRest(func(l Resting) error { return l.TruncateTo(offset) })
+}
+
+// ResetTo quiesces the log and calls Quiesced.ResetTo.
+func (l *Log) BeginAt(offset int64) error {
+	return l.AtRest(func(l Resting) error { return l.BeginAt(offset, nil) })
+}
+
+// TruncateTo truncates the log so that it ends at offset, or before the batch that contains it, and rewinds the replayer.
+// An offset before the log start empties the log, which restarts there. The truncation is durable when the call returns nil.
+// Reads of open ranges beyond the new end fail.
+func (r Resting) TruncateTo(offset int64) error {
+	return r.log.truncate(offset, truncateOptions{})
+}
+
+// SaveAndTruncateTo is TruncateTo for records that may be committed. It saves them in the log's directory as -stray files and
+// logs the names. Each file is durable before the log loses its records. On a full disk nothing is truncated. Truncating at
+// the base offset of a segment does not read that segment, so it may be damaged or missing.
+func (r Resting) SaveAndTruncateTo(offset int64) error {
+	l := r.log
+	if err := l.Room(false); err != nil {
+		return err
+	}
+	return l.truncate(offset, truncateOptions{save: &stray.Saver{FS: l.dir.env.FS, Now: l.dir.now(), Sync: func(file string) error {
+		l.dir.logger.Error("truncating records that may have been committed, saving them in a file",
+			slog.String("file", file), slog.String("fix", "inspect them with weir log dump, and archive the file on another disk"))
+		return l.syncStray(file)
+	}}})
+}
+
+// ResetTo drops all records of a log that ends before offset, and continues at that offset. A follower calls it when the
+// leader has deleted the records in between. The replayer restarts from the snapshot, or empty if there is none. The change
+// is durable when the call returns nil.
+func (r Resting) BeginAt(offset int64, snapshot []byte) error {
+	return r.log.truncate(offset, truncateOptions{reset: true, snapshot: snapshot})
+}
+
+// truncateOptions select how a log is truncated.
+type truncateOptions struct {
+	reset    bool   // drop all records and continue at an offset beyond the end
+	snapshot []byte // the replayer's state at that offset
+	save     *stray.Saver
+}
+
+// truncate truncates the log, or restarts it at a later offset, if that is needed. No sync runs in the meantime.
+func (l *Log) truncate(offset int64, how truncateOptions) error {
+	d := l.dir
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.usable(); err != nil || offset == l.end.Load() || how.reset != (offset > l.end.Load()) {
+		return err
+	}
+	if err := l.flushBuffer(); err != nil {
+		return err
+	}
+	if err := errors.Join(d.lowerRecoveryPoint(l, offset), d.lowerCleaned(l, offset)); err != nil {
+		return err
+	}
+	if how.save != nil { // after a crash, the next truncation has to know what was committed
+		if err := d.writeWatermarks(); err != nil {
+			return err
+		}
+	}
+	if how.snapshot != nil { // before the segment: recovery removes a snapshot beyond the end, but cannot replace a missing one
+		if err := env.WriteFileAtomic(d.env.FS, l.fileOf(offset, segment.SnapshotSuffix), how.snapshot); err != nil {
+			return d.failUnlessFull("write snapshot", err)
+		}
+	}
+	if err := l.truncateLocked(offset, how); err != nil {
+		if l.truncating { // unwrap, so that no error counts as transient: only recovery can repair the log now
+			err = errors.New(err.Error())
+		}
+		return d.failUnlessFull("truncate", err)
+	}
+	if how.reset {
+		l.epochs.TruncateStart(offset)
+		l.txns.TruncateStart(offset)
+		l.synced.Store(offset)
+	}
+	return nil
+}
+
+// truncateLocked does the work of truncate. The caller holds all locks.
+func (l *Log) truncateLocked(offset int64, how truncateOptions) error {
+	segs := *l.segs.Load()
+	keep := slices.IndexFunc(segs, func(s *segment.Segment) bool { return how.reset || s.Base > offset })
+	if keep < 0 {
+		keep = len(segs)
+	}
+	dropped := segs[keep:]
+	rest, end, err := l.truncateLast(slices.Clone(segs[:keep]), offset, how.save)
+	if err != nil {
+		return err
+	}
+	l.truncating = true
+	l.segs.Store(&rest)
+	l.end.Store(end)
+	l.cleanEnd = -1
+	l.uncleanable.Store(false) // the damage may have been truncated away
+	l.synced.Store(min(l.synced.Load(), end))
+	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), end))
+	l.start.Store(min(l.start.Load(), end))
+	l.hw.Store(min(l.hw.Load(), end))
+	l.mark.Store(nil)
+	l.epochs.TruncateEnd(end)
+	for _, s := range slices.Backward(dropped) {
+		if err := how.save.SaveSegment(s); err != nil {
+			return err
+		}
+		if err := l.drop(s, 0); err != nil {
+			return err
+		}
+	}
+	entries, err := l.dir.env.FS.ReadDir(l.path)
+	if err != nil {
+		return fmt.Errorf("list: %w", err)
+	}
+	if err := l.replay(segment.Snapshots(entries), l.end.Load()); err != nil {
+		return err
+	}
+	l.truncating = false
+	txnErr := l.dir.failUnlessTransient("write transaction index", l.txns.Truncate(rest, end))
+	if err := errors.Join(txnErr, l.clearGaps(end), l.saveEpochs(), l.dir.writeStarts()); err != nil {
+		return err
+	}
+	if l.dir.faults.SkipSync {
+		return nil
+	}
+	return l.dir.env.FS.SyncDir(l.path)
+}
+
+// truncateLast makes the remaining segments end at offset, and returns them with the log end offset.
+func (l *Log) truncateLast(rest []*segment.Segment, offset int64, save *stray.Saver) (_ []*segment.Segment, end int64, err error) {
+	if len(rest) == 0 {
+		s, err := l.createFirst(offset)
+		if err == nil {
+			l.start.Store(offset)
+		}
+		return append(rest, s), offset, err
+	}
+	s := rest[len(rest)-1]
+	if save == nil || s.Base != offset {
+		end, err = l.truncateSegment(s, offset, save)
+		return rest, end, err
+	}
+	if err := save.SaveSegment(s); err != nil {
+		return nil, 0, err
+	}
+	l.truncating = true
+	if err := l.dropWith(s, 0, segment.TxnSuffix); err != nil { // the snapshot at its base offset is still valid
+		return nil, 0, err
+	}
+	rest[len(rest)-1], err = l.createSegment(offset)
+	return rest, offset, err
+}
+
+// truncateSegment truncates and syncs the segment that becomes the last, and returns the log end offset.
+func (l *Log) truncateSegment(s *segment.Segment, offset int64, save *stray.Saver) (end int64, err error) {
+	interval := l.config.Load().IndexIntervalBytes
+	if s.Size() == 0 {
+		return s.Base, nil
+	}
+	if err := s.Ready(interval); err != nil {
+		return 0, err
+	}
+	h, err := s.Log.Acquire(false)
+	if err != nil {
+		return 0, err
+	}
+	defer s.Log.Release()
+	sc := s.Headers(h)
+	defer sc.Close()
+	p, ok, err := s.FindOffset(sc, offset, s.Size(), interval)
+	if err != nil {
+		return 0, err
+	}
+	if !ok {
+		p.Pos = s.Size() // all batches stay; after a gap or a compaction they end before the next segment began
+	}
+	if err := save.SaveTail(s, p.Pos); err != nil {
+		return 0, err
+	}
+	end = s.Base
+	l.truncating = true
+	s.SetSize(p.Pos)
+	if err := h.Truncate(p.Pos); err != nil {
+		return 0, fmt.Errorf("truncate segment: %w", err)
+	}
+	if p.Pos > 0 {
+		if end, err = recovery.Walk(s, h, &l.epochs, interval, end, false); err != nil {
+			return 0, err
+		}
+	} else if err := s.TruncateIndexes(0); err != nil {
+		return 0, err
+	}
+	s.SetNext(end)
+	if l.dir.faults.SkipSync {
+		return end, nil
+	}
+	return end, h.Sync()
+}
