@@ -203,7 +203,8 @@ func (d *Dir) compact(ctx context.Context, l *Log, p plan) error {
 	guard := *l.guard.Load()
 	keepFrom := guard.KeepFrom()
 	j := &compaction.Job{
-		Plan: p.Plan, Segments: segs, Throttler: compaction.Throttler{Clock: d.env.Clock, Start: startTime, Rate: o.BytesPerSecond}, Files: d.files,
+		Plan: p.Plan, Segments: segs, Files: d.files,
+		Throttler:    compaction.Throttler{Clock: d.env.Clock, Start: startTime, Rate: o.BytesPerSecond},
 		SegmentBytes: c.SegmentBytes, SegmentIndexBytes: c.SegmentIndexBytes, IndexIntervalBytes: c.IndexIntervalBytes,
 		Offsets:      cleaner.NewOffsetMap(o.MapBytes, o.MapLoad, end-p.From, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}),
 		Aborted:      func(from int64) []AbortedTxn { return l.AbortedIn(from, math.MaxInt64) },

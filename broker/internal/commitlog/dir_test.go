@@ -51,7 +51,7 @@ func TestForeignDirectoryIsRejectedUnchanged(t *testing.T) {
 	}
 }
 
-func TestADirectoryInUseIsRefused(t *testing.T) {
+func TestLockedDirectoryIsRejected(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	before := fsys.Fingerprint()

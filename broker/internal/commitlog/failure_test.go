@@ -206,7 +206,7 @@ func TestTruncationIsAtomic(t *testing.T) {
 	}
 }
 
-func TestAFullDiskRefusesAppendsAndNothingElse(t *testing.T) {
+func TestFullDiskRejectsOnlyAppends(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openLog(t, d, "a", Config{SegmentBytes: 4000}, &fakeReplayer{})

@@ -87,7 +87,7 @@ func TestSegmentsRoll(t *testing.T) {
 	}
 }
 
-func TestBatchesLargerThanASegmentAreRefused(t *testing.T) {
+func TestBatchesLargerThanSegmentAreRejected(t *testing.T) {
 	l := openLog(t, openDir(t, env.NewMemFS(), DirOptions{}), "a", Config{SegmentBytes: 200}, nil)
 	if _, _, err := l.Append(batchOf(0, 1, strings.Repeat("x", 300)), 0); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("error is %v", err)

@@ -517,7 +517,7 @@ func TestLeftoverFilesAreRemoved(t *testing.T) {
 	}
 }
 
-func TestALogThatEndsBeforeItsStartBeginsThere(t *testing.T) {
+func TestLogEndingBeforeStartOffsetRestartsThere(t *testing.T) {
 	disk := crashedDisk(t, 3, Config{})
 	if err := env.WriteFile(disk, dataDir+"/"+layout.StartFile, []byte("0\n1\na 0 50\n")); err != nil {
 		t.Fatal(err)

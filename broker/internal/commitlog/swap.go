@@ -14,7 +14,9 @@ import (
 // replaceBy finishes a rewritten segment, swaps it in for the old ones, and returns the segment that the log then has. aborted
 // lists its aborted transactions. The swap removes tombstones or markers below the offset purged. It fails with errStale if
 // the log's truncation count has changed.
-func (l *Log) replaceBy(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn, truncations, purged int64) (*segment.Segment, error) {
+func (l *Log) replaceBy(
+	o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn, truncations, purged int64,
+) (*segment.Segment, error) {
 	if o.Same() {
 		return old[0], o.Discard()
 	}
@@ -65,7 +67,8 @@ func (l *Log) swap(o *segment.Rewrite, old []*segment.Segment, s *segment.Segmen
 	}
 	segs := *l.segs.Load()
 	at := slices.Index(segs, old[0])
-	if l.truncations != truncations || at < 0 || at+len(old) >= len(segs) || !slices.Equal(segs[at:at+len(old)], old) || segs[at+len(old)].Base != s.Next() {
+	if l.truncations != truncations || at < 0 || at+len(old) >= len(segs) ||
+		!slices.Equal(segs[at:at+len(old)], old) || segs[at+len(old)].Base != s.Next() {
 		return errStale
 	}
 	if err := l.purged.Raise(l.dir.env.FS, l.path, purged); err != nil {

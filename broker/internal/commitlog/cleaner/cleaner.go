@@ -69,7 +69,8 @@ func (r *Round) Purged() int64 { return r.purged }
 
 // expired reports whether the tombstones or the marker of a batch may be removed.
 func (r *Round) expired(b record.Batch) bool {
-	return b.HasDeleteHorizon() && b.BaseTimestamp() <= r.options.Now && (r.options.Unreplicated == nil || !r.options.Unreplicated(b.LastOffset()))
+	return b.HasDeleteHorizon() && b.BaseTimestamp() <= r.options.Now &&
+		(r.options.Unreplicated == nil || !r.options.Unreplicated(b.LastOffset()))
 }
 
 // Index adds the keys of a batch to the offset map. Batches must be passed in offset order, from Options.From on. If the
