@@ -10,9 +10,9 @@ import (
 	"github.com/weirstream/weir/internal/ops"
 )
 
-// openAdmin opens the admin listener, if there is one. An address that is only a default does not stop the start: several
-// brokers on one machine all have the same.
-func (p *parts) openAdmin(ctx context.Context) error {
+// openAdmin opens the admin listener, if one is configured. Failing to bind the default address does not fail startup,
+// because all brokers on one machine share that default.
+func (p *components) openAdmin(ctx context.Context) error {
 	n := p.node
 	if n.settings.admin == "" {
 		return nil
@@ -36,12 +36,12 @@ func (p *parts) openAdmin(ctx context.Context) error {
 	return nil
 }
 
-// checkDefaultAdmin keeps the default admin listener, which is opened first, off a port that the user gave to a listener.
+// checkDefaultAdmin keeps the default admin listener, which is opened first, from taking a configured listener's port.
 func (s *settings) checkDefaultAdmin() error {
 	_, port, _ := net.SplitHostPort(s.admin) // Listen reports a malformed address
 	for _, l := range s.listeners {
 		if !s.adminRequired && l.port != 0 && port == strconv.Itoa(int(l.port)) {
-			return fmt.Errorf("weir.admin.listener=%s: listener %s has that port; choose another port", s.admin, l.name)
+			return fmt.Errorf("weir.admin.listener=%s: listener %s uses that port; choose another port", s.admin, l.name)
 		}
 	}
 	return nil

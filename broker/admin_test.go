@@ -15,6 +15,6 @@ func TestTheDefaultAdminPortYieldsToAListener(t *testing.T) {
 	}
 	got, node, _ := start(t, broker.Config{Dir: t.TempDir(), Listen: addr, DefaultAdmin: addr})
 	if got != addr || node.AdminAddr() != nil {
-		t.Errorf("clients are served on %s and operators on %v, want %s and none", got, node.AdminAddr(), addr)
+		t.Errorf("clients are served on %s and the admin listener is on %v, want %s and none", got, node.AdminAddr(), addr)
 	}
 }

@@ -33,8 +33,8 @@ import (
 	"github.com/weirstream/weir/internal/telemetry"
 )
 
-// parts are the rooms of one running node.
-type parts struct {
+// components holds the components of a running node.
+type components struct {
 	node       *Node
 	dir        *commitlog.Dir
 	controller *controller.Controller
@@ -43,24 +43,23 @@ type parts struct {
 	peers      *peer.Client
 	followers  *replicafetcher.Followers
 	server     *server.Server
-	admin      *ops.Listener // nil when it is off
+	admin      *ops.Listener // nil if disabled
 	telemetry  *telemetry.Registry
-	files      openFiles
-	claims     claims
-	serving    chan struct{} // closed when clients are let in
+	files      fileBudget
+	claims     claimState
+	serving    chan struct{} // closed once clients are accepted
 }
 
-// build opens the data directory and the admin port and connects the rooms. When
-// it fails, everything it opened is closed again and nothing on disk has changed
-// but what an empty directory lacks.
-func (n *Node) build(ctx context.Context) (*parts, error) {
-	p := &parts{node: n, telemetry: telemetry.New(), serving: make(chan struct{})}
+// build opens the data directory and the admin port and wires up the components. On failure it closes everything that it
+// opened, and has changed nothing on disk except to initialize an empty directory.
+func (n *Node) build(ctx context.Context) (*components, error) {
+	p := &components{node: n, telemetry: telemetry.New(), serving: make(chan struct{})}
 	p.claims.rejoin = make(chan *rejoinError, 1)
 	meters := newMeters(p.telemetry)
 	if err := n.checkPorts(ctx); err != nil {
 		return nil, err
 	}
-	at, err := n.settle(ctx)
+	discovered, err := n.discover(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -71,10 +70,10 @@ func (n *Node) build(ctx context.Context) (*parts, error) {
 	if err := p.openAdmin(ctx); err != nil {
 		return nil, err
 	}
-	p.files = shareOpenFiles(env.MaxOpenFiles())
+	p.files = newFileBudget(env.MaxOpenFiles())
 	dir, err := commitlog.OpenDir(n.env, n.settings.dir, commitlog.DirOptions{
 		ClusterID: n.settings.clusterID, NodeID: n.settings.nodeID, Logger: n.logger, ReadAheadBytes: n.settings.readAhead,
-		RetentionCheck: n.settings.retentionCheck, CheckpointEvery: n.settings.flushCheckpoint, WatermarkEvery: n.settings.watermarkCheckpt,
+		RetentionCheck: n.settings.retentionCheck, CheckpointEvery: n.settings.flushCheckpoint, WatermarkEvery: n.settings.hwCheckpoint,
 		Cleaner: n.settings.cleaner, MaxOpenFiles: p.files.logs,
 	})
 	if err != nil {
@@ -82,51 +81,51 @@ func (n *Node) build(ctx context.Context) (*parts, error) {
 	}
 	p.dir = dir
 	if conflict != "" {
-		p.claims.settled = true
+		p.claims.resolved = true
 		p.refuseWrites(conflict)
 	}
-	p.configs = configs{nodeID: n.settings.nodeID, topics: n.topicKeys, brokers: n.brokerKeys, fixed: n.settings.fixed, internal: n.settings.internal}
+	p.configs = configs{nodeID: n.settings.nodeID, topics: n.topicKeys, brokers: n.brokerKeys, static: n.settings.static, internal: n.settings.internal}
 	p.peers = peer.NewClient(n.env)
 	p.followers = p.newFollowers()
 	p.replicas = replicamanager.New(replicamanager.Options{
 		Env: n.env, Dir: dir, NodeID: n.settings.nodeID, Logger: n.logger, Configs: p.configs.topic, Meters: meters,
-		Image: func() *metadata.Image { return p.controller.Image() }, Groups: n.hostGroups(), Transactions: n.hostTransactions(),
-		Followers: p.followers, Ask: p.askBroker, MaxLag: n.settings.cluster.lag,
+		Image: func() *metadata.Image { return p.controller.Image() }, Groups: n.groupCoordinatorOptions(), Transactions: n.txnCoordinatorOptions(),
+		Followers: p.followers, Ask: p.sendToBroker, MaxLag: n.settings.cluster.lag,
 		Sure: func() bool { return p.controller.Sure() }, Life: func() int64 { return p.controller.Life() },
 		Propose: func(ctx context.Context, c metadata.Command) (metadata.Result, error) {
 			return p.controller.Propose(ctx, c)
 		},
 	})
-	p.controller = p.newController(at)
+	p.controller = p.newController(discovered)
 	clients := api.Table(p.deps())
-	routes := append(clients, peers.Table(p.controller, p.copying())...)
+	routes := append(clients, peers.Table(p.controller, p.replicaFetchDeps())...)
 	p.server = server.New(server.Options{
-		Env: n.env, Logger: n.logger, Routes: routes, Listeners: n.serverListeners(), Meter: newConnections(p.telemetry, routes),
+		Env: n.env, Logger: n.logger, Routes: routes, Listeners: n.serverListeners(), Meter: newServerMeter(p.telemetry, routes),
 		MaxRequestBytes: int(n.settings.maxRequestBytes), MaxQueuedBytes: n.settings.maxQueuedBytes, MaxIdle: n.settings.idleTimeout,
 		SendBuffer: n.settings.sendBuffer, ReceiveBuffer: n.settings.receiveBuffer,
 		Gate: p.serving,
 	})
-	p.gauges(n.settings.nodeID, p.controller.Image)
+	p.registerGauges(n.settings.nodeID, p.controller.Image)
 	return p, nil
 }
 
-// dirError says what to do about a data directory that cannot be used at all.
+// dirError adds advice to an error about an unusable data directory.
 func dirError(dir string, err error) error {
 	if _, ok := errors.AsType[*commitlog.FileError](err); ok || errors.Is(err, raftstore.ErrForeign) {
 		return err
 	}
-	return fmt.Errorf("log.dirs=%s: %w; name a directory that this user can write to", dir, err)
+	return fmt.Errorf("log.dirs=%s: %w; specify a directory that this user can write to", dir, err)
 }
 
-// clusterError says what to do about a data directory whose metadata is another cluster's.
+// clusterError adds advice to an error about a data directory whose metadata belongs to another cluster.
 func clusterError(err error) error {
 	if errors.Is(err, kerr.InconsistentClusterID) {
-		return fmt.Errorf("%w; where meta.properties was lost, set cluster.id to that of the logs", err)
+		return fmt.Errorf("%w; if meta.properties was lost, set cluster.id to the cluster ID of the logs", err)
 	}
 	return err
 }
 
-// checkPorts finds out that a port is taken before anything is written.
+// checkPorts detects ports that are in use before anything is written to disk.
 func (n *Node) checkPorts(ctx context.Context) error {
 	for _, l := range n.settings.listeners {
 		if l.port == 0 {
@@ -134,7 +133,7 @@ func (n *Node) checkPorts(ctx context.Context) error {
 		}
 		probe, err := n.env.Net.Listen(ctx, l.address())
 		if err != nil {
-			return fmt.Errorf("listener %s on %s: %w; choose an address of this machine and a port that no other program has", l.name, l.address(), err)
+			return fmt.Errorf("listener %s on %s: %w; choose an address of this machine and a port that no other program uses", l.name, l.address(), err)
 		}
 		if err := probe.Close(); err != nil {
 			return err
@@ -143,7 +142,7 @@ func (n *Node) checkPorts(ctx context.Context) error {
 	return nil
 }
 
-func (p *parts) closeAdmin() error {
+func (p *components) closeAdmin() error {
 	if p.admin == nil {
 		return nil
 	}
@@ -158,8 +157,8 @@ func (n *Node) serverListeners() []server.Listener {
 	return out
 }
 
-// register says where clients reach this node, once its listeners are bound.
-func (p *parts) register(ctx context.Context) (metadata.Broker, error) {
+// register waits until the listeners are bound and returns this node's broker registration.
+func (p *components) register(ctx context.Context) (metadata.Broker, error) {
 	select {
 	case <-p.server.Ready():
 	case <-ctx.Done():
@@ -171,7 +170,7 @@ func (p *parts) register(ctx context.Context) (metadata.Broker, error) {
 		return self, fmt.Errorf("directory id: %w", err)
 	}
 	if _, err := p.node.env.Rand.Read(self.Incarnation[:]); err != nil {
-		return self, fmt.Errorf("draw an id: %w", err)
+		return self, fmt.Errorf("generate incarnation ID: %w", err)
 	}
 	own, err := p.peerAddresses(ctx)
 	if err != nil {
@@ -182,20 +181,18 @@ func (p *parts) register(ctx context.Context) (metadata.Broker, error) {
 		if l.controller {
 			continue
 		}
-		at, err := advertise(l, addrs[l.name], machineName())
+		addr, err := advertise(l, addrs[l.name], hostname())
 		if err != nil {
 			return self, err
 		}
-		p.node.logger.Info("advertised to clients", slog.String("listener", l.name), slog.String("address", at.String()))
-		self.Endpoints = append(self.Endpoints, metadata.Endpoint{Listener: l.name, Protocol: "PLAINTEXT", Host: at.host, Port: at.port})
+		p.node.logger.Info("advertised to clients", slog.String("listener", l.name), slog.String("address", addr.String()))
+		self.Endpoints = append(self.Endpoints, metadata.Endpoint{Listener: l.name, Protocol: "PLAINTEXT", Host: addr.host, Port: addr.port})
 	}
 	return self, nil
 }
 
-// advertise returns what a client is told: the advertised address where there is
-// one, else the host that was listened on and the port that was bound. A host that
-// stands for every interface is nowhere to connect to: clients are told the
-// machine's name.
+// advertise returns the address to advertise for l: the configured advertised address, or else the listener's host and
+// bound port. Clients cannot connect to a wildcard host, so it is replaced with the machine's hostname.
 func advertise(l listener, bound net.Addr, machine string) (hostPort, error) {
 	port, err := portOf(bound)
 	if err != nil {
@@ -208,47 +205,47 @@ func advertise(l listener, bound net.Addr, machine string) (hostPort, error) {
 	return hostPort{host, cmp.Or(l.advertised.port, port)}, nil
 }
 
-// machineName is what other machines call this one, as far as it knows.
-func machineName() string {
+// hostname returns the machine's hostname, or localhost if it has none.
+func hostname() string {
 	name, _ := os.Hostname()
 	return cmp.Or(name, "localhost")
 }
 
-// reconcile is the controller's. It comes before the first connection, so limits of those are set
-// here alone.
-func (p *parts) reconcile(ctx context.Context, from, to *metadata.Image) error {
-	now := p.configs.node(to)
-	p.server.Limit(p.files.maxConnections(int(now.int("max.connections"))), int(now.int("max.connections.per.ip")))
-	p.dir.SetCleaner(cleanerOptions(now))
+// reconcile is called by the controller to apply a new metadata image. The first call precedes the first client
+// connection, so connection limits are set only here.
+func (p *components) reconcile(ctx context.Context, from, to *metadata.Image) error {
+	current := p.configs.node(to)
+	p.server.Limit(p.files.maxConnections(int(current.int("max.connections"))), int(current.int("max.connections.per.ip")))
+	p.dir.SetCleaner(cleanerOptions(current))
 	return p.replicas.Reconcile(ctx, from, to)
 }
 
-// deps hands each handler what it needs.
-func (p *parts) deps() api.Deps {
+// deps returns the dependencies of the request handlers.
+func (p *components) deps() api.Deps {
 	n := p.node
-	everybody := auth.AllowAll{}
+	allowAll := auth.AllowAll{}
 	admin := apiadmin.Deps{
 		NodeID: n.settings.nodeID, Image: p.controller.Image, Propose: p.controller.Change,
-		TopicKeys: n.topicKeys, BrokerKeys: n.brokerKeys, Static: n.settings.fixed,
-		Authorizer: everybody, Quota: quota.Unlimited{}, Rand: n.env.Rand, Logger: n.logger, LogDirs: p.logDirs, Quorum: p.controller.Quorum, Current: p.controller.Current,
+		TopicKeys: n.topicKeys, BrokerKeys: n.brokerKeys, Static: n.settings.static,
+		Authorizer: allowAll, Quota: quota.Unlimited{}, Rand: n.env.Rand, Logger: n.logger, LogDirs: p.logDirs, Quorum: p.controller.Quorum, Current: p.controller.Current,
 		Await: p.controller.Await, Vanished: p.followers.Vanished,
 	}
 	return api.Deps{
 		Admin: admin, Coordinator: p.replicas.Groups, Random: n.env.Rand, Logger: n.logger,
 		Data: data.Deps{
 			Image: p.controller.Image, Partitions: p.replicas, Transactions: p.replicas.Transactions, Current: p.controller.Current, Delete: p.followers.Delete,
-			Authorizer: everybody, Quota: quota.Unlimited{}, Clock: n.env.Clock, Logger: n.logger, Random: rand.Int32, FetchMaxBytes: int(n.settings.fetchMaxBytes), FetchSessions: noneIsNegative(n.settings.fetchSessions),
+			Authorizer: allowAll, Quota: quota.Unlimited{}, Clock: n.env.Clock, Logger: n.logger, Random: rand.Int32, FetchMaxBytes: int(n.settings.fetchMaxBytes), FetchSessions: disabledIfZero(n.settings.fetchSessions),
 		},
 		Txn: txn.Deps{
 			Coordinator: p.replicas.Transactions.Coordinators, GroupPartition: p.replicas.Groups.Partition,
 			ProducerIDs: txn.NewProducerIDs(n.settings.nodeID, p.allocateProducerIDs),
-			Image:       p.controller.Image, Authorizer: everybody, Logger: n.logger,
+			Image:       p.controller.Image, Authorizer: allowAll, Logger: n.logger,
 		},
 	}
 }
 
-// allocateProducerIDs proposes the command for a block, with its floor where the cluster's level has that.
-func (p *parts) allocateProducerIDs(ctx context.Context, c metadata.Command) (metadata.Result, error) {
+// allocateProducerIDs proposes a block of producer IDs. It sets the block's floor if the cluster's feature level supports that.
+func (p *components) allocateProducerIDs(ctx context.Context, c metadata.Command) (metadata.Result, error) {
 	if block, ok := c.(metadata.AllocateProducerIDs); ok && p.controller.Image().Level() >= metadata.LevelRestored {
 		block.Floor = p.node.env.Clock.Now().UnixMicro()
 		c = block
@@ -256,46 +253,46 @@ func (p *parts) allocateProducerIDs(ctx context.Context, c metadata.Command) (me
 	return p.controller.Propose(ctx, c)
 }
 
-// noneIsNegative turns a configured 0 into what rooms, whose 0 is the default, take for none.
-func noneIsNegative(n int) int {
+// disabledIfZero maps a configured 0 to -1, because components treat 0 as "use the default" and -1 as "disabled".
+func disabledIfZero(n int) int {
 	if n == 0 {
 		return -1
 	}
 	return n
 }
 
-// run runs every part until ctx ends or one fails, then stops them in the reverse
-// order of their needs: connections first, the log directory last. With again the node is to be built and run once more.
-func (p *parts) run(ctx context.Context) (again bool, err error) {
-	live, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+// run runs all components until ctx is done or one of them fails, then stops them in reverse dependency order:
+// connections first, the log directory last. If restart is true, the caller must build and run the node again.
+func (p *components) run(ctx context.Context) (restart bool, err error) {
+	backgroundCtx, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
-	ctx, release := p.untilHandedOver(ctx)
+	ctx, release := p.withControlledShutdown(ctx)
 	defer release()
 	front, ctx := errgroup.WithContext(ctx)
-	back, live := errgroup.WithContext(live)
+	back, backgroundCtx := errgroup.WithContext(backgroundCtx)
 	background := func(name string, f func(context.Context) error) {
-		back.Go(func() error { return named(name, f(live)) })
+		back.Go(func() error { return wrapError(name, f(backgroundCtx)) })
 	}
-	disk, endDisk := context.WithCancel(context.WithoutCancel(ctx))
+	disk, stopDisk := context.WithCancel(context.WithoutCancel(ctx))
 	diskDone := make(chan error, 1)
 	go func() { diskDone <- p.dir.Run(disk) }()
 	background("controller", func(ctx context.Context) error { return clusterError(p.controller.Run(ctx)) })
 	background("coordinators", p.replicas.Run)
 	background("followers", p.followers.Run)
 	background("telemetry", p.telemetry.Run)
-	background("maintenance", p.maintain)
-	background("internal topics", p.widen)
+	background("maintenance", p.expireProducers)
+	background("internal topics", p.replicateInternalTopics)
 	if p.admin != nil {
 		background("admin", p.admin.Run)
 	}
 	front.Go(func() error { return p.server.Run(ctx) })
-	front.Go(func() error { return p.open(ctx) })
+	front.Go(func() error { return p.startServing(ctx) })
 	front.Go(func() error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-live.Done():
-			return errPartEnded
+		case <-backgroundCtx.Done():
+			return errComponentStopped
 		case rejoin := <-p.claims.rejoin:
 			return rejoin
 		}
@@ -305,46 +302,46 @@ func (p *parts) run(ctx context.Context) (again bool, err error) {
 	err = errors.Join(err, back.Wait())
 	p.replicas.Close()
 	p.peers.Close()
-	again, err = p.prepareRestart(err)
-	endDisk()
-	return again, errors.Join(err, <-diskDone)
+	restart, err = p.prepareRestart(err)
+	stopDisk()
+	return restart, errors.Join(err, <-diskDone)
 }
 
-// prepareRestart reports whether the cause that has ended a run asks for another one, and prepares the directory for it.
-func (p *parts) prepareRestart(cause error) (again bool, err error) {
+// prepareRestart reports whether the error that ended a run requires a restart, and if so prepares the directory for it.
+func (p *components) prepareRestart(cause error) (restart bool, err error) {
 	if rejoin, ok := errors.AsType[*rejoinError](cause); ok {
-		return true, named("prepare to join cluster "+rejoin.claim.Cluster, p.dropMetadata(rejoin.claim))
+		return true, wrapError("prepare to join cluster "+rejoin.claim.Cluster, p.dropMetadata(rejoin.claim))
 	}
 	if fork, ok := errors.AsType[*controller.ForkError](cause); ok {
-		return true, named("set the metadata aside", p.setForkAside(fork))
+		return true, wrapError("quarantine diverged metadata", p.quarantineFork(fork))
 	}
 	if errors.Is(cause, raftstore.ErrRestart) {
-		p.node.logger.Info("the node restarts itself", slog.Any("cause", raftstore.ErrRestart))
+		p.node.logger.Info("restarting node", slog.Any("cause", raftstore.ErrRestart))
 		return true, nil
 	}
 	return false, cause
 }
 
-// untilHandedOver returns a context that ends after ctx: when other brokers have taken over what this one leads.
-func (p *parts) untilHandedOver(ctx context.Context) (serving context.Context, release func() bool) {
+// withControlledShutdown returns a context that is canceled once ctx is done and the controlled shutdown has finished.
+func (p *components) withControlledShutdown(ctx context.Context) (serving context.Context, release func() bool) {
 	serving, end := context.WithCancel(context.WithoutCancel(ctx))
 	return serving, context.AfterFunc(ctx, func() {
 		defer end()
-		p.handOver(context.WithoutCancel(ctx))
+		p.controlledShutdown(context.WithoutCancel(ctx))
 	})
 }
 
-var errPartEnded = errors.New("a part of the node ended")
+var errComponentStopped = errors.New("a component of the node stopped")
 
-func named(part string, err error) error {
+func wrapError(component string, err error) error {
 	if err != nil {
-		return fmt.Errorf("%s: %w", part, err)
+		return fmt.Errorf("%s: %w", component, err)
 	}
 	return nil
 }
 
-// open lets connections in once everything this node leads serves.
-func (p *parts) open(ctx context.Context) error {
+// startServing starts accepting client connections once every partition that this node leads is ready.
+func (p *components) startServing(ctx context.Context) error {
 	select {
 	case <-p.controller.Ready():
 	case <-ctx.Done():
@@ -353,35 +350,35 @@ func (p *parts) open(ctx context.Context) error {
 	if self, ok := p.controller.Image().Broker(p.node.settings.nodeID); ok {
 		p.dir.SetBrokerEpoch(self.Epoch)
 	}
-	if err := errors.Join(p.foundFeatures(ctx), p.dir.Confirm()); err != nil {
+	if err := errors.Join(p.bootstrapFeatures(ctx), p.dir.Confirm()); err != nil {
 		return err
 	}
 	close(p.serving)
-	if p.node.running.Swap(p) == nil { // else the node has restarted itself
+	if p.node.running.Swap(p) == nil { // non-nil after an in-process restart
 		close(p.node.ready)
 	}
 	p.node.logger.Info("serving", slog.Int("node", int(p.node.settings.nodeID)), slog.String("dir", p.node.settings.dir))
 	return nil
 }
 
-// foundFeatures puts the features of a new cluster in force.
-func (p *parts) foundFeatures(ctx context.Context) error {
+// bootstrapFeatures finalizes the feature levels of a new cluster.
+func (p *components) bootstrapFeatures(ctx context.Context) error {
 	if p.controller.Image().Features()[metadata.MetadataVersion] > 0 {
 		return nil
 	}
 	features := metadata.NewFeatures()
-	if p.controller.Image().CheckLevel(features) != nil { // a broker of an older version is among the first
+	if p.controller.Image().CheckLevel(features) != nil { // one of the initial brokers runs an older version
 		delete(features.Features, metadata.WeirVersion)
 	}
-	r, err := p.controller.Propose(ctx, features) // and not Change: the node waits for a majority, however long
+	r, err := p.controller.Propose(ctx, features) // not Change: this must wait for a quorum without a timeout
 	if err == nil {
 		err = p.controller.Await(ctx, r.Index)
 	}
 	if err = errors.Join(err, r.Err); err != nil && ctx.Err() == nil {
-		return fmt.Errorf("features of the cluster: %w", err)
+		return fmt.Errorf("finalize cluster features: %w", err)
 	}
 	return nil
 }
 
-// health is why the node is not healthy, or nil.
-func (p *parts) health() error { return cmp.Or(p.dir.Err(), p.dir.WritesRefused()) }
+// health returns the reason why the node is unhealthy, or nil.
+func (p *components) health() error { return cmp.Or(p.dir.Err(), p.dir.WritesRefused()) }

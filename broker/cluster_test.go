@@ -17,23 +17,23 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// brokers are the nodes of one cluster in this process.
-type brokers struct {
-	t       *testing.T
-	dirs    []string
-	addrs   []string // for clients
-	voters  string
-	running []*running
+// localCluster is a cluster whose nodes run in this process.
+type localCluster struct {
+	t      *testing.T
+	dirs   []string
+	addrs  []string // for clients
+	voters string
+	nodes  []*runningNode
 }
 
-// running is one life of a node.
-type running struct {
-	node *broker.Node
-	end  context.CancelFunc
-	done chan error
+// runningNode is one run of a node.
+type runningNode struct {
+	node   *broker.Node
+	cancel context.CancelFunc
+	done   chan error
 }
 
-// freeAddr is an address that nobody listens on now.
+// freeAddr returns an address that is currently unused.
 func freeAddr(t *testing.T) string {
 	t.Helper()
 	addr, err := env.FreeAddr()
@@ -43,10 +43,10 @@ func freeAddr(t *testing.T) string {
 	return addr
 }
 
-// cluster starts n nodes as Kafka's files describe them.
-func cluster(t *testing.T, n int) *brokers {
+// startCluster starts n nodes with Kafka-style properties.
+func startCluster(t *testing.T, n int) *localCluster {
 	t.Helper()
-	b := &brokers{t: t, running: make([]*running, n)}
+	b := &localCluster{t: t, nodes: make([]*runningNode, n)}
 	var voters []string
 	for i := range n {
 		b.dirs = append(b.dirs, t.TempDir())
@@ -55,21 +55,21 @@ func cluster(t *testing.T, n int) *brokers {
 	}
 	b.voters = strings.Join(voters, ",")
 	for i := range n {
-		b.begin(i, nil)
+		b.start(i, nil)
 	}
 	for i := range n {
-		b.ready(i)
+		b.awaitReady(i)
 	}
 	t.Cleanup(func() {
-		for i := range b.running {
+		for i := range b.nodes {
 			b.stop(i)
 		}
 	})
 	return b
 }
 
-// begin starts a node without waiting for it.
-func (b *brokers) begin(i int, more map[string]string) {
+// start starts a node without waiting for it.
+func (b *localCluster) start(i int, more map[string]string) {
 	b.t.Helper()
 	_, controller, _ := strings.Cut(strings.Split(b.voters, ",")[i], "@")
 	properties := map[string]string{
@@ -88,42 +88,42 @@ func (b *brokers) begin(i int, more map[string]string) {
 		b.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &running{node: node, end: cancel, done: make(chan error, 1)}
+	r := &runningNode{node: node, cancel: cancel, done: make(chan error, 1)}
 	go func() { r.done <- node.Run(ctx) }()
-	b.running[i] = r
+	b.nodes[i] = r
 }
 
-func (b *brokers) ready(i int) {
+func (b *localCluster) awaitReady(i int) {
 	b.t.Helper()
-	r := b.running[i]
+	r := b.nodes[i]
 	select {
 	case <-r.node.Ready():
 	case err := <-r.done:
-		b.running[i] = nil
-		b.t.Fatalf("node %d ended: %v", i+1, err)
+		b.nodes[i] = nil
+		b.t.Fatalf("node %d exited: %v", i+1, err)
 	case <-time.After(30 * time.Second):
 		b.t.Fatalf("node %d is not ready after 30 s", i+1)
 	}
 }
 
-// stop ends a node in order.
-func (b *brokers) stop(i int) {
+// stop shuts a node down gracefully.
+func (b *localCluster) stop(i int) {
 	b.t.Helper()
-	r := b.running[i]
+	r := b.nodes[i]
 	if r == nil {
 		return
 	}
-	b.running[i] = nil
-	r.end()
+	b.nodes[i] = nil
+	r.cancel()
 	if err := <-r.done; err != nil {
-		b.t.Errorf("node %d ended with %v", i+1, err)
+		b.t.Errorf("node %d exited with %v", i+1, err)
 	}
 }
 
 func TestThreeNodesAreOneCluster(t *testing.T) {
 	t.Parallel()
-	b := cluster(t, 3)
-	client := franz(t, strings.Join(b.addrs, ","), kgo.SeedBrokers(b.addrs...), kgo.MetadataMinAge(50*time.Millisecond))
+	b := startCluster(t, 3)
+	client := newClient(t, strings.Join(b.addrs, ","), kgo.SeedBrokers(b.addrs...), kgo.MetadataMinAge(50*time.Millisecond))
 	adm := kadm.NewClient(client)
 	if _, err := adm.CreateTopic(t.Context(), 6, 3, nil, "t"); err != nil {
 		t.Fatal(err)
@@ -143,11 +143,11 @@ func TestThreeNodesAreOneCluster(t *testing.T) {
 			}
 		}
 		began = time.Now()
-		b.begin(i, nil)
-		b.ready(i)
+		b.start(i, nil)
+		b.awaitReady(i)
 		t.Log("back in", time.Since(began))
 	}
-	reader := franz(t, b.addrs[0], kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	reader := newClient(t, b.addrs[0], kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	for n := 0; n < 160; {
 		f := reader.PollFetches(t.Context())
 		if err := f.Err(); err != nil {
@@ -157,18 +157,18 @@ func TestThreeNodesAreOneCluster(t *testing.T) {
 	}
 }
 
-// TestAChangeIsKnownEverywhere: what one broker has answered, the next request to any other sees.
-func TestAChangeIsKnownEverywhere(t *testing.T) {
+// TestMetadataChangeIsVisibleOnAllBrokers checks that once one broker acknowledges a change, all others reflect it.
+func TestMetadataChangeIsVisibleOnAllBrokers(t *testing.T) {
 	t.Parallel()
-	b := cluster(t, 3)
-	adm := kadm.NewClient(franz(t, b.addrs[0]))
+	b := startCluster(t, 3)
+	adm := kadm.NewClient(newClient(t, b.addrs[0]))
 	for i := range 8 {
 		topic := fmt.Sprint("t", i)
 		if _, err := adm.CreateTopic(t.Context(), 3, 3, nil, topic); err != nil {
 			t.Fatal(err)
 		}
 		for _, addr := range b.addrs {
-			ends, err := kadm.NewClient(franz(t, addr)).ListEndOffsets(t.Context(), topic)
+			ends, err := kadm.NewClient(newClient(t, addr)).ListEndOffsets(t.Context(), topic)
 			if err != nil || ends.Error() != nil {
 				t.Fatalf("%s at %s: %v, %v", topic, addr, err, ends.Error())
 			}

@@ -14,34 +14,34 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// configs decides what a key is worth for a topic of this node.
+// configs resolves the effective values of broker and topic configs on this node.
 type configs struct {
 	nodeID   int32
 	topics   *config.Set
 	brokers  *config.Set
-	fixed    map[string]string
+	static   map[string]string
 	internal commitlog.Durability // of internal topics
 }
 
-// topic returns what the values in force for a topic mean to its logs and partitions.
+// topic returns the log and partition configuration that results from a topic's effective configs.
 func (c configs) topic(image *metadata.Image, t *metadata.Topic) (commitlog.Config, partition.Config) {
-	v := topicValues{keys: c.topics, internal: c.internal, scopes: apiadmin.Scopes(image, c.nodeID, c.fixed, t.Configs)}
+	v := topicValues{keys: c.topics, internal: c.internal, scopes: apiadmin.Scopes(image, c.nodeID, c.static, t.Configs)}
 	return v.log(t.Internal), v.partition(t.Internal)
 }
 
-// topicDefault returns what a topic key is worth where a topic does not set it.
+// topicDefault returns the value of a topic config for topics that do not override it.
 func (c configs) topicDefault(image *metadata.Image, name string) string {
-	v := topicValues{keys: c.topics, scopes: apiadmin.Scopes(image, c.nodeID, c.fixed, nil)}
+	v := topicValues{keys: c.topics, scopes: apiadmin.Scopes(image, c.nodeID, c.static, nil)}
 	return v.text(name)
 }
 
-// node returns the values in force for the node. They were checked when they were set.
-func (c configs) node(image *metadata.Image) *reader {
-	return &reader{keys: c.brokers, scopes: apiadmin.Scopes(image, c.nodeID, c.fixed, nil)}
+// node returns the effective broker configs. They were validated when they were set.
+func (c configs) node(image *metadata.Image) *configReader {
+	return &configReader{keys: c.brokers, scopes: apiadmin.Scopes(image, c.nodeID, c.static, nil)}
 }
 
-// topicValues are the keys of one topic. Values were checked when they were set;
-// one that cannot be read counts as zero.
+// topicValues reads the configs of one topic. Values were validated when they were set; one that cannot be parsed
+// reads as zero.
 type topicValues struct {
 	keys     *config.Set
 	scopes   config.Scopes
@@ -68,11 +68,11 @@ func (v topicValues) float(name string) float64 {
 
 func (v topicValues) is(name, word string) bool { return strings.EqualFold(v.text(name), word) }
 
-func (v topicValues) cleans(how string) bool {
-	return slices.Contains(config.SplitList(v.text("cleanup.policy")), how)
+func (v topicValues) hasCleanupPolicy(policy string) bool {
+	return slices.Contains(config.SplitList(v.text("cleanup.policy")), policy)
 }
 
-// durability is what the topic asks for; internal topics have one of their own.
+// durability returns the topic's durability mode. Internal topics use weir.internal.durability instead.
 func (v topicValues) durability(internal bool) commitlog.Durability {
 	switch {
 	case internal:
@@ -83,15 +83,15 @@ func (v topicValues) durability(internal bool) commitlog.Durability {
 	return commitlog.Fsync
 }
 
-// leastInternal is the smallest segment of an internal topic. What coordinators append at once must fit: a record of
-// up to 1 MiB, or the commits of many groups.
-const leastInternal = 2 << 20
+// minInternalSegmentBytes is the minimum segment size of an internal topic. A coordinator's largest append must fit: a
+// record of up to 1 MiB, or the offset commits of many groups.
+const minInternalSegmentBytes = 2 << 20
 
-// log returns what the log of a partition needs to know.
+// log returns the configuration of a partition's log.
 func (v topicValues) log(internal bool) commitlog.Config {
 	segment := v.int("segment.bytes")
 	if internal {
-		segment = max(segment, leastInternal)
+		segment = max(segment, minInternalSegmentBytes)
 	}
 	return commitlog.Config{
 		SegmentBytes:       segment,
@@ -106,8 +106,8 @@ func (v topicValues) log(internal bool) commitlog.Config {
 		Durability:         v.durability(internal),
 		FlushMessages:      v.int("flush.messages"),
 		FlushMs:            v.int("flush.ms"),
-		Compact:            v.cleans("compact"),
-		Delete:             v.cleans("delete"),
+		Compact:            v.hasCleanupPolicy("compact"),
+		Delete:             v.hasCleanupPolicy("delete"),
 		MinDirtyRatio:      v.float("min.cleanable.dirty.ratio"),
 		MinLagMs:           v.int("min.compaction.lag.ms"),
 		MaxLagMs:           v.int("max.compaction.lag.ms"),
@@ -115,8 +115,7 @@ func (v topicValues) log(internal bool) commitlog.Config {
 	}
 }
 
-// partition returns what the rules of a partition need to know. Internal topics
-// are walked record by record.
+// partition returns the configuration of a partition. Internal topics always use deep batch validation.
 func (v topicValues) partition(internal bool) partition.Config {
 	codec, recompress := v.codec()
 	maxBytes := v.int("max.message.bytes")
@@ -127,30 +126,30 @@ func (v topicValues) partition(internal bool) partition.Config {
 		LogAppendTime:   v.is("message.timestamp.type", "LogAppendTime"),
 		BeforeMax:       limitMillis(v.int("message.timestamp.before.max.ms")),
 		AfterMax:        limitMillis(v.int("message.timestamp.after.max.ms")),
-		Compact:         v.cleans("compact"),
-		Delete:          v.cleans("delete"),
+		Compact:         v.hasCleanupPolicy("compact"),
+		Delete:          v.hasCleanupPolicy("delete"),
 		Deep:            internal || v.is("weir.batch.validation", "deep"),
 		Recompress:      recompress,
 		Codec:           codec,
-		MaxDecompressed: int(min(max(maxBytes, leastDecompressed)*ratioDecompressed, partition.DefaultMaxDecompressed)),
+		MaxDecompressed: int(min(max(maxBytes, minBatchLimit)*maxCompressionRatio, partition.DefaultMaxDecompressed)),
 	}
 }
 
-// What a batch whose records are walked may decompress to: so many times the largest batch of the
-// topic, which is taken for no less than leastDecompressed bytes.
+// A batch whose records are decoded may decompress to at most maxCompressionRatio times the topic's max.message.bytes.
+// For this limit, max.message.bytes counts as at least minBatchLimit.
 const (
-	leastDecompressed = 64 << 10
-	ratioDecompressed = 64
+	minBatchLimit       = 64 << 10
+	maxCompressionRatio = 64
 )
 
-// codec is the one that batches are stored under, and false where that is the producer's choice.
+// codec returns the codec for stored batches, or false if the producer's codec is kept.
 func (v topicValues) codec() (record.Codec, bool) {
 	codec, err := record.ParseCodec(v.text("compression.type"))
 	return codec, err == nil
 }
 
-// limitMillis is a limit in milliseconds as partitions take it: their 0 is no limit, so
-// one of 0 is a nanosecond; one beyond what a duration holds is none.
+// limitMillis converts a limit in milliseconds for partition.Config. There 0 means no limit, so a limit of 0 becomes one
+// nanosecond. A limit that overflows a Duration means no limit.
 func limitMillis(n int64) time.Duration {
 	if d := millis(n); d != 1<<63-1 {
 		return max(d, 1)

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/txn"
 )
 
-// hostGroups says how consumer groups are hosted.
-func (n *Node) hostGroups() coordinator.Options {
+// groupCoordinatorOptions returns the options of the group coordinator.
+func (n *Node) groupCoordinatorOptions() coordinator.Options {
 	limits := group.DefaultOptions()
 	s := n.settings.group
 	limits.MinSessionTimeout, limits.MaxSessionTimeout, limits.InitialDelay = s.minSession, s.maxSession, s.initialDelay
@@ -20,8 +20,8 @@ func (n *Node) hostGroups() coordinator.Options {
 	}
 }
 
-// hostTransactions says how transactions are hosted.
-func (n *Node) hostTransactions() coordinator.Options {
+// txnCoordinatorOptions returns the options of the transaction coordinator.
+func (n *Node) txnCoordinatorOptions() coordinator.Options {
 	limits := txn.DefaultOptions()
 	s := n.settings.transaction
 	limits.MaxTimeout, limits.AbortCheck = s.maxTimeout, s.abortCheck

@@ -10,13 +10,13 @@ import (
 	"github.com/weirstream/weir/broker"
 )
 
-// TestCoordinatorsFollowTheirTopics lets a client create, delete and create anew the topics that groups and
-// transactions are kept in, each time with another count: all of them find their coordinator.
+// TestCoordinatorsFollowTheirTopics has a client create, delete and re-create the offsets and transaction state topics,
+// each time with a different partition count. Every group and transaction must still find its coordinator.
 func TestCoordinatorsFollowTheirTopics(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
-	client := franz(t, addr, kgo.AllowAutoTopicCreation())
+	client := newClient(t, addr, kgo.AllowAutoTopicCreation())
 	adm := kadm.NewClient(client)
 	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func TestCoordinatorsFollowTheirTopics(t *testing.T) {
 			}
 		}
 		for i := range 5 {
-			tx := franz(t, addr, kgo.TransactionalID(fmt.Sprint("id ", i)), kgo.DefaultProduceTopic("t"))
+			tx := newClient(t, addr, kgo.TransactionalID(fmt.Sprint("id ", i)), kgo.DefaultProduceTopic("t"))
 			if err := tx.BeginTransaction(); err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +60,7 @@ func TestCoordinatorsFollowTheirTopics(t *testing.T) {
 		for _, on := range configs {
 			for _, c := range on.Configs {
 				if c.Key == "cleanup.policy" && c.MaybeValue() != "compact" {
-					t.Errorf("%s has cleanup.policy=%s: its records would go by age", on.Name, c.MaybeValue())
+					t.Errorf("%s has cleanup.policy=%s: its records would be deleted by retention", on.Name, c.MaybeValue())
 				}
 			}
 		}
@@ -72,8 +72,8 @@ func TestCoordinatorsFollowTheirTopics(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if partitions == 7 { // the broker makes them itself
-			commit("made by the broker")
+		if partitions == 7 { // the broker creates them itself
+			commit("created by the broker")
 			if _, err := adm.DeleteTopics(t.Context(), internal...); err != nil {
 				t.Fatal(err)
 			}
@@ -82,7 +82,7 @@ func TestCoordinatorsFollowTheirTopics(t *testing.T) {
 	client.Close()
 	stop()
 	addr, _, _ = start(t, broker.Config{Dir: dir})
-	adm = kadm.NewClient(franz(t, addr))
+	adm = kadm.NewClient(newClient(t, addr))
 	for i := range 20 {
 		offsets, err := adm.FetchOffsets(t.Context(), fmt.Sprint("group ", i))
 		if at, _ := offsets.Lookup("t", 0); err != nil || at.At != int64(i) {

@@ -18,18 +18,18 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// smallCluster is three brokers with the topic t, whose records have a segment each.
+// smallCluster is a three-broker cluster with the topic t, in which each record has its own segment.
 type smallCluster struct {
 	t       *testing.T
 	network *env.MemNetwork
 	disks   []*env.MemFS
-	nodes   []*running
+	nodes   []*runningNode
 }
 
 func newSmallCluster(t *testing.T, replicas []int32, configs ...string) *smallCluster {
 	t.Helper()
 	c := &smallCluster{t: t, network: env.NewMemNetwork()}
-	c.disks, c.nodes = three(t, c.network)
+	c.disks, c.nodes = startThreeVoters(t, c.network)
 	var all []kmsg.CreateTopicsRequestTopicConfig
 	for _, config := range append([]string{"segment.ms=100", "min.insync.replicas=1"}, configs...) {
 		name, value, _ := strings.Cut(config, "=")
@@ -42,7 +42,7 @@ func newSmallCluster(t *testing.T, replicas []int32, configs ...string) *smallCl
 func (c *smallCluster) client(opts ...kgo.Opt) *kgo.Client {
 	opts = append(opts, kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"),
 		kgo.MetadataMinAge(100*time.Millisecond))
-	return caller(c.t, c.network, "a:9092", opts...)
+	return simClient(c.t, c.network, "a:9092", opts...)
 }
 
 func (c *smallCluster) produce(records ...*kgo.Record) {
@@ -61,10 +61,10 @@ func (c *smallCluster) produceFour() {
 	c.produce(kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"), kgo.StringRecord("d"))
 }
 
-// consume returns the values that a new consumer gets within a time, if it ignores errors.
-func (c *smallCluster) consume(n int, within time.Duration) (values string) {
+// consume returns the values that a new consumer receives before the timeout, ignoring errors.
+func (c *smallCluster) consume(n int, timeout time.Duration) (values string) {
 	client := c.client(kgo.ConsumeTopics("t"))
-	ctx, cancel := context.WithTimeout(c.t.Context(), within)
+	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	for len(values) < n && ctx.Err() == nil {
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values += string(r.Value) })
@@ -75,11 +75,11 @@ func (c *smallCluster) consume(n int, within time.Duration) (values string) {
 
 func (c *smallCluster) start(id int) {
 	c.t.Helper()
-	c.nodes[id-1] = voter(c.t, c.network, id, c.disks[id-1])
-	c.nodes[id-1].isReady(c.t)
+	c.nodes[id-1] = startVoter(c.t, c.network, id, c.disks[id-1])
+	c.nodes[id-1].awaitReady(c.t)
 }
 
-// awaitISR waits until the ISR has so many members, and then has the preferred replica lead.
+// awaitISR waits until the ISR has n members, and then elects the preferred replica.
 func (c *smallCluster) awaitISR(n int) {
 	c.t.Helper()
 	adm := kadm.NewClient(c.client())
@@ -113,7 +113,7 @@ func (c *smallCluster) flip(id, base int, pos int64) {
 	}
 }
 
-// records lists those of the intact batches in the files of a broker whose names have a suffix.
+// records lists the records of the intact batches in a broker's files with the given suffix.
 func (c *smallCluster) records(id int, suffix string) string {
 	c.t.Helper()
 	var out bytes.Buffer
@@ -135,13 +135,13 @@ const fourRecords = "0:a 1:b 2:c 3:d"
 
 func TestDamageOfALeaderIsRepaired(t *testing.T) {
 	t.Parallel()
-	for name, harm := range map[string]func(c *smallCluster){
+	for name, corrupt := range map[string]func(c *smallCluster){
 		"a record":         func(c *smallCluster) { c.flip(1, 1, -2) },
 		"the last segment": func(c *smallCluster) { c.flip(1, 3, -2) },
 		"a length":         func(c *smallCluster) { c.flip(1, 0, 9) },
 		"a missing segment": func(c *smallCluster) {
 			c.nodes[0].stop()
-			lose(c.t, c.disks[0], 1, ".log", ".index", ".timeindex", ".snapshot")
+			removeSegmentFiles(c.t, c.disks[0], 1, ".log", ".index", ".timeindex", ".snapshot")
 			c.start(1)
 			c.awaitISR(3)
 		},
@@ -151,7 +151,7 @@ func TestDamageOfALeaderIsRepaired(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newSmallCluster(t, []int32{1, 2, 3})
 				c.produceFour()
-				harm(c)
+				corrupt(c)
 				if got := c.consume(4, 20*time.Second); got != "abcd" {
 					t.Errorf("a consumer gets %q", got)
 				}
@@ -164,8 +164,8 @@ func TestDamageOfALeaderIsRepaired(t *testing.T) {
 	}
 }
 
-// TestDamageThatOnlyAFollowerMeetsIsRepaired: no consumer reads the segment.
-func TestDamageThatOnlyAFollowerMeetsIsRepaired(t *testing.T) {
+// TestDamageFoundOnlyByAFollowerIsRepaired damages a segment that no consumer reads.
+func TestDamageFoundOnlyByAFollowerIsRepaired(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newSmallCluster(t, []int32{1, 2, 3})
@@ -182,7 +182,7 @@ func TestDamageThatOnlyAFollowerMeetsIsRepaired(t *testing.T) {
 	})
 }
 
-// TestADamagedFollowerIsRepaired: its compaction finds the damage, while nothing is produced.
+// TestADamagedFollowerIsRepaired lets the follower's compaction find the damage while nothing is produced.
 func TestADamagedFollowerIsRepaired(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestADamagedFollowerIsRepaired(t *testing.T) {
 	})
 }
 
-// TestDamageThatStopsARecoveryIsRepaired: it lies before the recovery point, where only the replay of the producers reads.
+// TestDamageThatStopsARecoveryIsRepaired damages data before the recovery point, which only the producer state replay reads.
 func TestDamageThatStopsARecoveryIsRepaired(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -219,7 +219,8 @@ func TestDamageThatStopsARecoveryIsRepaired(t *testing.T) {
 	})
 }
 
-// TestTwoDamagedReplicasKeepEachOthersRecords: the last member of the ISR changes nothing, and the other saves what it truncates.
+// TestTwoDamagedReplicasKeepEachOthersRecords checks that the last ISR member leaves its log unchanged, and that the other
+// replica saves what it truncates.
 func TestTwoDamagedReplicasKeepEachOthersRecords(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -236,8 +237,8 @@ func TestTwoDamagedReplicasKeepEachOthersRecords(t *testing.T) {
 	})
 }
 
-// TestAReplicaThatMissedATombstoneCopiesTheLogAgain, also where the leader's log begins later than its own.
-func TestAReplicaThatMissedATombstoneCopiesTheLogAgain(t *testing.T) {
+// TestReplicaThatMissedATombstoneRefetchesTheLog covers a leader whose log starts later than the replica's.
+func TestReplicaThatMissedATombstoneRefetchesTheLog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newSmallCluster(t, []int32{3, 1}, "cleanup.policy=compact,delete", "delete.retention.ms=1", "min.cleanable.dirty.ratio=0.01")
@@ -256,7 +257,7 @@ func TestAReplicaThatMissedATombstoneCopiesTheLogAgain(t *testing.T) {
 		c.start(3)
 		c.awaitISR(2)
 		if got, want := c.records(3, ".log"), c.records(1, ".log"); got != want || c.records(3, "-stray") != "" {
-			t.Errorf("the replica that was away has %q, want %q, and has saved %q", got, want, c.records(3, "-stray"))
+			t.Errorf("the replica that was down has %q, want %q, and has saved %q", got, want, c.records(3, "-stray"))
 		}
 	})
 }

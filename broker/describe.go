@@ -7,13 +7,13 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// API is one API key that a node serves, with its versions.
+// API is a Kafka API that a node supports, with its version range.
 type API struct {
 	Key, Min, Max int16
 	Name          string
 }
 
-// APIs lists what a node serves, in the order of the keys.
+// APIs lists the supported APIs, ordered by key.
 func APIs() []API {
 	var out []API
 	for _, r := range api.Table(api.Deps{}) {
@@ -22,12 +22,12 @@ func APIs() []API {
 	return out
 }
 
-// Metrics lists what /metrics shows beside the figures of the Go runtime.
+// Metrics lists the metrics that /metrics exposes, except those of the Go runtime.
 func Metrics() []metric.Description {
 	r := telemetry.New()
 	m := newMeters(r)
 	m.Topic("t")
-	newConnections(r, api.Table(api.Deps{})[:1]).Refused("reason")
-	(&parts{telemetry: r, replicas: new(replicamanager.Replicas)}).gauges(0, nil)
+	newServerMeter(r, api.Table(api.Deps{})[:1]).Refused("reason")
+	(&components{telemetry: r, replicas: new(replicamanager.Replicas)}).registerGauges(0, nil)
 	return r.Described()
 }

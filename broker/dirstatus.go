@@ -17,14 +17,14 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// weir cluster status takes a broker for down after five seconds, so a report is cut short before that.
+// weir cluster status considers a broker down after five seconds, so a report must time out before that.
 const (
 	scanTimeout    = 3 * time.Second
 	currentTimeout = time.Second
 )
 
-// dirStatus reports what is set aside in the data directory, and why the node refuses writes.
-func (p *parts) dirStatus(ctx context.Context) dirstatus.Report {
+// dirStatus reports the stray and unassigned files in the data directory, and why the node refuses writes, if it does.
+func (p *components) dirStatus(ctx context.Context) dirstatus.Report {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	s := dirScan{fs: p.node.env.FS}
@@ -38,8 +38,8 @@ func (p *parts) dirStatus(ctx context.Context) dirstatus.Report {
 }
 
 // unassigned returns the names of the partition directories that the metadata does not assign to this node. A directory
-// is created before its image is published, and a node may lag, so only current metadata can say that.
-func (p *parts) unassigned(ctx context.Context) (map[string]bool, error) {
+// is created before its image is published, and a node may lag, so this requires up-to-date metadata.
+func (p *components) unassigned(ctx context.Context) (map[string]bool, error) {
 	found, err := p.dir.Logs()
 	if err != nil {
 		return nil, err
@@ -66,13 +66,13 @@ func (p *parts) unassigned(ctx context.Context) (map[string]bool, error) {
 	return names, nil
 }
 
-// dirScan walks a data directory that is in use: files may vanish under it.
+// dirScan walks a data directory that is in use, so files may disappear during the walk.
 type dirScan struct {
 	fs     env.FS
 	report dirstatus.Report
 }
 
-// fail keeps the first error. The scan goes on, so that one unreadable directory does not hide the others.
+// fail records the first error. The scan continues, so that one unreadable directory does not hide the others.
 func (s *dirScan) fail(err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && s.report.ScanError == "" {
 		s.report.ScanError = err.Error()
@@ -89,14 +89,14 @@ func (s *dirScan) list(ctx context.Context, dir string) []fs.DirEntry {
 	return entries
 }
 
-// scan reports the strays in dir and in its partition directories, and the directories named in unassigned.
+// scan reports the stray files in dir and in its partition directories, and the directories named in unassigned.
 func (s *dirScan) scan(ctx context.Context, dir string, unassigned map[string]bool) {
 	for _, e := range s.list(ctx, dir) {
 		path := filepath.Join(dir, e.Name())
 		_, partition := layout.ParseTP(e.Name())
-		_, suffix, ofSegment := segment.ParseName(e.Name())
+		_, suffix, isSegment := segment.ParseName(e.Name())
 		switch {
-		case ofSegment && !e.IsDir() && !strings.HasPrefix(suffix, segment.LogSuffix): // an index holds no records
+		case isSegment && !e.IsDir() && !strings.HasPrefix(suffix, segment.LogSuffix): // an index holds no records
 		case strings.HasSuffix(e.Name(), layout.StraySuffix):
 			s.add(ctx, path, dirstatus.Stray)
 		case unassigned[e.Name()]:

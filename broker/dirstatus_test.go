@@ -15,12 +15,12 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func TestTheDirectoryReportIsSentOnRequestAndNamesFailures(t *testing.T) {
+func TestDirReportIsSentOnRequestAndIncludesScanErrors(t *testing.T) {
 	t.Parallel()
 	machine, disk := env.Real(), env.NewMemFS()
 	machine.FS = disk
 	addr, _, _ := start(t, broker.Config{Dir: "/data", Env: machine})
-	client := franz(t, addr)
+	client := newClient(t, addr)
 	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestTheDirectoryReportSaysWhyWritesAreRefused(t *testing.T) {
 	go func() { ended <- node.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
 	<-node.Ready()
-	client := franz(t, node.ClientAddr(), kgo.DisableIdempotentWrite(), kgo.RecordRetries(1))
+	client := newClient(t, node.ClientAddr(), kgo.DisableIdempotentWrite(), kgo.RecordRetries(1))
 	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}

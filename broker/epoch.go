@@ -15,20 +15,34 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// A data directory that was restored from a backup is consistent in itself, so recovery cannot tell that it lacks records.
-// The cluster can: each registration has a new broker epoch, and the broker writes it into its directory before it leads or
-// follows anything. A directory with another epoch than the last registration is not the one that the last run has left.
+// A broker can restart with missing, truncated or restored logs. The invariant is that it does not stay in a partition's ISR
+// without the partition's acknowledged records, if another replica may have them. So its registration reports what it may
+// have lost (see lostLogs), and the controller removes it from those ISRs before it can lead. If it is the last ISR member,
+// a broker with a truncated log stays, because no replica is known to have more; one whose log is gone leaves the partition
+// without a leader, and one that was restored yields to the replica that left the ISR last.
 //
-// A crash between the registration and that write looks the same. It costs the broker its place in the ISRs for a moment,
-// and nothing else, because that run has not taken a record. A copy that was made during the last run has the right epoch;
-// against that the followers save what a leader has them truncate.
+// Recovery detects missing and truncated logs, by comparing them with the directory's checkpoints. It cannot detect a
+// restore, because a backup is consistent in itself. The cluster can: each registration gets a new broker epoch, which the
+// broker writes to its directory before it leads or follows anything. A directory with any other epoch is not the one that
+// the last run left behind.
+//
+// For example, broker 1 is backed up in epoch 7 with 2 records. It restarts in epoch 12, and leads while the partition grows
+// to 10 records. Then all brokers lose power, and broker 1 is restored. If it led again, its followers would truncate 8
+// acknowledged records. Instead it finds epoch 7 where the metadata has 12, leaves the ISR, and fetches those records.
+//
+// There are two limits. A crash between the registration and the write looks like a restore. That removes the broker from the
+// ISRs briefly and loses nothing, because that run accepted no records. And a backup taken during the last run has the right
+// epoch, so followers quarantine the records that such a leader makes them truncate.
+//
+// The alternative is to distrust every log after an unclean shutdown. That would leave no trusted replica after a cluster-wide power
+// cut although every fsynced log is complete, and it would still trust a backup of a cleanly stopped broker.
 
-// epochFile holds the broker epoch of the last run, as a decimal number. The marker of a clean stop has it too, but a kill
-// leaves none.
+// epochFile holds the broker epoch of the last run, as a decimal number. The clean shutdown marker has it too, but a killed
+// broker leaves no marker.
 const epochFile = ".weir_broker_epoch"
 
-// noteEpoch makes the epoch of this run durable. On a disk without any room it waits.
-func (p *parts) noteEpoch(ctx context.Context, epoch int64) error {
+// saveEpoch durably stores the broker epoch of this run. If the disk is full, it retries until there is space.
+func (p *components) saveEpoch(ctx context.Context, epoch int64) error {
 	for {
 		err := env.WriteFileAtomic(p.dir.FS(), filepath.Join(p.node.settings.dir, epochFile), fmt.Appendln(nil, epoch))
 		if !env.IsNoSpace(err) || !env.Sleep(ctx, p.node.env.Clock, time.Second) {
@@ -38,7 +52,7 @@ func (p *parts) noteEpoch(ctx context.Context, epoch int64) error {
 }
 
 // lastEpoch returns the broker epoch of the last run on this directory, or -1.
-func (p *parts) lastEpoch() (int64, error) {
+func (p *components) lastEpoch() (int64, error) {
 	data, err := env.ReadFile(p.dir.FS(), filepath.Join(p.node.settings.dir, epochFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
@@ -50,45 +64,46 @@ func (p *parts) lastEpoch() (int64, error) {
 	return max(epoch, p.dir.CleanEpoch()), nil
 }
 
-// compareEpochs reports whether the directory may be another one than the last registered run of this broker has left, and
-// whether it certainly is an older copy. Only that lets another replica take over from the last one in an ISR. The epoch may
-// also be missing because a copy has left out hidden files, and that of a newcomer may be of a cluster that it had bootstrapped.
-func (p *parts) compareEpochs(image *metadata.Image, newcomer bool) (suspect, restored bool, err error) {
+// compareEpochs reports whether the directory may differ from the one that this broker's last registered run left (suspect),
+// and whether it is certainly an older copy (restored). Only restored lets another replica take over from the last ISR member.
+// A mismatch alone does not prove a restore: the epoch may be missing because a copy omitted hidden files, and a new
+// member's epoch may come from a cluster that it had bootstrapped itself.
+func (p *components) compareEpochs(image *metadata.Image, newMember bool) (suspect, restored bool, err error) {
 	registered, ok := image.Broker(p.node.settings.nodeID)
-	if !ok || registered.Level < metadata.LevelRestored && p.dir.CleanEpoch() < 0 { // those versions write only the marker
+	if !ok || registered.Level < metadata.LevelRestored && p.dir.CleanEpoch() < 0 { // older versions write only the marker
 		return false, false, nil
 	}
 	epoch, err := p.lastEpoch()
-	if err != nil || epoch == registered.Epoch && !newcomer {
+	if err != nil || epoch == registered.Epoch && !newMember {
 		return false, false, err
 	}
-	if !newcomer {
+	if !newMember {
 		p.node.logger.Warn("the data directory is not from this broker's last run, as after a restore from a backup: "+
-			"the broker leaves the ISRs and copies what it lacks", slog.Int64("directory_epoch", epoch), slog.Int64("registered_epoch", registered.Epoch))
+			"leaving the ISRs and replicating the missing records", slog.Int64("directory_epoch", epoch), slog.Int64("registered_epoch", registered.Epoch))
 	}
-	return true, !newcomer && epoch >= 0 && epoch < registered.Epoch, nil
+	return true, !newMember && epoch >= 0 && epoch < registered.Epoch, nil
 }
 
-// lost tells what this node may lack of what its former runs had.
-func (p *parts) lost(newcomer bool) (metadata.Lost, error) {
+// lostLogs returns which records this node may have lost since its previous runs, for its registration.
+func (p *components) lostLogs(newMember bool) (metadata.Lost, error) {
 	image := p.controller.Image()
-	suspect, restored, err := p.compareEpochs(image, newcomer)
+	suspect, restored, err := p.compareEpochs(image, newMember)
 	if err != nil {
 		return metadata.Lost{}, fmt.Errorf("read the epoch of the last run: %w", err)
 	}
 	mode := p.configs.topicDefault(image, "weir.durability")
-	whole, ends := p.replicas.Lost(newcomer, suspect)
-	if newcomer && len(whole) > 0 {
-		p.node.logger.Warn("this node has partitions and an empty data directory: it copies them from other brokers, and those without another replica start empty",
-			slog.Int("partitions", len(whole)))
+	missing, ends := p.replicas.Lost(newMember, suspect)
+	if newMember && len(missing) > 0 {
+		p.node.logger.Warn("this node has assigned partitions but an empty data directory: replicating them from other brokers; those without another replica start empty",
+			slog.Int("partitions", len(missing)))
 	}
-	all := metadata.Lost{
+	lost := metadata.Lost{
 		Cache: !p.dir.StoppedCleanly(), Default: mode == "pagecache", Internal: p.node.settings.internal != 0,
-		Logs: whole, Ends: ends, Restored: restored, Ahead: p.replicas.Ahead(image),
+		Logs: missing, Ends: ends, Restored: restored, Ahead: p.replicas.Ahead(image),
 	}
-	if len(all.Ahead) > 0 && image.Level() < metadata.LevelRestored {
+	if len(lost.Ahead) > 0 && image.Level() < metadata.LevelRestored {
 		p.node.logger.Error("logs have later leader epochs than the metadata, as after a restore from a backup, and other brokers may "+
-			"refuse to copy them: run weir cluster upgrade, then restart this broker", slog.Int("partitions", len(all.Ahead)))
+			"refuse to replicate them: run weir cluster upgrade, then restart this broker", slog.Int("partitions", len(lost.Ahead)))
 	}
-	return all.For(image, p.node.settings.nodeID), nil
+	return lost.For(image, p.node.settings.nodeID), nil
 }

@@ -18,7 +18,7 @@ func dial(address string) error {
 	return conn.Close()
 }
 
-// A broker inside a program: it serves until its context ends, and any Kafka client reaches it.
+// This example embeds a broker in a program. It serves any Kafka client until its context is canceled.
 func Example() {
 	dir, err := os.MkdirTemp("", "broker-")
 	if err != nil {

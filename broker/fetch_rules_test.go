@@ -15,11 +15,11 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// TestFetchFindsItsPlace: where a fetch may begin, and what it gets there.
-func TestFetchFindsItsPlace(t *testing.T) {
+// TestFetchOffsetValidation checks which offsets a fetch may start at, and what it returns.
+func TestFetchOffsetValidation(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("placed", 1)
-	r.mustProduce("placed", packed(compress.Gzip, "0", "1", "2"))
+	r.mustProduce("placed", compressed(compress.Gzip, "0", "1", "2"))
 	r.mustProduce("placed", plain("3", "4"))
 	r.mustProduce("placed", plain("5"))
 	r.deleteRecords("placed", 1, nil)
@@ -40,12 +40,12 @@ func TestFetchFindsItsPlace(t *testing.T) {
 		{"no limit at all", 1, 0, -1, nil, 0, 1},
 		{"at the end", 6, 1 << 20, -1, nil, -1, 0},
 		{"beyond the end", 7, 1 << 20, -1, kerr.OffsetOutOfRange, -1, 0},
-		{"epoch of the future", 3, 1 << 20, 99, kerr.UnknownLeaderEpoch, -1, 0},
-		{"epoch of the present", 3, 1 << 20, 0, nil, 3, 2},
+		{"future leader epoch", 3, 1 << 20, 99, kerr.UnknownLeaderEpoch, -1, 0},
+		{"current leader epoch", 3, 1 << 20, 0, nil, 3, 2},
 	}
 	for _, row := range rows {
 		t.Run(row.rule, func(t *testing.T) {
-			req := fetchOf("placed", 12, row.offset, row.maxBytes)
+			req := fetchRequest("placed", 12, row.offset, row.maxBytes)
 			req.Topics[0].Partitions[0].CurrentLeaderEpoch = row.epoch
 			p := call[*kmsg.FetchResponse](r, req).Topics[0].Partitions[0]
 			wantCode(t, "fetch", p.ErrorCode, row.want)
@@ -65,7 +65,7 @@ func TestFetchFindsItsPlace(t *testing.T) {
 }
 
 // deleteRecords moves the log start.
-func (r *raw) deleteRecords(topic string, before int64, want error) int64 {
+func (r *rawConn) deleteRecords(topic string, before int64, want error) int64 {
 	r.t.Helper()
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.Version, req.TimeoutMillis = 2, 10_000
@@ -79,22 +79,22 @@ func (r *raw) deleteRecords(topic string, before int64, want error) int64 {
 	return out.LowWatermark
 }
 
-// TestListOffsetsIsExactToTheRecord, also within a compressed batch and where times go back.
+// TestListOffsetsIsExactToTheRecord includes compressed batches and out-of-order timestamps.
 func TestListOffsetsIsExactToTheRecord(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("timed", 1, "index.interval.bytes", "1", "retention.ms", "-1")
 	r.create("empty", 1)
-	of := func(codec compress.Codec, at ...int64) {
+	produceAt := func(codec compress.Codec, at ...int64) {
 		var recs []rec
 		for _, ms := range at {
 			recs = append(recs, rec{ms, nil, []byte(strings.Repeat("x", 50))})
 		}
 		r.mustProduce("timed", batchFrom(record.Options{Codec: codec}, recs...))
 	}
-	of(compress.Zstd, 100, 200, 300) // offsets 0 1 2
-	of(compress.LZ4, 250, 150, 400)  // 3 4 5
-	of(compress.None, 500, 450)      // 6 7
-	of(compress.Gzip, 460, 500)      // 8 9
+	produceAt(compress.Zstd, 100, 200, 300) // offsets 0 1 2
+	produceAt(compress.LZ4, 250, 150, 400)  // 3 4 5
+	produceAt(compress.None, 500, 450)      // 6 7
+	produceAt(compress.Gzip, 460, 500)      // 8 9
 	rows := []struct {
 		at, offset, timestamp int64
 	}{
@@ -128,11 +128,11 @@ func TestListOffsetsIsExactToTheRecord(t *testing.T) {
 			t.Errorf("after deletion at %d: offset %d, want %d", at, p.Offset, want)
 		}
 	}
-	p := call[*kmsg.ListOffsetsResponse](r, listOf("timed", 6, -3)).Topics[0].Partitions[0]
+	p := call[*kmsg.ListOffsetsResponse](r, listOffsetsRequest("timed", 6, -3)).Topics[0].Partitions[0]
 	wantCode(t, "-3 in version 6", p.ErrorCode, kerr.UnsupportedVersion)
 }
 
-// TestDeletedRecordsStayDeleted over a restart, and only where the topic deletes.
+// TestDeletedRecordsStayDeleted checks that DeleteRecords survives a restart, and requires the delete cleanup policy.
 func TestDeletedRecordsStayDeleted(t *testing.T) {
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
@@ -167,13 +167,13 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 	}
 }
 
-// TestAFetchWaits for min bytes or max wait, and for no longer than there is reason to.
+// TestAFetchWaits checks that a fetch waits for min bytes or max wait, and no longer than necessary.
 func TestAFetchWaits(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	writer, reader := dialRaw(t, addr), dialRaw(t, addr)
 	id := writer.create("waited", 1)
 	wait := func(minBytes, millis int32) (*kmsg.FetchRequest, int32) {
-		req := fetchOf("waited", 12, writer.list("waited", -1).Offset, 1<<20)
+		req := fetchRequest("waited", 12, writer.list("waited", -1).Offset, 1<<20)
 		req.MinBytes, req.MaxWaitMillis = minBytes, millis
 		return req, reader.send(req)
 	}
@@ -187,18 +187,18 @@ func TestAFetchWaits(t *testing.T) {
 	began := time.Now()
 	req, sent := wait(1, 100)
 	if n := records(req, sent); n != 0 || time.Since(began) < 90*time.Millisecond {
-		t.Errorf("nothing came: %d records after %s", n, time.Since(began))
+		t.Errorf("nothing produced: %d records after %s", n, time.Since(began))
 	}
 	req, sent = wait(1, 15_000)
 	writer.mustProduce("waited", plain("a"))
 	if n := records(req, sent); n != 1 {
-		t.Errorf("one record came: %d records", n)
+		t.Errorf("one record produced: %d records", n)
 	}
 	req, sent = wait(400, 15_000)
 	writer.mustProduce("waited", plain(strings.Repeat("b", 150)))
 	writer.mustProduce("waited", plain(strings.Repeat("c", 150)))
 	if n := records(req, sent); n != 2 {
-		t.Errorf("min bytes came: %d records", n)
+		t.Errorf("min bytes produced: %d records", n)
 	}
 	if time.Since(began) > 10*time.Second {
 		t.Errorf("it took %s", time.Since(began))
@@ -206,27 +206,27 @@ func TestAFetchWaits(t *testing.T) {
 
 	byName, sent := wait(1, 15_000)
 	idReader := dialRaw(t, addr)
-	byID := fetchOf("", 17, 3, 1<<20)
+	byID := fetchRequest("", 17, 3, 1<<20)
 	byID.Topics[0].TopicID, byID.MaxWaitMillis = id, 15_000
 	idSent := idReader.send(byID)
 	writer.delete("waited")
 	resp, _ := reader.receive(byName, sent).(*kmsg.FetchResponse)
 	wantCode(t, "topic deleted while a fetch waits", resp.Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicOrPartition)
 	resp, _ = idReader.receive(byID, idSent).(*kmsg.FetchResponse)
-	if code := resp.Topics[0].Partitions[0].ErrorCode; !is(code, kerr.UnknownTopicID) && !is(code, kerr.UnknownTopicOrPartition) {
+	if code := resp.Topics[0].Partitions[0].ErrorCode; !isCode(code, kerr.UnknownTopicID) && !isCode(code, kerr.UnknownTopicOrPartition) {
 		t.Errorf("the same by id: %v", kerr.ErrorForCode(code))
 	}
 	if again := writer.create("waited", 1); again == id {
 		t.Error("the id was used again")
 	}
 	if base := writer.mustProduce("waited", plain("new")); base != 0 {
-		t.Errorf("a topic made anew begins at %d", base)
+		t.Errorf("the re-created topic starts at %d", base)
 	}
 	stale := call[*kmsg.FetchResponse](idReader, byID)
-	wantCode(t, "the id of the topic before", stale.Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicID)
+	wantCode(t, "the ID of the deleted topic", stale.Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicID)
 }
 
-// TestRetentionDropsSegments by time and by size, and never the newest.
+// TestRetentionDropsSegments checks retention by time and by size, which never deletes the newest segment.
 func TestRetentionDropsSegments(t *testing.T) {
 	r := startRaw(t, map[string]string{"log.retention.check.interval.ms": "20", "log.segment.delete.delay.ms": "0"})
 	r.create("old", 1, "segment.bytes", "1024", "retention.ms", "60000")
@@ -243,40 +243,40 @@ func TestRetentionDropsSegments(t *testing.T) {
 			r.mustProduce(topic, batchFrom(record.Options{}, rec{at, nil, value}))
 		}
 	}
-	within := func(topic string, ok func(start int64) bool) {
+	awaitLogStart := func(topic string, ok func(start int64) bool) {
 		t.Helper()
 		deadline := time.Now().Add(10 * time.Second)
 		for start := r.list(topic, -2).Offset; !ok(start); start = r.list(topic, -2).Offset {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s starts at %d", topic, start)
 			}
-			r.fetchNothing()
+			r.waitOnBroker()
 		}
 	}
-	within("old", func(start int64) bool { return start == 7 })
-	within("large", func(start int64) bool { return start >= 6 && start <= 7 })
+	awaitLogStart("old", func(start int64) bool { return start == 7 })
+	awaitLogStart("large", func(start int64) bool { return start >= 6 && start <= 7 })
 	if start := r.list("forever", -2).Offset; start != 0 {
 		t.Errorf("forever starts at %d", start)
 	}
 	if got := r.fetch("old", 7); len(batches(t, got.RecordBatches)) == 0 {
-		t.Error("what is young enough is gone")
+		t.Error("records within the retention period were deleted")
 	}
 }
 
-// fetchNothing takes a moment at the node: a fetch of no partition that waits is answered at once,
-// so it fetches a topic that has nothing to read.
-func (r *raw) fetchNothing() {
+// waitOnBroker waits briefly with a long poll. A fetch without partitions returns immediately,
+// so it fetches at the end of an idle topic.
+func (r *rawConn) waitOnBroker() {
 	r.t.Helper()
-	req := fetchOf("forever", 12, r.list("forever", -1).Offset, 1)
+	req := fetchRequest("forever", 12, r.list("forever", -1).Offset, 1)
 	req.MaxWaitMillis = 10
 	call[*kmsg.FetchResponse](r, req)
 }
 
-// TestSessionsTellOnlyWhatChanged (KIP-227), and their number is what the node was told.
-func TestSessionsTellOnlyWhatChanged(t *testing.T) {
+// TestFetchSessionsReturnOnlyChanges checks incremental fetch sessions (KIP-227) and the limit on their number.
+func TestFetchSessionsReturnOnlyChanges(t *testing.T) {
 	r := startRaw(t, map[string]string{"max.incremental.fetch.session.cache.slots": "1"})
 	r.create("s", 2)
-	req := fetchOf("s", 12, 0, 1<<20)
+	req := fetchRequest("s", 12, 0, 1<<20)
 	p := req.Topics[0].Partitions[0]
 	p.Partition = 1
 	req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
@@ -301,21 +301,21 @@ func TestSessionsTellOnlyWhatChanged(t *testing.T) {
 	wantCode(t, "id", call[*kmsg.FetchResponse](r, next).ErrorCode, kerr.FetchSessionIDNotFound)
 }
 
-// TestAnswersComeInTheOrderOfTheRequests: 1,000 of all kinds on one connection, sent before the
-// first answer is read, some of them slow.
-func TestAnswersComeInTheOrderOfTheRequests(t *testing.T) {
+// TestResponsesAreInRequestOrder pipelines 1,000 requests of various kinds on one connection,
+// some of them slow.
+func TestResponsesAreInRequestOrder(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	r := dialRaw(t, addr)
 	r.create("mixed", 1)
-	coordinate(r, "mixed-group")
+	awaitCoordinator(r, "mixed-group")
 	kinds := []func(i int) kmsg.Request{
 		func(i int) kmsg.Request { return produceTo("mixed", 0, 9, plain(fmt.Sprint(i))) },
 		func(int) kmsg.Request {
-			req := fetchOf("mixed", 12, 0, 100)
+			req := fetchRequest("mixed", 12, 0, 100)
 			req.MaxWaitMillis = 5
 			return req
 		},
-		func(int) kmsg.Request { return listOf("mixed", 7, 0) },
+		func(int) kmsg.Request { return listOffsetsRequest("mixed", 7, 0) },
 		func(int) kmsg.Request {
 			m := kmsg.NewPtrMetadataRequest()
 			m.Version = 9
@@ -323,14 +323,14 @@ func TestAnswersComeInTheOrderOfTheRequests(t *testing.T) {
 		},
 		func(i int) kmsg.Request {
 			c := kmsg.NewPtrCreateTopicsRequest()
-			ask := kmsg.NewCreateTopicsRequestTopic()
-			ask.Topic, ask.NumPartitions, ask.ReplicationFactor = fmt.Sprintf("made-%d", i%5), 1, 1
-			c.Version, c.TimeoutMillis, c.Topics = 5, 5000, append(c.Topics, ask)
+			topic := kmsg.NewCreateTopicsRequestTopic()
+			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = fmt.Sprintf("made-%d", i%5), 1, 1
+			c.Version, c.TimeoutMillis, c.Topics = 5, 5000, append(c.Topics, topic)
 			return c
 		},
 		func(int) kmsg.Request {
 			h := kmsg.NewPtrHeartbeatRequest()
-			h.Version, h.Group, h.MemberID = 4, "mixed-group", "nobody"
+			h.Version, h.Group, h.MemberID = 4, "mixed-group", "unknown"
 			return h
 		},
 		func(int) kmsg.Request {
@@ -371,8 +371,8 @@ func TestAnswersComeInTheOrderOfTheRequests(t *testing.T) {
 	}
 }
 
-// coordinate makes the offsets topic and waits until the group's partition serves.
-func coordinate(r *raw, group string) {
+// awaitCoordinator creates the offsets topic and waits until the group's coordinator is loaded.
+func awaitCoordinator(r *rawConn, group string) {
 	r.t.Helper()
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.Version, req.CoordinatorKeys = 4, []string{group}
@@ -381,11 +381,11 @@ func coordinate(r *raw, group string) {
 		d := kmsg.NewPtrDescribeGroupsRequest()
 		d.Version, d.Groups = 5, []string{group}
 		code := call[*kmsg.DescribeGroupsResponse](r, d).Groups[0].ErrorCode
-		if code == 0 || is(code, kerr.GroupIDNotFound) {
+		if code == 0 || isCode(code, kerr.GroupIDNotFound) {
 			return
 		}
 		if time.Now().After(deadline) {
-			r.t.Fatalf("the coordinator answers %v", kerr.ErrorForCode(code))
+			r.t.Fatalf("the coordinator returns %v", kerr.ErrorForCode(code))
 		}
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// setForkAside prepares the directory of a broker that has forked from its cluster for joining it again, once nothing else
-// uses the directory. Nothing is deleted.
+// quarantineFork prepares the directory of a broker whose metadata has diverged from its cluster's, so that the broker can
+// rejoin. It must be called once nothing else uses the directory. Nothing is deleted.
 //
-// The cluster may have used the leader epochs of this broker's logs again for other records, so no comparison of epochs finds
-// where they diverge. Each log is marked, and then treated like one that is damaged from its start: it is saved aside and
-// copied again once a leader answers, unless this broker is the last in its ISR.
-func (p *parts) setForkAside(fork *controller.ForkError) error {
+// The cluster may have reused the leader epochs in this broker's logs for other records, so comparing epochs cannot find
+// where the logs diverge. Each log is marked, and then treated as corrupt from its first offset: once a leader responds,
+// it is quarantined and replicated again, unless this broker is the last member of its ISR.
+func (p *components) quarantineFork(fork *controller.ForkError) error {
 	n := p.node
 	logs, err := p.dir.Logs()
 	if err != nil {
@@ -34,18 +34,18 @@ func (p *parts) setForkAside(fork *controller.ForkError) error {
 			return err
 		}
 	}
-	kept, err := p.dir.SetAside(metadata.ClusterMetadata, 0)
+	strayPath, err := p.dir.SetAside(metadata.ClusterMetadata, 0)
 	if err != nil {
 		return err
 	}
-	n.logger.Error("the cluster has gone on from older metadata than this broker has, as after a restore of the other brokers: "+
-		"this broker joins it again, and sets its metadata and its logs aside. They may hold the only copy of later records",
-		slog.String("metadata", kept), slog.String("controller", fork.Leader))
+	n.logger.Error("the cluster has continued from metadata older than this broker's, as after a restore of the other brokers: "+
+		"this broker is rejoining it, and renames its metadata and logs to -stray. They may hold the only copy of later records",
+		slog.String("metadata", strayPath), slog.String("controller", fork.Leader))
 	n.settings.cluster.seeds = append(n.settings.cluster.seeds, peer.Voter{Node: -1, Address: fork.Leader})
 	return n.removeFiles(epochFile, controller.PositionFile)
 }
 
-// removeFiles durably removes files of the data directory, if they are there.
+// removeFiles durably removes the named files from the data directory, if they exist.
 func (n *Node) removeFiles(names ...string) error {
 	removed := false
 	for _, name := range names {

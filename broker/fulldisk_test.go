@@ -32,19 +32,19 @@ func newSmallDisk(t *testing.T) smallDisk {
 	return d
 }
 
-// fill leaves no room.
+// fill uses up all free space.
 func (d smallDisk) fill() {
 	d.t.Helper()
 	f, err := d.OpenFile(filler, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	for room := smallDiskBytes - d.Used(); room > 0; room = smallDiskBytes - d.Used() {
+	for free := smallDiskBytes - d.Used(); free > 0; free = smallDiskBytes - d.Used() {
 		size, err := f.Size()
 		if err != nil {
 			d.t.Fatal(err)
 		}
-		_ = f.(env.Preallocator).Preallocate(size + room) // the broker may have been faster
+		_ = f.(env.Preallocator).Preallocate(size + free) // the broker may have been faster
 	}
 	if err := errors.Join(f.Close(), d.SyncDir("/")); err != nil {
 		d.t.Fatal(err)
@@ -58,26 +58,26 @@ func (d smallDisk) empty() {
 	}
 }
 
-// wantFull wants produces to be refused at once, with the error that clients repeat, but for a first one that
-// finds the disk full. It returns the values that were taken.
-func (s *served) wantFull(at tp) (taken []string) {
+// wantFull checks that produce requests are rejected immediately with a retriable error. The first one, which discovers
+// that the disk is full, may succeed. It returns the values that were accepted.
+func (s *fixture) wantFull(at tp) (accepted []string) {
 	s.t.Helper()
-	begun := time.Now()
+	began := time.Now()
 	for range 3 {
 		if _, err := s.produce(at, -1, batchOf(nil, []string{"the last"})); err == nil {
-			taken = append(taken, "the last")
+			accepted = append(accepted, "the last")
 		} else if !errors.Is(err, kerr.KafkaStorageError) {
 			s.t.Errorf("produce on a full disk: %v", err)
 		}
 	}
-	if took := time.Since(begun); took > 100*time.Millisecond || len(taken) > 1 {
-		s.t.Errorf("%d taken, the others refused after %v", len(taken), took)
+	if took := time.Since(began); took > 100*time.Millisecond || len(accepted) > 1 {
+		s.t.Errorf("%d accepted, the others rejected after %v", len(accepted), took)
 	}
-	return taken
+	return accepted
 }
 
-// wantRoom wants producers to go on within a few seconds.
-func (s *served) wantRoom(at tp, value string) {
+// wantWritable checks that a produce request succeeds within a few seconds.
+func (s *fixture) wantWritable(at tp, value string) {
 	s.t.Helper()
 	var err error
 	for range 50 {
@@ -86,16 +86,16 @@ func (s *served) wantRoom(at tp, value string) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	s.t.Errorf("produce with room: %v", err)
+	s.t.Errorf("produce with free space: %v", err)
 }
 
-// TestABrokerStartsOnAFullDisk: it serves readers and groups, and topics can be deleted, which makes room.
+// TestABrokerStartsOnAFullDisk checks that it serves consumers and groups, and that deleting a topic frees space.
 func TestABrokerStartsOnAFullDisk(t *testing.T) {
 	for _, how := range []string{"after a stop", "after a power cut"} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := newSmallDisk(t)
-				s := serve(t, disk.MemFS)
+				s := newFixture(t, disk.MemFS)
 				at, big := tp{"orders", 0}, tp{"big", 0}
 				s.create(at.topic, 1)
 				s.create(big.topic, 1)
@@ -103,7 +103,7 @@ func TestABrokerStartsOnAFullDisk(t *testing.T) {
 				for range 4 {
 					s.write(big, strings.Repeat("x", 900_000))
 				}
-				if err := s.coordinate(ofGroup, "readers"); err != nil {
+				if err := s.findCoordinator(groupCoordinator, "readers"); err != nil {
 					t.Fatal(err)
 				}
 				m, err := s.join("readers")
@@ -111,19 +111,19 @@ func TestABrokerStartsOnAFullDisk(t *testing.T) {
 					t.Fatal(err)
 				}
 				if how == "after a stop" {
-					s.off()
+					s.shutdown()
 				} else {
 					disk.MemFS, _ = s.disk.Crash(env.KeepSome, 1)
 					disk.SetCapacity(smallDiskBytes)
-					s.off()
+					s.shutdown()
 				}
 				disk.fill()
 
-				s = serve(t, disk.MemFS)
-				if taken := s.wantFull(at); len(taken) > 0 {
+				s = newFixture(t, disk.MemFS)
+				if accepted := s.wantFull(at); len(accepted) > 0 {
 					t.Error("the broker does not know from the start that the disk is full")
 				}
-				s.holds(at, "a")
+				s.wantValues(at, "a")
 				if err := s.commit(m, at, 1); err != nil && !errors.Is(err, kerr.UnknownMemberID) {
 					t.Errorf("commit: %v", err)
 				}
@@ -133,52 +133,52 @@ func TestABrokerStartsOnAFullDisk(t *testing.T) {
 				if err := s.deleteTopic(big.topic); err != nil {
 					t.Fatalf("delete a topic: %v", err)
 				}
-				s.wantRoom(at, "b")
-				s.holds(at, "a", "b")
-				s.off()
+				s.wantWritable(at, "b")
+				s.wantValues(at, "a", "b")
+				s.shutdown()
 				if !s.stoppedCleanly() {
-					t.Error("no marker of a clean stop")
+					t.Error("no clean shutdown marker")
 				}
 			})
 		})
 	}
 }
 
-// TestAStartWaitsForRoom: a directory without a reserve, as an older version has left it, cannot even be led
-// on a full disk.
-func TestAStartWaitsForRoom(t *testing.T) {
+// TestStartupWaitsForDiskSpace uses a directory without a reserve file, as an older version leaves it. On a full disk
+// such a node cannot even become the leader.
+func TestStartupWaitsForDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newSmallDisk(t)
-		s := serve(t, disk.MemFS)
+		s := newFixture(t, disk.MemFS)
 		at := tp{"orders", 0}
 		s.create(at.topic, 1)
 		s.write(at, "a")
-		s.off()
+		s.shutdown()
 		if err := disk.Remove("/data/.weir_reserve"); err != nil {
 			t.Fatal(err)
 		}
 		disk.fill()
 		time.AfterFunc(7*time.Second, disk.empty)
-		begun := time.Now()
-		s = serve(t, disk.MemFS)
-		if took := time.Since(begun); took < 7*time.Second {
-			t.Errorf("served after %v, without room", took)
+		began := time.Now()
+		s = newFixture(t, disk.MemFS)
+		if took := time.Since(began); took < 7*time.Second {
+			t.Errorf("served after %v, without free space", took)
 		}
-		s.wantRoom(at, "b")
-		s.holds(at, "a", "b")
-		s.off()
+		s.wantWritable(at, "b")
+		s.wantValues(at, "a", "b")
+		s.shutdown()
 	})
 }
 
-// TestTransactionsOnADiskThatFillsAndEmpties: they end while the disk is full. Nothing committed is lost and
-// nothing aborted is seen, at once and after a power cut, and offsets are committed with their records.
+// TestTransactionsOnADiskThatFillsAndEmpties ends transactions while the disk is full. Nothing committed is lost and nothing
+// aborted is seen, both immediately and after a power cut, and offsets are committed with their records.
 func TestTransactionsOnADiskThatFillsAndEmpties(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newSmallDisk(t)
-		s := serve(t, disk.MemFS)
+		s := newFixture(t, disk.MemFS)
 		at := tp{"orders", 0}
 		s.create(at.topic, 1)
-		if err := errors.Join(s.coordinate(ofTransactions, "a"), s.coordinate(ofGroup, "g")); err != nil {
+		if err := errors.Join(s.findCoordinator(txnCoordinator, "a"), s.findCoordinator(groupCoordinator, "g")); err != nil {
 			t.Fatal(err)
 		}
 		var want []string
@@ -206,37 +206,37 @@ func TestTransactionsOnADiskThatFillsAndEmpties(t *testing.T) {
 			if err != nil {
 				t.Fatalf("end transactions on a full disk: %v", err)
 			}
-			s.committedIs(at, want)
+			s.wantCommitted(at, want)
 			if offsets, err := s.committed("g", at); err != nil || offsets[at] != int64(len(want)) {
 				t.Errorf("offset %d of %d, %v", offsets[at], len(want), err)
 			}
 			if round%2 == 1 {
 				after, _ := disk.Crash(env.KeepSome, uint64(round))
-				s.off()
+				s.shutdown()
 				disk.MemFS = after
 				disk.SetCapacity(smallDiskBytes)
-				s = serve(t, disk.MemFS)
-				s.committedIs(at, want)
+				s = newFixture(t, disk.MemFS)
+				s.wantCommitted(at, want)
 			}
 			disk.empty()
-			s.wantRoom(at, fmt.Sprint("plain ", round))
+			s.wantWritable(at, fmt.Sprint("plain ", round))
 			want = append(want, fmt.Sprint("plain ", round))
-			s.committedIs(at, want)
+			s.wantCommitted(at, want)
 		}
-		s.off()
-		s = serve(t, disk.MemFS)
-		s.committedIs(at, want)
-		s.off()
+		s.shutdown()
+		s = newFixture(t, disk.MemFS)
+		s.wantCommitted(at, want)
+		s.shutdown()
 	})
 }
 
-// committedIs wants a reader of committed records to find these values.
-func (s *served) committedIs(at tp, want []string) {
+// wantCommitted checks that a read_committed consumer sees exactly these values.
+func (s *fixture) wantCommitted(at tp, want []string) {
 	s.t.Helper()
 	var got []string
 	err := eventually(func() error {
 		got = nil
-		end, err := s.edgeOf(at, -1, 1)
+		end, err := s.listOffsetIsolated(at, -1, 1)
 		for next := int64(0); err == nil && next < end; {
 			var rows []row
 			rows, next, err = s.fetchCommitted(at, next)
@@ -245,7 +245,7 @@ func (s *served) committedIs(at tp, want []string) {
 			}
 		}
 		if err == nil && len(got) < len(want) {
-			return kerr.CoordinatorLoadInProgress // the markers are on their way
+			return kerr.CoordinatorLoadInProgress // the markers are not written yet
 		}
 		return err
 	})

@@ -18,12 +18,12 @@ const segmentsWritten = 4
 
 func segmentFile(base int) string { return fmt.Sprintf("/data/t-0/%020d.log", base) }
 
-// withSegments runs three brokers, and makes the topic t on given ones, with one record in each segment.
-func withSegments(t *testing.T, replicas ...int32) (*env.MemNetwork, []*env.MemFS, []*running) {
+// withSegments starts three brokers and creates the topic t on the given replicas, with one record in each segment.
+func withSegments(t *testing.T, replicas ...int32) (*env.MemNetwork, []*env.MemFS, []*runningNode) {
 	t.Helper()
 	network := env.NewMemNetwork()
-	disks, nodes := three(t, network, oftenCheckpointed())
-	client := caller(t, network, "a:9092", kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	disks, nodes := startThreeVoters(t, network, frequentCheckpoints())
+	client := simClient(t, network, "a:9092", kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	createOn(t, client, "t", replicas, kmsg.CreateTopicsRequestTopicConfig{Name: "segment.bytes", Value: new("1048576")})
 	for range segmentsWritten {
 		if err := client.ProduceSync(t.Context(), &kgo.Record{Value: make([]byte, 600_000)}).FirstErr(); err != nil {
@@ -34,7 +34,7 @@ func withSegments(t *testing.T, replicas ...int32) (*env.MemNetwork, []*env.MemF
 	return network, disks, nodes
 }
 
-// lastInSync stops both replicas of withSegments, so that broker 1 alone is in sync.
+// lastInSync stops both replicas of withSegments, so that broker 1 is the only ISR member.
 func lastInSync(t *testing.T) (*env.MemNetwork, []*env.MemFS) {
 	t.Helper()
 	network, disks, nodes := withSegments(t, 2, 1)
@@ -43,8 +43,8 @@ func lastInSync(t *testing.T) (*env.MemNetwork, []*env.MemFS) {
 	return network, disks
 }
 
-// lose removes files of a segment.
-func lose(t *testing.T, disk *env.MemFS, base int, suffixes ...string) {
+// removeSegmentFiles removes the files of a segment that have the given suffixes.
+func removeSegmentFiles(t *testing.T, disk *env.MemFS, base int, suffixes ...string) {
 	t.Helper()
 	for _, suffix := range suffixes {
 		if err := disk.Remove(strings.TrimSuffix(segmentFile(base), ".log") + suffix); err != nil {
@@ -53,7 +53,7 @@ func lose(t *testing.T, disk *env.MemFS, base int, suffixes ...string) {
 	}
 }
 
-// wantSegments fails unless a disk has the records of withSegments from an offset on.
+// wantSegments fails unless disk has the records of withSegments, starting at offset from.
 func wantSegments(t *testing.T, node int, disk *env.MemFS, from int) {
 	t.Helper()
 	for base := from; base < segmentsWritten; base++ {
@@ -63,9 +63,9 @@ func wantSegments(t *testing.T, node int, disk *env.MemFS, from int) {
 	}
 }
 
-// TestALostSegmentIsCopiedAgain: a leader without its first segment would have the others delete theirs, and one without a
-// segment in the middle would let readers skip it.
-func TestALostSegmentIsCopiedAgain(t *testing.T) {
+// TestLostSegmentIsReplicatedAgain guards against two failures: a leader without its first segment would make the followers
+// delete theirs, and a leader without a middle segment would let consumers skip it.
+func TestLostSegmentIsReplicatedAgain(t *testing.T) {
 	t.Parallel()
 	for name, lost := range map[string]struct {
 		base  int
@@ -79,11 +79,11 @@ func TestALostSegmentIsCopiedAgain(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network, disks, nodes := withSegments(t, 1, 2, 3)
 				cutPower(disks, nodes)
-				lose(t, disks[0], lost.base, lost.files...)
+				removeSegmentFiles(t, disks[0], lost.base, lost.files...)
 				for i, disk := range disks {
-					voter(t, network, i+1, disk)
+					startVoter(t, network, i+1, disk)
 				}
-				letSettle() // until the replicas have copied, or deleted, what they will
+				letSettle() // until the replicas have finished fetching or deleting
 				for i, disk := range disks {
 					wantSegments(t, i+1, disk, 0)
 				}
@@ -92,70 +92,70 @@ func TestALostSegmentIsCopiedAgain(t *testing.T) {
 	}
 }
 
-// TestALogWithAGapStaysWhileNoLeaderAnswers: the other replica may never come back.
-func TestALogWithAGapStaysWhileNoLeaderAnswers(t *testing.T) {
+// TestLogWithAGapIsKeptWithoutALeader checks that the log is not truncated, since the other replica may never return.
+func TestLogWithAGapIsKeptWithoutALeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network, disks, nodes := withSegments(t, 1, 2)
 		cutPower(disks, nodes)
-		lose(t, disks[0], 0, ".log")
-		voter(t, network, 1, disks[0])
-		voter(t, network, 3, disks[2])
-		letSettle() // for a cut that must not come
+		removeSegmentFiles(t, disks[0], 0, ".log")
+		startVoter(t, network, 1, disks[0])
+		startVoter(t, network, 3, disks[2])
+		letSettle() // time for a truncation that must not happen
 		wantSegments(t, 1, disks[0], 1)
 	})
 }
 
-// TestTheLastReplicaInSyncKeepsWhatItHas: it leads with its gap, and must not cut its log when another leads later.
-func TestTheLastReplicaInSyncKeepsWhatItHas(t *testing.T) {
+// TestLastISRMemberKeepsItsLog checks that it leads despite its gap, and will not truncate under a later leader.
+func TestLastISRMemberKeepsItsLog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network, disks := lastInSync(t)
-		lose(t, disks[0], 1, ".log")
-		voter(t, network, 1, disks[0]).isReady(t)
+		removeSegmentFiles(t, disks[0], 1, ".log")
+		startVoter(t, network, 1, disks[0]).awaitReady(t)
 		time.Sleep(time.Second) // until it leads
 		if _, err := disks[0].Stat("/data/t-0/00000000000000000001.gap"); err == nil {
-			t.Error("the leader's log still waits to be cut")
+			t.Error("the leader's log is still marked for truncation")
 		}
 		wantSegments(t, 1, disks[0], 2)
 	})
 }
 
-// TestFollowersKeepWhatTheLastReplicaInSyncHasLost: its log begins later than theirs, but nobody has deleted those records. It
-// copies them when it starts under another leader.
-func TestFollowersKeepWhatTheLastReplicaInSyncHasLost(t *testing.T) {
+// TestFollowersKeepRecordsLostByLastISRMember has a leader whose log starts later than its followers', although no client
+// deleted those records. It fetches them again when it restarts under another leader.
+func TestFollowersKeepRecordsLostByLastISRMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network, disks := lastInSync(t)
-		lose(t, disks[0], 0, ".log", ".index", ".timeindex")
-		leader := voter(t, network, 1, disks[0])
-		leader.isReady(t)
-		voter(t, network, 2, disks[1]).isReady(t)
-		letSettle() // for a deletion that must not come
+		removeSegmentFiles(t, disks[0], 0, ".log", ".index", ".timeindex")
+		leader := startVoter(t, network, 1, disks[0])
+		leader.awaitReady(t)
+		startVoter(t, network, 2, disks[1]).awaitReady(t)
+		letSettle() // time for a deletion that must not happen
 		wantSegments(t, 2, disks[1], 0)
 
 		leader.stop()
-		voter(t, network, 1, disks[0])
-		letSettle() // until it has copied
+		startVoter(t, network, 1, disks[0])
+		letSettle() // until it has caught up
 		wantSegments(t, 1, disks[0], 0)
 	})
 }
 
-// TestANewReplicaBeginsWhereTheRecordsOfItsLeaderDo: it cannot get the lost ones, and must not tell readers of them.
-func TestANewReplicaBeginsWhereTheRecordsOfItsLeaderDo(t *testing.T) {
+// TestNewReplicaStartsAtLeadersFirstRecord checks that its log start offset excludes the lost records, which it cannot fetch.
+func TestNewReplicaStartsAtLeadersFirstRecord(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network, disks := lastInSync(t)
-		lose(t, disks[0], 0, ".log", ".index", ".timeindex")
+		removeSegmentFiles(t, disks[0], 0, ".log", ".index", ".timeindex")
 		if err := disks[1].RemoveAll("/data/t-0"); err != nil {
 			t.Fatal(err)
 		}
-		leader := voter(t, network, 1, disks[0])
-		leader.isReady(t)
-		voter(t, network, 2, disks[1]).isReady(t)
-		letSettle() // until it has copied
+		leader := startVoter(t, network, 1, disks[0])
+		leader.awaitReady(t)
+		startVoter(t, network, 2, disks[1]).awaitReady(t)
+		letSettle() // until it has caught up
 		leader.stop()
-		starts, err := kadm.NewClient(caller(t, network, "b:9092")).ListStartOffsets(t.Context(), "t")
+		starts, err := kadm.NewClient(simClient(t, network, "b:9092")).ListStartOffsets(t.Context(), "t")
 		if start, _ := starts.Lookup("t", 0); err != nil || start.Err != nil || start.Offset != 1 {
 			t.Errorf("the log of the next leader begins at %+v, not 1: %v", start, err)
 		}

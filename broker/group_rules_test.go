@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/broker"
 )
 
-func joinOf(group string, instance *string) *kmsg.JoinGroupRequest {
+func joinRequest(group string, instance *string) *kmsg.JoinGroupRequest {
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Version, req.Group, req.InstanceID = 9, group, instance
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis, req.ProtocolType = 10_000, 10_000, "consumer"
@@ -25,12 +25,12 @@ func joinOf(group string, instance *string) *kmsg.JoinGroupRequest {
 	return req
 }
 
-// stable makes a group of one member that has the assignment "mine".
-func stable(r *raw, group string, instance *string) (member string, generation int32) {
+// joinStableGroup creates a stable group with one member, whose assignment is "mine".
+func joinStableGroup(r *rawConn, group string, instance *string) (member string, generation int32) {
 	r.t.Helper()
-	join := joinOf(group, instance)
+	join := joinRequest(group, instance)
 	joined := call[*kmsg.JoinGroupResponse](r, join)
-	if is(joined.ErrorCode, kerr.MemberIDRequired) {
+	if isCode(joined.ErrorCode, kerr.MemberIDRequired) {
 		join.MemberID = joined.MemberID
 		joined = call[*kmsg.JoinGroupResponse](r, join)
 	}
@@ -49,7 +49,7 @@ func stable(r *raw, group string, instance *string) (member string, generation i
 	return joined.MemberID, joined.Generation
 }
 
-func commitOf(group, member string, generation int32, topic string, offset int64, metadata string) *kmsg.OffsetCommitRequest {
+func commitRequest(group, member string, generation int32, topic string, offset int64, metadata string) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Version, req.Group, req.MemberID, req.Generation = 8, group, member, generation
 	p := kmsg.NewOffsetCommitRequestTopicPartition()
@@ -60,50 +60,50 @@ func commitOf(group, member string, generation int32, topic string, offset int64
 	return req
 }
 
-func (r *raw) commit(req *kmsg.OffsetCommitRequest) int16 {
+func (r *rawConn) commit(req *kmsg.OffsetCommitRequest) int16 {
 	r.t.Helper()
 	return call[*kmsg.OffsetCommitResponse](r, req).Topics[0].Partitions[0].ErrorCode
 }
 
-func (r *raw) heartbeat(group, member string, generation int32, instance *string) int16 {
+func (r *rawConn) heartbeat(group, member string, generation int32, instance *string) int16 {
 	r.t.Helper()
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.Generation, req.InstanceID = 4, group, member, generation, instance
 	return call[*kmsg.HeartbeatResponse](r, req).ErrorCode
 }
 
-// TestWhoMayCommit: each row is a commit and what the coordinator says to it.
-func TestWhoMayCommit(t *testing.T) {
+// TestOffsetCommitValidation sends one commit per row and checks the coordinator's response.
+func TestOffsetCommitValidation(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("subscribed", 1)
-	coordinate(r, "live")
-	coordinate(r, "alone")
-	member, generation := stable(r, "live", nil)
+	awaitCoordinator(r, "live")
+	awaitCoordinator(r, "alone")
+	member, generation := joinStableGroup(r, "live", nil)
 	odd := strings.Repeat("é", 2000)
 	rows := []struct {
 		rule string
 		req  *kmsg.OffsetCommitRequest
 		want error
 	}{
-		{"a member", commitOf("live", member, generation, "subscribed", 1, ""), nil},
-		{"a stranger of a live group", commitOf("live", "", -1, "subscribed", 1, ""), kerr.UnknownMemberID},
-		{"an unknown member", commitOf("live", "nobody", generation, "subscribed", 1, ""), kerr.UnknownMemberID},
-		{"an old generation", commitOf("live", member, generation-1, "subscribed", 1, ""), kerr.IllegalGeneration},
-		{"an unknown topic", commitOf("live", member, generation, "nowhere", 1, ""), kerr.UnknownTopicOrPartition},
-		{"somebody who assigns by hand", commitOf("alone", "", -1, "subscribed", 7, odd), nil},
-		{"metadata too large", commitOf("alone", "", -1, "subscribed", 8, strings.Repeat("x", 4097)), kerr.OffsetMetadataTooLarge},
-		{"a generation of a group that is not there", commitOf("nobody", "", 3, "subscribed", 1, ""), kerr.IllegalGeneration},
-		{"no group", commitOf("", "", -1, "subscribed", 1, ""), nil},
-		{"a group id that is no text", commitOf("\xff\xfe", "", -1, "subscribed", 1, ""), kerr.InvalidGroupID},
+		{"a member", commitRequest("live", member, generation, "subscribed", 1, ""), nil},
+		{"a non-member of a live group", commitRequest("live", "", -1, "subscribed", 1, ""), kerr.UnknownMemberID},
+		{"an unknown member", commitRequest("live", "unknown", generation, "subscribed", 1, ""), kerr.UnknownMemberID},
+		{"an old generation", commitRequest("live", member, generation-1, "subscribed", 1, ""), kerr.IllegalGeneration},
+		{"an unknown topic", commitRequest("live", member, generation, "nowhere", 1, ""), kerr.UnknownTopicOrPartition},
+		{"a consumer with manual assignment", commitRequest("alone", "", -1, "subscribed", 7, odd), nil},
+		{"metadata too large", commitRequest("alone", "", -1, "subscribed", 8, strings.Repeat("x", 4097)), kerr.OffsetMetadataTooLarge},
+		{"a generation of an unknown group", commitRequest("unknown", "", 3, "subscribed", 1, ""), kerr.IllegalGeneration},
+		{"no group", commitRequest("", "", -1, "subscribed", 1, ""), nil},
+		{"a group id that is not UTF-8", commitRequest("\xff\xfe", "", -1, "subscribed", 1, ""), kerr.InvalidGroupID},
 	}
 	for _, row := range rows {
 		t.Run(row.rule, func(t *testing.T) { wantCode(t, "commit", r.commit(row.req), row.want) })
 	}
-	r.fetchesOffset("alone", 7, odd)
+	r.wantOffset("alone", 7, odd)
 }
 
-// fetchesOffset asks for the offset of "subscribed" in every version there is.
-func (r *raw) fetchesOffset(group string, want int64, metadata string) {
+// wantOffset fetches the committed offset of "subscribed" with every request version and checks it.
+func (r *rawConn) wantOffset(group string, want int64, metadata string) {
 	r.t.Helper()
 	md := r.metadata("subscribed", false)
 	for version := int16(1); version <= 10; version++ {
@@ -136,23 +136,23 @@ func (r *raw) fetchesOffset(group string, want int64, metadata string) {
 	}
 }
 
-func TestAGroupThatNeverWasHasReadNothing(t *testing.T) {
+func TestUnknownGroupHasNoOffsets(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("subscribed", 1)
-	coordinate(r, "never")
-	r.fetchesOffset("never", -1, "")
+	awaitCoordinator(r, "never")
+	r.wantOffset("never", -1, "")
 	wantCode(t, "heartbeat", r.heartbeat("never", "m", 0, nil), kerr.UnknownMemberID)
 	d := kmsg.NewPtrDeleteGroupsRequest()
 	d.Version, d.Groups = 2, []string{"never"}
 	wantCode(t, "delete", call[*kmsg.DeleteGroupsResponse](r, d).Groups[0].ErrorCode, kerr.GroupIDNotFound)
 }
 
-// TestSmallSegmentsTakeManyCommits, which share a batch that is larger than the segments that were asked for.
-func TestSmallSegmentsTakeManyCommits(t *testing.T) {
+// TestSmallSegmentsAcceptManyCommits sends commits that share a batch larger than the configured segment size.
+func TestSmallSegmentsAcceptManyCommits(t *testing.T) {
 	r := startRaw(t, map[string]string{"offsets.topic.segment.bytes": "4096"})
 	r.create("t", 1)
-	coordinate(r, "g")
-	req := commitOf("g", "", -1, "t", 5, strings.Repeat("x", 4000))
+	awaitCoordinator(r, "g")
+	req := commitRequest("g", "", -1, "t", 5, strings.Repeat("x", 4000))
 	var sent []int32
 	for range 100 {
 		sent = append(sent, r.send(req))
@@ -163,59 +163,59 @@ func TestSmallSegmentsTakeManyCommits(t *testing.T) {
 	}
 }
 
-// TestJoiningIsHeldToTheRules of ids, sessions and protocols.
-func TestJoiningIsHeldToTheRules(t *testing.T) {
+// TestJoinGroupValidation checks the rules for IDs, session timeouts and protocols.
+func TestJoinGroupValidation(t *testing.T) {
 	r := startRaw(t, map[string]string{"group.max.size": "1"})
 	r.create("subscribed", 1)
-	coordinate(r, "g")
-	stable(r, "g", nil)
+	awaitCoordinator(r, "g")
+	joinStableGroup(r, "g", nil)
 	rows := []struct {
 		rule   string
 		change func(*kmsg.JoinGroupRequest)
 		want   error
 	}{
 		{"no group id", func(j *kmsg.JoinGroupRequest) { j.Group = "" }, kerr.InvalidGroupID},
-		{"a group id that is no text", func(j *kmsg.JoinGroupRequest) { j.Group = "\xff" }, kerr.InvalidGroupID},
+		{"a group id that is not UTF-8", func(j *kmsg.JoinGroupRequest) { j.Group = "\xff" }, kerr.InvalidGroupID},
 		{"session too short", func(j *kmsg.JoinGroupRequest) { j.SessionTimeoutMillis = 5999 }, kerr.InvalidSessionTimeout},
 		{"session too long", func(j *kmsg.JoinGroupRequest) { j.SessionTimeoutMillis = 1_800_001 }, kerr.InvalidSessionTimeout},
 		{"session negative", func(j *kmsg.JoinGroupRequest) { j.SessionTimeoutMillis = -1 }, kerr.InvalidSessionTimeout},
 		{"no protocols", func(j *kmsg.JoinGroupRequest) { j.Group, j.Protocols = "new", nil }, kerr.InconsistentGroupProtocol},
 		{"no protocol type", func(j *kmsg.JoinGroupRequest) { j.Group, j.ProtocolType = "new", "" }, kerr.InconsistentGroupProtocol},
-		{"a member nobody knows", func(j *kmsg.JoinGroupRequest) { j.Group, j.MemberID = "new", "nobody" }, kerr.UnknownMemberID},
-		{"an instance id that is no text", func(j *kmsg.JoinGroupRequest) { id := "\xff"; j.InstanceID = &id }, kerr.InvalidRequest},
+		{"an unknown member", func(j *kmsg.JoinGroupRequest) { j.Group, j.MemberID = "new", "unknown" }, kerr.UnknownMemberID},
+		{"an instance id that is not UTF-8", func(j *kmsg.JoinGroupRequest) { id := "\xff"; j.InstanceID = &id }, kerr.InvalidRequest},
 		{"the group is full", func(*kmsg.JoinGroupRequest) {}, kerr.GroupMaxSizeReached},
 		{"first without an id", func(j *kmsg.JoinGroupRequest) { j.Group = "new" }, kerr.MemberIDRequired},
 	}
 	for _, row := range rows {
 		t.Run(row.rule, func(t *testing.T) {
-			j := joinOf("g", nil)
+			j := joinRequest("g", nil)
 			row.change(j)
 			wantCode(t, "join", call[*kmsg.JoinGroupResponse](r, j).ErrorCode, row.want)
 		})
 	}
 }
 
-// TestAStaticMemberSurvivesTheBroker: members, generation and assignment come back from the log, a
-// new incarnation of the instance takes the old one's place without a rebalance.
-func TestAStaticMemberSurvivesTheBroker(t *testing.T) {
+// TestStaticMemberSurvivesABrokerRestart checks that members, generation and assignment are restored from the log, and
+// that a new incarnation of the instance replaces the old one without a rebalance.
+func TestStaticMemberSurvivesABrokerRestart(t *testing.T) {
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
 	r.create("subscribed", 1)
-	coordinate(r, "fixed")
+	awaitCoordinator(r, "fixed")
 	instance := "i-1"
-	member, generation := stable(r, "fixed", &instance)
-	commit := commitOf("fixed", member, generation, "subscribed", 5, "m")
+	member, generation := joinStableGroup(r, "fixed", &instance)
+	commit := commitRequest("fixed", member, generation, "subscribed", 5, "m")
 	commit.InstanceID = &instance
 	wantCode(t, "commit", r.commit(commit), nil)
 	stop()
 
 	addr, _, _ = start(t, broker.Config{Dir: dir})
 	r = dialRaw(t, addr)
-	coordinate(r, "fixed")
+	awaitCoordinator(r, "fixed")
 	wantCode(t, "heartbeat after a restart", r.heartbeat("fixed", member, generation, &instance), nil)
-	r.fetchesOffset("fixed", 5, "m")
-	joined := call[*kmsg.JoinGroupResponse](r, joinOf("fixed", &instance))
+	r.wantOffset("fixed", 5, "m")
+	joined := call[*kmsg.JoinGroupResponse](r, joinRequest("fixed", &instance))
 	wantCode(t, "join again", joined.ErrorCode, nil)
 	if joined.Generation != generation || joined.MemberID == member {
 		t.Errorf("generation %d, want %d; member %s", joined.Generation, generation, joined.MemberID)
@@ -229,9 +229,9 @@ func TestAStaticMemberSurvivesTheBroker(t *testing.T) {
 	}
 	leave := kmsg.NewPtrLeaveGroupRequest()
 	leave.Version, leave.Group = 5, "fixed"
-	who := kmsg.NewLeaveGroupRequestMember()
-	who.InstanceID = &instance
-	leave.Members = append(leave.Members, who)
+	leaving := kmsg.NewLeaveGroupRequestMember()
+	leaving.InstanceID = &instance
+	leave.Members = append(leave.Members, leaving)
 	wantCode(t, "leave by instance", call[*kmsg.LeaveGroupResponse](r, leave).Members[0].ErrorCode, nil)
 	d := kmsg.NewPtrDescribeGroupsRequest()
 	d.Version, d.Groups = 5, []string{"fixed"}
@@ -240,15 +240,15 @@ func TestAStaticMemberSurvivesTheBroker(t *testing.T) {
 	}
 }
 
-// TestOffsetsOfALiveSubscriptionStay, others can be deleted, and a group once it is empty.
-func TestOffsetsOfALiveSubscriptionStay(t *testing.T) {
+// TestSubscribedOffsetsCannotBeDeleted also checks that other offsets can be deleted, and the group once it is empty.
+func TestSubscribedOffsetsCannotBeDeleted(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("subscribed", 1)
 	r.create("other", 1)
-	coordinate(r, "g")
-	member, generation := stable(r, "g", nil)
+	awaitCoordinator(r, "g")
+	member, generation := joinStableGroup(r, "g", nil)
 	for _, topic := range []string{"subscribed", "other"} {
-		wantCode(t, "commit", r.commit(commitOf("g", member, generation, topic, 1, "")), nil)
+		wantCode(t, "commit", r.commit(commitRequest("g", member, generation, topic, 1, "")), nil)
 	}
 	req := kmsg.NewPtrOffsetDeleteRequest()
 	req.Group = "g"
@@ -268,19 +268,19 @@ func TestOffsetsOfALiveSubscriptionStay(t *testing.T) {
 	leave.Version, leave.Group, leave.MemberID = 1, "g", member
 	wantCode(t, "leave", call[*kmsg.LeaveGroupResponse](r, leave).ErrorCode, nil)
 	wantCode(t, "delete", call[*kmsg.DeleteGroupsResponse](r, del).Groups[0].ErrorCode, nil)
-	r.fetchesOffset("g", -1, "")
+	r.wantOffset("g", -1, "")
 }
 
-// TestOffsetsExpire once the group is empty, by the request's own retention where an old version has
-// one; a deleted topic takes its offsets along.
+// TestOffsetsExpire checks that the offsets of an empty group expire, using the request's own retention in old versions
+// that have one, and that deleting a topic deletes its offsets.
 func TestOffsetsExpire(t *testing.T) {
 	r := startRaw(t, map[string]string{"offsets.retention.check.interval.ms": "20"})
 	r.create("subscribed", 1)
-	coordinate(r, "g")
-	old := commitOf("g", "", -1, "subscribed", 3, "")
+	awaitCoordinator(r, "g")
+	old := commitRequest("g", "", -1, "subscribed", 3, "")
 	old.Version, old.RetentionTimeMillis = 2, 1
 	wantCode(t, "commit", r.commit(old), nil)
-	wantCode(t, "commit", r.commit(commitOf("kept", "", -1, "subscribed", 4, "")), nil)
+	wantCode(t, "commit", r.commit(commitRequest("kept", "", -1, "subscribed", 4, "")), nil)
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.Version, req.Group = 7, "g"
 	for deadline := time.Now().Add(10 * time.Second); ; {
@@ -291,18 +291,18 @@ func TestOffsetsExpire(t *testing.T) {
 			t.Fatal("the offset does not expire")
 		}
 	}
-	r.fetchesOffset("kept", 4, "")
+	r.wantOffset("kept", 4, "")
 	r.delete("subscribed")
 	r.create("subscribed", 1)
-	r.fetchesOffset("kept", -1, "")
+	r.wantOffset("kept", -1, "")
 }
 
 func TestGroupsAreListedByState(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("subscribed", 1)
-	coordinate(r, "a")
-	stable(r, "a", nil)
-	wantCode(t, "commit", r.commit(commitOf("b", "", -1, "subscribed", 1, "")), nil)
+	awaitCoordinator(r, "a")
+	joinStableGroup(r, "a", nil)
+	wantCode(t, "commit", r.commit(commitRequest("b", "", -1, "subscribed", 1, "")), nil)
 	list := func(states, types []string) (out []string) {
 		req := kmsg.NewPtrListGroupsRequest()
 		req.Version, req.StatesFilter, req.TypesFilter = 5, states, types
@@ -332,7 +332,7 @@ func TestGroupsAreListedByState(t *testing.T) {
 	}
 }
 
-func TestFindCoordinatorAnswersEveryKey(t *testing.T) {
+func TestFindCoordinatorReturnsAResultPerKey(t *testing.T) {
 	r := startRaw(t, nil)
 	for _, row := range []struct {
 		kind int8
@@ -342,7 +342,7 @@ func TestFindCoordinatorAnswersEveryKey(t *testing.T) {
 		req.Version, req.CoordinatorType, req.CoordinatorKeys = 4, row.kind, []string{"x", "y", "x"}
 		resp := call[*kmsg.FindCoordinatorResponse](r, req)
 		if len(resp.Coordinators) != 3 {
-			t.Fatalf("type %d: %d answers", row.kind, len(resp.Coordinators))
+			t.Fatalf("type %d: %d results", row.kind, len(resp.Coordinators))
 		}
 		for _, c := range resp.Coordinators {
 			wantCode(t, fmt.Sprintf("type %d key %s", row.kind, c.Key), c.ErrorCode, row.want)

@@ -10,21 +10,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestHostileGroups: requests about groups that no sound client sends; each row names the answer.
+// TestHostileGroups sends group requests that no well-behaved client sends. Each row has the expected error.
 func TestHostileGroups(t *testing.T) {
 	a := attack(t)
-	join := func(version int16, group string, instance *string, change func(*kmsg.JoinGroupRequest)) func(*raw) int16 {
-		return func(r *raw) int16 {
-			q := joinOf(group, instance)
+	join := func(version int16, group string, instance *string, change func(*kmsg.JoinGroupRequest)) func(*rawConn) int16 {
+		return func(r *rawConn) int16 {
+			q := joinRequest(group, instance)
 			q.Version = version
 			change(q)
 			return call[*kmsg.JoinGroupResponse](r, q).ErrorCode
 		}
 	}
-	member, generation := stable(a.healthy, "big", nil)
-	wantCode(t, "commit", a.healthy.commit(commitOf("big", member, generation, "t", 1, strings.Repeat("x", 4000))), nil)
-	a.meets([]hostileRequest{
-		{"join as a static member with a client id that grows beyond a string", func(r *raw) int16 {
+	member, generation := joinStableGroup(a.healthy, "big", nil)
+	wantCode(t, "commit", a.healthy.commit(commitRequest("big", member, generation, "t", 1, strings.Repeat("x", 4000))), nil)
+	a.run([]hostileRequest{
+		{"join as a static member with a client id that exceeds the string limit once sanitized", func(r *rawConn) int16 {
 			r.format = kmsg.NewRequestFormatter(kmsg.FormatterClientID(strings.Repeat("\xffa", 8192)))
 			return join(5, "long", new("i"), func(*kmsg.JoinGroupRequest) {})(r)
 		}, kerr.InvalidRequest},
@@ -37,7 +37,7 @@ func TestHostileGroups(t *testing.T) {
 		{"join with metadata of two megabytes", join(5, "large", new("i"), func(q *kmsg.JoinGroupRequest) {
 			q.Protocols[0].Metadata = make([]byte, 2<<20)
 		}), kerr.InvalidRequest},
-		{"describe a group 10,000 times", func(r *raw) int16 {
+		{"describe a group 10,000 times", func(r *rawConn) int16 {
 			q := kmsg.NewPtrDescribeGroupsRequest()
 			q.Version, q.Groups = 5, slices.Repeat([]string{"big"}, 10_000)
 			resp := call[*kmsg.DescribeGroupsResponse](r, q)
@@ -46,26 +46,26 @@ func TestHostileGroups(t *testing.T) {
 			}
 			return resp.Groups[0].ErrorCode
 		}, nil},
-		{"fetch the offset of a partition 100,000 times", func(r *raw) int16 {
+		{"fetch the offset of a partition 100,000 times", func(r *rawConn) int16 {
 			q := kmsg.NewPtrOffsetFetchRequest()
 			q.Version, q.Group = 7, "big"
 			q.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: make([]int32, 50_000)}, {Topic: "t", Partitions: make([]int32, 50_000)}}
 			resp := call[*kmsg.OffsetFetchResponse](r, q)
 			if n := len(resp.Topics[0].Partitions) + len(resp.Topics[1].Partitions); n != 1 {
-				t.Errorf("%d offsets are told", n)
+				t.Errorf("%d offsets are returned", n)
 			}
 			return resp.ErrorCode
 		}, nil},
-		{"fetch the offsets of a group 10,000 times", func(r *raw) int16 {
+		{"fetch the offsets of a group 10,000 times", func(r *rawConn) int16 {
 			q := kmsg.NewPtrOffsetFetchRequest()
 			q.Version, q.Groups = 8, slices.Repeat([]kmsg.OffsetFetchRequestGroup{{Group: "big"}}, 10_000)
 			resp := call[*kmsg.OffsetFetchResponse](r, q)
 			if len(resp.Groups) != 1 || len(resp.Groups[0].Topics) != 1 {
-				t.Errorf("%d groups are told", len(resp.Groups))
+				t.Errorf("%d groups are returned", len(resp.Groups))
 			}
 			return resp.Groups[0].ErrorCode
 		}, nil},
-		{"delete 100,000 groups", func(r *raw) int16 {
+		{"delete 100,000 groups", func(r *rawConn) int16 {
 			q := kmsg.NewPtrDeleteGroupsRequest()
 			q.Version = 2
 			for i := range 100_000 {
@@ -74,5 +74,5 @@ func TestHostileGroups(t *testing.T) {
 			return call[*kmsg.DeleteGroupsResponse](r, q).Groups[99_999].ErrorCode
 		}, kerr.GroupIDNotFound},
 	})
-	a.unharmed(24 << 20)
+	a.wantNoLeaks(24 << 20)
 }

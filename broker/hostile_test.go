@@ -23,13 +23,13 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// underAttack is a node that hostile connections share with one that must be served all the while.
+// underAttack is a node that receives hostile connections, and must keep serving a healthy one throughout.
 type underAttack struct {
-	t       *testing.T
-	addr    string
-	healthy *raw
-	heap    uint64
-	workers int
+	t          *testing.T
+	addr       string
+	healthy    *rawConn
+	heap       uint64
+	goroutines int
 }
 
 func attack(t *testing.T) *underAttack {
@@ -46,24 +46,24 @@ func attackOn(t *testing.T, c broker.Config) *underAttack {
 	a := &underAttack{t: t, addr: addr, healthy: dialRaw(t, addr)}
 	a.healthy.create("t", 1)
 	a.healthy.create("c", 1, "cleanup.policy", "compact")
-	coordinate(a.healthy, "g")
-	for range 20 { // pools and goroutines that stay
-		a.serves()
+	awaitCoordinator(a.healthy, "g")
+	for range 20 { // warm up pools and long-lived goroutines
+		a.wantResponsive()
 	}
-	a.heap, a.workers = heapNow(), runtime.NumGoroutine()
+	a.heap, a.goroutines = heapNow(), runtime.NumGoroutine()
 	return a
 }
 
 func heapNow() uint64 {
 	runtime.GC()
-	runtime.GC() // pools give up what was unused between the two
+	runtime.GC() // sync.Pool releases its items only on the second GC
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
 }
 
-// serves wants the healthy connection to be answered soon.
-func (a *underAttack) serves() {
+// wantResponsive checks that the healthy connection gets timely responses.
+func (a *underAttack) wantResponsive() {
 	a.t.Helper()
 	began := time.Now()
 	m := kmsg.NewPtrMetadataRequest()
@@ -75,39 +75,39 @@ func (a *underAttack) serves() {
 	}
 }
 
-// hostileRequest is a request that nobody should send, and its answer.
+// hostileRequest is a request that no client should send, and its expected error.
 type hostileRequest struct {
 	attack string
-	send   func(r *raw) int16
+	send   func(r *rawConn) int16
 	want   error
 }
 
-// meets sends each request on a connection of its own, and wants others served after it.
-func (a *underAttack) meets(rows []hostileRequest) {
+// run sends each request on its own connection, and checks that the healthy connection is still served after it.
+func (a *underAttack) run(rows []hostileRequest) {
 	a.t.Helper()
 	for _, row := range rows {
 		a.t.Run(row.attack, func(t *testing.T) {
 			r := dialRaw(t, a.addr)
-			wantCode(t, "answer", row.send(r), row.want)
+			wantCode(t, "response", row.send(r), row.want)
 			_ = r.conn.Close()
-			a.serves()
+			a.wantResponsive()
 		})
 	}
 }
 
-// unharmed wants every goroutine gone, and then the heap near to what it was.
-func (a *underAttack) unharmed(limit uint64) {
+// wantNoLeaks checks that no goroutines have leaked, and that the heap has grown by at most limit.
+func (a *underAttack) wantNoLeaks(limit uint64) {
 	a.t.Helper()
-	a.serves()
+	a.wantResponsive()
 	deadline := time.Now().Add(10 * time.Second)
-	for n := runtime.NumGoroutine(); n > a.workers+2; n = runtime.NumGoroutine() {
+	for n := runtime.NumGoroutine(); n > a.goroutines+2; n = runtime.NumGoroutine() {
 		if time.Now().After(deadline) {
 			buf := make([]byte, 1<<16)
-			a.t.Fatalf("%d goroutines, were %d\n%s", n, a.workers, buf[:runtime.Stack(buf, true)])
+			a.t.Fatalf("%d goroutines, were %d\n%s", n, a.goroutines, buf[:runtime.Stack(buf, true)])
 		}
-		a.serves()
+		a.wantResponsive()
 	}
-	for now := heapNow(); now > a.heap+limit; now = heapNow() { // the last connections may still end
+	for now := heapNow(); now > a.heap+limit; now = heapNow() { // the last connections may still be closing
 		if time.Now().After(deadline) {
 			a.t.Fatalf("the heap grew by %d bytes", now-a.heap)
 		}
@@ -116,14 +116,14 @@ func (a *underAttack) unharmed(limit uint64) {
 
 func be32(v int32) []byte { return binary.BigEndian.AppendUint32(nil, uint32(v)) }
 
-// framed puts the length in front.
+// framed concatenates parts and adds the length prefix.
 func framed(parts ...[]byte) []byte {
 	body := bytes.Join(parts, nil)
 	return append(be32(int32(len(body))), body...)
 }
 
-// head is a request header with client id "x"; flexible ones end with no tags.
-func head(key, version int16, flexible bool) []byte {
+// requestHeader returns a request header with client ID "x". A flexible one ends with an empty tag section.
+func requestHeader(key, version int16, flexible bool) []byte {
 	b := binary.BigEndian.AppendUint16(nil, uint16(key))
 	b = binary.BigEndian.AppendUint16(b, uint16(version))
 	b = append(b, 0, 0, 0, 9, 0, 1, 'x')
@@ -135,10 +135,10 @@ func head(key, version int16, flexible bool) []byte {
 
 var uvarintMax = []byte{0xff, 0xff, 0xff, 0xff, 0x0f}
 
-// TestHostileFrames: each row is what a connection sends; all of them are closed without an answer.
+// TestHostileFrames sends each row on a new connection, which must be closed without a response.
 func TestHostileFrames(t *testing.T) {
 	a := attack(t)
-	produce := func(version int16) []byte { return framed(head(0, version, version >= 9)) }
+	produce := func(version int16) []byte { return framed(requestHeader(0, version, version >= 9)) }
 	rows := []struct {
 		attack string
 		bytes  []byte
@@ -150,27 +150,27 @@ func TestHostileFrames(t *testing.T) {
 		{"frame shorter than a header", framed([]byte{0, 3})},
 		{"client id beyond the frame", framed([]byte{0, 3, 0, 0, 0, 0, 0, 1, 0x7f, 0xff})},
 		{"negative client id", framed([]byte{0, 3, 0, 0, 0, 0, 0, 1, 0xff, 0xfe})},
-		{"unknown key", framed(head(999, 0, false))},
-		{"negative key", framed(head(-1, 0, false))},
-		{"version too high", framed(head(3, 99, true))},
-		{"negative version", framed(head(3, -1, false))},
-		{"produce of old", produce(2)},
-		{"controller's key on a client's listener", framed(head(10_000, 0, true))},
-		{"inter-broker key", framed(head(56, 0, true), make([]byte, 20))},
-		{"raft vote", framed(head(52, 0, true), make([]byte, 20))},
-		{"sasl before there is any", framed(head(36, 0, false), be32(math.MaxInt32))},
-		{"array of 2^31-1 topics", framed(head(3, 1, false), be32(math.MaxInt32))},
-		{"compact array of 2^32-1", framed(head(3, 9, true), uvarintMax)},
-		{"negative array that is not null", framed(head(3, 1, false), be32(-5))},
-		{"overlong varint", framed(head(3, 9, true), bytes.Repeat([]byte{0xff}, 11))},
-		{"bytes after the end", framed(head(3, 1, false), be32(0), []byte("more"))},
-		{"body missing", framed(head(19, 2, false))},
-		{"2^32-1 tags", framed(head(60, 0, false), []byte{0}, []byte{0}, uvarintMax)},
-		{"a tag twice", framed(head(60, 0, true), []byte{0, 2, 5, 0, 5, 0})},
-		{"2^32-1 tags in the header", framed(head(60, 0, false), uvarintMax)},
-		{"produce with 2^31-1 topics", framed(head(0, 3, false), []byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 9}, be32(math.MaxInt32))},
-		{"produce with records beyond the frame", framed(head(0, 3, false), []byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 9}, be32(1), []byte{0, 1, 't'}, be32(1), be32(0), be32(math.MaxInt32))},
-		{"fetch with 2^31-1 topics", framed(head(1, 4, false), be32(-1), be32(0), be32(0), be32(0), []byte{0}, be32(math.MaxInt32))},
+		{"unknown key", framed(requestHeader(999, 0, false))},
+		{"negative key", framed(requestHeader(-1, 0, false))},
+		{"version too high", framed(requestHeader(3, 99, true))},
+		{"negative version", framed(requestHeader(3, -1, false))},
+		{"obsolete produce version", produce(2)},
+		{"controller's key on a client's listener", framed(requestHeader(10_000, 0, true))},
+		{"inter-broker key", framed(requestHeader(56, 0, true), make([]byte, 20))},
+		{"raft vote", framed(requestHeader(52, 0, true), make([]byte, 20))},
+		{"sasl, which is not supported", framed(requestHeader(36, 0, false), be32(math.MaxInt32))},
+		{"array of 2^31-1 topics", framed(requestHeader(3, 1, false), be32(math.MaxInt32))},
+		{"compact array of 2^32-1", framed(requestHeader(3, 9, true), uvarintMax)},
+		{"negative array that is not null", framed(requestHeader(3, 1, false), be32(-5))},
+		{"overlong varint", framed(requestHeader(3, 9, true), bytes.Repeat([]byte{0xff}, 11))},
+		{"bytes after the end", framed(requestHeader(3, 1, false), be32(0), []byte("more"))},
+		{"body missing", framed(requestHeader(19, 2, false))},
+		{"2^32-1 tags", framed(requestHeader(60, 0, false), []byte{0}, []byte{0}, uvarintMax)},
+		{"a tag twice", framed(requestHeader(60, 0, true), []byte{0, 2, 5, 0, 5, 0})},
+		{"2^32-1 tags in the header", framed(requestHeader(60, 0, false), uvarintMax)},
+		{"produce with 2^31-1 topics", framed(requestHeader(0, 3, false), []byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 9}, be32(math.MaxInt32))},
+		{"produce with records beyond the frame", framed(requestHeader(0, 3, false), []byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 9}, be32(1), []byte{0, 1, 't'}, be32(1), be32(0), be32(math.MaxInt32))},
+		{"fetch with 2^31-1 topics", framed(requestHeader(1, 4, false), be32(-1), be32(0), be32(0), be32(0), []byte{0}, be32(math.MaxInt32))},
 		{"http", []byte("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")},
 		{"tls client hello", append([]byte{0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3}, make([]byte, 100)...)},
 	}
@@ -178,14 +178,14 @@ func TestHostileFrames(t *testing.T) {
 		t.Run(row.attack, func(t *testing.T) {
 			r := dialRaw(t, a.addr)
 			r.write(row.bytes)
-			r.closed()
-			a.serves()
+			r.wantClosed()
+			a.wantResponsive()
 		})
 	}
-	a.unharmed(8 << 20)
+	a.wantNoLeaks(8 << 20)
 }
 
-// TestHostileRequests: well-formed frames with contents that are not; each row names the answer.
+// TestHostileRequests sends well-formed frames with invalid contents. Each row has the expected error.
 func TestHostileRequests(t *testing.T) {
 	a := attack(t)
 	bomb := func(codec compress.Codec) []byte {
@@ -193,13 +193,13 @@ func TestHostileRequests(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(packed) > 900_000 { // as much of it as the topic takes
+		if len(packed) > 900_000 { // truncate to a size that the topic accepts
 			packed = packed[:900_000]
 		}
 		b := append(plain("x")[:record.HeaderSize:record.HeaderSize], packed...)
 		binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
 		b[22] = byte(codec)
-		return changed(b, func(record.Batch) {})
+		return mutated(b, func(record.Batch) {})
 	}
 	headers := func(n int64) []byte {
 		body := []byte{0, 0, 0, 1, 'k', 1} // attributes, times and offsets, key; null value
@@ -208,14 +208,14 @@ func TestHostileRequests(t *testing.T) {
 		rec := append(binary.AppendVarint(nil, int64(len(body))), body...)
 		b := append(plain("x")[:record.HeaderSize:record.HeaderSize], rec...)
 		binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
-		return changed(b, func(record.Batch) {})
+		return mutated(b, func(record.Batch) {})
 	}
-	produced := func(topic string, batch []byte) func(*raw) int16 {
-		return func(r *raw) int16 { return r.produce(topic, batch).ErrorCode }
+	produced := func(topic string, batch []byte) func(*rawConn) int16 {
+		return func(r *rawConn) int16 { return r.produce(topic, batch).ErrorCode }
 	}
-	fetched := func(change func(*kmsg.FetchRequest)) func(*raw) int16 {
-		return func(r *raw) int16 {
-			req := fetchOf("t", 12, 0, math.MaxInt32)
+	fetched := func(change func(*kmsg.FetchRequest)) func(*rawConn) int16 {
+		return func(r *rawConn) int16 {
+			req := fetchRequest("t", 12, 0, math.MaxInt32)
 			change(req)
 			resp := call[*kmsg.FetchResponse](r, req)
 			if resp.ErrorCode != 0 || len(resp.Topics) == 0 {
@@ -232,7 +232,7 @@ func TestHostileRequests(t *testing.T) {
 		{"record with 2^31-1 headers", produced("c", headers(math.MaxInt32)), kerr.InvalidRecord},
 		{"record with -1 headers", produced("c", headers(-1)), kerr.InvalidRecord},
 		{"topic that is a path", produced("../../etc", plain("x")), kerr.UnknownTopicOrPartition},
-		{"topic that is no text", produced("\xff\xfe", plain("x")), kerr.UnknownTopicOrPartition},
+		{"topic that is not UTF-8", produced("\xff\xfe", plain("x")), kerr.UnknownTopicOrPartition},
 		{"offsets topic", produced("__consumer_offsets", plain("x")), kerr.InvalidTopicException},
 		{"fetch as a broker", fetched(func(f *kmsg.FetchRequest) { f.ReplicaID = 1 }), kerr.ClusterAuthorizationFailed},
 		{"fetch with every limit at its largest", fetched(func(f *kmsg.FetchRequest) { f.MaxBytes, f.MinBytes, f.MaxWaitMillis = math.MaxInt32, 1, math.MaxInt32 }), nil},
@@ -240,36 +240,36 @@ func TestHostileRequests(t *testing.T) {
 			f.MaxBytes, f.MinBytes, f.MaxWaitMillis = -1, -1, -1
 			f.Topics[0].Partitions[0].PartitionMaxBytes = -1
 		}), nil},
-		{"fetch in a session of somebody else", fetched(func(f *kmsg.FetchRequest) { f.SessionID, f.SessionEpoch = 12345, 7 }), kerr.FetchSessionIDNotFound},
+		{"fetch in an unknown session", fetched(func(f *kmsg.FetchRequest) { f.SessionID, f.SessionEpoch = 12345, 7 }), kerr.FetchSessionIDNotFound},
 		{"fetch of a negative partition", fetched(func(f *kmsg.FetchRequest) { f.Topics[0].Partitions[0].Partition = math.MinInt32 }), kerr.UnknownTopicOrPartition},
-		{"list offsets of a place nobody knows", func(r *raw) int16 { return r.list("t", -99).ErrorCode }, kerr.UnsupportedVersion},
-		{"join as a client whose id is no text", func(r *raw) int16 {
+		{"list offsets with an unknown special timestamp", func(r *rawConn) int16 { return r.list("t", -99).ErrorCode }, kerr.UnsupportedVersion},
+		{"join as a client whose id is not UTF-8", func(r *rawConn) int16 {
 			r.format = kmsg.NewRequestFormatter(kmsg.FormatterClientID("\xff\xfe"))
-			resp := call[*kmsg.JoinGroupResponse](r, joinOf("g", nil))
+			resp := call[*kmsg.JoinGroupResponse](r, joinRequest("g", nil))
 			if !utf8.ValidString(resp.MemberID) {
 				t.Errorf("its member id is %q", resp.MemberID)
 			}
 			return resp.ErrorCode
 		}, kerr.MemberIDRequired},
-		{"commit of 100,000 partitions", func(r *raw) int16 {
-			c := commitOf("h", "", -1, "t", 1, strings.Repeat("x", 100))
+		{"commit of 100,000 partitions", func(r *rawConn) int16 {
+			c := commitRequest("h", "", -1, "t", 1, strings.Repeat("x", 100))
 			for range 100_000 {
 				c.Topics[0].Partitions = append(c.Topics[0].Partitions, c.Topics[0].Partitions[0])
 			}
 			return r.commit(c)
 		}, kerr.InvalidCommitOffsetSize},
 	}
-	a.meets(rows)
-	a.unharmed(24 << 20)
+	a.run(rows)
+	a.wantNoLeaks(24 << 20)
 }
 
-// TestFetchesOfVeryManyPartitions hold up nobody, be they the same one again and again, which is
-// watched until the client goes, or all different, which are answered.
+// TestFetchesOfVeryManyPartitions checks that huge fetches do not block other clients. One that repeats a partition
+// waits until its client disconnects; one with distinct partitions gets a response.
 func TestFetchesOfVeryManyPartitions(t *testing.T) {
 	a := attack(t)
 	const n = 100_000
-	named := func(index func(i int32) int32) *kmsg.FetchRequest {
-		req := fetchOf("t", 4, a.healthy.list("t", -1).Offset, 1)
+	hugeFetch := func(index func(i int32) int32) *kmsg.FetchRequest {
+		req := fetchRequest("t", 4, a.healthy.list("t", -1).Offset, 1)
 		one := req.Topics[0].Partitions[0]
 		req.Topics[0].Partitions = nil
 		for i := range int32(n) {
@@ -279,28 +279,28 @@ func TestFetchesOfVeryManyPartitions(t *testing.T) {
 		req.MinBytes, req.MaxWaitMillis = math.MaxInt32, math.MaxInt32
 		return req
 	}
-	var waiting []*raw
+	var waiting []*rawConn
 	for range 5 {
 		r := dialRaw(t, a.addr)
-		r.write(r.format.AppendRequest(nil, named(func(int32) int32 { return 0 }), 1))
+		r.write(r.format.AppendRequest(nil, hugeFetch(func(int32) int32 { return 0 }), 1))
 		waiting = append(waiting, r)
 		for range 5 {
-			a.serves()
+			a.wantResponsive()
 		}
 	}
 	r := dialRaw(t, a.addr)
-	if got := call[*kmsg.FetchResponse](r, named(func(i int32) int32 { return i })).Topics[0].Partitions; len(got) != n {
-		t.Errorf("%d different partitions are answered", len(got))
+	if got := call[*kmsg.FetchResponse](r, hugeFetch(func(i int32) int32 { return i })).Topics[0].Partitions; len(got) != n {
+		t.Errorf("%d different partitions are in the response", len(got))
 	}
 	for _, r := range append(waiting, r) {
 		_ = r.conn.Close()
 	}
-	a.unharmed(8 << 20)
+	a.wantNoLeaks(8 << 20)
 }
 
-// TestSlowClientsHoldUpNobody: a thousand connections that begin a frame and send a byte now and
-// then, half-open ones among them.
-func TestSlowClientsHoldUpNobody(t *testing.T) {
+// TestSlowClientsDoNotBlockOthers opens a thousand connections that start a frame and send an occasional byte. Some of
+// them are half-closed.
+func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 	a := attack(t)
 	var slow []net.Conn
 	for i := range 1000 {
@@ -310,7 +310,7 @@ func TestSlowClientsHoldUpNobody(t *testing.T) {
 		}
 		slow = append(slow, conn)
 		if i%4 == 0 {
-			continue // says nothing at all
+			continue // sends nothing yet
 		}
 		if _, err := conn.Write([]byte{0, 0}); err != nil {
 			t.Fatal(err)
@@ -325,7 +325,7 @@ func TestSlowClientsHoldUpNobody(t *testing.T) {
 		for _, conn := range slow {
 			_, _ = conn.Write([]byte{byte(i)}) // some of them are closed by now
 		}
-		a.serves()
+		a.wantResponsive()
 	}
 	if now := heapNow(); now > a.heap+100<<20 {
 		t.Errorf("1,000 slow connections cost %d bytes", now-a.heap)
@@ -333,10 +333,10 @@ func TestSlowClientsHoldUpNobody(t *testing.T) {
 	for _, conn := range slow {
 		_ = conn.Close()
 	}
-	a.unharmed(16 << 20)
+	a.wantNoLeaks(16 << 20)
 }
 
-// TestLargeRequestsThatNeverEnd: what they hold together is bounded, however many clients send them.
+// TestLargeRequestsThatNeverEnd checks that their total memory is bounded, however many clients send them.
 func TestLargeRequestsThatNeverEnd(t *testing.T) {
 	a := attackOn(t, broker.Config{Properties: map[string]string{"queued.max.request.bytes": strconv.Itoa(16 << 20)}})
 	part := append(be32(100<<20), make([]byte, 4<<20)...)
@@ -351,18 +351,18 @@ func TestLargeRequestsThatNeverEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, _ = conn.Write(part) // most are not read to the end
-		a.serves()
+		a.wantResponsive()
 	}
 	if now := heapNow(); now > a.heap+64<<20 {
-		t.Errorf("50 requests without an end cost %d bytes", now-a.heap)
+		t.Errorf("50 incomplete requests cost %d bytes", now-a.heap)
 	}
 	for _, conn := range large {
 		_ = conn.Close()
 	}
-	a.unharmed(16 << 20)
+	a.wantNoLeaks(16 << 20)
 }
 
-// TestAClientThatNeverReads is not read on, and costs a bounded number of answers.
+// TestAClientThatNeverReads checks that the broker stops reading from it, and buffers a bounded number of responses.
 func TestAClientThatNeverReads(t *testing.T) {
 	a := attack(t)
 	for range 20 {
@@ -371,18 +371,18 @@ func TestAClientThatNeverReads(t *testing.T) {
 	var requests []byte
 	format := kmsg.NewRequestFormatter()
 	for i := range 1000 {
-		requests = append(requests, format.AppendRequest(nil, fetchOf("t", 12, 20, 50<<20), int32(i))...)
+		requests = append(requests, format.AppendRequest(nil, fetchRequest("t", 12, 20, 50<<20), int32(i))...)
 		m := kmsg.NewPtrMetadataRequest()
 		m.Version = 9
 		requests = append(requests, format.AppendRequest(nil, m, int32(i))...)
 	}
-	var mute []net.Conn
+	var conns []net.Conn
 	for range 10 {
 		conn, err := net.Dial("tcp", a.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		mute = append(mute, conn)
+		conns = append(conns, conn)
 		var stuck error
 		for stuck == nil {
 			if err := conn.SetWriteDeadline(time.Now().Add(100 * time.Millisecond)); err != nil {
@@ -393,19 +393,19 @@ func TestAClientThatNeverReads(t *testing.T) {
 		if !errors.Is(stuck, os.ErrDeadlineExceeded) {
 			t.Errorf("a client that does not read ended with %v", stuck)
 		}
-		a.serves()
+		a.wantResponsive()
 	}
 	if now := heapNow(); now > a.heap+64<<20 {
 		t.Errorf("10 clients that never read cost %d bytes", now-a.heap)
 	}
-	for _, conn := range mute {
+	for _, conn := range conns {
 		_ = conn.Close()
 	}
-	a.unharmed(16 << 20)
+	a.wantNoLeaks(16 << 20)
 }
 
-// TestLargeAnswersAreNotHoarded for a client that asks for all metadata again and again and reads none.
-func TestLargeAnswersAreNotHoarded(t *testing.T) {
+// TestLargeResponsesDoNotAccumulate has clients request all metadata repeatedly without reading the responses.
+func TestLargeResponsesDoNotAccumulate(t *testing.T) {
 	a := attack(t)
 	for i := range 20 {
 		a.healthy.create(fmt.Sprintf("%s-%d", strings.Repeat("long", 50), i), 20)
@@ -428,14 +428,14 @@ func TestLargeAnswersAreNotHoarded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a.serves()
-	if now := heapNow(); now > before+80<<20 { // 16 answers of about 0.1 MB each, and as many being written
+	a.wantResponsive()
+	if now := heapNow(); now > before+80<<20 { // 16 responses of about 0.1 MB each, and as many being written
 		t.Errorf("20 clients cost %d bytes", now-before)
 	}
 }
 
-// TestManyBrokenOffConversations: clients that go away with requests under way leave nothing behind.
-func TestManyBrokenOffConversations(t *testing.T) {
+// TestDisconnectsLeakNothing has clients disconnect with requests in flight.
+func TestDisconnectsLeakNothing(t *testing.T) {
 	a := attack(t)
 	for i := range 200 {
 		conn, err := net.Dial("tcp", a.addr)
@@ -443,12 +443,12 @@ func TestManyBrokenOffConversations(t *testing.T) {
 			t.Fatal(err)
 		}
 		format := kmsg.NewRequestFormatter()
-		req := fetchOf("t", 12, math.MaxInt64>>1, 100)
+		req := fetchRequest("t", 12, math.MaxInt64>>1, 100)
 		if i%2 == 0 {
-			req = fetchOf("c", 12, 0, 100)
+			req = fetchRequest("c", 12, 0, 100)
 		}
 		req.MaxWaitMillis = math.MaxInt32
-		join := joinOf(fmt.Sprintf("g%d", i), new("i"))
+		join := joinRequest(fmt.Sprintf("g%d", i), new("i"))
 		b := format.AppendRequest(nil, req, 1)
 		b = append(b, format.AppendRequest(nil, join, 2)...)
 		if _, err := conn.Write(b[:len(b)-i%50]); err != nil {
@@ -456,26 +456,26 @@ func TestManyBrokenOffConversations(t *testing.T) {
 		}
 		_ = conn.Close()
 	}
-	a.unharmed(16 << 20)
+	a.wantNoLeaks(16 << 20)
 }
 
-// TestApiVersionsOfTheFuture is answered in version 0, with the one key that the client needs to ask again.
-func TestApiVersionsOfTheFuture(t *testing.T) {
+// TestUnsupportedApiVersionsVersion expects a version 0 response with the one key that the client needs to retry.
+func TestUnsupportedApiVersionsVersion(t *testing.T) {
 	a := attack(t)
 	r := dialRaw(t, a.addr)
-	r.write(framed(head(18, 99, true), []byte("whatever")))
+	r.write(framed(requestHeader(18, 99, true), []byte("whatever")))
 	_, body, err := r.frame()
 	if err != nil {
 		t.Fatal(err)
 	}
 	resp := kmsg.NewPtrApiVersionsResponse()
-	if err := resp.ReadFrom(body); err != nil || !is(resp.ErrorCode, kerr.UnsupportedVersion) || len(resp.ApiKeys) != 1 || resp.ApiKeys[0].ApiKey != 18 {
+	if err := resp.ReadFrom(body); err != nil || !isCode(resp.ErrorCode, kerr.UnsupportedVersion) || len(resp.ApiKeys) != 1 || resp.ApiKeys[0].ApiKey != 18 {
 		t.Errorf("%v, %v, keys %+v", err, kerr.ErrorForCode(resp.ErrorCode), resp.ApiKeys)
 	}
-	r.write(framed(head(18, 3, true), []byte{2, ' ', 2, ' ', 0}))
+	r.write(framed(requestHeader(18, 3, true), []byte{2, ' ', 2, ' ', 0}))
 	if _, body, err = r.frame(); err != nil || int16(binary.BigEndian.Uint16(body)) != kerr.InvalidRequest.Code {
-		t.Errorf("software that is no name: %v", err)
+		t.Errorf("invalid client software name: %v", err)
 	}
 	_ = r.conn.Close()
-	a.unharmed(8 << 20)
+	a.wantNoLeaks(8 << 20)
 }

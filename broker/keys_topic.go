@@ -7,39 +7,39 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// TopicKeys returns every topic key. The synonyms of each are the broker keys
-// that set its default for the whole node, the first one set wins.
+// TopicKeys returns all topic configs. A config's synonyms are the broker configs that supply its default; the first
+// one that is set wins.
 func TopicKeys() (*config.Set, error) {
-	return config.NewSet(append(servedTopicKeys(), ignoredTopicKeys()...)...)
+	return config.NewSet(append(supportedTopicKeys(), ignoredTopicKeys()...)...)
 }
 
-func servedTopicKeys() []config.Key {
+func supportedTopicKeys() []config.Key {
 	return []config.Key{
-		{Name: "cleanup.policy", Type: config.List, Default: "delete", OneOf: []string{"delete", "compact"}, Synonyms: []string{"log.cleanup.policy"}, Doc: "delete drops old segments; compact keeps the last record of each key."},
-		{Name: "retention.ms", Type: config.Long, Default: "604800000", Min: new(int64(-1)), Synonyms: []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"}, Doc: "How long records are kept; -1 keeps them for ever."},
-		{Name: "retention.bytes", Type: config.Long, Default: "-1", Synonyms: []string{"log.retention.bytes"}, Doc: "How many bytes a partition keeps; -1 has no limit."},
-		{Name: "min.cleanable.dirty.ratio", Type: config.Double, Default: "0.5", Min: new(int64(0)), Max: new(int64(1)), Synonyms: []string{"log.cleaner.min.cleanable.ratio"}, Doc: "A log is compacted once more than this share of it, from 0 to 1, was never compacted; 1 never compacts for that reason."},
-		{Name: "min.compaction.lag.ms", Type: config.Long, Default: "0", Min: new(int64(0)), Synonyms: []string{"log.cleaner.min.compaction.lag.ms"}, Doc: "How long compaction leaves a new record alone."},
-		{Name: "max.compaction.lag.ms", Type: config.Long, Default: "9223372036854775807", Min: new(int64(1)), Synonyms: []string{"log.cleaner.max.compaction.lag.ms"}, Doc: "The longest that a new record waits for compaction, whatever min.cleanable.dirty.ratio says."},
-		{Name: "delete.retention.ms", Type: config.Long, Default: "86400000", Min: new(int64(0)), Synonyms: []string{"log.cleaner.delete.retention.ms"}, Doc: "How long compaction keeps tombstones and transaction markers for readers."},
-		{Name: "segment.bytes", Type: config.Int, Default: "1073741824", Min: new(int64(1024)), Synonyms: []string{"log.segment.bytes"}, Doc: "The size at which a new segment is begun."},
-		{Name: "segment.ms", Type: config.Long, Default: "604800000", Min: new(int64(1)), Synonyms: []string{"log.roll.ms", "log.roll.hours"}, Doc: "The age at which a new segment is begun."},
-		{Name: "segment.jitter.ms", Type: config.Long, Default: "0", Min: new(int64(0)), Synonyms: []string{"log.roll.jitter.ms", "log.roll.jitter.hours"}, Doc: "The most that is taken off segment.ms, at random, so that partitions do not all begin a segment at once."},
-		{Name: "segment.index.bytes", Type: config.Int, Default: "10485760", Min: new(int64(4)), Synonyms: []string{"log.index.size.max.bytes"}, Doc: "The size of an index at which a new segment is begun."},
-		{Name: "index.interval.bytes", Type: config.Int, Default: "4096", Min: new(int64(0)), Synonyms: []string{"log.index.interval.bytes"}, Doc: "How many bytes of a log lie between two entries of its index."},
-		{Name: "min.insync.replicas", Type: config.Int, Default: "1", Min: new(int64(1)), Synonyms: []string{"min.insync.replicas"}, Doc: "How many replicas must be in sync; with fewer, acks=all is refused."},
-		{Name: "max.message.bytes", Type: config.Int, Default: "1048588", Min: new(int64(0)), Synonyms: []string{"message.max.bytes"}, Doc: "The largest record batch a producer may send, in bytes, as compressed."},
-		{Name: "compression.type", Type: config.String, Default: "producer", OneOf: codecNames(), Synonyms: []string{"compression.type"}, Doc: "How batches are stored: producer keeps them as they were sent, other codecs compress them anew."},
-		{Name: "message.timestamp.type", Type: config.String, Default: "CreateTime", OneOf: []string{"CreateTime", "LogAppendTime"}, Synonyms: []string{"log.message.timestamp.type"}, Doc: "CreateTime keeps the producer's timestamps; LogAppendTime sets the broker's."},
-		{Name: "message.timestamp.before.max.ms", Type: config.Long, Default: "9223372036854775807", Min: new(int64(0)), Synonyms: []string{"log.message.timestamp.before.max.ms"}, Doc: "How far behind the broker's clock a record may be stamped."},
-		{Name: "message.timestamp.after.max.ms", Type: config.Long, Default: "3600000", Min: new(int64(0)), Synonyms: []string{"log.message.timestamp.after.max.ms"}, Doc: "How far ahead of the broker's clock a record may be stamped."},
-		{Name: "flush.messages", Type: config.Long, Default: "9223372036854775807", Min: new(int64(1)), Synonyms: []string{"log.flush.interval.messages"}, Doc: "With weir.durability=pagecache, the number of records after which a log is synced."},
-		{Name: "flush.ms", Type: config.Long, Default: "9223372036854775807", Min: new(int64(0)), Synonyms: []string{"log.flush.interval.ms"}, Doc: "With weir.durability=pagecache, the time after which a log is synced."},
-		{Name: "file.delete.delay.ms", Type: config.Long, Default: "60000", Min: new(int64(0)), Synonyms: []string{"log.segment.delete.delay.ms"}, Doc: "How long the file of a deleted segment stays for readers that have begun with it."},
-		{Name: "preallocate", Type: config.Bool, Default: "false", Synonyms: []string{"log.preallocate"}, Doc: "Whether a new segment takes its whole size on disk at once."},
-		{Name: "unclean.leader.election.enable", Type: config.Bool, Default: "false", Synonyms: []string{"unclean.leader.election.enable"}, Doc: "Whether a replica that lacks records may lead where none is in sync: the partition serves again, without them."},
-		{Name: "weir.durability", Type: config.String, Default: "fsync", OneOf: []string{"fsync", "pagecache"}, Synonyms: []string{"weir.durability"}, Doc: "fsync answers acks=all when the record is on disk; pagecache when the kernel has it, as Kafka does, and a crash of the machine may lose it."},
-		{Name: "weir.batch.validation", Type: config.String, Default: "shallow", OneOf: []string{"shallow", "deep"}, Synonyms: []string{"weir.batch.validation"}, Doc: "deep checks every record of a produced batch; shallow its header and checksum."},
+		{Name: "cleanup.policy", Type: config.List, Default: "delete", OneOf: []string{"delete", "compact"}, Synonyms: []string{"log.cleanup.policy"}, Doc: "delete discards old segments; compact keeps the latest record for each key."},
+		{Name: "retention.ms", Type: config.Long, Default: "604800000", Min: new(int64(-1)), Synonyms: []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"}, Doc: "How long records are retained; -1 means no time limit."},
+		{Name: "retention.bytes", Type: config.Long, Default: "-1", Synonyms: []string{"log.retention.bytes"}, Doc: "The maximum size of a partition before old segments are deleted; -1 means no size limit."},
+		{Name: "min.cleanable.dirty.ratio", Type: config.Double, Default: "0.5", Min: new(int64(0)), Max: new(int64(1)), Synonyms: []string{"log.cleaner.min.cleanable.ratio"}, Doc: "A log is compacted once its uncompacted (dirty) fraction exceeds this ratio, from 0 to 1; 1 disables this trigger."},
+		{Name: "min.compaction.lag.ms", Type: config.Long, Default: "0", Min: new(int64(0)), Synonyms: []string{"log.cleaner.min.compaction.lag.ms"}, Doc: "The minimum time that a record remains uncompacted."},
+		{Name: "max.compaction.lag.ms", Type: config.Long, Default: "9223372036854775807", Min: new(int64(1)), Synonyms: []string{"log.cleaner.max.compaction.lag.ms"}, Doc: "The maximum time before a record becomes eligible for compaction, regardless of min.cleanable.dirty.ratio."},
+		{Name: "delete.retention.ms", Type: config.Long, Default: "86400000", Min: new(int64(0)), Synonyms: []string{"log.cleaner.delete.retention.ms"}, Doc: "How long compaction retains tombstones and transaction markers, so that consumers can read them."},
+		{Name: "segment.bytes", Type: config.Int, Default: "1073741824", Min: new(int64(1024)), Synonyms: []string{"log.segment.bytes"}, Doc: "The size at which a new segment is rolled."},
+		{Name: "segment.ms", Type: config.Long, Default: "604800000", Min: new(int64(1)), Synonyms: []string{"log.roll.ms", "log.roll.hours"}, Doc: "The age at which a new segment is rolled."},
+		{Name: "segment.jitter.ms", Type: config.Long, Default: "0", Min: new(int64(0)), Synonyms: []string{"log.roll.jitter.ms", "log.roll.jitter.hours"}, Doc: "The maximum random jitter subtracted from segment.ms, so that partitions do not all roll at the same time."},
+		{Name: "segment.index.bytes", Type: config.Int, Default: "10485760", Min: new(int64(4)), Synonyms: []string{"log.index.size.max.bytes"}, Doc: "The index size at which a new segment is rolled."},
+		{Name: "index.interval.bytes", Type: config.Int, Default: "4096", Min: new(int64(0)), Synonyms: []string{"log.index.interval.bytes"}, Doc: "The number of log bytes between two index entries."},
+		{Name: "min.insync.replicas", Type: config.Int, Default: "1", Min: new(int64(1)), Synonyms: []string{"min.insync.replicas"}, Doc: "The minimum ISR size; with fewer in-sync replicas, writes with acks=all are rejected."},
+		{Name: "max.message.bytes", Type: config.Int, Default: "1048588", Min: new(int64(0)), Synonyms: []string{"message.max.bytes"}, Doc: "The maximum size of a record batch after compression, in bytes."},
+		{Name: "compression.type", Type: config.String, Default: "producer", OneOf: codecNames(), Synonyms: []string{"compression.type"}, Doc: "The codec for stored batches: producer keeps the producer's codec; any other value recompresses them."},
+		{Name: "message.timestamp.type", Type: config.String, Default: "CreateTime", OneOf: []string{"CreateTime", "LogAppendTime"}, Synonyms: []string{"log.message.timestamp.type"}, Doc: "CreateTime keeps the producer's timestamps; LogAppendTime overwrites them with the broker's time."},
+		{Name: "message.timestamp.before.max.ms", Type: config.Long, Default: "9223372036854775807", Min: new(int64(0)), Synonyms: []string{"log.message.timestamp.before.max.ms"}, Doc: "How far a record's timestamp may be behind the broker's clock."},
+		{Name: "message.timestamp.after.max.ms", Type: config.Long, Default: "3600000", Min: new(int64(0)), Synonyms: []string{"log.message.timestamp.after.max.ms"}, Doc: "How far a record's timestamp may be ahead of the broker's clock."},
+		{Name: "flush.messages", Type: config.Long, Default: "9223372036854775807", Min: new(int64(1)), Synonyms: []string{"log.flush.interval.messages"}, Doc: "With weir.durability=pagecache, the number of records after which a log is fsynced."},
+		{Name: "flush.ms", Type: config.Long, Default: "9223372036854775807", Min: new(int64(0)), Synonyms: []string{"log.flush.interval.ms"}, Doc: "With weir.durability=pagecache, the time after which a log is fsynced."},
+		{Name: "file.delete.delay.ms", Type: config.Long, Default: "60000", Min: new(int64(0)), Synonyms: []string{"log.segment.delete.delay.ms"}, Doc: "How long the file of a deleted segment is kept for reads in progress."},
+		{Name: "preallocate", Type: config.Bool, Default: "false", Synonyms: []string{"log.preallocate"}, Doc: "Whether the file of a new segment is preallocated on disk."},
+		{Name: "unclean.leader.election.enable", Type: config.Bool, Default: "false", Synonyms: []string{"unclean.leader.election.enable"}, Doc: "Whether a replica outside the ISR may be elected leader if no in-sync replica is available. This restores availability but may lose records."},
+		{Name: "weir.durability", Type: config.String, Default: "fsync", OneOf: []string{"fsync", "pagecache"}, Synonyms: []string{"weir.durability"}, Doc: "When acks=all is acknowledged: with fsync, once the record is on disk; with pagecache, once it is in the page cache, as in Kafka, where an OS crash or power loss may lose it."},
+		{Name: "weir.batch.validation", Type: config.String, Default: "shallow", OneOf: []string{"shallow", "deep"}, Synonyms: []string{"weir.batch.validation"}, Doc: "deep validates every record of a produced batch; shallow validates only the batch header and checksum."},
 	}
 }
 
@@ -48,18 +48,18 @@ func codecNames() []string {
 	return []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"}
 }
 
-// ignoredTopicKeys are accepted, kept and shown, without effect on this node.
+// ignoredTopicKeys returns the topic configs that are accepted, stored and described, but have no effect.
 func ignoredTopicKeys() []config.Key {
-	const levels = "records that are compressed anew get the default level of their codec"
+	const levels = "recompression uses the codec's default level"
 	const unlimited = "replication has no such limit"
 	const tiered = "tiered storage is not part of Weir"
 	return []config.Key{
-		{Name: "compression.gzip.level", Type: config.Int, Default: "-1", Min: new(int64(-1)), Max: new(int64(9)), Refuse: noGzipLevel, Synonyms: []string{"compression.gzip.level"}, Ignored: levels},
+		{Name: "compression.gzip.level", Type: config.Int, Default: "-1", Min: new(int64(-1)), Max: new(int64(9)), Refuse: checkGzipLevel, Synonyms: []string{"compression.gzip.level"}, Ignored: levels},
 		{Name: "compression.lz4.level", Type: config.Int, Default: "9", Min: new(int64(1)), Max: new(int64(17)), Synonyms: []string{"compression.lz4.level"}, Ignored: levels},
 		{Name: "compression.zstd.level", Type: config.Int, Default: "3", Min: new(int64(-131072)), Max: new(int64(22)), Synonyms: []string{"compression.zstd.level"}, Ignored: levels},
-		{Name: "leader.replication.throttled.replicas", Type: config.List, Default: "", Refuse: noReplicas, Ignored: unlimited},
-		{Name: "follower.replication.throttled.replicas", Type: config.List, Default: "", Refuse: noReplicas, Ignored: unlimited},
-		{Name: "remote.storage.enable", Type: config.Bool, Default: "false", Refuse: noTieredStorage, Ignored: tiered},
+		{Name: "leader.replication.throttled.replicas", Type: config.List, Default: "", Refuse: checkThrottledReplicas, Ignored: unlimited},
+		{Name: "follower.replication.throttled.replicas", Type: config.List, Default: "", Refuse: checkThrottledReplicas, Ignored: unlimited},
+		{Name: "remote.storage.enable", Type: config.Bool, Default: "false", Refuse: checkTieredStorage, Ignored: tiered},
 		{Name: "remote.log.copy.disable", Type: config.Bool, Default: "false", Ignored: tiered},
 		{Name: "remote.log.delete.on.disable", Type: config.Bool, Default: "false", Ignored: tiered},
 		{Name: "local.retention.ms", Type: config.Long, Default: "-2", Min: new(int64(-2)), Synonyms: []string{"log.local.retention.ms"}, Ignored: tiered},
@@ -67,36 +67,36 @@ func ignoredTopicKeys() []config.Key {
 	}
 }
 
-func noGzipLevel(value string) string {
+func checkGzipLevel(value string) string {
 	if value == "0" {
 		return "want 1 to 9, or -1 for the default"
 	}
 	return ""
 }
 
-// noTieredStorage refuses what the topic's owner would count on.
-func noTieredStorage(value string) string {
+// checkTieredStorage rejects enabling tiered storage instead of ignoring it, because the user would rely on it.
+func checkTieredStorage(value string) string {
 	if strings.EqualFold(value, "true") {
-		return "there is no tiered storage"
+		return "tiered storage is not supported"
 	}
 	return ""
 }
 
-func noReplicas(value string) string {
+func checkThrottledReplicas(value string) string {
 	if value == "*" {
 		return ""
 	}
 	for _, item := range config.SplitList(value) {
 		partition, broker, _ := strings.Cut(item, ":")
 		_, err := strconv.ParseUint(partition, 10, 31)
-		if _, also := strconv.ParseUint(broker, 10, 31); err != nil || also != nil {
+		if _, brokerErr := strconv.ParseUint(broker, 10, 31); err != nil || brokerErr != nil {
 			return "want * or a list of partition:broker"
 		}
 	}
 	return ""
 }
 
-// topicDefaultKeys are the broker keys behind the topic keys, for the whole node.
+// topicDefaultKeys returns the broker configs that supply the defaults of topic configs.
 func topicDefaultKeys() []config.Key {
 	const max64 = "9223372036854775807"
 	return []config.Key{

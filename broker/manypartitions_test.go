@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// openFiles counts the descriptors of this process, which runs the client too.
+// fileBudget counts the descriptors of this process, which runs the client too.
 func openFiles(t *testing.T) int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc/self/fd")
@@ -26,23 +26,23 @@ func openFiles(t *testing.T) int {
 	return len(entries)
 }
 
-// TestTenThousandPartitionsFitOnANode creates them at once, writes to each of them and
-// restarts the node, with no more files open than a default limit allows.
+// TestTenThousandPartitionsFitOnANode creates the partitions in one request, writes to each of them and
+// restarts the node, all within a default open file limit.
 func TestTenThousandPartitionsFitOnANode(t *testing.T) {
 	if testing.Short() || runtime.GOOS != "linux" {
 		t.Skip("takes seconds, and counts descriptors in /proc")
 	}
-	const mostFiles = 4096
-	partitions := testkit.Size[int32](4500, 4500, 10_000) // more than mostFiles in every size
+	const maxFiles = 4096
+	partitions := testkit.Size[int32](4500, 4500, 10_000) // more than maxFiles in every size
 	dir := testkit.MemDir(t)                              // or the test would measure the disk
 	addr, _, stop := start(t, broker.Config{Dir: dir})
-	client := franz(t, addr)
+	client := newClient(t, addr)
 	began := time.Now()
 	lap := func(what string) {
 		n := openFiles(t)
 		t.Logf("%s: %d ms, %d open files", what, time.Since(began).Milliseconds(), n)
-		if n > mostFiles {
-			t.Errorf("%s: %d open files, at most %d are allowed", what, n, mostFiles)
+		if n > maxFiles {
+			t.Errorf("%s: %d open files, at most %d are allowed", what, n, maxFiles)
 		}
 		began = time.Now()
 	}
@@ -67,7 +67,7 @@ func TestTenThousandPartitionsFitOnANode(t *testing.T) {
 	if restart > 10*time.Second {
 		t.Errorf("the restart took %s", restart)
 	}
-	reader := franz(t, addr, kgo.ConsumeTopics("wide"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	reader := newClient(t, addr, kgo.ConsumeTopics("wide"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	missing := map[int32]bool{}
 	for i := range partitions {
 		missing[i] = true
@@ -87,7 +87,7 @@ func TestTenThousandPartitionsFitOnANode(t *testing.T) {
 	lap("read from each")
 }
 
-// produceWide writes one record, with so many bytes of padding, to each partition of the topic wide.
+// produceWide writes one record, padded with the given number of bytes, to each partition of the topic wide.
 func produceWide(t *testing.T, client *kgo.Client, id [16]byte, partitions int32, padding int) {
 	t.Helper()
 	produce := kmsg.NewPtrProduceRequest()
@@ -111,38 +111,38 @@ func produceWide(t *testing.T, client *kgo.Client, id [16]byte, partitions int32
 	}
 }
 
-// TestOneAnswerHoldsFewFilesOpen fetches large ranges of more partitions at once than
-// an answer sends from files: the others come with the next one of the session.
-func TestOneAnswerHoldsFewFilesOpen(t *testing.T) {
-	const partitions, most = 1100, 1000
+// TestFetchResponseHoldsFewFilesOpen fetches large ranges from more partitions than one response may send
+// from files. The remaining partitions arrive with the session's next response.
+func TestFetchResponseHoldsFewFilesOpen(t *testing.T) {
+	const partitions, maxPerResponse = 1100, 1000
 	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t), Properties: map[string]string{"weir.durability": "pagecache", "fetch.max.bytes": "99000000"}})
-	client := franz(t, addr)
-	made, err := kadm.NewClient(client).CreateTopic(t.Context(), partitions, 1, nil, "wide")
+	client := newClient(t, addr)
+	created, err := kadm.NewClient(client).CreateTopic(t.Context(), partitions, 1, nil, "wide")
 	if err != nil {
 		t.Fatal(err)
 	}
-	produceWide(t, client, made.ID, partitions, 64<<10)
+	produceWide(t, client, created.ID, partitions, 64<<10)
 	fetch := kmsg.NewPtrFetchRequest()
 	fetch.MaxBytes, fetch.SessionEpoch = 99_000_000, 0
 	topic := kmsg.NewFetchRequestTopic()
-	topic.TopicID = made.ID
+	topic.TopicID = created.ID
 	for i := range int32(partitions) {
 		topic.Partitions = append(topic.Partitions, kmsg.FetchRequestTopicPartition{Partition: i, CurrentLeaderEpoch: -1, PartitionMaxBytes: 1 << 20})
 	}
 	fetch.Topics = append(fetch.Topics, topic)
 	seen := map[int32]bool{}
-	for round, want := range []int{most, partitions - most} {
+	for round, want := range []int{maxPerResponse, partitions - maxPerResponse} {
 		resp, err := client.Broker(1).Request(t.Context(), fetch)
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer, ok := resp.(*kmsg.FetchResponse)
-		if !ok || answer.ErrorCode != 0 {
-			t.Fatalf("answer %d: %+v", round, resp)
+		fetched, ok := resp.(*kmsg.FetchResponse)
+		if !ok || fetched.ErrorCode != 0 {
+			t.Fatalf("response %d: %+v", round, resp)
 		}
-		fetch.SessionID, fetch.SessionEpoch = answer.SessionID, int32(round+1)
+		fetch.SessionID, fetch.SessionEpoch = fetched.SessionID, int32(round+1)
 		topic.Partitions, fetch.Topics = nil, nil
-		for _, p := range answer.Topics[0].Partitions {
+		for _, p := range fetched.Topics[0].Partitions {
 			if len(p.RecordBatches) > 0 {
 				seen[p.Partition] = true
 				want--
@@ -151,10 +151,10 @@ func TestOneAnswerHoldsFewFilesOpen(t *testing.T) {
 		}
 		fetch.Topics = []kmsg.FetchRequestTopic{topic}
 		if want != 0 {
-			t.Errorf("answer %d brings records of %d partitions too few", round, want)
+			t.Errorf("response %d lacks the records of %d partitions", round, want)
 		}
 	}
 	if len(seen) != partitions {
-		t.Errorf("%d partitions were brought, want %d", len(seen), partitions)
+		t.Errorf("%d partitions were returned, want %d", len(seen), partitions)
 	}
 }

@@ -1,7 +1,6 @@
-// Package broker runs one node of Weir: a Kafka-compatible broker with its own
-// metadata controller. New checks a configuration, Run builds the parts, hands
-// each what it needs and runs them until its context ends. Any number of nodes
-// can live in one process.
+// Package broker runs a Weir node: a Kafka-compatible broker with its own metadata
+// controller. New validates a configuration, and Run starts the node and serves until
+// its context is done. Any number of nodes can run in one process.
 package broker
 
 import (
@@ -16,24 +15,24 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Config says what a node is. The zero value of every field but one has a
-// meaning; a data directory is needed, as Dir or as the property log.dirs.
+// Config configures a node. Only the data directory is required, either as Dir or as
+// the property log.dirs.
 type Config struct {
-	// Dir is the data directory. It is made at the first start and belongs to this
-	// node alone.
+	// Dir is the data directory. It is created at the first start and must not be
+	// shared with another node.
 	Dir string
-	// Listen is the host:port for clients; port 0 picks a free one. Without it and
-	// without the property listeners, 127.0.0.1:9092.
+	// Listen is the host:port for clients; port 0 picks a free one. If neither Listen nor
+	// the listeners property is set, the default is 127.0.0.1:9092.
 	Listen string
-	// Properties are Kafka's and Weir's broker keys, as a properties file has them.
-	// They win over Dir and Listen. weir.admin.listener is off unless it is set.
+	// Properties holds Kafka and Weir broker configs, as in a properties file. They take
+	// precedence over Dir and Listen. weir.admin.listener is disabled unless it is set.
 	Properties map[string]string
-	// DefaultAdmin is the host:port of the admin listener where Properties does not have weir.admin.listener. If it
+	// DefaultAdmin is the host:port of the admin listener if Properties does not set weir.admin.listener. If it
 	// cannot be opened, the node logs a warning and runs without it.
 	DefaultAdmin string
-	// Logger takes what operators should read; nil drops it.
+	// Logger receives the node's log; nil discards it.
 	Logger *slog.Logger
-	// Env is the machine; the zero value is the real one.
+	// Env provides the file system, network and clock; the zero value uses the real ones.
 	Env env.Env
 }
 
@@ -45,11 +44,11 @@ type Node struct {
 	env        env.Env
 	logger     *slog.Logger
 	ready      chan struct{}
-	running    atomic.Pointer[parts]
+	running    atomic.Pointer[components]
 }
 
-// New checks the configuration and returns a node that Run starts. It touches
-// neither disk nor network. Its error names every key that is wrong.
+// New validates the configuration and returns a node for Run to start. It touches
+// neither disk nor network. Its error lists every invalid config.
 func New(c Config) (*Node, error) {
 	brokerKeys, err := Keys()
 	if err != nil {
@@ -82,8 +81,8 @@ func New(c Config) (*Node, error) {
 	return n, nil
 }
 
-// Ready is closed once the node serves: its metadata is loaded and every
-// partition it leads answers.
+// Ready returns a channel that is closed once the node is serving: its metadata is
+// loaded and every partition it leads is available.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Addrs returns the address of each listener by its name. It is empty before
@@ -95,8 +94,8 @@ func (n *Node) Addrs() map[string]net.Addr {
 	return nil
 }
 
-// ClientAddr returns the host:port of the first listener for clients, in the order of the key listeners: as it is
-// configured before Ready, and as it is bound afterwards.
+// ClientAddr returns the host:port of the first client listener in the listeners config: the configured address before
+// Ready, and the bound address afterwards.
 func (n *Node) ClientAddr() string {
 	if bound, ok := n.Addrs()[n.settings.client.name]; ok {
 		return bound.String()
@@ -104,8 +103,8 @@ func (n *Node) ClientAddr() string {
 	return n.settings.client.address()
 }
 
-// AdminAddr returns the address of the admin listener; nil before Ready and where
-// there is none.
+// AdminAddr returns the address of the admin listener. It returns nil before Ready
+// or if there is no admin listener.
 func (n *Node) AdminAddr() net.Addr {
 	if p := n.running.Load(); p != nil && p.admin != nil {
 		return p.admin.Addr()
@@ -113,23 +112,23 @@ func (n *Node) AdminAddr() net.Addr {
 	return nil
 }
 
-// Run serves until ctx ends, then stops gracefully: it answers what was started,
-// syncs every log and marks the directory as cleanly shut down. It returns nil
-// after that, or the error that ended the node. It is called once.
+// Run serves until ctx is done, then shuts down gracefully: it completes in-flight
+// requests, syncs every log and marks the directory as cleanly shut down. It returns nil
+// after that, or the error that stopped the node. It must be called only once.
 func (n *Node) Run(ctx context.Context) error {
 	for {
 		p, err := n.build(ctx)
 		if err != nil {
 			return fmt.Errorf("start node %d: %w", n.settings.nodeID, err)
 		}
-		if again, err := p.run(ctx); !again || err != nil || ctx.Err() != nil {
+		if restart, err := p.run(ctx); !restart || err != nil || ctx.Err() != nil {
 			return err
 		}
 		n.keepPorts(p.server.Addrs())
 	}
 }
 
-// keepPorts has the next run listen on the ports that were chosen for this one.
+// keepPorts makes the next run listen on the ports that this run has bound.
 func (n *Node) keepPorts(bound map[string]net.Addr) {
 	for i := range n.settings.listeners {
 		l := &n.settings.listeners[i]

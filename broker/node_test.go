@@ -18,8 +18,8 @@ import (
 	"github.com/weirstream/weir/broker"
 )
 
-// start runs a node until the test ends, or until the returned stop is called,
-// which wants it to end without an error.
+// start runs a node until the test ends, or until the returned stop is called.
+// The test fails if the node exits with an error.
 func start(t *testing.T, c broker.Config) (addr string, node *broker.Node, stop func()) {
 	t.Helper()
 	if c.Listen == "" {
@@ -39,7 +39,7 @@ func start(t *testing.T, c broker.Config) (addr string, node *broker.Node, stop 
 	select {
 	case <-node.Ready():
 	case err := <-done:
-		t.Fatalf("the node ended: %v", err)
+		t.Fatalf("the node exited: %v", err)
 	case <-time.After(30 * time.Second):
 		t.Fatal("the node is not ready after 30 s")
 	}
@@ -51,14 +51,14 @@ func start(t *testing.T, c broker.Config) (addr string, node *broker.Node, stop 
 		stopped = true
 		cancel()
 		if err := <-done; err != nil {
-			t.Errorf("the node ended with %v", err)
+			t.Errorf("the node exited with %v", err)
 		}
 	}
 	t.Cleanup(stop)
 	return node.Addrs()["PLAINTEXT"].String(), node, stop
 }
 
-func franz(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
+func newClient(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(addr)}, opts...)...)
 	if err != nil {
@@ -71,14 +71,14 @@ func franz(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 func TestRecordsAndOffsetsOutliveARestart(t *testing.T) {
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
-	client := franz(t, addr, kgo.AllowAutoTopicCreation())
+	client := newClient(t, addr, kgo.AllowAutoTopicCreation())
 	for i := range 100 {
 		r := &kgo.Record{Topic: "greetings", Key: fmt.Appendf(nil, "k%d", i%7), Value: fmt.Appendf(nil, "v%d", i)}
 		if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	group := franz(t, addr, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("greetings"), kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	group := newClient(t, addr, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("greetings"), kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	for read := 0; read < 60; {
 		fetches := group.PollRecords(t.Context(), 60-read)
 		if err := fetches.Err(); err != nil {
@@ -94,11 +94,11 @@ func TestRecordsAndOffsetsOutliveARestart(t *testing.T) {
 	stop()
 	marker, err := os.ReadFile(filepath.Join(dir, ".kafka_cleanshutdown"))
 	if err != nil || strings.Contains(string(marker), "-1") {
-		t.Errorf("the marker of a clean stop is %s: %v", marker, err)
+		t.Errorf("the clean shutdown marker is %s: %v", marker, err)
 	}
 
 	addr, _, _ = start(t, broker.Config{Dir: dir})
-	resumed := franz(t, addr, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("greetings"))
+	resumed := newClient(t, addr, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("greetings"))
 	for next := 60; next < 100; {
 		fetches := resumed.PollFetches(t.Context())
 		if err := fetches.Err(); err != nil {
@@ -113,8 +113,8 @@ func TestRecordsAndOffsetsOutliveARestart(t *testing.T) {
 	}
 }
 
-// TestSaramaSpeaksToTheNode uses a client that shares no code with the server.
-func TestSaramaSpeaksToTheNode(t *testing.T) {
+// TestSaramaProducesAndConsumes uses a client that shares no code with the server.
+func TestSaramaProducesAndConsumes(t *testing.T) {
 	t.Parallel()
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	for _, version := range []sarama.KafkaVersion{sarama.V1_0_0_0, sarama.V2_1_0_0, sarama.V2_8_0_0, sarama.MaxVersion} {
@@ -186,22 +186,22 @@ func (h *saramaReader) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.
 	return nil
 }
 
-func TestAnAnswerLeavesWhenTheChangeIsInForce(t *testing.T) {
+func TestResponseIsSentAfterTheChangeIsApplied(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
-	adm := kadm.NewClient(franz(t, addr))
+	adm := kadm.NewClient(newClient(t, addr))
 	for i := range 20 {
 		topic := fmt.Sprintf("t%d", i)
 		if _, err := adm.CreateTopic(t.Context(), 3, 1, nil, topic); err != nil {
 			t.Fatal(err)
 		}
-		other := franz(t, addr, kgo.DefaultProduceTopic(topic), kgo.RequestRetries(0), kgo.RecordRetries(0))
+		other := newClient(t, addr, kgo.DefaultProduceTopic(topic), kgo.RequestRetries(0), kgo.RecordRetries(0))
 		if err := other.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
 			t.Fatalf("produce to %s right after its creation: %v", topic, err)
 		}
 		if _, err := adm.DeleteTopics(t.Context(), topic); err != nil {
 			t.Fatal(err)
 		}
-		listed, err := kadm.NewClient(franz(t, addr)).ListTopics(t.Context())
+		listed, err := kadm.NewClient(newClient(t, addr)).ListTopics(t.Context())
 		if err != nil || listed.Has(topic) {
 			t.Fatalf("%s is listed after its deletion: %v", topic, err)
 		}
@@ -220,7 +220,7 @@ func TestOneNodeOwnsItsDirectory(t *testing.T) {
 	}
 }
 
-func TestATakenPortIsNamed(t *testing.T) {
+func TestPortInUseIsReported(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	dir := t.TempDir()
 	second, err := broker.New(broker.Config{Dir: dir + "/new", Listen: addr})
@@ -247,9 +247,9 @@ func TestADirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	}
 }
 
-// TestALostIdentityIsFoundAgain: without meta.properties the logs say whose they are. A refused start
-// leaves nothing that would stand in the way of the right one.
-func TestALostIdentityIsFoundAgain(t *testing.T) {
+// TestLostMetaPropertiesIsRecovered checks that without meta.properties, the logs identify their cluster. A rejected
+// start leaves nothing behind that would block a correct one.
+func TestLostMetaPropertiesIsRecovered(t *testing.T) {
 	dir := t.TempDir()
 	_, _, stop := start(t, broker.Config{Dir: dir, Properties: map[string]string{"cluster.id": "one"}})
 	stop()
@@ -271,14 +271,14 @@ func TestALostIdentityIsFoundAgain(t *testing.T) {
 	}
 }
 
-func TestOperatorsSeeReadinessAndKafkasMeters(t *testing.T) {
+func TestAdminListenerServesReadinessAndMetrics(t *testing.T) {
 	addr, node, _ := start(t, broker.Config{Dir: t.TempDir(), Properties: map[string]string{"weir.admin.listener": "127.0.0.1:0"}})
 	admin := "http://" + node.AdminAddr().String()
-	client := franz(t, addr, kgo.AllowAutoTopicCreation())
+	client := newClient(t, addr, kgo.AllowAutoTopicCreation())
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "metered", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	consumer := franz(t, addr, kgo.ConsumeTopics("metered"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	consumer := newClient(t, addr, kgo.ConsumeTopics("metered"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if n := consumer.PollFetches(t.Context()).NumRecords(); n != 1 {
 		t.Fatalf("%d records fetched", n)
 	}
@@ -300,12 +300,12 @@ func TestOperatorsSeeReadinessAndKafkasMeters(t *testing.T) {
 	}
 }
 
-// TestAFormerTopicsFolderIsSetAside restarts a node over a folder that a deletion
-// left behind: the topic can be made again, and the old bytes stay.
-func TestAFormerTopicsFolderIsSetAside(t *testing.T) {
+// TestDeletedTopicsDirectoryIsQuarantined starts a node on a directory that a topic deletion
+// left behind. The topic can be created again, and the old data is kept.
+func TestDeletedTopicsDirectoryIsQuarantined(t *testing.T) {
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
-	client := franz(t, addr, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"))
+	client := newClient(t, addr, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"))
 	if err := client.ProduceSync(t.Context(), kgo.StringRecord("old")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -314,15 +314,15 @@ func TestAFormerTopicsFolderIsSetAside(t *testing.T) {
 	if err := os.CopyFS(left, os.DirFS(filepath.Join(dir, "t-0"))); err != nil {
 		t.Fatal(err)
 	}
-	dir = t.TempDir() // whose metadata knows nothing of that topic
+	dir = t.TempDir() // its metadata does not have that topic
 	if err := os.CopyFS(filepath.Join(dir, "t-0"), os.DirFS(left)); err != nil {
 		t.Fatal(err)
 	}
 	addr, _, _ = start(t, broker.Config{Dir: dir})
-	again := franz(t, addr, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"))
+	again := newClient(t, addr, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"))
 	r, err := again.ProduceSync(t.Context(), kgo.StringRecord("new")).First()
 	if err != nil || r.Offset != 0 {
-		t.Errorf("the new topic took the record at offset %d: %v", r.Offset, err)
+		t.Errorf("the new topic stored the record at offset %d: %v", r.Offset, err)
 	}
 	kept, err := filepath.Glob(filepath.Join(dir, "t-0.*-stray", "*.log"))
 	if err != nil || len(kept) != 1 {
@@ -333,7 +333,7 @@ func TestAFormerTopicsFolderIsSetAside(t *testing.T) {
 func TestManyNodesShareAProcess(t *testing.T) {
 	for i := range 3 {
 		addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
-		client := franz(t, addr, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"))
+		client := newClient(t, addr, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"))
 		if err := client.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
 			t.Errorf("node %d: %v", i, err)
 		}

@@ -1,24 +1,24 @@
 package broker
 
-// openFiles is how many descriptors the parts of a node may hold, of those that the process has. What
-// neither names is left to files in use beyond the pool of the logs, and to whoever embeds the node.
-type openFiles struct {
-	logs        int // 0 leaves it to the log directory
+// fileBudget divides the process's file descriptors among the components of a node. The remainder is left for files
+// opened outside the log file pool, and for the program that embeds the node.
+type fileBudget struct {
+	logs        int // 0 uses the log directory's default
 	connections int // 0 is unlimited
 }
 
-// shareOpenFiles divides limit, so that clients that connect never keep a log from opening its files. A
-// limit of 0 is not known.
-func shareOpenFiles(limit int) openFiles {
+// newFileBudget divides limit so that client connections can never prevent a log from opening its files. A limit of 0
+// means that the limit is unknown.
+func newFileBudget(limit int) fileBudget {
 	const pool, reserve = 2048, 4096
 	logs := min(pool, limit/4)
-	return openFiles{logs: logs, connections: limit - logs - min(reserve, limit/4)}
+	return fileBudget{logs: logs, connections: limit - logs - min(reserve, limit/4)}
 }
 
-// maxConnections is what was asked for, 0 being no limit, or what the open files allow where that is less.
-func (o openFiles) maxConnections(asked int) int {
-	if o.connections == 0 || asked > 0 && asked <= o.connections {
-		return asked
+// maxConnections returns the configured limit (0 is unlimited), capped at the connection budget.
+func (o fileBudget) maxConnections(configured int) int {
+	if o.connections == 0 || configured > 0 && configured <= o.connections {
+		return configured
 	}
 	return o.connections
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// followers keep partitions in line with their leaders on other brokers.
-func (p *parts) newFollowers() *replicafetcher.Followers {
+// newFollowers creates the fetchers that replicate partitions from their leaders on other brokers.
+func (p *components) newFollowers() *replicafetcher.Followers {
 	s := &p.node.settings
 	return replicafetcher.New(replicafetcher.Options{
 		NodeID: s.nodeID, Clock: p.node.env.Clock, Logger: p.node.logger, Peers: p.peers, Address: p.addressOf,
@@ -30,16 +30,17 @@ func (p *parts) newFollowers() *replicafetcher.Followers {
 	})
 }
 
-// levelOf is the level that a broker has registered with, 0 where it is not registered.
-func (p *parts) levelOf(node int32) int16 {
+// levelOf returns the feature level that a broker registered with, or 0 if it is not registered.
+func (p *components) levelOf(node int32) int16 {
 	if b, ok := p.controller.Image().Broker(node); ok {
 		return b.Level
 	}
 	return 0
 }
 
-// otherReplicas are the brokers in service that have a partition too, without those of a version that deletes records later.
-func (p *parts) otherReplicas(id peer.PartitionID) (nodes []int32) {
+// otherReplicas returns the other unfenced brokers that host a replica of the partition. It omits brokers of older
+// versions, which delete records only later.
+func (p *components) otherReplicas(id peer.PartitionID) (nodes []int32) {
 	image := p.controller.Image()
 	t, ok := image.TopicByID(id.Topic)
 	if !ok || int(id.Index) >= len(t.Partitions) {
@@ -53,8 +54,8 @@ func (p *parts) otherReplicas(id peer.PartitionID) (nodes []int32) {
 	return nodes
 }
 
-// newController makes the keeper of the metadata of a node with its place in a cluster.
-func (p *parts) newController(at place) *controller.Controller {
+// newController creates the node's metadata controller from the result of cluster discovery.
+func (p *components) newController(discovered discovery) *controller.Controller {
 	n := p.node
 	var seeds []string
 	for _, seed := range n.settings.cluster.seeds {
@@ -62,15 +63,15 @@ func (p *parts) newController(at place) *controller.Controller {
 	}
 	return controller.New(controller.Options{
 		Env: n.env, Dir: p.dir, NodeID: n.settings.nodeID, ClusterID: p.dir.ClusterID(), Logger: n.logger,
-		Register: p.register, Lost: p.lost, Registered: p.noteEpoch, Reconcile: p.reconcile, Claimed: p.claimed,
-		Peers: p.peers, Addresses: p.peerAddresses, Seeds: seeds, Known: n.configured, Found: at.found, Member: at.member,
-		JoinedAt: at.joinedAt, Foreign: at.foreign,
-		SessionTimeout: n.settings.cluster.session, PreferEvery: n.settings.cluster.prefer, SnapshotBytes: n.settings.cluster.snapshotBytes,
+		Register: p.register, Lost: p.lostLogs, Registered: p.saveEpoch, Reconcile: p.reconcile, Claimed: p.handleClaim,
+		Peers: p.peers, Addresses: p.peerAddresses, Seeds: seeds, Known: n.voterAddress, Found: discovered.voters, Member: discovered.member,
+		JoinedAt: discovered.joinedAt, Foreign: discovered.clusterMismatch,
+		SessionTimeout: n.settings.cluster.session, PreferEvery: n.settings.cluster.rebalanceInterval, SnapshotBytes: n.settings.cluster.snapshotBytes,
 	})
 }
 
-// copying is what feeding followers takes.
-func (p *parts) copying() peers.Copying {
+// replicaFetchDeps returns the dependencies for serving fetch requests from followers.
+func (p *components) replicaFetchDeps() peers.Copying {
 	return peers.Copying{
 		Clock: p.node.env.Clock,
 		Level: p.levelOf,
@@ -84,58 +85,60 @@ func (p *parts) copying() peers.Copying {
 	}
 }
 
-// addressOf is where a broker takes requests of others, "" where that is not known.
-func (p *parts) addressOf(node int32) string { return p.controller.AddressOf(node) }
+// addressOf returns a broker's inter-broker address, or "" if it is unknown.
+func (p *components) addressOf(node int32) string { return p.controller.AddressOf(node) }
 
-// peerAddresses are where others may reach this node, once its listeners are bound. The first is the one to record.
-// The second is its listener's, where controller.quorum.voters says otherwise: that list may be older than a move.
-func (p *parts) peerAddresses(ctx context.Context) ([]string, error) {
+// peerAddresses waits until the listeners are bound and returns this node's inter-broker addresses. The first is the
+// one to register. If controller.quorum.voters disagrees with the listener, the listener's address is returned second,
+// because the voter list may predate an address change.
+func (p *components) peerAddresses(ctx context.Context) ([]string, error) {
 	select {
 	case <-p.server.Ready():
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	l := p.node.settings.peerListener()
-	at, err := advertise(*l, p.server.Addrs()[l.name], machineName())
-	return slices.Compact([]string{cmp.Or(p.node.configured(p.node.settings.nodeID), at.String()), at.String()}), err
+	addr, err := advertise(*l, p.server.Addrs()[l.name], hostname())
+	return slices.Compact([]string{cmp.Or(p.node.voterAddress(p.node.settings.nodeID), addr.String()), addr.String()}), err
 }
 
-// askBroker sends a request to another broker in the background.
-func (p *parts) askBroker(node int32, req kmsg.Request, done func(resp kmsg.Response, err error)) {
+// sendToBroker sends a request to another broker in the background.
+func (p *components) sendToBroker(node int32, req kmsg.Request, done func(resp kmsg.Response, err error)) {
 	go func() {
 		addr := p.addressOf(node)
 		if addr == "" {
-			done(nil, fmt.Errorf("there is no address for node %d", node))
+			done(nil, fmt.Errorf("no known address for node %d", node))
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), brokerTimeout) //nolint:forbidigo // it outlives the request that has caused it
+		ctx, cancel := context.WithTimeout(context.Background(), brokerTimeout) //nolint:forbidigo // it outlives the request that caused it
 		defer cancel()
 		done(p.peers.Ask(ctx, addr, req))
 	}()
 }
 
-// brokerTimeout bounds a request to another broker. Whatever it was for is tried again, at the broker that has taken over by then.
+// brokerTimeout bounds a request to another broker. After a timeout the operation is retried, at the new leader if there is one.
 const brokerTimeout = 3 * time.Second
 
-// handOver gives away what this node leads, so that clients go on at once while it stops.
-func (p *parts) handOver(ctx context.Context) {
-	if !p.node.settings.cluster.handOver {
+// controlledShutdown transfers this node's leaderships, so that clients can continue immediately while it stops.
+func (p *components) controlledShutdown(ctx context.Context) {
+	if !p.node.settings.cluster.controlledShutdown {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	ctx, cancel := context.WithTimeout(ctx, controlledShutdownTimeout)
 	defer cancel()
 	left, err := p.controller.Leave(ctx)
 	if err != nil {
-		p.node.logger.Warn("leadership is not handed over", slog.Any("error", err))
+		p.node.logger.Warn("controlled shutdown failed to transfer leadership", slog.Any("error", err))
 	}
 	if left {
-		env.Sleep(ctx, p.node.env.Clock, farewell)
+		env.Sleep(ctx, p.node.env.Clock, drainDelay)
 	}
 }
 
-// farewell is how long a broker that leads nothing any more still answers, so that clients learn from it who does: those as well
-// that ask again only after a pause, which is a quarter of a second with many.
-const farewell = 500 * time.Millisecond
+// drainDelay is how long a broker keeps serving after it has transferred its leaderships, so that clients can learn the
+// new leaders from it. It covers clients that retry only after a backoff, which is 250 ms in many of them.
+const drainDelay = 500 * time.Millisecond
 
-// handOverTimeout is how long a stop waits for replicas that catch up. A container gets 10 s for all of it.
-const handOverTimeout = 4 * time.Second
+// controlledShutdownTimeout is how long a shutdown waits for replicas to catch up. A container has 10 s for the whole
+// shutdown.
+const controlledShutdownTimeout = 4 * time.Second

@@ -20,27 +20,27 @@ import (
 // powerAddr is where a node of the power cut tests listens on its own network.
 const powerAddr = "127.0.0.1:9092"
 
-// patience is how long an answer may take before the node counts as stuck.
-const patience = 30 * time.Second
+// stuckTimeout is how long a response may take before the node counts as stuck.
+const stuckTimeout = 30 * time.Second
 
-// powered is a node on a disk in memory and a network of its own.
-type powered struct {
+// memNode is a node with an in-memory disk and its own network.
+type memNode struct {
 	net    *env.MemNetwork
 	cancel context.CancelFunc
 	done   chan error
 }
 
-// aheadClock is a clock that goes ahead of the others.
+// aheadClock is a clock that runs a fixed duration ahead.
 type aheadClock struct {
 	env.Clock
 	by time.Duration
 }
 
-// Now is later than now.
+// Now returns the shifted time.
 func (c aheadClock) Now() time.Time { return c.Clock.Now().Add(c.by) }
 
 // powerOn starts a node on a disk, with its clock ahead, and returns once it serves.
-func powerOn(disk env.FS, ahead time.Duration) (*powered, error) {
+func powerOn(disk env.FS, ahead time.Duration) (*memNode, error) {
 	machine := env.Real()
 	network := env.NewMemNetwork()
 	machine.FS, machine.Net, machine.Clock = disk, network, aheadClock{machine.Clock, ahead}
@@ -62,40 +62,40 @@ func powerOn(disk env.FS, ahead time.Duration) (*powered, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &powered{net: network, cancel: cancel, done: make(chan error, 1)}
+	p := &memNode{net: network, cancel: cancel, done: make(chan error, 1)}
 	go func() { p.done <- node.Run(ctx) }()
 	select {
 	case <-node.Ready():
 		return p, nil
 	case err := <-p.done:
 		cancel()
-		return nil, fmt.Errorf("the node ended: %w", err)
-	case <-time.After(patience):
+		return nil, fmt.Errorf("the node exited: %w", err)
+	case <-time.After(stuckTimeout):
 		cancel()
 		return nil, errors.New("the node is not ready")
 	}
 }
 
-// off stops the node in order and returns what Run returned.
-func (p *powered) off() error {
+// shutdown stops the node gracefully and returns Run's error.
+func (p *memNode) shutdown() error {
 	p.cancel()
 	select {
 	case err := <-p.done:
 		return err
-	case <-time.After(patience):
+	case <-time.After(stuckTimeout):
 		return errors.New("the node does not stop")
 	}
 }
 
-// wireClient speaks to a node request by request, without retries of its own.
+// wireClient sends individual requests to a node, without retries.
 type wireClient struct {
-	conn    net.Conn
-	format  *kmsg.RequestFormatter
-	next    int32
-	awaited []kmsg.Request // sent, in order
+	conn     net.Conn
+	format   *kmsg.RequestFormatter
+	next     int32
+	inFlight []kmsg.Request // sent, in order
 }
 
-func (p *powered) connect() (*wireClient, error) {
+func (p *memNode) connect() (*wireClient, error) {
 	conn, err := p.net.Dial(context.Background(), powerAddr)
 	if err != nil {
 		return nil, err
@@ -105,20 +105,20 @@ func (p *powered) connect() (*wireClient, error) {
 
 func (c *wireClient) close() { _ = c.conn.Close() }
 
-// send starts a request; its answer is received later, in the order of sending.
+// send writes a request. Responses are received later, in request order.
 func (c *wireClient) send(req kmsg.Request) error {
-	if err := c.conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.conn.SetDeadline(time.Now().Add(stuckTimeout)); err != nil {
 		return err
 	}
 	c.next++
-	c.awaited = append(c.awaited, req)
+	c.inFlight = append(c.inFlight, req)
 	_, err := c.conn.Write(c.format.AppendRequest(nil, req, c.next))
 	return err
 }
 
 func (c *wireClient) receive() (kmsg.Response, error) {
-	req := c.awaited[0]
-	c.awaited = c.awaited[1:]
+	req := c.inFlight[0]
+	c.inFlight = c.inFlight[1:]
 	var size [4]byte
 	if _, err := io.ReadFull(c.conn, size[:]); err != nil {
 		return nil, err
@@ -135,26 +135,26 @@ func (c *wireClient) receive() (kmsg.Response, error) {
 	return resp, resp.ReadFrom(body)
 }
 
-// ask sends a request and returns its answer.
-func ask[Resp kmsg.Response](c *wireClient, req kmsg.Request) (resp Resp, err error) {
+// roundTrip sends a request and returns its response.
+func roundTrip[Resp kmsg.Response](c *wireClient, req kmsg.Request) (resp Resp, err error) {
 	if err := c.send(req); err != nil {
 		return resp, err
 	}
-	answer, err := c.receive()
+	fetched, err := c.receive()
 	if err != nil {
 		return resp, fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), err)
 	}
-	return answer.(Resp), nil
+	return fetched.(Resp), nil
 }
 
-func refused(what string, code int16) error {
+func codeError(what string, code int16) error {
 	if err := kerr.ErrorForCode(code); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
 }
 
-// tp names a partition.
+// tp identifies a topic partition.
 type tp struct {
 	topic string
 	index int32
@@ -176,26 +176,25 @@ func produceRequest(p tp, acks int16, batch []byte) *kmsg.ProduceRequest {
 
 func producedAt(r kmsg.Response) (int64, error) {
 	part := r.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-	return part.BaseOffset, refused("produce", part.ErrorCode)
+	return part.BaseOffset, codeError("produce", part.ErrorCode)
 }
 
 func (c *wireClient) produce(p tp, acks int16, batch []byte) (int64, error) {
-	r, err := ask[*kmsg.ProduceResponse](c, produceRequest(p, acks, batch))
+	r, err := roundTrip[*kmsg.ProduceResponse](c, produceRequest(p, acks, batch))
 	if err != nil {
 		return 0, err
 	}
 	return producedAt(r)
 }
 
-// seen is a record as a client knows it.
-type seen struct {
+// observed is a record as a client observed it.
+type observed struct {
 	offset int64
 	value  string
 }
 
-// fetchAnswer is what one fetch of a partition returns, to a reader of all records or
-// of committed ones.
-func (c *wireClient) fetchAnswer(p tp, from int64, isolation int8) (answer kmsg.FetchResponseTopicPartition, err error) {
+// fetchPartition returns the response to one fetch of a partition, at the given isolation level.
+func (c *wireClient) fetchPartition(p tp, from int64, isolation int8) (fetched kmsg.FetchResponseTopicPartition, err error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.SetVersion(12)
 	req.MaxBytes, req.SessionEpoch, req.IsolationLevel = 1<<24, -1, isolation
@@ -204,21 +203,21 @@ func (c *wireClient) fetchAnswer(p tp, from int64, isolation int8) (answer kmsg.
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.Partitions = p.topic, append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	r, err := ask[*kmsg.FetchResponse](c, req)
+	r, err := roundTrip[*kmsg.FetchResponse](c, req)
 	if err != nil {
-		return answer, err
+		return fetched, err
 	}
-	answer = r.Topics[0].Partitions[0]
-	return answer, refused("fetch", answer.ErrorCode)
+	fetched = r.Topics[0].Partitions[0]
+	return fetched, codeError("fetch", fetched.ErrorCode)
 }
 
-// fetch returns what one answer holds from an offset on, and the high watermark.
-func (c *wireClient) fetch(p tp, from int64) (records []seen, watermark int64, err error) {
-	answer, err := c.fetchAnswer(p, from, 0)
+// fetch returns the records of one fetch response starting at from, and the high watermark.
+func (c *wireClient) fetch(p tp, from int64) (records []observed, watermark int64, err error) {
+	fetched, err := c.fetchPartition(p, from, 0)
 	if err != nil {
 		return nil, 0, err
 	}
-	for rest := answer.RecordBatches; len(rest) > 0; {
+	for rest := fetched.RecordBatches; len(rest) > 0; {
 		b, tail, err := record.Split(rest)
 		if err != nil {
 			break // cut off by the limit
@@ -228,18 +227,20 @@ func (c *wireClient) fetch(p tp, from int64) (records []seen, watermark int64, e
 				return nil, 0, err
 			}
 			if rec.Offset >= from {
-				records = append(records, seen{rec.Offset, string(rec.Value)})
+				records = append(records, observed{rec.Offset, string(rec.Value)})
 			}
 		}
 		rest = tail
 	}
-	return records, answer.HighWatermark, nil
+	return records, fetched.HighWatermark, nil
 }
 
-// edge returns the first offset (-2) or the next one (-1) of a partition.
-func (c *wireClient) edge(p tp, which int64) (int64, error) { return c.edgeOf(p, which, 0) }
+// listOffset returns the log start offset (-2) or the end offset (-1) of a partition.
+func (c *wireClient) listOffset(p tp, which int64) (int64, error) {
+	return c.listOffsetIsolated(p, which, 0)
+}
 
-func (c *wireClient) edgeOf(p tp, which int64, isolation int8) (int64, error) {
+func (c *wireClient) listOffsetIsolated(p tp, which int64, isolation int8) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(7)
 	req.IsolationLevel = isolation
@@ -248,11 +249,11 @@ func (c *wireClient) edgeOf(p tp, which int64, isolation int8) (int64, error) {
 	topic := kmsg.NewListOffsetsRequestTopic()
 	topic.Topic, topic.Partitions = p.topic, append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	r, err := ask[*kmsg.ListOffsetsResponse](c, req)
+	r, err := roundTrip[*kmsg.ListOffsetsResponse](c, req)
 	if err != nil {
 		return 0, err
 	}
-	return r.Topics[0].Partitions[0].Offset, refused("list offsets", r.Topics[0].Partitions[0].ErrorCode)
+	return r.Topics[0].Partitions[0].Offset, codeError("list offsets", r.Topics[0].Partitions[0].ErrorCode)
 }
 
 func (c *wireClient) createTopic(name string, partitions int32, configs map[string]string) (id [16]byte, err error) {
@@ -267,11 +268,11 @@ func (c *wireClient) createTopic(name string, partitions int32, configs map[stri
 		topic.Configs = append(topic.Configs, config)
 	}
 	req.Topics = append(req.Topics, topic)
-	r, err := ask[*kmsg.CreateTopicsResponse](c, req)
+	r, err := roundTrip[*kmsg.CreateTopicsResponse](c, req)
 	if err != nil {
 		return id, err
 	}
-	return r.Topics[0].TopicID, refused("create "+name, r.Topics[0].ErrorCode)
+	return r.Topics[0].TopicID, codeError("create "+name, r.Topics[0].ErrorCode)
 }
 
 func (c *wireClient) deleteTopic(name string) error {
@@ -281,11 +282,11 @@ func (c *wireClient) deleteTopic(name string) error {
 	topic := kmsg.NewDeleteTopicsRequestTopic()
 	topic.Topic = &name
 	req.Topics = append(req.Topics, topic)
-	r, err := ask[*kmsg.DeleteTopicsResponse](c, req)
+	r, err := roundTrip[*kmsg.DeleteTopicsResponse](c, req)
 	if err != nil {
 		return err
 	}
-	return refused("delete "+name, r.Topics[0].ErrorCode)
+	return codeError("delete "+name, r.Topics[0].ErrorCode)
 }
 
 func (c *wireClient) createPartitions(name string, count int32) error {
@@ -295,11 +296,11 @@ func (c *wireClient) createPartitions(name string, count int32) error {
 	topic := kmsg.NewCreatePartitionsRequestTopic()
 	topic.Topic, topic.Count = name, count
 	req.Topics = append(req.Topics, topic)
-	r, err := ask[*kmsg.CreatePartitionsResponse](c, req)
+	r, err := roundTrip[*kmsg.CreatePartitionsResponse](c, req)
 	if err != nil {
 		return err
 	}
-	return refused("grow "+name, r.Topics[0].ErrorCode)
+	return codeError("grow "+name, r.Topics[0].ErrorCode)
 }
 
 func (c *wireClient) deleteRecords(p tp, before int64) error {
@@ -311,11 +312,11 @@ func (c *wireClient) deleteRecords(p tp, before int64) error {
 	topic := kmsg.NewDeleteRecordsRequestTopic()
 	topic.Topic, topic.Partitions = p.topic, append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	r, err := ask[*kmsg.DeleteRecordsResponse](c, req)
+	r, err := roundTrip[*kmsg.DeleteRecordsResponse](c, req)
 	if err != nil {
 		return err
 	}
-	return refused("delete records of "+p.String(), r.Topics[0].Partitions[0].ErrorCode)
+	return codeError("delete records of "+p.String(), r.Topics[0].Partitions[0].ErrorCode)
 }
 
 func (c *wireClient) setConfig(topic, key, value string) error {
@@ -327,11 +328,11 @@ func (c *wireClient) setConfig(topic, key, value string) error {
 	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, topic
 	resource.Configs = append(resource.Configs, config)
 	req.Resources = append(req.Resources, resource)
-	r, err := ask[*kmsg.IncrementalAlterConfigsResponse](c, req)
+	r, err := roundTrip[*kmsg.IncrementalAlterConfigsResponse](c, req)
 	if err != nil {
 		return err
 	}
-	return refused("configure "+topic, r.Resources[0].ErrorCode)
+	return codeError("configure "+topic, r.Resources[0].ErrorCode)
 }
 
 func (c *wireClient) configs(topic string) (map[string]string, error) {
@@ -340,7 +341,7 @@ func (c *wireClient) configs(topic string) (map[string]string, error) {
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, topic
 	req.Resources = append(req.Resources, resource)
-	r, err := ask[*kmsg.DescribeConfigsResponse](c, req)
+	r, err := roundTrip[*kmsg.DescribeConfigsResponse](c, req)
 	if err != nil {
 		return nil, err
 	}
@@ -350,23 +351,23 @@ func (c *wireClient) configs(topic string) (map[string]string, error) {
 			values[config.Name] = *config.Value
 		}
 	}
-	return values, refused("configs of "+topic, r.Resources[0].ErrorCode)
+	return values, codeError("configs of "+topic, r.Resources[0].ErrorCode)
 }
 
 func (c *wireClient) producerID() (int64, error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.SetVersion(4)
 	req.ProducerID, req.ProducerEpoch = -1, -1
-	r, err := ask[*kmsg.InitProducerIDResponse](c, req)
+	r, err := roundTrip[*kmsg.InitProducerIDResponse](c, req)
 	if err != nil {
 		return 0, err
 	}
-	return r.ProducerID, refused("producer id", r.ErrorCode)
+	return r.ProducerID, codeError("producer id", r.ErrorCode)
 }
 
-// eventually repeats f while a coordinator is being made, loads, or ends a transaction.
+// eventually retries f while a coordinator is being created, is loading, or is completing a transaction.
 func eventually(f func() error) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(stuckTimeout)
 	for {
 		err := f()
 		if err == nil || !errors.Is(err, kerr.CoordinatorLoadInProgress) && !errors.Is(err, kerr.CoordinatorNotAvailable) &&
@@ -377,24 +378,24 @@ func eventually(f func() error) error {
 	}
 }
 
-// What a coordinator is for.
-const ofGroup, ofTransactions = 0, 1
+// The coordinator types of FindCoordinator.
+const groupCoordinator, txnCoordinator = 0, 1
 
-// coordinate has the topic of a kind of coordinator made.
-func (c *wireClient) coordinate(kind int8, key string) error {
+// findCoordinator sends FindCoordinator, which creates the coordinator's internal topic if necessary.
+func (c *wireClient) findCoordinator(kind int8, key string) error {
 	return eventually(func() error {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.SetVersion(4)
 		req.CoordinatorType, req.CoordinatorKeys = kind, []string{key}
-		r, err := ask[*kmsg.FindCoordinatorResponse](c, req)
+		r, err := roundTrip[*kmsg.FindCoordinatorResponse](c, req)
 		if err != nil {
 			return err
 		}
-		return refused("find coordinator", r.Coordinators[0].ErrorCode)
+		return codeError("find coordinator", r.Coordinators[0].ErrorCode)
 	})
 }
 
-// member is a place in a group; the zero generation of nobody is -1.
+// member identifies a group member. A consumer outside the group uses generation -1.
 type member struct {
 	group, id  string
 	generation int32
@@ -410,12 +411,12 @@ func (c *wireClient) join(group string) (m member, err error) {
 		protocol := kmsg.NewJoinGroupRequestProtocol()
 		protocol.Name, protocol.Metadata = "range", []byte("any")
 		req.Protocols = append(req.Protocols, protocol)
-		r, err := ask[*kmsg.JoinGroupResponse](c, req)
+		r, err := roundTrip[*kmsg.JoinGroupResponse](c, req)
 		if err != nil {
 			return err
 		}
 		m.id, m.generation = r.MemberID, r.Generation
-		return refused("join", r.ErrorCode)
+		return codeError("join", r.ErrorCode)
 	})
 	if err != nil {
 		return m, err
@@ -426,11 +427,11 @@ func (c *wireClient) join(group string) (m member, err error) {
 	assignment := kmsg.NewSyncGroupRequestGroupAssignment()
 	assignment.MemberID, assignment.MemberAssignment = m.id, []byte("all")
 	req.GroupAssignment = append(req.GroupAssignment, assignment)
-	r, err := ask[*kmsg.SyncGroupResponse](c, req)
+	r, err := roundTrip[*kmsg.SyncGroupResponse](c, req)
 	if err != nil {
 		return m, err
 	}
-	return m, refused("sync", r.ErrorCode)
+	return m, codeError("sync", r.ErrorCode)
 }
 
 func (c *wireClient) commit(m member, p tp, offset int64) error {
@@ -443,62 +444,62 @@ func (c *wireClient) commit(m member, p tp, offset int64) error {
 		topic := kmsg.NewOffsetCommitRequestTopic()
 		topic.Topic, topic.Partitions = p.topic, append(topic.Partitions, part)
 		req.Topics = append(req.Topics, topic)
-		r, err := ask[*kmsg.OffsetCommitResponse](c, req)
+		r, err := roundTrip[*kmsg.OffsetCommitResponse](c, req)
 		if err != nil {
 			return err
 		}
-		return refused("commit", r.Topics[0].Partitions[0].ErrorCode)
+		return codeError("commit", r.Topics[0].Partitions[0].ErrorCode)
 	})
 }
 
-// committed returns the offsets of a group: of partitions, -1 where there is none, or all that it
-// has. Only who names a partition waits for the transaction that gives it its first offset: as in
-// Kafka, all that a group has are the partitions with an offset.
-func (c *wireClient) committed(group string, of ...tp) (offsets map[tp]int64, err error) {
+// committed returns a group's offsets for the given partitions (-1 if there is none), or all of its offsets if no
+// partition is given. Only a request that lists a partition waits for the transaction that commits its first offset:
+// as in Kafka, "all offsets" covers just the partitions that already have one.
+func (c *wireClient) committed(group string, partitions ...tp) (offsets map[tp]int64, err error) {
 	err = eventually(func() error {
 		req := kmsg.NewPtrOffsetFetchRequest()
 		req.SetVersion(8)
 		req.RequireStable = true
 		g := kmsg.NewOffsetFetchRequestGroup()
 		g.Group = group
-		for _, at := range of {
+		for _, at := range partitions {
 			g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: at.topic, Partitions: []int32{at.index}})
 		}
 		req.Groups = append(req.Groups, g)
-		r, err := ask[*kmsg.OffsetFetchResponse](c, req)
+		r, err := roundTrip[*kmsg.OffsetFetchResponse](c, req)
 		if err != nil {
 			return err
 		}
 		offsets = map[tp]int64{}
 		for _, topic := range r.Groups[0].Topics {
 			for _, part := range topic.Partitions {
-				if err := refused("offset of "+group, part.ErrorCode); err != nil {
+				if err := codeError("offset of "+group, part.ErrorCode); err != nil {
 					return err
 				}
 				offsets[tp{topic.Topic, part.Partition}] = part.Offset
 			}
 		}
-		return refused("offsets of "+group, r.Groups[0].ErrorCode)
+		return codeError("offsets of "+group, r.Groups[0].ErrorCode)
 	})
 	return offsets, err
 }
 
-// listed is a topic as the metadata tells of it.
-type listed struct {
+// topicInfo is a topic as a Metadata response describes it.
+type topicInfo struct {
 	id      [16]byte
 	leaders []int32
 }
 
-func (c *wireClient) topics() (map[string]listed, error) {
+func (c *wireClient) topics() (map[string]topicInfo, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(12)
-	r, err := ask[*kmsg.MetadataResponse](c, req)
+	r, err := roundTrip[*kmsg.MetadataResponse](c, req)
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]listed{}
+	all := map[string]topicInfo{}
 	for _, t := range r.Topics {
-		l := listed{id: t.TopicID, leaders: make([]int32, len(t.Partitions))}
+		l := topicInfo{id: t.TopicID, leaders: make([]int32, len(t.Partitions))}
 		for _, p := range t.Partitions {
 			l.leaders[p.Partition] = p.Leader
 		}

@@ -5,48 +5,50 @@ import (
 	"slices"
 )
 
-// promises is what clients were told, and what they asked for, up to a moment. What
-// was asked for may be there after a power cut; what was told has to be.
-type promises struct {
-	topics  map[string]*topicPromise
-	gone    map[string]bool // the deletion was acknowledged
-	commits map[commitKey]*told
+// model records what clients have requested and what was acknowledged, up to some moment. After
+// a power cut, requested changes may be present, and acknowledged ones must be.
+type model struct {
+	topics  map[string]*topicModel
+	deleted map[string]bool // the deletion was acknowledged
+	commits map[commitKey]*register
 	pids    map[int64]bool // producer ids that were handed out
-	txns    []*txnPromise
-	rows    map[string]*told // of the table, by key; "" is no row
+	txns    []*txnModel
+	rows    map[string]*register // rows of the table, by key; "" means no row
 }
 
-// told is a value that changes: the last one acknowledged, "" if none, and those
-// asked for since.
-type told struct {
-	acked string
-	asked []string
+// register models a mutable value: the last acknowledged value ("" if none), and the
+// values requested since.
+type register struct {
+	acked     string
+	requested []string
 }
 
-func (s *told) ask(value string) { s.asked = append(s.asked, value) }
+func (s *register) request(value string) { s.requested = append(s.requested, value) }
 
-func (s *told) ack() { s.acked, s.asked = s.asked[len(s.asked)-1], nil }
+func (s *register) ack() { s.acked, s.requested = s.requested[len(s.requested)-1], nil }
 
-// allows tells whether the value can be what a power cut has left.
-func (s *told) allows(value string) bool { return value == s.acked || slices.Contains(s.asked, value) }
+// allows reports whether value is a legal state after a power cut.
+func (s *register) allows(value string) bool {
+	return value == s.acked || slices.Contains(s.requested, value)
+}
 
 type commitKey struct {
 	group string
 	tp    tp
 }
 
-// topicPromise is one life of a topic.
-type topicPromise struct {
+// topicModel models one incarnation of a topic.
+type topicModel struct {
 	id        [16]byte // zero until its creation is acknowledged
-	dropping  bool     // its deletion was asked for
-	parts     []*partPromise
+	deleting  bool     // its deletion was requested
+	parts     []*partitionModel
 	partCount int // acknowledged
-	configs   map[string]*told
-	capped    bool // retention takes its oldest segments
+	configs   map[string]*register
+	capped    bool // retention deletes its oldest segments
 	gapped    bool // markers and compaction leave offsets without records
 }
 
-// sentRecord is a record on its way; pid is -1 without idempotence.
+// sentRecord is a record that was sent; pid is -1 without idempotence.
 type sentRecord struct {
 	value string
 	pid   int64
@@ -60,21 +62,21 @@ type sentBatch struct {
 	values []string
 }
 
-type partPromise struct {
-	sent         []sentRecord
-	acked        []seen // by acks=all
-	read         []seen
-	batches      []sentBatch // of the one idempotent producer, in order
-	batchesAcked int
-	start, cut   int64 // start acknowledged, start asked for
+type partitionModel struct {
+	sent                  []sentRecord
+	acked                 []observed // by acks=all
+	read                  []observed
+	batches               []sentBatch // of the one idempotent producer, in order
+	batchesAcked          int
+	start, requestedStart int64 // the acknowledged and the requested log start offset
 }
 
-func newPromises() *promises {
-	return &promises{topics: map[string]*topicPromise{}, gone: map[string]bool{}, commits: map[commitKey]*told{}, pids: map[int64]bool{}, rows: map[string]*told{}}
+func newModel() *model {
+	return &model{topics: map[string]*topicModel{}, deleted: map[string]bool{}, commits: map[commitKey]*register{}, pids: map[int64]bool{}, rows: map[string]*register{}}
 }
 
-func (p *promises) clone() *promises {
-	c := &promises{topics: map[string]*topicPromise{}, gone: maps.Clone(p.gone), commits: map[commitKey]*told{}, pids: maps.Clone(p.pids), rows: map[string]*told{}}
+func (p *model) clone() *model {
+	c := &model{topics: map[string]*topicModel{}, deleted: maps.Clone(p.deleted), commits: map[commitKey]*register{}, pids: maps.Clone(p.pids), rows: map[string]*register{}}
 	for key, t := range p.commits {
 		c.commits[key] = t.clone()
 	}
@@ -85,51 +87,51 @@ func (p *promises) clone() *promises {
 		c.txns = append(c.txns, x.clone())
 	}
 	for name, t := range p.topics {
-		own := *t
-		own.parts, own.configs = nil, map[string]*told{}
+		topicCopy := *t
+		topicCopy.parts, topicCopy.configs = nil, map[string]*register{}
 		for key, value := range t.configs {
-			own.configs[key] = value.clone()
+			topicCopy.configs[key] = value.clone()
 		}
 		for _, part := range t.parts {
-			mine := *part // appending to a clipped slice copies it
-			mine.sent, mine.acked = slices.Clip(part.sent), slices.Clip(part.acked)
-			mine.read, mine.batches = slices.Clip(part.read), slices.Clip(part.batches)
-			own.parts = append(own.parts, &mine)
+			partCopy := *part // appending to a clipped slice copies it
+			partCopy.sent, partCopy.acked = slices.Clip(part.sent), slices.Clip(part.acked)
+			partCopy.read, partCopy.batches = slices.Clip(part.read), slices.Clip(part.batches)
+			topicCopy.parts = append(topicCopy.parts, &partCopy)
 		}
-		c.topics[name] = &own
+		c.topics[name] = &topicCopy
 	}
 	return c
 }
 
-func (s *told) clone() *told { return &told{s.acked, slices.Clone(s.asked)} }
+func (s *register) clone() *register { return &register{s.acked, slices.Clone(s.requested)} }
 
-func (p *promises) part(at tp) *partPromise { return p.topics[at.topic].parts[at.index] }
+func (p *model) part(at tp) *partitionModel { return p.topics[at.topic].parts[at.index] }
 
-// commit returns the promise of a committed offset.
-func (p *promises) commit(group string, at tp) *told {
+// commit returns the model of a committed offset.
+func (p *model) commit(group string, at tp) *register {
 	key := commitKey{group, at}
 	if p.commits[key] == nil {
-		p.commits[key] = &told{}
+		p.commits[key] = &register{}
 	}
 	return p.commits[key]
 }
 
-// askTopic begins a life of a topic.
-func (p *promises) askTopic(name string, partitions int, configs map[string]string) *topicPromise {
-	t := &topicPromise{configs: map[string]*told{}}
+// requestTopic records a request to create a topic, which starts a new incarnation of it.
+func (p *model) requestTopic(name string, partitions int, configs map[string]string) *topicModel {
+	t := &topicModel{configs: map[string]*register{}}
 	for key, value := range configs {
-		t.configs[key] = &told{acked: value}
+		t.configs[key] = &register{acked: value}
 	}
 	t.grow(partitions)
 	p.topics[name] = t
-	delete(p.gone, name)
+	delete(p.deleted, name)
 	return t
 }
 
-func (t *topicPromise) grow(partitions int) {
+func (t *topicModel) grow(partitions int) {
 	for len(t.parts) < partitions {
-		t.parts = append(t.parts, &partPromise{})
+		t.parts = append(t.parts, &partitionModel{})
 	}
 }
 
-func (t *topicPromise) live() bool { return t.id != [16]byte{} && !t.dropping }
+func (t *topicModel) live() bool { return t.id != [16]byte{} && !t.deleting }

@@ -10,23 +10,23 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// txnTimeout is what a transactional producer promises. Only a clock that is ahead
-// makes it pass.
+// txnTimeout is the transaction timeout of the producers. It elapses only on a node
+// whose clock is ahead.
 const txnTimeout = time.Minute
 
-// txnProducer is a transactional producer. A modern one speaks version 2 of the
-// protocol: partitions join by being produced to, and EndTxn gives the next epoch.
+// txnProducer is a transactional producer. A modern one uses transaction protocol version 2:
+// producing adds a partition implicitly, and EndTxn returns the next epoch.
 type txnProducer struct {
 	id     string
 	modern bool
 	pid    int64
 	epoch  int16
 	next   map[tp]int32
-	joined map[tp]bool // by the older protocol
+	added  map[tp]bool // partitions added explicitly, in version 1
 }
 
-func (p *txnProducer) is(pid int64, epoch int16) {
-	p.pid, p.epoch, p.next, p.joined = pid, epoch, map[tp]int32{}, map[tp]bool{}
+func (p *txnProducer) reset(pid int64, epoch int16) {
+	p.pid, p.epoch, p.next, p.added = pid, epoch, map[tp]int32{}, map[tp]bool{}
 }
 
 // initTxn gives the producer an epoch that fences all earlier ones.
@@ -35,48 +35,48 @@ func (c *wireClient) initTxn(p *txnProducer) error {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.SetVersion(5)
 		req.TransactionalID, req.TransactionTimeoutMillis = &p.id, int32(txnTimeout.Milliseconds())
-		r, err := ask[*kmsg.InitProducerIDResponse](c, req)
+		r, err := roundTrip[*kmsg.InitProducerIDResponse](c, req)
 		if err != nil {
 			return err
 		}
-		p.is(r.ProducerID, r.ProducerEpoch)
-		return refused("init "+p.id, r.ErrorCode)
+		p.reset(r.ProducerID, r.ProducerEpoch)
+		return codeError("init "+p.id, r.ErrorCode)
 	})
 }
 
-// joinTxn adds a partition to the transaction, which a modern producer need not.
-func (c *wireClient) joinTxn(p *txnProducer, at tp) error {
-	if p.modern || p.joined[at] {
+// addPartition adds a partition to the transaction. A modern producer does not need to.
+func (c *wireClient) addPartition(p *txnProducer, at tp) error {
+	if p.modern || p.added[at] {
 		return nil
 	}
-	p.joined[at] = true
+	p.added[at] = true
 	return eventually(func() error {
 		req := kmsg.NewPtrAddPartitionsToTxnRequest()
 		req.SetVersion(3)
 		req.TransactionalID, req.ProducerID, req.ProducerEpoch = p.id, p.pid, p.epoch
 		req.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: at.topic, Partitions: []int32{at.index}}}
-		r, err := ask[*kmsg.AddPartitionsToTxnResponse](c, req)
+		r, err := roundTrip[*kmsg.AddPartitionsToTxnResponse](c, req)
 		if err != nil {
 			return err
 		}
-		return refused(fmt.Sprintf("add %s to %s", at, p.id), r.Topics[0].Partitions[0].ErrorCode)
+		return codeError(fmt.Sprintf("add %s to %s", at, p.id), r.Topics[0].Partitions[0].ErrorCode)
 	})
 }
 
 // produceIn produces a record in the transaction; an empty value is a tombstone.
 func (c *wireClient) produceIn(p *txnProducer, at tp, key, value string) (base int64, err error) {
-	if err := c.joinTxn(p, at); err != nil {
+	if err := c.addPartition(p, at); err != nil {
 		return 0, err
 	}
 	by := &record.Producer{ID: p.pid, Epoch: p.epoch, Sequence: p.next[at]}
 	p.next[at]++
-	req := produceRequest(at, -1, rowOf(record.Options{Producer: by, Transactional: true}, key, value))
+	req := produceRequest(at, -1, keyedBatch(record.Options{Producer: by, Transactional: true}, key, value))
 	req.TransactionID = &p.id
 	if p.modern {
 		req.SetVersion(12)
 	}
 	err = eventually(func() error {
-		r, err := ask[*kmsg.ProduceResponse](c, req)
+		r, err := roundTrip[*kmsg.ProduceResponse](c, req)
 		if err == nil {
 			base, err = producedAt(r)
 		}
@@ -85,8 +85,8 @@ func (c *wireClient) produceIn(p *txnProducer, at tp, key, value string) (base i
 	return base, err
 }
 
-// rowOf is a batch of one record; an empty value is a tombstone.
-func rowOf(o record.Options, key, value string) []byte {
+// keyedBatch returns a batch of one record; an empty value is a tombstone.
+func keyedBatch(o record.Options, key, value string) []byte {
 	b := record.NewBuilder(o)
 	content := []byte(value)
 	if value == "" {
@@ -105,11 +105,11 @@ func (c *wireClient) commitIn(p *txnProducer, group string, at tp, offset int64)
 			req := kmsg.NewPtrAddOffsetsToTxnRequest()
 			req.SetVersion(3)
 			req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Group = p.id, p.pid, p.epoch, group
-			r, err := ask[*kmsg.AddOffsetsToTxnResponse](c, req)
+			r, err := roundTrip[*kmsg.AddOffsetsToTxnResponse](c, req)
 			if err != nil {
 				return err
 			}
-			return refused("add offsets to "+p.id, r.ErrorCode)
+			return codeError("add offsets to "+p.id, r.ErrorCode)
 		})
 		if err != nil {
 			return err
@@ -122,11 +122,11 @@ func (c *wireClient) commitIn(p *txnProducer, group string, at tp, offset int64)
 		part := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 		part.Partition, part.Offset = at.index, offset
 		req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: at.topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{part}}}
-		r, err := ask[*kmsg.TxnOffsetCommitResponse](c, req)
+		r, err := roundTrip[*kmsg.TxnOffsetCommitResponse](c, req)
 		if err != nil {
 			return err
 		}
-		return refused("commit in "+p.id, r.Topics[0].Partitions[0].ErrorCode)
+		return codeError("commit in "+p.id, r.Topics[0].Partitions[0].ErrorCode)
 	})
 }
 
@@ -139,15 +139,15 @@ func (c *wireClient) endTxn(p *txnProducer, commit bool) error {
 			req.SetVersion(5)
 		}
 		req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = p.id, p.pid, p.epoch, commit
-		r, err := ask[*kmsg.EndTxnResponse](c, req)
+		r, err := roundTrip[*kmsg.EndTxnResponse](c, req)
 		if err != nil {
 			return err
 		}
 		if p.modern && r.ErrorCode == 0 {
-			p.is(r.ProducerID, r.ProducerEpoch)
+			p.reset(r.ProducerID, r.ProducerEpoch)
 		}
-		p.joined = map[tp]bool{}
-		return refused("end "+p.id, r.ErrorCode)
+		p.added = map[tp]bool{}
+		return codeError("end "+p.id, r.ErrorCode)
 	})
 }
 
@@ -157,20 +157,20 @@ type row struct {
 	key, value string
 }
 
-// fetchCommitted returns what one answer holds for a reader of committed records, and
-// where it goes on.
+// fetchCommitted returns the records of one read_committed fetch, and the next offset
+// to fetch.
 func (c *wireClient) fetchCommitted(p tp, from int64) (rows []row, next int64, err error) {
-	answer, err := c.fetchAnswer(p, from, 1)
+	fetched, err := c.fetchPartition(p, from, 1)
 	if err != nil {
 		return nil, from, err
 	}
-	pending := slices.Clone(answer.AbortedTransactions)
+	pending := slices.Clone(fetched.AbortedTransactions)
 	slices.SortFunc(pending, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return int(a.FirstOffset - b.FirstOffset)
 	})
 	aborted := map[int64]bool{}
 	next = from
-	for rest := answer.RecordBatches; len(rest) > 0; {
+	for rest := fetched.RecordBatches; len(rest) > 0; {
 		b, tail, err := record.Split(rest)
 		if err != nil {
 			break // cut off by the limit

@@ -6,23 +6,23 @@ import (
 	"strings"
 )
 
-// txnOutcome is what was asked about a transaction, and answered.
+// txnOutcome is the state of a transaction as its client knows it.
 type txnOutcome int
 
 const (
 	txnOpen       txnOutcome = iota
-	txnAborted               // its abort was asked for, by whatever means
-	txnCommitting            // its commit was asked for: all of it may be there, or nothing
+	txnAborted               // its abort was requested, explicitly or by fencing
+	txnCommitting            // its commit was requested: either all of it is visible or none
 	txnCommitted
 )
 
-// txnPromise is one transaction: records in the ledger, rows of the table, and the
+// txnModel models one transaction: records in the ledger, rows of the table, and the
 // offset of the producer's own group.
-type txnPromise struct {
+type txnModel struct {
 	id      string
 	outcome txnOutcome
 	records []txnRecord
-	rows    []tableRow // a value once was the newest of its key, or still is
+	rows    []tableRow // each value is or was the newest for its key
 	offset  int64      // -1 if none
 }
 
@@ -37,20 +37,20 @@ type tableRow struct{ key, value string }
 // txnGroup is the group whose offsets a producer commits.
 func txnGroup(id string) string { return "of-" + id }
 
-func (x *txnPromise) clone() *txnPromise {
+func (x *txnModel) clone() *txnModel {
 	own := *x
 	own.records, own.rows = slices.Clone(x.records), slices.Clip(x.rows)
 	return &own
 }
 
-// begin notes a transaction that is about to begin and returns which it is.
-func (p *promises) begin(id string) int {
-	p.txns = append(p.txns, &txnPromise{id: id, offset: -1})
+// begin records a transaction that is about to start and returns its index.
+func (p *model) begin(id string) int {
+	p.txns = append(p.txns, &txnModel{id: id, offset: -1})
 	return len(p.txns) - 1
 }
 
-// of returns the transaction that a value was written in, or nil.
-func (p *promises) of(value string) *txnPromise {
+// txnOf returns the transaction that a value was written in, or nil.
+func (p *model) txnOf(value string) *txnModel {
 	id, rest, ok := strings.Cut(value, "/")
 	end := strings.IndexAny(rest, "./")
 	if !ok || end < 0 {
@@ -63,8 +63,8 @@ func (p *promises) of(value string) *txnPromise {
 	return p.txns[at]
 }
 
-// last returns the newest committed transaction of a producer that has something.
-func (p *promises) last(id string, has func(*txnPromise) bool) *txnPromise {
+// last returns a producer's newest committed transaction that satisfies has.
+func (p *model) last(id string, has func(*txnModel) bool) *txnModel {
 	for _, x := range slices.Backward(p.txns) {
 		if x.id == id && x.outcome == txnCommitted && has(x) {
 			return x
@@ -73,10 +73,10 @@ func (p *promises) last(id string, has func(*txnPromise) bool) *txnPromise {
 	return nil
 }
 
-// row returns the promise of a key that is written without transactions.
-func (p *promises) row(key string) *told {
+// row returns the model of a key that is written without transactions.
+func (p *model) row(key string) *register {
 	if p.rows[key] == nil {
-		p.rows[key] = &told{}
+		p.rows[key] = &register{}
 	}
 	return p.rows[key]
 }

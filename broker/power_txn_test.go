@@ -12,21 +12,21 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// checkTransactions looks at what a reader of committed records is shown as the node
-// comes up. Then it ends what is open, by time where the clock is late and else by
-// fencing, and wants all of every committed transaction and nothing of any other.
+// checkTransactions checks what a read_committed consumer sees right after the node starts.
+// Then it ends the open transactions, by timeout if the clock is ahead and otherwise by
+// fencing, and checks that exactly the committed transactions are visible, in full.
 func (i *inspection) checkTransactions() {
-	if len(i.made.txns) == 0 || !i.made.topics["ledger"].live() || !i.made.topics["table"].live() {
+	if len(i.model.txns) == 0 || !i.model.topics["ledger"].live() || !i.model.topics["table"].live() {
 		return
 	}
 	for _, at := range ledger() {
-		i.audit(at)
+		i.checkLedger(at)
 	}
-	if !i.late && !i.ok(i.fenceAll()) {
+	if !i.timedOut && !i.ok(i.fenceAll()) {
 		return
 	}
 	for _, at := range append(ledger(), table) {
-		if !i.settled(at) {
+		if !i.awaitStable(at) {
 			return
 		}
 	}
@@ -35,7 +35,7 @@ func (i *inspection) checkTransactions() {
 	i.checkTxnOffsets()
 }
 
-// fenceAll begins a new life of every producer.
+// fenceAll bumps the epoch of every producer.
 func (i *inspection) fenceAll() error {
 	for n := range txnIDs() {
 		if _, err := i.producer(n); err != nil {
@@ -46,21 +46,21 @@ func (i *inspection) fenceAll() error {
 }
 
 func (i *inspection) producer(n int) (*txnClient, error) {
-	x := newTxnClient(n, i.c, rand.New(rand.NewPCG(uint64(n), uint64(len(i.made.txns)))), func(f func(*promises)) { f(i.made) })
-	if err := i.c.coordinate(ofTransactions, x.id); err != nil {
+	x := newTxnClient(n, i.c, rand.New(rand.NewPCG(uint64(n), uint64(len(i.model.txns)))), func(f func(*model)) { f(i.model) })
+	if err := i.c.findCoordinator(txnCoordinator, x.id); err != nil {
 		return nil, err
 	}
-	return x, x.introduce()
+	return x, x.initProducer()
 }
 
-// settled waits until no transaction holds back the last stable offset.
-func (i *inspection) settled(at tp) bool {
-	for deadline := time.Now().Add(patience); ; {
-		stable, err := i.c.edgeOf(at, -1, 1)
+// awaitStable waits until no transaction holds back the last stable offset.
+func (i *inspection) awaitStable(at tp) bool {
+	for deadline := time.Now().Add(stuckTimeout); ; {
+		stable, err := i.c.listOffsetIsolated(at, -1, 1)
 		if !i.ok(err) {
 			return false
 		}
-		end, err := i.c.edge(at, -1)
+		end, err := i.c.listOffset(at, -1)
 		if !i.ok(err) {
 			return false
 		}
@@ -75,7 +75,7 @@ func (i *inspection) settled(at tp) bool {
 	}
 }
 
-// readCommitted reads a partition as a reader of committed records does, to the end.
+// readCommitted reads a partition to its end as a read_committed consumer.
 func (i *inspection) readCommitted(at tp) (all []row, ok bool) {
 	for next := int64(0); ; {
 		rows, to, err := i.c.fetchCommitted(at, next)
@@ -90,14 +90,14 @@ func (i *inspection) readCommitted(at tp) (all []row, ok bool) {
 	}
 }
 
-// audit reads a partition of the ledger and holds it to what was said of its records.
-// It returns where each value is.
-func (i *inspection) audit(at tp) map[string]int64 {
+// checkLedger reads a partition of the ledger and compares it with the model.
+// It returns the offset of each value.
+func (i *inspection) checkLedger(at tp) map[string]int64 {
 	rows, ok := i.readCommitted(at)
 	if !ok {
 		return nil
 	}
-	p, found, there := i.made.part(at), map[string]int64{}, map[int64]string{}
+	p, found, valueAt := i.model.part(at), map[string]int64{}, map[int64]string{}
 	known := map[string]bool{}
 	for _, s := range p.sent {
 		known[s.value] = true
@@ -106,8 +106,8 @@ func (i *inspection) audit(at tp) map[string]int64 {
 		if before, twice := found[r.value]; twice {
 			i.violate("duplicate", "%s offset %d holds what offset %d does", at, r.offset, before)
 		}
-		found[r.value], there[r.offset] = r.offset, r.value
-		x := i.made.of(r.value)
+		found[r.value], valueAt[r.offset] = r.offset, r.value
+		x := i.model.txnOf(r.value)
 		if x == nil && !known[r.value] {
 			i.violate("foreign-data", "%s offset %d holds %.40q", at, r.offset, r.value)
 		}
@@ -116,29 +116,29 @@ func (i *inspection) audit(at tp) map[string]int64 {
 		}
 	}
 	for _, s := range p.read {
-		if there[s.offset] != s.value {
-			i.violate("read-then-lost", "%s offset %d holds %.40q, was %.40q", at, s.offset, there[s.offset], s.value)
+		if valueAt[s.offset] != s.value {
+			i.violate("read-then-lost", "%s offset %d holds %.40q, was %.40q", at, s.offset, valueAt[s.offset], s.value)
 			break
 		}
 	}
 	return found
 }
 
-// checkOutcomes wants all of what was committed. What was being committed is decided now.
+// checkOutcomes checks that committed transactions are complete, and resolves those whose commit was in flight.
 func (i *inspection) checkOutcomes() {
 	found := map[tp]map[string]int64{}
 	for _, at := range ledger() {
-		if found[at] = i.audit(at); found[at] == nil {
+		if found[at] = i.checkLedger(at); found[at] == nil {
 			return
 		}
-		for _, s := range i.made.part(at).acked {
+		for _, s := range i.model.part(at).acked {
 			if offset, ok := found[at][s.value]; !ok || offset != s.offset {
 				i.violate("acked-lost", "%s lost offset %d", at, s.offset)
 				break
 			}
 		}
 	}
-	for _, x := range i.made.txns {
+	for _, x := range i.model.txns {
 		visible := 0
 		for _, r := range x.records {
 			offset, ok := found[r.at][r.value]
@@ -162,7 +162,7 @@ func (i *inspection) checkOutcomes() {
 	}
 }
 
-// checkTable wants the newest committed row of each key, once outcomes are known.
+// checkTable checks that each key has its newest committed row. Outcomes must be resolved first.
 func (i *inspection) checkTable() {
 	rows, ok := i.readCommitted(table)
 	if !ok {
@@ -170,7 +170,7 @@ func (i *inspection) checkTable() {
 	}
 	newest, kept, written := map[string]string{}, 0, 0
 	for _, r := range rows {
-		if x := i.made.of(r.value); x != nil && x.outcome != txnCommitted {
+		if x := i.model.txnOf(r.value); x != nil && x.outcome != txnCommitted {
 			i.violate("aborted-seen", "%s offset %d holds %.40q", table, r.offset, r.value)
 		}
 		newest[r.key] = r.value
@@ -178,16 +178,16 @@ func (i *inspection) checkTable() {
 			kept++
 		}
 	}
-	for key, promise := range i.made.rows {
-		if !promise.allows(newest[key]) {
-			i.violate("acked-lost", "the table has %s=%.20q, want %.20q or one of %.80q", key, newest[key], promise.acked, promise.asked)
+	for key, expected := range i.model.rows {
+		if !expected.allows(newest[key]) {
+			i.violate("acked-lost", "the table has %s=%.20q, want %.20q or one of %.80q", key, newest[key], expected.acked, expected.requested)
 		}
 	}
 	for _, id := range txnIDs() {
 		for n := range 3 {
 			key, want := fmt.Sprintf("%s/%d", id, n), ""
 			has := func(r tableRow) bool { return r.key == key }
-			if x := i.made.last(id, func(x *txnPromise) bool { return slices.ContainsFunc(x.rows, has) }); x != nil {
+			if x := i.model.last(id, func(x *txnModel) bool { return slices.ContainsFunc(x.rows, has) }); x != nil {
 				want = x.rows[slices.IndexFunc(x.rows, has)].value
 			}
 			if newest[key] != want {
@@ -195,7 +195,7 @@ func (i *inspection) checkTable() {
 			}
 		}
 	}
-	for _, x := range i.made.txns {
+	for _, x := range i.model.txns {
 		if x.outcome == txnCommitted {
 			written += len(x.rows)
 		}
@@ -207,11 +207,11 @@ func (i *inspection) checkTable() {
 	}
 }
 
-// checkTxnOffsets wants the offsets of the newest committed transactions. The markers of a group
-// come as late as they like, but the group knows that they are missing.
+// checkTxnOffsets checks that groups have the offsets of the newest committed transactions. A group's markers may be
+// arbitrarily late, but the coordinator knows that they are pending.
 func (i *inspection) checkTxnOffsets() {
 	for _, id := range txnIDs() {
-		if !i.ok(i.c.coordinate(ofGroup, txnGroup(id))) {
+		if !i.ok(i.c.findCoordinator(groupCoordinator, txnGroup(id))) {
 			return
 		}
 		at := ledger()[0]
@@ -220,19 +220,19 @@ func (i *inspection) checkTxnOffsets() {
 			return
 		}
 		want := int64(-1)
-		if x := i.made.last(id, func(x *txnPromise) bool { return x.offset >= 0 }); x != nil {
+		if x := i.model.last(id, func(x *txnModel) bool { return x.offset >= 0 }); x != nil {
 			want = x.offset
 		}
-		offset, told := committed[at]
-		if !told || offset != want {
+		offset, found := committed[at]
+		if !found || offset != want {
 			i.violate("half-seen", "group %s has offset %d, want %d", txnGroup(id), offset, want)
 		}
 	}
 }
 
-// carryOnTransactions has every producer do one more transaction and commit it.
-func (i *inspection) carryOnTransactions() error {
-	if len(i.made.txns) == 0 || !i.made.topics["ledger"].live() || !i.made.topics["table"].live() {
+// resumeTransactions has every producer run and commit one more transaction.
+func (i *inspection) resumeTransactions() error {
+	if len(i.model.txns) == 0 || !i.model.topics["ledger"].live() || !i.model.topics["table"].live() {
 		return nil
 	}
 	for n := range txnIDs() {
@@ -256,7 +256,7 @@ func TestNoPowerCutOfTheNodeBreaksATransaction(t *testing.T) {
 	want, steps := testkit.Size(20, 150, 1000), testkit.Size(8, 16, 16)
 	v := cutNodes(t, transactional(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
-	t.Logf("%d cuts with transactions open, %d between a commit and its answer; %d tables were found compacted", v.open, v.deciding, v.compacted)
+	t.Logf("%d cuts with transactions open, %d between a commit and its response; %d tables were found compacted", v.open, v.deciding, v.compacted)
 	if v.cuts < want && !t.Failed() {
 		t.Errorf("%d power cuts, want %d", v.cuts, want)
 	}
@@ -265,14 +265,14 @@ func TestNoPowerCutOfTheNodeBreaksATransaction(t *testing.T) {
 	}
 }
 
-// TestBrokenPromisesOfTransactionsAreFoundOut tells the inspection something else than
-// what clients did to the node.
-func TestBrokenPromisesOfTransactionsAreFoundOut(t *testing.T) {
+// TestTransactionViolationsAreDetected tests the checker, by giving it a model that differs from
+// what the clients did.
+func TestTransactionViolationsAreDetected(t *testing.T) {
 	images := runWorkload(t, transactional(), 1, 16, 25, func(disk *env.MemFS) env.FS { return disk })
 	cut := images[len(images)-1]
 	cut.seed |= 1 // producers are fenced
-	with := func(made *promises, o txnOutcome, has func(*txnPromise) bool) *txnPromise {
-		for _, x := range slices.Backward(made.txns) {
+	with := func(m *model, o txnOutcome, has func(*txnModel) bool) *txnModel {
+		for _, x := range slices.Backward(m.txns) {
 			if x.outcome == o && has(x) {
 				return x
 			}
@@ -280,41 +280,41 @@ func TestBrokenPromisesOfTransactionsAreFoundOut(t *testing.T) {
 		t.Fatalf("no transaction of outcome %d", o)
 		return nil
 	}
-	anything := func(*txnPromise) bool { return true }
-	for want, plant := range map[string]func(made *promises){
-		"acked-lost: ledger-":     func(made *promises) { with(made, txnAborted, anything).outcome = txnCommitted },
-		"aborted-seen: ledger-":   func(made *promises) { with(made, txnCommitted, anything).outcome = txnAborted },
-		"foreign-data: ledger-":   func(made *promises) { with(made, txnCommitted, anything).id = "somebody" },
-		"read-then-lost: ledger-": func(made *promises) { made.part(ledger()[0]).read = []seen{{0, "else"}} },
-		"acked-lost: the table":   func(made *promises) { made.row("plain/0").acked, made.row("plain/0").asked = "else", nil },
-		"half-seen: 1 of ": func(made *promises) {
-			x := with(made, txnCommitted, func(x *txnPromise) bool { return len(x.records) == 1 })
+	anything := func(*txnModel) bool { return true }
+	for want, inject := range map[string]func(m *model){
+		"acked-lost: ledger-":     func(m *model) { with(m, txnAborted, anything).outcome = txnCommitted },
+		"aborted-seen: ledger-":   func(m *model) { with(m, txnCommitted, anything).outcome = txnAborted },
+		"foreign-data: ledger-":   func(m *model) { with(m, txnCommitted, anything).id = "other" },
+		"read-then-lost: ledger-": func(m *model) { m.part(ledger()[0]).read = []observed{{0, "else"}} },
+		"acked-lost: the table":   func(m *model) { m.row("plain/0").acked, m.row("plain/0").requested = "else", nil },
+		"half-seen: 1 of ": func(m *model) {
+			x := with(m, txnCommitted, func(x *txnModel) bool { return len(x.records) == 1 })
 			x.outcome, x.records = txnCommitting, append(x.records, txnRecord{at: ledger()[0], value: "else", offset: -1})
 		},
 		// All of one producer's: the inspection finds out which of them is the last that was committed.
-		"half-seen: group of-": func(made *promises) {
-			id := with(made, txnCommitted, func(x *txnPromise) bool { return x.offset >= 0 }).id
-			for _, x := range made.txns {
+		"half-seen: group of-": func(m *model) {
+			id := with(m, txnCommitted, func(x *txnModel) bool { return x.offset >= 0 }).id
+			for _, x := range m.txns {
 				if x.id == id && x.offset >= 0 {
 					x.offset++
 				}
 			}
 		},
-		"half-seen: the table": func(made *promises) {
-			id := with(made, txnCommitted, func(x *txnPromise) bool { return len(x.rows) > 0 }).id
-			for _, x := range made.txns {
+		"half-seen: the table": func(m *model) {
+			id := with(m, txnCommitted, func(x *txnModel) bool { return len(x.rows) > 0 }).id
+			for _, x := range m.txns {
 				if x.id == id && len(x.rows) > 0 {
 					x.rows = []tableRow{{x.rows[0].key, "else"}}
 				}
 			}
 		},
 	} {
-		v := &verdicts{lossy: map[uint64]bool{}}
-		planted := cut
-		planted.disk, _ = cut.disk.Crash(env.KeepAll, 0)
-		planted.made = cut.made.clone()
-		plant(planted.made)
-		v.inspect(planted, 0)
+		v := &findings{lossy: map[uint64]bool{}}
+		injected := cut
+		injected.disk, _ = cut.disk.Crash(env.KeepAll, 0)
+		injected.model = cut.model.clone()
+		inject(injected.model)
+		v.inspect(injected, 0)
 		if !slices.ContainsFunc(v.violations, func(text string) bool { return strings.HasPrefix(text, want) }) {
 			t.Errorf("no %q among %q", want, v.violations)
 		}

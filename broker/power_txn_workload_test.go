@@ -12,15 +12,15 @@ import (
 // txnIDs are the transactional ids of the workload.
 func txnIDs() []string { return []string{"tx-0", "tx-1", "tx-2"} }
 
-// transactional is what clients do with transactions: producers of both protocols, one
-// without, and a reader of committed records, on a ledger and a table that is compacted
-// all the while.
+// transactional returns a workload with producers of both transaction protocols, a non-transactional
+// producer and a read_committed consumer. They use a ledger topic and a continuously compacted
+// table topic.
 func transactional() script {
 	s := script{prepare: (*workload).prepareTransactions}
 	for n := range txnIDs() {
 		s.clients = append(s.clients, func(w *workload, c *wireClient, rng *rand.Rand) error { return w.transact(n, c, rng) })
 	}
-	s.clients = append(s.clients, (*workload).beside, (*workload).tabulate, (*workload).audit)
+	s.clients = append(s.clients, (*workload).produceNonTransactional, (*workload).updateTable, (*workload).readLedger)
 	return s
 }
 
@@ -33,25 +33,25 @@ func (w *workload) prepareTransactions(c *wireClient) error {
 		w.create(c, "ledger", 2, map[string]string{"segment.bytes": "1500"}),
 		w.create(c, "table", 1, map[string]string{"segment.bytes": "1024", "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01", "delete.retention.ms": "1"}),
 	)
-	w.promise(func(m *promises) { m.topics["ledger"].gapped, m.topics["table"].gapped = true, true })
+	w.update(func(m *model) { m.topics["ledger"].gapped, m.topics["table"].gapped = true, true })
 	return err
 }
 
-// txnClient is a transactional producer with its connection and what it was promised.
+// txnClient is a transactional producer with its connection and access to the model.
 type txnClient struct {
 	*txnProducer
-	c       *wireClient
-	promise func(func(m *promises))
-	rng     *rand.Rand
+	c      *wireClient
+	update func(func(m *model))
+	rng    *rand.Rand
 }
 
-func newTxnClient(n int, c *wireClient, rng *rand.Rand, promise func(func(m *promises))) *txnClient {
-	return &txnClient{&txnProducer{id: txnIDs()[n], modern: n != 1}, c, promise, rng}
+func newTxnClient(n int, c *wireClient, rng *rand.Rand, update func(func(m *model))) *txnClient {
+	return &txnClient{&txnProducer{id: txnIDs()[n], modern: n != 1}, c, update, rng}
 }
 
-// introduce fences who used the id before, and with that aborts what is open.
-func (x *txnClient) introduce() error {
-	x.promise(func(m *promises) {
+// initProducer fences the previous user of the transactional ID, which aborts its open transaction.
+func (x *txnClient) initProducer() error {
+	x.update(func(m *model) {
 		for _, other := range m.txns {
 			if other.id == x.id && other.outcome == txnOpen {
 				other.outcome = txnAborted
@@ -61,15 +61,15 @@ func (x *txnClient) introduce() error {
 	if err := x.c.initTxn(x.txnProducer); err != nil {
 		return err
 	}
-	x.promise(func(m *promises) { m.pids[x.pid] = true })
+	x.update(func(m *model) { m.pids[x.pid] = true })
 	return nil
 }
 
-// transact does transaction after transaction. Some are left to the next life of the
-// producer, which aborts them.
+// transact runs transactions in a loop. It leaves some of them open, for the producer's
+// next incarnation to abort.
 func (w *workload) transact(n int, c *wireClient, rng *rand.Rand) error {
-	x := newTxnClient(n, c, rng, w.promise)
-	err := errors.Join(c.coordinate(ofTransactions, x.id), c.coordinate(ofGroup, txnGroup(x.id)), x.introduce())
+	x := newTxnClient(n, c, rng, w.update)
+	err := errors.Join(c.findCoordinator(txnCoordinator, x.id), c.findCoordinator(groupCoordinator, txnGroup(x.id)), x.initProducer())
 	for range w.steps {
 		if err != nil {
 			return err
@@ -80,7 +80,7 @@ func (w *workload) transact(n int, c *wireClient, rng *rand.Rand) error {
 		}
 		switch end := rng.IntN(6); end {
 		case 0:
-			err = x.introduce()
+			err = x.initProducer()
 		case 1:
 			err = x.end(at, false)
 		default:
@@ -90,9 +90,9 @@ func (w *workload) transact(n int, c *wireClient, rng *rand.Rand) error {
 	return err
 }
 
-// work begins a transaction and does all but end it.
+// work starts a transaction and writes to it, but does not end it.
 func (x *txnClient) work() (at int, err error) {
-	x.promise(func(m *promises) { at = m.begin(x.id) })
+	x.update(func(m *model) { at = m.begin(x.id) })
 	for n := range 1 + x.rng.IntN(3) {
 		if err := x.record(at, n); err != nil {
 			return at, err
@@ -103,13 +103,13 @@ func (x *txnClient) work() (at int, err error) {
 		if x.rng.IntN(4) == 0 {
 			r.value = ""
 		}
-		x.promise(func(m *promises) { m.txns[at].rows = append(m.txns[at].rows, r) })
+		x.update(func(m *model) { m.txns[at].rows = append(m.txns[at].rows, r) })
 		if _, err := x.c.produceIn(x.txnProducer, table, r.key, r.value); err != nil {
 			return at, err
 		}
 	}
 	if x.rng.IntN(2) == 0 {
-		x.promise(func(m *promises) { m.txns[at].offset = int64(at) })
+		x.update(func(m *model) { m.txns[at].offset = int64(at) })
 		if err := x.c.commitIn(x.txnProducer, txnGroup(x.id), tp{"ledger", 0}, int64(at)); err != nil {
 			return at, err
 		}
@@ -117,67 +117,67 @@ func (x *txnClient) work() (at int, err error) {
 	return at, nil
 }
 
-// record produces one to the ledger.
+// record produces one record to the ledger.
 func (x *txnClient) record(at, n int) error {
 	r := txnRecord{ledger()[x.rng.IntN(2)], fmt.Sprintf("%s/%d.%d/%s", x.id, at, n, strings.Repeat("x", x.rng.IntN(150))), -1}
 	index := 0
-	x.promise(func(m *promises) {
+	x.update(func(m *model) {
 		index = len(m.txns[at].records)
 		m.txns[at].records = append(m.txns[at].records, r)
 	})
 	offset, err := x.c.produceIn(x.txnProducer, r.at, "k", r.value)
 	if err == nil {
-		x.promise(func(m *promises) { m.txns[at].records[index].offset = offset })
+		x.update(func(m *model) { m.txns[at].records[index].offset = offset })
 	}
 	return err
 }
 
 func (x *txnClient) end(at int, commit bool) error {
-	asked, answered := txnAborted, txnAborted
+	requested, acked := txnAborted, txnAborted
 	if commit {
-		asked, answered = txnCommitting, txnCommitted
+		requested, acked = txnCommitting, txnCommitted
 	}
-	x.promise(func(m *promises) { m.txns[at].outcome = asked })
+	x.update(func(m *model) { m.txns[at].outcome = requested })
 	if err := x.c.endTxn(x.txnProducer, commit); err != nil {
 		return err
 	}
-	x.promise(func(m *promises) { m.txns[at].outcome = answered })
+	x.update(func(m *model) { m.txns[at].outcome = acked })
 	return nil
 }
 
-// beside produces to the ledger without transactions.
-func (w *workload) beside(c *wireClient, rng *rand.Rand) error {
+// produceNonTransactional produces to the ledger without transactions.
+func (w *workload) produceNonTransactional(c *wireClient, rng *rand.Rand) error {
 	for range w.steps {
 		at := ledger()[rng.IntN(2)]
 		values := w.values(at, 1+rng.IntN(3))
-		w.promise(func(m *promises) { asked(m, at, -1, 0, values) })
+		w.update(func(m *model) { recordSent(m, at, -1, 0, values) })
 		base, err := c.produce(at, -1, batchOf(nil, values))
 		if err != nil {
 			return err
 		}
-		w.promise(func(m *promises) { kept(m, at, base, values) })
+		w.update(func(m *model) { recordAcked(m, at, base, values) })
 	}
 	return nil
 }
 
-// tabulate writes rows of the table, and takes some away, without transactions.
-func (w *workload) tabulate(c *wireClient, rng *rand.Rand) error {
+// updateTable writes and deletes rows of the table without transactions.
+func (w *workload) updateTable(c *wireClient, rng *rand.Rand) error {
 	for range 2 * w.steps {
 		key, value := fmt.Sprintf("plain/%d", rng.IntN(5)), w.values(table, 1)[0]
 		if rng.IntN(4) == 0 {
 			value = ""
 		}
-		w.promise(func(m *promises) { m.row(key).ask(value) })
-		if _, err := c.produce(table, -1, rowOf(record.Options{}, key, value)); err != nil {
+		w.update(func(m *model) { m.row(key).request(value) })
+		if _, err := c.produce(table, -1, keyedBatch(record.Options{}, key, value)); err != nil {
 			return err
 		}
-		w.promise(func(m *promises) { m.row(key).ack() })
+		w.update(func(m *model) { m.row(key).ack() })
 	}
 	return nil
 }
 
-// audit reads the ledger on as a reader of committed records.
-func (w *workload) audit(c *wireClient, rng *rand.Rand) error {
+// readLedger tails the ledger as a read_committed consumer.
+func (w *workload) readLedger(c *wireClient, rng *rand.Rand) error {
 	next := map[tp]int64{}
 	for range 2 * w.steps {
 		at := ledger()[rng.IntN(2)]
@@ -186,10 +186,10 @@ func (w *workload) audit(c *wireClient, rng *rand.Rand) error {
 			return err
 		}
 		next[at] = to
-		w.promise(func(m *promises) {
+		w.update(func(m *model) {
 			for _, r := range rows {
-				m.part(at).read = append(m.part(at).read, seen{r.offset, r.value})
-				if x := m.of(r.value); x != nil && x.outcome != txnCommitting && x.outcome != txnCommitted {
+				m.part(at).read = append(m.part(at).read, observed{r.offset, r.value})
+				if x := m.txnOf(r.value); x != nil && x.outcome != txnCommitting && x.outcome != txnCommitted {
 					err = fmt.Errorf("aborted-seen: %s offset %d holds %.40q", at, r.offset, r.value)
 				}
 			}

@@ -18,56 +18,56 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// workload is one node under load whose disk is looked at as a power cut would
-// leave it, at seeded operations.
+// workload is one node under load. At operations chosen by the seed, its disk is
+// captured as a power cut would leave it.
 type workload struct {
-	node  *powered
+	node  *memNode
 	disk  *env.MemFS
 	seed  uint64
 	steps int
 
-	mu      sync.Mutex // guards what follows; never held while a request is under way
+	mu      sync.Mutex // guards the fields below; never held while a request is in flight
 	rng     *rand.Rand
-	rate    int // one in so many operations is cut at
-	made    *promises
+	rate    int // one in rate operations gets a power cut
+	model   *model
 	images  []powerCut
 	counter int
 }
 
-// powerCut is a disk after a power cut, with what was promised before it.
+// powerCut is a disk after a power cut, with the model at that moment.
 type powerCut struct {
-	disk *env.MemFS
-	lost env.Lost
-	made *promises
-	at   string
-	seed uint64
-	// starting: the node was coming up; loading: it was reading its groups.
+	disk  *env.MemFS
+	lost  env.Lost
+	model *model
+	at    string
+	seed  uint64
+	// starting means that the node was starting up, loading that it was loading its groups.
 	starting, loading bool
 }
 
-// ahead is how far the clock of the next node is ahead of this one's: nothing, or so
-// far that open transactions have taken too long.
+// ahead returns how far the next node's clock is ahead of this one's: either zero, or
+// enough for open transactions to time out.
 func (c powerCut) ahead() time.Duration {
-	if len(c.made.txns) > 0 && c.seed%2 == 0 {
+	if len(c.model.txns) > 0 && c.seed%2 == 0 {
 		return 2 * txnTimeout
 	}
 	return 0
 }
 
-// capture looks at the disk now. The caller holds the lock of made, so that nothing
-// is promised in between.
-func capture(disk *env.MemFS, made *promises, policy env.Policy, seed uint64, where string) powerCut {
+// capture snapshots the disk and the model. The caller must hold the model's lock, so that
+// the two are consistent.
+func capture(disk *env.MemFS, m *model, policy env.Policy, seed uint64, where string) powerCut {
 	at := fmt.Sprintf("power cut %s, policy %d, seed %d", where, policy, seed)
 	image, lost := disk.Crash(policy, seed)
-	return powerCut{disk: image, lost: lost, made: made.clone(), at: at, seed: seed}
+	return powerCut{disk: image, lost: lost, model: m.clone(), at: at, seed: seed}
 }
 
-func somePolicy(rng *rand.Rand) env.Policy {
+func randomPolicy(rng *rand.Rand) env.Policy {
 	all := append(env.Policies(), env.KeepAll)
 	return all[rng.IntN(len(all))]
 }
 
-// cut is the disk's hook. Deletions are rare and so are cut at more often.
+// cut is the disk's operation hook. Deletions are rare, so they get power cuts at a higher rate.
 func (w *workload) cut(op env.Op) error {
 	if !op.Kind.Changes() {
 		return nil
@@ -80,32 +80,32 @@ func (w *workload) cut(op env.Op) error {
 	}
 	if w.rng.IntN(rate) == 0 {
 		where := fmt.Sprintf("of run %d before operation %d (%s %s)", w.seed, op.Index, op.Kind, op.Name)
-		w.images = append(w.images, capture(w.disk, w.made, somePolicy(w.rng), w.rng.Uint64(), where))
+		w.images = append(w.images, capture(w.disk, w.model, randomPolicy(w.rng), w.rng.Uint64(), where))
 	}
 	return nil
 }
 
-// promise changes what was promised.
-func (w *workload) promise(f func(m *promises)) {
+// update changes the model under its lock.
+func (w *workload) update(f func(m *model)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	f(w.made)
+	f(w.model)
 }
 
-// script is what clients do to a node: one prepares, then all others work at once.
+// script describes the clients of a workload: prepare runs first, then all clients run concurrently.
 type script struct {
 	prepare func(w *workload, c *wireClient) error
 	clients []func(w *workload, c *wireClient, rng *rand.Rand) error
 }
 
-// runWorkload runs a seeded workload on a disk as the node is to see it, and returns
-// its power cuts.
-func runWorkload(t testing.TB, s script, seed uint64, steps, rate int, shown func(*env.MemFS) env.FS) []powerCut {
+// runWorkload runs a seeded workload and returns its power cuts. The node sees the disk
+// through wrap.
+func runWorkload(t testing.TB, s script, seed uint64, steps, rate int, wrap func(*env.MemFS) env.FS) []powerCut {
 	t.Helper()
 	disk := env.NewMemFS()
-	w := &workload{disk: disk, seed: seed, steps: steps, rate: rate, made: newPromises(), rng: rand.New(rand.NewPCG(seed, 0))}
+	w := &workload{disk: disk, seed: seed, steps: steps, rate: rate, model: newModel(), rng: rand.New(rand.NewPCG(seed, 0))}
 	disk.OnOp(w.cut)
-	node, err := powerOn(shown(disk), 0)
+	node, err := powerOn(wrap(disk), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,17 +127,17 @@ func runWorkload(t testing.TB, s script, seed uint64, steps, rate int, shown fun
 	}
 	err = errors.Join(err, g.Wait())
 	disk.OnOp(nil)
-	if err := errors.Join(err, node.off()); err != nil {
+	if err := errors.Join(err, node.shutdown()); err != nil {
 		t.Fatalf("run %d: %v", seed, err)
 	}
 	return w.images
 }
 
-// steady are the partitions that live as long as the workload.
+// steady returns the partitions that exist for the whole workload.
 func steady() []tp { return []tp{{"orders", 0}, {"orders", 1}, {"orders", 2}, {"events", 0}} }
 
-// everyday is what clients do without transactions.
-func everyday() script {
+// nonTransactional returns a workload without transactions.
+func nonTransactional() script {
 	return script{(*workload).prepare, []func(*workload, *wireClient, *rand.Rand) error{
 		(*workload).idempotent, (*workload).plain, (*workload).administer, (*workload).consume,
 	}}
@@ -153,16 +153,16 @@ func (w *workload) prepare(c *wireClient) error {
 }
 
 func (w *workload) create(c *wireClient, name string, partitions int, configs map[string]string) error {
-	w.promise(func(m *promises) { m.askTopic(name, partitions, configs).capped = configs["retention.bytes"] != "" })
+	w.update(func(m *model) { m.requestTopic(name, partitions, configs).capped = configs["retention.bytes"] != "" })
 	id, err := c.createTopic(name, int32(partitions), configs)
 	if err != nil {
 		return err
 	}
-	w.promise(func(m *promises) { m.topics[name].id, m.topics[name].partCount = id, partitions })
+	w.update(func(m *model) { m.topics[name].id, m.topics[name].partCount = id, partitions })
 	return nil
 }
 
-// values makes records that nobody else sends.
+// values returns n unique record values.
 func (w *workload) values(at tp, n int) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -176,15 +176,15 @@ func (w *workload) values(at tp, n int) []string {
 
 func batchOf(producer *record.Producer, values []string) []byte {
 	b := record.NewBuilder(record.Options{Producer: producer})
-	now := time.Now().UnixMilli() // an older record would be retained away
+	now := time.Now().UnixMilli() // retention would delete an older record
 	for _, v := range values {
 		b.Append(now, []byte("k"), []byte(v), nil)
 	}
 	return b.Build()
 }
 
-// asked notes records that are about to be sent.
-func asked(m *promises, at tp, pid int64, seq int32, values []string) {
+// recordSent adds records that are about to be sent to the model.
+func recordSent(m *model, at tp, pid int64, seq int32, values []string) {
 	part := m.part(at)
 	for i, v := range values {
 		part.sent = append(part.sent, sentRecord{v, pid, seq + int32(i)})
@@ -194,26 +194,26 @@ func asked(m *promises, at tp, pid int64, seq int32, values []string) {
 	}
 }
 
-// kept notes records that were acknowledged by acks=all.
-func kept(m *promises, at tp, base int64, values []string) {
+// recordAcked adds records that were acknowledged with acks=all to the model.
+func recordAcked(m *model, at tp, base int64, values []string) {
 	for i, v := range values {
-		m.part(at).acked = append(m.part(at).acked, seen{base + int64(i), v})
+		m.part(at).acked = append(m.part(at).acked, observed{base + int64(i), v})
 	}
 }
 
-// idempotent produces with sequence numbers, several requests in flight, and now and
-// then a batch twice, as a client does that missed the answer.
+// idempotent produces with sequence numbers and several requests in flight. It sometimes
+// sends a batch twice, like a client that missed the response.
 func (w *workload) idempotent(c *wireClient, rng *rand.Rand) error {
 	pid, err := c.producerID()
 	if err != nil {
 		return err
 	}
-	w.promise(func(m *promises) { m.pids[pid] = true })
+	w.update(func(m *model) { m.pids[pid] = true })
 	next := map[tp]int32{}
 	type flight struct {
-		at     tp
-		values []string
-		again  bool
+		at        tp
+		values    []string
+		duplicate bool
 	}
 	for range w.steps {
 		var flights []flight
@@ -221,7 +221,7 @@ func (w *workload) idempotent(c *wireClient, rng *rand.Rand) error {
 			at := steady()[rng.IntN(4)]
 			values := w.values(at, 1+rng.IntN(3))
 			producer := &record.Producer{ID: pid, Sequence: next[at]}
-			w.promise(func(m *promises) { asked(m, at, pid, next[at], values) })
+			w.update(func(m *model) { recordSent(m, at, pid, next[at], values) })
 			next[at] += int32(len(values))
 			for twice := range 1 + rng.IntN(5)/4 {
 				flights = append(flights, flight{at, values, twice > 0})
@@ -237,11 +237,11 @@ func (w *workload) idempotent(c *wireClient, rng *rand.Rand) error {
 			}
 			base, err := producedAt(r)
 			if err != nil {
-				return fmt.Errorf("%s, again %t: %w", f.at, f.again, err)
+				return fmt.Errorf("%s, again %t: %w", f.at, f.duplicate, err)
 			}
-			if !f.again {
-				w.promise(func(m *promises) {
-					kept(m, f.at, base, f.values)
+			if !f.duplicate {
+				w.update(func(m *model) {
+					recordAcked(m, f.at, base, f.values)
 					m.part(f.at).batchesAcked++
 				})
 			}
@@ -255,7 +255,7 @@ func (w *workload) plain(c *wireClient, rng *rand.Rand) error {
 	for range w.steps {
 		at := append(steady(), tp{"capped", 0})[rng.IntN(5)]
 		values := w.values(at, 1+rng.IntN(4))
-		w.promise(func(m *promises) { asked(m, at, -1, 0, values) })
+		w.update(func(m *model) { recordSent(m, at, -1, 0, values) })
 		acks := int16(-1)
 		if rng.IntN(3) == 0 {
 			acks = 1
@@ -265,15 +265,15 @@ func (w *workload) plain(c *wireClient, rng *rand.Rand) error {
 			return err
 		}
 		if acks < 0 {
-			w.promise(func(m *promises) { kept(m, at, base, values) })
+			w.update(func(m *model) { recordAcked(m, at, base, values) })
 		}
 	}
 	return nil
 }
 
-// consume reads on and commits what it read, alone and as a member of a group.
+// consume reads and commits its offsets, both as a standalone consumer and as a group member.
 func (w *workload) consume(c *wireClient, rng *rand.Rand) error {
-	if err := c.coordinate(ofGroup, "readers"); err != nil {
+	if err := c.findCoordinator(groupCoordinator, "readers"); err != nil {
 		return err
 	}
 	joined, err := c.join("readers")
@@ -285,7 +285,7 @@ func (w *workload) consume(c *wireClient, rng *rand.Rand) error {
 		at := steady()[rng.IntN(4)]
 		records, _, err := c.fetch(at, next[at])
 		if errors.Is(err, kerr.OffsetOutOfRange) { // records were deleted
-			if next[at], err = c.edge(at, -2); err != nil {
+			if next[at], err = c.listOffset(at, -2); err != nil {
 				return err
 			}
 			continue
@@ -297,31 +297,31 @@ func (w *workload) consume(c *wireClient, rng *rand.Rand) error {
 			continue
 		}
 		next[at] = records[len(records)-1].offset + 1
-		w.promise(func(m *promises) { m.part(at).read = append(m.part(at).read, records...) })
-		who := member{group: "lonely", generation: -1}
+		w.update(func(m *model) { m.part(at).read = append(m.part(at).read, records...) })
+		committer := member{group: "standalone", generation: -1}
 		if rng.IntN(2) == 0 {
-			who = joined
+			committer = joined
 		}
-		if err := w.commit(c, who, at, next[at]); err != nil {
+		if err := w.commit(c, committer, at, next[at]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *workload) commit(c *wireClient, who member, at tp, offset int64) error {
-	w.promise(func(m *promises) { m.commit(who.group, at).ask(strconv.FormatInt(offset, 10)) })
-	if err := c.commit(who, at, offset); err != nil {
+func (w *workload) commit(c *wireClient, committer member, at tp, offset int64) error {
+	w.update(func(m *model) { m.commit(committer.group, at).request(strconv.FormatInt(offset, 10)) })
+	if err := c.commit(committer, at, offset); err != nil {
 		return err
 	}
-	w.promise(func(m *promises) { m.commit(who.group, at).ack() })
+	w.update(func(m *model) { m.commit(committer.group, at).ack() })
 	return nil
 }
 
-// administer creates, fills and deletes topics, and changes those that stay.
+// administer creates, fills and deletes topics, and alters the permanent ones.
 func (w *workload) administer(c *wireClient, rng *rand.Rand) error {
 	for i := range w.steps / 3 {
-		if err := w.oneLife(c, fmt.Sprintf("brief-%d", i%2), rng); err != nil {
+		if err := w.cycleTopic(c, fmt.Sprintf("brief-%d", i%2), rng); err != nil {
 			return err
 		}
 		if err := w.deleteRecords(c, steady()[rng.IntN(3)], rng); err != nil {
@@ -337,19 +337,19 @@ func (w *workload) administer(c *wireClient, rng *rand.Rand) error {
 			continue
 		}
 		count := 2 + i/5
-		w.promise(func(m *promises) { m.topics["events"].grow(count) })
+		w.update(func(m *model) { m.topics["events"].grow(count) })
 		if err := c.createPartitions("events", int32(count)); err != nil {
 			return err
 		}
-		w.promise(func(m *promises) { m.topics["events"].partCount = count })
+		w.update(func(m *model) { m.topics["events"].partCount = count })
 	}
 	return nil
 }
 
-// oneLife creates a topic, fills it and mostly deletes it; its name comes again.
-func (w *workload) oneLife(c *wireClient, name string, rng *rand.Rand) error {
+// cycleTopic creates a topic, fills it and usually deletes it. Its name is reused later.
+func (w *workload) cycleTopic(c *wireClient, name string, rng *rand.Rand) error {
 	exists := false
-	w.promise(func(m *promises) { t := m.topics[name]; exists = t != nil && t.live() })
+	w.update(func(m *model) { t := m.topics[name]; exists = t != nil && t.live() })
 	if !exists {
 		if err := w.create(c, name, 2, map[string]string{"segment.bytes": "1024"}); err != nil {
 			return err
@@ -358,58 +358,58 @@ func (w *workload) oneLife(c *wireClient, name string, rng *rand.Rand) error {
 	for range 3 {
 		at := tp{name, int32(rng.IntN(2))}
 		values := w.values(at, 2)
-		w.promise(func(m *promises) { asked(m, at, -1, 0, values) })
+		w.update(func(m *model) { recordSent(m, at, -1, 0, values) })
 		base, err := c.produce(at, -1, batchOf(nil, values))
 		if err != nil {
 			return err
 		}
-		w.promise(func(m *promises) { kept(m, at, base, values) })
+		w.update(func(m *model) { recordAcked(m, at, base, values) })
 	}
 	if rng.IntN(3) == 0 {
 		return nil
 	}
-	w.promise(func(m *promises) { m.topics[name].dropping = true })
+	w.update(func(m *model) { m.topics[name].deleting = true })
 	if err := c.deleteTopic(name); err != nil {
 		return err
 	}
-	w.promise(func(m *promises) { delete(m.topics, name); m.gone[name] = true })
+	w.update(func(m *model) { delete(m.topics, name); m.deleted[name] = true })
 	return nil
 }
 
 func (w *workload) deleteRecords(c *wireClient, at tp, rng *rand.Rand) error {
-	watermark, err := c.edge(at, -1)
+	watermark, err := c.listOffset(at, -1)
 	if err != nil {
 		return err
 	}
 	start := int64(0)
-	w.promise(func(m *promises) { start = m.part(at).start })
+	w.update(func(m *model) { start = m.part(at).start })
 	before := start + rng.Int64N(max(1, (watermark-start)/2+1))
-	w.promise(func(m *promises) { m.part(at).cut = max(m.part(at).cut, before) })
+	w.update(func(m *model) { m.part(at).requestedStart = max(m.part(at).requestedStart, before) })
 	if err := c.deleteRecords(at, before); err != nil {
 		return err
 	}
-	w.promise(func(m *promises) { m.part(at).start = max(m.part(at).start, before) })
+	w.update(func(m *model) { m.part(at).start = max(m.part(at).start, before) })
 	return nil
 }
 
 func (w *workload) configure(c *wireClient, topic, key, value string) error {
-	w.promise(func(m *promises) {
+	w.update(func(m *model) {
 		t := m.topics[topic]
 		if t.configs[key] == nil {
-			t.configs[key] = &told{acked: "604800000"}
+			t.configs[key] = &register{acked: "604800000"}
 		}
-		t.configs[key].ask(value)
+		t.configs[key].request(value)
 	})
 	if err := c.setConfig(topic, key, value); err != nil {
 		return err
 	}
-	w.promise(func(m *promises) { m.topics[topic].configs[key].ack() })
+	w.update(func(m *model) { m.topics[topic].configs[key].ack() })
 	return nil
 }
 
 // known returns the partitions of topics whose creation was acknowledged and whose
-// deletion was not asked for, in order.
-func (p *promises) known() []tp {
+// deletion was not requested, in order.
+func (p *model) known() []tp {
 	var out []tp
 	for name, t := range p.topics {
 		if t.live() {

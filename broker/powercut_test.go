@@ -18,42 +18,42 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// The power cut tests run a whole node under load, take the disk as a power cut
-// would leave it, start a new node on it and hold that to what clients were told. A
-// violation carries the name of the invariant it breaks:
+// The power cut tests run a whole node under load, capture the disk as a power cut
+// would leave it, start a new node on it, and check that against the responses that
+// clients received. A violation carries the name of the invariant it breaks:
 //
-//	acked-lost         a record acknowledged by acks=all is not where it was
-//	read-then-lost     a record that a consumer has read is not there, or another is
-//	duplicate          a record is there twice
-//	order              the records of an idempotent producer do not follow one another
-//	foreign-data       a record is there that nobody sent to this life of the topic
+//	acked-lost         a record acknowledged by acks=all is missing from its offset
+//	read-then-lost     a record that a consumer has read is missing or has changed
+//	duplicate          a record appears twice
+//	order              the records of an idempotent producer are out of sequence
+//	foreign-data       a record was never sent to this incarnation of the topic
 //	start-regressed    deleted records are back
-//	start-ahead        records are gone that nobody deleted
-//	metadata-lost      a topic, partition or config that was acknowledged is not there
-//	deleted-is-back    a topic is there whose deletion was acknowledged
-//	commit-lost        an acknowledged offset of a group is not there
+//	start-ahead        records are gone that no client deleted
+//	metadata-lost      a topic, partition or config that was acknowledged is missing
+//	deleted-is-back    a topic exists although its deletion was acknowledged
+//	commit-lost        an acknowledged offset of a group is missing
 //	producer-id-reused a producer id is handed out a second time
-//	does-not-serve     the node does not start, answer, take a record, or stop
-//	aborted-seen       a reader of committed records sees one of a transaction that was not
-//	half-seen          a transaction is there in part
-//	held-back          the last stable offset stands still with no transaction open
+//	does-not-serve     the node does not start, respond, accept a record, or stop
+//	aborted-seen       a read_committed consumer sees an uncommitted record
+//	half-seen          a transaction is partly visible
+//	held-back          the last stable offset does not advance with no transaction open
 
-// verdicts collects what all power cuts of a test have shown.
-type verdicts struct {
+// findings collects the results of all power cuts in a test.
+type findings struct {
 	mu         sync.Mutex
 	cuts       int
 	lossy      map[uint64]bool // fingerprints of states that lost unsynced bytes
-	starting   int             // cuts while a node started,
-	loading    int             // those of them at a read of the groups
+	starting   int             // cuts while a node was starting
+	loading    int             // those of them that hit while groups were loading
 	deleting   int             // cuts while a topic was being deleted
-	open       int             // cuts with transactions open,
-	deciding   int             // and between a commit and its answer
+	open       int             // cuts with open transactions
+	deciding   int             // cuts between a commit request and its response
 	compacted  int             // tables found compacted
 	violations []string
-	sought     string // how the violation begins that ends the search; "" for any
+	sought     string // prefix of the violation that ends the search; "" for any
 }
 
-func (v *verdicts) count(c powerCut) {
+func (v *findings) count(c powerCut) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.cuts++
@@ -66,36 +66,36 @@ func (v *verdicts) count(c powerCut) {
 	if c.lost.Bytes > 0 {
 		v.lossy[c.disk.Fingerprint()] = true
 	}
-	for _, t := range c.made.topics {
-		if t.dropping {
+	for _, t := range c.model.topics {
+		if t.deleting {
 			v.deleting++
 		}
 	}
-	outcome := func(o txnOutcome) func(*txnPromise) bool {
-		return func(x *txnPromise) bool { return x.outcome == o }
+	outcome := func(o txnOutcome) func(*txnModel) bool {
+		return func(x *txnModel) bool { return x.outcome == o }
 	}
-	if slices.ContainsFunc(c.made.txns, outcome(txnOpen)) {
+	if slices.ContainsFunc(c.model.txns, outcome(txnOpen)) {
 		v.open++
 	}
-	if slices.ContainsFunc(c.made.txns, outcome(txnCommitting)) {
+	if slices.ContainsFunc(c.model.txns, outcome(txnCommitting)) {
 		v.deciding++
 	}
 }
 
-func (v *verdicts) broken() bool {
+func (v *findings) broken() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return slices.ContainsFunc(v.violations, func(text string) bool { return strings.HasPrefix(text, v.sought) })
 }
 
-// inspection is one node on what a power cut has left.
+// inspection checks one node that was started on the disk after a power cut.
 type inspection struct {
-	v    *verdicts
-	made *promises
-	at   string
-	late bool // what was open when the power went has taken too long by now
-	c    *wireClient
-	bad  bool
+	v        *findings
+	model    *model
+	at       string
+	timedOut bool // transactions that were open at the power cut have timed out by now
+	c        *wireClient
+	bad      bool
 }
 
 func (i *inspection) violate(name, format string, args ...any) {
@@ -105,7 +105,7 @@ func (i *inspection) violate(name, format string, args ...any) {
 	i.bad = true
 }
 
-// ok reports an error of the node itself.
+// ok records a non-nil err as a violation, and reports whether err is nil.
 func (i *inspection) ok(err error) bool {
 	if err != nil {
 		i.violate("does-not-serve", "%v", err)
@@ -113,15 +113,15 @@ func (i *inspection) ok(err error) bool {
 	return err == nil
 }
 
-// inspect starts a node on what the power cut left. Then it lets clients carry on
-// and cuts the power again, depth times, and while nodes start.
-func (v *verdicts) inspect(c powerCut, depth int) {
+// inspect starts a node on the disk after a power cut and checks it. It recurses up to depth times, with
+// further power cuts during startup and after clients have resumed.
+func (v *findings) inspect(c powerCut, depth int) {
 	v.count(c)
 	rng := rand.New(rand.NewPCG(c.seed, 7))
-	i := &inspection{v: v, made: c.made.clone(), at: c.at, late: c.ahead() > 0}
+	i := &inspection{v: v, model: c.model.clone(), at: c.at, timedOut: c.ahead() > 0}
 	during := &startCuts{cut: c, rng: rng}
 	if depth > 0 {
-		c.disk.OnOp(during.take)
+		c.disk.OnOp(during.onOp)
 	}
 	node, err := powerOn(c.disk, c.ahead())
 	c.disk.OnOp(nil)
@@ -131,30 +131,30 @@ func (v *verdicts) inspect(c powerCut, depth int) {
 	}
 	if i.c, err = node.connect(); i.ok(err) {
 		i.checkAll()
-		if depth > 0 && !i.bad && i.ok(i.carryOn()) {
-			next = append(next, capture(c.disk, i.made, env.KeepNothing, rng.Uint64(), "after: "+c.at))
+		if depth > 0 && !i.bad && i.ok(i.resume()) {
+			next = append(next, capture(c.disk, i.model, env.KeepNothing, rng.Uint64(), "after: "+c.at))
 		}
 		i.c.close()
 	}
-	i.ok(node.off())
+	i.ok(node.shutdown())
 	for _, cut := range next {
 		v.inspect(cut, depth-1)
 	}
 }
 
-// startCuts has the power cut once more while a node starts and loads its groups.
-// Nothing is promised meanwhile.
+// startCuts captures further power cuts while a node starts and loads its groups.
+// The model does not change meanwhile.
 type startCuts struct {
 	cut powerCut
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	rng   *rand.Rand
 	taken []powerCut
 	ended bool
 }
 
-// take is the disk's hook. Reads of the offsets topic are what loading groups does.
-func (s *startCuts) take(op env.Op) error {
+// onOp is the disk's operation hook. A read of the offsets topic means that groups are loading.
+func (s *startCuts) onOp(op env.Op) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	loads := op.Kind == env.OpRead && strings.Contains(op.Name, "__consumer_offsets")
@@ -162,7 +162,7 @@ func (s *startCuts) take(op env.Op) error {
 		return nil
 	}
 	where := fmt.Sprintf("of a start before operation %d (%s %s), after: %s", op.Index, op.Kind, op.Name, s.cut.at)
-	image := capture(s.cut.disk, s.cut.made, somePolicy(s.rng), s.rng.Uint64(), where)
+	image := capture(s.cut.disk, s.cut.model, randomPolicy(s.rng), s.rng.Uint64(), where)
 	image.starting, image.loading = true, loads
 	s.taken = append(s.taken, image)
 	return nil
@@ -180,30 +180,30 @@ func (i *inspection) checkAll() {
 	if !i.ok(err) {
 		return
 	}
-	for name := range i.made.gone {
+	for name := range i.model.deleted {
 		if _, back := topics[name]; back {
 			i.violate("deleted-is-back", "topic %s", name)
 		}
 	}
-	for name, t := range i.made.topics {
+	for name, t := range i.model.topics {
 		i.checkTopic(name, t, topics)
 	}
 	for name := range topics {
-		if i.made.topics[name] == nil && !i.made.gone[name] && !strings.HasPrefix(name, "__") {
+		if i.model.topics[name] == nil && !i.model.deleted[name] && !strings.HasPrefix(name, "__") {
 			i.violate("foreign-data", "topic %s", name)
 		}
 	}
-	for _, group := range []string{"readers", "lonely"} {
+	for _, group := range []string{"readers", "standalone"} {
 		i.checkCommits(group)
 	}
 	i.checkTransactions()
 	pid, err := i.c.producerID()
-	if i.ok(err) && i.made.pids[pid] {
+	if i.ok(err) && i.model.pids[pid] {
 		i.violate("producer-id-reused", "id %d", pid)
 	}
 }
 
-func (i *inspection) checkTopic(name string, t *topicPromise, topics map[string]listed) {
+func (i *inspection) checkTopic(name string, t *topicModel, topics map[string]topicInfo) {
 	found, ok := topics[name]
 	if !ok {
 		if t.live() {
@@ -235,9 +235,9 @@ func (i *inspection) checkTopic(name string, t *topicPromise, topics map[string]
 	if !i.ok(err) {
 		return
 	}
-	for key, promise := range t.configs {
-		if !promise.allows(configs[key]) {
-			i.violate("metadata-lost", "topic %s has %s=%s, want %s or one of %v", name, key, configs[key], promise.acked, promise.asked)
+	for key, expected := range t.configs {
+		if !expected.allows(configs[key]) {
+			i.violate("metadata-lost", "topic %s has %s=%s, want %s or one of %v", name, key, configs[key], expected.acked, expected.requested)
 		}
 	}
 }
@@ -245,12 +245,12 @@ func (i *inspection) checkTopic(name string, t *topicPromise, topics map[string]
 func (i *inspection) checkCommits(group string) {
 	committed := map[tp]int64{}
 	loaded := false
-	for key, promise := range i.made.commits {
+	for key, expected := range i.model.commits {
 		if key.group != group {
 			continue
 		}
 		if !loaded {
-			if !i.ok(i.c.coordinate(ofGroup, group)) {
+			if !i.ok(i.c.findCoordinator(groupCoordinator, group)) {
 				return
 			}
 			var err error
@@ -264,26 +264,26 @@ func (i *inspection) checkCommits(group string) {
 		if found {
 			text = fmt.Sprint(offset)
 		}
-		if !promise.allows(text) {
-			i.violate("commit-lost", "group %s at %s has offset %q, want %q or one of %v", group, key.tp, text, promise.acked, promise.asked)
+		if !expected.allows(text) {
+			i.violate("commit-lost", "group %s at %s has offset %q, want %q or one of %v", group, key.tp, text, expected.acked, expected.requested)
 		}
 	}
 }
 
-func (i *inspection) checkPartition(at tp, p *partPromise, capped bool) {
-	start, err := i.c.edge(at, -2)
+func (i *inspection) checkPartition(at tp, p *partitionModel, capped bool) {
+	start, err := i.c.listOffset(at, -2)
 	if !i.ok(err) {
 		return
 	}
 	if start < p.start {
 		i.violate("start-regressed", "%s starts at offset %d, was deleted up to %d", at, start, p.start)
 	}
-	if start > p.cut && !capped {
-		i.violate("start-ahead", "%s starts at offset %d, was deleted up to %d", at, start, p.cut)
+	if start > p.requestedStart && !capped {
+		i.violate("start-ahead", "%s starts at offset %d, was deleted up to %d", at, start, p.requestedStart)
 	}
 	log, err := i.readAll(at, start)
 	if capped && errors.Is(err, kerr.OffsetOutOfRange) {
-		if now, err := i.c.edge(at, -2); err == nil && now > start { // retention has overtaken the reader
+		if now, err := i.c.listOffset(at, -2); err == nil && now > start { // retention has overtaken the reader
 			i.checkPartition(at, p, capped)
 			return
 		}
@@ -291,7 +291,7 @@ func (i *inspection) checkPartition(at tp, p *partPromise, capped bool) {
 	if !i.ok(err) {
 		return
 	}
-	there := func(name string, want []seen) {
+	wantPresent := func(name string, want []observed) {
 		for _, s := range want {
 			if s.offset < start {
 				continue
@@ -305,8 +305,8 @@ func (i *inspection) checkPartition(at tp, p *partPromise, capped bool) {
 			}
 		}
 	}
-	there("acked-lost", p.acked)
-	there("read-then-lost", p.read)
+	wantPresent("acked-lost", p.acked)
+	wantPresent("read-then-lost", p.read)
 	i.checkProducers(at, p, start, log)
 }
 
@@ -333,7 +333,7 @@ func (i *inspection) readAll(at tp, start int64) ([]string, error) {
 	}
 }
 
-func (i *inspection) checkProducers(at tp, p *partPromise, start int64, log []string) {
+func (i *inspection) checkProducers(at tp, p *partitionModel, start int64, log []string) {
 	sent := make(map[string]sentRecord, len(p.sent))
 	for _, s := range p.sent {
 		sent[s.value] = s
@@ -353,53 +353,53 @@ func (i *inspection) checkProducers(at tp, p *partPromise, start int64, log []st
 		if s.pid < 0 {
 			continue
 		}
-		if want, met := next[s.pid]; met && s.seq != want || !met && start == 0 && s.seq != 0 {
+		if want, seen := next[s.pid]; seen && s.seq != want || !seen && start == 0 && s.seq != 0 {
 			i.violate("order", "%s offset %d of producer %d has sequence %d, want %d", at, offset, s.pid, s.seq, want)
 		}
 		next[s.pid] = s.seq + 1
 	}
 }
 
-// carryOn does what clients do once the node is back: producers send again what was
-// not acknowledged, everybody goes on. All of it is promised.
-func (i *inspection) carryOn() error {
-	if err := i.carryOnTransactions(); err != nil {
+// resume does what clients do once the node is back: producers resend unacknowledged
+// batches, and all clients continue. The results are added to the model.
+func (i *inspection) resume() error {
+	if err := i.resumeTransactions(); err != nil {
 		return err
 	}
-	for _, at := range i.made.known() {
-		if i.made.topics[at.topic].gapped {
+	for _, at := range i.model.known() {
+		if i.model.topics[at.topic].gapped {
 			continue
 		}
-		p := i.made.part(at)
+		p := i.model.part(at)
 		for _, b := range p.batches[p.batchesAcked:] {
 			base, err := i.c.produce(at, -1, batchOf(&record.Producer{ID: b.pid, Sequence: b.seq}, b.values))
 			if err != nil {
 				return fmt.Errorf("send sequence %d of producer %d to %s again: %w", b.seq, b.pid, at, err)
 			}
-			kept(i.made, at, base, b.values)
+			recordAcked(i.model, at, base, b.values)
 			p.batchesAcked++
 		}
 		after := []string{fmt.Sprintf("%s after %s", at, i.at)}
-		asked(i.made, at, -1, 0, after)
+		recordSent(i.model, at, -1, 0, after)
 		base, err := i.c.produce(at, -1, batchOf(nil, after))
 		if err != nil {
 			return fmt.Errorf("produce to %s: %w", at, err)
 		}
-		kept(i.made, at, base, after)
-		i.checkPartition(at, p, i.made.topics[at.topic].capped)
+		recordAcked(i.model, at, base, after)
+		i.checkPartition(at, p, i.model.topics[at.topic].capped)
 	}
-	if at := (tp{"orders", 0}); i.made.topics["orders"] != nil && i.made.topics["orders"].live() {
-		if err := i.c.coordinate(ofGroup, "lonely"); err != nil {
+	if at := (tp{"orders", 0}); i.model.topics["orders"] != nil && i.model.topics["orders"].live() {
+		if err := i.c.findCoordinator(groupCoordinator, "standalone"); err != nil {
 			return err
 		}
-		i.made.commit("lonely", at).ask("77777")
-		if err := i.c.commit(member{group: "lonely", generation: -1}, at, 77777); err != nil {
+		i.model.commit("standalone", at).request("77777")
+		if err := i.c.commit(member{group: "standalone", generation: -1}, at, 77777); err != nil {
 			return err
 		}
-		i.made.commit("lonely", at).ack()
+		i.model.commit("standalone", at).ack()
 	}
-	if i.made.topics["later"] == nil {
-		t := i.made.askTopic("later", 1, nil)
+	if i.model.topics["later"] == nil {
+		t := i.model.requestTopic("later", 1, nil)
 		id, err := i.c.createTopic("later", 1, nil)
 		if err != nil {
 			return err
@@ -409,7 +409,7 @@ func (i *inspection) carryOn() error {
 	return nil
 }
 
-func (v *verdicts) report(t *testing.T) {
+func (v *findings) report(t *testing.T) {
 	t.Helper()
 	for n, text := range v.violations {
 		if n == 10 {
@@ -422,10 +422,10 @@ func (v *verdicts) report(t *testing.T) {
 		v.cuts, v.starting, v.loading, v.deleting, len(v.lossy))
 }
 
-// cutNodes runs workloads until so many power cuts were looked at, or one broke the promise that is sought.
-func cutNodes(t *testing.T, s script, want, steps int, sought string, disk func(*env.MemFS) env.FS) *verdicts {
+// cutNodes runs workloads until want power cuts were inspected, or one caused the sought violation.
+func cutNodes(t *testing.T, s script, want, steps int, sought string, disk func(*env.MemFS) env.FS) *findings {
 	t.Helper()
-	v := &verdicts{lossy: map[uint64]bool{}, sought: sought}
+	v := &findings{lossy: map[uint64]bool{}, sought: sought}
 	for seed := uint64(1); v.cuts < want && !v.broken(); seed++ {
 		var g errgroup.Group
 		g.SetLimit(4)
@@ -444,9 +444,9 @@ func cutNodes(t *testing.T, s script, want, steps int, sought string, disk func(
 	return v
 }
 
-func TestNothingPromisedIsLostToAPowerCutOfTheNode(t *testing.T) {
+func TestNodePowerCutLosesNothingAcknowledged(t *testing.T) {
 	want, steps := testkit.Size(40, 300, 2000), testkit.Size(8, 24, 24)
-	v := cutNodes(t, everyday(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
+	v := cutNodes(t, nonTransactional(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
 	if v.cuts < want && !t.Failed() {
 		t.Errorf("%d power cuts, want %d", v.cuts, want)
@@ -456,10 +456,10 @@ func TestNothingPromisedIsLostToAPowerCutOfTheNode(t *testing.T) {
 	}
 }
 
-// TestADiskThatDoesNotSyncIsFoundOut plants the bug that the power cut tests are for. The first cut may show it as a
-// record that was read but not acknowledged yet, so the search goes on past other violations.
-func TestADiskThatDoesNotSyncIsFoundOut(t *testing.T) {
-	v := cutNodes(t, everyday(), 500, 24, "acked-lost: orders-", func(disk *env.MemFS) env.FS { return forgetful{disk, "/orders-"} })
+// TestMissingFsyncIsDetected injects the bug that the power cut tests exist for. The first cut may show it as a
+// record that was read but not yet acknowledged, so the search continues past other violations.
+func TestMissingFsyncIsDetected(t *testing.T) {
+	v := cutNodes(t, nonTransactional(), 500, 24, "acked-lost: orders-", func(disk *env.MemFS) env.FS { return noSyncFS{disk, "/orders-"} })
 	if !slices.ContainsFunc(v.violations, func(text string) bool {
 		return strings.HasPrefix(text, "acked-lost: orders-") && strings.Contains(text, "offset ")
 	}) {
@@ -467,13 +467,13 @@ func TestADiskThatDoesNotSyncIsFoundOut(t *testing.T) {
 	}
 }
 
-// forgetful is a disk that says it has synced the segments of one topic and has not.
-type forgetful struct {
+// noSyncFS is a disk that only pretends to sync the segments of one topic.
+type noSyncFS struct {
 	*env.MemFS
 	topic string
 }
 
-func (f forgetful) OpenFile(name string, flag int, perm fs.FileMode) (env.File, error) {
+func (f noSyncFS) OpenFile(name string, flag int, perm fs.FileMode) (env.File, error) {
 	file, err := f.MemFS.OpenFile(name, flag, perm)
 	if err == nil && strings.Contains(name, f.topic) && strings.HasSuffix(name, ".log") {
 		file = unsynced{file}
@@ -481,7 +481,7 @@ func (f forgetful) OpenFile(name string, flag int, perm fs.FileMode) (env.File, 
 	return file, err
 }
 
-func (forgetful) Volume(string) (env.Volume, error) { return noVolume{}, nil }
+func (noSyncFS) Volume(string) (env.Volume, error) { return noVolume{}, nil }
 
 type noVolume struct{}
 

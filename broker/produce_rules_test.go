@@ -16,8 +16,8 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// changed returns the batch with a field overwritten and the CRC made right again.
-func changed(b record.Batch, change func(b record.Batch)) record.Batch {
+// mutated applies change to the batch, recomputes the CRC and returns the batch.
+func mutated(b record.Batch, change func(b record.Batch)) record.Batch {
 	change(b)
 	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
 	return b
@@ -27,11 +27,11 @@ func put32(at int, v uint32) func(record.Batch) {
 	return func(b record.Batch) { binary.BigEndian.PutUint32(b[at:], v) }
 }
 
-func flagged(bits byte) func(record.Batch) { return func(b record.Batch) { b[22] |= bits } }
+func withAttributes(bits byte) func(record.Batch) { return func(b record.Batch) { b[22] |= bits } }
 
-// TestProduceHoldsABatchToTheRules: each row is a batch and what the node says to it. Nothing of a
-// refused batch is appended.
-func TestProduceHoldsABatchToTheRules(t *testing.T) {
+// TestProduceBatchValidation sends one batch per row and checks the response. No part of a
+// rejected batch may be appended.
+func TestProduceBatchValidation(t *testing.T) {
 	r := startRaw(t, nil)
 	now := time.Now().UnixMilli()
 	keyed := rec{now, []byte("k"), []byte("v")}
@@ -42,7 +42,7 @@ func TestProduceHoldsABatchToTheRules(t *testing.T) {
 		batch   []byte
 		want    error
 	}{
-		{rule: "a sound batch", batch: plain("a", "b")},
+		{rule: "a valid batch", batch: plain("a", "b")},
 		{rule: "crc does not match", batch: func() []byte { b := plain("a"); b[len(b)-1] ^= 1; return b }(), want: kerr.CorruptMessage},
 		{rule: "magic 1", batch: func() []byte { b := plain("a"); b[16] = 1; return b }(), want: kerr.InvalidRecord},
 		{rule: "magic 3", batch: func() []byte { b := plain("a"); b[16] = 3; return b }(), want: kerr.CorruptMessage},
@@ -51,20 +51,20 @@ func TestProduceHoldsABatchToTheRules(t *testing.T) {
 		{rule: "length field negative", batch: func() []byte { b := plain("a"); put32(8, 1<<31)(b); return b }(), want: kerr.CorruptMessage},
 		{rule: "two batches", batch: append(plain("a"), plain("b")...), want: kerr.InvalidRecord},
 		{rule: "no batch", batch: []byte{}, want: kerr.InvalidRecord},
-		{rule: "no records", batch: changed(plain("a"), func(b record.Batch) { put32(57, 0)(b) }), want: kerr.InvalidRecord},
-		{rule: "last offset delta beyond the count", batch: changed(plain("a", "b"), put32(23, 5)), want: kerr.InvalidRecord},
-		{rule: "count beyond the bytes", batch: changed(changed(plain("a"), put32(57, 1<<20)), put32(23, 1<<20-1)), want: kerr.InvalidRecord},
-		{rule: "control batch", batch: changed(plain("a"), flagged(1<<5)), want: kerr.InvalidRecord},
-		{rule: "log append time set by the client", batch: changed(plain("a"), flagged(1<<3)), want: kerr.InvalidTimestamp},
-		{rule: "transactional without a producer", batch: changed(plain("a"), flagged(1<<4)), want: kerr.TransactionalIDAuthorizationFailed},
+		{rule: "no records", batch: mutated(plain("a"), func(b record.Batch) { put32(57, 0)(b) }), want: kerr.InvalidRecord},
+		{rule: "last offset delta beyond the count", batch: mutated(plain("a", "b"), put32(23, 5)), want: kerr.InvalidRecord},
+		{rule: "count beyond the bytes", batch: mutated(mutated(plain("a"), put32(57, 1<<20)), put32(23, 1<<20-1)), want: kerr.InvalidRecord},
+		{rule: "control batch", batch: mutated(plain("a"), withAttributes(1<<5)), want: kerr.InvalidRecord},
+		{rule: "log append time set by the client", batch: mutated(plain("a"), withAttributes(1<<3)), want: kerr.InvalidTimestamp},
+		{rule: "transactional without a producer", batch: mutated(plain("a"), withAttributes(1<<4)), want: kerr.TransactionalIDAuthorizationFailed},
 		{rule: "producer without a sequence", batch: batchFrom(record.Options{Producer: &record.Producer{ID: 7, Epoch: 0, Sequence: -1}}, keyed), want: kerr.InvalidRecord},
-		{rule: "unknown codec", batch: changed(plain("a"), flagged(5)), want: kerr.InvalidRecord},
-		{rule: "garbage under gzip, walked", configs: []string{"cleanup.policy", "compact"}, batch: changed(plain("a"), flagged(1)), want: kerr.InvalidRecord},
+		{rule: "unknown codec", batch: mutated(plain("a"), withAttributes(5)), want: kerr.InvalidRecord},
+		{rule: "garbage under gzip, deep validation", configs: []string{"cleanup.policy", "compact"}, batch: mutated(plain("a"), withAttributes(1)), want: kerr.InvalidRecord},
 		{rule: "null key on a compacted topic", configs: []string{"cleanup.policy", "compact"}, batch: batchFrom(record.Options{}, keyed, rec{now, nil, []byte("x")}), want: kerr.InvalidRecord},
 		{rule: "null value on a compacted topic", configs: []string{"cleanup.policy", "compact"}, batch: batchFrom(record.Options{}, rec{now, []byte("k"), nil})},
 		{rule: "larger than max.message.bytes", configs: []string{"max.message.bytes", "200"}, batch: plain(strings.Repeat("x", 200)), want: kerr.MessageTooLarge},
-		{rule: "small once compressed", configs: []string{"max.message.bytes", "200"}, batch: packed(compress.Zstd, strings.Repeat("x", 2000))},
-		{rule: "too large once recompressed", configs: []string{"max.message.bytes", "200", "compression.type", "uncompressed"}, batch: packed(compress.Zstd, strings.Repeat("x", 2000)), want: kerr.MessageTooLarge},
+		{rule: "small once compressed", configs: []string{"max.message.bytes", "200"}, batch: compressed(compress.Zstd, strings.Repeat("x", 2000))},
+		{rule: "too large once recompressed", configs: []string{"max.message.bytes", "200", "compression.type", "uncompressed"}, batch: compressed(compress.Zstd, strings.Repeat("x", 2000)), want: kerr.MessageTooLarge},
 		{rule: "larger than segment.bytes", configs: []string{"segment.bytes", "1024", "max.message.bytes", "10000"}, batch: plain(strings.Repeat("x", 2000)), want: kerr.RecordListTooLarge},
 		{rule: "stamped two hours ahead", batch: batchFrom(record.Options{}, rec{now + 7_200_000, nil, nil}), want: kerr.InvalidTimestamp},
 		{rule: "stamped half an hour ahead", batch: batchFrom(record.Options{}, rec{now + 1_800_000, nil, nil})},
@@ -72,14 +72,14 @@ func TestProduceHoldsABatchToTheRules(t *testing.T) {
 		{rule: "stamped ahead, with no time allowed", configs: []string{"message.timestamp.after.max.ms", "0"}, batch: batchFrom(record.Options{}, rec{now + 60_000, nil, nil}), want: kerr.InvalidTimestamp},
 		{rule: "stamped back, with no time allowed", configs: []string{"message.timestamp.before.max.ms", "0"}, batch: batchFrom(record.Options{}, rec{now - 1, nil, nil}), want: kerr.InvalidTimestamp},
 		{rule: "stamped ahead under log append time", configs: []string{"message.timestamp.type", "LogAppendTime"}, batch: batchFrom(record.Options{}, rec{now + 1<<40, nil, nil})},
-		{rule: "zstd before version 7", version: 6, batch: packed(compress.Zstd, "a"), want: kerr.UnsupportedCompressionType},
-		{rule: "zstd in version 7", version: 7, batch: packed(compress.Zstd, "a")},
+		{rule: "zstd before version 7", version: 6, batch: compressed(compress.Zstd, "a"), want: kerr.UnsupportedCompressionType},
+		{rule: "zstd in version 7", version: 7, batch: compressed(compress.Zstd, "a")},
 		{rule: "min.insync.replicas above the number of replicas", configs: []string{"min.insync.replicas", "2"}, batch: plain("a")},
 		{rule: "sequence that starts in the middle, producer not known", batch: batchFrom(record.Options{Producer: &record.Producer{ID: 7, Epoch: 0, Sequence: 9}}, keyed)},
 	}
 	for i, row := range rows {
 		t.Run(row.rule, func(t *testing.T) {
-			r := &raw{t: t, conn: r.conn, format: r.format, next: int32(i * 100)}
+			r := &rawConn{t: t, conn: r.conn, format: r.format, next: int32(i * 100)}
 			topic := "rule-" + string(rune('a'+i/26)) + string(rune('a'+i%26))
 			r.create(topic, 1, row.configs...)
 			if row.version == 0 {
@@ -94,7 +94,7 @@ func TestProduceHoldsABatchToTheRules(t *testing.T) {
 	}
 }
 
-func TestARefusedRecordIsNamed(t *testing.T) {
+func TestProduceErrorIdentifiesTheRejectedRecord(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("compacted", 1, "cleanup.policy", "compact")
 	now := time.Now().UnixMilli()
@@ -104,9 +104,9 @@ func TestARefusedRecordIsNamed(t *testing.T) {
 	}
 }
 
-// TestATopicDecidesHowRecordsAreStored: compression.type says the codec on disk, from the next
-// batch on when it is altered.
-func TestATopicDecidesHowRecordsAreStored(t *testing.T) {
+// TestCompressionTypeSetsTheStoredCodec also checks that altering compression.type takes effect
+// with the next batch.
+func TestCompressionTypeSetsTheStoredCodec(t *testing.T) {
 	r := startRaw(t, nil)
 	rows := []struct {
 		kind string
@@ -115,7 +115,7 @@ func TestATopicDecidesHowRecordsAreStored(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.kind, func(t *testing.T) {
 			r.create("as-"+row.kind, 1, "compression.type", row.kind)
-			sent := packed(compress.Snappy, "one", "two", "three")
+			sent := compressed(compress.Snappy, "one", "two", "three")
 			r.mustProduce("as-"+row.kind, append([]byte(nil), sent...))
 			got := batches(t, r.fetch("as-"+row.kind, 0).RecordBatches)
 			if len(got) != 1 || got[0].Codec() != row.want {
@@ -133,7 +133,7 @@ func TestATopicDecidesHowRecordsAreStored(t *testing.T) {
 	}
 }
 
-func alterTopic(r *raw, topic, key, value string) {
+func alterTopic(r *rawConn, topic, key, value string) {
 	r.t.Helper()
 	c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 	c.Name, c.Value = key, &value
@@ -141,7 +141,7 @@ func alterTopic(r *raw, topic, key, value string) {
 }
 
 // alter changes the keys of one resource.
-func (r *raw) alter(kind kmsg.ConfigResourceType, name string, steps ...kmsg.IncrementalAlterConfigsRequestResourceConfig) kmsg.IncrementalAlterConfigsResponseResource {
+func (r *rawConn) alter(kind kmsg.ConfigResourceType, name string, steps ...kmsg.IncrementalAlterConfigsRequestResourceConfig) kmsg.IncrementalAlterConfigsResponseResource {
 	r.t.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Version = 1
@@ -151,7 +151,7 @@ func (r *raw) alter(kind kmsg.ConfigResourceType, name string, steps ...kmsg.Inc
 	return call[*kmsg.IncrementalAlterConfigsResponse](r, req).Resources[0]
 }
 
-func TestLogAppendTimeIsToldAndStored(t *testing.T) {
+func TestLogAppendTimeIsReturnedAndStored(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("stamped", 1, "message.timestamp.type", "LogAppendTime")
 	r.create("created", 1)
@@ -168,12 +168,12 @@ func TestLogAppendTimeIsToldAndStored(t *testing.T) {
 		t.Errorf("looked up by time: offset %d at %d", found.Offset, found.Timestamp)
 	}
 	if p := r.produce("created", plain("x")); p.LogAppendTime != -1 {
-		t.Errorf("create time answers %d", p.LogAppendTime)
+		t.Errorf("create time returns %d", p.LogAppendTime)
 	}
 }
 
-// TestPartitionsOfAProduceStandForThemselves: one bad partition fails alone.
-func TestPartitionsOfAProduceStandForThemselves(t *testing.T) {
+// TestProducePartitionsFailIndependently checks that one bad partition does not fail the others.
+func TestProducePartitionsFailIndependently(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("three", 3)
 	req := produceTo("three", 0, 11, plain("a"))
@@ -194,33 +194,33 @@ func TestPartitionsOfAProduceStandForThemselves(t *testing.T) {
 	byID := produceTo("", 0, 13, plain("f"))
 	byID.Topics[0].TopicID = [16]byte{1: 1}
 	wantCode(t, "unknown id", call[*kmsg.ProduceResponse](r, byID).Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicID)
-	if meta := r.metadata("no-such-topic", false); !is(meta.ErrorCode, kerr.UnknownTopicOrPartition) {
+	if meta := r.metadata("no-such-topic", false); !isCode(meta.ErrorCode, kerr.UnknownTopicOrPartition) {
 		t.Error("a produce created its topic")
 	}
 }
 
-func is(code int16, want error) bool { return kerr.ErrorForCode(code) == want } //nolint:errorlint // identity is meant
+func isCode(code int16, want error) bool { return kerr.ErrorForCode(code) == want } //nolint:errorlint // identity is meant
 
 // metadata asks for one topic.
-func (r *raw) metadata(topic string, create bool) kmsg.MetadataResponseTopic {
+func (r *rawConn) metadata(topic string, create bool) kmsg.MetadataResponseTopic {
 	r.t.Helper()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version, req.AllowAutoTopicCreation = 12, create
-	ask := kmsg.NewMetadataRequestTopic()
-	ask.Topic = &topic
-	req.Topics = append(req.Topics, ask)
+	reqTopic := kmsg.NewMetadataRequestTopic()
+	reqTopic.Topic = &topic
+	req.Topics = append(req.Topics, reqTopic)
 	return call[*kmsg.MetadataResponse](r, req).Topics[0]
 }
 
-// TestAcksDecideWhatIsAnswered: acks=0 has no answer and closes on an error; other numbers are refused.
-func TestAcksDecideWhatIsAnswered(t *testing.T) {
+// TestAcksValues checks that acks=0 gets no response and closes the connection on an error, and that acks=2 is rejected.
+func TestAcksValues(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("acked", 1)
 	quiet := produceTo("acked", 0, 9, plain("a"))
 	quiet.Acks = 0
 	r.send(quiet)
 	if end := r.list("acked", -1).Offset; end > 1 {
-		t.Errorf("log end %d", end) // the next answer on the connection is that of the next request
+		t.Errorf("log end %d", end) // the next response on the connection belongs to the next request
 	}
 	leader := produceTo("acked", 0, 9, plain("b"))
 	leader.Acks = 1
@@ -231,17 +231,17 @@ func TestAcksDecideWhatIsAnswered(t *testing.T) {
 	quiet = produceTo("no-such-topic", 0, 9, plain("d"))
 	quiet.Acks = 0
 	r.send(quiet)
-	r.closed()
+	r.wantClosed()
 }
 
-// TestIdempotence: duplicates are answered with the first offset, gaps and old epochs are refused,
-// and all of that holds after a restart too.
+// TestIdempotence checks that duplicates return the original offset, that gaps and old epochs are rejected,
+// and that all of this still holds after a restart.
 func TestIdempotence(t *testing.T) {
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
 	r.create("idem", 1)
-	of := func(epoch int16, sequence int32, n int) []byte {
+	batch := func(epoch int16, sequence int32, n int) []byte {
 		var recs []rec
 		for range n {
 			recs = append(recs, rec{time.Now().UnixMilli(), nil, []byte("v")})
@@ -280,7 +280,7 @@ func TestIdempotence(t *testing.T) {
 			r = dialRaw(t, addr)
 			continue
 		}
-		p := r.produce("idem", of(row.epoch, row.sequence, row.n))
+		p := r.produce("idem", batch(row.epoch, row.sequence, row.n))
 		wantCode(t, row.rule, p.ErrorCode, row.want)
 		if p.BaseOffset != row.offset {
 			t.Errorf("%s: offset %d, want %d", row.rule, p.BaseOffset, row.offset)

@@ -14,21 +14,21 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// change is a request that the controller has to decide on, and where its answer has the outcome.
+// change is a request that needs the controller, with a function that extracts the outcome from its response.
 type change struct {
 	req     kmsg.Request
 	outcome func(resp kmsg.Response) (code int16, message *string)
 }
 
-// changes are one of each kind, for a topic t.
+// changes returns one change of each kind, for the topic t.
 func changes() map[string]change {
 	name, seven := "t", "7"
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "x", NumPartitions: 1, ReplicationFactor: 1}}
 	remove := kmsg.NewPtrDeleteTopicsRequest()
 	remove.Topics = []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}
-	widen := kmsg.NewPtrCreatePartitionsRequest()
-	widen.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: 9}}
+	addPartitions := kmsg.NewPtrCreatePartitionsRequest()
+	addPartitions.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: 9}}
 	configure := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	configure.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name,
@@ -36,8 +36,8 @@ func changes() map[string]change {
 	}}
 	move := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	move.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1}}}}}
-	forget := kmsg.NewPtrUnregisterBrokerRequest()
-	forget.BrokerID = 2
+	unregister := kmsg.NewPtrUnregisterBrokerRequest()
+	unregister.BrokerID = 2
 	return map[string]change{
 		"create": {create, func(r kmsg.Response) (int16, *string) {
 			t := r.(*kmsg.CreateTopicsResponse).Topics[0]
@@ -47,7 +47,7 @@ func changes() map[string]change {
 			t := r.(*kmsg.DeleteTopicsResponse).Topics[0]
 			return t.ErrorCode, t.ErrorMessage
 		}},
-		"add partitions": {widen, func(r kmsg.Response) (int16, *string) {
+		"add partitions": {addPartitions, func(r kmsg.Response) (int16, *string) {
 			t := r.(*kmsg.CreatePartitionsResponse).Topics[0]
 			return t.ErrorCode, t.ErrorMessage
 		}},
@@ -63,26 +63,27 @@ func changes() map[string]change {
 			p := r.(*kmsg.ElectLeadersResponse).Topics[0].Partitions[0]
 			return p.ErrorCode, p.ErrorMessage
 		}},
-		"remove a broker": {forget, func(r kmsg.Response) (int16, *string) {
+		"remove a broker": {unregister, func(r kmsg.Response) (int16, *string) {
 			b := r.(*kmsg.UnregisterBrokerResponse)
 			return b.ErrorCode, b.ErrorMessage
 		}},
 	}
 }
 
-// TestChangesWithoutAMajority are refused soon, with what is wrong and what to do. A change during an election waits for its end.
+// TestChangesWithoutAMajority checks that they fail promptly, with an error that says what is wrong and what to do. A
+// change during an election waits for the election to finish.
 func TestChangesWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		_, nodes := three(t, network)
-		client := caller(t, network, "a:9092", kgo.RequestRetries(0))
+		_, nodes := startThreeVoters(t, network)
+		client := simClient(t, network, "a:9092", kgo.RequestRetries(0))
 		if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 3, nil, "t"); err != nil {
 			t.Fatal(err)
 		}
 		isolate(network, 1)
 		const want = "no majority of the voters can be reached: only broker 1 of 1, 2, 3 responds; start one of 2 and 3"
-		for range 2 { // at once, and when it is old news
+		for range 2 { // right after the quorum is lost, and again later
 			for name, c := range changes() {
 				began := time.Now()
 				resp, err := client.Broker(1).Request(t.Context(), c.req)
@@ -95,7 +96,7 @@ func TestChangesWithoutAMajority(t *testing.T) {
 				}
 			}
 		}
-		others := caller(t, network, "b:9092", kgo.RequestRetries(0))
+		others := simClient(t, network, "b:9092", kgo.RequestRetries(0))
 		nodes[0].stop()
 		resp, err := others.Broker(2).Request(t.Context(), changes()["create"].req)
 		if err != nil || resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode != 0 {

@@ -18,39 +18,39 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// raw is one connection on which a test sees every answer as it is.
-type raw struct {
+// rawConn is a connection on which a test sends individual requests and sees the unprocessed responses.
+type rawConn struct {
 	t      *testing.T
 	conn   net.Conn
 	format *kmsg.RequestFormatter
 	next   int32
 }
 
-func dialRaw(t *testing.T, addr string) *raw {
+func dialRaw(t *testing.T, addr string) *rawConn {
 	t.Helper()
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return &raw{t: t, conn: conn, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID("raw"))}
+	return &rawConn{t: t, conn: conn, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID("raw"))}
 }
 
 // startRaw starts a node and connects to it.
-func startRaw(t *testing.T, properties map[string]string) *raw {
+func startRaw(t *testing.T, properties map[string]string) *rawConn {
 	t.Helper()
 	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t), Properties: properties})
 	return dialRaw(t, addr)
 }
 
-func (r *raw) send(req kmsg.Request) int32 {
+func (r *rawConn) send(req kmsg.Request) int32 {
 	r.t.Helper()
 	r.next++
 	r.write(r.format.AppendRequest(nil, req, r.next))
 	return r.next
 }
 
-func (r *raw) write(b []byte) {
+func (r *rawConn) write(b []byte) {
 	r.t.Helper()
 	if err := r.conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		r.t.Fatal(err)
@@ -60,8 +60,8 @@ func (r *raw) write(b []byte) {
 	}
 }
 
-// frame reads one answer: its correlation id and the rest.
-func (r *raw) frame() (correlation int32, rest []byte, err error) {
+// frame reads one response and returns its correlation ID and the remaining bytes.
+func (r *rawConn) frame() (correlation int32, rest []byte, err error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r.conn, size[:]); err != nil {
 		return 0, nil, err
@@ -73,15 +73,15 @@ func (r *raw) frame() (correlation int32, rest []byte, err error) {
 	return int32(binary.BigEndian.Uint32(frame)), frame[4:], nil
 }
 
-// receive reads the answer to req, which has that correlation id.
-func (r *raw) receive(req kmsg.Request, correlation int32) kmsg.Response {
+// receive reads the response to req, which must have the given correlation ID.
+func (r *rawConn) receive(req kmsg.Request, correlation int32) kmsg.Response {
 	r.t.Helper()
 	got, body, err := r.frame()
 	if err != nil {
 		r.t.Fatalf("%s version %d: %v", kmsg.NameForKey(req.Key()), req.GetVersion(), err)
 	}
 	if got != correlation {
-		r.t.Fatalf("%s: answer %d, want %d", kmsg.NameForKey(req.Key()), got, correlation)
+		r.t.Fatalf("%s: correlation ID %d, want %d", kmsg.NameForKey(req.Key()), got, correlation)
 	}
 	resp := req.ResponseKind()
 	if resp.IsFlexible() && req.Key() != int16(kmsg.ApiVersions) {
@@ -93,8 +93,8 @@ func (r *raw) receive(req kmsg.Request, correlation int32) kmsg.Response {
 	return resp
 }
 
-// closed wants the node to close the connection, without an answer first.
-func (r *raw) closed() {
+// wantClosed checks that the node closes the connection without sending a response.
+func (r *rawConn) wantClosed() {
 	r.t.Helper()
 	if err := r.conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		r.t.Fatal(err)
@@ -105,12 +105,12 @@ func (r *raw) closed() {
 	}
 }
 
-// call sends a request and returns its answer.
-func call[Resp kmsg.Response](r *raw, req kmsg.Request) Resp {
+// call sends a request and returns its response.
+func call[Resp kmsg.Response](r *rawConn, req kmsg.Request) Resp {
 	r.t.Helper()
 	resp, ok := r.receive(req, r.send(req)).(Resp)
 	if !ok {
-		r.t.Fatalf("%T is answered with another type", req)
+		r.t.Fatalf("%T got a response of the wrong type", req)
 	}
 	return resp
 }
@@ -123,19 +123,19 @@ func wantCode(t *testing.T, what string, code int16, want error) {
 	}
 }
 
-// create makes a topic with configs given as key, value, key, value.
-func (r *raw) create(topic string, partitions int32, configs ...string) [16]byte {
+// create creates a topic. Configs are given as alternating keys and values.
+func (r *rawConn) create(topic string, partitions int32, configs ...string) [16]byte {
 	r.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = 7, 10_000
-	ask := kmsg.NewCreateTopicsRequestTopic()
-	ask.Topic, ask.NumPartitions, ask.ReplicationFactor = topic, partitions, 1
+	reqTopic := kmsg.NewCreateTopicsRequestTopic()
+	reqTopic.Topic, reqTopic.NumPartitions, reqTopic.ReplicationFactor = topic, partitions, 1
 	for i := 0; i < len(configs); i += 2 {
 		c := kmsg.NewCreateTopicsRequestTopicConfig()
 		c.Name, c.Value = configs[i], &configs[i+1]
-		ask.Configs = append(ask.Configs, c)
+		reqTopic.Configs = append(reqTopic.Configs, c)
 	}
-	req.Topics = append(req.Topics, ask)
+	req.Topics = append(req.Topics, reqTopic)
 	resp := call[*kmsg.CreateTopicsResponse](r, req)
 	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
 		r.t.Fatalf("create %s: %v", topic, err)
@@ -143,7 +143,7 @@ func (r *raw) create(topic string, partitions int32, configs ...string) [16]byte
 	return resp.Topics[0].TopicID
 }
 
-func (r *raw) delete(topic string) {
+func (r *rawConn) delete(topic string) {
 	r.t.Helper()
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version, req.TimeoutMillis, req.TopicNames = 5, 10_000, []string{topic}
@@ -161,20 +161,20 @@ func produceTo(topic string, index int32, version int16, batch []byte) *kmsg.Pro
 	return req
 }
 
-// produce appends a batch to partition 0 with a version that knows every field by topic name.
-func (r *raw) produce(topic string, batch []byte) kmsg.ProduceResponseTopicPartition {
+// produce appends a batch to partition 0, with a version that has all fields but still uses topic names.
+func (r *rawConn) produce(topic string, batch []byte) kmsg.ProduceResponseTopicPartition {
 	r.t.Helper()
 	return call[*kmsg.ProduceResponse](r, produceTo(topic, 0, 11, batch)).Topics[0].Partitions[0]
 }
 
-func (r *raw) mustProduce(topic string, batch []byte) int64 {
+func (r *rawConn) mustProduce(topic string, batch []byte) int64 {
 	r.t.Helper()
 	p := r.produce(topic, batch)
 	wantCode(r.t, "produce to "+topic, p.ErrorCode, nil)
 	return p.BaseOffset
 }
 
-func fetchOf(topic string, version int16, offset int64, maxBytes int32) *kmsg.FetchRequest {
+func fetchRequest(topic string, version int16, offset int64, maxBytes int32) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.MaxBytes, req.MinBytes, req.SessionEpoch = version, 50<<20, 1, -1
 	p := kmsg.NewFetchRequestTopicPartition()
@@ -185,12 +185,12 @@ func fetchOf(topic string, version int16, offset int64, maxBytes int32) *kmsg.Fe
 	return req
 }
 
-func (r *raw) fetch(topic string, offset int64) kmsg.FetchResponseTopicPartition {
+func (r *rawConn) fetch(topic string, offset int64) kmsg.FetchResponseTopicPartition {
 	r.t.Helper()
-	return call[*kmsg.FetchResponse](r, fetchOf(topic, 12, offset, 1<<20)).Topics[0].Partitions[0]
+	return call[*kmsg.FetchResponse](r, fetchRequest(topic, 12, offset, 1<<20)).Topics[0].Partitions[0]
 }
 
-func listOf(topic string, version int16, timestamp int64) *kmsg.ListOffsetsRequest {
+func listOffsetsRequest(topic string, version int16, timestamp int64) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.ReplicaID = version, -1
 	p := kmsg.NewListOffsetsRequestTopicPartition()
@@ -201,9 +201,9 @@ func listOf(topic string, version int16, timestamp int64) *kmsg.ListOffsetsReque
 	return req
 }
 
-func (r *raw) list(topic string, timestamp int64) kmsg.ListOffsetsResponseTopicPartition {
+func (r *rawConn) list(topic string, timestamp int64) kmsg.ListOffsetsResponseTopicPartition {
 	r.t.Helper()
-	return call[*kmsg.ListOffsetsResponse](r, listOf(topic, 7, timestamp)).Topics[0].Partitions[0]
+	return call[*kmsg.ListOffsetsResponse](r, listOffsetsRequest(topic, 7, timestamp)).Topics[0].Partitions[0]
 }
 
 // rec is a record of a test batch; a nil key or value is null.
@@ -220,10 +220,10 @@ func batchFrom(o record.Options, recs ...rec) record.Batch {
 	return b.Build()
 }
 
-// plain is an uncompressed batch of values stamped now.
-func plain(values ...string) record.Batch { return packed(compress.None, values...) }
+// plain returns an uncompressed batch of values with the current time as their timestamp.
+func plain(values ...string) record.Batch { return compressed(compress.None, values...) }
 
-func packed(codec compress.Codec, values ...string) record.Batch {
+func compressed(codec compress.Codec, values ...string) record.Batch {
 	now := time.Now().UnixMilli()
 	var recs []rec
 	for _, v := range values {
@@ -248,7 +248,7 @@ func batches(t *testing.T, b []byte) (out []record.Batch) {
 	return out
 }
 
-// values are those of every record in batches.
+// values returns the values of all records in the batches.
 func values(t *testing.T, all []record.Batch) (out []string) {
 	t.Helper()
 	for _, b := range all {

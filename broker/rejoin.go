@@ -21,77 +21,77 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// An empty node that is told of no cluster bootstraps one at once: that is how every first broker starts. It cannot know
-// that it is the first broker of an older cluster with a new disk, until that cluster calls at its address. If it has stored
-// nothing by then, it drops its metadata and joins. If it has, there are two histories and each may hold the only copy of
-// some records, so it keeps everything, refuses writes, and leaves the choice to the operator.
+// An empty node without seeds bootstraps a cluster immediately: that is how every first broker starts. It cannot know that
+// it is really the first broker of an existing cluster, with a replaced disk, until that cluster contacts its address. If
+// it has stored nothing by then, it drops its metadata and joins. Otherwise there are two histories, and each may hold the
+// only copy of some records, so it keeps everything, refuses writes, and leaves the choice to the operator.
 //
-// Waiting at every first start for such a call would only make the window smaller: the old cluster may be down meanwhile.
+// Waiting for such contact at every first start would only narrow the window, because the old cluster may be down.
 
-// conflictFile is in the data directory of a node that refuses writes, and says why. It makes that outlast a restart.
+// conflictFile records in the data directory why the node refuses writes, so that it still refuses them after a restart.
 const conflictFile = ".weir_other_cluster"
 
-// rejoinError ends a run after which the node joins the cluster that has called.
+// rejoinError ends the current run so that the node can restart and join the cluster that claimed it.
 type rejoinError struct{ claim controller.Claim }
 
 // Error names the cluster.
 func (e *rejoinError) Error() string { return "this node is a member of cluster " + e.claim.Cluster }
 
-// claims is what a running node has made of the calls of other clusters.
-type claims struct {
-	rejoin chan *rejoinError // has room for one
+// claimState tracks how a running node has handled claims: requests from another cluster that expects a member here.
+type claimState struct {
+	rejoin chan *rejoinError // capacity 1
 
-	mu       sync.Mutex
-	settled  bool // the node rejoins, or refuses writes
-	reported time.Time
+	mu         sync.Mutex
+	resolved   bool // the node is rejoining, or refuses writes
+	lastLogged time.Time
 }
 
-// claimed handles a call of a cluster that has a member at this node's address.
-func (p *parts) claimed(claim controller.Claim) {
+// handleClaim handles a request from a cluster that has a member registered at this node's address.
+func (p *components) handleClaim(claim controller.Claim) {
 	select {
 	case <-p.serving:
 	default:
-		return // the image is not current yet, and the cluster calls again
+		return // the image is not up to date yet; the cluster will retry
 	}
 	p.claims.mu.Lock()
 	defer p.claims.mu.Unlock()
 	n := p.node
 	switch {
-	case p.claims.settled:
-	case !p.mayBeMeant(claim):
-		if now := n.env.Clock.Now(); now.Sub(p.claims.reported) > time.Minute {
-			p.claims.reported = now
+	case p.claims.resolved:
+	case !p.matchesClaim(claim):
+		if now := n.env.Clock.Now(); now.Sub(p.claims.lastLogged) > time.Minute {
+			p.claims.lastLogged = now
 			n.logger.Warn("another cluster has a broker at this address, and its requests are refused; start that broker at its new address, "+
 				"or run weir cluster remove there", slog.String("cluster", claim.Cluster), slog.String("caller", claim.Caller))
 		}
-	case p.storesNothing(claim):
-		p.claims.settled = true
+	case p.canDropMetadata(claim):
+		p.claims.resolved = true
 		p.dir.RefuseWrites(metadata.Refuse(kerr.NotLeaderForPartition, "this node is joining cluster %s", claim.Cluster))
 		p.claims.rejoin <- &rejoinError{claim}
 	default:
-		why := p.conflict(claim)
+		reason := p.conflictMessage(claim)
 		if p.dir.WritesRefused() == nil {
-			p.refuseWrites(why)
+			p.refuseWrites(reason)
 		}
-		err := env.WriteFileAtomic(p.dir.FS(), filepath.Join(n.settings.dir, conflictFile), []byte(why+"\n"))
-		p.claims.settled = err == nil // else the next call tries again
+		err := env.WriteFileAtomic(p.dir.FS(), filepath.Join(n.settings.dir, conflictFile), []byte(reason+"\n"))
+		p.claims.resolved = err == nil // on failure, the next claim retries the write
 	}
 }
 
-// mayBeMeant reports whether this node can be the member that the caller expects. Addresses are reused, and a stale one must
-// not stop a broker of another cluster, or a node whose configuration says that it is another one.
-func (p *parts) mayBeMeant(claim controller.Claim) bool {
+// matchesClaim reports whether this node can be the member that the caller expects. Addresses are reused, and a stale
+// address must not stop a broker of another cluster, or a node that is configured with a different identity.
+func (p *components) matchesClaim(claim controller.Claim) bool {
 	s := &p.node.settings
 	same := claim.Cluster == p.dir.ClusterID()
-	if claim.Node >= 0 && claim.Node != s.nodeID && (s.named || same) {
+	if claim.Node >= 0 && claim.Node != s.nodeID && (s.hasNodeID || same) {
 		return false
 	}
-	return same || claim.Alone && s.fixed["cluster.id"] == ""
+	return same || claim.Alone && s.static["cluster.id"] == ""
 }
 
-// storesNothing reports whether the metadata of this node can be dropped without a loss. Directories of partitions are then
-// those of the caller's cluster, from before the metadata log was lost, or there are none.
-func (p *parts) storesNothing(claim controller.Claim) bool {
+// canDropMetadata reports whether this node's metadata can be dropped without losing data. If so, any partition
+// directories belong to the caller's cluster and predate the loss of the metadata log.
+func (p *components) canDropMetadata(claim controller.Claim) bool {
 	if !claim.Alone || !p.controller.Image().Unused() {
 		return false
 	}
@@ -100,33 +100,33 @@ func (p *parts) storesNothing(claim controller.Claim) bool {
 	return err == nil && (claim.Cluster == p.dir.ClusterID() || !slices.ContainsFunc(logs, isData))
 }
 
-// conflict says why this node refuses writes, and what to do.
-func (p *parts) conflict(claim controller.Claim) string {
+// conflictMessage explains why this node refuses writes, and what to do.
+func (p *components) conflictMessage(claim controller.Claim) string {
 	dir := p.node.settings.dir
-	return fmt.Sprintf("this node refuses writes: it runs as a cluster of its own, while cluster %[1]s (at %[2]s) has a broker at its address. "+
+	return fmt.Sprintf("this node refuses writes: it runs as a separate cluster, while cluster %[1]s (at %[2]s) has a broker at its address. "+
 		"Records written here are not in that cluster, and can still be read. To rejoin: copy what you need, stop this node, "+
-		"move %[3]s aside and keep it, and start with --join %[2]s. To go on separately: run weir cluster remove in that cluster, "+
+		"move %[3]s aside and keep it, and start with --join %[2]s. To stay separate: run weir cluster remove in that cluster, "+
 		"delete the file %[4]s, and restart", claim.Cluster, claim.Caller, dir, filepath.Join(dir, conflictFile))
 }
 
-func (p *parts) refuseWrites(why string) {
-	p.dir.RefuseWrites(metadata.Refuse(kerr.KafkaStorageError, "%s", why))
-	p.node.logger.Error("two clusters claim this node, and it has stopped taking writes", slog.String("detail", why))
+func (p *components) refuseWrites(reason string) {
+	p.dir.RefuseWrites(metadata.Refuse(kerr.KafkaStorageError, "%s", reason))
+	p.node.logger.Error("two clusters claim this node, so it has stopped accepting writes", slog.String("detail", reason))
 }
 
-// readConflict returns why an earlier run has refused writes, or "".
+// readConflict returns why an earlier run refused writes, or "".
 func (n *Node) readConflict() (string, error) {
-	why, err := env.ReadFile(n.env.FS, filepath.Join(n.settings.dir, conflictFile))
+	reason, err := env.ReadFile(n.env.FS, filepath.Join(n.settings.dir, conflictFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	return strings.TrimSpace(string(why)), err
+	return strings.TrimSpace(string(reason)), err
 }
 
-// dropMetadata prepares the directory for joining, once nothing else uses it. If a topic was created at the last moment it
-// does nothing, and the next run refuses writes.
-func (p *parts) dropMetadata(claim controller.Claim) error {
-	if !p.storesNothing(claim) {
+// dropMetadata prepares the directory for joining. It must be called once nothing else uses the directory. If a topic was
+// created at the last moment, it does nothing, and the next run refuses writes.
+func (p *components) dropMetadata(claim controller.Claim) error {
+	if !p.canDropMetadata(claim) {
 		return nil
 	}
 	n := p.node
@@ -137,12 +137,12 @@ func (p *parts) dropMetadata(claim controller.Claim) error {
 	if claim.Cluster != p.dir.ClusterID() {
 		stale = append(stale, layout.MetaFile)
 	}
-	n.logger.Warn("this node has stored nothing, and a cluster has a broker at its address: it joins as that broker",
+	n.logger.Warn("this node has stored nothing, and a cluster has a broker at its address: joining as that broker",
 		slog.String("cluster", claim.Cluster), slog.String("caller", claim.Caller))
 	n.settings.clusterID = claim.Cluster
 	n.settings.cluster.seeds = []peer.Voter{{Node: -1, Address: claim.Caller}}
 	if claim.Node >= 0 {
-		n.settings.nodeID, n.settings.named = claim.Node, true
+		n.settings.nodeID, n.settings.hasNodeID = claim.Node, true
 	}
 	return n.removeFiles(stale...)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// joining runs a broker on a machine as with --join, or without it where seed is "".
-func joining(t *testing.T, network *env.MemNetwork, machine, seed string, disk *env.MemFS, settings ...string) *running {
+// startWithJoin starts a broker on a machine as if with --join seed, or without --join if seed is "".
+func startWithJoin(t *testing.T, network *env.MemNetwork, machine, seed string, disk *env.MemFS, settings ...string) *runningNode {
 	t.Helper()
 	properties := map[string]string{}
 	for pair := range slices.Chunk(settings, 2) {
@@ -26,29 +26,29 @@ func joining(t *testing.T, network *env.MemNetwork, machine, seed string, disk *
 	if seed != "" {
 		properties["controller.quorum.bootstrap.servers"] = seed + ":9092"
 	}
-	return simulated(t, network, machine, disk, properties)
+	return startSimulated(t, network, machine, disk, properties)
 }
 
-// joinedThree is the cluster of docs/cluster.md on the machines a, b and c, with five records in the topic t. The brokers
-// get the given keys and values.
-func joinedThree(t *testing.T, network *env.MemNetwork, settings ...string) (disks []*env.MemFS, nodes []*running) {
+// startJoinedCluster starts the cluster of docs/cluster.md on the machines a, b and c, with five records in the topic t.
+// Settings are given as alternating keys and values.
+func startJoinedCluster(t *testing.T, network *env.MemNetwork, settings ...string) (disks []*env.MemFS, nodes []*runningNode) {
 	t.Helper()
 	for i, seed := range []string{"", "a", "a"} {
 		disks = append(disks, env.NewMemFS())
-		nodes = append(nodes, joining(t, network, string(rune('a'+i)), seed, disks[i], settings...))
-		nodes[i].isReady(t)
+		nodes = append(nodes, startWithJoin(t, network, string(rune('a'+i)), seed, disks[i], settings...))
+		nodes[i].awaitReady(t)
 	}
-	time.Sleep(5 * time.Second) // until all three vote
-	client := clientOfAll(t, network)
+	time.Sleep(5 * time.Second) // until all three are voters
+	client := clusterClient(t, network)
 	createOn(t, client, "t", []int32{1, 2, 3})
 	produceSome(t, client, "t", 5)
 	return disks, nodes
 }
 
-// isWhole checks that a cluster has three brokers in sync, and the records of joinedThree.
-func isWhole(t *testing.T, network *env.MemNetwork, machine string) {
+// wantHealthy checks that the cluster has three in-sync brokers and the records of startJoinedCluster.
+func wantHealthy(t *testing.T, network *env.MemNetwork, machine string) {
 	t.Helper()
-	client := caller(t, network, machine+":9092")
+	client := simClient(t, network, machine+":9092")
 	awaitISR(t, client, "t", 3)
 	if at := produceSome(t, client, "t", 1); at != 5 {
 		t.Errorf("the sixth record has offset %d", at)
@@ -58,8 +58,8 @@ func isWhole(t *testing.T, network *env.MemNetwork, machine string) {
 	}
 }
 
-// TestTheFirstBrokerRejoinsByItsUsualCommand, which has no --join.
-func TestTheFirstBrokerRejoinsByItsUsualCommand(t *testing.T) {
+// TestFirstBrokerRejoinsWithoutJoinFlag restarts the first broker with its usual command after it has lost its metadata.
+func TestFirstBrokerRejoinsWithoutJoinFlag(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(disk *env.MemFS) error{
 		"its disk is new":          func(disk *env.MemFS) error { return disk.RemoveAll("/data") },
@@ -68,29 +68,29 @@ func TestTheFirstBrokerRejoinsByItsUsualCommand(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := joinedThree(t, network)
+				disks, nodes := startJoinedCluster(t, network)
 				nodes[0].stop()
 				if err := lose(disks[0]); err != nil {
 					t.Fatal(err)
 				}
-				nodes[0] = joining(t, network, "a", "", disks[0])
-				isWhole(t, network, "b")
+				nodes[0] = startWithJoin(t, network, "a", "", disks[0])
+				wantHealthy(t, network, "b")
 				nodes[0].stop()
-				joining(t, network, "a", "", disks[0]).isReady(t)
-				awaitISR(t, caller(t, network, "a:9092"), "t", 3)
+				startWithJoin(t, network, "a", "", disks[0]).awaitReady(t)
+				awaitISR(t, simClient(t, network, "a:9092"), "t", 3)
 			})
 		})
 	}
 }
 
-// refusesWrites checks that a node takes neither records nor topics, and that it says why.
-func refusesWrites(t *testing.T, network *env.MemNetwork, topic string) {
+// wantWritesRefused checks that a node accepts neither records nor new topics, and that its error explains why.
+func wantWritesRefused(t *testing.T, network *env.MemNetwork, topic string) {
 	t.Helper()
-	client := caller(t, network, "a:9092", kgo.DisableIdempotentWrite(), kgo.RequestRetries(0))
+	client := simClient(t, network, "a:9092", kgo.DisableIdempotentWrite(), kgo.RequestRetries(0))
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if err := client.ProduceSync(ctx, &kgo.Record{Topic: topic}).FirstErr(); err == nil {
-		t.Error("a record is taken")
+		t.Error("a record was accepted")
 	}
 	r, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "another")
 	if err == nil || !strings.Contains(r.ErrMessage, "move /data aside and keep it") {
@@ -98,33 +98,33 @@ func refusesWrites(t *testing.T, network *env.MemNetwork, topic string) {
 	}
 }
 
-// TestASecondClusterStopsTakingWrites: the old one was down when the emptied broker started, and calls only later.
-func TestASecondClusterStopsTakingWrites(t *testing.T) {
+// TestSecondClusterStopsAcceptingWrites has the old cluster down when the emptied broker starts, so it makes contact later.
+func TestSecondClusterStopsAcceptingWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := joinedThree(t, network)
+		disks, nodes := startJoinedCluster(t, network)
 		cutPower(disks, nodes)
 		disks[0] = env.NewMemFS()
-		nodes[0] = joining(t, network, "a", "", disks[0])
-		nodes[0].isReady(t)
-		client := caller(t, network, "a:9092")
+		nodes[0] = startWithJoin(t, network, "a", "", disks[0])
+		nodes[0].awaitReady(t)
+		client := simClient(t, network, "a:9092")
 		createOn(t, client, "new", []int32{1})
 		produceSome(t, client, "new", 1)
 
-		nodes[1], nodes[2] = joining(t, network, "b", "a", disks[1]), joining(t, network, "c", "a", disks[2])
-		nodes[1].isReady(t)
-		nodes[2].isReady(t)
-		refusesWrites(t, network, "new")
+		nodes[1], nodes[2] = startWithJoin(t, network, "b", "a", disks[1]), startWithJoin(t, network, "c", "a", disks[2])
+		nodes[1].awaitReady(t)
+		nodes[2].awaitReady(t)
+		wantWritesRefused(t, network, "new")
 		if ends, err := kadm.NewClient(client).ListEndOffsets(t.Context(), "new"); err != nil || ends["new"][0].Offset != 1 {
 			t.Error("its record:", ends, err)
 		}
 
 		isolate(network, 1)
 		nodes[0].stop()
-		nodes[0] = joining(t, network, "a", "", disks[0])
-		nodes[0].isReady(t)
-		refusesWrites(t, network, "new")
+		nodes[0] = startWithJoin(t, network, "a", "", disks[0])
+		nodes[0].awaitReady(t)
+		wantWritesRefused(t, network, "new")
 
 		nodes[0].stop()
 		for _, path := range filesIn(t, disks[0], "/data") { // mv /data/* elsewhere
@@ -138,81 +138,81 @@ func TestASecondClusterStopsTakingWrites(t *testing.T) {
 			network.Cut("a", other, false)
 			network.Cut(other, "a", false)
 		}
-		joining(t, network, "a", "b", disks[0]).isReady(t)
-		isWhole(t, network, "a")
+		startWithJoin(t, network, "a", "b", disks[0]).awaitReady(t)
+		wantHealthy(t, network, "a")
 	})
 }
 
-// TestABackupOfTheTimeAloneTakesNoWrites: it has the id of the cluster, and believes that it is the only voter.
-func TestABackupOfTheTimeAloneTakesNoWrites(t *testing.T) {
+// TestSingleNodeBackupRefusesWrites restores a backup that has the cluster's ID but lists itself as the only voter.
+func TestSingleNodeBackupRefusesWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
 		disk := env.NewMemFS()
-		first := joining(t, network, "a", "", disk)
-		first.isReady(t)
-		createOn(t, caller(t, network, "a:9092"), "t", []int32{1})
-		backup := copyOf(disk)
-		joining(t, network, "b", "a", env.NewMemFS()).isReady(t)
-		joining(t, network, "c", "a", env.NewMemFS()).isReady(t)
-		time.Sleep(5 * time.Second) // until all three vote
+		first := startWithJoin(t, network, "a", "", disk)
+		first.awaitReady(t)
+		createOn(t, simClient(t, network, "a:9092"), "t", []int32{1})
+		backup := backupOf(disk)
+		startWithJoin(t, network, "b", "a", env.NewMemFS()).awaitReady(t)
+		startWithJoin(t, network, "c", "a", env.NewMemFS()).awaitReady(t)
+		time.Sleep(5 * time.Second) // until all three are voters
 		first.stop()
-		joining(t, network, "a", "", backup).isReady(t)
+		startWithJoin(t, network, "a", "", backup).awaitReady(t)
 		time.Sleep(3 * time.Second)
-		refusesWrites(t, network, "t")
+		wantWritesRefused(t, network, "t")
 	})
 }
 
-// TestTheControllerComesBackEmptyBeforeItIsMissed, with the same cluster.id: the others still send it their heartbeats, and
-// must not take its answers for their leader's.
-func TestTheControllerComesBackEmptyBeforeItIsMissed(t *testing.T) {
+// TestControllerRestartsEmptyBeforeFailover uses the same cluster.id. The other brokers still send it heartbeats, and
+// must not mistake its responses for their leader's.
+func TestControllerRestartsEmptyBeforeFailover(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := joinedThree(t, network, "controlled.shutdown.enable", "false")
-		about, err := kadm.NewClient(caller(t, network, "a:9092")).BrokerMetadata(t.Context())
+		disks, nodes := startJoinedCluster(t, network, "controlled.shutdown.enable", "false")
+		meta, err := kadm.NewClient(simClient(t, network, "a:9092")).BrokerMetadata(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		nodes[0].stop()
-		simulated(t, network, "a", env.NewMemFS(), map[string]string{"cluster.id": about.Cluster})
-		isWhole(t, network, "b")
+		startSimulated(t, network, "a", env.NewMemFS(), map[string]string{"cluster.id": meta.Cluster})
+		wantHealthy(t, network, "b")
 		for i, disk := range disks[1:] {
 			if strays := namesIn(t, disk, "-stray"); len(strays) > 0 {
-				t.Errorf("broker %d has set aside %v", i+2, strays)
+				t.Errorf("broker %d has quarantined %v", i+2, strays)
 			}
 		}
 	})
 }
 
-// TestAnObserverClaimsItsEmptiedVoter: with two brokers there is no leader that could.
+// TestAnObserverClaimsItsEmptiedVoter uses two brokers, so there is no leader left that could make the claim.
 func TestAnObserverClaimsItsEmptiedVoter(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		first := joining(t, network, "a", "", env.NewMemFS())
-		first.isReady(t)
-		joining(t, network, "b", "a", env.NewMemFS()).isReady(t)
+		first := startWithJoin(t, network, "a", "", env.NewMemFS())
+		first.awaitReady(t)
+		startWithJoin(t, network, "b", "a", env.NewMemFS()).awaitReady(t)
 		first.stop()
-		joining(t, network, "a", "", env.NewMemFS()).isReady(t)
-		createOn(t, caller(t, network, "a:9092"), "t", []int32{1})
+		startWithJoin(t, network, "a", "", env.NewMemFS()).awaitReady(t)
+		createOn(t, simClient(t, network, "a:9092"), "t", []int32{1})
 		time.Sleep(5 * time.Second)
-		refusesWrites(t, network, "t")
+		wantWritesRefused(t, network, "t")
 	})
 }
 
-// TestAStaleAddressStopsNoOtherNode that says in its configuration that it is another one.
-func TestAStaleAddressStopsNoOtherNode(t *testing.T) {
+// TestStaleAddressDoesNotStopAnotherNode starts a node with a different configured identity at a member's address.
+func TestStaleAddressDoesNotStopAnotherNode(t *testing.T) {
 	t.Parallel()
 	for key, value := range map[string]string{"node.id": "7", "cluster.id": "4L6g3nShT-eMCtK--X86sw"} {
 		t.Run(key, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				_, nodes := joinedThree(t, network)
+				_, nodes := startJoinedCluster(t, network)
 				nodes[0].stop()
-				simulated(t, network, "a", env.NewMemFS(), map[string]string{key: value}).isReady(t)
+				startSimulated(t, network, "a", env.NewMemFS(), map[string]string{key: value}).awaitReady(t)
 				time.Sleep(5 * time.Second)
-				client := caller(t, network, "a:9092")
+				client := simClient(t, network, "a:9092")
 				if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
 					t.Fatal(err)
 				}
@@ -222,7 +222,7 @@ func TestAStaleAddressStopsNoOtherNode(t *testing.T) {
 	}
 }
 
-// TestBrokersComeBackAtOtherAddresses, as long as one address leads each to another broker.
+// TestBrokersComeBackAtOtherAddresses checks that they recover as long as each can reach another broker at a known address.
 func TestBrokersComeBackAtOtherAddresses(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ machines, seeds [3]string }{
@@ -235,21 +235,22 @@ func TestBrokersComeBackAtOtherAddresses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := joinedThree(t, network)
+				disks, nodes := startJoinedCluster(t, network)
 				cutPower(disks, nodes)
 				for i := range nodes {
-					nodes[i] = joining(t, network, c.machines[i], c.seeds[i], disks[i])
+					nodes[i] = startWithJoin(t, network, c.machines[i], c.seeds[i], disks[i])
 				}
 				for _, n := range nodes {
-					n.isReady(t)
+					n.awaitReady(t)
 				}
-				isWhole(t, network, c.machines[0])
+				wantHealthy(t, network, c.machines[0])
 			})
 		})
 	}
 }
 
-// TestADiskIsReplacedAfterAddressesWereSwapped: the cluster calls the first broker at its address, and gives the others their ids by it.
+// TestADiskIsReplacedAfterAddressesWereSwapped relies on addresses: the cluster contacts the first broker at its address,
+// and gives the other brokers their IDs by address.
 func TestADiskIsReplacedAfterAddressesWereSwapped(t *testing.T) {
 	t.Parallel()
 	for emptied := range 3 {
@@ -257,43 +258,44 @@ func TestADiskIsReplacedAfterAddressesWereSwapped(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := joinedThree(t, network)
+				disks, nodes := startJoinedCluster(t, network)
 				machines, seeds := []string{"b", "c", "a"}, []string{"", "b", "b"}
 				for _, disk := range []*env.MemFS{nil, env.NewMemFS()} {
 					cutPower(disks, nodes)
 					disks[emptied] = cmp.Or(disk, disks[emptied])
 					for i := range nodes {
-						nodes[i] = joining(t, network, machines[i], seeds[i], disks[i])
+						nodes[i] = startWithJoin(t, network, machines[i], seeds[i], disks[i])
 					}
-					time.Sleep(20 * time.Second) // until all are in sync and vote
+					time.Sleep(20 * time.Second) // until all are in sync and are voters
 				}
-				isWhole(t, network, machines[emptied])
+				wantHealthy(t, network, machines[emptied])
 			})
 		})
 	}
 }
 
-// TestAVoterMovesWhileTheOthersRun with their old controller.quorum.voters, whether its own is corrected or not.
+// TestAVoterMovesWhileTheOthersRun keeps the old controller.quorum.voters on the others, with and without updating it on
+// the voter that moves.
 func TestAVoterMovesWhileTheOthersRun(t *testing.T) {
 	t.Parallel()
 	for _, listed := range []string{"c", "z"} {
 		t.Run(listed, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := three(t, network)
-				client := clientOfAll(t, network)
+				disks, nodes := startThreeVoters(t, network)
+				client := clusterClient(t, network)
 				createOn(t, client, "t", []int32{3, 2, 1})
 				produceSome(t, client, "t", 5)
 				nodes[2].stop()
 				began := time.Now()
-				simulated(t, network, "z", disks[2], map[string]string{
+				startSimulated(t, network, "z", disks[2], map[string]string{
 					"controller.quorum.voters": fmt.Sprintf("1@a:9093,2@b:9093,3@%s:9093", listed), "node.id": "3",
 					"listeners": "PLAINTEXT://z:9092,CONTROLLER://z:9093",
-				}).isReady(t)
+				}).awaitReady(t)
 				if took := time.Since(began); took > 2*time.Second {
-					t.Errorf("it is in service after %v", took)
+					t.Errorf("it is ready after %v", took)
 				}
-				isWhole(t, network, "a")
+				wantHealthy(t, network, "a")
 			})
 		})
 	}

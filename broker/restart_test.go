@@ -16,10 +16,10 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// clientOfAll returns a client that knows the machines a, b and c.
-func clientOfAll(t *testing.T, network *env.MemNetwork) *kgo.Client {
+// clusterClient returns a client with the machines a, b and c as its seeds.
+func clusterClient(t *testing.T, network *env.MemNetwork) *kgo.Client {
 	t.Helper()
-	return caller(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"))
+	return simClient(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"))
 }
 
 // produceSome writes n records to a topic, and returns the offset of the last one.
@@ -49,14 +49,14 @@ func forceSnapshot(t *testing.T, adm *kadm.Client, topic string) {
 	}
 }
 
-// TestARecreatedTopicSurvivesARestartOfAllBrokers: the last snapshot has the old topic id, and with slow disks the new
-// controller is known long before it has applied the entries that follow.
+// TestARecreatedTopicSurvivesARestartOfAllBrokers has the old topic ID in the last snapshot. With slow disks, the new
+// controller is elected long before it has applied the entries that follow.
 func TestARecreatedTopicSurvivesARestartOfAllBrokers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := clientOfAll(t, network)
+		disks, nodes := startThreeVoters(t, network)
+		client := clusterClient(t, network)
 		adm := kadm.NewClient(client)
 		createOn(t, client, "t", []int32{1, 2, 3})
 		forceSnapshot(t, adm, "t")
@@ -64,7 +64,7 @@ func TestARecreatedTopicSurvivesARestartOfAllBrokers(t *testing.T) {
 			t.Fatal(err)
 		}
 		createOn(t, client, "t", []int32{1, 2, 3})
-		produceSome(t, clientOfAll(t, network), "t", 10)
+		produceSome(t, clusterClient(t, network), "t", 10)
 
 		cutPower(disks, nodes)
 		for i, disk := range disks {
@@ -74,21 +74,21 @@ func TestARecreatedTopicSurvivesARestartOfAllBrokers(t *testing.T) {
 				}
 				return nil
 			})
-			nodes[i] = voter(t, network, i+1, disk)
+			nodes[i] = startVoter(t, network, i+1, disk)
 		}
 		for i, n := range nodes {
-			n.isReady(t)
+			n.awaitReady(t)
 			if strays := namesIn(t, disks[i], "-stray"); len(strays) > 0 {
-				t.Errorf("broker %d has set aside %v", i+1, strays)
+				t.Errorf("broker %d has quarantined %v", i+1, strays)
 			}
 		}
-		if at := produceSome(t, clientOfAll(t, network), "t", 1); at != 10 {
+		if at := produceSome(t, clusterClient(t, network), "t", 1); at != 10 {
 			t.Errorf("the eleventh record has offset %d", at)
 		}
 	})
 }
 
-// namesIn lists the entries of a data directory whose names contain a text.
+// namesIn lists the entries of a data directory whose names contain text.
 func namesIn(t *testing.T, disk *env.MemFS, text string) (names []string) {
 	t.Helper()
 	entries, err := disk.ReadDir("/data")
@@ -104,18 +104,18 @@ func namesIn(t *testing.T, disk *env.MemFS, text string) (names []string) {
 }
 
 // startAll starts the voters on their disks, and waits for them.
-func startAll(t *testing.T, network *env.MemNetwork, disks []*env.MemFS) (nodes []*running) {
+func startAll(t *testing.T, network *env.MemNetwork, disks []*env.MemFS) (nodes []*runningNode) {
 	t.Helper()
 	for i, disk := range disks {
-		nodes = append(nodes, voter(t, network, i+1, disk))
+		nodes = append(nodes, startVoter(t, network, i+1, disk))
 	}
 	for _, n := range nodes {
-		n.isReady(t)
+		n.awaitReady(t)
 	}
 	return nodes
 }
 
-// awaitISR waits until partition 0 of a topic has so many replicas in sync, and its preferred leader.
+// awaitISR waits until partition 0 of a topic has n in-sync replicas and is led by its preferred replica.
 func awaitISR(t *testing.T, client *kgo.Client, topic string, n int) {
 	t.Helper()
 	adm := kadm.NewClient(client)
@@ -131,12 +131,12 @@ func awaitISR(t *testing.T, client *kgo.Client, topic string, n int) {
 	t.Fatalf("%s does not get %d replicas in sync: %+v", topic, n, p)
 }
 
-// TestAReturningBrokerIsInServiceAtOnce, however long it was away, and whether its machine refused connections or was off.
-func TestAReturningBrokerIsInServiceAtOnce(t *testing.T) {
+// TestRestartedBrokerIsReadyImmediately covers long outages, with a machine that refused connections or was off.
+func TestRestartedBrokerIsReadyImmediately(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
+		disks, nodes := startThreeVoters(t, network)
 		for i, name := range []string{"a", "b", "c"} {
 			nodes[i].stop()
 			if i > 0 {
@@ -148,21 +148,22 @@ func TestAReturningBrokerIsInServiceAtOnce(t *testing.T) {
 				network.Cut(other, name, false)
 			}
 			began := time.Now()
-			nodes[i] = voter(t, network, i+1, disks[i])
-			if nodes[i].isReady(t); time.Since(began) > time.Second {
-				t.Errorf("broker %d is in service after %v", i+1, time.Since(began))
+			nodes[i] = startVoter(t, network, i+1, disks[i])
+			if nodes[i].awaitReady(t); time.Since(began) > time.Second {
+				t.Errorf("broker %d is ready after %v", i+1, time.Since(began))
 			}
 		}
 	})
 }
 
-// TestDirectoriesOfAnAbsentBrokerGo when it is back: of a deleted topic, a re-created one, and a partition that has moved.
-func TestDirectoriesOfAnAbsentBrokerGo(t *testing.T) {
+// TestStaleDirectoriesAreDeletedOnRestart covers a topic that was deleted, one that was re-created, and a partition that
+// was reassigned while the broker was down.
+func TestStaleDirectoriesAreDeletedOnRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := clientOfAll(t, network)
+		disks, nodes := startThreeVoters(t, network)
+		client := clusterClient(t, network)
 		adm := kadm.NewClient(client)
 		for _, topic := range []string{"t-deleted", "t-again", "t-moved"} {
 			createOn(t, client, topic, []int32{1, 2, 3})
@@ -177,7 +178,7 @@ func TestDirectoriesOfAnAbsentBrokerGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		forceSnapshot(t, adm, "t-moved")
-		voter(t, network, 3, disks[2]).isReady(t)
+		startVoter(t, network, 3, disks[2]).awaitReady(t)
 		time.Sleep(10 * time.Second)
 		if left := namesIn(t, disks[2], "-0"); !slices.Equal(left, []string{"__cluster_metadata-0", "t-again-0"}) {
 			t.Error(left)
@@ -185,13 +186,13 @@ func TestDirectoriesOfAnAbsentBrokerGo(t *testing.T) {
 	})
 }
 
-// TestAReassignmentWaitsForTheMinimumISR, which only the brokers' files set here.
+// TestAReassignmentWaitsForTheMinimumISR sets min.insync.replicas only in the brokers' static configuration.
 func TestAReassignmentWaitsForTheMinimumISR(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := clientOfAll(t, network)
+		disks, nodes := startThreeVoters(t, network)
+		client := clusterClient(t, network)
 		adm := kadm.NewClient(client)
 		createOn(t, client, "t", []int32{3, 2})
 		nodes[2].stop()
@@ -200,25 +201,25 @@ func TestAReassignmentWaitsForTheMinimumISR(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		produceSome(t, client, "t", 1)
-		voter(t, network, 3, disks[2]).isReady(t)
+		startVoter(t, network, 3, disks[2]).awaitReady(t)
 		awaitISR(t, client, "t", 2)
 	})
 }
 
-// TestAPartitionIsMovedOffASlowBrokerAndBack: the broker hears of the removal only after it was assigned again. If it had joined
-// the ISR meanwhile, it would delete its log as the leader.
+// TestAPartitionIsMovedOffASlowBrokerAndBack has the broker apply its removal only after it was assigned again. If it had
+// joined the ISR meanwhile, it would delete its log as the leader.
 func TestAPartitionIsMovedOffASlowBrokerAndBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, _ := three(t, network)
-		cluster, err := kadm.NewClient(clientOfAll(t, network)).BrokerMetadata(t.Context())
+		disks, _ := startThreeVoters(t, network)
+		cluster, err := kadm.NewClient(clusterClient(t, network)).BrokerMetadata(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		first := cluster.Controller
 		second, slow := first%3+1, (first+1)%3+1
-		client := caller(t, network, string('a'+first-1)+":9092")
+		client := simClient(t, network, string('a'+first-1)+":9092")
 		createOn(t, client, "t", []int32{first, second, slow})
 		produceSome(t, client, "t", 5)
 		time.Sleep(time.Second) // until all three have the records and the metadata
@@ -242,20 +243,20 @@ func TestAPartitionIsMovedOffASlowBrokerAndBack(t *testing.T) {
 		awaitISR(t, client, "t", 3)
 		time.Sleep(10 * time.Second) // until it has applied both
 		disks[slow-1].OnOp(nil)
-		if last := produceSome(t, clientOfAll(t, network), "t", 1); last != 5 {
+		if last := produceSome(t, clusterClient(t, network), "t", 1); last != 5 {
 			t.Errorf("the sixth record has the offset %d", last)
 		}
 	})
 }
 
-// TestATopicIsCreatedAgainJustBeforeACrash: the last replica in sync has deleted the old directory and not yet made the new one.
-// If its checkpoints still named the partition, it would take that for a loss, and nobody would lead.
+// TestATopicIsCreatedAgainJustBeforeACrash crashes when the last ISR member has deleted the old directory but not created the
+// new one. If its checkpoints still listed the partition, it would report a lost log, and no leader would be elected.
 func TestATopicIsCreatedAgainJustBeforeACrash(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := clientOfAll(t, network)
+		disks, nodes := startThreeVoters(t, network)
+		client := clusterClient(t, network)
 		createOn(t, client, "t", []int32{1, 2, 3})
 		produceSome(t, client, "t", 3)
 		time.Sleep(6 * time.Second) // until the high watermarks are on disk
@@ -264,8 +265,8 @@ func TestATopicIsCreatedAgainJustBeforeACrash(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond) // until all have deleted it, and long before the next periodic checkpoint
 		for _, disk := range disks {
-			if told, err := env.ReadFile(disk, "/data/"+layout.WatermarkFile); err != nil || strings.Contains(string(told), "\nt 0 ") {
-				t.Errorf("the high watermarks are %q: %v", told, err)
+			if checkpoint, err := env.ReadFile(disk, "/data/"+layout.WatermarkFile); err != nil || strings.Contains(string(checkpoint), "\nt 0 ") {
+				t.Errorf("the high watermarks are %q: %v", checkpoint, err)
 			}
 			disk.OnOp(func(op env.Op) error {
 				if strings.HasPrefix(op.Name, "/data/t-0") {
@@ -277,6 +278,6 @@ func TestATopicIsCreatedAgainJustBeforeACrash(t *testing.T) {
 		_, _ = kadm.NewClient(client).CreateTopic(t.Context(), 1, 3, nil, "t") // it is committed, and no broker can open it
 		cutPower(disks, nodes)
 		startAll(t, network, disks)
-		awaitISR(t, clientOfAll(t, network), "t", 3)
+		awaitISR(t, clusterClient(t, network), "t", 3)
 	})
 }

@@ -14,18 +14,18 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// copyOf is a backup of a disk.
-func copyOf(disk *env.MemFS) *env.MemFS {
+// backupOf returns a copy of a disk.
+func backupOf(disk *env.MemFS) *env.MemFS {
 	backup, _ := disk.Crash(env.KeepAll, 1)
 	return backup
 }
 
-// TestARestoredBrokerDoesNotRollTheOthersBack: the leader comes back with a copy from before its last start.
+// TestARestoredBrokerDoesNotRollTheOthersBack restores the leader from a backup taken before its last start.
 func TestARestoredBrokerDoesNotRollTheOthersBack(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(disks []*env.MemFS, nodes []*running){
-		"all lose their power": cutPower,
-		"it is the last to be shut down": func(_ []*env.MemFS, nodes []*running) {
+	for name, end := range map[string]func(disks []*env.MemFS, nodes []*runningNode){
+		"all lose power": cutPower,
+		"it is the last to be shut down": func(_ []*env.MemFS, nodes []*runningNode) {
 			nodes[2].stop()
 			nodes[1].stop()
 			nodes[0].stop()
@@ -34,19 +34,19 @@ func TestARestoredBrokerDoesNotRollTheOthersBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := three(t, network)
-				client := clientOfAll(t, network)
+				disks, nodes := startThreeVoters(t, network)
+				client := clusterClient(t, network)
 				createOn(t, client, "t", []int32{1, 2, 3})
 				produceSome(t, client, "t", 2)
-				backup := copyOf(disks[0])
+				backup := backupOf(disks[0])
 				nodes[0].stop()
-				nodes[0] = voter(t, network, 1, disks[0])
+				nodes[0] = startVoter(t, network, 1, disks[0])
 				awaitISR(t, client, "t", 3)
 				produceSome(t, client, "t", 8)
 				end(disks, nodes)
 				disks[0] = backup
 				startAll(t, network, disks)
-				if at := produceSome(t, clientOfAll(t, network), "t", 1); at != 10 {
+				if at := produceSome(t, clusterClient(t, network), "t", 1); at != 10 {
 					t.Errorf("the eleventh record has offset %d", at)
 				}
 				awaitISR(t, client, "t", 3)
@@ -55,15 +55,15 @@ func TestARestoredBrokerDoesNotRollTheOthersBack(t *testing.T) {
 	}
 }
 
-// TestAClusterStartsFromOneBackup, made of all brokers at once or of one after the other.
+// TestAClusterStartsFromOneBackup covers simultaneous and rolling backups of all brokers.
 func TestAClusterStartsFromOneBackup(t *testing.T) {
 	t.Parallel()
-	for name, rolling := range map[string]bool{"at once": false, "one after the other": true} {
+	for name, rolling := range map[string]bool{"simultaneous": false, "rolling": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := three(t, network)
-				client := clientOfAll(t, network)
+				disks, nodes := startThreeVoters(t, network)
+				client := clusterClient(t, network)
 				createOn(t, client, "t", []int32{1, 2, 3})
 				produceSome(t, client, "t", 5)
 				var backups []*env.MemFS
@@ -71,16 +71,16 @@ func TestAClusterStartsFromOneBackup(t *testing.T) {
 					if rolling {
 						nodes[i].stop()
 					}
-					backups = append(backups, copyOf(disks[i]))
+					backups = append(backups, backupOf(disks[i]))
 					if rolling {
-						nodes[i] = voter(t, network, i+1, disks[i])
+						nodes[i] = startVoter(t, network, i+1, disks[i])
 						awaitISR(t, client, "t", 3)
 					}
 				}
 				produceSome(t, client, "t", 5)
 				cutPower(disks, nodes)
 				startAll(t, network, backups)
-				client = clientOfAll(t, network)
+				client = clusterClient(t, network)
 				if at := produceSome(t, client, "t", 1); at != 5 {
 					t.Errorf("the record after those of the backup has offset %d", at)
 				}
@@ -90,19 +90,19 @@ func TestAClusterStartsFromOneBackup(t *testing.T) {
 	}
 }
 
-// TestARestoreGivesOutNoProducerIDTwice: the producer that got it first may still run, or its batches be in a newer log.
-func TestARestoreGivesOutNoProducerIDTwice(t *testing.T) {
+// TestRestoreDoesNotReuseProducerIDs matters because the first holder may still run, or have batches in a newer log.
+func TestRestoreDoesNotReuseProducerIDs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network, disk := env.NewMemNetwork(), env.NewMemFS()
-		first := simulated(t, network, "a", disk, nil)
-		first.isReady(t)
-		backup := copyOf(disk)
-		before, _, err := caller(t, network, "a:9092").ProducerID(t.Context())
+		first := startSimulated(t, network, "a", disk, nil)
+		first.awaitReady(t)
+		backup := backupOf(disk)
+		before, _, err := simClient(t, network, "a:9092").ProducerID(t.Context())
 		first.stop()
 		time.Sleep(time.Second)
-		simulated(t, network, "a", backup, nil).isReady(t)
-		after, _, err2 := caller(t, network, "a:9092").ProducerID(t.Context())
+		startSimulated(t, network, "a", backup, nil).awaitReady(t)
+		after, _, err2 := simClient(t, network, "a:9092").ProducerID(t.Context())
 		if err := errors.Join(err, err2); err != nil || after < before+1000 {
 			t.Errorf("producer id %d after %d: %v", after, before, err)
 		}
@@ -122,7 +122,7 @@ func filesIn(t *testing.T, disk *env.MemFS, dir string) (paths []string) {
 	return paths
 }
 
-// contentsOf returns the files of t-0 whose names have a suffix, one after the other.
+// contentsOf returns the concatenated files of t-0 that have the given suffix.
 func contentsOf(t *testing.T, disk *env.MemFS, suffix string) (all string) {
 	t.Helper()
 	for _, path := range filesIn(t, disk, "/data/t-0") {
@@ -137,8 +137,8 @@ func contentsOf(t *testing.T, disk *env.MemFS, suffix string) (all string) {
 	return all
 }
 
-// TestAnIntactBrokerIsNotTakenForRestored: it is the last in the ISR and has every record. Only its epoch is gone.
-func TestAnIntactBrokerIsNotTakenForRestored(t *testing.T) {
+// TestIntactBrokerIsNotMistakenForRestored uses a last ISR member that has every record and has lost only its epoch.
+func TestIntactBrokerIsNotMistakenForRestored(t *testing.T) {
 	t.Parallel()
 	for name, gone := range map[string][]string{
 		"hidden files were not copied": {".weir_broker_epoch", ".kafka_cleanshutdown", ".weir_metadata_position"},
@@ -147,11 +147,11 @@ func TestAnIntactBrokerIsNotTakenForRestored(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := joinedThree(t, network)
+				disks, nodes := startJoinedCluster(t, network)
 				nodes[0].stop()
-				nodes[0] = joining(t, network, "a", "", disks[0])
-				nodes[0].isReady(t)
-				client := clientOfAll(t, network)
+				nodes[0] = startWithJoin(t, network, "a", "", disks[0])
+				nodes[0].awaitReady(t)
+				client := clusterClient(t, network)
 				createOn(t, client, "u", []int32{1, 2})
 				produceSome(t, client, "u", 2)
 				nodes[1].stop()
@@ -162,9 +162,9 @@ func TestAnIntactBrokerIsNotTakenForRestored(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				joining(t, network, "b", "c", disks[1]).isReady(t)
-				joining(t, network, "a", "", disks[0])
-				client = caller(t, network, "c:9092")
+				startWithJoin(t, network, "b", "c", disks[1]).awaitReady(t)
+				startWithJoin(t, network, "a", "", disks[0])
+				client = simClient(t, network, "c:9092")
 				awaitISR(t, client, "u", 2)
 				if at := produceSome(t, client, "u", 1); at != 10 {
 					t.Errorf("the eleventh record has offset %d", at)
@@ -174,24 +174,24 @@ func TestAnIntactBrokerIsNotTakenForRestored(t *testing.T) {
 	}
 }
 
-// TestAFollowerSavesWhatALiveCopyLacks: the copy has the epoch of the last run, and the follower's high watermark was not
-// checkpointed yet. A late follower has been fenced meanwhile.
-func TestAFollowerSavesWhatALiveCopyLacks(t *testing.T) {
+// TestFollowerSavesRecordsMissingFromHotBackup restores a backup that has the epoch of the last run, while the follower's high
+// watermark was not checkpointed yet. A follower that starts late has been fenced meanwhile.
+func TestFollowerSavesRecordsMissingFromHotBackup(t *testing.T) {
 	t.Parallel()
 	for _, late := range []time.Duration{0, 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			network := env.NewMemNetwork()
-			disks, nodes := three(t, network)
-			client := clientOfAll(t, network)
+			disks, nodes := startThreeVoters(t, network)
+			client := clusterClient(t, network)
 			createOn(t, client, "t", []int32{1, 2})
 			produceSome(t, client, "t", 2)
-			backup := copyOf(disks[0])
+			backup := backupOf(disks[0])
 			produceSome(t, client, "t", 8)
 			cutPower(disks, nodes)
-			voter(t, network, 1, backup)
-			voter(t, network, 3, disks[2])
+			startVoter(t, network, 1, backup)
+			startVoter(t, network, 3, disks[2])
 			time.Sleep(late)
-			voter(t, network, 2, disks[1]).isReady(t)
+			startVoter(t, network, 2, disks[1]).awaitReady(t)
 			time.Sleep(2 * time.Second)
 			awaitISR(t, client, "t", 2)
 			if saved := strings.Count(contentsOf(t, disks[1], "-stray"), "value"); saved != 8 {
@@ -201,21 +201,21 @@ func TestAFollowerSavesWhatALiveCopyLacks(t *testing.T) {
 	}
 }
 
-// TestABrokerThatIsAheadOfARestoredMajority saves what it has and ends up like the others, although they have used its raft
-// terms, leader epochs and offsets again.
+// TestABrokerThatIsAheadOfARestoredMajority checks that the broker quarantines its data and converges with the others,
+// although they have reused its Raft terms, leader epochs and offsets.
 func TestABrokerThatIsAheadOfARestoredMajority(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ snapshot, together bool }{{false, false}, {true, false}, {false, true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := three(t, network)
-				createOn(t, clientOfAll(t, network), "t", []int32{1, 2, 3})
-				produceSome(t, clientOfAll(t, network), "t", 2)
+				disks, nodes := startThreeVoters(t, network)
+				createOn(t, clusterClient(t, network), "t", []int32{1, 2, 3})
+				produceSome(t, clusterClient(t, network), "t", 2)
 				cutPower(disks, nodes)
-				backups := []*env.MemFS{copyOf(disks[0]), copyOf(disks[1])}
+				backups := []*env.MemFS{backupOf(disks[0]), backupOf(disks[1])}
 				nodes = startAll(t, network, disks)
-				client := clientOfAll(t, network)
+				client := clusterClient(t, network)
 				createOn(t, client, "later", []int32{3})
 				produceSome(t, client, "later", 1)
 				produceSome(t, client, "t", 8)
@@ -226,17 +226,17 @@ func TestABrokerThatIsAheadOfARestoredMajority(t *testing.T) {
 				cutPower(disks, nodes)
 
 				nodes = startAll(t, network, backups)
-				produceSome(t, clientOfAll(t, network), "t", 8)
+				produceSome(t, clusterClient(t, network), "t", 8)
 				disks = append(backups, disks[2])
 				if c.together { // either history may be elected
 					cutPower(backups, nodes)
 					disks = append(backups, disks[2])
-					voter(t, network, 1, disks[0])
-					voter(t, network, 2, disks[1])
+					startVoter(t, network, 1, disks[0])
+					startVoter(t, network, 2, disks[1])
 				}
-				voter(t, network, 3, disks[2]).isReady(t)
+				startVoter(t, network, 3, disks[2]).awaitReady(t)
 				time.Sleep(30 * time.Second)
-				client = clientOfAll(t, network)
+				client = clusterClient(t, network)
 				awaitISR(t, client, "t", 3)
 				produceSome(t, client, "t", 1)
 				saved := 0
@@ -254,21 +254,21 @@ func TestABrokerThatIsAheadOfARestoredMajority(t *testing.T) {
 	}
 }
 
-// TestTwoForkedVotersRejoinTheThird, which is the sole voter meanwhile, and sends them a snapshot in which they still vote.
+// TestTwoForkedVotersRejoinTheThird has the third, meanwhile the sole voter, send a snapshot that still lists them as voters.
 func TestTwoForkedVotersRejoinTheThird(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		createOn(t, clientOfAll(t, network), "t", []int32{1, 2, 3})
+		disks, nodes := startThreeVoters(t, network)
+		createOn(t, clusterClient(t, network), "t", []int32{1, 2, 3})
 		cutPower(disks, nodes)
-		backups := []*env.MemFS{copyOf(disks[0]), copyOf(disks[1])}
+		backups := []*env.MemFS{backupOf(disks[0]), backupOf(disks[1])}
 		for range 3 { // for a higher term than the restored pair will have
 			cutPower(disks, startAll(t, network, disks))
 		}
 		nodes = startAll(t, network, disks)
 		for range 3 {
-			forceSnapshot(t, kadm.NewClient(clientOfAll(t, network)), "t")
+			forceSnapshot(t, kadm.NewClient(clusterClient(t, network)), "t")
 			time.Sleep(time.Second)
 		}
 		cutPower(disks, nodes)
@@ -276,35 +276,36 @@ func TestTwoForkedVotersRejoinTheThird(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		cutPower(backups, nodes)
 
-		voter(t, network, 3, disks[2])
-		voter(t, network, 1, backups[0])
+		startVoter(t, network, 3, disks[2])
+		startVoter(t, network, 1, backups[0])
 		time.Sleep(3 * time.Second)
-		voter(t, network, 2, backups[1])
+		startVoter(t, network, 2, backups[1])
 		time.Sleep(20 * time.Second)
-		awaitISR(t, caller(t, network, "c:9092"), "t", 3)
+		awaitISR(t, simClient(t, network, "c:9092"), "t", 3)
 		if strays := namesIn(t, disks[2], "-stray"); len(strays) > 0 {
-			t.Error("broker 3 has set aside", strays)
+			t.Error("broker 3 has quarantined", strays)
 		}
 	})
 }
 
-// TestAForkOfOneFailoverIsFound: the lost part of the metadata has no registration, and the restored pair uses its leader epoch again.
-func TestAForkOfOneFailoverIsFound(t *testing.T) {
+// TestForkOfOneFailoverIsDetected loses a part of the metadata that contains no registration. The two restored brokers
+// reuse its leader epoch.
+func TestForkOfOneFailoverIsDetected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := clientOfAll(t, network)
+		disks, nodes := startThreeVoters(t, network)
+		client := clusterClient(t, network)
 		createOn(t, client, "t", []int32{1, 2, 3})
 		produceSome(t, client, "t", 2)
-		backups := []*env.MemFS{copyOf(disks[0]), copyOf(disks[1])}
+		backups := []*env.MemFS{backupOf(disks[0]), backupOf(disks[1])}
 		nodes[0].stop()
 		produceSome(t, client, "t", 8)
 		cutPower(disks, nodes)
 		startAll(t, network, backups)
-		client = clientOfAll(t, network)
+		client = clusterClient(t, network)
 		produceSome(t, client, "t", 8)
-		voter(t, network, 3, disks[2]).isReady(t)
+		startVoter(t, network, 3, disks[2]).awaitReady(t)
 		awaitISR(t, client, "t", 3)
 		produceSome(t, client, "t", 1)
 		if contentsOf(t, disks[2], ".log") != contentsOf(t, backups[0], ".log") || contentsOf(t, disks[2], "-stray") == "" {
@@ -313,128 +314,130 @@ func TestAForkOfOneFailoverIsFound(t *testing.T) {
 	})
 }
 
-// TestAVoterDoesNotFollowABackupOfTheSoleVoter, for which it is still an observer.
+// TestAVoterDoesNotFollowABackupOfTheSoleVoter restores a backup in which that voter is still an observer.
 func TestAVoterDoesNotFollowABackupOfTheSoleVoter(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
 		disks := []*env.MemFS{env.NewMemFS(), env.NewMemFS()}
-		first := joining(t, network, "a", "", disks[0])
-		first.isReady(t)
-		joining(t, network, "b", "a", disks[1]).isReady(t)
-		client := clientOfAll(t, network)
+		first := startWithJoin(t, network, "a", "", disks[0])
+		first.awaitReady(t)
+		startWithJoin(t, network, "b", "a", disks[1]).awaitReady(t)
+		client := clusterClient(t, network)
 		createOn(t, client, "t", []int32{1, 2})
-		backup := copyOf(disks[0])
-		joining(t, network, "c", "a", env.NewMemFS()).isReady(t)
-		time.Sleep(5 * time.Second) // until all three vote
+		backup := backupOf(disks[0])
+		startWithJoin(t, network, "c", "a", env.NewMemFS()).awaitReady(t)
+		time.Sleep(5 * time.Second) // until all three are voters
 		produceSome(t, client, "t", 5)
 		first.stop()
-		joining(t, network, "a", "", backup)
+		startWithJoin(t, network, "a", "", backup)
 		time.Sleep(15 * time.Second)
-		if at := produceSome(t, caller(t, network, "c:9092"), "t", 1); at != 5 || len(namesIn(t, disks[1], "-stray")) > 0 {
-			t.Errorf("the sixth record has offset %d; broker 2 has set aside %v", at, namesIn(t, disks[1], "-stray"))
+		if at := produceSome(t, simClient(t, network, "c:9092"), "t", 1); at != 5 || len(namesIn(t, disks[1], "-stray")) > 0 {
+			t.Errorf("the sixth record has offset %d; broker 2 has quarantined %v", at, namesIn(t, disks[1], "-stray"))
 		}
 	})
 }
 
-// TestAVoterWithoutItsPositionDoesNotFollowABackupOfTheSoleVoter, as at the first start after an upgrade.
+// TestAVoterWithoutItsPositionDoesNotFollowABackupOfTheSoleVoter covers the first start after an upgrade.
 func TestAVoterWithoutItsPositionDoesNotFollowABackupOfTheSoleVoter(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
 		disks := []*env.MemFS{env.NewMemFS(), env.NewMemFS(), env.NewMemFS()}
-		nodes := []*running{joining(t, network, "a", "", disks[0])}
-		nodes[0].isReady(t)
-		nodes = append(nodes, joining(t, network, "b", "a", disks[1]))
-		nodes[1].isReady(t)
-		client := clientOfAll(t, network)
-		backup := copyOf(disks[0])
-		nodes = append(nodes, joining(t, network, "c", "a", disks[2]))
-		nodes[2].isReady(t)
-		time.Sleep(5 * time.Second) // until all three vote
+		nodes := []*runningNode{startWithJoin(t, network, "a", "", disks[0])}
+		nodes[0].awaitReady(t)
+		nodes = append(nodes, startWithJoin(t, network, "b", "a", disks[1]))
+		nodes[1].awaitReady(t)
+		client := clusterClient(t, network)
+		backup := backupOf(disks[0])
+		nodes = append(nodes, startWithJoin(t, network, "c", "a", disks[2]))
+		nodes[2].awaitReady(t)
+		time.Sleep(5 * time.Second) // until all three are voters
 		createOn(t, client, "t", []int32{2, 3})
 		produceSome(t, client, "t", 5)
 		cutPower(disks, nodes)
 		if err := disks[1].Remove("/data/" + controller.PositionFile); err != nil {
 			t.Fatal(err)
 		}
-		joining(t, network, "a", "", backup).isReady(t)
-		joining(t, network, "b", "a", disks[1])
+		startWithJoin(t, network, "a", "", backup).awaitReady(t)
+		startWithJoin(t, network, "b", "a", disks[1])
 		time.Sleep(15 * time.Second) // in which broker 2 must not follow the backup
-		joining(t, network, "c", "a", disks[2])
+		startWithJoin(t, network, "c", "a", disks[2])
 		time.Sleep(30 * time.Second) // until the two voters have a leader
-		if at := produceSome(t, caller(t, network, "b:9092"), "t", 1); at != 5 {
+		if at := produceSome(t, simClient(t, network, "b:9092"), "t", 1); at != 5 {
 			t.Errorf("the sixth record has offset %d", at)
 		}
 	})
 }
 
-// TestTwoBrokersDoNotFollowABackupOfTheFirst from before they had joined, which starts first and does not list them.
+// TestTwoBrokersDoNotFollowABackupOfTheFirst restores a backup that predates their joining, and starts it first.
 func TestTwoBrokersDoNotFollowABackupOfTheFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
 		disks := []*env.MemFS{env.NewMemFS(), env.NewMemFS(), env.NewMemFS()}
-		nodes := []*running{joining(t, network, "a", "", disks[0])}
-		nodes[0].isReady(t)
-		client := caller(t, network, "a:9092")
+		nodes := []*runningNode{startWithJoin(t, network, "a", "", disks[0])}
+		nodes[0].awaitReady(t)
+		client := simClient(t, network, "a:9092")
 		createOn(t, client, "t", []int32{1})
-		backup := copyOf(disks[0])
+		backup := backupOf(disks[0])
 		for i, name := range []string{"b", "c"} {
-			nodes = append(nodes, joining(t, network, name, "a", disks[i+1]))
-			nodes[i+1].isReady(t)
+			nodes = append(nodes, startWithJoin(t, network, name, "a", disks[i+1]))
+			nodes[i+1].awaitReady(t)
 		}
 		if _, err := kadm.NewClient(client).AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"t": {0: {1, 2, 3}}}); err != nil {
 			t.Fatal(err)
 		}
 		awaitISR(t, client, "t", 3)
-		time.Sleep(5 * time.Second) // until all three vote
+		time.Sleep(5 * time.Second) // until all three are voters
 		produceSome(t, client, "t", 5)
 		cutPower(disks, nodes)
 
-		joining(t, network, "a", "", backup).isReady(t)
-		joining(t, network, "b", "a", disks[1])
+		startWithJoin(t, network, "a", "", backup).awaitReady(t)
+		startWithJoin(t, network, "b", "a", disks[1])
 		time.Sleep(10 * time.Second)
-		joining(t, network, "c", "a", disks[2]).isReady(t)
+		startWithJoin(t, network, "c", "a", disks[2]).awaitReady(t)
 		time.Sleep(10 * time.Second)
-		if at := produceSome(t, caller(t, network, "c:9092"), "t", 1); at != 5 {
+		if at := produceSome(t, simClient(t, network, "c:9092"), "t", 1); at != 5 {
 			t.Errorf("the sixth record has offset %d", at)
 		}
-		refusesWrites(t, network, "t")
+		wantWritesRefused(t, network, "t")
 	})
 }
 
-// TestTheFirstBrokerLosesItsMetadataAndStartsFirst: it bootstraps a log with the id of its cluster, which the others must not take.
+// TestTheFirstBrokerLosesItsMetadataAndStartsFirst has it bootstrap a new metadata log with the same cluster ID, which the
+// others must not adopt.
 func TestTheFirstBrokerLosesItsMetadataAndStartsFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := joinedThree(t, network)
+		disks, nodes := startJoinedCluster(t, network)
 		cutPower(disks, nodes)
 		if err := disks[0].RemoveAll("/data/__cluster_metadata-0"); err != nil {
 			t.Fatal(err)
 		}
-		joining(t, network, "a", "", disks[0]).isReady(t)
-		joining(t, network, "b", "a", disks[1])
+		startWithJoin(t, network, "a", "", disks[0]).awaitReady(t)
+		startWithJoin(t, network, "b", "a", disks[1])
 		time.Sleep(10 * time.Second)
-		joining(t, network, "c", "a", disks[2]).isReady(t)
-		isWhole(t, network, "c")
+		startWithJoin(t, network, "c", "a", disks[2]).awaitReady(t)
+		wantHealthy(t, network, "c")
 	})
 }
 
-// TestABackupWhoseLogsAreNewerThanItsMetadata, as any copy of a running broker: their leader epochs must not look like damage.
+// TestABackupWhoseLogsAreNewerThanItsMetadata covers what any hot backup can look like. The logs' leader epochs must not be
+// treated as corruption.
 func TestABackupWhoseLogsAreNewerThanItsMetadata(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := clientOfAll(t, network)
+		disks, nodes := startThreeVoters(t, network)
+		client := clusterClient(t, network)
 		createOn(t, client, "t", []int32{1, 2, 3})
 		produceSome(t, client, "t", 2)
-		backups := []*env.MemFS{copyOf(disks[0]), copyOf(disks[1]), copyOf(disks[2])}
+		backups := []*env.MemFS{backupOf(disks[0]), backupOf(disks[1]), backupOf(disks[2])}
 		for range 2 {
 			nodes[0].stop()
-			nodes[0] = voter(t, network, 1, disks[0])
+			nodes[0] = startVoter(t, network, 1, disks[0])
 			awaitISR(t, client, "t", 3)
 		}
 		produceSome(t, client, "t", 3)
@@ -448,30 +451,30 @@ func TestABackupWhoseLogsAreNewerThanItsMetadata(t *testing.T) {
 			}
 		}
 		nodes = startAll(t, network, backups)
-		client = clientOfAll(t, network)
+		client = clusterClient(t, network)
 		if at := produceSome(t, client, "t", 1); at != 5 {
 			t.Errorf("the sixth record has offset %d", at)
 		}
 		nodes[2].stop()
-		voter(t, network, 3, env.NewMemFS()).isReady(t)
+		startVoter(t, network, 3, env.NewMemFS()).awaitReady(t)
 		awaitISR(t, client, "t", 3)
 	})
 }
 
-// TestADamagedTopicIDEmptiesNoOtherReplica: the leader sets its directory aside, and must not lead the empty log.
+// TestADamagedTopicIDEmptiesNoOtherReplica checks that the leader quarantines its directory and does not lead with an empty log.
 func TestADamagedTopicIDEmptiesNoOtherReplica(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		createOn(t, clientOfAll(t, network), "t", []int32{1, 2, 3})
-		produceSome(t, clientOfAll(t, network), "t", 5)
+		disks, nodes := startThreeVoters(t, network)
+		createOn(t, clusterClient(t, network), "t", []int32{1, 2, 3})
+		produceSome(t, clusterClient(t, network), "t", 5)
 		cutPower(disks, nodes)
 		if err := env.WriteFile(disks[0], "/data/t-0/partition.metadata", []byte("version: 0\ntopic_id: AQAAAAAAAAAAAAAAAAAAAA")); err != nil {
 			t.Fatal(err)
 		}
 		startAll(t, network, disks)
-		if at := produceSome(t, clientOfAll(t, network), "t", 1); at != 5 {
+		if at := produceSome(t, clusterClient(t, network), "t", 1); at != 5 {
 			t.Errorf("the sixth record has offset %d", at)
 		}
 	})

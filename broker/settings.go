@@ -14,58 +14,58 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// settings are the keys of one node, checked and in their types.
+// settings holds a node's validated and parsed configuration.
 type settings struct {
 	nodeID    int32
-	named     bool // nodeID was set
+	hasNodeID bool // nodeID was set explicitly
 	clusterID string
 	rack      string
 	dir       string
 	listeners []listener
-	client    listener // the first for clients, as configured
+	client    listener // the first client listener, as configured
 	admin     string
 
 	adminRequired bool // admin was set by the user, so the node does not start without it
 
-	maxRequestBytes  int32
-	maxQueuedBytes   int
-	sendBuffer       int
-	receiveBuffer    int
-	idleTimeout      time.Duration
-	fetchMaxBytes    int32
-	fetchSessions    int
-	producerCheck    time.Duration
-	readAhead        int64
-	retentionCheck   time.Duration
-	flushCheckpoint  time.Duration
-	watermarkCheckpt time.Duration
+	maxRequestBytes int32
+	maxQueuedBytes  int
+	sendBuffer      int
+	receiveBuffer   int
+	idleTimeout     time.Duration
+	fetchMaxBytes   int32
+	fetchSessions   int
+	producerCheck   time.Duration
+	readAhead       int64
+	retentionCheck  time.Duration
+	flushCheckpoint time.Duration
+	hwCheckpoint    time.Duration
 
 	cluster     clusterSettings
 	cleaner     commitlog.CleanerOptions
 	group       groupSettings
 	transaction transactionSettings
 	internal    commitlog.Durability // of internal topics
-	// fixed holds what was set, by key; the image of the cluster lies over it.
-	fixed map[string]string
+	// static holds the statically set configs by key. Dynamic configs in the cluster metadata override them.
+	static map[string]string
 }
 
-// clusterSettings say who the other nodes are, and how long they may be silent.
+// clusterSettings holds the seeds and the settings for replication and failure detection.
 type clusterSettings struct {
-	seeds                           []peer.Voter // Node is -1 where only the address is named
-	session, lag, fetchWait, prefer time.Duration
-	fetchBytes                      int
-	snapshotBytes                   int64
-	handOver                        bool
+	seeds                                      []peer.Voter // Node is -1 if only the address is configured
+	session, lag, fetchWait, rebalanceInterval time.Duration
+	fetchBytes                                 int
+	snapshotBytes                              int64
+	controlledShutdown                         bool
 }
 
-// groupSettings bound consumer groups.
+// groupSettings holds the settings of the group coordinator.
 type groupSettings struct {
 	minSession, maxSession, initialDelay time.Duration
 	maxSize, metadataBytes, partitions   int32
 	retention, retentionCheck            time.Duration
 }
 
-// transactionSettings bound transactions.
+// transactionSettings holds the settings of the transaction coordinator.
 type transactionSettings struct {
 	maxTimeout, abortCheck, expiration, expireCheck time.Duration
 	partitions                                      int32
@@ -91,14 +91,14 @@ func (h hostPort) String() string {
 
 func (l listener) address() string { return hostPort{l.host, l.port}.String() }
 
-// parseSettings checks values against the broker keys and turns them into
-// settings. Its errors are for people: each names its key and what to do.
+// parseSettings validates values against the broker configs and converts them to settings. Its errors are shown to
+// users: each names the config and says what to do.
 func parseSettings(keys *config.Set, values map[string]string) (settings, error) {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		errs = append(errs, keys.Check(name, values[name]))
 	}
-	r := &reader{keys: keys, scopes: config.Scopes{Static: values}}
+	r := &configReader{keys: keys, scopes: config.Scopes{Static: values}}
 	s := settings{
 		nodeID:    int32(r.int("node.id")),
 		clusterID: r.text("cluster.id"),
@@ -106,19 +106,19 @@ func parseSettings(keys *config.Set, values map[string]string) (settings, error)
 		dir:       r.firstOf("log.dirs", "log.dir"),
 		admin:     r.text("weir.admin.listener"),
 
-		maxRequestBytes:  int32(r.int("socket.request.max.bytes")),
-		maxQueuedBytes:   int(r.int("queued.max.request.bytes")),
-		sendBuffer:       int(r.int("socket.send.buffer.bytes")),
-		receiveBuffer:    int(r.int("socket.receive.buffer.bytes")),
-		idleTimeout:      r.millis("connections.max.idle.ms"),
-		fetchMaxBytes:    int32(r.int("fetch.max.bytes")),
-		fetchSessions:    int(r.int("max.incremental.fetch.session.cache.slots")),
-		producerCheck:    r.millis("producer.id.expiration.check.interval.ms"),
-		readAhead:        r.int("weir.read.ahead.bytes"),
-		retentionCheck:   r.millis("log.retention.check.interval.ms"),
-		flushCheckpoint:  r.millis("log.flush.offset.checkpoint.interval.ms"),
-		watermarkCheckpt: r.millis("replica.high.watermark.checkpoint.interval.ms"),
-		cleaner:          cleanerOptions(r),
+		maxRequestBytes: int32(r.int("socket.request.max.bytes")),
+		maxQueuedBytes:  int(r.int("queued.max.request.bytes")),
+		sendBuffer:      int(r.int("socket.send.buffer.bytes")),
+		receiveBuffer:   int(r.int("socket.receive.buffer.bytes")),
+		idleTimeout:     r.millis("connections.max.idle.ms"),
+		fetchMaxBytes:   int32(r.int("fetch.max.bytes")),
+		fetchSessions:   int(r.int("max.incremental.fetch.session.cache.slots")),
+		producerCheck:   r.millis("producer.id.expiration.check.interval.ms"),
+		readAhead:       r.int("weir.read.ahead.bytes"),
+		retentionCheck:  r.millis("log.retention.check.interval.ms"),
+		flushCheckpoint: r.millis("log.flush.offset.checkpoint.interval.ms"),
+		hwCheckpoint:    r.millis("replica.high.watermark.checkpoint.interval.ms"),
+		cleaner:         cleanerOptions(r),
 		group: groupSettings{
 			minSession:     r.millis("group.min.session.timeout.ms"),
 			maxSession:     r.millis("group.max.session.timeout.ms"),
@@ -137,19 +137,19 @@ func parseSettings(keys *config.Set, values map[string]string) (settings, error)
 			partitions:  int32(r.int("transaction.state.log.num.partitions")),
 		},
 		cluster: clusterSettings{
-			session:       r.millis("broker.session.timeout.ms"),
-			lag:           r.millis("replica.lag.time.max.ms"),
-			fetchWait:     r.millis("replica.fetch.wait.max.ms"),
-			fetchBytes:    int(r.int("replica.fetch.response.max.bytes")),
-			snapshotBytes: r.int("metadata.log.max.record.bytes.between.snapshots"),
-			handOver:      r.bool("controlled.shutdown.enable"),
+			session:            r.millis("broker.session.timeout.ms"),
+			lag:                r.millis("replica.lag.time.max.ms"),
+			fetchWait:          r.millis("replica.fetch.wait.max.ms"),
+			fetchBytes:         int(r.int("replica.fetch.response.max.bytes")),
+			snapshotBytes:      r.int("metadata.log.max.record.bytes.between.snapshots"),
+			controlledShutdown: r.bool("controlled.shutdown.enable"),
 		},
-		named:    values["node.id"]+values["broker.id"] != "",
-		internal: commitlog.Fsync,
-		fixed:    values,
+		hasNodeID: values["node.id"]+values["broker.id"] != "",
+		internal:  commitlog.Fsync,
+		static:    values,
 	}
 	if r.bool("auto.leader.rebalance.enable") {
-		s.cluster.prefer = time.Duration(min(r.int("leader.imbalance.check.interval.seconds"), 1<<32)) * time.Second
+		s.cluster.rebalanceInterval = time.Duration(min(r.int("leader.imbalance.check.interval.seconds"), 1<<32)) * time.Second
 	}
 	if strings.EqualFold(r.text("weir.internal.durability"), "pagecache") {
 		s.internal = commitlog.PageCache
@@ -157,12 +157,12 @@ func parseSettings(keys *config.Set, values map[string]string) (settings, error)
 	if id := r.text("broker.id"); id != "" && values["node.id"] == "" {
 		s.nodeID = int32(r.int("broker.id"))
 	}
-	errs = append(errs, checkAuthorizer(r), s.readListeners(r), s.checkVoters(r), s.checkDir(), checkRoles(r))
+	errs = append(errs, checkAuthorizer(r), s.readListeners(r), s.readSeeds(r), s.checkDir(), checkRoles(r))
 	return s, errors.Join(errs...)
 }
 
-// cleanerOptions reads what compaction may take.
-func cleanerOptions(r *reader) commitlog.CleanerOptions {
+// cleanerOptions reads the log cleaner's configs.
+func cleanerOptions(r *configReader) commitlog.CleanerOptions {
 	return commitlog.CleanerOptions{
 		Disabled:       !r.bool("log.cleaner.enable"),
 		Every:          r.millis("log.cleaner.backoff.ms"),
@@ -175,30 +175,30 @@ func cleanerOptions(r *reader) commitlog.CleanerOptions {
 func (s *settings) checkDir() error {
 	switch {
 	case s.dir == "":
-		return &config.ValueError{Key: "log.dirs", Reason: "name the data directory"}
+		return &config.ValueError{Key: "log.dirs", Reason: "specify the data directory"}
 	case strings.Contains(s.dir, ","):
-		return &config.ValueError{Key: "log.dirs", Value: s.dir, Reason: "one directory per node is supported; name one"}
+		return &config.ValueError{Key: "log.dirs", Value: s.dir, Reason: "only one directory per node is supported"}
 	}
 	return nil
 }
 
 // checkAuthorizer rejects a configured authorizer, because ACLs are not enforced yet.
-func checkAuthorizer(r *reader) error {
+func checkAuthorizer(r *configReader) error {
 	if name := r.text("authorizer.class.name"); name != "" {
-		return &config.ValueError{Key: "authorizer.class.name", Value: name, Reason: "ACLs are not enforced yet, so a node that asks for them does not start; remove the key to run without"}
+		return &config.ValueError{Key: "authorizer.class.name", Value: name, Reason: "ACLs are not enforced yet, so a node with an authorizer refuses to start; remove the key to run without ACLs"}
 	}
 	return nil
 }
 
-func checkRoles(r *reader) error {
+func checkRoles(r *configReader) error {
 	if roles := config.SplitList(r.text("process.roles")); len(roles) != 2 || roles[0] == roles[1] {
-		return &config.ValueError{Key: "process.roles", Value: r.text("process.roles"), Reason: "a node is broker and controller in one; use broker,controller"}
+		return &config.ValueError{Key: "process.roles", Value: r.text("process.roles"), Reason: "only combined mode is supported; use broker,controller"}
 	}
 	return nil
 }
 
-// checkVoters reads the nodes that an empty node asks for its cluster.
-func (s *settings) checkVoters(r *reader) error {
+// readSeeds reads the nodes that an empty node contacts to discover its cluster.
+func (s *settings) readSeeds(r *configReader) error {
 	const voters, servers = "controller.quorum.voters", "controller.quorum.bootstrap.servers"
 	for _, voter := range config.SplitList(r.text(voters)) {
 		text, address, ok := strings.Cut(voter, "@")
@@ -208,8 +208,8 @@ func (s *settings) checkVoters(r *reader) error {
 		}
 		s.cluster.seeds = append(s.cluster.seeds, peer.Voter{Node: int32(id), Address: address})
 	}
-	if len(s.cluster.seeds) > 1 && !s.named {
-		return &config.ValueError{Key: "node.id", Reason: "is needed beside other voters: it says which of " + voters + " this node is"}
+	if len(s.cluster.seeds) > 1 && !s.hasNodeID {
+		return &config.ValueError{Key: "node.id", Reason: "is required with several voters: it identifies this node in " + voters}
 	}
 	for _, address := range config.SplitList(r.text(servers)) {
 		if checkAddress(address) != nil {
@@ -230,8 +230,8 @@ func checkAddress(address string) error {
 	return err
 }
 
-// readListeners reads listeners, advertised.listeners and the map of protocols.
-func (s *settings) readListeners(r *reader) error {
+// readListeners reads listeners, advertised.listeners and listener.security.protocol.map.
+func (s *settings) readListeners(r *configReader) error {
 	protocols := map[string]string{"CONTROLLER": "PLAINTEXT"}
 	for _, pair := range config.SplitList(r.text("listener.security.protocol.map")) {
 		name, protocol, ok := strings.Cut(pair, ":")
@@ -279,7 +279,7 @@ func describeProtocol(protocol string) string {
 	if protocol == "" {
 		return "its protocol is not in listener.security.protocol.map"
 	}
-	return "protocol " + protocol + " is not served yet; use PLAINTEXT"
+	return "protocol " + protocol + " is not supported yet; use PLAINTEXT"
 }
 
 // parseEndpoints reads NAME://host:port items; names are unique and upper case.
@@ -294,48 +294,47 @@ func parseEndpoints(key, list string) ([]listener, error) {
 		}
 		name = strings.ToUpper(name)
 		if slices.ContainsFunc(out, func(l listener) bool { return l.name == name }) {
-			return nil, &config.ValueError{Key: key, Value: list, Reason: "listener " + name + " stands twice"}
+			return nil, &config.ValueError{Key: key, Value: list, Reason: "listener " + name + " is listed twice"}
 		}
 		out = append(out, listener{name: name, host: host, port: int32(port)})
 	}
 	return out, nil
 }
 
-// reader reads typed values, with the defaults of their keys where there is none or one
-// that the key does not take.
-type reader struct {
+// configReader reads typed config values. It returns the default if a value is unset or invalid.
+type configReader struct {
 	keys   *config.Set
 	scopes config.Scopes
 }
 
-func (r *reader) text(name string) string {
+func (r *configReader) text(name string) string {
 	key, known := r.keys.Key(name)
 	if !known {
 		panic("bug: no such broker key: " + name)
 	}
-	now := key.Candidates(r.scopes)[0]
-	if now.Source == config.SourceDefault || key.Check(now.Value) != nil {
+	effective := key.Candidates(r.scopes)[0]
+	if effective.Source == config.SourceDefault || key.Check(effective.Value) != nil {
 		return key.Default
 	}
-	return strings.TrimSpace(now.Value)
+	return strings.TrimSpace(effective.Value)
 }
 
 // int returns 0 for a key that is unset and has no default.
-func (r *reader) int(name string) int64 {
+func (r *configReader) int(name string) int64 {
 	n, _ := strconv.ParseInt(r.text(name), 10, 64)
 	return n
 }
 
-func (r *reader) float(name string) float64 {
+func (r *configReader) float(name string) float64 {
 	n, _ := strconv.ParseFloat(r.text(name), 64)
 	return n
 }
 
-func (r *reader) bool(name string) bool { return strings.EqualFold(r.text(name), "true") }
+func (r *configReader) bool(name string) bool { return strings.EqualFold(r.text(name), "true") }
 
-func (r *reader) millis(name string) time.Duration { return millis(r.int(name)) }
+func (r *configReader) millis(name string) time.Duration { return millis(r.int(name)) }
 
-// millis is a duration of n milliseconds, or the longest one where n is too large.
+// millis converts n milliseconds to a Duration, saturating on overflow.
 func millis(n int64) time.Duration {
 	if n > int64(time.Duration(1<<63-1)/time.Millisecond) {
 		return time.Duration(1<<63 - 1)
@@ -343,7 +342,7 @@ func millis(n int64) time.Duration {
 	return time.Duration(n) * time.Millisecond
 }
 
-func (r *reader) firstOf(names ...string) string {
+func (r *configReader) firstOf(names ...string) string {
 	for _, name := range names {
 		if v := r.text(name); v != "" {
 			return v
@@ -352,7 +351,7 @@ func (r *reader) firstOf(names ...string) string {
 	return ""
 }
 
-// peerListener is the listener that other brokers use. There always is one.
+// peerListener returns the inter-broker listener. There is always one.
 func (s *settings) peerListener() *listener {
 	return &s.listeners[slices.IndexFunc(s.listeners, func(l listener) bool { return l.peers })]
 }

@@ -19,7 +19,7 @@ func parse(t *testing.T, properties map[string]string) (settings, error) {
 	return parseSettings(keys, properties)
 }
 
-func TestKafkasOwnFileIsUnderstood(t *testing.T) {
+func TestKafkaServerPropertiesAreParsed(t *testing.T) {
 	s, err := parse(t, map[string]string{
 		"process.roles": "controller,broker", "node.id": "1", "controller.quorum.voters": "1@localhost:9093",
 		"listeners": "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093",
@@ -35,9 +35,9 @@ func TestKafkasOwnFileIsUnderstood(t *testing.T) {
 	}
 }
 
-func TestSettingsRefuseWhatTheyCannotKeep(t *testing.T) {
+func TestInvalidSettingsAreRejected(t *testing.T) {
 	for _, c := range []struct{ key, value, want string }{
-		{"log.dirs", "", "config log.dirs: name the data directory"},
+		{"log.dirs", "", "config log.dirs: specify the data directory"},
 		{"log.dirs", "a,b", "one directory per node"},
 		{"node.id", "-1", "must be at least 0"},
 		{"process.roles", "broker", "use broker,controller"},
@@ -47,9 +47,9 @@ func TestSettingsRefuseWhatTheyCannotKeep(t *testing.T) {
 		{"controller.quorum.voters", "h:1", "want id@host:port"},
 		{"listeners", "PLAINTEXT:9092", "want NAME://host:port"},
 		{"listeners", "PLAINTEXT://h:99999", "want NAME://host:port"},
-		{"listeners", "A://h:1,a://h:2", "listener A stands twice"},
+		{"listeners", "A://h:1,a://h:2", "listener A is listed twice"},
 		{"listeners", "INTERNAL://h:1", "not in listener.security.protocol.map"},
-		{"listeners", "SSL://h:1", "protocol SSL is not served yet"},
+		{"listeners", "SSL://h:1", "protocol SSL is not supported yet"},
 		{"listeners", "CONTROLLER://h:1", "no listener for clients"},
 		{"listener.security.protocol.map", "X", "want NAME:PROTOCOL"},
 		{"advertised.listeners", "OTHER://h:1", "no listener of that name"},
@@ -63,7 +63,7 @@ func TestSettingsRefuseWhatTheyCannotKeep(t *testing.T) {
 	}
 }
 
-func TestEveryWrongKeyIsNamed(t *testing.T) {
+func TestErrorListsEveryInvalidKey(t *testing.T) {
 	_, err := parse(t, map[string]string{
 		"num.partitions": "many", "no.such.key.anywhere": "1", "broker.rack": "fine", "log.dirs": "a,b", "process.roles": "broker",
 		"authorizer.class.name": "A", "controller.quorum.voters": "7@h", "listeners": "x", "advertised.listeners": "y",
@@ -140,11 +140,11 @@ func TestEveryTopicKeysSynonymIsABrokerKey(t *testing.T) {
 	for _, k := range topics.Keys() {
 		for _, synonym := range k.Synonyms {
 			if _, ok := brokers.Key(synonym); !ok {
-				t.Errorf("%s has the synonym %s, which is no broker key", k.Name, synonym)
+				t.Errorf("%s has the synonym %s, which is not a broker key", k.Name, synonym)
 			}
 		}
 		if k.Doc == "" && k.Ignored == "" {
-			t.Errorf("%s says nothing of itself", k.Name)
+			t.Errorf("%s has no description", k.Name)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func TestEveryTopicKeysSynonymIsABrokerKey(t *testing.T) {
 func TestTheIgnoredTableIsChecked(t *testing.T) {
 	for _, table := range []string{"a\tint\t1\tdynamic\n", "a\tnumber\t1\tdynamic\twhy\n", "a\tint\t1\tnow\twhy\n"} {
 		if _, err := parseIgnored(table); err == nil {
-			t.Errorf("%q was taken", table)
+			t.Errorf("%q was accepted", table)
 		}
 	}
 }
@@ -162,6 +162,6 @@ func TestMillisDoNotOverflow(t *testing.T) {
 		t.Errorf("millis of a huge number: %d", got)
 	}
 	if got := limitMillis(1 << 62); got != -1 {
-		t.Errorf("a limit beyond all time: %d", got)
+		t.Errorf("an overflowing limit: %d", got)
 	}
 }

@@ -25,33 +25,33 @@ func brokerIDs(machines ...int) (ids []int32) {
 func (l *load) administer(f func(ctx context.Context)) {
 	l.adminLock <- struct{}{}
 	defer func() { <-l.adminLock }()
-	l.within(f)
+	l.withTimeout(f)
 }
 
-// await retries f until it succeeds, and reports whether it did. If not, its last error is an anomaly.
+// await retries f until it succeeds, and reports whether it did. On timeout it reports the last error as an anomaly.
 func (l *load) await(anomaly string, f func() error) bool {
 	l.t.Helper()
-	for deadline := time.Now().Add(calm); ; time.Sleep(500 * time.Millisecond) {
+	for deadline := time.Now().Add(recoveryTimeout); ; time.Sleep(500 * time.Millisecond) {
 		err := f()
 		if err == nil {
 			return true
 		}
 		if time.Now().After(deadline) {
-			l.t.Errorf("%s: after %v: %v", anomaly, calm, err)
+			l.t.Errorf("%s: after %v: %v", anomaly, recoveryTimeout, err)
 			return false
 		}
 	}
 }
 
-// metadata returns what one broker knows of the cluster.
+// metadata returns one broker's view of the cluster.
 func (l *load) metadata(c *kgo.Client, machine int) (m *kmsg.MetadataResponse, err error) {
-	l.within(func(ctx context.Context) {
+	l.withTimeout(func(ctx context.Context) {
 		m, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.SeedBrokers()[machine])
 	})
 	return m, err
 }
 
-// partition returns what one broker knows of a partition.
+// partition returns one broker's view of a partition.
 func (l *load) partition(c *kgo.Client, machine int, topic string, index int32) (p kmsg.MetadataResponseTopicPartition, err error) {
 	m, err := l.metadata(c, machine)
 	if err != nil {
@@ -65,8 +65,8 @@ func (l *load) partition(c *kgo.Client, machine int, topic string, index int32) 
 	return p, fmt.Errorf("broker %d does not know the topic %s", machine+1, topic)
 }
 
-// awaitInSync waits until every broker says that all are in service and all replicas in sync. They have to say it twice, because a
-// change of an ISR may be under way from before.
+// awaitInSync waits until every broker reports that all brokers are unfenced and all replicas are in sync. It checks twice,
+// because an earlier ISR change may still be in flight.
 func (l *load) awaitInSync() bool {
 	l.t.Helper()
 	c := l.client(l.dialer(true))
@@ -81,10 +81,10 @@ func (l *load) awaitInSync() bool {
 	})
 }
 
-// inSync returns what one broker knows to be missing.
+// inSync returns an error unless one broker's metadata has all brokers, and a leader and a full ISR for every partition.
 func (l *load) inSync(c *kgo.Client, machine int) error {
 	select {
-	case <-l.w.nodes[machine].life.node.Ready():
+	case <-l.w.nodes[machine].run.node.Ready():
 	default:
 		return fmt.Errorf("broker %d is not ready", machine+1)
 	}
@@ -101,7 +101,7 @@ func (l *load) inSync(c *kgo.Client, machine int) error {
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
 			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
-				return fmt.Errorf("broker %d says that %s-%d has the leader %d, the replicas %v and the ISR %v",
+				return fmt.Errorf("broker %d reports that %s-%d has the leader %d, the replicas %v and the ISR %v",
 					machine+1, *t.Topic, p.Partition, p.Leader, p.Replicas, p.ISR)
 			}
 		}
@@ -109,9 +109,9 @@ func (l *load) inSync(c *kgo.Client, machine int) error {
 	return nil
 }
 
-// reassign asks for other replicas of a partition.
+// reassign requests a reassignment of a partition.
 func (l *load) reassign(c *kgo.Client, topic string, partition int32, replicas []int32) (err error) {
-	l.within(func(ctx context.Context) {
+	l.withTimeout(func(ctx context.Context) {
 		var to kadm.AlterPartitionAssignmentsReq
 		to.Assign(topic, partition, replicas)
 		var done kadm.AlterPartitionAssignmentsResponses
@@ -121,12 +121,12 @@ func (l *load) reassign(c *kgo.Client, topic string, partition int32, replicas [
 	return err
 }
 
-// lead makes the first of some replicas the leader of a partition. It returns an error while that one is not in sync.
-func (l *load) lead(c *kgo.Client, topic string, partition int32, replicas []int32) (err error) {
+// electLeader makes replicas[0] the leader of a partition. It returns an error while that replica is not in sync.
+func (l *load) electLeader(c *kgo.Client, topic string, partition int32, replicas []int32) (err error) {
 	if err := l.reassign(c, topic, partition, replicas); err != nil {
 		return err
 	}
-	l.within(func(ctx context.Context) {
+	l.withTimeout(func(ctx context.Context) {
 		var done kadm.ElectLeadersResults
 		done, err = kadm.NewClient(c).ElectLeaders(ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {partition: {}}})
 		if refused := done[topic][partition].Err; !errors.Is(refused, kerr.ElectionNotNeeded) {
@@ -136,11 +136,11 @@ func (l *load) lead(c *kgo.Client, topic string, partition int32, replicas []int
 	return err
 }
 
-// assign puts a partition on some machines, of which the first leads, and reports whether all replicas are in sync after that.
+// assign moves a partition to the given machines, with the first as leader, and reports whether all replicas got in sync.
 func (l *load) assign(topic string, partition int32, machines ...int) bool {
 	l.t.Helper()
 	c := l.client()
 	defer c.Close()
-	return l.awaitInSync() && l.await("not-reassigned", func() error { return l.lead(c, topic, partition, brokerIDs(machines...)) }) &&
+	return l.awaitInSync() && l.await("not-reassigned", func() error { return l.electLeader(c, topic, partition, brokerIDs(machines...)) }) &&
 		l.awaitInSync()
 }

@@ -12,23 +12,23 @@ import (
 	"github.com/weirstream/weir/internal/history"
 )
 
-// calm is how long a cluster may take, once all faults are over, for what was begun.
-const calm = time.Minute
+// recoveryTimeout is how long a cluster may take to finish outstanding work once all faults have ended.
+const recoveryTimeout = time.Minute
 
-// finish ends the clients, once they have done what they were at, and holds the cluster to everything that was promised. It stops
+// finish stops the clients once they have finished their current work, and checks all of the cluster's guarantees. It stops
 // at the first check that fails, because the later ones would mostly wait for their timeouts.
 func (l *load) finish() {
 	l.t.Helper()
-	defer l.others.all.Wait()
-	defer l.senders.all.Wait()
-	defer l.giveUp()
+	defer l.readers.wg.Wait()
+	defer l.senders.wg.Wait()
+	defer l.cancel()
 	for _, check := range []func(){
 		l.endRetention,
-		func() { l.end(&l.senders, "who send") },
+		func() { l.stopClients(&l.senders, "that produce") },
 		func() { l.awaitInSync() },
 		l.checkShortLived,
 		l.checkHistory,
-		l.checkWorn,
+		l.checkTrimmed,
 		l.compareReplicas,
 		l.checkDirectories,
 	} {
@@ -39,7 +39,7 @@ func (l *load) finish() {
 	}
 }
 
-// checkHistory compares the source and its copy with what clients were told.
+// checkHistory compares the source topic and its copy with what clients observed.
 func (l *load) checkHistory() {
 	l.t.Helper()
 	log := l.readAll(l.ctx, source)
@@ -50,12 +50,12 @@ func (l *load) checkHistory() {
 		return
 	}
 	l.awaitGroup(l.ctx, log)
-	l.end(&l.others, "who read")
-	l.report(history.Copied(log, l.readAll(l.ctx, copied, "__consumer_offsets")))
+	l.stopClients(&l.readers, "that consume")
+	l.report(history.CheckCopy(log, l.readAll(l.ctx, copied, "__consumer_offsets")))
 	if l.history.Acknowledged() == 0 {
 		l.t.Error("nothing was acknowledged")
 	}
-	l.t.Logf("%d records were acknowledged, %d are there", l.history.Acknowledged(), len(log))
+	l.t.Logf("%d records were acknowledged, %d are in the log", l.history.Acknowledged(), len(log))
 }
 
 func (l *load) report(anomalies []string) {
@@ -65,26 +65,26 @@ func (l *load) report(anomalies []string) {
 	}
 }
 
-// end tells clients to stop, and waits for them.
-func (l *load) end(c *crew, who string) {
+// stopClients signals a group of clients to stop, and waits for them.
+func (l *load) stopClients(c *clientGroup, kind string) {
 	l.t.Helper()
 	c.stop()
-	over := make(chan struct{})
-	go func() { c.all.Wait(); close(over) }()
+	done := make(chan struct{})
+	go func() { c.wg.Wait(); close(done) }()
 	select {
-	case <-over:
-	case <-time.After(calm):
-		l.t.Errorf("stuck: clients %s do not end", who)
+	case <-done:
+	case <-time.After(recoveryTimeout):
+		l.t.Errorf("stuck: clients %s do not stop", kind)
 		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1) // it shows what they wait for, and the seed may not fail again
-		l.giveUp()
-		<-over
+		l.cancel()
+		<-done
 	}
 }
 
 // awaitGroup waits until the group has copied everything.
 func (l *load) awaitGroup(ctx context.Context, log map[history.Place]history.Value) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, calm)
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	c := l.client()
 	defer c.Close()
@@ -103,18 +103,18 @@ func (l *load) awaitGroup(ctx context.Context, log map[history.Place]history.Val
 		case behind == 0:
 			return
 		case ctx.Err() != nil:
-			l.t.Errorf("stuck: the group does not go on: %d partitions are not copied", behind)
+			l.t.Errorf("stuck: the group makes no progress: %d partitions are not copied", behind)
 			return
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-// readAll reads what is committed of a topic from its start to its end. No transaction may hold that up for ever, nor one on the
-// other topics.
+// readAll reads all committed records of a topic. It fails if a transaction stays open, on that topic or on one of the
+// others.
 func (l *load) readAll(ctx context.Context, topic string, others ...string) map[history.Place]history.Value {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, calm)
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	c := l.reader(topic, kgo.KeepControlRecords()) // a partition may end with a marker
 	defer c.Close()
@@ -132,7 +132,7 @@ func (l *load) readAll(ctx context.Context, topic string, others ...string) map[
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if !r.Attrs.IsControl() {
-				log[placeOf(r)] = l.valueOf(r)
+				log[positionOf(r)] = l.valueOf(r)
 			}
 			if r.Offset+1 >= left[r.Partition].Offset {
 				delete(left, r.Partition)
@@ -142,7 +142,8 @@ func (l *load) readAll(ctx context.Context, topic string, others ...string) map[
 	return log
 }
 
-// stableEnds returns where topics end once no transaction is open, or nil when ctx ends before. Empty partitions are left out.
+// stableEnds waits until no transaction is open and returns the end offsets of the topics, omitting empty partitions. It
+// returns nil if ctx is done first.
 func stableEnds(ctx context.Context, c *kgo.Client, topics []string) kadm.ListedOffsets {
 	admin := kadm.NewClient(c)
 	for ctx.Err() == nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/weirstream/weir/internal/history"
 )
 
-// update sends transactions to the compacted and the purged topic, one after the other. They are open most of the time, so that a
-// broker which leaves misses their markers. Keys and transactional ids go out of use, because a later record of the key or a later
-// marker of the producer would hide what a replica has missed.
+// update sends consecutive transactions to the compacted and the purged topic. One is open most of the time, so that a broker
+// that goes down misses its markers. Keys and transactional IDs are retired over time, because a later record with the same
+// key, or a later marker from the same producer, would hide what a replica has missed.
 func (l *load) update() {
 	rng := rand.New(rand.NewPCG(l.w.seed, 105))
 	var c *kgo.Client
@@ -42,7 +42,7 @@ func (l *load) update() {
 		if retire := rng.IntN(2) == 0; retire || err != nil {
 			c.Close()
 			c = nil
-			if err == nil { // after an error the next producer has the same id, and so ends the transaction
+			if err == nil { // after an error the next producer reuses the ID, which ends the transaction
 				id++
 			}
 		}
@@ -54,7 +54,7 @@ func (l *load) update() {
 
 // longTransaction sends records, and ends their transaction after a while.
 func (l *load) longTransaction(c *kgo.Client, records []*kgo.Record, open time.Duration, commit bool) (history.Outcome, error) {
-	ctx, cancel := context.WithTimeout(l.ctx, txnPatience+open)
+	ctx, cancel := context.WithTimeout(l.ctx, clientTimeout+open)
 	defer cancel()
 	if err := c.BeginTransaction(); err != nil {
 		return history.Refused, err

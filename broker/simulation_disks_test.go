@@ -15,8 +15,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// damageSegment flips a bit in an older segment of a leader, or removes the segment. Then a reader or a new replica meets the damage,
-// and the broker has to repair it.
+// damageSegment flips a bit in an older segment of a leader, or removes the segment. Then a consumer or a new replica hits the
+// damage, and the broker has to repair it.
 func (o operator) damageSegment() {
 	order, partition := o.rng.Perm(3), o.rng.Int32N(3)
 	byReader, lose, restart := o.coin(), o.rng.IntN(3) == 0, o.coin()
@@ -50,23 +50,23 @@ func (o operator) damageSegment() {
 		if err == nil {
 			return nil
 		}
-		// Both may fail, as they meet the damage.
-		if byReader && o.load.lead(c, source, partition, brokerIDs(order...)) == nil {
+		// Both may fail when they hit the damage.
+		if byReader && o.load.electLeader(c, source, partition, brokerIDs(order...)) == nil {
 			_, _ = o.load.fetchReplica(c, int32(order[0]+1), source, partition)
-		} else if !byReader && o.load.lead(c, source, partition, brokerIDs(replicas...)) == nil {
+		} else if !byReader && o.load.electLeader(c, source, partition, brokerIDs(replicas...)) == nil {
 			_ = o.load.reassign(c, source, partition, brokerIDs(order...))
 			time.Sleep(5 * time.Second)
 		}
-		return fmt.Errorf("broker %d, met by a reader: %t: %w", order[0]+1, byReader, err)
+		return fmt.Errorf("broker %d, found by a reader: %t: %w", order[0]+1, byReader, err)
 	})
 }
 
-// damage removes a segment, with or without its indexes, or flips a bit of it. unread says that the group has still to read it.
+// damage removes a segment, with or without its indexes, or flips a bit in it. unread means that the group has yet to read it.
 func (o operator) damage(m *machine, dir string, base int64, lose, unread bool) error {
 	file := path.Join(dir, segment.Name(base, segment.LogSuffix))
 	indexes, at, bit := o.coin(), int(o.rng.Uint32()), o.rng.IntN(8)
 	if lose {
-		o.note("%s loses %s, with its indexes: %t", m.host(), file, indexes)
+		o.logEvent("%s loses %s, with its indexes: %t", m.host(), file, indexes)
 		for _, suffix := range []string{segment.IndexSuffix, segment.TimeSuffix, segment.TxnSuffix} {
 			if indexes {
 				_ = m.disk.Remove(path.Join(dir, segment.Name(base, suffix))) // not every segment has each
@@ -86,10 +86,10 @@ func (o operator) damage(m *machine, dir string, base int64, lose, unread bool) 
 	if inBatch >= 12 && inBatch < 16 { // the leader epoch: no checksum covers it, and no other field contradicts it
 		at, inBatch = at+5, inBatch+5
 	}
-	if inBatch < 8 && unread { // the base offset: fetches send files unseen, and a consumer cannot tell that it is wrong
+	if inBatch < 8 && unread { // the base offset: fetches send files without parsing them, and a consumer cannot detect the error
 		at, inBatch = at+17, inBatch+17
 	}
-	o.note("%s has bit %d flipped at position %d of %s, byte %d of a batch", m.host(), bit, at, file, inBatch)
+	o.logEvent("%s has bit %d flipped at position %d of %s, byte %d of a batch", m.host(), bit, at, file, inBatch)
 	f, err := m.disk.OpenFile(file, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func verifyLog(disk *env.MemFS, dir string, end int64) error {
 				break
 			}
 			if b.BaseOffset() != next {
-				return fmt.Errorf("%s has offset %d in place of %d", dir, b.BaseOffset(), next)
+				return fmt.Errorf("%s has offset %d instead of %d", dir, b.BaseOffset(), next)
 			}
 			err, next = b.Intact(), b.NextOffset()
 		}
@@ -141,11 +141,11 @@ func verifyLog(disk *env.MemFS, dir string, end int64) error {
 	return nil
 }
 
-// checkSetAside looks for what a broker has saved aside in place of deleting it. That is its last defence against a loss. It needs
-// it only for segments that the operator has damaged or a power cut has torn, and for the directory of such segments once their
-// partition has moved. In two cases it cannot tell that nothing was lost, and saves what it truncates: under a leader that has had
-// a power cut, and under one that copied a compacted log, from which whole leader epochs are missing.
-func (w *world) checkSetAside(i int) {
+// checkStrays looks for data that a broker has quarantined instead of deleting it. Quarantine is the last defense against data
+// loss, and should be needed only for segments that the operator damaged or a power cut tore, and for their directory once the
+// partition has moved. In two more cases a broker cannot tell that nothing was lost, and saves what it truncates: under a leader
+// that had a power cut, and under a leader that replicated a compacted log from which whole leader epochs are missing.
+func (w *world) checkStrays(i int) {
 	w.t.Helper()
 	m := w.nodes[i]
 	crashed := slices.ContainsFunc(w.nodes, func(m *machine) bool { return m.crashed })
@@ -168,7 +168,7 @@ func (l *load) checkDirectories() {
 	c := l.client()
 	defer c.Close()
 	for i := range l.w.nodes {
-		l.w.checkSetAside(i)
+		l.w.checkStrays(i)
 	}
 	l.await("leftover-directory", func() (err error) {
 		for i, m := range l.w.nodes {
@@ -187,8 +187,8 @@ func (l *load) checkDirectories() {
 	})
 }
 
-// checkTxnIndexes looks at the files of a stopped broker: each entry of a transaction index names an abort marker of its segment.
-// Readers would show a stale entry only after another start, and only if a committed transaction follows it closely.
+// checkTxnIndexes checks the files of a stopped broker: each transaction index entry must refer to an abort marker in its segment.
+// Consumers would reveal a stale entry only after another restart, and only if a committed transaction follows it closely.
 func (w *world) checkTxnIndexes(i int) {
 	disk := w.nodes[i].disk
 	for _, name := range fileNames(disk, "/data") {

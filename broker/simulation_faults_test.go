@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// fault lets something happen to the cluster, and says what.
+// fault injects or heals a random fault, and returns a description of it.
 func (w *world) fault() string {
 	i := w.rng.IntN(len(w.nodes))
 	j := (i + 1 + w.rng.IntN(len(w.nodes)-1)) % len(w.nodes)
@@ -13,14 +13,14 @@ func (w *world) fault() string {
 	switch kind := w.rng.IntN(12); kind {
 	case 0, 1:
 		w.crash(i)
-		return fmt.Sprintf("broker %d loses its power", i+1)
+		return fmt.Sprintf("broker %d loses power", i+1)
 	case 2:
 		w.stop(i)
 		m.backUp()
 		return fmt.Sprintf("broker %d stops", i+1)
 	case 3:
 		w.isolate(i)
-		return fmt.Sprintf("broker %d is alone", i+1)
+		return fmt.Sprintf("broker %d is isolated", i+1)
 	case 4:
 		w.cut(i, j, true)
 		return fmt.Sprintf("broker %d does not reach broker %d", i+1, j+1)
@@ -30,7 +30,7 @@ func (w *world) fault() string {
 	case 6, 7:
 		lag := time.Duration(1+w.rng.IntN(100)) * time.Duration(1+w.rng.IntN(100)) * time.Millisecond
 		m.lag.Store(int64(lag))
-		if m.onlyMetadata.Store(kind == 7); kind == 7 { // it goes on copying by metadata that is seconds old
+		if m.onlyMetadata.Store(kind == 7); kind == 7 { // it keeps replicating with metadata that is seconds old
 			return fmt.Sprintf("the metadata log of broker %d takes %v for a sync", i+1, lag)
 		}
 		return fmt.Sprintf("the disk of broker %d takes %v for a sync", i+1, lag)
@@ -39,13 +39,13 @@ func (w *world) fault() string {
 		return fmt.Sprintf("the clock of broker %d jumps", i+1)
 	case 9:
 		w.crash(0, 1, 2)
-		return "all brokers lose their power"
-	case 10: // perhaps while those that had everything last are still off
-		w.mend(i)
-		return fmt.Sprintf("broker %d is well again", i+1)
+		return "all brokers lose power"
+	case 10: // possibly while the most up-to-date replicas are still down
+		w.healBroker(i)
+		return fmt.Sprintf("broker %d is healed", i+1)
 	}
 	w.heal()
-	return "all is well again"
+	return "all faults are healed"
 }
 
 func (w *world) cut(i, j int, cut bool) { w.net.Cut(w.nodes[i].host(), w.nodes[j].host(), cut) }
@@ -61,21 +61,21 @@ func (w *world) isolate(i int) {
 // heal ends all faults.
 func (w *world) heal() {
 	for i := range w.nodes {
-		w.mend(i)
+		w.healBroker(i)
 	}
 }
 
-// mend ends the faults of one broker.
-func (w *world) mend(i int) {
+// healBroker ends the faults of one broker.
+func (w *world) healBroker(i int) {
 	m := w.nodes[i]
 	m.full.Store(false)
-	m.lag.Store(int64(syncTakes))
+	m.lag.Store(int64(healthySyncTime))
 	m.onlyMetadata.Store(false)
 	for j := range w.nodes {
 		w.cut(i, j, false)
 		w.cut(j, i, false)
 	}
-	if m.life == nil {
+	if m.run == nil {
 		w.start(i)
 	}
 }

@@ -13,27 +13,27 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// copy is a member of a group that copies the source. Its transactions hold the offsets of what they copy.
+// copy runs a member of the group that copies the source topic. Its transactions include the consumed offsets.
 func (l *load) copy(id int) {
-	for l.others.ctx.Err() == nil {
+	for l.readers.ctx.Err() == nil {
 		m := copier{name: fmt.Sprint("copier-", id)}
 		m.in = l.reader(source, kgo.ConsumerGroup(copiers), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.SessionTimeout(10*time.Second))
 		m.out = l.transactor(m.name, kafka.OffsetsByName())
-		for m.some(l.others.ctx) == nil {
+		for m.copyBatch(l.readers.ctx) == nil {
 		}
 		m.out.Close()
 		m.in.CloseAllowingRebalance()
 	}
 }
 
-// copier is one life of a member.
+// copier is one incarnation of a group member.
 type copier struct {
 	name    string
 	in, out *kgo.Client
 }
 
-// some copies what there is. After an error nobody knows what is done, and the next life asks the group.
-func (m *copier) some(ctx context.Context) error {
+// copyBatch copies one poll of records. After an error the outcome is unknown, so the next incarnation refetches the offsets.
+func (m *copier) copyBatch(ctx context.Context) error {
 	fetched := m.in.PollRecords(ctx, 100)
 	defer m.in.AllowRebalance()
 	if ctx.Err() != nil || fetched.Empty() {
@@ -45,7 +45,7 @@ func (m *copier) some(ctx context.Context) error {
 		records = append(records, &kgo.Record{Topic: copied, Partition: r.Partition, Value: r.Value})
 		next[r.Partition] = r.Offset + 1
 	})
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), txnPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), clientTimeout)
 	defer cancel()
 	if err := m.out.BeginTransaction(); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (m *copier) some(ctx context.Context) error {
 	return m.out.EndTransaction(ctx, kgo.TryCommit)
 }
 
-// addOffsets makes offsets of the group a part of the transaction.
+// addOffsets adds the group's offsets to the transaction.
 func (m *copier) addOffsets(ctx context.Context, next map[int32]int64) error {
 	var offsets []kafka.Offset
 	for partition, offset := range next {
@@ -69,12 +69,12 @@ func (m *copier) addOffsets(ctx context.Context, next map[int32]int64) error {
 	return kafka.AddOffsets(ctx, m.out, m.name, &kafka.Member{Group: copiers, Client: m.in, Implicit: true}, offsets)
 }
 
-// watchGroup asks again and again where the group is.
+// watchGroup polls the group's committed offsets.
 func (l *load) watchGroup() {
 	c := l.client()
 	defer c.Close()
-	for l.others.ctx.Err() == nil {
-		for _, at := range l.offsets(l.others.ctx, c) {
+	for l.readers.ctx.Err() == nil {
+		for _, at := range l.offsets(l.readers.ctx, c) {
 			l.history.Committed(at)
 			l.groupAt[at.Partition].Store(at.Offset)
 		}
@@ -82,13 +82,13 @@ func (l *load) watchGroup() {
 	}
 }
 
-// offsets returns where the group goes on, as far as it tells.
+// offsets returns those of the group's committed offsets that could be fetched.
 func (l *load) offsets(ctx context.Context, c *kgo.Client) (all []history.Place) {
-	told, err := kadm.NewClient(c).FetchOffsets(ctx, copiers)
+	fetched, err := kadm.NewClient(c).FetchOffsets(ctx, copiers)
 	if err != nil {
 		return nil
 	}
-	told.Each(func(o kadm.OffsetResponse) {
+	fetched.Each(func(o kadm.OffsetResponse) {
 		if o.Err == nil && o.Topic == source {
 			all = append(all, history.Place{Partition: o.Partition, Offset: o.At})
 		}

@@ -25,84 +25,84 @@ import (
 const (
 	source         = "t"
 	copied         = "copy"
-	worn           = "worn"   // clients delete records of it while others write
-	purgedTopic    = "purged" // the same with transactions, and with a short retention
+	trimmedTopic   = "trimmed" // clients delete its records while others write
+	purgedTopic    = "purged"  // the same with transactions, and with a short retention
 	compactedTopic = "compacted"
 	copiers        = "copiers"
 )
 
-// lastingTopics are never deleted. Each has three partitions.
-var lastingTopics = []string{source, copied, worn, purgedTopic, compactedTopic}
+// permanentTopics are never deleted. Each has three partitions.
+var permanentTopics = []string{source, copied, trimmedTopic, purgedTopic, compactedTopic}
 
 var topicConfigs = map[string]map[string]*string{
 	purgedTopic:    {"retention.ms": new(fmt.Sprint(shortRetention.Milliseconds())), "segment.ms": new("1000")},
 	compactedTopic: {"cleanup.policy": new("compact"), "segment.ms": new("1000")},
 }
 
-// load is what clients do meanwhile, and what they were told.
+// load runs the clients of a simulation, and records what they observed.
 type load struct {
 	t       *testing.T
 	w       *world
 	history history.History
-	senders crew // of records to the source
-	others  crew // who read them, and copy them
+	senders clientGroup // producers and admin clients
+	readers clientGroup // consumers and copiers
 	ctx     context.Context
-	giveUp  context.CancelFunc // ends ctx, and with it what clients wait for
+	cancel  context.CancelFunc // cancels ctx, and with it all client calls
 
 	adminLock chan struct{}      // held while the metadata is changed; a mutex would stop the simulated time
-	recreate  chan chan struct{} // asks for the next short-lived topic, and is told when that has its records
+	recreate  chan chan struct{} // requests the next short-lived topic; the sent channel is closed once that has its records
 	current   shortLived         // the short-lived topic that exists now
 	updates   []history.Update   // of the compacted topic
-	groupAt   [3]atomic.Int64    // where the group was last seen in each partition of the source
+	groupAt   [3]atomic.Int64    // the group's last seen committed offset in each source partition
 }
 
-// crew are clients that work until they are told to stop.
-type crew struct {
+// clientGroup is a set of clients that run until they are stopped.
+type clientGroup struct {
 	ctx  context.Context
 	stop context.CancelFunc
-	all  sync.WaitGroup
+	wg   sync.WaitGroup
 }
 
 func newLoad(t *testing.T, w *world) *load {
 	t.Helper()
 	l := &load{t: t, w: w, adminLock: make(chan struct{}, 1), recreate: make(chan chan struct{})}
-	l.ctx, l.giveUp = context.WithCancel(context.Background())
+	l.ctx, l.cancel = context.WithCancel(context.Background())
 	admin := l.client()
-	for _, topic := range lastingTopics {
+	for _, topic := range permanentTopics {
 		if _, err := kadm.NewClient(admin).CreateTopic(t.Context(), 3, 3, topicConfigs[topic], topic); err != nil {
 			t.Fatal(err)
 		}
 	}
 	admin.Close()
 	l.senders.ctx, l.senders.stop = context.WithCancel(l.ctx)
-	l.others.ctx, l.others.stop = context.WithCancel(l.ctx)
+	l.readers.ctx, l.readers.stop = context.WithCancel(l.ctx)
 	for id := range 2 {
-		l.senders.all.Go(func() { l.produce(id) })
-		l.senders.all.Go(func() { l.transact(2 + id) })
-		l.others.all.Go(func() { l.copy(id) })
+		l.senders.wg.Go(func() { l.produce(id) })
+		l.senders.wg.Go(func() { l.transact(2 + id) })
+		l.readers.wg.Go(func() { l.copy(id) })
 	}
-	l.senders.all.Go(l.fill)
-	l.senders.all.Go(l.wear)
-	l.senders.all.Go(l.move)
-	l.senders.all.Go(l.update)
-	l.senders.all.Go(l.reconfigure)
-	l.senders.all.Go(l.recreateTopics)
-	l.others.all.Go(l.read)
-	l.others.all.Go(l.watchGroup)
+	l.senders.wg.Go(l.fill)
+	l.senders.wg.Go(l.trim)
+	l.senders.wg.Go(l.move)
+	l.senders.wg.Go(l.update)
+	l.senders.wg.Go(l.reconfigure)
+	l.senders.wg.Go(l.recreateTopics)
+	l.readers.wg.Go(l.read)
+	l.readers.wg.Go(l.watchGroup)
 	return l
 }
 
-// far is a connection over which a request takes time. A client that asks again at once, until it hears something else, would stop the
-// clock otherwise.
-type far struct{ net.Conn }
+// slowConn is a connection on which each write takes time. Otherwise a client that retries without backoff would keep
+// simulated time from advancing.
+type slowConn struct{ net.Conn }
 
-// Write sends after a while.
-func (f far) Write(b []byte) (int, error) {
+// Write writes after a short delay.
+func (f slowConn) Write(b []byte) (int, error) {
 	time.Sleep(time.Millisecond)
 	return f.Conn.Write(b)
 }
 
-// seedNames lead clients to the brokers, wherever those have moved.
+// seedNames are aliases that resolve to the brokers' current addresses.
 var seedNames = []string{"broker1:9092", "broker2:9092", "broker3:9092"}
 
 // dialer connects clients to brokers. Only the operator's clients reach one that is hidden.
@@ -110,7 +110,7 @@ func (l *load) dialer(operator bool) kgo.Opt {
 	return kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		time.Sleep(time.Millisecond) // see far
+		time.Sleep(time.Millisecond) // see slowConn
 		for i, m := range l.w.nodes {
 			if addr == seedNames[i] {
 				addr = m.host() + ":9092"
@@ -120,7 +120,7 @@ func (l *load) dialer(operator bool) kgo.Opt {
 			}
 		}
 		c, err := l.w.net.Host("client", env.RealClock()).Dial(ctx, addr)
-		return far{c}, err
+		return slowConn{c}, err
 	})
 }
 
@@ -138,7 +138,7 @@ func (l *load) client(opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// logger lets the clients speak where one seed is looked at.
+// logger returns a client logger if a single seed was selected with -seed, and otherwise nil.
 func (l *load) logger() kgo.Logger {
 	if *seedFlag == 0 {
 		return nil
@@ -146,12 +146,12 @@ func (l *load) logger() kgo.Logger {
 	return kgo.BasicLogger(os.Stderr, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") })
 }
 
-// reader returns a client that reads what is committed of a topic, from its start.
+// reader returns a read_committed consumer that starts at the beginning of a topic.
 func (l *load) reader(topic string, opts ...kgo.Opt) *kgo.Client {
 	return l.client(append(opts, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 }
 
-func placeOf(r *kgo.Record) history.Place {
+func positionOf(r *kgo.Record) history.Place {
 	return history.Place{Partition: r.Partition, Offset: r.Offset}
 }
 
@@ -164,14 +164,14 @@ func (l *load) valueOf(r *kgo.Record) (v history.Value) {
 	return v
 }
 
-// produce sends one record after the other, each until it is acknowledged.
+// produce sends records in sequence, and retries each until it is acknowledged.
 func (l *load) produce(id int) {
 	c := l.client(kgo.MaxBufferedRecords(50))
 	defer c.Close()
 	for i := 0; l.senders.ctx.Err() == nil; i++ {
 		v := history.Value{Producer: id, Number: i}
 		c.Produce(l.ctx, &kgo.Record{Topic: source, Partition: int32(i % 3), Value: textOf(v)}, func(r *kgo.Record, err error) {
-			w := history.Write{Value: v, Place: placeOf(r), Outcome: history.Done}
+			w := history.Write{Value: v, Place: positionOf(r), Outcome: history.Done}
 			if err != nil {
 				w = history.Write{Value: v, Place: history.Place{Partition: r.Partition, Offset: -1}}
 			}
@@ -180,33 +180,33 @@ func (l *load) produce(id int) {
 		})
 		time.Sleep(100 * time.Millisecond)
 	}
-	_ = c.Flush(l.ctx) // each record has told its error
+	_ = c.Flush(l.ctx) // each record's callback has reported its error
 }
 
-// checkProduced reports the first record that a producer has given up. Those behind it fail for the same reason.
+// checkProduced reports the first record that a producer failed to deliver. Later ones fail for the same reason.
 func (l *load) checkProduced(topic string, err error) {
 	if err != nil && l.ctx.Err() == nil && !l.t.Failed() {
 		l.t.Errorf("produce-failed: a record of %s: %v", topic, err)
 	}
 }
 
-// read follows the source.
+// read tails the source topic.
 func (l *load) read() {
 	c := l.reader(source)
 	defer c.Close()
-	for l.others.ctx.Err() == nil {
-		c.PollFetches(l.others.ctx).EachRecord(func(r *kgo.Record) { l.history.Read(0, placeOf(r), l.valueOf(r)) })
+	for l.readers.ctx.Err() == nil {
+		c.PollFetches(l.readers.ctx).EachRecord(func(r *kgo.Record) { l.history.Read(0, positionOf(r), l.valueOf(r)) })
 	}
 }
 
-// txnPatience is how long a client waits for one transaction: less than some faults last.
-const txnPatience = 5 * time.Second
+// clientTimeout is how long a client waits for one transaction or request. It is shorter than some faults.
+const clientTimeout = 5 * time.Second
 
-// txnExpiry is how long a coordinator waits for it.
+// txnExpiry is the transaction timeout on the coordinator.
 const txnExpiry = 10 * time.Second
 
-// transactor returns a client that sends in transactions. It has its producer id: a client that is closed without one asks for it again
-// at once, until the rest of it has ended, and simulated time does not pass.
+// transactor returns a transactional client that already has its producer ID. A client that is closed without one requests it
+// in a busy loop until it has shut down, which keeps simulated time from advancing.
 func (l *load) transactor(id string, opts ...kgo.Opt) *kgo.Client {
 	c := l.client(append(opts, kgo.TransactionalID(id), kgo.TransactionTimeout(txnExpiry))...)
 	context.AfterFunc(l.ctx, c.Close) // nothing else ends the wait for a record that was sent once
@@ -219,11 +219,11 @@ func (l *load) transactor(id string, opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// transact sends transactions over several partitions. Of ten, one is taken back, and one left open by a producer that ends.
+// transact sends transactions across several partitions. One in ten is aborted, and one in ten is left open by its producer.
 func (l *load) transact(id int) {
 	rng := rand.New(rand.NewPCG(l.w.seed, uint64(id)))
 	var opts []kgo.Opt
-	if id%2 == 1 { // a client that knows no epochs of transactions, and counts its records on over them
+	if id%2 == 1 { // an older client: no epoch bump per transaction, so sequence numbers continue across transactions
 		opts = append(opts, kgo.MaxVersions(kversion.V3_7_0()))
 	}
 	number := 0
@@ -242,7 +242,7 @@ func (l *load) transact(id int) {
 			writes[i].Outcome = outcome
 		}
 		l.history.Wrote(writes...)
-		if !healthy { // another life of the producer ends what this one has left
+		if !healthy { // the producer's next incarnation ends the open transaction
 			c.Close()
 			c = nil
 		}
@@ -253,9 +253,9 @@ func (l *load) transact(id int) {
 	}
 }
 
-// transaction returns what became of one transaction, and whether its producer can go on.
-func (l *load) transaction(c *kgo.Client, writes []history.Write, fate int) (outcome history.Outcome, healthy bool) {
-	ctx, cancel := context.WithTimeout(l.ctx, txnPatience)
+// transaction runs one transaction, and returns its outcome and whether the producer can continue.
+func (l *load) transaction(c *kgo.Client, writes []history.Write, roll int) (outcome history.Outcome, healthy bool) {
+	ctx, cancel := context.WithTimeout(l.ctx, clientTimeout)
 	defer cancel()
 	if err := c.BeginTransaction(); err != nil {
 		return history.Refused, false
@@ -266,9 +266,9 @@ func (l *load) transaction(c *kgo.Client, writes []history.Write, fate int) (out
 	}
 	err := c.ProduceSync(ctx, records...).FirstErr()
 	switch {
-	case fate == 0:
+	case roll == 0:
 		return history.Refused, false
-	case err != nil || fate == 1:
+	case err != nil || roll == 1:
 		return history.Refused, errors.Join(err, c.EndTransaction(ctx, kgo.TryAbort)) == nil
 	case c.EndTransaction(ctx, kgo.TryCommit) != nil:
 		return history.Unknown, false

@@ -23,21 +23,21 @@ type machine struct {
 	disk    *env.MemFS
 	backup  *env.MemFS // a copy of the disk from an earlier run, or nil
 	damaged []string   // the partition directories in which the operator has damaged a segment
-	crashed bool       // it has lost its power at some time
+	crashed bool       // it has lost power at least once
 	full    atomic.Bool
 	lag     atomic.Int64 // how long the disk takes for a sync, in nanoseconds
 	jump    atomic.Int64
-	life    *running // nil while the broker does not run
-	power   power    // of this life
+	run     *runningNode // nil while the broker does not run
+	power   power        // for the current run
 
-	onlyMetadata atomic.Bool  // lag is that of the metadata log alone
-	busyUntil    atomic.Int64 // when the syncs that have begun are over, in nanoseconds
+	onlyMetadata atomic.Bool  // lag applies only to the metadata log
+	busyUntil    atomic.Int64 // when the syncs in progress finish, in Unix nanoseconds
 }
 
 // syncTime is how long the disk takes to sync a file.
 func (m *machine) syncTime(name string) time.Duration {
 	if m.onlyMetadata.Load() && !strings.Contains(name, "__cluster_metadata") {
-		return syncTakes
+		return healthySyncTime
 	}
 	return time.Duration(m.lag.Load())
 }
@@ -47,39 +47,39 @@ func (m *machine) host() string { return *m.address.Load() }
 // backUp copies the disk of a broker that does not run.
 func (m *machine) backUp() { m.backup, _ = m.disk.Crash(env.KeepAll, 0) }
 
-// power fails in two steps. What the disk has then is what the next life finds.
+// power models a power failure in two steps. The next run sees the disk as it is after the first step.
 type power struct {
 	fails chan struct{} // nothing more reaches the disk
-	gone  chan struct{} // and the broker is told so
+	gone  chan struct{} // disk operations start to return errors
 }
 
-// syncTakes is what a sync takes on a disk that is well.
-const syncTakes = time.Millisecond
+// healthySyncTime is the duration of a sync on a healthy disk.
+const healthySyncTime = time.Millisecond
 
 func newMachine(host string) *machine {
 	m := &machine{disk: env.NewMemFS()}
 	m.address.Store(&host)
-	m.lag.Store(int64(syncTakes))
+	m.lag.Store(int64(healthySyncTime))
 	return m
 }
 
 var errDiskFull = &os.PathError{Op: "write", Path: "disk", Err: syscall.ENOSPC}
 
-// operate returns what an operation on the disk meets.
-func (m *machine) operate() func(op env.Op) error {
+// diskHook returns the hook that injects latency and errors into disk operations.
+func (m *machine) diskHook() func(op env.Op) error {
 	on := m.power
-	var cut sync.Map // files that were just cut
+	var truncated sync.Map // files that were just truncated
 	return func(op env.Op) error {
 		switch {
 		case op.Kind == env.OpTruncate:
-			cut.Store(op.Name, true)
+			truncated.Store(op.Name, true)
 		case op.Kind == env.OpSync && strings.HasSuffix(op.Name, ".log"):
-			// A log is cut under locks, and simulated time stands still while somebody waits for those.
-			if _, just := cut.LoadAndDelete(op.Name); !just {
-				takes := m.syncTime(op.Name)
-				m.busyUntil.Store(max(m.busyUntil.Load(), time.Now().Add(takes).UnixNano()))
+			// A log is truncated under locks, and simulated time does not advance while a goroutine waits for a lock.
+			if _, just := truncated.LoadAndDelete(op.Name); !just {
+				latency := m.syncTime(op.Name)
+				m.busyUntil.Store(max(m.busyUntil.Load(), time.Now().Add(latency).UnixNano()))
 				select {
-				case <-time.After(takes):
+				case <-time.After(latency):
 				case <-on.fails:
 				}
 			}
@@ -106,7 +106,7 @@ type jumpyClock struct {
 // Now is the time that the clock shows.
 func (c jumpyClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.by.Load())) }
 
-// poweredNetwork ends with the power. Otherwise a broker that has lost its power would still hand over its partitions.
+// poweredNetwork fails with the power. Otherwise a broker that has lost power would still do a controlled shutdown.
 type poweredNetwork struct {
 	env.Network
 	power power
@@ -167,7 +167,7 @@ func (w *world) start(i int) {
 	w.t.Helper()
 	m := w.nodes[i]
 	m.power = power{make(chan struct{}), make(chan struct{})}
-	m.disk.OnOp(m.operate())
+	m.disk.OnOp(m.diskHook())
 	e := env.Real()
 	e.FS, e.Clock = m.disk, jumpyClock{e.Clock, &m.jump}
 	e.Net = poweredNetwork{w.net.Host(m.host(), e.Clock), m.power}
@@ -176,53 +176,53 @@ func (w *world) start(i int) {
 		w.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	m.life = &running{node: node, end: cancel, done: make(chan error, 1)}
-	life, power := m.life, m.power
+	m.run = &runningNode{node: node, cancel: cancel, done: make(chan error, 1)}
+	run, power := m.run, m.power
 	go func() {
 		err := node.Run(ctx)
 		select {
 		case <-ctx.Done():
 		case <-power.fails:
 		default:
-			w.t.Errorf("broker-ended: broker %d ended by itself: %v", i+1, err)
+			w.t.Errorf("broker-ended: broker %d exited unexpectedly: %v", i+1, err)
 			err = nil
 		}
-		life.done <- err
+		run.done <- err
 	}()
 }
 
-// crash takes the power of some brokers at the same moment. Their disks keep what was synced, and some of the rest. Nobody hears of
-// anything that came later.
+// crash cuts the power of the given brokers at the same moment. Their disks keep what was synced, and some of the rest.
+// Nothing that they do afterwards reaches the network.
 func (w *world) crash(brokers ...int) {
-	var ending []*running
+	var ending []*runningNode
 	for _, i := range brokers {
 		m := w.nodes[i]
-		if m.life == nil {
+		if m.run == nil {
 			continue
 		}
 		close(m.power.fails)
 		w.net.Reset(m.host())
-		m.disk, _ = m.disk.Crash(somePolicy(w.rng), w.rng.Uint64())
+		m.disk, _ = m.disk.Crash(randomPolicy(w.rng), w.rng.Uint64())
 		close(m.power.gone)
-		m.life.end()
-		ending, m.life, m.crashed = append(ending, m.life), nil, true
+		m.run.cancel()
+		ending, m.run, m.crashed = append(ending, m.run), nil, true
 	}
-	for _, life := range ending {
-		<-life.done // its disk fails, so there is an error
+	for _, run := range ending {
+		<-run.done // its disk fails, so there is an error
 	}
 }
 
 func (w *world) stop(i int) {
 	m := w.nodes[i]
-	if m.life == nil {
+	if m.run == nil {
 		return
 	}
-	m.life.end()
-	if err := <-m.life.done; err != nil && !m.full.Load() {
-		w.t.Errorf("unclean-stop: broker %d ended with %v", i+1, err)
+	m.run.cancel()
+	if err := <-m.run.done; err != nil && !m.full.Load() {
+		w.t.Errorf("unclean-stop: broker %d exited with %v", i+1, err)
 	}
 	m.disk.OnOp(nil) // the operator may work on it
 	close(m.power.fails)
 	close(m.power.gone)
-	m.life = nil
+	m.run = nil
 }

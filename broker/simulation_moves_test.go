@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/history"
 )
 
-// fill sends batches of several records to the worn topic.
+// fill sends batches of several records to the trimmed topic.
 func (l *load) fill() {
 	rng := rand.New(rand.NewPCG(l.w.seed, 100))
 	c := l.client(kgo.MaxBufferedRecords(100))
@@ -21,8 +21,8 @@ func (l *load) fill() {
 	for i := 0; l.senders.ctx.Err() == nil; i++ {
 		partition := rng.Int32N(3)
 		for range 1 + rng.IntN(8) {
-			c.Produce(l.ctx, &kgo.Record{Topic: worn, Partition: partition, Value: textOf(history.Value{Producer: 9, Number: i})}, func(_ *kgo.Record, err error) {
-				l.checkProduced(worn, err)
+			c.Produce(l.ctx, &kgo.Record{Topic: trimmedTopic, Partition: partition, Value: textOf(history.Value{Producer: 9, Number: i})}, func(_ *kgo.Record, err error) {
+				l.checkProduced(trimmedTopic, err)
 			})
 		}
 		time.Sleep(200 * time.Millisecond)
@@ -30,17 +30,17 @@ func (l *load) fill() {
 	_ = c.Flush(l.ctx)
 }
 
-// wear deletes records of the worn and the purged topic, up to any offset.
-func (l *load) wear() {
+// trim deletes records of the trimmed and the purged topic, up to a random offset.
+func (l *load) trim() {
 	rng := rand.New(rand.NewPCG(l.w.seed, 101))
 	c := l.client()
 	defer c.Close()
 	for l.senders.ctx.Err() == nil {
 		time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
-		l.within(func(ctx context.Context) {
+		l.withTimeout(func(ctx context.Context) {
 			admin := kadm.NewClient(c)
-			starts, _ := admin.ListStartOffsets(ctx, worn, purgedTopic)
-			ends, _ := admin.ListEndOffsets(ctx, worn, purgedTopic)
+			starts, _ := admin.ListStartOffsets(ctx, trimmedTopic, purgedTopic)
+			ends, _ := admin.ListEndOffsets(ctx, trimmedTopic, purgedTopic)
 			var upTo kadm.Offsets
 			ends.Each(func(end kadm.ListedOffset) {
 				start, ok := starts.Lookup(end.Topic, end.Partition)
@@ -48,20 +48,20 @@ func (l *load) wear() {
 					upTo.AddOffset(end.Topic, end.Partition, start.Offset+rng.Int64N(end.Offset-start.Offset+1), -1)
 				}
 			})
-			_, _ = admin.DeleteRecords(ctx, upTo) // it is tried again
+			_, _ = admin.DeleteRecords(ctx, upTo) // the next iteration retries
 		})
 	}
 }
 
-// within gives up a request that a fault holds up.
-func (l *load) within(f func(ctx context.Context)) {
-	ctx, cancel := context.WithTimeout(l.ctx, txnPatience)
+// withTimeout runs f with a timeout, so that a fault cannot block it forever.
+func (l *load) withTimeout(f func(ctx context.Context)) {
+	ctx, cancel := context.WithTimeout(l.ctx, clientTimeout)
 	defer cancel()
 	f(ctx)
 }
 
-// move gives partitions other leaders and replicas. A replica that is taken away hides what was wrong with it, so in half of the
-// runs the purged and the compacted topic only get other leaders.
+// move reassigns partitions and elects new leaders. Removing a replica hides whatever was wrong with it, so in half of the
+// runs the purged and the compacted topic only get new leaders.
 func (l *load) move() {
 	rng := rand.New(rand.NewPCG(l.w.seed, 102))
 	c := l.client()
@@ -71,7 +71,7 @@ func (l *load) move() {
 		time.Sleep(time.Duration(rng.IntN(6000)) * time.Millisecond)
 		var to kadm.AlterPartitionAssignmentsReq
 		led := kadm.TopicsSet{}
-		for _, topic := range slices.Concat(lastingTopics, shortLivedNames, []string{"__consumer_offsets", "__transaction_state"}) {
+		for _, topic := range slices.Concat(permanentTopics, shortLivedNames, []string{"__consumer_offsets", "__transaction_state"}) {
 			partition := rng.Int32N(3)
 			if strings.HasPrefix(topic, "__") {
 				partition = rng.Int32N(2)
@@ -85,31 +85,31 @@ func (l *load) move() {
 		}
 		l.administer(func(ctx context.Context) {
 			admin := kadm.NewClient(c)
-			_, _ = admin.AlterPartitionAssignments(ctx, to) // what fails is no worse than what succeeds
+			_, _ = admin.AlterPartitionAssignments(ctx, to) // failures are harmless
 			_, _ = admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, led)
 		})
 	}
 }
 
-// checkWorn finds what is missing between the start of the worn topic and its end.
-func (l *load) checkWorn() {
+// checkTrimmed checks that no record is missing between the start and the end of the trimmed topic.
+func (l *load) checkTrimmed() {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.ctx, 2*calm)
+	ctx, cancel := context.WithTimeout(l.ctx, 2*recoveryTimeout)
 	defer cancel()
 	c := l.client()
 	defer c.Close()
 	for partition := range int32(3) { // else there might be nothing to read
-		if err := c.ProduceSync(ctx, &kgo.Record{Topic: worn, Partition: partition, Value: textOf(history.Value{Producer: 9})}).FirstErr(); err != nil {
+		if err := c.ProduceSync(ctx, &kgo.Record{Topic: trimmedTopic, Partition: partition, Value: textOf(history.Value{Producer: 9})}).FirstErr(); err != nil {
 			l.t.Error(err)
 			return
 		}
 	}
-	starts, err := kadm.NewClient(c).ListStartOffsets(ctx, worn)
+	starts, err := kadm.NewClient(c).ListStartOffsets(ctx, trimmedTopic)
 	if err != nil {
 		l.t.Error(err)
 		return
 	}
-	log := l.readAll(ctx, worn)
+	log := l.readAll(ctx, trimmedTopic)
 	ends := map[int32]int64{}
 	for at := range log {
 		ends[at.Partition] = max(ends[at.Partition], at.Offset+1)
@@ -117,7 +117,7 @@ func (l *load) checkWorn() {
 	starts.Each(func(start kadm.ListedOffset) {
 		for offset := start.Offset; offset < ends[start.Partition]; offset++ {
 			if _, ok := log[history.Place{Partition: start.Partition, Offset: offset}]; !ok {
-				l.t.Errorf("lost-write: %s-%d begins at offset %d, and lacks %d", worn, start.Partition, start.Offset, offset)
+				l.t.Errorf("lost-write: %s-%d begins at offset %d, and lacks %d", trimmedTopic, start.Partition, start.Offset, offset)
 				return
 			}
 		}

@@ -9,17 +9,17 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// operator does to a cluster what people do to theirs. It does only what the cluster promises to survive, such as the loss of one
-// copy while the others are in sync. So every anomaly is a fault of the product.
+// operator performs administrative operations on a cluster. It does only what the cluster is guaranteed to survive, such as
+// losing one replica while the others are in sync, so every anomaly is a bug in the product.
 type operator struct {
 	*world
 	load *load
 }
 
-// operations returns all that an operator does, in an order of the seed's.
+// operations returns all operations, shuffled by the seed.
 func (o operator) operations() []func() {
 	all := []func(){
-		o.restartAll, o.restartAll, o.keepAway, o.keepAway,
+		o.restartAll, o.restartAll, o.keepDown, o.keepDown,
 		o.exclusive(o.emptyDirectory), o.exclusive(o.restoreBackup), o.exclusive(o.damageSegment),
 		o.exclusive(o.changeAddresses), o.exclusive(o.moveToAbsentBroker),
 	}
@@ -42,11 +42,11 @@ func (o operator) exclusive(operation func()) func() {
 	}
 }
 
-// awaitSlowSyncs waits for syncs that began on a slow disk. Behind one of the metadata log, a change of an ISR may be waiting
-// that no broker shows yet, and the operator would take the disk of the last replica in sync.
+// awaitSlowSyncs waits for syncs that began on a slow disk. An ISR change that no broker shows yet may be queued behind a
+// sync of the metadata log, and the operator could then remove the disk of the last in-sync replica.
 func (w *world) awaitSlowSyncs() {
 	for _, m := range w.nodes {
-		if left := time.Until(time.Unix(0, m.busyUntil.Load())); left > syncTakes {
+		if left := time.Until(time.Unix(0, m.busyUntil.Load())); left > healthySyncTime {
 			time.Sleep(left + time.Second)
 		}
 	}
@@ -55,7 +55,7 @@ func (w *world) awaitSlowSyncs() {
 // pause sleeps for a random time below a limit.
 func (w *world) pause(limit time.Duration) { time.Sleep(time.Duration(w.rng.Int64N(int64(limit)))) }
 
-// shutDown ends brokers at the same moment, by a clean stop or by a power cut.
+// shutDown stops brokers at the same moment, either cleanly or by a power cut.
 func (o operator) shutDown(clean bool, brokers ...int) {
 	if !clean {
 		o.crash(brokers...)
@@ -76,7 +76,7 @@ func (o operator) restartAll() {
 	o.heal()
 	o.load.recreateNow()
 	clean := o.coin()
-	o.note("all brokers restart, clean: %t", clean)
+	o.logEvent("all brokers restart, clean: %t", clean)
 	o.shutDown(clean, 0, 1, 2)
 	for _, i := range o.rng.Perm(3) {
 		o.nodes[i].lag.Store(int64(time.Duration(1+o.rng.IntN(200)) * time.Millisecond))
@@ -87,14 +87,14 @@ func (o operator) restartAll() {
 	o.heal()
 }
 
-// keepAway keeps a broker away while the others delete and compact what it has missed.
-func (o operator) keepAway() {
+// keepDown keeps a broker down or isolated while the others delete and compact the records that it has missed.
+func (o operator) keepDown() {
 	o.heal()
 	if !o.load.awaitInSync() {
 		return
 	}
 	i := o.rng.IntN(3)
-	o.note("broker %d is away for longer than the retention", i+1)
+	o.logEvent("broker %d is down for longer than the retention", i+1)
 	if o.rng.IntN(3) == 0 {
 		o.isolate(i)
 	} else {
@@ -105,32 +105,32 @@ func (o operator) keepAway() {
 	o.heal()
 }
 
-// replaceDisk gives a broker another disk. Sometimes the others lose their power with it. They do not stop cleanly, because that
+// replaceDisk gives a broker another disk. Sometimes the others lose power with it. They do not stop cleanly, because that
 // could leave this broker as the last one in the ISR.
 func (o operator) replaceDisk(i int, disk *env.MemFS) {
 	if o.coin() {
-		o.note("all brokers lose their power")
+		o.logEvent("all brokers lose power")
 		o.shutDown(false, 0, 1, 2)
 	} else {
 		o.shutDown(o.coin(), i)
 	}
-	o.checkSetAside(i)
+	o.checkStrays(i)
 	o.nodes[i].disk = disk
 	o.pause(4 * time.Second)
 	for _, k := range o.rng.Perm(3) {
-		o.mend(k)
+		o.healBroker(k)
 	}
 }
 
-// emptyDirectory starts a broker by its usual command on an empty disk. In a cluster that was formed by --join it is mostly the
-// first broker, whose command names no other.
+// emptyDirectory starts a broker with its usual command on an empty disk. In a cluster that was formed with --join it usually
+// picks the first broker, whose command has no seed.
 func (o operator) emptyDirectory() {
 	i := o.rng.IntN(3)
 	if o.joined && o.rng.IntN(4) > 0 {
 		i = 0
 	}
-	o.note("broker %d gets an empty directory", i+1)
-	if o.joined && i == 0 { // it is a cluster of its own until the others call, and joins them only if no client has written to it
+	o.logEvent("broker %d gets an empty directory", i+1)
+	if o.joined && i == 0 { // it is a separate cluster until the others contact it, and joins only if no client wrote to it
 		o.nodes[i].hidden.Store(true)
 		defer o.nodes[i].hidden.Store(false)
 	}
@@ -148,7 +148,7 @@ func (o operator) restoreBackup() {
 		o.start(i)
 	}
 	if o.load.assign(source, 0, i, (i+1)%3, (i+2)%3) { // a leader that has lost records does the most harm
-		o.note("broker %d is restored from a backup", i+1)
+		o.logEvent("broker %d is restored from a backup", i+1)
 		o.replaceDisk(i, m.backup)
 		m.backup = nil
 	}
@@ -167,7 +167,7 @@ func (o operator) changeAddresses() {
 	}
 	o.shutDown(o.coin(), moved...)
 	for k, i := range moved {
-		o.note("broker %d moves from %s to %s", i+1, o.nodes[i].host(), hosts[k])
+		o.logEvent("broker %d moves from %s to %s", i+1, o.nodes[i].host(), hosts[k])
 		o.nodes[i].address.Store(&hosts[k])
 	}
 	o.pause(4 * time.Second)
@@ -178,14 +178,14 @@ func (w *world) newHost() string {
 	return fmt.Sprint("host", w.hosts)
 }
 
-// moveToAbsentBroker reassigns a partition to two of its replicas, of which one is down. The third must keep its copy.
+// moveToAbsentBroker reassigns a partition to two of its replicas, one of which is down. The third must keep its log.
 func (o operator) moveToAbsentBroker() {
 	order, partition := o.rng.Perm(3), o.rng.Int32N(3)
 	stays, leaves, absent := order[0], order[1], order[2]
 	if !o.load.assign(source, partition, order...) {
 		return
 	}
-	o.note("%s-%d moves to brokers %d and %d, which is down", source, partition, stays+1, absent+1)
+	o.logEvent("%s-%d moves to brokers %d and %d, which is down", source, partition, stays+1, absent+1)
 	o.shutDown(o.coin(), absent)
 	c := o.load.client()
 	defer c.Close()

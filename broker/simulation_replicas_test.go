@@ -36,7 +36,7 @@ func (l *load) compareReplicas() {
 func (l *load) comparePartition(c *kgo.Client, topic string, partition int32, replicas []int32) {
 	l.t.Helper()
 	var copies []history.Replica
-	// A coordinator may write between two reads, and a transaction that its producer has left takes a while to time out.
+	// A coordinator may write between two reads, and an abandoned transaction takes a while to time out.
 	stable := time.Now().Add(2 * txnExpiry)
 	l.await("unreadable", func() (err error) {
 		if copies, err = l.fetchReplicas(c, topic, partition, replicas); err != nil {
@@ -71,7 +71,7 @@ func (l *load) comparePartition(c *kgo.Client, topic string, partition int32, re
 // fetchReplicas reads a partition from each of its replicas.
 func (l *load) fetchReplicas(c *kgo.Client, topic string, partition int32, replicas []int32) (copies []history.Replica, err error) {
 	for i, broker := range replicas {
-		if err := l.lead(c, topic, partition, slices.Concat(replicas[i:], replicas[:i])); err != nil {
+		if err := l.electLeader(c, topic, partition, slices.Concat(replicas[i:], replicas[:i])); err != nil {
 			return nil, err
 		}
 		r, err := l.fetchReplica(c, broker, topic, partition)
@@ -85,7 +85,7 @@ func (l *load) fetchReplicas(c *kgo.Client, topic string, partition int32, repli
 
 // fetchReplica reads a partition from the broker that leads it, up to its last stable offset.
 func (l *load) fetchReplica(c *kgo.Client, broker int32, topic string, partition int32) (r history.Replica, err error) {
-	ctx, cancel := context.WithTimeout(l.ctx, txnPatience)
+	ctx, cancel := context.WithTimeout(l.ctx, clientTimeout)
 	defer cancel()
 	topics, err := kadm.NewClient(c).ListTopics(ctx, topic)
 	if err != nil {
@@ -114,7 +114,7 @@ func (l *load) fetchReplica(c *kgo.Client, broker int32, topic string, partition
 	return r, err
 }
 
-// logStart asks one broker where a partition begins.
+// logStart fetches a partition's log start offset from one broker.
 func logStart(ctx context.Context, broker *kgo.Broker, topic string, partition int32) (int64, error) {
 	req, first := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
 	first.Partition, first.Timestamp = partition, -2
@@ -127,7 +127,7 @@ func logStart(ctx context.Context, broker *kgo.Broker, topic string, partition i
 	return p.Offset, kerr.ErrorForCode(p.ErrorCode)
 }
 
-// decodeFetched returns the records of a response, with those marked that a reader of committed data would skip.
+// decodeFetched returns the records of a response, and marks those that a read_committed consumer would skip.
 func decodeFetched(p *kmsg.FetchResponseTopicPartition, from int64) (records []history.Record, next int64, err error) {
 	decompressor := kgo.DefaultDecompressor()
 	all, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, p, decompressor, nil)

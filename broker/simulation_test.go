@@ -17,18 +17,18 @@ import (
 )
 
 var (
-	seedsFlag = flag.Int("seeds", 0, "how many simulated clusters run; 0 is a few")
-	seedFlag  = flag.Uint64("seed", 0, "the one simulated cluster to run, with its log")
+	seedsFlag = flag.Int("seeds", 0, "number of simulated clusters to run; 0 runs a few")
+	seedFlag  = flag.Uint64("seed", 0, "run only this seed, with logging")
 )
 
 // TestClustersSurviveFaults runs clusters of three brokers on a simulated network and simulated disks, in simulated time.
-// Each seed has faults and an operator of its own. Producers, transactions and a group go on meanwhile. In the end the cluster has
-// to work again, to have kept every promise, and to have the same on all replicas.
+// Each seed has its own faults and operator actions. Producers, transactions and a group keep running meanwhile. At the end the
+// cluster must be available again, must have kept all its guarantees, and must have identical replicas.
 func TestClustersSurviveFaults(all *testing.T) {
-	if !timePassesLocks() {
+	if !hasSynctestsTag() {
 		const command = "go test -tags synctests ./broker -run TestClustersSurviveFaults -seeds 100"
 		if *seedsFlag > 0 || *seedFlag > 0 {
-			all.Fatalf("the tag is missing without which franz-go may stop the simulated time: %s", command)
+			all.Fatalf("the synctests build tag is required, or franz-go may stall simulated time: %s", command)
 		}
 		all.Skip(command)
 	}
@@ -48,22 +48,22 @@ func TestClustersSurviveFaults(all *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { simulate(t, seed) })
 			if t.Failed() {
-				t.Logf("again: go test -tags synctests ./broker -run TestClustersSurviveFaults -seed %d", seed)
+				t.Logf("to reproduce: go test -tags synctests ./broker -run TestClustersSurviveFaults -seed %d", seed)
 			}
 		})
 	}
 }
 
-// timePassesLocks tells whether franz-go was built for simulated time. That stands still while somebody waits for a mutex, and
-// franz-go holds some of its own until a broker answers. With this tag it uses channels instead.
-func timePassesLocks() bool {
+// hasSynctestsTag reports whether franz-go was built for simulated time. Simulated time stalls while a goroutine waits for a
+// mutex, and franz-go holds some mutexes until a broker responds. With this tag it uses channels instead.
+func hasSynctestsTag() bool {
 	info, _ := debug.ReadBuildInfo()
 	return slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
 		return s.Key == "-tags" && slices.Contains(strings.Split(s.Value, ","), "synctests")
 	})
 }
 
-// world is a cluster and what befalls it.
+// world is a simulated cluster with its network and event log.
 type world struct {
 	t             *testing.T
 	seed          uint64
@@ -91,7 +91,7 @@ func simulate(t *testing.T, seed uint64) {
 	time.Sleep(3 * time.Second) // until the internal topics exist, and brokers that have joined are voters
 	for _, operate := range (operator{w, load}).operations()[:operationsPerRun] {
 		for range w.rng.IntN(5) {
-			w.note("%s", w.fault())
+			w.logEvent("%s", w.fault())
 			w.pause(6 * time.Second)
 		}
 		if t.Failed() {
@@ -100,37 +100,37 @@ func simulate(t *testing.T, seed uint64) {
 		operate()
 	}
 	w.heal()
-	w.note("all is well again")
+	w.logEvent("all faults are healed")
 	load.finish()
 	for i := range w.nodes {
 		w.stop(i)
 		w.checkTxnIndexes(i)
 	}
-	time.Sleep(10 * time.Second) // a request to another broker may outlive the one that has sent it
+	time.Sleep(10 * time.Second) // an inter-broker request may outlive its sender
 	if t.Failed() {
 		t.Logf("the events were:\n%s", strings.Join(w.events, "\n"))
 	}
 }
 
-// bootstrap starts three empty brokers. Those that join get their ids in the order of their starts.
+// bootstrap starts three empty brokers. Those that join get their IDs in start order.
 func (w *world) bootstrap() {
-	w.note("formed by --join: %t, metadata snapshots after %d bytes", w.joined, w.snapshotBytes)
+	w.logEvent("formed by --join: %t, metadata snapshots after %d bytes", w.joined, w.snapshotBytes)
 	for range 3 {
 		w.nodes = append(w.nodes, newMachine(w.newHost()))
 	}
 	for i, m := range w.nodes {
 		w.start(i)
 		if w.joined {
-			<-m.life.node.Ready()
+			<-m.run.node.Ready()
 		}
 	}
 	for _, m := range w.nodes {
-		<-m.life.node.Ready()
+		<-m.run.node.Ready()
 	}
 }
 
-// note records an event for the report of a failure.
-func (w *world) note(format string, args ...any) {
+// logEvent records an event for the failure report.
+func (w *world) logEvent(format string, args ...any) {
 	what := fmt.Sprintf(format, args...)
 	w.log.Info("EVENT", slog.String("what", what))
 	w.events = append(w.events, time.Now().Format("15:04:05.000 ")+what)

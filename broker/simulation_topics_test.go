@@ -27,13 +27,13 @@ type shortLived struct {
 	acknowledged map[history.Place]history.Value
 }
 
-// recreateTopics creates a topic, writes to it, and deletes it after a while, again and again. It deletes none before it has read
-// all its records, so one that has lost some is still there for the checks at the end.
+// recreateTopics repeatedly creates a topic, writes to it, and deletes it after a while. It deletes a topic only after reading
+// all its records, so a topic that has lost records remains for the final checks.
 func (l *load) recreateTopics() {
 	rng := rand.New(rand.NewPCG(l.w.seed, 103))
 	c := l.client()
 	defer c.Close()
-	var asked chan struct{}
+	var waiter chan struct{}
 	for generation := 0; l.senders.ctx.Err() == nil; generation++ {
 		next := shortLived{name: shortLivedNames[rng.IntN(4)/3], generation: generation, acknowledged: map[history.Place]history.Value{}}
 		if !l.retry(func() error { return l.create(c, &next) }) {
@@ -41,13 +41,13 @@ func (l *load) recreateTopics() {
 		}
 		l.current = next
 		l.retry(l.writeShortLived)
-		if asked != nil {
-			close(asked)
-			asked = nil
+		if waiter != nil {
+			close(waiter)
+			waiter = nil
 		}
 		select {
 		case <-time.After(time.Duration(5000+rng.IntN(15000)) * time.Millisecond):
-		case asked = <-l.recreate:
+		case waiter = <-l.recreate:
 		case <-l.senders.ctx.Done():
 		}
 		if !l.retry(l.readShortLived) {
@@ -83,15 +83,15 @@ func (l *load) retry(f func() error) bool {
 	return false
 }
 
-// create creates a topic and learns its id. If an earlier request has created it, whose response was lost, that topic is deleted
-// first: a broker with stale metadata could name the id of its predecessor.
+// create creates a topic and records its ID. If an earlier request, whose response was lost, already created it, that topic
+// is deleted first: a broker with stale metadata could return the ID of its predecessor.
 func (l *load) create(c *kgo.Client, topic *shortLived) (err error) {
 	var found kadm.TopicDetails
 	l.administer(func(ctx context.Context) {
 		var created kadm.CreateTopicResponse
 		created, err = kadm.NewClient(c).CreateTopic(ctx, 3, 3, nil, topic.name)
 		if topic.id = created.ID; errors.Is(err, kerr.TopicAlreadyExists) {
-			found, _ = kadm.NewClient(c).ListTopics(ctx, topic.name) // the next try asks again
+			found, _ = kadm.NewClient(c).ListTopics(ctx, topic.name) // the next attempt retries
 		}
 	})
 	if t, ok := found[topic.name]; ok && t.Err == nil {
@@ -100,7 +100,7 @@ func (l *load) create(c *kgo.Client, topic *shortLived) (err error) {
 	return err
 }
 
-// deleteByID names no topic, so a request that the network has delayed cannot delete a successor.
+// deleteByID deletes by ID rather than name, so a request that the network has delayed cannot delete a successor.
 func (l *load) deleteByID(c *kgo.Client, id kadm.TopicID) (err error) {
 	l.administer(func(ctx context.Context) {
 		req := kmsg.NewPtrDeleteTopicsRequest()
@@ -113,9 +113,9 @@ func (l *load) deleteByID(c *kgo.Client, id kadm.TopicID) (err error) {
 	return err
 }
 
-// briefly runs f with a client that ends with the timeout, and with it the records that it has in flight.
-func (l *load) briefly(f func(ctx context.Context, c *kgo.Client), opts ...kgo.Opt) {
-	l.within(func(ctx context.Context) {
+// withTempClient runs f with a client that is closed at the timeout, which also fails its in-flight records.
+func (l *load) withTempClient(f func(ctx context.Context, c *kgo.Client), opts ...kgo.Opt) {
+	l.withTimeout(func(ctx context.Context) {
 		c := l.client(append(opts, kgo.WithContext(ctx))...)
 		stop := context.AfterFunc(ctx, c.Close) // see transactor
 		f(ctx, c)
@@ -131,11 +131,11 @@ func (l *load) writeShortLived() (err error) {
 		v := history.Value{Producer: l.current.generation, Number: i}
 		records = append(records, &kgo.Record{Topic: l.current.name, Partition: int32(i % 3), Value: textOf(v)})
 	}
-	l.briefly(func(ctx context.Context, c *kgo.Client) {
+	l.withTempClient(func(ctx context.Context, c *kgo.Client) {
 		results := c.ProduceSync(ctx, records...)
 		for _, r := range results {
 			if r.Err == nil {
-				l.current.acknowledged[placeOf(r.Record)] = l.valueOf(r.Record)
+				l.current.acknowledged[positionOf(r.Record)] = l.valueOf(r.Record)
 			}
 		}
 		err = results.FirstErr()
@@ -146,11 +146,11 @@ func (l *load) writeShortLived() (err error) {
 // readShortLived returns an error unless it can read every acknowledged record of the short-lived topic.
 func (l *load) readShortLived() error {
 	missing := maps.Clone(l.current.acknowledged)
-	l.briefly(func(ctx context.Context, c *kgo.Client) {
+	l.withTempClient(func(ctx context.Context, c *kgo.Client) {
 		for len(missing) > 0 && ctx.Err() == nil {
 			c.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-				if missing[placeOf(r)] == l.valueOf(r) {
-					delete(missing, placeOf(r))
+				if missing[positionOf(r)] == l.valueOf(r) {
+					delete(missing, positionOf(r))
 				}
 			})
 		}
@@ -186,7 +186,7 @@ func (l *load) reconfigure() {
 			{Name: "index.interval.bytes", Value: new(fmt.Sprint(rng.IntN(2048)))},
 			{Name: "delete.retention.ms", Value: new(fmt.Sprint(1 + rng.Int64N(shortRetention.Milliseconds())))},
 		}
-		topic := lastingTopics[rng.IntN(len(lastingTopics))]
+		topic := permanentTopics[rng.IntN(len(permanentTopics))]
 		l.administer(func(ctx context.Context) {
 			_, _ = kadm.NewClient(c).AlterTopicConfigs(ctx, change, topic) // either setting is right
 		})

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstream/weir/broker"
 )
 
-// TestCreateTopicsIsHeldToTheRules: each row is one topic of a request.
-func TestCreateTopicsIsHeldToTheRules(t *testing.T) {
+// TestCreateTopicsValidation sends one topic per row and checks the response.
+func TestCreateTopicsValidation(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("taken", 1)
 	r.create("dot.ted", 1)
@@ -41,9 +41,9 @@ func TestCreateTopicsIsHeldToTheRules(t *testing.T) {
 		{"dot", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = "." }, kerr.InvalidTopicException},
 		{"dots", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = ".." }, kerr.InvalidTopicException},
 		{"path", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = "a/b" }, kerr.InvalidTopicException},
-		{"path out", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = "../../x" }, kerr.InvalidTopicException},
+		{"path traversal", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = "../../x" }, kerr.InvalidTopicException},
 		{"zero byte", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = "a\x00b" }, kerr.InvalidTopicException},
-		{"no text", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = "a\xff" }, kerr.InvalidTopicException},
+		{"not UTF-8", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = "a\xff" }, kerr.InvalidTopicException},
 		{"249 characters", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = strings.Repeat("x", 249) }, nil},
 		{"250 characters", func(t *kmsg.CreateTopicsRequestTopic) { t.Topic = strings.Repeat("x", 250) }, kerr.InvalidTopicException},
 		{"no partitions", func(t *kmsg.CreateTopicsRequestTopic) { t.NumPartitions = 0 }, kerr.InvalidPartitions},
@@ -52,7 +52,7 @@ func TestCreateTopicsIsHeldToTheRules(t *testing.T) {
 		{"no replicas", func(t *kmsg.CreateTopicsRequestTopic) { t.ReplicationFactor = 0 }, kerr.InvalidReplicationFactor},
 		{"negative replicas", func(t *kmsg.CreateTopicsRequestTopic) { t.ReplicationFactor = -5 }, kerr.InvalidReplicationFactor},
 		{"more replicas than brokers", func(t *kmsg.CreateTopicsRequestTopic) { t.ReplicationFactor = 100 }, kerr.InvalidReplicationFactor},
-		{"a config nobody knows", func(t *kmsg.CreateTopicsRequestTopic) {
+		{"an unknown config", func(t *kmsg.CreateTopicsRequestTopic) {
 			t.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "no.such.key", Value: value("1")}}
 		}, kerr.InvalidConfig},
 		{"a config with an impossible value", func(t *kmsg.CreateTopicsRequestTopic) {
@@ -60,20 +60,20 @@ func TestCreateTopicsIsHeldToTheRules(t *testing.T) {
 		}, kerr.InvalidConfig},
 		{"tiered storage", set("remote.storage.enable", "true"), kerr.InvalidConfig},
 		{"no tiered storage", set("remote.storage.enable", "false"), nil},
-		{"compaction not before it is due", set("min.compaction.lag.ms", "10", "max.compaction.lag.ms", "5"), kerr.InvalidConfig},
-		{"compaction when it is due", set("min.compaction.lag.ms", "5", "max.compaction.lag.ms", "5"), nil},
+		{"min lag above max lag", set("min.compaction.lag.ms", "10", "max.compaction.lag.ms", "5"), kerr.InvalidConfig},
+		{"min lag equal to max lag", set("min.compaction.lag.ms", "5", "max.compaction.lag.ms", "5"), nil},
 		{"throttled replicas", set("leader.replication.throttled.replicas", "0:1, 1:1"), nil},
 		{"all replicas throttled", set("follower.replication.throttled.replicas", "*"), nil},
 		{"throttled replicas without a broker", set("leader.replication.throttled.replicas", "0:1,1"), kerr.InvalidConfig},
 		{"throttled replicas without a partition", set("follower.replication.throttled.replicas", "*,:1"), kerr.InvalidConfig},
 		{"gzip that does not compress", set("compression.gzip.level", "0"), kerr.InvalidConfig},
-		{"no limit, as some spell it", set("retention.bytes", "-2"), nil},
+		{"any negative size means no limit", set("retention.bytes", "-2"), nil},
 		{"an index of one entry", set("segment.index.bytes", "4"), nil},
-		{"an index of none", set("segment.index.bytes", "3"), kerr.InvalidConfig},
+		{"an index too small for one entry", set("segment.index.bytes", "3"), kerr.InvalidConfig},
 		{"a config without a value", func(t *kmsg.CreateTopicsRequestTopic) {
 			t.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms"}}
 		}, kerr.InvalidConfig},
-		{"a config of as many bytes as a string may have", func(t *kmsg.CreateTopicsRequestTopic) {
+		{"a config of the maximum string length", func(t *kmsg.CreateTopicsRequestTopic) {
 			t.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "leader.replication.throttled.replicas", Value: value(strings.Repeat("1:1,", math.MaxInt16/4))}}
 		}, nil},
 		{"ten thousand configs", func(t *kmsg.CreateTopicsRequestTopic) {
@@ -81,12 +81,12 @@ func TestCreateTopicsIsHeldToTheRules(t *testing.T) {
 				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: fmt.Sprintf("k%d", i), Value: value("1")})
 			}
 		}, kerr.InvalidConfig},
-		{"assigned by hand", func(t *kmsg.CreateTopicsRequestTopic) { byHand(t, []int32{1}, []int32{1}) }, nil},
-		{"assigned to a stranger", func(t *kmsg.CreateTopicsRequestTopic) { byHand(t, []int32{9}) }, kerr.InvalidReplicaAssignment},
-		{"assigned twice to one broker", func(t *kmsg.CreateTopicsRequestTopic) { byHand(t, []int32{1, 1}) }, kerr.InvalidReplicaAssignment},
-		{"assigned to nobody", func(t *kmsg.CreateTopicsRequestTopic) { byHand(t, []int32{}) }, kerr.InvalidReplicaAssignment},
-		{"assigned and counted", func(t *kmsg.CreateTopicsRequestTopic) {
-			byHand(t, []int32{1})
+		{"manual assignment", func(t *kmsg.CreateTopicsRequestTopic) { assignManually(t, []int32{1}, []int32{1}) }, nil},
+		{"assigned to an unknown broker", func(t *kmsg.CreateTopicsRequestTopic) { assignManually(t, []int32{9}) }, kerr.InvalidReplicaAssignment},
+		{"assigned twice to one broker", func(t *kmsg.CreateTopicsRequestTopic) { assignManually(t, []int32{1, 1}) }, kerr.InvalidReplicaAssignment},
+		{"empty assignment", func(t *kmsg.CreateTopicsRequestTopic) { assignManually(t, []int32{}) }, kerr.InvalidReplicaAssignment},
+		{"both an assignment and a partition count", func(t *kmsg.CreateTopicsRequestTopic) {
+			assignManually(t, []int32{1})
 			t.NumPartitions = 1
 		}, kerr.InvalidRequest},
 	}
@@ -95,16 +95,16 @@ func TestCreateTopicsIsHeldToTheRules(t *testing.T) {
 			for _, validate := range []bool{true, false} {
 				req := kmsg.NewPtrCreateTopicsRequest()
 				req.Version, req.TimeoutMillis, req.ValidateOnly = 7, 10_000, validate
-				ask := kmsg.NewCreateTopicsRequestTopic()
-				ask.Topic, ask.NumPartitions, ask.ReplicationFactor = fmt.Sprintf("new-%d", i), 1, 1
-				row.change(&ask)
-				req.Topics = append(req.Topics, ask)
+				reqTopic := kmsg.NewCreateTopicsRequestTopic()
+				reqTopic.Topic, reqTopic.NumPartitions, reqTopic.ReplicationFactor = fmt.Sprintf("new-%d", i), 1, 1
+				row.change(&reqTopic)
+				req.Topics = append(req.Topics, reqTopic)
 				got := call[*kmsg.CreateTopicsResponse](r, req).Topics[0]
 				wantCode(t, fmt.Sprintf("create (validate only: %t)", validate), got.ErrorCode, row.want)
 				if row.want == nil {
-					there := is(r.metadata(ask.Topic, false).ErrorCode, nil)
-					if there == validate {
-						t.Errorf("validate only %t, and the topic is there: %t", validate, there)
+					exists := isCode(r.metadata(reqTopic.Topic, false).ErrorCode, nil)
+					if exists == validate {
+						t.Errorf("validate only %t, and the topic exists: %t", validate, exists)
 					}
 				}
 			}
@@ -112,7 +112,7 @@ func TestCreateTopicsIsHeldToTheRules(t *testing.T) {
 	}
 }
 
-func byHand(t *kmsg.CreateTopicsRequestTopic, replicas ...[]int32) {
+func assignManually(t *kmsg.CreateTopicsRequestTopic, replicas ...[]int32) {
 	t.NumPartitions, t.ReplicationFactor = -1, -1
 	for i, brokers := range replicas {
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
@@ -121,14 +121,14 @@ func byHand(t *kmsg.CreateTopicsRequestTopic, replicas ...[]int32) {
 	}
 }
 
-func TestATopicStandsOnceInARequest(t *testing.T) {
+func TestDuplicateTopicInCreateRequestIsRejected(t *testing.T) {
 	r := startRaw(t, nil)
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = 7, 10_000
 	for _, name := range []string{"one", "two", "one"} {
-		ask := kmsg.NewCreateTopicsRequestTopic()
-		ask.Topic, ask.NumPartitions, ask.ReplicationFactor = name, 1, 1
-		req.Topics = append(req.Topics, ask)
+		reqTopic := kmsg.NewCreateTopicsRequestTopic()
+		reqTopic.Topic, reqTopic.NumPartitions, reqTopic.ReplicationFactor = name, 1, 1
+		req.Topics = append(req.Topics, reqTopic)
 	}
 	for _, got := range call[*kmsg.CreateTopicsResponse](r, req).Topics {
 		want := error(kerr.InvalidRequest)
@@ -139,7 +139,7 @@ func TestATopicStandsOnceInARequest(t *testing.T) {
 	}
 }
 
-// TestManyClientsCreateOneTopic by naming it: it is made once, and everybody sees the same.
+// TestManyClientsCreateOneTopic races auto-creation: the topic is created once, and all clients see the same ID.
 func TestManyClientsCreateOneTopic(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir(), Properties: map[string]string{"num.partitions": "3"}})
 	ids := make([][16]byte, 16)
@@ -163,7 +163,7 @@ func TestManyClientsCreateOneTopic(t *testing.T) {
 	}
 }
 
-// TestPartitionsOnlyGrow, and what is produced meanwhile goes on.
+// TestPartitionsOnlyGrow also checks that a concurrent producer is not disturbed.
 func TestPartitionsOnlyGrow(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	r, producer := dialRaw(t, addr), dialRaw(t, addr)
@@ -171,14 +171,14 @@ func TestPartitionsOnlyGrow(t *testing.T) {
 	grow := func(count int32, assigned ...[]int32) int16 {
 		req := kmsg.NewPtrCreatePartitionsRequest()
 		req.Version, req.TimeoutMillis = 3, 10_000
-		ask := kmsg.NewCreatePartitionsRequestTopic()
-		ask.Topic, ask.Count = "growing", count
+		reqTopic := kmsg.NewCreatePartitionsRequestTopic()
+		reqTopic.Topic, reqTopic.Count = "growing", count
 		for _, replicas := range assigned {
 			a := kmsg.NewCreatePartitionsRequestTopicAssignment()
 			a.Replicas = replicas
-			ask.Assignment = append(ask.Assignment, a)
+			reqTopic.Assignment = append(reqTopic.Assignment, a)
 		}
-		req.Topics = append(req.Topics, ask)
+		req.Topics = append(req.Topics, reqTopic)
 		return call[*kmsg.CreatePartitionsResponse](r, req).Topics[0].ErrorCode
 	}
 	done := make(chan int)
@@ -202,14 +202,14 @@ func TestPartitionsOnlyGrow(t *testing.T) {
 	wantCode(t, "negative", grow(-1), kerr.InvalidPartitions)
 	wantCode(t, "far too many", grow(2_000_000), kerr.PolicyViolation)
 	wantCode(t, "too few assigned", grow(4, []int32{1}), kerr.InvalidReplicaAssignment)
-	wantCode(t, "assigned to a stranger", grow(3, []int32{7}), kerr.InvalidReplicaAssignment)
+	wantCode(t, "assigned to an unknown broker", grow(3, []int32{7}), kerr.InvalidReplicaAssignment)
 	wantCode(t, "one more", grow(3, []int32{1}), nil)
 	wantCode(t, "many more", grow(20), nil)
-	close(stop) // the producer counts on its offsets
+	close(stop) // the producer expects consecutive offsets
 	<-done
 	for i := range int32(20) {
 		p := call[*kmsg.ProduceResponse](r, produceTo("growing", i, 11, plain("y"))).Topics[0].Partitions[0]
-		wantCode(t, fmt.Sprintf("produce to partition %d at once", i), p.ErrorCode, nil)
+		wantCode(t, fmt.Sprintf("produce to partition %d immediately", i), p.ErrorCode, nil)
 	}
 }
 

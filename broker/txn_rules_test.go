@@ -22,7 +22,7 @@ func committed(t *testing.T, addr, topic string, n int) []string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	c := franz(t, addr, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	c := newClient(t, addr, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	var got []string
 	for len(got) < n {
 		fetches := c.PollFetches(ctx)
@@ -36,12 +36,12 @@ func committed(t *testing.T, addr, topic string, n int) []string {
 	return got
 }
 
-// TestFranzCommitsAndAborts: a transactional producer goes from transaction to transaction; what it
-// aborts is never seen, and its offsets are committed with its records.
+// TestFranzCommitsAndAborts runs consecutive transactions with franz-go. Committed records are visible, and aborted
+// ones never are.
 func TestFranzCommitsAndAborts(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	dialRaw(t, addr).create("out", 1)
-	c := franz(t, addr, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("out"))
+	c := newClient(t, addr, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("out"))
 	var want []string
 	for i := range 60 {
 		if err := c.BeginTransaction(); err != nil {
@@ -64,15 +64,15 @@ func TestFranzCommitsAndAborts(t *testing.T) {
 	}
 }
 
-// TestSaramaCommitsAndAborts does so with a client of version 1 that shares no code with the server, in
-// a loop that consumes, transforms and produces.
+// TestSaramaCommitsAndAborts does the same with a transaction version 1 client that shares no code with the server, in
+// a consume-transform-produce loop.
 func TestSaramaCommitsAndAborts(t *testing.T) {
 	t.Parallel()
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	r := dialRaw(t, addr)
 	r.create("out", 1)
 	r.create("in", 1)
-	coordinate(r, "g")
+	awaitCoordinator(r, "g")
 	o := sarama.NewConfig()
 	o.Version = sarama.V2_8_0_0
 	o.Producer.Idempotent, o.Producer.Transaction.ID, o.Producer.RequiredAcks = true, "sarama", sarama.WaitForAll
@@ -123,8 +123,8 @@ func TestSaramaCommitsAndAborts(t *testing.T) {
 	}
 }
 
-// initTxn is InitProducerId with a transactional id. A coordinator that is being loaded is asked again.
-func (r *raw) initTxn(id string, change func(*kmsg.InitProducerIDRequest)) *kmsg.InitProducerIDResponse {
+// initTxn sends InitProducerId with a transactional ID, and retries while the coordinator is loading or busy.
+func (r *rawConn) initTxn(id string, change func(*kmsg.InitProducerIDRequest)) *kmsg.InitProducerIDResponse {
 	r.t.Helper()
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, &id, 60_000
@@ -133,13 +133,13 @@ func (r *raw) initTxn(id string, change func(*kmsg.InitProducerIDRequest)) *kmsg
 	}
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		resp := call[*kmsg.InitProducerIDResponse](r, req)
-		if !is(resp.ErrorCode, kerr.CoordinatorLoadInProgress) && !is(resp.ErrorCode, kerr.ConcurrentTransactions) || time.Now().After(deadline) {
+		if !isCode(resp.ErrorCode, kerr.CoordinatorLoadInProgress) && !isCode(resp.ErrorCode, kerr.ConcurrentTransactions) || time.Now().After(deadline) {
 			return resp
 		}
 	}
 }
 
-func (r *raw) findTxn(id string) {
+func (r *rawConn) findTxn(id string) {
 	r.t.Helper()
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.Version, req.CoordinatorType, req.CoordinatorKeys = 4, 1, []string{id}
@@ -147,7 +147,7 @@ func (r *raw) findTxn(id string) {
 }
 
 // addTxn adds partitions of topic t.
-func (r *raw) addTxn(id string, p *kmsg.InitProducerIDResponse, partitions ...int32) []int16 {
+func (r *rawConn) addTxn(id string, p *kmsg.InitProducerIDResponse, partitions ...int32) []int16 {
 	r.t.Helper()
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch = 3, id, p.ProducerID, p.ProducerEpoch
@@ -159,22 +159,22 @@ func (r *raw) addTxn(id string, p *kmsg.InitProducerIDResponse, partitions ...in
 	return codes
 }
 
-func (r *raw) endTxn(id string, version int16, p *kmsg.InitProducerIDResponse, commit bool) *kmsg.EndTxnResponse {
+func (r *rawConn) endTxn(id string, version int16, p *kmsg.InitProducerIDResponse, commit bool) *kmsg.EndTxnResponse {
 	r.t.Helper()
 	req := kmsg.NewPtrEndTxnRequest()
 	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = version, id, p.ProducerID, p.ProducerEpoch, commit
 	return call[*kmsg.EndTxnResponse](r, req)
 }
 
-func (r *raw) stateOf(id string) kmsg.DescribeTransactionsResponseTransactionState {
+func (r *rawConn) stateOf(id string) kmsg.DescribeTransactionsResponseTransactionState {
 	r.t.Helper()
 	req := kmsg.NewPtrDescribeTransactionsRequest()
 	req.TransactionalIDs = []string{id}
 	return call[*kmsg.DescribeTransactionsResponse](r, req).TransactionStates[0]
 }
 
-// awaitState wants a transactional id to come into a state.
-func (r *raw) awaitState(id, want string) {
+// awaitState waits until a transactional ID reaches the given state.
+func (r *rawConn) awaitState(id, want string) {
 	r.t.Helper()
 	for deadline := time.Now().Add(15 * time.Second); ; {
 		got := r.stateOf(id)
@@ -187,7 +187,7 @@ func (r *raw) awaitState(id, want string) {
 	}
 }
 
-// TestTransactionRules walks a transactional id through rules 65 to 73 and 84 on the wire.
+// TestTransactionRules takes a transactional ID through init, add, end, fencing and listing at the protocol level.
 func TestTransactionRules(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("t", 2)
@@ -221,22 +221,22 @@ func TestTransactionRules(t *testing.T) {
 	wantCode(t, "add of a fenced producer", r.addTxn("tx", first, 0)[0], kerr.ProducerFenced)
 	wantCode(t, "end of a fenced producer", r.endTxn("tx", 4, first, true).ErrorCode, kerr.ProducerFenced)
 	wantCode(t, "in a version before PRODUCER_FENCED", r.endTxn("tx", 1, first, true).ErrorCode, kerr.InvalidProducerEpoch)
-	stranger := &kmsg.InitProducerIDResponse{ProducerID: 1 << 40, ProducerEpoch: 0}
-	wantCode(t, "a foreign id", r.addTxn("tx", stranger, 0)[0], kerr.InvalidProducerIDMapping)
+	unknown := &kmsg.InitProducerIDResponse{ProducerID: 1 << 40, ProducerEpoch: 0}
+	wantCode(t, "an unknown producer id", r.addTxn("tx", unknown, 0)[0], kerr.InvalidProducerIDMapping)
 
-	wantCode(t, "commit of nothing, version 1", r.endTxn("tx", 4, second, true).ErrorCode, kerr.InvalidTxnState)
+	wantCode(t, "empty commit, version 1", r.endTxn("tx", 4, second, true).ErrorCode, kerr.InvalidTxnState)
 	third := r.endTxn("tx", 5, second, false)
-	wantCode(t, "abort of nothing, version 2", third.ErrorCode, nil)
+	wantCode(t, "empty abort, version 2", third.ErrorCode, nil)
 	fourth := r.initTxn("tx", func(req *kmsg.InitProducerIDRequest) {
 		req.ProducerID, req.ProducerEpoch = third.ProducerID, third.ProducerEpoch
 	})
-	if wantCode(t, "go on", fourth.ErrorCode, nil); fourth.ProducerEpoch != third.ProducerEpoch+1 {
-		t.Errorf("went on with epoch %d after %d", fourth.ProducerEpoch, third.ProducerEpoch)
+	if wantCode(t, "resume", fourth.ErrorCode, nil); fourth.ProducerEpoch != third.ProducerEpoch+1 {
+		t.Errorf("resumed with epoch %d after %d", fourth.ProducerEpoch, third.ProducerEpoch)
 	}
 	fenced := r.initTxn("tx", func(req *kmsg.InitProducerIDRequest) {
 		req.ProducerID, req.ProducerEpoch = first.ProducerID, first.ProducerEpoch
 	})
-	wantCode(t, "go on after being fenced", fenced.ErrorCode, kerr.ProducerFenced)
+	wantCode(t, "resume after being fenced", fenced.ErrorCode, kerr.ProducerFenced)
 
 	wantCode(t, "add", r.addTxn("tx", fourth, 0)[0], nil)
 	list := kmsg.NewPtrListTransactionsRequest()
@@ -247,10 +247,10 @@ func TestTransactionRules(t *testing.T) {
 	}
 	list.TransactionalIDPattern = new("(")
 	wantCode(t, "a bad pattern", call[*kmsg.ListTransactionsResponse](r, list).ErrorCode, kerr.InvalidRegularExpression)
-	wantCode(t, "nobody", r.stateOf("nobody").ErrorCode, kerr.TransactionalIDNotFound)
+	wantCode(t, "an unknown id", r.stateOf("unknown").ErrorCode, kerr.TransactionalIDNotFound)
 }
 
-// TestTransactionsTimeOut: rules 74 and 83, with short times.
+// TestTransactionsTimeOut checks with short timeouts that a transaction is aborted and its ID then expires.
 func TestTransactionsTimeOut(t *testing.T) {
 	r := startRaw(t, map[string]string{
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "20",
@@ -263,14 +263,14 @@ func TestTransactionsTimeOut(t *testing.T) {
 	wantCode(t, "add", r.addTxn("tx", p, 0)[0], nil)
 	for deadline := time.Now().Add(15 * time.Second); r.stateOf("tx").ErrorCode == 0; {
 		if time.Now().After(deadline) {
-			t.Fatalf("neither aborted nor forgotten: %+v", r.stateOf("tx"))
+			t.Fatalf("neither aborted nor expired: %+v", r.stateOf("tx"))
 		}
 	}
-	wantCode(t, "forgotten", r.endTxn("tx", 5, p, true).ErrorCode, kerr.InvalidProducerIDMapping)
+	wantCode(t, "expired", r.endTxn("tx", 5, p, true).ErrorCode, kerr.InvalidProducerIDMapping)
 }
 
-// TestTransactionsOutliveARestart: rules 66 and 76. What was decided is completed by the next life of
-// the node, what was ongoing goes on.
+// TestTransactionsOutliveARestart checks that a decided transaction is completed after the restart, and that an ongoing
+// one continues.
 func TestTransactionsOutliveARestart(t *testing.T) {
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
@@ -291,11 +291,11 @@ func TestTransactionsOutliveARestart(t *testing.T) {
 	wantCode(t, "commit", r.endTxn("open", 5, open, true).ErrorCode, nil)
 }
 
-// TestAFencedProducerIsToldSo: rule 84, with a client that has to take it as final.
-func TestAFencedProducerIsToldSo(t *testing.T) {
+// TestFencedProducerGetsAFatalError uses a real client, which must treat the error as fatal.
+func TestFencedProducerGetsAFatalError(t *testing.T) {
 	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
 	dialRaw(t, addr).create("t", 1)
-	zombie := franz(t, addr, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
+	zombie := newClient(t, addr, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
 	produce := func(c *kgo.Client, value string) error {
 		if err := c.BeginTransaction(); err != nil {
 			return err
@@ -305,15 +305,15 @@ func TestAFencedProducerIsToldSo(t *testing.T) {
 	if err := produce(zombie, "aborted"); err != nil {
 		t.Fatal(err)
 	}
-	heir := franz(t, addr, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
-	if err := produce(heir, "committed"); err != nil {
+	successor := newClient(t, addr, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
+	if err := produce(successor, "committed"); err != nil {
 		t.Fatal(err)
 	}
 	err := zombie.EndTransaction(t.Context(), kgo.TryCommit)
 	if !errors.Is(err, kerr.ProducerFenced) && !errors.Is(err, kerr.InvalidProducerEpoch) {
-		t.Errorf("the fenced producer is told %v", err)
+		t.Errorf("the fenced producer got %v", err)
 	}
-	if err := heir.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+	if err := successor.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
 	if got := strings.Join(committed(t, addr, "t", 1), " "); got != "committed" {

@@ -1,8 +1,8 @@
-// Package nullbroker is the ceiling that a broker is measured against: it checks
-// the CRC of each batch, appends it to a fresh file and answers, and it answers a
-// fetch of one partition by sending a range of that file. A fetch of several it
-// answers the plain way, a read and a write for each. It knows one topic, the last
-// that was named, keeps no offsets and looks at nothing else.
+// Package nullbroker is a minimal broker that gives benchmarks an upper bound. It checks
+// the CRC of each batch, appends it to a file and responds. It serves a fetch of one
+// partition by sending a range of that file, and a fetch of several partitions with a
+// plain read and write for each. It stores only the most recently used topic, tracks no
+// offsets and validates nothing else.
 package nullbroker
 
 import (
@@ -27,9 +27,9 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Serve answers Produce version 7, of one partition, and Fetch version 11 on ln
-// until ctx ends, and closes it. The files lie in dir and are emptied when another
-// topic is named. Whoever asks for anything else is disconnected.
+// Serve handles Produce v7 (one partition per request) and Fetch v11 on ln until ctx is
+// done, then closes ln. The files are stored in dir and are truncated when a request uses
+// another topic. Any other request closes the connection.
 func Serve(ctx context.Context, e env.Env, ln net.Listener, dir string) error {
 	b := &null{env: e, dir: dir, files: map[int32]*file{}}
 	defer b.close()
@@ -48,7 +48,7 @@ func Serve(ctx context.Context, e env.Env, ln net.Listener, dir string) error {
 		g.Go(func() error {
 			defer func() { _ = conn.Close() }()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			_ = b.serve(conn) // the client sees it
+			_ = b.serve(conn) // the client sees the connection close
 			return nil
 		})
 	}
@@ -64,34 +64,34 @@ type null struct {
 	files map[int32]*file
 }
 
-// file is a partition: bytes, one after the other.
+// file holds the batches of one partition, concatenated.
 type file struct {
 	mu   sync.Mutex
 	data env.File
 	size atomic.Int64
 }
 
-func (f *file) empty() error {
+func (f *file) truncate() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.size.Store(0)
 	return f.data.Truncate(0)
 }
 
-// span is a run of bytes of a file, as an answer carries it.
+// span is a byte range of a file, sent as part of a response.
 type span struct {
 	data env.File
 	pos  int64
 	n    int
 }
 
-// Len is the number of bytes.
+// Len returns the number of bytes.
 func (s span) Len() int { return s.n }
 
 // ReadAt reads from the span.
 func (s span) ReadAt(p []byte, off int64) (int, error) { return s.data.ReadAt(p, s.pos+off) }
 
-// File is the file and the position in it.
+// File returns the underlying file and the span's position in it.
 func (s span) File() (*os.File, int64, bool) {
 	f, ok := s.data.(env.OSFile)
 	if !ok {
@@ -117,7 +117,7 @@ func (b *null) file(topic []byte, partition int32) (*file, error) {
 	if string(topic) != b.topic {
 		b.topic = string(topic)
 		for _, f := range b.files {
-			if err := f.empty(); err != nil {
+			if err := f.truncate(); err != nil {
 				return nil, err
 			}
 		}
@@ -134,7 +134,7 @@ func (b *null) file(topic []byte, partition int32) (*file, error) {
 	return f, nil
 }
 
-// serve answers one connection: as many requests as have arrived, then one write.
+// serve handles one connection. It processes all buffered requests, then sends their responses in one write.
 func (b *null) serve(conn net.Conn) error {
 	in := bufio.NewReaderSize(conn, 256<<10)
 	var buffers wire.Buffers
@@ -160,7 +160,7 @@ func (b *null) serve(conn net.Conn) error {
 			_, err = io.ReadFull(in, frame)
 		}
 		if err == nil {
-			err = b.answer(frame[4:], &out)
+			err = b.handle(frame[4:], &out)
 		}
 		if err != nil {
 			return err
@@ -168,11 +168,11 @@ func (b *null) serve(conn net.Conn) error {
 		if size <= in.Size() {
 			_, _ = in.Discard(size)
 		}
-		if whole(in) {
+		if hasBufferedRequest(in) {
 			continue
 		}
-		if out.Bodies() > 1 && out.Len() <= largest {
-			large = slices.Grow(large[:0], largest)[:largest]
+		if out.Bodies() > 1 && out.Len() <= maxCopiedResponse {
+			large = slices.Grow(large[:0], maxCopiedResponse)[:maxCopiedResponse]
 			err = writeEach(conn, &out, large)
 		} else {
 			err = writer.Write(&out)
@@ -185,12 +185,12 @@ func (b *null) serve(conn net.Conn) error {
 }
 
 const (
-	maxFrame = 100 << 20
-	largest  = 16 << 20 // answer to a fetch of several partitions that is written piece by piece
+	maxFrame          = 100 << 20
+	maxCopiedResponse = 16 << 20 // the largest multi-partition fetch response that writeEach sends
 )
 
-// whole says that another request was read already.
-func whole(in *bufio.Reader) bool {
+// hasBufferedRequest reports whether in already holds another complete request.
+func hasBufferedRequest(in *bufio.Reader) bool {
 	if in.Buffered() < 4 {
 		return false
 	}
@@ -198,8 +198,8 @@ func whole(in *bufio.Reader) bool {
 	return in.Buffered() >= 4+int(binary.BigEndian.Uint32(prefix))
 }
 
-// answer does what one request asks for.
-func (b *null) answer(frame []byte, out *wire.Out) error {
+// handle processes one request and appends the response to out.
+func (b *null) handle(frame []byte, out *wire.Out) error {
 	h, err := wire.PeekHeader(frame)
 	if err != nil {
 		return err
@@ -257,16 +257,16 @@ func (b *null) produce(r *wire.Reader, out *wire.Out) error {
 	return nil
 }
 
-// fetch takes offsets for positions, and answers from a file's start where too
-// little follows.
+// fetch treats offsets as file positions. If too few bytes follow a position, it reads
+// from the start of the file.
 func (b *null) fetch(r *wire.Reader, out *wire.Out) error {
 	r.Span(4 + 4 + 4 + 4 + 1 + 4 + 4 + 4)
 	topic := r.String()
 	out.Buf = binary.BigEndian.AppendUint32(out.Buf, 0) // throttle time
 	out.Buf = append(out.Buf, 0, 0, 0, 0, 0, 0)         // error, session
 	out.Buf = appendTopic(out.Buf, topic)
-	const least = 4 + 4 + 8 + 8 + 4 // bytes of a partition in the request
-	partitions := r.ArrayLen(least)
+	const minPartitionBytes = 4 + 4 + 8 + 8 + 4 // bytes of a partition in the request
+	partitions := r.ArrayLen(minPartitionBytes)
 	out.Buf = binary.BigEndian.AppendUint32(out.Buf, uint32(partitions))
 	for range partitions {
 		index := r.Int32()
@@ -295,12 +295,12 @@ func (b *null) fetch(r *wire.Reader, out *wire.Out) error {
 	return nil
 }
 
-// writeEach writes an answer with a read and a write for each of its bodies.
+// writeEach writes a response with a read and a write for each of its bodies.
 func writeEach(conn net.Conn, out *wire.Out, buf []byte) error {
 	n := 0
 	err := out.Each(func(bytes []byte, body wire.Body) error {
 		if body == nil {
-			n += copy(buf[n:], bytes) // the head of what follows
+			n += copy(buf[n:], bytes) // the header of the next body
 			return nil
 		}
 		if _, err := body.ReadAt(buf[n:n+body.Len()], 0); err != nil {
@@ -317,13 +317,13 @@ func writeEach(conn net.Conn, out *wire.Out, buf []byte) error {
 	return err
 }
 
-// appendTopic appends one topic up to its partitions.
+// appendTopic appends a one-element topic array, up to its partition array.
 func appendTopic(b []byte, topic []byte) []byte {
 	b = binary.BigEndian.AppendUint32(b, 1)
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(topic))), topic...)
 }
 
-// appendHead appends one topic with one partition without an error.
+// appendHead appends the start of a successful response for one topic and one partition.
 func appendHead(b []byte, topic []byte, partition int32) []byte {
 	b = appendTopic(b, topic)
 	b = binary.BigEndian.AppendUint32(b, 1)

@@ -1,6 +1,6 @@
-// Package dirstatus is Weir's private extension of DescribeLogDirs: what a broker has set aside in its data directory, and
-// why it refuses writes. A client asks for it with an empty tagged field in the request, and gets a Report as JSON in the
-// same field of each directory of the response. Apache Kafka and earlier versions of Weir ignore the field.
+// Package dirstatus is Weir's private extension of DescribeLogDirs. It reports the stray and unassigned files in a broker's
+// data directory, and why the broker refuses writes. A client sends an empty tagged field in the request, and gets a Report
+// as JSON in the same field of each directory of the response. Apache Kafka and earlier versions of Weir ignore the field.
 package dirstatus
 
 import (
@@ -16,7 +16,7 @@ const tag = 0x5752
 // MaxEntries bounds Report.SetAside.
 const MaxEntries = 100
 
-// Kind says why an entry is not served.
+// Kind is the reason why an entry is not served.
 type Kind string
 
 // The kinds of entries.

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Committed notes where a group has to go on, as somebody was told who asks again and again.
+// Committed records a group's committed offset, as seen by a client that polls it repeatedly.
 func (h *History) Committed(next Place) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.committed = append(h.committed, next)
 }
 
-// offsets checks that no group goes back.
-func (c *checker) offsets(committed []Place) {
+// checkOffsets checks that committed offsets never decrease.
+func (c *checker) checkOffsets(committed []Place) {
 	last := map[int32]int64{}
 	for _, at := range committed {
 		if at.Offset < last[at.Partition] {
@@ -23,54 +23,54 @@ func (c *checker) offsets(committed []Place) {
 	}
 }
 
-// Copied holds a group that copies a topic in transactions, each record to the same partition, to what it has made: every record
-// once and in order. It returns what must not be.
-func Copied(from, to map[Place]Value) []string {
+// CheckCopy checks the output of a group that copies a topic in transactions, each record to the same partition: every
+// record must be copied exactly once and in order. It returns the anomalies.
+func CheckCopy(from, to map[Place]Value) []string {
 	c := &checker{found: map[string]int{}}
-	want, got := rows(from), rows(to)
+	want, got := byPartition(from), byPartition(to)
 	for partition := range got {
 		if want[partition] == nil {
 			want[partition] = []Value{}
 		}
 	}
 	for _, partition := range slices.Sorted(maps.Keys(want)) {
-		c.copied(partition, want[partition], got[partition])
+		c.checkCopy(partition, want[partition], got[partition])
 	}
-	return c.anomaly
+	return c.anomalies
 }
 
-// copied checks one partition.
-func (c *checker) copied(partition int32, want, got []Value) {
-	place, done := map[Value]int{}, map[Value]bool{}
+// checkCopy checks one partition.
+func (c *checker) checkCopy(partition int32, want, got []Value) {
+	index, done := map[Value]int{}, map[Value]bool{}
 	for i, v := range want {
-		place[v] = i
+		index[v] = i
 	}
 	next := 0
 	for _, v := range got {
-		i, known := place[v]
+		i, known := index[v]
 		switch {
 		case !known:
-			c.add("phantom", "%v of partition %d was never there to be copied", v, partition)
+			c.add("phantom", "%v of partition %d is not in the source", v, partition)
 			continue
 		case done[v]:
 			c.add("processed-twice", "%v of partition %d", v, partition)
 			continue
 		case i < next:
-			c.add("order", "%v of partition %d stands behind %v", v, partition, want[next-1])
+			c.add("order", "%v of partition %d comes after %v", v, partition, want[next-1])
 		case i > next:
-			c.add("skipped-input", "%v of partition %d, and %d records behind it", want[next], partition, i-next-1)
+			c.add("skipped-input", "%v of partition %d, and %d records after it", want[next], partition, i-next-1)
 		}
 		done[v], next = true, max(next, i+1)
 	}
 	if next < len(want) {
-		c.add("skipped-input", "%v of partition %d, and %d records behind it", want[next], partition, len(want)-next-1)
+		c.add("skipped-input", "%v of partition %d, and %d records after it", want[next], partition, len(want)-next-1)
 	}
 }
 
-// rows returns the records of each partition in their order.
-func rows(log map[Place]Value) map[int32][]Value {
+// byPartition returns the records of each partition in offset order.
+func byPartition(log map[Place]Value) map[int32][]Value {
 	all := map[int32][]Value{}
-	for _, at := range slices.SortedFunc(maps.Keys(log), before) {
+	for _, at := range slices.SortedFunc(maps.Keys(log), comparePositions) {
 		all[at.Partition] = append(all[at.Partition], log[at])
 	}
 	return all

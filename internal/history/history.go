@@ -1,5 +1,5 @@
-// Package history checks what clients of a cluster have seen: whether any record that was acknowledged is lost, doubled,
-// out of order or from a transaction that never was.
+// Package history checks what the clients of a cluster observed. It detects acknowledged records that are lost, duplicated
+// or reordered, and visible records of transactions that were not committed.
 package history
 
 import (
@@ -10,20 +10,20 @@ import (
 	"sync"
 )
 
-// Outcome is what a client was told of what it sent.
+// Outcome is the result of a write, as the client observed it.
 type Outcome int
 
-// The outcomes. Unknown may be either: the answer was lost.
+// The possible outcomes. Unknown means that the response was lost, so the write may or may not have succeeded.
 const (
 	Unknown Outcome = iota
 	Done
 	Refused
 )
 
-// Value names a record: each is sent once.
+// Value identifies a record. Each value is sent once.
 type Value struct{ Producer, Number int }
 
-// Place is where a record lies.
+// Position is the partition and offset of a record.
 type Place struct {
 	Partition int32
 	Offset    int64
@@ -32,17 +32,17 @@ type Place struct {
 // Write is a record that was sent.
 type Write struct {
 	Value
-	Place           // Offset is -1 where it was not told
-	Txn     int     // of the producer, from 1; 0 outside transactions
+	Place           // Offset is -1 if the client did not learn it
+	Txn     int     // the producer's transaction number, from 1; 0 outside transactions
 	Outcome Outcome // of the transaction, if there is one
 }
 
-// History is what happened. Its methods may be called from any goroutine.
+// History records the writes and reads of clients. Its methods may be called from any goroutine.
 type History struct {
 	mu        sync.Mutex
 	writes    []Write
 	reads     map[int][]read // by reader
-	committed []Place        // of a group
+	committed []Place        // a group's committed offsets
 }
 
 type read struct {
@@ -50,14 +50,14 @@ type read struct {
 	Value
 }
 
-// Wrote notes the end of a write.
+// Wrote records completed writes.
 func (h *History) Wrote(w ...Write) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.writes = append(h.writes, w...)
 }
 
-// Read notes what a reader got. A reader that begins anew, as after a rebalance, gets another number.
+// Read records that a reader received a record. A reader that restarts, as after a rebalance, must use a new number.
 func (h *History) Read(reader int, at Place, v Value) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -67,7 +67,7 @@ func (h *History) Read(reader int, at Place, v Value) {
 	h.reads[reader] = append(h.reads[reader], read{at, v})
 }
 
-// Acknowledged is how many records were acknowledged so far.
+// Acknowledged returns the number of records acknowledged so far.
 func (h *History) Acknowledged() (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -79,56 +79,56 @@ func (h *History) Acknowledged() (n int) {
 	return n
 }
 
-// shown is how many anomalies of a kind are described.
-const shown = 5
+// maxReported is the maximum number of anomalies of one kind that are described.
+const maxReported = 5
 
-// checker gathers anomalies.
+// checker collects anomalies.
 type checker struct {
-	log     map[Place]Value // committed, as it was read in the end
-	at      map[Value]Place
-	found   map[string]int
-	anomaly []string
+	log       map[Place]Value // the committed records, as read at the end
+	at        map[Value]Place
+	found     map[string]int
+	anomalies []string
 }
 
 func (c *checker) add(kind, format string, args ...any) {
-	if c.found[kind]++; c.found[kind] <= shown {
-		c.anomaly = append(c.anomaly, kind+": "+fmt.Sprintf(format, args...))
+	if c.found[kind]++; c.found[kind] <= maxReported {
+		c.anomalies = append(c.anomalies, kind+": "+fmt.Sprintf(format, args...))
 	}
 }
 
-// Check holds the history to the committed log, as somebody read it from its start after everything was over. It returns
-// what must not be.
+// Check compares the history with the committed log, as read from its start after all clients have stopped. It returns
+// the anomalies.
 func (h *History) Check(log map[Place]Value) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := &checker{log: log, at: map[Value]Place{}, found: map[string]int{}}
-	for _, at := range slices.SortedFunc(maps.Keys(log), before) {
+	for _, at := range slices.SortedFunc(maps.Keys(log), comparePositions) {
 		if first, twice := c.at[log[at]]; twice {
 			c.add("duplicate", "%v is at %v and at %v", log[at], first, at)
 		}
 		c.at[log[at]] = at
 	}
-	c.writes(h.writes)
-	c.whole(h.writes)
-	c.order()
+	c.checkWrites(h.writes)
+	c.checkAtomicity(h.writes)
+	c.checkOrder()
 	for _, reader := range slices.Sorted(maps.Keys(h.reads)) {
-		c.reader(reader, h.reads[reader])
+		c.checkReader(reader, h.reads[reader])
 	}
-	c.offsets(h.committed)
+	c.checkOffsets(h.committed)
 	for kind, n := range c.found {
-		if n > shown {
-			c.anomaly = append(c.anomaly, fmt.Sprintf("%s: %d in all", kind, n))
+		if n > maxReported {
+			c.anomalies = append(c.anomalies, fmt.Sprintf("%s: %d in total", kind, n))
 		}
 	}
-	return c.anomaly
+	return c.anomalies
 }
 
-func before(a, b Place) int {
+func comparePositions(a, b Place) int {
 	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 }
 
-// writes looks for what was acknowledged, and for what must not be there.
-func (c *checker) writes(all []Write) {
+// checkWrites checks that the log has every acknowledged record, and none that was aborted or never sent.
+func (c *checker) checkWrites(all []Write) {
 	sent := map[Value]bool{}
 	for _, w := range all {
 		sent[w.Value] = true
@@ -139,7 +139,7 @@ func (c *checker) writes(all []Write) {
 		case w.Outcome == Done && w.Offset >= 0 && at != w.Place:
 			c.add("inconsistent-offset", "%v was acknowledged at %v and is at %v", w.Value, w.Place, at)
 		case w.Outcome == Refused && found:
-			c.add("aborted-read", "%v at %v was taken back", w.Value, at)
+			c.add("aborted-read", "%v at %v was aborted", w.Value, at)
 		}
 	}
 	for at, v := range c.log {
@@ -149,43 +149,43 @@ func (c *checker) writes(all []Write) {
 	}
 }
 
-// whole looks for transactions of which only some records are there.
-func (c *checker) whole(all []Write) {
+// checkAtomicity detects transactions of which only some records are in the log.
+func (c *checker) checkAtomicity(all []Write) {
 	type txn struct{ producer, number int }
-	there, missing := map[txn]Value{}, map[txn]Value{}
+	present, missing := map[txn]Value{}, map[txn]Value{}
 	for _, w := range all {
 		if _, found := c.at[w.Value]; w.Txn > 0 && found {
-			there[txn{w.Producer, w.Txn}] = w.Value
+			present[txn{w.Producer, w.Txn}] = w.Value
 		} else if w.Txn > 0 {
 			missing[txn{w.Producer, w.Txn}] = w.Value
 		}
 	}
-	for t, v := range there {
+	for t, v := range present {
 		if lost, torn := missing[t]; torn {
 			c.add("torn", "transaction %d of producer %d has %v and lacks %v", t.number, t.producer, v, lost)
 		}
 	}
 }
 
-// order checks that the records of each producer follow one another in a partition.
-func (c *checker) order() {
+// checkOrder checks that each producer's records are in order within a partition.
+func (c *checker) checkOrder() {
 	type stream struct {
 		partition int32
 		producer  int
 	}
 	last := map[stream]Value{}
-	for _, at := range slices.SortedFunc(maps.Keys(c.log), before) {
+	for _, at := range slices.SortedFunc(maps.Keys(c.log), comparePositions) {
 		v := c.log[at]
 		s := stream{at.Partition, v.Producer}
 		if l, ok := last[s]; ok && v.Number < l.Number {
-			c.add("order", "%v at %v stands behind %v", v, at, l)
+			c.add("order", "%v at %v comes after %v", v, at, l)
 		}
 		last[s] = v
 	}
 }
 
-// reader checks that somebody who reads on gets the log as it is, without gaps and without going back.
-func (c *checker) reader(id int, reads []read) {
+// checkReader checks that a sequential reader received the final log's records, without gaps and without rewinding.
+func (c *checker) checkReader(id int, reads []read) {
 	next := map[int32]int64{}
 	skipped := map[int32][]int64{} // offsets of the log, ascending
 	for at := range c.log {
@@ -199,12 +199,12 @@ func (c *checker) reader(id int, reads []read) {
 			c.add("read-then-lost", "reader %d got %v at %v, where %v is now", id, r.Value, r.Place, v)
 			continue
 		}
-		if from, begun := next[r.Partition]; begun {
+		if from, started := next[r.Partition]; started {
 			offsets := skipped[r.Partition]
 			i, _ := slices.BinarySearch(offsets, from)
 			switch {
 			case r.Offset < from:
-				c.add("went-back", "reader %d got %v behind offset %d", id, r.Place, from-1)
+				c.add("went-back", "reader %d got %v after offset %d", id, r.Place, from-1)
 			case i < len(offsets) && offsets[i] < r.Offset:
 				c.add("skipped", "reader %d got %v and not offset %d before it", id, r.Place, offsets[i])
 			}

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// sound is a history without fault: two producers, one of them with transactions, and a reader.
-func sound() (*History, map[Place]Value) {
+// validHistory returns a history without anomalies: two producers, one of them transactional, and a reader.
+func validHistory() (*History, map[Place]Value) {
 	h, log := new(History), map[Place]Value{}
 	put := func(partition int32, offset int64, v Value) Place {
 		at := Place{partition, offset}
@@ -27,15 +27,15 @@ func sound() (*History, map[Place]Value) {
 	return h, log
 }
 
-func TestASoundHistoryHasNoAnomaly(t *testing.T) {
-	if h, log := sound(); len(h.Check(log)) != 0 {
+func TestValidHistoryHasNoAnomalies(t *testing.T) {
+	if h, log := validHistory(); len(h.Check(log)) != 0 {
 		t.Error(h.Check(log))
 	}
 }
 
-// TestPlantedAnomaliesAreFound tests the checker: each mistake is found, and under its name.
-func TestPlantedAnomaliesAreFound(t *testing.T) {
-	for want, plant := range map[string]func(h *History, log map[Place]Value){
+// TestInjectedAnomaliesAreDetected checks that the checker detects each anomaly and reports it under the right name.
+func TestInjectedAnomaliesAreDetected(t *testing.T) {
+	for want, inject := range map[string]func(h *History, log map[Place]Value){
 		"lost-write":          func(_ *History, log map[Place]Value) { delete(log, Place{0, 9}) },
 		"duplicate":           func(_ *History, log map[Place]Value) { log[Place{0, 20}] = Value{1, 9} },
 		"inconsistent-offset": func(_ *History, log map[Place]Value) { delete(log, Place{1, 0}); log[Place{1, 5}] = Value{2, 0} },
@@ -58,8 +58,8 @@ func TestPlantedAnomaliesAreFound(t *testing.T) {
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
-			h, log := sound()
-			plant(h, log)
+			h, log := validHistory()
+			inject(h, log)
 			if got := strings.Join(h.Check(log), "\n"); !strings.Contains(got, want+": ") {
 				t.Errorf("found %q", got)
 			}
@@ -68,8 +68,8 @@ func TestPlantedAnomaliesAreFound(t *testing.T) {
 }
 
 func TestACopyHasEachRecordOnceAndInOrder(t *testing.T) {
-	_, log := sound()
-	for want, plant := range map[string]func(to map[Place]Value){
+	_, log := validHistory()
+	for want, inject := range map[string]func(to map[Place]Value){
 		"":                 func(map[Place]Value) {},
 		"processed-twice:": func(to map[Place]Value) { to[Place{0, 70}] = Value{1, 3} },
 		"skipped-input:":   func(to map[Place]Value) { delete(to, Place{0, 3 * 4}) },
@@ -82,12 +82,12 @@ func TestACopyHasEachRecordOnceAndInOrder(t *testing.T) {
 		for at, v := range log {
 			to[Place{at.Partition, at.Offset * 4}] = v
 		}
-		plant(to)
-		if got := strings.Join(Copied(log, to), "\n"); !strings.Contains(got, want) || (want == "") != (got == "") {
+		inject(to)
+		if got := strings.Join(CheckCopy(log, to), "\n"); !strings.Contains(got, want) || (want == "") != (got == "") {
 			t.Errorf("%q: found %q", want, got)
 		}
 	}
-	if got := Copied(log, nil); len(got) != 2 {
+	if got := CheckCopy(log, nil); len(got) != 2 {
 		t.Errorf("without a copy: %q", got)
 	}
 }

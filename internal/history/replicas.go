@@ -9,14 +9,14 @@ import (
 type Record struct {
 	Offset     int64
 	Key, Value string
-	Aborted    bool // by the replica's index of aborted transactions
+	Aborted    bool // according to the replica's aborted transaction index
 }
 
-// Replica is what one broker serves of a partition when it leads.
+// Replica is the content of a partition as one broker serves it when it is the leader.
 type Replica struct {
 	Broker                 int32
 	Start, LastStable, End int64
-	Records                []Record // in the order of their offsets
+	Records                []Record // in offset order
 }
 
 // Update is a record that was sent to a compacted topic. An empty value is a tombstone.
@@ -40,7 +40,7 @@ func (r Replica) state() map[string]string {
 	return state
 }
 
-// CheckState compares a replica of a compacted partition with the updates that were sent to it, one after the other. Each key must
+// CheckState compares a replica of a compacted partition with the updates that were sent to it, in order. Each key must
 // have the value of its last acknowledged update, or of a later one whose outcome is unknown. It returns the anomalies.
 func (r Replica) CheckState(updates []Update) []string {
 	c := &checker{found: map[string]int{}}
@@ -73,11 +73,11 @@ func (r Replica) CheckState(updates []Update) []string {
 			c.add("lost-write", "broker %d has %q for the key %q, and %q was acknowledged", r.Broker, got, key, want[0])
 		}
 	}
-	return c.anomaly
+	return c.anomalies
 }
 
 // CompareReplicas returns how the replicas of a partition differ from the first. Each deletes and compacts at its own pace, so
-// records are compared from the later of two log starts on, and compacted partitions by the state that results from them.
+// records are compared from the higher of the two log start offsets, and compacted partitions by their resulting state.
 func CompareReplicas(replicas []Replica, compacted bool) []string {
 	c := &checker{found: map[string]int{}}
 	for i := 1; i < len(replicas); i++ {
@@ -92,7 +92,7 @@ func CompareReplicas(replicas []Replica, compacted bool) []string {
 			c.compareRecords(a, b)
 		}
 	}
-	return c.anomaly
+	return c.anomalies
 }
 
 func (c *checker) compareStates(a, b Replica) {
@@ -114,16 +114,16 @@ func (c *checker) compareRecords(a, b Replica) {
 		}
 	}
 	if len(ofA) != len(ofB) {
-		c.add("replicas-differ", "from offset %d on broker %d has %d records, broker %d has %d", start, a.Broker, len(ofA), b.Broker, len(ofB))
+		c.add("replicas-differ", "from offset %d, broker %d has %d records, broker %d has %d", start, a.Broker, len(ofA), b.Broker, len(ofB))
 	}
 }
 
-// from returns the records from an offset on.
+// from returns the records at or after offset.
 func (r Replica) from(offset int64) []Record {
 	return slices.DeleteFunc(slices.Clone(r.Records), func(record Record) bool { return record.Offset < offset })
 }
 
-// keysOf returns the keys of two maps, sorted and each once.
+// keysOf returns the sorted union of the keys of two maps.
 func keysOf[A, B any](a map[string]A, b map[string]B) []string {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
 	slices.Sort(keys)

@@ -21,15 +21,15 @@ import (
 
 const orders, poisonEvery = 2000, 10
 
-// line is a network that can be cut for good: what a crash looks like from outside.
-type line struct{ cut atomic.Bool }
+// link is a network that can be cut permanently, which is how a crash looks from outside.
+type link struct{ cut atomic.Bool }
 
 type cutConn struct {
 	net.Conn
-	l *line
+	l *link
 }
 
-var errCut = errors.New("the line is cut")
+var errCut = errors.New("the link is cut")
 
 func (c cutConn) Write(b []byte) (int, error) {
 	if c.l.cut.Load() {
@@ -38,7 +38,7 @@ func (c cutConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func (l *line) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (l *link) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if l.cut.Load() {
 		return nil, errCut
 	}
@@ -46,9 +46,9 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 	return cutConn{conn, l}, err
 }
 
-// newApp is an application that sends orders on, and cannot read one in ten; after
-// so many of those it is cut off.
-func newApp(t *testing.T, brokers []string, crashAfter int64) (*streams.App, *line) {
+// newApp returns an application that forwards orders and fails to deserialize one in ten. After crashAfter such
+// failures its link is cut.
+func newApp(t *testing.T, brokers []string, crashAfter int64) (*streams.App, *link) {
 	t.Helper()
 	b := streams.NewBuilder()
 	streams.From(b, "orders", serde.String(), serde.Int64()).To("done", serde.String(), serde.Int64())
@@ -56,7 +56,7 @@ func newApp(t *testing.T, brokers []string, crashAfter int64) (*streams.App, *li
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, dead := &line{}, int64(0)
+	l, dead := &link{}, int64(0)
 	app, err := streams.NewApp(topology, streams.Config{
 		ApplicationID: "shop", Brokers: brokers, StateDir: t.TempDir(), Guarantee: streams.ExactlyOnceV2,
 		CommitInterval: 20 * time.Millisecond, TransactionTimeout: 2 * time.Second, SessionTimeout: 6 * time.Second, StopTimeout: time.Second,
@@ -74,36 +74,35 @@ func newApp(t *testing.T, brokers []string, crashAfter int64) (*streams.App, *li
 	return app, l
 }
 
-// await returns once done says so.
+// await waits until done returns true.
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	late := time.After(2 * time.Minute)
+	timeout := time.After(2 * time.Minute)
 	for tick := time.NewTicker(20 * time.Millisecond); !done(); {
 		select {
 		case <-tick.C:
-		case <-late:
-			t.Fatal("too long: ", what)
+		case <-timeout:
+			t.Fatal("timed out waiting for ", what)
 		}
 	}
 }
 
-// TestDeadLettersSurviveACrash cuts an application off in the middle of its dead
-// letters, with exactly_once_v2, and lets another one go on: every record that
-// cannot be read is one dead letter, every other one is sent on once.
+// TestDeadLettersSurviveACrash disconnects an exactly_once_v2 application halfway through its dead letters, and lets
+// another instance resume. Every invalid record must yield one dead letter, and every other record is forwarded once.
 func TestDeadLettersSurviveACrash(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("waits for a session to end")
+		t.Skip("waits for a session timeout")
 	}
 	brokers := testcluster.Start(t)
-	feed(t, brokers)
+	produceOrders(t, brokers)
 	first, cut := newApp(t, brokers, orders/poisonEvery/2)
 	ctx, kill := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- first.Run(ctx) }()
 	await(t, "the crash", cut.cut.Load)
 	kill()
-	<-ended // with whatever error: nothing of it reaches the broker
+	<-ended // ignore the error: this instance cannot reach the broker
 
 	second, _ := newApp(t, brokers, -1)
 	ctx, stop := context.WithCancel(t.Context())
@@ -114,11 +113,11 @@ func TestDeadLettersSurviveACrash(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Fatal(err)
 	}
-	check(t, brokers)
+	checkOutput(t, brokers)
 }
 
-// feed writes the orders, some of them no numbers.
-func feed(t *testing.T, brokers []string) {
+// produceOrders writes the orders, some of which are not valid numbers.
+func produceOrders(t *testing.T, brokers []string) {
 	t.Helper()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
 	if err != nil {
@@ -140,8 +139,8 @@ func feed(t *testing.T, brokers []string) {
 	}
 }
 
-// check counts what is committed in the output and in the dead letters.
-func check(t *testing.T, brokers []string) {
+// checkOutput counts the committed output records and dead letters.
+func checkOutput(t *testing.T, brokers []string) {
 	t.Helper()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics("done", "dlq.shop"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -170,7 +169,7 @@ func check(t *testing.T, brokers []string) {
 			l, _, _ := dlqheaders.Read(headers)
 			dead[l.Origin.Offset]++
 			if string(r.Value) != fmt.Sprintf("poisoned %d", l.Origin.Offset) || l.Stage != "deserialize" {
-				t.Errorf("%s in a letter of offset %d, stage %s", r.Value, l.Origin.Offset, l.Stage)
+				t.Errorf("%s in the dead letter for offset %d, stage %s", r.Value, l.Origin.Offset, l.Stage)
 			}
 		})
 	}

@@ -24,45 +24,45 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// crowded is a broker whose disk another program fills and empties: one in memory, or the one that is mounted
-// at $WEIR_TEST_DISK, of at most 100 MB.
-type crowded struct {
+// fullDiskBroker is a broker whose disk is filled and emptied by another program. The disk is in memory, or is the one
+// mounted at $WEIR_TEST_DISK (at most 100 MB).
+type fullDiskBroker struct {
 	t       *testing.T
 	ctx     context.Context
 	fs      env.FS
-	folder  string
+	dir     string
 	brokers []string
 
 	mu    sync.Mutex
 	acked map[string]int64 // records that were acknowledged, by key
 }
 
-func newCrowded(t *testing.T) *crowded {
+func newFullDiskBroker(t *testing.T) *fullDiskBroker {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	c := &crowded{t: t, ctx: ctx, fs: env.RealFS(), folder: os.Getenv("WEIR_TEST_DISK"), acked: map[string]int64{}}
-	if c.folder == "" {
+	c := &fullDiskBroker{t: t, ctx: ctx, fs: env.RealFS(), dir: os.Getenv("WEIR_TEST_DISK"), acked: map[string]int64{}}
+	if c.dir == "" {
 		disk := env.NewMemFS()
 		disk.SetCapacity(64 << 20)
-		c.fs, c.folder = disk, "/"
+		c.fs, c.dir = disk, "/"
 	}
 	machine := env.Real()
 	machine.FS = c.fs
 	node, err := broker.New(broker.Config{
-		Dir: filepath.Join(c.folder, "data"), Listen: "127.0.0.1:0", Env: machine, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Dir: filepath.Join(c.dir, "data"), Listen: "127.0.0.1:0", Env: machine, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Properties: map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2"},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	live, stop := context.WithCancel(context.Background())
+	runCtx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- node.Run(live) }()
+	go func() { done <- node.Run(runCtx) }()
 	t.Cleanup(func() {
 		stop()
 		if err := <-done; err != nil {
-			t.Errorf("the broker ended with %v", err)
+			t.Errorf("the broker exited with %v", err)
 		}
 	})
 	select {
@@ -74,10 +74,10 @@ func newCrowded(t *testing.T) *crowded {
 	return c
 }
 
-func (c *crowded) client(opts ...kgo.Opt) *kgo.Client {
+func (c *fullDiskBroker) client(opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
-	soon := kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })
-	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.brokers...), soon}, opts...)...)
+	backoff := kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })
+	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.brokers...), backoff}, opts...)...)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -85,20 +85,20 @@ func (c *crowded) client(opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-// nearlyFull is what fill leaves free, more than the application writes in the meantime and less than a probe takes.
+// nearlyFull is the space that fill leaves free: more than the application writes meanwhile, and less than a probe needs.
 const nearlyFull = 256 << 10
 
-// fill leaves so little room that the next probe finds none. Filled to the last byte by a second program, the disk could
-// lose the broker's reserve as well, which is given up when the broker finds no room: then nothing can end before the disk
-// is emptied.
-func (c *crowded) fill() {
+// fill leaves too little space for the next probe. It does not fill the disk to the last byte, because that could also
+// consume the reserve that the broker releases when it runs out of space. No transaction could then end until the disk is
+// emptied.
+func (c *fullDiskBroker) fill() {
 	c.t.Helper()
-	volume, err := c.fs.Volume(c.folder)
+	volume, err := c.fs.Volume(c.dir)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	defer func() { _ = volume.Close() }()
-	f, err := c.fs.OpenFile(filepath.Join(c.folder, "filler"), os.O_RDWR|os.O_CREATE, 0o640)
+	f, err := c.fs.OpenFile(filepath.Join(c.dir, "filler"), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -111,16 +111,16 @@ func (c *crowded) fill() {
 	}
 }
 
-func (c *crowded) empty() {
+func (c *fullDiskBroker) empty() {
 	c.t.Helper()
-	if err := c.fs.Remove(filepath.Join(c.folder, "filler")); err != nil {
+	if err := c.fs.Remove(filepath.Join(c.dir, "filler")); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-// await produces with a client that repeats nothing until that is refused for a full disk, or is not, several
-// times.
-func (c *crowded) await(probe *kgo.Client, refused bool, times int) {
+// await produces with a client that does not retry, until the given number of probes were rejected for a full disk (if
+// refused is true) or accepted (if it is false).
+func (c *fullDiskBroker) await(probe *kgo.Client, refused bool, times int) {
 	c.t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -136,13 +136,13 @@ func (c *crowded) await(probe *kgo.Client, refused bool, times int) {
 		select {
 		case <-tick.C:
 		case <-c.ctx.Done():
-			c.t.Fatalf("produces are refused (%v) for too long", err)
+			c.t.Fatalf("timed out probing the disk; last result: %v", err)
 		}
 	}
 }
 
-// feed sends records without waiting.
-func (c *crowded) feed(cl *kgo.Client, n int) {
+// produceAsync sends records without waiting.
+func (c *fullDiskBroker) produceAsync(cl *kgo.Client, n int) {
 	for i := range n {
 		key := fmt.Sprint("k", i%7)
 		cl.Produce(c.ctx, &kgo.Record{Topic: "in", Key: []byte(key), Value: []byte("x")}, func(_ *kgo.Record, err error) {
@@ -157,8 +157,8 @@ func (c *crowded) feed(cl *kgo.Client, n int) {
 	}
 }
 
-// transaction sends records and ends with the disk as it is then.
-func (c *crowded) transaction(cl *kgo.Client, key string, end kgo.TransactionEndTry, meanwhile func()) {
+// transaction produces a record in a transaction, calls meanwhile, and then ends the transaction.
+func (c *fullDiskBroker) transaction(cl *kgo.Client, key string, end kgo.TransactionEndTry, meanwhile func()) {
 	c.t.Helper()
 	if err := cl.BeginTransaction(); err != nil {
 		c.t.Fatal(err)
@@ -177,11 +177,11 @@ func (c *crowded) transaction(cl *kgo.Client, key string, end kgo.TransactionEnd
 	}
 }
 
-// TestADiskThatFillsAndEmpties counts exactly once while the disk fills and empties again and again under
+// TestADiskThatFillsAndEmpties runs an exactly-once count while the disk repeatedly fills and empties during
 // transactions: no acknowledged record is lost, no aborted one is seen, and the count is right.
 func TestADiskThatFillsAndEmpties(t *testing.T) {
 	t.Parallel()
-	c := newCrowded(t)
+	c := newFullDiskBroker(t)
 	plain := c.client()
 	for _, topic := range []string{"in", "counts", "probes"} {
 		if _, err := kadm.NewClient(plain).CreateTopic(c.ctx, 2, 1, nil, topic); err != nil {
@@ -192,13 +192,13 @@ func TestADiskThatFillsAndEmpties(t *testing.T) {
 	probe := c.client(kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	txn := c.client(kgo.TransactionalID("txn"))
 	for range testkit.Size(2, 2, 5) {
-		c.feed(plain, 200)
+		c.produceAsync(plain, 200)
 		c.transaction(txn, "aborted", kgo.TryAbort, func() {
 			c.fill()
 			c.await(probe, true, 1)
 		})
-		c.feed(plain, 200)
-		c.await(probe, true, 10) // the application meets it too
+		c.produceAsync(plain, 200)
+		c.await(probe, true, 10) // long enough for the application to hit the full disk too
 		c.empty()
 		c.await(probe, false, 1)
 		c.transaction(txn, "committed", kgo.TryCommit, func() {})
@@ -216,7 +216,7 @@ func TestADiskThatFillsAndEmpties(t *testing.T) {
 		}
 	}
 	if err := end(); err != nil {
-		t.Fatalf("the application ended with %v", err)
+		t.Fatalf("the application exited with %v", err)
 	}
 	if diff := cmp.Diff(c.acked, c.counts(plain)); diff != "" {
 		t.Errorf("counted (-acknowledged +got):\n%s", diff)
@@ -224,7 +224,7 @@ func TestADiskThatFillsAndEmpties(t *testing.T) {
 }
 
 // count runs an application that counts the records of each key exactly once.
-func (c *crowded) count() (app *streams.App, end func() error) {
+func (c *fullDiskBroker) count() (app *streams.App, end func() error) {
 	c.t.Helper()
 	b, str := streams.NewBuilder(), serde.String()
 	counts := streams.GroupByKey(streams.From(b, "in", str, str)).Count(streams.Store("counts"))
@@ -251,17 +251,17 @@ func (c *crowded) count() (app *streams.App, end func() error) {
 		<-done
 		return err
 	}
-	c.t.Cleanup(func() { _ = end() }) // before its folder is removed
+	c.t.Cleanup(func() { _ = end() }) // before its directory is removed
 	select {
 	case <-app.Ready():
 	case <-done:
-		c.t.Fatalf("the application ended with %v", err)
+		c.t.Fatalf("the application exited with %v", err)
 	}
 	return app, end
 }
 
 // counts returns the last committed count of each key.
-func (c *crowded) counts(cl *kgo.Client) map[string]int64 {
+func (c *fullDiskBroker) counts(cl *kgo.Client) map[string]int64 {
 	c.t.Helper()
 	ends, err := kadm.NewClient(cl).ListCommittedOffsets(c.ctx, "counts")
 	if err != nil {

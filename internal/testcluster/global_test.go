@@ -48,7 +48,7 @@ func newMarket(t *testing.T, g streams.Guarantee) *market {
 	return m
 }
 
-// put writes a record; no value is a null one.
+// put writes a record; an empty value is written as null.
 func (m *market) put(topic, key, value string) {
 	m.t.Helper()
 	r := &kgo.Record{Topic: topic, Key: []byte(key)}
@@ -60,18 +60,18 @@ func (m *market) put(topic, key, value string) {
 	}
 }
 
-// open runs the application until close is called.
-func (m *market) open() (closed func()) {
+// open runs the application until the returned function is called.
+func (m *market) open() (stopApp func()) {
 	m.t.Helper()
 	b, str := streams.NewBuilder(), serde.String()
 	prices := streams.GlobalTableFrom(b, "prices", str, str, streams.Store("prices"))
 	orders := streams.From(b, "orders", str, str)
-	streams.LeftJoinGlobal(orders, prices, func(_, thing string) (string, bool) { return thing, true },
-		func(_, thing string, price *string) string {
+	streams.LeftJoinGlobal(orders, prices, func(_, item string) (string, bool) { return item, true },
+		func(_, item string, price *string) string {
 			if price == nil {
-				return thing + " has no price"
+				return item + " has no price"
 			}
-			return thing + " for " + *price
+			return item + " for " + *price
 		}).To("sold", str, str)
 	topology, err := b.Build()
 	if err != nil {
@@ -96,12 +96,12 @@ func (m *market) open() (closed func()) {
 	}
 }
 
-// sell orders a thing and returns what it was sold for.
-func (m *market) sell(thing string) string {
+// sell orders an item and returns the join result.
+func (m *market) sell(item string) string {
 	m.t.Helper()
 	m.orders++
 	order := fmt.Sprint("order", m.orders)
-	m.put("orders", order, thing)
+	m.put("orders", order, item)
 	for {
 		fetches := m.cl.PollFetches(m.ctx)
 		if err := fetches.Err(); err != nil {
@@ -115,26 +115,26 @@ func (m *market) sell(thing string) string {
 	}
 }
 
-// sells fails unless the next order has that result.
-func (m *market) sells(thing, want string) {
+// wantSale fails unless the next order has the given result.
+func (m *market) wantSale(item, want string) {
 	m.t.Helper()
-	if got := m.sell(thing); got != want {
+	if got := m.sell(item); got != want {
 		m.t.Errorf("sold %s, want %s", got, want)
 	}
 }
 
-// until orders until the result is that: a running app follows the table beside
-// its tasks.
-func (m *market) until(thing, want string) {
+// awaitSale orders until it gets the given result, because a running app updates the
+// table concurrently with its tasks.
+func (m *market) awaitSale(item, want string) {
 	m.t.Helper()
 	for got := ""; got != want; {
-		got = m.sell(thing)
+		got = m.sell(item)
 	}
 }
 
-// TestGlobalTablesOnABroker: a global table is whole before the first record is
-// processed, follows its topic while the app runs, and holds what was written
-// while the app was away, with its state and without.
+// TestGlobalTablesOnABroker checks that a global table is fully loaded before the first
+// record is processed, follows its topic while the app runs, and includes what was written
+// while the app was stopped, with and without local state.
 func TestGlobalTablesOnABroker(t *testing.T) {
 	t.Parallel()
 	for _, g := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
@@ -144,27 +144,27 @@ func TestGlobalTablesOnABroker(t *testing.T) {
 			for i := range 50 {
 				m.put("prices", fmt.Sprint("thing", i), fmt.Sprint(i))
 			}
-			closed := m.open()
-			m.sells("thing7", "thing7 for 7")
-			m.sells("thing49", "thing49 for 49")
-			m.sells("nothing", "nothing has no price")
+			stopApp := m.open()
+			m.wantSale("thing7", "thing7 for 7")
+			m.wantSale("thing49", "thing49 for 49")
+			m.wantSale("nothing", "nothing has no price")
 			m.put("prices", "thing7", "7000")
 			m.put("prices", "thing8", "")
-			m.until("thing7", "thing7 for 7000")
-			m.until("thing8", "thing8 has no price")
-			closed()
+			m.awaitSale("thing7", "thing7 for 7000")
+			m.awaitSale("thing8", "thing8 has no price")
+			stopApp()
 			m.put("prices", "thing7", "7001")
 			m.put("prices", "thing9", "")
 			m.put("prices", "more", "1")
 			for _, dir := range []string{m.dir, t.TempDir()} {
 				m.dir = dir
-				closed := m.open()
-				m.sells("thing7", "thing7 for 7001")
-				m.sells("thing8", "thing8 has no price")
-				m.sells("thing9", "thing9 has no price")
-				m.sells("more", "more for 1")
-				m.sells("thing10", "thing10 for 10")
-				closed()
+				stopApp := m.open()
+				m.wantSale("thing7", "thing7 for 7001")
+				m.wantSale("thing8", "thing8 has no price")
+				m.wantSale("thing9", "thing9 has no price")
+				m.wantSale("more", "more for 1")
+				m.wantSale("thing10", "thing10 for 10")
+				stopApp()
 			}
 		})
 	}

@@ -51,7 +51,7 @@ func (d *deploys) must(err error) {
 	}
 }
 
-// topology returns the version that words describe. It tells the latest count to seen.
+// topology returns the application version that words describe. It passes the latest count to seen.
 func (d *deploys) topology(words []string, seen func(int64)) *streams.Topology {
 	has := func(word string) bool { return slices.Contains(words, word) }
 	b, str := streams.NewBuilder(), serde.String()
@@ -139,8 +139,8 @@ func (d *deploys) reset() {
 	d.must(deleted.Err)
 }
 
-// TestCountsSurviveDeploys: whatever a deploy does to the place of a store, every click
-// is counted once. Only the version without the store misses one.
+// TestCountsSurviveDeploys checks that every click is counted once, however a deploy changes where a store is kept.
+// Only the version without the store misses one.
 func TestCountsSurviveDeploys(t *testing.T) {
 	t.Parallel()
 	histories := []string{
@@ -179,7 +179,7 @@ func TestCountsSurviveDeploys(t *testing.T) {
 	}
 }
 
-func TestJoinThatGivesATableItsStoreIsWarnedOf(t *testing.T) {
+func TestJoinThatMaterializesATableLogsAWarning(t *testing.T) {
 	t.Parallel()
 	d, str := newDeploys(t), serde.String()
 	d.must(d.cl.ProduceSync(d.ctx, &kgo.Record{Topic: "other", Key: []byte("ann"), Value: []byte("x")}).FirstErr())

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// BeforeJoin has a client call before when it next asks to join its group, once armed is set.
+// BeforeJoin returns an option that makes a client call before ahead of its next JoinGroup request, once armed is set.
 func BeforeJoin(armed *atomic.Bool, before func()) kgo.Opt {
 	return kgo.Dialer(func(ctx context.Context, _, host string) (net.Conn, error) {
 		conn, err := env.RealNetwork().Dial(ctx, host)
@@ -23,7 +23,7 @@ func BeforeJoin(armed *atomic.Bool, before func()) kgo.Opt {
 	})
 }
 
-// spy is a connection that looks for requests to join.
+// spy is a connection that watches for JoinGroup requests.
 type spy struct {
 	net.Conn
 	armed  *atomic.Bool
@@ -38,7 +38,7 @@ func (s spy) Write(b []byte) (int, error) {
 	return s.Conn.Write(b)
 }
 
-// Expel puts the one member out of a group, as the group does with a member that it hears nothing of.
+// Expel removes the only member of a group, as the coordinator does when a member's session times out.
 func Expel(ctx context.Context, cl *kgo.Client, group string) error {
 	groups, err := kadm.NewClient(cl).DescribeGroups(ctx, group)
 	if err != nil {
@@ -47,9 +47,9 @@ func Expel(ctx context.Context, cl *kgo.Client, group string) error {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = group
 	for _, m := range groups[group].Members {
-		who := kmsg.NewLeaveGroupRequestMember()
-		who.MemberID, who.InstanceID = m.MemberID, m.InstanceID
-		req.Members = append(req.Members, who)
+		member := kmsg.NewLeaveGroupRequestMember()
+		member.MemberID, member.InstanceID = m.MemberID, m.InstanceID
+		req.Members = append(req.Members, member)
 	}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {

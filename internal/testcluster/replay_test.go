@@ -18,11 +18,11 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// TestReplayOnAFullDisk replays letters while no topic takes anything. The replay goes on when there is room, and sends
-// each once.
+// TestReplayOnAFullDisk replays dead letters while the broker rejects all writes. The replay resumes when there is space,
+// and sends each dead letter once.
 func TestReplayOnAFullDisk(t *testing.T) {
 	t.Parallel()
-	c := newCrowded(t)
+	c := newFullDiskBroker(t)
 	cl, n := c.client(), 1200
 	for _, topic := range []string{"dlq.billing", "billing.retry", "probes"} {
 		if _, err := kadm.NewClient(cl).CreateTopic(c.ctx, 1, 1, nil, topic); err != nil {
@@ -46,9 +46,9 @@ func TestReplayOnAFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	life, stop := context.WithCancel(c.ctx)
+	runCtx, stop := context.WithCancel(c.ctx)
 	done := make(chan error, 1)
-	go func() { done <- s.Run(life) }()
+	go func() { done <- s.Run(runCtx) }()
 	defer func() {
 		stop()
 		if err := <-done; err != nil {
@@ -59,7 +59,7 @@ func TestReplayOnAFullDisk(t *testing.T) {
 		ID, State, Error string
 		Sent             int
 	}
-	ask := func(method, path, body string) {
+	request := func(method, path, body string) {
 		t.Helper()
 		r := httptest.NewRequest(method, path, strings.NewReader(body))
 		r.Host = "localhost"
@@ -70,16 +70,16 @@ func TestReplayOnAFullDisk(t *testing.T) {
 			t.Fatalf("%s %s: %d %s", method, path, w.Code, w.Body)
 		}
 	}
-	ask(http.MethodPost, "/api/states", `{"state": "resolved", "filter": {"letters": ["dlq.billing/0/0"]}}`) // which makes the topic for that
+	request(http.MethodPost, "/api/states", `{"state": "resolved", "filter": {"letters": ["dlq.billing/0/0"]}}`) // this creates the state topic
 
 	probe := c.client(kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
 	c.fill()
 	c.await(probe, true, 1)
-	ask(http.MethodPost, "/api/replays", `{}`)
+	request(http.MethodPost, "/api/replays", `{}`)
 	c.await(probe, true, 5)
 	c.empty()
 	for p.State == "running" {
-		ask(http.MethodGet, "/api/replays/"+p.ID+"?wait_ms=10000", "")
+		request(http.MethodGet, "/api/replays/"+p.ID+"?wait_ms=10000", "")
 	}
 	if p.State != "done" || p.Sent != n {
 		t.Fatalf("%+v", p)
@@ -92,7 +92,7 @@ func TestReplayOnAFullDisk(t *testing.T) {
 		}
 		for _, r := range fetches.Records() {
 			if seen[string(r.Value)]++; seen[string(r.Value)] > 1 {
-				t.Fatalf("letter %s was sent twice", r.Value)
+				t.Fatalf("dead letter %s was sent twice", r.Value)
 			}
 		}
 	}

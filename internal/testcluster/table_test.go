@@ -13,12 +13,12 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// A process that reads its state does not wait for a transaction of one that was lost, and has
-// what it wrote once it is committed.
-func TestTableOpensBesideAnOpenTransaction(t *testing.T) {
+// A process that loads its state does not wait for the open transaction of a crashed process, and sees
+// that transaction's records once it is committed.
+func TestTableOpensDespiteAnOpenTransaction(t *testing.T) {
 	t.Parallel()
 	brokers := testcluster.Start(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // the transaction would hold it up for 60
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // the transaction would block it for 60 s
 	defer cancel()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.TransactionalID("state"), kgo.TransactionTimeout(time.Minute), kgo.DefaultProduceTopic("state"))
 	if err != nil {

@@ -19,27 +19,27 @@ import (
 
 var errNoPower = errors.New("the power is off")
 
-// house has one node at a time, whose power fails now and then. What clients hear
-// and what the disk keeps ends at the same moment.
-type house struct {
-	mu   sync.RWMutex // held for reading while somebody dials
-	node *powered     // nil without power
-	rng  *rand.Rand
-	dark chan *env.MemFS // receives what each power cut has left
+// flakyHost runs one node at a time and repeatedly cuts its power. The network and the
+// disk fail at the same moment.
+type flakyHost struct {
+	mu      sync.RWMutex // held for reading during a dial
+	node    *memNode     // nil without power
+	rng     *rand.Rand
+	crashed chan *env.MemFS // receives the disk after each power cut
 }
 
-// Dial is a client's way to the node of the moment.
-func (h *house) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
+// Dial connects to the current node.
+func (h *flakyHost) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if h.node == nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errNoPower} // what a dialer says, so that clients try again
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errNoPower} // a dial error, so that clients retry
 	}
 	return h.node.net.Dial(ctx, addr)
 }
 
 // start runs a node on a disk.
-func (h *house) start(t *testing.T, disk *env.MemFS) *powered {
+func (h *flakyHost) start(t *testing.T, disk *env.MemFS) *memNode {
 	t.Helper()
 	node, err := powerOn(disk, 0)
 	if err != nil {
@@ -51,12 +51,12 @@ func (h *house) start(t *testing.T, disk *env.MemFS) *powered {
 	return node
 }
 
-// startBriefly runs a node on a disk until the power is cut at a random operation.
-func (h *house) startBriefly(t *testing.T, disk *env.MemFS) *powered {
+// startUntilPowerCut runs a node on a disk until the power is cut at a random operation.
+func (h *flakyHost) startUntilPowerCut(t *testing.T, disk *env.MemFS) *memNode {
 	t.Helper()
 	node := h.start(t, disk)
 	left := 30 + h.rng.IntN(150)
-	policy, seed := somePolicy(h.rng), h.rng.Uint64()
+	policy, seed := randomPolicy(h.rng), h.rng.Uint64()
 	var mu sync.Mutex
 	disk.OnOp(func(op env.Op) error {
 		mu.Lock()
@@ -73,20 +73,20 @@ func (h *house) startBriefly(t *testing.T, disk *env.MemFS) *powered {
 			h.node = nil
 			node.net.CutAll()
 			after, _ := disk.Crash(policy, seed)
-			h.dark <- after
+			h.crashed <- after
 		}
 		return errNoPower
 	})
 	return node
 }
 
-// TestAClientRidesThroughPowerCuts lets franz-go produce idempotently, with its own
-// retries, to a node whose power is cut again and again: everything arrives, once,
-// in order.
-func TestAClientRidesThroughPowerCuts(t *testing.T) {
+// TestProducerSurvivesPowerCuts lets franz-go produce idempotently, with its own
+// retries, to a node whose power is cut repeatedly. Every record must arrive exactly
+// once and in order.
+func TestProducerSurvivesPowerCuts(t *testing.T) {
 	t.Parallel()
 	rounds := testkit.Size(3, 6, 25)
-	h := &house{rng: rand.New(rand.NewPCG(3, 3)), dark: make(chan *env.MemFS, 1)}
+	h := &flakyHost{rng: rand.New(rand.NewPCG(3, 3)), crashed: make(chan *env.MemFS, 1)}
 	disk := env.NewMemFS()
 	node := h.start(t, disk)
 	admin, err := node.connect()
@@ -97,7 +97,7 @@ func TestAClientRidesThroughPowerCuts(t *testing.T) {
 		t.Fatal(err)
 	}
 	admin.close()
-	if err := node.off(); err != nil {
+	if err := node.shutdown(); err != nil {
 		t.Fatal(err)
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(powerAddr), kgo.Dialer(h.Dial), kgo.DefaultProduceTopic("ride"),
@@ -107,25 +107,25 @@ func TestAClientRidesThroughPowerCuts(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	told := make(chan map[tp][]seen, 1)
-	go func() { told <- produceUntil(ctx, t, client) }()
+	results := make(chan map[tp][]observed, 1)
+	go func() { results <- produceUntil(ctx, t, client) }()
 	for range rounds {
-		node = h.startBriefly(t, disk)
+		node = h.startUntilPowerCut(t, disk)
 		select {
-		case disk = <-h.dark:
-		case <-time.After(patience):
+		case disk = <-h.crashed:
+		case <-time.After(stuckTimeout):
 			t.Fatal("no power cut")
 		}
-		if err := node.off(); err == nil {
+		if err := node.shutdown(); err == nil {
 			t.Error("a node whose disk failed ended without an error")
 		}
 	}
-	node = h.start(t, disk) // its power lasts, however long the last answers take
+	node = h.start(t, disk) // no more power cuts, however long the last responses take
 	stop()
-	acked := <-told
+	acked := <-results
 	client.Close()
-	v := &verdicts{lossy: map[uint64]bool{}}
-	i := &inspection{v: v, made: newPromises(), at: "after the ride"}
+	v := &findings{lossy: map[uint64]bool{}}
+	i := &inspection{v: v, model: newModel(), at: "after the last power cut"}
 	if i.c, err = node.connect(); err != nil {
 		t.Fatal(err)
 	}
@@ -134,9 +134,9 @@ func TestAClientRidesThroughPowerCuts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := make([]seen, len(log))
+		got := make([]observed, len(log))
 		for n, value := range log {
-			got[n] = seen{int64(n), value}
+			got[n] = observed{int64(n), value}
 		}
 		for n := range max(len(got), len(want)) {
 			if n >= len(got) || n >= len(want) || got[n] != want[n] {
@@ -144,20 +144,20 @@ func TestAClientRidesThroughPowerCuts(t *testing.T) {
 				break
 			}
 		}
-		t.Logf("%s: %d records rode through %d power cuts", at, len(log), rounds)
+		t.Logf("%s: %d records survived %d power cuts", at, len(log), rounds)
 	}
 	i.c.close()
-	if err := node.off(); err != nil {
+	if err := node.shutdown(); err != nil {
 		t.Error(err)
 	}
 }
 
-// produceUntil produces until ctx ends, waits for every answer, and returns what was
-// acknowledged, by offset.
-func produceUntil(ctx context.Context, t *testing.T, client *kgo.Client) map[tp][]seen {
-	all := context.WithoutCancel(ctx) // what was begun is waited for
+// produceUntil produces until ctx is done, waits for every response, and returns the
+// acknowledged records in offset order.
+func produceUntil(ctx context.Context, t *testing.T, client *kgo.Client) map[tp][]observed {
+	all := context.WithoutCancel(ctx) // records in flight are awaited, not canceled
 	var mu sync.Mutex
-	acked := map[tp][]seen{}
+	acked := map[tp][]observed{}
 	for n := 0; ctx.Err() == nil; n++ {
 		r := &kgo.Record{Partition: int32(n % 2), Value: fmt.Appendf(nil, "%d %0*d", n, n%90, 0)}
 		client.Produce(all, r, func(r *kgo.Record, err error) {
@@ -168,14 +168,14 @@ func produceUntil(ctx context.Context, t *testing.T, client *kgo.Client) map[tp]
 			mu.Lock()
 			defer mu.Unlock()
 			at := tp{r.Topic, r.Partition}
-			acked[at] = append(acked[at], seen{r.Offset, string(r.Value)})
+			acked[at] = append(acked[at], observed{r.Offset, string(r.Value)})
 		})
 	}
 	if err := client.Flush(all); err != nil {
 		t.Error(err)
 	}
 	for at, records := range acked {
-		if !slices.IsSortedFunc(records, func(a, b seen) int { return int(a.offset - b.offset) }) {
+		if !slices.IsSortedFunc(records, func(a, b observed) int { return int(a.offset - b.offset) }) {
 			t.Errorf("%s: the offsets are not in the order of producing", at)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// maintain forgets idle producers now and then until ctx ends.
-func (p *parts) maintain(ctx context.Context) error {
+// expireProducers periodically expires idle producer IDs until ctx is done.
+func (p *components) expireProducers(ctx context.Context) error {
 	ticker := time.NewTicker(p.node.settings.producerCheck)
 	defer ticker.Stop()
 	for {
@@ -29,12 +29,13 @@ func (p *parts) maintain(ctx context.Context) error {
 	}
 }
 
-// widenEvery is how often topics of the cluster are looked for that lack replicas.
-const widenEvery = 5 * time.Second
+// replicationCheckInterval is the interval between checks for internal topics below their configured replication factor.
+const replicationCheckInterval = 5 * time.Second
 
-// widen gives the topics of the cluster itself their replicas as brokers join. The node that leads the metadata does.
-func (p *parts) widen(ctx context.Context) error {
-	due, stop := env.Every(p.node.env.Clock, widenEvery)
+// replicateInternalTopics increases the replication factor of internal topics as brokers join. It acts only on the
+// active controller.
+func (p *components) replicateInternalTopics(ctx context.Context) error {
+	due, stop := env.Every(p.node.env.Clock, replicationCheckInterval)
 	defer stop()
 	for {
 		select {
@@ -46,28 +47,28 @@ func (p *parts) widen(ctx context.Context) error {
 		if len(image.Brokers()) < 2 || !p.controller.Leads() {
 			continue
 		}
-		now := p.configs.node(image)
+		current := p.configs.node(image)
 		var c metadata.Reassign
 		for name, key := range map[string]string{
 			metadata.ConsumerOffsets: "offsets.topic.replication.factor", metadata.TransactionState: "transaction.state.log.replication.factor",
 		} {
 			if t, ok := image.Topic(name); ok {
-				c.Partitions = append(c.Partitions, image.Widen(t, int32(now.int(key)))...)
+				c.Partitions = append(c.Partitions, image.Widen(t, int32(current.int(key)))...)
 			}
 		}
 		if len(c.Partitions) == 0 {
 			continue
 		}
-		limited, cancel := context.WithTimeout(ctx, widenEvery)
+		limited, cancel := context.WithTimeout(ctx, replicationCheckInterval)
 		if _, err := p.controller.Propose(limited, c); err != nil {
-			p.node.logger.Debug("internal topics keep their replicas", slog.Any("error", err))
+			p.node.logger.Debug("failed to increase the replication factor of internal topics", slog.Any("error", err))
 		}
 		cancel()
 	}
 }
 
 // logDirs describes the data directory for DescribeLogDirs.
-func (p *parts) logDirs() []apiadmin.LogDir {
+func (p *components) logDirs() []apiadmin.LogDir {
 	dir := apiadmin.LogDir{Path: p.node.settings.dir, Total: -1, Usable: -1, Err: p.dir.Err(), Report: p.dirStatus}
 	if total, free, err := p.dir.Space(); err == nil {
 		dir.Total, dir.Usable = total, free

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// watched is a topic with three replicas, of which a client writes and reads a record now and then.
-type watched struct {
+// probedTopic is a topic with three replicas, with clients that write and read single records.
+type probedTopic struct {
 	t       *testing.T
 	network *env.MemNetwork
 	disks   []*env.MemFS
@@ -22,18 +22,18 @@ type watched struct {
 	out, in *kgo.Client
 }
 
-func watch(t *testing.T) *watched {
+func newProbedTopic(t *testing.T) *probedTopic {
 	t.Helper()
-	w := &watched{t: t, network: env.NewMemNetwork()}
-	w.disks, _ = three(t, w.network)
+	w := &probedTopic{t: t, network: env.NewMemNetwork()}
+	w.disks, _ = startThreeVoters(t, w.network)
 	all := kgo.SeedBrokers("a:9092", "b:9092", "c:9092")
-	again := kgo.MetadataMinAge(250 * time.Millisecond) // one of three brokers does not know who leads
-	w.out = caller(t, w.network, "a:9092", all, again, kgo.DefaultProduceTopic("t"), kgo.ProduceRequestTimeout(30*time.Second))
+	refresh := kgo.MetadataMinAge(250 * time.Millisecond) // one of the three brokers does not know the leader
+	w.out = simClient(t, w.network, "a:9092", all, refresh, kgo.DefaultProduceTopic("t"), kgo.ProduceRequestTimeout(30*time.Second))
 	adm := kadm.NewClient(w.out)
 	if _, err := adm.CreateTopic(t.Context(), 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
-	w.in = caller(t, w.network, "a:9092", all, again, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	w.in = simClient(t, w.network, "a:9092", all, refresh, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	w.record()
 	topics, err := adm.ListTopics(t.Context(), "t")
 	if err != nil {
@@ -44,7 +44,7 @@ func watch(t *testing.T) *watched {
 }
 
 // record sends one record and reads it, and returns how long each took.
-func (w *watched) record() (sent, read time.Duration) {
+func (w *probedTopic) record() (sent, read time.Duration) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 15*time.Minute)
 	defer cancel()
@@ -61,42 +61,42 @@ func (w *watched) record() (sent, read time.Duration) {
 	return sent, time.Since(began) - sent
 }
 
-// soon is how long a client may need to find the broker that has taken over.
-const soon = 15 * time.Second
+// maxFailover is how long a client may take to find the new leader.
+const maxFailover = 15 * time.Second
 
-// TestClientsLeaveALeaderThatIsCutOff from the others, and that they still reach.
-func TestClientsLeaveALeaderThatIsCutOff(t *testing.T) {
+// TestClientsLeaveAnIsolatedLeader cuts the leader off from the other brokers, but not from clients.
+func TestClientsLeaveAnIsolatedLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := watch(t)
+		w := newProbedTopic(t)
 		isolate(w.network, w.leader)
-		if sent, read := w.record(); sent > soon || read > soon {
+		if sent, read := w.record(); sent > maxFailover || read > maxFailover {
 			t.Errorf("a record was sent after %v and arrived after %v", sent, read)
 		}
 	})
 }
 
-// TestAFullDiskMovesTheLeader to a broker that has room.
+// TestAFullDiskMovesTheLeader checks that leadership moves to a broker with free space.
 func TestAFullDiskMovesTheLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := watch(t)
+		w := newProbedTopic(t)
 		disk := w.disks[w.leader-1]
 		disk.SetCapacity(disk.Used())
 		for range 3 {
-			if sent, read := w.record(); sent > soon || read > soon {
+			if sent, read := w.record(); sent > maxFailover || read > maxFailover {
 				t.Errorf("a record was sent after %v and arrived after %v", sent, read)
 			}
 		}
 	})
 }
 
-// TestOneRecordAfterALongSilence finds the replicas in sync: they had nothing to tell.
-func TestOneRecordAfterALongSilence(t *testing.T) {
+// TestISRIsStableAfterIdlePeriod checks that the first record after a long idle period does not shrink the ISR.
+func TestISRIsStableAfterIdlePeriod(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := watch(t)
-		for _, disk := range w.disks { // a review falls between the append and what the followers tell
+		w := newProbedTopic(t)
+		for _, disk := range w.disks { // so that an ISR check falls between the append and the followers' acknowledgments
 			disk.OnOp(func(op env.Op) error {
 				if op.Kind == env.OpSync && strings.HasSuffix(op.Name, ".log") {
 					time.Sleep(300 * time.Millisecond)
@@ -121,14 +121,15 @@ func TestOneRecordAfterALongSilence(t *testing.T) {
 	})
 }
 
-// TestAllBrokersHearOfAChangeAtOnce: a new leader needs its followers, so producers wait until the last broker knows of it.
-func TestAllBrokersHearOfAChangeAtOnce(t *testing.T) {
+// TestMetadataPropagatesWithoutDelay matters because a new leader needs its followers, so producers wait until the last
+// broker knows about it.
+func TestMetadataPropagatesWithoutDelay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		adm := kadm.NewClient(watch(t).out)
+		adm := kadm.NewClient(newProbedTopic(t).out)
 		for _, topic := range []string{"u", "v", "w"} {
 			began := time.Now()
-			if _, err := adm.CreateTopic(t.Context(), 1, 3, nil, topic); err != nil { // answered when all brokers know the topic
+			if _, err := adm.CreateTopic(t.Context(), 1, 3, nil, topic); err != nil { // returns once all brokers know the topic
 				t.Fatal(err)
 			}
 			if took := time.Since(began); took > 0 {

@@ -21,8 +21,8 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// simulated starts a node on a machine of its own, for as long as the test lasts.
-func simulated(t *testing.T, network *env.MemNetwork, name string, disk *env.MemFS, properties map[string]string) *running {
+// startSimulated starts a node on its own simulated machine, and stops it when the test ends.
+func startSimulated(t *testing.T, network *env.MemNetwork, name string, disk *env.MemFS, properties map[string]string) *runningNode {
 	t.Helper()
 	e := env.Real()
 	e.FS, e.Net = disk, network.Host(name, e.Clock)
@@ -33,42 +33,42 @@ func simulated(t *testing.T, network *env.MemNetwork, name string, disk *env.Mem
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	r := &running{node: node, end: cancel, done: make(chan error, 1)}
+	r := &runningNode{node: node, cancel: cancel, done: make(chan error, 1)}
 	go func() { r.done <- node.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		<-r.done // a broken disk is an error
+		<-r.done // Run may return an error for a broken disk
 	})
 	return r
 }
 
-// isReady waits for a node.
-func (r *running) isReady(t *testing.T) {
+// awaitReady waits until the node is ready.
+func (r *runningNode) awaitReady(t *testing.T) {
 	t.Helper()
 	select {
 	case <-r.node.Ready():
 	case err := <-r.done:
 		r.done <- err
-		t.Fatal("the node ended:", err)
+		t.Fatal("the node exited:", err)
 	case <-time.After(time.Minute):
 		t.Fatal("the node is not ready after a minute")
 	}
 }
 
-// caller is a client of simulated nodes.
-func caller(t *testing.T, network *env.MemNetwork, addr string, opts ...kgo.Opt) *kgo.Client {
+// simClient returns a client for simulated nodes.
+func simClient(t *testing.T, network *env.MemNetwork, addr string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) }
-	return franz(t, addr, append(opts, kgo.Dialer(dial))...)
+	return newClient(t, addr, append(opts, kgo.Dialer(dial))...)
 }
 
-// TestABrokerJoinsAClusterWithALongPast: snapshots have replaced the first entries of the metadata log.
-func TestABrokerJoinsAClusterWithALongPast(t *testing.T) {
+// TestBrokerJoinsAfterMetadataLogIsTrimmed joins once snapshots have replaced the first entries of the metadata log.
+func TestBrokerJoinsAfterMetadataLogIsTrimmed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		simulated(t, network, "a", env.NewMemFS(), map[string]string{"node.id": "1"}).isReady(t)
-		adm := kadm.NewClient(caller(t, network, "a:9092"))
+		startSimulated(t, network, "a", env.NewMemFS(), map[string]string{"node.id": "1"}).awaitReady(t)
+		adm := kadm.NewClient(simClient(t, network, "a:9092"))
 		if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
 			t.Fatal(err)
 		}
@@ -79,16 +79,16 @@ func TestABrokerJoinsAClusterWithALongPast(t *testing.T) {
 				t.Fatal(err, r)
 			}
 		}
-		simulated(t, network, "b", env.NewMemFS(), map[string]string{"node.id": "2", "controller.quorum.bootstrap.servers": "a:9092"}).isReady(t)
-		synctest.Wait() // until the other node has heard of it too
+		startSimulated(t, network, "b", env.NewMemFS(), map[string]string{"node.id": "2", "controller.quorum.bootstrap.servers": "a:9092"}).awaitReady(t)
+		synctest.Wait() // until the other node has applied the registration too
 		if all, err := adm.ListBrokers(t.Context()); err != nil || len(all) != 2 {
 			t.Error(all, err)
 		}
 	})
 }
 
-// voter runs one of the machines a, b and c of a cluster.
-func voter(t *testing.T, network *env.MemNetwork, id int, disk *env.MemFS, more ...map[string]string) *running {
+// startVoter starts one node of a three-voter cluster on the machines a, b and c.
+func startVoter(t *testing.T, network *env.MemNetwork, id int, disk *env.MemFS, more ...map[string]string) *runningNode {
 	t.Helper()
 	name := []string{"a", "b", "c"}[id-1]
 	settings := map[string]string{
@@ -98,30 +98,30 @@ func voter(t *testing.T, network *env.MemNetwork, id int, disk *env.MemFS, more 
 	for _, m := range more {
 		maps.Copy(settings, m)
 	}
-	return simulated(t, network, name, disk, settings)
+	return startSimulated(t, network, name, disk, settings)
 }
 
-// oftenCheckpointed are settings with which awaitCheckpoints is enough for the checkpoints to cover what was written.
+// frequentCheckpoints returns settings under which awaitCheckpoints waits long enough to checkpoint all writes.
 // Simulated time is not free: an idle minute of three brokers takes a second, and ten under the race detector.
-func oftenCheckpointed() map[string]string {
+func frequentCheckpoints() map[string]string {
 	return map[string]string{"log.flush.offset.checkpoint.interval.ms": "1000", "replica.high.watermark.checkpoint.interval.ms": "1000"}
 }
 
-// awaitCheckpoints passes simulated time until the checkpoints of oftenCheckpointed brokers cover all records.
+// awaitCheckpoints advances simulated time until brokers with frequentCheckpoints have checkpointed all records.
 func awaitCheckpoints() { time.Sleep(3 * time.Second) }
 
-// letSettle passes simulated time in which replicas copy, truncate or delete whatever they are going to.
+// letSettle advances simulated time so that replicas can finish any fetching, truncation or deletion.
 func letSettle() { time.Sleep(testkit.Size(5*time.Second, 20*time.Second, time.Minute)) }
 
-// three runs such a cluster, and returns the disks and the nodes.
-func three(t *testing.T, network *env.MemNetwork, more ...map[string]string) (disks []*env.MemFS, nodes []*running) {
+// startThreeVoters starts a three-voter cluster, and returns its disks and nodes.
+func startThreeVoters(t *testing.T, network *env.MemNetwork, more ...map[string]string) (disks []*env.MemFS, nodes []*runningNode) {
 	t.Helper()
 	for i := range 3 {
 		disks = append(disks, env.NewMemFS())
-		nodes = append(nodes, voter(t, network, i+1, disks[i], more...))
+		nodes = append(nodes, startVoter(t, network, i+1, disks[i], more...))
 	}
 	for _, n := range nodes {
-		n.isReady(t)
+		n.awaitReady(t)
 	}
 	return disks, nodes
 }
@@ -139,7 +139,7 @@ func createOn(t *testing.T, client *kgo.Client, topic string, replicas []int32, 
 	}
 }
 
-// isolate cuts one of the machines off from the two others, and returns where clients reach those.
+// isolate partitions one machine from the other two, and returns the client addresses of those two.
 func isolate(network *env.MemNetwork, id int32) (others []string) {
 	names := []string{"a", "b", "c"}
 	for i, name := range names {
@@ -152,14 +152,14 @@ func isolate(network *env.MemNetwork, id int32) (others []string) {
 	return others
 }
 
-// stop ends a node.
-func (r *running) stop() {
-	r.end()
+// stop shuts the node down.
+func (r *runningNode) stop() {
+	r.cancel()
 	r.done <- <-r.done
 }
 
-// cutPower ends all nodes at once, and replaces their disks by what is left of them.
-func cutPower(disks []*env.MemFS, nodes []*running) {
+// cutPower crashes all nodes at the same moment, and replaces each disk with its state after the crash.
+func cutPower(disks []*env.MemFS, nodes []*runningNode) {
 	for i := range disks {
 		disks[i], _ = disks[i].Crash(env.KeepNothing, 1)
 	}
@@ -168,13 +168,13 @@ func cutPower(disks []*env.MemFS, nodes []*running) {
 	}
 }
 
-// TestDeletedRecordsDoNotComeBack with another leader, however soon the one is lost that has deleted them.
+// TestDeletedRecordsDoNotComeBack fails over immediately after the leader has deleted records.
 func TestDeletedRecordsDoNotComeBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		three(t, network)
-		client := caller(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"))
+		startThreeVoters(t, network)
+		client := simClient(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"))
 		adm := kadm.NewClient(client)
 		if _, err := adm.CreateTopic(t.Context(), 1, 3, nil, "t"); err != nil {
 			t.Fatal(err)
@@ -195,7 +195,7 @@ func TestDeletedRecordsDoNotComeBack(t *testing.T) {
 			t.Fatal(err, done)
 		}
 		others := isolate(network, leader)
-		adm = kadm.NewClient(caller(t, network, others[0], kgo.SeedBrokers(others...)))
+		adm = kadm.NewClient(simClient(t, network, others[0], kgo.SeedBrokers(others...)))
 		for now := leader; now == leader; time.Sleep(time.Second) {
 			if topics, err = adm.ListTopics(t.Context(), "t"); err != nil {
 				t.Fatal(err)
@@ -208,7 +208,7 @@ func TestDeletedRecordsDoNotComeBack(t *testing.T) {
 	})
 }
 
-// TestACopyOfANodeIsRefused while the node is there: two would vote under one name.
+// TestACopyOfANodeIsRefused starts a clone while the original runs. Otherwise two nodes would vote under one ID.
 func TestACopyOfANodeIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, properties := range map[string]map[string]string{
@@ -218,12 +218,12 @@ func TestACopyOfANodeIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, _ := three(t, network)
+				disks, _ := startThreeVoters(t, network)
 				copied, _ := disks[1].Crash(env.KeepNothing, 1)
 				properties["listeners"] = "PLAINTEXT://d:9092,CONTROLLER://d:9093"
-				again := simulated(t, network, "d", copied, properties)
-				err := <-again.done
-				again.done <- err
+				second := startSimulated(t, network, "d", copied, properties)
+				err := <-second.done
+				second.done <- err
 				if err == nil || !strings.Contains(err.Error(), "node.id=2 is in use by the node at b:9093") {
 					t.Error(err)
 				}
@@ -232,13 +232,13 @@ func TestACopyOfANodeIsRefused(t *testing.T) {
 	}
 }
 
-// TestARemovedBrokerComesBack with its records, when it was not gone for good.
+// TestARemovedBrokerComesBack checks that an unregistered broker can return with its records.
 func TestARemovedBrokerComesBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := caller(t, network, "a:9092", kgo.DefaultProduceTopic("t"))
+		disks, nodes := startThreeVoters(t, network)
+		client := simClient(t, network, "a:9092", kgo.DefaultProduceTopic("t"))
 		createOn(t, client, "t", []int32{3})
 		if err := client.ProduceSync(t.Context(), kgo.StringRecord("kept")).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -250,8 +250,8 @@ func TestARemovedBrokerComesBack(t *testing.T) {
 			t.Fatal(err, resp)
 		}
 
-		voter(t, network, 3, disks[2]).isReady(t)
-		time.Sleep(time.Second) // until the others have heard who leads
+		startVoter(t, network, 3, disks[2]).awaitReady(t)
+		time.Sleep(time.Second) // until the others know the new leader
 		ends, err := kadm.NewClient(client).ListEndOffsets(t.Context(), "t")
 		if end, _ := ends.Lookup("t", 0); err != nil || end.Err != nil || end.Offset != 1 {
 			t.Error(err, end)
@@ -259,35 +259,35 @@ func TestARemovedBrokerComesBack(t *testing.T) {
 	})
 }
 
-// TestAReplacedDiskNeedsNoNumber: a broker that never had to name its node.id does not know it.
-func TestAReplacedDiskNeedsNoNumber(t *testing.T) {
+// TestReplacedDiskNeedsNoNodeID covers a broker whose node.id was assigned automatically, and lost with the disk.
+func TestReplacedDiskNeedsNoNodeID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		simulated(t, network, "a", env.NewMemFS(), nil).isReady(t)
-		join := func(name string) *running {
-			n := simulated(t, network, name, env.NewMemFS(), map[string]string{"controller.quorum.bootstrap.servers": "a:9092"})
-			n.isReady(t)
+		startSimulated(t, network, "a", env.NewMemFS(), nil).awaitReady(t)
+		join := func(name string) *runningNode {
+			n := startSimulated(t, network, name, env.NewMemFS(), map[string]string{"controller.quorum.bootstrap.servers": "a:9092"})
+			n.awaitReady(t)
 			return n
 		}
 		join("b")
 		join("c").stop()
 		join("c")
-		brokers, err := kadm.NewClient(caller(t, network, "a:9092")).ListBrokers(t.Context())
+		brokers, err := kadm.NewClient(simClient(t, network, "a:9092")).ListBrokers(t.Context())
 		if ids := brokers.NodeIDs(); err != nil || !slices.Equal(ids, []int32{1, 2, 3}) {
 			t.Error(ids, err)
 		}
 	})
 }
 
-// TestAnEmptyDiskLeadsNobody: its broker was the last one in sync, and another has most of what it had. That must not be cut,
-// not even after an unclean election.
-func TestAnEmptyDiskLeadsNobody(t *testing.T) {
+// TestBrokerWithEmptyDiskIsNotElected empties the disk of the last ISR member. Another replica has most of its records,
+// and must not be truncated, even after an unclean election.
+func TestBrokerWithEmptyDiskIsNotElected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network)
-		client := caller(t, network, "a:9092", kgo.DefaultProduceTopic("t"))
+		disks, nodes := startThreeVoters(t, network)
+		client := simClient(t, network, "a:9092", kgo.DefaultProduceTopic("t"))
 		createOn(t, client, "t", []int32{3, 2}, kmsg.CreateTopicsRequestTopicConfig{Name: "min.insync.replicas", Value: new("1")})
 		produce := func(value string) {
 			t.Helper()
@@ -299,18 +299,18 @@ func TestAnEmptyDiskLeadsNobody(t *testing.T) {
 		nodes[1].stop()
 		produce("one has it")
 		nodes[2].stop()
-		voter(t, network, 2, disks[1]).isReady(t)
-		voter(t, network, 3, env.NewMemFS()).isReady(t)
+		startVoter(t, network, 2, disks[1]).awaitReady(t)
+		startVoter(t, network, 3, env.NewMemFS()).awaitReady(t)
 
 		adm := kadm.NewClient(client)
-		letSettle() // for whatever goes wrong
+		letSettle() // time for a wrong election or truncation
 		if topics, err := adm.ListTopics(t.Context(), "t"); err != nil || topics["t"].Partitions[0].Leader != -1 {
 			t.Error(topics, err)
 		}
 		if r, err := adm.ElectLeaders(t.Context(), kadm.ElectLiveReplica, kadm.TopicsSet{"t": {0: {}}}); err != nil || r["t"][0].Err != nil {
 			t.Fatal(r, err)
 		}
-		time.Sleep(time.Minute) // until the client has forgotten that nobody leads
+		time.Sleep(time.Minute) // until the client's cached metadata, without a leader, has expired
 		ends, err := adm.ListEndOffsets(t.Context(), "t")
 		if end, _ := ends.Lookup("t", 0); err != nil || end.Err != nil || end.Offset != 1 {
 			t.Error(end, err)
@@ -318,37 +318,37 @@ func TestAnEmptyDiskLeadsNobody(t *testing.T) {
 	})
 }
 
-// TestANodeWithAPastDoesNotJoinInSilence: it would go on alone while its owner takes it for a member.
-func TestANodeWithAPastDoesNotJoinInSilence(t *testing.T) {
+// TestNodeWithOtherClustersDataFailsToJoin expects an error. Otherwise the node would run alone, unnoticed by its operator.
+func TestNodeWithOtherClustersDataFailsToJoin(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
 		disk := env.NewMemFS()
-		simulated(t, network, "a", env.NewMemFS(), nil).isReady(t)
-		before := simulated(t, network, "b", disk, nil)
-		before.isReady(t)
+		startSimulated(t, network, "a", env.NewMemFS(), nil).awaitReady(t)
+		before := startSimulated(t, network, "b", disk, nil)
+		before.awaitReady(t)
 		before.stop()
-		again := simulated(t, network, "c", disk, map[string]string{"controller.quorum.bootstrap.servers": "a:9092"})
-		err := <-again.done
-		again.done <- err
+		second := startSimulated(t, network, "c", disk, map[string]string{"controller.quorum.bootstrap.servers": "a:9092"})
+		err := <-second.done
+		second.done <- err
 		if err == nil || !strings.Contains(err.Error(), "to keep this data, start without --join") {
 			t.Error(err)
 		}
 	})
 }
 
-// TestOthersTakeOverFromABrokenDisk: the broker on it is alive, and can do nothing for its partitions.
+// TestOthersTakeOverFromABrokenDisk covers a broker that is alive but cannot serve its partitions.
 func TestOthersTakeOverFromABrokenDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		disks, _ := three(t, network)
-		client := caller(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"))
+		disks, _ := startThreeVoters(t, network)
+		client := simClient(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"))
 		adm := kadm.NewClient(client)
 		if _, err := adm.CreateTopic(t.Context(), 3, 3, nil, "t"); err != nil {
 			t.Fatal(err)
 		}
-		for i := range int32(3) { // one of the disks is that of the metadata's leader
+		for i := range int32(3) { // one of the disks is the active controller's
 			if err := client.ProduceSync(t.Context(), &kgo.Record{Partition: i}).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
@@ -371,12 +371,12 @@ func TestOthersTakeOverFromABrokenDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		t.Log("producers go on after", time.Since(began))
+		t.Log("producers resume after", time.Since(began))
 	})
 }
 
-// spoil changes the last byte of a file.
-func spoil(disk *env.MemFS, file string) error {
+// corruptLastByte changes the last byte of a file.
+func corruptLastByte(disk *env.MemFS, file string) error {
 	data, err := env.ReadFile(disk, file)
 	if err != nil {
 		return err
@@ -385,30 +385,30 @@ func spoil(disk *env.MemFS, file string) error {
 	return env.WriteFile(disk, file, data)
 }
 
-// TestADamagedLogIsMadeWholeByTheOthers: after a power cut in the whole house the leader may come back first, and must not
-// have the others forget what it has lost itself.
-func TestADamagedLogIsMadeWholeByTheOthers(t *testing.T) {
+// TestDamagedLogIsRepairedFromOtherReplicas cuts the power of all brokers. The leader may restart first, and must not make the
+// followers truncate the records that it has lost.
+func TestDamagedLogIsRepairedFromOtherReplicas(t *testing.T) {
 	t.Parallel()
 	const file = "/data/t-0/00000000000000000000.log"
-	for name, harm := range map[string]func(disk *env.MemFS) error{
-		"its last record is damaged": func(disk *env.MemFS) error { return spoil(disk, file) },
+	for name, corrupt := range map[string]func(disk *env.MemFS) error{
+		"its last record is damaged": func(disk *env.MemFS) error { return corruptLastByte(disk, file) },
 		"its file is gone":           func(disk *env.MemFS) error { return disk.Remove(file) },
-		"its folder is gone":         func(disk *env.MemFS) error { return disk.RemoveAll("/data/t-0") },
+		"its directory is gone":      func(disk *env.MemFS) error { return disk.RemoveAll("/data/t-0") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := env.NewMemNetwork()
-				disks, nodes := three(t, network, oftenCheckpointed())
+				disks, nodes := startThreeVoters(t, network, frequentCheckpoints())
 				produce := func() int64 {
 					t.Helper()
-					client := caller(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"))
+					client := simClient(t, network, "a:9092", kgo.SeedBrokers("a:9092", "b:9092", "c:9092"), kgo.DefaultProduceTopic("t"))
 					r, err := client.ProduceSync(t.Context(), &kgo.Record{}).First()
 					if err != nil {
 						t.Fatal(err)
 					}
 					return r.Offset
 				}
-				adm := kadm.NewClient(caller(t, network, "a:9092"))
+				adm := kadm.NewClient(simClient(t, network, "a:9092"))
 				if _, err := adm.CreateTopic(t.Context(), 1, 3, nil, "t"); err != nil {
 					t.Fatal(err)
 				}
@@ -421,14 +421,14 @@ func TestADamagedLogIsMadeWholeByTheOthers(t *testing.T) {
 				}
 				awaitCheckpoints()
 				cutPower(disks, nodes)
-				if err := harm(disks[topics["t"].Partitions[0].Leader-1]); err != nil {
+				if err := corrupt(disks[topics["t"].Partitions[0].Leader-1]); err != nil {
 					t.Fatal(err)
 				}
 				for i := range nodes {
-					nodes[i] = voter(t, network, i+1, disks[i])
+					nodes[i] = startVoter(t, network, i+1, disks[i])
 				}
 				for _, n := range nodes {
-					n.isReady(t)
+					n.awaitReady(t)
 				}
 				if at := produce(); at != 9 {
 					t.Errorf("the tenth record has the offset %d", at)
@@ -438,35 +438,36 @@ func TestADamagedLogIsMadeWholeByTheOthers(t *testing.T) {
 	}
 }
 
-// TestAVoterThatHasLostEntriesDoesNotVote: the others count on what it has confirmed. It comes back with a copy of theirs.
+// TestAVoterThatHasLostEntriesDoesNotVote checks that it refuses to start, because the others rely on the entries that it
+// acknowledged. Once its metadata log is moved away, it rejoins with a copy of theirs.
 func TestAVoterThatHasLostEntriesDoesNotVote(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const folder = "/data/__cluster_metadata-0"
+		const dir = "/data/__cluster_metadata-0"
 		network := env.NewMemNetwork()
-		disks, nodes := three(t, network, oftenCheckpointed())
+		disks, nodes := startThreeVoters(t, network, frequentCheckpoints())
 		awaitCheckpoints()
 		cutPower(disks, nodes)
-		if err := spoil(disks[0], folder+"/00000000000000000000.log"); err != nil {
+		if err := corruptLastByte(disks[0], dir+"/00000000000000000000.log"); err != nil {
 			t.Fatal(err)
 		}
 		for i := range nodes {
-			nodes[i] = voter(t, network, i+1, disks[i])
+			nodes[i] = startVoter(t, network, i+1, disks[i])
 		}
-		nodes[1].isReady(t)
-		nodes[2].isReady(t)
+		nodes[1].awaitReady(t)
+		nodes[2].awaitReady(t)
 		select {
 		case err := <-nodes[0].done:
 			nodes[0].done <- err
-			if err == nil || !strings.Contains(err.Error(), folder) {
+			if err == nil || !strings.Contains(err.Error(), dir) {
 				t.Fatal(err)
 			}
 		case <-nodes[0].node.Ready():
 			t.Fatal("it votes")
 		}
-		if err := disks[0].Rename(folder, folder+".old"); err != nil {
+		if err := disks[0].Rename(dir, dir+".old"); err != nil {
 			t.Fatal(err)
 		}
-		voter(t, network, 1, disks[0]).isReady(t)
+		startVoter(t, network, 1, disks[0]).awaitReady(t)
 	})
 }

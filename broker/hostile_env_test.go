@@ -21,61 +21,61 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// logged keeps a log.
-type logged struct {
+// logBuffer collects log output. It is safe for concurrent use.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *logged) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *logged) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
 }
 
-// TestHostileNames: what clients call themselves and what they ask for may be made to fool whoever
-// reads the log on a terminal. It stands there escaped, in lines of the broker's own.
+// TestHostileNames uses client IDs and resource names that try to inject terminal escapes and forged lines into the
+// log. They must appear escaped, within the broker's own log lines.
 func TestHostileNames(t *testing.T) {
 	const name = "\x1b[31mred\r\ntime=now level=ERROR msg=forged \x07"
-	log := new(logged)
+	log := new(logBuffer)
 	a := attackOn(t, broker.Config{Logger: slog.New(slog.NewTextHandler(log, nil))})
-	under := func(r *raw) *raw {
+	withName := func(r *rawConn) *rawConn {
 		r.format = kmsg.NewRequestFormatter(kmsg.FormatterClientID(name))
 		return r
 	}
-	a.meets([]hostileRequest{
-		{"produce as a client of that name", func(r *raw) int16 { return under(r).produce("t", plain("x")).ErrorCode }, nil},
-		{"join as a client of that name", func(r *raw) int16 {
-			return call[*kmsg.JoinGroupResponse](under(r), joinOf("g", nil)).ErrorCode
+	a.run([]hostileRequest{
+		{"produce as a client of that name", func(r *rawConn) int16 { return withName(r).produce("t", plain("x")).ErrorCode }, nil},
+		{"join as a client of that name", func(r *rawConn) int16 {
+			return call[*kmsg.JoinGroupResponse](withName(r), joinRequest("g", nil)).ErrorCode
 		}, kerr.MemberIDRequired},
-		{"join a group of that name", func(r *raw) int16 {
-			return call[*kmsg.JoinGroupResponse](under(r), joinOf(name, nil)).ErrorCode
+		{"join a group of that name", func(r *rawConn) int16 {
+			return call[*kmsg.JoinGroupResponse](withName(r), joinRequest(name, nil)).ErrorCode
 		}, kerr.MemberIDRequired},
-		{"make a topic of that name", func(r *raw) int16 {
+		{"create a topic of that name", func(r *rawConn) int16 {
 			q := kmsg.NewPtrCreateTopicsRequest()
 			topic := kmsg.NewCreateTopicsRequestTopic()
 			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 1, 1
 			q.Version, q.Topics = 7, append(q.Topics, topic)
-			return call[*kmsg.CreateTopicsResponse](under(r), q).Topics[0].ErrorCode
+			return call[*kmsg.CreateTopicsResponse](withName(r), q).Topics[0].ErrorCode
 		}, kerr.InvalidTopicException},
-		{"produce to a topic of that name", func(r *raw) int16 { return under(r).produce(name, plain("x")).ErrorCode }, kerr.UnknownTopicOrPartition},
-		{"a record header of that name", func(r *raw) int16 {
+		{"produce to a topic of that name", func(r *rawConn) int16 { return withName(r).produce(name, plain("x")).ErrorCode }, kerr.UnknownTopicOrPartition},
+		{"a record header of that name", func(r *rawConn) int16 {
 			b := record.NewBuilder(record.Options{})
 			b.Append(time.Now().UnixMilli(), nil, nil, []record.Header{{Key: name, Value: []byte(name)}})
-			return under(r).produce("t", b.Build()).ErrorCode
+			return withName(r).produce("t", b.Build()).ErrorCode
 		}, nil},
 	})
-	r := under(dialRaw(t, a.addr))
+	r := withName(dialRaw(t, a.addr))
 	r.mustProduce("t", plain("x"))
 	r.write(framed([]byte{0, 3}))
-	r.closed()
-	a.unharmed(8 << 20)
+	r.wantClosed()
+	a.wantNoLeaks(8 << 20)
 	text := log.String()
 	if !strings.Contains(text, `\x1b[31mred\r\ntime=now level=ERROR msg=forged \a`) {
 		t.Errorf("the client is not in the log:\n%s", text)
@@ -87,15 +87,15 @@ func TestHostileNames(t *testing.T) {
 	}
 }
 
-// TestHostileBits: a bit of a log file flips below the high watermark while the broker serves it. Bytes
-// that are a batch still go to the client, whose check finds what is wrong; bytes that are none are
-// answered with an error. What lies before the damage is served, and other partitions are.
+// TestHostileBits flips a bit in a log file below the high watermark while the broker serves it. Bytes that still parse
+// as a batch go to the client, whose checksum detects the damage; otherwise the fetch returns an error. Records before
+// the damage and other partitions are still served.
 func TestHostileBits(t *testing.T) {
-	log, dir := new(logged), t.TempDir()
+	log, dir := new(logBuffer), t.TempDir()
 	a := attackOn(t, broker.Config{Dir: dir, Logger: slog.New(slog.NewTextHandler(log, nil))})
 	for i, row := range []struct {
 		what string
-		at   int64 // of the batch
+		at   int64 // position in the batch
 		want error
 	}{
 		{"base offset", 0, kerr.CorruptMessage},
@@ -122,22 +122,22 @@ func TestHostileBits(t *testing.T) {
 			if row.want == nil && (len(got.RecordBatches) == 0 || record.Batch(got.RecordBatches).Check() == nil) {
 				t.Errorf("%d bytes of damage pass the client's check", len(got.RecordBatches))
 			}
-			small := fetchOf(topic, 12, 0, int32(size))
+			small := fetchRequest(topic, 12, 0, int32(size))
 			p := call[*kmsg.FetchResponse](r, small).Topics[0].Partitions[0]
 			if p.ErrorCode != 0 || !bytes.Equal(p.RecordBatches, before[:size]) {
 				t.Errorf("before the damage: %d bytes, code %d", len(p.RecordBatches), p.ErrorCode)
 			}
 			_ = r.conn.Close()
-			a.serves()
+			a.wantResponsive()
 		})
 	}
-	a.unharmed(16 << 20)
+	a.wantNoLeaks(16 << 20)
 	if n := strings.Count(log.String(), "the log is damaged"); n != 4 {
-		t.Errorf("%d alarms in the log:\n%s", n, log)
+		t.Errorf("%d damage reports in the log:\n%s", n, log)
 	}
 }
 
-// flip turns the highest bit of a byte of a file over.
+// flip flips the highest bit of one byte in a file.
 func flip(t *testing.T, name string, at int64) {
 	t.Helper()
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
@@ -155,7 +155,7 @@ func flip(t *testing.T, name string, at int64) {
 	}
 }
 
-// jumpingClock is a clock whose time of day is set while timers run on.
+// jumpingClock is a clock whose wall time can be changed without affecting timers.
 type jumpingClock struct {
 	env.Clock
 	by atomic.Int64
@@ -163,8 +163,8 @@ type jumpingClock struct {
 
 func (c *jumpingClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.by.Load())) }
 
-// TestHostileClock: the time of day jumps by a day, ahead and back. Waits take as long as they should,
-// and retention goes by the records' own time.
+// TestHostileClock moves the wall clock forward and back by a day. Timeouts must be unaffected, and retention must
+// use the records' timestamps.
 func TestHostileClock(t *testing.T) {
 	machine := env.Real()
 	clock := &jumpingClock{Clock: machine.Clock}
@@ -172,21 +172,21 @@ func TestHostileClock(t *testing.T) {
 	a := attackOn(t, broker.Config{Env: machine, Properties: map[string]string{"log.retention.check.interval.ms": "10"}})
 	day := int64(24 * time.Hour / time.Millisecond)
 	now := time.Now().UnixMilli()
-	joined := call[*kmsg.JoinGroupResponse](a.healthy, joinOf("g", nil))
-	join := joinOf("g", nil)
+	joined := call[*kmsg.JoinGroupResponse](a.healthy, joinRequest("g", nil))
+	join := joinRequest("g", nil)
 	join.MemberID = joined.MemberID
 	joined = call[*kmsg.JoinGroupResponse](a.healthy, join)
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Version, sync.Group, sync.MemberID, sync.Generation = 4, "g", joined.MemberID, joined.Generation
 	wantCode(t, "sync", call[*kmsg.SyncGroupResponse](a.healthy, sync).ErrorCode, nil)
-	beat := func(r *raw) int16 { return r.heartbeat("g", joined.MemberID, joined.Generation, nil) }
+	heartbeat := func(r *rawConn) int16 { return r.heartbeat("g", joined.MemberID, joined.Generation, nil) }
 	a.healthy.create("kept", 1, "retention.ms", fmt.Sprint(3*day))
 	a.healthy.create("gone", 1, "retention.ms", fmt.Sprint(day/2))
 	for _, topic := range []string{"kept", "gone"} {
 		a.healthy.mustProduce(topic, batchFrom(record.Options{Codec: compress.None}, rec{now, []byte("k"), []byte("v")}))
 	}
-	wait := func(r *raw) int16 {
-		q := fetchOf("c", 12, 0, 1000)
+	wait := func(r *rawConn) int16 {
+		q := fetchRequest("c", 12, 0, 1000)
 		q.MaxWaitMillis = 50
 		began := time.Now()
 		code := call[*kmsg.FetchResponse](r, q).Topics[0].Partitions[0].ErrorCode
@@ -195,34 +195,34 @@ func TestHostileClock(t *testing.T) {
 		}
 		return code
 	}
-	stamped := func(ahead int64) func(r *raw) int16 {
-		return func(r *raw) int16 {
+	stamped := func(ahead int64) func(r *rawConn) int16 {
+		return func(r *rawConn) int16 {
 			return r.produce("kept", batchFrom(record.Options{}, rec{now + ahead, []byte("k"), []byte("v")})).ErrorCode
 		}
 	}
-	commit := func(r *raw) int16 { return r.commit(commitOf("other", "", -1, "t", 1, "")) }
+	commit := func(r *rawConn) int16 { return r.commit(commitRequest("other", "", -1, "t", 1, "")) }
 	clock.by.Store(int64(24 * time.Hour))
-	a.meets([]hostileRequest{
+	a.run([]hostileRequest{
 		{"fetch a day later", wait, nil},
 		{"commit a day later", commit, nil},
-		{"heartbeat a day later", beat, nil},
+		{"heartbeat a day later", heartbeat, nil},
 		{"produce records of yesterday", stamped(0), nil},
 	})
-	for deadline := time.Now().Add(10 * time.Second); a.healthy.list("gone", -2).Offset == 0; a.serves() {
+	for deadline := time.Now().Add(10 * time.Second); a.healthy.list("gone", -2).Offset == 0; a.wantResponsive() {
 		if time.Now().After(deadline) {
-			t.Fatal("what is half a day too old stays")
+			t.Fatal("records half a day past their retention were not deleted")
 		}
 	}
 	clock.by.Store(0)
-	a.meets([]hostileRequest{
-		{"fetch when the day is set back", wait, nil},
-		{"commit when the day is set back", commit, nil},
-		{"heartbeat when the day is set back", beat, nil},
+	a.run([]hostileRequest{
+		{"fetch when the clock is set back", wait, nil},
+		{"commit when the clock is set back", commit, nil},
+		{"heartbeat when the clock is set back", heartbeat, nil},
 		{"produce records of tomorrow", stamped(day), kerr.InvalidTimestamp},
 		{"produce records of today", stamped(0), nil},
 	})
 	if from := a.healthy.list("kept", -2).Offset; from != 0 {
-		t.Errorf("what was to be kept begins at %d", from)
+		t.Errorf("the topic within its retention starts at %d", from)
 	}
-	a.unharmed(16 << 20)
+	a.wantNoLeaks(16 << 20)
 }
