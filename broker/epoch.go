@@ -16,7 +16,7 @@ import (
 )
 
 // A broker can restart with missing, truncated or restored logs. The invariant is that it does not stay in a partition's ISR
-// without the partition's acknowledged records, if another replica may have them. So its registration reports what it may
+// without the partition's acknowledged records, if another replica is known to have them. Its registration reports what it may
 // have lost (see lostLogs), and the controller removes it from those ISRs before it can lead. If it is the last ISR member,
 // a broker with a truncated log stays, because no replica is known to have more; one whose log is gone leaves the partition
 // without a leader, and one that was restored yields to the replica that left the ISR last.
@@ -34,8 +34,8 @@ import (
 // ISRs briefly and loses nothing, because that run accepted no records. And a backup taken during the last run has the right
 // epoch, so followers quarantine the records that such a leader makes them truncate.
 //
-// The alternative is to distrust every log after an unclean shutdown. That would leave no trusted replica after a cluster-wide power
-// cut although every fsynced log is complete, and it would still trust a backup of a cleanly stopped broker.
+// The alternative is to distrust every log after an unclean shutdown. That would leave no trusted replica after a
+// cluster-wide power cut, although every fsynced log is complete, and would still trust a backup of a cleanly stopped broker.
 
 // epochFile holds the broker epoch of the last run, as a decimal number. The clean shutdown marker has it too, but a killed
 // broker leaves no marker.

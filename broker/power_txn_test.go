@@ -291,7 +291,7 @@ func TestTransactionViolationsAreDetected(t *testing.T) {
 			x := with(m, txnCommitted, func(x *txnModel) bool { return len(x.records) == 1 })
 			x.outcome, x.records = txnCommitting, append(x.records, txnRecord{at: ledger()[0], value: "else", offset: -1})
 		},
-		// All of one producer's: the inspection finds out which of them is the last that was committed.
+		// Change all of one producer's transactions, because the inspection decides which was committed last.
 		"half-seen: group of-": func(m *model) {
 			id := with(m, txnCommitted, func(x *txnModel) bool { return x.offset >= 0 }).id
 			for _, x := range m.txns {

@@ -58,7 +58,7 @@ func (l *load) recreateTopics() {
 	}
 }
 
-// recreateNow has the short-lived topic replaced, and waits a while for that.
+// recreateNow requests that the short-lived topic be re-created, and waits for that with a timeout.
 func (l *load) recreateNow() {
 	done, timeout := make(chan struct{}), time.After(10*time.Second)
 	select {
@@ -193,7 +193,7 @@ func (l *load) reconfigure() {
 	}
 }
 
-// endRetention lets the purged topic keep its last records. The replicas of an empty partition could not differ.
+// endRetention disables retention on the purged topic, because the replicas of an empty partition could not differ.
 func (l *load) endRetention() {
 	l.t.Helper()
 	c := l.client()
