@@ -6,16 +6,16 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// backlog holds records of a load back, so that the machine is spared those that a later one of the same key replaces. That is
-// most of a log that compaction has not reached, and clients wait while it is read.
+// backlog buffers records during a load, so that records superseded by a later one with the same key are not replayed.
+// Most records in the uncompacted part of a log are superseded, and clients are waiting for the load to finish.
 type backlog struct {
 	machine machine.Machine
 	logger  *slog.Logger
 	entries []entry
-	last    map[string]*int // by key, where in entries its last value is
+	last    map[string]*int // index in entries of each key's latest value
 }
 
-// maxBacklog is how many records wait at most. More would cost more in fresh memory than they spare.
+// maxBacklog is the most records that are buffered. A larger buffer would cost more in allocation than it saves.
 const maxBacklog = 2048
 
 func newBacklog(m machine.Machine, logger *slog.Logger) *backlog {
@@ -26,12 +26,12 @@ func newBacklog(m machine.Machine, logger *slog.Logger) *backlog {
 type entry struct {
 	machine.Record
 	offset   int64
-	replaces int // a record of the backlog, -1 for none
+	replaces int // index of the entry that this one supersedes, or -1
 	replaced bool
 }
 
-// add takes the next record, and keeps its bytes until flush. A deletion and a record of a transaction do more than set a value,
-// so they neither replace nor are replaced.
+// add buffers a record and retains its bytes until flush. Tombstones and transactional records do more than set a value,
+// so they neither supersede other records nor are superseded.
 func (b *backlog) add(r machine.Record, offset int64) {
 	at, next := len(b.entries), entry{Record: r, offset: offset, replaces: -1}
 	switch last := b.last[string(r.Key)]; {
@@ -48,7 +48,7 @@ func (b *backlog) add(r machine.Record, offset int64) {
 	}
 }
 
-// flush gives the machine what is not replaced, in the order of the log.
+// flush replays the records that were not superseded, in log order.
 func (b *backlog) flush() {
 	for at := range b.entries {
 		if !b.entries[at].replaced {
@@ -60,7 +60,7 @@ func (b *backlog) flush() {
 	b.entries = b.entries[:0]
 }
 
-// replay gives the machine one record. Where it does not understand that, the one before it counts.
+// replay applies one record. If the machine rejects it, replay falls back to the record that it superseded.
 func (b *backlog) replay(at int) {
 	for ; at >= 0; at = b.entries[at].replaces {
 		err := b.machine.Replay(b.entries[at].Record)

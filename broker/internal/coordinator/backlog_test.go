@@ -12,30 +12,30 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// diary is a machine that notes what it is given. It does not understand a question mark.
-type diary struct {
+// recorder is a machine that records what is replayed. It rejects the value "?".
+type recorder struct {
 	machine.Machine
-	given       []string
+	replayed    []string
 	uncommitted int
 }
 
-func (d *diary) Replay(r machine.Record) error {
-	d.given = append(d.given, string(r.Key)+string(bytes.TrimSpace(r.Value)))
+func (d *recorder) Replay(r machine.Record) error {
+	d.replayed = append(d.replayed, string(r.Key)+string(bytes.TrimSpace(r.Value)))
 	d.uncommitted++
 	if string(r.Value) == "?" {
-		return errors.New("not for me")
+		return errors.New("unreadable record")
 	}
 	return nil
 }
 
-func (d *diary) ReplayMarker(machine.Marker) {
-	d.given = append(d.given, "|")
+func (d *recorder) ReplayMarker(machine.Marker) {
+	d.replayed = append(d.replayed, "|")
 	d.uncommitted++
 }
 
-func (d *diary) Commit(n int) { d.uncommitted -= n }
+func (d *recorder) Commit(n int) { d.uncommitted -= n }
 
-// batchOf makes a batch of a word: a letter is the key, and the rest its value. T is in a transaction, Z compressed, | a marker.
+// batchOf builds a batch from a word: a one-letter key, then the value. T is transactional, Z is compressed, | is a marker.
 func batchOf(word string) record.Batch {
 	if word == "|" {
 		return record.NewEndTxn(9, 2, record.Control{Type: record.Commit}, 1)
@@ -56,26 +56,26 @@ func batchOf(word string) record.Batch {
 	return b.Build()
 }
 
-func TestALoadLeavesOutWhatIsReplaced(t *testing.T) {
+func TestLoadSkipsSupersededRecords(t *testing.T) {
 	for name, c := range map[string]struct{ log, want string }{
-		"the last values stay in order":    {"a1 b1 a2 c1 b2 a3", "c1 b2 a3"},
-		"a deletion stays":                 {"a1 a2 a a3 a4", "a2 a a4"},
-		"a transaction may be taken back":  {"a1 aT aT a2", "a1 aT aT a2"},
-		"a marker keeps its place":         {"a1 a2 | a3 a4", "a2 | a4"},
-		"the last readable value counts":   {"a1 a2 a? a? b?", "a? a? a2 b?"},
-		"a backlog has its limit":          {strings.Repeat("a1 ", maxBacklog) + "a2 a3", "a1 a3"},
-		"an inflated batch is not held up": {"a1 aZ a2", "aZ a2"},
+		"the last values stay in order":  {"a1 b1 a2 c1 b2 a3", "c1 b2 a3"},
+		"a deletion stays":               {"a1 a2 a a3 a4", "a2 a a4"},
+		"transactional records are kept": {"a1 aT aT a2", "a1 aT aT a2"},
+		"a marker keeps its position":    {"a1 a2 | a3 a4", "a2 | a4"},
+		"the last readable value counts": {"a1 a2 a? a? b?", "a? a? a2 b?"},
+		"the backlog is bounded":         {strings.Repeat("a1 ", maxBacklog) + "a2 a3", "a1 a3"},
+		"a compressed batch is flushed":  {"a1 aZ a2", "aZ a2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := &diary{}
-			later := newBacklog(d, slog.New(slog.DiscardHandler))
+			d := &recorder{}
+			buffered := newBacklog(d, slog.New(slog.DiscardHandler))
 			for word := range strings.FieldsSeq(c.log) {
-				if err := replayBatch(later, batchOf(word)); err != nil {
+				if err := replayBatch(buffered, batchOf(word)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			later.flush()
-			if got := strings.Join(d.given, " "); got != c.want || d.uncommitted != 0 {
+			buffered.flush()
+			if got := strings.Join(d.replayed, " "); got != c.want || d.uncommitted != 0 {
 				t.Errorf("the machine got %q, %d of it not committed; want %q", got, d.uncommitted, c.want)
 			}
 		})

@@ -17,16 +17,16 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// sink is a log that commits at once and keeps nothing.
-type sink struct{}
+// discardLog is a log that commits immediately and stores nothing.
+type discardLog struct{}
 
-func (sink) Append(_ []byte, done func(error))             { done(nil) }
-func (sink) Committed(context.Context, int64) error        { return nil }
-func (sink) Check(record.Batch, bool) error                { return nil }
-func (sink) Read(from int64, _ int) ([]byte, int64, error) { return nil, from, nil }
-func (sink) Doubtful() bool                                { return false }
-func (sink) StartOffset() int64                            { return 0 }
-func (sink) EndOffset() int64                              { return 0 }
+func (discardLog) Append(_ []byte, done func(error))             { done(nil) }
+func (discardLog) Committed(context.Context, int64) error        { return nil }
+func (discardLog) Check(record.Batch, bool) error                { return nil }
+func (discardLog) Read(from int64, _ int) ([]byte, int64, error) { return nil, from, nil }
+func (discardLog) Doubtful() bool                                { return false }
+func (discardLog) StartOffset() int64                            { return 0 }
+func (discardLog) EndOffset() int64                              { return 0 }
 
 // run returns a runtime of one partition that runs until the benchmark ends.
 func run(b *testing.B, o coordinator.Options) *coordinator.Runtime {
@@ -55,7 +55,7 @@ func hosted(b *testing.B) (r *coordinator.Runtime, member string) {
 		Machine: func(int32, int32) machine.Machine { return group.New(o) },
 		Observe: func(int32, time.Duration) { close(loaded) },
 	})
-	r.Load(0, 1, sink{})
+	r.Load(0, 1, discardLog{})
 	<-loaded
 	r.Submit(0, &group.Join{
 		Version: 3, Group: "g", ClientID: "c", Random: "1", SessionTimeout: time.Minute, RebalanceTimeout: time.Minute,
@@ -105,19 +105,19 @@ func BenchmarkOffsetCommit(b *testing.B) {
 	}
 }
 
-// written is a log that has batches already, and gives them in one piece.
-type written struct {
-	sink
+// prefilledLog is a log that returns its existing batches in one read.
+type prefilledLog struct {
+	discardLog
 	batches []byte
 	end     int64
 }
 
-func (l *written) Read(int64, int) ([]byte, int64, error) { return l.batches, l.end, nil }
-func (l *written) EndOffset() int64                       { return l.end }
+func (l *prefilledLog) Read(int64, int) ([]byte, int64, error) { return l.batches, l.end, nil }
+func (l *prefilledLog) EndOffset() int64                       { return l.end }
 
-// BenchmarkLoad reads a megabyte of the transactions of ten producers, as a coordinator does that takes over. They wait meanwhile.
+// BenchmarkLoad replays a megabyte of transaction state from ten producers, as a new coordinator does while they wait.
 func BenchmarkLoad(b *testing.B) {
-	log := &written{}
+	log := &prefilledLog{}
 	for ; len(log.batches) < 1<<20; log.end++ {
 		key := kmsg.TxnMetadataKey{TransactionalID: fmt.Sprint("producer-", log.end%10)}
 		value := kmsg.TxnMetadataValue{ProducerID: log.end % 10, Topics: []kmsg.TxnMetadataValueTopic{{Topic: "topic", Partitions: []int32{0, 1, 2}}}}

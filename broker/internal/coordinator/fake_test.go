@@ -17,22 +17,22 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// fakeLog is a log in memory. While it is slow, appends wait for commit.
+// fakeLog is an in-memory log. If slow is set, appends complete only when the test calls commit.
 type fakeLog struct {
-	doubtful atomic.Bool
-	mu       sync.Mutex
-	batches  []record.Batch
-	next     int64
-	start    int64
-	slow     bool
-	waiting  []func(error)
-	appends  int
+	leaseExpired atomic.Bool
+	mu           sync.Mutex
+	batches      []record.Batch
+	next         int64
+	start        int64
+	slow         bool
+	waiting      []func(error)
+	appends      int
 
 	appendErr error         // fails the next append, before it is written
 	lateErr   error         // fails the next append, after it was written
 	checkErr  error         // refuses markers
 	readErr   error         // fails every read
-	commitErr error         // says that the end of the log is not committed
+	commitErr error         // returned by Committed
 	reading   chan struct{} // if not nil, a read waits until it is closed
 	gap       bool          // reads make no progress
 }
@@ -78,7 +78,7 @@ func (l *fakeLog) write(b record.Batch) {
 	l.batches = append(l.batches, b)
 }
 
-// commit ends the oldest append that waits.
+// commit completes the oldest waiting append.
 func (l *fakeLog) commit(err error) {
 	l.mu.Lock()
 	done := l.waiting[0]
@@ -113,7 +113,7 @@ func (l *fakeLog) Committed(context.Context, int64) error {
 	return l.commitErr
 }
 
-func (l *fakeLog) Doubtful() bool { return l.doubtful.Load() }
+func (l *fakeLog) Doubtful() bool { return l.leaseExpired.Load() }
 
 func (l *fakeLog) StartOffset() int64 { return l.start }
 
@@ -129,8 +129,8 @@ func (l *fakeLog) set(f func()) {
 	f()
 }
 
-// toy is a machine that remembers values.
-type toy struct {
+// fakeMachine is a key-value state machine.
+type fakeMachine struct {
 	latest, committed map[string]string
 	staged            []machine.Record
 	markers           []machine.Marker
@@ -140,14 +140,14 @@ type toy struct {
 	trapped           bool
 }
 
-// The toy's events.
+// The events of fakeMachine.
 type (
-	put   struct{ key, value string } // is answered with the value; an empty one deletes
-	wait  struct{}                    // is answered by the next wake
-	wake  struct{}                    // answers all that wait, and itself
-	read  struct{ key string }        // is answered with the latest value; committed as a query
-	alarm struct{ in time.Duration }  // sets the timer; its end is a wake. Negative stops it
-	send  struct{ n int32 }           // sends; the answer is put under "sent"
+	put   struct{ key, value string } // replies with the value; an empty value deletes
+	wait  struct{}                    // gets its reply at the next wake
+	wake  struct{}                    // replies to all waiters and to itself
+	read  struct{ key string }        // replies with the latest value; as a query, the committed one
+	alarm struct{ in time.Duration }  // sets a timer that acts as a wake; negative stops it
+	send  struct{ n int32 }           // sends a request; the result is stored under "sent"
 	burst struct{ n int }             // puts n records of 100 bytes
 	txn   struct{ id int64 }          // puts a record in a transaction
 	trap  struct{}                    // makes the machine panic when it is called next
@@ -156,17 +156,17 @@ type (
 // WaitsForOthers marks the event.
 func (wait) WaitsForOthers() {}
 
-func newToy(_, _ int32) machine.Machine {
-	return &toy{latest: map[string]string{}, committed: map[string]string{}}
+func newFakeMachine(_, _ int32) machine.Machine {
+	return &fakeMachine{latest: map[string]string{}, committed: map[string]string{}}
 }
 
-func (m *toy) step() {
+func (m *fakeMachine) step() {
 	if m.trapped {
 		panic("trapped")
 	}
 }
 
-func (m *toy) Decide(now time.Time, in machine.Input) machine.Effects {
+func (m *fakeMachine) Decide(now time.Time, in machine.Input) machine.Effects {
 	m.step()
 	fx := machine.Effects{}
 	reply := func(v any) { fx.Replies = append(fx.Replies, machine.Reply{Token: in.Token, Value: v}) }
@@ -211,7 +211,7 @@ func (m *toy) Decide(now time.Time, in machine.Input) machine.Effects {
 		fx.Sends = append(fx.Sends, machine.Send{Broker: e.n, Request: "hello"})
 		fx.Records = append(fx.Records, machine.Record{Key: []byte("sending"), Value: []byte{byte(e.n)}})
 		reply(nil)
-	case machine.Answered:
+	case machine.SendResult:
 		fx.Records = append(fx.Records, machine.Record{Key: []byte("sent"), Value: fmt.Append(nil, e.Value, e.Err)})
 	case burst:
 		for i := range e.n {
@@ -225,13 +225,13 @@ func (m *toy) Decide(now time.Time, in machine.Input) machine.Effects {
 	return fx
 }
 
-func (m *toy) Replay(r machine.Record) error {
+func (m *fakeMachine) Replay(r machine.Record) error {
 	m.staged = append(m.staged, machine.Record{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)})
 	switch {
 	case string(r.Key) == "bad":
-		return errors.New("not for me")
+		return errors.New("unreadable record")
 	case string(r.Key) == "worse":
-		panic("not for me")
+		panic("unreadable record")
 	case r.Txn != nil:
 		m.txns++
 	case r.Value == nil:
@@ -242,13 +242,13 @@ func (m *toy) Replay(r machine.Record) error {
 	return nil
 }
 
-func (m *toy) ReplayMarker(marker machine.Marker) {
+func (m *fakeMachine) ReplayMarker(marker machine.Marker) {
 	m.step()
 	m.staged = append(m.staged, machine.Record{})
 	m.markers = append(m.markers, marker)
 }
 
-func (m *toy) Commit(n int) {
+func (m *fakeMachine) Commit(n int) {
 	m.step()
 	for _, r := range m.staged[:n] {
 		if r.Value == nil {
@@ -260,7 +260,7 @@ func (m *toy) Commit(n int) {
 	m.staged = m.staged[n:]
 }
 
-func (m *toy) Query(event any) (any, error) {
+func (m *fakeMachine) Query(event any) (any, error) {
 	switch e := event.(type) {
 	case read:
 		return m.committed[e.key], nil
@@ -269,16 +269,16 @@ func (m *toy) Query(event any) (any, error) {
 	}
 }
 
-// bench is a running runtime in a bubble.
-type bench struct {
+// fixture is a running runtime in a synctest bubble.
+type fixture struct {
 	*testing.T
 	*Runtime
 	cancel func()
 	done   chan error
 }
 
-// bubble runs a test against a runtime whose clock and goroutines are the bubble's.
-func bubble(t *testing.T, o Options, test func(b *bench)) {
+// withRuntime runs a test against a runtime in a synctest bubble.
+func withRuntime(t *testing.T, o Options, test func(b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		o.Env, o.Logger = env.Env{Clock: env.Real().Clock}, slog.New(slog.DiscardHandler)
@@ -286,9 +286,9 @@ func bubble(t *testing.T, o Options, test func(b *bench)) {
 			o.Partitions = 2
 		}
 		if o.Machine == nil {
-			o.Machine = newToy
+			o.Machine = newFakeMachine
 		}
-		b := &bench{T: t, Runtime: New(o), done: make(chan error, 1)}
+		b := &fixture{T: t, Runtime: New(o), done: make(chan error, 1)}
 		ctx, cancel := context.WithCancel(t.Context())
 		b.cancel = cancel
 		go func() { b.done <- b.Runtime.Run(ctx) }()
@@ -301,23 +301,23 @@ func bubble(t *testing.T, o Options, test func(b *bench)) {
 	})
 }
 
-// answer is one that may come.
-type answer struct {
+// response captures the reply to an event.
+type response struct {
 	mu    sync.Mutex
 	value any
 	err   error
 	times int
 }
 
-func (a *answer) come() int {
+func (a *response) count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.times
 }
 
-// ask submits an event to partition 0. The answer is there after a synctest.Wait, if it comes.
-func (b *bench) ask(event any) *answer {
-	a := &answer{}
+// submit submits an event to partition 0. Any reply is available after synctest.Wait.
+func (b *fixture) submit(event any) *response {
+	a := &response{}
 	b.Submit(0, event, func(v any, err error) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -327,30 +327,30 @@ func (b *bench) ask(event any) *answer {
 	return a
 }
 
-func (b *bench) expect(what string, a *answer, value any, err error) {
+func (b *fixture) expect(what string, a *response, value any, err error) {
 	b.Helper()
 	synctest.Wait()
-	if a.come() != 1 || a.value != value || !errors.Is(a.err, err) {
+	if a.count() != 1 || a.value != value || !errors.Is(a.err, err) {
 		b.Fatalf("%s: got %v, %v (%d times), want %v, %v", what, a.value, a.err, a.times, value, err)
 	}
 }
 
-func (b *bench) waits(what string, a *answer) {
+func (b *fixture) expectPending(what string, a *response) {
 	b.Helper()
 	synctest.Wait()
-	if a.come() != 0 {
-		b.Fatalf("%s: answered with %v, %v", what, a.value, a.err)
+	if a.count() != 0 {
+		b.Fatalf("%s: unexpected reply %v, %v", what, a.value, a.err)
 	}
 }
 
-func (b *bench) loaded(log Log) {
+func (b *fixture) load(log Log) {
 	b.Helper()
 	b.Load(0, 1, log)
 	synctest.Wait()
-	b.expect("read", b.ask(read{"?"}), "", nil)
+	b.expect("read", b.submit(read{"?"}), "", nil)
 }
 
-func (b *bench) queried(key string) any {
+func (b *fixture) query(key string) any {
 	b.Helper()
 	v, err := b.Query(0, read{key})
 	if err != nil {

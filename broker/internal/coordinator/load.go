@@ -15,7 +15,7 @@ const (
 	maxInflatedBatch = 128 << 20 // bytes that one batch of the log may decompress to
 )
 
-// queueLoad asks a loader to load the shard, once.
+// queueLoad queues the shard for a loader unless it is already queued.
 func (s *shard) queueLoad() {
 	if !s.queued {
 		s.queued = true
@@ -23,7 +23,7 @@ func (s *shard) queueLoad() {
 	}
 }
 
-// retryLoad asks for a load after a while.
+// retryLoad queues a load after ReloadDelay.
 func (s *shard) retryLoad() {
 	term := s.term
 	s.runtime.options.Env.Clock.AfterFunc(s.runtime.options.ReloadDelay, func() {
@@ -35,8 +35,8 @@ func (s *shard) retryLoad() {
 	})
 }
 
-// load reads the log into an empty machine and puts that to work, unless the shard was hosted anew
-// meanwhile. A load that fails is tried again until the shard is unloaded.
+// load replays the log into an empty machine and activates it, unless the shard's term changed in the meantime.
+// A failed load is retried until the shard is unloaded.
 func (s *shard) load(ctx context.Context) {
 	s.mu.Lock()
 	s.queued = false
@@ -49,18 +49,18 @@ func (s *shard) load(ctx context.Context) {
 	begin := clock.Now()
 	m, err := s.replay(ctx, epoch, log, logger)
 
-	if s.loaded(ctx, term, m, err) {
+	if s.finishLoad(ctx, term, m, err) {
 		if observe := s.runtime.options.Observe; observe != nil {
 			observe(s.partition, clock.Now().Sub(begin))
 		}
 	}
 }
 
-// loaded takes the outcome of a load and reports whether there is a machine at work now.
-func (s *shard) loaded(ctx context.Context, term uint64, m machine.Machine, err error) bool {
+// finishLoad handles the result of a load and reports whether the machine is now active.
+func (s *shard) finishLoad(ctx context.Context, term uint64, m machine.Machine, err error) bool {
 	var out outbox
 	s.mu.Lock()
-	defer s.leave(&out)
+	defer s.unlockAndRun(&out)
 	if s.term != term || ctx.Err() != nil {
 		return false
 	}
@@ -73,19 +73,19 @@ func (s *shard) loaded(ctx context.Context, term uint64, m machine.Machine, err 
 	return true
 }
 
-// start puts a loaded machine to work.
+// start activates a loaded machine.
 func (s *shard) start(m machine.Machine, out *outbox) {
 	s.machine, s.state = m, active
 	s.decide(machine.Input{Event: machine.Loaded{}}, out)
-	for _, event := range s.later {
+	for _, event := range s.queuedEvents {
 		s.decide(machine.Input{Event: event}, out)
 	}
-	s.later = nil
+	s.queuedEvents = nil
 }
 
-// replay reads the log up to where it ends now, and waits until all of that is committed: nobody may be answered
-// from records that a crash or another leader can still take back. A record that makes the machine panic fails
-// the load, and no other shard's.
+// replay reads the log up to its current end offset and waits until that offset is committed: no response may depend on
+// records that a crash or a new leader could still truncate. A record that makes the machine panic fails only this
+// shard's load.
 func (s *shard) replay(ctx context.Context, epoch int32, log Log, logger *slog.Logger) (m machine.Machine, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -93,7 +93,7 @@ func (s *shard) replay(ctx context.Context, epoch int32, log Log, logger *slog.L
 		}
 	}()
 	m = s.runtime.options.Machine(s.partition, epoch)
-	later := newBacklog(m, logger)
+	buffered := newBacklog(m, logger)
 	end := log.EndOffset()
 	for at := log.StartOffset(); at < end; {
 		if err := ctx.Err(); err != nil {
@@ -112,42 +112,42 @@ func (s *shard) replay(ctx context.Context, epoch int32, log Log, logger *slog.L
 			if b, chunk, err = record.Split(chunk); err != nil {
 				return nil, err
 			}
-			if err := replayBatch(later, b); err != nil {
+			if err := replayBatch(buffered, b); err != nil {
 				return nil, fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
 			}
 		}
-		later.flush()
+		buffered.flush()
 	}
 	return m, log.Committed(ctx, end)
 }
 
-func replayBatch(later *backlog, b record.Batch) error {
+func replayBatch(buffered *backlog, b record.Batch) error {
 	if b.IsControl() {
-		later.flush()
-		return replayControl(later.machine, b)
+		buffered.flush()
+		return replayControl(buffered.machine, b)
 	}
 	var txn *machine.Txn
 	if b.IsTransactional() {
 		txn = &machine.Txn{ProducerID: b.ProducerID(), ProducerEpoch: b.ProducerEpoch()}
 	}
-	body, err := b.Body(nil, nil, maxInflatedBatch) // Records would hide how large the batch has become
+	body, err := b.Body(nil, nil, maxInflatedBatch) // Records would hide the decompressed size
 	if err != nil {
 		return err
 	}
 	w := b.Walk(body)
 	for w.Next() {
 		r := w.Record()
-		later.add(machine.Record{Key: r.Key, Value: r.Value, Txn: txn}, r.Offset)
+		buffered.add(machine.Record{Key: r.Key, Value: r.Value, Txn: txn}, r.Offset)
 	}
-	if len(body) > len(b) { // inflated batches must not pile up
-		later.flush()
+	if len(body) > len(b) { // do not accumulate decompressed batches
+		buffered.flush()
 	}
 	return w.Err()
 }
 
 func replayControl(m machine.Machine, b record.Batch) error {
 	if b.Count() == 0 {
-		return nil // Kafka's compaction leaves these of a transaction that is all gone
+		return nil // Kafka's compaction leaves an empty control batch once a transaction's records are gone
 	}
 	c, err := b.Control()
 	if err != nil {

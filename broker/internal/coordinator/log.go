@@ -10,26 +10,24 @@ import (
 // Log is one partition of a compacted internal topic, as the leader of that partition sees it.
 // Methods may be called from any goroutine.
 type Log interface {
-	// Append writes batches, all of them or none, and returns without waiting for their commit. done is
-	// called once, from any goroutine and possibly before Append returns: with nil when they are
-	// committed (the high watermark has passed them), with an error when they are not or when that is
-	// unknown.
+	// Append writes batches atomically and returns without waiting for them to commit. done is called once, from any
+	// goroutine and possibly before Append returns: with nil once the high watermark has passed the batches, or with an
+	// error if the append failed or its outcome is unknown.
 	Append(batches []byte, done func(err error))
 
-	// Check tells whether the log as it is now would take a marker; bumped as in machine.Marker. The
-	// error is what a client may be answered.
+	// Check returns an error if the log would currently reject the marker; see machine.Marker for bumped. The error can
+	// be returned to a client.
 	Check(marker record.Batch, bumped bool) error
 
-	// Read returns whole batches from the one that holds the offset onwards, about maxBytes but at
-	// least one, up to EndOffset whatever the high watermark is, and the offset after them. The
-	// bytes are the caller's.
+	// Read returns whole batches, starting with the one that contains from, and the offset after them. It returns about
+	// maxBytes but at least one batch, and reads up to EndOffset regardless of the high watermark. The caller owns the bytes.
 	Read(from int64, maxBytes int) (batches []byte, next int64, err error)
 
-	// Committed returns nil once everything before an offset is committed. It gives up after a while, with an
-	// error, so that its caller can see to other partitions.
+	// Committed waits until all offsets before end are committed. It times out with an error, so that the caller can
+	// load other partitions.
 	Committed(ctx context.Context, end int64) error
 
-	// Doubtful tells whether another broker may have taken over the log, which this one has not heard yet.
+	// LeaseExpired reports whether another broker may have become the leader without this broker knowing.
 	Doubtful() bool
 
 	// StartOffset is the first offset that the log may still hold.
@@ -45,6 +43,5 @@ type Sender interface {
 	Send(s machine.Send, done func(value any, err error))
 }
 
-// Done takes the answer to an event. It is called once, from any goroutine, under no lock of the
-// runtime, and must not block.
+// Done receives the reply to an event. It is called once, from any goroutine, with no runtime lock held. It must not block.
 type Done func(value any, err error)

@@ -9,9 +9,9 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// mark marks partition 0. The answer is there after a synctest.Wait, if it comes.
-func (b *bench) mark(m machine.Marker) *answer {
-	a := &answer{}
+// mark writes a marker to partition 0. Any reply is available after synctest.Wait.
+func (b *fixture) mark(m machine.Marker) *response {
+	a := &response{}
 	b.Mark(0, m, func(v any, err error) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -21,41 +21,41 @@ func (b *bench) mark(m machine.Marker) *answer {
 	return a
 }
 
-// TestMarkersKeepTheirPlace: a marker stands in the log behind what was decided before it and before
-// what was decided after, is answered on its commit, and what piles up leaves in one append.
-func TestMarkersKeepTheirPlace(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+// A marker is appended in order with the surrounding records and acknowledged on commit. Everything that accumulates
+// during an append goes into a single next append.
+func TestMarkersKeepLogOrder(t *testing.T) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		b.ask(put{"a", "1"})
-		b.ask(txn{7})
+		b.load(log)
+		b.submit(put{"a", "1"})
+		b.submit(txn{7})
 		commit := b.mark(machine.Marker{ProducerID: 7, ProducerEpoch: 3, CoordinatorEpoch: 5, Commit: true})
-		b.ask(txn{7})
+		b.submit(txn{7})
 		abort := b.mark(machine.Marker{ProducerID: 7, ProducerEpoch: 4, CoordinatorEpoch: 5})
-		after := b.ask(put{"b", "2"})
-		b.waits("a marker before its commit", commit)
+		after := b.submit(put{"b", "2"})
+		b.expectPending("a marker before its commit", commit)
 		log.commit(nil)
-		b.waits("a marker whose append is under way", commit)
+		b.expectPending("a marker whose append is in flight", commit)
 		log.commit(nil)
 		b.expect("commit", commit, nil, nil)
 		b.expect("abort", abort, nil, nil)
-		b.expect("a write behind it", after, "2", nil)
+		b.expect("a write after it", after, "2", nil)
 		if log.appends != 2 {
 			b.Errorf("%d appends, want 2", log.appends)
 		}
-		type place struct {
+		type batchInfo struct {
 			producer int64
 			epoch    int16
 			control  bool
 		}
-		var got []place
+		var got []batchInfo
 		for _, batch := range log.batches {
 			if err := batch.Intact(); err != nil {
 				b.Fatal(err)
 			}
-			got = append(got, place{batch.ProducerID(), batch.ProducerEpoch(), batch.IsControl()})
+			got = append(got, batchInfo{batch.ProducerID(), batch.ProducerEpoch(), batch.IsControl()})
 		}
-		want := []place{{-1, -1, false}, {7, 0, false}, {7, 3, true}, {7, 0, false}, {7, 4, true}, {-1, -1, false}}
+		want := []batchInfo{{-1, -1, false}, {7, 0, false}, {7, 3, true}, {7, 0, false}, {7, 4, true}, {-1, -1, false}}
 		if !equal(got, want) {
 			b.Errorf("log: %v, want %v", got, want)
 		}
@@ -67,11 +67,11 @@ func TestMarkersKeepTheirPlace(t *testing.T) {
 }
 
 func TestAppendsAreBounded(t *testing.T) {
-	bubble(t, Options{MaxBatchBytes: 200}, func(b *bench) {
+	withRuntime(t, Options{MaxBatchBytes: 200}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		b.ask(put{"a", "1"})
-		var marks []*answer
+		b.load(log)
+		b.submit(put{"a", "1"})
+		var marks []*response
 		for i := range 5 { // each about 78 bytes
 			marks = append(marks, b.mark(machine.Marker{ProducerID: int64(i)}))
 		}
@@ -88,12 +88,12 @@ func TestAppendsAreBounded(t *testing.T) {
 }
 
 func TestMarkersAreRefused(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		b.expect("not hosted", b.mark(machine.Marker{}), nil, kerr.NotCoordinator)
 		log := &fakeLog{}
-		b.loaded(log)
+		b.load(log)
 		log.checkErr = kerr.TransactionCoordinatorFenced
-		b.expect("from the past", b.mark(machine.Marker{}), nil, kerr.TransactionCoordinatorFenced)
+		b.expect("stale marker", b.mark(machine.Marker{}), nil, kerr.TransactionCoordinatorFenced)
 		if log.appends != 0 {
 			b.Errorf("a refused marker was appended")
 		}
@@ -102,7 +102,7 @@ func TestMarkersAreRefused(t *testing.T) {
 		b.expect("not appended", b.mark(machine.Marker{}), nil, kerr.NotCoordinator)
 		var once sync.Once
 		b.Mark(9, machine.Marker{}, func(_ any, err error) {
-			once.Do(func() { b.expect("no such partition", &answer{err: err, times: 1}, nil, kerr.NotCoordinator) })
+			once.Do(func() { b.expect("no such partition", &response{err: err, times: 1}, nil, kerr.NotCoordinator) })
 		})
 	})
 }

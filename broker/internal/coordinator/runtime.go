@@ -1,12 +1,11 @@
-// Package coordinator hosts machines on the partitions of a compacted internal topic: it loads a
-// machine from the log of a partition that this broker leads, lets it decide, appends what it
-// decided, and answers when that is committed.
+// Package coordinator runs state machines on the partitions of a compacted internal topic. For each partition that this
+// broker leads, it loads a machine from the log, feeds it events, appends the resulting records, and replies once they
+// are committed.
 //
-// Decisions are taken under a lock per partition, on state that includes records not yet committed,
-// so that nobody waits for a disk before deciding. One append per partition is under way at a time;
-// what is decided meanwhile goes into the next one, so that a burst shares batches and a lone
-// request waits for nobody. Every answer waits for the commit of all that was decided before it.
-// When an append fails, everybody who waits is told so and the partition is loaded again.
+// Events are handled under a per-partition lock, against state that includes uncommitted records, so handling never waits
+// for the disk. Each partition has at most one append in flight. Records produced in the meantime go into the next
+// append, so a burst shares batches and a single request is not delayed. Every reply waits until all records that precede
+// it are committed. When an append fails, all waiting requests get an error and the partition is reloaded.
 //
 // Package broker adapts partitions and drives the runtime from metadata: Load when this broker
 // becomes the leader of a partition, Unload when it no longer is. An adapter is a few lines:
@@ -38,20 +37,19 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Options say what a runtime hosts. Env, Logger, Partitions and Machine are required; a zero limit
-// takes its default.
+// Options configures a Runtime. Env, Logger, Partitions and Machine are required; a zero limit selects its default.
 type Options struct {
 	Env        env.Env
 	Logger     *slog.Logger
 	Partitions int32                                        // of the internal topic
-	Machine    func(partition, epoch int32) machine.Machine // an empty machine for a partition led since a leader epoch
+	Machine    func(partition, epoch int32) machine.Machine // creates an empty machine for a partition and leader epoch
 	Sender     Sender                                       // for machines that send; may be nil
-	Observe    func(partition int32, d time.Duration)       // told how long each load took; may be nil
+	Observe    func(partition int32, d time.Duration)       // receives the duration of each load; may be nil
 
 	Loaders         int           // partitions loaded at a time; default 4
 	MaxBatchBytes   int           // bytes of a batch, unless one record is larger; default 512 KiB
 	MaxPendingBytes int           // bytes decided and not yet appended, per partition; default 16 MiB
-	MaxWaiting      int           // requests that wait for other clients, and answers that wait for a commit, per partition; default 65536
+	MaxWaiting      int           // per partition: requests waiting for other clients, and replies waiting for a commit; default 65536
 	ReloadDelay     time.Duration // between a failed append or load and the next load; default 100 ms
 }
 
@@ -87,8 +85,8 @@ func New(o Options) *Runtime {
 	return r
 }
 
-// Run loads partitions until ctx ends. Then it unloads all of them, answers whoever still waits
-// with NOT_COORDINATOR, and hosts nothing any more.
+// Run loads partitions until ctx is done. It then unloads them all permanently and fails waiting requests with
+// NOT_COORDINATOR.
 func (r *Runtime) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for range r.options.Loaders {
@@ -110,16 +108,16 @@ func (r *Runtime) Run(ctx context.Context) error {
 	return err
 }
 
-// Load starts to host a partition that this broker leads since the given leader epoch. It returns
-// at once; until the log has been read, requests are answered COORDINATOR_LOAD_IN_PROGRESS. A load
-// of an older epoch than the hosted one is ignored, one of the same epoch too.
+// Load starts hosting a partition that this broker leads in the given leader epoch. It returns immediately; requests fail
+// with COORDINATOR_LOAD_IN_PROGRESS until the log has been read. Load does nothing if the partition is already hosted in
+// the same or a newer epoch.
 func (r *Runtime) Load(partition, epoch int32, log Log) {
 	if s := r.shard(partition); s != nil {
 		s.host(epoch, log)
 	}
 }
 
-// Unload stops hosting a partition and answers everybody who waits for it with NOT_COORDINATOR. It
+// Unload stops hosting a partition and fails its waiting requests with NOT_COORDINATOR. It
 // is ignored when the partition is hosted in a newer epoch; -1 means any epoch.
 func (r *Runtime) Unload(partition, epoch int32) {
 	if s := r.shard(partition); s != nil {
@@ -127,7 +125,7 @@ func (r *Runtime) Unload(partition, epoch int32) {
 	}
 }
 
-// Submit lets the machine of a partition decide on an event. done gets the machine's reply, or
+// Submit passes an event to a partition's machine. done receives the machine's reply, or
 // NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE. It may be called before
 // Submit returns. Submit does not wait.
 func (r *Runtime) Submit(partition int32, event any, done Done) {
@@ -140,8 +138,8 @@ func (r *Runtime) Submit(partition int32, event any, done Done) {
 }
 
 // Mark ends the transaction of a producer in a partition's machine and log. done gets nil once the
-// marker is committed, TRANSACTION_COORDINATOR_FENCED or INVALID_PRODUCER_EPOCH when it comes from the
-// past, or what Submit may answer. It may be called before Mark returns. Mark does not wait.
+// marker is committed, TRANSACTION_COORDINATOR_FENCED or INVALID_PRODUCER_EPOCH if the marker is stale, or any error of
+// Submit. It may be called before Mark returns. Mark does not wait.
 func (r *Runtime) Mark(partition int32, m machine.Marker, done Done) {
 	s := r.shard(partition)
 	if s == nil {
@@ -160,18 +158,17 @@ func (r *Runtime) Query(partition int32, event any) (any, error) {
 	return s.query(event)
 }
 
-// Broadcast lets every hosted machine decide on an event that nobody waits for. Partitions that are
-// being loaded get it after their load.
+// Broadcast passes an event that needs no reply to every hosted machine. Partitions that are loading receive it after the load.
 func (r *Runtime) Broadcast(event any) {
 	for _, s := range r.shards {
-		s.tell(event)
+		s.notify(event)
 	}
 }
 
-// Partitions is how many partitions the internal topic has.
+// Partitions returns the partition count of the internal topic.
 func (r *Runtime) Partitions() int32 { return r.options.Partitions }
 
-// Partition is the partition whose machine keeps a key, as Kafka's clients and tools compute it: the
+// Partition returns the partition that owns a key, as Kafka's clients and tools compute it: the
 // hash of a Java string (over UTF-16 code units), without its sign, modulo the partitions.
 func (r *Runtime) Partition(key string) int32 {
 	return int32(uint32(javaHash(key)) & 0x7fffffff % uint32(r.options.Partitions))

@@ -14,42 +14,42 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-func TestAnswersOnCommit(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+func TestRepliesWaitForCommit(t *testing.T) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		a := b.ask(put{"a", "1"})
-		b.waits("a write before its commit", a)
-		latest := b.ask(read{"a"})
-		b.waits("a reply that rests on what is not committed", latest)
-		if v := b.queried("a"); v != "" {
+		b.load(log)
+		a := b.submit(put{"a", "1"})
+		b.expectPending("a write before its commit", a)
+		latest := b.submit(read{"a"})
+		b.expectPending("a reply that depends on uncommitted records", latest)
+		if v := b.query("a"); v != "" {
 			b.Fatalf("a query sees %v before the commit", v)
 		}
 		log.commit(nil)
 		b.expect("write", a, "1", nil)
 		b.expect("read", latest, "1", nil)
-		if v := b.queried("a"); v != "1" {
+		if v := b.query("a"); v != "1" {
 			b.Fatalf("a query sees %v after the commit", v)
 		}
-		b.expect("read, nothing under way", b.ask(read{"a"}), "1", nil)
+		b.expect("read, nothing in flight", b.submit(read{"a"}), "1", nil)
 	})
 }
 
 func TestBurstSharesAppends(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		first := b.ask(put{"k", "0"})
-		var rest []*answer
+		b.load(log)
+		first := b.submit(put{"k", "0"})
+		var rest []*response
 		for range 50 {
-			rest = append(rest, b.ask(put{"k", "n"}))
+			rest = append(rest, b.submit(put{"k", "n"}))
 		}
 		if log.appends != 1 {
 			b.Fatalf("%d appends before the first commit", log.appends)
 		}
 		log.commit(nil)
 		b.expect("first", first, "0", nil)
-		b.waits("second", rest[0])
+		b.expectPending("second", rest[0])
 		log.commit(nil)
 		for _, a := range rest {
 			b.expect("rest", a, "n", nil)
@@ -66,10 +66,10 @@ func TestBurstSharesAppends(t *testing.T) {
 }
 
 func TestLargeDecisionIsSplit(t *testing.T) {
-	bubble(t, Options{MaxBatchBytes: 1000}, func(b *bench) {
+	withRuntime(t, Options{MaxBatchBytes: 1000}, func(b *fixture) {
 		log := &fakeLog{}
-		b.loaded(log)
-		b.expect("burst", b.ask(burst{100}), nil, nil)
+		b.load(log)
+		b.expect("burst", b.submit(burst{100}), nil, nil)
 		for _, batch := range log.batches {
 			if len(batch) > 1000 {
 				b.Errorf("a batch of %d bytes", len(batch))
@@ -82,12 +82,12 @@ func TestLargeDecisionIsSplit(t *testing.T) {
 }
 
 func TestTransactionsHaveTheirOwnBatches(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		b.ask(put{"a", "1"})
+		b.load(log)
+		b.submit(put{"a", "1"})
 		for _, e := range []any{txn{7}, txn{7}, txn{8}, put{"b", "2"}} {
-			b.ask(e)
+			b.submit(e)
 		}
 		for len(log.waiting) > 0 {
 			log.commit(nil)
@@ -121,7 +121,7 @@ func TestFailedAppendReloads(t *testing.T) {
 	tests := map[string]struct {
 		fail    func(l *fakeLog, err error)
 		err     error
-		answer  error
+		wantErr error
 		written bool
 	}{
 		"not written":             {func(l *fakeLog, err error) { l.appendErr = err }, errors.New("disk"), kerr.CoordinatorNotAvailable, false},
@@ -131,36 +131,36 @@ func TestFailedAppendReloads(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Options{}, func(b *bench) {
+			withRuntime(t, Options{}, func(b *fixture) {
 				log := &fakeLog{}
-				b.loaded(log)
-				b.expect("a", b.ask(put{"a", "1"}), "1", nil)
-				waiter := b.ask(wait{})
-				b.expect("alarm", b.ask(alarm{time.Millisecond}), nil, nil)
+				b.load(log)
+				b.expect("a", b.submit(put{"a", "1"}), "1", nil)
+				waiter := b.submit(wait{})
+				b.expect("alarm", b.submit(alarm{time.Millisecond}), nil, nil)
 				log.set(func() { test.fail(log, test.err) })
-				failed := b.ask(put{"b", "2"})
-				b.expect("the write that failed", failed, nil, test.answer)
-				b.expect("whoever waited", waiter, nil, kerr.NotCoordinator)
-				b.expect("meanwhile", b.ask(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
+				failed := b.submit(put{"b", "2"})
+				b.expect("the write that failed", failed, nil, test.wantErr)
+				b.expect("waiting request", waiter, nil, kerr.NotCoordinator)
+				b.expect("meanwhile", b.submit(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
 				time.Sleep(200 * time.Millisecond)
-				b.expect("a after the reload", b.ask(read{"a"}), "1", nil)
+				b.expect("a after the reload", b.submit(read{"a"}), "1", nil)
 				want := ""
 				if test.written {
 					want = "2"
 				}
-				b.expect("b after the reload", b.ask(read{"b"}), want, nil)
-				b.expect("another write", b.ask(put{"c", "3"}), "3", nil)
+				b.expect("b after the reload", b.submit(read{"b"}), want, nil)
+				b.expect("another write", b.submit(put{"c", "3"}), "3", nil)
 			})
 		})
 	}
 }
 
-func TestFailureTakesLaterDecisionsAlong(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+func TestFailedAppendFailsLaterRequests(t *testing.T) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		first, second := b.ask(put{"a", "1"}), b.ask(put{"a", "2"})
-		reader := b.ask(read{"a"})
+		b.load(log)
+		first, second := b.submit(put{"a", "1"}), b.submit(put{"a", "2"})
+		reader := b.submit(read{"a"})
 		log.commit(errors.New("disk"))
 		b.expect("first", first, nil, kerr.CoordinatorNotAvailable)
 		b.expect("second, never appended", second, nil, kerr.CoordinatorNotAvailable)
@@ -171,55 +171,55 @@ func TestFailureTakesLaterDecisionsAlong(t *testing.T) {
 	})
 }
 
-// TestAPanicIsTheMachinesOwn: a machine that panics is loaded again, whoever called it. Those who wait
-// are answered, and other partitions go on.
-func TestAPanicIsTheMachinesOwn(t *testing.T) {
+// A machine that panics is reloaded, whichever call triggered the panic. Waiting requests fail, and other partitions
+// are not affected.
+func TestPanicReloadsOnlyThatMachine(t *testing.T) {
 	sender := &fakeSender{}
 	tests := map[string]struct {
 		prepare any
-		call    func(b *bench)
+		call    func(b *fixture)
 	}{
-		"submit": {nil, func(b *bench) { b.expect("it", b.ask(read{"a"}), nil, kerr.NotCoordinator) }},
-		"tell":   {nil, func(b *bench) { b.Broadcast(read{"a"}) }},
-		"timer":  {alarm{time.Second}, func(*bench) { time.Sleep(time.Second) }},
-		"send":   {send{3}, func(*bench) { sender.done[0]("ok", nil) }},
-		"mark":   {nil, func(b *bench) { b.expect("it", b.mark(machine.Marker{}), nil, kerr.CoordinatorNotAvailable) }},
+		"submit":    {nil, func(b *fixture) { b.expect("it", b.submit(read{"a"}), nil, kerr.NotCoordinator) }},
+		"broadcast": {nil, func(b *fixture) { b.Broadcast(read{"a"}) }},
+		"timer":     {alarm{time.Second}, func(*fixture) { time.Sleep(time.Second) }},
+		"send":      {send{3}, func(*fixture) { sender.done[0]("ok", nil) }},
+		"mark":      {nil, func(b *fixture) { b.expect("it", b.mark(machine.Marker{}), nil, kerr.CoordinatorNotAvailable) }},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Options{Sender: sender}, func(b *bench) {
+			withRuntime(t, Options{Sender: sender}, func(b *fixture) {
 				b.Load(1, 1, &fakeLog{})
-				b.loaded(&fakeLog{})
-				b.expect("a", b.ask(put{"a", "1"}), "1", nil)
-				b.expect("prepare", b.ask(test.prepare), nil, nil)
-				waiter := b.ask(wait{})
-				b.expect("trap", b.ask(trap{}), nil, nil)
+				b.load(&fakeLog{})
+				b.expect("a", b.submit(put{"a", "1"}), "1", nil)
+				b.expect("prepare", b.submit(test.prepare), nil, nil)
+				waiter := b.submit(wait{})
+				b.expect("trap", b.submit(trap{}), nil, nil)
 				test.call(b)
 				synctest.Wait()
-				b.expect("whoever waited", waiter, nil, kerr.NotCoordinator)
-				b.expect("meanwhile", b.ask(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
+				b.expect("waiting request", waiter, nil, kerr.NotCoordinator)
+				b.expect("meanwhile", b.submit(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
 				b.Submit(1, read{}, func(_ any, err error) {
 					if err != nil {
 						b.Errorf("another partition: %v", err)
 					}
 				})
 				time.Sleep(200 * time.Millisecond)
-				b.expect("a after the reload", b.ask(read{"a"}), "1", nil)
+				b.expect("a after the reload", b.submit(read{"a"}), "1", nil)
 			})
 		})
 	}
 }
 
 func TestLoadInProgress(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{reading: make(chan struct{})}
 		batch := record.NewBuilder(record.Options{})
 		batch.Append(1, []byte("a"), []byte("old"), nil)
 		batch.Append(1, []byte("bad"), []byte("?"), nil)
 		log.write(batch.Build())
-		b.expect("before the load", b.ask(read{"a"}), nil, kerr.NotCoordinator)
+		b.expect("before the load", b.submit(read{"a"}), nil, kerr.NotCoordinator)
 		b.Load(0, 5, log)
-		b.expect("submit", b.ask(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
+		b.expect("submit", b.submit(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
 		if _, err := b.Query(0, read{"a"}); !errors.Is(err, kerr.CoordinatorLoadInProgress) {
 			b.Errorf("query: %v", err)
 		}
@@ -228,34 +228,34 @@ func TestLoadInProgress(t *testing.T) {
 		b.Load(0, 4, &fakeLog{})
 		close(log.reading)
 		synctest.Wait()
-		b.expect("after the load", b.ask(read{"a"}), "old", nil)
-		b.expect("what was told meanwhile", b.ask(read{"told"}), "later", nil)
+		b.expect("after the load", b.submit(read{"a"}), "old", nil)
+		b.expect("broadcast during the load", b.submit(read{"told"}), "later", nil)
 		b.Broadcast(put{"told", "now"})
-		b.expect("what is told now", b.ask(read{"told"}), "now", nil)
-		if v := b.queried("a"); v != "old" {
+		b.expect("broadcast after the load", b.submit(read{"told"}), "now", nil)
+		if v := b.query("a"); v != "old" {
 			b.Errorf("query: %v", v)
 		}
 	})
 }
 
-// TestADoubtfulCoordinatorTellsNothing: another one may have gone on, and a consumer would begin where the group was.
-func TestADoubtfulCoordinatorTellsNothing(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+// Without a lease, another coordinator may have taken over, and a consumer would resume from stale offsets.
+func TestQueryFailsWhenLeaseExpired(t *testing.T) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{}
-		b.loaded(log)
-		log.doubtful.Store(true)
+		b.load(log)
+		log.leaseExpired.Store(true)
 		if _, err := b.Query(0, read{"a"}); !errors.Is(err, kerr.NotCoordinator) {
-			b.Errorf("in doubt: %v", err)
+			b.Errorf("lease expired: %v", err)
 		}
-		log.doubtful.Store(false)
+		log.leaseExpired.Store(false)
 		if _, err := b.Query(0, read{"a"}); err != nil {
-			b.Errorf("without doubt: %v", err)
+			b.Errorf("with a lease: %v", err)
 		}
 	})
 }
 
 func TestLoadReadsTransactionsAndMarkers(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{}
 		builder := record.NewBuilder(record.Options{Transactional: true, Producer: &record.Producer{ID: 9, Epoch: 2}})
 		builder.Append(1, []byte("t"), []byte("v"), nil)
@@ -263,12 +263,12 @@ func TestLoadReadsTransactionsAndMarkers(t *testing.T) {
 		log.write(record.NewEndTxn(9, 2, record.Control{Type: record.Commit, CoordinatorEpoch: 4}, 1))
 		log.write(record.NewEndTxn(9, 2, record.Control{Type: record.LeaderChange}, 1))
 		log.write(record.NewEndTxn(9, 2, record.Control{Type: record.Abort, CoordinatorEpoch: 4}, 1).Emptied(nil)) // by Kafka's compaction
-		b.loaded(log)
+		b.load(log)
 		v, err := b.Query(0, nil)
 		if err != nil {
 			b.Fatal(err)
 		}
-		m := v.(*toy)
+		m := v.(*fakeMachine)
 		want := machine.Marker{ProducerID: 9, ProducerEpoch: 2, CoordinatorEpoch: 4, Commit: true}
 		if m.txns != 1 || len(m.markers) != 1 || m.markers[0] != want {
 			b.Errorf("%d records in transactions, markers %+v", m.txns, m.markers)
@@ -276,7 +276,7 @@ func TestLoadReadsTransactionsAndMarkers(t *testing.T) {
 	})
 }
 
-func TestFailedLoadIsTriedAgain(t *testing.T) {
+func TestFailedLoadIsRetried(t *testing.T) {
 	builder := record.NewBuilder(record.Options{})
 	builder.Append(1, []byte("a"), []byte("1"), nil)
 	good := builder.Build()
@@ -286,30 +286,30 @@ func TestFailedLoadIsTriedAgain(t *testing.T) {
 	builder = record.NewBuilder(record.Options{})
 	builder.Append(1, []byte("worse"), nil, nil)
 	worse := builder.Build()
-	tests := map[string]struct{ spoil, heal func(l *fakeLog) }{
-		"a read fails":     {func(l *fakeLog) { l.readErr = errors.New("disk") }, func(l *fakeLog) { l.readErr = nil }},
-		"its end may go":   {func(l *fakeLog) { l.commitErr = errors.New("no sync") }, func(l *fakeLog) { l.commitErr = nil }},
-		"the log ends":     {func(l *fakeLog) { l.gap = true }, func(l *fakeLog) { l.gap = false }},
-		"a batch is cut":   {func(l *fakeLog) { l.batches[0] = cut }, func(l *fakeLog) { l.batches[0] = good }},
-		"a batch is wrong": {func(l *fakeLog) { l.batches[0] = broken }, func(l *fakeLog) { l.batches[0] = good }},
-		"a record panics":  {func(l *fakeLog) { l.batches[0] = worse }, func(l *fakeLog) { l.batches[0] = good }},
+	tests := map[string]struct{ inject, repair func(l *fakeLog) }{
+		"a read fails":         {func(l *fakeLog) { l.readErr = errors.New("disk") }, func(l *fakeLog) { l.readErr = nil }},
+		"not committed":        {func(l *fakeLog) { l.commitErr = errors.New("no sync") }, func(l *fakeLog) { l.commitErr = nil }},
+		"the log ends":         {func(l *fakeLog) { l.gap = true }, func(l *fakeLog) { l.gap = false }},
+		"a batch is truncated": {func(l *fakeLog) { l.batches[0] = cut }, func(l *fakeLog) { l.batches[0] = good }},
+		"a batch is wrong":     {func(l *fakeLog) { l.batches[0] = broken }, func(l *fakeLog) { l.batches[0] = good }},
+		"a record panics":      {func(l *fakeLog) { l.batches[0] = worse }, func(l *fakeLog) { l.batches[0] = good }},
 		"a marker is wrong": {
 			func(l *fakeLog) { l.batches[0] = control([]byte{0}) }, func(l *fakeLog) { l.batches[0] = good },
 		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Options{}, func(b *bench) {
+			withRuntime(t, Options{}, func(b *fixture) {
 				log := &fakeLog{}
 				log.write(good)
-				log.set(func() { test.spoil(log) })
+				log.set(func() { test.inject(log) })
 				b.Load(0, 1, log)
-				b.expect("loading", b.ask(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
+				b.expect("loading", b.submit(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
 				time.Sleep(time.Second)
-				b.expect("still loading", b.ask(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
-				log.set(func() { test.heal(log) })
+				b.expect("still loading", b.submit(read{"a"}), nil, kerr.CoordinatorLoadInProgress)
+				log.set(func() { test.repair(log) })
 				time.Sleep(time.Second)
-				b.expect("loaded", b.ask(read{"a"}), "1", nil)
+				b.expect("loaded", b.submit(read{"a"}), "1", nil)
 			})
 		})
 	}
@@ -322,88 +322,88 @@ func control(key []byte) record.Batch {
 }
 
 func TestUnload(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		waiter, writer := b.ask(wait{}), b.ask(put{"a", "1"})
-		b.ask(alarm{time.Hour})
+		b.load(log)
+		waiter, writer := b.submit(wait{}), b.submit(put{"a", "1"})
+		b.submit(alarm{time.Hour})
 		b.Unload(0, 0)
-		b.waits("an unload of an older epoch", waiter)
+		b.expectPending("an unload of an older epoch", waiter)
 		b.Unload(0, 1)
-		b.expect("whoever waited for the machine", waiter, nil, kerr.NotCoordinator)
-		b.expect("whoever waited for a commit", writer, nil, kerr.NotCoordinator)
-		b.expect("whoever comes", b.ask(read{"a"}), nil, kerr.NotCoordinator)
-		log.commit(nil) // of nobody
+		b.expect("request waiting for the machine", waiter, nil, kerr.NotCoordinator)
+		b.expect("request waiting for a commit", writer, nil, kerr.NotCoordinator)
+		b.expect("new request", b.submit(read{"a"}), nil, kerr.NotCoordinator)
+		log.commit(nil) // no request waits for it
 		b.Broadcast(put{"x", "y"})
 
-		b.loadedAgain(log)
-		b.expect("the write was in the log", b.ask(read{"a"}), "1", nil)
+		b.reload(log)
+		b.expect("the write was in the log", b.submit(read{"a"}), "1", nil)
 		b.Unload(0, -1)
-		b.expect("unload of any epoch", b.ask(read{"a"}), nil, kerr.NotCoordinator)
+		b.expect("unload of any epoch", b.submit(read{"a"}), nil, kerr.NotCoordinator)
 	})
 }
 
 func TestNewerLoadReplacesOlder(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		slow := &fakeLog{reading: make(chan struct{}), next: 1}
 		b.Load(0, 1, slow)
 		synctest.Wait()
-		b.loadedAgain(&fakeLog{})
-		b.expect("the newer log", b.ask(put{"a", "1"}), "1", nil)
+		b.reload(&fakeLog{})
+		b.expect("the newer log", b.submit(put{"a", "1"}), "1", nil)
 		close(slow.reading)
 		synctest.Wait()
-		b.expect("the older load is void", b.ask(read{"a"}), "1", nil)
+		b.expect("the older load is ignored", b.submit(read{"a"}), "1", nil)
 
 		b.Load(0, 3, slow)
 		b.Unload(0, 3)
-		b.expect("unloaded before it was loaded", b.ask(read{"a"}), nil, kerr.NotCoordinator)
+		b.expect("unloaded before it was loaded", b.submit(read{"a"}), nil, kerr.NotCoordinator)
 	})
 }
 
-func TestMachinesAreToldTheLeaderEpoch(t *testing.T) {
-	var told [][2]int32
-	bubble(t, Options{Machine: func(partition, epoch int32) machine.Machine {
-		told = append(told, [2]int32{partition, epoch})
-		return newToy(partition, epoch)
-	}}, func(b *bench) {
+func TestMachinesGetTheLeaderEpoch(t *testing.T) {
+	var got [][2]int32
+	withRuntime(t, Options{Machine: func(partition, epoch int32) machine.Machine {
+		got = append(got, [2]int32{partition, epoch})
+		return newFakeMachine(partition, epoch)
+	}}, func(b *fixture) {
 		log := &fakeLog{}
 		for _, epoch := range []int32{7, 9} {
 			b.Load(1, epoch, log)
 			synctest.Wait()
 		}
-		if want := [][2]int32{{1, 7}, {1, 9}}; !slices.Equal(told, want) {
-			b.Fatalf("told %v, want %v", told, want)
+		if want := [][2]int32{{1, 7}, {1, 9}}; !slices.Equal(got, want) {
+			b.Fatalf("got %v, want %v", got, want)
 		}
 	})
 }
 
 func TestTimers(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
-		b.loaded(&fakeLog{})
-		waiter := b.ask(wait{})
-		b.ask(alarm{time.Second})
-		b.ask(alarm{3 * time.Second}) // instead of the first
+	withRuntime(t, Options{}, func(b *fixture) {
+		b.load(&fakeLog{})
+		waiter := b.submit(wait{})
+		b.submit(alarm{time.Second})
+		b.submit(alarm{3 * time.Second}) // instead of the first
 		time.Sleep(2 * time.Second)
-		b.waits("before the alarm", waiter)
+		b.expectPending("before the alarm", waiter)
 		time.Sleep(2 * time.Second)
 		b.expect("after the alarm", waiter, "woken", nil)
 
-		waiter = b.ask(wait{})
-		b.ask(alarm{time.Second})
-		b.ask(alarm{-1})
+		waiter = b.submit(wait{})
+		b.submit(alarm{time.Second})
+		b.submit(alarm{-1})
 		time.Sleep(2 * time.Second)
-		b.waits("a stopped alarm", waiter)
-		b.expect("wake", b.ask(wake{}), "woken", nil)
+		b.expectPending("a stopped alarm", waiter)
+		b.expect("wake", b.submit(wake{}), "woken", nil)
 		b.expect("waiter", waiter, "woken", nil)
 	})
 }
 
 func TestSends(t *testing.T) {
 	s := &fakeSender{}
-	bubble(t, Options{Sender: s}, func(b *bench) {
+	withRuntime(t, Options{Sender: s}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		b.ask(send{3})
+		b.load(log)
+		b.submit(send{3})
 		synctest.Wait()
 		if len(s.sent) != 0 {
 			b.Fatal("sent before the commit")
@@ -415,17 +415,17 @@ func TestSends(t *testing.T) {
 		}
 		s.done[0]("ok", nil)
 		log.commit(nil)
-		b.expect("the outcome", b.ask(read{"sent"}), "ok<nil>", nil)
+		b.expect("the outcome", b.submit(read{"sent"}), "ok<nil>", nil)
 
-		b.ask(send{4})
+		b.submit(send{4})
 		log.commit(nil)
 		b.Unload(0, 1)
 		s.done[1]("late", nil)
 		b.Load(0, 2, log)
 		synctest.Wait()
-		b.expect("an outcome of an earlier life", b.ask(read{"sent"}), "ok<nil>", nil)
+		b.expect("a result from an earlier term", b.submit(read{"sent"}), "ok<nil>", nil)
 
-		b.ask(send{5})
+		b.submit(send{5})
 		log.commit(errors.New("disk"))
 		synctest.Wait()
 		if len(s.sent) != 2 {
@@ -434,19 +434,19 @@ func TestSends(t *testing.T) {
 	})
 }
 
-// TestASendOfAnEarlierLifeStays: the partition moves away and back between the commit of a decision and its send.
-func TestASendOfAnEarlierLifeStays(t *testing.T) {
+// The partition moves away and back between the commit of a decision and its send.
+func TestSendFromEarlierTermIsDropped(t *testing.T) {
 	s := &fakeSender{}
-	bubble(t, Options{Sender: s}, func(b *bench) {
+	withRuntime(t, Options{Sender: s}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
+		b.load(log)
 		b.Submit(0, send{3}, func(any, error) {
 			b.Unload(0, 1)
 			b.Load(0, 2, log)
 			synctest.Wait()
 		})
 		log.commit(nil)
-		b.expect("the next life", b.ask(read{"?"}), "", nil)
+		b.expect("the next term", b.submit(read{"?"}), "", nil)
 		if len(s.sent) != 0 {
 			b.Errorf("sent %+v", s.sent)
 		}
@@ -463,36 +463,36 @@ func (s *fakeSender) Send(send machine.Send, done func(any, error)) {
 }
 
 func TestQueuesAreBounded(t *testing.T) {
-	bubble(t, Options{MaxWaiting: 2, MaxPendingBytes: 500}, func(b *bench) {
+	withRuntime(t, Options{MaxWaiting: 2, MaxPendingBytes: 500}, func(b *fixture) {
 		log := &fakeLog{slow: true}
-		b.loaded(log)
-		first, second := b.ask(wait{}), b.ask(wait{})
-		b.expect("one too many", b.ask(wait{}), nil, kerr.CoordinatorNotAvailable)
-		b.expect("who does not wait for others", b.ask(read{"a"}), "", nil)
+		b.load(log)
+		first, second := b.submit(wait{}), b.submit(wait{})
+		b.expect("one too many", b.submit(wait{}), nil, kerr.CoordinatorNotAvailable)
+		b.expect("a request that does not wait for others", b.submit(read{"a"}), "", nil)
 		b.Unload(0, -1)
 		b.expect("first", first, nil, kerr.NotCoordinator)
 		b.expect("second", second, nil, kerr.NotCoordinator)
 
-		b.loadedAgain(log)
-		b.ask(put{"a", "1"}) // under way
+		b.reload(log)
+		b.submit(put{"a", "1"}) // in flight
 		b.Broadcast(burst{5})
-		b.expect("too many bytes", b.ask(read{"a"}), nil, kerr.CoordinatorNotAvailable)
+		b.expect("too many bytes", b.submit(read{"a"}), nil, kerr.CoordinatorNotAvailable)
 		log.commit(nil)
 		log.commit(nil)
-		b.expect("room again", b.ask(read{"a"}), "1", nil)
+		b.expect("capacity available again", b.submit(read{"a"}), "1", nil)
 	})
 }
 
-func (b *bench) loadedAgain(log Log) {
+func (b *fixture) reload(log Log) {
 	b.Helper()
 	b.Load(0, 2, log)
 	synctest.Wait()
 }
 
 func TestEndOfRun(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
-		b.loaded(&fakeLog{})
-		waiter := b.ask(wait{})
+	withRuntime(t, Options{}, func(b *fixture) {
+		b.load(&fakeLog{})
+		waiter := b.submit(wait{})
 		slow := &fakeLog{reading: make(chan struct{}), next: 1}
 		b.Load(1, 1, slow)
 		synctest.Wait()
@@ -501,12 +501,12 @@ func TestEndOfRun(t *testing.T) {
 		b.expect("waiter", waiter, nil, kerr.NotCoordinator)
 		b.Load(0, 9, &fakeLog{})
 		b.Unload(0, 9)
-		b.expect("a load after the end", b.ask(read{"a"}), nil, kerr.NotCoordinator)
+		b.expect("a load after the end", b.submit(read{"a"}), nil, kerr.NotCoordinator)
 	})
 }
 
 func TestNoSuchPartition(t *testing.T) {
-	bubble(t, Options{}, func(b *bench) {
+	withRuntime(t, Options{}, func(b *fixture) {
 		for _, partition := range []int32{-1, 2} {
 			b.Load(partition, 1, &fakeLog{})
 			b.Unload(partition, 1)
@@ -524,7 +524,7 @@ func TestNoSuchPartition(t *testing.T) {
 
 func TestObserve(t *testing.T) {
 	var took time.Duration
-	bubble(t, Options{Observe: func(_ int32, d time.Duration) { took = d }}, func(b *bench) {
+	withRuntime(t, Options{Observe: func(_ int32, d time.Duration) { took = d }}, func(b *fixture) {
 		log := &fakeLog{reading: make(chan struct{})}
 		builder := record.NewBuilder(record.Options{})
 		builder.Append(1, []byte("a"), []byte("1"), nil)
@@ -541,7 +541,7 @@ func TestObserve(t *testing.T) {
 
 // TestPartition pins the hash to what Java computes.
 func TestPartition(t *testing.T) {
-	r := New(Options{Partitions: 50, Machine: newToy})
+	r := New(Options{Partitions: 50, Machine: newFakeMachine})
 	if r.Partitions() != 50 {
 		t.Error("partitions")
 	}

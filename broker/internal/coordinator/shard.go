@@ -24,7 +24,7 @@ const (
 
 func errNotHosted() error { return kerr.NotCoordinator }
 
-// shard is the host of one partition's machine.
+// shard runs the machine of one partition.
 type shard struct {
 	runtime   *Runtime
 	partition int32
@@ -32,23 +32,23 @@ type shard struct {
 	mu     sync.Mutex
 	state  state
 	epoch  int32
-	term   uint64 // grows whenever the machine is dropped; what was begun in an older term is void
+	term   uint64 // incremented whenever the machine is dropped; results from an older term are ignored
 	log    Log
-	queued bool // stands in runtime.loads
+	queued bool // the shard is in runtime.loads
 
-	machine machine.Machine
-	later   []any // events told while loading
-	timers  map[machine.TimerKey]*armed
+	machine      machine.Machine
+	queuedEvents []any // events broadcast during the load
+	timers       map[machine.TimerKey]*armedTimer
 
 	token   machine.Token
 	waiting map[machine.Token]Done // not yet replied to by the machine
-	held    []held                 // replied or sent by the machine, before the commit
+	held    []held                 // replies and sends that wait for a commit
 	writes  writes
 }
 
-type armed struct{ timer env.Timer }
+type armedTimer struct{ timer env.Timer }
 
-// held is an effect that waits until as many records are committed as were decided before it.
+// held is an effect that is delayed until all records that precede it are committed.
 type held struct {
 	after uint64
 	effect
@@ -60,10 +60,10 @@ type effect struct {
 	value any
 	err   error
 	send  machine.Send
-	term  uint64 // that the send was decided in
+	term  uint64 // the term in which the send was created
 }
 
-// outbox is what a locked section leaves to be done without the lock.
+// outbox collects work under the lock, to be run after the lock is released.
 type outbox struct {
 	effects []effect
 	write   *write
@@ -78,13 +78,13 @@ func (s *shard) run(out outbox) {
 		}
 	}
 	if w := out.write; w != nil {
-		w.log.Append(w.batches, func(err error) { s.appended(w, err) })
+		w.log.Append(w.batches, func(err error) { s.finishAppend(w, err) })
 	}
 }
 
-// leave ends a locked section; it is deferred by all that call the machine. A machine that panics is
-// dropped and loaded again: what it decided is in the log, and nobody else notices.
-func (s *shard) leave(out *outbox) {
+// unlockAndRun releases the lock and runs the outbox. Every method that calls the machine defers it. If the machine
+// panicked, it is dropped and reloaded from the log; other partitions are not affected.
+func (s *shard) unlockAndRun(out *outbox) {
 	if v := recover(); v != nil {
 		s.logger().Error("coordinator panicked", slog.Any("panic", v), slog.String("stack", string(debug.Stack())))
 		s.reload(kerr.CoordinatorNotAvailable, out)
@@ -96,7 +96,7 @@ func (s *shard) leave(out *outbox) {
 func (s *shard) submit(event any, done Done) {
 	var out outbox
 	s.mu.Lock()
-	defer s.leave(&out)
+	defer s.unlockAndRun(&out)
 	if err := s.admit(event); err != nil {
 		out.effects = append(out.effects, effect{done: done, err: err})
 		return
@@ -106,13 +106,13 @@ func (s *shard) submit(event any, done Done) {
 	s.decide(machine.Input{Token: s.token, Event: event}, &out)
 }
 
-// mark ends a transaction in the machine and in the log, behind all that was decided before.
+// mark applies a transaction marker to the machine and appends it after all pending records.
 func (s *shard) mark(m machine.Marker, done Done) {
 	control := record.EndTxn(m.Commit, m.CoordinatorEpoch)
 	batch := record.NewEndTxn(m.ProducerID, m.ProducerEpoch, control, s.runtime.options.Env.Clock.Now().UnixMilli())
 	var out outbox
 	s.mu.Lock()
-	defer s.leave(&out)
+	defer s.unlockAndRun(&out)
 	err := s.admit(m)
 	if err == nil {
 		err = s.log.Check(batch, m.Bumped)
@@ -124,19 +124,19 @@ func (s *shard) mark(m machine.Marker, done Done) {
 	s.writes.mark(batch)
 	s.hold(effect{done: done}, &out)
 	s.machine.ReplayMarker(m)
-	s.next(&out)
+	s.startAppend(&out)
 }
 
-// tell decides on an event that nobody waits for, after the load where one is under way.
-func (s *shard) tell(event any) {
+// notify handles an event that needs no reply. During a load, the event is queued.
+func (s *shard) notify(event any) {
 	var out outbox
 	s.mu.Lock()
-	defer s.leave(&out)
+	defer s.unlockAndRun(&out)
 	switch s.state {
 	case active:
 		s.decide(machine.Input{Event: event}, &out)
 	case loading:
-		s.later = append(s.later, event)
+		s.queuedEvents = append(s.queuedEvents, event)
 	case unhosted, closed:
 	}
 }
@@ -144,16 +144,16 @@ func (s *shard) tell(event any) {
 func (s *shard) query(event any) (any, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.hosted(); err != nil {
+	if err := s.checkActive(); err != nil {
 		return nil, err
 	}
-	if s.log.Doubtful() { // a write would wait for the other replicas and fail; a read would tell an old state
+	if s.log.Doubtful() { // a write would fail waiting for the followers, but a read would return stale state
 		return nil, errNotHosted()
 	}
 	return s.machine.Query(event)
 }
 
-func (s *shard) hosted() error {
+func (s *shard) checkActive() error {
 	switch s.state {
 	case active:
 		return nil
@@ -164,9 +164,9 @@ func (s *shard) hosted() error {
 	return errNotHosted()
 }
 
-// admit says whether one more request may come in.
+// admit returns an error if the shard cannot accept another request.
 func (s *shard) admit(event any) error {
-	if err := s.hosted(); err != nil {
+	if err := s.checkActive(); err != nil {
 		return err
 	}
 	o := &s.runtime.options
@@ -177,8 +177,8 @@ func (s *shard) admit(event any) error {
 	return nil
 }
 
-// decide runs one decision and takes its effects over. Every effect that leaves the broker waits
-// for the commit of all records decided so far, because the decision may rest on them.
+// decide passes one input to the machine and applies the effects. Replies and sends wait until all records so far are
+// committed, because they may depend on those records.
 func (s *shard) decide(in machine.Input, out *outbox) {
 	now := s.runtime.options.Env.Clock.Now()
 	fx := s.machine.Decide(now, in)
@@ -200,7 +200,7 @@ func (s *shard) decide(in machine.Input, out *outbox) {
 	for _, send := range fx.Sends {
 		s.hold(effect{send: send, term: s.term}, out)
 	}
-	s.next(out)
+	s.startAppend(out)
 }
 
 func (s *shard) hold(e effect, out *outbox) {
@@ -211,19 +211,19 @@ func (s *shard) hold(e effect, out *outbox) {
 	s.held = append(s.held, held{after: s.writes.decided, effect: e})
 }
 
-// next begins the next append when none is under way.
-func (s *shard) next(out *outbox) {
+// startAppend starts the next append unless one is in flight.
+func (s *shard) startAppend(out *outbox) {
 	if w := s.writes.take(s.runtime.options.MaxBatchBytes); w != nil {
 		w.term, w.log = s.term, s.log
 		out.write = w
 	}
 }
 
-// appended takes the outcome of an append.
-func (s *shard) appended(w *write, err error) {
+// finishAppend handles the result of an append.
+func (s *shard) finishAppend(w *write, err error) {
 	var out outbox
 	s.mu.Lock()
-	defer s.leave(&out)
+	defer s.unlockAndRun(&out)
 	if w.term != s.term {
 		return
 	}
@@ -234,7 +234,7 @@ func (s *shard) appended(w *write, err error) {
 	s.writes.done(w)
 	s.machine.Commit(w.count)
 	s.release(&out)
-	s.next(&out)
+	s.startAppend(&out)
 }
 
 func (s *shard) release(out *outbox) {
@@ -249,31 +249,31 @@ func (s *shard) release(out *outbox) {
 	}
 }
 
-// fail gives the machine up after a failed append, whose batch may or may not be in the log. Nobody is
-// told more than to look for the coordinator and to try again.
+// fail drops the machine after a failed append, whose batch may or may not be in the log. Clients get a retriable error
+// that makes them look up the coordinator again.
 func (s *shard) fail(cause error, out *outbox) {
-	if !env.IsNoSpace(cause) { // which the log directory tells, once
+	if !env.IsNoSpace(cause) { // the log directory reports a full disk once
 		s.logger().Warn("coordinator append failed", slog.Any("err", cause))
 	}
-	answer := error(kerr.CoordinatorNotAvailable)
+	replyErr := error(kerr.CoordinatorNotAvailable)
 	if errors.Is(cause, kerr.NotLeaderForPartition) || errors.Is(cause, kerr.FencedLeaderEpoch) {
-		answer = errNotHosted()
+		replyErr = errNotHosted()
 	}
-	s.reload(answer, out)
+	s.reload(replyErr, out)
 }
 
-// reload drops the machine and loads it again after a while.
-func (s *shard) reload(answer error, out *outbox) {
-	s.drop(answer, out)
+// reload drops the machine and schedules a new load.
+func (s *shard) reload(replyErr error, out *outbox) {
+	s.drop(replyErr, out)
 	s.state = loading
 	s.retryLoad()
 }
 
-// drop forgets the machine and fails everybody who waits for it.
-func (s *shard) drop(answer error, out *outbox) {
+// drop discards the machine and fails all waiting requests.
+func (s *shard) drop(replyErr error, out *outbox) {
 	for _, h := range s.held {
 		if h.done != nil {
-			out.effects = append(out.effects, effect{done: h.done, err: answer})
+			out.effects = append(out.effects, effect{done: h.done, err: replyErr})
 		}
 	}
 	for _, done := range s.waiting {
@@ -283,8 +283,8 @@ func (s *shard) drop(answer error, out *outbox) {
 		a.timer.Stop()
 	}
 	s.term++
-	s.machine, s.held, s.later = nil, nil, nil
-	s.timers = make(map[machine.TimerKey]*armed)
+	s.machine, s.held, s.queuedEvents = nil, nil, nil
+	s.timers = make(map[machine.TimerKey]*armedTimer)
 	s.waiting = make(map[machine.Token]Done)
 	s.writes = writes{}
 }
@@ -331,23 +331,23 @@ func (s *shard) arm(t machine.Timer) {
 	if t.At.IsZero() {
 		return
 	}
-	clock, a, key := s.runtime.options.Env.Clock, &armed{}, t.Key
+	clock, a, key := s.runtime.options.Env.Clock, &armedTimer{}, t.Key
 	s.timers[key] = a
-	a.timer = clock.AfterFunc(t.At.Sub(clock.Now()), func() { s.fired(key, a) })
+	a.timer = clock.AfterFunc(t.At.Sub(clock.Now()), func() { s.handleTimer(key, a) })
 }
 
-func (s *shard) fired(key machine.TimerKey, a *armed) {
+func (s *shard) handleTimer(key machine.TimerKey, a *armedTimer) {
 	var out outbox
 	s.mu.Lock()
-	defer s.leave(&out)
+	defer s.unlockAndRun(&out)
 	if s.state == active && s.timers[key] == a {
 		delete(s.timers, key)
 		s.decide(machine.Input{Event: machine.Fired{Key: key}}, &out)
 	}
 }
 
-// send hands a request over and brings its outcome back to the machine, unless that was dropped
-// before either: durable state sends it again after the load.
+// send issues a request and passes its result to the machine. Both steps are skipped if the machine has been dropped:
+// the next machine resends the request based on its durable state.
 func (s *shard) send(send machine.Send, term uint64) {
 	s.mu.Lock()
 	dropped := s.term != term
@@ -358,9 +358,9 @@ func (s *shard) send(send machine.Send, term uint64) {
 	s.runtime.options.Sender.Send(send, func(value any, err error) {
 		var out outbox
 		s.mu.Lock()
-		defer s.leave(&out)
+		defer s.unlockAndRun(&out)
 		if s.state == active && s.term == term {
-			s.decide(machine.Input{Event: machine.Answered{Send: send, Value: value, Err: err}}, &out)
+			s.decide(machine.Input{Event: machine.SendResult{Send: send, Value: value, Err: err}}, &out)
 		}
 	})
 }

@@ -5,16 +5,16 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// writes are the records of one machine on their way into its log, counted since the load.
+// writes tracks one machine's records until they are committed. Counts start at the load.
 type writes struct {
-	decided   uint64 // records that the machine has decided on
+	decided   uint64 // records that the machine has produced
 	committed uint64
-	bytes     int // of pending
+	bytes     int // total size of pending
 	pending   []*pendingBatch
-	busy      bool // an append is under way
+	busy      bool // an append is in flight
 }
 
-// pendingBatch collects records until the append before it has ended, or is a marker.
+// pendingBatch is a marker, or a batch that collects records until the previous append completes.
 type pendingBatch struct {
 	builder *record.Builder // nil for a marker
 	txn     *machine.Txn
@@ -36,7 +36,7 @@ func (b *pendingBatch) build() (record.Batch, int) {
 	return b.builder.Build(), b.builder.Count()
 }
 
-// write is one append under way.
+// write is one in-flight append.
 type write struct {
 	term    uint64
 	log     Log
@@ -59,7 +59,7 @@ func (w *writes) add(timestamp int64, r machine.Record, limit int) {
 	w.bytes += last.size() - before
 }
 
-// mark adds a marker behind what was decided before it.
+// mark adds a marker after the pending records.
 func (w *writes) mark(marker record.Batch) {
 	w.decided++
 	w.pending = append(w.pending, &pendingBatch{marker: marker})
@@ -73,8 +73,8 @@ func (w *writes) last() *pendingBatch {
 	return w.pending[len(w.pending)-1]
 }
 
-// take returns the next append, or nil when there is none or one is under way. Batches go together as
-// far as the limit allows: transactions and their markers do not each wait for an append of their own.
+// take returns the next append, or nil if nothing is pending or an append is in flight. It combines batches up to limit,
+// so that each transaction and marker does not need a separate append.
 func (w *writes) take(limit int) *write {
 	if w.busy || len(w.pending) == 0 {
 		return nil
@@ -98,7 +98,7 @@ func (w *writes) take(limit int) *write {
 	return next
 }
 
-// done takes the commit of the append that was under way.
+// done records that the in-flight append was committed.
 func (w *writes) done(d *write) {
 	w.busy = false
 	w.committed += uint64(d.count)

@@ -8,12 +8,11 @@ import (
 // GroupType is what this protocol's groups are called in ListGroups (KIP-848).
 const GroupType = "classic"
 
-// describe answers DescribeGroups for one group. Members' metadata is told only while it is settled
-// which protocol it is of.
-func (t *turn) describe(e *Describe) {
+// describe handles DescribeGroups for one group. Member metadata is returned only in Stable, when the protocol is known.
+func (t *decision) describe(e *Describe) {
 	g := t.find(e.Group)
 	if g == nil {
-		t.refuse(kerr.GroupIDNotFound)
+		t.reject(kerr.GroupIDNotFound)
 		return
 	}
 	r := kmsg.NewDescribeGroupsResponseGroup()
@@ -30,11 +29,11 @@ func (t *turn) describe(e *Describe) {
 		}
 		r.Members = append(r.Members, d)
 	}
-	t.answer(&r)
+	t.respond(&r)
 }
 
-// list answers ListGroups for the groups of this partition.
-func (t *turn) list(e *List) {
+// list handles ListGroups for the groups of this partition.
+func (t *decision) list(e *List) {
 	groups := []kmsg.ListGroupsResponseGroup{}
 	ids := make(map[string]bool, len(t.groups))
 	for id := range t.groups {
@@ -57,18 +56,18 @@ func (t *turn) list(e *List) {
 		r.Group, r.ProtocolType, r.GroupState, r.GroupType = id, g.protocolType, g.state.String(), GroupType
 		groups = append(groups, r)
 	}
-	t.answer(groups)
+	t.respond(groups)
 }
 
 // deleteGroup removes a group without members, and its offsets.
-func (t *turn) deleteGroup(e *DeleteGroup) {
+func (t *decision) deleteGroup(e *DeleteGroup) {
 	g := t.find(e.Group)
 	switch {
 	case g == nil:
-		t.refuse(kerr.GroupIDNotFound)
+		t.reject(kerr.GroupIDNotFound)
 		return
 	case g.state != Empty:
-		t.refuse(kerr.NonEmptyGroup)
+		t.reject(kerr.NonEmptyGroup)
 		return
 	}
 	for _, w := range t.durable.slots(g.id, func(s *slot) bool { return s.latest != nil || len(s.open) > 0 }) {
@@ -78,5 +77,5 @@ func (t *turn) deleteGroup(e *DeleteGroup) {
 	}
 	t.write(encodeMetadataKey(g.id), nil)
 	t.forget(g)
-	t.answer(nil)
+	t.respond(nil)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// State is where a group of the classic protocol stands.
+// State is the state of a classic protocol group.
 type State int
 
 // The states of a group. A Dead group is one that does not exist.
@@ -28,32 +28,32 @@ func (s State) String() string {
 	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"}[s]
 }
 
-// classic is the soft state of a group.
+// classic is the in-memory state of a classic protocol group.
 type classic struct {
-	id           string
-	state        State
-	since        int64 // when it came into the state, ms; -1 unknown
-	generation   int32
-	protocolType string // empty for a group that never had members
-	protocol     string // empty while there are no members
-	leader       string // a member's id; empty while there are no members
-	members      []*member
-	byID         map[string]*member
-	static       map[string]*member // by instance id
-	promised     map[string]time.Time
-	supporters   map[string]int  // how many members support a protocol
-	topics       map[string]bool // what the members subscribe to
-	topicsKnown  bool
+	id             string
+	state          State
+	since          int64 // time of the last state change, in ms; -1 if unknown
+	generation     int32
+	protocolType   string // empty for a group that never had members
+	protocol       string // empty while there are no members
+	leader         string // a member's id; empty while there are no members
+	members        []*member
+	byID           map[string]*member
+	static         map[string]*member // by instance id
+	pendingMembers map[string]time.Time
+	supporters     map[string]int  // how many members support a protocol
+	topics         map[string]bool // what the members subscribe to
+	topicsKnown    bool
 
 	// The join phase.
-	joinEnd  time.Time     // when the phase, or a step of the initial delay, ends; zero for no timer
-	initial  bool          // the group was Empty before: the phase ends by its timer alone
-	step     time.Duration // of the initial delay, under way
-	rest     time.Duration // of the rebalance timeout, for further steps
-	newcomer bool          // somebody joined during this step
+	joinEnd     time.Time     // when the phase, or a step of the initial delay, ends; zero for no timer
+	initial     bool          // the group was Empty before: the phase ends by its timer alone
+	step        time.Duration // length of the current initial delay step
+	delayLeft   time.Duration // rebalance timeout left for further steps
+	memberAdded bool          // a member joined during this step
 
 	syncEnd time.Time // when members that did not sync are removed; zero for no timer
-	armed   time.Time // what the group's timer is set for; zero for none
+	armed   time.Time // deadline that the group's timer is set to; zero for none
 }
 
 // member is one member of a group, in the order of joining.
@@ -67,11 +67,11 @@ type member struct {
 	protocols        []protocol
 	assignment       []byte
 
-	join   machine.Token // waits for the end of the join phase; 0 does not
-	sync   machine.Token // waits for the leader's assignments; 0 does not
-	fresh  bool          // its first join has not ended yet
-	synced bool          // has sent SyncGroup in this generation
-	silent time.Time     // when it is removed, unless heard of before
+	join            machine.Token // the waiting JoinGroup request, or 0
+	sync            machine.Token // the waiting SyncGroup request, or 0
+	isNew           bool          // its first join has not completed yet
+	synced          bool          // has sent SyncGroup in this generation
+	sessionDeadline time.Time     // when its session expires
 }
 
 type protocol struct {
@@ -79,11 +79,11 @@ type protocol struct {
 	metadata []byte
 }
 
-// newClassic makes a group from what the log says about it, which may be nothing.
+// newClassic creates a group from its persisted metadata, which may be nil.
 func newClassic(id string, d *metadata) *classic {
 	g := &classic{
 		id: id, since: -1,
-		byID: make(map[string]*member), static: make(map[string]*member), promised: make(map[string]time.Time),
+		byID: make(map[string]*member), static: make(map[string]*member), pendingMembers: make(map[string]time.Time),
 		supporters: make(map[string]int),
 	}
 	if d == nil {
@@ -93,7 +93,7 @@ func newClassic(id string, d *metadata) *classic {
 	for i := range d.Members {
 		r := &d.Members[i]
 		if r.ID == "" || g.byID[r.ID] != nil {
-			continue // nobody writes such a group
+			continue // only in a corrupt record
 		}
 		g.add(&member{
 			id: r.ID, instanceID: r.InstanceID, clientID: r.ClientID, clientHost: r.ClientHost,
@@ -110,11 +110,11 @@ func newClassic(id string, d *metadata) *classic {
 			g.leader = leader
 		}
 	}
-	g.subscribe()
+	g.updateSubscriptions()
 	return g
 }
 
-// metadata is the group as the log should have it.
+// metadata returns the group's state in the form that is persisted.
 func (g *classic) metadata() *metadata {
 	d := &metadata{ProtocolType: g.protocolType, Generation: g.generation, Since: g.since}
 	if len(g.members) == 0 {
@@ -163,7 +163,7 @@ func (g *classic) remove(m *member) {
 	}
 }
 
-// update takes over what a join says about a member.
+// update applies a JoinGroup request to a member and updates the protocol counts.
 func (g *classic) update(m *member, e *Join) {
 	g.count(m, -1)
 	m.update(e)
@@ -194,10 +194,10 @@ func (g *classic) rename(m *member, id string) {
 }
 
 func (g *classic) allJoined() bool {
-	return len(g.promised) == 0 && g.joining() == len(g.members)
+	return len(g.pendingMembers) == 0 && g.numJoining() == len(g.members)
 }
 
-func (g *classic) joining() int {
+func (g *classic) numJoining() int {
 	n := 0
 	for _, m := range g.members {
 		if m.join != 0 {
@@ -207,11 +207,11 @@ func (g *classic) joining() int {
 	return n
 }
 
-// fresh counts the members whose first join has not ended.
-func (g *classic) fresh() int {
+// numNew counts the members whose first join has not completed.
+func (g *classic) numNew() int {
 	n := 0
 	for _, m := range g.members {
-		if m.fresh {
+		if m.isNew {
 			n++
 		}
 	}
@@ -222,8 +222,8 @@ func (g *classic) allSynced() bool {
 	return !slices.ContainsFunc(g.members, func(m *member) bool { return !m.synced })
 }
 
-// elect keeps the leader if it has joined, or else makes the longest-standing member that has the
-// leader. It reports false if nobody has joined.
+// elect keeps the leader if it has rejoined, and otherwise picks the oldest member that has. It returns false if no
+// member has rejoined.
 func (g *classic) elect() bool {
 	if l := g.byID[g.leader]; l != nil && l.join != 0 {
 		return true
@@ -245,7 +245,7 @@ func (g *classic) rebalanceTimeout() time.Duration {
 	return d
 }
 
-// supports reports whether somebody with these protocols can be in one group with the members.
+// supports reports whether a client with these protocols is compatible with the current members.
 func (g *classic) supports(protocolType string, names []kmsg.JoinGroupRequestProtocol) bool {
 	if g.state == Empty {
 		return protocolType != "" && len(names) > 0
@@ -259,7 +259,7 @@ func (g *classic) supports(protocolType string, names []kmsg.JoinGroupRequestPro
 func (g *classic) common(name string) bool { return g.supporters[name] == len(g.members) }
 
 // selectProtocol counts a vote of each member for the first of its protocols that all support. Ties
-// go to the protocol that the longest-standing voter prefers.
+// go to the protocol that the oldest voter prefers.
 func (g *classic) selectProtocol() string {
 	votes := make(map[string]int)
 	best := ""
@@ -281,8 +281,8 @@ func (g *classic) selectProtocol() string {
 	return best
 }
 
-// subscribe works out which topics the members subscribe to, if the group's protocol tells.
-func (g *classic) subscribe() {
+// updateSubscriptions computes the subscribed topics, if the group uses the consumer protocol.
+func (g *classic) updateSubscriptions() {
 	g.topics, g.topicsKnown = make(map[string]bool), len(g.members) == 0
 	if g.protocolType != consumerProtocol || len(g.members) == 0 {
 		return
@@ -300,15 +300,15 @@ func (g *classic) subscribe() {
 	g.topicsKnown = true
 }
 
-// deadline is the first time at which something in the group runs out; zero for none.
+// deadline returns the group's earliest deadline, or the zero time if it has none.
 func (g *classic) deadline() time.Time {
 	next := earlier(g.joinEnd, g.syncEnd)
-	for _, at := range g.promised {
+	for _, at := range g.pendingMembers {
 		next = earlier(next, at)
 	}
 	for _, m := range g.members {
-		if m.watched() {
-			next = earlier(next, m.silent)
+		if m.canExpire() {
+			next = earlier(next, m.sessionDeadline)
 		}
 	}
 	return next
@@ -321,10 +321,9 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// watched reports whether silence removes the member. While we owe it an answer it need not send
-// heartbeats, except before its first join has ended: it may have gone without having learned its
-// id, so that wait is bounded too.
-func (m *member) watched() bool { return m.fresh || (m.join == 0 && m.sync == 0) }
+// canExpire reports whether the member's session can expire. A member that is waiting for a response need not heartbeat.
+// The exception is a new member: it may have disconnected before learning its id, so its wait is bounded too.
+func (m *member) canExpire() bool { return m.isNew || (m.join == 0 && m.sync == 0) }
 
 func (m *member) find(name string) *protocol {
 	for i := range m.protocols {
@@ -349,7 +348,7 @@ func (m *member) matches(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	})
 }
 
-// update takes over what a join says; that of a group's member goes by classic.update.
+// update applies a JoinGroup request. Use classic.update once the member belongs to a group.
 func (m *member) update(e *Join) {
 	m.sessionTimeout, m.rebalanceTimeout = e.SessionTimeout, e.RebalanceTimeout
 	m.clientID, m.clientHost = e.ClientID, e.ClientHost

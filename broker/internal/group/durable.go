@@ -6,31 +6,31 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// durable is what the log says. Only replay and replayMarker change what is decided on, only commit
+// durable is the state derived from the log. Only replay and replayMarker change what decisions see, and only commit
 // changes what queries see.
 type durable struct {
 	groups  map[string]*metadata
 	offsets map[string]*groupOffsets
 	txns    map[int64]*openTxn // by producer id
 	staged  []staged           // replayed and not committed, oldest first
-	order   uint64             // of the last record
+	order   uint64             // sequence number of the last record
 }
 
-// openTxn are the pending offsets of a producer's open transaction.
+// openTxn holds the pending offsets of a producer's open transaction.
 type openTxn struct {
-	epoch   int16 // of the newest
+	epoch   int16 // of the newest offset
 	offsets map[offsetKey]*Offset
 }
 
-// groupOffsets are the offsets of one group, by topic and partition.
+// groupOffsets holds the offsets of one group, by topic and partition.
 type groupOffsets struct {
 	topics map[string]map[int32]*slot
 	live   int // slots with a latest offset
 	open   int // pending offsets
 }
 
-// slot holds one offset as decisions and as queries see it; nil is none. In open are the producers
-// that have a pending one.
+// slot holds a partition's latest offset, which decisions see, and its committed one, which queries see; nil means none.
+// open lists the producers that have a pending transactional offset for the partition.
 type slot struct {
 	latest, committed *Offset
 	open              []int64
@@ -61,11 +61,11 @@ func (d *durable) replay(r machine.Record) error {
 	}
 	switch {
 	case p.kind == keyOffset && p.offset == nil:
-		d.unpend(p.key)
+		d.dropPending(p.key)
 		d.stage(d.set(nil, p.key, nil))
 	case p.kind == keyOffset && r.Txn != nil:
 		p.offset.order = d.order
-		d.pend(r.Txn, p.key, p.offset)
+		d.addPending(r.Txn, p.key, p.offset)
 		d.stage(nil)
 	case p.kind == keyOffset:
 		p.offset.order = d.order
@@ -82,8 +82,7 @@ func (d *durable) replay(r machine.Record) error {
 	return nil
 }
 
-// replayMarker ends the transaction of a producer. An offset that was committed outside of it, later,
-// stays.
+// replayMarker ends a producer's transaction. A later non-transactional commit takes precedence over its offsets.
 func (d *durable) replayMarker(m machine.Marker) {
 	d.order++
 	var changes []change
@@ -99,8 +98,8 @@ func (d *durable) replayMarker(m machine.Marker) {
 	d.stage(changes)
 }
 
-// pend keeps an offset of an open transaction.
-func (d *durable) pend(by *machine.Txn, key offsetKey, o *Offset) {
+// addPending stores an offset of an open transaction.
+func (d *durable) addPending(by *machine.Txn, key offsetKey, o *Offset) {
 	txn := d.txns[by.ProducerID]
 	if txn == nil {
 		txn = &openTxn{offsets: make(map[offsetKey]*Offset)}
@@ -114,8 +113,8 @@ func (d *durable) pend(by *machine.Txn, key offsetKey, o *Offset) {
 	txn.offsets[key] = o
 }
 
-// unpend forgets what open transactions have for a key. The transactions stay open.
-func (d *durable) unpend(key offsetKey) {
+// dropPending removes all pending offsets for a key. The transactions stay open.
+func (d *durable) dropPending(key offsetKey) {
 	s := d.slot(key, false)
 	if s == nil {
 		return
@@ -126,7 +125,7 @@ func (d *durable) unpend(key offsetKey) {
 	}
 }
 
-// close takes a producer off the slot of a key.
+// close removes a producer from the open list of a key's slot.
 func (d *durable) close(producerID int64, key offsetKey) {
 	s := d.slot(key, false)
 	s.open = slices.DeleteFunc(s.open, func(id int64) bool { return id == producerID })
@@ -140,7 +139,7 @@ func (d *durable) stage(changes []change) { d.staged = append(d.staged, staged{c
 func (d *durable) commit(n int) {
 	for i := range d.staged[:n] {
 		for _, c := range d.staged[i].changes {
-			d.settle(c)
+			d.applyCommitted(c)
 		}
 	}
 	clear(d.staged[:n])
@@ -149,7 +148,7 @@ func (d *durable) commit(n int) {
 	}
 }
 
-// set gives a key its latest offset and returns changes with one more.
+// set stores the latest offset for a key and appends the change to changes.
 func (d *durable) set(changes []change, key offsetKey, o *Offset) []change {
 	s := d.slot(key, o != nil)
 	if s == nil {
@@ -166,7 +165,7 @@ func (d *durable) set(changes []change, key offsetKey, o *Offset) []change {
 	return append(changes, change{key, o})
 }
 
-func (d *durable) settle(c change) {
+func (d *durable) applyCommitted(c change) {
 	s := d.slot(c.key, true)
 	s.committed = c.offset
 	d.prune(c.key, s)
@@ -187,7 +186,7 @@ func (d *durable) prune(key offsetKey, s *slot) {
 	}
 }
 
-// slot finds the slot of a key, or makes it.
+// slot returns the slot for a key, creating it if create is set.
 func (d *durable) slot(key offsetKey, create bool) *slot {
 	g := d.offsets[key.group]
 	if g == nil {
@@ -227,7 +226,7 @@ func (d *durable) inTransaction(group string) bool {
 	return g != nil && g.open > 0
 }
 
-// has reports whether the log knows the group, by its members or by its offsets.
+// has reports whether the log contains metadata or offsets for the group.
 func (d *durable) has(group string) bool {
 	if d.groups[group] != nil {
 		return true

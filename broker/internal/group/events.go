@@ -8,9 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The events that a Machine decides on, besides those of package machine. Each names the value that
-// its reply carries; a failure of the whole request is the reply's error. Strings and byte slices of
-// events are copied where they are kept.
+// The events that a Machine handles, in addition to those of package machine. Each comment names the reply's value; an
+// error for the whole request is the reply's error. The machine copies any strings and byte slices that it retains.
 
 // Join is a JoinGroup request. The reply is a Joined.
 type Join struct {
@@ -27,10 +26,10 @@ type Join struct {
 	Protocols        []kmsg.JoinGroupRequestProtocol
 }
 
-// WaitsForOthers marks the event: the answer comes when all members have joined.
+// WaitsForOthers marks the event: the reply comes when all members have joined.
 func (*Join) WaitsForOthers() {}
 
-// Joined is what a member learns of the generation that it is in. With the error
+// Joined is the result of a join: the member's view of its generation. With the error
 // MEMBER_ID_REQUIRED only MemberID is set: the id to join with.
 type Joined struct {
 	MemberID       string
@@ -53,7 +52,7 @@ type Sync struct {
 	Assignments  []kmsg.SyncGroupRequestGroupAssignment // from the leader only
 }
 
-// WaitsForOthers marks the event: the answer comes when the leader has assigned.
+// WaitsForOthers marks the event: the reply comes when the leader has assigned.
 func (*Sync) WaitsForOthers() {}
 
 // Synced is a member's assignment.
@@ -71,7 +70,7 @@ type Heartbeat struct {
 	Generation int32
 }
 
-// Leave is a LeaveGroup request. The reply is an []error with one place for each member, nil where
+// Leave is a LeaveGroup request. The reply is an []error with one entry for each member, nil where
 // that member left.
 type Leave struct {
 	Group   string
@@ -84,7 +83,7 @@ type LeavingMember struct {
 	InstanceID *string
 }
 
-// CommitOffsets is an OffsetCommit request. The reply is an []error with one place for each offset,
+// CommitOffsets is an OffsetCommit request. The reply is an []error with one entry for each offset,
 // nil where it is committed.
 type CommitOffsets struct {
 	Version    int16
@@ -92,17 +91,17 @@ type CommitOffsets struct {
 	MemberID   string
 	InstanceID *string
 	Generation int32
-	Retention  time.Duration // negative: as the broker is configured
+	Retention  time.Duration // negative selects the broker's setting
 	Offsets    []CommitOffset
 }
 
-// CommitInTransaction is a TxnOffsetCommit request: offsets that count once the transaction of a
-// producer is committed. The reply is as that of CommitOffsets; it may wait for a JoinTransaction.
+// CommitInTransaction is a TxnOffsetCommit request. The offsets take effect when the producer's transaction commits.
+// The reply is the same as for CommitOffsets; it may wait for a JoinTransaction.
 type CommitInTransaction struct {
 	TransactionalID string
 	ProducerID      int64
 	ProducerEpoch   int16
-	Add             bool // the partition joins the transaction by this (KIP-890); else it has to be part of it
+	Add             bool // add the partition to the transaction (KIP-890); otherwise it must already be in it
 	Group           string
 	MemberID        string
 	InstanceID      *string
@@ -110,9 +109,9 @@ type CommitInTransaction struct {
 	Offsets         []CommitOffset
 }
 
-// JoinTransaction is the request of a machine.Send: is the partition of __consumer_offsets that keeps
-// the group part of a transaction, or, with Add, may it become so? The answer has no value. The
-// broker is -1, because only the transactional id tells who coordinates it.
+// JoinTransaction is the request of a machine.Send. It verifies that the group's __consumer_offsets partition is in a
+// transaction or, with Add, adds it. The response has no value. Send.Broker is -1, because the sender finds the
+// coordinator from the transactional id.
 type JoinTransaction struct {
 	TransactionalID string
 	ProducerID      int64
@@ -131,8 +130,8 @@ type CommitOffset struct {
 	Metadata    string
 }
 
-// FetchOffsets asks for offsets of a group. As a query it sees committed state; as an event it sees
-// all that was decided, and the reply waits for the commit of that. The reply is a []FetchedTopic.
+// FetchOffsets requests a group's offsets. As a query it sees committed state. As an event it also sees uncommitted
+// records, and the reply waits until they are committed. The reply is a []FetchedTopic.
 type FetchOffsets struct {
 	Group         string
 	All           bool // all that the group has, sorted, instead of Topics
@@ -147,7 +146,7 @@ type TopicPartitions struct {
 	Partitions []int32
 }
 
-// FetchedTopic holds the offsets of one topic, in the order that was asked for.
+// FetchedTopic holds the offsets of one topic, in request order.
 type FetchedTopic struct {
 	Topic      string
 	TopicID    [16]byte
@@ -163,33 +162,32 @@ type FetchedPartition struct {
 	Err         error
 }
 
-// DeleteOffsets is an OffsetDelete request. The reply is an []error with one place for each
+// DeleteOffsets is an OffsetDelete request. The reply is an []error with one entry for each
 // partition of each topic in turn.
 type DeleteOffsets struct {
 	Group  string
 	Topics []TopicPartitions
 }
 
-// Describe asks for one group. The reply is a *kmsg.DescribeGroupsResponseGroup.
+// Describe requests one group. The reply is a *kmsg.DescribeGroupsResponseGroup.
 type Describe struct{ Group string }
 
-// List asks for the groups of this partition, sorted by id. The reply is a []kmsg.ListGroupsResponseGroup.
+// List requests the groups of this partition, sorted by id. The reply is a []kmsg.ListGroupsResponseGroup.
 type List struct{ wanted [Dead]bool } // by state
 
-// NewList returns the question for groups of some states and types. These are names, compared without
-// regard to case; none at all lets all through.
+// NewList returns a List that filters by state and type names, ignoring case. An empty filter matches everything.
 func NewList(states, types []string) *List {
 	l := &List{}
-	if !admits(types, GroupType) {
+	if !matchesFilter(types, GroupType) {
 		return l
 	}
 	for s := range l.wanted {
-		l.wanted[s] = admits(states, State(s).String())
+		l.wanted[s] = matchesFilter(states, State(s).String())
 	}
 	return l
 }
 
-func admits(filter []string, value string) bool {
+func matchesFilter(filter []string, value string) bool {
 	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool {
 		return strings.EqualFold(strings.TrimSpace(f), value)
 	})
@@ -198,7 +196,7 @@ func admits(filter []string, value string) bool {
 // DeleteGroup removes a group and its offsets. The reply has no value.
 type DeleteGroup struct{ Group string }
 
-// TopicsDeleted removes the offsets of topics that are gone. Nobody waits for it.
+// TopicsDeleted removes the offsets of deleted topics. It has no reply.
 type TopicsDeleted struct{ Topics []DeletedTopic }
 
 // DeletedTopic names a topic that is gone. Offsets that are known to belong to another topic of the

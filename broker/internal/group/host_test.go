@@ -13,16 +13,15 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine/machinetest"
 )
 
-// host is the simplest host of a machine: it commits at once, has a clock that stands until it is told
-// to move, and writes down what everybody is answered.
+// host is a minimal test driver: it commits immediately, uses a manual clock, and records every reply.
 type host struct {
 	*machinetest.Host
 	m       *Machine
-	ids     map[string]string // member ids by who has them
+	ids     map[string]string // member ids by client name
 	random  int
 	slow    bool
 	pending int
-	markers map[int]machine.Marker // by their place in the log
+	markers map[int]machine.Marker // by position in the log
 }
 
 func newHost(t *testing.T, o Options) *host {
@@ -31,21 +30,21 @@ func newHost(t *testing.T, o Options) *host {
 	return h
 }
 
-// do decides on an event of somebody.
-func (h *host) do(who string, event any) {
-	token := h.Asks(who)
+// do submits an event for the named client.
+func (h *host) do(name string, event any) {
+	token := h.NewToken(name)
 	h.decide(machine.Input{Token: token, Event: event})
 	if h.Waits(token) {
-		h.remember(who, token)
+		h.remember(name, token)
 	}
 }
 
-// remember notes the id of somebody who waits and does not know it.
-func (h *host) remember(who string, token machine.Token) {
+// remember records the member id of a client whose join is still waiting.
+func (h *host) remember(name string, token machine.Token) {
 	for _, g := range h.m.groups {
 		for _, m := range g.members {
 			if m.join == token {
-				h.ids[who] = m.id
+				h.ids[name] = m.id
 			}
 		}
 	}
@@ -66,16 +65,16 @@ func (h *host) decide(in machine.Input) {
 	h.Arm(fx.Timers)
 	for _, s := range fx.Sends {
 		h.Sends = append(h.Sends, s)
-		ask := s.Request.(*JoinTransaction)
+		req := s.Request.(*JoinTransaction)
 		how := "verify"
-		if ask.Add {
+		if req.Add {
 			how = "add"
 		}
-		fmt.Fprintf(&h.Out, "ask: %s %s of %s producer=%d epoch=%d\n", how, ask.Group, ask.TransactionalID, ask.ProducerID, ask.ProducerEpoch)
+		fmt.Fprintf(&h.Out, "send: %s %s of %s producer=%d epoch=%d\n", how, req.Group, req.TransactionalID, req.ProducerID, req.ProducerEpoch)
 	}
 	for _, r := range fx.Replies {
-		who := h.Answered(r.Token)
-		fmt.Fprintf(&h.Out, "%s: %s\n", who, h.show(who, r))
+		name := h.Resolve(r.Token)
+		fmt.Fprintf(&h.Out, "%s: %s\n", name, h.show(name, r))
 	}
 }
 
@@ -94,14 +93,14 @@ func (h *host) reload() {
 	h.decide(machine.Input{Event: machine.Loaded{}})
 }
 
-func (h *host) show(who string, r machine.Reply) string {
+func (h *host) show(name string, r machine.Reply) string {
 	var b strings.Builder
 	if r.Err != nil {
 		b.WriteString(machinetest.Code(r.Err))
 	}
 	switch v := r.Value.(type) {
 	case Joined:
-		h.ids[who] = v.MemberID
+		h.ids[name] = v.MemberID
 		if r.Err != nil {
 			return b.String() + " " + v.MemberID
 		}
@@ -218,7 +217,7 @@ type args struct {
 	h *host
 }
 
-func (a args) who() string { return a.Who("client") }
+func (a args) clientName() string { return a.Client("client") }
 
 func (a args) pointer(key string) *string {
 	if vals := a.Strings(key); len(vals) == 1 {
@@ -227,7 +226,7 @@ func (a args) pointer(key string) *string {
 	return nil
 }
 
-func (a args) member() string { return a.String("member", a.h.ids[a.who()]) }
+func (a args) member() string { return a.String("member", a.h.ids[a.clientName()]) }
 
 func (a args) group() string { return a.String("group", "g") }
 

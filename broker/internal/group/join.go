@@ -11,47 +11,47 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine/field"
 )
 
-// join decides on a JoinGroup request.
-func (t *turn) join(e *Join) {
+// join handles a JoinGroup request.
+func (t *decision) join(e *Join) {
 	g := t.find(e.Group)
 	switch {
 	case e.SessionTimeout < t.options.MinSessionTimeout || e.SessionTimeout > t.options.MaxSessionTimeout:
-		t.refuse(kerr.InvalidSessionTimeout)
+		t.reject(kerr.InvalidSessionTimeout)
 		return
 	case !e.fits(t.options.MaxRecordBytes):
-		t.refuse(kerr.InvalidRequest)
+		t.reject(kerr.InvalidRequest)
 		return
 	case g == nil && e.MemberID != "":
-		t.refuse(kerr.UnknownMemberID)
+		t.reject(kerr.UnknownMemberID)
 		return
 	case g == nil:
 		g = t.create(e.Group)
 	}
-	defer t.settle(g)
+	defer t.updateTimer(g)
 	if !t.accepts(g, e.MemberID) {
-		t.refuse(kerr.GroupMaxSizeReached)
+		t.reject(kerr.GroupMaxSizeReached)
 		if m := g.byID[e.MemberID]; m != nil {
 			t.expel(g, m)
 		}
-		delete(g.promised, e.MemberID)
+		delete(g.pendingMembers, e.MemberID)
 		t.maybeCompleteJoin(g)
 		return
 	}
 	if !g.supports(e.ProtocolType, e.Protocols) {
-		t.refuse(kerr.InconsistentGroupProtocol)
+		t.reject(kerr.InconsistentGroupProtocol)
 		return
 	}
 	if e.MemberID == "" {
 		t.joinNew(g, e)
 	} else {
-		t.joinAgain(g, e)
+		t.joinKnown(g, e)
 	}
 }
 
 // maxProtocols is how many protocols a member may support. Clients have a handful.
 const maxProtocols = 100
 
-// fits reports whether the log can hold all that the request would make it hold.
+// fits reports whether the request's fields fit in a group metadata record.
 func (e *Join) fits(maxRecordBytes int) bool {
 	longest := max(len(e.Group), len(e.MemberID), len(e.ProtocolType), len(e.ClientID), len(e.ClientHost),
 		len(e.prefix())+1+len(e.Random))
@@ -70,15 +70,15 @@ func (e *Join) prefix() string {
 	return e.ClientID
 }
 
-// accepts reports whether the group has room for whoever asks.
-func (t *turn) accepts(g *classic, memberID string) bool {
+// accepts reports whether the group's size limits allow the member to join.
+func (t *decision) accepts(g *classic, memberID string) bool {
 	m := g.byID[memberID]
-	if m == nil && g.fresh() >= t.options.MaxNewMembers {
+	if m == nil && g.numNew() >= t.options.MaxNewMembers {
 		return false
 	}
 	switch g.state {
 	case PreparingRebalance:
-		return (m != nil && m.join != 0) || g.joining() < t.options.MaxSize
+		return (m != nil && m.join != 0) || g.numJoining() < t.options.MaxSize
 	case CompletingRebalance, Stable:
 		return m != nil || len(g.members) < t.options.MaxSize
 	case Empty, Dead:
@@ -86,9 +86,9 @@ func (t *turn) accepts(g *classic, memberID string) bool {
 	return true
 }
 
-// joinNew admits somebody without a member id. Since version 4 it only gets one at first, so that a
-// client that never reads the answer leaves no member behind (KIP-394).
-func (t *turn) joinNew(g *classic, e *Join) {
+// joinNew handles a join without a member id. From version 4 the client only receives an id and must join again with it,
+// so that a client that never reads the response leaves no member behind (KIP-394).
+func (t *decision) joinNew(g *classic, e *Join) {
 	id := e.prefix() + "-" + e.Random
 	if e.InstanceID != nil {
 		if old := g.static[*e.InstanceID]; old != nil {
@@ -96,72 +96,72 @@ func (t *turn) joinNew(g *classic, e *Join) {
 			return
 		}
 	} else if e.Version >= 4 {
-		t.promise(g, id, t.now.Add(e.SessionTimeout))
+		t.addPendingMember(g, id, t.now.Add(e.SessionTimeout))
 		t.reply(t.token, Joined{MemberID: id}, kerr.MemberIDRequired)
 		return
 	}
 	t.admit(g, id, e)
 }
 
-// promise names a member id that was given out by a group.
-type promise struct{ group, id string }
+// pendingID identifies a member id that was issued but not yet used to join.
+type pendingID struct{ group, id string }
 
-// promise keeps a member id for whoever was told it. Where too many are out the oldest is forgotten:
-// clients join with theirs at once, or ask for another.
-func (t *turn) promise(g *classic, id string, until time.Time) {
-	g.promised[id] = until
-	t.promises = append(t.promises, promise{g.id, id})
-	if len(t.promises) <= t.options.MaxPromisedMembers {
+// addPendingMember records an issued member id. If too many are pending, the oldest is dropped: clients normally join
+// with their id immediately, and otherwise request a new one.
+func (t *decision) addPendingMember(g *classic, id string, until time.Time) {
+	g.pendingMembers[id] = until
+	t.pendingIDs = append(t.pendingIDs, pendingID{g.id, id})
+	if len(t.pendingIDs) <= t.options.MaxPendingMembers {
 		return
 	}
-	oldest := t.promises[0]
-	t.promises[0], t.promises = promise{}, t.promises[1:]
+	oldest := t.pendingIDs[0]
+	t.pendingIDs[0], t.pendingIDs = pendingID{}, t.pendingIDs[1:]
 	g = t.groups[oldest.group]
-	if g == nil || g.promised[oldest.id].IsZero() {
+	if g == nil || g.pendingMembers[oldest.id].IsZero() {
 		return
 	}
-	delete(g.promised, oldest.id)
+	delete(g.pendingMembers, oldest.id)
 	t.maybeCompleteJoin(g)
-	t.settle(g)
+	t.updateTimer(g)
 }
 
-// joinAgain lets somebody join who has a member id: a promised one, or that of a member.
-func (t *turn) joinAgain(g *classic, e *Join) {
-	if _, ok := g.promised[e.MemberID]; ok && e.InstanceID == nil {
+// joinKnown handles a join with the id of a pending or current member.
+func (t *decision) joinKnown(g *classic, e *Join) {
+	if _, ok := g.pendingMembers[e.MemberID]; ok && e.InstanceID == nil {
 		t.admit(g, e.MemberID, e)
 		return
 	}
 	m, err := g.validate(e.MemberID, e.InstanceID)
 	if err != nil {
-		t.refuse(err)
+		t.reject(err)
 		return
 	}
 	switch g.state {
 	case PreparingRebalance:
 		t.rejoin(g, m, e)
 	case CompletingRebalance:
-		// Nothing new: the answer to an earlier join was lost.
+		// Nothing changed, so the response to an earlier join was lost.
 		if m.matches(e.Protocols) {
-			t.answer(t.joined(g, m))
+			t.respond(t.joinResult(g, m))
 			return
 		}
 		t.rejoin(g, m, e)
 	case Stable:
-		// The leader rejoins to have everything assigned anew.
+		// The leader rejoins to trigger a new assignment.
 		if m.id != g.leader && m.matches(e.Protocols) {
-			t.answer(t.joined(g, m))
+			t.respond(t.joinResult(g, m))
 			return
 		}
 		t.rejoin(g, m, e)
 	case Empty, Dead:
-		t.refuse(kerr.UnknownMemberID)
+		t.reject(kerr.UnknownMemberID)
 	}
 }
 
 // admit adds a member.
-func (t *turn) admit(g *classic, id string, e *Join) {
-	delete(g.promised, id)
-	m := &member{id: strings.Clone(id), fresh: true, join: t.token, silent: t.now.Add(t.options.NewMemberTimeout)}
+func (t *decision) admit(g *classic, id string, e *Join) {
+	delete(g.pendingMembers, id)
+	m := &member{id: strings.Clone(id), isNew: true, join: t.token, sessionDeadline: t.now.Add(t.options.NewMemberTimeout)}
 	if e.InstanceID != nil {
 		instance := strings.Clone(*e.InstanceID)
 		m.instanceID = &instance
@@ -170,22 +170,22 @@ func (t *turn) admit(g *classic, id string, e *Join) {
 	if len(g.members) == 0 {
 		g.protocolType = e.ProtocolType
 	}
-	g.newcomer = g.newcomer || (g.state == PreparingRebalance && g.initial)
+	g.memberAdded = g.memberAdded || (g.state == PreparingRebalance && g.initial)
 	g.add(m)
 	t.rebalanceOrComplete(g)
 }
 
-// rejoin takes over a member's new metadata and lets it wait for the next generation.
-func (t *turn) rejoin(g *classic, m *member, e *Join) {
-	t.reply(m.join, nil, kerr.RebalanceInProgress) // of a connection that is gone, most likely
+// rejoin updates a member's metadata and makes it wait for the next generation.
+func (t *decision) rejoin(g *classic, m *member, e *Join) {
+	t.reply(m.join, nil, kerr.RebalanceInProgress) // probably from a closed connection
 	g.update(m, e)
 	m.join = t.token
 	t.rebalanceOrComplete(g)
 }
 
-// replaceStatic puts a new incarnation in the place of a static member (KIP-345). The old one is
-// fenced. In a stable group nobody else needs to know, as long as the protocol stays.
-func (t *turn) replaceStatic(g *classic, m *member, id string, e *Join) {
+// replaceStatic replaces a static member with its new incarnation and fences the old one (KIP-345). A stable group does
+// not rebalance unless the selected protocol changes.
+func (t *decision) replaceStatic(g *classic, m *member, id string, e *Join) {
 	t.reply(m.join, nil, kerr.FencedInstanceID)
 	t.reply(m.sync, nil, kerr.FencedInstanceID)
 	m.join, m.sync = t.token, 0
@@ -201,23 +201,23 @@ func (t *turn) replaceStatic(g *classic, m *member, id string, e *Join) {
 		t.prepareRebalance(g)
 		return
 	}
-	g.subscribe()
+	g.updateSubscriptions()
 	if !t.persist(g) {
 		t.prepareRebalance(g)
 		return
 	}
-	j := t.joined(g, m)
+	j := t.joinResult(g, m)
 	if e.Version >= 9 {
-		j.SkipAssignment = g.leader == m.id // it learns that it leads, but has nothing to assign (KIP-814)
+		j.SkipAssignment = g.leader == m.id // it remains the leader but must not assign (KIP-814)
 	} else {
-		j.Leader, j.Members = oldLeader, nil // an older client would assign: it must not know that it leads
+		j.Leader, j.Members = oldLeader, nil // an older client would run the assignor if it saw itself as leader
 	}
-	m.join, m.fresh = 0, false
-	t.answer(j)
+	m.join, m.isNew = 0, false
+	t.respond(j)
 }
 
-// joined is what a member learns at the end of its join.
-func (t *turn) joined(g *classic, m *member) Joined {
+// joinResult builds the JoinGroup response for a member.
+func (t *decision) joinResult(g *classic, m *member) Joined {
 	j := Joined{
 		MemberID: m.id, Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader,
 	}
@@ -248,8 +248,8 @@ func (g *classic) validate(memberID string, instanceID *string) (*member, *kerr.
 	return nil, kerr.UnknownMemberID
 }
 
-// rebalanceOrComplete begins a join phase, or ends the one under way if this was all it waited for.
-func (t *turn) rebalanceOrComplete(g *classic) {
+// rebalanceOrComplete starts a join phase, or completes the current one if all members have joined.
+func (t *decision) rebalanceOrComplete(g *classic) {
 	if g.state == PreparingRebalance {
 		t.maybeCompleteJoin(g)
 		return
@@ -257,10 +257,10 @@ func (t *turn) rebalanceOrComplete(g *classic) {
 	t.prepareRebalance(g)
 }
 
-// prepareRebalance begins a join phase. It lasts until all members have joined, at most for the
+// prepareRebalance starts a join phase. It lasts until all members have joined, at most for the
 // longest of their rebalance timeouts. Where the group was empty, it lasts for the initial delay, so
 // that members that start together get into one generation.
-func (t *turn) prepareRebalance(g *classic) {
+func (t *decision) prepareRebalance(g *classic) {
 	for _, m := range g.members {
 		if m.sync != 0 {
 			t.reply(m.sync, nil, kerr.RebalanceInProgress)
@@ -276,40 +276,40 @@ func (t *turn) prepareRebalance(g *classic) {
 		t.maybeCompleteJoin(g)
 		return
 	}
-	g.newcomer = false
+	g.memberAdded = false
 	g.step = t.options.InitialDelay
-	g.rest = max(g.rebalanceTimeout()-g.step, 0)
+	g.delayLeft = max(g.rebalanceTimeout()-g.step, 0)
 	g.joinEnd = t.now.Add(g.step)
 	if g.step <= 0 {
 		t.completeJoin(g)
 	}
 }
 
-// maybeCompleteJoin ends a join phase that waits for nobody. An initial delay waits for whoever may
-// come, unless all that came are gone.
-func (t *turn) maybeCompleteJoin(g *classic) {
+// maybeCompleteJoin completes the join phase if all members have joined. An initial delay runs to its end unless all
+// members have left.
+func (t *decision) maybeCompleteJoin(g *classic) {
 	if g.state == PreparingRebalance && (!g.initial || len(g.members) == 0) && g.allJoined() {
 		t.completeJoin(g)
 	}
 }
 
-// joinOverdue ends a join phase whose time is up, or a step of the initial delay, which goes on for
-// as long as members keep coming and nobody's rebalance timeout is exceeded.
-func (t *turn) joinOverdue(g *classic) {
-	if g.initial && g.newcomer && g.rest != 0 {
+// handleJoinTimeout completes a join phase that timed out. An initial delay is extended instead while new members keep
+// arriving, up to the rebalance timeout.
+func (t *decision) handleJoinTimeout(g *classic) {
+	if g.initial && g.memberAdded && g.delayLeft != 0 {
 		last := g.step
-		g.newcomer = false
-		g.step = min(t.options.InitialDelay, g.rest)
-		g.rest = max(g.rest-last, 0)
+		g.memberAdded = false
+		g.step = min(t.options.InitialDelay, g.delayLeft)
+		g.delayLeft = max(g.delayLeft-last, 0)
 		g.joinEnd = t.now.Add(g.step)
 		return
 	}
 	t.completeJoin(g)
 }
 
-// completeJoin ends a join phase. Members that did not rejoin are out, except static ones: these
-// have until their session ends.
-func (t *turn) completeJoin(g *classic) {
+// completeJoin completes the join phase. Dynamic members that did not rejoin are removed; static members stay until their
+// session expires.
+func (t *decision) completeJoin(g *classic) {
 	g.joinEnd = zeroTime()
 	for _, m := range slices.Clone(g.members) {
 		if m.join == 0 && m.instanceID == nil {
@@ -317,7 +317,7 @@ func (t *turn) completeJoin(g *classic) {
 		}
 	}
 	if len(g.members) > 0 && !g.elect() {
-		g.joinEnd = t.now.Add(max(g.rebalanceTimeout(), time.Second)) // clients may say 0
+		g.joinEnd = t.now.Add(max(g.rebalanceTimeout(), time.Second)) // clients may send 0
 		return
 	}
 	g.initial = false
@@ -325,16 +325,16 @@ func (t *turn) completeJoin(g *classic) {
 	if len(g.members) == 0 {
 		g.protocol = ""
 		g.enter(Empty, t.now)
-		g.subscribe()
+		g.updateSubscriptions()
 		t.persist(g)
 		return
 	}
 	g.protocol = g.selectProtocol()
 	g.enter(CompletingRebalance, t.now)
-	g.subscribe()
+	g.updateSubscriptions()
 	for _, m := range g.members {
-		t.reply(m.join, t.joined(g, m), nil)
-		m.join, m.fresh, m.synced = 0, false, false
+		t.reply(m.join, t.joinResult(g, m), nil)
+		m.join, m.isNew, m.synced = 0, false, false
 		t.touch(m)
 	}
 	g.syncEnd = t.now.Add(g.rebalanceTimeout())

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// TestALargeCommitIsNotBuilt: what is refused for its size costs no more than what is taken.
+// Rejecting an oversized commit must not allocate more than accepting one at the limit.
 func TestALargeCommitIsNotBuilt(t *testing.T) {
 	o := DefaultOptions()
 	o.MaxCommitBytes = 1000

@@ -12,18 +12,18 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine/field"
 )
 
-// commitOffsets decides on an OffsetCommit request.
-func (t *turn) commitOffsets(e *CommitOffsets) {
+// commitOffsets handles an OffsetCommit request.
+func (t *decision) commitOffsets(e *CommitOffsets) {
 	g := t.find(e.Group)
 	if g == nil {
-		if err := strangerCommit(e); err != nil {
-			t.refuse(err)
+		if err := validateNewGroupCommit(e); err != nil {
+			t.reject(err)
 			return
 		}
 		g = t.create(e.Group)
-		defer t.settle(g)
+		defer t.updateTimer(g)
 	} else if err := g.validateCommit(e); err != nil {
-		t.refuse(err)
+		t.reject(err)
 		return
 	}
 	if m := g.byID[e.MemberID]; m != nil && (g.state == Stable || g.state == PreparingRebalance) {
@@ -32,15 +32,15 @@ func (t *turn) commitOffsets(e *CommitOffsets) {
 	errs, err := t.writeOffsets(e.Group, e.Offsets, e.Retention)
 	if err != nil {
 		t.effects.Records = nil
-		t.refuse(err)
+		t.reject(err)
 		return
 	}
-	t.answer(errs)
+	t.respond(errs)
 }
 
-// writeOffsets writes the offsets that are fit to be kept, with an error for each of the others. When
-// all together are too large the caller takes them back.
-func (t *turn) writeOffsets(group string, offsets []CommitOffset, retention time.Duration) ([]error, *kerr.Error) {
+// writeOffsets writes the valid offsets and returns an error for each invalid one. If their total size is too large, the
+// caller must discard the written records.
+func (t *decision) writeOffsets(group string, offsets []CommitOffset, retention time.Duration) ([]error, *kerr.Error) {
 	errs := make([]error, len(offsets))
 	size := 0
 	for i := range offsets {
@@ -61,7 +61,7 @@ func (t *turn) writeOffsets(group string, offsets []CommitOffset, retention time
 	return errs, nil
 }
 
-func (t *turn) writeOffset(group string, o *CommitOffset, retention time.Duration) {
+func (t *decision) writeOffset(group string, o *CommitOffset, retention time.Duration) {
 	v := Offset{
 		Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: o.Metadata,
 		CommitTime: t.now.UnixMilli(), ExpireTime: -1, TopicID: o.TopicID,
@@ -72,9 +72,9 @@ func (t *turn) writeOffset(group string, o *CommitOffset, retention time.Duratio
 	t.write(encodeOffsetKey(offsetKey{group, o.Topic, o.Partition}), encodeOffset(&v))
 }
 
-// strangerCommit decides whether a commit may create its group: only for a client that does not use
-// the group's membership.
-func strangerCommit(e *CommitOffsets) *kerr.Error {
+// validateNewGroupCommit checks a commit for an unknown group. Only a client that does not use group membership may
+// create a group this way.
+func validateNewGroupCommit(e *CommitOffsets) *kerr.Error {
 	switch {
 	case e.Generation < 0:
 		return nil
@@ -84,7 +84,7 @@ func strangerCommit(e *CommitOffsets) *kerr.Error {
 	return kerr.IllegalGeneration
 }
 
-// validateCommit decides whether somebody may commit offsets of an existing group.
+// validateCommit checks that the client may commit offsets for an existing group.
 func (g *classic) validateCommit(e *CommitOffsets) *kerr.Error {
 	if e.Generation < 0 && g.state == Empty {
 		return nil
@@ -105,11 +105,11 @@ func (g *classic) validateCommit(e *CommitOffsets) *kerr.Error {
 }
 
 // metadataTooLong measures as Kafka does, in UTF-16 code units.
-func (t *turn) metadataTooLong(s string) bool {
+func (t *decision) metadataTooLong(s string) bool {
 	return len(s) > t.options.MaxMetadata && len(utf16.Encode([]rune(s))) > t.options.MaxMetadata
 }
 
-// fetch reads offsets, as view shows them.
+// fetch reads offsets; view selects the latest or the committed ones.
 func (d *durable) fetch(f *FetchOffsets, view func(*slot) *Offset) []FetchedTopic {
 	wanted := f.Topics
 	if f.All {
@@ -125,14 +125,14 @@ func (d *durable) fetch(f *FetchOffsets, view func(*slot) *Offset) []FetchedTopi
 			if f.RequireStable && d.unstable(key) {
 				p.Err = kerr.UnstableOffsetCommit
 			} else if s := d.slot(key, false); s != nil {
-				p.take(view(s), w.TopicID)
+				p.fill(view(s), w.TopicID)
 			}
 		}
 	}
 	return out
 }
 
-func (p *FetchedPartition) take(o *Offset, topicID [16]byte) {
+func (p *FetchedPartition) fill(o *Offset, topicID [16]byte) {
 	if o == nil || otherTopic(o.TopicID, topicID) {
 		return
 	}
@@ -145,7 +145,7 @@ func otherTopic(a, b [16]byte) bool {
 	return a != unknown && b != unknown && a != b
 }
 
-// slots lists the partitions of a group's slots that are wanted, sorted.
+// slots returns the sorted partitions of the group whose slots satisfy wanted.
 func (d *durable) slots(group string, wanted func(*slot) bool) []TopicPartitions {
 	g := d.offsets[group]
 	if g == nil {
@@ -167,7 +167,7 @@ func (d *durable) slots(group string, wanted func(*slot) bool) []TopicPartitions
 	return out
 }
 
-// ofTopic reports whether an offset of a slot, decided or pending, may belong to a topic.
+// ofTopic reports whether an offset of a slot, latest or pending, may belong to a topic.
 func (d *durable) ofTopic(s *slot, key offsetKey, topicID [16]byte) bool {
 	if s.latest != nil {
 		return !otherTopic(s.latest.TopicID, topicID)
@@ -177,15 +177,15 @@ func (d *durable) ofTopic(s *slot, key offsetKey, topicID [16]byte) bool {
 	})
 }
 
-// deleteOffsets decides on an OffsetDelete request (KIP-496).
-func (t *turn) deleteOffsets(e *DeleteOffsets) {
+// deleteOffsets handles an OffsetDelete request (KIP-496).
+func (t *decision) deleteOffsets(e *DeleteOffsets) {
 	g := t.find(e.Group)
 	if g == nil {
-		t.refuse(kerr.GroupIDNotFound)
+		t.reject(kerr.GroupIDNotFound)
 		return
 	}
 	if g.state != Empty && g.protocolType != consumerProtocol {
-		t.refuse(kerr.NonEmptyGroup)
+		t.reject(kerr.NonEmptyGroup)
 		return
 	}
 	var errs []error
@@ -201,11 +201,11 @@ func (t *turn) deleteOffsets(e *DeleteOffsets) {
 			errs = append(errs, err)
 		}
 	}
-	t.answer(errs)
+	t.respond(errs)
 }
 
 // topicsDeleted removes the offsets of topics that are gone.
-func (t *turn) topicsDeleted(e *TopicsDeleted) {
+func (t *decision) topicsDeleted(e *TopicsDeleted) {
 	for _, group := range sortedKeys(t.durable.offsets) {
 		topics := t.durable.offsets[group].topics
 		for _, gone := range e.Topics {
@@ -219,9 +219,8 @@ func (t *turn) topicsDeleted(e *TopicsDeleted) {
 	}
 }
 
-// expireOffsets removes offsets that were not used for the retention time, and groups of which then
-// nothing is left.
-func (t *turn) expireOffsets() {
+// expireOffsets removes offsets that are past their retention, and the groups that are left with nothing.
+func (t *decision) expireOffsets() {
 	ids := make(map[string]bool)
 	for id := range t.groups {
 		ids[id] = true
@@ -238,7 +237,7 @@ func (t *turn) expireOffsets() {
 			continue
 		}
 		kept := t.expireGroup(g)
-		if kept || g.state != Empty || len(g.promised) > 0 || t.durable.inTransaction(id) {
+		if kept || g.state != Empty || len(g.pendingMembers) > 0 || t.durable.inTransaction(id) {
 			continue
 		}
 		t.write(encodeMetadataKey(id), nil)
@@ -246,10 +245,9 @@ func (t *turn) expireOffsets() {
 	}
 }
 
-// expireGroup removes a group's expired offsets and reports whether any are kept. They count from the
-// time when the group became Empty; from their commit, where there is no such time or where members
-// are there but do not subscribe to the topic.
-func (t *turn) expireGroup(g *classic) (kept bool) {
+// expireGroup removes a group's expired offsets and reports whether any remain. Retention starts when the group became
+// Empty. It starts at the commit time if that time is unknown, or if the group has members but none subscribes to the topic.
+func (t *decision) expireGroup(g *classic) (kept bool) {
 	since := int64(-1)
 	live := g.state == Stable && g.protocolType == consumerProtocol && g.topicsKnown
 	switch {
@@ -272,7 +270,7 @@ func (t *turn) expireGroup(g *classic) (kept bool) {
 	return kept
 }
 
-func (t *turn) expired(o *Offset, since int64) bool {
+func (t *decision) expired(o *Offset, since int64) bool {
 	now := t.now.UnixMilli()
 	if o.ExpireTime >= 0 {
 		return now >= o.ExpireTime
@@ -283,8 +281,8 @@ func (t *turn) expired(o *Offset, since int64) bool {
 	return now-since >= t.options.OffsetsRetention.Milliseconds()
 }
 
-// forget drops the soft state of a group that the log will no longer know.
-func (t *turn) forget(g *classic) {
+// forget drops the in-memory state of a deleted group.
+func (t *decision) forget(g *classic) {
 	delete(t.groups, g.id)
 	if !g.armed.IsZero() {
 		t.timer(machine.TimerKey{Kind: timerGroup, ID: g.id}, zeroTime())

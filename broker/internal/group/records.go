@@ -50,17 +50,17 @@ type Offset struct {
 	order uint64 // of its record among all that were replayed
 }
 
-// metadata is what the log says about a group. It is never changed once it was made.
+// metadata is the persisted state of a group. It is immutable.
 type metadata struct {
 	ProtocolType string
 	Generation   int32
 	Protocol     *string // nil while the group has no members
 	Leader       *string
-	Since        int64 // when the group came into its state, ms; -1 unknown
+	Since        int64 // time of the last state change, in ms; -1 if unknown
 	Members      []memberRecord
 }
 
-// memberRecord is a member of a group as the log has it. Timeouts are milliseconds.
+// memberRecord is the persisted state of a member. Timeouts are in milliseconds.
 type memberRecord struct {
 	ID, ClientID, ClientHost string
 	InstanceID               *string
@@ -224,7 +224,7 @@ func fieldsOf(r *field.Reader, version int16) fields {
 	}
 }
 
-// parsed is one record of the log, as far as this room understands it.
+// parsed is a decoded log record.
 type parsed struct {
 	kind     int16 // keyOffset or keyMetadata; -1 for what later Kafkas and other protocols write
 	key      offsetKey
@@ -232,7 +232,7 @@ type parsed struct {
 	metadata *metadata // nil deletes
 }
 
-// parse reads a record. A type that is not known is no error, as in Kafka, so that a log may be
+// parse decodes a record. As in Kafka, an unknown type is not an error, so that a log may be
 // read by a broker that is older than its writer.
 func parse(rec machine.Record) (parsed, error) {
 	r := field.NewReader(rec.Key)

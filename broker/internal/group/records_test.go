@@ -131,7 +131,7 @@ func TestRecordsAgreeWithKmsg(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsMalformedRecords(t *testing.T) {
 	key := encodeOffsetKey(offsetKey{"g", "t", 0})
 	groupKey := encodeMetadataKey("g")
 	tests := map[string]machine.Record{
@@ -183,7 +183,7 @@ func TestSubscribedTopics(t *testing.T) {
 	}{
 		"topics":                     {subscription("a", "b"), []string{"a", "b"}, true},
 		"none":                       {subscription(), []string{}, true},
-		"fields of later":            {append(subscription("a"), 1, 2, 3), []string{"a"}, true},
+		"newer fields":               {append(subscription("a"), 1, 2, 3), []string{"a"}, true},
 		"empty":                      {nil, nil, false},
 		"a negative number":          {[]byte{0, 0, 0xff, 0xff, 0xff, 0xff}, nil, false},
 		"too many":                   {[]byte{0, 0, 0x7f, 0xff, 0xff, 0xff, 0, 1, 'a'}, nil, false},
@@ -200,7 +200,7 @@ func TestSubscribedTopics(t *testing.T) {
 	}
 }
 
-// FuzzParse feeds any bytes to the codecs. What can be read is written and read again the same.
+// FuzzParse feeds any bytes to the codecs. Anything that decodes must round-trip.
 func FuzzParse(f *testing.F) {
 	f.Add(encodeOffsetKey(offsetKey{"g", "t", 1}), encodeOffset(&Offset{Offset: 1, ExpireTime: -1, TopicID: [16]byte{1}}))
 	f.Add(encodeOffsetKey(offsetKey{"g", "t", 1}), encodeOffset(&Offset{Offset: 1, ExpireTime: 3}))

@@ -12,20 +12,19 @@ func zeroTime() time.Time { return time.Time{} }
 
 func compare(a, b string) int { return strings.Compare(a, b) }
 
-// touch says that the member was heard of.
-func (t *turn) touch(m *member) { m.silent = t.now.Add(m.sessionTimeout) }
+// touch extends the member's session.
+func (t *decision) touch(m *member) { m.sessionDeadline = t.now.Add(m.sessionTimeout) }
 
-// expel removes a member and tells it so if it waits.
-func (t *turn) expel(g *classic, m *member) {
+// expel removes a member and fails its waiting requests.
+func (t *decision) expel(g *classic, m *member) {
 	t.reply(m.join, nil, kerr.UnknownMemberID)
 	t.reply(m.sync, nil, kerr.UnknownMemberID)
 	m.join, m.sync = 0, 0
 	g.remove(m)
 }
 
-// persist writes the group's record. It reports false, without writing, where the log would not
-// take it.
-func (t *turn) persist(g *classic) bool {
+// persist writes the group's record. It returns false, without writing, if the record is too large.
+func (t *decision) persist(g *classic) bool {
 	key, value := encodeMetadataKey(g.id), encodeMetadata(g.metadata())
 	if len(key)+len(value) > t.options.MaxRecordBytes {
 		return false
@@ -34,60 +33,60 @@ func (t *turn) persist(g *classic) bool {
 	return true
 }
 
-// sync decides on a SyncGroup request: followers wait for the leader's assignments, which make the
+// sync handles a SyncGroup request: followers wait for the leader's assignments, which make the
 // group stable once they are in the log.
-func (t *turn) sync(e *Sync) {
+func (t *decision) sync(e *Sync) {
 	g := t.find(e.Group)
 	if g == nil {
-		t.refuse(kerr.UnknownMemberID)
+		t.reject(kerr.UnknownMemberID)
 		return
 	}
-	defer t.settle(g)
+	defer t.updateTimer(g)
 	m, err := g.validate(e.MemberID, e.InstanceID)
 	switch {
 	case err != nil:
-		t.refuse(err)
+		t.reject(err)
 		return
 	case e.Generation != g.generation:
-		t.refuse(kerr.IllegalGeneration)
+		t.reject(kerr.IllegalGeneration)
 		return
 	case e.ProtocolType != nil && *e.ProtocolType != g.protocolType,
 		e.Protocol != nil && *e.Protocol != g.protocol:
-		t.refuse(kerr.InconsistentGroupProtocol)
+		t.reject(kerr.InconsistentGroupProtocol)
 		return
 	}
 	switch g.state {
 	case PreparingRebalance:
-		t.refuse(kerr.RebalanceInProgress)
+		t.reject(kerr.RebalanceInProgress)
 	case CompletingRebalance:
 		t.reply(m.sync, nil, kerr.RebalanceInProgress)
 		m.sync = t.token
-		g.heardSync(m)
+		g.markSynced(m)
 		if m.id == g.leader {
 			t.assign(g, e)
 		}
 	case Stable:
-		g.heardSync(m)
+		g.markSynced(m)
 		t.touch(m)
-		t.answer(g.syncedOf(m))
+		t.respond(g.syncResult(m))
 	case Empty, Dead:
-		t.refuse(kerr.UnknownMemberID)
+		t.reject(kerr.UnknownMemberID)
 	}
 }
 
-func (g *classic) heardSync(m *member) {
+func (g *classic) markSynced(m *member) {
 	m.synced = true
 	if g.allSynced() {
 		g.syncEnd = zeroTime()
 	}
 }
 
-func (g *classic) syncedOf(m *member) Synced {
+func (g *classic) syncResult(m *member) Synced {
 	return Synced{ProtocolType: g.protocolType, Protocol: g.protocol, Assignment: m.assignment}
 }
 
-// assign takes over what the leader assigned. Members it did not name get nothing.
-func (t *turn) assign(g *classic, e *Sync) {
+// assign applies the leader's assignments. Members that the leader omitted get an empty assignment.
+func (t *decision) assign(g *classic, e *Sync) {
 	assigned := make(map[string][]byte, len(e.Assignments))
 	for _, a := range e.Assignments {
 		assigned[a.MemberID] = a.MemberAssignment
@@ -104,15 +103,15 @@ func (t *turn) assign(g *classic, e *Sync) {
 	}
 	for _, m := range g.members {
 		if m.sync != 0 {
-			t.reply(m.sync, g.syncedOf(m), nil)
+			t.reply(m.sync, g.syncResult(m), nil)
 			m.sync = 0
 			t.touch(m)
 		}
 	}
 }
 
-// unassign gives up a generation whose assignments are too large for the log.
-func (t *turn) unassign(g *classic) {
+// unassign abandons a generation whose assignments are too large for the log.
+func (t *decision) unassign(g *classic) {
 	for _, m := range g.members {
 		m.assignment = nil
 		if m.sync != 0 {
@@ -124,36 +123,36 @@ func (t *turn) unassign(g *classic) {
 	t.prepareRebalance(g)
 }
 
-// heartbeat decides on a Heartbeat request.
-func (t *turn) heartbeat(e *Heartbeat) {
+// heartbeat handles a Heartbeat request.
+func (t *decision) heartbeat(e *Heartbeat) {
 	g := t.find(e.Group)
 	if g == nil {
-		t.refuse(kerr.UnknownMemberID)
+		t.reject(kerr.UnknownMemberID)
 		return
 	}
 	m, err := g.validate(e.MemberID, e.InstanceID)
 	switch {
 	case err != nil:
-		t.refuse(err)
+		t.reject(err)
 	case e.Generation != g.generation:
-		t.refuse(kerr.IllegalGeneration)
+		t.reject(kerr.IllegalGeneration)
 	case g.state == PreparingRebalance:
 		t.touch(m)
-		t.refuse(kerr.RebalanceInProgress)
+		t.reject(kerr.RebalanceInProgress)
 	default:
 		t.touch(m)
-		t.answer(nil)
+		t.respond(nil)
 	}
 }
 
-// leave decides on a LeaveGroup request.
-func (t *turn) leave(e *Leave) {
+// leave handles a LeaveGroup request.
+func (t *decision) leave(e *Leave) {
 	g := t.find(e.Group)
 	if g == nil {
-		t.refuse(kerr.UnknownMemberID)
+		t.reject(kerr.UnknownMemberID)
 		return
 	}
-	defer t.settle(g)
+	defer t.updateTimer(g)
 	errs := make([]error, len(e.Members))
 	left := false
 	for i, l := range e.Members {
@@ -163,14 +162,14 @@ func (t *turn) leave(e *Leave) {
 			left = true
 		}
 	}
-	t.answer(errs)
+	t.respond(errs)
 	if left {
-		t.after(g)
+		t.handleMembersRemoved(g)
 	}
 }
 
 // leaveOne removes one member. Operators remove static members by their instance id alone.
-func (t *turn) leaveOne(g *classic, l LeavingMember) *kerr.Error {
+func (t *decision) leaveOne(g *classic, l LeavingMember) *kerr.Error {
 	if l.MemberID == "" {
 		if l.InstanceID == nil || g.static[*l.InstanceID] == nil {
 			return kerr.UnknownMemberID
@@ -178,8 +177,8 @@ func (t *turn) leaveOne(g *classic, l LeavingMember) *kerr.Error {
 		t.expel(g, g.static[*l.InstanceID])
 		return nil
 	}
-	if _, ok := g.promised[l.MemberID]; ok {
-		delete(g.promised, l.MemberID)
+	if _, ok := g.pendingMembers[l.MemberID]; ok {
+		delete(g.pendingMembers, l.MemberID)
 		return nil
 	}
 	m, err := g.validate(l.MemberID, l.InstanceID)
@@ -190,8 +189,8 @@ func (t *turn) leaveOne(g *classic, l LeavingMember) *kerr.Error {
 	return nil
 }
 
-// after goes on when members are gone.
-func (t *turn) after(g *classic) {
+// handleMembersRemoved starts a rebalance after members were removed, or tries to complete the current one.
+func (t *decision) handleMembersRemoved(g *classic) {
 	switch g.state {
 	case Stable, CompletingRebalance:
 		t.prepareRebalance(g)
@@ -201,40 +200,40 @@ func (t *turn) after(g *classic) {
 	}
 }
 
-// overdue does all whose time has come in a group.
-func (t *turn) overdue(g *classic) {
+// handleDeadlines handles all expired deadlines of a group.
+func (t *decision) handleDeadlines(g *classic) {
 	gone := false
-	for id, at := range g.promised {
+	for id, at := range g.pendingMembers {
 		if !at.After(t.now) {
-			delete(g.promised, id)
+			delete(g.pendingMembers, id)
 			gone = true
 		}
 	}
 	lost := false
 	for _, m := range slices.Clone(g.members) {
-		if m.watched() && !m.silent.After(t.now) {
+		if m.canExpire() && !m.sessionDeadline.After(t.now) {
 			t.expel(g, m)
 			lost = true
 		}
 	}
 	switch {
 	case lost:
-		t.after(g)
+		t.handleMembersRemoved(g)
 	case gone:
 		t.maybeCompleteJoin(g)
 	}
 	if reached(g.joinEnd, t.now) {
-		t.joinOverdue(g)
+		t.handleJoinTimeout(g)
 	}
 	if reached(g.syncEnd, t.now) {
-		t.syncOverdue(g)
+		t.handleSyncTimeout(g)
 	}
 }
 
 func reached(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
 
-// syncOverdue removes the members that joined a generation and never asked for their assignment.
-func (t *turn) syncOverdue(g *classic) {
+// handleSyncTimeout removes the members that joined a generation but never sent SyncGroup.
+func (t *decision) handleSyncTimeout(g *classic) {
 	g.syncEnd = zeroTime()
 	for _, m := range slices.Clone(g.members) {
 		if !m.synced {

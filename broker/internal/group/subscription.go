@@ -7,7 +7,7 @@ const consumerProtocol = "consumer"
 
 // subscribedTopics reads the topics out of the metadata that a member of the consumer protocol sends
 // with JoinGroup: version int16, topics [string], then fields that do not matter here. It reports
-// false for bytes that are no such metadata. The broker never depends on it for assignments, only
+// false for malformed metadata. The broker never depends on it for assignments, only
 // for which offsets are in use.
 func subscribedTopics(b []byte) ([]string, bool) {
 	r := field.NewReader(b)

@@ -9,11 +9,11 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// joining are offsets of a transaction that wait until its coordinator has said that this partition
-// is part of it (KIP-890). It is soft state.
-type joining struct {
-	ask     *JoinTransaction
-	void    bool // a marker came since: the answer is about a transaction that has ended
+// verification holds transactional commits that wait for the transaction coordinator to confirm that this partition is
+// in the transaction (KIP-890). It is not persisted.
+type verification struct {
+	req     *JoinTransaction
+	stale   bool // a marker arrived in the meantime, so the response refers to a finished transaction
 	waiting []waitingCommit
 }
 
@@ -22,54 +22,54 @@ type waitingCommit struct {
 	event *CommitInTransaction
 }
 
-// commitInTransaction decides on a TxnOffsetCommit request. The first one of a transaction has to be
-// known to the transaction's coordinator before anything is written, or nothing would ever end it.
-func (t *turn) commitInTransaction(e *CommitInTransaction) {
+// commitInTransaction handles a TxnOffsetCommit request. The first commit of a transaction is verified with the transaction
+// coordinator before anything is written; otherwise no marker might ever arrive for it.
+func (t *decision) commitInTransaction(e *CommitInTransaction) {
 	if err := t.validateInTransaction(e); err != nil {
-		t.refuse(err)
+		t.reject(err)
 		return
 	}
 	if open := t.durable.txns[e.ProducerID]; open != nil && open.epoch >= e.ProducerEpoch {
 		if open.epoch > e.ProducerEpoch {
-			t.refuse(kerr.InvalidProducerEpoch)
+			t.reject(kerr.InvalidProducerEpoch)
 			return
 		}
 		t.writeInTransaction(t.token, e)
 		return
 	}
 	waits := waitingCommit{t.token, e}
-	for _, j := range t.joining[e.ProducerID] {
-		if !j.void && j.ask.TransactionalID == e.TransactionalID && j.ask.ProducerEpoch == e.ProducerEpoch && j.ask.Group == e.Group {
+	for _, j := range t.verifications[e.ProducerID] {
+		if !j.stale && j.req.TransactionalID == e.TransactionalID && j.req.ProducerEpoch == e.ProducerEpoch && j.req.Group == e.Group {
 			j.waiting = append(j.waiting, waits)
 			return
 		}
 	}
-	ask := &JoinTransaction{
+	req := &JoinTransaction{
 		TransactionalID: e.TransactionalID, ProducerID: e.ProducerID, ProducerEpoch: e.ProducerEpoch, Group: e.Group, Add: e.Add,
 	}
-	t.joining[e.ProducerID] = append(t.joining[e.ProducerID], &joining{ask: ask, waiting: []waitingCommit{waits}})
-	t.effects.Sends = append(t.effects.Sends, machine.Send{Broker: -1, Request: ask})
+	t.verifications[e.ProducerID] = append(t.verifications[e.ProducerID], &verification{req: req, waiting: []waitingCommit{waits}})
+	t.effects.Sends = append(t.effects.Sends, machine.Send{Broker: -1, Request: req})
 }
 
-// answered takes what a transaction's coordinator says.
-func (t *turn) answered(a machine.Answered) {
-	ask, ok := a.Send.Request.(*JoinTransaction)
+// handleSendResult handles the transaction coordinator's response.
+func (t *decision) handleSendResult(a machine.SendResult) {
+	req, ok := a.Send.Request.(*JoinTransaction)
 	if !ok {
 		return
 	}
-	all := t.joining[ask.ProducerID]
-	i := slices.IndexFunc(all, func(j *joining) bool { return j.ask == ask })
+	all := t.verifications[req.ProducerID]
+	i := slices.IndexFunc(all, func(j *verification) bool { return j.req == req })
 	if i < 0 {
 		return
 	}
 	j := all[i]
 	if all = slices.Delete(all, i, i+1); len(all) == 0 {
-		delete(t.joining, ask.ProducerID)
+		delete(t.verifications, req.ProducerID)
 	} else {
-		t.joining[ask.ProducerID] = all
+		t.verifications[req.ProducerID] = all
 	}
-	err := notJoined(a.Err)
-	if err == nil && j.void {
+	err := translateTxnError(a.Err)
+	if err == nil && j.stale {
 		err = kerr.InvalidTxnState
 	}
 	for _, w := range j.waiting {
@@ -83,9 +83,9 @@ func (t *turn) answered(a machine.Answered) {
 	}
 }
 
-// notJoined turns what a transaction's coordinator answers into what somebody understands who speaks
-// to a group's: it would look for the wrong coordinator.
-func notJoined(err error) error {
+// translateTxnError maps a transaction coordinator's error to one that a group coordinator's client can handle.
+// NOT_COORDINATOR, for example, would make the client look up the wrong coordinator.
+func translateTxnError(err error) error {
 	switch {
 	case errors.Is(err, kerr.ProducerFenced):
 		return kerr.InvalidProducerEpoch
@@ -95,9 +95,9 @@ func notJoined(err error) error {
 	return err
 }
 
-// validateInTransaction decides whether a transaction may commit offsets of a group (KIP-447). Clients
-// that do not say who they are may, as those before version 3 cannot.
-func (t *turn) validateInTransaction(e *CommitInTransaction) *kerr.Error {
+// validateInTransaction checks that a transaction may commit the group's offsets (KIP-447). Requests without member
+// information are allowed, because versions before 3 cannot carry it.
+func (t *decision) validateInTransaction(e *CommitInTransaction) *kerr.Error {
 	g := t.find(e.Group)
 	switch {
 	case g == nil && e.Generation >= 0:
@@ -114,7 +114,7 @@ func (t *turn) validateInTransaction(e *CommitInTransaction) *kerr.Error {
 	return nil
 }
 
-func (t *turn) writeInTransaction(to machine.Token, e *CommitInTransaction) {
+func (t *decision) writeInTransaction(to machine.Token, e *CommitInTransaction) {
 	first := len(t.effects.Records)
 	errs, err := t.writeOffsets(e.Group, e.Offsets, -1)
 	if err != nil {

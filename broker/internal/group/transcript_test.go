@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine/machinetest"
 )
 
-// TestTranscripts plays the conversations of testdata/transcripts. Each file tells what it shows.
+// TestTranscripts runs the scripts in testdata/transcripts. Comments in each file explain its cases.
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/transcripts", func(t *testing.T, path string) {
 		h := newHost(t, DefaultOptions())
@@ -29,20 +29,20 @@ func TestTranscripts(t *testing.T) {
 }
 
 func (h *host) run(a args) {
-	switch who := a.who(); a.D.Cmd {
+	switch name := a.clientName(); a.D.Cmd {
 	case "options":
 		h.configure(a)
 	case "join":
 		h.random++
-		h.do(who, a.join(h.random))
+		h.do(name, a.join(h.random))
 	case "sync":
-		h.do(who, a.sync())
+		h.do(name, a.sync())
 	case "heartbeat":
-		h.do(who, &Heartbeat{Group: a.group(), MemberID: a.member(), InstanceID: a.pointer("static"), Generation: int32(a.Int("generation", 1))})
+		h.do(name, &Heartbeat{Group: a.group(), MemberID: a.member(), InstanceID: a.pointer("static"), Generation: int32(a.Int("generation", 1))})
 	case "leave":
-		h.do(who, a.leave())
+		h.do(name, a.leave())
 	case "commit":
-		h.do(who, a.commit())
+		h.do(name, a.commit())
 	case "fetch":
 		f := &FetchOffsets{Group: a.group(), All: a.Has("all"), RequireStable: a.Has("stable"), Topics: a.partitions()}
 		if a.Has("decided") {
@@ -52,7 +52,7 @@ func (h *host) run(a args) {
 		v, err := h.m.Query(f)
 		fmt.Fprintf(&h.Out, "committed: %s\n", h.show("", machine.Reply{Value: v, Err: err}))
 	case "delete-offsets":
-		h.do(who, &DeleteOffsets{Group: a.group(), Topics: a.partitions()})
+		h.do(name, &DeleteOffsets{Group: a.group(), Topics: a.partitions()})
 	case "topic-deleted":
 		gone := a.partitions()[0]
 		h.decide(machine.Input{Event: &TopicsDeleted{Topics: []DeletedTopic{{Name: gone.Topic, ID: gone.TopicID}}}})
@@ -65,7 +65,7 @@ func (h *host) run(a args) {
 	case "transaction":
 		h.transaction(a)
 	case "txn-commit":
-		h.do(who, a.txnCommit())
+		h.do(name, a.txnCommit())
 	case "coordinator":
 		h.coordinator(a)
 	case "advance":
@@ -97,14 +97,14 @@ func (h *host) configure(a args) {
 	o.InitialDelay = a.Duration("initial-delay", o.InitialDelay)
 	o.MaxRecordBytes = a.Int("max-record", o.MaxRecordBytes)
 	o.MaxCommitBytes = a.Int("max-commit", o.MaxCommitBytes)
-	o.MaxPromisedMembers = a.Int("max-promised", o.MaxPromisedMembers)
+	o.MaxPendingMembers = a.Int("max-pending", o.MaxPendingMembers)
 	o.OffsetsRetention = a.Duration("retention", o.OffsetsRetention)
 }
 
 func (a args) join(random int) *Join {
 	e := &Join{
 		Version: int16(a.Int("version", 9)), Group: a.group(), MemberID: a.member(), InstanceID: a.pointer("static"),
-		ClientID: a.who(), ClientHost: "/127.0.0.1", Random: fmt.Sprint(random),
+		ClientID: a.clientName(), ClientHost: "/127.0.0.1", Random: fmt.Sprint(random),
 		SessionTimeout: a.Duration("session", 10*time.Second), RebalanceTimeout: a.Duration("rebalance", time.Minute),
 		ProtocolType: a.String("type", "consumer"),
 	}
@@ -131,9 +131,9 @@ func (a args) sync() *Sync {
 		ProtocolType: a.pointer("type"), Protocol: a.pointer("protocol"),
 	}
 	for _, s := range a.Strings("assign") {
-		who, assignment, _ := strings.Cut(s, ":")
+		name, assignment, _ := strings.Cut(s, ":")
 		r := kmsg.NewSyncGroupRequestGroupAssignment()
-		r.MemberID, r.MemberAssignment = a.h.ids[who], []byte(assignment)
+		r.MemberID, r.MemberAssignment = a.h.ids[name], []byte(assignment)
 		e.Assignments = append(e.Assignments, r)
 	}
 	return e
@@ -141,8 +141,8 @@ func (a args) sync() *Sync {
 
 func (a args) leave() *Leave {
 	e := &Leave{Group: a.group()}
-	for _, who := range a.Strings("members") {
-		e.Members = append(e.Members, LeavingMember{MemberID: a.h.ids[who]})
+	for _, name := range a.Strings("members") {
+		e.Members = append(e.Members, LeavingMember{MemberID: a.h.ids[name]})
 	}
 	for _, instance := range a.Strings("instances") {
 		e.Members = append(e.Members, LeavingMember{InstanceID: &instance})
@@ -178,14 +178,14 @@ func (a args) txnCommit() *CommitInTransaction {
 	}
 }
 
-// coordinator gives the oldest question to a transaction's coordinator an answer.
+// coordinator completes the oldest request to the transaction coordinator.
 func (h *host) coordinator(a args) {
 	send := h.Sends[0]
 	h.Sends = h.Sends[1:]
-	h.decide(machine.Input{Event: machine.Answered{Send: send, Err: map[string]error{
+	h.decide(machine.Input{Event: machine.SendResult{Send: send, Err: map[string]error{
 		"yes": nil, "not-part": kerr.TransactionAbortable, "fenced": kerr.ProducerFenced, "loading": kerr.NotCoordinator,
 		"concurrent": kerr.ConcurrentTransactions, "mapping": kerr.InvalidProducerIDMapping,
-	}[a.who()]}})
+	}[a.clientName()]}})
 }
 
 // transaction writes an offset into the open transaction of a producer, or ends that.

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// offsetsModel is what transactions on offsets should come to: a map, and one more for each producer
-// that counts or does not when its transaction ends. Whatever was written last stays.
+// offsetsModel models transactional offsets: a map of committed offsets, and a map of pending ones per producer that is
+// applied or discarded when its transaction ends. The last write wins.
 type offsetsModel struct {
 	committed map[string]written
 	pending   map[int64]map[string]written
@@ -34,15 +34,15 @@ func (m *offsetsModel) put(into map[string]written, key string, offset int64) {
 // txnDriver hosts a machine whose appends are committed when the test says so.
 type txnDriver struct {
 	*rapid.T
-	m       *Machine
-	model   offsetsModel
-	log     []any // machine.Record or machine.Marker
-	behind  int   // of log, not committed yet
-	token   machine.Token
-	errs    map[machine.Token]error
-	asks    []machine.Send
-	waiting map[machine.Token]*CommitInTransaction
-	stale   map[any]bool // asks that a marker has overtaken
+	m           *Machine
+	model       offsetsModel
+	log         []any // machine.Record or machine.Marker
+	uncommitted int   // number of uncommitted log entries
+	token       machine.Token
+	errs        map[machine.Token]error
+	sends       []machine.Send
+	waiting     map[machine.Token]*CommitInTransaction
+	stale       map[any]bool // verifications that a marker has overtaken
 }
 
 func newTxnDriver(t *rapid.T) *txnDriver {
@@ -59,9 +59,9 @@ func (d *txnDriver) decide(in machine.Input) {
 			d.Fatal(err)
 		}
 		d.log = append(d.log, r)
-		d.behind++
+		d.uncommitted++
 	}
-	d.asks = append(d.asks, fx.Sends...)
+	d.sends = append(d.sends, fx.Sends...)
 	for _, r := range fx.Replies {
 		d.errs[r.Token] = r.Err
 		if e := d.waiting[r.Token]; e != nil {
@@ -71,7 +71,7 @@ func (d *txnDriver) decide(in machine.Input) {
 	}
 }
 
-// apply has the model take over what was answered.
+// apply updates the model with a successful commit.
 func (d *txnDriver) apply(e *CommitInTransaction, err error) {
 	if err != nil {
 		return
@@ -93,11 +93,11 @@ func (d *txnDriver) commitIn() {
 		Offsets: []CommitOffset{{Topic: "t", Partition: rapid.Int32Range(0, 2).Draw(d.T, "partition"), Offset: rapid.Int64Range(0, 99).Draw(d.T, "offset")}},
 	}
 	d.waiting[d.token] = e
-	asked := len(d.asks)
+	asked := len(d.sends)
 	epoch, open := d.model.epochs[e.ProducerID]
 	d.decide(machine.Input{Token: d.token, Event: e})
 	_, waits := d.waiting[d.token]
-	if fresh := !open || e.ProducerEpoch > epoch; fresh != waits || len(d.asks) > asked && !fresh {
+	if fresh := !open || e.ProducerEpoch > epoch; fresh != waits || len(d.sends) > asked && !fresh {
 		d.Fatalf("epoch %d with epoch %d open (%t): waits %t", e.ProducerEpoch, epoch, open, waits)
 	}
 	if open && e.ProducerEpoch < epoch && d.errs[d.token] == nil {
@@ -105,22 +105,22 @@ func (d *txnDriver) commitIn() {
 	}
 }
 
-func (d *txnDriver) answer() {
-	if len(d.asks) == 0 {
+func (d *txnDriver) completeSend() {
+	if len(d.sends) == 0 {
 		return
 	}
-	at := rapid.IntRange(0, len(d.asks)-1).Draw(d.T, "ask")
-	send := d.asks[at]
-	d.asks = append(d.asks[:at:at], d.asks[at+1:]...)
+	at := rapid.IntRange(0, len(d.sends)-1).Draw(d.T, "ask")
+	send := d.sends[at]
+	d.sends = append(d.sends[:at:at], d.sends[at+1:]...)
 	err := rapid.SampledFrom([]error{nil, nil, nil, kerr.TransactionAbortable, kerr.NotCoordinator}).Draw(d.T, "answer")
-	ask := send.Request.(*JoinTransaction)
-	if epoch, open := d.model.epochs[ask.ProducerID]; open && epoch > ask.ProducerEpoch {
-		err = kerr.ProducerFenced // what a coordinator has to say
+	req := send.Request.(*JoinTransaction)
+	if epoch, open := d.model.epochs[req.ProducerID]; open && epoch > req.ProducerEpoch {
+		err = kerr.ProducerFenced // as a real coordinator would
 	}
 	before := len(d.log)
-	d.decide(machine.Input{Event: machine.Answered{Send: send, Err: err}})
+	d.decide(machine.Input{Event: machine.SendResult{Send: send, Err: err}})
 	if agreed := err == nil && !d.stale[send.Request]; agreed != (len(d.log) > before) {
-		d.Fatalf("the coordinator's yes counts: %t, something was written: %t", agreed, !agreed)
+		d.Fatalf("verification succeeded: %t, something was written: %t", agreed, !agreed)
 	}
 }
 
@@ -142,10 +142,10 @@ func (d *txnDriver) mark() {
 	}
 	d.m.ReplayMarker(m)
 	d.log = append(d.log, m)
-	d.behind++
-	for _, s := range d.asks {
-		if ask := s.Request.(*JoinTransaction); ask.ProducerID == m.ProducerID && ask.ProducerEpoch <= ended {
-			d.stale[ask] = true
+	d.uncommitted++
+	for _, s := range d.sends {
+		if req := s.Request.(*JoinTransaction); req.ProducerID == m.ProducerID && req.ProducerEpoch <= ended {
+			d.stale[req] = true
 		}
 	}
 	for key, w := range d.model.pending[m.ProducerID] {
@@ -171,12 +171,12 @@ func (d *txnDriver) reload() {
 		}
 		d.m.Commit(1)
 	}
-	d.behind, d.asks = 0, nil
+	d.uncommitted, d.sends = 0, nil
 	clear(d.waiting)
 	d.decide(machine.Input{Event: machine.Loaded{}})
 }
 
-// check compares what is decided with the model, and unstable offsets with its pending ones.
+// check compares the latest offsets with the model, and unstable offsets with its pending ones.
 func (d *txnDriver) check() {
 	got, unstable, want, pending := map[string]int64{}, map[string]bool{}, map[string]int64{}, map[string]bool{}
 	for key, w := range d.model.committed {
@@ -209,9 +209,9 @@ func (d *txnDriver) check() {
 	}
 }
 
-// TestTransactionsKeepToTheModel: whatever the order of commits, questions, answers, markers, plain
-// commits and reloads, offsets come and go with their marker, and nothing is written after it.
-func TestTransactionsKeepToTheModel(t *testing.T) {
+// In any order of transactional commits, verifications, markers, plain commits and reloads, offsets are applied or
+// discarded by their marker, and nothing is written after it.
+func TestTransactionsMatchModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := newTxnDriver(t)
 		d.decide(machine.Input{Event: machine.Loaded{}})
@@ -220,14 +220,14 @@ func TestTransactionsKeepToTheModel(t *testing.T) {
 			case 0, 1, 2, 3:
 				d.commitIn()
 			case 4, 5, 6:
-				d.answer()
+				d.completeSend()
 			case 7:
 				d.commitPlain()
 			case 8, 9:
 				d.mark()
 			case 10:
-				d.m.Commit(d.behind)
-				d.behind = 0
+				d.m.Commit(d.uncommitted)
+				d.uncommitted = 0
 			default:
 				if rapid.IntRange(0, 3).Draw(t, "reload") == 0 {
 					d.reload()

@@ -1,18 +1,18 @@
-// Package machine is the contract of a replicated machine: a brain whose durable state is what the
-// records of one partition of a compacted internal topic say. A machine decides and never acts; its
-// host (package coordinator) appends, answers, sets timers and sends for it.
+// Package machine defines the interface of a replicated state machine whose durable state is the records in one partition
+// of a compacted internal topic. A machine performs no I/O. It returns effects, and its host (package coordinator)
+// appends the records, delivers the replies, sets the timers and sends the requests.
 //
-// The laws, each checked by package machinetest:
+// Package machinetest checks these invariants:
 //
 //   - replaying the records of a decision gives the state that the decision assumed;
-//   - replaying a log from empty equals the live durable state;
-//   - a machine is total on any bytes: nothing in a record makes it panic;
-//   - it is deterministic: the order in which a map is walked never reaches an effect.
+//   - replaying the log from the start gives the live durable state;
+//   - no record, whatever its bytes, makes a machine panic;
+//   - a machine is deterministic: map iteration order never influences its effects.
 package machine
 
 import "time"
 
-// Token names whom to answer. Tokens are given out by the host and never used twice; 0 is nobody.
+// Token identifies a request that waits for a reply. The host assigns tokens and never reuses them; 0 means no request.
 type Token uint64
 
 // Record is one key and value of the machine's log. A nil Value deletes the key.
@@ -21,14 +21,14 @@ type Record struct {
 	Txn        *Txn // nil outside transactions
 }
 
-// Size is about what the record takes in a batch, in bytes.
+// Size returns the approximate size of the record in a batch, in bytes.
 func (r Record) Size() int { return len(r.Key) + len(r.Value) + RecordOverhead }
 
 // RecordOverhead is the most that a batch adds to the bytes of a record's key and value.
 const RecordOverhead = 32
 
-// Txn names the producer in whose transaction a record is written. Such a record counts only once
-// that producer's commit marker follows it.
+// Txn identifies the producer whose transaction contains a record. The record takes effect only when that producer's
+// commit marker follows it.
 type Txn struct {
 	ProducerID    int64
 	ProducerEpoch int16
@@ -43,8 +43,8 @@ type Marker struct {
 	Bumped           bool // see Ended; not in the log
 }
 
-// Ended is the last epoch whose transaction the marker ends: a bumped one has the epoch after it
-// (KIP-890), whose own transaction may have begun.
+// Ended returns the last epoch whose transaction the marker ends. A bumped marker carries the following epoch (KIP-890),
+// in which the next transaction may already have started.
 func (m Marker) Ended() int16 {
 	if m.Bumped {
 		return m.ProducerEpoch - 1
@@ -52,33 +52,31 @@ func (m Marker) Ended() int16 {
 	return m.ProducerEpoch
 }
 
-// Input is one thing to decide on. Token is whom the machine must answer, now or in a later
-// decision; it is 0 where nobody waits.
+// Input is one event for a machine. The machine must reply to Token, in this decision or a later one, unless it is 0.
 type Input struct {
 	Token Token
 	Event any
 }
 
-// WaitsForOthers marks events whose answer waits for what other clients do, for as long as these like. A
-// host bounds how many of them wait, and lets that keep no other event out.
+// WaitsForOthers marks events whose reply depends on other clients and can take arbitrarily long. The host limits how many
+// of them wait; that limit does not block other events.
 type WaitsForOthers interface{ WaitsForOthers() }
 
-// Loaded is the event that a machine gets first after its log was replayed: soft state starts here.
+// Loaded is the first event after the log has been replayed. The machine initializes its in-memory state on it.
 type Loaded struct{}
 
-// Fired is the event of a timer that has run out.
+// Fired is the event for an expired timer.
 type Fired struct{ Key TimerKey }
 
-// Answered is the event of a Send that has ended, with the answer or the reason for none.
-type Answered struct {
+// SendResult is the event for a completed Send. It carries the response or an error.
+type SendResult struct {
 	Send  Send
 	Value any
 	Err   error
 }
 
-// Effects is what a decision asks its host for. Records are appended together and in order. Replies
-// and Sends leave once every record decided until then, of this decision or an earlier one, is
-// committed.
+// Effects lists the actions that the host must perform for a decision. Records are appended together and in order. Replies
+// and Sends are released once all records of this and earlier decisions are committed.
 type Effects struct {
 	Records []Record
 	Replies []Reply
@@ -86,8 +84,8 @@ type Effects struct {
 	Sends   []Send
 }
 
-// Reply answers the holder of a token. Err is a failure of the whole request; what Value then says is the
-// machine's own affair.
+// Reply is the response to the request identified by Token. Err fails the whole request; the meaning of Value in that case
+// depends on the machine.
 type Reply struct {
 	Token Token
 	Value any
@@ -97,14 +95,13 @@ type Reply struct {
 // TimerKey names a timer within one machine.
 type TimerKey struct{ Kind, ID string }
 
-// Timer arms the timer of that key for a time, instead of what it was armed for before. The zero
-// time stops it.
+// Timer sets the timer with the given key, replacing any earlier deadline. The zero time stops it.
 type Timer struct {
 	Key TimerKey
 	At  time.Time
 }
 
-// Send is a request to another broker. The machine gets an Answered event for it.
+// Send is a request to another broker. The machine receives a SendResult event for it.
 type Send struct {
 	Broker  int32
 	Request any
@@ -113,23 +110,20 @@ type Send struct {
 // Machine is one replicated machine. It is not safe for concurrent use; its host calls one method
 // at a time.
 type Machine interface {
-	// Decide says what an input changes and answers. It sees every record replayed so far, committed
-	// or not. It may change soft state at once, but no durable state: its host replays the records
-	// of the effects before it decides again.
+	// Decide handles an input and returns its effects. It sees every record replayed so far, committed or not. It may
+	// change in-memory state directly, but not durable state: the host replays the returned records before the next call.
 	Decide(now time.Time, in Input) Effects
 
-	// Replay takes over one record, in log order. It copies what it keeps. A record that it does
-	// not understand leaves the state as it was; the error says why and is only worth a log line.
-	// A load may leave out a value that a later one of its key replaces, as compaction does.
+	// Replay applies one record, in log order, and copies any bytes that it retains. An unreadable record leaves the state
+	// unchanged; the error is only for logging. Like compaction, a load may skip a value that a later record supersedes.
 	Replay(r Record) error
 
 	// ReplayMarker ends a transaction.
 	ReplayMarker(m Marker)
 
-	// Commit says that the oldest n records and markers that were replayed and not yet committed
-	// are committed now. Until then Query does not see them.
+	// Commit marks the oldest n uncommitted records and markers as committed, which makes them visible to Query.
 	Commit(n int)
 
-	// Query answers a read from committed state alone. It changes nothing.
+	// Query serves a read from committed state only. It changes nothing.
 	Query(event any) (any, error)
 }

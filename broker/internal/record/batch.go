@@ -1,6 +1,6 @@
 // Package record reads, checks and builds record batches of message format v2 (KIP-98), the one
 // unit that producers send, the log stores and consumers fetch. A Batch is a view: it aliases
-// the bytes it was cut from, copies nothing and decodes nothing until records are walked.
+// the bytes it was sliced from, copies nothing and decodes nothing until records are walked.
 //
 // Layout of a batch, big endian, offsets in bytes:
 //
@@ -35,8 +35,7 @@ const (
 	LogOverhead = 12
 	// Magic is the only message format version served here.
 	Magic = 2
-	// NoTimestamp, NoProducerID, NoProducerEpoch, NoSequence and NoLeaderEpoch say that a batch
-	// or record does not have the thing.
+	// NoTimestamp, NoProducerID, NoProducerEpoch, NoSequence and NoLeaderEpoch mark absent fields.
 	NoTimestamp     int64 = -1
 	NoProducerID    int64 = -1
 	NoProducerEpoch int16 = -1
@@ -68,7 +67,7 @@ const (
 )
 
 // Batch is a view of exactly one v2 batch. Its methods need at least HeaderSize bytes, which
-// Split guarantees; anything beyond the header holds only after Check or Intact.
+// Split guarantees; anything beyond the header is valid only after Check or Intact.
 type Batch []byte
 
 func (b Batch) int16(at int) int16 { return int16(binary.BigEndian.Uint16(b[at:])) }
@@ -84,7 +83,7 @@ func (b Batch) LastOffset() int64 { return b.BaseOffset() + int64(b.LastOffsetDe
 // NextOffset is the offset that follows the batch.
 func (b Batch) NextOffset() int64 { return b.LastOffset() + 1 }
 
-// Length is the batch's size in bytes as its header declares it, all of it counted.
+// Length is the batch's total size in bytes according to its header.
 func (b Batch) Length() int { return LogOverhead + int(b.int32(atLength)) }
 
 // LeaderEpoch is the epoch of the leader that appended the batch.
@@ -102,7 +101,7 @@ func (b Batch) Attributes() int16 { return b.int16(atAttributes) }
 // Codec is the compression of the records; a number that Kafka does not define is possible.
 func (b Batch) Codec() compress.Codec { return compress.Codec(b.Attributes() & attrCodec) }
 
-// IsLogAppendTime reports whether the broker's append time stands for every record's timestamp.
+// IsLogAppendTime reports whether the broker's append time replaces every record's timestamp.
 func (b Batch) IsLogAppendTime() bool { return b.Attributes()&attrLogAppendTime != 0 }
 
 // IsTransactional reports whether the batch belongs to a transaction.
@@ -135,7 +134,7 @@ func (b Batch) ProducerEpoch() int16 { return b.int16(atProducerEpoch) }
 // BaseSequence is the producer's sequence number of the first record or NoSequence.
 func (b Batch) BaseSequence() int32 { return b.int32(atBaseSequence) }
 
-// LastSequence is the sequence number of the last record; numbers follow 2^31-1 with 0.
+// LastSequence is the sequence number of the last record; numbers wrap from 2^31-1 to 0.
 func (b Batch) LastSequence() int32 {
 	if b.BaseSequence() == NoSequence {
 		return NoSequence
@@ -143,10 +142,10 @@ func (b Batch) LastSequence() int32 {
 	return AddSequence(b.BaseSequence(), b.LastOffsetDelta())
 }
 
-// Count is the number of records as the header tells it.
+// Count is the number of records according to the header.
 func (b Batch) Count() int32 { return b.int32(atCount) }
 
-// AddSequence returns the sequence number n places after seq, for n >= 0.
+// AddSequence returns the sequence number seq+n with wraparound, for n >= 0.
 func AddSequence(seq, n int32) int32 {
 	if sum := int64(seq) + int64(n); sum <= math.MaxInt32 {
 		return int32(sum)
@@ -163,7 +162,7 @@ func (b Batch) SetLeaderEpoch(epoch int32) {
 }
 
 // SetAppendTime turns the batch into one of log append time: it sets the attribute and the max
-// timestamp, in milliseconds, and computes the CRC anew.
+// timestamp, in milliseconds, and recomputes the CRC.
 func (b Batch) SetAppendTime(ms int64) {
 	binary.BigEndian.PutUint16(b[atAttributes:], uint16(b.Attributes()|attrLogAppendTime))
 	binary.BigEndian.PutUint64(b[atMaxTimestamp:], uint64(ms))

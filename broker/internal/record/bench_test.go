@@ -47,7 +47,7 @@ func BenchmarkWalk(b *testing.B) {
 	batch := batchOf(64 << 10)
 	b.ReportAllocs()
 	for b.Loop() {
-		body, err := batch.Body(nil, nil, plenty)
+		body, err := batch.Body(nil, nil, noLimit)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// Producer identifies the idempotent producer of a batch and its place in that producer's
+// Producer identifies the idempotent producer of a batch and its position in that producer's
 // sequence.
 type Producer struct {
 	ID       int64
@@ -14,7 +14,7 @@ type Producer struct {
 	Sequence int32
 }
 
-// Options say what kind of batch a Builder makes. The zero value is a plain, uncompressed batch
+// Options selects the kind of batch that a Builder creates. The zero value is a plain, uncompressed batch
 // at offset 0 without a producer.
 type Options struct {
 	BaseOffset    int64
@@ -23,17 +23,17 @@ type Options struct {
 	Producer      *Producer // nil for none
 	Transactional bool
 	Control       bool
-	AppendTime    bool // the batch has log append time: its max timestamp stands for all
+	AppendTime    bool // log append time: the max timestamp applies to all records
 }
 
-// Builder puts records together into one batch. It is not safe for concurrent use.
+// Builder assembles records into one batch. It is not safe for concurrent use.
 type Builder struct {
-	options  Options
-	buf      []byte // header space, then encoded records
-	count    int32
-	base     int64
-	max      int64
-	overhead []byte // scratch of one record's fields
+	options Options
+	buf     []byte // header space, then encoded records
+	count   int32
+	base    int64
+	max     int64
+	scratch []byte // scratch space for one record's fields
 }
 
 // NewBuilder returns an empty builder.
@@ -43,7 +43,7 @@ func NewBuilder(o Options) *Builder {
 	return b
 }
 
-// Reset forgets the records and keeps the options. The last Build's batch is not affected.
+// Reset discards the records and keeps the options. The last Build's batch is not affected.
 func (b *Builder) Reset() {
 	b.buf = make([]byte, HeaderSize, 512)
 	b.count, b.base, b.max = 0, NoTimestamp, NoTimestamp
@@ -56,7 +56,7 @@ func (b *Builder) Append(timestamp int64, key, value []byte, headers []Header) {
 		b.base, b.max = timestamp, timestamp
 	}
 	b.max = max(b.max, timestamp)
-	f := append(b.overhead[:0], 0)
+	f := append(b.scratch[:0], 0)
 	f = binary.AppendVarint(f, timestamp-b.base)
 	f = binary.AppendVarint(f, int64(b.count))
 	f = appendBytes(f, key)
@@ -67,7 +67,7 @@ func (b *Builder) Append(timestamp int64, key, value []byte, headers []Header) {
 		f = append(f, h.Key...)
 		f = appendBytes(f, h.Value)
 	}
-	b.overhead = f
+	b.scratch = f
 	b.buf = binary.AppendVarint(b.buf, int64(len(f)))
 	b.buf = append(b.buf, f...)
 	b.count++

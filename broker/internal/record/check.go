@@ -14,7 +14,7 @@ var (
 	ErrShort = errors.New("record batch is incomplete")
 	// ErrCorrupt reports bytes that cannot be a batch, or that differ from what was written.
 	ErrCorrupt = errors.New("record batch is corrupt")
-	// ErrOldFormat reports a message set of magic 0 or 1, which brokers since 4.0 do not take.
+	// ErrOldFormat reports a message set of magic 0 or 1, which brokers since 4.0 reject.
 	ErrOldFormat = errors.New("message format before v2")
 	// ErrInvalid reports a batch that arrived as it was written but breaks a rule of the format.
 	ErrInvalid = errors.New("record batch is invalid")
@@ -23,9 +23,9 @@ var (
 // minOldMessage is the smallest length that a message of magic 0 declares.
 const minOldMessage = 14
 
-// Split cuts the first batch off buf by its length field and returns it with the bytes after it.
+// Split splits the first batch off buf by its length field and returns it with the bytes after it.
 // Both alias buf. The error is ErrShort when buf ends before the batch does, ErrOldFormat for
-// magic 0 and 1, ErrCorrupt when length or magic cannot be right. The CRC is not looked at.
+// magic 0 and 1, ErrCorrupt when length or magic cannot be right. The CRC is not checked.
 func Split(buf []byte) (first Batch, rest []byte, err error) {
 	if len(buf) <= atMagic {
 		return nil, nil, ErrShort
@@ -47,10 +47,9 @@ func Split(buf []byte) (first Batch, rest []byte, err error) {
 	return Batch(buf[:size:size]), buf[size:], nil
 }
 
-// Intact tells whether b is a batch as it was once written: length, magic, CRC32C, and a last
-// offset that is not before the first. It holds for every batch in a log, compacted ones
-// included, and is what recovery asks. Errors wrap ErrCorrupt, ErrShort, ErrOldFormat, or
-// ErrInvalid when the CRC holds and the header is absurd all the same.
+// Intact checks that b is undamaged: length, magic, CRC32C, and a last offset that is not before the first. Every batch in
+// a log passes, compacted ones included, so recovery uses this check. Errors wrap ErrCorrupt, ErrShort, ErrOldFormat, or
+// ErrInvalid if the CRC matches but the header is invalid.
 func (b Batch) Intact() error {
 	whole, rest, err := Split(b)
 	if err != nil {
@@ -68,7 +67,7 @@ func (b Batch) Intact() error {
 	return nil
 }
 
-// Check tells whether b is a batch that a producer may have made: Intact, at least one record,
+// Check verifies that b is a valid batch from a producer: Intact, at least one record,
 // offsets without gaps, a sequence number wherever there is a producer id. It reads the header
 // and computes the CRC once; records are not decoded. Errors wrap ErrCorrupt, ErrShort or
 // ErrOldFormat when the bytes are damaged or foreign, ErrInvalid when they break a rule.

@@ -2,10 +2,10 @@ package record
 
 import "github.com/weirstream/weir/internal/compress"
 
-// Codec is the compression of a batch, under the name by which the rooms above see it.
+// Codec is a batch's compression codec, aliased so that callers need not import compress.
 type Codec = compress.Codec
 
-// Coders compress and decompress, under the name by which the rooms above see them.
+// Coders compresses and decompresses, aliased so that callers need not import compress.
 type Coders = compress.Coders
 
 // The codecs by their number in a batch's attributes.
@@ -17,7 +17,7 @@ const (
 	Zstd   = compress.Zstd
 )
 
-// expansion is how many bytes one byte under a codec stands for at most.
+// expansion returns the maximum compression ratio of a codec.
 func expansion(c Codec) int64 {
 	switch c {
 	case None:
@@ -26,12 +26,12 @@ func expansion(c Codec) int64 {
 	case Snappy:
 		return 22 // three bytes repeat 64
 	case LZ4:
-		return 255 // a byte makes a repetition so much longer
+		return 255 // each byte extends a match by 255
 	case Zstd:
 		return 32 << 10 // four bytes are a block of 128 KiB
 	}
 	return 1
 }
 
-// ParseCodec returns the codec of a name of compression.type; "producer" is none of them.
+// ParseCodec returns the codec for a compression.type value. It rejects "producer".
 func ParseCodec(name string) (Codec, error) { return compress.Parse(name) }

@@ -7,10 +7,9 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// What compaction needs: batches that hold fewer records than they were written with. Offsets,
-// producer and leader epoch stay as they were, whatever goes.
+// Support for compaction, which removes records from batches. Offsets, producer and leader epoch never change.
 
-// Raw is the record that Next moved to as it stands in the body, its length included.
+// Raw returns the encoded bytes of the current record, including its length.
 func (w *Walker) Raw() []byte { return w.raw }
 
 // AppendRebased appends the record that Next moved to, with a timestamp relative to base, to dst.
@@ -28,11 +27,11 @@ func (w *Walker) AppendRebased(dst []byte, base int64) []byte {
 	return append(dst, c.b...)
 }
 
-// Kept says what a compaction has left of a batch.
+// Kept describes the records of a batch that survive compaction.
 type Kept struct {
 	Count        int32
 	MaxTimestamp int64 // of the records kept, in milliseconds; not used under log append time
-	// Horizon is the time in milliseconds from when on tombstones and markers may go; -1 leaves
+	// Horizon is the time in milliseconds after which tombstones and markers may be removed; -1 leaves
 	// the base timestamp as it is. The records must be relative to it (AppendRebased).
 	Horizon int64
 }
@@ -58,8 +57,8 @@ func (b Batch) Keep(c *compress.Coders, dst, body []byte, k Kept) (Batch, error)
 	return out, nil
 }
 
-// Emptied appends to dst, which must be empty, a batch with b's header and no records: it keeps
-// offsets and the producer's sequence alive.
+// Emptied appends to dst, which must be empty, a batch with b's header and no records: it preserves
+// offsets and the producer's sequence.
 func (b Batch) Emptied(dst []byte) Batch {
 	out, be := Batch(append(dst, b[:HeaderSize]...)), binary.BigEndian
 	be.PutUint32(out[atLength:], HeaderSize-LogOverhead)

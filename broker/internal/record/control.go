@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// ControlType is what a control record says.
+// ControlType is the type of a control record.
 type ControlType int16
 
 // The control records of Kafka; a log may hold types that are not listed.
@@ -27,7 +27,7 @@ type Control struct {
 	CoordinatorEpoch int32 // of Abort and Commit; -1 for others
 }
 
-// EndTxn returns what ends a transaction.
+// EndTxn returns a commit or abort marker.
 func EndTxn(commit bool, coordinatorEpoch int32) Control {
 	c := Control{Type: Abort, CoordinatorEpoch: coordinatorEpoch}
 	if commit {

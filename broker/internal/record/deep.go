@@ -8,10 +8,9 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// CheckRecords decodes every record of body, which is what Body returned for b, and holds them
-// to the format: as many as the header says, offset deltas 0, 1, 2, …, nothing left over. It
-// shows each record with its index to visit and returns the largest timestamp. Errors wrap
-// ErrInvalid.
+// CheckRecords decodes every record of body, which is what Body returned for b, and validates the format: the count matches
+// the header, offset deltas are 0, 1, 2, …, and no bytes remain. It calls visit for each record and returns the largest
+// timestamp. Errors wrap ErrInvalid.
 func (b Batch) CheckRecords(body []byte, visit func(index int32, r Record)) (maxTimestamp int64, err error) {
 	maxTimestamp = NoTimestamp
 	w := b.Walk(body)
@@ -26,7 +25,7 @@ func (b Batch) CheckRecords(body []byte, visit func(index int32, r Record)) (max
 	return maxTimestamp, w.Err()
 }
 
-// SetMaxTimestamp corrects the max timestamp, in milliseconds, and computes the CRC anew.
+// SetMaxTimestamp corrects the max timestamp, in milliseconds, and recomputes the CRC.
 func (b Batch) SetMaxTimestamp(ms int64) {
 	binary.BigEndian.PutUint64(b[atMaxTimestamp:], uint64(ms))
 	b.seal()

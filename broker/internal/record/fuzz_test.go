@@ -7,7 +7,7 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// FuzzSplit cuts whatever bytes into batches and walks them as recovery and the deep check do:
+// FuzzSplit splits arbitrary bytes into batches and walks them as recovery and the deep check do:
 // nothing panics, and no step yields more than the input can hold.
 func FuzzSplit(f *testing.F) {
 	for _, codec := range codecs() {
@@ -31,7 +31,7 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzRecords puts whatever bytes behind a valid header.
+// FuzzRecords puts arbitrary bytes after a valid header.
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte(sample(record.Options{})[61:]), int32(3), uint8(0))
 	f.Add([]byte(sample(record.Options{Codec: compress.Zstd})[61:]), int32(3), uint8(4))

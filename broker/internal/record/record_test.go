@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-const plenty = 64 << 20
+const noLimit = 64 << 20
 
 func codecs() []compress.Codec {
 	return []compress.Codec{compress.None, compress.Gzip, compress.Snappy, compress.LZ4, compress.Zstd}
@@ -40,7 +40,7 @@ func seal(b record.Batch) {
 func collect(t require, b record.Batch) []record.Record {
 	t.Helper()
 	var out []record.Record
-	for r, err := range b.Records(plenty) {
+	for r, err := range b.Records(noLimit) {
 		if err != nil {
 			t.Fatalf("walk: %v", err)
 		}
@@ -130,7 +130,7 @@ func TestWalkYieldsWhatWasAppended(t *testing.T) {
 
 func TestWalkStopsWhenTheReaderDoes(t *testing.T) {
 	n := 0
-	for range sample(record.Options{}).Records(plenty) {
+	for range sample(record.Options{}).Records(noLimit) {
 		n++
 		break
 	}
@@ -209,7 +209,7 @@ func TestSplitRefuses(t *testing.T) {
 		"nothing":                 {nil, record.ErrShort},
 		"a length below a header": {with(length(48)), record.ErrCorrupt},
 		"a negative length":       {with(length(-1)), record.ErrCorrupt},
-		"the least int32":         {with(length(-1 << 31)), record.ErrCorrupt},
+		"the smallest int32":      {with(length(-1 << 31)), record.ErrCorrupt},
 		"a length beyond the end": {with(length(1<<31 - 1)), record.ErrShort},
 		"magic 3":                 {with(func(b record.Batch) { b[16] = 3 }), record.ErrCorrupt},
 		"zeros":                   {make([]byte, 100), record.ErrCorrupt},
@@ -248,7 +248,7 @@ func TestCheckRefuses(t *testing.T) {
 		"a count that the bytes cannot hold":  {change: func(b record.Batch) { put32(57, 1000)(b); put32(23, 999)(b) }, want: record.ErrInvalid},
 		"a producer without a sequence":       {from: producer, change: put32(53, -1), want: record.ErrInvalid},
 		"a producer without an epoch":         {from: producer, change: func(b record.Batch) { b[51], b[52] = 255, 255 }, want: record.ErrInvalid},
-		"a producer id below none":            {change: func(b record.Batch) { b[50] = 0xfe }, want: record.ErrInvalid},
+		"a producer id below -1":              {change: func(b record.Batch) { b[50] = 0xfe }, want: record.ErrInvalid},
 		"a transaction without a producer":    {change: func(b record.Batch) { b[22] |= 1 << 4 }, want: record.ErrInvalid},
 		"a good batch with a byte cut off it": {change: put32(8, int32(len(sample(record.Options{})))-12-1), want: record.ErrCorrupt},
 	}
@@ -266,17 +266,17 @@ func TestCheckRefuses(t *testing.T) {
 	}
 }
 
-// TestCompressedBatchesCountWhatTheyCanHold: the densest body that a codec can make passes, and a few bytes
-// do not use up the offsets of a segment.
-func TestCompressedBatchesCountWhatTheyCanHold(t *testing.T) {
-	const least = 7 // bytes of a record
+// The densest body that a codec can produce passes the check, but a few bytes cannot claim enough records to use up a
+// segment's offsets.
+func TestCompressedRecordCountIsBounded(t *testing.T) {
+	const minRecordSize = 7 // bytes of a record
 	zeros := make([]byte, 4<<20)
 	for _, codec := range []record.Codec{record.Gzip, record.Snappy, record.LZ4, record.Zstd} {
 		for _, row := range []struct {
 			body  []byte
 			count int32
 			want  error
-		}{{zeros, int32(len(zeros) / least), nil}, {zeros[:least], math.MaxInt32, record.ErrInvalid}} {
+		}{{zeros, int32(len(zeros) / minRecordSize), nil}, {zeros[:minRecordSize], math.MaxInt32, record.ErrInvalid}} {
 			b, err := sample(record.Options{}).Recompress(nil, row.body, codec)
 			if err != nil {
 				t.Fatal(err)
@@ -291,7 +291,7 @@ func TestCompressedBatchesCountWhatTheyCanHold(t *testing.T) {
 	}
 }
 
-func TestCheckSeesEveryFlippedBitBehindTheLength(t *testing.T) {
+func TestCheckDetectsEveryFlippedBitAfterTheLength(t *testing.T) {
 	b := sample(record.Options{Codec: compress.LZ4})
 	for bit := 16 * 8; bit < len(b)*8; bit++ {
 		bad := slices.Clone(b)
@@ -312,7 +312,7 @@ func TestStampsLeaveTheCRCAlone(t *testing.T) {
 	}
 }
 
-func TestAppendTimeStandsForEveryRecord(t *testing.T) {
+func TestAppendTimeAppliesToEveryRecord(t *testing.T) {
 	b := sample(record.Options{})
 	b.SetAppendTime(9000)
 	if err := b.Check(); err != nil || !b.IsLogAppendTime() || b.MaxTimestamp() != 9000 {
@@ -337,19 +337,19 @@ func TestSequencesWrapAfterTheLargestInt32(t *testing.T) {
 	}
 }
 
-func TestCheckRecordsHoldsTheBodyToTheHeader(t *testing.T) {
+func TestCheckRecordsComparesBodyWithHeader(t *testing.T) {
 	var keyless []int32
-	note := func(i int32, r record.Record) {
+	visit := func(i int32, r record.Record) {
 		if r.Key == nil {
 			keyless = append(keyless, i)
 		}
 	}
 	check := func(b record.Batch) (int64, error) {
-		body, err := b.Body(nil, nil, plenty)
+		body, err := b.Body(nil, nil, noLimit)
 		if err != nil {
 			return 0, err
 		}
-		return b.CheckRecords(body, note)
+		return b.CheckRecords(body, visit)
 	}
 	good := sample(record.Options{BaseOffset: 3, Codec: compress.Gzip})
 	if latest, err := check(good); err != nil || latest != 1007 || !slices.Equal(keyless, []int32{1}) {
@@ -373,7 +373,7 @@ func TestRecompressKeepsRecordsAndHeader(t *testing.T) {
 	for _, from := range codecs() {
 		for _, to := range codecs() {
 			b := sample(record.Options{Codec: from, Producer: &record.Producer{ID: 3, Epoch: 2, Sequence: 9}})
-			body, err := b.Body(nil, nil, plenty)
+			body, err := b.Body(nil, nil, noLimit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -444,7 +444,7 @@ func TestParseControl(t *testing.T) {
 		"a commit without an epoch": {key: []byte{0, 0, 0, 1}, value: []byte{0, 0, 0, 0}, bad: true},
 		"a later version":           {key: []byte{0, 1, 0, 1, 9}, value: []byte{0, 1, 0, 0, 0, 2, 9, 9}, want: record.Control{Type: record.Commit, CoordinatorEpoch: 2}},
 		"a leader change":           {key: []byte{0, 0, 0, 2}, want: record.Control{Type: record.LeaderChange, CoordinatorEpoch: -1}},
-		"a type of the future":      {key: []byte{0, 0, 0, 99}, want: record.Control{Type: 99, CoordinatorEpoch: -1}},
+		"an unknown type":           {key: []byte{0, 0, 0, 99}, want: record.Control{Type: 99, CoordinatorEpoch: -1}},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -14,7 +14,7 @@ const minRecord = 7
 // Record is one record of a batch. A nil Key or Value is null on the wire, an empty one is not.
 type Record struct {
 	Offset    int64 // absolute
-	Timestamp int64 // milliseconds; the batch's append time where that is in force
+	Timestamp int64 // milliseconds; the batch's append time under log append time
 	Key       []byte
 	Value     []byte
 	Headers   []Header
@@ -26,7 +26,7 @@ type Header struct {
 	Value []byte
 }
 
-// Records walks the batch's records. It yields an error, once and last, for bytes that are no
+// Records walks the batch's records. It yields an error, once and last, for malformed
 // records (wrapping ErrInvalid), and when they decompress to more than limit bytes (wrapping
 // compress.ErrTooLarge); it never panics. Keys and values alias the batch, or, where it is
 // compressed, a buffer made for this walk: they stay valid as long as those bytes are not reused.
@@ -78,7 +78,7 @@ func (b Batch) Walk(body []byte) Walker {
 //
 //	for w := b.Walk(body); w.Next(); { w.Record() }
 //
-// and ask Err afterwards. It is not safe for concurrent use.
+// and check Err afterwards. It is not safe for concurrent use.
 type Walker struct {
 	rest       []byte
 	raw        []byte // the record as it was encoded
@@ -130,7 +130,7 @@ func (w *Walker) decode(body []byte) bool {
 	}
 	for range n {
 		if c.bytes(c.varint()) == nil {
-			return false // also ends a count that the bytes cannot back up
+			return false // also rejects a count that exceeds the bytes
 		}
 		c.bytes(c.varint())
 	}
@@ -158,7 +158,7 @@ func (w *Walker) Headers() []Header {
 	return headers
 }
 
-// Err is what ended the walk early, or nil.
+// Err returns the error that stopped the walk, or nil.
 func (w *Walker) Err() error { return w.err }
 
 // cursor reads the varint-based fields of a record; once bad it stays bad and yields zeros.

@@ -22,39 +22,39 @@ import (
 // errUnsupported is a request for an API key or version that is not served.
 var errUnsupported = errors.New("unsupported request")
 
-var errEarly = fmt.Errorf("%w: the node does not serve clients yet", route.ErrClose)
+var errNotServing = fmt.Errorf("%w: the node does not serve clients yet", route.ErrClose)
 
-// conn is one connection. While it is silent and owed nothing it may sleep, and is no
-// more than this.
+// conn is one client connection. While it is idle and has no pending responses it may sleep: it then has no goroutine
+// and no buffers, only this struct.
 type conn struct {
 	server  *Server
 	session *route.Session
 	client  auth.Client // the session's
 
-	mu      sync.Mutex
-	*awake  // nil while it sleeps
-	asleep  sleeper
-	trusted bool // authenticated, or on a listener that asks for no authentication; the reader's
-	peers   bool // other brokers may be at its end
-	kept    bool // a broker is at its end: handlers know things of it for as long as the connection lasts; the reader's
-	let     bool // through the gate; the reader's
-	met     bool // it has had an answer, other than about versions
-	stop    bool // no more requests are started
-	dead    bool
+	mu        sync.Mutex
+	*awake    // nil while it sleeps
+	asleep    sleeper
+	trusted   bool // authenticated, or the listener needs no authentication; owned by the reader
+	peers     bool // the listener accepts other brokers
+	pinned    bool // the peer is a broker, and handlers keep per-connection state for it; owned by the reader
+	pastGate  bool // has passed Options.Gate; owned by the reader
+	responded bool // a response other than ApiVersions has been sent
+	stop      bool // no more requests are started
+	dead      bool
 }
 
-// awake is a reader, and the answers a connection is owed.
+// awake is the state of a connection that is not sleeping: its reader, its writer and its pending responses.
 type awake struct {
-	nc      wire.Conn
-	frames  *wire.Frames
-	writer  *wire.Writer
-	changed sync.Cond // an answer left, writing ended, the connection failed; the lock is the connection's
-	head    *slot     // the answers owed, in the order of the requests
-	tail    *slot
-	owed    int // slots, those being written included
-	bytes   int // of their requests
-	parked  bool
-	writing bool
+	nc         wire.Conn
+	frames     *wire.Frames
+	writer     *wire.Writer
+	changed    sync.Cond // signaled when a response is written, writing stops or the connection fails; uses conn.mu
+	head       *slot     // pending responses, in request order
+	tail       *slot
+	numPending int // number of slots, including those being written
+	bytes      int // total size of their requests
+	parked     bool
+	writing    bool
 }
 
 func newConn(s *Server, nc net.Conn, from Listener, host string) *conn {
@@ -64,11 +64,11 @@ func newConn(s *Server, nc net.Conn, from Listener, host string) *conn {
 		ConnID: s.lastID.Add(1), Client: &c.client,
 	}
 	c.wake(nc)
-	breaks(nc, true)
+	setAbortiveClose(nc, true)
 	return c
 }
 
-// wake gives the connection all that it needs to be read and answered. The caller
+// wake allocates the connection's reader and writer. The caller
 // holds the mutex, or the connection is new.
 func (c *conn) wake(nc wire.Conn) {
 	s := c.server
@@ -80,15 +80,14 @@ func (c *conn) wake(nc wire.Conn) {
 	c.changed.L = &c.mu
 }
 
-// serve reads and starts requests until the connection sleeps or ends, and at its end
-// waits for whoever still writes to it. It runs on one goroutine of group at a time, and
-// on a fresh one after each silence, because a stack that a request has grown shrinks no
-// more while its goroutine waits.
+// serve reads and starts requests until the connection sleeps or closes; on close it waits for the writer. It runs on one
+// goroutine of group at a time and switches to a new goroutine after each quiet period, because a stack that grew during
+// a request does not shrink while its goroutine is blocked.
 func (c *conn) serve(ctx context.Context, group *sync.WaitGroup) {
-	live, cancel := context.WithCancel(ctx)
+	reqCtx, cancel := context.WithCancel(ctx)
 	var run func()
 	run = func() {
-		err := c.read(live)
+		err := c.read(reqCtx)
 		quiet := errors.Is(err, wire.ErrQuiet)
 		if quiet && !c.sleep() {
 			group.Go(run)
@@ -102,7 +101,7 @@ func (c *conn) serve(ctx context.Context, group *sync.WaitGroup) {
 	group.Go(run)
 }
 
-// finish ends the connection, whose reading ended with err.
+// finish closes the connection after reading stopped with err.
 func (c *conn) finish(err error) {
 	c.fail(err)
 	for _, p := range c.polls() {
@@ -122,12 +121,12 @@ func (c *conn) read(ctx context.Context) error {
 	for {
 		if !c.frames.Ready() {
 			c.flush()
-			if c.frames.Rest() {
+			if c.frames.ReleaseIfIdle() {
 				return wire.ErrQuiet
 			}
 		}
 		frame, err := c.frames.Next(c.limit())
-		if errors.Is(err, wire.ErrIdle) && c.waiting() {
+		if errors.Is(err, wire.ErrIdle) && c.hasPending() {
 			continue
 		}
 		if err != nil {
@@ -141,13 +140,13 @@ func (c *conn) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !c.waitForRoom() {
+		if !c.waitForCapacity() {
 			return nil
 		}
 	}
 }
 
-// limit is how large the next frame may be.
+// limit returns the maximum size of the next frame.
 func (c *conn) limit() int {
 	if c.trusted {
 		return c.server.o.MaxRequestBytes
@@ -171,7 +170,7 @@ func (c *conn) handle(ctx context.Context, frame []byte) error {
 	}
 	c.server.o.Meter.Received(r.Key, len(frame))
 	c.identify(h.ClientID)
-	began := c.server.o.Env.Clock.Now()
+	startedAt := c.server.o.Env.Clock.Now()
 	resp, pending, err := c.start(ctx, r, h.Version, body)
 	if err != nil {
 		return fmt.Errorf("%s version %d: %w", r.Name, h.Version, err)
@@ -180,9 +179,9 @@ func (c *conn) handle(ctx context.Context, frame []byte) error {
 		return nil
 	}
 	s := c.server.slot()
-	*s = slot{conn: c, route: r, header: h, size: len(frame) + c.weight(resp), began: began, resp: resp, pending: pending}
+	*s = slot{conn: c, route: r, header: h, size: len(frame) + c.weight(resp), startedAt: startedAt, resp: resp, pending: pending}
 	s.header.ClientID = nil // it aliases the frame
-	c.owe(s)
+	c.enqueue(s)
 	if pending == nil {
 		s.Ready()
 	} else {
@@ -191,29 +190,29 @@ func (c *conn) handle(ctx context.Context, frame []byte) error {
 	return nil
 }
 
-// admit returns the route of a request, if the one who makes it may.
+// admit returns the route for a request, or an error if this connection may not use it.
 func (c *conn) admit(ctx context.Context, h *wire.Header) (*route.Route, error) {
 	r := c.server.route(h.Key)
 	private := r != nil && r.Private
-	if !private && !c.pass(ctx) {
-		return nil, errEarly
+	if !private && !c.waitForGate(ctx) {
+		return nil, errNotServing
 	}
 	if r == nil || !r.Serves(h.Version) || !c.trusted && !beforeLogin(h.Key) || private && !c.peers {
 		return nil, fmt.Errorf("%w: api key %d version %d", errUnsupported, h.Key, h.Version)
 	}
-	c.kept = c.kept || private
+	c.pinned = c.pinned || private
 	return r, nil
 }
 
-// pass lets a client through the gate. A client that waits too long is better off with another broker: the connection
-// is closed.
-func (c *conn) pass(ctx context.Context) bool {
-	if c.let {
+// waitForGate waits until the gate opens and reports whether it did. After GateGrace the connection is closed, so that
+// the client tries another broker.
+func (c *conn) waitForGate(ctx context.Context) bool {
+	if c.pastGate {
 		return true
 	}
 	select {
 	case <-c.server.o.Gate:
-		c.let = true
+		c.pastGate = true
 		return true
 	default:
 	}
@@ -222,27 +221,27 @@ func (c *conn) pass(ctx context.Context) bool {
 	defer timer.Stop()
 	select {
 	case <-c.server.o.Gate:
-		c.let = true
+		c.pastGate = true
 	case <-late:
-	case <-c.server.ending:
+	case <-c.server.stopping:
 	case <-ctx.Done():
 	}
-	return c.let
+	return c.pastGate
 }
 
-// weight is the memory charged for an answer on top of its request. Decoded answers, such as the metadata
+// weight is the memory charged for a response on top of its request. Decoded responses, such as the metadata
 // of all topics, can be large, so a connection may have only a few pending.
 func (c *conn) weight(resp route.Response) int {
 	if _, ok := route.Kmsg(resp); ok {
-		return c.server.o.MaxOwedBytes / maxMessages
+		return c.server.o.MaxPendingBytes / maxMessages
 	}
 	return 0
 }
 
-// maxMessages is how many answers of kmsg's a connection may be owed.
+// maxMessages is the number of kmsg responses that may be pending on a connection.
 const maxMessages = 16
 
-// start runs the handler; a panic closes this connection alone.
+// start runs the handler; a panic closes only this connection.
 func (c *conn) start(ctx context.Context, r *route.Route, version int16, body []byte) (resp route.Response, p *route.Pending, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -252,7 +251,7 @@ func (c *conn) start(ctx context.Context, r *route.Route, version int16, body []
 	return r.Start(ctx, c.session, version, body)
 }
 
-// identify makes a new session when the client id changed: handlers may still hold the old one.
+// identify creates a new session when the client id changed: handlers may still hold the old one.
 func (c *conn) identify(clientID []byte) {
 	if string(clientID) == c.session.ClientID {
 		return
@@ -263,7 +262,7 @@ func (c *conn) identify(clientID []byte) {
 	}
 	s := *c.session
 	s.ClientID = text
-	c.mu.Lock() // whoever reports a failure looks at it too
+	c.mu.Lock() // report reads the session from other goroutines
 	c.session = &s
 	c.mu.Unlock()
 }
@@ -279,8 +278,8 @@ func (s *Server) route(key int16) *route.Route {
 	return s.routes[key]
 }
 
-// fail ends the connection, for the reason err or because it is over; the first
-// call decides what is logged. It may be called from any goroutine.
+// fail closes the connection; err is nil for a normal close. The first call determines what is logged. It may be called
+// from any goroutine.
 func (c *conn) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -293,31 +292,31 @@ func (c *conn) failLocked(err error) {
 	}
 	c.dead = true
 	if c.awake == nil {
-		c.end()
+		c.closeSleeping()
 	} else {
 		c.changed.Broadcast()
-		if !c.met {
-			breaks(c.nc, c.stop || errors.Is(err, errEarly))
+		if !c.responded {
+			setAbortiveClose(c.nc, c.stop || errors.Is(err, errNotServing))
 		}
 		_ = c.nc.Close() // the reader and the writer see it
 	}
 	c.report(err)
 }
 
-// breaks decides whether a connection breaks when it is closed, as it is by the death of this process too, or ends. Some clients
-// take an end before the first answer for a refusal, and give up; after a break they come again.
-func breaks(nc wire.Conn, yes bool) {
+// setAbortiveClose chooses RST over FIN (SO_LINGER 0), which also applies if the process dies. Some clients treat a FIN
+// before the first response as a rejection and give up, but reconnect after an RST.
+func setAbortiveClose(nc wire.Conn, yes bool) {
 	c, ok := nc.(interface{ SetLinger(seconds int) error })
 	switch {
 	case !ok:
 	case yes:
-		_ = c.SetLinger(0) // else it ends
+		_ = c.SetLinger(0) // on failure the connection closes with a FIN
 	default:
 		_ = c.SetLinger(-1)
 	}
 }
 
-// report logs and counts why the server closed the connection, unless it was the client who did.
+// report logs and counts the reason for closing the connection, unless the client closed it.
 func (c *conn) report(err error) {
 	reason := reasonFor(err)
 	if reason == "" {

@@ -1,8 +1,7 @@
-// Package server owns the listeners and connections of a broker. One goroutine
-// reads a connection and starts its requests in order; the answers that are owed
-// stand in slots in the same order, and those that are ready leave in one write. A
-// connection that is silent and owed nothing sleeps, where the network can keep its
-// socket, without a goroutine.
+// Package server owns the listeners and connections of a broker. One goroutine reads a connection and starts its requests
+// in order. Pending responses are queued in slots in the same order, and those that are ready are sent in one write. An
+// idle connection without pending responses sleeps: where the platform supports it, its socket is watched by a shared
+// poller and needs no goroutine.
 package server
 
 import (
@@ -30,7 +29,7 @@ type Listener struct {
 	Addr     string // host:port; port 0 picks a free one
 	Protocol string // security protocol; PLAINTEXT connections need no authentication
 	Peers    bool   // other brokers connect here too: private routes are served
-	Reserved bool   // nobody but brokers connects here: clients that are too many keep none of them out
+	Reserved bool   // only brokers connect here, so connection limits do not apply
 }
 
 // Meter counts what the server does. Its methods are called on the hot path from
@@ -58,7 +57,7 @@ const (
 	Failed      Reason = "handler_error"
 )
 
-// Options are what a Server needs. Env, Logger, Routes and Listeners are required;
+// Options configures a Server. Env, Logger, Routes and Listeners are required;
 // zero values elsewhere take the defaults that Kafka has or those stated.
 type Options struct {
 	Env       env.Env
@@ -77,13 +76,13 @@ type Options struct {
 	MaxConnectionsPerIP     int           // max.connections.per.ip; 0 is unlimited
 	SendBuffer              int           // socket.send.buffer.bytes, in the kernel; 0 leaves it to the kernel
 	ReceiveBuffer           int           // socket.receive.buffer.bytes, as SendBuffer
-	MaxOwed                 int           // answers a connection may be owed before it is read on; 128
-	MaxOwedBytes            int           // of the requests that are owed an answer; 16 MiB
+	MaxPending              int           // pending responses per connection at which reading pauses; 128
+	MaxPendingBytes         int           // total size of the requests with pending responses; 16 MiB
 	StopGrace               time.Duration // for started requests when the server stops; 2 s
 	GateGrace               time.Duration // how long a request waits at the gate before its connection is closed; 5 s
 }
 
-// forever is a time that can still be added to others.
+// forever is a very long duration that does not overflow when added to a time.
 const forever = 100 * 365 * 24 * time.Hour
 
 func (o *Options) defaults() {
@@ -97,8 +96,8 @@ func (o *Options) defaults() {
 		o.MaxQueuedBytes = 1 << 30
 	}
 	set(&o.MaxUnauthenticatedBytes, 64<<10)
-	set(&o.MaxOwed, 128)
-	set(&o.MaxOwedBytes, 16<<20)
+	set(&o.MaxPending, 128)
+	set(&o.MaxPendingBytes, 16<<20)
 	if o.MaxIdle == 0 {
 		o.MaxIdle = 10 * time.Minute
 	}
@@ -123,17 +122,17 @@ func (o *Options) defaults() {
 
 // Server serves one broker's listeners.
 type Server struct {
-	o       Options
-	routes  []*route.Route // by key
-	buffers wire.Buffers
-	slots   sync.Pool // *slot
-	outs    sync.Pool // *wire.Out
-	warn    warnings
-	lastID  atomic.Uint64
-	ready   chan struct{}
-	began   time.Time
-	ending  chan struct{} // closed when the server stops
-	sockets env.Sockets   // of connections that sleep; nil where none can
+	o         Options
+	routes    []*route.Route // by key
+	buffers   wire.Buffers
+	slots     sync.Pool // *slot
+	outs      sync.Pool // *wire.Out
+	warn      logLimiter
+	lastID    atomic.Uint64
+	ready     chan struct{}
+	startedAt time.Time
+	stopping  chan struct{} // closed when the server stops
+	sockets   env.Sockets   // sockets of sleeping connections; nil if unsupported
 
 	mu     sync.Mutex
 	addrs  map[string]net.Addr
@@ -142,7 +141,7 @@ type Server struct {
 	asleep sleepers
 }
 
-// address is where clients are; their sessions share its text.
+// address counts the connections from one host. Their sessions share the host string.
 type address struct {
 	host  string
 	conns int
@@ -152,10 +151,10 @@ type address struct {
 func New(o Options) *Server {
 	o.defaults()
 	s := &Server{
-		o: o, ready: make(chan struct{}), ending: make(chan struct{}), began: o.Env.Clock.Now(), addrs: map[string]net.Addr{},
+		o: o, ready: make(chan struct{}), stopping: make(chan struct{}), startedAt: o.Env.Clock.Now(), addrs: map[string]net.Addr{},
 		conns: map[uint64]*conn{}, perIP: map[string]*address{},
 	}
-	s.warn = warnings{clock: o.Env.Clock}
+	s.warn = logLimiter{clock: o.Env.Clock}
 	s.buffers.Large.Limit(o.MaxQueuedBytes)
 	for i := range o.Routes {
 		r := &o.Routes[i]
@@ -187,24 +186,24 @@ func (s *Server) Run(ctx context.Context) error {
 		return err
 	}
 	close(s.ready)
-	live, kill := context.WithCancel(context.WithoutCancel(ctx))
+	reqCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	var conns sync.WaitGroup
 	group, accepting := errgroup.WithContext(ctx)
 	if s.openSockets(); s.sockets != nil {
-		group.Go(func() error { return s.watch(live, &conns) })
+		group.Go(func() error { return s.watch(reqCtx, &conns) })
 	}
 	for i, l := range listeners {
 		group.Go(func() error {
-			if from := s.o.Listeners[i]; from.Peers || s.opened(accepting) {
-				return s.accept(accepting, live, l, from, &conns)
+			if from := s.o.Listeners[i]; from.Peers || s.waitForGate(accepting) {
+				return s.accept(accepting, reqCtx, l, from, &conns)
 			}
 			return nil
 		})
 	}
 	group.Go(func() error {
 		<-accepting.Done()
-		close(s.ending)
+		close(s.stopping)
 		return errors.Join(closeAll(listeners), s.unwatch())
 	})
 	err = group.Wait()
@@ -212,8 +211,8 @@ func (s *Server) Run(ctx context.Context) error {
 	return err
 }
 
-// opened waits at the gate, and tells whether it was opened before ctx ended.
-func (s *Server) opened(ctx context.Context) bool {
+// waitForGate reports whether the gate opened before ctx was done.
+func (s *Server) waitForGate(ctx context.Context) bool {
 	select {
 	case <-s.o.Gate:
 		return true
@@ -247,8 +246,8 @@ func closeAll(listeners []net.Listener) error {
 	return errors.Join(errs...)
 }
 
-// accept takes in connections until ctx ends. live is the context of their requests.
-func (s *Server) accept(ctx, live context.Context, l net.Listener, from Listener, conns *sync.WaitGroup) error {
+// accept accepts connections until ctx is done. reqCtx is the context for their requests.
+func (s *Server) accept(ctx, reqCtx context.Context, l net.Listener, from Listener, conns *sync.WaitGroup) error {
 	for {
 		nc, err := l.Accept()
 		if ctx.Err() != nil {
@@ -260,7 +259,7 @@ func (s *Server) accept(ctx, live context.Context, l net.Listener, from Listener
 		if errors.Is(err, net.ErrClosed) {
 			return fmt.Errorf("listener %s: %w", from.Name, err)
 		}
-		if err != nil { // such as too many open files: it may pass
+		if err != nil { // may be transient, such as too many open files
 			if suppressed, ok := s.warn.allow(); ok {
 				s.o.Logger.Warn("accept failed", slog.String("listener", from.Name), slog.Any("error", err), slog.Int("suppressed", suppressed))
 			}
@@ -272,16 +271,15 @@ func (s *Server) accept(ctx, live context.Context, l net.Listener, from Listener
 		c := s.admit(nc, from)
 		if c == nil {
 			s.o.Meter.Refused(TooMany)
-			_ = nc.Close() // nobody was served
+			_ = nc.Close() // nothing was written
 			continue
 		}
 		s.setBufferSizes(nc)
-		c.serve(live, conns)
+		c.serve(reqCtx, conns)
 	}
 }
 
-// setBufferSizes sets the sizes of a connection's buffers in the kernel. A connection that has none, or refuses
-// because it has failed, is taken as it is.
+// setBufferSizes sets the kernel socket buffer sizes. It ignores connections that do not support this or have already failed.
 func (s *Server) setBufferSizes(nc net.Conn) {
 	c, ok := nc.(interface {
 		SetReadBuffer(bytes int) error
@@ -295,7 +293,7 @@ func (s *Server) setBufferSizes(nc net.Conn) {
 	}
 }
 
-// Limit changes MaxConnections and MaxConnectionsPerIP for connections to come.
+// Limit changes MaxConnections and MaxConnectionsPerIP for new connections.
 func (s *Server) Limit(all, perIP int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -362,7 +360,7 @@ func (s *Server) stop(conns *sync.WaitGroup) {
 	}
 }
 
-// needsLogin says that connections of a security protocol must authenticate first.
+// needsLogin reports whether a security protocol requires authentication.
 func needsLogin(protocol string) bool { return strings.HasPrefix(protocol, "SASL_") }
 
 type noMeter struct{}
@@ -373,17 +371,17 @@ func (noMeter) Received(int16, int)                {}
 func (noMeter) Answered(int16, int, time.Duration) {}
 func (noMeter) Refused(Reason)                     {}
 
-// warnings lets at most one line a second be logged, so that a hostile client
+// logLimiter allows at most one log line per second, so that a hostile client
 // cannot fill the disk.
-type warnings struct {
+type logLimiter struct {
 	clock      env.Clock
 	mu         sync.Mutex
 	last       time.Time
 	suppressed int
 }
 
-// allow says whether a line may be logged now, and how many were held back since the last.
-func (w *warnings) allow() (suppressed int, ok bool) {
+// allow reports whether a line may be logged now, and how many were suppressed since the last one.
+func (w *logLimiter) allow() (suppressed int, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.clock.Now()

@@ -49,15 +49,15 @@ func start(t *testing.T, o Options) (s *Server, dial func() net.Conn) {
 	}
 }
 
-// frame is a Heartbeat request, whose group says what the handler is to do.
+// frame returns a Heartbeat request whose group name selects the handler's behavior.
 func frame(correlation int32, group string) []byte {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Version, req.Group = 4, group
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("test")).AppendRequest(nil, req, correlation)
 }
 
-// answer reads one response and returns its correlation id, or -1 at the end.
-func answer(t *testing.T, c net.Conn) int32 {
+// readResponse reads one response and returns its correlation id, or -1 if the read fails.
+func readResponse(t *testing.T, c net.Conn) int32 {
 	t.Helper()
 	var head [4]byte
 	if _, err := io.ReadFull(c, head[:]); err != nil {
@@ -65,7 +65,7 @@ func answer(t *testing.T, c net.Conn) int32 {
 	}
 	body := make([]byte, binary.BigEndian.Uint32(head[:]))
 	if _, err := io.ReadFull(c, body); err != nil {
-		t.Fatalf("cut off answer: %v", err)
+		t.Fatalf("truncated response: %v", err)
 	}
 	return int32(binary.BigEndian.Uint32(body))
 }
@@ -86,7 +86,7 @@ func heartbeat() (route.Route, chan *route.Pending) {
 	}), later
 }
 
-func TestAnswersLeaveInTheOrderOfTheRequests(t *testing.T) {
+func TestResponsesKeepRequestOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, later := heartbeat()
 		_, dial := start(t, Options{Routes: []route.Route{r}})
@@ -96,37 +96,37 @@ func TestAnswersLeaveInTheOrderOfTheRequests(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := answer(t, c); got != 0 {
-			t.Fatalf("first answer is to %d", got)
+		if got := readResponse(t, c); got != 0 {
+			t.Fatalf("first response is to %d", got)
 		}
 		first, second := <-later, <-later
 		second.Complete()
 		synctest.Wait()
 		_ = c.SetReadDeadline(time.Now().Add(time.Second))
-		if got := answer(t, c); got != -1 {
-			t.Fatalf("answer to %d overtook the one that is owed", got)
+		if got := readResponse(t, c); got != -1 {
+			t.Fatalf("response to %d overtook a pending one", got)
 		}
 		_ = c.SetReadDeadline(time.Time{})
 		first.Complete()
 		for want := int32(1); want < 5; want++ {
-			if got := answer(t, c); got != want {
-				t.Fatalf("got the answer to %d, want %d", got, want)
+			if got := readResponse(t, c); got != want {
+				t.Fatalf("got the response to %d, want %d", got, want)
 			}
 		}
 	})
 }
 
-func TestAPanicClosesItsConnectionAlone(t *testing.T) {
+func TestPanicClosesOnlyItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := heartbeat()
 		_, dial := start(t, Options{Routes: []route.Route{r}})
 		bad, good := dial(), dial()
 		_, _ = bad.Write(frame(1, "panic"))
-		if got := answer(t, bad); got != -1 {
-			t.Errorf("a panicking handler answered %d", got)
+		if got := readResponse(t, bad); got != -1 {
+			t.Errorf("a panicking handler responded to %d", got)
 		}
 		_, _ = good.Write(frame(2, "now"))
-		if got := answer(t, good); got != 2 {
+		if got := readResponse(t, good); got != 2 {
 			t.Errorf("the other connection got %d", got)
 		}
 	})
@@ -161,14 +161,14 @@ func TestHostileBytesCloseOneConnection(t *testing.T) {
 				_, _ = good.Write(frame(1, "now"))
 				_, _ = bad.Write(frame(7, "now"))
 				_, _ = bad.Write(bytes)
-				if got := answer(t, bad); got != 7 && got != -1 {
-					t.Errorf("got an answer to %d", got)
+				if got := readResponse(t, bad); got != 7 && got != -1 {
+					t.Errorf("got a response to %d", got)
 				}
-				if got := answer(t, bad); got != -1 {
-					t.Errorf("the connection lives on")
+				if got := readResponse(t, bad); got != -1 {
+					t.Errorf("the connection is still open")
 				}
 				_, _ = good.Write(frame(2, "now"))
-				if a, b := answer(t, good), answer(t, good); a != 1 || b != 2 {
+				if a, b := readResponse(t, good), readResponse(t, good); a != 1 || b != 2 {
 					t.Errorf("the other connection got %d and %d", a, b)
 				}
 			})
@@ -176,7 +176,7 @@ func TestHostileBytesCloseOneConnection(t *testing.T) {
 	}
 }
 
-func TestAClientThatNeverReadsBlocksItselfAlone(t *testing.T) {
+func TestClientThatNeverReadsBlocksOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := heartbeat()
 		s, dial := start(t, Options{Routes: []route.Route{r}, MaxIdle: time.Minute})
@@ -194,17 +194,17 @@ func TestAClientThatNeverReadsBlocksItselfAlone(t *testing.T) {
 		s.mu.Lock()
 		for _, c := range s.conns {
 			c.mu.Lock()
-			if c.owed > s.o.MaxOwed {
-				t.Errorf("%d answers are owed", c.owed)
+			if c.numPending > s.o.MaxPending {
+				t.Errorf("%d responses are pending", c.numPending)
 			}
 			c.mu.Unlock()
 		}
 		s.mu.Unlock()
 		_, _ = good.Write(frame(1, "now"))
-		if got := answer(t, good); got != 1 {
+		if got := readResponse(t, good); got != 1 {
 			t.Errorf("the other connection got %d", got)
 		}
-		<-flooded // the connection is given up when nothing is read for long
+		<-flooded // the server closes the connection when the write times out
 		synctest.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -214,10 +214,10 @@ func TestAClientThatNeverReadsBlocksItselfAlone(t *testing.T) {
 	})
 }
 
-func TestOwedAnswersBoundWhatIsRead(t *testing.T) {
+func TestPendingResponsesLimitReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, later := heartbeat()
-		_, dial := start(t, Options{Routes: []route.Route{r}, MaxOwed: 3})
+		_, dial := start(t, Options{Routes: []route.Route{r}, MaxPending: 3})
 		c := dial()
 		for i := range int32(10) {
 			_, _ = c.Write(frame(i, "later"))
@@ -230,8 +230,8 @@ func TestOwedAnswersBoundWhatIsRead(t *testing.T) {
 			p := <-later
 			synctest.Wait()
 			p.Complete()
-			if got := answer(t, c); got != i {
-				t.Fatalf("got the answer to %d, want %d", got, i)
+			if got := readResponse(t, c); got != i {
+				t.Fatalf("got the response to %d, want %d", got, i)
 			}
 		}
 	})
@@ -243,14 +243,14 @@ func TestIdleConnectionsAreClosedAndWaitingOnesAreNot(t *testing.T) {
 		_, dial := start(t, Options{Routes: []route.Route{r}, MaxIdle: time.Minute})
 		idle, waiting := dial(), dial()
 		_, _ = waiting.Write(frame(1, "later"))
-		began := time.Now()
-		if answer(t, idle) != -1 || time.Since(began) > 2*time.Minute {
-			t.Errorf("an idle connection lived for %v", time.Since(began))
+		startedAt := time.Now()
+		if readResponse(t, idle) != -1 || time.Since(startedAt) > 2*time.Minute {
+			t.Errorf("an idle connection lived for %v", time.Since(startedAt))
 		}
 		time.Sleep(5 * time.Minute) // in the bubble
 		(<-later).Complete()
-		if got := answer(t, waiting); got != 1 {
-			t.Errorf("a connection that is owed an answer got %d", got)
+		if got := readResponse(t, waiting); got != 1 {
+			t.Errorf("a connection with a pending response got %d", got)
 		}
 	})
 }
@@ -264,15 +264,15 @@ func TestConnectionsMayBeIdleForever(t *testing.T) {
 			for i := range int32(3) {
 				time.Sleep(1000 * time.Hour) // in the bubble
 				_, _ = c.Write(frame(i, "now"))
-				if got := answer(t, c); got != i {
-					t.Fatalf("idle for up to %v: got the answer to %d, want %d", idle, got, i)
+				if got := readResponse(t, c); got != i {
+					t.Fatalf("idle for up to %v: got the response to %d, want %d", idle, got, i)
 				}
 			}
 		})
 	}
 }
 
-func TestAHalfOpenPeerIsGivenUp(t *testing.T) {
+func TestHalfOpenConnectionIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := heartbeat()
 		s, dial := start(t, Options{Routes: []route.Route{r}})
@@ -282,12 +282,12 @@ func TestAHalfOpenPeerIsGivenUp(t *testing.T) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if len(s.conns) != 0 {
-			t.Error("a connection that stopped in the middle of a frame lives on")
+			t.Error("a connection that stopped in the middle of a frame is still open")
 		}
 	})
 }
 
-func TestAByteASecondHoldsUpNobody(t *testing.T) {
+func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := heartbeat()
 		s, dial := start(t, Options{Routes: []route.Route{r}})
@@ -300,22 +300,22 @@ func TestAByteASecondHoldsUpNobody(t *testing.T) {
 			for _, c := range slow {
 				_, _ = c.Write(request[i : i+1]) // it may be closed by now
 			}
-			began := time.Now()
+			startedAt := time.Now()
 			_, _ = good.Write(frame(i, "now"))
-			if got := answer(t, good); got != i || time.Since(began) > 0 {
-				t.Fatalf("got the answer to %d, want %d, after %v", got, i, time.Since(began))
+			if got := readResponse(t, good); got != i || time.Since(startedAt) > 0 {
+				t.Fatalf("got the response to %d, want %d, after %v", got, i, time.Since(startedAt))
 			}
 			time.Sleep(time.Second) // in the bubble
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if len(s.conns) != 1 {
-			t.Errorf("%d slow connections are not given up", len(s.conns)-1)
+			t.Errorf("%d slow connections are still open", len(s.conns)-1)
 		}
 	})
 }
 
-func TestAClientIDThatIsNoTextIsMadeOne(t *testing.T) {
+func TestInvalidUTF8ClientIDIsSanitized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sessions := make(chan *route.Session, 2)
 		_, dial := start(t, Options{Routes: []route.Route{
@@ -327,7 +327,7 @@ func TestAClientIDThatIsNoTextIsMadeOne(t *testing.T) {
 		c := dial()
 		for i := range int32(2) {
 			_, _ = c.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("caf\xe9\xff")).AppendRequest(nil, &kmsg.HeartbeatRequest{Version: 4}, i))
-			answer(t, c)
+			readResponse(t, c)
 		}
 		first, second := <-sessions, <-sessions
 		if first.ClientID != "caf\uFFFD" || first != second {
@@ -343,7 +343,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 			o.Routes = []route.Route{r}
 			_, dial := start(t, o)
 			a, b, c := dial(), dial(), dial()
-			if answer(t, c) != -1 {
+			if readResponse(t, c) != -1 {
 				t.Error("a third connection was served")
 			}
 			_ = a.Close()
@@ -351,7 +351,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 			d := dial()
 			for _, one := range []net.Conn{b, d} {
 				_, _ = one.Write(frame(3, "now"))
-				if answer(t, one) != 3 {
+				if readResponse(t, one) != 3 {
 					t.Error("a connection within the limit was not served")
 				}
 			}
@@ -359,7 +359,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 	})
 }
 
-func TestTooManyClientsKeepNoBrokerOut(t *testing.T) {
+func TestConnectionLimitsDoNotApplyToBrokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := heartbeat()
 		_, dial := start(t, Options{
@@ -368,7 +368,7 @@ func TestTooManyClientsKeepNoBrokerOut(t *testing.T) {
 		})
 		for _, c := range []net.Conn{dial(), dial()} {
 			_, _ = c.Write(frame(3, "now"))
-			if answer(t, c) != 3 {
+			if readResponse(t, c) != 3 {
 				t.Error("a broker was not served")
 			}
 		}
@@ -397,7 +397,7 @@ func TestStopLetsStartedRequestsFinish(t *testing.T) {
 		synctest.Wait()
 		ended := time.Now()
 		cancel()
-		if answer(t, idle) != -1 || time.Since(ended) > 0 {
+		if readResponse(t, idle) != -1 || time.Since(ended) > 0 {
 			t.Errorf("an idle connection was closed after %v", time.Since(ended))
 		}
 		synctest.Wait()
@@ -406,15 +406,15 @@ func TestStopLetsStartedRequestsFinish(t *testing.T) {
 		}
 		_, _ = busy.Write(frame(2, "now"))
 		p.Complete()
-		if got := answer(t, busy); got != 1 {
+		if got := readResponse(t, busy); got != 1 {
 			t.Errorf("the started request got %d", got)
 		}
-		if got := answer(t, busy); got != -1 {
+		if got := readResponse(t, busy); got != -1 {
 			t.Errorf("a request after the stop got %d", got)
 		}
-		began := time.Now()
-		if err := <-stopped; err != nil || time.Since(began) > 3*time.Second {
-			t.Errorf("Run ended with %v after %v", err, time.Since(began))
+		startedAt := time.Now()
+		if err := <-stopped; err != nil || time.Since(startedAt) > 3*time.Second {
+			t.Errorf("Run ended with %v after %v", err, time.Since(startedAt))
 		}
 	})
 }
@@ -442,7 +442,7 @@ func TestAddressesInUseAreNamed(t *testing.T) {
 	})
 }
 
-func TestRequestsBeforeAuthenticationAreFew(t *testing.T) {
+func TestRequestsBeforeAuthenticationAreRestricted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := heartbeat()
 		network := env.NewMemNetwork()
@@ -460,8 +460,8 @@ func TestRequestsBeforeAuthenticationAreFew(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, _ = c.Write(bytes)
-			if answer(t, c) != -1 {
-				t.Error("answered before authentication")
+			if readResponse(t, c) != -1 {
+				t.Error("responded before authentication")
 			}
 		}
 		cancel()

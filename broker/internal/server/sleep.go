@@ -12,38 +12,37 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// sleeper is what a connection knows while it sleeps. Its socket is one of the server's
-// set then, and belongs to whoever takes the connection from the list of sleepers.
+// sleeper is the state of a sleeping connection. Its socket is in the server's socket set and is owned by the goroutine
+// that removes the connection from the sleeper list.
 type sleeper struct {
 	prev, next *conn
-	since      time.Duration // on the server's clock, as all times that many hold
-	woken      time.Duration // of its Frames
+	since      time.Duration // relative to the server's start; see Server.now
+	woken      time.Duration // saved Frames.Woken
 	fd         int32
-	listed     bool // guarded by the server's mutex, as the neighbours are
+	listed     bool // guarded by the server's mutex, like prev and next
 }
 
-// sleepers are the connections that sleep, in the order in which they began.
+// sleepers is the list of sleeping connections, oldest first.
 type sleepers struct {
 	first, last *conn
-	timer       env.Timer // nil unless it will look at the first
+	timer       env.Timer // idle timer for first; nil if not armed
 }
 
-// sleep lets go of all that a connection does not need while it is silent and owed
-// nothing, and says whether it did: its reader is then somebody else's to start. Nobody
-// completes an answer meanwhile, for there is none.
+// sleep releases the reader and writer of an idle connection and reports whether it did. If so, Server.watch starts a new
+// reader when data arrives. No response can complete concurrently, because none is pending.
 func (c *conn) sleep() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.server
 	socket, ok := c.nc.(env.Socket)
-	if !ok || s.sockets == nil || c.kept || c.owed > 0 || c.writing || c.stop || c.dead {
+	if !ok || s.sockets == nil || c.pinned || c.numPending > 0 || c.writing || c.stop || c.dead {
 		return false
 	}
-	c.asleep.since, c.asleep.woken = s.now(), c.frames.Woken.Sub(s.began)
-	s.list(c) // before anything can wake it: a waker waits for the mutex
+	c.asleep.since, c.asleep.woken = s.now(), c.frames.Woken.Sub(s.startedAt)
+	s.addSleeper(c) // before an event can arrive; resume then waits for the mutex
 	fd, err := s.sockets.Keep(socket, c.session.ConnID)
 	if err != nil {
-		s.unlist(c)
+		s.removeSleeper(c)
 		if suppressed, ok := s.warn.allow(); ok {
 			s.o.Logger.Warn("connection cannot sleep", slog.Any("error", err), slog.Int("suppressed", suppressed))
 		}
@@ -55,21 +54,21 @@ func (c *conn) sleep() bool {
 	return true
 }
 
-// end ends a connection that sleeps, unless it is just being woken, which ends it too.
+// closeSleeping closes a sleeping connection. If it is being woken concurrently, resume closes it instead.
 // The caller holds the mutex.
-func (c *conn) end() {
-	if c.server.unlist(c) {
+func (c *conn) closeSleeping() {
+	if c.server.removeSleeper(c) {
 		c.drop()
 	}
 }
 
-// drop ends a connection that was taken from the list of sleepers.
+// drop closes a connection that was removed from the sleeper list.
 func (c *conn) drop() {
 	_ = c.server.sockets.Drop(int(c.asleep.fd)) // nothing is lost
 	c.server.forget(c)
 }
 
-// resume wakes a connection that was taken from the list of sleepers.
+// resume wakes a connection that was removed from the sleeper list.
 func (c *conn) resume(ctx context.Context, group *sync.WaitGroup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,11 +77,11 @@ func (c *conn) resume(ctx context.Context, group *sync.WaitGroup) {
 		return
 	}
 	c.wake(c.server.sockets.Wake(int(c.asleep.fd)))
-	c.frames.Woken = c.server.began.Add(c.asleep.woken)
+	c.frames.Woken = c.server.startedAt.Add(c.asleep.woken)
 	c.serve(ctx, group)
 }
 
-// watch wakes connections that get bytes, or end, until the set of sockets is closed.
+// watch wakes connections that become readable or are closed by the peer, until the socket set is closed.
 func (s *Server) watch(ctx context.Context, group *sync.WaitGroup) error {
 	var ids []uint64
 	for {
@@ -96,14 +95,14 @@ func (s *Server) watch(ctx context.Context, group *sync.WaitGroup) error {
 			s.mu.Lock()
 			c := s.conns[id]
 			s.mu.Unlock()
-			if c != nil && s.unlist(c) {
+			if c != nil && s.removeSleeper(c) {
 				c.resume(ctx, group)
 			}
 		}
 	}
 }
 
-// unwatch ends watch. From here on no connection falls asleep, and none wakes.
+// unwatch stops watch. After that, connections neither fall asleep nor wake.
 func (s *Server) unwatch() error {
 	if s.sockets == nil {
 		return nil
@@ -111,8 +110,8 @@ func (s *Server) unwatch() error {
 	return s.sockets.Close()
 }
 
-// list puts a connection behind those that sleep.
-func (s *Server) list(c *conn) {
+// addSleeper appends a connection to the sleeper list.
+func (s *Server) addSleeper(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.asleep.listed, c.asleep.prev, c.asleep.next = true, s.asleep.last, nil
@@ -127,8 +126,8 @@ func (s *Server) list(c *conn) {
 	}
 }
 
-// unlist takes a connection from those that sleep, and says whether it was one.
-func (s *Server) unlist(c *conn) bool {
+// removeSleeper removes a connection from the sleeper list and reports whether it was in it.
+func (s *Server) removeSleeper(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := &c.asleep
@@ -149,20 +148,19 @@ func (s *Server) unlist(c *conn) bool {
 	return true
 }
 
-// expire ends the connections that have slept for MaxIdle.
+// expire closes the connections that have slept for MaxIdle.
 func (s *Server) expire() {
-	for c := s.overdue(); c != nil; c = s.overdue() {
+	for c := s.nextExpired(); c != nil; c = s.nextExpired() {
 		c.mu.Lock()
-		if c.awake == nil && s.left(c) <= 0 {
+		if c.awake == nil && s.idleRemaining(c) <= 0 {
 			c.failLocked(wire.ErrIdle)
 		}
 		c.mu.Unlock()
 	}
 }
 
-// overdue returns the first connection that has slept for MaxIdle, or waits on for the
-// first of all.
-func (s *Server) overdue() *conn {
+// nextExpired returns the oldest sleeper if it has slept for MaxIdle. Otherwise it resets the idle timer and returns nil.
+func (s *Server) nextExpired() *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.asleep.first
@@ -170,20 +168,20 @@ func (s *Server) overdue() *conn {
 		s.asleep.timer = nil
 		return nil
 	}
-	if left := s.left(c); left > 0 {
+	if left := s.idleRemaining(c); left > 0 {
 		s.asleep.timer.Reset(left)
 		return nil
 	}
 	return c
 }
 
-// left is how long a connection may sleep on.
-func (s *Server) left(c *conn) time.Duration { return c.asleep.since + s.o.MaxIdle - s.now() }
+// idleRemaining returns the time until a sleeping connection reaches MaxIdle.
+func (s *Server) idleRemaining(c *conn) time.Duration { return c.asleep.since + s.o.MaxIdle - s.now() }
 
-// now is the time since the server was made, which takes less room than a time of day.
-func (s *Server) now() time.Duration { return s.o.Env.Clock.Now().Sub(s.began) }
+// now returns the time since the server was created. A Duration is smaller than a time.Time, and every sleeper stores two.
+func (s *Server) now() time.Duration { return s.o.Env.Clock.Now().Sub(s.startedAt) }
 
-// openSockets makes the set of sockets, where the network has such.
+// openSockets creates the socket set if the network supports one.
 func (s *Server) openSockets() {
 	keeper, ok := s.o.Env.Net.(env.SocketKeeper)
 	if !ok {

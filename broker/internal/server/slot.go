@@ -12,22 +12,21 @@ import (
 )
 
 const (
-	joined = 256 << 10 // answers are joined into writes of about this size
-	kept   = 1 << 20   // a larger write buffer is not kept
+	maxCombinedWrite = 256 << 10 // responses are combined into writes of about this size
+	maxPooledBuffer  = 1 << 20   // larger write buffers are not pooled
 )
 
-// slot is one answer owed. It stands in its connection's list until it is ready
-// and all before it have left.
+// slot is one pending response. It stays in its connection's queue until it is ready and all earlier ones are written.
 type slot struct {
-	conn    *conn
-	route   *route.Route
-	header  wire.Header
-	size    int // of the request
-	began   time.Time
-	resp    route.Response
-	pending *route.Pending // nil where the answer was ready at once
-	ready   bool
-	next    *slot
+	conn      *conn
+	route     *route.Route
+	header    wire.Header
+	size      int // of the request
+	startedAt time.Time
+	resp      route.Response
+	pending   *route.Pending // nil if the response was ready immediately
+	ready     bool
+	next      *slot
 }
 
 func (s *Server) slot() *slot {
@@ -37,8 +36,8 @@ func (s *Server) slot() *slot {
 	return new(slot)
 }
 
-// owe puts a slot at the end of the list.
-func (c *conn) owe(s *slot) {
+// enqueue appends a slot to the queue.
+func (c *conn) enqueue(s *slot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.tail == nil {
@@ -47,12 +46,12 @@ func (c *conn) owe(s *slot) {
 		c.tail.next = s
 	}
 	c.tail = s
-	c.owed++
+	c.numPending++
 	c.bytes += s.size
 }
 
-// Ready says that the slot's answer may be written. While the reader is busy it
-// will see to that itself; while it is parked, a goroutine does.
+// Ready marks the slot's response as ready to write. A busy reader writes it in its next flush; if the reader is parked,
+// Ready starts a goroutine to write it.
 func (s *slot) Ready() {
 	c := s.conn
 	c.mu.Lock()
@@ -64,7 +63,7 @@ func (s *slot) Ready() {
 	}
 }
 
-// flush writes what is ready and parks the reader: until unpark, completions write by themselves.
+// flush writes the ready responses and parks the reader. Until unpark, Ready starts the writes.
 func (c *conn) flush() {
 	c.mu.Lock()
 	c.parked = true
@@ -78,33 +77,33 @@ func (c *conn) flush() {
 	c.write()
 }
 
-// unpark says that the reader is busy, and whether it may start a request.
+// unpark marks the reader as busy and reports whether it may start a request.
 func (c *conn) unpark() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.parked = false
-	if c.stop && c.owed == 0 {
+	if c.stop && c.numPending == 0 {
 		c.failLocked(nil)
 	}
-	if c.stop { // the answers that are owed leave by themselves
+	if c.stop { // Ready writes the pending responses
 		c.parked = true
-		for c.owed > 0 && !c.dead {
+		for c.numPending > 0 && !c.dead {
 			c.changed.Wait()
 		}
 	}
 	return !c.stop && !c.dead
 }
 
-// waiting says that answers are owed.
-func (c *conn) waiting() bool {
+// hasPending reports whether any responses are pending.
+func (c *conn) hasPending() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.owed > 0
+	return c.numPending > 0
 }
 
-// waitForRoom waits until the connection is owed little enough to be read on, and says
-// whether it is still alive. So a client that does not read stops being read.
-func (c *conn) waitForRoom() bool {
+// waitForCapacity blocks while the connection has too many pending responses, and reports whether it is still open.
+// This applies backpressure to a client that does not read its responses.
+func (c *conn) waitForCapacity() bool {
 	c.mu.Lock()
 	full := c.full()
 	c.mu.Unlock()
@@ -122,10 +121,10 @@ func (c *conn) waitForRoom() bool {
 }
 
 func (c *conn) full() bool {
-	return c.owed >= c.server.o.MaxOwed || c.owed > 0 && c.bytes >= c.server.o.MaxOwedBytes
+	return c.numPending >= c.server.o.MaxPending || c.numPending > 0 && c.bytes >= c.server.o.MaxPendingBytes
 }
 
-// drain ends the connection once the answers of started requests have left.
+// drain closes the connection once the responses to started requests are written.
 func (c *conn) drain() {
 	c.mu.Lock()
 	c.stop = true
@@ -136,16 +135,16 @@ func (c *conn) drain() {
 	c.closeIfDrained()
 }
 
-// closeIfDrained closes a connection that is to stop and owes nothing.
+// closeIfDrained closes a stopping connection that has no pending responses.
 func (c *conn) closeIfDrained() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stop && (c.awake == nil || c.parked && c.owed == 0) {
+	if c.stop && (c.awake == nil || c.parked && c.numPending == 0) {
 		c.failLocked(nil)
 	}
 }
 
-// polls lists the answers that can be hurried.
+// polls returns the pending long polls, which can be completed early.
 func (c *conn) polls() []route.Poll {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,8 +160,7 @@ func (c *conn) polls() []route.Poll {
 	return polls
 }
 
-// write writes ready answers, in order, until the next one is not ready. Whoever
-// set c.writing calls it.
+// write writes responses in order until it reaches one that is not ready. The caller must have set c.writing.
 func (c *conn) write() {
 	out := c.server.out()
 	c.mu.Lock()
@@ -174,7 +172,7 @@ func (c *conn) write() {
 		c.mu.Unlock()
 		err := c.writeSlots(first, out)
 		c.mu.Lock()
-		c.owed -= n
+		c.numPending -= n
 		c.bytes -= size
 		c.changed.Broadcast()
 		if err != nil {
@@ -188,14 +186,14 @@ func (c *conn) write() {
 	c.closeIfDrained()
 }
 
-// takeReady cuts the ready slots off the head of the list.
+// takeReady removes the ready slots from the head of the list.
 func (c *conn) takeReady() (first *slot, n, size int) {
 	var last *slot
 	for s := c.head; s != nil && s.ready; s = s.next {
 		last = s
-		if !c.met && s.route.Key != int16(kmsg.ApiVersions) {
-			c.met = true
-			breaks(c.nc, false)
+		if !c.responded && s.route.Key != int16(kmsg.ApiVersions) {
+			c.responded = true
+			setAbortiveClose(c.nc, false)
 		}
 		n++
 		size += s.size
@@ -212,7 +210,7 @@ func (c *conn) takeReady() (first *slot, n, size int) {
 	return first, n, size
 }
 
-// writeSlots writes the answers of a list of slots and gives the slots back.
+// writeSlots writes the responses of a list of slots and returns the slots to the pool.
 func (c *conn) writeSlots(first *slot, out *wire.Out) error {
 	now := c.server.o.Env.Clock.Now()
 	for s := first; s != nil; {
@@ -220,12 +218,12 @@ func (c *conn) writeSlots(first *slot, out *wire.Out) error {
 		if err != nil {
 			return fmt.Errorf("%s version %d: %w", s.route.Name, s.header.Version, err)
 		}
-		c.server.o.Meter.Answered(s.route.Key, n, now.Sub(s.began))
+		c.server.o.Meter.Answered(s.route.Key, n, now.Sub(s.startedAt))
 		next := s.next
 		*s = slot{}
 		c.server.slots.Put(s)
 		s = next
-		if s != nil && out.Len() < joined {
+		if s != nil && out.Len() < maxCombinedWrite {
 			continue
 		}
 		if err := c.writer.Write(out); err != nil {
@@ -236,7 +234,7 @@ func (c *conn) writeSlots(first *slot, out *wire.Out) error {
 	return nil
 }
 
-// respond appends one answer; a panic closes the connection alone.
+// respond appends one response; a panic closes only this connection.
 func (s *slot) respond(out *wire.Out) (n int, err error) {
 	if s.pending != nil && s.pending.Err() != nil {
 		return 0, s.pending.Err()
@@ -262,7 +260,7 @@ func (s *Server) out() *wire.Out {
 
 func (s *Server) putOut(out *wire.Out) {
 	out.Reset()
-	if cap(out.Buf) <= kept {
+	if cap(out.Buf) <= maxPooledBuffer {
 		s.outs.Put(out)
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// describe answers DescribeTransactions for one id. While markers are written, only partitions without
-// one are told.
-func (t *turn) describe(e *Describe) {
+// describe handles DescribeTransactions for one id. While markers are being written, it lists only the partitions that
+// still need one.
+func (t *decision) describe(e *Describe) {
 	x := t.find(e.TransactionalID)
 	if x == nil {
-		t.refuse(kerr.TransactionalIDNotFound)
+		t.reject(kerr.TransactionalIDNotFound)
 		return
 	}
 	r := kmsg.NewDescribeTransactionsResponseTransactionState()
@@ -28,25 +28,25 @@ func (t *turn) describe(e *Describe) {
 		}
 		r.Topics = append(r.Topics, d)
 	}
-	t.answer(&r)
+	t.respond(&r)
 }
 
-// list answers ListTransactions for the ids of this partition.
-func (t *turn) list(e *List) {
+// list handles ListTransactions for the ids of this partition.
+func (t *decision) list(e *List) {
 	out := []kmsg.ListTransactionsResponseTransactionState{}
 	for _, id := range sortedKeys(t.durable) {
 		x := t.durable[id]
-		if !t.admits(e, id, x) {
+		if !t.matchesFilter(e, id, x) {
 			continue
 		}
 		r := kmsg.NewListTransactionsResponseTransactionState()
 		r.TransactionalID, r.ProducerID, r.TransactionState = id, x.producerID, x.state.String()
 		out = append(out, r)
 	}
-	t.answer(out)
+	t.respond(out)
 }
 
-func (t *turn) admits(e *List, id string, x *transaction) bool {
+func (t *decision) matchesFilter(e *List, id string, x *transaction) bool {
 	switch {
 	case len(e.States) > 0 && !e.States[x.state.String()]:
 	case len(e.ProducerIDs) > 0 && !e.ProducerIDs[x.producerID]:

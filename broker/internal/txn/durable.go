@@ -4,11 +4,10 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// durable is what the log says: a transaction for each transactional id. Only replay changes it.
+// durable is the state derived from the log, by transactional id. Only replay changes it.
 type durable map[string]*transaction
 
-// replay takes over one record. One that was written in a transaction, as no coordinator does, is
-// skipped.
+// replay applies one record. Transactional records are skipped, because no coordinator writes them.
 func (d durable) replay(r machine.Record) error {
 	id, x, known, err := parse(r)
 	switch {

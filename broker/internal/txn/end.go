@@ -7,13 +7,13 @@ import (
 )
 
 // endTxn decides the outcome of a transaction.
-func (t *turn) endTxn(e *EndTxn) {
+func (t *decision) endTxn(e *EndTxn) {
 	x := t.find(e.TransactionalID)
 	switch {
 	case e.TransactionalID == "":
-		t.refuse(kerr.InvalidRequest)
+		t.reject(kerr.InvalidRequest)
 	case x == nil:
-		t.refuse(kerr.InvalidProducerIDMapping)
+		t.reject(kerr.InvalidProducerIDMapping)
 	case e.Bump:
 		t.endVersion2(e, x)
 	default:
@@ -21,91 +21,90 @@ func (t *turn) endTxn(e *EndTxn) {
 	}
 }
 
-// endVersion1 is for clients whose epoch stays the same over transactions: what comes after the end
-// with the same result is a repetition.
-func (t *turn) endVersion1(e *EndTxn, x *transaction) {
+// endVersion1 handles clients that keep their epoch across transactions. A second EndTxn with the same result is a retry.
+func (t *decision) endVersion1(e *EndTxn, x *transaction) {
 	switch {
 	case x.producerID != e.ProducerID:
-		t.refuse(kerr.InvalidProducerIDMapping)
+		t.reject(kerr.InvalidProducerIDMapping)
 	case x.epoch != e.ProducerEpoch:
-		t.refuse(kerr.ProducerFenced)
+		t.reject(kerr.ProducerFenced)
 	case x.state == Ongoing:
-		next := x.to(outcome(e.Commit), t.now.UnixMilli())
+		next := x.transition(outcome(e.Commit), t.now.UnixMilli())
 		next.version, next.nextID = version1, noProducer
 		t.prepare(e, next)
 	default:
-		t.repeated(e, x)
+		t.handleRetry(e, x)
 	}
 }
 
-// endVersion2 is for clients that get a new epoch with each end (KIP-890). The epoch before the one
-// in force is a repetition, the one in force is the next transaction: nothing was produced in that,
-// so it can only be aborted.
-func (t *turn) endVersion2(e *EndTxn, x *transaction) {
-	asker := Producer{e.ProducerID, e.ProducerEpoch}
-	retry := x.repeats(asker)
+// endVersion2 handles clients whose epoch is bumped by each EndTxn (KIP-890). A request with the previous epoch is a retry.
+// Unless a transaction is ongoing, the current epoch refers to the next, empty transaction, which can only be aborted.
+func (t *decision) endVersion2(e *EndTxn, x *transaction) {
+	requester := Producer{e.ProducerID, e.ProducerEpoch}
+	retry := x.isRetry(requester)
 	switch {
-	case x.told() == asker && !retry && t.early(x):
-		t.refuse(kerr.ConcurrentTransactions)
+	case x.nextProducer() == requester && !retry && t.isEarlyEnd(x):
+		t.reject(kerr.ConcurrentTransactions)
 	case x.producerID != e.ProducerID && !retry:
-		t.refuse(kerr.InvalidProducerIDMapping)
+		t.reject(kerr.InvalidProducerIDMapping)
 	case retry && (x.state == Ongoing || x.state == Empty):
-		t.refuse(kerr.ProducerFenced)
+		t.reject(kerr.ProducerFenced)
 	case retry:
-		t.repeated(e, x)
+		t.handleRetry(e, x)
 	case x.epoch != e.ProducerEpoch || x.state.completing():
-		t.refuse(kerr.ProducerFenced)
+		t.reject(kerr.ProducerFenced)
 	case x.state != Ongoing && e.Commit:
-		t.refuse(kerr.InvalidTxnState)
+		t.reject(kerr.InvalidTxnState)
 	default:
 		t.bump(e, x)
 	}
 }
 
-// earlyEnd is how long after a transaction the next one is not ended without partitions. Java clients come again after 100 ms, and
-// should then get through, also when they were first told so a little before the transaction was completed.
+// earlyEnd is how long after a transaction an EndTxn for an empty next transaction is rejected. Java clients retry after
+// 100 ms and should then succeed, even if the first rejection came shortly before the transaction completed.
 const earlyEnd = 50 * time.Millisecond
 
-// early reports whether the end of the next transaction may have overtaken its records, as it may in the Java client (4.3.1). Told to
-// come again, that sends the records first. Else a commit fails for good, and what was to be aborted goes into the transaction after.
-// Kafka answers the same: it is hardly ever done with a transaction before such an end comes.
-func (t *turn) early(x *transaction) bool {
+// isEarlyEnd reports whether the EndTxn of the next transaction may have overtaken its records, as it can in the Java client
+// (4.3.1). On CONCURRENT_TRANSACTIONS that client sends the records first. Otherwise a commit would fail permanently, and
+// after an abort the records would go into the following transaction. Kafka returns the same error, because it has
+// rarely completed a transaction by the time such a request arrives.
+func (t *decision) isEarlyEnd(x *transaction) bool {
 	if x.state == Empty || x.state == Ongoing {
 		return false
 	}
-	since := t.now.UnixMilli() - x.updated // negative after another coordinator with a clock ahead
+	since := t.now.UnixMilli() - x.updated // negative if the previous coordinator's clock was ahead
 	return x.state.completing() || since >= 0 && since < earlyEnd.Milliseconds()
 }
 
-// repeats reports whether a producer has the identity that the last end took away. An end of version 1
-// took none away. The very last epoch is only reached by fencing, or on the way to a new producer id.
-func (x *transaction) repeats(p Producer) bool {
+// isRetry reports whether p is the producer id and epoch from before the last EndTxn bumped them. Version 1 does not bump.
+// The maximum epoch is reached only by fencing, or just before a switch to a new producer id.
+func (x *transaction) isRetry(p Producer) bool {
 	if x.version < version2 {
 		return false
 	}
 	if p.ID == x.producerID && int32(p.Epoch)+1 == int32(x.epoch) {
 		return x.epoch < lastEpoch || x.nextID != noProducer
 	}
-	return p.ID == x.previousID && p.ID != x.producerID && p.Epoch == lastGivenAway && x.epoch == 0
+	return p.ID == x.previousID && p.ID != x.producerID && p.Epoch == maxClientEpoch && x.epoch == 0
 }
 
 // bump ends the transaction with the epoch that the next one has.
-func (t *turn) bump(e *EndTxn, x *transaction) {
+func (t *decision) bump(e *EndTxn, x *transaction) {
 	now := t.now.UnixMilli()
-	next := x.to(outcome(e.Commit), now)
+	next := x.transition(outcome(e.Commit), now)
 	if x.state != Ongoing {
 		next.started, next.partitions = now, nil
 	}
 	next.version, next.nextID = version2, noProducer
 	if exhausted(x.epoch) {
 		if e.NewProducerID == noProducer {
-			t.refuse(ErrProducerIDNeeded)
+			t.reject(ErrProducerIDNeeded)
 			return
 		}
 		next.nextID = e.NewProducerID
 	}
 	next.epoch = int16(min(int32(x.epoch)+1, lastEpoch))
-	t.before[e.TransactionalID] = x.epoch
+	t.previousEpochs[e.TransactionalID] = x.epoch
 	t.prepare(e, next)
 }
 
@@ -116,21 +115,21 @@ func outcome(commit bool) State {
 	return PrepareAbort
 }
 
-func (t *turn) prepare(e *EndTxn, next *transaction) {
+func (t *decision) prepare(e *EndTxn, next *transaction) {
 	t.set(e.TransactionalID, next)
-	t.answer(next.told())
+	t.respond(next.nextProducer())
 	t.complete(e.TransactionalID, next)
 }
 
-// repeated answers an EndTxn for a transaction that has ended.
-func (t *turn) repeated(e *EndTxn, x *transaction) {
+// handleRetry handles an EndTxn for a transaction that has already ended.
+func (t *decision) handleRetry(e *EndTxn, x *transaction) {
 	same := x.state == CompleteCommit && e.Commit || x.state == CompleteAbort && !e.Commit
 	switch {
 	case same:
-		t.answer(x.told())
+		t.respond(x.nextProducer())
 	case x.state == outcome(e.Commit):
-		t.refuse(kerr.ConcurrentTransactions)
+		t.reject(kerr.ConcurrentTransactions)
 	default:
-		t.refuse(kerr.InvalidTxnState)
+		t.reject(kerr.InvalidTxnState)
 	}
 }

@@ -1,4 +1,4 @@
-// Package txn decides what a transaction coordinator does: a pure machine on one partition of
+// Package txn implements the transaction coordinator as a pure state machine on one partition of
 // __transaction_state (KIP-98, KIP-360, KIP-447, KIP-890), in Kafka's record formats.
 package txn
 
@@ -8,13 +8,12 @@ import (
 	"time"
 )
 
-// The events that a Machine decides on, besides those of package machine. They are handed over as
-// pointers. Each names the value that its reply carries; a failure of the whole request, such as
-// INVALID_PRODUCER_ID_MAPPING or PRODUCER_FENCED, is the reply's error. What an event holds is not
-// changed after it was handed over.
+// The events that a Machine handles, in addition to those of package machine. They are passed as pointers and must not be
+// modified afterwards. Each comment names the reply's value; an error for the whole request, such as
+// INVALID_PRODUCER_ID_MAPPING or PRODUCER_FENCED, is the reply's error.
 
 // ErrProducerIDNeeded is the reply to an event that lacks a NewProducerID and turned out to need one:
-// take one and hand the event in again.
+// the caller allocates one and resubmits the event.
 var ErrProducerIDNeeded = errors.New("a new producer id is needed")
 
 // TopicPartition names one partition.
@@ -33,25 +32,24 @@ type Producer struct {
 type InitProducer struct {
 	TransactionalID string
 	Timeout         time.Duration
-	ProducerID      int64 // what the producer has so far (KIP-360), or -1
+	ProducerID      int64 // the producer's current id (KIP-360), or -1
 	ProducerEpoch   int16
 	NewProducerID   int64 // for when it needs another, or -1; see ErrProducerIDNeeded
 }
 
-// AddPartitions is an AddPartitionsToTxn or AddOffsetsToTxn request, or what a partition leader asks
-// before it appends the first batch of a transaction (KIP-890). The reply is an []error with one
-// place for each partition, nil where it is part of the ongoing transaction; it leaves once that is
-// durable. While the transaction before is being completed it waits for that.
+// AddPartitions is an AddPartitionsToTxn or AddOffsetsToTxn request, or a partition leader's check before it appends the
+// first batch of a transaction (KIP-890). The reply is an []error with one entry per partition, nil if the partition is
+// in the ongoing transaction, and is sent once that is durable. The request waits while the previous transaction completes.
 type AddPartitions struct {
 	TransactionalID string
 	ProducerID      int64
 	ProducerEpoch   int16
 	Partitions      []TopicPartition
-	Verify          bool // only say whether they are part of it, and add nothing; TRANSACTION_ABORTABLE where not
-	Explicit        bool // asked for by a client that adds partitions before it produces: transactions v1
+	Verify          bool // only verify, add nothing; TRANSACTION_ABORTABLE for partitions not in the transaction
+	Explicit        bool // sent by a client that adds partitions before it produces: transactions v1
 }
 
-// EndTxn is an EndTxn request. The reply is the Producer for the next transaction; it leaves once
+// EndTxn is an EndTxn request. The reply is the Producer for the next transaction; it is sent once
 // the outcome is durable.
 type EndTxn struct {
 	TransactionalID string
@@ -62,10 +60,10 @@ type EndTxn struct {
 	NewProducerID   int64 // for when the epochs are used up, or -1; see ErrProducerIDNeeded
 }
 
-// Describe asks for one transactional id. The reply is a *kmsg.DescribeTransactionsResponseTransactionState.
+// Describe requests one transactional id. The reply is a *kmsg.DescribeTransactionsResponseTransactionState.
 type Describe struct{ TransactionalID string }
 
-// List asks for the transactional ids of this partition, sorted. An empty filter lets all through.
+// List requests the sorted transactional ids of this partition. An empty filter matches everything.
 // The reply is a []kmsg.ListTransactionsResponseTransactionState.
 type List struct {
 	States      map[string]bool
@@ -74,12 +72,11 @@ type List struct {
 	Pattern     *regexp.Regexp // of the transactional id; may be nil
 }
 
-// WriteMarkers is the request of a machine.Send, as a pointer: the end of a transaction is to be
-// written to partitions. It is answered when every marker is durable or refused, with an []error, one
-// place for each partition and nil where the marker is written. UNKNOWN_TOPIC_OR_PARTITION says that
-// the partition is deleted and needs none; any other error is tried again.
+// WriteMarkers is the request of a machine.Send, as a pointer. It writes a transaction's markers to its partitions. The
+// response comes when every marker is durable or rejected: an []error with one entry per partition, nil on success.
+// UNKNOWN_TOPIC_OR_PARTITION means that the partition was deleted and needs no marker; see undelivered for what is retried.
 type WriteMarkers struct {
-	TransactionalID  string // the sender's own affair
+	TransactionalID  string // used by the machine to match the response
 	ProducerID       int64
 	ProducerEpoch    int16
 	CoordinatorEpoch int32

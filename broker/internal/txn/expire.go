@@ -8,48 +8,49 @@ import (
 // noTime stops a timer.
 func noTime() time.Time { return time.Time{} }
 
-// watch looks after transactions that take too long, as long as there is one that may.
-func (t *turn) watch() {
-	if !t.watching {
-		t.watching = true
+// armAbortTimer starts the periodic check for timed-out transactions unless it is running.
+func (t *decision) armAbortTimer() {
+	if !t.abortTimerArmed {
+		t.abortTimerArmed = true
 		t.timer(timerAbort, "", t.now.Add(t.options.AbortCheck))
 	}
 }
 
-// abortOverdue aborts transactions that took longer than their producer promised, and fences it until it
-// aborts too: what it sends before belongs to no transaction.
-func (t *turn) abortOverdue() {
-	t.watching = false
+// abortTimedOut aborts transactions that exceeded their timeout. The producer is fenced until it aborts too, so records
+// that it sends in the meantime do not join any transaction.
+func (t *decision) abortTimedOut() {
+	t.abortTimerArmed = false
 	var overdue []string
-	early := map[string]ahead{}
+	early := map[string]futureStart{}
 	for id, x := range t.durable {
 		switch {
 		case x.state != Ongoing:
-		case t.now.UnixMilli()-t.began(id, x, early) > int64(x.timeout):
+		case t.now.UnixMilli()-t.startTime(id, x, early) > int64(x.timeout):
 			overdue = append(overdue, id)
 		default:
-			t.watching = true
+			t.abortTimerArmed = true
 		}
 	}
-	t.ahead = early
+	t.futureStarts = early
 	slices.Sort(overdue)
 	for _, id := range overdue {
 		t.abort(id, t.durable[id], 1)
 	}
-	if t.watching {
+	if t.abortTimerArmed {
 		t.timer(timerAbort, "", t.now.Add(t.options.AbortCheck))
 	}
 }
 
-// ahead is a transaction that began by a clock ahead of this one: that of a coordinator before, or this one's before it was
-// put right. It counts from when it was first seen. Else it would keep readers waiting for as long as the clocks differ.
-type ahead struct{ started, seen int64 }
+// futureStart tracks a transaction whose start time is in the future, because a previous coordinator's clock was ahead or
+// this clock was set back. Its timeout runs from when it was first seen; otherwise it would block read_committed consumers
+// for as long as the clocks differ.
+type futureStart struct{ started, seen int64 }
 
-// began returns when a transaction began by this clock, and keeps it among the early ones if that is not what it says.
-func (t *turn) began(id string, x *transaction, early map[string]ahead) int64 {
-	a, known := t.ahead[id]
+// startTime returns a transaction's start by the local clock. If its recorded start is in the future, it is added to early.
+func (t *decision) startTime(id string, x *transaction, early map[string]futureStart) int64 {
+	a, known := t.futureStarts[id]
 	if !known || a.started != x.started {
-		a = ahead{x.started, t.now.UnixMilli()}
+		a = futureStart{x.started, t.now.UnixMilli()}
 	}
 	if a.started <= a.seen {
 		return a.started
@@ -58,13 +59,13 @@ func (t *turn) began(id string, x *transaction, early map[string]ahead) int64 {
 	return a.seen
 }
 
-// expire deletes ids that were not used for long. One with a transaction under way stays.
-func (t *turn) expire() {
+// expire deletes transactional ids that have been idle for Expiration, unless a transaction is in progress.
+func (t *decision) expire() {
 	for _, id := range sortedKeys(t.durable) {
 		x := t.durable[id]
 		if x.state.settled() && t.now.UnixMilli()-x.updated >= t.options.Expiration.Milliseconds() {
 			t.set(id, nil)
-			delete(t.before, id)
+			delete(t.previousEpochs, id)
 		}
 	}
 	t.timer(timerExpire, "", t.now.Add(t.options.ExpireCheck))

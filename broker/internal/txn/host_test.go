@@ -13,27 +13,26 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine/machinetest"
 )
 
-// host is the simplest host of a machine: it commits at once, has a clock that stands until it is told
-// to move, keeps what is sent until it is told how that ends, and writes down what everybody is
-// answered.
+// host is a minimal test driver: it commits immediately, uses a manual clock, holds sends until the test completes them,
+// and records every reply.
 type host struct {
 	*machinetest.Host
-	m      *Machine
-	asked  map[machine.Token]any
-	holds  map[string]Producer // by who has it
-	nextID int64
+	m         *Machine
+	events    map[machine.Token]any
+	producers map[string]Producer // by client name
+	nextID    int64
 }
 
 func newHost(t *testing.T) *host {
-	h := &host{m: New(DefaultOptions(), 7), asked: make(map[machine.Token]any), holds: make(map[string]Producer), nextID: 1000}
+	h := &host{m: New(DefaultOptions(), 7), events: make(map[machine.Token]any), producers: make(map[string]Producer), nextID: 1000}
 	h.Host = machinetest.NewHost(t, h.decide)
 	return h
 }
 
-// do decides on an event of somebody.
-func (h *host) do(who string, event any) {
-	token := h.Asks(who)
-	h.asked[token] = event
+// do submits an event for the named client.
+func (h *host) do(name string, event any) {
+	token := h.NewToken(name)
+	h.events[token] = event
 	h.decide(machine.Input{Token: token, Event: event})
 	h.Waits(token)
 }
@@ -57,10 +56,10 @@ func (h *host) decide(in machine.Input) {
 	}
 }
 
-// reply writes an answer down. A producer id that is needed is given, as the handlers do.
+// reply records a reply. Like the real handlers, it allocates a producer id when one is needed.
 func (h *host) reply(r machine.Reply) {
-	who, event := h.Answered(r.Token), h.asked[r.Token]
-	delete(h.asked, r.Token)
+	name, event := h.Resolve(r.Token), h.events[r.Token]
+	delete(h.events, r.Token)
 	if errors.Is(r.Err, ErrProducerIDNeeded) {
 		h.nextID++
 		switch e := event.(type) {
@@ -69,14 +68,14 @@ func (h *host) reply(r machine.Reply) {
 		case *EndTxn:
 			e.NewProducerID = h.nextID
 		}
-		fmt.Fprintf(&h.Out, "%s: is given producer id %d\n", who, h.nextID)
-		h.do(who, event)
+		fmt.Fprintf(&h.Out, "%s: is given producer id %d\n", name, h.nextID)
+		h.do(name, event)
 		return
 	}
 	if p, ok := r.Value.(Producer); ok && bumps(event) {
-		h.holds[who] = p
+		h.producers[name] = p
 	}
-	fmt.Fprintf(&h.Out, "%s: %s\n", who, show(r))
+	fmt.Fprintf(&h.Out, "%s: %s\n", name, show(r))
 }
 
 func bumps(event any) bool {
@@ -101,7 +100,7 @@ func showMarkers(s machine.Send) string {
 	return b.String()
 }
 
-// deliver ends the oldest send: every marker is written but those that have an error.
+// deliver completes the oldest send: every marker is written but those that have an error.
 func (h *host) deliver(a args) {
 	if len(h.Sends) == 0 {
 		a.D.Fatalf(h.T, "nothing was sent")
@@ -109,7 +108,7 @@ func (h *host) deliver(a args) {
 	s := h.Sends[0]
 	h.Sends = h.Sends[1:]
 	if a.Has("lost") {
-		h.decide(machine.Input{Event: machine.Answered{Send: s, Err: errors.New("lost")}})
+		h.decide(machine.Input{Event: machine.SendResult{Send: s, Err: errors.New("lost")}})
 		return
 	}
 	errs := make([]error, len(s.Request.(*WriteMarkers).Partitions))
@@ -118,7 +117,7 @@ func (h *host) deliver(a args) {
 			errs[i] = errorNamed(name)
 		}
 	}
-	h.decide(machine.Input{Event: machine.Answered{Send: s, Value: errs}})
+	h.decide(machine.Input{Event: machine.SendResult{Send: s, Value: errs}})
 }
 
 func errorNamed(name string) error {
@@ -130,7 +129,7 @@ func errorNamed(name string) error {
 	return errors.New(name)
 }
 
-// move gives the log to an empty machine, as another broker would. Who waits is told by the host.
+// move replays the log into an empty machine, as another broker would, and drops waiting requests.
 func (h *host) move(epoch int32) {
 	h.m = New(h.m.options, epoch)
 	for _, r := range h.Log {
@@ -140,7 +139,7 @@ func (h *host) move(epoch int32) {
 		h.m.Commit(1)
 	}
 	h.Forget()
-	clear(h.asked)
+	clear(h.events)
 	h.Sends = nil
 	h.decide(machine.Input{Event: machine.Loaded{}})
 }
@@ -205,7 +204,7 @@ type args struct {
 	h *host
 }
 
-func (a args) who() string { return a.Who("admin") }
+func (a args) clientName() string { return a.Client("admin") }
 
 func (a args) id() string {
 	if a.Has("no-id") {
@@ -214,13 +213,13 @@ func (a args) id() string {
 	return a.String("id", "tx")
 }
 
-// producer is what somebody holds, unless the directive says otherwise.
+// producer returns the client's producer id and epoch, unless the directive overrides them.
 func (a args) producer() Producer {
-	p := a.h.holds[a.who()]
+	p := a.h.producers[a.clientName()]
 	return Producer{int64(a.Int("producer", int(p.ID))), int16(a.Int("epoch", int(p.Epoch)))}
 }
 
-// partitions are those of p, of topic t or as topic/number.
+// partitions parses argument p: each value is topic/number, or a partition number of topic t.
 func (a args) partitions() []TopicPartition {
 	var all []TopicPartition
 	for _, s := range a.Strings("p") {

@@ -15,9 +15,9 @@ type Options struct {
 	AbortCheck     time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
 	Expiration     time.Duration // transactional.id.expiration.ms
 	ExpireCheck    time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
-	MarkerRetry    time.Duration // the longest pause between two attempts to write markers
-	MaxHold        time.Duration // how long a request waits for the completion of the transaction before
-	MaxRecordBytes int           // what the log takes as one record
+	MarkerRetry    time.Duration // maximum backoff between attempts to write markers
+	MaxHold        time.Duration // how long a request may wait for the previous transaction to complete
+	MaxRecordBytes int           // maximum size of one log record
 }
 
 // DefaultOptions are Kafka's defaults.
@@ -35,64 +35,63 @@ func DefaultOptions() Options {
 
 // Timers of a machine. Those of one transaction have its transactional id.
 const (
-	timerAbort   = "abort"   // looks for transactions that take too long
-	timerExpire  = "expire"  // looks for ids that nobody uses
-	timerMarkers = "markers" // writes again what was not delivered
-	timerHold    = "hold"    // ends the patience of requests that wait for a completion
+	timerAbort   = "abort"   // checks for timed-out transactions
+	timerExpire  = "expire"  // checks for idle transactional ids
+	timerMarkers = "markers" // retries undelivered markers
+	timerHold    = "hold"    // times out requests that wait for a completion
 )
 
 // Machine keeps the transactional ids of one partition of __transaction_state. It is a
-// machine.Machine. A transactional id walks through these states, each step a record:
+// machine.Machine. A transactional id moves through these states, each step a record:
 //
 //	Empty ── first partition ──> Ongoing ── EndTxn, or time is up ──> PrepareCommit, PrepareAbort
 //	  ^                             ^                                           |
 //	  └── InitProducerId ───┐       └──────── next transaction ────────┐        | all markers written
 //	                        └──────────── CompleteCommit, CompleteAbort <───────┘
 //
-// The outcome is decided when Prepare* is durable: EndTxn is answered then, and from then on markers
-// are sent until every partition has one. Meanwhile partitions of the same producer's next transaction
-// wait, for MaxHold at most. What is lost when the partition moves is soft: the epoch that a producer
-// had before its last one (KIP-360 retries are then refused, as Kafka does), and which markers were
-// delivered already: all are sent again, and partitions take them twice.
+// The outcome is final once Prepare* is durable. EndTxn returns at that point, and markers are then sent until every
+// partition has one. Meanwhile, AddPartitions for the producer's next transaction waits for at most MaxHold. Two things are
+// only in memory and are lost when the partition moves: the producer's previous epoch (KIP-360 retries are then rejected,
+// as in Kafka), and which markers were delivered (all are resent, and partitions accept duplicates).
 type Machine struct {
 	options Options
 	epoch   int32 // of the coordinator: the leader epoch of the partition
 	durable durable
 
-	before     map[string]int16 // the epoch that the producer had before its last one
-	completing map[string]*completion
-	ahead      map[string]ahead // transactions that have yet to begin, by this clock
-	watching   bool             // timerAbort is armed
+	previousEpochs  map[string]int16 // each producer's previous epoch
+	completing      map[string]*completion
+	futureStarts    map[string]futureStart // transactions whose start time is in the future
+	abortTimerArmed bool                   // timerAbort is armed
 }
 
 // New returns a machine without transactional ids, for a coordinator epoch.
 func New(o Options, epoch int32) *Machine {
 	return &Machine{
 		options: o, epoch: epoch, durable: make(durable),
-		before: make(map[string]int16), completing: make(map[string]*completion),
+		previousEpochs: make(map[string]int16), completing: make(map[string]*completion),
 	}
 }
 
-// Replay takes over one record of the log. Types that are not known are skipped.
+// Replay applies one log record. Unknown record types are skipped.
 func (m *Machine) Replay(r machine.Record) error { return m.durable.replay(r) }
 
 // ReplayMarker does nothing: coordinators write outside transactions.
 func (m *Machine) ReplayMarker(machine.Marker) {}
 
-// Commit does nothing: nothing is queried, so committed state alone is never looked at.
+// Commit does nothing: the machine serves no queries, so it keeps no separate committed state.
 func (m *Machine) Commit(int) {}
 
-// Query panics: every question is an event, so that its answer waits for what it rests on.
+// Query panics: every read is an event, so that its reply waits until the state it depends on is committed.
 func (m *Machine) Query(event any) (any, error) { panic(fmt.Sprintf("bug: query of %T", event)) }
 
-// Decide says what an event changes and whom it answers.
+// Decide handles an event and returns its effects.
 func (m *Machine) Decide(now time.Time, in machine.Input) machine.Effects {
-	t := turn{Machine: m, now: now, token: in.Token}
+	t := decision{Machine: m, now: now, token: in.Token}
 	t.decide(in.Event)
 	return t.effects
 }
 
-func (t *turn) decide(event any) {
+func (t *decision) decide(event any) {
 	switch e := event.(type) {
 	case *InitProducer:
 		t.initProducer(e)
@@ -104,28 +103,28 @@ func (t *turn) decide(event any) {
 		t.describe(e)
 	case *List:
 		t.list(e)
-	case machine.Answered:
-		t.answered(e)
+	case machine.SendResult:
+		t.handleSendResult(e)
 	case machine.Fired:
-		t.fired(e.Key)
+		t.handleTimer(e.Key)
 	case machine.Loaded:
-		t.loaded()
+		t.handleLoaded()
 	default:
 		panic(fmt.Sprintf("bug: decision on %T", event))
 	}
 }
 
-// turn is one decision under way.
-type turn struct {
+// decision holds the context and effects of one Decide call.
+type decision struct {
 	*Machine
 	now     time.Time
 	token   machine.Token
 	effects machine.Effects
-	changed map[string]*transaction // by this turn, over durable; nil is deleted
+	changed map[string]*transaction // this decision's changes on top of durable; nil means deleted
 }
 
-// find returns a transactional id as it is after what this turn has decided so far, or nil.
-func (t *turn) find(id string) *transaction {
+// find returns the state of a transactional id, including this decision's changes, or nil.
+func (t *decision) find(id string) *transaction {
 	if x, ok := t.changed[id]; ok {
 		return x
 	}
@@ -133,7 +132,7 @@ func (t *turn) find(id string) *transaction {
 }
 
 // set writes a record; nil deletes the id.
-func (t *turn) set(id string, x *transaction) {
+func (t *decision) set(id string, x *transaction) {
 	r := machine.Record{Key: encodeKey(id)}
 	if x != nil {
 		r.Value = x.encode()
@@ -145,26 +144,26 @@ func (t *turn) set(id string, x *transaction) {
 	t.changed[id] = x
 }
 
-func (t *turn) answer(value any) { t.reply(t.token, value, nil) }
+func (t *decision) respond(value any) { t.reply(t.token, value, nil) }
 
-func (t *turn) refuse(err error) { t.reply(t.token, nil, err) }
+func (t *decision) reject(err error) { t.reply(t.token, nil, err) }
 
-func (t *turn) reply(to machine.Token, value any, err error) {
+func (t *decision) reply(to machine.Token, value any, err error) {
 	if to != 0 {
 		t.effects.Replies = append(t.effects.Replies, machine.Reply{Token: to, Value: value, Err: err})
 	}
 }
 
-func (t *turn) timer(kind, id string, at time.Time) {
+func (t *decision) timer(kind, id string, at time.Time) {
 	t.effects.Timers = append(t.effects.Timers, machine.Timer{Key: machine.TimerKey{Kind: kind, ID: id}, At: at})
 }
 
-// loaded goes on with what the log says is under way.
-func (t *turn) loaded() {
+// handleLoaded resumes the transactions that are in progress according to the log.
+func (t *decision) handleLoaded() {
 	for _, id := range sortedKeys(t.durable) {
 		switch x := t.durable[id]; {
 		case x.state == Ongoing:
-			t.watch()
+			t.armAbortTimer()
 		case x.state.completing():
 			t.complete(id, x)
 		}
@@ -172,10 +171,10 @@ func (t *turn) loaded() {
 	t.timer(timerExpire, "", t.now.Add(t.options.ExpireCheck))
 }
 
-func (t *turn) fired(key machine.TimerKey) {
+func (t *decision) handleTimer(key machine.TimerKey) {
 	switch key.Kind {
 	case timerAbort:
-		t.abortOverdue()
+		t.abortTimedOut()
 	case timerExpire:
 		t.expire()
 	case timerMarkers:

@@ -11,11 +11,11 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// completion is a transaction whose outcome is decided and whose markers are on their way.
+// completion is a transaction whose outcome is decided and whose markers are being written.
 type completion struct {
 	left    []TopicPartition // without a marker yet
-	sent    bool             // a Send is under way
-	pause   time.Duration    // before the last attempt
+	sent    bool             // a Send is in flight
+	backoff time.Duration    // before the last attempt
 	waiting []waiter
 }
 
@@ -25,8 +25,8 @@ type waiter struct {
 	event any
 }
 
-// complete begins to write the markers of a transaction in a Prepare state.
-func (t *turn) complete(id string, x *transaction) {
+// complete starts writing the markers of a transaction in a Prepare state.
+func (t *decision) complete(id string, x *transaction) {
 	if len(x.partitions) == 0 {
 		t.finish(id, x)
 		return
@@ -36,7 +36,7 @@ func (t *turn) complete(id string, x *transaction) {
 }
 
 // sendMarkers sends the markers that are not written yet.
-func (t *turn) sendMarkers(id string) {
+func (t *decision) sendMarkers(id string) {
 	c, x := t.completing[id], t.find(id)
 	if c == nil || c.sent || x == nil {
 		return
@@ -48,15 +48,15 @@ func (t *turn) sendMarkers(id string) {
 	}})
 }
 
-// anyBroker leaves it to the sender who leads which partition.
+// anyBroker lets the sender find the leader of each partition.
 const anyBroker = -1
 
-// firstRetry is the pause before the second attempt to write markers; it doubles with each further one. Mostly a leader
-// has just handed over, and the producer's next transaction waits meanwhile.
-const firstRetry = 10 * time.Millisecond
+// minBackoff is the first backoff for writing markers; it doubles with each attempt. It is short because the usual cause is
+// a leader change that has just finished, and the producer's next transaction is waiting.
+const minBackoff = 10 * time.Millisecond
 
-// answered takes the outcome of a WriteMarkers. What is not delivered is sent again after a while.
-func (t *turn) answered(a machine.Answered) {
+// handleSendResult handles the result of a WriteMarkers. Undelivered markers are retried after a backoff.
+func (t *decision) handleSendResult(a machine.SendResult) {
 	w, ok := a.Send.Request.(*WriteMarkers)
 	if !ok {
 		return
@@ -71,14 +71,14 @@ func (t *turn) answered(a machine.Answered) {
 		c.left = undelivered(w.Partitions, errs)
 	}
 	if len(c.left) > 0 {
-		c.pause = min(max(firstRetry, 2*c.pause), t.options.MarkerRetry)
-		t.timer(timerMarkers, w.TransactionalID, t.now.Add(c.pause))
+		c.backoff = min(max(minBackoff, 2*c.backoff), t.options.MarkerRetry)
+		t.timer(timerMarkers, w.TransactionalID, t.now.Add(c.backoff))
 		return
 	}
 	t.finish(w.TransactionalID, x)
 }
 
-// undelivered are the partitions that still need a marker. A deleted partition needs none, and neither
+// undelivered returns the partitions that still need a marker. A deleted partition needs none, and neither
 // does one that knows a later epoch of the producer: its transaction ended without us.
 func undelivered(partitions []TopicPartition, errs []error) []TopicPartition {
 	var left []TopicPartition
@@ -91,13 +91,13 @@ func undelivered(partitions []TopicPartition, errs []error) []TopicPartition {
 	return left
 }
 
-// finish writes down that every marker is written, and lets the requests of the next transaction go on.
-func (t *turn) finish(id string, x *transaction) {
+// finish records that all markers are written and resumes the waiting requests of the next transaction.
+func (t *decision) finish(id string, x *transaction) {
 	state := CompleteAbort
 	if x.state == PrepareCommit {
 		state = CompleteCommit
 	}
-	next := x.to(state, t.now.UnixMilli())
+	next := x.transition(state, t.now.UnixMilli())
 	next.partitions = nil
 	if x.nextID != noProducer {
 		next.producerID, next.epoch, next.nextID = x.nextID, 0, noProducer
@@ -117,9 +117,9 @@ func (t *turn) finish(id string, x *transaction) {
 	t.token = token
 }
 
-// hold lets a request wait for the completion of the transaction before its own, so that a client that
-// goes on at once is not sent away to come back later.
-func (t *turn) hold(id string, event any) {
+// hold makes a request wait until the previous transaction completes, so that a client that starts its next transaction
+// immediately does not get CONCURRENT_TRANSACTIONS and back off.
+func (t *decision) hold(id string, event any) {
 	c := t.completing[id]
 	if c.waiting == nil {
 		t.timer(timerHold, id, t.now.Add(t.options.MaxHold))

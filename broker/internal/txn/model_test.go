@@ -12,10 +12,9 @@ import (
 )
 
 // TestTransactionsAreAtomic lets clients share one transactional id, on a coordinator that crashes
-// before and after its appends, with markers that are lost or written twice. The model knows nothing of
-// states and epochs. It knows who may use the id and what was promised, and looks at partitions:
-// a transaction ends on all of them in the same way, as its client was told, and nowhere by somebody
-// who was fenced.
+// before and after its appends, with markers that are lost or written twice. The model knows nothing about states and
+// epochs. It tracks which client owns the id and which outcomes were acknowledged, and checks that a transaction ends the
+// same way on all partitions, matches the acknowledged outcome, and is never ended by a fenced client.
 func TestTransactionsAreAtomic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
@@ -36,43 +35,43 @@ func TestTransactionsAreAtomic(t *testing.T) {
 				w.crash()
 			}
 		}
-		w.settle()
+		w.drainAndCheck()
 	})
 }
 
 const modelTimeout = 5 * time.Second
 
-// job is a transaction as the model sees it.
-type job struct {
-	endable bool   // somebody who may has asked for its end, or its time was up
+// modelTxn is a transaction as the model sees it.
+type modelTxn struct {
+	endable bool   // its owner sent EndTxn, or it timed out
 	outcome string // that partitions saw
-	promise string // that its client was told
+	acked   string // outcome acknowledged to the client
 }
 
 // world is a coordinator, its log, and the partitions.
 type world struct {
-	t      *rapid.T
-	m      *Machine
-	o      Options
-	now    time.Time
-	epoch  int32
-	log    []machine.Record
-	timers map[machine.TimerKey]time.Time
-	sends  []machine.Send
-	token  machine.Token
-	told   map[machine.Token]machine.Reply
+	t       *rapid.T
+	m       *Machine
+	o       Options
+	now     time.Time
+	epoch   int32
+	log     []machine.Record
+	timers  map[machine.TimerKey]time.Time
+	sends   []machine.Send
+	token   machine.Token
+	replies map[machine.Token]machine.Reply
 
-	open   map[TopicPartition]*job
-	jobs   []*job
-	owner  *client // whose requests may succeed; nil while nobody knows a valid epoch
-	nextID int64
-	calm   bool // nothing fails any more
+	open     map[TopicPartition]*modelTxn
+	txns     []*modelTxn
+	owner    *client // the client whose requests may succeed; nil if none has a valid epoch
+	nextID   int64
+	noFaults bool // nothing fails any more
 }
 
 func newWorld(t *rapid.T) *world {
-	w := &world{t: t, o: DefaultOptions(), now: time.Unix(1_700_000_000, 0), open: map[TopicPartition]*job{}, nextID: 100}
+	w := &world{t: t, o: DefaultOptions(), now: time.Unix(1_700_000_000, 0), open: map[TopicPartition]*modelTxn{}, nextID: 100}
 	w.o.AbortCheck = time.Second
-	x := &transaction{producerID: 1, previousID: 1, nextID: noProducer, epoch: rapid.Int16Range(lastGivenAway-6, lastGivenAway).Draw(t, "epoch"), started: -1}
+	x := &transaction{producerID: 1, previousID: 1, nextID: noProducer, epoch: rapid.Int16Range(maxClientEpoch-6, maxClientEpoch).Draw(t, "epoch"), started: -1}
 	w.log = append(w.log, machine.Record{Key: encodeKey("tx"), Value: x.encode()})
 	w.crash()
 	return w
@@ -81,7 +80,7 @@ func newWorld(t *rapid.T) *world {
 // crash loses everything but the log.
 func (w *world) crash() {
 	w.epoch++
-	w.m, w.timers, w.sends, w.told = New(w.o, w.epoch), map[machine.TimerKey]time.Time{}, nil, map[machine.Token]machine.Reply{}
+	w.m, w.timers, w.sends, w.replies = New(w.o, w.epoch), map[machine.TimerKey]time.Time{}, nil, map[machine.Token]machine.Reply{}
 	for _, r := range w.log {
 		if err := w.m.Replay(r); err != nil {
 			w.t.Fatal(err)
@@ -90,16 +89,16 @@ func (w *world) crash() {
 	w.input(machine.Input{Event: machine.Loaded{}}, 0)
 }
 
-// input has the machine decide and returns whether its records reached the log. With fate 1 the
-// coordinator crashes before they do, with fate 2 after it and before anything else leaves.
-func (w *world) input(in machine.Input, fate int) (logged bool) {
+// input runs one decision and reports whether its records reached the log. With crashPoint 1 the coordinator crashes
+// before the append; with 2, after the append but before any reply or send.
+func (w *world) input(in machine.Input, crashPoint int) (logged bool) {
 	fx := w.m.Decide(w.now, in)
-	if fate == 1 {
+	if crashPoint == 1 {
 		w.crash()
 		return false
 	}
 	w.log = append(w.log, fx.Records...)
-	if fate == 2 {
+	if crashPoint == 2 {
 		w.crash()
 		return len(fx.Records) > 0
 	}
@@ -114,21 +113,21 @@ func (w *world) input(in machine.Input, fate int) (logged bool) {
 		}
 	}
 	for _, r := range fx.Replies {
-		w.told[r.Token] = r
+		w.replies[r.Token] = r
 	}
 	w.sends = append(w.sends, fx.Sends...)
 	return len(fx.Records) > 0
 }
 
-// fate draws how a step ends; mostly well.
-func (w *world) fate() int {
-	if w.calm {
+// crashPoint draws where a step crashes; usually 0, for no crash.
+func (w *world) crashPoint() int {
+	if w.noFaults {
 		return 0
 	}
-	return max(0, rapid.IntRange(-12, 2).Draw(w.t, "fate"))
+	return max(0, rapid.IntRange(-12, 2).Draw(w.t, "crash point"))
 }
 
-// wait lets time pass and fires what runs out.
+// wait advances the clock and fires expired timers.
 func (w *world) wait(d time.Duration) {
 	end := w.now.Add(d)
 	for {
@@ -146,21 +145,21 @@ func (w *world) wait(d time.Duration) {
 		w.now = at
 		delete(w.timers, next)
 		ongoing := w.m.durable["tx"].state == Ongoing
-		if w.input(machine.Input{Event: machine.Fired{Key: next}}, w.fate()) && next.Kind == timerAbort && ongoing {
-			w.disown()
+		if w.input(machine.Input{Event: machine.Fired{Key: next}}, w.crashPoint()) && next.Kind == timerAbort && ongoing {
+			w.fenceOwner()
 		}
 	}
 }
 
-// disown says that whoever used the id is fenced, and that what is open is to be ended.
-func (w *world) disown() {
+// fenceOwner fences the current owner and allows the open transactions to end.
+func (w *world) fenceOwner() {
 	w.owner = nil
 	for _, j := range w.open {
 		j.endable = true
 	}
 }
 
-// deliver ends the oldest send. Markers may be written and the answer lost.
+// deliver completes the oldest send. A marker may be written even though its response is an error.
 func (w *world) deliver() {
 	s := w.sends[0]
 	w.sends = w.sends[1:]
@@ -170,7 +169,7 @@ func (w *world) deliver() {
 	}
 	errs := make([]error, len(m.Partitions))
 	for i, p := range m.Partitions {
-		if !w.calm && rapid.IntRange(0, 4).Draw(w.t, "marker") == 0 {
+		if !w.noFaults && rapid.IntRange(0, 4).Draw(w.t, "marker") == 0 {
 			errs[i] = kerr.NotLeaderForPartition
 			if rapid.Bool().Draw(w.t, "lost") {
 				continue
@@ -178,10 +177,10 @@ func (w *world) deliver() {
 		}
 		w.mark(p, m)
 	}
-	w.input(machine.Input{Event: machine.Answered{Send: s, Value: errs}}, w.fate())
+	w.input(machine.Input{Event: machine.SendResult{Send: s, Value: errs}}, w.crashPoint())
 }
 
-// backOff is what a client does before it asks again; meanwhile one send ends.
+// backOff simulates a client's retry backoff, during which one send completes.
 func (w *world) backOff() {
 	if len(w.sends) > 0 {
 		w.deliver()
@@ -198,7 +197,7 @@ func (w *world) mark(p TopicPartition, m *WriteMarkers) {
 	outcome := map[bool]string{true: "commit", false: "abort"}[m.Commit]
 	switch {
 	case !j.endable:
-		w.t.Fatalf("%s ends a transaction that nobody ended", outcome)
+		w.t.Fatalf("%s ends a transaction that was not ended", outcome)
 	case j.outcome != "" && j.outcome != outcome:
 		w.t.Fatalf("torn: %s after %s", outcome, j.outcome)
 	}
@@ -206,13 +205,13 @@ func (w *world) mark(p TopicPartition, m *WriteMarkers) {
 	delete(w.open, p)
 }
 
-// ask is a request that is answered, or whose answer is lost.
-func (w *world) ask(event any) (r machine.Reply, logged, lost bool) {
+// request submits an event and waits until it gets a reply or a crash loses the reply.
+func (w *world) request(event any) (r machine.Reply, logged, lost bool) {
 	w.token++
-	token, life := w.token, w.epoch
-	logged = w.input(machine.Input{Token: token, Event: event}, w.fate())
-	for w.epoch == life {
-		if r, ok := w.told[token]; ok {
+	token, epoch := w.token, w.epoch
+	logged = w.input(machine.Input{Token: token, Event: event}, w.crashPoint())
+	for w.epoch == epoch {
+		if r, ok := w.replies[token]; ok {
 			return r, logged, false
 		}
 		if len(w.sends) > 0 {
@@ -224,9 +223,9 @@ func (w *world) ask(event any) (r machine.Reply, logged, lost bool) {
 	return machine.Reply{}, logged, true
 }
 
-// settle lets everything end well and looks at what came of it.
-func (w *world) settle() {
-	w.calm = true
+// drainAndCheck runs without failures until everything completes, then checks the outcomes.
+func (w *world) drainAndCheck() {
+	w.noFaults = true
 	for range 40 {
 		for len(w.sends) > 0 {
 			w.deliver()
@@ -239,28 +238,28 @@ func (w *world) settle() {
 	if s := w.m.durable["tx"].state; s == Ongoing || s.completing() {
 		w.t.Fatalf("settled in %s", s)
 	}
-	for _, j := range w.jobs {
-		if j.promise != "" && j.promise != j.outcome {
-			w.t.Fatalf("promised %s, partitions saw %s", j.promise, j.outcome)
+	for _, j := range w.txns {
+		if j.acked != "" && j.acked != j.outcome {
+			w.t.Fatalf("acknowledged %s, partitions saw %s", j.acked, j.outcome)
 		}
 	}
 }
 
-// client is one that uses the id. It repeats a request until it is answered for good.
+// client is a producer that uses the transactional id. It retries each request until the result is final.
 type client struct {
-	w   *world
-	p   Producer
-	v1  bool
-	job *job // its transaction; nil before the first partition
+	w       *world
+	p       Producer
+	v1      bool
+	current *modelTxn // its transaction; nil before the first partition
 }
 
-// repeat asks until the answer is not lost and not to come again. It returns nil, or why the client has
-// to give up, which must not happen to the owner of the id.
-func (c *client) repeat(event func(newID int64) any, then func(value any)) error {
+// retry resends a request while the reply is lost or retriable. It returns nil or a fatal error, which the owner of the
+// id must never get.
+func (c *client) retry(event func(newID int64) any, then func(value any)) error {
 	fresh := int64(noProducer)
 	for {
 		mine := c.w.owner == c
-		r, _, lost := c.w.ask(event(fresh))
+		r, _, lost := c.w.request(event(fresh))
 		switch {
 		case lost:
 		case errors.Is(r.Err, ErrProducerIDNeeded):
@@ -269,23 +268,23 @@ func (c *client) repeat(event func(newID int64) any, then func(value any)) error
 		case errors.Is(r.Err, kerr.ConcurrentTransactions):
 			c.w.backOff()
 		case r.Err == nil && !mine:
-			c.w.t.Fatalf("somebody who was fenced is answered %v", r.Value)
+			c.w.t.Fatalf("a fenced client got %v", r.Value)
 		case r.Err == nil:
 			then(r.Value)
 			return nil
 		case mine && c.w.owner == c:
-			c.w.t.Fatalf("the owner of the id is answered %v", r.Err)
+			c.w.t.Fatalf("the owner of the id got %v", r.Err)
 		default:
-			c.job, c.p = nil, Producer{noProducer, noEpoch}
+			c.current, c.p = nil, Producer{noProducer, noEpoch}
 			return r.Err
 		}
 	}
 }
 
-// init takes the id over; with keep as a producer that goes on. That may fail after a crash, which
-// forgets the epoch before.
+// init takes over the id. With keep it passes its current id and epoch, which may fail after a crash because the
+// coordinator forgets the previous epoch.
 func (c *client) init(keep bool) {
-	if keep && (c.w.owner != c || c.job != nil) {
+	if keep && (c.w.owner != c || c.current != nil) {
 		return
 	}
 	e := &InitProducer{TransactionalID: "tx", Timeout: modelTimeout, ProducerID: noProducer, ProducerEpoch: noEpoch, NewProducerID: noProducer}
@@ -294,9 +293,9 @@ func (c *client) init(keep bool) {
 	}
 	for {
 		again := *e
-		r, logged, lost := c.w.ask(&again)
+		r, logged, lost := c.w.request(&again)
 		if logged {
-			c.w.disown()
+			c.w.fenceOwner()
 		}
 		switch {
 		case lost:
@@ -306,7 +305,7 @@ func (c *client) init(keep bool) {
 		case errors.Is(r.Err, kerr.ConcurrentTransactions):
 			c.w.backOff()
 		case r.Err == nil:
-			c.p, c.job, c.w.owner = r.Value.(Producer), nil, c
+			c.p, c.current, c.w.owner = r.Value.(Producer), nil, c
 			return
 		case keep && errors.Is(r.Err, kerr.ProducerFenced):
 			c.w.owner = nil
@@ -319,29 +318,29 @@ func (c *client) init(keep bool) {
 
 func (c *client) add() {
 	p := TopicPartition{"t", rapid.Int32Range(0, 2).Draw(c.w.t, "partition")}
-	_ = c.repeat(func(int64) any {
+	_ = c.retry(func(int64) any {
 		return &AddPartitions{TransactionalID: "tx", ProducerID: c.p.ID, ProducerEpoch: c.p.Epoch, Partitions: []TopicPartition{p}, Explicit: c.v1}
 	}, func(value any) {
 		if errs, ok := value.([]error); !ok || len(errs) != 1 || errs[0] != nil {
 			c.w.t.Fatalf("added: %v", value)
 		}
-		if c.job == nil {
-			c.job = &job{}
-			c.w.jobs = append(c.w.jobs, c.job)
+		if c.current == nil {
+			c.current = &modelTxn{}
+			c.w.txns = append(c.w.txns, c.current)
 		}
-		if j := c.w.open[p]; j != nil && j != c.job {
+		if j := c.w.open[p]; j != nil && j != c.current {
 			c.w.t.Fatal("two transactions are open on a partition")
 		}
-		c.w.open[p] = c.job
+		c.w.open[p] = c.current
 	})
 }
 
 func (c *client) end(commit bool) {
-	if c.job == nil && (commit || c.v1) {
+	if c.current == nil && (commit || c.v1) {
 		return // a client knows that there is nothing to end
 	}
-	j := c.job
-	err := c.repeat(func(newID int64) any {
+	j := c.current
+	err := c.retry(func(newID int64) any {
 		if j != nil && c.w.owner == c {
 			j.endable = true
 		}
@@ -352,9 +351,9 @@ func (c *client) end(commit bool) {
 		} else if !c.v1 {
 			c.p = p
 		}
-		c.job = nil
+		c.current = nil
 	})
 	if err == nil && j != nil {
-		j.promise = map[bool]string{true: "commit", false: "abort"}[commit]
+		j.acked = map[bool]string{true: "commit", false: "abort"}[commit]
 	}
 }

@@ -6,32 +6,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// addPartitions takes partitions into the ongoing transaction and begins one where there is none, or
-// only tells whether they are in it.
-func (t *turn) addPartitions(e *AddPartitions) {
+// addPartitions adds partitions to the ongoing transaction, starting one if needed, or only verifies that they are in it.
+func (t *decision) addPartitions(e *AddPartitions) {
 	x := t.find(e.TransactionalID)
-	asker := Producer{e.ProducerID, e.ProducerEpoch}
+	requester := Producer{e.ProducerID, e.ProducerEpoch}
 	switch {
 	case e.TransactionalID == "":
-		t.refuse(kerr.InvalidRequest)
+		t.reject(kerr.InvalidRequest)
 	case x == nil:
-		t.refuse(kerr.InvalidProducerIDMapping)
-	case x.state.completing() && x.told() == asker && !e.Verify:
+		t.reject(kerr.InvalidProducerIDMapping)
+	case x.state.completing() && x.nextProducer() == requester && !e.Verify:
 		t.hold(e.TransactionalID, e)
 	case x.producerID != e.ProducerID:
-		t.refuse(kerr.InvalidProducerIDMapping)
+		t.reject(kerr.InvalidProducerIDMapping)
 	case x.epoch != e.ProducerEpoch:
-		t.refuse(kerr.ProducerFenced)
+		t.reject(kerr.ProducerFenced)
 	case x.state.completing():
-		t.refuse(kerr.ConcurrentTransactions)
+		t.reject(kerr.ConcurrentTransactions)
 	case e.Verify:
-		t.answer(verdicts(x, e.Partitions))
+		t.respond(verifyPartitions(x, e.Partitions))
 	default:
-		t.join(e, x)
+		t.addToTransaction(e, x)
 	}
 }
 
-func verdicts(x *transaction, partitions []TopicPartition) []error {
+func verifyPartitions(x *transaction, partitions []TopicPartition) []error {
 	errs := make([]error, len(partitions))
 	for i, p := range partitions {
 		if x.state != Ongoing || !x.has(p) {
@@ -41,14 +40,14 @@ func verdicts(x *transaction, partitions []TopicPartition) []error {
 	return errs
 }
 
-func (t *turn) join(e *AddPartitions, x *transaction) {
+func (t *decision) addToTransaction(e *AddPartitions, x *transaction) {
 	isNew := func(p TopicPartition) bool { return !x.has(p) }
 	if x.state == Ongoing && !slices.ContainsFunc(e.Partitions, isNew) {
-		t.answer(make([]error, len(e.Partitions)))
+		t.respond(make([]error, len(e.Partitions)))
 		return
 	}
 	now := t.now.UnixMilli()
-	next := x.to(Ongoing, now)
+	next := x.transition(Ongoing, now)
 	if x.state != Ongoing {
 		next.started, next.partitions = now, nil
 	}
@@ -58,10 +57,10 @@ func (t *turn) join(e *AddPartitions, x *transaction) {
 		next.version = version1
 	}
 	if len(next.encode())+len(e.TransactionalID) > t.options.MaxRecordBytes {
-		t.refuse(kerr.PolicyViolation)
+		t.reject(kerr.PolicyViolation)
 		return
 	}
 	t.set(e.TransactionalID, next)
-	t.watch()
-	t.answer(make([]error, len(e.Partitions)))
+	t.armAbortTimer()
+	t.respond(make([]error, len(e.Partitions)))
 }

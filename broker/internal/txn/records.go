@@ -62,7 +62,7 @@ func appendPartitions(b []byte, partitions []TopicPartition) []byte {
 	return b
 }
 
-// topicsOf cuts sorted partitions into runs of one topic.
+// topicsOf splits sorted partitions into runs of one topic.
 func topicsOf(partitions []TopicPartition) [][]TopicPartition {
 	var topics [][]TopicPartition
 	for len(partitions) > 0 {
@@ -150,7 +150,7 @@ func (x *transaction) readTag(r *field.Reader, tag int, value []byte) {
 	}
 }
 
-// parse reads a record: a nil transaction deletes the id. A type of key that is not known is no error,
+// parse reads a record: a nil transaction deletes the id. An unknown key type is not an error,
 // so that a log may be read by a broker that is older than its writer.
 func parse(rec machine.Record) (id string, x *transaction, known bool, err error) {
 	r := field.NewReader(rec.Key)

@@ -90,7 +90,7 @@ func TestRecordsAgreeWithKmsg(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsMalformedRecords(t *testing.T) {
 	key, value := encodeKey("tx"), example().encode()
 	changed := func(at int, b byte) []byte {
 		c := bytes.Clone(value)
@@ -137,7 +137,7 @@ func TestStates(t *testing.T) {
 		if !KnownState(s.String()) {
 			t.Errorf("%s is not known", s)
 		}
-		if (s == Dead || s == PrepareEpochFence) && s.after(Ongoing) {
+		if (s == Dead || s == PrepareEpochFence) && s.canFollow(Ongoing) {
 			t.Errorf("%s is reached", s)
 		}
 	}
@@ -146,7 +146,7 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// FuzzParse feeds any bytes to the codecs. What can be read is written and read again the same.
+// FuzzParse feeds any bytes to the codecs. Anything that decodes must round-trip.
 func FuzzParse(f *testing.F) {
 	f.Add(encodeKey("tx"), example().encode())
 	v := kmsg.TxnMetadataValue{State: kmsg.TransactionStateOngoing, Topics: []kmsg.TxnMetadataValueTopic{{Topic: "t", Partitions: []int32{1}}}}

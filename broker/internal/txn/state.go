@@ -6,11 +6,11 @@ import (
 	"strconv"
 )
 
-// State is where a transactional id stands, numbered as in the log.
+// State is the state of a transactional id, numbered as in the log.
 type State int8
 
-// The states of Kafka. Dead and PrepareEpochFence are names that clients may filter by; no log has them:
-// what expires is deleted, and what is fenced is aborted in the same step.
+// Kafka's transaction states. Clients may filter by Dead and PrepareEpochFence, but they never appear in the log: an
+// expired id is deleted, and fencing aborts the transaction in the same step.
 const (
 	Empty State = iota
 	Ongoing
@@ -44,11 +44,11 @@ func KnownState(name string) bool {
 // completing reports whether markers are still to be written.
 func (s State) completing() bool { return s == PrepareCommit || s == PrepareAbort }
 
-// settled reports whether nothing is under way.
+// settled reports whether no transaction is in progress.
 func (s State) settled() bool { return s == Empty || s == CompleteCommit || s == CompleteAbort }
 
-// after reports whether the state may follow another one.
-func (s State) after(from State) bool {
+// canFollow reports whether the transition from the given state to s is valid.
+func (s State) canFollow(from State) bool {
 	switch s {
 	case Empty:
 		return from.settled()
@@ -66,7 +66,7 @@ func (s State) after(from State) bool {
 	return false
 }
 
-// The transactions that a client speaks, as in transaction.version.
+// Transaction protocol versions, as in transaction.version.
 const (
 	version1 = 0 // partitions are added before they are produced to; Kafka records it as 0
 	version2 = 2 // KIP-890: each end of a transaction has an epoch of its own
@@ -74,17 +74,17 @@ const (
 
 // Epochs of a producer id. The last one is never given to a client, so that it can always be fenced.
 const (
-	noEpoch       = -1
-	lastEpoch     = 1<<15 - 1
-	lastGivenAway = lastEpoch - 1
+	noEpoch        = -1
+	lastEpoch      = 1<<15 - 1
+	maxClientEpoch = lastEpoch - 1
 )
 
 const noProducer = -1
 
-// transaction is what the log says about a transactional id. It is never changed once it was made.
+// transaction is the persisted state of a transactional id. It is immutable.
 type transaction struct {
 	producerID int64
-	previousID int64 // before the last step; tells a retry whose answer brought a new id
+	previousID int64 // producer id before the last step; identifies a retry whose response carried a new id
 	nextID     int64 // given to the client with the end of this transaction, or -1
 	epoch      int16
 	timeout    int32 // ms
@@ -92,12 +92,12 @@ type transaction struct {
 	partitions []TopicPartition // sorted
 	updated    int64            // ms
 	started    int64            // ms, or -1
-	version    int16            // what the client spoke
+	version    int16            // the client's transaction protocol version
 }
 
-// to returns the transaction's next step, to be filled in.
-func (x *transaction) to(s State, now int64) *transaction {
-	if !s.after(x.state) {
+// transition returns a copy of the transaction in state s, for the caller to fill in.
+func (x *transaction) transition(s State, now int64) *transaction {
+	if !s.canFollow(x.state) {
 		panic("bug: " + s.String() + " after " + x.state.String())
 	}
 	next := *x
@@ -105,16 +105,16 @@ func (x *transaction) to(s State, now int64) *transaction {
 	return &next
 }
 
-// told is what the client uses for its next transaction, as it was answered.
-func (x *transaction) told() Producer {
+// nextProducer returns the producer id and epoch that the client was given for its next transaction.
+func (x *transaction) nextProducer() Producer {
 	if x.state.completing() && x.nextID != noProducer {
 		return Producer{x.nextID, 0}
 	}
 	return Producer{x.producerID, x.epoch}
 }
 
-// exhausted reports whether a client at this epoch needs a new producer id before it goes on.
-func exhausted(epoch int16) bool { return epoch >= lastGivenAway }
+// exhausted reports whether a client at this epoch needs a new producer id to continue.
+func exhausted(epoch int16) bool { return epoch >= maxClientEpoch }
 
 // has reports whether a partition is part of the transaction.
 func (x *transaction) has(p TopicPartition) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine/machinetest"
 )
 
-// TestTranscripts plays the conversations of testdata/transcripts. Each file tells what it shows.
+// TestTranscripts runs the scripts in testdata/transcripts. Comments in each file explain its cases.
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/transcripts", func(t *testing.T, path string) {
 		h := newHost(t)
@@ -26,34 +26,34 @@ func TestTranscripts(t *testing.T) {
 }
 
 func (h *host) run(a args) {
-	switch who := a.who(); a.D.Cmd {
+	switch name := a.clientName(); a.D.Cmd {
 	case "options":
 		h.m.options.MaxRecordBytes = a.Int("max-record", h.m.options.MaxRecordBytes)
 	case "init":
 		p := Producer{int64(a.Int("producer", noProducer)), int16(a.Int("epoch", noEpoch))}
 		if a.Has("keep") {
-			p = a.h.holds[who]
+			p = a.h.producers[name]
 		}
-		h.do(who, &InitProducer{
+		h.do(name, &InitProducer{
 			TransactionalID: a.id(), Timeout: a.Duration("timeout", time.Minute),
 			ProducerID: p.ID, ProducerEpoch: p.Epoch, NewProducerID: noProducer,
 		})
 	case "add", "verify":
 		p := a.producer()
-		h.do(who, &AddPartitions{
+		h.do(name, &AddPartitions{
 			TransactionalID: a.id(), ProducerID: p.ID, ProducerEpoch: p.Epoch, Partitions: a.partitions(),
 			Verify: a.D.Cmd == "verify", Explicit: a.Has("v1"),
 		})
 	case "commit", "abort":
 		p := a.producer()
-		h.do(who, &EndTxn{
+		h.do(name, &EndTxn{
 			TransactionalID: a.id(), ProducerID: p.ID, ProducerEpoch: p.Epoch, Commit: a.D.Cmd == "commit",
 			Bump: !a.Has("v1"), NewProducerID: noProducer,
 		})
 	case "describe":
-		h.do(who, &Describe{a.id()})
+		h.do(name, &Describe{a.id()})
 	case "list":
-		h.do(who, a.list())
+		h.do(name, a.list())
 	case "deliver":
 		h.deliver(a)
 	case "advance":
@@ -83,7 +83,7 @@ func (a args) list() *List {
 	return e
 }
 
-// record puts an id into the log as an earlier life left it.
+// record writes an id to the log as a previous coordinator would have left it.
 func (h *host) record(a args) {
 	x := &transaction{
 		producerID: int64(a.Int("producer", 1)), previousID: noProducer, nextID: noProducer, epoch: int16(a.Int("epoch", 0)),
@@ -99,5 +99,5 @@ func (h *host) record(a args) {
 		h.T.Fatal(err)
 	}
 	h.Log = append(h.Log, r)
-	h.holds[a.who()] = Producer{x.producerID, x.epoch}
+	h.producers[a.clientName()] = Producer{x.producerID, x.epoch}
 }

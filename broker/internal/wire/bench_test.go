@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// BenchmarkWrite writes answers with file ranges to a loopback connection.
+// BenchmarkWrite writes responses with file ranges to a loopback connection.
 func BenchmarkWrite(b *testing.B) {
 	name := filepath.Join(b.TempDir(), "segment")
 	if err := os.WriteFile(name, make([]byte, 4<<20), 0o600); err != nil {
@@ -52,7 +52,7 @@ func BenchmarkWrite(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				m := out.Begin(1, false)
-				out.Buf = append(out.Buf, "an answer's head"...)
+				out.Buf = append(out.Buf, "a response header"...)
 				for i := range bodies {
 					out.Buf = append(out.Buf, "a partition's head"...)
 					out.Splice(&bodies[i])
@@ -67,7 +67,7 @@ func BenchmarkWrite(b *testing.B) {
 	}
 }
 
-// BenchmarkNext reads frames of a size again and again from a loopback connection.
+// BenchmarkNext repeatedly reads frames of one size from a loopback connection.
 func BenchmarkNext(b *testing.B) {
 	for _, size := range []int{10 << 10, 100 << 10, 1 << 20, 10 << 20} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {

@@ -17,33 +17,33 @@ const (
 type Buffers struct {
 	pools [classes]sync.Pool
 
-	// Large is for the frames of all [Frames] that are larger than a read buffer.
-	Large Allowance
+	// Large limits the memory of frames that exceed a read buffer, across all [Frames].
+	Large MemoryBudget
 }
 
-// Buffer is a slice on loan. Bytes may be cut and grown by its holder.
+// Buffer is a pooled slice. Its holder may reslice and grow Bytes.
 type Buffer struct {
-	Bytes []byte
-	home  []byte // the whole slice
-	class int
+	Bytes   []byte
+	backing []byte // the whole slice
+	class   int
 }
 
-// Get lends a buffer with len(Bytes) at least n. What it holds is arbitrary.
+// Get returns a buffer with len(Bytes) at least n. Its contents are arbitrary.
 func (b *Buffers) Get(n int) *Buffer {
 	class := classOf(n)
 	if class >= classes {
 		buf := make([]byte, n)
-		return &Buffer{Bytes: buf, home: buf, class: class}
+		return &Buffer{Bytes: buf, backing: buf, class: class}
 	}
 	if got, ok := b.pools[class].Get().(*Buffer); ok {
-		got.Bytes = got.home
+		got.Bytes = got.backing
 		return got
 	}
 	buf := make([]byte, classSize(class))
-	return &Buffer{Bytes: buf, home: buf, class: class}
+	return &Buffer{Bytes: buf, backing: buf, class: class}
 }
 
-// Put takes a buffer back; nobody may use its bytes any more. nil is ignored.
+// Put returns a buffer to the pool; its bytes must not be used afterwards. A nil buffer is ignored.
 func (b *Buffers) Put(buf *Buffer) {
 	if buf == nil || buf.class >= classes {
 		return
@@ -52,7 +52,7 @@ func (b *Buffers) Put(buf *Buffer) {
 	b.pools[buf.class].Put(buf)
 }
 
-// sizeOf is how large a buffer Get lends for n bytes.
+// sizeOf returns the size of the buffer that Get returns for n bytes.
 func sizeOf(n int) int {
 	if class := classOf(n); class < classes {
 		return classSize(class)

@@ -11,7 +11,7 @@ import (
 // A request may cost memoryFloor bytes of memory plus memoryFactor times its size.
 // Requests of real clients stay far below; a request that consists of thousands of
 // one-byte elements is refused. Beyond its size it may cost no more than maxMemory, which is several times
-// what a client needs that asks for 100,000 partitions.
+// what a request for 100,000 partitions needs.
 const (
 	memoryFloor  = 64 << 10
 	memoryFactor = 16
@@ -27,7 +27,7 @@ type Decoder struct {
 	shapes   []lazyShape
 }
 
-// lazyShape is the layout of one version, learnt when it is first asked for.
+// lazyShape is the layout of one version, computed on first use.
 type lazyShape struct {
 	once     sync.Once
 	shape    field
@@ -41,12 +41,12 @@ func NewDecoder(key, lo, hi int16) *Decoder {
 }
 
 // Decode returns the request in body, and an error that wraps ErrMalformed when
-// there is none. The result does not alias body. The version must be in the range.
+// it is invalid. The result does not alias body. The version must be in the range.
 func (d *Decoder) Decode(version int16, body []byte) (kmsg.Request, error) {
 	s := d.shape(version)
 	r := NewReader(body, s.flexible)
 	memory := s.shape.memory + s.shape.walk(&r)
-	if spare := r.Remaining(); spare <= d.spare(s) && r.Ok() {
+	if spare := r.Remaining(); spare <= d.maxTrailing(s) && r.Ok() {
 		body = body[:len(body)-spare]
 	} else if err := r.Done(); err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (d *Decoder) Decode(version int16, body []byte) (kmsg.Request, error) {
 	return req, nil
 }
 
-// ReadResponse reads what another broker has answered, without its correlation id. A broker is trusted: there is no budget.
+// ReadResponse decodes another broker's response, after its correlation id. Brokers are trusted, so no budget applies.
 func ReadResponse(resp kmsg.Response, b []byte) error {
 	r := NewReader(b, resp.IsFlexible())
 	r.Tags(nil) // of the header
@@ -74,9 +74,9 @@ func ReadResponse(resp kmsg.Response, b []byte) error {
 	return resp.ReadFrom(r.src)
 }
 
-// spare is how many bytes may follow a request. librdkafka 2.12 keeps four for the number of topics of
-// a flexible Metadata request and fills one where it asks for all of them.
-func (d *Decoder) spare(s *lazyShape) int {
+// maxTrailing returns how many extra bytes may follow a request. In a flexible Metadata request for all topics,
+// librdkafka 2.12 reserves four bytes for the topic count but uses only one.
+func (d *Decoder) maxTrailing(s *lazyShape) int {
 	if d.key == int16(kmsg.Metadata) && s.flexible {
 		return 3
 	}

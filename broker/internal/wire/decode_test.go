@@ -30,7 +30,7 @@ func TestGarbageIsRefusedWithinTheBudget(t *testing.T) {
 		rng := rand.New(rand.NewPCG(uint64(key), uint64(version)))
 		d := NewDecoder(key, version, version)
 		if _, err := d.Decode(version, nil); err != nil && !errors.Is(err, ErrMalformed) {
-			t.Fatalf("version %d: %v", version, err) // and the shape is learnt
+			t.Fatalf("version %d: %v", version, err) // the first call also computes the shape
 		}
 		stride := testkit.Size(5, 3, 1) // each measurement stops the world twice
 		for i, body := range garbage(rng, scrambled(rng, key, version).AppendTo(nil)) {
@@ -97,8 +97,8 @@ func TestARequestOfManyTinyElementsIsRefused(t *testing.T) {
 	}
 }
 
-// A large frame buys no multiple of itself: what real clients ask for at most fits, with room to spare.
-func TestWhatARequestMayTakeIsBounded(t *testing.T) {
+// A large frame cannot allocate a multiple of its size, but the largest requests of real clients fit easily.
+func TestRequestMemoryIsBounded(t *testing.T) {
 	name := "a-topic-of-some-length"
 	metadata, short := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrMetadataRequest()
 	metadata.Version, metadata.Topics = 9, slices.Repeat([]kmsg.MetadataRequestTopic{{Topic: &name}}, 200_000)
@@ -125,7 +125,7 @@ func TestWhatARequestMayTakeIsBounded(t *testing.T) {
 	}
 }
 
-// TestAMetadataRequestOfLibrdkafka for all topics, byte by byte as its version 2.12 sends it.
+// This is a request for all topics, byte for byte as librdkafka 2.12 sends it.
 func TestAMetadataRequestOfLibrdkafka(t *testing.T) {
 	sent := []byte{0, 0, 0, 0, 1, 0, 0}
 	req, err := NewDecoder(int16(kmsg.Metadata), 0, 13).Decode(13, sent)
@@ -137,7 +137,7 @@ func TestAMetadataRequestOfLibrdkafka(t *testing.T) {
 	}
 }
 
-func TestViolationsAreNamed(t *testing.T) {
+func TestDecodingErrorsNameTheCause(t *testing.T) {
 	flexible := func(b ...byte) Reader { return NewReader(b, true) }
 	plain := func(b ...byte) Reader { return NewReader(b, false) }
 	for name, c := range map[string]struct {

@@ -1,4 +1,3 @@
-// Package wire reads requests and writes answers of the Kafka protocol: frames,
-// headers, decoding within a memory budget, and answers whose log ranges are never
-// copied into them.
+// Package wire reads Kafka protocol requests and writes responses. It handles framing, headers, decoding within a memory
+// budget, and responses that reference log ranges instead of copying them.
 package wire

@@ -11,49 +11,48 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// The errors that end reading, beside those of the connection.
+// Errors returned by Frames, in addition to those of the connection.
 var (
-	// ErrIdle says that no byte came for the idle time. The caller may read on.
+	// ErrIdle means that no data arrived for the idle timeout. The caller may continue reading.
 	ErrIdle = errors.New("connection is idle")
-	// ErrQuiet says that no byte came for a second or longer, and no read buffer is held.
-	// The caller reads on, and may use the moment to give back memory of its own.
+	// ErrQuiet means that no data arrived for a second or longer, and the read buffer was released.
+	// The caller should continue reading, and may release its own memory first.
 	ErrQuiet = errors.New("connection is quiet")
-	// ErrStalled says that a frame began and its rest did not come in time.
+	// ErrStalled means that the rest of a started frame did not arrive in time.
 	ErrStalled = errors.New("frame stalled")
-	// ErrFrameSize says that a frame is negative, empty or larger than allowed.
+	// ErrFrameSize means that a frame's size is negative, zero or above the limit.
 	ErrFrameSize = errors.New("frame size out of bounds")
 )
 
 const (
-	prefix     = 4        // bytes of a frame's length
-	window     = 64 << 10 // read buffer of a busy connection
-	small      = 4 << 10  // read buffer for the first frame in a while
-	growth     = 1 << 20  // a large frame's buffer at first, at most; it doubles as bytes arrive
-	linger     = time.Second
-	frameGrace = 10 * time.Second // for the rest of a frame, plus a second for each slowest bytes
-	slowest    = 64 << 10
+	prefixSize      = 4        // bytes of a frame's length
+	busyBufferSize  = 64 << 10 // read buffer of a busy connection
+	smallBufferSize = 4 << 10  // read buffer for the first frame after a quiet period
+	maxInitialLarge = 1 << 20  // maximum initial buffer of a large frame; it doubles as bytes arrive
+	quietAfter      = time.Second
+	frameGrace      = 10 * time.Second // timeout for the rest of a frame, plus a second per minReadRate bytes
+	minReadRate     = 64 << 10
 )
 
-// Frames cuts the bytes of one connection into frames. A connection that has been
-// silent for a second holds no read buffer, and one that asks now and then holds
-// none between two frames. It belongs to one goroutine.
+// Frames splits the byte stream of one connection into frames. It holds no read buffer after a second of silence, nor
+// between the frames of a connection that sends only occasionally. It is not safe for concurrent use.
 type Frames struct {
 	conn    Conn
 	clock   env.Clock
 	buffers *Buffers
 	idle    time.Duration
 
-	buf    *Buffer // nil while the connection is silent
-	r, w   int     // buf.Bytes[r:w] was read and not handed out
-	large  *Buffer // the frame handed out last, when it did not fit
-	loan   loan    // for large
-	proven int     // bytes of the largest frame that came whole
-	head   [prefix]byte
-	armed  time.Time     // the read deadline in force
-	silent time.Duration // how long nothing came since the buffer went back, as far as it was told
+	buf          *Buffer     // nil while the connection is silent
+	r, w         int         // buf.Bytes[r:w] has been read but not returned
+	large        *Buffer     // the last frame returned, if it did not fit in buf
+	reservation  reservation // for large
+	largestFrame int         // size of the largest complete frame so far
+	head         [prefixSize]byte
+	armed        time.Time     // the current read deadline
+	silent       time.Duration // silence since the buffer was released, as far as ErrQuiet has reported it
 
-	// Woken is when a frame last began without a buffer. Other Frames that read the same
-	// connection on must be told.
+	// Woken is the last time that a frame started while no buffer was held. Copy it to a new Frames that continues
+	// reading the same connection.
 	Woken time.Time
 }
 
@@ -70,36 +69,35 @@ func NewFrames(conn Conn, clock env.Clock, buffers *Buffers, idle time.Duration)
 	return &Frames{conn: conn, clock: clock, buffers: buffers, idle: idle}
 }
 
-// Close gives the buffers back; frames handed out are no longer valid.
+// Close releases the buffers, which invalidates the returned frames.
 func (f *Frames) Close() {
 	f.Done()
 	f.buffers.Put(f.buf)
 	f.buf = nil
 }
 
-// Done says that the last frame is no longer used. The next call says so too; this one
-// is for who does not make it at once.
+// Done releases the last frame. Next does so too; call Done if the next call to Next may be delayed.
 func (f *Frames) Done() {
 	if f.large != nil {
 		f.buffers.Put(f.large)
 		f.large = nil
-		f.buffers.Large.end(&f.loan)
+		f.buffers.Large.release(&f.reservation)
 	}
 }
 
-// Ready says that a whole frame was read already, so that Next will not wait.
+// Ready reports whether a whole frame is buffered, so that Next will not block.
 func (f *Frames) Ready() bool {
-	if f.w-f.r < prefix {
+	if f.w-f.r < prefixSize {
 		return false
 	}
 	size := int32(binary.BigEndian.Uint32(f.buf.Bytes[f.r:]))
-	return size < 0 || f.w-f.r-prefix >= int(size) // a bad size is Next's to tell
+	return size < 0 || f.w-f.r-prefixSize >= int(size) // Next reports an invalid size
 }
 
-// Rest gives the read buffer back when the last frame was the first in a while and
-// nothing follows it yet, and says whether it did. The frame is no longer valid.
-func (f *Frames) Rest() bool {
-	if f.buf == nil || f.w > f.r || len(f.buf.Bytes) > small {
+// ReleaseIfIdle releases the read buffer if the last frame was the first after a quiet period and no data follows it.
+// It reports whether it did, in which case the frame is no longer valid.
+func (f *Frames) ReleaseIfIdle() bool {
+	if f.buf == nil || f.w > f.r || len(f.buf.Bytes) > smallBufferSize {
 		return false
 	}
 	f.Close()
@@ -114,16 +112,16 @@ func (f *Frames) Next(limit int) ([]byte, error) {
 	if err := f.begin(); err != nil {
 		return nil, err
 	}
-	if err := f.fill(prefix, frameGrace); err != nil {
+	if err := f.fill(prefixSize, frameGrace); err != nil {
 		return nil, err
 	}
 	size := int(int32(binary.BigEndian.Uint32(f.buf.Bytes[f.r:])))
 	if size <= 0 || size > limit {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrFrameSize, size, limit)
 	}
-	f.r += prefix
+	f.r += prefixSize
 	if size > len(f.buf.Bytes) {
-		return f.huge(size)
+		return f.readLarge(size)
 	}
 	if err := f.fill(size, graceFor(size)); err != nil {
 		return nil, err
@@ -141,8 +139,8 @@ func (f *Frames) begin() error {
 	f.r, f.w = 0, 0
 	if f.buf != nil {
 		now := f.clock.Now()
-		if left := f.armed.Sub(now); left > linger || left < linger/2 {
-			f.arm(now.Add(linger))
+		if left := f.armed.Sub(now); left > quietAfter || left < quietAfter/2 {
+			f.arm(now.Add(quietAfter))
 		}
 		n, err := f.conn.Read(f.buf.Bytes)
 		f.w = n
@@ -153,19 +151,19 @@ func (f *Frames) begin() error {
 		f.buf = nil
 		return ErrQuiet
 	}
-	patience := min(max(f.silent, linger), f.idle-f.silent)
-	f.arm(f.clock.Now().Add(patience))
+	timeout := min(max(f.silent, quietAfter), f.idle-f.silent)
+	f.arm(f.clock.Now().Add(timeout))
 	n, err := f.conn.Read(f.head[:])
 	if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) {
-		if f.silent += patience; f.silent < f.idle {
+		if f.silent += timeout; f.silent < f.idle {
 			return ErrQuiet
 		}
 		f.silent = 0
 		return ErrIdle
 	}
-	now, size := f.clock.Now(), window
-	if now.Sub(f.Woken) > linger {
-		size = small
+	now, size := f.clock.Now(), busyBufferSize
+	if now.Sub(f.Woken) > quietAfter {
+		size = smallBufferSize
 	}
 	f.Woken, f.silent = now, 0
 	f.buf = f.buffers.Get(size)
@@ -173,7 +171,7 @@ func (f *Frames) begin() error {
 	return f.readError(n, err)
 }
 
-// fill reads on in the middle of a frame until n bytes are there, which may take grace.
+// fill reads within a frame until n bytes are buffered, for at most grace.
 func (f *Frames) fill(n int, grace time.Duration) error {
 	if f.w-f.r >= n {
 		return nil
@@ -191,10 +189,10 @@ func (f *Frames) fill(n int, grace time.Duration) error {
 	return nil
 }
 
-// huge reads a frame that does not fit the read buffer. A length alone buys little memory, unless the
-// connection has sent as much before.
-func (f *Frames) huge(size int) ([]byte, error) {
-	if err := f.widen(0, min(size, growth, max(window, f.proven))); err != nil {
+// readLarge reads a frame that does not fit the read buffer. A length prefix alone allocates little memory, unless the
+// connection has already sent a frame of that size.
+func (f *Frames) readLarge(size int) ([]byte, error) {
+	if err := f.growLarge(0, min(size, maxInitialLarge, max(busyBufferSize, f.largestFrame))); err != nil {
 		return nil, err
 	}
 	got := copy(f.large.Bytes, f.buf.Bytes[f.r:f.w])
@@ -202,13 +200,13 @@ func (f *Frames) huge(size int) ([]byte, error) {
 	f.arm(f.clock.Now().Add(frameGrace))
 	for rest := graceFor(size) - frameGrace; got < size; {
 		if got == len(f.large.Bytes) {
-			if err := f.widen(got, min(size, 2*got)); err != nil {
+			if err := f.growLarge(got, min(size, 2*got)); err != nil {
 				return nil, err
 			}
 		}
 		n, err := f.conn.Read(f.large.Bytes[got:min(size, len(f.large.Bytes))])
 		got += n
-		if n == 0 && rest > 0 && errors.Is(err, os.ErrDeadlineExceeded) && !f.buffers.Large.wanted() {
+		if n == 0 && rest > 0 && errors.Is(err, os.ErrDeadlineExceeded) && !f.buffers.Large.hasWaiters() {
 			more := min(rest, frameGrace)
 			rest -= more
 			f.arm(f.clock.Now().Add(more))
@@ -218,20 +216,20 @@ func (f *Frames) huge(size int) ([]byte, error) {
 			return nil, err
 		}
 	}
-	f.proven = max(f.proven, size)
+	f.largestFrame = max(f.largestFrame, size)
 	return f.large.Bytes[:size:size], nil
 }
 
-// widen makes the buffer of a large frame, of which got bytes are there, hold n. It fails where it waited in vain
-// for memory that other connections held.
-func (f *Frames) widen(got, n int) error {
-	if n > window {
-		waited, ok := f.buffers.Large.grow(&f.loan, sizeOf(n), f.clock)
+// growLarge grows the buffer of a large frame to n bytes and keeps its first got bytes. It fails if it times out waiting
+// for memory that other connections hold.
+func (f *Frames) growLarge(got, n int) error {
+	if n > busyBufferSize {
+		waited, ok := f.buffers.Large.grow(&f.reservation, sizeOf(n), f.clock)
 		if !ok {
-			return fmt.Errorf("%w: no memory for it", ErrStalled)
+			return fmt.Errorf("%w: timed out waiting for buffer memory", ErrStalled)
 		}
 		if waited {
-			f.arm(f.clock.Now().Add(frameGrace)) // it was not the client who took its time
+			f.arm(f.clock.Now().Add(frameGrace)) // the delay was not the client's
 		}
 	}
 	next := f.buffers.Get(n)
@@ -243,11 +241,11 @@ func (f *Frames) widen(got, n int) error {
 	return nil
 }
 
-// readError sorts what a read in or before a frame returned.
+// readError classifies the result of a read within or before a frame.
 func (f *Frames) readError(n int, err error) error {
 	switch {
 	case n > 0:
-		return nil // an error comes back with the next read
+		return nil // the next read returns the error again
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return ErrStalled
 	case errors.Is(err, io.EOF) && f.w > f.r:
@@ -263,5 +261,5 @@ func (f *Frames) arm(at time.Time) {
 }
 
 func graceFor(size int) time.Duration {
-	return frameGrace + time.Duration(size/slowest)*time.Second
+	return frameGrace + time.Duration(size/minReadRate)*time.Second
 }

@@ -42,10 +42,12 @@ func framed(sizes ...int) []byte {
 	return b
 }
 
-func TestFramesAreCutWhateverTheirSizesAndPieces(t *testing.T) {
+func TestFramesOfAnySizeAndChunking(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := pipe(t)
-		sizes := []int{1, 100, window - prefix, window, window + 1, 5, growth, 3*growth + 7, 1, 2}
+		sizes := []int{
+			1, 100, busyBufferSize - prefixSize, busyBufferSize, busyBufferSize + 1, 5, maxInitialLarge, 3*maxInitialLarge + 7, 1, 2,
+		}
 		stream := framed(sizes...)
 		go func() {
 			rng := rand.New(rand.NewPCG(1, 2))
@@ -72,7 +74,7 @@ func TestFramesAreCutWhateverTheirSizesAndPieces(t *testing.T) {
 	})
 }
 
-func TestReadyTellsOfWholeFramesOnly(t *testing.T) {
+func TestReadyReportsOnlyWholeFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := pipe(t)
 		f := NewFrames(server, env.RealClock(), new(Buffers), time.Minute)
@@ -181,7 +183,7 @@ func TestASilentConnectionHoldsNoBuffer(t *testing.T) {
 			t.Fatalf("busy: %v, buffer %v", err, f.buf)
 		}
 		go next()
-		time.Sleep(2 * linger) // in the bubble
+		time.Sleep(2 * quietAfter) // in the bubble
 		synctest.Wait()
 		if f.buf != nil {
 			t.Error("a silent connection holds a read buffer")
@@ -198,7 +200,7 @@ func TestASilentConnectionHoldsNoBuffer(t *testing.T) {
 	})
 }
 
-func TestAFrameNowAndThenLeavesNoBuffer(t *testing.T) {
+func TestOccasionalFramesHoldNoBuffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := pipe(t)
 		f := NewFrames(server, env.RealClock(), new(Buffers), time.Minute)
@@ -213,29 +215,29 @@ func TestAFrameNowAndThenLeavesNoBuffer(t *testing.T) {
 			for errors.Is(err, ErrQuiet) {
 				got, err = f.Next(1 << 20)
 			}
-			if err != nil || len(got) != len(frame)-prefix {
+			if err != nil || len(got) != len(frame)-prefixSize {
 				t.Fatalf("%d bytes, %v", len(got), err)
 			}
 		}
-		for _, size := range []int{3, 2 * small} {
-			next(2*linger, framed(size))
-			if !f.Rest() || f.buf != nil || f.large != nil {
+		for _, size := range []int{3, 2 * smallBufferSize} {
+			next(2*quietAfter, framed(size))
+			if !f.ReleaseIfIdle() || f.buf != nil || f.large != nil {
 				t.Errorf("the first frame in a while, of %d bytes, left a buffer", size)
 			}
 		}
 		next(0, framed(3))
-		if f.Rest() || len(f.buf.Bytes) < window {
-			t.Error("a second frame at once does not make the connection busy")
+		if f.ReleaseIfIdle() || len(f.buf.Bytes) < busyBufferSize {
+			t.Error("an immediate second frame does not make the connection busy")
 		}
 	})
 }
 
-func TestSilenceIsToldEachTimeItDoubles(t *testing.T) {
+func TestSilenceIsReportedEachTimeItDoubles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := pipe(t)
 		f := NewFrames(server, env.RealClock(), new(Buffers), 10*time.Second)
 		defer f.Close()
-		told := func(want error, after time.Duration) {
+		expect := func(want error, after time.Duration) {
 			t.Helper()
 			began := time.Now()
 			if _, err := f.Next(100); !errors.Is(err, want) || time.Since(began) != after {
@@ -244,17 +246,17 @@ func TestSilenceIsToldEachTimeItDoubles(t *testing.T) {
 		}
 		for range 2 {
 			for _, after := range []time.Duration{time.Second, time.Second, 2 * time.Second, 4 * time.Second} {
-				told(ErrQuiet, after)
+				expect(ErrQuiet, after)
 			}
-			told(ErrIdle, 2*time.Second)
+			expect(ErrIdle, 2*time.Second)
 		}
-		told(ErrQuiet, time.Second)
+		expect(ErrQuiet, time.Second)
 		_, _ = client.Write(framed(3))
-		told(nil, 0)
-		if !f.Rest() {
+		expect(nil, 0)
+		if !f.ReleaseIfIdle() {
 			t.Error("a frame alone leaves a buffer")
 		}
-		told(ErrQuiet, time.Second)
+		expect(ErrQuiet, time.Second)
 	})
 }
 
@@ -267,7 +269,7 @@ func TestALargeFrameTakesMemoryOnlyAsItArrives(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { _, err := f.Next(100 << 20); done <- err }()
 		synctest.Wait()
-		if n := len(f.large.Bytes); n > window {
+		if n := len(f.large.Bytes); n > busyBufferSize {
 			t.Errorf("%d bytes are held for 1000 that arrived", n)
 		}
 		_ = client.Close()
@@ -321,7 +323,7 @@ func FuzzFrames(f *testing.F) {
 			if err != nil {
 				return
 			}
-			if at += prefix + len(frame); at > len(bytes) || string(frame) != string(bytes[at-len(frame):at]) {
+			if at += prefixSize + len(frame); at > len(bytes) || string(frame) != string(bytes[at-len(frame):at]) {
 				t.Fatalf("a frame of %d bytes that ends at %d of %d", len(frame), at, len(bytes))
 			}
 		}

@@ -3,24 +3,23 @@ package wire
 import "fmt"
 
 const (
-	// gather is the smallest body that is sent from its file; copying a smaller one
-	// costs less than sending it.
-	gather = 64 << 10
-	// gathered is how many bytes are joined into one write at most. The answer to a
-	// fetch of many small ranges is never in memory as a whole.
-	gathered = 256 << 10
+	// minSendfile is the size of the smallest body that is sent with sendfile. Smaller ones are cheaper to copy.
+	minSendfile = 64 << 10
+	// maxGathered is the maximum size of one combined write, so the response to a fetch of many small ranges is never
+	// entirely in memory.
+	maxGathered = 256 << 10
 )
 
-// gatherer joins the pieces of answers that are small into large writes.
+// gatherer combines the small pieces of responses into large writes.
 type gatherer struct {
 	w    *Writer
-	held []byte  // a piece that may leave as it is
+	held []byte  // a piece that can be written without copying
 	buf  *Buffer // nil until two pieces have to be joined
 	n    int     // bytes in buf
-	left int     // bytes of the pieces to come
+	left int     // bytes not yet written
 }
 
-// add takes the next piece; bytes stay valid until end.
+// add adds the next piece. bytes must stay valid until end.
 func (g *gatherer) add(bytes []byte, body Body) error {
 	switch {
 	case body == nil && g.buf == nil && g.held == nil:
@@ -28,14 +27,14 @@ func (g *gatherer) add(bytes []byte, body Body) error {
 		return nil
 	case body == nil:
 		return g.join(bytes)
-	case body.Len() >= gather:
+	case body.Len() >= minSendfile:
 		if err := g.flush(true); err != nil {
 			return err
 		}
 		g.left -= body.Len()
 		return g.w.body(body)
 	}
-	at, err := g.room(body.Len())
+	at, err := g.reserve(body.Len())
 	if err != nil {
 		return err
 	}
@@ -45,10 +44,10 @@ func (g *gatherer) add(bytes []byte, body Body) error {
 	return nil
 }
 
-// join copies bytes behind what is to be written.
+// join copies bytes to the end of the buffer.
 func (g *gatherer) join(bytes []byte) error {
 	for len(bytes) > 0 {
-		at, err := g.room(min(len(bytes), gather))
+		at, err := g.reserve(min(len(bytes), minSendfile))
 		if err != nil {
 			return err
 		}
@@ -57,12 +56,12 @@ func (g *gatherer) join(bytes []byte) error {
 	return nil
 }
 
-// room returns space for n more bytes in the buffer, n being at most gather.
-func (g *gatherer) room(n int) ([]byte, error) {
+// reserve returns space for n more bytes in the buffer. n is at most minSendfile.
+func (g *gatherer) reserve(n int) ([]byte, error) {
 	if g.buf == nil {
 		held := g.held
 		g.held = nil
-		g.buf = g.w.buffers.Get(min(g.left, gathered))
+		g.buf = g.w.buffers.Get(min(g.left, maxGathered))
 		if err := g.join(held); err != nil {
 			return nil, err
 		}
@@ -76,7 +75,7 @@ func (g *gatherer) room(n int) ([]byte, error) {
 	return g.buf.Bytes[g.n-n : g.n], nil
 }
 
-// flush writes what was taken.
+// flush writes the buffered pieces.
 func (g *gatherer) flush(more bool) error {
 	if g.held != nil {
 		held := g.held
@@ -93,7 +92,7 @@ func (g *gatherer) flush(more bool) error {
 	return g.w.bytes(g.buf.Bytes[:n], more)
 }
 
-// end gives the buffer back and lets go of what was to be written.
+// end releases the buffer and drops any unwritten pieces.
 func (g *gatherer) end() {
 	g.w.buffers.Put(g.buf)
 	*g = gatherer{}

@@ -29,7 +29,7 @@ func PeekHeader(frame []byte) (Header, error) {
 }
 
 // ReadHeader reads a whole header, version 2 when flexible and else 1, and returns
-// it with the body behind it. Both alias frame.
+// it with the body that follows it. Both alias frame.
 func ReadHeader(frame []byte, flexible bool) (Header, []byte, error) {
 	h, err := PeekHeader(frame)
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// Body is a run of bytes that an answer carries without holding it in memory: a
+// Body is a run of bytes that a response carries without holding it in memory: a
 // range of a log segment. Release is called exactly once, after the bytes were
 // written or when they no longer will be.
 type Body interface {
@@ -16,11 +16,11 @@ type Body interface {
 	// File returns the open file and position of the bytes, or false where there
 	// is no such file. The caller uses explicit offsets only.
 	File() (f *os.File, pos int64, ok bool)
-	// Release gives the bytes back.
+	// Release frees the range.
 	Release()
 }
 
-// Out collects answers on their way to one connection. Bytes are appended to Buf;
+// Out collects the responses for one connection. Bytes are appended to Buf;
 // Splice marks where bodies go between them. The zero value is empty and ready; an
 // Out belongs to one goroutine.
 type Out struct {
@@ -29,26 +29,26 @@ type Out struct {
 	skipped bool
 }
 
-// splice is a body that stands before Buf[at].
+// splice is a body that is inserted before Buf[at].
 type splice struct {
 	at   int
 	body Body
 }
 
-// Splice puts body at the present end of the answer. The Out owns it from here on.
+// Splice inserts body at the current end of the response. The Out takes ownership of it.
 func (o *Out) Splice(body Body) {
 	o.splices = append(o.splices, splice{len(o.Buf), body})
 }
 
-// Skip says that the request that is being answered gets no answer (acks=0).
+// Skip marks the current request as one that gets no response (acks=0).
 // Whatever was appended since Begin is dropped by End.
 func (o *Out) Skip() { o.skipped = true }
 
-// Mark is where an answer began.
+// Mark is the position at which a response starts.
 type Mark struct{ buf, splices int }
 
-// Begin starts an answer: room for its length and the response header. Flexible
-// says that the response header has tagged fields (KIP-482).
+// Begin starts a response: it reserves space for the length and appends the response header. If flexible is set, the
+// header has tagged fields (KIP-482).
 func (o *Out) Begin(correlation int32, flexible bool) Mark {
 	m := Mark{len(o.Buf), len(o.splices)}
 	o.skipped = false
@@ -60,8 +60,8 @@ func (o *Out) Begin(correlation int32, flexible bool) Mark {
 	return m
 }
 
-// End completes the answer begun at m with its length, or takes it back when it
-// was skipped. It returns the bytes the answer puts on the wire.
+// End fills in the length of the response started at m, or discards it if it was skipped. It returns the response's size
+// on the wire.
 func (o *Out) End(m Mark) int {
 	if o.skipped {
 		o.Abort(m)
@@ -75,7 +75,7 @@ func (o *Out) End(m Mark) int {
 	return n
 }
 
-// Abort takes back everything since m and releases its bodies.
+// Abort discards everything since m and releases its bodies.
 func (o *Out) Abort(m Mark) {
 	for i, s := range o.splices[m.splices:] {
 		s.body.Release()

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// fileBody is a range of a file; counting says how often it was released.
+// fileBody is a range of a file; released counts how often it was released.
 type fileBody struct {
 	file     *os.File
 	pos      int64
@@ -32,7 +32,7 @@ func (b fileBody) ReadAt(p []byte, off int64) (int, error) {
 func (b fileBody) File() (*os.File, int64, bool) { return b.file, b.pos, !b.noFile }
 func (b fileBody) Release()                      { *b.released++ }
 
-// testFile holds size bytes that differ from place to place.
+// testFile creates a file of size bytes whose content varies with the offset.
 func testFile(t *testing.T, size int) (*os.File, []byte) {
 	t.Helper()
 	content := make([]byte, size)
@@ -69,7 +69,7 @@ func tcp(t *testing.T) (client, server net.Conn) {
 	return client, server
 }
 
-func TestAnswersWithFileRangesArriveWhole(t *testing.T) {
+func TestResponsesWithFileRangesArriveIntact(t *testing.T) {
 	file, content := testFile(t, 6<<20)
 	for name, conns := range map[string]func(t *testing.T) (net.Conn, net.Conn){"sendfile": tcp, "copied": pipe} {
 		for _, noFile := range []bool{false, true} {
@@ -86,16 +86,16 @@ func TestAnswersWithFileRangesArriveWhole(t *testing.T) {
 					n   int
 				}{
 					{0, 100},
-					{5, gather},
+					{5, minSendfile},
 					{9, 3 << 20},
 					{1 << 20, 5 << 20},
 					{3, 10},
-					{7, gather - 1},
-					{2, gather - 1},
-					{5, gather - 1},
-					{1, gather - 1},
-					{6, gather - 1},
-					{4, gather},
+					{7, minSendfile - 1},
+					{2, minSendfile - 1},
+					{5, minSendfile - 1},
+					{1, minSendfile - 1},
+					{6, minSendfile - 1},
+					{4, minSendfile},
 				} {
 					out.Buf = append(out.Buf, '|')
 					out.Splice(body(r.pos, r.n))
@@ -124,7 +124,7 @@ func TestAnswersWithFileRangesArriveWhole(t *testing.T) {
 	}
 }
 
-func TestASkippedAnswerLeavesNothing(t *testing.T) {
+func TestSkippedResponseWritesNothing(t *testing.T) {
 	file, _ := testFile(t, 1<<20)
 	released := 0
 	var out Out
@@ -138,13 +138,13 @@ func TestASkippedAnswerLeavesNothing(t *testing.T) {
 }
 
 func TestARangeThatCannotBeReadIsAnError(t *testing.T) {
-	file, _ := testFile(t, gather+10)
+	file, _ := testFile(t, minSendfile+10)
 	for name, conns := range map[string]func(t *testing.T) (net.Conn, net.Conn){"sendfile": tcp, "copied": pipe} {
 		t.Run(name, func(t *testing.T) {
-			for _, n := range []int{20, gather + 20} {
+			for _, n := range []int{20, minSendfile + 20} {
 				released := 0
 				var out Out
-				out.Splice(fileBody{file, gather, n, false, &released})
+				out.Splice(fileBody{file, minSendfile, n, false, &released})
 				client, server := conns(t)
 				go func() { _, _ = io.Copy(io.Discard, client) }()
 				if err := NewWriter(server, env.RealClock(), new(Buffers), time.Minute).Write(&out); !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
@@ -159,7 +159,7 @@ func TestARangeThatCannotBeReadIsAnError(t *testing.T) {
 	}
 }
 
-func TestWritingToAPeerThatNeverReadsEnds(t *testing.T) {
+func TestWriteToPeerThatNeverReadsTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, server := pipe(t)
 		w := NewWriter(server, env.RealClock(), new(Buffers), time.Minute)

@@ -7,19 +7,18 @@ import (
 	"math"
 )
 
-// ErrMalformed is wrapped by every error about bytes that are not a request.
+// ErrMalformed is wrapped by every request decoding error.
 var ErrMalformed = errors.New("malformed request")
 
 // maxTags bounds the tagged fields of one structure; Kafka itself uses at most a few.
 const maxTags = 64
 
-// Reader reads the primitive types of the protocol from a byte slice that it never
-// leaves and never copies. The first violation sticks: from then on every method
-// returns zero values, and Done tells. The zero value reads nothing.
+// Reader decodes the protocol's primitive types from a byte slice, without copying or reading past its end. The first
+// error is sticky: later reads return zero values, and Done returns it. The zero value is an empty reader.
 type Reader struct {
 	src      []byte
 	flexible bool
-	wrong    string // what was violated first
+	failure  string // the first decoding failure
 }
 
 // NewReader reads src; flexible selects compact lengths and tagged fields (KIP-482).
@@ -28,31 +27,31 @@ func NewReader(src []byte, flexible bool) Reader { return Reader{src: src, flexi
 // Remaining is the number of bytes not read yet.
 func (r *Reader) Remaining() int { return len(r.src) }
 
-// Ok says that nothing was violated so far.
-func (r *Reader) Ok() bool { return r.wrong == "" }
+// Ok reports whether no read has failed.
+func (r *Reader) Ok() bool { return r.failure == "" }
 
-// Fail records a violation that the caller found.
+// Fail records a decoding failure that the caller found.
 func (r *Reader) Fail(what string) {
-	if r.wrong == "" {
-		r.wrong = what
+	if r.failure == "" {
+		r.failure = what
 	}
 	r.src = nil
 }
 
-// Done returns an error that wraps ErrMalformed when something was violated or bytes are left.
+// Done returns an error that wraps ErrMalformed if a read failed or unread bytes remain.
 func (r *Reader) Done() error {
-	if r.wrong == "" && len(r.src) > 0 {
+	if r.failure == "" && len(r.src) > 0 {
 		return fmt.Errorf("%w: %d bytes after its end", ErrMalformed, len(r.src))
 	}
 	return r.Err()
 }
 
-// Err returns an error that wraps ErrMalformed when something was violated.
+// Err returns an error that wraps ErrMalformed if a read failed.
 func (r *Reader) Err() error {
-	if r.wrong == "" {
+	if r.failure == "" {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", ErrMalformed, r.wrong)
+	return fmt.Errorf("%w: %s", ErrMalformed, r.failure)
 }
 
 // Span returns the next n bytes, which alias the source.
@@ -121,8 +120,8 @@ func (r *Reader) uvarint() uint32 {
 	return uint32(v)
 }
 
-// length reads the length of a string, of bytes or of an array; -1 is null. Wide
-// says that the inflexible form has four bytes and not two.
+// length reads the length of a string, bytes or an array; -1 is null. wide selects four bytes instead of two in
+// non-flexible versions.
 func (r *Reader) length(wide bool) int {
 	n := 0
 	switch {
@@ -133,7 +132,7 @@ func (r *Reader) length(wide bool) int {
 	default:
 		n = int(r.Int16())
 	}
-	if r.wrong != "" {
+	if r.failure != "" {
 		return -1
 	}
 	if n < -1 {
@@ -152,7 +151,7 @@ func (r *Reader) String() []byte {
 	return s
 }
 
-// NullString reads a string and whether it is there; it aliases the source.
+// NullString reads a string and reports whether it is non-null; it aliases the source.
 func (r *Reader) NullString() ([]byte, bool) {
 	n := r.length(false)
 	if n > math.MaxInt16 { // which only a flexible version can claim
@@ -161,7 +160,7 @@ func (r *Reader) NullString() ([]byte, bool) {
 	if n < 0 {
 		return nil, false
 	}
-	return r.Span(n), r.wrong == ""
+	return r.Span(n), r.failure == ""
 }
 
 // Bytes reads a byte string, nil for null; it aliases the source.
@@ -174,7 +173,7 @@ func (r *Reader) Bytes() []byte {
 }
 
 // ArrayLen reads the count of an array whose elements take at least size bytes
-// each, and fails when so many cannot follow; -1 is null.
+// each, and fails if the remaining bytes cannot hold them; -1 is null.
 func (r *Reader) ArrayLen(size int) int {
 	n := r.length(true)
 	if n > len(r.src)/max(size, 1) {
@@ -184,10 +183,10 @@ func (r *Reader) ArrayLen(size int) int {
 	return n
 }
 
-// Tags reads the tagged fields at the end of a structure: nothing in an inflexible
+// Tags reads the tagged fields at the end of a structure: nothing in a non-flexible
 // version. Each is handed to f, which may be nil; a tag that f does not know is skipped.
 func (r *Reader) Tags(f func(tag uint32, value []byte)) int {
-	if !r.flexible || r.wrong != "" {
+	if !r.flexible || r.failure != "" {
 		return 0
 	}
 	n := r.uvarint()
@@ -204,7 +203,7 @@ func (r *Reader) Tags(f func(tag uint32, value []byte)) int {
 		}
 		last = int64(tag)
 		value := r.Span(int(r.uvarint()))
-		if r.wrong != "" {
+		if r.failure != "" {
 			return 0
 		}
 		if f != nil {

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rawConn returns the kernel's side of a connection that is a socket, or nil.
+// rawConn returns the raw socket of a connection, or nil if it has none.
 func rawConn(conn Conn) syscall.RawConn {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
@@ -22,9 +22,8 @@ func rawConn(conn Conn) syscall.RawConn {
 	return raw
 }
 
-// sending is what the kernel is asked to send. Its two steps are made once, so that a send allocates
-// nothing.
-type sending struct {
+// sender holds the state of one sendfile or sendmsg call. Its two callbacks are created once, so that a send does not allocate.
+type sender struct {
 	src        int
 	pos, n     int64
 	p          []byte
@@ -32,16 +31,15 @@ type sending struct {
 	file, more func(fd uintptr) bool
 }
 
-func newSending() *sending {
-	s := new(sending)
+func newSender() *sender {
+	s := new(sender)
 	s.file, s.more = s.stepFile, s.stepMore
 	return s
 }
 
-// sendFile sends n bytes of f from pos on. The offset is ours, so that one open
-// file serves many connections at once; asking for exactly n keeps TCP from
-// waiting for more.
-func (s *sending) sendFile(raw syscall.RawConn, f *os.File, pos, n int64) error {
+// sendFile sends n bytes of f starting at pos. It uses an explicit offset, so one open file can serve many connections
+// concurrently. Requesting exactly n bytes keeps TCP from waiting for more.
+func (s *sender) sendFile(raw syscall.RawConn, f *os.File, pos, n int64) error {
 	s.src, s.pos, s.n, s.failed = int(f.Fd()), pos, n, nil
 	if err := raw.Write(s.file); s.failed == nil {
 		return err
@@ -49,8 +47,8 @@ func (s *sending) sendFile(raw syscall.RawConn, f *os.File, pos, n int64) error 
 	return s.failed
 }
 
-// stepFile sends until the connection takes no more, and says whether that was all.
-func (s *sending) stepFile(fd uintptr) bool {
+// stepFile sends until the socket would block, and reports whether it is done.
+func (s *sender) stepFile(fd uintptr) bool {
 	for s.n > 0 {
 		sent, err := unix.Sendfile(int(fd), s.src, &s.pos, int(s.n))
 		switch {
@@ -69,8 +67,8 @@ func (s *sending) stepFile(fd uintptr) bool {
 	return true
 }
 
-// sendMore writes p and tells the kernel that more follows at once.
-func (s *sending) sendMore(raw syscall.RawConn, p []byte) error {
+// sendMore writes p with MSG_MORE, because more data follows immediately.
+func (s *sender) sendMore(raw syscall.RawConn, p []byte) error {
 	s.p, s.failed = p, nil
 	err := raw.Write(s.more)
 	s.p = nil
@@ -80,7 +78,7 @@ func (s *sending) sendMore(raw syscall.RawConn, p []byte) error {
 	return s.failed
 }
 
-func (s *sending) stepMore(fd uintptr) bool {
+func (s *sender) stepMore(fd uintptr) bool {
 	for len(s.p) > 0 {
 		sent, err := unix.SendmsgN(int(fd), s.p, nil, nil, unix.MSG_MORE|unix.MSG_NOSIGNAL)
 		switch {

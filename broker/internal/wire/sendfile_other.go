@@ -8,14 +8,14 @@ import (
 	"syscall"
 )
 
-// rawConn returns nil: bodies go through memory here.
+// rawConn returns nil: on this platform bodies are copied through memory.
 func rawConn(Conn) syscall.RawConn { return nil }
 
-func (*sending) sendFile(syscall.RawConn, *os.File, int64, int64) error { return errors.ErrUnsupported }
+func (*sender) sendFile(syscall.RawConn, *os.File, int64, int64) error { return errors.ErrUnsupported }
 
-func (*sending) sendMore(syscall.RawConn, []byte) error { return errors.ErrUnsupported }
+func (*sender) sendMore(syscall.RawConn, []byte) error { return errors.ErrUnsupported }
 
-// sending is nothing where the kernel does not send files.
-type sending struct{}
+// sender is a stub for platforms on which sendfile is not used.
+type sender struct{}
 
-func newSending() *sending { return nil }
+func newSender() *sender { return nil }

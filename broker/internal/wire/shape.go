@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kind is how a field stands on the wire.
+// kind is the wire encoding of a field.
 type kind int
 
 const (
@@ -21,26 +21,25 @@ const (
 	structure // the fields, then tagged fields
 )
 
-// field is one field of a request as it stands on the wire in one version.
+// field is the wire layout of one request field in one version.
 type field struct {
-	kind   kind
-	width  int
-	least  int     // the fewest bytes it takes
-	memory int     // of one of it in Go, without what it points to
-	elem   *field  // of array and nullable
-	fields []field // of structure
+	kind    kind
+	width   int
+	minSize int     // minimum encoded size
+	memory  int     // size of the Go value, excluding what it points to
+	elem    *field  // of array and nullable
+	fields  []field // of structure
 }
 
-// What kmsg allocates for a tagged field that it does not know, and for a string.
+// Bytes that kmsg allocates for an unknown tagged field and for a string.
 const (
 	tagMemory    = 128
 	stringMemory = 16
 )
 
-// shapeOf learns how kmsg lays a request out in its present version, from its
-// encoder: a field that changes the encoding is on the wire, and the place of the
-// first changed byte tells the order and whether it is a tagged field. So a new
-// version or key of kmsg's needs no table here. req is left without its defaults.
+// shapeOf derives the wire layout of a request's current version by probing kmsg's encoder. A field is on the wire if
+// setting it changes the encoding, and the offset of the first changed byte gives its order and shows whether it is a
+// tagged field. New kmsg versions and keys therefore need no table here. shapeOf clears req, including its defaults.
 func shapeOf(req kmsg.Request) field {
 	p := prober{req}
 	version := req.GetVersion()
@@ -49,10 +48,10 @@ func shapeOf(req kmsg.Request) field {
 	return p.structure(reflect.ValueOf(req).Elem())
 }
 
-// prober encodes one request again and again while its fields are set one by one.
+// prober encodes one request repeatedly while its fields are set one by one.
 type prober struct{ req kmsg.Request }
 
-// differs returns the place of the first byte that set changes, or -1.
+// differs returns the offset of the first byte that set changes, or -1.
 func (p prober) differs(set func()) int {
 	before := p.req.AppendTo(nil)
 	set()
@@ -68,13 +67,13 @@ func (p prober) differs(set func()) int {
 	return min(len(before), len(after))
 }
 
-// placed is a field and where it was found.
-type placed struct {
+// located is a field and its offset in the encoding.
+type located struct {
 	at int
 	field
 }
 
-// structure learns the fields of v, a zero struct that is reachable from the request.
+// structure probes the fields of v, a zero struct that is reachable from the request.
 func (p prober) structure(v reflect.Value) field {
 	tags := len(p.req.AppendTo(nil))
 	if p.req.IsFlexible() {
@@ -86,25 +85,25 @@ func (p prober) structure(v reflect.Value) field {
 		})
 		unknown.SetZero()
 	}
-	var found []placed
+	var found []located
 	for i := range v.NumField() {
 		name, f := v.Type().Field(i).Name, v.Field(i)
 		if name == "Version" || name == "UnknownTags" {
 			continue
 		}
 		if at := p.differs(func() { fill(f) }); at >= 0 && at < tags {
-			found = append(found, placed{at, p.learn(f)})
+			found = append(found, located{at, p.probe(f)})
 		}
 		f.SetZero()
 	}
-	slices.SortFunc(found, func(a, b placed) int { return a.at - b.at })
+	slices.SortFunc(found, func(a, b located) int { return a.at - b.at })
 	s := field{kind: structure, memory: int(v.Type().Size())}
 	for _, f := range found {
 		s.fields = append(s.fields, f.field)
-		s.least += f.least
+		s.minSize += f.minSize
 	}
 	if p.req.IsFlexible() {
-		s.least++
+		s.minSize++
 	}
 	return s
 }
@@ -142,8 +141,8 @@ func fill(f reflect.Value) {
 	}
 }
 
-// learn tells how f, which fill has filled, stands on the wire.
-func (p prober) learn(f reflect.Value) field {
+// probe returns the wire layout of f, which fill has set.
+func (p prober) probe(f reflect.Value) field {
 	t := f.Type()
 	wide, narrow := 4, 2
 	if p.req.IsFlexible() {
@@ -151,25 +150,25 @@ func (p prober) learn(f reflect.Value) field {
 	}
 	switch f.Kind() {
 	case reflect.String:
-		return field{kind: str, least: narrow, memory: stringMemory}
+		return field{kind: str, minSize: narrow, memory: stringMemory}
 	case reflect.Pointer:
 		if t.Elem().Kind() == reflect.String {
-			return field{kind: nullStr, least: narrow, memory: 8}
+			return field{kind: nullStr, minSize: narrow, memory: 8}
 		}
 		f.Elem().SetZero()
 		elem := p.structure(f.Elem())
-		return field{kind: nullable, least: 1, memory: 8, elem: &elem}
+		return field{kind: nullable, minSize: 1, memory: 8, elem: &elem}
 	case reflect.Slice:
 		if t.Elem().Kind() == reflect.Uint8 {
-			return field{kind: blob, least: wide, memory: int(t.Size())}
+			return field{kind: blob, minSize: wide, memory: int(t.Size())}
 		}
-		elem := p.learn(f.Index(0))
-		return field{kind: array, least: wide, memory: int(t.Size()), elem: &elem}
+		elem := p.probe(f.Index(0))
+		return field{kind: array, minSize: wide, memory: int(t.Size()), elem: &elem}
 	case reflect.Struct:
 		f.SetZero()
 		return p.structure(f)
 	default:
-		return field{kind: fixed, width: int(t.Size()), least: int(t.Size()), memory: int(t.Size())}
+		return field{kind: fixed, width: int(t.Size()), minSize: int(t.Size()), memory: int(t.Size())}
 	}
 }
 
@@ -187,7 +186,7 @@ func (f *field) walk(r *Reader) int {
 	case blob:
 		r.Bytes() // aliased by kmsg
 	case array:
-		n := r.ArrayLen(f.elem.least)
+		n := r.ArrayLen(f.elem.minSize)
 		memory := max(n, 0) * f.elem.memory
 		for i := 0; i < n && r.Ok(); i++ {
 			memory += f.elem.walk(r)
@@ -207,7 +206,7 @@ func (f *field) walk(r *Reader) int {
 	return 0
 }
 
-// holds says whether f is or contains a field of that kind.
+// holds reports whether f is or contains a field of kind k.
 func (f *field) holds(k kind) bool {
 	return f.kind == k || f.elem != nil && f.elem.holds(k) ||
 		slices.ContainsFunc(f.fields, func(f field) bool { return f.holds(k) })

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// everyRequest calls f for every version of every key that has a hand in no other reader.
+// everyRequest calls f for every version of every API key that kmsg knows.
 func everyRequest(t *testing.T, f func(t *testing.T, key, version int16)) {
 	t.Helper()
 	for key := range int16(100) {
@@ -102,7 +102,7 @@ func TestEveryRequestOfEveryVersionIsWalkedToItsEnd(t *testing.T) {
 					t.Fatalf("version %d: accepted %d of %d bytes", version, cut, len(body))
 				}
 			}
-			if _, err := d.Decode(version, append(body, make([]byte, 1+d.spare(d.shape(version)))...)); err == nil {
+			if _, err := d.Decode(version, append(body, make([]byte, 1+d.maxTrailing(d.shape(version)))...)); err == nil {
 				t.Fatalf("version %d: accepted bytes after the end", version)
 			}
 		}

@@ -11,11 +11,11 @@ import (
 const (
 	// chunk is how much of a body is written under one deadline.
 	chunk = 1 << 20
-	// copied is how much of a body is held in memory where the kernel cannot send it.
-	copied = 256 << 10
+	// copyChunk is how much of a body is buffered at a time when sendfile is unavailable.
+	copyChunk = 256 << 10
 )
 
-// Writer writes answers to one connection. It belongs to one goroutine at a time.
+// Writer writes responses to one connection. It belongs to one goroutine at a time.
 type Writer struct {
 	conn    Conn
 	raw     syscall.RawConn // for bodies; nil where the kernel cannot send files
@@ -23,17 +23,17 @@ type Writer struct {
 	buffers *Buffers
 	stall   time.Duration
 	armed   time.Time
-	bodies  *spliced // made for the first answer with bodies
+	bodies  *spliced // created for the first response with bodies
 }
 
-// spliced is what a Writer needs for answers with bodies.
+// spliced is the state that a Writer needs for responses with bodies.
 type spliced struct {
 	gatherer
-	sending *sending
-	add     func(bytes []byte, body Body) error // of the gatherer, made once
+	sender *sender
+	add    func(bytes []byte, body Body) error // gatherer.add, bound once
 }
 
-// NewWriter writes to conn. A peer that takes nothing for about stall breaks the connection.
+// NewWriter returns a Writer for conn. A write fails if the peer reads nothing for about stall.
 func NewWriter(conn Conn, clock env.Clock, buffers *Buffers, stall time.Duration) *Writer {
 	return &Writer{conn: conn, clock: clock, buffers: buffers, stall: stall}
 }
@@ -47,7 +47,7 @@ func (w *Writer) Write(out *Out) error {
 	}
 	if w.bodies == nil {
 		w.raw = rawConn(w.conn)
-		w.bodies = &spliced{sending: newSending()}
+		w.bodies = &spliced{sender: newSender()}
 		w.bodies.add = w.bodies.gatherer.add
 	}
 	g := &w.bodies.gatherer
@@ -65,14 +65,14 @@ func (w *Writer) body(body Body) error {
 		for left := int64(body.Len()); left > 0; {
 			n := min(left, chunk)
 			w.arm()
-			if err := w.bodies.sending.sendFile(w.raw, f, pos, n); err != nil {
+			if err := w.bodies.sender.sendFile(w.raw, f, pos, n); err != nil {
 				return fmt.Errorf("send a range of %s: %w", f.Name(), err)
 			}
 			pos, left = pos+n, left-n
 		}
 		return nil
 	}
-	buf := w.buffers.Get(min(body.Len(), copied))
+	buf := w.buffers.Get(min(body.Len(), copyChunk))
 	defer w.buffers.Put(buf)
 	for off := 0; off < body.Len(); {
 		part := buf.Bytes[:min(len(buf.Bytes), body.Len()-off)]
@@ -94,7 +94,7 @@ func (w *Writer) bytes(p []byte, more bool) error {
 		w.arm()
 		var err error
 		if more && w.raw != nil {
-			err = w.bodies.sending.sendMore(w.raw, part)
+			err = w.bodies.sender.sendMore(w.raw, part)
 		} else {
 			_, err = w.conn.Write(part)
 		}
@@ -106,7 +106,7 @@ func (w *Writer) bytes(p []byte, more bool) error {
 	return nil
 }
 
-// arm moves the write deadline on when half of it has passed, so that a busy
+// arm extends the write deadline when half of it has passed, so that a busy
 // connection does not pay for a timer with every write. A failure shows in the write.
 func (w *Writer) arm() {
 	now := w.clock.Now()

@@ -8,21 +8,20 @@ import (
 	"fmt"
 )
 
-// ErrMalformed is wrapped by every error about bytes that are not what they should be.
+// ErrMalformed is wrapped by every decoding error.
 var ErrMalformed = errors.New("malformed record")
 
 // MaxString is the longest string, in bytes, that formats with int16 lengths can hold.
 const MaxString = 1<<15 - 1
 
-// Reader takes fields off the front of bytes. The first field that is not there sets the error; from
-// then on every field is zero. Strings are copied, byte slices alias the input. It is not safe for
-// concurrent use.
+// Reader decodes fields from a byte slice. The first missing or invalid field sets the error, and all later reads return
+// zero values. Strings are copied; byte slices alias the input. It is not safe for concurrent use.
 type Reader struct {
 	b   []byte
 	err error
 }
 
-// Fail sets the error, unless there is one.
+// Fail sets the error unless one is already set.
 func (r *Reader) Fail(what string) {
 	if r.err == nil {
 		r.err = fmt.Errorf("%w: %s", ErrMalformed, what)
@@ -40,7 +39,7 @@ func (r *Reader) take(n int, what string) []byte {
 	return out
 }
 
-// Int8 takes one byte.
+// Int8 reads one byte.
 func (r *Reader) Int8() int8 {
 	if b := r.take(1, "int8"); b != nil {
 		return int8(b[0])
@@ -48,7 +47,7 @@ func (r *Reader) Int8() int8 {
 	return 0
 }
 
-// Int16 takes two bytes.
+// Int16 reads two bytes.
 func (r *Reader) Int16() int16 {
 	if b := r.take(2, "int16"); b != nil {
 		return int16(binary.BigEndian.Uint16(b))
@@ -56,7 +55,7 @@ func (r *Reader) Int16() int16 {
 	return 0
 }
 
-// Int32 takes four bytes.
+// Int32 reads four bytes.
 func (r *Reader) Int32() int32 {
 	if b := r.take(4, "int32"); b != nil {
 		return int32(binary.BigEndian.Uint32(b))
@@ -64,7 +63,7 @@ func (r *Reader) Int32() int32 {
 	return 0
 }
 
-// Int64 takes eight bytes.
+// Int64 reads eight bytes.
 func (r *Reader) Int64() int64 {
 	if b := r.take(8, "int64"); b != nil {
 		return int64(binary.BigEndian.Uint64(b))
@@ -72,7 +71,7 @@ func (r *Reader) Int64() int64 {
 	return 0
 }
 
-// Uvarint takes an unsigned varint of at most 31 bits.
+// Uvarint reads an unsigned varint of at most 31 bits.
 func (r *Reader) Uvarint() int {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 || v > 1<<31-1 {
@@ -83,7 +82,7 @@ func (r *Reader) Uvarint() int {
 	return int(v)
 }
 
-// String takes a string that must not be null.
+// String reads a string that must not be null.
 func (r *Reader) String() string {
 	s := r.NullableString()
 	if s == nil {
@@ -95,7 +94,7 @@ func (r *Reader) String() string {
 	return *s
 }
 
-// NullableString takes a string; null is nil.
+// NullableString reads a string; null is nil.
 func (r *Reader) NullableString() *string {
 	n := r.Int16()
 	if n == -1 || r.err != nil {
@@ -105,7 +104,7 @@ func (r *Reader) NullableString() *string {
 	return &s
 }
 
-// Bytes takes bytes with an int32 length.
+// Bytes reads bytes with an int32 length.
 func (r *Reader) Bytes() []byte { return r.take(int(r.Int32()), "bytes") }
 
 // NewReader returns a reader of bytes, which it does not change.
@@ -114,12 +113,12 @@ func NewReader(b []byte) *Reader { return &Reader{b: b} }
 // Err returns the first error.
 func (r *Reader) Err() error { return r.err }
 
-// Len is how many bytes are left.
+// Len returns the number of unread bytes.
 func (r *Reader) Len() int { return len(r.b) }
 
-// Fields of flexible versions; a length is one more than it says, zero is null.
+// Fields of flexible versions. Lengths are stored plus one, and zero means null.
 
-// CompactString takes a string that must not be null.
+// CompactString reads a string that must not be null.
 func (r *Reader) CompactString() string {
 	s := r.CompactNullableString()
 	if s == nil {
@@ -131,7 +130,7 @@ func (r *Reader) CompactString() string {
 	return *s
 }
 
-// CompactNullableString takes a string; null is nil.
+// CompactNullableString reads a string; null is nil.
 func (r *Reader) CompactNullableString() *string {
 	n := r.Uvarint()
 	if n == 0 || r.err != nil {
@@ -141,7 +140,7 @@ func (r *Reader) CompactNullableString() *string {
 	return &s
 }
 
-// CompactBytes takes bytes.
+// CompactBytes reads bytes with a varint length.
 func (r *Reader) CompactBytes() []byte { return r.take(r.Uvarint()-1, "bytes") }
 
 // Tags walks tagged fields and hands each to f, which may be nil.
@@ -155,7 +154,7 @@ func (r *Reader) Tags(f func(tag int, value []byte)) {
 	}
 }
 
-// End reports the first error, or bytes that are left over.
+// End returns the first error, or an error if unread bytes remain.
 func (r *Reader) End() error {
 	if r.err == nil && len(r.b) > 0 {
 		r.Fail("trailing bytes")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestFieldsComeBack(t *testing.T) {
+func TestFieldsRoundTrip(t *testing.T) {
 	b := binary.BigEndian.AppendUint16(nil, 7)
 	b = AppendString(b, "plain")
 	b = AppendNullableString(b, nil)
@@ -53,7 +53,7 @@ func TestFieldsComeBack(t *testing.T) {
 	}
 }
 
-func TestTheFirstErrorStays(t *testing.T) {
+func TestFirstErrorIsSticky(t *testing.T) {
 	for what, read := range map[string]func(*Reader){
 		"a short int16":          func(r *Reader) { r.Int64(); r.Int16() },
 		"a short int32":          func(r *Reader) { r.Int32() },
@@ -63,7 +63,7 @@ func TestTheFirstErrorStays(t *testing.T) {
 		"an endless varint":      func(r *Reader) { *r = *NewReader([]byte{0xff}); r.Uvarint() },
 		"bytes that are missing": func(r *Reader) { r.Bytes() },
 		"bytes that are left":    func(*Reader) {},
-		"a failure of others":    func(r *Reader) { r.Fail("reason") },
+		"an explicit failure":    func(r *Reader) { r.Fail("reason") },
 	} {
 		r := NewReader([]byte{0xff, 0xff, 0})
 		read(r)

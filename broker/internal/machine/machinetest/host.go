@@ -14,8 +14,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// Host is what the hosts of transcript tests have in common: a clock that stands until it is told to
-// move, a log, what was sent, and a transcript of what everybody is answered. It is for one goroutine.
+// Host is the shared part of transcript test drivers: a manual clock, a log, the sent requests, and a transcript of all
+// replies. It is not safe for concurrent use.
 type Host struct {
 	T     *testing.T
 	Now   time.Time
@@ -28,38 +28,38 @@ type Host struct {
 
 	decide func(machine.Input)
 	token  machine.Token
-	who    map[machine.Token]string
+	client map[machine.Token]string
 }
 
-// NewHost returns a host that has decide handle inputs.
+// NewHost returns a host that passes inputs to decide.
 func NewHost(t *testing.T, decide func(machine.Input)) *Host {
-	return &Host{T: t, Now: time.Unix(1_700_000_000, 0).UTC(), Timers: map[machine.TimerKey]time.Time{}, decide: decide, who: map[machine.Token]string{}}
+	return &Host{T: t, Now: time.Unix(1_700_000_000, 0).UTC(), Timers: map[machine.TimerKey]time.Time{}, decide: decide, client: map[machine.Token]string{}}
 }
 
-// Asks gives a token to somebody who is about to ask something.
-func (h *Host) Asks(who string) machine.Token {
+// NewToken returns a token for a request from the named client.
+func (h *Host) NewToken(client string) machine.Token {
 	h.token++
-	h.who[h.token] = who
+	h.client[h.token] = client
 	return h.token
 }
 
-// Waits tells whether an answer is owed, and writes it down.
+// Waits reports whether the request still has no reply, and if so adds that to the transcript.
 func (h *Host) Waits(token machine.Token) bool {
-	who, waits := h.who[token]
+	client, waits := h.client[token]
 	if waits {
-		fmt.Fprintf(&h.Out, "%s: waits\n", who)
+		fmt.Fprintf(&h.Out, "%s: waits\n", client)
 	}
 	return waits
 }
 
-// Answered tells who gets an answer, which may come once.
-func (h *Host) Answered(token machine.Token) (who string) {
-	who, ok := h.who[token]
+// Resolve returns the client that a reply is for. It fails the test on a second reply.
+func (h *Host) Resolve(token machine.Token) (client string) {
+	client, ok := h.client[token]
 	if !ok {
-		h.T.Fatalf("token %d answered twice", token)
+		h.T.Fatalf("token %d got two replies", token)
 	}
-	delete(h.who, token)
-	return who
+	delete(h.client, token)
+	return client
 }
 
 // Arm sets and stops timers.
@@ -71,13 +71,13 @@ func (h *Host) Arm(timers []machine.Timer) {
 	}
 }
 
-// Forget drops timers and who waits, as a move to another broker does.
+// Forget drops timers and waiting requests, as a coordinator move does.
 func (h *Host) Forget() {
 	clear(h.Timers)
-	clear(h.who)
+	clear(h.client)
 }
 
-// Advance moves the clock and fires what runs out, in order.
+// Advance moves the clock and fires expired timers in order.
 func (h *Host) Advance(d time.Duration) {
 	end := h.Now.Add(d)
 	for {
@@ -100,7 +100,7 @@ func (h *Host) Advance(d time.Duration) {
 	}
 }
 
-// Code is an error as transcripts show it.
+// Code formats an error for a transcript.
 func Code(err error) string {
 	if err == nil {
 		return "ok"
@@ -117,7 +117,7 @@ type Args struct {
 	D *datadriven.TestData
 }
 
-// Strings are the values of an argument.
+// Strings returns the values of an argument.
 func (a Args) Strings(key string) []string {
 	for _, arg := range a.D.CmdArgs {
 		if arg.Key == key {
@@ -127,17 +127,17 @@ func (a Args) Strings(key string) []string {
 	return nil
 }
 
-// String is the one value of an argument.
-func (a Args) String(key, otherwise string) string {
+// String returns the single value of an argument.
+func (a Args) String(key, fallback string) string {
 	if vals := a.Strings(key); len(vals) == 1 {
 		return vals[0]
 	}
-	return otherwise
+	return fallback
 }
 
-// Int is a number.
-func (a Args) Int(key string, otherwise int) int {
-	n := otherwise
+// Int returns an argument as a number.
+func (a Args) Int(key string, fallback int) int {
+	n := fallback
 	if s := a.String(key, ""); s != "" {
 		if _, err := fmt.Sscan(s, &n); err != nil {
 			a.D.Fatalf(a.T, "%v", err)
@@ -146,16 +146,16 @@ func (a Args) Int(key string, otherwise int) int {
 	return n
 }
 
-// Duration is a span of time as Go writes it.
-func (a Args) Duration(key string, otherwise time.Duration) time.Duration {
+// Duration returns an argument in the format of time.ParseDuration.
+func (a Args) Duration(key string, fallback time.Duration) time.Duration {
 	s := a.String(key, "")
 	if s == "" {
-		return otherwise
+		return fallback
 	}
 	return a.duration(s)
 }
 
-// Span is the argument of a directive that has but one, which is a span of time.
+// Span returns the directive's only argument as a duration.
 func (a Args) Span() time.Duration { return a.duration(a.D.CmdArgs[0].Key) }
 
 func (a Args) duration(s string) time.Duration {
@@ -166,15 +166,15 @@ func (a Args) duration(s string) time.Duration {
 	return d
 }
 
-// Has tells whether an argument is there.
+// Has reports whether an argument is present.
 func (a Args) Has(key string) bool {
 	return slices.ContainsFunc(a.D.CmdArgs, func(arg datadriven.CmdArg) bool { return arg.Key == key })
 }
 
-// Who is the first argument: whom the directive is about.
-func (a Args) Who(otherwise string) string {
+// Client returns the first argument, which names the client that the directive applies to.
+func (a Args) Client(fallback string) string {
 	if len(a.D.CmdArgs) == 0 || len(a.D.CmdArgs[0].Vals) > 0 {
-		return otherwise
+		return fallback
 	}
 	return a.D.CmdArgs[0].Key
 }

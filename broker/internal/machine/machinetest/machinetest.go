@@ -1,4 +1,4 @@
-// Package machinetest checks that a machine keeps the laws of package machine, by driving it with
+// Package machinetest checks that a machine satisfies the invariants of package machine, by driving it with
 // random events, timers and bytes.
 package machinetest
 
@@ -20,63 +20,62 @@ type Subject struct {
 	// New returns an empty machine.
 	New func() machine.Machine
 
-	// Event draws an event. answers are the replies so far, oldest first, so that events can use ids
+	// Event draws an event. replies are the replies so far, oldest first, so that events can use ids
 	// that the machine gave out.
-	Event func(t *rapid.T, answers []machine.Reply) any
+	Event func(t *rapid.T, replies []machine.Reply) any
 
-	// Answer draws how a send ends. It may be nil where the machine sends nothing.
-	Answer func(t *rapid.T, s machine.Send) (any, error)
+	// SendResult draws the result of a send. It may be nil if the machine sends nothing.
+	SendResult func(t *rapid.T, s machine.Send) (any, error)
 
-	// Record draws the key and value of a record that may stand in a log, broken ones included.
+	// Record draws a record for the log, which may be malformed.
 	Record func(t *rapid.T) machine.Record
 
 	// Durable returns the durable state, in a form that cmp.Diff can compare and that shares nothing
 	// with the machine.
 	Durable func(m machine.Machine) any
 
-	// Agrees returns an error where the soft state of a machine rests on durable state that is not
-	// so.
-	Agrees func(m machine.Machine) error
+	// Consistent returns an error if the machine's in-memory state contradicts its durable state.
+	Consistent func(m machine.Machine) error
 
-	// Waits reports whether an event may be answered later than by its own decision.
+	// Waits reports whether the reply to an event may come from a later decision.
 	Waits func(event any) bool
 }
 
-// Law is a property that every machine has.
-type Law struct {
+// Invariant is a property that every machine must have.
+type Invariant struct {
 	Name  string
 	Check func(t *rapid.T)
 }
 
-// Laws returns the laws of package machine, applied to the subject.
-func (s Subject) Laws() []Law {
-	return []Law{
-		{"replaying the records of a decision gives what it assumed", func(t *rapid.T) { s.run(t, (*driver).assumes) }},
-		{"replaying a log from empty equals the live state", func(t *rapid.T) { s.run(t, nil).reloads(t) }},
-		{"the same inputs have the same effects", func(t *rapid.T) { s.run(t, nil).repeats(t) }},
-		{"any bytes are a log", s.total},
+// Invariants returns the invariants of package machine, applied to the subject.
+func (s Subject) Invariants() []Invariant {
+	return []Invariant{
+		{"replaying the records of a decision gives what it assumed", func(t *rapid.T) { s.run(t, (*driver).checkDurableUnchanged) }},
+		{"replaying a log from empty equals the live state", func(t *rapid.T) { s.run(t, nil).checkReload(t) }},
+		{"the same inputs have the same effects", func(t *rapid.T) { s.run(t, nil).checkDeterminism(t) }},
+		{"arbitrary records are safe", s.checkArbitraryRecords},
 	}
 }
 
-// Check checks all laws, each in a subtest.
+// Check checks all invariants, each in a subtest.
 func Check(t *testing.T, s Subject) {
 	t.Helper()
-	for _, law := range s.Laws() {
-		t.Run(law.Name, func(t *testing.T) { rapid.Check(t, law.Check) })
+	for _, invariant := range s.Invariants() {
+		t.Run(invariant.Name, func(t *testing.T) { rapid.Check(t, invariant.Check) })
 	}
 }
 
-// driver is a host that commits at once and keeps a history.
+// driver is a host that commits immediately and keeps a history.
 type driver struct {
 	Subject
 	m       machine.Machine
 	now     time.Time
 	token   machine.Token
 	waiting map[machine.Token]bool
-	answers []machine.Reply
+	replies []machine.Reply
 	log     []machine.Record
 	timers  map[machine.TimerKey]time.Time
-	sends   []machine.Send // under way
+	sends   []machine.Send // in flight
 	inputs  []step
 	effects []machine.Effects
 }
@@ -107,7 +106,7 @@ func (s Subject) run(t *rapid.T, check func(*driver, *rapid.T, any, machine.Effe
 			d.deliver(t, check)
 			continue
 		}
-		d.input(t, s.Event(t, d.answers), check)
+		d.input(t, s.Event(t, d.replies), check)
 	}
 	return d
 }
@@ -115,7 +114,7 @@ func (s Subject) run(t *rapid.T, check func(*driver, *rapid.T, any, machine.Effe
 func (d *driver) input(t *rapid.T, event any, check func(*driver, *rapid.T, any, machine.Effects)) {
 	in := machine.Input{Event: event}
 	switch event.(type) {
-	case machine.Loaded, machine.Fired, machine.Answered:
+	case machine.Loaded, machine.Fired, machine.SendResult:
 	default:
 		d.token++
 		in.Token = d.token
@@ -130,17 +129,17 @@ func (d *driver) input(t *rapid.T, event any, check func(*driver, *rapid.T, any,
 	if check != nil {
 		check(d, t, before, fx)
 	}
-	d.take(t, fx)
+	d.apply(t, fx)
 	if in.Token != 0 && d.waiting[in.Token] && !d.Waits(event) {
-		t.Fatalf("%T was not answered", event)
+		t.Fatalf("%T got no reply", event)
 	}
-	if err := d.Agrees(d.m); err != nil {
+	if err := d.Consistent(d.m); err != nil {
 		t.Fatalf("after %T: %v", event, err)
 	}
 }
 
-// take does what a host does with effects.
-func (d *driver) take(t *rapid.T, fx machine.Effects) {
+// apply performs the effects as a host would.
+func (d *driver) apply(t *rapid.T, fx machine.Effects) {
 	for _, r := range fx.Records {
 		if err := d.m.Replay(r); err != nil {
 			t.Fatalf("a record that was decided on cannot be replayed: %v", err)
@@ -150,10 +149,10 @@ func (d *driver) take(t *rapid.T, fx machine.Effects) {
 	d.m.Commit(len(fx.Records))
 	for _, r := range fx.Replies {
 		if !d.waiting[r.Token] {
-			t.Fatalf("token %d was answered twice, or never given out", r.Token)
+			t.Fatalf("token %d got two replies or was never issued", r.Token)
 		}
 		delete(d.waiting, r.Token)
-		d.answers = append(d.answers, r)
+		d.replies = append(d.replies, r)
 	}
 	d.sends = append(d.sends, fx.Sends...)
 	for _, timer := range fx.Timers {
@@ -163,24 +162,24 @@ func (d *driver) take(t *rapid.T, fx machine.Effects) {
 	}
 }
 
-// deliver ends one of the sends under way.
+// deliver completes one of the in-flight sends.
 func (d *driver) deliver(t *rapid.T, check func(*driver, *rapid.T, any, machine.Effects)) {
 	i := rapid.IntRange(0, len(d.sends)-1).Draw(t, "send")
 	s := d.sends[i]
 	d.sends = slices.Delete(d.sends, i, i+1)
-	value, err := d.Answer(t, s)
-	d.input(t, machine.Answered{Send: s, Value: value, Err: err}, check)
+	value, err := d.SendResult(t, s)
+	d.input(t, machine.SendResult{Send: s, Value: value, Err: err}, check)
 }
 
-// assumes is the first law, as far as it can be seen from outside: a decision leaves durable state to
-// the replay, and then, as Agrees tells, soft state rests on it.
-func (d *driver) assumes(t *rapid.T, before any, _ machine.Effects) {
+// checkDurableUnchanged checks the observable part of the first invariant: only Replay changes durable state.
+// Consistent then checks the in-memory state against it.
+func (d *driver) checkDurableUnchanged(t *rapid.T, before any, _ machine.Effects) {
 	if diff := cmp.Diff(before, d.Durable(d.m)); diff != "" {
 		t.Fatalf("a decision changed durable state by itself:\n%s", diff)
 	}
 }
 
-// advance moves the clock, and fires a timer if one runs out.
+// advance moves the clock, and fires a timer if one is due.
 func (d *driver) advance(t *rapid.T, check func(*driver, *rapid.T, any, machine.Effects)) {
 	key, at := d.nextTimer()
 	if !at.IsZero() && rapid.Bool().Draw(t, "fire") {
@@ -204,7 +203,7 @@ func (d *driver) nextTimer() (next machine.TimerKey, at time.Time) {
 	return next, at
 }
 
-func (d *driver) reloads(t *rapid.T) {
+func (d *driver) checkReload(t *rapid.T) {
 	fresh := d.New()
 	for _, r := range d.log {
 		if err := fresh.Replay(r); err != nil {
@@ -213,7 +212,7 @@ func (d *driver) reloads(t *rapid.T) {
 		fresh.Commit(1)
 	}
 	if diff := cmp.Diff(d.Durable(d.m), d.Durable(fresh)); diff != "" {
-		t.Fatalf("live state (-) is not what the log says (+):\n%s", diff)
+		t.Fatalf("live state (-) differs from the log (+):\n%s", diff)
 	}
 	fx := fresh.Decide(d.now, machine.Input{Event: machine.Loaded{}})
 	for _, r := range fx.Records {
@@ -221,12 +220,12 @@ func (d *driver) reloads(t *rapid.T) {
 			t.Fatalf("replay after the load: %v", err)
 		}
 	}
-	if err := d.Agrees(fresh); err != nil {
+	if err := d.Consistent(fresh); err != nil {
 		t.Fatalf("after a load: %v", err)
 	}
 }
 
-func (d *driver) repeats(t *rapid.T) {
+func (d *driver) checkDeterminism(t *rapid.T) {
 	twin := newDriver(d.Subject)
 	for i, s := range d.inputs {
 		fx := twin.m.Decide(s.now, s.in)
@@ -242,10 +241,10 @@ func (d *driver) repeats(t *rapid.T) {
 	}
 }
 
-// total replays drawn records, in transactions or not, and markers. None may panic, those that are
-// refused must change nothing, and the machine must be able to go to work on what came of it.
-func (s Subject) total(t *rapid.T) {
-	s.Agrees = func(machine.Machine) error { return nil } // what a foreign log says need not make sense
+// checkArbitraryRecords replays random records and markers. None may cause a panic, rejected records must change nothing,
+// and the machine must be able to handle events afterwards.
+func (s Subject) checkArbitraryRecords(t *rapid.T) {
+	s.Consistent = func(machine.Machine) error { return nil } // a random log need not be consistent
 	d := newDriver(s)
 	for range rapid.IntRange(0, 30).Draw(t, "records") {
 		if rapid.IntRange(0, 9).Draw(t, "marker") == 0 {
@@ -270,12 +269,12 @@ func (s Subject) total(t *rapid.T) {
 		clear(r.Key)
 		clear(r.Value)
 		if diff := cmp.Diff(after, s.Durable(d.m)); diff != "" {
-			t.Fatalf("the machine keeps bytes that are not its own:\n%s", diff)
+			t.Fatalf("the machine retains the caller's bytes:\n%s", diff)
 		}
 	}
 	d.input(t, machine.Loaded{}, nil)
 	for range 5 {
-		d.input(t, s.Event(t, d.answers), nil)
+		d.input(t, s.Event(t, d.replies), nil)
 		d.advance(t, nil)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine"
 )
 
-// counter is a machine that counts words. Its flaws are planted.
+// counter is a machine that counts words. flaw selects a deliberate bug.
 type counter struct {
 	durable map[string]string
 	soft    map[string]string // what durable should be
@@ -47,10 +47,10 @@ func (m *counter) Decide(_ time.Time, in machine.Input) machine.Effects {
 	if m.flaw == "forgets a record" && len(fx.Records) > 1 {
 		fx.Records = fx.Records[1:]
 	}
-	if m.flaw != "does not answer" {
+	if m.flaw != "does not reply" {
 		fx.Replies = append(fx.Replies, machine.Reply{Token: in.Token})
 	}
-	if m.flaw == "answers twice" {
+	if m.flaw == "replies twice" {
 		fx.Replies = append(fx.Replies, machine.Reply{Token: in.Token})
 	}
 	return fx
@@ -61,7 +61,7 @@ func (m *counter) Replay(r machine.Record) error {
 		if m.flaw == "panics" {
 			_ = r.Key[0]
 		}
-		if m.flaw == "half takes what it refuses" {
+		if m.flaw == "applies a rejected record" {
 			m.durable["?"] = "?"
 		}
 		return errors.New("no word")
@@ -91,7 +91,7 @@ func subject(flaw string) Subject {
 			return machine.Record{Key: []byte(rapid.SampledFrom([]string{"", "a"}).Draw(t, "key")), Value: []byte("1")}
 		},
 		Durable: func(m machine.Machine) any { return maps.Clone(m.(*counter).durable) },
-		Agrees: func(m machine.Machine) error {
+		Consistent: func(m machine.Machine) error {
 			c := m.(*counter)
 			for w := range c.soft {
 				if c.durable[w] == "" {
@@ -104,40 +104,40 @@ func subject(flaw string) Subject {
 	}
 }
 
-// verdict records what a property test would report.
-type verdict struct {
+// fakeTB records whether a property test failed.
+type fakeTB struct {
 	testing.TB
 	failed bool
 }
 
-func (v *verdict) Errorf(string, ...any) { v.failed = true }
-func (v *verdict) Error(...any)          { v.failed = true }
-func (v *verdict) Fatalf(string, ...any) { v.failed = true }
-func (v *verdict) Fatal(...any)          { v.failed = true }
-func (v *verdict) Fail()                 { v.failed = true }
-func (v *verdict) FailNow()              {}
-func (v *verdict) Failed() bool          { return v.failed }
-func (v *verdict) Logf(string, ...any)   {}
-func (v *verdict) Log(...any)            {}
-func (v *verdict) Helper()               {}
+func (v *fakeTB) Errorf(string, ...any) { v.failed = true }
+func (v *fakeTB) Error(...any)          { v.failed = true }
+func (v *fakeTB) Fatalf(string, ...any) { v.failed = true }
+func (v *fakeTB) Fatal(...any)          { v.failed = true }
+func (v *fakeTB) Fail()                 { v.failed = true }
+func (v *fakeTB) FailNow()              {}
+func (v *fakeTB) Failed() bool          { return v.failed }
+func (v *fakeTB) Logf(string, ...any)   {}
+func (v *fakeTB) Log(...any)            {}
+func (v *fakeTB) Helper()               {}
 
-// TestFlawsAreFound plants flaws and looks which laws they break.
+// TestFlawsAreFound checks that each deliberate bug violates the expected invariant.
 func TestFlawsAreFound(t *testing.T) {
-	t.Chdir(t.TempDir())     // where rapid leaves notes about failures
-	tests := map[string]int{ // the law that must find it
+	t.Chdir(t.TempDir())     // rapid writes failure files here
+	tests := map[string]int{ // index of the invariant that must detect the bug
 		"changes durable state":       0,
 		"forgets a record":            0,
-		"answers twice":               0,
-		"does not answer":             0,
+		"replies twice":               0,
+		"does not reply":              0,
 		"remembers more than the log": 1,
 		"walks a map":                 2,
 		"panics":                      3,
-		"half takes what it refuses":  3,
+		"applies a rejected record":   3,
 	}
-	for flaw, law := range tests {
+	for flaw, invariant := range tests {
 		t.Run(flaw, func(t *testing.T) {
-			v := &verdict{TB: t}
-			rapid.Check(v, subject(flaw).Laws()[law].Check)
+			v := &fakeTB{TB: t}
+			rapid.Check(v, subject(flaw).Invariants()[invariant].Check)
 			if !v.failed {
 				t.Fatal("was not found")
 			}

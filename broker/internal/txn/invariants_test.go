@@ -14,15 +14,15 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine/machinetest"
 )
 
-func TestLaws(t *testing.T) {
+func TestInvariants(t *testing.T) {
 	o := DefaultOptions()
 	o.MaxTimeout, o.AbortCheck, o.Expiration, o.ExpireCheck = 10*time.Second, time.Second, 30*time.Second, 10*time.Second
 	o.MaxRecordBytes = 150
 	machinetest.Check(t, machinetest.Subject{
-		New:    func() machine.Machine { return New(o, 3) },
-		Event:  drawEvent,
-		Answer: drawAnswer,
-		Record: drawRecord,
+		New:        func() machine.Machine { return New(o, 3) },
+		Event:      drawEvent,
+		SendResult: drawSendResult,
+		Record:     drawRecord,
 		Durable: func(m machine.Machine) any {
 			out := map[string]string{}
 			for id, x := range m.(*Machine).durable {
@@ -30,7 +30,7 @@ func TestLaws(t *testing.T) {
 			}
 			return out
 		},
-		Agrees: func(m machine.Machine) error { return agrees(m.(*Machine)) },
+		Consistent: func(m machine.Machine) error { return checkConsistent(m.(*Machine)) },
 		Waits: func(event any) bool {
 			_, adds := event.(*AddPartitions)
 			return adds
@@ -38,25 +38,25 @@ func TestLaws(t *testing.T) {
 	})
 }
 
-// agrees says where soft state rests on durable state: what is being completed is in a Prepare state,
-// and the other way round; what is ongoing is watched.
-func agrees(m *Machine) error {
+// checkConsistent checks that exactly the transactions in a Prepare state are being completed, and that the abort timer
+// is armed while any is ongoing.
+func checkConsistent(m *Machine) error {
 	for id, x := range m.durable {
 		c := m.completing[id]
 		switch {
 		case x.state.completing() && c == nil:
-			return fmt.Errorf("%s is %s and nobody completes it", id, x.state)
+			return fmt.Errorf("%s is %s and is not being completed", id, x.state)
 		case !x.state.completing() && c != nil:
 			return fmt.Errorf("%s is %s and is being completed", id, x.state)
-		case x.state == Ongoing && !m.watching:
-			return fmt.Errorf("%s is ongoing and nobody watches", id)
+		case x.state == Ongoing && !m.abortTimerArmed:
+			return fmt.Errorf("%s is ongoing and the abort timer is not armed", id)
 		case x.state != Ongoing && !x.state.completing() && len(x.partitions) > 0:
 			return fmt.Errorf("%s is %s and has partitions", id, x.state)
 		}
 	}
 	for id, c := range m.completing {
 		if m.durable[id] == nil || len(c.left) == 0 {
-			return fmt.Errorf("%s is completed in vain", id)
+			return fmt.Errorf("%s has a completion with nothing to do", id)
 		}
 	}
 	return nil
@@ -68,10 +68,10 @@ func drawPartitions(t *rapid.T) []TopicPartition {
 	}), 0, 4).Draw(t, "partitions")
 }
 
-func drawEvent(t *rapid.T, answers []machine.Reply) any {
+func drawEvent(t *rapid.T, replies []machine.Reply) any {
 	id := rapid.SampledFrom([]string{"a", "a", "a", "b"}).Draw(t, "id")
 	known := []Producer{{noProducer, noEpoch}}
-	for _, r := range answers {
+	for _, r := range replies {
 		if p, ok := r.Value.(Producer); ok {
 			known = append(known, p)
 		}
@@ -81,7 +81,7 @@ func drawEvent(t *rapid.T, answers []machine.Reply) any {
 		p = rapid.SampledFrom(known[max(0, len(known)-5):]).Draw(t, "producer")
 		p.Epoch += int16(rapid.IntRange(-1, 1).Draw(t, "off"))
 	}
-	fresh := int64(len(answers)) + 10
+	fresh := int64(len(replies)) + 10
 	if rapid.IntRange(0, 4).Draw(t, "no id") == 0 {
 		fresh = noProducer
 	}
@@ -107,7 +107,7 @@ func drawEvent(t *rapid.T, answers []machine.Reply) any {
 	}
 }
 
-func drawAnswer(t *rapid.T, s machine.Send) (any, error) {
+func drawSendResult(t *rapid.T, s machine.Send) (any, error) {
 	if rapid.IntRange(0, 5).Draw(t, "lost") == 0 {
 		return nil, errors.New("lost")
 	}
@@ -122,7 +122,7 @@ func drawAnswer(t *rapid.T, s machine.Send) (any, error) {
 	return errs, nil
 }
 
-// drawRecord draws bytes of any kind: random ones, and good ones that were cut or changed.
+// drawRecord draws random bytes, or a valid record that may be truncated or corrupted.
 func drawRecord(t *rapid.T) machine.Record {
 	r := machine.Record{Key: rapid.SliceOfN(rapid.Byte(), 0, 20).Draw(t, "key"), Value: rapid.SliceOfN(rapid.Byte(), 0, 60).Draw(t, "value")}
 	if rapid.IntRange(0, 3).Draw(t, "good") > 0 {

@@ -12,48 +12,47 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func taken(a *Allowance) int {
+func taken(a *MemoryBudget) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.taken
+	return a.reserved
 }
 
-// TestAnAllowanceIsEnoughForAll: whatever they take and in which order, all get done, and never hold more
-// than the limit and the largest of them.
-func TestAnAllowanceIsEnoughForAll(t *testing.T) {
+// For any sizes and order, all holders finish, and together they never exceed the limit plus the largest reservation.
+func TestMemoryBudgetAlwaysMakesProgress(t *testing.T) {
 	const limit, largest = 1000, 700
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
-			var a Allowance
+			var a MemoryBudget
 			a.Limit(limit)
 			var all sync.WaitGroup
 			for i := range uint64(40) {
 				rng := rand.New(rand.NewPCG(seed, i))
 				all.Go(func() {
-					var l loan
+					var l reservation
 					for range 5 {
-						for n, most := 1+rng.IntN(50), 1+rng.IntN(largest); n < most; n *= 2 {
+						for n, target := 1+rng.IntN(50), 1+rng.IntN(largest); n < target; n *= 2 {
 							a.grow(&l, n, env.RealClock())
 							time.Sleep(time.Duration(rng.IntN(1000))) // in the bubble
 							if now := taken(&a); now > limit+largest {
 								t.Errorf("seed %d: %d are taken", seed, now)
 							}
 						}
-						a.end(&l)
+						a.release(&l)
 					}
 				})
 			}
 			all.Wait()
-			if now := taken(&a); now != 0 || a.wanted() || a.first != nil {
+			if now := taken(&a); now != 0 || a.hasWaiters() || a.overLimit != nil {
 				t.Errorf("seed %d: %d are taken when all are done", seed, now)
 			}
 		})
 	}
 }
 
-// TestFramesThatDoNotComeWholeGiveWay: clients that send most of a large frame and stop hold the memory for it, but
-// not when somebody else needs some, who waits no longer for many of them than for one.
-func TestFramesThatDoNotComeWholeGiveWay(t *testing.T) {
+// Clients that send most of a large frame and then stall keep their memory only until another connection needs it. That
+// connection waits no longer for many stalled clients than for one.
+func TestStalledFramesReleaseMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size = 1 << 20
 		var buffers Buffers
@@ -94,7 +93,7 @@ func TestFramesThatDoNotComeWholeGiveWay(t *testing.T) {
 			t.Errorf("alone, a frame may take %v: %v", time.Since(began), err)
 		}
 		if now := taken(&buffers.Large); now != 0 {
-			t.Errorf("%d bytes are taken and nobody is there", now)
+			t.Errorf("%d bytes are taken with no connection left", now)
 		}
 	})
 }

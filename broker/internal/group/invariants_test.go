@@ -16,20 +16,20 @@ import (
 	"github.com/weirstream/weir/broker/internal/machine/machinetest"
 )
 
-func TestLaws(t *testing.T) {
+func TestInvariants(t *testing.T) {
 	for _, delay := range []time.Duration{0, 3 * time.Second} {
 		t.Run("initial delay "+delay.String(), func(t *testing.T) {
 			o := DefaultOptions()
 			o.InitialDelay, o.OffsetsRetention, o.OffsetsCheck = delay, time.Minute, 20*time.Second
-			o.MaxSize, o.MaxCommitBytes, o.MaxPromisedMembers, o.MaxNewMembers = 3, 300, 2, 2
+			o.MaxSize, o.MaxCommitBytes, o.MaxPendingMembers, o.MaxNewMembers = 3, 300, 2, 2
 			machinetest.Check(t, machinetest.Subject{
 				New:    func() machine.Machine { return New(o) },
 				Event:  drawEvent,
 				Record: drawRecord,
 				Durable: func(m machine.Machine) any {
-					return portrait(&m.(*Machine).durable)
+					return snapshot(&m.(*Machine).durable)
 				},
-				Agrees: func(m machine.Machine) error { return agrees(m.(*Machine)) },
+				Consistent: func(m machine.Machine) error { return checkConsistent(m.(*Machine)) },
 				Waits: func(event any) bool {
 					switch event.(type) {
 					case *Join, *Sync, *TopicsDeleted:
@@ -42,8 +42,8 @@ func TestLaws(t *testing.T) {
 	}
 }
 
-// portrait is a durable state in comparable form: what decisions and queries see.
-func portrait(d *durable) any {
+// snapshot returns the durable state, as decisions and queries see it, in comparable form.
+func snapshot(d *durable) any {
 	out := map[string]string{}
 	for id, g := range d.groups {
 		out["group "+id] = fmt.Sprintf("%q", encodeMetadata(g))
@@ -67,9 +67,8 @@ func portrait(d *durable) any {
 	return out
 }
 
-// agrees says where soft state rests on durable state: a group is in the log just as it is while it is
-// stable, and while it is empty if it ever had members.
-func agrees(m *Machine) error {
+// checkConsistent checks that a group matches its log record while it is stable, or empty after having had members.
+func checkConsistent(m *Machine) error {
 	for id, g := range m.groups {
 		if g.state != Stable && (g.state != Empty || g.generation == 0) {
 			continue
@@ -79,17 +78,17 @@ func agrees(m *Machine) error {
 			return fmt.Errorf("group %s is not in the log as it is (-soft +log):\n%s", id, diff)
 		}
 		if g.state == Stable && g.byID[g.leader] == nil {
-			return fmt.Errorf("group %s is led by %q, who is no member", id, g.leader)
+			return fmt.Errorf("group %s is led by %q, which is not a member", id, g.leader)
 		}
 	}
 	return nil
 }
 
-func drawEvent(t *rapid.T, answers []machine.Reply) any {
+func drawEvent(t *rapid.T, replies []machine.Reply) any {
 	group := rapid.SampledFrom([]string{"g", "g", "g", "g", "h"}).Draw(t, "group")
 	last := Joined{MemberID: "nobody"}
 	ids := []string{"", "nobody"}
-	for _, a := range answers {
+	for _, a := range replies {
 		if j, ok := a.Value.(Joined); ok {
 			last = j
 			ids = append(ids, j.MemberID)
@@ -154,7 +153,7 @@ func drawJoin(t *rapid.T, group, id string, instance *string) *Join {
 	return e
 }
 
-// drawRecord draws bytes of any kind: random ones, and good ones that were cut or changed.
+// drawRecord draws random bytes, or a valid record that may be truncated or corrupted.
 func drawRecord(t *rapid.T) machine.Record {
 	group := rapid.SampledFrom([]string{"g", "h"}).Draw(t, "group")
 	var r machine.Record
