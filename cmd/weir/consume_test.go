@@ -13,25 +13,25 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-// closing is an output that takes so many writes, and then fails.
-type closing struct {
+// failingWriter accepts a fixed number of writes and then returns err.
+type failingWriter struct {
 	left int
 	err  error
 }
 
-func (c *closing) Write(b []byte) (int, error) {
+func (c *failingWriter) Write(b []byte) (int, error) {
 	if c.left--; c.left < 0 {
 		return 0, c.err
 	}
 	return len(b), nil
 }
 
-// TestOnlyWhatWasWrittenIsCommitted, whatever ends the output. A reader that has seen enough is no failure.
+// TestOnlyWhatWasWrittenIsCommitted covers both kinds of write error. A closed pipe, as after head, is not a failure.
 func TestOnlyWhatWasWrittenIsCommitted(t *testing.T) {
 	t.Parallel()
-	addr := shared(t)
+	addr := startBroker(t)
 	if code := cli.Run(t.Context(), []string{"produce", "ten", "-b", addr}, cli.Streams{In: strings.NewReader(strings.Repeat("x\n", 10)), Out: t.Output(), Err: t.Output()}, commands); code != 0 {
-		t.Fatal("produce ends with ", code)
+		t.Fatal("produce exited with ", code)
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {
@@ -39,21 +39,21 @@ func TestOnlyWhatWasWrittenIsCommitted(t *testing.T) {
 	}
 	defer client.Close()
 	for _, test := range []struct {
-		group string
-		err   error
-		code  int
-		says  string
+		group      string
+		err        error
+		code       int
+		wantStderr string
 	}{
 		{"head", syscall.EPIPE, 0, ""},
 		{"full", errors.New("no space"), 1, "weir: no space\n"},
 	} {
-		var said bytes.Buffer
-		if code := cli.Run(t.Context(), []string{"consume", "ten", "-g", test.group, "-b", addr}, cli.Streams{Out: &closing{3, test.err}, Err: &said}, commands); code != test.code || said.String() != test.says {
-			t.Errorf("%s: exit code %d, and it says %q", test.group, code, said.String())
+		var stderr bytes.Buffer
+		if code := cli.Run(t.Context(), []string{"consume", "ten", "-g", test.group, "-b", addr}, cli.Streams{Out: &failingWriter{3, test.err}, Err: &stderr}, commands); code != test.code || stderr.String() != test.wantStderr {
+			t.Errorf("%s: exit code %d, stderr %q", test.group, code, stderr.String())
 		}
 		offsets, err := kadm.NewClient(client).FetchOffsets(t.Context(), test.group)
 		if at, _ := offsets.Lookup("ten", 0); err != nil || at.At != 3 {
-			t.Errorf("%s: committed is %d of 3 records that were written, %v", test.group, at.At, err)
+			t.Errorf("%s: committed offset %d, want 3; error %v", test.group, at.At, err)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (c *compose) read(name string) string {
 	return string(text)
 }
 
-// addr returns the loopback address for a host:port as a service writes it.
+// addr returns the loopback address for a host:port in the configuration of a service.
 func (c *compose) addr(service, hostPort string) string {
 	if strings.HasPrefix(hostPort, ":") {
 		hostPort = service + hostPort
@@ -45,7 +45,7 @@ func (c *compose) addr(service, hostPort string) string {
 	return c.ports[hostPort]
 }
 
-// environ returns the variables that text sets, as lines of a Dockerfile or of a compose file.
+// environ returns the variables set in text, which is part of a Dockerfile or a compose file.
 func (c *compose) environ(service, text string) (environ []string) {
 	for _, m := range regexp.MustCompile(`(?m)^(?:ENV| +) ([A-Z_]+)(?:=|: )(.*)$`).FindAllStringSubmatch(text, -1) {
 		value := regexp.MustCompile(`[a-z0-9.]*:\d+`).ReplaceAllStringFunc(m[2], func(a string) string { return c.addr(service, a) })
@@ -57,8 +57,8 @@ func (c *compose) environ(service, text string) (environ []string) {
 	return environ
 }
 
-// until runs weir until it succeeds, and returns its output.
-func (c *compose) until(environ []string, args ...string) string {
+// runUntilSuccess retries a weir command until it succeeds, and returns its output.
+func (c *compose) runUntilSuccess(environ []string, args ...string) string {
 	for deadline := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
 		cmd := exec.Command("weir", args...)
 		cmd.Env = append([]string{"GORACE=atexit_sleep_ms=0"}, environ...)
@@ -72,7 +72,7 @@ func (c *compose) until(environ []string, args ...string) string {
 	}
 }
 
-func TestTheComposeFileMakesAClusterOfThree(t *testing.T) {
+func TestComposeFileStartsThreeBrokers(t *testing.T) {
 	t.Parallel()
 	c := &compose{t: t, ports: map[string]string{}, published: map[string]string{}}
 	dockerfile := c.read("Dockerfile")
@@ -94,11 +94,11 @@ func TestTheComposeFileMakesAClusterOfThree(t *testing.T) {
 		environs = append(environs, broker.Env)
 	}
 	for _, environ := range environs {
-		c.until(environ, check[1])
+		c.runUntilSuccess(environ, check[1])
 	}
 	host := c.addr("", "127.0.0.1:9092")
-	c.until(nil, "topic", "create", "orders", "-b", host)
-	status := c.until(nil, "cluster", "status", "-b", host)
+	c.runUntilSuccess(nil, "topic", "create", "orders", "-b", host)
+	status := c.runUntilSuccess(nil, "cluster", "status", "-b", host)
 	for _, s := range services {
 		row := regexp.MustCompile(c.addr("", s[2]) + ` +in service +\w+ +\d +1 `)
 		if !row.MatchString(status) {

@@ -11,10 +11,10 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-// TestConsumeShowsCommittedRecords, and with --exit never waits for a transaction.
+// TestConsumeShowsCommittedRecords also checks that --exit never waits for an open transaction.
 func TestConsumeShowsCommittedRecords(t *testing.T) {
 	t.Parallel()
-	addr := shared(t)
+	addr := startBroker(t)
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -37,21 +37,21 @@ func TestConsumeShowsCommittedRecords(t *testing.T) {
 		check(client.BeginTransaction())
 		check(client.ProduceSync(t.Context(), &kgo.Record{Topic: "other"}).FirstErr())
 	}
-	expect := func(flags, want, says string) {
+	expect := func(flags, want, wantStderr string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		var out, said strings.Builder
-		cli.Run(ctx, strings.Fields("consume t --exit -f %v, -b "+addr+" "+flags), cli.Streams{Out: &out, Err: &said}, commands)
-		if ctx.Err() != nil || out.String() != want || !strings.Contains(said.String(), says) || (says == "") != (said.Len() == 0) {
-			t.Errorf("%q prints %q and says %q, %v; want %q and %q", flags, &out, &said, ctx.Err(), want, says)
+		var out, stderr strings.Builder
+		cli.Run(ctx, strings.Fields("consume t --exit -f %v, -b "+addr+" "+flags), cli.Streams{Out: &out, Err: &stderr}, commands)
+		if ctx.Err() != nil || out.String() != want || !strings.Contains(stderr.String(), wantStderr) || (wantStderr == "") != (stderr.Len() == 0) {
+			t.Errorf("%q : stdout %q, stderr %q, error %v; want %q and %q", flags, &out, &stderr, ctx.Err(), want, wantStderr)
 		}
 	}
 	first := begin("first", "a")
 	expect("", "", "t-0: stopping at offset 0")
 	end(first, kgo.TryCommit)
 	aborted, open := begin("aborted", "x", "y", "z"), begin("open", "b")
-	end(aborted, kgo.TryAbort) // its marker is behind the open transaction
+	end(aborted, kgo.TryAbort) // its marker comes after the open transaction's record
 	expect("", "a,", "t-0: stopping at offset 5")
 	expect("--from 3", "", "--isolation-level read_uncommitted")
 	expect("--isolation-level read_uncommitted", "a,x,y,z,b,", "")

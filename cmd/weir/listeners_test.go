@@ -50,8 +50,8 @@ func listeners(t *testing.T, addr string) []listener {
 	}
 }
 
-// send returns the status and body of the response to a request with headers in pairs. The body of the request is malformed,
-// so that one which passes the guard has no effect.
+// send returns the response status and body. headers are name/value pairs. The request body is malformed, so a request
+// that passes the guard has no effect.
 func send(t *testing.T, method, url string, headers ...string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader("{"))
@@ -84,8 +84,8 @@ func runUntilCleanup(t *testing.T, run func(context.Context) error) {
 	t.Cleanup(func() { <-done })
 }
 
-// TestListenersKeepWebPagesOut holds every listener to the same rules, and every Handler on a server of the user's.
-func TestListenersKeepWebPagesOut(t *testing.T) {
+// TestListenersRejectCrossOriginRequests applies the same rules to every listener, and to every Handler mounted on another server.
+func TestListenersRejectCrossOriginRequests(t *testing.T) {
 	t.Parallel()
 	node, err := broker.New(broker.Config{
 		Dir: t.TempDir(), Listen: "127.0.0.1:0", DefaultAdmin: "127.0.0.1:0",
@@ -94,10 +94,10 @@ func TestListenersKeepWebPagesOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	life, stop := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- node.Run(life) }()
-	t.Cleanup(func() { stop(); <-ended })
+	brokerCtx, stop := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- node.Run(brokerCtx) }()
+	t.Cleanup(func() { stop(); <-done })
 	<-node.Ready()
 	admin := "http://" + node.AdminAddr().String()
 	checkProbes(t, admin, "/healthz", "/readyz", "/metrics")
@@ -120,19 +120,19 @@ func TestListenersKeepWebPagesOut(t *testing.T) {
 				l.checkHosts(t, url)
 			}
 
-			// The advice of the refusal works. This one never serves its own port, so it ends at once.
-			named, err := l.start([]string{"Weir.example"})
+			// Allowing the host, as the error advises, works. This instance never serves its own port, so it exits immediately.
+			allowed, err := l.start([]string{"Weir.example"})
 			if err != nil {
 				t.Fatal(err)
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
-			defer named.Run(ctx)
-			for host, refused := range map[string]bool{"weir.example:80": false, "other.example": true} {
+			defer allowed.Run(ctx)
+			for host, forbidden := range map[string]bool{"weir.example:80": false, "other.example": true} {
 				w := httptest.NewRecorder()
-				named.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://"+host+l.read, nil))
-				if (w.Code == http.StatusForbidden) != refused {
-					t.Errorf("%s with weir.example named: %d %s", host, w.Code, w.Body)
+				allowed.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://"+host+l.read, nil))
+				if (w.Code == http.StatusForbidden) != forbidden {
+					t.Errorf("%s with weir.example allowed: %d %s", host, w.Code, w.Body)
 				}
 			}
 		})
@@ -144,7 +144,7 @@ func checkProbes(t *testing.T, url string, paths ...string) {
 	for _, path := range paths {
 		status, text := send(t, "GET", url+path, "Host", "monitor.example")
 		if status != http.StatusOK && status != http.StatusServiceUnavailable {
-			t.Errorf("%s under any name: %d %s", path, status, text)
+			t.Errorf("%s with an arbitrary Host: %d %s", path, status, text)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func (l *listener) checkOrigins(t *testing.T, url string) {
 	}
 	own := []string{"Origin", url, "Sec-Fetch-Site", "same-origin", "Content-Type", "application/json"}
 	if status, text := send(t, "POST", url+l.change, own...); status != http.StatusBadRequest {
-		t.Errorf("a page of the same origin: %d %s", status, text)
+		t.Errorf("same-origin request: %d %s", status, text)
 	}
 	want := http.StatusBadRequest
 	if l.strict {
@@ -182,7 +182,7 @@ func (l *listener) checkHosts(t *testing.T, url string) {
 	for method, path := range map[string]string{"GET": l.read, "POST": l.change} {
 		status, text := send(t, method, url+path, "Host", "other.example:80", "Origin", "http://other.example:80")
 		if status != http.StatusForbidden || !strings.Contains(text, "--host") {
-			t.Errorf("%s under an unknown name: %d %s", method, status, text)
+			t.Errorf("%s with an unknown Host: %d %s", method, status, text)
 		}
 	}
 	for _, host := range []string{"localhost:80", "127.0.0.1", "[::1]:80"} {

@@ -1,7 +1,7 @@
-// Command weir is the whole of Weir in one binary: the broker and the tools
-// that speak to it or to any other Kafka.
+// Command weir is the single Weir binary. It contains the broker, and client tools that work with Weir or any other
+// Kafka-compatible cluster.
 //
-// Exit codes: 0 done, 1 something failed, 2 the command line is wrong.
+// Exit codes: 0 on success, 1 on failure, 2 on a usage error.
 package main
 
 import (
@@ -30,16 +30,16 @@ import (
 )
 
 func main() {
-	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup has it ignored
-		ends = append(ends, syscall.SIGHUP)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		signals = append(signals, syscall.SIGHUP)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), ends...)
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	defer stop()
 	os.Exit(cli.Run(ctx, os.Args[1:], cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}, commands))
 }
 
-// commands lists every command; each noun has a package.
+// commands lists the top-level commands. Each has its own package.
 func commands(c *cli.CLI) []*cobra.Command {
 	return []*cobra.Command{
 		server.Command(c),

@@ -26,23 +26,23 @@ type shell struct {
 	addr string
 }
 
-// run returns the standard output and error of a command that must end by itself.
+// run returns the stdout and stderr of a command, which must exit on its own.
 func (s shell) run(in, args string) (string, string) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), 30*time.Second)
 	defer cancel()
-	var out, said strings.Builder
-	cli.Run(ctx, strings.Fields(args+" -b "+s.addr), cli.Streams{In: strings.NewReader(in), Out: &out, Err: &said}, commands)
+	var out, stderr strings.Builder
+	cli.Run(ctx, strings.Fields(args+" -b "+s.addr), cli.Streams{In: strings.NewReader(in), Out: &out, Err: &stderr}, commands)
 	if ctx.Err() != nil {
-		s.Fatalf("%s does not end; it has printed %q and %q", args, &out, &said)
+		s.Fatalf("%s did not exit; stdout %q, stderr %q", args, &out, &stderr)
 	}
-	return out.String(), said.String()
+	return out.String(), stderr.String()
 }
 
-func (s shell) expect(in, args, want, says string) {
+func (s shell) expect(in, args, want, wantStderr string) {
 	s.Helper()
-	if out, said := s.run(in, args); out != want || !strings.Contains(said, says) || (says == "") != (said == "") {
-		s.Errorf("%s prints %q and says %q; want %q and %q", args, out, said, want, says)
+	if out, stderr := s.run(in, args); out != want || !strings.Contains(stderr, wantStderr) || (wantStderr == "") != (stderr == "") {
+		s.Errorf("%s: stdout %q, stderr %q; want %q and %q", args, out, stderr, want, wantStderr)
 	}
 }
 
@@ -63,7 +63,7 @@ func (s shell) producer(opts ...kgo.Opt) *kgo.Client {
 // TestConsumeRanges uses event times that are much older than the markers between them.
 func TestConsumeRanges(t *testing.T) {
 	t.Parallel()
-	s := shell{t, shared(t)}
+	s := shell{t, startBroker(t)}
 	s.run("", "topic create t -p 3")
 	client := s.producer(kgo.TransactionalID("id"), kgo.DefaultProduceTopic("t"))
 	base := time.Now().Add(-time.Hour).Truncate(time.Second)
@@ -89,22 +89,22 @@ func TestConsumeRanges(t *testing.T) {
 	}
 	times := fmt.Sprintf("%d,%s", base.UnixMilli(), base.UTC().Format("2006-01-02T15:04:05.000Z"))
 	s.expect("", "consume t -p 1 -n 1 -f %v%%h%d,%d{iso}", "!%h"+times, "")
-	for flags, says := range map[string]string{
+	for flags, wantStderr := range map[string]string{
 		"-p 3": "has no partition 3; want 0 to 2", "-p 0 -g g": "--group chooses", "--last 0": "want 1 or more",
 		"--last 1 --from 1": "no --from", "--until 5": "want a time", "--from -1m --until -2m": "after --from", "--key-type u8": "want string",
 	} {
-		s.expect("", "consume t "+flags, "", says)
+		s.expect("", "consume t "+flags, "", wantStderr)
 	}
 	if out, _ := s.run("", "consume t -g g --until -25m -f %v"); strings.ReplaceAll(out, "!", "") != "abc" {
 		t.Errorf("a group reads %q", out)
 	}
 	if out, _ := s.run("", "consume t -g g -e -f %v"); strings.ReplaceAll(out, "!", "") != "de" {
-		t.Errorf("the group goes on with %q; it must not commit what --until has held back", out)
+		t.Errorf("the group resumed with %q; it must not commit records after --until", out)
 	}
 }
 
-// TestConsumeEndsAtATailWithoutRecords appends a batch as compaction leaves it when all its records are gone.
-func TestConsumeEndsAtATailWithoutRecords(t *testing.T) {
+// TestConsumeExitsAtEmptyTailBatch appends an empty batch, like one whose records were all removed by compaction.
+func TestConsumeExitsAtEmptyTailBatch(t *testing.T) {
 	t.Parallel()
 	s, dir := shell{T: t}, t.TempDir()
 	brokers, stop, err := testcluster.Broker(t.Context(), dir)
@@ -140,22 +140,22 @@ func TestConsumeEndsAtATailWithoutRecords(t *testing.T) {
 
 func TestConsumeDecodes(t *testing.T) {
 	t.Parallel()
-	s := shell{t, shared(t)}
+	s := shell{t, startBroker(t)}
 	long := func(n int64) string { return string(endian.BigEndian.AppendUint64(nil, uint64(n))) }
 	client := s.producer(kgo.AllowAutoTopicCreation())
 	const second = "1970-01-01T00:00:0%d.000Z"
-	for i, c := range []struct{ key, value, flags, want, says string }{
+	for i, c := range []struct{ key, value, flags, want, wantStderr string }{
 		{"\xff\xff\xff\xfe", long(-3), "--key-type int32 --value-type int64", "-2=-3", ""},
 		{"a", long(int64(math.Float64bits(1234567.5))), "--key-type hex --value-type float64", "61=1234567.5", ""},
 		{"a" + long(1000), "v", "--key-type windowed", fmt.Sprintf("a@"+second+"=v", 1), ""},
 		{long(7) + long(2000) + long(1000), "v", "--key-type session:int64", fmt.Sprintf("7@"+second+"/"+second+"=v", 1, 2), ""},
-		{"a", "v", "--value-type int64", "", "offset 0: --value-type int64 does not fit"},
+		{"a", "v", "--value-type int64", "", "offset 0: cannot decode with --value-type int64"},
 		{"a long plain key", "v", "--key-type windowed", "", "does not end with a time"},
 	} {
 		topic := fmt.Sprint("t", i)
 		s.run("", "topic create "+topic)
 		s.check(client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte(c.key), Value: []byte(c.value)}).FirstErr())
-		s.expect("", "consume -e -f %k=%v "+topic+" "+c.flags, c.want, c.says)
+		s.expect("", "consume -e -f %k=%v "+topic+" "+c.flags, c.want, c.wantStderr)
 	}
 	if out, _ := s.run("", "consume t0 -e -o json --value-type int64"); !strings.HasSuffix(out, `"//////////0=","value_text":"-3"}`+"\n") {
 		t.Errorf("JSON must have the bytes and the text: %s", out)
@@ -164,7 +164,7 @@ func TestConsumeDecodes(t *testing.T) {
 
 func TestProduceReadsWhatConsumeWrote(t *testing.T) {
 	t.Parallel()
-	s := shell{t, shared(t)}
+	s := shell{t, startBroker(t)}
 	s.run("", "topic create from to -p 2")
 	s.run("", "topic create one")
 	headers := []kgo.RecordHeader{{Key: "b", Value: []byte{0xff}}, {Key: "a"}, {Key: "b", Value: []byte{}}}
@@ -183,17 +183,17 @@ func TestProduceReadsWhatConsumeWrote(t *testing.T) {
 	if got := dump("to"); !slices.Equal(got, want) || !strings.Contains(lines, `{"key":"a","value":null},{"key":"b","value":""}]`) {
 		t.Errorf("the copy is\n%s, the original\n%s", got, want)
 	}
-	s.expect(lines, "produce one --input json", "", "no partition 1; records of partitions that it lacks are placed by key\n3 records")
+	s.expect(lines, "produce one --input json", "", "no partition 1; records for missing partitions are partitioned by key\n3 records")
 	s.expect(lines, "produce one", "", "add --input json")
-	s.expect(lines, "produce one --input json -k :", "", "leave out --key")
+	s.expect(lines, "produce one --input json -k :", "", "omit --key")
 	s.expect(lines, "produce one --input xml", "", "want text or json")
 	s.expect("{}\n\n[]\n", "produce one --input json", "", "line 3: ")
 }
 
 func TestProduceAndBlankLines(t *testing.T) {
 	t.Parallel()
-	s := shell{t, shared(t)}
-	for i, c := range []struct{ in, flags, want, says string }{
+	s := shell{t, startBroker(t)}
+	for i, c := range []struct{ in, flags, want, wantStderr string }{
 		{"\na:1\r\n \r\nb:\r\n\r\n\t", "-k :", "a=1,b=,", "2 records"},
 		{"a\n\n \nb\n\n  \n", "", "=a,=,= ,=b,", "from line 5 on, are not sent\n4 records"},
 		{"a\rb\r", "", "=a\rb,", "only LF and CRLF end a line"},
@@ -202,7 +202,7 @@ func TestProduceAndBlankLines(t *testing.T) {
 	} {
 		topic := fmt.Sprint("t", i)
 		s.run("", "topic create "+topic)
-		s.expect(c.in, "produce "+topic+" "+c.flags, "", c.says)
+		s.expect(c.in, "produce "+topic+" "+c.flags, "", c.wantStderr)
 		s.expect("", "consume -e -f %k=%v, "+topic, c.want, "")
 	}
 }

@@ -15,17 +15,17 @@ import (
 
 var record = flag.String("record", "", "write the commands of this tree to testdata/released/VERSION.txt")
 
-// TestPromisesStand: scripts go on that use the commands and flags of an earlier version.
-func TestPromisesStand(t *testing.T) {
+// TestReleasedCommandsStillExist checks that scripts written for the commands and flags of earlier versions keep working.
+func TestReleasedCommandsStillExist(t *testing.T) {
 	t.Parallel()
-	var now []string
+	var current []string
 	var walk func(path string, cmd *cobra.Command)
 	walk = func(path string, cmd *cobra.Command) {
 		path += " " + cmd.Name()
-		now = append(now, path)
+		current = append(current, path)
 		for usage := range strings.Lines(cmd.Flags().FlagUsages()) {
 			name, _, _ := strings.Cut(strings.TrimSpace(usage), "   ") // as in "-b, --brokers strings"
-			now = append(now, path+" "+name)
+			current = append(current, path+" "+name)
 		}
 		for _, sub := range cmd.Commands() {
 			walk(path, sub)
@@ -36,7 +36,7 @@ func TestPromisesStand(t *testing.T) {
 	}
 	const dir = "testdata/released"
 	if *record != "" {
-		if err := os.WriteFile(filepath.Join(dir, *record+".txt"), []byte(strings.Join(now, "\n")+"\n"), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, *record+".txt"), []byte(strings.Join(current, "\n")+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -50,8 +50,8 @@ func TestPromisesStand(t *testing.T) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(text)) {
-			if line = strings.TrimSuffix(line, "\n"); !slices.Contains(now, line) {
-				t.Errorf("%s had this, and scripts use it: %s", filepath.Base(version), line)
+			if line = strings.TrimSuffix(line, "\n"); !slices.Contains(current, line) {
+				t.Errorf("released in %s but now missing: %s", filepath.Base(version), line)
 			}
 		}
 	}

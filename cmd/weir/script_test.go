@@ -32,30 +32,30 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"weir": main})
 }
 
-// TestScripts runs testdata/*.txtar. $ADDR is a broker that all of them share, and $TAKEN its port.
-// Beside the commands of testscript there are
+// TestScripts runs testdata/*.txtar. $ADDR is a broker that all scripts share, and $TAKEN is its port.
+// In addition to testscript's built-in commands, scripts can use:
 //
-//	binary FILE              write a file that is no text
-//	large FILE N             write a line of N letters
-//	code N program args...   run it and want this exit code
-//	freeport NAME...         set variables to ports that nobody listens on
-//	expand FILE...           replace the variables in files
-//	serves ADDR              wait until a broker answers there
-//	members GROUP            wait until a group at $ADDR has members and is stable
-//	transact ID TOPIC P      begin a transaction at $ADDR, produce to partition P, and go away
-//	answers URL REGEXP       wait until a request to an URL is answered like that
-//	holds FILE REGEXP        wait until a file has such a text
-//	sum N METRIC PORT...     wait until a metric of the admin listeners on these ports adds up to N
-//	tree DIR FILE            write names, sizes and hashes of all below DIR
+//	binary FILE             write a binary file
+//	large FILE N            write a line of N letters
+//	code N program args...  run the program and expect exit code N
+//	freeport NAME...        set variables to unused ports
+//	expand FILE...          expand the variables in files
+//	serves ADDR             wait until a broker responds at ADDR
+//	members GROUP           wait until a group at $ADDR has members and is stable
+//	transact ID TOPIC P     begin a transaction at $ADDR, produce to partition P, and leave it open
+//	answers URL REGEXP      wait until the response from URL matches
+//	holds FILE REGEXP       wait until the contents of FILE match
+//	sum N METRIC PORT...    wait until a metric adds up to N across the admin listeners on these ports
+//	tree DIR FILE           write the names, sizes and hashes of all files under DIR
 func TestScripts(t *testing.T) {
 	t.Parallel()
-	addr := shared(t)
+	addr := startBroker(t)
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("ADDR", addr)
 			e.Setenv("TAKEN", addr[strings.LastIndexByte(addr, ':')+1:])
-			e.Setenv("GORACE", "atexit_sleep_ms=0") // the race detector lets each program linger
+			e.Setenv("GORACE", "atexit_sleep_ms=0") // by default the race detector delays each exit
 			e.Setenv("WEIR_GROUP_INITIAL_REBALANCE_DELAY_MS", "0")
 			e.Setenv("HOME", filepath.Join(e.WorkDir, "home"))
 			return nil
@@ -65,19 +65,19 @@ func TestScripts(t *testing.T) {
 			case "root":
 				return os.Geteuid() == 0, nil
 			case "hangup":
-				return !signal.Ignored(syscall.SIGHUP), nil // below nohup no program hears it
+				return !signal.Ignored(syscall.SIGHUP), nil // under nohup, child processes ignore it too
 			}
 			return false, fmt.Errorf("unknown condition %q", name)
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-			"binary": binary, "large": large, "code": exitCode, "freeport": freePort, "expand": expand, "serves": serves, "members": members, "transact": transact, "tree": tree,
-			"answers": answers, "holds": holds, "sum": sum,
+			"binary": writeBinary, "large": writeLarge, "code": exitCode, "freeport": freePort, "expand": expand, "serves": waitForBroker, "members": waitForMembers, "transact": transact, "tree": writeTree,
+			"answers": waitForResponse, "holds": waitForFile, "sum": waitForMetricSum,
 		},
 	})
 }
 
-// shared runs a broker until the test and its parallel scripts end.
-func shared(t *testing.T) string {
+// startBroker runs a broker until the test and its parallel subtests finish.
+func startBroker(t *testing.T) string {
 	t.Helper()
 	node, err := broker.New(broker.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}})
 	if err != nil {
@@ -101,13 +101,13 @@ func shared(t *testing.T) string {
 	return node.Addrs()["PLAINTEXT"].String()
 }
 
-func binary(ts *testscript.TestScript, _ bool, files []string) {
+func writeBinary(ts *testscript.TestScript, _ bool, files []string) {
 	for _, file := range files {
 		ts.Check(os.WriteFile(ts.MkAbs(file), []byte("node.id=1\n\x00\x01\xff\n"), 0o600))
 	}
 }
 
-func large(ts *testscript.TestScript, _ bool, args []string) {
+func writeLarge(ts *testscript.TestScript, _ bool, args []string) {
 	n, err := strconv.Atoi(args[1])
 	ts.Check(err)
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]), bytes.Repeat([]byte("x"), n), 0o600))
@@ -147,7 +147,7 @@ func expand(ts *testscript.TestScript, _ bool, files []string) {
 	}
 }
 
-func serves(ts *testscript.TestScript, _ bool, args []string) {
+func waitForBroker(ts *testscript.TestScript, _ bool, args []string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(args...), kgo.RequestRetries(0))
 	ts.Check(err)
 	defer client.Close()
@@ -162,7 +162,7 @@ func serves(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-func members(ts *testscript.TestScript, _ bool, args []string) {
+func waitForMembers(ts *testscript.TestScript, _ bool, args []string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(ts.Getenv("ADDR")))
 	ts.Check(err)
 	defer client.Close()
@@ -194,7 +194,7 @@ func transact(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(client.ProduceSync(context.Background(), r).FirstErr())
 }
 
-func tree(ts *testscript.TestScript, _ bool, args []string) {
+func writeTree(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) != 2 {
 		ts.Fatalf("usage: tree DIR FILE")
 	}
@@ -210,16 +210,16 @@ func tree(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(os.WriteFile(ts.MkAbs(args[1]), []byte(out.String()), 0o600))
 }
 
-// eventually asks until something holds that another process does.
-func eventually(ts *testscript.TestScript, what string, holds func() bool) {
-	for deadline := time.Now().Add(30 * time.Second); !holds(); <-time.After(10 * time.Millisecond) {
+// eventually polls until a condition that depends on another process is true.
+func eventually(ts *testscript.TestScript, what string, cond func() bool) {
+	for deadline := time.Now().Add(30 * time.Second); !cond(); <-time.After(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			ts.Fatalf("not after 30 s: %s", what)
+			ts.Fatalf("timed out after 30 s: %s", what)
 		}
 	}
 }
 
-// get returns the body of a response, or nothing.
+// get returns the response body, or nil on an error.
 func get(url string) []byte {
 	resp, err := http.Get(url)
 	if err != nil {
@@ -230,7 +230,7 @@ func get(url string) []byte {
 	return text
 }
 
-func answers(ts *testscript.TestScript, _ bool, args []string) {
+func waitForResponse(ts *testscript.TestScript, _ bool, args []string) {
 	want := regexp.MustCompile(args[1])
 	eventually(ts, strings.Join(args, " "), func() bool {
 		text := get(args[0])
@@ -238,7 +238,7 @@ func answers(ts *testscript.TestScript, _ bool, args []string) {
 	})
 }
 
-func sum(ts *testscript.TestScript, _ bool, args []string) {
+func waitForMetricSum(ts *testscript.TestScript, _ bool, args []string) {
 	line := regexp.MustCompile(`(?m)^` + args[1] + ` (\d+)$`)
 	eventually(ts, strings.Join(args, " "), func() bool {
 		total := 0
@@ -254,7 +254,7 @@ func sum(ts *testscript.TestScript, _ bool, args []string) {
 	})
 }
 
-func holds(ts *testscript.TestScript, _ bool, args []string) {
+func waitForFile(ts *testscript.TestScript, _ bool, args []string) {
 	want := regexp.MustCompile(args[1])
 	eventually(ts, strings.Join(args, " "), func() bool {
 		text, err := os.ReadFile(ts.MkAbs(args[0]))

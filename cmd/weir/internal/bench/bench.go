@@ -1,4 +1,4 @@
-// Package bench has the commands that measure a broker.
+// Package bench implements the commands that benchmark a broker.
 package bench
 
 import (
@@ -23,15 +23,15 @@ import (
 
 // Command returns weir bench.
 func Command(c *cli.CLI) *cobra.Command {
-	cmd := cli.Group("bench", "Measure a broker",
+	cmd := cli.Group("bench", "Benchmark a broker",
 		benchProduce(c), benchFetch(c), benchEndToEnd(c), benchNull(c), benchReport(c), benchStreamsApp())
 	cmd.Long = "Puts load on Weir or any other Kafka and prints the results. The generators\n" +
-		"send the same bytes again and again, so that the client does not hide the broker. The topic\n" +
-		"named is deleted and made anew."
+		"reuse the same bytes, so that the client is not the bottleneck. The benchmark topic\n" +
+		"is deleted and recreated."
 	return cmd
 }
 
-// loadCommand puts a load on a broker. It declares the flags that every load reads.
+// loadCommand returns a command that runs one workload, with the flags that all workloads share.
 func loadCommand(c *cli.CLI, use, short string, l *bench.Load, run func(context.Context, bench.Load) (*bench.Result, error)) *cobra.Command {
 	var touch int
 	cmd := &cobra.Command{
@@ -43,7 +43,7 @@ func loadCommand(c *cli.CLI, use, short string, l *bench.Load, run func(context.
 				return err
 			}
 			if c.JSON() {
-				return c.Print(figures(r), nil, nil)
+				return c.Print(resultJSON(r), nil, nil)
 			}
 			_, err = fmt.Fprintln(c.Out, r)
 			return err
@@ -51,18 +51,18 @@ func loadCommand(c *cli.CLI, use, short string, l *bench.Load, run func(context.
 	}
 	f := cmd.Flags()
 	f.StringVarP(&l.Addr, "broker", "b", cli.DefaultBroker(), "host:port of the broker; or set WEIR_BROKERS")
-	f.IntVar(&l.PID, "pid", 0, "process of the broker, for its CPU time and memory")
-	f.StringVarP(&l.Topic, "topic", "t", "bench", "topic to delete and make")
-	f.IntVar(&l.Value, "value", 100, "bytes of a record's value")
-	f.DurationVar(&l.Warm, "warm", 0, "load before counting begins")
-	f.DurationVar(&l.Duration, "for", 5*time.Second, "how long to count")
-	f.IntVar(&touch, "touch", 0, "MiB of memory to use and free first, so that the page cache need not wait for the host's memory")
+	f.IntVar(&l.PID, "pid", 0, "process ID of the broker, to measure its CPU time and memory")
+	f.StringVarP(&l.Topic, "topic", "t", "bench", "topic to delete and recreate")
+	f.IntVar(&l.Value, "value", 100, "record value size in bytes")
+	f.DurationVar(&l.Warm, "warm", 0, "warm-up time before measuring")
+	f.DurationVar(&l.Duration, "for", 5*time.Second, "how long to measure")
+	f.IntVar(&touch, "touch", 0, "MiB of memory to touch and free first, so that a VM's page cache does not wait for host memory")
 	return cmd
 }
 
-// figures are what a load has shown, for programs: bytes are those of batches, CPU time and memory the broker's and 0
-// without --pid, and stolen is the share of the processors that the host of a virtual machine kept.
-func figures(r *bench.Result) map[string]any {
+// resultJSON returns a result for -o json. Bytes are batch bytes. CPU time and memory are the broker's, and are 0
+// without --pid. stolen_share is the fraction of CPU time that the hypervisor took (steal time).
+func resultJSON(r *bench.Result) map[string]any {
 	ms := func(q float64) float64 { return float64(r.Latency.Quantile(q).Microseconds()) / 1000 }
 	seconds := max(r.Elapsed.Seconds(), 1e-9)
 	return map[string]any{
@@ -72,12 +72,12 @@ func figures(r *bench.Result) map[string]any {
 	}
 }
 
-// batchFlags declares the flags of the loads that send or fetch whole batches.
+// batchFlags declares the flags of the workloads that produce or fetch whole batches.
 func batchFlags(cmd *cobra.Command, l *bench.Load) {
 	f := cmd.Flags()
 	f.BoolVar(&l.Raw, "null", false, "the broker is weir bench null")
 	f.IntVarP(&l.Partitions, "partitions", "p", 4, "partitions of the topic")
-	f.IntVar(&l.BatchBytes, "batch", 64<<10, "bytes of a batch; 0 is one record")
+	f.IntVar(&l.BatchBytes, "batch", 64<<10, "batch size in bytes; 0 means one record per batch")
 	f.IntVar(&l.Conns, "conns", 4, "connections")
 }
 
@@ -86,9 +86,9 @@ func benchProduce(c *cli.CLI) *cobra.Command {
 	cmd := loadCommand(c, "produce", "Send batches", l, bench.Produce)
 	batchFlags(cmd, l)
 	f := cmd.Flags()
-	f.IntVar(&l.Depth, "depth", 5, "requests in flight of a connection")
-	f.IntVar(&l.Replicas, "replicas", 1, "replicas of each partition; more than one for a cluster of brokers")
-	f.IntVar(&l.Burst, "burst", 1, "requests that leave in one write, at most --depth")
+	f.IntVar(&l.Depth, "depth", 5, "in-flight requests per connection")
+	f.IntVar(&l.Replicas, "replicas", 1, "replication factor of the topic")
+	f.IntVar(&l.Burst, "burst", 1, "requests per socket write, at most --depth")
 	f.Int16Var(&l.Acks, "acks", 1, "1 or -1")
 	return cmd
 }
@@ -96,7 +96,7 @@ func benchProduce(c *cli.CLI) *cobra.Command {
 func benchFetch(c *cli.CLI) *cobra.Command {
 	l := new(bench.Load)
 	var fill int
-	cmd := loadCommand(c, "fetch", "Fill a topic and fetch it over and over", l, func(ctx context.Context, l bench.Load) (*bench.Result, error) {
+	cmd := loadCommand(c, "fetch", "Fill a topic and fetch it repeatedly", l, func(ctx context.Context, l bench.Load) (*bench.Result, error) {
 		filled, err := bench.Fill(ctx, l, fill)
 		if err != nil {
 			return nil, err
@@ -105,17 +105,17 @@ func benchFetch(c *cli.CLI) *cobra.Command {
 	})
 	batchFlags(cmd, l)
 	f := cmd.Flags()
-	f.IntVar(&fill, "fill", 128<<20, "bytes to put into each partition")
-	f.IntVar(&l.FetchBytes, "fetch", 1<<20, "bytes to ask of a partition")
-	f.IntVar(&l.Together, "together", 1, "partitions in one fetch")
+	f.IntVar(&fill, "fill", 128<<20, "bytes to write to each partition")
+	f.IntVar(&l.FetchBytes, "fetch", 1<<20, "maximum bytes to fetch per partition")
+	f.IntVar(&l.Together, "together", 1, "partitions per fetch request")
 	return cmd
 }
 
 func benchEndToEnd(c *cli.CLI) *cobra.Command {
 	l := new(bench.Load)
-	cmd := loadCommand(c, "e2e", "Produce at a fixed rate and fetch at once", l, bench.EndToEnd)
+	cmd := loadCommand(c, "e2e", "Measure end-to-end latency at a fixed produce rate", l, bench.EndToEnd)
 	f := cmd.Flags()
-	f.IntVar(&l.Rate, "rate", 1000, "records a second")
+	f.IntVar(&l.Rate, "rate", 1000, "records per second")
 	f.IntVar(&l.Depth, "depth", 5, "requests in flight")
 	return cmd
 }
@@ -125,7 +125,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 	var out, reasons string
 	cmd := &cobra.Command{
 		Use: "report", Short: "Measure Weir, the null broker and Apache Kafka side by side", Args: cli.Args(cobra.NoArgs),
-		Long: "Starts the three brokers, runs each workload on one after the other, and writes performance.md\n" +
+		Long: "Starts the three brokers, runs each workload on each in turn, and writes performance.md\n" +
 			"and performance.svg. Apache Kafka is run from the jars in the directory KAFKA_LIBS.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			program, err := os.Executable()
@@ -133,7 +133,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			r.Program, r.KafkaLibs = program, os.Getenv("KAFKA_LIBS")
-			why, err := os.ReadFile(reasons) //nolint:gosec // the operator names it
+			explanations, err := os.ReadFile(reasons) //nolint:gosec // the operator names it
 			if err != nil {
 				return fmt.Errorf("--reasons: %w", err)
 			}
@@ -142,7 +142,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			var page, chart bytes.Buffer
-			if err := errors.Join(bench.WriteMarkdown(&page, rows, "performance.svg", string(why)), bench.WriteSVG(&chart, rows)); err != nil {
+			if err := errors.Join(bench.WriteMarkdown(&page, rows, "performance.svg", string(explanations)), bench.WriteSVG(&chart, rows)); err != nil {
 				return err
 			}
 			return errors.Join(
@@ -153,10 +153,10 @@ func benchReport(c *cli.CLI) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&out, "out", "docs", "directory for the page and the chart")
 	f.StringVar(&reasons, "reasons", filepath.Join("bench", "missed.md"), "file with the reasons for missed targets, under a heading for each row")
-	f.StringVar(&r.Dir, "data", "", "directory for data; the system's temporary one")
-	f.StringArrayVar(&r.Only, "only", nil, "run only workloads whose name contains this; may be given again")
-	f.DurationVar(&r.Warm, "warm", 2*time.Second, "load before a round, and three times that on a new broker")
-	f.DurationVar(&r.Duration, "for", 4*time.Second, "how long a round counts, unless 1 GiB is reached before")
+	f.StringVar(&r.Dir, "data", "", "data directory (default: the system's temporary directory)")
+	f.StringArrayVar(&r.Only, "only", nil, "run only workloads whose name contains this; repeatable")
+	f.DurationVar(&r.Warm, "warm", 2*time.Second, "warm-up time before each round; tripled on a newly started broker")
+	f.DurationVar(&r.Duration, "for", 4*time.Second, "duration of a round, unless it reaches 1 GiB first")
 	f.IntVar(&r.Rounds, "rounds", 3, "rounds in which each broker is measured")
 	return cmd
 }
@@ -164,10 +164,10 @@ func benchReport(c *cli.CLI) *cobra.Command {
 func benchNull(c *cli.CLI) *cobra.Command {
 	var listen, dir string
 	cmd := &cobra.Command{
-		Use: "null", Short: "Run the broker that only checks, appends and answers", Args: cli.Args(cobra.NoArgs),
+		Use: "null", Short: "Run a baseline broker that only validates, appends and responds", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
-				return cli.Usagef("--data: a directory for its files is needed")
+				return cli.Usagef("--data: a data directory is required")
 			}
 			if err := os.MkdirAll(dir, 0o750); err != nil {
 				return err
@@ -176,11 +176,11 @@ func benchNull(c *cli.CLI) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			c.Say("the null broker is ready on %s\n", ln.Addr())
+			c.Noticef("the null broker is ready on %s\n", ln.Addr())
 			return nullbroker.Serve(cmd.Context(), env.Real(), ln, dir)
 		},
 	}
 	cmd.Flags().StringVarP(&listen, "listen", "l", "127.0.0.1:0", "host:port for clients")
-	cmd.Flags().StringVarP(&dir, "data", "d", "", "directory for its files")
+	cmd.Flags().StringVarP(&dir, "data", "d", "", "data directory")
 	return cmd
 }

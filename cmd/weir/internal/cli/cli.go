@@ -1,4 +1,4 @@
-// Package cli has what all commands share: the standard streams, the flags that name a cluster, printing and exit codes.
+// Package cli contains the code that all commands share: standard streams, connection flags, output and exit codes.
 package cli
 
 import (
@@ -14,38 +14,38 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// Streams are the standard streams of one run, replaced in tests.
+// Streams are the standard streams of one invocation. Tests replace them.
 type Streams struct {
 	In       io.Reader
 	Out, Err io.Writer
 }
 
-// CLI is what all commands share.
+// CLI is the state that all commands share.
 type CLI struct {
 	Streams
-	Output  string // text or json
-	brokers []string
-	reach   string           // file of client properties
-	callers []*cobra.Command // that have --brokers
-	cluster *kafka.Cluster   // the result of Cluster
+	Output         string // text or json
+	brokers        []string
+	commandConfig  string           // path of the client properties file
+	clientCommands []*cobra.Command // the commands that have --brokers
+	cluster        *kafka.Cluster   // cached result of Cluster
 }
 
-// Say tells people something beside the result.
-func (s Streams) Say(format string, args ...any) {
-	_, _ = fmt.Fprintf(s.Err, format, args...) // without standard error there is nobody to tell
+// Noticef writes a message for the user to standard error, separate from the command's result.
+func (s Streams) Noticef(format string, args ...any) {
+	_, _ = fmt.Fprintf(s.Err, format, args...) // there is nowhere to report a failure of standard error
 }
 
-// RecordValue returns the contents of a file as the value of a record, and warns about what an editor may have added.
+// RecordValue returns a file's contents as a record value, and warns about bytes that an editor may have added.
 func (s Streams) RecordValue(file string, raw []byte) []byte {
 	value, warnings := textfile.RecordValue(raw)
 	for _, warning := range warnings {
-		s.Say("warning: %s: %s\n", file, warning)
+		s.Noticef("warning: %s: %s\n", file, warning)
 	}
 	return value
 }
 
-// Typed says that somebody sits before the command, rather than a script.
-func (s Streams) Typed() bool {
+// Interactive reports whether standard input is a terminal.
+func (s Streams) Interactive() bool {
 	in, ok := s.In.(*os.File)
 	return ok && isTerminal(in)
 }

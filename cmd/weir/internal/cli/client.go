@@ -27,15 +27,15 @@ const (
 	bootstrapKey  = "bootstrap.servers"
 )
 
-// BrokersFlag adds --brokers and --command-config to a command that speaks to a cluster.
+// BrokersFlag adds --brokers and --command-config to commands that connect to a cluster.
 func (c *CLI) BrokersFlag(cmds ...*cobra.Command) {
 	for _, cmd := range cmds {
 		cmd.Flags().StringSliceVarP(&c.brokers, "brokers", "b", []string{defaultBroker},
-			"host:port of brokers to start from; or set "+config.EnvBrokers)
-		cmd.Flags().StringVar(&c.reach, "command-config", "",
-			"a file with Kafka's client properties, for TLS and logins: security.protocol, sasl.*, ssl.*; or set "+config.EnvCommandConfig)
+			"host:port of the bootstrap brokers; or set "+config.EnvBrokers)
+		cmd.Flags().StringVar(&c.commandConfig, "command-config", "",
+			"Kafka client properties file, for TLS and SASL: security.protocol, sasl.*, ssl.*; or set "+config.EnvCommandConfig)
 	}
-	c.callers = append(c.callers, cmds...)
+	c.clientCommands = append(c.clientCommands, cmds...)
 }
 
 // DefaultBroker returns the address for a command that takes a single broker and was given none.
@@ -46,13 +46,13 @@ func DefaultBroker() string {
 // Properties returns the properties for the clients of a command.
 func (c *CLI) Properties() (map[string]string, error) { return c.PropertiesWith(nil) }
 
-// PropertiesWith is [CLI.Properties] for a command that has a properties file of its own. The order is --brokers,
-// --command-config, own, WEIR_BROKERS, WEIR_COMMAND_CONFIG; the first wins. If own names brokers the environment is not used,
-// because its credentials may be those of another cluster.
+// PropertiesWith is [CLI.Properties] for a command that has its own properties file. From highest to lowest, the
+// precedence is --brokers, --command-config, own, WEIR_BROKERS, WEIR_COMMAND_CONFIG. If own names brokers, the
+// environment is not used, because its credentials may belong to another cluster.
 func (c *CLI) PropertiesWith(own map[string]string) (map[string]string, error) {
 	properties := map[string]string{}
 	if own[bootstrapKey] == "" {
-		if !c.given("command-config") {
+		if !c.flagSet("command-config") {
 			if err := LoadProperties(properties, config.EnvCommandConfig, os.Getenv(config.EnvCommandConfig)); err != nil {
 				return nil, err
 			}
@@ -62,18 +62,18 @@ func (c *CLI) PropertiesWith(own map[string]string) (map[string]string, error) {
 		}
 	}
 	maps.Copy(properties, own)
-	if err := LoadProperties(properties, "--command-config", c.reach); err != nil {
+	if err := LoadProperties(properties, "--command-config", c.commandConfig); err != nil {
 		return nil, err
 	}
-	if c.given("brokers") || properties[bootstrapKey] == "" {
+	if c.flagSet("brokers") || properties[bootstrapKey] == "" {
 		properties[bootstrapKey] = strings.Join(c.brokers, ",")
 	}
 	return properties, nil
 }
 
-// given reports whether a flag of [CLI.BrokersFlag] is on the command line.
-func (c *CLI) given(flag string) bool {
-	return slices.ContainsFunc(c.callers, func(cmd *cobra.Command) bool { return cmd.Flags().Changed(flag) })
+// flagSet reports whether a flag of [CLI.BrokersFlag] is on the command line.
+func (c *CLI) flagSet(flag string) bool {
+	return slices.ContainsFunc(c.clientCommands, func(cmd *cobra.Command) bool { return cmd.Flags().Changed(flag) })
 }
 
 // LoadProperties adds the properties of a file, if one is named. origin is the flag or variable that names it.
@@ -101,7 +101,7 @@ func (c *CLI) Cluster() (kafka.Cluster, error) {
 	}
 	cluster, err := kafka.FromProperties(properties, os.ReadFile)
 	if err != nil {
-		if c.reach == "" && os.Getenv(config.EnvCommandConfig) != "" {
+		if c.commandConfig == "" && os.Getenv(config.EnvCommandConfig) != "" {
 			return cluster, fmt.Errorf("%s: %w", config.EnvCommandConfig, err)
 		}
 		return cluster, fmt.Errorf("--command-config: %w", err)
@@ -114,32 +114,32 @@ func (c *CLI) Cluster() (kafka.Cluster, error) {
 	return cluster, nil
 }
 
-// ReachTimeout is how long a command looks for a broker before it gives up.
-const ReachTimeout = 10 * time.Second
+// ConnectTimeout is how long a command tries to connect to a broker before it gives up.
+const ConnectTimeout = 10 * time.Second
 
-// Client connects to the brokers of --brokers and fails soon when none answers; the
-// caller closes it.
+// Client connects to the brokers of --brokers, and fails if none responds within ConnectTimeout. The caller must close
+// the client.
 func (c *CLI) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	cluster, err := c.Cluster()
 	if err != nil {
 		return nil, err
 	}
 	client, err := cluster.Client(context.WithoutCancel(ctx), append([]kgo.Opt{
-		kgo.RequestRetries(3), kgo.RetryTimeout(ReachTimeout),
+		kgo.RequestRetries(3), kgo.RetryTimeout(ConnectTimeout),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
 	}, opts...)...)
 	if err != nil {
 		return nil, usageError{err}
 	}
-	limited, cancel := context.WithTimeout(ctx, ReachTimeout)
+	connectCtx, cancel := context.WithTimeout(ctx, ConnectTimeout)
 	defer cancel()
-	if err := reach(limited, client, cluster.Brokers); err != nil {
+	if err := connect(connectCtx, client, cluster.Brokers); err != nil {
 		client.Close()
 		at := strings.Join(cluster.Brokers, ",")
-		if !c.given("brokers") && slices.Equal(cluster.Brokers, config.SplitList(os.Getenv(config.EnvBrokers))) {
+		if !c.flagSet("brokers") && slices.Equal(cluster.Brokers, config.SplitList(os.Getenv(config.EnvBrokers))) {
 			at += " (from " + config.EnvBrokers + ")"
 		}
-		return nil, fmt.Errorf("no broker answers at %s: %w; start one with: weir server, or name another with --brokers", at, err)
+		return nil, fmt.Errorf("no broker responds at %s: %w; start one with: weir server, or specify another with --brokers", at, err)
 	}
 	return client, nil
 }
@@ -173,8 +173,8 @@ func Existing(ctx context.Context, adm *kadm.Client, topics []string) (kadm.Topi
 	return found, nil
 }
 
-// Reach fails soon when no broker answers.
-func (c *CLI) Reach(ctx context.Context) error {
+// Ping returns an error if no broker responds within ConnectTimeout.
+func (c *CLI) Ping(ctx context.Context) error {
 	client, err := c.Client(ctx)
 	if err == nil {
 		client.Close()

@@ -47,7 +47,7 @@ func TestClientPropertiesOfCommands(t *testing.T) {
 	}
 }
 
-// A pipe, as in --command-config <(vault read ...), is empty the second time, and some commands make two clients.
+// A pipe, as in --command-config <(vault read ...), is empty the second time, and some commands create two clients.
 func TestClientPropertiesAreReadOnce(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "client.properties")

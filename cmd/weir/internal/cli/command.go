@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Run parses args, runs one of the commands and returns its exit code: 0 done, 1 something failed, 2 the command line is wrong.
+// Run parses args, runs a command and returns its exit code: 0 on success, 1 on failure, 2 on a usage error.
 func Run(ctx context.Context, args []string, s Streams, commands func(*CLI) []*cobra.Command) int {
 	c := &CLI{Streams: s}
 	root := Group("weir", "A Kafka-compatible broker and its tools in one binary", commands(c)...)
@@ -24,7 +24,7 @@ func Run(ctx context.Context, args []string, s Streams, commands func(*CLI) []*c
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
-	root.PersistentFlags().StringVarP(&c.Output, "output", "o", "text", "text for people or json for programs")
+	root.PersistentFlags().StringVarP(&c.Output, "output", "o", "text", "output format: text or json")
 	root.PersistentPreRunE = func(*cobra.Command, []string) error {
 		if c.Output != "text" && c.Output != "json" {
 			return Usagef("-o %s: want text or json", c.Output)
@@ -36,27 +36,27 @@ func Run(ctx context.Context, args []string, s Streams, commands func(*CLI) []*c
 		return 0
 	}
 	for line := range strings.SplitSeq(err.Error(), "\n") {
-		s.Say("weir: %s\n", line)
+		s.Noticef("weir: %s\n", line)
 	}
 	var usage usageError
-	if errors.As(err, &usage) || errors.Is(err, rest.ErrURL) || strings.HasPrefix(err.Error(), "required flag") { // cobra's own refusal
+	if errors.As(err, &usage) || errors.Is(err, rest.ErrURL) || strings.HasPrefix(err.Error(), "required flag") { // cobra's own usage error
 		line := cmd.UseLine()
 		if cmd.HasAvailableSubCommands() {
 			line = cmd.CommandPath() + " COMMAND"
 		}
-		s.Say("usage: %s\nmore: %s --help\n", line, cmd.CommandPath())
+		s.Noticef("usage: %s\nmore: %s --help\n", line, cmd.CommandPath())
 		return 2
 	}
 	return 1
 }
 
-// usageError is a wrong command line; it ends with exit code 2.
+// usageError is an invalid command line. It results in exit code 2.
 type usageError struct{ error }
 
-// Usagef returns the error of a wrong command line.
+// Usagef returns a usage error, which results in exit code 2.
 func Usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
-// Args wraps a check of positional arguments into a usage error.
+// Args turns the errors of a positional argument check into usage errors.
 func Args(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, given []string) error {
 		if err := check(cmd, given); err != nil {
@@ -66,45 +66,45 @@ func Args(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// Group is a command that only holds others.
+// Group returns a command that only has subcommands.
 func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: noSuchCommand, SuggestionsMinimumDistance: 2,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return Usagef("%s: name what to do: %s", use, names(cmd))
+			return Usagef("%s: specify a subcommand: %s", use, subcommandNames(cmd))
 		},
 	}
 	cmd.AddCommand(commands...)
 	return cmd
 }
 
-// helpCommand is cobra's, but that to ask about what does not exist is a mistake.
+// helpCommand is like cobra's, except that an unknown command is a usage error.
 func helpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "help [COMMAND]", Short: "Print the help of a command",
 		RunE: func(cmd *cobra.Command, path []string) error {
-			of, rest, _ := cmd.Root().Find(path)
-			if err := noSuchCommand(of, rest); err != nil {
+			target, rest, _ := cmd.Root().Find(path)
+			if err := noSuchCommand(target, rest); err != nil {
 				return err
 			}
-			return of.Help()
+			return target.Help()
 		},
 	}
 }
 
-// noSuchCommand refuses what a group was given and is none of its commands.
+// noSuchCommand rejects the arguments of a group, which can only be an unknown subcommand.
 func noSuchCommand(cmd *cobra.Command, given []string) error {
 	if len(given) == 0 {
 		return nil
 	}
-	if near := cmd.SuggestionsFor(given[0]); len(near) > 0 {
-		return Usagef("unknown command %q for %q; did you mean %s?", given[0], cmd.CommandPath(), strings.Join(near, " or "))
+	if suggestions := cmd.SuggestionsFor(given[0]); len(suggestions) > 0 {
+		return Usagef("unknown command %q for %q; did you mean %s?", given[0], cmd.CommandPath(), strings.Join(suggestions, " or "))
 	}
-	return Usagef("unknown command %q for %q; there are %s", given[0], cmd.CommandPath(), names(cmd))
+	return Usagef("unknown command %q for %q; available commands: %s", given[0], cmd.CommandPath(), subcommandNames(cmd))
 }
 
-// names lists the commands of a group that its help shows.
-func names(cmd *cobra.Command) string {
+// subcommandNames lists the subcommands that a group's help shows.
+func subcommandNames(cmd *cobra.Command) string {
 	var out []string
 	for _, sub := range cmd.Commands() {
 		if sub.IsAvailableCommand() {
@@ -114,7 +114,7 @@ func names(cmd *cobra.Command) string {
 	return strings.Join(out, ", ")
 }
 
-// KeyValues reads the values of a flag that are key=value.
+// KeyValues parses the key=value arguments of a flag.
 func KeyValues(flag string, pairs []string) (map[string]*string, error) {
 	out := map[string]*string{}
 	for _, pair := range pairs {
@@ -129,5 +129,5 @@ func KeyValues(flag string, pairs []string) (map[string]*string, error) {
 
 // HostsFlag adds --host to a command that serves an API.
 func HostsFlag(cmd *cobra.Command, hosts *[]string) {
-	cmd.Flags().StringSliceVar(hosts, "host", nil, "a host name under which the HTTP API is reached, beside addresses and this machine's name")
+	cmd.Flags().StringSliceVar(hosts, "host", nil, "allowed host name for the HTTP API, in addition to IP addresses and this machine's name")
 }

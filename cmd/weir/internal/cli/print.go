@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 )
 
-// Print writes value as JSON, or as the rows of a table for people.
+// Print writes value as JSON with -o json, and otherwise the rows as a table.
 func (c *CLI) Print(value any, header []string, rows [][]string) error {
 	if c.JSON() {
 		enc := json.NewEncoder(c.Out)
@@ -27,7 +27,7 @@ func (c *CLI) Print(value any, header []string, rows [][]string) error {
 	for _, row := range rows {
 		shown := make([]string, len(row))
 		for i, cell := range row {
-			shown[i] = Visible(cell)
+			shown[i] = Escape(cell)
 		}
 		if _, err := io.WriteString(w, strings.Join(shown, "\t")+"\n"); err != nil {
 			return err
@@ -36,8 +36,8 @@ func (c *CLI) Print(value any, header []string, rows [][]string) error {
 	return w.Flush()
 }
 
-// Visible escapes text, which anybody may have chosen, that a terminal would obey.
-func Visible(text string) string {
+// Escape escapes control characters and invalid UTF-8 in untrusted text, so that a terminal does not interpret them.
+func Escape(text string) string {
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl) {
 		return text
 	}
@@ -45,20 +45,20 @@ func Visible(text string) string {
 	return quoted[1 : len(quoted)-1]
 }
 
-// outcome is what became of one item of a command, for example one topic.
+// outcome is the result for one item of a command, for example one topic.
 type outcome struct {
 	Name  string `json:"name"`
 	OK    bool   `json:"ok"`
 	Error string `json:"error,omitempty"`
 }
 
-// Report prints the outcome of each item and fails when one failed.
-func (c *CLI) Report(did string, results map[string]error) error {
+// Report prints the outcome of each item, and returns an error if any failed. verb is a past participle, such as "created".
+func (c *CLI) Report(verb string, results map[string]error) error {
 	var outcomes []outcome
 	var rows [][]string
 	failed := 0
 	for _, name := range slices.Sorted(maps.Keys(results)) {
-		o, text := outcome{Name: name, OK: true}, did
+		o, text := outcome{Name: name, OK: true}, verb
 		if err := results[name]; err != nil {
 			failed++
 			o.OK, o.Error, text = false, err.Error(), err.Error()
@@ -70,12 +70,12 @@ func (c *CLI) Report(did string, results map[string]error) error {
 		return err
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of %d not %s", failed, len(results), did)
+		return fmt.Errorf("%d of %d not %s", failed, len(results), verb)
 	}
 	return nil
 }
 
-// WithMessage adds what a broker says about an error, unless that is the error's own text.
+// WithMessage appends a broker's error message to err, unless err already ends with it.
 func WithMessage(err error, message string) error {
 	if err == nil || strings.HasSuffix(err.Error(), message) {
 		return err
@@ -83,14 +83,14 @@ func WithMessage(err error, message string) error {
 	return fmt.Errorf("%w (%s)", err, message)
 }
 
-// JSON reports whether results are for programs.
+// JSON reports whether the output format is JSON.
 func (c *CLI) JSON() bool { return c.Output == "json" }
 
-// Tell writes value as JSON, or a line for people.
-func (c *CLI) Tell(value any, line string) error {
+// PrintLine writes value as JSON with -o json, and otherwise line.
+func (c *CLI) PrintLine(value any, line string) error {
 	if c.JSON() {
 		return c.Print(value, nil, nil)
 	}
-	_, err := fmt.Fprintln(c.Out, Visible(line))
+	_, err := fmt.Fprintln(c.Out, Escape(line))
 	return err
 }

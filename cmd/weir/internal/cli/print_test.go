@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestTablesShowWhatATerminalWouldObey: names in them are chosen by clients.
-func TestTablesShowWhatATerminalWouldObey(t *testing.T) {
+// TestTablesEscapeControlCharacters matters because clients choose the names that tables show.
+func TestTablesEscapeControlCharacters(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	c := &CLI{Streams: Streams{Out: &out}}

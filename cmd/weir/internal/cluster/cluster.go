@@ -1,4 +1,4 @@
-// Package cluster has the commands that inspect and maintain a cluster of brokers, through Kafka's protocol alone.
+// Package cluster implements the commands that inspect and maintain a cluster, using only the Kafka protocol.
 package cluster
 
 import (
@@ -18,20 +18,20 @@ import (
 func Command(c *cli.CLI) *cobra.Command {
 	cmds := []*cobra.Command{clusterStatus(c), clusterReplicate(c), clusterElect(c), clusterRemove(c), clusterUpgrade(c)}
 	c.BrokersFlag(cmds...)
-	return cli.Group("cluster", "Look at a cluster of brokers, and tend it", append(cmds, clusterStart(c))...)
+	return cli.Group("cluster", "Inspect and maintain a cluster", append(cmds, clusterStart(c))...)
 }
 
 func clusterStatus(c *cli.CLI) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show the brokers, what is wrong, and what to do about it", Args: cli.Args(cobra.NoArgs),
+		Use: "status", Short: "Show the brokers, any problems, and how to fix them", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := c.Client(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer client.Close()
-			s, err := Look(cmd.Context(), client)
+			s, err := ClusterStatus(cmd.Context(), client)
 			if err != nil {
 				return err
 			}
@@ -53,9 +53,9 @@ func clusterStatus(c *cli.CLI) *cobra.Command {
 func clusterReplicate(c *cli.CLI) *cobra.Command {
 	var replicas int
 	cmd := &cobra.Command{
-		Use: "replicate [TOPIC...]", Short: "Give topics more replicas, or fewer", Args: cli.Args(cobra.ArbitraryArgs),
-		Long: "Puts as many replicas of each partition on brokers in service, and waits until all are in sync.\n" +
-			"Without topics it is about all of them, those of the cluster itself too, and the number\n" +
+		Use: "replicate [TOPIC...]", Short: "Change the replication factor of topics", Args: cli.Args(cobra.ArbitraryArgs),
+		Long: "Reassigns each partition to the requested number of unfenced brokers, and waits until all replicas are in sync.\n" +
+			"Without topics it changes all of them, including internal topics, and the replication factor\n" +
 			"becomes the default for new topics, unless default.replication.factor is set.",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			client, err := c.Client(cmd.Context())
@@ -69,19 +69,19 @@ func clusterReplicate(c *cli.CLI) *cobra.Command {
 					return err
 				}
 			}
-			return Replicate(cmd.Context(), client, topics, replicas, c.Say)
+			return Replicate(cmd.Context(), client, topics, replicas, c.Noticef)
 		},
 	}
-	cmd.Flags().IntVarP(&replicas, "replicas", "r", 0, "replicas of each partition; without it 3, or as many as there are brokers")
+	cmd.Flags().IntVarP(&replicas, "replicas", "r", 0, "replication factor (default: 3, or the number of brokers if that is lower)")
 	return cmd
 }
 
 func clusterElect(c *cli.CLI) *cobra.Command {
 	var unclean bool
 	cmd := &cobra.Command{
-		Use: "elect", Short: "Bring partitions back to their preferred leaders", Args: cli.Args(cobra.NoArgs),
-		Long: "Each partition has a preferred leader, the first of its replicas. Brokers go back to it by themselves after\na while, and this command makes them do it now. With --unclean, partitions that nobody leads get any replica\n" +
-			"that is in service, although it may lack records. One with a new disk comes last.",
+		Use: "elect", Short: "Run a preferred or unclean leader election", Args: cli.Args(cobra.NoArgs),
+		Long: "A partition's preferred leader is its first replica. Leadership moves back to it automatically after\n" + "a while; this command moves it now. With --unclean, a partition without a leader elects any unfenced\n" +
+			"replica, even if it is missing records. A replica with a new disk is chosen last.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
 				how := kadm.ElectPreferredReplica
@@ -101,21 +101,21 @@ func clusterElect(c *cli.CLI) *cobra.Command {
 					}
 				}
 				if len(outcomes) == 0 {
-					c.Say("every partition has its leader\n")
+					c.Noticef("no election is needed: every partition has its leader\n")
 					return nil
 				}
 				return c.Report("elected", outcomes)
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&unclean, "unclean", false, "rather lose records than wait for the brokers that have them")
+	cmd.Flags().BoolVar(&unclean, "unclean", false, "elect replicas outside the ISR instead of waiting; this can lose records")
 	return cmd
 }
 
 func clusterRemove(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NODE...", Short: "Forget brokers that are gone for good", Args: cli.Args(cobra.MinimumNArgs(1)),
-		Long: "Takes the vote and the registration of a broker that does not come back. Give its replicas to others with:\nweir cluster replicate",
+		Use: "remove NODE...", Short: "Remove brokers that are permanently gone", Args: cli.Args(cobra.MinimumNArgs(1)),
+		Long: "Unregisters a broker that will not return, and removes it from the quorum. Reassign its replicas with:\nweir cluster replicate",
 		RunE: func(cmd *cobra.Command, nodes []string) error {
 			client, err := c.Client(cmd.Context())
 			if err != nil {
@@ -126,7 +126,7 @@ func clusterRemove(c *cli.CLI) *cobra.Command {
 			for _, node := range nodes {
 				id, err := strconv.ParseInt(node, 10, 32)
 				if err != nil {
-					return cli.Usagef("remove %s: want the number of a node", node)
+					return cli.Usagef("remove %s: want a node ID", node)
 				}
 				results["node "+node] = Remove(cmd.Context(), client, int32(id))
 			}

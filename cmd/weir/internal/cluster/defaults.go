@@ -15,15 +15,15 @@ import (
 
 const (
 	factorKey = "default.replication.factor"
-	// fallbackKey is where replicate stores its default. Brokers rank it below factorKey, so a setting of the user wins
-	// whenever it is made, and a later replicate knows that the value is its own to change.
+	// fallbackKey is where replicate stores its default. It has lower precedence than factorKey, so a user's setting
+	// always wins, and a later replicate knows that it may overwrite the value.
 	fallbackKey = "weir.fallback.replication.factor"
 )
 
-// configs are the keys of a broker, by name.
+// configs are a broker's config entries, by name.
 type configs = map[string]kmsg.DescribeConfigsResponseResourceConfig
 
-// brokerConfigs returns the keys that a broker knows among those named.
+// brokerConfigs returns those of the named configs that a broker supports.
 func brokerConfigs(ctx context.Context, client *kgo.Client, node int32, names ...string) (configs, error) {
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeBroker, fmt.Sprint(node), names
@@ -35,7 +35,7 @@ func brokerConfigs(ctx context.Context, client *kgo.Client, node int32, names ..
 	}
 	known := configs{}
 	for _, r := range resp.Resources {
-		if err := refusal(r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return nil, fmt.Errorf("read the configuration of broker %d: %w", node, err)
 		}
 		for _, c := range r.Configs {
@@ -45,12 +45,12 @@ func brokerConfigs(ctx context.Context, client *kgo.Client, node int32, names ..
 	return known, nil
 }
 
-// defaults is what the brokers in service say about the replication factor of new topics.
+// defaults collects the default replication factor from the unfenced brokers.
 type defaults struct {
 	brokers     int
-	current     int      // where the user has set none
-	set         []string // the user's settings, for people
-	unsupported []string // brokers that do not know fallbackKey
+	current     int      // the default on brokers where the user has not set one
+	set         []string // the user's settings, formatted for display
+	unsupported []string // brokers that do not support fallbackKey
 }
 
 func (d *defaults) add(node int32, known configs) {
@@ -58,39 +58,39 @@ func (d *defaults) add(node int32, known configs) {
 	if _, ok := known[fallbackKey]; !ok {
 		d.unsupported = append(d.unsupported, fmt.Sprint(node))
 	}
-	for _, s := range known[factorKey].ConfigSynonyms { // the deciding one is first
+	for _, s := range known[factorKey].ConfigSynonyms { // the effective value is first
 		switch {
 		case s.Value == nil:
 			continue
 		case s.Name == factorKey && s.Source != kmsg.ConfigSourceDefaultConfig:
 			d.set = append(d.set, fmt.Sprintf("%s on broker %d", *s.Value, node))
 		default:
-			d.current, _ = strconv.Atoi(*s.Value) // the broker has checked it
+			d.current, _ = strconv.Atoi(*s.Value) // the broker has validated it
 		}
 		return
 	}
 }
 
-// decide returns the default to store, or 0 to leave it, and what to tell the user. replicas is as in Replicate.
+// decide returns the default to store, or 0 to keep the current one, and a message for the user. replicas is as in Replicate.
 func (d *defaults) decide(replicas int) (factor int, message string) {
 	factor = cmp.Or(replicas, min(max(3, d.current), d.brokers))
 	switch {
 	case len(d.set) > 0:
-		return 0, fmt.Sprintf("the default for new topics is unchanged: %s is set, to %s", factorKey, few(d.set))
+		return 0, fmt.Sprintf("the default for new topics is unchanged: %s is set, to %s", factorKey, Abbreviate(d.set))
 	case factor == d.current:
 		return 0, fmt.Sprintf("the default for new topics is already replication factor %d", factor)
 	case len(d.unsupported) > 0:
 		return 0, fmt.Sprintf("the default for new topics is unchanged: this command cannot set it on broker %s; set %s=%d on every broker",
-			few(d.unsupported), factorKey, factor)
+			Abbreviate(d.unsupported), factorKey, factor)
 	}
 	return factor, fmt.Sprintf("the default for new topics is now replication factor %d; setting %s overrides it", factor, factorKey)
 }
 
-// setDefault makes replicas the default for new topics, unless the user has set one. It returns what to tell the user.
+// setDefault makes replicas the default for new topics, unless the user has set one. It returns a message for the user.
 func setDefault(ctx context.Context, client *kgo.Client, brokers []Broker, replicas int) (string, error) {
 	var d defaults
 	for _, b := range brokers {
-		if !b.Serves {
+		if !b.Active {
 			continue
 		}
 		known, err := brokerConfigs(ctx, client, b.Node, factorKey, fallbackKey)

@@ -17,16 +17,16 @@ func (s *Status) Rows() (rows [][]string) {
 	for _, b := range s.Brokers {
 		state, free := "in service", "-"
 		switch {
-		case b.Silent:
+		case b.Unresponsive:
 			state = "no answer"
-		case !b.Serves:
+		case !b.Active:
 			state = "out of service"
 		}
 		if b.Total > 0 {
 			free = fmt.Sprintf("%d%%", b.Free*100/b.Total)
 		}
 		rows = append(rows, []string{
-			fmt.Sprint(b.Node), b.Address, state, b.Vote, fmt.Sprint(b.Leads), fmt.Sprint(b.Replicas), fmt.Sprint(b.Behind), free,
+			fmt.Sprint(b.Node), b.Address, state, b.QuorumRole, fmt.Sprint(b.Leaders), fmt.Sprint(b.Replicas), fmt.Sprint(b.OutOfSync), free,
 		})
 	}
 	return rows
@@ -36,10 +36,10 @@ func (s *Status) Rows() (rows [][]string) {
 func (s *Status) Text() string {
 	var text strings.Builder
 	for _, f := range s.Findings {
-		fmt.Fprintf(&text, "\n%s\n  %s\n", cli.Visible(f.What), cli.Visible(f.Do))
+		fmt.Fprintf(&text, "\n%s\n  %s\n", cli.Escape(f.Problem), cli.Escape(f.Advice))
 	}
 	for _, f := range s.Hints {
-		fmt.Fprintf(&text, "\nhint: %s\n  %s\n", cli.Visible(f.What), cli.Visible(f.Do))
+		fmt.Fprintf(&text, "\nhint: %s\n  %s\n", cli.Escape(f.Problem), cli.Escape(f.Advice))
 	}
 	return text.String()
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Remove has a cluster forget a broker.
+// Remove unregisters a broker.
 func Remove(ctx context.Context, client *kgo.Client, node int32) error {
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = node
@@ -17,11 +17,11 @@ func Remove(ctx context.Context, client *kgo.Client, node int32) error {
 	if err != nil {
 		return err
 	}
-	return refusal(resp.ErrorCode, resp.ErrorMessage)
+	return responseError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// refusal is what a broker answers where it does not do what it was asked for, with what it says about that.
-func refusal(code int16, message *string) error {
+// responseError returns the error for a response's error code, with the broker's message if there is one.
+func responseError(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err != nil && message != nil {
 		return fmt.Errorf("%w (%s)", err, *message)

@@ -13,9 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Replicate gives topics as many replicas: 0 is three, or as many as there are brokers, and takes none away. Without topics
-// it changes all, and the default for new ones. It says how many partitions are on their way, and returns when none is.
-func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails, replicas int, say func(string, ...any)) error {
+// Replicate changes the replication factor of topics, and returns when all reassignments have completed. A factor of 0
+// means 3, or the number of brokers if that is lower, and keeps a higher existing factor. With no topics it changes all
+// of them, and also the default for new topics. It reports progress through printf.
+func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails, replicas int, printf func(string, ...any)) error {
 	adm := kadm.NewClient(client)
 	all, err := adm.ListTopicsWithInternal(ctx)
 	if err != nil {
@@ -26,7 +27,7 @@ func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails
 		topics = all
 	}
 	var s Status
-	if err := s.brokers(ctx, client); err != nil {
+	if err := s.loadBrokers(ctx, client); err != nil {
 		return err
 	}
 	plan, stuck, err := Plan(topics, all, s.Brokers, replicas)
@@ -34,48 +35,48 @@ func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails
 		return err
 	}
 	var errDefault error
-	if everything { // before the move, which may take hours, so that topics created meanwhile get it
+	if everything { // before the reassignment, which may take hours, so that topics created meanwhile get the new default
 		if message, err := setDefault(ctx, client, s.Brokers, replicas); err != nil {
 			errDefault = fmt.Errorf("set the default for new topics: %w", err)
 		} else {
-			say("%s\n", message)
+			printf("%s\n", message)
 		}
 	}
 	last := -1
 	if len(plan) > 0 {
-		err = Move(ctx, client, plan, func(left int) {
+		err = Reassign(ctx, client, plan, func(left int) {
 			if left != last {
-				say("partitions on their way: %d\n", left)
+				printf("partitions being reassigned: %d\n", left)
 			}
 			last = left
 		})
 	} else if len(stuck) == 0 {
-		say("nothing to move\n")
+		printf("nothing to reassign\n")
 	}
 	if err == nil && len(stuck) > 0 {
-		err = fmt.Errorf("%s no leader to copy from: %s; start the brokers that hold them, or go on without the records that only "+
-			"those have: weir cluster elect --unclean", count(stuck, "partition has", "partitions have"), few(stuck))
+		err = fmt.Errorf("partitions with no leader to replicate from (%d): %s; start the brokers that hold them, or accept "+
+			"losing the records that only they have: weir cluster elect --unclean", len(stuck), Abbreviate(stuck))
 	}
 	return errors.Join(err, errDefault)
 }
 
-// Plan gives every partition of the topics as many replicas, on brokers in service; 0 as in Replicate. Replicas stay where they are
-// as far as that goes, and new ones come to the brokers that have the fewest. Partitions that need no change are left out. Those
-// that do and have no leader are stuck.
+// Plan assigns the requested number of replicas to every partition of topics, on unfenced brokers; 0 is as in
+// Replicate. Existing replicas stay where possible, and new ones go to the brokers that have the fewest. Partitions
+// that need no change are omitted. Those that need one but have no leader are returned in stuck.
 func Plan(topics, all kadm.TopicDetails, members []Broker, replicas int) (plan kadm.AlterPartitionAssignmentsReq, stuck []string, err error) {
-	var brokers, away []int32
+	var brokers, fenced []int32
 	for _, b := range members {
-		if b.Serves {
+		if b.Active {
 			brokers = append(brokers, b.Node)
 		} else {
-			away = append(away, b.Node)
+			fenced = append(fenced, b.Node)
 		}
 	}
 	switch {
 	case replicas < 0:
 		return nil, nil, fmt.Errorf("%d replicas are too few", replicas)
 	case replicas > len(brokers):
-		return nil, nil, fmt.Errorf("%d replicas need as many brokers, and %d are in service", replicas, len(brokers))
+		return nil, nil, fmt.Errorf("%d replicas need as many brokers, but only %d are unfenced", replicas, len(brokers))
 	}
 	held := map[int32]int{}
 	for _, t := range all {
@@ -88,9 +89,9 @@ func Plan(topics, all kadm.TopicDetails, members []Broker, replicas int) (plan k
 	plan = kadm.AlterPartitionAssignmentsReq{}
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
-			if at := slices.IndexFunc(p.Replicas, func(b int32) bool { return slices.Contains(away, b) }); at >= 0 {
+			if at := slices.IndexFunc(p.Replicas, func(b int32) bool { return slices.Contains(fenced, b) }); at >= 0 {
 				gone := p.Replicas[at]
-				return nil, nil, fmt.Errorf("broker %d is out of service and holds replicas of %s: start it, or, if it is gone for good, weir cluster remove %d", gone, t.Topic, gone)
+				return nil, nil, fmt.Errorf("broker %d is fenced and holds replicas of %s: start it, or, if it is permanently gone: weir cluster remove %d", gone, t.Topic, gone)
 			}
 			next := slices.DeleteFunc(slices.Clone(p.Replicas), func(b int32) bool { return !slices.Contains(brokers, b) })
 			want := cmp.Or(replicas, min(max(3, len(p.Replicas)), len(brokers)))
@@ -113,11 +114,11 @@ func Plan(topics, all kadm.TopicDetails, members []Broker, replicas int) (plan k
 	return plan, stuck, nil
 }
 
-// Move begins what was planned and returns when all new replicas are in sync. told hears how many partitions are left.
-func Move(ctx context.Context, client *kgo.Client, plan kadm.AlterPartitionAssignmentsReq, told func(left int)) error {
+// Reassign starts the planned reassignments and returns when they have completed. progress receives the number still running.
+func Reassign(ctx context.Context, client *kgo.Client, plan kadm.AlterPartitionAssignmentsReq, progress func(left int)) error {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 30_000
-	asked := kadm.TopicsSet{}
+	requested := kadm.TopicsSet{}
 	for topic, partitions := range plan {
 		t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
 		t.Topic = topic
@@ -125,7 +126,7 @@ func Move(ctx context.Context, client *kgo.Client, plan kadm.AlterPartitionAssig
 			p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
 			p.Partition, p.Replicas = partition, replicas
 			t.Partitions = append(t.Partitions, p)
-			asked.Add(topic, partition)
+			requested.Add(topic, partition)
 		}
 		req.Topics = append(req.Topics, t)
 	}
@@ -133,12 +134,12 @@ func Move(ctx context.Context, client *kgo.Client, plan kadm.AlterPartitionAssig
 	if err != nil {
 		return err
 	}
-	if err := refusal(resp.ErrorCode, resp.ErrorMessage); err != nil {
+	if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return err
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			if err := refusal(p.ErrorCode, p.ErrorMessage); err != nil {
+			if err := responseError(p.ErrorCode, p.ErrorMessage); err != nil {
 				return fmt.Errorf("%s-%d: %w", t.Topic, p.Partition, err)
 			}
 		}
@@ -146,18 +147,18 @@ func Move(ctx context.Context, client *kgo.Client, plan kadm.AlterPartitionAssig
 	ticker := time.NewTicker(200 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		moving, err := kadm.NewClient(client).ListPartitionReassignments(ctx, asked)
+		moving, err := kadm.NewClient(client).ListPartitionReassignments(ctx, requested)
 		if err != nil {
 			return err
 		}
 		left := len(moving.Sorted())
-		if told(left); left == 0 {
+		if progress(left); left == 0 {
 			return nil
 		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%d partitions are still on their way, and go on without this command: %w", left, ctx.Err())
+			return fmt.Errorf("%d partitions are still being reassigned, which continues in the background: %w", left, ctx.Err())
 		}
 	}
 }

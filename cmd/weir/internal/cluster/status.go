@@ -16,30 +16,31 @@ import (
 	"github.com/weirstream/weir/internal/dirstatus"
 )
 
-// Broker is one broker as the cluster sees it.
+// Broker is the state of one broker.
 type Broker struct {
-	Node     int32  `json:"node"`
-	Address  string `json:"address"`
-	Serves   bool   `json:"serves"`
-	Silent   bool   `json:"silent,omitempty"` // the cluster counts on it, and it does not answer
-	Vote     string `json:"vote"`             // leader, voter, observer, or - where that is not told
-	Leads    int    `json:"leads"`
-	Replicas int    `json:"replicas"`
-	Behind   int    `json:"behind"` // replicas that are not in sync
-	Free     int64  `json:"free_bytes"`
-	Total    int64  `json:"total_bytes"`
+	Node    int32  `json:"node"`
+	Address string `json:"address"`
+	// Active is true if the broker is unfenced and has not failed to respond.
+	Active       bool   `json:"serves"`
+	Unresponsive bool   `json:"silent,omitempty"` // unfenced, but does not respond
+	QuorumRole   string `json:"vote"`             // leader, voter, observer, or - if unknown
+	Leaders      int    `json:"leads"`
+	Replicas     int    `json:"replicas"`
+	OutOfSync    int    `json:"behind"` // replicas that are not in the ISR
+	Free         int64  `json:"free_bytes"`
+	Total        int64  `json:"total_bytes"`
 
-	dirstatus.Report // what it has set aside, and why it refuses writes
+	dirstatus.Report // its stray files, and why it refuses writes
 }
 
-// Finding is something that is not as it should be, and what to do about it.
+// Finding is a problem, with advice on how to fix it.
 type Finding struct {
-	What  string `json:"what"`
-	Do    string `json:"do"`
-	Fails bool   `json:"fails_check,omitempty"`
+	Problem string `json:"what"`
+	Advice  string `json:"do"`
+	Fails   bool   `json:"fails_check,omitempty"`
 }
 
-// Status is a cluster at a moment.
+// Status is a snapshot of a cluster's health.
 type Status struct {
 	Cluster  string    `json:"cluster"`
 	Brokers  []Broker  `json:"brokers"`
@@ -47,53 +48,60 @@ type Status struct {
 	Hints    []Finding `json:"hints"` // advice that a healthy cluster may have too; scripts wait for Findings to be empty
 }
 
-// fail adds a finding that fails the check.
-func (s *Status) fail(what, do string) { s.Findings = append(s.Findings, Finding{what, do, true}) }
+// fail adds a finding that makes the cluster unhealthy.
+func (s *Status) fail(problem, advice string) {
+	s.Findings = append(s.Findings, Finding{problem, advice, true})
+}
 
-// warn adds a finding that does not.
-func (s *Status) warn(what, do string) { s.Findings = append(s.Findings, Finding{What: what, Do: do}) }
+// warn adds a finding that does not make the cluster unhealthy.
+func (s *Status) warn(problem, advice string) {
+	s.Findings = append(s.Findings, Finding{Problem: problem, Advice: advice})
+}
 
-func (s *Status) hint(what, do string) { s.Hints = append(s.Hints, Finding{What: what, Do: do}) }
+func (s *Status) hint(problem, advice string) {
+	s.Hints = append(s.Hints, Finding{Problem: problem, Advice: advice})
+}
 
 // Check returns an error that names the findings which make the cluster unhealthy, or nil.
 func (s *Status) Check() error {
 	var failed []error
 	for _, f := range s.Findings {
 		if f.Fails {
-			failed = append(failed, errors.New("check failed: "+cli.Visible(f.What)))
+			failed = append(failed, errors.New("check failed: "+cli.Escape(f.Problem)))
 		}
 	}
 	return errors.Join(failed...)
 }
 
-// Look describes a cluster as one broker sees it. The client would ask any broker each time, also one that hangs.
-func Look(ctx context.Context, client *kgo.Client) (Status, error) {
+// ClusterStatus describes a cluster's health. It reads all metadata from the seed broker that responds first, because
+// the client would otherwise pick any broker for each request, including one that hangs.
+func ClusterStatus(ctx context.Context, client *kgo.Client) (Status, error) {
 	s := Status{Brokers: []Broker{}, Findings: []Finding{}, Hints: []Finding{}}
 	seeds := client.SeedBrokers()
-	n, err := cli.Quickest(ctx, seeds)
+	n, err := cli.FirstToRespond(ctx, seeds)
 	if err != nil {
 		return s, err
 	}
-	if err := s.brokers(ctx, seeds[n]); err != nil {
+	if err := s.loadBrokers(ctx, seeds[n]); err != nil {
 		return s, err
 	}
 	all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seeds[n])
 	if err != nil {
 		return s, fmt.Errorf("list the topics: %w", err)
 	}
-	s.voters(ctx, seeds[n])
-	s.partitions(all.Topics)
-	s.singleReplicas(all.Topics)
-	s.disks(ctx, client)
-	s.upgradeHint(readFeatures(ctx, client, s.Brokers))
+	s.checkQuorum(ctx, seeds[n])
+	s.checkPartitions(all.Topics)
+	s.checkSingleReplicas(all.Topics)
+	s.checkDisks(ctx, client)
+	s.checkUpgrade(ReadFeatures(ctx, client, s.Brokers))
 	return s, ctx.Err()
 }
 
-// brokers lists the brokers, those that are out of service too where the cluster tells of them.
-func (s *Status) brokers(ctx context.Context, asked kmsg.Requestor) error {
+// loadBrokers lists the brokers, including fenced ones if the cluster reports them.
+func (s *Status) loadBrokers(ctx context.Context, requestor kmsg.Requestor) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
-	resp, err := req.RequestWith(ctx, asked)
+	resp, err := req.RequestWith(ctx, requestor)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -102,17 +110,17 @@ func (s *Status) brokers(ctx context.Context, asked kmsg.Requestor) error {
 	}
 	s.Cluster = resp.ClusterID
 	for _, b := range resp.Brokers {
-		s.Brokers = append(s.Brokers, Broker{Node: b.NodeID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Serves: !b.IsFenced, Vote: "-", Free: -1, Total: -1})
+		s.Brokers = append(s.Brokers, Broker{Node: b.NodeID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Active: !b.IsFenced, QuorumRole: "-", Free: -1, Total: -1})
 		if b.IsFenced {
-			s.fail(fmt.Sprintf("broker %d is out of service", b.NodeID),
-				fmt.Sprintf("start it; if it is gone for good: weir cluster remove %d", b.NodeID))
+			s.fail(fmt.Sprintf("broker %d is fenced (out of service)", b.NodeID),
+				fmt.Sprintf("start it; if it is permanently gone: weir cluster remove %d", b.NodeID))
 		}
 	}
 	slices.SortFunc(s.Brokers, func(a, b Broker) int { return int(a.Node) - int(b.Node) })
 	return nil
 }
 
-// broker returns one of the list, or nil.
+// broker returns the broker with a node ID, or nil.
 func (s *Status) broker(node int32) *Broker {
 	at := slices.IndexFunc(s.Brokers, func(b Broker) bool { return b.Node == node })
 	if at < 0 {
@@ -121,51 +129,51 @@ func (s *Status) broker(node int32) *Broker {
 	return &s.Brokers[at]
 }
 
-// voters tells who has a vote on the metadata. Kafka's brokers without a controller do not appear there.
-func (s *Status) voters(ctx context.Context, asked kmsg.Requestor) {
+// checkQuorum records each broker's role in the metadata quorum. Apache Kafka's broker-only nodes are not voters.
+func (s *Status) checkQuorum(ctx context.Context, requestor kmsg.Requestor) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	topic, part := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
 	topic.Topic, topic.Partitions = "__cluster_metadata", append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, asked)
+	resp, err := req.RequestWith(ctx, requestor)
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		do := "start as many voters as make a majority"
+		advice := "start a majority of the voters"
 		if err == nil && len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
-			if told := resp.Topics[0].Partitions[0].ErrorMessage; told != nil && strings.Contains(*told, "; ") { // what is wrong; what to do
-				do = *told
+			if message := resp.Topics[0].Partitions[0].ErrorMessage; message != nil && strings.Contains(*message, "; ") { // the message has the form "problem; advice"
+				advice = *message
 			}
 		}
-		s.fail("no node leads the metadata: topics and leaders do not change", do)
+		s.fail("the metadata quorum has no leader (no controller): topics and partition leaders cannot change", advice)
 		return
 	}
 	p := resp.Topics[0].Partitions[0]
 	mark := func(of []kmsg.DescribeQuorumResponseTopicPartitionReplicaState, as string) {
 		for _, r := range of {
 			if b := s.broker(r.ReplicaID); b != nil {
-				b.Vote = as
+				b.QuorumRole = as
 			}
 		}
 	}
 	mark(p.Observers, "observer")
 	mark(p.CurrentVoters, "voter")
 	if b := s.broker(p.LeaderID); b != nil {
-		b.Vote = "leader"
+		b.QuorumRole = "leader"
 	}
 	if len(p.CurrentVoters) == 2 {
-		s.warn("two nodes vote on the metadata: it stands still when one of them is away", "add a third node; it gets a vote by itself")
+		s.warn("the metadata quorum has two voters: it is unavailable if either is down", "add a third node; it becomes a voter automatically")
 	}
 }
 
-// partitions counts who leads and who is behind.
-func (s *Status) partitions(topics []kmsg.MetadataResponseTopic) {
-	var offline, behind, gone []string
+// checkPartitions counts each broker's leaders and replicas, and reports offline and under-replicated partitions.
+func (s *Status) checkPartitions(topics []kmsg.MetadataResponseTopic) {
+	var offline, underReplicated, gone []string
 	slices.SortFunc(topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(*a.Topic, *b.Topic) })
 	for _, t := range topics {
 		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
 		for _, p := range t.Partitions {
 			name := fmt.Sprintf("%s-%d", *t.Topic, p.Partition)
 			if b := s.broker(p.Leader); b != nil {
-				b.Leads++
+				b.Leaders++
 			} else {
 				offline = append(offline, name)
 			}
@@ -173,13 +181,13 @@ func (s *Status) partitions(topics []kmsg.MetadataResponseTopic) {
 			case slices.ContainsFunc(p.Replicas, func(r int32) bool { return s.broker(r) == nil }):
 				gone = append(gone, name)
 			case len(p.ISR) < len(p.Replicas) && p.Leader >= 0:
-				behind = append(behind, name)
+				underReplicated = append(underReplicated, name)
 			}
 			for _, r := range p.Replicas {
 				if b := s.broker(r); b != nil {
 					b.Replicas++
 					if !slices.Contains(p.ISR, r) {
-						b.Behind++
+						b.OutOfSync++
 					}
 				}
 			}
@@ -187,27 +195,27 @@ func (s *Status) partitions(topics []kmsg.MetadataResponseTopic) {
 	}
 	if len(offline) > 0 {
 		s.fail(
-			count(offline, "partition has", "partitions have")+" no leader: "+few(offline),
+			countOf(offline, "partition has", "partitions have")+" no leader: "+Abbreviate(offline),
 			"start the brokers that hold them, and keep their data directories, which may have the only copy; "+
-				"to go on without the records that only those have: weir cluster elect --unclean",
+				"to accept losing the records that only they have: weir cluster elect --unclean",
 		)
 	}
 	if len(gone) > 0 {
 		s.fail(
-			count(gone, "partition has a replica", "partitions have replicas")+" on a broker that is no part of the cluster: "+few(gone),
-			"start the broker; if it is gone for good: weir cluster replicate",
+			countOf(gone, "partition has a replica", "partitions have replicas")+" on a broker that is not part of the cluster: "+Abbreviate(gone),
+			"start the broker; if it is permanently gone: weir cluster replicate",
 		)
 	}
-	if len(behind) > 0 {
+	if len(underReplicated) > 0 {
 		s.fail(
-			count(behind, "partition has", "partitions have")+" fewer replicas in sync than replicas: "+few(behind),
-			"wait if the brokers are all in service: they catch up by themselves",
+			countOf(underReplicated, "partition is", "partitions are")+" under-replicated: "+Abbreviate(underReplicated),
+			"if all brokers are running, wait: the replicas catch up and rejoin the ISR",
 		)
 	}
 }
 
-// singleReplicas hints at topics that do not survive the loss of a broker, where there are brokers for more replicas.
-func (s *Status) singleReplicas(topics []kmsg.MetadataResponseTopic) {
+// checkSingleReplicas adds a hint for topics with replication factor 1, if the cluster has more than one broker.
+func (s *Status) checkSingleReplicas(topics []kmsg.MetadataResponseTopic) {
 	var single []string
 	for _, t := range topics {
 		if slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.Replicas) == 1 }) {
@@ -215,23 +223,23 @@ func (s *Status) singleReplicas(topics []kmsg.MetadataResponseTopic) {
 		}
 	}
 	if len(single) > 0 && len(s.Brokers) > 1 {
-		s.hint(count(single, "topic has", "topics have")+" only one replica: "+few(single),
+		s.hint(countOf(single, "topic has", "topics have")+" only one replica: "+Abbreviate(single),
 			"to survive the loss of a broker: weir cluster replicate")
 	}
 }
 
-func count(of []string, one, many string) string {
+func countOf(of []string, one, many string) string {
 	if len(of) == 1 {
 		return "1 " + one
 	}
 	return fmt.Sprintf("%d %s", len(of), many)
 }
 
-// few names the first of a list.
-func few(names []string) string {
-	const most = 5
-	if len(names) > most {
-		return strings.Join(names[:most], ", ") + ", …"
+// Abbreviate joins the first few names of a list for use in a message.
+func Abbreviate(names []string) string {
+	const maxNames = 5
+	if len(names) > maxNames {
+		return strings.Join(names[:maxNames], ", ") + ", …"
 	}
 	return strings.Join(names, ", ")
 }

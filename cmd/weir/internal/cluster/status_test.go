@@ -12,12 +12,12 @@ import (
 	"github.com/weirstream/weir/internal/dirstatus"
 )
 
-// TestABrokerThatDoesNotAnswer is not in service, whatever the cluster says. One that refuses to tell of its disks is.
-func TestABrokerThatDoesNotAnswer(t *testing.T) {
+// TestUnresponsiveBrokerIsNotActive holds even if the broker is unfenced. One that responds with an error stays active.
+func TestUnresponsiveBrokerIsNotActive(t *testing.T) {
 	t.Parallel()
-	s := Status{Brokers: []Broker{{Node: 1, Serves: true}, {Node: 2, Serves: true}, {Node: 3}}}
-	s.unanswered(&s.Brokers[0], kerr.ClusterAuthorizationFailed)
-	s.unanswered(&s.Brokers[1], errors.New("connection refused"))
+	s := Status{Brokers: []Broker{{Node: 1, Active: true}, {Node: 2, Active: true}, {Node: 3}}}
+	s.recordQueryError(&s.Brokers[0], kerr.ClusterAuthorizationFailed)
+	s.recordQueryError(&s.Brokers[1], errors.New("connection refused"))
 	var states []string
 	for _, row := range s.Rows() {
 		states = append(states, row[2])
@@ -25,22 +25,22 @@ func TestABrokerThatDoesNotAnswer(t *testing.T) {
 	if diff := cmp.Diff([]string{"in service", "no answer", "out of service"}, states); diff != "" {
 		t.Error(diff)
 	}
-	if s.Brokers[1].Serves || len(s.Findings) != 2 || s.Findings[1].What != "broker 2 does not answer: connection refused" {
+	if s.Brokers[1].Active || len(s.Findings) != 2 || s.Findings[1].Problem != "broker 2 does not answer: connection refused" {
 		t.Errorf("%+v", s)
 	}
 }
 
-// TestPartitionsAreNamedInOrder: a broker may list them in any.
-func TestPartitionsAreNamedInOrder(t *testing.T) {
+// TestFindingsListPartitionsInOrder matters because a broker may list them in any order.
+func TestFindingsListPartitionsInOrder(t *testing.T) {
 	t.Parallel()
 	var s Status
-	s.partitions([]kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []kmsg.MetadataResponseTopicPartition{{Partition: 1}, {Partition: 0}}}})
-	if got := s.Findings[0].What; got != "2 partitions have no leader: t-0, t-1" {
+	s.checkPartitions([]kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []kmsg.MetadataResponseTopicPartition{{Partition: 1}, {Partition: 0}}}})
+	if got := s.Findings[0].Problem; got != "2 partitions have no leader: t-0, t-1" {
 		t.Error(got)
 	}
 }
 
-func TestWhatFailsTheCheck(t *testing.T) {
+func TestPartitionHealth(t *testing.T) {
 	t.Parallel()
 	type partition = kmsg.MetadataResponseTopicPartition
 	for name, c := range map[string]struct {
@@ -54,20 +54,20 @@ func TestWhatFailsTheCheck(t *testing.T) {
 		"offline":          {partition{Leader: -1, Replicas: []int32{1, 2}, ISR: []int32{1}}, true, 0},
 		"a removed broker": {partition{Leader: 1, Replicas: []int32{1, 3}, ISR: []int32{1}}, true, 0},
 	} {
-		s := Status{Brokers: []Broker{{Node: 1, Serves: true}, {Node: 2, Serves: true}}}
+		s := Status{Brokers: []Broker{{Node: 1, Active: true}, {Node: 2, Active: true}}}
 		topics := []kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []partition{c.partition}}}
-		s.unanswered(&s.Brokers[0], kerr.ClusterAuthorizationFailed) // a finding that does not count
-		s.partitions(topics)
-		s.singleReplicas(topics)
+		s.recordQueryError(&s.Brokers[0], kerr.ClusterAuthorizationFailed) // a finding that does not fail the check
+		s.checkPartitions(topics)
+		s.checkSingleReplicas(topics)
 		if err := s.Check(); (err != nil) != c.fails || len(s.Hints) != c.hints {
 			t.Errorf("%s: %v, hints %v", name, err, s.Hints)
 		}
 	}
 }
 
-func TestWhatABrokerSaysOfItsDirectory(t *testing.T) {
+func TestLogDirFindings(t *testing.T) {
 	t.Parallel()
-	for says, c := range map[string]struct {
+	for message, c := range map[string]struct {
 		code   int16
 		report dirstatus.Report
 		fails  bool
@@ -80,9 +80,9 @@ func TestWhatABrokerSaysOfItsDirectory(t *testing.T) {
 	} {
 		s, dir := Status{Brokers: []Broker{{Node: 1}}}, kmsg.DescribeLogDirsResponseDir{ErrorCode: c.code}
 		dirstatus.Attach(&dir, c.report)
-		s.disk(&s.Brokers[0], &dir)
-		if err := s.Check(); (err != nil) != c.fails || !strings.Contains(s.Text(), says) {
-			t.Errorf("want %q; the check says %v, and the status%s", says, err, s.Text())
+		s.checkDisk(&s.Brokers[0], &dir)
+		if err := s.Check(); (err != nil) != c.fails || !strings.Contains(s.Text(), message) {
+			t.Errorf("want %q; the check says %v, and the status%s", message, err, s.Text())
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-// weirVersion is the feature (KIP-584) whose level says which metadata the brokers of a Weir cluster may write.
-const weirVersion = "weir.version"
+// VersionFeature is the feature (KIP-584) whose level determines which metadata the brokers of a Weir cluster may write.
+const VersionFeature = "weir.version"
 
 func clusterUpgrade(c *cli.CLI) *cobra.Command {
 	var dryRun bool
@@ -44,11 +44,11 @@ func clusterUpgrade(c *cli.CLI) *cobra.Command {
 			}
 			switch {
 			case len(changes) == 0:
-				c.Say("nothing to do: every feature is at the highest level that the brokers support\n")
+				c.Noticef("nothing to do: every feature is at the highest level that the brokers support\n")
 			case dryRun:
-				c.Say("nothing was changed; after a run without --dry-run, older versions of Weir cannot run in this cluster\n")
+				c.Noticef("nothing was changed; after a run without --dry-run, older versions of Weir cannot run in this cluster\n")
 			default:
-				c.Say("upgraded: older versions of Weir cannot run in this cluster any more\n")
+				c.Noticef("upgraded: older versions of Weir cannot run in this cluster any more\n")
 			}
 			return nil
 		},
@@ -57,23 +57,24 @@ func clusterUpgrade(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-// featureChange raises one feature. Level 0 is a feature that is not finalized.
-type featureChange struct {
+// FeatureChange raises the level of one feature. Level 0 means that the feature is not finalized.
+type FeatureChange struct {
 	Feature string `json:"feature"`
 	From    int16  `json:"from"`
 	To      int16  `json:"to"`
 }
 
-// features is what the brokers of a cluster say about features.
-type features struct {
-	supported map[int32]map[string]int16 // the highest levels of each broker that answered
+// Features are the feature levels that a cluster's brokers report.
+type Features struct {
+	supported map[int32]map[string]int16 // the highest levels of each broker that responded
 	finalized map[string]int16
-	epoch     int64    // of finalized
-	down      []string // brokers that did not answer
+	epoch     int64    // the epoch of finalized
+	down      []string // brokers that are fenced or did not respond
 }
 
-func readFeatures(ctx context.Context, client *kgo.Client, brokers []Broker) *features {
-	responses, errs := askAll(ctx, brokers, func(ctx context.Context, node int32) (*kmsg.ApiVersionsResponse, error) {
+// ReadFeatures requests the feature levels of all unfenced brokers.
+func ReadFeatures(ctx context.Context, client *kgo.Client, brokers []Broker) *Features {
+	responses, errs := queryAll(ctx, brokers, func(ctx context.Context, node int32) (*kmsg.ApiVersionsResponse, error) {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = "weir", "cli"
 		resp, err := req.RequestWith(ctx, client.Broker(int(node)))
@@ -84,7 +85,7 @@ func readFeatures(ctx context.Context, client *kgo.Client, brokers []Broker) *fe
 	})
 	f := newFeatures()
 	for i, b := range brokers {
-		if !b.Serves || errs[i] != nil {
+		if !b.Active || errs[i] != nil {
 			f.down = append(f.down, fmt.Sprint(b.Node))
 		} else {
 			f.add(b.Node, responses[i])
@@ -93,11 +94,11 @@ func readFeatures(ctx context.Context, client *kgo.Client, brokers []Broker) *fe
 	return f
 }
 
-func newFeatures() *features {
-	return &features{supported: map[int32]map[string]int16{}, finalized: map[string]int16{}, epoch: -1}
+func newFeatures() *Features {
+	return &Features{supported: map[int32]map[string]int16{}, finalized: map[string]int16{}, epoch: -1}
 }
 
-func (f *features) add(node int32, resp *kmsg.ApiVersionsResponse) {
+func (f *Features) add(node int32, resp *kmsg.ApiVersionsResponse) {
 	f.supported[node] = map[string]int16{}
 	for _, s := range resp.SupportedFeatures {
 		f.supported[node][s.Name] = s.MaxVersion
@@ -111,8 +112,8 @@ func (f *features) add(node int32, resp *kmsg.ApiVersionsResponse) {
 	}
 }
 
-// levels returns the highest level of a feature that all brokers support, and the highest that any does.
-func (f *features) levels(name string) (all, some int16) {
+// Levels returns the highest level of a feature that all brokers support, and the highest that any does.
+func (f *Features) Levels(name string) (all, some int16) {
 	var levels []int16
 	for _, supported := range f.supported {
 		levels = append(levels, supported[name])
@@ -123,26 +124,26 @@ func (f *features) levels(name string) (all, some int16) {
 	return slices.Min(levels), slices.Max(levels)
 }
 
-// plan returns the features to raise, or why the cluster cannot be upgraded now.
-func (f *features) plan() ([]featureChange, error) {
-	changes := []featureChange{}
+// PlanUpgrade returns the features to raise, or the reason why the cluster cannot be upgraded now.
+func (f *Features) PlanUpgrade() ([]FeatureChange, error) {
+	changes := []FeatureChange{}
 	names := map[string]int16{}
 	var old []string
-	common, newest := f.levels(weirVersion)
+	common, newest := f.Levels(VersionFeature)
 	for _, node := range slices.Sorted(maps.Keys(f.supported)) {
 		maps.Copy(names, f.supported[node])
-		if f.supported[node][weirVersion] < max(newest, 1) {
+		if f.supported[node][VersionFeature] < max(newest, 1) {
 			old = append(old, fmt.Sprint(node))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if level, _ := f.levels(name); level > f.finalized[name] {
-			changes = append(changes, featureChange{name, f.finalized[name], level})
+		if level, _ := f.Levels(name); level > f.finalized[name] {
+			changes = append(changes, FeatureChange{name, f.finalized[name], level})
 		}
 	}
 	var errs []error
 	if len(f.down) > 0 {
-		errs = append(errs, fmt.Errorf("brokers that are down: %s; start them with the new version, or, for one that is gone for good: "+
+		errs = append(errs, fmt.Errorf("brokers that are down: %s; start them with the new version, or, for one that is permanently gone: "+
 			"weir cluster remove NODE", strings.Join(f.down, ", ")))
 	}
 	if len(old) > 0 && (common == 0 || len(changes) == 0) {
@@ -151,17 +152,17 @@ func (f *features) plan() ([]featureChange, error) {
 	return changes, errors.Join(errs...)
 }
 
-// upgrade raises the features of a cluster, or with dryRun only has the cluster validate that.
-func upgrade(ctx context.Context, client *kgo.Client, dryRun bool) ([]featureChange, error) {
+// upgrade raises a cluster's feature levels. With dryRun the cluster only validates the request.
+func upgrade(ctx context.Context, client *kgo.Client, dryRun bool) ([]FeatureChange, error) {
 	var s Status
-	if err := s.brokers(ctx, client); err != nil {
+	if err := s.loadBrokers(ctx, client); err != nil {
 		return nil, err
 	}
-	f := readFeatures(ctx, client, s.Brokers)
+	f := ReadFeatures(ctx, client, s.Brokers)
 	if err := f.checkWeir(ctx, client); err != nil {
 		return nil, err
 	}
-	changes, err := f.plan()
+	changes, err := f.PlanUpgrade()
 	if err != nil || len(changes) == 0 {
 		return changes, err
 	}
@@ -174,7 +175,7 @@ func upgrade(ctx context.Context, client *kgo.Client, dryRun bool) ([]featureCha
 	}
 	resp, err := req.RequestWith(ctx, client)
 	if err == nil {
-		err = refusal(resp.ErrorCode, resp.ErrorMessage) // Weir applies all updates or none
+		err = responseError(resp.ErrorCode, resp.ErrorMessage) // Weir applies all updates or none
 	}
 	if err != nil {
 		return nil, fmt.Errorf("update the features: %w", err)
@@ -182,10 +183,10 @@ func upgrade(ctx context.Context, client *kgo.Client, dryRun bool) ([]featureCha
 	return changes, nil
 }
 
-// checkWeir refuses a cluster of other brokers. Early versions of Weir do not list weirVersion, and are known by a key.
-func (f *features) checkWeir(ctx context.Context, client *kgo.Client) error {
+// checkWeir rejects a cluster that does not run Weir. Early versions do not list weir.version, and are recognized by a config key.
+func (f *Features) checkWeir(ctx context.Context, client *kgo.Client) error {
 	const key = "weir.durability"
-	if _, newest := f.levels(weirVersion); newest > 0 || len(f.supported) == 0 {
+	if _, newest := f.Levels(VersionFeature); newest > 0 || len(f.supported) == 0 {
 		return nil
 	}
 	known, err := brokerConfigs(ctx, client, slices.Min(slices.Collect(maps.Keys(f.supported))), key)
@@ -195,10 +196,10 @@ func (f *features) checkWeir(ctx context.Context, client *kgo.Client) error {
 	return errors.New("this is not a Weir cluster, and nothing was changed; upgrade Apache Kafka with kafka-features.sh")
 }
 
-// upgradeHint hints at an upgrade that only waits to be finalized.
-func (s *Status) upgradeHint(f *features) {
-	if level, _ := f.levels(weirVersion); len(f.down) == 0 && level > f.finalized[weirVersion] {
-		s.hint(fmt.Sprintf("all brokers support %s %d, and the cluster is at %d", weirVersion, level, f.finalized[weirVersion]),
+// checkUpgrade adds a hint if an upgrade is ready to be finalized.
+func (s *Status) checkUpgrade(f *Features) {
+	if level, _ := f.Levels(VersionFeature); len(f.down) == 0 && level > f.finalized[VersionFeature] {
+		s.hint(fmt.Sprintf("all brokers support %s %d, and the cluster is at %d", VersionFeature, level, f.finalized[VersionFeature]),
 			"once you no longer need to roll back to an older version: weir cluster upgrade")
 	}
 }

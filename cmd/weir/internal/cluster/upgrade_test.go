@@ -13,8 +13,8 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-// fake is a broker that lists features as given, and has a key of Weir's or not. It sends the updates that it gets.
-func fake(t *testing.T, supported, finalized int16, weir bool, refusal int16) (string, <-chan *kmsg.UpdateFeaturesRequest) {
+// fakeBroker starts a broker with the given feature levels, and a Weir config key if weir is set. The channel receives its updates.
+func fakeBroker(t *testing.T, supported, finalized int16, weir bool, errorCode int16) (string, <-chan *kmsg.UpdateFeaturesRequest) {
 	t.Helper()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
@@ -42,7 +42,7 @@ func fake(t *testing.T, supported, finalized int16, weir bool, refusal int16) (s
 			return resp, nil, true
 		case *kmsg.UpdateFeaturesResponse:
 			updates <- req.(*kmsg.UpdateFeaturesRequest)
-			resp.ErrorCode, resp.ErrorMessage = refusal, new("broker 9 is old")
+			resp.ErrorCode, resp.ErrorMessage = errorCode, new("broker 9 is old")
 			return resp, nil, true
 		}
 		return nil, nil, false
@@ -54,39 +54,39 @@ func fake(t *testing.T, supported, finalized int16, weir bool, refusal int16) (s
 func versions(supported, finalized int16) *kmsg.ApiVersionsResponse {
 	resp := &kmsg.ApiVersionsResponse{FinalizedFeaturesEpoch: int64(finalized)}
 	if supported > 0 {
-		resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: weirVersion, MaxVersion: supported}}
+		resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: VersionFeature, MaxVersion: supported}}
 	}
 	if finalized > 0 {
-		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: weirVersion, MaxVersionLevel: finalized}}
+		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: VersionFeature, MaxVersionLevel: finalized}}
 	}
 	return resp
 }
 
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	for says, c := range map[string]struct {
-		supported, finalized, refusal int16
-		weir, dryRun                  bool
-		code, updates                 int
+	for message, c := range map[string]struct {
+		supported, finalized, errorCode int16
+		weir, dryRun                    bool
+		code, updates                   int
 	}{
 		"weir.version  0     4\nupgraded: older versions": {supported: 4, updates: 1},
 		"weir.version  3     4\nnothing was changed":      {supported: 4, finalized: 3, dryRun: true, updates: 1},
 		"nothing to do":                   {supported: 4, finalized: 4},
-		"(broker 9 is old)":               {supported: 4, refusal: kerr.InvalidUpdateVersion.Code, code: 1, updates: 1},
+		"(broker 9 is old)":               {supported: 4, errorCode: kerr.InvalidUpdateVersion.Code, code: 1, updates: 1},
 		"still run an older version: 0; ": {weir: true, code: 1},
 		"not a Weir cluster":              {code: 1},
 	} {
-		addr, updates := fake(t, c.supported, c.finalized, c.weir, c.refusal)
+		addr, updates := fakeBroker(t, c.supported, c.finalized, c.weir, c.errorCode)
 		var out strings.Builder
 		args := []string{"cluster", "upgrade", "-b", addr, fmt.Sprint("--dry-run=", c.dryRun)}
 		code := cli.Run(t.Context(), args, cli.Streams{Out: &out, Err: &out}, func(c *cli.CLI) []*cobra.Command {
 			return []*cobra.Command{Command(c)}
 		})
-		if code != c.code || len(updates) != c.updates || !strings.Contains(out.String(), says) {
-			t.Errorf("want %q: exit code %d after %d updates, and it says\n%s", says, code, len(updates), out.String())
+		if code != c.code || len(updates) != c.updates || !strings.Contains(out.String(), message) {
+			t.Errorf("want %q: exit code %d after %d updates, output:\n%s", message, code, len(updates), out.String())
 		}
 		if len(updates) > 0 && (<-updates).ValidateOnly != c.dryRun {
-			t.Errorf("%q: the request does not follow --dry-run=%v", says, c.dryRun)
+			t.Errorf("%q: the request does not follow --dry-run=%v", message, c.dryRun)
 		}
 	}
 }
@@ -110,13 +110,13 @@ func TestUpgradeOfAMixedCluster(t *testing.T) {
 		for i, b := range c.brokers {
 			f.add(int32(i+1), versions(b[0], b[1]))
 		}
-		changes, err := f.plan()
+		changes, err := f.PlanUpgrade()
 		var to int16
 		if err == nil && len(changes) > 0 {
 			to = changes[0].To
 		}
 		var s Status
-		s.upgradeHint(f)
+		s.checkUpgrade(f)
 		if to != c.to || (err != nil) != (c.fails != "") || !strings.Contains(fmt.Sprint(err), c.fails) || (len(s.Hints) > 0) != (c.to > 0) {
 			t.Errorf("%s: %v, %v, hints %v", name, changes, err, s.Hints)
 		}

@@ -1,4 +1,4 @@
-// Package connect has the commands that run connect workers and call their REST API.
+// Package connect implements the commands that run Connect workers and call their REST API.
 package connect
 
 import (
@@ -13,57 +13,57 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// commands is what the commands of this package share.
+// commands is the state that this package's commands share.
 type commands struct {
 	*cli.CLI
 	worker string   // URL of a connect worker
-	hosts  []string // of --host
+	hosts  []string // the values of --host
 }
 
 // Command returns weir connect.
 func Command(shared *cli.CLI) *cobra.Command {
 	c := &commands{CLI: shared}
-	ask := []*cobra.Command{
+	clientCmds := []*cobra.Command{
 		connectList(c), connectShow(c), connectCreate(c),
-		connectState(c, "pause", "Let a connector rest; its tasks stop", http.MethodPut),
-		connectState(c, "resume", "Let a connector go on", http.MethodPut),
+		connectState(c, "pause", "Pause connectors and their tasks", http.MethodPut),
+		connectState(c, "resume", "Resume paused or stopped connectors", http.MethodPut),
 		connectState(c, "stop", "Stop a connector, so that its offsets can be changed", http.MethodPut),
 		connectRestart(c), connectDelete(c), connectOffsets(c), connectPlugins(c), connectValidate(c),
 	}
-	for _, cmd := range ask {
-		cmd.Flags().StringVar(&c.worker, "url", standardWorker, "REST API of a worker, also of Kafka Connect")
+	for _, cmd := range clientCmds {
+		cmd.Flags().StringVar(&c.worker, "url", defaultURL, "REST API of a Weir or Kafka Connect worker")
 	}
-	return cli.Group("connect", "Run connectors: databases and files in and out", append([]*cobra.Command{connectWorker(c), connectRun(c), connectDoctor(c)}, ask...)...)
+	return cli.Group("connect", "Run and manage connectors for databases and files", append([]*cobra.Command{connectWorker(c), connectRun(c), connectDoctor(c)}, clientCmds...)...)
 }
 
-// Address is where a worker has its REST API by default.
+// Address is the default address of a worker's REST API.
 const Address = "127.0.0.1:8083"
 
-// standardWorker is the one that commands ask if none is named.
-const standardWorker = "http://" + Address
+// defaultURL is the default of --url.
+const defaultURL = "http://" + Address
 
-// askTimeout bounds a request to a worker, which may look at a database meanwhile.
-const askTimeout = 90 * time.Second
+// requestTimeout bounds a request to a worker, which may query a database before it responds.
+const requestTimeout = 90 * time.Second
 
-// ask sends a request to a worker and reads its answer into to, unless that is nil.
-func (c *commands) ask(ctx context.Context, method, path string, body, to any) error {
+// call sends a request to a worker and decodes the response into to, unless to is nil.
+func (c *commands) call(ctx context.Context, method, path string, body, to any) error {
 	client := rest.Client{
-		URL: c.worker, Timeout: askTimeout, Name: "worker", Advice: "start one with: weir connect worker, or name another with --url",
+		URL: c.worker, Timeout: requestTimeout, Name: "worker", Advice: "start one with: weir connect worker, or specify another with --url",
 	}
 	header, err := client.Call(ctx, method, path, body, to)
-	if left := header.Get("Weir-Remains"); left != "" {
-		c.Say("%s\n", left)
+	if leftovers := header.Get("Weir-Remains"); leftovers != "" {
+		c.Noticef("%s\n", leftovers)
 	}
 	return err
 }
 
 func connectorPath(name, suffix string) string { return "/connectors/" + rest.Segment(name) + suffix }
 
-// connectorArgs wants names of connectors.
+// connectorArgs checks arguments that are connector names.
 func connectorArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, names []string) error {
 		if slices.Contains(names, "") {
-			return cli.Usagef(`name a connector; "" is none`)
+			return cli.Usagef(`the connector name must not be empty`)
 		}
 		return cli.Args(check)(cmd, names)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// connectorStatus is what a worker says of a connector.
+// connectorStatus is a worker's status response for a connector.
 type connectorStatus struct {
 	Name      string `json:"name"`
 	Type      string `json:"type"`
@@ -36,7 +36,7 @@ type connectorStatus struct {
 	} `json:"tasks"`
 }
 
-// taskBacklog is what a system keeps for a task. Only Weir's workers tell it.
+// taskBacklog is the data that the source system retains for a task. Only Weir's workers report it.
 type taskBacklog struct {
 	Bytes int64  `json:"bytes"`
 	Note  string `json:"note,omitempty"`
@@ -46,10 +46,10 @@ func (b *taskBacklog) String() string {
 	if b == nil {
 		return ""
 	}
-	return cmp.Or(b.Note, fmt.Sprintf("%.1f MiB of the system's log wait", float64(b.Bytes)/(1<<20)))
+	return cmp.Or(b.Note, fmt.Sprintf("backlog of %.1f MiB in the source's log", float64(b.Bytes)/(1<<20)))
 }
 
-// taskProgress is how far a task is with a long piece of work. Only Weir's workers tell it.
+// taskProgress is a task's progress in a long operation, such as a snapshot. Only Weir's workers report it.
 type taskProgress struct {
 	What  string `json:"what"`
 	Done  int64  `json:"done"`
@@ -76,7 +76,7 @@ func (s *connectorStatus) running() string {
 	return fmt.Sprintf("%d/%d", n, len(s.Tasks))
 }
 
-// connectorReason says why the connector itself failed or has no task, or returns "".
+// connectorReason returns why the connector itself failed or has no tasks, or "".
 func (s *connectorStatus) connectorReason() string {
 	if s.Connector.Trace == "" && s.Connector.State == "RUNNING" && len(s.Tasks) == 0 {
 		return "no tasks yet" // Kafka Connect gives no reason
@@ -102,7 +102,7 @@ func connectList(c *commands) *cobra.Command {
 			all := map[string]struct {
 				Status connectorStatus `json:"status"`
 			}{}
-			if err := c.ask(cmd.Context(), http.MethodGet, "/connectors?expand=status", nil, &all); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, "/connectors?expand=status", nil, &all); err != nil {
 				return err
 			}
 			list, rows := []connectorStatus{}, [][]string{}
@@ -131,10 +131,10 @@ func connectShow(c *commands) *cobra.Command {
 				Config map[string]string `json:"config"`
 				Status connectorStatus   `json:"status"`
 			}
-			if err := c.ask(cmd.Context(), http.MethodGet, connectorPath(names[0], "/config"), nil, &shown.Config); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, connectorPath(names[0], "/config"), nil, &shown.Config); err != nil {
 				return err
 			}
-			if err := c.ask(cmd.Context(), http.MethodGet, connectorPath(names[0], "/status"), nil, &shown.Status); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, connectorPath(names[0], "/status"), nil, &shown.Status); err != nil {
 				return err
 			}
 			rows := [][]string{{"connector", shown.Status.Connector.State, shown.Status.Connector.Worker, shown.Status.connectorReason()}}
@@ -153,8 +153,8 @@ func firstLine(text string) string {
 
 func connectCreate(c *commands) *cobra.Command {
 	return &cobra.Command{
-		Use: "create FILE...", Short: "Create connectors from files, or change them", Args: cli.Args(cobra.MinimumNArgs(1)),
-		Long: "Creates connectors from JSON or properties files in the form of Kafka Connect. An existing\n" +
+		Use: "create FILE...", Short: "Create or update connectors from files", Args: cli.Args(cobra.MinimumNArgs(1)),
+		Long: "Creates connectors from JSON or properties files in Kafka Connect's format. An existing\n" +
 			"connector gets the configuration of its file. Keys that have no effect are reported as warnings.",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			for _, file := range files {
@@ -177,15 +177,15 @@ func (c *commands) create(ctx context.Context, file string) error {
 		Name     string   `json:"name"`
 		Warnings []string `json:"warnings"` // Kafka Connect ignores the query, and sends none
 	}
-	if err := c.ask(ctx, http.MethodPut, connectorPath(f.name, "/config?warnings=true"), f.values, &result); err != nil {
+	if err := c.call(ctx, http.MethodPut, connectorPath(f.name, "/config?warnings=true"), f.values, &result); err != nil {
 		return err
 	}
 	c.warn(f.name, result.Warnings)
 	at := ""
-	if c.worker != standardWorker {
+	if c.worker != defaultURL {
 		at = " --url " + c.worker
 	}
-	c.Say("%s is configured; see it with: %s connect show %s%s\n", f.name, os.Args[0], f.name, at)
+	c.Noticef("%s is configured; see it with: %s connect show %s%s\n", f.name, os.Args[0], f.name, at)
 	if !c.JSON() {
 		return nil
 	}
@@ -193,13 +193,13 @@ func (c *commands) create(ctx context.Context, file string) error {
 	return c.Print(result, nil, nil)
 }
 
-// connectState is a command that asks for another state.
+// connectState returns a command that changes the target state of connectors.
 func connectState(c *commands, verb, short, method string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NAME...", Short: short, Args: connectorArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			for _, name := range names {
-				if err := c.ask(cmd.Context(), method, connectorPath(name, "/"+verb), nil, nil); err != nil {
+				if err := c.call(cmd.Context(), method, connectorPath(name, "/"+verb), nil, nil); err != nil {
 					return err
 				}
 			}
@@ -214,7 +214,7 @@ func connectRestart(c *commands) *cobra.Command {
 		Use: "restart NAME...", Short: "Restart connectors and their tasks", Args: connectorArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			for _, name := range names {
-				if err := c.ask(cmd.Context(), http.MethodPost, connectorPath(name, fmt.Sprintf("/restart?includeTasks=true&onlyFailed=%v", onlyFailed)), nil, nil); err != nil {
+				if err := c.call(cmd.Context(), http.MethodPost, connectorPath(name, fmt.Sprintf("/restart?includeTasks=true&onlyFailed=%v", onlyFailed)), nil, nil); err != nil {
 					return err
 				}
 			}
@@ -228,20 +228,20 @@ func connectRestart(c *commands) *cobra.Command {
 func connectDelete(c *commands) *cobra.Command {
 	var cleanup bool
 	cmd := &cobra.Command{
-		Use: "delete NAME...", Short: "Delete connectors; their offsets stay", Args: connectorArgs(cobra.MinimumNArgs(1)),
+		Use: "delete NAME...", Short: "Delete connectors, keeping their offsets", Args: connectorArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			for _, name := range names {
-				if err := c.ask(cmd.Context(), http.MethodDelete, connectorPath(name, fmt.Sprintf("?cleanup=%v", cleanup)), nil, nil); err != nil {
+				if err := c.call(cmd.Context(), http.MethodDelete, connectorPath(name, fmt.Sprintf("?cleanup=%v", cleanup)), nil, nil); err != nil {
 					return err
 				}
 				if !cleanup {
-					c.Say("%s is deleted; its offsets stay, so that one with the same name goes on there. --cleanup removes them too\n", name)
+					c.Noticef("%s is deleted; its offsets are kept, so a connector with the same name resumes from them. --cleanup removes them too\n", name)
 				}
 			}
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&cleanup, "cleanup", false, "remove its offsets too, and what it made for itself in the database: tables, a replication slot")
+	cmd.Flags().BoolVar(&cleanup, "cleanup", false, "also remove its offsets, and the tables and replication slot that it created for its own use")
 	return cmd
 }
 
@@ -262,12 +262,12 @@ func connectOffsets(c *commands) *cobra.Command {
 						return cli.Usagef("--set: want JSON as weir connect offsets NAME -o json prints it")
 					}
 				}
-				var said struct {
+				var resp struct {
 					Message string `json:"message"`
 				}
-				err := c.ask(cmd.Context(), method, path, body, &said)
+				err := c.call(cmd.Context(), method, path, body, &resp)
 				if err == nil {
-					c.Say("%s\n", said.Message)
+					c.Noticef("%s\n", resp.Message)
 				}
 				return err
 			}
@@ -277,7 +277,7 @@ func connectOffsets(c *commands) *cobra.Command {
 					Offset    json.RawMessage `json:"offset"`
 				} `json:"offsets"`
 			}
-			if err := c.ask(cmd.Context(), http.MethodGet, path, nil, &shown); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, path, nil, &shown); err != nil {
 				return err
 			}
 			rows := [][]string{}
@@ -287,7 +287,7 @@ func connectOffsets(c *commands) *cobra.Command {
 			return c.Print(shown, []string{"PARTITION", "OFFSET"}, rows)
 		},
 	}
-	cmd.Flags().BoolVar(&reset, "reset", false, "delete the offsets, so that it begins anew; the connector must be stopped")
+	cmd.Flags().BoolVar(&reset, "reset", false, "delete the offsets, so that it starts from scratch; the connector must be stopped")
 	cmd.Flags().StringVar(&set, "set", "", "new offsets as JSON; the connector must be stopped")
 	cmd.MarkFlagsMutuallyExclusive("reset", "set")
 	return cmd
@@ -304,7 +304,7 @@ func connectPlugins(c *commands) *cobra.Command {
 					Type    string `json:"type"`
 					Version string `json:"version"`
 				}
-				if err := c.ask(cmd.Context(), http.MethodGet, fmt.Sprintf("/connector-plugins?connectorsOnly=%v", !all), nil, &list); err != nil {
+				if err := c.call(cmd.Context(), http.MethodGet, fmt.Sprintf("/connector-plugins?connectorsOnly=%v", !all), nil, &list); err != nil {
 					return err
 				}
 				rows := [][]string{}
@@ -320,7 +320,7 @@ func connectPlugins(c *commands) *cobra.Command {
 				Default  *string `json:"default_value"`
 				Doc      string  `json:"documentation"`
 			}
-			if err := c.ask(cmd.Context(), http.MethodGet, "/connector-plugins/"+class[0]+"/config", nil, &keys); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, "/connector-plugins/"+class[0]+"/config", nil, &keys); err != nil {
 				return err
 			}
 			rows := [][]string{}
@@ -342,7 +342,7 @@ func connectPlugins(c *commands) *cobra.Command {
 
 func connectValidate(c *commands) *cobra.Command {
 	return &cobra.Command{
-		Use: "validate FILE", Short: "Have a worker check the file of a connector", Args: cli.Args(cobra.ExactArgs(1)),
+		Use: "validate FILE", Short: "Validate a connector file on a worker", Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, files []string) error {
 			f, err := c.readConnector(files[0])
 			if err != nil {
@@ -350,7 +350,7 @@ func connectValidate(c *commands) *cobra.Command {
 			}
 			var report validation
 			path := "/connector-plugins/" + rest.Segment(shortClass(f.values["connector.class"])) + "/config/validate"
-			if err := c.ask(cmd.Context(), http.MethodPut, path, f.values, &report); err != nil {
+			if err := c.call(cmd.Context(), http.MethodPut, path, f.values, &report); err != nil {
 				return err
 			}
 			return c.printValidation(files[0], report)
@@ -360,7 +360,7 @@ func connectValidate(c *commands) *cobra.Command {
 
 func shortClass(class string) string { return class[strings.LastIndexByte(class, '.')+1:] }
 
-// validation is what a worker says of a configuration.
+// validation is a worker's response to a validation request.
 type validation struct {
 	Errors  int `json:"error_count"`
 	Configs []struct {
@@ -385,11 +385,11 @@ func (c *commands) printValidation(file string, v validation) error {
 	if err := c.Print(v, []string{"WHAT", "KEY", "WHY"}, rows); err != nil {
 		return err
 	}
-	return wrongs(file, v.Errors)
+	return invalidFileError(file, v.Errors)
 }
 
-// wrongs is the error for a file that has any.
-func wrongs(file string, n int) error {
+// invalidFileError returns the error for a file with n errors, or nil if n is 0.
+func invalidFileError(file string, n int) error {
 	switch n {
 	case 0:
 		return nil

@@ -9,9 +9,9 @@ import (
 
 func connectDoctor(c *commands) *cobra.Command {
 	return &cobra.Command{
-		Use: "doctor FILE", Short: "Explain the file of a connector and check its database", Args: cli.Args(cobra.ExactArgs(1)),
+		Use: "doctor FILE", Short: "Explain a connector file and check its database", Args: cli.Args(cobra.ExactArgs(1)),
 		Long: "Shows for each key of a configuration whether it takes effect, perhaps under another name, and\n" +
-			"checks whether the database answers and the rights of its user. It needs no worker and\nchanges nothing.",
+			"checks the database connection and the user's privileges. It needs no worker and\nchanges nothing.",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			f, err := c.readConnector(files[0])
 			if err != nil {
@@ -28,7 +28,7 @@ func connectDoctor(c *commands) *cobra.Command {
 			if err := c.Print(found, []string{"VERDICT", "KEY", "WHY"}, rows); err != nil {
 				return err
 			}
-			return wrongs(files[0], errors)
+			return invalidFileError(files[0], errors)
 		},
 	}
 }

@@ -40,7 +40,7 @@ func (c *commands) readConnector(path string) (*connectorFile, error) {
 
 func (c *commands) warn(about string, warnings []string) {
 	for _, text := range warnings {
-		c.Say("warning: %s: %s\n", about, cli.Visible(text))
+		c.Noticef("warning: %s: %s\n", about, cli.Escape(text))
 	}
 }
 
@@ -80,7 +80,7 @@ func (f *connectorFile) parseProperties(path string, text []byte) error {
 	f.values = values
 	if f.values["connector.class"] == "" && regexp.MustCompile(`"connector\.class"\s*:`).Match(text) {
 		start := len(text) - len(bytes.TrimLeft(blankComments(text), " \t\r\n"))
-		return fmt.Errorf("%s:%d: the file has JSON, which must begin with {; remove the text in front of it", path, lineOf(text, start))
+		return fmt.Errorf("%s:%d: the file contains JSON, which must begin with {; remove the text in front of it", path, lineOf(text, start))
 	}
 	return nil
 }
@@ -126,13 +126,13 @@ func explainJSON(path string, text []byte, err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%s: invalid JSON: the file ends before its last }", path)
 	}
-	return fmt.Errorf("%s has a list; give each connector a file of its own, with one JSON object", path)
+	return fmt.Errorf("%s contains a list; put each connector in its own file, with one JSON object", path)
 }
 
 func lineOf(text []byte, offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
 
-// blankComments replaces with spaces what people add to JSON: comments, the fence of a Markdown block, and a comma before a
-// closing brace. Offsets and line numbers stay the same.
+// blankComments replaces common additions to JSON with spaces: comments, Markdown code fences, and trailing commas
+// before a closing brace. Offsets and line numbers stay the same.
 func blankComments(text []byte) []byte {
 	const quoted = `"(?:[^"\\\n]|\\.)*"|` // matched first, so that the // of a URL is not a comment
 	for _, pattern := range []string{`//[^\r\n]*|#[^\r\n]*|/\*(?s:.*?)\*/|` + "```[a-z0-9]*", `,\s*\}`} {

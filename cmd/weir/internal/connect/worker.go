@@ -19,10 +19,10 @@ import (
 func connectWorker(c *commands) *cobra.Command {
 	var level string
 	cmd := &cobra.Command{
-		Use: "worker [FILE]", Short: "Run a worker that shares connectors with others", Args: cli.Args(cobra.MaximumNArgs(1)),
-		Long: "Runs a worker with the properties of a file, as Kafka Connect's distributed workers have\n" +
-			"them. Without a file it has its REST API at 127.0.0.1:8083. --brokers and --command-config win\n" +
-			"over the file; WEIR_BROKERS and WEIR_COMMAND_CONFIG are used if it has no bootstrap.servers.",
+		Use: "worker [FILE]", Short: "Run a distributed worker", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: "Runs a worker with a properties file in the format of Kafka Connect's distributed mode.\n" +
+			"Without a file its REST API is at 127.0.0.1:8083. --brokers and --command-config override\n" +
+			"the file; WEIR_BROKERS and WEIR_COMMAND_CONFIG are used if it has no bootstrap.servers.",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			own := map[string]string{}
 			if len(files) > 0 {
@@ -34,12 +34,12 @@ func connectWorker(c *commands) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			delete(properties, "group.id") // that of the client properties is a consumer's
+			delete(properties, "group.id") // the group.id in client properties is meant for consumers
 			if group, ok := own["group.id"]; ok {
 				properties["group.id"] = group
 			}
-			return c.work(cmd.Context(), level, connect.Config{Properties: properties}, func(url string) {
-				c.Say("the worker listens on %s\n  %s connect plugins --url %s\n", url, os.Args[0], url)
+			return c.runWorker(cmd.Context(), level, connect.Config{Properties: properties}, func(url string) {
+				c.Noticef("the worker is listening on %s\n  %s connect plugins --url %s\n", url, os.Args[0], url)
 			})
 		},
 	}
@@ -52,9 +52,9 @@ func connectWorker(c *commands) *cobra.Command {
 func connectRun(c *commands) *cobra.Command {
 	var level, listen string
 	cmd := &cobra.Command{
-		Use: "run FILE...", Short: "Run connectors by themselves", Args: cli.Args(cobra.MinimumNArgs(1)),
-		Long: "Runs the connectors of some files, and no others, until it is stopped. Their offsets are in\n" +
-			"topics named after the first of them, so they go on when it is started again.",
+		Use: "run FILE...", Short: "Run connectors in standalone mode", Args: cli.Args(cobra.MinimumNArgs(1)),
+		Long: "Runs the connectors of the given files, and no others, until it is stopped. Their offsets are stored in\n" +
+			"topics named after the first connector, so they resume after a restart.",
 		Example: "  weir connect run orders.json\n  weir connect run orders.json copy.json --listen 127.0.0.1:8083",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			wanted, first := map[string]map[string]string{}, ""
@@ -64,7 +64,7 @@ func connectRun(c *commands) *cobra.Command {
 					return err
 				}
 				if wanted[f.name] != nil {
-					return fmt.Errorf("%s: another file has a connector %s too", file, f.name)
+					return fmt.Errorf("%s: another file also defines connector %s", file, f.name)
 				}
 				wanted[f.name] = f.values
 				if first == "" {
@@ -84,18 +84,18 @@ func connectRun(c *commands) *cobra.Command {
 			if listen != "" {
 				properties["listeners"] = "http://" + listen
 			}
-			return c.work(cmd.Context(), level, connect.Config{Properties: properties, Connectors: wanted}, func(string) {})
+			return c.runWorker(cmd.Context(), level, connect.Config{Properties: properties, Connectors: wanted}, func(string) {})
 		},
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
 	cli.HostsFlag(cmd, &c.hosts)
-	cmd.Flags().StringVar(&listen, "listen", "", "host:port of a REST API, none if it is empty")
+	cmd.Flags().StringVar(&listen, "listen", "", "host:port of the REST API; empty disables it")
 	c.BrokersFlag(cmd)
 	return cmd
 }
 
-// work runs a worker until ctx ends.
-func (c *commands) work(ctx context.Context, level string, cfg connect.Config, ready func(url string)) error {
+// runWorker runs a worker until ctx is done.
+func (c *commands) runWorker(ctx context.Context, level string, cfg connect.Config, ready func(url string)) error {
 	log, err := c.Logger(level)
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (c *commands) work(ctx context.Context, level string, cfg connect.Config, r
 	if err != nil {
 		return err
 	}
-	if os.Getenv("GOGC") == "" { // records live for a moment: half the collections, for some memory while there are any
+	if os.Getenv("GOGC") == "" { // records are short-lived: halve the number of collections, at the cost of some memory under load
 		debug.SetGCPercent(200)
 	}
 	if w.URL() != "" {
@@ -122,8 +122,8 @@ func addHosts(properties map[string]string, hosts []string) {
 	}
 }
 
-// Companion makes a worker for a broker in the same process. An empty listen turns its REST API off.
-func Companion(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (func(context.Context) error, error) {
+// Embedded creates a worker that runs in a broker's process. An empty listen disables its REST API.
+func Embedded(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (func(context.Context) error, error) {
 	properties := map[string]string{"bootstrap.servers": broker, "listeners": ""}
 	addHosts(properties, hosts)
 	if listen != "" {
@@ -134,7 +134,7 @@ func Companion(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logg
 		return nil, err
 	}
 	if listen != "" {
-		c.Say("connectors: %s, or %s connect create FILE\n", w.URL(), os.Args[0])
+		c.Noticef("connectors: %s, or %s connect create FILE\n", w.URL(), os.Args[0])
 	}
 	return w.Run, nil
 }

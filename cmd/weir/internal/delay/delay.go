@@ -1,4 +1,4 @@
-// Package delay has the commands of the delay queue. Most ask the REST API of a delay service.
+// Package delay implements the delay queue commands. Most of them call the REST API of a delay service.
 package delay
 
 import (
@@ -17,53 +17,53 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// Address is where the delay service has its REST API by default.
+// Address is the default address of the delay service's REST API.
 const Address = "127.0.0.1:8084"
 
-// standard is the service that commands ask if none is named.
-const standard = "http://" + Address
+// defaultURL is the default of --url.
+const defaultURL = "http://" + Address
 
 // Command returns weir delay.
 func Command(c *cli.CLI) *cobra.Command {
-	d := &delays{cli: c}
-	ask := []*cobra.Command{
+	d := &commands{cli: c}
+	clientCmds := []*cobra.Command{
 		d.list(), d.show(), d.move(),
-		d.change("cancel", "Keep waiting records from being sent", http.MethodDelete, "", "cancelled"),
-		d.change("fire", "Send waiting records now", http.MethodPost, "/fire", "fired"),
-		d.turn("pause", "Send nothing until it is resumed; records can still be written", "paused"),
-		d.turn("resume", "Go on to send records", "resumed"),
+		d.changeCommand("cancel", "Cancel pending records", http.MethodDelete, "", "cancelled"),
+		d.changeCommand("fire", "Send pending records now", http.MethodPost, "/fire", "fired"),
+		d.stateCommand("pause", "Pause delivery; records can still be written", "paused"),
+		d.stateCommand("resume", "Resume delivery", "resumed"),
 	}
-	for _, cmd := range ask {
-		cmd.Flags().StringVar(&d.url, "url", standard, "REST API of a delay service")
+	for _, cmd := range clientCmds {
+		cmd.Flags().StringVar(&d.url, "url", defaultURL, "REST API of a delay service")
 	}
 	create, run := d.create(), d.run()
 	c.BrokersFlag(create, run)
-	topics := cli.Group("topics", "Make the topics in which records wait", create)
-	return cli.Group("delay", "Send records later, to the millisecond", append([]*cobra.Command{topics, run}, ask...)...)
+	topics := cli.Group("topics", "Manage the topics that hold delayed records", create)
+	return cli.Group("delay", "Deliver records after a delay, with millisecond precision", append([]*cobra.Command{topics, run}, clientCmds...)...)
 }
 
-type delays struct {
+type commands struct {
 	cli *cli.CLI
 	url string
 }
 
-// between wants so many arguments.
-func between(least, most int) cobra.PositionalArgs {
+// argRange checks the number of arguments.
+func argRange(minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, given []string) error {
-		if len(given) < least || len(given) > most {
-			return cli.Usagef("%s: %d arguments do not fit", cmd.Use, len(given))
+		if len(given) < minArgs || len(given) > maxArgs {
+			return cli.Usagef("%s: wrong number of arguments (%d)", cmd.Use, len(given))
 		}
 		return nil
 	}
 }
 
-func (d *delays) create() *cobra.Command {
+func (d *commands) create() *cobra.Command {
 	var target string
 	var form delaytopics.Form
 	cmd := &cobra.Command{
-		Use: "create [TIER...]", Short: "Make tiers, or set where their records go",
-		Long: "Makes topics in which records wait, such as delay-5min: a record that is written there is sent on\n" +
-			"after five minutes. Without names it makes " + strings.Join(tierNames(delayformat.Tiers()), ", ") + ".",
+		Use: "create [TIER...]", Short: "Create tiers, or set their default target",
+		Long: "Creates tier topics such as delay-5min: a record that is written there is forwarded\n" +
+			"after five minutes. Without names it creates " + strings.Join(tierNames(delayformat.Tiers()), ", ") + ".",
 		Example: "  weir delay topics create --target reminders\n  weir delay topics create delay-90s --target reminders",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			tiers := delayformat.Tiers()
@@ -80,7 +80,7 @@ func (d *delays) create() *cobra.Command {
 			for i := range tiers {
 				tiers[i].Target = target
 			}
-			if err := d.make(cmd.Context(), tiers, form); err != nil {
+			if err := d.createTiers(cmd.Context(), tiers, form); err != nil {
 				return err
 			}
 			results := map[string]error{}
@@ -90,15 +90,15 @@ func (d *delays) create() *cobra.Command {
 			return d.cli.Report("there", results)
 		},
 	}
-	cmd.Flags().StringVar(&target, "target", "delayed", "the topic for records that name none; it is made if it is missing")
-	cmd.Flags().Int32VarP(&form.Partitions, "partitions", "p", 4, "number of partitions of topics that are made")
-	cmd.Flags().Int16VarP(&form.Replicas, "replication-factor", "r", -1, "replicas of topics that are made; -1 takes the broker's default")
+	cmd.Flags().StringVar(&target, "target", "delayed", "default target topic of the tiers; created if it does not exist")
+	cmd.Flags().Int32VarP(&form.Partitions, "partitions", "p", 4, "number of partitions for new topics")
+	cmd.Flags().Int16VarP(&form.Replicas, "replication-factor", "r", -1, "replication factor for new topics; -1 uses the broker's default")
 	return cmd
 }
 
-// make makes tiers on the brokers.
-func (d *delays) make(ctx context.Context, tiers []delayformat.Tier, form delaytopics.Form) error {
-	if err := d.cli.Reach(ctx); err != nil {
+// createTiers creates the tier topics.
+func (d *commands) createTiers(ctx context.Context, tiers []delayformat.Tier, form delaytopics.Form) error {
+	if err := d.cli.Ping(ctx); err != nil {
 		return err
 	}
 	properties, err := d.cli.Properties()
@@ -125,13 +125,13 @@ func tierNames(tiers []delayformat.Tier) []string {
 	return names
 }
 
-func (d *delays) run() *cobra.Command {
+func (d *commands) run() *cobra.Command {
 	var level string
 	var config service.Config
 	cmd := &cobra.Command{
-		Use: "run", Short: "Run a delay service beside any Kafka", Args: between(0, 0),
-		Long: "Sends the records that wait in topics such as delay-5min to their targets when they are due. Several services\n" +
-			"share the work. If there are no such topics yet, it makes the default ones.",
+		Use: "run", Short: "Run a delay service for any Kafka cluster", Args: argRange(0, 0),
+		Long: "Sends the records in tier topics such as delay-5min to their targets when they are due. Several services\n" +
+			"share the work. If there are no such topics yet, it creates the default ones.",
 		Example: "  weir delay run\n  weir delay run -b kafka-1:9092,kafka-2:9092 --command-config client.properties",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
@@ -145,52 +145,52 @@ func (d *delays) run() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return work(cmd.Context(), d.cli, s)
+			return runService(cmd.Context(), d.cli, s)
 		},
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
-	cmd.Flags().StringVar(&config.Dir, "index", "", "folder for indexes of what waits, which are built anew if they are lost; one in the user's cache directory if it is empty")
-	cmd.Flags().StringVar(&config.Listen, "listen", Address, "host:port of the REST API and /metrics, none if it is empty")
+	cmd.Flags().StringVar(&config.Dir, "index", "", "directory for the indexes of pending records, which are rebuilt if lost (default: in the user's cache directory)")
+	cmd.Flags().StringVar(&config.Listen, "listen", Address, "host:port of the REST API and /metrics; empty disables them")
 	cli.HostsFlag(cmd, &config.Hosts)
-	cmd.Flags().IntVar(&config.CatchUp, "catch-up", 0, "records a second of each partition that are sent when they are overdue; 0 has no limit")
+	cmd.Flags().IntVar(&config.CatchUp, "catch-up", 0, "maximum overdue records to send per second and partition; 0 means no limit")
 	return cmd
 }
 
-// Companion makes a service for a broker in the same process. An empty listen turns its REST API off.
-func Companion(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (run func(context.Context) error, err error) {
+// Embedded creates a service that runs in a broker's process. An empty listen disables its REST API.
+func Embedded(c *cli.CLI, broker, listen string, hosts []string, log *slog.Logger) (run func(context.Context) error, err error) {
 	s, err := service.New(service.Config{Properties: map[string]string{"bootstrap.servers": broker}, Listen: listen, Hosts: hosts, Log: log})
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) error { return work(ctx, c, s) }, nil
+	return func(ctx context.Context) error { return runService(ctx, c, s) }, nil
 }
 
-// look says how to see what waits at a service, if that can be seen.
-func look(url string) string {
+// showHint returns advice on how to see the pending records of the service at url, or "" if it has no REST API.
+func showHint(url string) string {
 	if url == "" {
 		return ""
 	}
-	url = strings.NewReplacer("//[::]:", "//127.0.0.1:", "//0.0.0.0:", "//127.0.0.1:").Replace(url) // that of all interfaces is none to call
-	return "; see them with: " + os.Args[0] + " delay show" + where(url)
+	url = strings.NewReplacer("//[::]:", "//127.0.0.1:", "//0.0.0.0:", "//127.0.0.1:").Replace(url) // a wildcard address cannot be dialed
+	return "; see pending records with: " + os.Args[0] + " delay show" + urlFlag(url)
 }
 
-// where is the flag with which a command asks the service at url.
-func where(url string) string {
-	if url == standard {
+// urlFlag returns the --url flag for the service at url, or "" for the default.
+func urlFlag(url string) string {
+	if url == defaultURL {
 		return ""
 	}
 	return " --url " + url
 }
 
-// work runs a service, and says what to do with it once it works.
-func work(ctx context.Context, c *cli.CLI, s *service.Service) error {
-	ended := make(chan struct{})
-	defer close(ended)
+// runService runs a service, and prints a usage hint once it is ready.
+func runService(ctx context.Context, c *cli.CLI, s *service.Service) error {
+	stopped := make(chan struct{})
+	defer close(stopped)
 	go func() {
 		select {
 		case <-s.Ready():
-			c.Say("records wait in delay-1min, delay-5min and others%s\n", look(s.URL()))
-		case <-ended:
+			c.Noticef("the delay service is ready: write to delay-1min, delay-5min or another tier%s\n", showHint(s.URL()))
+		case <-stopped:
 		}
 	}()
 	return s.Run(ctx)

@@ -14,10 +14,10 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// api answers as a delay service does.
-func api(w http.ResponseWriter, r *http.Request) {
+// fakeService responds like a delay service.
+func fakeService(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
-	switch asked := r.Method + " " + r.URL.EscapedPath(); asked {
+	switch target := r.Method + " " + r.URL.EscapedPath(); target {
 	case "DELETE /delay/messages/a%2Fb":
 		_, _ = w.Write([]byte(`{"result":"cancelled"}`))
 	case "DELETE /delay/messages/late":
@@ -34,7 +34,7 @@ func api(w http.ResponseWriter, r *http.Request) {
 	case "POST /delay/pause":
 		_, _ = w.Write([]byte(`{"result":"pause"}`))
 	case "GET /broken/delay/messages", "GET /broken/delay":
-		w.WriteHeader(http.StatusBadGateway) // a proxy that knows nothing of messages
+		w.WriteHeader(http.StatusBadGateway) // a proxy error without a message field
 		_, _ = w.Write([]byte(`{}`))
 	case "GET /delay/messages/page":
 		_, _ = w.Write([]byte(`<html>`))
@@ -46,7 +46,7 @@ func api(w http.ResponseWriter, r *http.Request) {
 
 func TestCommands(t *testing.T) {
 	t.Parallel()
-	server := httptest.NewServer(http.HandlerFunc(api))
+	server := httptest.NewServer(http.HandlerFunc(fakeService))
 	defer server.Close()
 	port, err := env.FreePort()
 	if err != nil {
@@ -54,29 +54,29 @@ func TestCommands(t *testing.T) {
 	}
 	closed := "127.0.0.1:" + port
 	for _, c := range []struct {
-		line, says, fails string
-		usage             bool
+		line, wantOutput, wantErr string
+		usage                     bool
 	}{
-		{line: "cancel a/b", says: "a/b|cancelled"},
-		{line: "cancel late", fails: "sent already"},
-		{line: "cancel nobody", fails: "no record waits"},
-		{line: "cancel", fails: "do not fit", usage: true},
-		{line: "move x 10m", says: "x|moved"},
-		{line: "move x 2027-01-02T15:04:05Z", says: "x|moved"},
-		{line: "move x soon", fails: "want a time", usage: true},
-		{line: "list", says: "|orders|k|v"},
-		{line: "list", says: "partitions [3]"},
-		{line: "list --from yesterday", fails: "want a time", usage: true},
-		{line: "show", says: "delay-1min|7|9|delayed"},
-		{line: "show", says: "paused"},
-		{line: "show", says: "delay-4s is no tier yet\n"},
-		{line: "show page", fails: "is not a delay service"},
-		{line: "pause", says: "paused"},
-		{line: "list -n 0", fails: "want at least 1", usage: true},
-		{line: "list --url " + server.URL + "/broken", fails: "answers 502"},
-		{line: "show --url " + server.URL + "/broken", fails: "answers 502"},
-		{line: "topics create delay-soon", fails: "is no name of a tier", usage: true},
-		{line: "topics create -b " + closed, fails: "no broker answers"},
+		{line: "cancel a/b", wantOutput: "a/b|cancelled"},
+		{line: "cancel late", wantErr: "already sent"},
+		{line: "cancel nobody", wantErr: "no record waits"},
+		{line: "cancel", wantErr: "wrong number of arguments", usage: true},
+		{line: "move x 10m", wantOutput: "x|moved"},
+		{line: "move x 2027-01-02T15:04:05Z", wantOutput: "x|moved"},
+		{line: "move x soon", wantErr: "want a time", usage: true},
+		{line: "list", wantOutput: "|orders|k|v"},
+		{line: "list", wantOutput: "partitions [3]"},
+		{line: "list --from yesterday", wantErr: "want a time", usage: true},
+		{line: "show", wantOutput: "delay-1min|7|9|delayed"},
+		{line: "show", wantOutput: "paused"},
+		{line: "show", wantOutput: "delay-4s is no tier yet\n"},
+		{line: "show page", wantErr: "is not a delay service"},
+		{line: "pause", wantOutput: "paused"},
+		{line: "list -n 0", wantErr: "want at least 1", usage: true},
+		{line: "list --url " + server.URL + "/broken", wantErr: "answers 502"},
+		{line: "show --url " + server.URL + "/broken", wantErr: "answers 502"},
+		{line: "topics create delay-soon", wantErr: "is no name of a tier", usage: true},
+		{line: "topics create -b " + closed, wantErr: "no broker responds"},
 	} {
 		words := strings.Fields(c.line)
 		if words[0] != "topics" && !strings.Contains(c.line, "--url") {
@@ -86,24 +86,24 @@ func TestCommands(t *testing.T) {
 		switch {
 		case c.usage:
 			want = 2
-		case c.fails != "":
+		case c.wantErr != "":
 			want = 1
 		}
-		if code, said := weir(t, words...); code != want || !strings.Contains(said, c.says) || !strings.Contains(said, c.fails) {
-			t.Errorf("%s: exit code %d, want %d; it says %s", c.line, code, want, said)
+		if code, output := weir(t, words...); code != want || !strings.Contains(output, c.wantOutput) || !strings.Contains(output, c.wantErr) {
+			t.Errorf("%s: exit code %d, want %d; output: %s", c.line, code, want, output)
 		}
 	}
 	server.Close()
-	if got := look("http://[::]:84"); !strings.HasSuffix(got, " delay show --url http://127.0.0.1:84") || look("") != "" || strings.Contains(look(standard), "--url") {
+	if got := showHint("http://[::]:84"); !strings.HasSuffix(got, " delay show --url http://127.0.0.1:84") || showHint("") != "" || strings.Contains(showHint(defaultURL), "--url") {
 		t.Errorf("the hint is %s", got)
 	}
-	if code, said := weir(t, "list", "--url", server.URL); code != 1 || !strings.Contains(said, "weir delay run") {
-		t.Errorf("without a service: exit code %d, %s", code, said)
+	if code, output := weir(t, "list", "--url", server.URL); code != 1 || !strings.Contains(output, "weir delay run") {
+		t.Errorf("without a service: exit code %d, %s", code, output)
 	}
 }
 
 // weir runs weir delay, and returns its exit code and output, with a bar between the columns of tables.
-func weir(t *testing.T, words ...string) (code int, said string) {
+func weir(t *testing.T, words ...string) (code int, output string) {
 	var out strings.Builder
 	code = cli.Run(t.Context(), append([]string{"delay"}, words...), cli.Streams{Out: &out, Err: &out}, func(c *cli.CLI) []*cobra.Command {
 		return []*cobra.Command{Command(c)}

@@ -10,22 +10,22 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// letters asks the API of the dead letters: that of a server, or one in this process.
-type letters struct {
+// apiClient calls the dead-letter API, either on a server or in this process.
+type apiClient struct {
 	cli *cli.CLI
 	url string
 
-	local http.Handler // nil with a url
+	local http.Handler // nil if url is set
 	stop  func()
 }
 
-// open begins to read letters, of topics if they are named. Close has to follow.
-func (d *letters) open(ctx context.Context, topics []string) error {
+// open starts an in-process service for topics, or for all if there are none, unless --url is set. The caller must call close.
+func (d *apiClient) open(ctx context.Context, topics []string) error {
 	d.stop = func() {}
 	if d.url != "" {
 		return nil
 	}
-	if err := d.cli.Reach(ctx); err != nil {
+	if err := d.cli.Ping(ctx); err != nil {
 		return err
 	}
 	properties, err := d.cli.Properties()
@@ -40,11 +40,11 @@ func (d *letters) open(ctx context.Context, topics []string) error {
 	if err != nil {
 		return err
 	}
-	life, stop := context.WithCancel(context.WithoutCancel(ctx))
+	serviceCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = s.Run(life) // without a listener it cannot fail
+		_ = s.Run(serviceCtx) // without a listener it cannot fail
 	}()
 	d.local = s.Handler()
 	d.stop = func() {
@@ -54,16 +54,16 @@ func (d *letters) open(ctx context.Context, topics []string) error {
 	return nil
 }
 
-func (d *letters) close() { d.stop() }
+func (d *apiClient) close() { d.stop() }
 
-func (d *letters) client() rest.Client {
+func (d *apiClient) client() rest.Client {
 	return rest.Client{
-		URL: d.url, Handler: d.local, Name: "server of dead letters", Advice: "start one with: weir dlq serve, or leave --url out",
+		URL: d.url, Handler: d.local, Name: "dead-letter server", Advice: "start one with: weir dlq serve, or omit --url",
 	}
 }
 
-// ask sends a request and reads its answer into to.
-func (d *letters) ask(ctx context.Context, method, path string, query url.Values, body, to any) error {
+// call sends a request and decodes the response into to.
+func (d *apiClient) call(ctx context.Context, method, path string, query url.Values, body, to any) error {
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}

@@ -1,5 +1,5 @@
-// Package dlq has the commands for dead letters. They ask the API of package deadletter, in this process or
-// at a server.
+// Package dlq implements the dead-letter commands. They call the API of package deadletter, in this process or on a
+// server.
 package dlq
 
 import (
@@ -10,22 +10,22 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-// Command returns weir dlq. All of its commands speak to brokers, unless their --url is given.
+// Command returns weir dlq. Its commands connect to the brokers unless --url is given.
 func Command(c *cli.CLI) *cobra.Command {
-	d := &letters{cli: c}
-	ask := []*cobra.Command{
+	d := &apiClient{cli: c}
+	cmds := []*cobra.Command{
 		topics(d), list(d), show(d), search(d), groups(d), edit(d), replay(d), resolve(d), purge(d), export(d), watch(d),
 	}
-	for _, cmd := range ask {
-		cmd.Flags().StringVar(&d.url, "url", "", "ask the weir dlq serve at this address, instead of the brokers")
+	for _, cmd := range cmds {
+		cmd.Flags().StringVar(&d.url, "url", "", "URL of a weir dlq serve instance to use instead of the brokers")
 	}
-	ask = append(ask, serve(d))
-	c.BrokersFlag(ask...)
-	return cli.Group("dlq", "Find dead letters, mend them and send them again", ask...)
+	cmds = append(cmds, serve(d))
+	c.BrokersFlag(cmds...)
+	return cli.Group("dlq", "Inspect, edit and replay dead letters", cmds...)
 }
 
-// exactly wants a number of arguments.
-func exactly(n int, what string) cobra.PositionalArgs {
+// exactArgs requires n arguments, which what describes.
+func exactArgs(n int, what string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, given []string) error {
 		if len(given) != n {
 			return cli.Usagef("want %s, got %d arguments", what, len(given))
@@ -34,8 +34,8 @@ func exactly(n int, what string) cobra.PositionalArgs {
 	}
 }
 
-// oneOf refuses flags that say different things.
-func oneOf(cmd *cobra.Command, flags ...string) error {
+// checkExclusive returns an error if more than one of flags is set.
+func checkExclusive(cmd *cobra.Command, flags ...string) error {
 	var given []string
 	for _, name := range flags {
 		if cmd.Flags().Changed(name) {
@@ -43,7 +43,7 @@ func oneOf(cmd *cobra.Command, flags ...string) error {
 		}
 	}
 	if len(given) > 1 {
-		return cli.Usagef("%s: give one of them", strings.Join(given, " and "))
+		return cli.Usagef("%s: use only one of them", strings.Join(given, " and "))
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package group has the commands for consumer groups.
+// Package group implements the consumer group commands.
 package group
 
 import (
@@ -136,10 +136,10 @@ func groupReset(c *cli.CLI) *cobra.Command {
 	var to string
 	var execute bool
 	cmd := &cobra.Command{
-		Use: "reset NAME", Short: "Move the committed offsets of an empty group", Args: cli.Args(cobra.ExactArgs(1)),
+		Use: "reset NAME", Short: "Reset the committed offsets of an empty group", Args: cli.Args(cobra.ExactArgs(1)),
 		Long: "Shows where the offsets of a group would move, and moves them with --execute.\nThe group must have no members.",
 		RunE: func(cmd *cobra.Command, groups []string) error {
-			at, err := cli.ParsePlace("--to", to)
+			at, err := cli.ParsePosition("--to", to)
 			if err != nil {
 				return err
 			}
@@ -162,24 +162,24 @@ func groupReset(c *cli.CLI) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; without it every topic the group has offsets of")
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics (default: every topic with committed offsets)")
 	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, or "+cli.TimeForms)
-	cmd.Flags().BoolVar(&execute, "execute", false, "do it; without it the command only shows what it would do")
+	cmd.Flags().BoolVar(&execute, "execute", false, "apply the reset; otherwise it is a dry run")
 	if err := cmd.MarkFlagRequired("to"); err != nil {
 		panic("bug: " + err.Error())
 	}
 	return cmd
 }
 
-// resetTarget returns the offsets that a group is to be moved to.
-func resetTarget(ctx context.Context, adm *kadm.Client, name string, topics []string, to cli.Place) (kadm.Offsets, error) {
+// resetTarget returns the offsets to reset a group to.
+func resetTarget(ctx context.Context, adm *kadm.Client, name string, topics []string, to cli.Position) (kadm.Offsets, error) {
 	if len(topics) == 0 {
 		committed, err := adm.FetchOffsets(ctx, name)
 		if err != nil {
 			return nil, fmt.Errorf("group %s: %w", name, err)
 		}
 		if len(committed) == 0 {
-			return nil, fmt.Errorf("group %s has no committed offsets; name topics with --topic", name)
+			return nil, fmt.Errorf("group %s has no committed offsets; specify topics with --topic", name)
 		}
 		topics = slices.Sorted(maps.Keys(committed))
 	}
@@ -209,7 +209,7 @@ func printReset(c *cli.CLI, target kadm.Offsets, execute bool) error {
 		return err
 	}
 	if !execute {
-		c.Say("nothing was changed; add --execute to do it\n")
+		c.Noticef("nothing was changed; add --execute to apply the reset\n")
 	}
 	return nil
 }

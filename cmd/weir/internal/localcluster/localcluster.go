@@ -1,4 +1,4 @@
-// Package localcluster runs a cluster on this machine, to try things.
+// Package localcluster runs a cluster on this machine, for experiments.
 package localcluster
 
 import (
@@ -19,25 +19,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Say tells the user something.
-type Say func(format string, args ...any)
+// Printf prints a message for the user.
+type Printf func(format string, args ...any)
 
-// patience is how long a node may take to stop. One that somebody has paused would never do so.
-const patience = 15 * time.Second
+// stopTimeout is how long a node may take to stop before it is killed. A suspended process would never exit.
+const stopTimeout = 15 * time.Second
 
-// child is one node of a cluster that runs here.
+// child is one node process.
 type child struct {
 	file string
 	addr string
 	cmd  *exec.Cmd
 }
 
-// Run runs n nodes, with their files below dir and on ports from port on, until ctx ends or all of them have.
-func Run(ctx context.Context, n int, dir string, port int, say Say) error {
-	return run(ctx, n, dir, port, patience, say)
+// Run runs n nodes on consecutive ports starting at port, with their files under dir, until ctx is done or all have exited.
+func Run(ctx context.Context, n int, dir string, port int, printf Printf) error {
+	return run(ctx, n, dir, port, stopTimeout, printf)
 }
 
-func run(ctx context.Context, n int, dir string, port int, patience time.Duration, say Say) error {
+func run(ctx context.Context, n int, dir string, port int, timeout time.Duration, printf Printf) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func run(ctx context.Context, n int, dir string, port int, patience time.Duratio
 	nodes := make([]child, n)
 	for i := range nodes {
 		nodes[i].addr = fmt.Sprintf("127.0.0.1:%d", port+i)
-		if err := vacant(ctx, nodes[i].addr); err != nil {
+		if err := checkPortFree(ctx, nodes[i].addr); err != nil {
 			return err
 		}
 	}
@@ -57,71 +57,71 @@ func run(ctx context.Context, n int, dir string, port int, patience time.Duratio
 			return err
 		}
 	}
-	live, stop := context.WithCancel(ctx)
+	nodeCtx, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
 	for i := range nodes {
-		if err := nodes[i].spawn(live, patience, &running, say); err != nil {
+		if err := nodes[i].spawn(nodeCtx, timeout, &running, printf); err != nil {
 			return err
 		}
 	}
-	over := make(chan struct{})
-	go func() { running.Wait(); close(over) }()
-	if err := allServe(ctx, nodes, over); err == nil {
+	exited := make(chan struct{})
+	go func() { running.Wait(); close(exited) }()
+	if err := waitReady(ctx, nodes, exited); err == nil {
 		last := nodes[n-1]
-		say("%d brokers are in service\n", n)
-		say("  look at them:       %s cluster status -b %s\n", os.Args[0], nodes[0].addr)
-		say("  kill the last one:  kill -9 %d\n", last.cmd.Process.Pid)
-		say("  start it again:     %s server --config '%s'\n", os.Args[0], last.file)
+		printf("%d brokers are ready\n", n)
+		printf("  show status:        %s cluster status -b %s\n", os.Args[0], nodes[0].addr)
+		printf("  kill the last one:  kill -9 %d\n", last.cmd.Process.Pid)
+		printf("  start it again:     %s server --config '%s'\n", os.Args[0], last.file)
 	}
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-over:
-		return errors.New("all nodes have ended; their logs are in " + dir)
+	case <-exited:
+		return errors.New("all nodes have exited; their logs are in " + dir)
 	}
 }
 
-// vacant refuses an address where another program listens: a node would end at once, and the others wait for it.
-func vacant(ctx context.Context, addr string) error {
+// checkPortFree returns an error if addr is in use. Otherwise that node would exit immediately, and the others would wait for it.
+func checkPortFree(ctx context.Context, addr string) error {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
 	if err != nil {
-		return fmt.Errorf("%w; stop the broker that is there, or take other ports with --port", err)
+		return fmt.Errorf("%w; stop the process that uses it, or choose other ports with --port", err)
 	}
 	return l.Close()
 }
 
-// allServe waits until all nodes are in service, or over, or ctx ends.
-func allServe(ctx context.Context, nodes []child, over <-chan struct{}) error {
+// waitReady waits until all nodes are unfenced, all have exited, or ctx is done.
+func waitReady(ctx context.Context, nodes []child, exited <-chan struct{}) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(nodes[0].addr))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	for {
-		soon, cancel := context.WithTimeout(ctx, time.Second)
-		brokers, err := kadm.NewClient(client).ListBrokers(soon)
+		attemptCtx, cancel := context.WithTimeout(ctx, time.Second)
+		brokers, err := kadm.NewClient(client).ListBrokers(attemptCtx)
 		cancel()
 		if err == nil && len(brokers) == len(nodes) {
 			return nil
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
-		case <-over:
-			return errors.New("all nodes have ended")
+		case <-exited:
+			return errors.New("all nodes have exited")
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// configure writes the properties file of a node, unless there is one.
+// configure writes a node's properties file, unless it exists.
 func (n *child) configure(dir string, id int, all []child) error {
 	n.file = filepath.Join(dir, fmt.Sprintf("node%d.properties", id))
 	switch old, err := os.ReadFile(n.file); {
 	case strings.Contains(string(old), "listeners=") && !strings.Contains(string(old), "PLAINTEXT://"+n.addr):
-		return fmt.Errorf("%s does not listen on %s; give --port as the first time, or name another folder", n.file, n.addr)
+		return fmt.Errorf("%s does not listen on %s; use the same --port as in the first run, or another directory", n.file, n.addr)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
@@ -134,8 +134,8 @@ func (n *child) configure(dir string, id int, all []child) error {
 	return os.WriteFile(n.file, []byte(text), 0o600)
 }
 
-// spawn starts the process of a node, which is asked to stop when ctx ends. What it has to say goes to a file.
-func (n *child) spawn(ctx context.Context, patience time.Duration, running *sync.WaitGroup, say Say) error {
+// spawn starts a node's process, which gets SIGTERM when ctx is done. Its log goes to a file.
+func (n *child) spawn(ctx context.Context, timeout time.Duration, running *sync.WaitGroup, printf Printf) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -148,15 +148,15 @@ func (n *child) spawn(ctx context.Context, patience time.Duration, running *sync
 	n.cmd.Args[0] = "weir"
 	n.cmd.Stderr = log
 	n.cmd.Cancel = func() error { return n.cmd.Process.Signal(syscall.SIGTERM) }
-	n.cmd.WaitDelay = patience
+	n.cmd.WaitDelay = timeout
 	err = n.cmd.Start()
 	if err := errors.Join(err, log.Close()); err != nil {
 		return err
 	}
-	say("node on %s: process %d, log in %s\n", n.addr, n.cmd.Process.Pid, log.Name())
+	printf("node on %s: process %d, log in %s\n", n.addr, n.cmd.Process.Pid, log.Name())
 	running.Go(func() {
 		if err := n.cmd.Wait(); err != nil && ctx.Err() == nil {
-			say("node on %s has ended: %v\n", n.addr, err)
+			printf("node on %s exited: %v\n", n.addr, err)
 		}
 	})
 	return nil

@@ -18,16 +18,16 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestMain is a node as well: trials start the program that they are in.
+// TestMain doubles as a node, because Run starts its own executable.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == "server" {
-		os.Exit(node(os.Args[3]))
+		os.Exit(runNode(os.Args[3]))
 	}
 	os.Exit(m.Run())
 }
 
-// node is a broker, or what the first line of its file says.
-func node(file string) int {
+// runNode runs a broker. The keys "hang" and "broken" in its file make it ignore SIGTERM or exit with an error.
+func runNode(file string) int {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return 1
@@ -39,7 +39,7 @@ func node(file string) int {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	if at, deaf := properties["deaf"]; deaf {
+	if at, hang := properties["hang"]; hang {
 		c, err := net.Dial("tcp", at)
 		if err != nil {
 			return 1
@@ -60,8 +60,8 @@ func node(file string) int {
 	return 0
 }
 
-// free is a port that nobody listens on now.
-func free(t *testing.T) int {
+// freePort returns a port that is currently unused.
+func freePort(t *testing.T) int {
 	t.Helper()
 	text, err := env.FreePort()
 	if err != nil {
@@ -74,13 +74,13 @@ func free(t *testing.T) int {
 	return port
 }
 
-// lines are what the user is told.
+// lines collects the messages for the user.
 type lines chan string
 
-func (l lines) say(format string, args ...any) { l <- fmt.Sprintf(format, args...) }
+func (l lines) printf(format string, args ...any) { l <- fmt.Sprintf(format, args...) }
 
-// until returns the first line that has a text.
-func (l lines) until(t *testing.T, text string) string {
+// waitFor returns the next line that contains text.
+func (l lines) waitFor(t *testing.T, text string) string {
 	t.Helper()
 	for {
 		select {
@@ -89,57 +89,57 @@ func (l lines) until(t *testing.T, text string) string {
 				return line
 			}
 		case <-time.After(time.Minute):
-			t.Fatalf("nobody says %q", text)
+			t.Fatalf("no line contains %q", text)
 		}
 	}
 }
 
-func TestALocalClusterStartsReportsAndEnds(t *testing.T) {
+func TestRunStartsAndStopsNodes(t *testing.T) {
 	t.Parallel()
-	said, dir := make(lines, 100), t.TempDir()
+	output, dir := make(lines, 100), t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	ended := make(chan error, 1)
-	port := free(t)
-	go func() { ended <- Run(ctx, 1, dir, port, said.say) }()
+	done := make(chan error, 1)
+	port := freePort(t)
+	go func() { done <- Run(ctx, 1, dir, port, output.printf) }()
 	var pid int
-	started := said.until(t, "process")
+	started := output.waitFor(t, "process")
 	if _, err := fmt.Sscanf(started[strings.Index(started, "process"):], "process %d", &pid); err != nil {
 		t.Fatal(started, err)
 	}
-	said.until(t, "1 brokers are in service")
+	output.waitFor(t, "1 brokers are ready")
 	cancel()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 	if err := syscall.Kill(pid, 0); err == nil {
-		t.Errorf("process %d is still there", pid)
+		t.Errorf("process %d is still running", pid)
 	}
 	if log, err := os.ReadFile(filepath.Join(dir, "node1.log")); err != nil || !strings.Contains(string(log), "serving") {
 		t.Errorf("%s, %v", log, err)
 	}
 }
 
-// given writes the file of a node before its first start.
-func given(t *testing.T, dir, text string) {
+// writeConfig writes a node's properties file before its first start.
+func writeConfig(t *testing.T, dir, text string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, "node1.properties"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestALocalClusterEndsWithItsLastNode(t *testing.T) {
+func TestRunFailsWhenLastNodeExits(t *testing.T) {
 	t.Parallel()
-	said, dir := make(lines, 100), t.TempDir()
-	given(t, dir, "broken=")
-	if err := Run(t.Context(), 1, dir, free(t), said.say); err == nil || !strings.Contains(err.Error(), dir) {
+	output, dir := make(lines, 100), t.TempDir()
+	writeConfig(t, dir, "broken=")
+	if err := Run(t.Context(), 1, dir, freePort(t), output.printf); err == nil || !strings.Contains(err.Error(), dir) {
 		t.Error(err)
 	}
-	said.until(t, "has ended: exit status 3")
+	output.waitFor(t, "exited: exit status 3")
 }
 
-// TestANodeThatDoesNotStopIsKilled, as one is that somebody has paused.
-func TestANodeThatDoesNotStopIsKilled(t *testing.T) {
+// TestNodeThatIgnoresSIGTERMIsKilled simulates a suspended process.
+func TestNodeThatIgnoresSIGTERMIsKilled(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -147,18 +147,18 @@ func TestANodeThatDoesNotStopIsKilled(t *testing.T) {
 	}
 	defer l.Close()
 	dir := t.TempDir()
-	given(t, dir, "deaf="+l.Addr().String())
+	writeConfig(t, dir, "hang="+l.Addr().String())
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, 1, dir, free(t), 100*time.Millisecond, make(lines, 100).say) }()
+	done := make(chan error, 1)
+	go func() { done <- run(ctx, 1, dir, freePort(t), 100*time.Millisecond, make(lines, 100).printf) }()
 	c, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	cancel()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }

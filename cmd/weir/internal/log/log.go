@@ -1,4 +1,4 @@
-// Package log has the commands that read a log directory offline.
+// Package log implements the commands that read a log directory offline.
 package log
 
 import (
@@ -15,7 +15,7 @@ import (
 
 // Command returns weir log.
 func Command(c *cli.CLI) *cobra.Command {
-	return cli.Group("log", "Look into a log directory that no broker uses, of Weir or Apache Kafka", logDump(c), logVerify(c))
+	return cli.Group("log", "Inspect a Weir or Apache Kafka log directory offline", logDump(c), logVerify(c))
 }
 
 func logDump(c *cli.CLI) *cobra.Command {
@@ -37,7 +37,7 @@ func logDump(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-// showEntry writes entries, for people under the name of their file.
+// showEntry returns a function that prints entries. Text output groups them under their file name.
 func showEntry(c *cli.CLI) func(logdir.Entry) error {
 	if c.JSON() {
 		enc := json.NewEncoder(c.Out)

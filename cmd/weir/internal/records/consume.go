@@ -32,8 +32,8 @@ type consumeFlags struct {
 	count, last        int64
 	exit               bool
 
-	start   cli.Place // what from says
-	endTime time.Time // what until says; zero without it
+	start   cli.Position // parsed from --from
+	endTime time.Time    // parsed from --until; zero if it is not set
 }
 
 const consumeHelp = `Prints the committed records of topics, and waits for more unless --exit or --until is given.
@@ -71,20 +71,20 @@ func Consume(c *cli.CLI) *cobra.Command {
 	flags.StringVarP(&f.group, "group", "g", "", "consume as a member of this group and commit")
 	flags.StringVar(&f.from, "from", "start", "start, end, an offset, or "+cli.TimeForms)
 	flags.StringVar(&f.until, "until", "", "an end time, written as for --from: each partition stops before its first record at or after it")
-	flags.Int64Var(&f.last, "last", 0, "begin with the last N records of each partition; the same as --from -N")
-	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "only this partition, or several with commas")
-	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 goes on")
-	flags.BoolVarP(&f.exit, "exit", "e", false, "stop at the end that each partition had at the start")
+	flags.Int64Var(&f.last, "last", 0, "start with the last N records of each partition; the same as --from -N")
+	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "only this partition, or a comma-separated list")
+	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 means no limit")
+	flags.BoolVarP(&f.exit, "exit", "e", false, "exit at the end offsets that the partitions had when the command started")
 	flags.StringVar(&f.isolation, "isolation-level", readCommitted,
 		"read_committed, or read_uncommitted to print the records of aborted and open transactions too")
 	flags.StringVar(&f.keyType, "key-type", "string", "print keys as int32, int64, float64, hex, windowed or session")
 	flags.StringVar(&f.valueType, "value-type", "string", "print values as int32, int64, float64 or hex")
-	flags.StringVarP(&f.format, "format", "f", "%v\\n", "%k key, %v value, %d timestamp and the other verbs above; without it '%v\\n'")
-	flags.Lookup("format").DefValue = "" // the help would escape it once more
+	flags.StringVarP(&f.format, "format", "f", "%v\\n", "%k key, %v value, %d timestamp and the other verbs above (default '%v\\n')")
+	flags.Lookup("format").DefValue = "" // the help would escape it a second time
 	return cmd
 }
 
-// parseRange reads --from, --last and --until.
+// parseRange parses --from, --last and --until.
 func (f *consumeFlags) parseRange(given func(flag string) bool) (err error) {
 	if given("last") && (f.last < 1 || given("from")) {
 		return cli.Usagef("--last %d: want 1 or more, and no --from", f.last)
@@ -92,7 +92,7 @@ func (f *consumeFlags) parseRange(given func(flag string) bool) (err error) {
 	if n, err := strconv.ParseInt(f.from, 10, 63); err == nil && n < 0 { // as in kcat and rpk
 		f.last, f.from = -n, "start"
 	}
-	if f.start, err = cli.ParsePlace("--from", f.from); err != nil || !given("until") {
+	if f.start, err = cli.ParsePosition("--from", f.from); err != nil || !given("until") {
 		return err
 	}
 	var ok bool
@@ -106,6 +106,9 @@ func (f *consumeFlags) parseRange(given func(flag string) bool) (err error) {
 	return nil
 }
 
+// needsOffsets reports whether the start offsets must be resolved up front, instead of by the consumer.
+func (f *consumeFlags) needsOffsets() bool { return f.exit || f.last > 0 || !f.endTime.IsZero() }
+
 func (f *consumeFlags) check() error {
 	switch {
 	case f.count < 0:
@@ -113,7 +116,7 @@ func (f *consumeFlags) check() error {
 	case f.isolation != readCommitted && f.isolation != readUncommitted:
 		return cli.Usagef("--isolation-level %s: want %s or %s", f.isolation, readCommitted, readUncommitted)
 	case f.group != "" && (f.last > 0 || len(f.partitions) > 0):
-		return cli.Usagef("--group chooses the partitions and their offsets itself; leave it out to use --last or --partition")
+		return cli.Usagef("--group chooses the partitions and their offsets itself; omit it to use --last or --partition")
 	}
 	return nil
 }
@@ -123,7 +126,7 @@ func (f *consumeFlags) run(ctx context.Context, c *cli.CLI, topics []string) err
 	if err != nil {
 		return err
 	}
-	admin, err := c.Client(ctx) // the consumer's own connections are busy with fetches that wait
+	admin, err := c.Client(ctx) // the consumer's own connections are busy with long-polling fetches
 	if err != nil {
 		return err
 	}
@@ -137,10 +140,10 @@ func (f *consumeFlags) run(ctx context.Context, c *cli.CLI, topics []string) err
 		return err
 	}
 	defer client.Close()
-	if !f.exit && c.Typed() {
-		c.Say("waiting for records; Ctrl-C ends\n")
+	if !f.exit && c.Interactive() {
+		c.Noticef("waiting for records; press Ctrl-C to stop\n")
 	}
-	ctx, stop := whileRead(ctx, c)
+	ctx, stop := cancelOnClosedOutput(ctx, c)
 	defer stop()
 	err = f.consume(ctx, client, ranges, show)
 	ranges.reportOpenTransactions(c)
@@ -164,12 +167,12 @@ func (f *consumeFlags) options(ranges *ranges) []kgo.Opt {
 	case !f.start.After.IsZero():
 		offset = kgo.NewOffset().AfterMilli(f.start.After.UnixMilli())
 	}
-	// With the control records of transactions the last offset of a partition is seen.
+	// Keep control records, because the last offset of a partition may be a transaction marker.
 	opts := []kgo.Opt{kgo.KeepControlRecords(), kgo.ConsumeResetOffset(offset), kgo.FetchIsolationLevel(f.isolationLevel())}
 	if f.group != "" {
 		opts = append(opts, kgo.ConsumerGroup(f.group), kgo.DisableAutoCommit())
 	}
-	if f.group != "" || !ranges.located && len(f.partitions) == 0 {
+	if f.group != "" || !f.needsOffsets() && len(f.partitions) == 0 {
 		return append(opts, kgo.ConsumeTopics(ranges.topics...))
 	}
 	offsets := map[string]map[int32]kgo.Offset{}
@@ -180,7 +183,7 @@ func (f *consumeFlags) options(ranges *ranges) []kgo.Opt {
 		if offsets[tp.topic] == nil {
 			offsets[tp.topic] = map[int32]kgo.Offset{}
 		}
-		if ranges.located {
+		if f.needsOffsets() {
 			offset = kgo.NewOffset().At(r.next)
 		}
 		offsets[tp.topic][tp.partition] = offset
@@ -188,14 +191,14 @@ func (f *consumeFlags) options(ranges *ranges) []kgo.Opt {
 	return append(opts, kgo.ConsumePartitions(offsets))
 }
 
-// whileRead returns a context that ends when nobody reads the output any more, as behind head. A member of a group has to
-// leave it then, so a write to such an output is an error from now on, and no signal that ends the process.
-func whileRead(ctx context.Context, c *cli.CLI) (context.Context, context.CancelFunc) {
+// cancelOnClosedOutput returns a context that is canceled when the reader of the output exits, as head does. A group
+// member must still leave its group then, so SIGPIPE is ignored and writes return an error instead.
+func cancelOnClosedOutput(ctx context.Context, c *cli.CLI) (context.Context, context.CancelFunc) {
 	ctx, stop := context.WithCancel(ctx)
 	if out, ok := c.Out.(*os.File); ok {
 		signal.Ignore(syscall.SIGPIPE)
-		go func() { // until the process ends
-			if awaitUnread(out) {
+		go func() { // runs until the process exits
+			if waitOutputClosed(out) {
 				stop()
 			}
 		}()
@@ -203,19 +206,20 @@ func whileRead(ctx context.Context, c *cli.CLI) (context.Context, context.Cancel
 	return ctx, stop
 }
 
-// A reader that has an end and gets nothing for a while asks whether anything is left. The timeout only says when to ask.
+// A consumer that has end offsets and receives nothing for a while checks whether any records remain. These timeouts
+// only decide when it checks.
 const (
 	minIdle = 100 * time.Millisecond
 	maxIdle = 2 * time.Second
 )
 
-// consume prints records until the count, the ends or the context is reached, or nobody reads them.
+// consume prints records until it reaches --count or the end offsets, ctx is done, or the output is closed.
 func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *ranges, show printFunc) error {
 	var printed int64
 	for idle := minIdle; !ranges.done() && (f.count == 0 || printed < f.count); {
 		records, err := poll(ctx, client, f.pollSize(printed), idle)
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // an interrupt is how people stop consuming
+			return nil //nolint:nilerr // an interrupt is the normal way to stop
 		}
 		if err != nil {
 			return err
@@ -228,7 +232,7 @@ func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *
 		}
 		n, err := f.deliver(ctx, client, ranges.admit(client, records), show)
 		if printed += n; err != nil {
-			if errors.Is(err, errUnread) {
+			if errors.Is(err, errOutputClosed) {
 				return nil
 			}
 			return err
@@ -252,7 +256,7 @@ func poll(ctx context.Context, client *kgo.Client, n int, timeout time.Duration)
 	return fetches.Records(), errors.Join(errs...)
 }
 
-var errUnread = errors.New("nobody reads the output")
+var errOutputClosed = errors.New("the output is closed")
 
 // deliver prints records, commits those that were written, and returns how many were printed.
 func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records []*kgo.Record, show printFunc) (int64, error) {
@@ -263,20 +267,20 @@ func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records 
 			printed++
 		}
 	}
-	unread := errors.Is(err, syscall.EPIPE)
-	if unread {
+	closed := errors.Is(err, syscall.EPIPE)
+	if closed {
 		err = nil
 	}
 	if f.group != "" {
 		err = errors.Join(err, commit(ctx, client, written))
 	}
-	if unread && err == nil {
-		err = errUnread
+	if closed && err == nil {
+		err = errOutputClosed
 	}
 	return printed, err
 }
 
-// writeAll shows records, and returns those before the first that cannot be written.
+// writeAll prints records, and returns those before the first that cannot be written.
 func writeAll(records []*kgo.Record, show printFunc) ([]*kgo.Record, error) {
 	for i, r := range records {
 		if r.Attrs.IsControl() {
@@ -289,17 +293,17 @@ func writeAll(records []*kgo.Record, show printFunc) ([]*kgo.Record, error) {
 	return records, nil
 }
 
-// commit commits what was written, also after an interrupt. Partitions that another member has by now are its own matter.
+// commit commits the written records, even after an interrupt. It skips partitions that have moved to another member.
 func commit(ctx context.Context, client *kgo.Client, written []*kgo.Record) error {
-	mine := client.UncommittedOffsets()
+	assigned := client.UncommittedOffsets()
 	written = slices.DeleteFunc(written, func(r *kgo.Record) bool {
-		_, ok := mine[r.Topic][r.Partition]
+		_, ok := assigned[r.Topic][r.Partition]
 		return !ok
 	})
 	if len(written) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.ReachTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.ConnectTimeout)
 	defer cancel()
 	return client.CommitRecords(ctx, written...)
 }

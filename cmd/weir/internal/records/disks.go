@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// littleSpace is how much a disk may have left for people to be told of it.
-	littleSpace = 64 << 20
-	// diskTimeout bounds the question for it.
+	// minFreeBytes is the free space below which a disk is reported as full.
+	minFreeBytes = 64 << 20
+	// diskTimeout bounds the DescribeLogDirs requests.
 	diskTimeout = 10 * time.Second
 )
 
-// diskTrouble tells of brokers that are short of disk space or cannot use their disk: clients try for as long
-// as they may what a broker refuses for that, and only say in the end that time has run out.
-func diskTrouble(ctx context.Context, adm *kadm.Client) error {
+// CheckDiskSpace returns an error that names the brokers whose disk is full or unusable, or nil. It explains produce
+// timeouts: clients retry storage errors until their deadline, and then report only the timeout.
+func CheckDiskSpace(ctx context.Context, adm *kadm.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
-	brokers, _ := adm.DescribeAllLogDirs(ctx, nil) // brokers that do not answer tell nothing
+	brokers, _ := adm.DescribeAllLogDirs(ctx, nil) // brokers that do not respond are skipped
 	var found []error
 	for _, dir := range brokers.Sorted() {
 		switch {
 		case dir.Err != nil:
 			found = append(found, fmt.Errorf("broker %d cannot use %s: %w", dir.Broker, dir.Dir, dir.Err))
-		case dir.UsableBytes >= 0 && dir.UsableBytes < littleSpace:
-			found = append(found, fmt.Errorf("the disk of broker %d is full: %d bytes are free for %s; make room there", dir.Broker, dir.UsableBytes, dir.Dir))
+		case dir.UsableBytes >= 0 && dir.UsableBytes < minFreeBytes:
+			found = append(found, fmt.Errorf("the disk of broker %d is full: %d bytes are free for %s; free up space there", dir.Broker, dir.UsableBytes, dir.Dir))
 		}
 	}
 	return errors.Join(found...)

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestAFullDiskIsNamed: the client's own error says only that time has run out.
-func TestAFullDiskIsNamed(t *testing.T) {
+// TestCheckDiskSpaceReportsFullDisk covers the case where the client's own error is only a timeout.
+func TestCheckDiskSpaceReportsFullDisk(t *testing.T) {
 	t.Parallel()
 	machine, disk := env.Real(), env.NewMemFS()
 	machine.FS = disk
@@ -22,20 +22,20 @@ func TestAFullDiskIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- node.Run(ctx) }()
-	defer func() { disk.SetCapacity(0); stop(); <-ended }()
+	done := make(chan error, 1)
+	go func() { done <- node.Run(ctx) }()
+	defer func() { disk.SetCapacity(0); stop(); <-done }()
 	<-node.Ready()
 	client, err := kgo.NewClient(kgo.SeedBrokers(node.Addrs()["PLAINTEXT"].String()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	if err := diskTrouble(t.Context(), kadm.NewClient(client)); err != nil {
+	if err := CheckDiskSpace(t.Context(), kadm.NewClient(client)); err != nil {
 		t.Errorf("a disk without limits: %v", err)
 	}
 	disk.SetCapacity(1)
-	if err := diskTrouble(t.Context(), kadm.NewClient(client)); err == nil || !strings.Contains(err.Error(), "the disk of broker 1 is full: 0 bytes are free for /data") {
+	if err := CheckDiskSpace(t.Context(), kadm.NewClient(client)); err == nil || !strings.Contains(err.Error(), "the disk of broker 1 is full: 0 bytes are free for /data") {
 		t.Errorf("a full disk: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// jsonRecord is one record for programs: consume writes it, and produce reads it.
+// jsonRecord is the JSON form of a record, which consume writes and produce reads.
 type jsonRecord struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -25,13 +25,13 @@ type jsonRecord struct {
 	Timestamp *int64 `json:"timestamp_ms"`
 	jsonPair
 	Headers map[string]string `json:"headers,omitempty"`
-	// HeaderList is there only if Headers loses something: the order, a repeated key, a null value or bytes that are not UTF-8.
+	// HeaderList is set only if Headers would lose something: the order, a repeated key, a null value or non-UTF-8 bytes.
 	HeaderList []jsonPair `json:"header_list,omitempty"`
 	KeyText    *string    `json:"key_text,omitempty"`   // with --key-type
 	ValueText  *string    `json:"value_text,omitempty"` // with --value-type
 }
 
-// jsonPair is the key and the value of a record or a header. Bytes that are not UTF-8 go by base64.
+// jsonPair is the key and value of a record or header. Bytes that are not UTF-8 use the base64 fields.
 type jsonPair struct {
 	Key         *string `json:"key"`
 	KeyBase64   []byte  `json:"key_base64,omitempty"`
@@ -65,7 +65,7 @@ func textOrBytes(b []byte) (*string, []byte) {
 	return new(string(b)), nil
 }
 
-// headerMap returns headers as they are after a trip through a JSON object, which replaces each byte that is not UTF-8.
+// headerMap returns headers as they are after a JSON round trip, which replaces invalid UTF-8.
 func headerMap(headers []kgo.RecordHeader) map[string]string {
 	m := make(map[string]string, len(headers))
 	for _, h := range headers {
@@ -74,7 +74,7 @@ func headerMap(headers []kgo.RecordHeader) map[string]string {
 	return m
 }
 
-// fitsMap reports whether a JSON object with sorted keys says all about headers.
+// fitsMap reports whether a JSON object with sorted keys represents headers without loss.
 func fitsMap(headers []kgo.RecordHeader) bool {
 	for i, h := range headers {
 		if h.Value == nil || !utf8.Valid(h.Value) || !utf8.ValidString(h.Key) || i > 0 && headers[i-1].Key >= h.Key {
@@ -87,7 +87,7 @@ func fitsMap(headers []kgo.RecordHeader) bool {
 // fromJSON is the reverse of toJSON. Any field may be missing; the partition is -1 then. An unknown field is an error, because
 // other JSON would otherwise become records with null values, which delete keys.
 func fromJSON(line []byte) (*kgo.Record, error) {
-	const want = "want one object a line, as weir consume -o json prints it"
+	const want = "want one object per line, as weir consume -o json prints it"
 	if !utf8.Valid(line) {
 		return nil, errors.New("it is not UTF-8; save it as UTF-8, and put other bytes into key_base64 or value_base64")
 	}
@@ -98,8 +98,8 @@ func fromJSON(line []byte) (*kgo.Record, error) {
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&j); err != nil {
-		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-			err = fmt.Errorf("%s cannot be a JSON %s", strings.ReplaceAll(wrong.Field, "jsonPair.", ""), wrong.Value)
+		if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			err = fmt.Errorf("%s cannot be a JSON %s", strings.ReplaceAll(typeErr.Field, "jsonPair.", ""), typeErr.Value)
 		}
 		return nil, fmt.Errorf("%w; %s", err, want)
 	}
@@ -148,7 +148,7 @@ func (j *jsonRecord) headers() (headers []kgo.RecordHeader, err error) {
 
 func (p *jsonPair) bytes() (key, value []byte, err error) {
 	if p.Key != nil && p.KeyBase64 != nil || p.Value != nil && p.ValueBase64 != nil {
-		return nil, nil, errors.New("a key or value is there both as text and as base64; remove one")
+		return nil, nil, errors.New("a key or value is given both as text and as base64; remove one")
 	}
 	key, value = p.KeyBase64, p.ValueBase64
 	if p.Key != nil {

@@ -32,13 +32,13 @@ func TestJSONKeepsEveryByte(t *testing.T) {
 	})
 }
 
-func TestJSONThatIsNotARecord(t *testing.T) {
+func TestInvalidJSONRecords(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		"{\"value\":\"\xff\"}":                  "not UTF-8",
 		`// orders`:                             "without comments",
 		`null`:                                  "not a JSON object",
-		`{`:                                     "one object a line",
+		`{`:                                     "one object per line",
 		`{} {}`:                                 "text follows",
 		`{"id":1}`:                              `unknown field "id"`,
 		`{"value":{}}`:                          "value cannot be a JSON object",

@@ -21,25 +21,25 @@ import (
 // maxLine bounds one line of input, and so one record.
 const maxLine = 64 << 20
 
-// producing turns lines into records of one topic.
-type producing struct {
+// lineProducer produces input lines as records of one topic.
+type lineProducer struct {
 	cli     *cli.CLI
 	flags   *produceFlags
 	headers []kgo.RecordHeader
 	client  *kgo.Client
-	read    int      // lines
+	read    int      // number of lines read
 	hasText bool     // a line that is not blank was read
 	blanks  [][]byte // the blank lines since then; they are records only if text follows
 
-	mu     sync.Mutex // guards all below
-	sent   int64
-	failed error // the failure of the first line that has one
-	at     int   // that line
+	mu         sync.Mutex // guards the fields below
+	sent       int64
+	failed     error // the error of the earliest line that failed
+	failedLine int   // that line's number
 }
 
-// lines sends each line until one cannot be sent, and waits until all before it are acknowledged or
-// refused. The error names the line.
-func (p *producing) lines(ctx context.Context, in io.Reader) (int64, error) {
+// produceAll sends lines until the input ends or a line fails, and waits until all sent records are acknowledged or
+// rejected. The error includes the line number.
+func (p *lineProducer) produceAll(ctx context.Context, in io.Reader) (int64, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if p.flags.input == inputJSON {
@@ -49,12 +49,12 @@ func (p *producing) lines(ctx context.Context, in io.Reader) (int64, error) {
 	scan.Buffer(make([]byte, 64<<10), maxLine)
 	for p.ok() && scan.Scan() {
 		p.read++
-		p.line(ctx, bytes.Clone(scan.Bytes()))
+		p.handleLine(ctx, bytes.Clone(scan.Bytes()))
 	}
 	if err := scan.Err(); errors.Is(err, bufio.ErrTooLong) {
-		p.answered(p.read+1, fmt.Errorf("longer than %d bytes", maxLine))
+		p.recordResult(p.read+1, fmt.Errorf("longer than %d bytes", maxLine))
 	} else if err != nil {
-		p.answered(p.read+1, err)
+		p.recordResult(p.read+1, err)
 	}
 	err := p.client.Flush(ctx)
 	p.mu.Lock()
@@ -63,16 +63,16 @@ func (p *producing) lines(ctx context.Context, in io.Reader) (int64, error) {
 	case errors.Is(context.Cause(ctx), kgo.ErrRecordTimeout):
 		err = kgo.ErrRecordTimeout
 	case p.failed != nil:
-		err = fmt.Errorf("line %d: %w", p.at, p.failed)
+		err = fmt.Errorf("line %d: %w", p.failedLine, p.failed)
 	case len(p.blanks) > 0:
-		p.cli.Say("the empty lines at the end, from line %d on, are not sent\n", p.read-len(p.blanks)+1)
+		p.cli.Noticef("the empty lines at the end, from line %d on, are not sent\n", p.read-len(p.blanks)+1)
 	}
 	return p.sent, err
 }
 
 // failWhenStalled cancels ctx if records wait and none is acknowledged for deliveryTimeout. The client's own timeout counts from
 // the timestamp of a record, so it would fail every copy of an old one at once.
-func (p *producing) failWhenStalled(ctx context.Context, cancel context.CancelCauseFunc) {
+func (p *lineProducer) failWhenStalled(ctx context.Context, cancel context.CancelCauseFunc) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	var sent int64
@@ -92,12 +92,12 @@ func (p *producing) failWhenStalled(ctx context.Context, cancel context.CancelCa
 	cancel(kgo.ErrRecordTimeout)
 }
 
-// line handles the line that was read last.
-func (p *producing) line(ctx context.Context, text []byte) {
+// handleLine handles the most recently read line.
+func (p *lineProducer) handleLine(ctx context.Context, text []byte) {
 	if p.read == 1 {
 		var err error
 		if text, err = p.firstLine(text); err != nil {
-			p.answered(1, err)
+			p.recordResult(1, err)
 			return
 		}
 	}
@@ -114,52 +114,52 @@ func (p *producing) line(ctx context.Context, text []byte) {
 	}
 	switch {
 	case p.flags.input == inputJSON, !bytes.Contains(text, []byte(p.flags.key)): // it cannot be a record
-	case !p.hasText, p.flags.tombstone, p.cli.Typed(): // no editor has added it
+	case !p.hasText, p.flags.tombstone, p.cli.Interactive(): // the blank line is intentional, not added by an editor
 		p.send(ctx, p.read, text)
 	default:
 		p.blanks = append(p.blanks, text)
 	}
 }
 
-func (p *producing) firstLine(text []byte) ([]byte, error) {
+func (p *lineProducer) firstLine(text []byte) ([]byte, error) {
 	text, err := textfile.UTF8(text)
 	consumed := regexp.MustCompile(`^\{"topic":"[^"]+","partition":\d+,"offset":\d+,"timestamp_ms":`)
 	if p.flags.input == inputText && consumed.Match(text) {
-		p.cli.Say("warning: each line is sent as a value; to copy the records of weir consume -o json, add --input json\n")
+		p.cli.Noticef("warning: each line is sent as a value; to copy the records of weir consume -o json, add --input json\n")
 	}
 	if bytes.ContainsRune(text, '\r') && utf8.Valid(text) {
-		p.cli.Say("warning: line 1 has a CR inside; only LF and CRLF end a line\n")
+		p.cli.Noticef("warning: line 1 has a CR inside; only LF and CRLF end a line\n")
 	}
 	return text, err
 }
 
-func (p *producing) send(ctx context.Context, line int, text []byte) {
+func (p *lineProducer) send(ctx context.Context, line int, text []byte) {
 	record, err := p.flags.record(text)
 	if err != nil {
-		p.answered(line, err)
+		p.recordResult(line, err)
 		return
 	}
 	record.Headers = append(record.Headers, p.headers...)
 	if !p.flags.keepPartition {
 		record.Partition = max(p.flags.partition, 0)
 	}
-	p.client.Produce(ctx, record, func(_ *kgo.Record, err error) { p.answered(line, err) })
+	p.client.Produce(ctx, record, func(_ *kgo.Record, err error) { p.recordResult(line, err) })
 }
 
-func (p *producing) ok() bool {
+func (p *lineProducer) ok() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.failed == nil
 }
 
-func (p *producing) answered(line int, err error) {
+func (p *lineProducer) recordResult(line int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case err == nil:
 		p.sent++
-	case p.failed == nil || line < p.at:
-		p.failed, p.at = err, line
+	case p.failed == nil || line < p.failedLine:
+		p.failed, p.failedLine = err, line
 	}
 }
 

@@ -33,8 +33,8 @@ func TestOldRecordsGetTheWholeTimeout(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		p, start := producing{cli: c, flags: f, client: client}, time.Now()
-		_, err = p.lines(t.Context(), strings.NewReader(`{"timestamp_ms":1,"value":"v"}`))
+		p, start := lineProducer{cli: c, flags: f, client: client}, time.Now()
+		_, err = p.produceAll(t.Context(), strings.NewReader(`{"timestamp_ms":1,"value":"v"}`))
 		if !errors.Is(err, kgo.ErrRecordTimeout) || time.Since(start) < deliveryTimeout {
 			t.Errorf("%v after %s", err, time.Since(start))
 		}

@@ -44,7 +44,7 @@ func (f *consumeFlags) printer(c *cli.CLI) (printFunc, error) {
 	}, nil
 }
 
-// writer returns a function that writes a record. Its key and value are those as text, or nil if they were not decoded.
+// writer returns a function that writes a record. key and value are the decoded text, or nil if they were not decoded.
 func (f *consumeFlags) writer(c *cli.CLI) (func(r *kgo.Record, key, value *string) error, error) {
 	if c.JSON() {
 		enc := json.NewEncoder(c.Out)
@@ -101,7 +101,7 @@ func (t dataType) text(r *kgo.Record, b []byte) (*string, error) {
 	}
 	text, err := t.decode(b)
 	if err != nil {
-		return nil, fmt.Errorf("%s-%d, offset %d: %s %s does not fit: %w; %[4]s hex shows the bytes",
+		return nil, fmt.Errorf("%s-%d, offset %d: cannot decode with %s %s: %w; %[4]s hex shows the bytes",
 			r.Topic, r.Partition, r.Offset, t.flag, t.name, err)
 	}
 	return &text, nil
@@ -140,7 +140,7 @@ func number[T any](s serde.Serde[T], format func(T) string) decoder {
 	}
 }
 
-// formatFloat uses an exponent only where JSON would: %g has one from a million on.
+// formatFloat uses an exponent only where JSON would; %g already uses one for a million.
 func formatFloat(x float64) string {
 	if abs := math.Abs(x); abs != 0 && (abs < 1e-6 || abs >= 1e21) {
 		return strconv.FormatFloat(x, 'e', -1, 64)

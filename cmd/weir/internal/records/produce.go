@@ -1,4 +1,4 @@
-// Package records has the commands that produce and consume records.
+// Package records implements the commands that produce and consume records.
 package records
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-// deliveryTimeout is how long a record may stay without an answer.
+// deliveryTimeout is how long a record may remain unacknowledged.
 const deliveryTimeout = 30 * time.Second
 
 type produceFlags struct {
@@ -37,7 +37,7 @@ const (
 )
 
 const produceHelp = `Produces each line of standard input as a record. A byte order mark, the CR of CRLF and blank lines
-at the end are left out.
+at the end are dropped.
 
 With --input json each line is a record as weir consume -o json prints it. Key, value, headers and
 timestamp are kept byte for byte. So is the partition, if the topic has it and --partition is not given.`
@@ -62,7 +62,7 @@ func Produce(c *cli.CLI) *cobra.Command {
 			}
 			limit := sync.OnceValue(func() int32 { return maxBatch(cmd.Context(), c, topics[0]) })
 			client, err := c.Client(cmd.Context(), append(opts, kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
-				if topic == "" { // kgo's check of its options
+				if topic == "" { // kgo is validating its options
 					return defaultMaxBatch
 				}
 				return limit()
@@ -71,16 +71,16 @@ func Produce(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			defer client.Close()
-			if c.Typed() {
-				c.Say("each line is a record; Ctrl-D ends\n")
+			if c.Interactive() {
+				c.Noticef("each line is a record; press Ctrl-D to finish\n")
 			}
-			p := producing{cli: c, flags: &f, headers: headers, client: client}
-			sent, err := p.lines(cmd.Context(), c.In)
+			p := lineProducer{cli: c, flags: &f, headers: headers, client: client}
+			sent, err := p.produceAll(cmd.Context(), c.In)
 			if errors.Is(err, kerr.MessageTooLarge) {
-				err = fmt.Errorf("%w; topic %s takes %d bytes before compression; raise that with: weir topic alter %[2]s -c max.message.bytes=N", err, topics[0], limit())
+				err = fmt.Errorf("%w; topic %s accepts at most %d bytes before compression; raise that with: weir topic alter %[2]s -c max.message.bytes=N", err, topics[0], limit())
 			}
 			if errors.Is(err, kgo.ErrRecordTimeout) {
-				err = errors.Join(err, diskTrouble(cmd.Context(), kadm.NewClient(client)))
+				err = errors.Join(err, CheckDiskSpace(cmd.Context(), kadm.NewClient(client)))
 			}
 			if err != nil {
 				return fmt.Errorf("%w (%d records were acknowledged, no line after %d was read)", err, sent, p.read)
@@ -92,18 +92,18 @@ func Produce(c *cli.CLI) *cobra.Command {
 			if sent == 1 {
 				noun = "record"
 			}
-			c.Say("%d %s acknowledged\n", sent, noun)
+			c.Noticef("%d %s acknowledged\n", sent, noun)
 			return nil
 		},
 	}
 	c.BrokersFlag(cmd)
 	cmd.Flags().StringVarP(&f.input, "input", "i", inputText, "text, or json for the lines of weir consume -o json")
-	cmd.Flags().StringVarP(&f.key, "key", "k", "", "text between key and value of a line; without it records have no key")
+	cmd.Flags().StringVarP(&f.key, "key", "k", "", "separator between key and value; without it records have no key")
 	cmd.Flags().StringArrayVarP(&f.headers, "header", "H", nil, "name=value on every record, repeatable")
 	cmd.Flags().StringVarP(&f.codec, "codec", "z", "none", "compression: none, gzip, snappy, lz4 or zstd")
-	cmd.Flags().StringVar(&f.acks, "acks", "all", "brokers that must have a record before it counts as sent: all (those in sync), 1, or 0")
+	cmd.Flags().StringVar(&f.acks, "acks", "all", "required acknowledgments: all (the ISR), 1, or 0")
 	cmd.Flags().Int32VarP(&f.partition, "partition", "p", -1, "the partition; -1 picks one by key")
-	cmd.Flags().BoolVar(&f.tombstone, "tombstone", false, "a line with an empty value is a record with a null value")
+	cmd.Flags().BoolVar(&f.tombstone, "tombstone", false, "send empty values as null (tombstones)")
 	return cmd
 }
 
@@ -126,7 +126,7 @@ func (f *produceFlags) options(c *cli.CLI, topic string) ([]kgo.Opt, error) {
 	case f.input != inputJSON:
 		return nil, cli.Usagef("--input %s: want text or json", f.input)
 	case f.key != "" || f.tombstone:
-		return nil, cli.Usagef("--input json has keys and null values in its lines; leave out --key and --tombstone")
+		return nil, cli.Usagef("--input json has keys and null values in its lines; omit --key and --tombstone")
 	case f.keepPartition:
 		opts = append(opts, kgo.RecordPartitioner(originalPartitioner(c)))
 	}
@@ -145,8 +145,8 @@ func (f *produceFlags) options(c *cli.CLI, topic string) ([]kgo.Opt, error) {
 	return opts, nil
 }
 
-// originalPartitioner keeps the partition of a record if the topic has it. Other records go by key; those without a key stay
-// together with the rest of their partition, and so in order.
+// originalPartitioner keeps a record's partition if the topic has it. Other records are partitioned by key. Those
+// without a key stay with the rest of their original partition, which preserves their order.
 func originalPartitioner(c *cli.CLI) kgo.Partitioner {
 	return kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
 		byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
@@ -154,7 +154,7 @@ func originalPartitioner(c *cli.CLI) kgo.Partitioner {
 		return func(r *kgo.Record, n int) int {
 			if int(r.Partition) >= n {
 				warn.Do(func() {
-					c.Say("warning: topic %s has no partition %d; records of partitions that it lacks are placed by key\n", topic, r.Partition)
+					c.Noticef("warning: topic %s has no partition %d; records for missing partitions are partitioned by key\n", topic, r.Partition)
 				})
 			}
 			if r.Partition < 0 || int(r.Partition) >= n && r.Key != nil {
@@ -177,11 +177,11 @@ func (f *produceFlags) recordHeaders() ([]kgo.RecordHeader, error) {
 	return out, nil
 }
 
-// defaultMaxBatch is the most that a topic takes at once where nobody says otherwise.
+// defaultMaxBatch is the batch size limit to use if the topic's max.message.bytes is unknown.
 const defaultMaxBatch = 1_000_012
 
-// maxBatch asks how large a batch of the topic may be. It is called when the topic is there, and has
-// a connection of its own, because the producing client waits for the answer.
+// maxBatch returns the topic's batch size limit. It is called once the topic exists. It uses a separate client,
+// because the producing client is blocked until it returns.
 func maxBatch(ctx context.Context, c *cli.CLI, topic string) int32 {
 	client, err := c.Client(ctx)
 	if err != nil {
@@ -190,12 +190,12 @@ func maxBatch(ctx context.Context, c *cli.CLI, topic string) int32 {
 	defer client.Close()
 	configs, err := kadm.NewClient(client).DescribeTopicConfigs(ctx, topic)
 	if err != nil {
-		return defaultMaxBatch // a broker may hide configurations; it still says what is too large
+		return defaultMaxBatch // a broker may hide its configs; it still rejects oversized batches
 	}
 	on, _ := configs.On(topic, nil)
 	for _, cfg := range on.Configs {
 		if n, err := strconv.ParseInt(cfg.MaybeValue(), 10, 32); cfg.Key == "max.message.bytes" && err == nil {
-			return min(max(int32(n), 512), 1<<30) // what kgo takes
+			return min(max(int32(n), 512), 1<<30) // the range that kgo accepts
 		}
 	}
 	return defaultMaxBatch

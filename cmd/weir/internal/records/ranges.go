@@ -21,10 +21,10 @@ type topicPartition struct {
 	partition int32
 }
 
-// noEnd is the end of a partition that is followed.
+// noEnd is the end offset of a partition that is consumed indefinitely.
 const noEnd = math.MaxInt64
 
-// offsetRange is what is left to print of one partition.
+// offsetRange is the part of one partition that remains to be printed.
 type offsetRange struct {
 	scanner
 	next, end int64
@@ -32,14 +32,13 @@ type offsetRange struct {
 	blocked   bool // an open transaction begins at end, and hides the offsets from there on
 }
 
-// ranges decides which records consume prints, and when it has printed all.
+// ranges decides which records consume prints, and when it is done.
 type ranges struct {
 	flags      *consumeFlags
 	admin      *kadm.Client
 	topics     []string
 	partitions map[topicPartition]*offsetRange
-	located    bool // the first offsets are set
-	bounded    bool // the ends are set
+	bounded    bool // the end offsets are set
 }
 
 // newRanges checks that the topics and partitions exist, and finds the offsets that the flags describe.
@@ -65,14 +64,13 @@ func newRanges(ctx context.Context, f *consumeFlags, client *kgo.Client, topics 
 			}
 		}
 	}
-	if !f.exit && f.last == 0 && f.endTime.IsZero() {
+	if !f.needsOffsets() {
 		return rs, nil
 	}
-	rs.located = true
 	return rs, rs.locate(ctx)
 }
 
-// locate sets the first offsets, and with --exit the ends.
+// locate sets the start offsets, and with --exit the end offsets.
 func (rs *ranges) locate(ctx context.Context) error {
 	f := rs.flags
 	if err := rs.setStarts(ctx); err != nil || !f.exit && f.last == 0 {
@@ -168,7 +166,7 @@ func (rs *ranges) setEnds(ctx context.Context) error {
 	return nil
 }
 
-// keepLast moves the first offsets to the last records before the ends, or before --until.
+// keepLast moves the start offsets to the last --last records before the end offsets, or before --until.
 func (rs *ranges) keepLast(ctx context.Context) (err error) {
 	var candidates map[topicPartition]int64
 	if !rs.flags.endTime.IsZero() {
@@ -190,8 +188,8 @@ func (rs *ranges) keepLast(ctx context.Context) (err error) {
 	return nil
 }
 
-// tooLate reports whether a record ends its partition because of --until. A marker never does: it has the time of the broker,
-// while the records around it may have much older event times.
+// tooLate reports whether a record ends its partition because of --until. A marker never does: it has the broker's
+// timestamp, while the records around it may have much older event times.
 func (rs *ranges) tooLate(r *kgo.Record) bool {
 	return !rs.flags.endTime.IsZero() && !r.Attrs.IsControl() && r.Timestamp.UnixMilli() >= rs.flags.endTime.UnixMilli()
 }
@@ -225,20 +223,20 @@ func (rs *ranges) advance(r *offsetRange, record *kgo.Record) bool {
 		r.end, r.blocked = record.Offset, false
 	}
 	r.next = record.Offset + 1
-	// The broker's search by time stops at markers and aborted records too.
+	// ListOffsets by timestamp can also return the offset of a marker or an aborted record.
 	r.seeking = r.seeking && (record.Attrs.IsControl() || record.Timestamp.UnixMilli() < rs.flags.start.After.UnixMilli())
 	return record.Offset < r.end && !r.seeking
 }
 
-// endAtEndTime sets the ends once a time of --until that was in the future has come. After an error the next call tries again.
+// endAtEndTime sets the end offsets once a future --until time has passed. After an error the next call retries.
 func (rs *ranges) endAtEndTime(ctx context.Context) {
 	if until := rs.flags.endTime; !rs.bounded && !until.IsZero() && !until.After(time.Now()) {
 		rs.bounded = rs.setEnds(ctx) == nil
 	}
 }
 
-// skipEmptyTails finishes the partitions that have no record left for this consumer. The client gives no sign of aborted records
-// or of what compaction has removed, so the broker is asked. After an error the next call tries again.
+// skipEmptyTails finishes the partitions that have no records left for this consumer. The client does not report
+// aborted or compacted offsets, so it fetches from the broker directly. After an error the next call retries.
 func (rs *ranges) skipEmptyTails(ctx context.Context) {
 	if !rs.bounded {
 		return
@@ -250,7 +248,7 @@ func (rs *ranges) skipEmptyTails(ctx context.Context) {
 	for _, r := range rs.partitions {
 		next, err := r.first(ctx, r.next, r.end, func(*kgo.Record) bool { return true })
 		if err != nil || next < r.end {
-			return // the command cannot end yet, whatever the other partitions have
+			return // the command cannot exit yet, so the other partitions do not matter
 		}
 		r.next = max(r.next, r.end)
 	}
@@ -271,7 +269,7 @@ func (rs *ranges) reportOpenTransactions(c *cli.CLI) {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
 	}) {
 		if r.blocked && r.next >= r.end {
-			c.Say("%s-%d: stopping at offset %d, where an open transaction begins; --isolation-level %s shows the records from there on\n",
+			c.Noticef("%s-%d: stopping at offset %d, where an open transaction begins; --isolation-level %s shows the records from there on\n",
 				r.topic, r.partition, r.end, readUncommitted)
 		}
 	}

@@ -15,16 +15,16 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-// scanner reads a range of one partition with single fetch requests. Unlike a consumer it learns of offsets that have no record
-// for it: aborted records, and what compaction has removed.
+// scanner reads a range of one partition with individual fetch requests. Unlike a consumer, it can see that offsets
+// have no readable record because they were aborted or compacted away.
 type scanner struct {
 	topicPartition
 	client    *kgo.Client
 	committed bool             // read_committed
-	metadata  kadm.TopicDetail // loaded again after an error
+	metadata  kadm.TopicDetail // reloaded after an error
 }
 
-// scan calls visit with each record in [from, to), markers excepted, until it returns false.
+// scan calls visit for each record in [from, to) except markers, until visit returns false.
 func (s *scanner) scan(ctx context.Context, from, to int64, visit func(*kgo.Record) bool) error {
 	for from < to {
 		records, next, err := s.fetchWithRetries(ctx, from, to)
@@ -73,12 +73,12 @@ func (s *scanner) last(ctx context.Context, from, to, n int64) (int64, error) {
 	return from, nil
 }
 
-// fetchWithRetries outlasts a change of the leader.
+// fetchWithRetries retries a fetch for long enough to survive a leader change.
 func (s *scanner) fetchWithRetries(ctx context.Context, at, to int64) ([]*kgo.Record, int64, error) {
-	for deadline := time.Now().Add(cli.ReachTimeout); ; {
+	for deadline := time.Now().Add(cli.ConnectTimeout); ; {
 		records, next, err := s.fetch(ctx, at, to)
-		refusal, refused := errors.AsType[*kerr.Error](err)
-		if err == nil || refused && !refusal.Retriable || time.Now().After(deadline) {
+		brokerErr, isBrokerErr := errors.AsType[*kerr.Error](err)
+		if err == nil || isBrokerErr && !brokerErr.Retriable || time.Now().After(deadline) {
 			return records, next, err
 		}
 		s.metadata = kadm.TopicDetail{}
@@ -114,7 +114,7 @@ func (s *scanner) fetch(ctx context.Context, at, to int64) ([]*kgo.Record, int64
 	case len(raw.RecordBatches) == 0 && readable >= to:
 		return nil, to, nil // compaction has removed the rest
 	}
-	return nil, 0, kerr.OffsetNotAvailable // a new leader does not know yet how much is replicated
+	return nil, 0, kerr.OffsetNotAvailable // a new leader's high watermark has not caught up yet
 }
 
 func (s *scanner) request(ctx context.Context, at int64) (*kmsg.FetchResponseTopicPartition, error) {
@@ -137,7 +137,7 @@ func (s *scanner) request(ctx context.Context, at int64) (*kmsg.FetchResponseTop
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 { // as for a client that is over its quota
-		return nil, fmt.Errorf("the broker answered a fetch without the partition (error code %d); try again", resp.ErrorCode)
+		return nil, fmt.Errorf("the fetch response is missing the partition (error code %d); try again", resp.ErrorCode)
 	}
 	raw := &resp.Topics[0].Partitions[0]
 	return raw, kerr.ErrorForCode(raw.ErrorCode)

@@ -18,8 +18,8 @@ import (
 
 const adminKey = "weir.admin.listener"
 
-// config lays flags over the environment over the file over the defaults of the image, and fills in the data directory
-// and the admin listener where nobody named them.
+// config merges flags, environment, file and container image defaults, in that order of precedence. It fills in the
+// data directory and the admin listener if they are not set.
 func (f *serverFlags) config(environ []string) (cfg broker.Config, warnings []string, err error) {
 	keys, err := broker.Keys()
 	if err != nil {
@@ -61,7 +61,7 @@ func (f *serverFlags) config(environ []string) (cfg broker.Config, warnings []st
 	return cfg, append(warnings, more...), err
 }
 
-// layers returns what the user has set, the highest rank first.
+// layers returns the user's settings, highest precedence first.
 func (f *serverFlags) layers(keys *config.Set, environ []string) ([]config.Layer, error) {
 	set, err := cli.KeyValues("--set", f.set)
 	if err != nil {
@@ -92,7 +92,7 @@ func (f *serverFlags) layers(keys *config.Set, environ []string) ([]config.Layer
 	}
 	text, err := os.ReadFile(f.file)
 	if err != nil {
-		return nil, fmt.Errorf("--config: %w; name a properties file that can be read", err)
+		return nil, fmt.Errorf("--config: %w; specify a readable properties file", err)
 	}
 	values, err := textfile.Properties(f.file, text)
 	return append(layers, config.Layer{Origin: f.file, Values: values}), err
@@ -107,9 +107,8 @@ func resolve(keys *config.Set, layers ...config.Layer) (values map[string]string
 	return values, warnings, err
 }
 
-// dataDir is where data lies by default: the service's state directory under
-// systemd, the first where a unit names several, the user's data directory
-// elsewhere; never a temporary folder.
+// dataDir returns the default data directory: under systemd the unit's first state directory, and otherwise the
+// user's data directory. It is never a temporary directory.
 func dataDir() (string, error) {
 	if dir, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":"); dir != "" {
 		return dir, nil
@@ -119,7 +118,7 @@ func dataDir() (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", errors.New("no home directory to keep data in; name one with --data")
+		return "", errors.New("no home directory to keep data in; specify a directory with --data")
 	}
 	return filepath.Join(home, ".local", "share", "weir"), nil
 }

@@ -22,9 +22,9 @@ const probeTimeout = 5 * time.Second
 func Health() *cobra.Command {
 	var f serverFlags
 	cmd := &cobra.Command{
-		Use: "health", Short: "Check that the broker on this machine answers", Args: cli.Args(cobra.NoArgs),
+		Use: "health", Short: "Check that the broker on this machine is responding", Args: cli.Args(cobra.NoArgs),
 		Long: "Finds the broker from the same variables and file as weir server. Exits with 0 if its first listener for clients\n" +
-			"answers, or else /readyz does. It never uses the advertised address, which a container may be unable to reach.",
+			"responds, or else if /readyz does. It never uses the advertised address, which a container may be unable to reach.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.changed = cmd.Flags().Changed
 			cfg, _, err := f.config(os.Environ())
@@ -39,18 +39,18 @@ func Health() *cobra.Command {
 			if !set {
 				admin = cfg.DefaultAdmin
 			}
-			// The server's flags and file may be unknown here, and may have moved either of the two listeners.
-			err = probeClients(cmd.Context(), nearby(node.ClientAddr()))
+			// The server's flags and file may be unknown here, and may have changed the address of either listener.
+			err = probeClients(cmd.Context(), dialAddr(node.ClientAddr()))
 			if err == nil || admin == "" {
 				return err
 			}
-			if errAdmin := probeReady(cmd.Context(), nearby(admin)); errAdmin != nil {
+			if errAdmin := probeReady(cmd.Context(), dialAddr(admin)); errAdmin != nil {
 				return errors.Join(err, errAdmin)
 			}
 			return nil
 		},
 	}
-	cmd.Flags().StringVarP(&f.file, "config", "c", "", "the properties file of the broker")
+	cmd.Flags().StringVarP(&f.file, "config", "c", "", "the broker's properties file")
 	return cmd
 }
 
@@ -62,8 +62,8 @@ func probeClients(ctx context.Context, addr string) error {
 		return err
 	}
 	defer client.Close()
-	if _, err := cli.Quickest(ctx, client.SeedBrokers()); err != nil {
-		return fmt.Errorf("no broker answers at %s: %w", addr, err)
+	if _, err := cli.FirstToRespond(ctx, client.SeedBrokers()); err != nil {
+		return fmt.Errorf("no broker responds at %s: %w", addr, err)
 	}
 	return nil
 }

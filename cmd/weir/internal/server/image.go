@@ -10,9 +10,9 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// advertisedDefaultFits reports whether the image's advertised listener is right beside the user's settings. It says
-// localhost, for a single broker whose default port is published. So it is wrong for a broker that has no such listener,
-// and in a cluster, where every broker would claim the same address.
+// advertisedDefaultFits reports whether the container image's advertised listener is valid with the user's settings.
+// It is localhost, meant for a single broker whose default port is published. That is wrong for a broker without that
+// listener, and in a cluster, where every broker would advertise the same address.
 func advertisedDefaultFits(user, defaults map[string]string) bool {
 	if user["controller.quorum.bootstrap.servers"] != "" || len(config.SplitList(user["controller.quorum.voters"])) > 1 {
 		return false
@@ -24,8 +24,8 @@ func advertisedDefaultFits(user, defaults map[string]string) bool {
 	})
 }
 
-// checkImageData refuses to start on an empty directory while the image's own holds data. Earlier images overruled
-// KAFKA_LOG_DIRS and the file, so the records of a user who sets them are in the image's directory.
+// checkImageData refuses to start on an empty directory while the image's default directory holds data. Earlier images
+// overrode KAFKA_LOG_DIRS and the file, so a user who sets those may still have records in the default directory.
 func checkImageData(image, dir string) (warnings []string, err error) {
 	if image == "" || !holdsData(image) || sameDir(image, dir) {
 		return nil, nil
@@ -33,13 +33,13 @@ func checkImageData(image, dir string) (warnings []string, err error) {
 	if holdsData(dir) {
 		return []string{fmt.Sprintf("%s holds another data directory, which is not served: log.dirs is %s", image, dir)}, nil
 	}
-	return nil, fmt.Errorf("log.dirs=%[2]s holds no data, but %[1]s does, and the broker would come up without its topics; "+
-		"to keep them set WEIR_LOG_DIRS=%[1]s and give no --data; to start empty, run without the volume at %[1]s", image, dir)
+	return nil, fmt.Errorf("log.dirs=%[2]s holds no data, but %[1]s does, and the broker would start without its topics; "+
+		"to keep them set WEIR_LOG_DIRS=%[1]s and omit --data; to start empty, run without the volume at %[1]s", image, dir)
 }
 
-// holdsData reports whether a broker has run in dir. A meta.properties alone is what formatting leaves.
+// holdsData reports whether a broker has run in dir. A directory with only meta.properties has merely been formatted.
 func holdsData(dir string) bool {
-	entries, _ := os.ReadDir(dir) // what cannot be read cannot be served either
+	entries, _ := os.ReadDir(dir) // an unreadable directory cannot be served either
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "meta.properties" }) &&
 		slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.IsDir() && e.Name() != "lost+found" })
 }

@@ -2,7 +2,7 @@ package server
 
 import "testing"
 
-func TestTheAdvertisedDefaultStaysOnlyWhereItIsRight(t *testing.T) {
+func TestImageAdvertisedListenerAppliesOnlyWhereValid(t *testing.T) {
 	t.Parallel()
 	const local = "PLAINTEXT://localhost:9092"
 	image := []string{

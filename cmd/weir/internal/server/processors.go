@@ -2,18 +2,17 @@ package server
 
 import "runtime"
 
-// spareProcessors is how many syncs of files can wait for the disk while the broker goes on with as
-// many goroutines as it has CPUs. More of them gain no more where the disk is waited for, and cost
-// CPU where it is not: each is one more that idle threads look for work on.
+// spareProcessors is how many fsyncs can block while the broker still runs one goroutine per CPU. A higher value does
+// not help disk-bound workloads and costs CPU in others, because idle threads scan every processor for work.
 const spareProcessors = 1
 
-// addProcessors raises GOMAXPROCS for a broker and returns what undoes it; what the user has set in the
-// environment stays. A goroutine in a system call keeps its processor until the runtime's monitor takes
-// it away, which needs milliseconds when the monitor has slept. Two syncs would stop two CPUs meanwhile:
-// no request would be read, and none would be there to share the next round of syncs.
-func addProcessors(set string) (undo func()) {
+// addProcessors raises GOMAXPROCS for a broker, unless the user has set it, and returns a function that restores it.
+// A goroutine in a system call keeps its processor until the runtime's sysmon retakes it, which takes milliseconds if
+// sysmon was asleep. Two fsyncs would idle two CPUs for that long: no requests would be read, so none could join the
+// next group of fsyncs.
+func addProcessors(envValue string) (undo func()) {
 	before := runtime.GOMAXPROCS(0)
-	if set == "" {
+	if envValue == "" {
 		runtime.GOMAXPROCS(before + spareProcessors)
 	}
 	return func() { runtime.GOMAXPROCS(before) }

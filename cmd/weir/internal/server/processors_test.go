@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSyncsDoNotTakeTheProcessorsOfRequests(t *testing.T) {
+func TestAddProcessors(t *testing.T) {
 	before := runtime.GOMAXPROCS(0)
 	for set, want := range map[string]int{"": before + spareProcessors, "1": before} {
 		undo := addProcessors(set)

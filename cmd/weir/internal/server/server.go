@@ -1,4 +1,4 @@
-// Package server has the command that runs a broker.
+// Package server implements the command that runs a broker.
 package server
 
 import (
@@ -33,29 +33,29 @@ func Command(c *cli.CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "server", Short: "Run a broker", Args: cli.Args(cobra.NoArgs),
 		Long: "Runs one node, broker and controller in one process. Without any flag it listens on\n" +
-			"127.0.0.1:9092 and keeps its data in the user's data directory. Flags win over WEIR_ and\n" +
-			"KAFKA_ environment variables, which win over the file, which wins over the defaults of the\ncontainer image.",
+			"127.0.0.1:9092 and keeps its data in the user's data directory. Flags override WEIR_ and\n" +
+			"KAFKA_ environment variables, which override the file, which overrides the defaults of the\ncontainer image.",
 		Example: "  weir server\n  weir server --config server.properties\n  weir server --data ./data --listen 127.0.0.1:19092 --set num.partitions=3\n  weir server --join 10.0.0.1:9092 --listen 10.0.0.2:9092",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.changed = cmd.Flags().Changed
 			return serve(cmd.Context(), c, &f)
 		},
 	}
-	cmd.Flags().StringVarP(&f.file, "config", "c", "", "a properties file, as Kafka's server.properties")
+	cmd.Flags().StringVarP(&f.file, "config", "c", "", "a properties file, like Kafka's server.properties")
 	cmd.Flags().StringVarP(&f.data, "data", "d", "", "data directory; log.dirs")
 	cmd.Flags().StringVarP(&f.listen, "listen", "l", "", "host:port for clients; listeners")
 	cmd.Flags().StringSliceVar(&f.join, "join", nil, "host:port of a node of the cluster to join; controller.quorum.bootstrap.servers")
 	cmd.Flags().StringVar(&f.admin, "admin", "", "host:port of /metrics, /healthz and /readyz, empty for none; weir.admin.listener")
 	cmd.Flags().StringArrayVar(&f.set, "set", nil, "key=value of any broker key, repeatable")
-	cmd.Flags().BoolVar(&f.connect, "connect", false, "run a connect worker in the broker too, with its REST API at 127.0.0.1:8083")
-	cmd.Flags().BoolVar(&f.dlq, "dlq", false, "serve the page of dead letters in the broker too, at "+dlq.Address)
-	cmd.Flags().BoolVar(&f.delay, "delay", false, "run the delay service in the broker too: it sends on what waits in topics such as delay-5min; its REST API is at "+delay.Address)
-	cmd.Flags().StringSliceVar(&f.hosts, "host", nil, "a further host name under which the APIs of --connect, --dlq and --delay are reached")
+	cmd.Flags().BoolVar(&f.connect, "connect", false, "also run a Connect worker, with its REST API at 127.0.0.1:8083")
+	cmd.Flags().BoolVar(&f.dlq, "dlq", false, "also serve the dead-letter web UI, at "+dlq.Address)
+	cmd.Flags().BoolVar(&f.delay, "delay", false, "also run the delay service for topics such as delay-5min, with its REST API at "+delay.Address)
+	cmd.Flags().StringSliceVar(&f.hosts, "host", nil, "additional allowed host name for the APIs of --connect, --dlq and --delay")
 	cmd.Flags().StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	return cmd
 }
 
-// serve runs a node until ctx ends.
+// serve runs a node until ctx is done.
 func serve(ctx context.Context, c *cli.CLI, f *serverFlags) error {
 	logger, err := c.Logger(f.logLevel)
 	if err != nil {
@@ -86,34 +86,34 @@ func serve(ctx context.Context, c *cli.CLI, f *serverFlags) error {
 		case <-ctx.Done():
 		}
 	}()
-	var companions []companion
+	var services []embeddedService
 	if f.connect {
-		companions = append(companions, optionalAPI(connect.Address, connect.Companion))
+		services = append(services, optionalAPI(connect.Address, connect.Embedded))
 	}
 	if f.dlq {
-		companions = append(companions, dlq.Companion)
+		services = append(services, dlq.Embedded)
 	}
 	if f.delay {
-		companions = append(companions, optionalAPI(delay.Address, delay.Companion))
+		services = append(services, optionalAPI(delay.Address, delay.Embedded))
 	}
-	if len(companions) > 0 {
-		return accompany(ctx, c, node, companions, f.hosts, logger)
+	if len(services) > 0 {
+		return runWithServices(ctx, c, node, services, f.hosts, logger)
 	}
 	return node.Run(ctx)
 }
 
-// welcome says where the node is and what to type next, under the name that this program was called by.
+// welcome prints the node's address and example commands, using the name that this program was invoked with.
 func welcome(c *cli.CLI, node *broker.Node, dir string) {
 	addr := node.ClientAddr()
-	c.Say("weir is ready on %s, data in %s\n", addr, dir)
-	addr = nearby(addr)
-	c.Say("  echo hello | %s produce greetings -b %s\n", os.Args[0], addr)
-	c.Say("  %s consume greetings -b %s\n", os.Args[0], addr)
-	c.Say("  kcat -b %s -L\n", addr)
+	c.Noticef("weir is ready on %s, data in %s\n", addr, dir)
+	addr = dialAddr(addr)
+	c.Noticef("  echo hello | %s produce greetings -b %s\n", os.Args[0], addr)
+	c.Noticef("  %s consume greetings -b %s\n", os.Args[0], addr)
+	c.Noticef("  kcat -b %s -L\n", addr)
 }
 
-// nearby is how clients on this machine reach an address: that of all interfaces is none to call.
-func nearby(addr string) string {
+// dialAddr returns the address that local clients use for a listener. A wildcard address becomes 127.0.0.1.
+func dialAddr(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if ip := net.ParseIP(host); err == nil && (host == "" || ip.IsUnspecified()) {
 		return net.JoinHostPort("127.0.0.1", port)

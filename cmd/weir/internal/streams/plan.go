@@ -16,14 +16,14 @@ import (
 	"github.com/weirstream/weir/internal/topology/saved"
 )
 
-// plan is what a reset does. It is also the JSON output.
+// plan lists the changes of a reset. It is also the JSON output.
 type plan struct {
 	Application string      `json:"application"`
 	DryRun      bool        `json:"dry_run"`
 	Members     int         `json:"members"`
-	Delete      []topicRow  `json:"delete_topics"` // the saved topology last, so that a reset that failed can be repeated
+	Delete      []topicRow  `json:"delete_topics"` // the saved topology is last, so that a failed reset can be repeated
 	Keep        []topicRow  `json:"keep_topics"`
-	Unsure      []topicRow  `json:"undecided_topics"`
+	Undecided   []topicRow  `json:"undecided_topics"`
 	Offsets     []offsetRow `json:"offsets"`
 
 	target kadm.Offsets
@@ -42,14 +42,14 @@ type offsetRow struct {
 	Offset    int64  `json:"offset"`
 }
 
-// makePlan changes nothing.
-func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to cli.Place) (*plan, error) {
+// makePlan computes a reset without changing anything.
+func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to cli.Position) (*plan, error) {
 	adm := kadm.NewClient(app.Client)
 	topics, err := adm.ListTopics(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
-	e, err := gather(ctx, app, topics.Names())
+	e, err := collectEvidence(ctx, app, topics.Names())
 	if err != nil {
 		return nil, err
 	}
@@ -59,10 +59,10 @@ func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to cli.Place
 	}
 	p := &plan{
 		Application: app.ID, DryRun: o.dryRun, Members: len(members),
-		Delete: []topicRow{}, Keep: []topicRow{}, Unsure: []topicRow{}, Offsets: []offsetRow{},
+		Delete: []topicRow{}, Keep: []topicRow{}, Undecided: []topicRow{}, Offsets: []offsetRow{},
 	}
 	p.addTopics(topics, e, o)
-	if len(p.Delete)+len(p.Unsure)+len(e.read)+len(members) == 0 {
+	if len(p.Delete)+len(p.Undecided)+len(e.read)+len(members) == 0 {
 		return nil, fmt.Errorf("application %s has no internal topics and no offsets; weir group list shows the ids that are in use", app.ID)
 	}
 	inputs := p.inputs(topics, e)
@@ -92,10 +92,10 @@ func (p *plan) addTopics(topics kadm.TopicDetails, e *evidence, o *resetOptions)
 		case slices.Contains(o.remove, t.Topic):
 			v, reason = remove, "--delete-topic"
 		}
-		list := map[verdict]*[]topicRow{keep: &p.Keep, remove: &p.Delete, unsure: &p.Unsure}[v]
+		list := map[verdict]*[]topicRow{keep: &p.Keep, remove: &p.Delete, undecided: &p.Undecided}[v]
 		*list = append(*list, topicRow{t.Topic, reason, t.ID})
 	}
-	// A changelog that stays keeps its description.
+	// Keep the saved topology if one of the topics that it describes is kept.
 	if t, ok := topics[e.app+topology.TopicSuffix]; ok && !slices.ContainsFunc(e.snapshot.Entries, func(entry topology.Entry) bool {
 		return slices.Contains(o.keep, entry.Topic(e.app))
 	}) {
@@ -103,7 +103,7 @@ func (p *plan) addTopics(topics kadm.TopicDetails, e *evidence, o *resetOptions)
 	}
 }
 
-// inputs returns the topics whose offsets move. The saved topology names those whose offsets have expired.
+// inputs returns the topics whose offsets are reset. The saved topology supplies those whose offsets have expired.
 func (p *plan) inputs(topics kadm.TopicDetails, e *evidence) []string {
 	inputs := slices.Clone(e.read)
 	for i := range e.snapshot.Entries {
@@ -117,10 +117,10 @@ func (p *plan) inputs(topics kadm.TopicDetails, e *evidence) []string {
 	})
 }
 
-func gather(ctx context.Context, app *saved.App, topics []string) (*evidence, error) {
+func collectEvidence(ctx context.Context, app *saved.App, topics []string) (*evidence, error) {
 	adm := kadm.NewClient(app.Client)
 	snapshot, _, err := app.Load(ctx)
-	if err != nil && !errors.Is(err, topology.ErrFormat) { // a reset is a way past one that cannot be read
+	if err != nil && !errors.Is(err, topology.ErrFormat) { // a reset must work even if the saved topology is unreadable
 		return nil, err
 	}
 	offsets, err := app.Offsets(ctx)

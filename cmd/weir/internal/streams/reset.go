@@ -25,7 +25,7 @@ type resetOptions struct {
 }
 
 const resetHelp = `Deletes the changelogs, the repartition topics and the saved topology of an application, and moves
-its offsets in the input topics to the start. Output and dead-letter topics stay, so they get the results again.
+its offsets in the input topics to the start. Output and dead-letter topics stay, so they receive the results a second time.
 
 Stop all instances first. One that has stopped stays in the group for its session timeout, 45 s by default;
 --force removes it. After an interrupted reset the application does not start until the reset is repeated.
@@ -39,7 +39,7 @@ func reset(c *cli.CLI) *cobra.Command {
 		Use: "reset APP", Short: "Delete the state of an application, so that it processes its input again", Long: resetHelp,
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			to, err := cli.ParsePlace("--to", o.to)
+			to, err := cli.ParsePosition("--to", o.to)
 			if err != nil {
 				return err
 			}
@@ -55,27 +55,27 @@ func reset(c *cli.CLI) *cobra.Command {
 	f.BoolVar(&o.dryRun, "dry-run", false, "show what would be done, and change nothing")
 	f.BoolVar(&o.force, "force", false, "remove stopped instances from the group instead of waiting for their session timeout")
 	f.DurationVar(&o.rejoinWait, "rejoin-wait", 5*time.Second, "with --force: how long to watch for running instances that rejoin")
-	f.StringVar(&o.to, "to", "start", "where to read the input: start, end, an offset, or a time such as 2026-01-02T15:04:05Z")
-	f.StringSliceVar(&o.remove, "delete-topic", nil, "an internal topic to delete, if the command cannot tell whose it is")
+	f.StringVar(&o.to, "to", "start", "position to reset the input to: start, end, an offset, or a time such as 2026-01-02T15:04:05Z")
+	f.StringSliceVar(&o.remove, "delete-topic", nil, "an internal topic to delete, if the command cannot determine its owner")
 	f.StringSliceVar(&o.keep, "keep-topic", nil, "a topic to keep although it looks like an internal one")
 	return cmd
 }
 
-func runReset(ctx context.Context, c *cli.CLI, app *saved.App, o *resetOptions, to cli.Place) error {
+func runReset(ctx context.Context, c *cli.CLI, app *saved.App, o *resetOptions, to cli.Position) error {
 	p, err := makePlan(ctx, app, o, to)
 	if err != nil {
 		return err
 	}
-	obstacle := p.obstacle(o)
+	errBlocked := p.checkApplicable(o)
 	if o.dryRun {
-		if obstacle != nil {
-			c.Say("%v\n", obstacle)
+		if errBlocked != nil {
+			c.Noticef("%v\n", errBlocked)
 		}
-		defer c.Say("dry run: nothing was changed\n")
+		defer c.Noticef("dry run: nothing was changed\n")
 		return p.print(c)
 	}
-	if obstacle != nil {
-		return obstacle
+	if errBlocked != nil {
+		return errBlocked
 	}
 	if p.Members > 0 {
 		if err := removeMembers(ctx, app, o.rejoinWait); err != nil {
@@ -85,30 +85,30 @@ func runReset(ctx context.Context, c *cli.CLI, app *saved.App, o *resetOptions, 
 	if err := p.apply(ctx, app); err != nil {
 		return err
 	}
-	defer c.Say("application %s was reset; state directories can stay, but stores without a changelog need App.CleanUp\n", app.ID)
+	defer c.Noticef("application %s was reset; state directories can stay, but stores without a changelog need App.CleanUp\n", app.ID)
 	return p.print(c)
 }
 
-// obstacle returns why the plan cannot be applied, or nil.
-func (p *plan) obstacle(o *resetOptions) error {
+// checkApplicable returns why the plan cannot be applied, or nil.
+func (p *plan) checkApplicable(o *resetOptions) error {
 	var errs []error
 	if p.Members > 0 && !o.force {
 		errs = append(errs, fmt.Errorf("group %s has members (%d): stop all instances first; "+
 			"if they have stopped, wait for their session timeout (45 s by default) or add --force", p.Application, p.Members))
 	}
-	if len(p.Unsure) > 0 {
+	if len(p.Undecided) > 0 {
 		var names []string
-		for _, t := range p.Unsure {
+		for _, t := range p.Undecided {
 			names = append(names, t.Topic)
 		}
 		errs = append(errs, fmt.Errorf("some topics are named like those of %s, but may belong to another application or to you: "+
-			"add --delete-topic %s if they are its own, and name the others with --keep-topic", p.Application, strings.Join(names, ",")))
+			"add --delete-topic %s if they belong to it, and list the others with --keep-topic", p.Application, strings.Join(names, ",")))
 	}
 	return errors.Join(errs...)
 }
 
-// removeMembers empties the group. The broker cannot tell a stopped static member from
-// a running one, but one that runs rejoins after its next heartbeat.
+// removeMembers empties the group. The broker cannot distinguish a stopped static member from a running one, but a
+// running one rejoins after its next heartbeat.
 func removeMembers(ctx context.Context, app *saved.App, wait time.Duration) error {
 	members, err := app.Members(ctx)
 	if err != nil || len(members) == 0 {
@@ -130,7 +130,7 @@ func removeMembers(ctx context.Context, app *saved.App, wait time.Duration) erro
 	}
 	for deadline := time.Now().Add(wait); ; {
 		if members, err = app.Members(ctx); len(members) > 0 {
-			return fmt.Errorf("an instance of %s still runs on %s: stop it first; nothing was deleted", app.ID, members[0].ClientHost)
+			return fmt.Errorf("an instance of %s is still running on %s: stop it first; nothing was deleted", app.ID, members[0].ClientHost)
 		}
 		if err != nil || !time.Now().Before(deadline) {
 			return err
@@ -143,8 +143,8 @@ func removeMembers(ctx context.Context, app *saved.App, wait time.Duration) erro
 	}
 }
 
-// apply moves the offsets first, because the broker refuses that if an instance has joined
-// meanwhile. Their metadata keeps instances from starting until the topics are deleted.
+// apply commits the offsets first, because the broker rejects the commit if an instance has joined meanwhile. The
+// commit metadata keeps instances from starting until the topics are deleted.
 func (p *plan) apply(ctx context.Context, app *saved.App) error {
 	const repeat = "the reset is incomplete: repeat it before you start the application"
 	if err := p.commit(ctx, app, saved.Resetting); errors.Is(err, kerr.UnknownMemberID) {
@@ -191,7 +191,7 @@ func (p *plan) print(c *cli.CLI) error {
 	}
 	add("delete", p.Delete)
 	add("keep", p.Keep)
-	add("undecided", p.Unsure)
+	add("undecided", p.Undecided)
 	for _, o := range p.Offsets {
 		rows = append(rows, []string{"move offset", o.Topic, fmt.Sprintf("partition %d to %d", o.Partition, o.Offset)})
 	}

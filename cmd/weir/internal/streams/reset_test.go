@@ -37,16 +37,16 @@ func must(t *testing.T, err error) {
 	}
 }
 
-type site struct {
+type fixture struct {
 	t       *testing.T
 	brokers []string
 	cl      *kgo.Client
 	adm     *kadm.Client
 }
 
-func newSite(t *testing.T) *site {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	s := &site{t: t, brokers: testcluster.Start(t)}
+	s := &fixture{t: t, brokers: testcluster.Start(t)}
 	var err error
 	s.cl, err = kgo.NewClient(kgo.SeedBrokers(s.brokers...))
 	must(t, err)
@@ -56,13 +56,13 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-func (s *site) create(config map[string]*string, topics ...string) {
+func (s *fixture) create(config map[string]*string, topics ...string) {
 	s.t.Helper()
 	created, err := s.adm.CreateTopics(s.t.Context(), 1, 1, config, topics...)
 	must(s.t, errors.Join(err, created.Error()))
 }
 
-func (s *site) wantTopics(want ...string) {
+func (s *fixture) wantTopics(want ...string) {
 	s.t.Helper()
 	found, err := kafka.DescribeTopics(s.t.Context(), s.cl, nil)
 	must(s.t, err)
@@ -77,8 +77,8 @@ func (s *site) wantTopics(want ...string) {
 	}
 }
 
-// weir runs weir streams, and checks the exit code and a text in either output.
-func (s *site) weir(code int, want string, args ...string) []byte {
+// weir runs weir streams, and checks the exit code and that stdout or stderr contains want.
+func (s *fixture) weir(code int, want string, args ...string) []byte {
 	s.t.Helper()
 	var out, errs bytes.Buffer
 	args = slices.Concat([]string{"streams"}, args, []string{"-b", s.brokers[0]})
@@ -104,7 +104,7 @@ func counter(t *testing.T, size time.Duration, counts chan<- int64) *streams.Top
 }
 
 // start runs the application "app" until it has its first count, which must be 1.
-func (s *site) start(size time.Duration, dir string) (stop func()) {
+func (s *fixture) start(size time.Duration, dir string) (stop func()) {
 	s.t.Helper()
 	counts := make(chan int64, 8)
 	app, err := streams.NewApp(counter(s.t, size, counts), streams.Config{
@@ -129,15 +129,15 @@ func (s *site) start(size time.Duration, dir string) (stop func()) {
 	}
 }
 
-func TestAResetApplicationStartsOverOnItsOldDirectory(t *testing.T) {
+func TestResetAppStartsOverWithOldStateDir(t *testing.T) {
 	t.Parallel()
-	s, dir := newSite(t), t.TempDir()
+	s, dir := newFixture(t), t.TempDir()
 	s.weir(1, "has no internal topics and no offsets", "reset", "app")
 	s.weir(1, "has no saved topology", "describe", "app")
 	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("v")}).FirstErr())
 	stop := s.start(time.Minute, dir)
 	s.weir(1, "stop all instances first", "reset", "app")
-	s.weir(1, "still runs", "reset", "app", "--force", "--rejoin-wait", "1m")
+	s.weir(1, "is still running", "reset", "app", "--force", "--rejoin-wait", "1m")
 	stop()
 
 	s.weir(0, "window of 1m0s", "describe", "app")
@@ -155,16 +155,16 @@ func TestAResetApplicationStartsOverOnItsOldDirectory(t *testing.T) {
 	}
 	s.wantTopics("app-by-value-changelog", "app-by-value-repartition", "app-weir-topology")
 
-	for _, size := range []time.Duration{time.Minute, time.Hour} { // with local state that would fit, and past a refusal
+	for _, size := range []time.Duration{time.Minute, time.Hour} { // first with compatible local state, then with an incompatible topology
 		s.weir(0, "partition 0 to 0", "reset", "app", "--force", "--rejoin-wait", "0s")
 		s.wantTopics()
 		s.start(size, dir)()
 	}
 }
 
-func TestAResetWithoutASavedTopologyDeletesOnlyItsOwnTopics(t *testing.T) {
+func TestResetWithoutSavedTopologyDeletesOnlyOwnTopics(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	s.create(map[string]*string{"message.timestamp.type": new("CreateTime")},
 		"app-counts-changelog", "app-KSTREAM-JOINTHIS-0000000004-store-changelog", "app-in-STATE-STORE-0000000000-changelog",
 		"app-by-word-repartition", "app-by-word-changelog", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic",
@@ -195,9 +195,9 @@ func TestAResetWithoutASavedTopologyDeletesOnlyItsOwnTopics(t *testing.T) {
 	}
 }
 
-func TestAResetLeavesTheTopicsOfAShorterIDAndOfTheUser(t *testing.T) {
+func TestResetKeepsTopicsOfOtherAppsAndUser(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	s.create(map[string]*string{"message.timestamp.type": new("CreateTime")},
 		"app-eu-totals-changelog", "app-orders-changelog", "app-KSTREAM-REDUCE-STATE-STORE-0000000001-changelog")
 	s.create(map[string]*string{"message.timestamp.type": new("LogAppendTime")}, "app-audit-changelog")
@@ -214,9 +214,9 @@ func TestAResetLeavesTheTopicsOfAShorterIDAndOfTheUser(t *testing.T) {
 	s.wantTopics("app-audit-changelog", "app-orders-changelog")
 }
 
-func TestAnApplicationDoesNotStartAfterHalfAReset(t *testing.T) {
+func TestAppDoesNotStartAfterIncompleteReset(t *testing.T) {
 	t.Parallel()
-	s, dir := newSite(t), t.TempDir()
+	s, dir := newFixture(t), t.TempDir()
 	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("v")}).FirstErr())
 	s.start(time.Minute, dir)()
 	s.weir(0, "was reset", "reset", "app", "--force", "--rejoin-wait", "0s")

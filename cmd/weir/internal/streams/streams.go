@@ -1,4 +1,4 @@
-// Package streams has the commands for stream applications.
+// Package streams implements the commands for streams applications.
 package streams
 
 import (

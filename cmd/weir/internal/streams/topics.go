@@ -8,15 +8,15 @@ import (
 	"github.com/weirstream/weir/internal/topology"
 )
 
-// evidence is what the cluster tells about the topics whose names begin with an application id.
+// evidence is the cluster state used to decide who owns the topics whose names begin with an application ID.
 type evidence struct {
 	app       string
 	snapshot  topology.Snapshot
-	read      []string        // topics of which the group has offsets
+	read      []string        // topics for which the group has committed offsets
 	otherApps []string        // groups, and applications with a saved topology
 	byApp     map[string]bool // topics with the configuration that applications create them with
 
-	shorter map[string]topology.Snapshot // of the other applications whose ids the id begins with; revision 0 for none
+	shorter map[string]topology.Snapshot // snapshots of applications whose ID is a prefix of this one; revision 0 if none is saved
 }
 
 type verdict int
@@ -24,7 +24,7 @@ type verdict int
 const (
 	keep verdict = iota
 	remove
-	unsure
+	undecided
 )
 
 var (
@@ -34,14 +34,14 @@ var (
 	tableStore     = regexp.MustCompile(`^(.*)-STATE-STORE-\d{10}$`)
 )
 
-// looksInternal reports whether the name of a topic is one that the application could have made.
+// looksInternal reports whether topic is named like an internal topic of the application.
 func looksInternal(app, topic string) bool {
 	rest, ok := strings.CutPrefix(topic, app)
 	return ok && strings.HasPrefix(rest, "-") && (internalSuffix.MatchString(rest) || foreignTopic.MatchString(rest))
 }
 
 // classify decides whether a topic that looks internal belongs to the application. A
-// name alone does not tell: shop-eu-totals-changelog may be the store eu-totals of the
+// name alone is ambiguous: shop-eu-totals-changelog may be the store eu-totals of the
 // application shop, the store totals of shop-eu, or a topic of the user.
 func (e *evidence) classify(topic string) (v verdict, reason string) {
 	for i := range e.snapshot.Entries {
@@ -62,7 +62,7 @@ func (e *evidence) classify(topic string) (v verdict, reason string) {
 	return e.classifyByName(topic)
 }
 
-// owner returns another application that is known to have the topic, or "".
+// owner returns another application that is known to own the topic, or "".
 func (e *evidence) owner(topic string) string {
 	for _, other := range e.otherApps {
 		if len(other) > len(e.app) && looksInternal(other, topic) && !e.readsRepartition(topic) {
@@ -75,7 +75,7 @@ func (e *evidence) owner(topic string) string {
 	return ""
 }
 
-// classifyByName decides on a topic that no saved topology has.
+// classifyByName classifies a topic that is not in any saved topology.
 func (e *evidence) classifyByName(topic string) (v verdict, reason string) {
 	reads, numbered := e.readsRepartition(topic), topology.Numbered(topic)
 	switch {
@@ -84,22 +84,22 @@ func (e *evidence) classifyByName(topic string) (v verdict, reason string) {
 	case !reads && !e.unambiguous(topic) && e.snapshot.Revision > 0:
 		return keep, "not in the saved topology"
 	case !reads && !e.unambiguous(topic):
-		return unsure, "may belong to an application whose id begins with " + e.app + "-"
+		return undecided, "may belong to an application whose id begins with " + e.app + "-"
 	case !numbered && e.snapshot.Revision > 0:
-		return unsure, "not in the saved topology: left by an earlier version, or not an internal topic"
+		return undecided, "not in the saved topology: left by an earlier version, or not an internal topic"
 	case reads:
 		return remove, "repartition topic that the application reads"
 	}
 	for _, other := range e.otherApps {
 		if s, ok := e.shorter[other]; ok && s.Revision == 0 && !numbered {
-			return unsure, "may belong to application " + other
+			return undecided, "may belong to application " + other
 		}
 	}
 	return remove, "named after the application"
 }
 
-// unambiguous reports whether the name of a topic leaves no room for a longer application
-// id, or follows from a topic that the application reads.
+// unambiguous reports whether a topic's name cannot belong to a longer application ID, or is derived from a topic
+// that the application reads.
 func (e *evidence) unambiguous(topic string) bool {
 	name := strings.TrimPrefix(internalSuffix.ReplaceAllString(topic[len(e.app):], ""), "-")
 	table := tableStore.FindStringSubmatch(name)

@@ -1,4 +1,4 @@
-// Package topic has the commands for topics.
+// Package topic implements the topic commands.
 package topic
 
 import (
@@ -52,9 +52,9 @@ func topicCreate(c *cli.CLI) *cobra.Command {
 		},
 	}
 	cmd.Flags().Int32VarP(&partitions, "partitions", "p", -1, "partitions of each topic; -1 is the broker's default")
-	cmd.Flags().Int16VarP(&replicas, "replicas", "r", -1, "replicas of each partition; -1 is the broker's default")
+	cmd.Flags().Int16VarP(&replicas, "replicas", "r", -1, "replication factor; -1 is the broker's default")
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "key=value, repeatable")
-	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "an existing topic is no error")
+	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "do not fail if a topic already exists")
 	return cmd
 }
 
@@ -141,7 +141,7 @@ func topicAlter(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			if partitions == 0 && len(changes) == 0 && len(unset) == 0 {
-				return cli.Usagef("%w", errNothing)
+				return cli.Usagef("%w", errNoChanges)
 			}
 			return c.Admin(cmd, func(adm *kadm.Client) error {
 				return c.Report("altered", map[string]error{topics[0]: alterTopic(cmd, adm, topics[0], partitions, changes, unset)})
@@ -150,7 +150,7 @@ func topicAlter(c *cli.CLI) *cobra.Command {
 	}
 	cmd.Flags().IntVarP(&partitions, "partitions", "p", 0, "the new number of partitions, more than before")
 	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "key=value to set, repeatable")
-	cmd.Flags().StringArrayVar(&unset, "delete-config", nil, "key to set back to its default, repeatable")
+	cmd.Flags().StringArrayVar(&unset, "delete-config", nil, "key to reset to its default, repeatable")
 	return cmd
 }
 
@@ -202,4 +202,4 @@ func topicDelete(c *cli.CLI) *cobra.Command {
 	}
 }
 
-var errNothing = errors.New("nothing to change; see --help")
+var errNoChanges = errors.New("nothing to change; see --help")

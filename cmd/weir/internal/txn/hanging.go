@@ -9,18 +9,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Hanging is a transaction on one partition that no coordinator will end.
-type Hanging struct {
+// HangingTransaction is an open transaction on one partition that no coordinator will complete.
+type HangingTransaction struct {
 	Topic      string `json:"topic"`
 	Partition  int32  `json:"partition"`
 	Start      int64  `json:"start"`
 	ProducerID int64  `json:"producer_id"`
 	Epoch      int16  `json:"epoch"`
-	LastMs     int64  `json:"last_ms"` // when the producer last wrote, since 1970
+	LastMs     int64  `json:"last_ms"` // the producer's last write, in Unix milliseconds
 }
 
-// findHanging returns the transactions on topics that hang, of producers that have been silent since.
-func findHanging(ctx context.Context, adm *kadm.Client, topics kadm.TopicDetails, since time.Time) ([]Hanging, error) {
+// FindHanging returns the hanging transactions on topics, or on all if there are none, whose producer has not written after since.
+func FindHanging(ctx context.Context, adm *kadm.Client, topics kadm.TopicDetails, since time.Time) ([]HangingTransaction, error) {
 	open, err := openTransactions(ctx, adm, topics, since)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func findHanging(ctx context.Context, adm *kadm.Client, topics kadm.TopicDetails
 	return hanging(open, known), nil
 }
 
-// openTransactions are the transactions open on partitions whose producers have been silent since.
+// openTransactions returns the producers that have an open transaction and have not written after since.
 func openTransactions(ctx context.Context, adm *kadm.Client, topics kadm.TopicDetails, since time.Time) ([]kadm.DescribedProducer, error) {
 	described, err := adm.DescribeProducers(ctx, topics.TopicsSet())
 	if err != nil {
@@ -54,7 +54,7 @@ func openTransactions(ctx context.Context, adm *kadm.Client, topics kadm.TopicDe
 	return open, nil
 }
 
-// knownTransactions are what coordinators know of the producers of open transactions.
+// knownTransactions returns the coordinators' transactions for the given producers.
 func knownTransactions(ctx context.Context, adm *kadm.Client, open []kadm.DescribedProducer) (kadm.DescribedTransactions, error) {
 	var producers []int64
 	for _, o := range open {
@@ -70,15 +70,15 @@ func knownTransactions(ctx context.Context, adm *kadm.Client, open []kadm.Descri
 	return adm.DescribeTransactions(ctx, listed.TransactionalIDs()...)
 }
 
-// hanging are the open transactions that are in none that a coordinator knows.
-func hanging(open []kadm.DescribedProducer, known kadm.DescribedTransactions) []Hanging {
-	rows := []Hanging{}
+// hanging returns the open transactions whose partition is not in their producer's transaction on any coordinator.
+func hanging(open []kadm.DescribedProducer, known kadm.DescribedTransactions) []HangingTransaction {
+	rows := []HangingTransaction{}
 	for _, o := range open {
 		isKnown := slices.ContainsFunc(known.Sorted(), func(x kadm.DescribedTransaction) bool {
 			return x.ProducerID == o.ProducerID && x.Topics.Lookup(o.Topic, o.Partition)
 		})
 		if !isKnown {
-			rows = append(rows, Hanging{o.Topic, o.Partition, o.CurrentTxnStartOffset, o.ProducerID, o.ProducerEpoch, o.LastTimestamp})
+			rows = append(rows, HangingTransaction{o.Topic, o.Partition, o.CurrentTxnStartOffset, o.ProducerID, o.ProducerEpoch, o.LastTimestamp})
 		}
 	}
 	return rows

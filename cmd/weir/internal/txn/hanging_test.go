@@ -7,8 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// TestHanging: a transaction hangs where no coordinator has its partition in a transaction of its
-// producer.
+// TestHanging checks that a transaction hangs if no coordinator lists its partition for its producer.
 func TestHanging(t *testing.T) {
 	t.Parallel()
 	var topics kadm.TopicsSet
@@ -19,7 +18,7 @@ func TestHanging(t *testing.T) {
 		{Topic: "t", Partition: 1, ProducerID: 1, ProducerEpoch: 3, CurrentTxnStartOffset: 6, LastTimestamp: 9},
 		{Topic: "t", Partition: 0, ProducerID: 2, CurrentTxnStartOffset: 7},
 	}
-	want := []Hanging{
+	want := []HangingTransaction{
 		{Topic: "t", Partition: 1, Start: 6, ProducerID: 1, Epoch: 3, LastMs: 9},
 		{Topic: "t", Partition: 0, Start: 7, ProducerID: 2},
 	}

@@ -1,4 +1,4 @@
-// Package txn has the commands for transactions.
+// Package txn implements the transaction commands.
 package txn
 
 import (
@@ -156,10 +156,10 @@ func txnAbort(c *cli.CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "abort [ID]", Short: "Abort the transaction of an id, or a hanging one", Args: cli.Args(cobra.MaximumNArgs(1)),
 		Long: "Abort the ongoing transaction of a transactional id and fence its producer. A hanging\n" +
-			"transaction, which no coordinator knows, is named by --topic, --partition and --start.",
+			"transaction, which no coordinator knows, is identified by --topic, --partition and --start.",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			if hangs := topic != ""; hangs == (len(ids) == 1) || hangs && start < 0 {
-				return cli.Usagef("abort: name a transactional id, or a hanging transaction by --topic, --partition and --start")
+				return cli.Usagef("abort: specify a transactional id, or a hanging transaction by --topic, --partition and --start")
 			}
 			if topic != "" {
 				return c.Admin(cmd, func(adm *kadm.Client) error { return abortHanging(cmd.Context(), adm, topic, partition, start) })
@@ -178,10 +178,10 @@ func txnAbort(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-// fenceTimeout is the transaction timeout that the id is left with; no transaction begins with it.
+// fenceTimeout is the transaction timeout sent when fencing. No transaction ever uses it.
 const fenceTimeout = time.Minute
 
-// fence takes a transactional id over, which aborts its transaction, and waits until that is complete.
+// fence bumps the producer epoch of a transactional ID, which aborts its transaction, and waits for the abort to complete.
 func fence(ctx context.Context, client *kgo.Client, id string) error {
 	found, err := kadm.NewClient(client).DescribeTransactions(ctx, id)
 	if err != nil {
@@ -239,21 +239,21 @@ func abortHanging(ctx context.Context, adm *kadm.Client, topic string, partition
 		}
 		return err
 	}
-	return fmt.Errorf("no transaction is open on %s/%d from offset %d; weir txn find-hanging shows those that hang", topic, partition, start)
+	return fmt.Errorf("no transaction is open on %s/%d from offset %d; weir txn find-hanging shows the hanging ones", topic, partition, start)
 }
 
 func txnFindHanging(c *cli.CLI) *cobra.Command {
 	var topics []string
 	var older time.Duration
 	cmd := &cobra.Command{
-		Use: "find-hanging", Short: "Find transactions that no coordinator will end", Args: cli.Args(cobra.NoArgs),
+		Use: "find-hanging", Short: "Find transactions that no coordinator will complete", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
 				found, err := cli.Existing(cmd.Context(), adm, topics)
 				if err != nil {
 					return err
 				}
-				list, err := findHanging(cmd.Context(), adm, found, time.Now().Add(-older))
+				list, err := FindHanging(cmd.Context(), adm, found, time.Now().Add(-older))
 				if err != nil {
 					return err
 				}
@@ -265,7 +265,7 @@ func txnFindHanging(c *cli.CLI) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; without it all")
-	cmd.Flags().DurationVar(&older, "older", 15*time.Minute, "only transactions whose producer has been silent for so long")
+	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics (default: all)")
+	cmd.Flags().DurationVar(&older, "older", 15*time.Minute, "only transactions whose producer has been idle for at least this long")
 	return cmd
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-// letterRow is what lists say of a letter.
+// letterRow is a dead letter in a list response.
 type letterRow struct {
 	Letter  string          `json:"letter"`
 	Time    int64           `json:"time_ms"`
@@ -39,25 +39,25 @@ func (l *letterRow) cells() []string {
 	if from != "" && l.Origin.Partition >= 0 {
 		from = fmt.Sprintf("%s/%d/%d", l.Origin.Topic, l.Origin.Partition, l.Origin.Offset)
 	}
-	return []string{l.Letter, stamp(l.Time), l.State, from, plain(l.Key), title(l.Class, l.Message)}
+	return []string{l.Letter, formatTime(l.Time), l.State, from, formatBytes(l.Key), title(l.Class, l.Message)}
 }
 
 func letterHeader() []string { return []string{"LETTER", "TIME", "STATE", "FROM", "KEY", "WHY"} }
 
 // title names a failure in a table. It is computed here because an older server does not send it.
 func title(class, message string) string {
-	return short(dlqheaders.Error{Class: class, Message: message}.Title(), 80)
+	return truncate(dlqheaders.Error{Class: class, Message: message}.Title(), 80)
 }
 
-func stamp(ms int64) string {
+func formatTime(ms int64) string {
 	if ms <= 0 {
 		return "-"
 	}
 	return time.UnixMilli(ms).UTC().Format(time.DateTime)
 }
 
-// plain shows bytes as the API gives them.
-func plain(raw json.RawMessage) string {
+// formatBytes formats bytes from an API response as text, as hex or as "null".
+func formatBytes(raw json.RawMessage) string {
 	var text *string
 	if json.Unmarshal(raw, &text) == nil {
 		if text == nil {
@@ -74,26 +74,26 @@ func plain(raw json.RawMessage) string {
 	return fmt.Sprintf("0x%x", binary.Base64)
 }
 
-func short(text string, most int) string {
-	if utf8.RuneCountInString(text) <= most {
+func truncate(text string, maxRunes int) string {
+	if utf8.RuneCountInString(text) <= maxRunes {
 		return text
 	}
-	return string([]rune(text)[:most]) + "..."
+	return string([]rune(text)[:maxRunes]) + "..."
 }
 
-// raw is an answer of the API: what people see of it, and all of it for programs.
-type raw[T any] struct {
-	text json.RawMessage
-	seen T
+// response is an API response in two forms: the original JSON for -o json, and the fields that tables show.
+type response[T any] struct {
+	text   json.RawMessage
+	parsed T
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (r *raw[T]) UnmarshalJSON(text []byte) error {
+func (r *response[T]) UnmarshalJSON(text []byte) error {
 	r.text = append(json.RawMessage(nil), text...)
-	return json.Unmarshal(text, &r.seen)
+	return json.Unmarshal(text, &r.parsed)
 }
 
-func topics(d *letters) *cobra.Command {
+func topics(d *apiClient) *cobra.Command {
 	return &cobra.Command{
 		Use: "topics [TOPIC...]", Short: "List the topics that have dead letters",
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -101,21 +101,21 @@ func topics(d *letters) *cobra.Command {
 				return err
 			}
 			defer d.close()
-			var all raw[[]struct {
+			var all response[[]struct {
 				Name    string         `json:"name"`
 				States  map[string]int `json:"states"`
 				Kinds   int            `json:"kinds"`
 				Oldest  int64          `json:"oldest_ms"`
 				Writers []string       `json:"written_by"`
 			}]
-			if err := d.ask(cmd.Context(), http.MethodGet, "/api/topics", nil, nil, &all); err != nil {
+			if err := d.call(cmd.Context(), http.MethodGet, "/api/topics", nil, nil, &all); err != nil {
 				return err
 			}
 			rows := [][]string{}
-			for _, t := range all.seen {
+			for _, t := range all.parsed {
 				rows = append(rows, []string{
 					t.Name, fmt.Sprint(t.States["open"]), fmt.Sprint(t.States["quarantined"]), fmt.Sprint(t.States["replayed"]), fmt.Sprint(t.States["resolved"]),
-					fmt.Sprint(t.Kinds), stamp(t.Oldest), strings.Join(t.Writers, ","),
+					fmt.Sprint(t.Kinds), formatTime(t.Oldest), strings.Join(t.Writers, ","),
 				})
 			}
 			return d.cli.Print(all.text, []string{"TOPIC", "OPEN", "QUARANTINED", "REPLAYED", "RESOLVED", "KINDS", "OLDEST OPEN", "WRITTEN BY"}, rows)
@@ -123,10 +123,9 @@ func topics(d *letters) *cobra.Command {
 	}
 }
 
-// choose opens the letters of a choice, and returns the query for them. Without an error the caller
-// closes them.
-func (d *letters) choose(ctx context.Context, f *choice) (url.Values, error) {
-	if err := d.open(ctx, f.read()); err != nil {
+// openSelection opens the selected topics and returns the selection as a query. On success the caller must call close.
+func (d *apiClient) openSelection(ctx context.Context, f *selection) (url.Values, error) {
+	if err := d.open(ctx, f.topicsToRead()); err != nil {
 		return nil, err
 	}
 	q, err := f.query()
@@ -136,81 +135,81 @@ func (d *letters) choose(ctx context.Context, f *choice) (url.Values, error) {
 	return q, err
 }
 
-// listing lists the letters of a choice.
-func (d *letters) listing(ctx context.Context, f *choice, limit int) error {
-	q, err := d.choose(ctx, f)
+// printList prints the selected dead letters.
+func (d *apiClient) printList(ctx context.Context, f *selection, limit int) error {
+	q, err := d.openSelection(ctx, f)
 	if err != nil {
 		return err
 	}
 	defer d.close()
 	q.Set("limit", fmt.Sprint(limit))
-	var all raw[struct {
+	var all response[struct {
 		Letters []letterRow `json:"letters"`
 		Total   int         `json:"total"`
 	}]
-	if err := d.ask(ctx, http.MethodGet, "/api/letters", q, nil, &all); err != nil {
+	if err := d.call(ctx, http.MethodGet, "/api/letters", q, nil, &all); err != nil {
 		return err
 	}
 	rows := [][]string{}
-	for i := range all.seen.Letters {
-		rows = append(rows, all.seen.Letters[i].cells())
+	for i := range all.parsed.Letters {
+		rows = append(rows, all.parsed.Letters[i].cells())
 	}
 	if err := d.cli.Print(all.text, letterHeader(), rows); err != nil {
 		return err
 	}
-	if n := len(all.seen.Letters); !d.cli.JSON() && n < all.seen.Total {
-		d.cli.Say("%d of %d letters; --limit shows more\n", n, all.seen.Total)
+	if n := len(all.parsed.Letters); !d.cli.JSON() && n < all.parsed.Total {
+		d.cli.Noticef("%d of %d dead letters; --limit shows more\n", n, all.parsed.Total)
 	}
 	return nil
 }
 
-func list(d *letters) *cobra.Command {
-	f, limit := &choice{}, 0
+func list(d *apiClient) *cobra.Command {
+	f, limit := &selection{}, 0
 	cmd := &cobra.Command{
-		Use: "list [TOPIC...]", Short: "List dead letters, the newest first",
+		Use: "list [TOPIC...]", Short: "List dead letters, newest first",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			f.name(names)
-			return d.listing(cmd.Context(), f, limit)
+			f.addArgs(names)
+			return d.printList(cmd.Context(), f, limit)
 		},
 	}
-	f.flags(cmd)
-	cmd.Flags().IntVarP(&limit, "limit", "n", 50, "how many at most")
+	f.addFlags(cmd)
+	cmd.Flags().IntVarP(&limit, "limit", "n", 50, "maximum number of dead letters")
 	return cmd
 }
 
-func search(d *letters) *cobra.Command {
-	f, limit := &choice{}, 0
+func search(d *apiClient) *cobra.Command {
+	f, limit := &selection{}, 0
 	cmd := &cobra.Command{
-		Use: "search TEXT [TOPIC...]", Short: "Find dead letters by a text in key, value, headers or message", Args: func(_ *cobra.Command, given []string) error {
+		Use: "search TEXT [TOPIC...]", Short: "Find dead letters by text in their key, value, headers or message", Args: func(_ *cobra.Command, given []string) error {
 			if len(given) == 0 {
 				return cli.Usagef("want a text to search for")
 			}
 			return nil
 		},
-		Long: "Finds letters by a text in key, value, headers or message. Upper and lower case are the same.\nOf long values the first 1024 bytes are searched; weir dlq export --text searches all.",
+		Long: "Finds dead letters by text in their key, value, headers or message, ignoring case.\nOnly the first 1024 bytes of a value are searched; weir dlq export --text searches all.",
 		RunE: func(cmd *cobra.Command, given []string) error {
-			f.name(given[1:])
+			f.addArgs(given[1:])
 			f.text = given[0]
-			return d.listing(cmd.Context(), f, limit)
+			return d.printList(cmd.Context(), f, limit)
 		},
 	}
-	f.flags(cmd)
-	cmd.Flags().IntVarP(&limit, "limit", "n", 50, "how many at most")
+	f.addFlags(cmd)
+	cmd.Flags().IntVarP(&limit, "limit", "n", 50, "maximum number of dead letters")
 	return cmd
 }
 
-func groups(d *letters) *cobra.Command {
-	f := &choice{}
+func groups(d *apiClient) *cobra.Command {
+	f := &selection{}
 	cmd := &cobra.Command{
 		Use: "groups [TOPIC...]", Short: "Count dead letters by kind of failure",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			f.name(names)
-			q, err := d.choose(cmd.Context(), f)
+			f.addArgs(names)
+			q, err := d.openSelection(cmd.Context(), f)
 			if err != nil {
 				return err
 			}
 			defer d.close()
-			var all raw[struct {
+			var all response[struct {
 				Kinds   int `json:"kinds"`
 				Letters int `json:"letters"`
 				Groups  []struct {
@@ -223,31 +222,31 @@ func groups(d *letters) *cobra.Command {
 					Message     string   `json:"message"`
 				} `json:"groups"`
 			}]
-			if err := d.ask(cmd.Context(), http.MethodGet, "/api/groups", q, nil, &all); err != nil {
+			if err := d.call(cmd.Context(), http.MethodGet, "/api/groups", q, nil, &all); err != nil {
 				return err
 			}
 			rows := [][]string{}
-			for _, g := range all.seen.Groups {
+			for _, g := range all.parsed.Groups {
 				rows = append(rows, []string{
-					g.Fingerprint, fmt.Sprint(g.Letters), fmt.Sprint(g.Quarantined), stamp(g.Last), strings.Join(g.Components, ","),
+					g.Fingerprint, fmt.Sprint(g.Letters), fmt.Sprint(g.Quarantined), formatTime(g.Last), strings.Join(g.Components, ","),
 					title(g.Class, g.Message),
 				})
 			}
 			if !d.cli.JSON() {
-				d.cli.Say("%s, %s\n", several(all.seen.Kinds, "kind of failure", "kinds of failure"), several(all.seen.Letters, "letter", "letters"))
+				d.cli.Noticef("%s, %s\n", countOf(all.parsed.Kinds, "kind of failure", "kinds of failure"), countOf(all.parsed.Letters, "dead letter", "dead letters"))
 			}
 			return d.cli.Print(all.text, []string{"KIND", "LETTERS", "QUARANTINED", "LAST", "WHERE", "WHY"}, rows)
 		},
 	}
-	f.flags(cmd)
+	f.addFlags(cmd)
 	return cmd
 }
 
-func several(n int, one, more string) string {
+func countOf(n int, singular, plural string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + singular
 	}
-	return fmt.Sprintf("%d %s", n, more)
+	return fmt.Sprintf("%d %s", n, plural)
 }
 
 type headerRow struct {
@@ -255,8 +254,8 @@ type headerRow struct {
 	Value json.RawMessage `json:"value"`
 }
 
-// wholeLetter is what people see of one letter.
-type wholeLetter struct {
+// letterDetail is a dead letter with its record and failure details.
+type letterDetail struct {
 	letterRow
 	Component string          `json:"component"`
 	Stage     string          `json:"stage"`
@@ -270,25 +269,25 @@ type wholeLetter struct {
 	Headers   []headerRow     `json:"headers"`
 }
 
-func show(d *letters) *cobra.Command {
+func show(d *apiClient) *cobra.Command {
 	return &cobra.Command{
-		Use: "show LETTER", Short: "Show a dead letter: its record, and why it failed", Args: exactly(1, "the name of a letter"),
+		Use: "show LETTER", Short: "Show a dead letter: its record, and why it failed", Args: exactArgs(1, "a dead letter name"),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			f := choice{letters: names}
-			if err := d.open(cmd.Context(), f.read()); err != nil {
+			f := selection{letters: names}
+			if err := d.open(cmd.Context(), f.topicsToRead()); err != nil {
 				return err
 			}
 			defer d.close()
-			var l raw[wholeLetter]
-			if err := d.ask(cmd.Context(), http.MethodGet, "/api/letters/"+names[0], nil, nil, &l); err != nil {
+			var l response[letterDetail]
+			if err := d.call(cmd.Context(), http.MethodGet, "/api/letters/"+names[0], nil, nil, &l); err != nil {
 				return err
 			}
-			return d.cli.Print(l.text, []string{"WHAT", ""}, l.seen.rows())
+			return d.cli.Print(l.text, []string{"WHAT", ""}, l.parsed.rows())
 		},
 	}
 }
 
-func (l *wholeLetter) rows() [][]string {
+func (l *letterDetail) rows() [][]string {
 	state := l.State
 	if l.To != "" {
 		state += ", " + l.To
@@ -312,21 +311,21 @@ func (l *wholeLetter) rows() [][]string {
 		lines("stack", l.Stack)
 	}
 	for _, h := range l.Headers {
-		rows = append(rows, []string{"header", h.Key + "=" + plain(h.Value)})
+		rows = append(rows, []string{"header", h.Key + "=" + formatBytes(h.Value)})
 	}
-	rows = append(rows, []string{"key", plain(l.Key)})
-	lines("value", plain(l.Value))
+	rows = append(rows, []string{"key", formatBytes(l.Key)})
+	lines("value", formatBytes(l.Value))
 	return rows
 }
 
-func export(d *letters) *cobra.Command {
-	f := &choice{}
+func export(d *apiClient) *cobra.Command {
+	f := &selection{}
 	cmd := &cobra.Command{
-		Use: "export [TOPIC|LETTER...]", Short: "Write dead letters with their records, as lines of JSON",
+		Use: "export [TOPIC|LETTER...]", Short: "Export dead letters and their records as JSON lines",
 		Example: "  weir dlq export dlq.billing --state all >letters.json",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			f.name(names)
-			q, err := d.choose(cmd.Context(), f)
+			f.addArgs(names)
+			q, err := d.openSelection(cmd.Context(), f)
 			if err != nil {
 				return err
 			}
@@ -339,11 +338,11 @@ func export(d *letters) *cobra.Command {
 			return copyLetters(d.cli.Out, lines)
 		},
 	}
-	f.flags(cmd)
+	f.addFlags(cmd)
 	return cmd
 }
 
-// copyLetters copies lines, of which the last may say why there are no more.
+// copyLetters copies an export stream. If the last line is an error object, it returns that error instead of copying the line.
 func copyLetters(to io.Writer, from io.Reader) error {
 	lines, out := bufio.NewReader(from), bufio.NewWriter(to)
 	for {
@@ -367,40 +366,40 @@ func copyLetters(to io.Writer, from io.Reader) error {
 	}
 }
 
-func watch(d *letters) *cobra.Command {
-	f := &choice{}
+func watch(d *apiClient) *cobra.Command {
+	f := &selection{}
 	cmd := &cobra.Command{
-		Use: "watch [TOPIC...]", Short: "Print dead letters as they come, until it is stopped",
+		Use: "watch [TOPIC...]", Short: "Print dead letters as they arrive, until interrupted",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			f.name(names)
-			q, err := d.choose(cmd.Context(), f)
+			f.addArgs(names)
+			q, err := d.openSelection(cmd.Context(), f)
 			if err != nil {
 				return err
 			}
 			defer d.close()
 			err = d.watch(cmd.Context(), q)
 			if cmd.Context().Err() != nil {
-				return nil // that is how it ends
+				return nil // an interrupt is the normal way to stop
 			}
 			return err
 		},
 	}
-	f.flags(cmd)
+	f.addFlags(cmd)
 	return cmd
 }
 
-// watch asks every second what is new.
-func (d *letters) watch(ctx context.Context, q url.Values) error {
-	var news struct {
-		Letters []raw[letterRow] `json:"letters"`
-		Last    int64            `json:"last"`
+// watch polls for new dead letters every second.
+func (d *apiClient) watch(ctx context.Context, q url.Values) error {
+	var page struct {
+		Letters []response[letterRow] `json:"letters"`
+		Last    int64                 `json:"last"`
 	}
 	q.Set("limit", "0")
-	if err := d.ask(ctx, http.MethodGet, "/api/letters", q, nil, &news); err != nil {
+	if err := d.call(ctx, http.MethodGet, "/api/letters", q, nil, &page); err != nil {
 		return err
 	}
 	if !d.cli.JSON() {
-		d.cli.Say("waiting for letters; Ctrl-C ends\n")
+		d.cli.Noticef("waiting for dead letters; press Ctrl-C to stop\n")
 	}
 	q.Set("limit", "10000")
 	tick := time.NewTicker(time.Second)
@@ -411,13 +410,13 @@ func (d *letters) watch(ctx context.Context, q url.Values) error {
 		case <-ctx.Done():
 			return nil
 		}
-		q.Set("after", fmt.Sprint(news.Last))
-		news.Letters = nil
-		if err := d.ask(ctx, http.MethodGet, "/api/letters", q, nil, &news); err != nil {
+		q.Set("after", fmt.Sprint(page.Last))
+		page.Letters = nil
+		if err := d.call(ctx, http.MethodGet, "/api/letters", q, nil, &page); err != nil {
 			return err
 		}
-		for i := len(news.Letters) - 1; i >= 0; i-- {
-			if err := d.cli.Tell(news.Letters[i].text, strings.Join(news.Letters[i].seen.cells(), "  ")); err != nil {
+		for i := len(page.Letters) - 1; i >= 0; i-- {
+			if err := d.cli.PrintLine(page.Letters[i].text, strings.Join(page.Letters[i].parsed.cells(), "  ")); err != nil {
 				return err
 			}
 		}

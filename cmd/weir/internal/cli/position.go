@@ -13,42 +13,42 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// Place is a position in partitions, as people name it.
-type Place struct {
+// Position is a position in partitions, as people name it.
+type Position struct {
 	Start, End bool
 	Offset     int64     // where the others are not set
 	After      time.Time // the first record at or after it, unless it is zero
 }
 
-// ParsePlace reads the value of a flag.
-func ParsePlace(flag, text string) (Place, error) {
+// ParsePosition parses the value of a flag such as --from.
+func ParsePosition(flag, text string) (Position, error) {
 	switch n, err := strconv.ParseInt(text, 10, 64); {
 	case text == "start" || text == "end":
-		return Place{Start: text == "start", End: text == "end"}, nil
+		return Position{Start: text == "start", End: text == "end"}, nil
 	case err == nil && n >= 0:
-		return Place{Offset: n}, nil
+		return Position{Offset: n}, nil
 	}
 	at, ok := ParseTime(text, time.Now())
 	if !ok {
-		return Place{}, Usagef("%s %s: want start, end, an offset or %s", flag, text, TimeForms)
+		return Position{}, Usagef("%s %s: want start, end, an offset or %s", flag, text, TimeForms)
 	}
 	if at.UnixMilli() < 0 { // ListOffsets gives negative timestamps other meanings
-		return Place{Start: true}, nil
+		return Position{Start: true}, nil
 	}
-	return Place{After: at}, nil
+	return Position{After: at}, nil
 }
 
-// TimeForms describes what [ParseTime] reads, for help and errors.
+// TimeForms describes the formats that [ParseTime] accepts, for help and errors.
 const TimeForms = "a time such as -5m, -2d, 2026-01-02T15:04:05Z (UTC without a zone) or @1767366245000"
 
-// ParseTime reads a time: a signed duration from now, a date with or without a time, or @ and a Unix time.
+// ParseTime parses a signed duration from now, a date with an optional time, or @ followed by a Unix time.
 func ParseTime(text string, now time.Time) (time.Time, bool) {
 	if text == "now" {
 		return now, true
 	}
 	if digits, ok := strings.CutPrefix(text, "@"); ok {
 		n, err := strconv.ParseUint(digits, 10, 43)
-		if len(digits) == 10 { // the seconds of date +%s; as milliseconds they would be in 1970
+		if len(digits) == 10 { // seconds, as from date +%s; as milliseconds this would be in 1970
 			n *= 1000
 		}
 		return time.UnixMilli(int64(n)), err == nil
@@ -68,7 +68,7 @@ func ParseTime(text string, now time.Time) (time.Time, bool) {
 
 // Offsets returns the place in each partition of topics; an offset that a partition
 // does not have becomes its nearest end.
-func (p Place) Offsets(ctx context.Context, adm *kadm.Client, topics []string) (at, ends kadm.ListedOffsets, err error) {
+func (p Position) Offsets(ctx context.Context, adm *kadm.Client, topics []string) (at, ends kadm.ListedOffsets, err error) {
 	starts, err := kafka.CheckOffsets(adm.ListStartOffsets(ctx, topics...))
 	if err != nil {
 		return nil, nil, err

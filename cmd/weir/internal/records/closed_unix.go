@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// awaitUnread blocks until nobody can read any more what is written to f, and tells. False means that this
-// cannot be known.
-func awaitUnread(f *os.File) bool {
+// waitOutputClosed blocks until the read end of f is closed, and returns true. It returns false if it cannot detect that.
+func waitOutputClosed(f *os.File) bool {
 	poll := []unix.PollFd{{Fd: int32(f.Fd())}}
 	for {
 		_, err := unix.Poll(poll, -1)
