@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/config"
@@ -152,25 +150,6 @@ func (c *CLI) Admin(cmd *cobra.Command, f func(*kadm.Client) error) error {
 	}
 	defer client.Close()
 	return f(kadm.NewClient(client))
-}
-
-// Existing returns the metadata of topics, or an error that names the first that is
-// not there.
-func Existing(ctx context.Context, adm *kadm.Client, topics []string) (kadm.TopicDetails, error) {
-	found, err := adm.ListTopicsWithInternal(ctx, topics...)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range topics {
-		t := found[name]
-		if errors.Is(t.Err, kerr.UnknownTopicOrPartition) {
-			return nil, fmt.Errorf("topic %s does not exist; create it with: weir topic create %s", name, name)
-		}
-		if t.Err != nil {
-			return nil, fmt.Errorf("topic %s: %w", name, t.Err)
-		}
-	}
-	return found, nil
 }
 
 // Ping returns an error if no broker responds within ConnectTimeout.

@@ -1,41 +1,31 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
-	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
-// Position is a position in partitions, as people name it.
-type Position struct {
-	Start, End bool
-	Offset     int64     // where the others are not set
-	After      time.Time // the first record at or after it, unless it is zero
-}
-
 // ParsePosition parses the value of a flag such as --from.
-func ParsePosition(flag, text string) (Position, error) {
+func ParsePosition(flag, text string) (inspect.Position, error) {
 	switch n, err := strconv.ParseInt(text, 10, 64); {
 	case text == "start" || text == "end":
-		return Position{Start: text == "start", End: text == "end"}, nil
+		return inspect.Position{Start: text == "start", End: text == "end"}, nil
 	case err == nil && n >= 0:
-		return Position{Offset: n}, nil
+		return inspect.Position{Offset: n}, nil
 	}
 	at, ok := ParseTime(text, time.Now())
 	if !ok {
-		return Position{}, Usagef("%s %s: want start, end, an offset or %s", flag, text, TimeForms)
+		return inspect.Position{}, Usagef("%s %s: want start, end, an offset or %s", flag, text, TimeForms)
 	}
 	if at.UnixMilli() < 0 { // ListOffsets gives negative timestamps other meanings
-		return Position{Start: true}, nil
+		return inspect.Position{Start: true}, nil
 	}
-	return Position{After: at}, nil
+	return inspect.Position{After: at}, nil
 }
 
 // TimeForms describes the formats that [ParseTime] accepts, for help and errors.
@@ -64,31 +54,4 @@ func ParseTime(text string, now time.Time) (time.Time, bool) {
 		}
 	}
 	return time.Time{}, false
-}
-
-// Offsets returns the place in each partition of topics; an offset that a partition
-// does not have becomes its nearest end.
-func (p Position) Offsets(ctx context.Context, adm *kadm.Client, topics []string) (at, ends kadm.ListedOffsets, err error) {
-	starts, err := kafka.CheckOffsets(adm.ListStartOffsets(ctx, topics...))
-	if err != nil {
-		return nil, nil, err
-	}
-	if ends, err = kafka.CheckOffsets(adm.ListEndOffsets(ctx, topics...)); err != nil {
-		return nil, nil, err
-	}
-	switch {
-	case p.Start:
-		return starts, ends, nil
-	case p.End:
-		return ends, ends, nil
-	case !p.After.IsZero():
-		at, err = kafka.CheckOffsets(adm.ListOffsetsAfterMilli(ctx, p.After.UnixMilli(), topics...))
-		return at, ends, err
-	}
-	ends.Each(func(end kadm.ListedOffset) {
-		o, _ := starts.Lookup(end.Topic, end.Partition)
-		o.Offset = min(max(p.Offset, o.Offset), end.Offset)
-		starts[o.Topic][o.Partition] = o
-	})
-	return starts, ends, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // Command returns weir cluster.
@@ -31,18 +32,18 @@ func clusterStatus(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			defer client.Close()
-			s, err := ClusterStatus(cmd.Context(), client)
+			s, err := inspect.ClusterStatus(cmd.Context(), client)
 			if err != nil {
 				return err
 			}
-			err = c.Print(s, Columns(), s.Rows())
+			err = c.Print(s, statusColumns(), statusRows(&s))
 			if err == nil && !c.JSON() {
-				_, err = io.WriteString(c.Out, s.Text())
+				_, err = io.WriteString(c.Out, findingsText(&s))
 			}
 			if err != nil || !check {
 				return err
 			}
-			return s.Check()
+			return checkHealth(&s)
 		},
 	}
 	cmd.Flags().BoolVar(&check, "check", false,
@@ -65,7 +66,7 @@ func clusterReplicate(c *cli.CLI) *cobra.Command {
 			defer client.Close()
 			var topics kadm.TopicDetails
 			if len(names) > 0 {
-				if topics, err = cli.Existing(cmd.Context(), kadm.NewClient(client), names); err != nil {
+				if topics, err = inspect.TopicMetadata(cmd.Context(), kadm.NewClient(client), names...); err != nil {
 					return err
 				}
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 const (
@@ -76,18 +77,18 @@ func (d *defaults) decide(replicas int) (factor int, message string) {
 	factor = cmp.Or(replicas, min(max(3, d.current), d.brokers))
 	switch {
 	case len(d.set) > 0:
-		return 0, fmt.Sprintf("the default for new topics is unchanged: %s is set, to %s", factorKey, Abbreviate(d.set))
+		return 0, fmt.Sprintf("the default for new topics is unchanged: %s is set, to %s", factorKey, inspect.Abbreviate(d.set))
 	case factor == d.current:
 		return 0, fmt.Sprintf("the default for new topics is already replication factor %d", factor)
 	case len(d.unsupported) > 0:
 		return 0, fmt.Sprintf("the default for new topics is unchanged: this command cannot set it on broker %s; set %s=%d on every broker",
-			Abbreviate(d.unsupported), factorKey, factor)
+			inspect.Abbreviate(d.unsupported), factorKey, factor)
 	}
 	return factor, fmt.Sprintf("the default for new topics is now replication factor %d; setting %s overrides it", factor, factorKey)
 }
 
 // setDefault makes replicas the default for new topics, unless the user has set one. It returns a message for the user.
-func setDefault(ctx context.Context, client *kgo.Client, brokers []Broker, replicas int) (string, error) {
+func setDefault(ctx context.Context, client *kgo.Client, brokers []inspect.Broker, replicas int) (string, error) {
 	var d defaults
 	for _, b := range brokers {
 		if !b.Active {

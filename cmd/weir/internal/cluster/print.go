@@ -1,19 +1,21 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
-// Columns are the heads of Rows.
-func Columns() []string {
+// statusColumns returns the column headings for statusRows.
+func statusColumns() []string {
 	return []string{"NODE", "ADDRESS", "STATE", "VOTE", "LEADS", "REPLICAS", "BEHIND", "DISK FREE"}
 }
 
-// Rows tell of each broker.
-func (s *Status) Rows() (rows [][]string) {
+// statusRows returns one table row per broker.
+func statusRows(s *inspect.Status) (rows [][]string) {
 	for _, b := range s.Brokers {
 		state, free := "in service", "-"
 		switch {
@@ -32,8 +34,8 @@ func (s *Status) Rows() (rows [][]string) {
 	return rows
 }
 
-// Text is what follows the table: findings and hints, each with what to do.
-func (s *Status) Text() string {
+// findingsText formats the findings and hints that follow the table, each with its advice.
+func findingsText(s *inspect.Status) string {
 	var text strings.Builder
 	for _, f := range s.Findings {
 		fmt.Fprintf(&text, "\n%s\n  %s\n", cli.Escape(f.Problem), cli.Escape(f.Advice))
@@ -42,4 +44,15 @@ func (s *Status) Text() string {
 		fmt.Fprintf(&text, "\nhint: %s\n  %s\n", cli.Escape(f.Problem), cli.Escape(f.Advice))
 	}
 	return text.String()
+}
+
+// checkHealth returns an error that names the findings which make the cluster unhealthy, or nil.
+func checkHealth(s *inspect.Status) error {
+	var failed []error
+	for _, f := range s.Findings {
+		if f.Fails {
+			failed = append(failed, errors.New("check failed: "+cli.Escape(f.Problem)))
+		}
+	}
+	return errors.Join(failed...)
 }

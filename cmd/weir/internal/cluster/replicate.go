@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // Replicate changes the replication factor of topics, and returns when all reassignments have completed. A factor of 0
@@ -26,17 +28,17 @@ func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails
 	if everything {
 		topics = all
 	}
-	var s Status
-	if err := s.loadBrokers(ctx, client); err != nil {
+	brokers, err := inspect.Brokers(ctx, client)
+	if err != nil {
 		return err
 	}
-	plan, stuck, err := Plan(topics, all, s.Brokers, replicas)
+	plan, stuck, err := Plan(topics, all, brokers, replicas)
 	if err != nil {
 		return err
 	}
 	var errDefault error
 	if everything { // before the reassignment, which may take hours, so that topics created meanwhile get the new default
-		if message, err := setDefault(ctx, client, s.Brokers, replicas); err != nil {
+		if message, err := setDefault(ctx, client, brokers, replicas); err != nil {
 			errDefault = fmt.Errorf("set the default for new topics: %w", err)
 		} else {
 			printf("%s\n", message)
@@ -55,7 +57,7 @@ func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails
 	}
 	if err == nil && len(stuck) > 0 {
 		err = fmt.Errorf("partitions with no leader to replicate from (%d): %s; start the brokers that hold them, or accept "+
-			"losing the records that only they have: weir cluster elect --unclean", len(stuck), Abbreviate(stuck))
+			"losing the records that only they have: weir cluster elect --unclean", len(stuck), inspect.Abbreviate(stuck))
 	}
 	return errors.Join(err, errDefault)
 }
@@ -63,7 +65,7 @@ func Replicate(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails
 // Plan assigns the requested number of replicas to every partition of topics, on unfenced brokers; 0 is as in
 // Replicate. Existing replicas stay where possible, and new ones go to the brokers that have the fewest. Partitions
 // that need no change are omitted. Those that need one but have no leader are returned in stuck.
-func Plan(topics, all kadm.TopicDetails, members []Broker, replicas int) (plan kadm.AlterPartitionAssignmentsReq, stuck []string, err error) {
+func Plan(topics, all kadm.TopicDetails, members []inspect.Broker, replicas int) (plan kadm.AlterPartitionAssignmentsReq, stuck []string, err error) {
 	var brokers, fenced []int32
 	for _, b := range members {
 		if b.Active {

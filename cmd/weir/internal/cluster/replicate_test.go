@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // topicOf returns a topic whose partitions have the given replicas.
@@ -38,9 +40,9 @@ func TestPlanMovesFewestReplicas(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			all := kadm.TopicDetails{"t": topicOf("t", c.has...)}
-			var members []Broker
+			var members []inspect.Broker
 			for _, b := range c.brokers {
-				members = append(members, Broker{Node: max(b, -b), Active: b > 0})
+				members = append(members, inspect.Broker{Node: max(b, -b), Active: b > 0})
 			}
 			plan, stuck, err := Plan(all, all, members, c.want)
 			if (err != nil) != (c.next == nil) || len(stuck) > 0 {
@@ -59,7 +61,7 @@ func TestPlanReportsLeaderlessPartitions(t *testing.T) {
 	lost := topicOf("t", []int32{3}, []int32{1})
 	lost.Partitions[0] = kadm.PartitionDetail{Topic: "t", Replicas: []int32{3}, Leader: -1}
 	all := kadm.TopicDetails{"t": lost}
-	plan, stuck, err := Plan(all, all, []Broker{{Node: 1, Active: true}, {Node: 2, Active: true}}, 0)
+	plan, stuck, err := Plan(all, all, []inspect.Broker{{Node: 1, Active: true}, {Node: 2, Active: true}}, 0)
 	if err != nil || !slices.Equal(stuck, []string{"t-0"}) || !maps.EqualFunc(plan["t"], map[int32][]int32{1: {1, 2}}, slices.Equal) {
 		t.Error(plan, stuck, err)
 	}

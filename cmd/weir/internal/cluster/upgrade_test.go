@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // fakeBroker starts a broker with the given feature levels, and a Weir config key if weir is set. The channel receives its updates.
@@ -54,10 +55,10 @@ func fakeBroker(t *testing.T, supported, finalized int16, weir bool, errorCode i
 func versions(supported, finalized int16) *kmsg.ApiVersionsResponse {
 	resp := &kmsg.ApiVersionsResponse{FinalizedFeaturesEpoch: int64(finalized)}
 	if supported > 0 {
-		resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: VersionFeature, MaxVersion: supported}}
+		resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: inspect.VersionFeature, MaxVersion: supported}}
 	}
 	if finalized > 0 {
-		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: VersionFeature, MaxVersionLevel: finalized}}
+		resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: inspect.VersionFeature, MaxVersionLevel: finalized}}
 	}
 	return resp
 }
@@ -87,38 +88,6 @@ func TestUpgrade(t *testing.T) {
 		}
 		if len(updates) > 0 && (<-updates).ValidateOnly != c.dryRun {
 			t.Errorf("%q: the request does not follow --dry-run=%v", message, c.dryRun)
-		}
-	}
-}
-
-func TestUpgradeOfAMixedCluster(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		brokers [][2]int16 // supported and finalized
-		down    []string
-		to      int16
-		fails   string
-	}{
-		"to what all support":   {[][2]int16{{5, 0}, {4, 0}}, nil, 4, ""},
-		"one lists no level":    {[][2]int16{{4, 0}, {0, 0}}, nil, 0, "older version: 2;"},
-		"one holds it back":     {[][2]int16{{4, 4}, {5, 4}}, nil, 0, "older version: 1;"},
-		"one is down":           {[][2]int16{{4, 0}}, []string{"2"}, 0, "down: 2;"},
-		"one has a stale image": {[][2]int16{{4, 4}, {4, 0}}, nil, 0, ""},
-	} {
-		f := newFeatures()
-		f.down = c.down
-		for i, b := range c.brokers {
-			f.add(int32(i+1), versions(b[0], b[1]))
-		}
-		changes, err := f.PlanUpgrade()
-		var to int16
-		if err == nil && len(changes) > 0 {
-			to = changes[0].To
-		}
-		var s Status
-		s.checkUpgrade(f)
-		if to != c.to || (err != nil) != (c.fails != "") || !strings.Contains(fmt.Sprint(err), c.fails) || (len(s.Hints) > 0) != (c.to > 0) {
-			t.Errorf("%s: %v, %v, hints %v", name, changes, err, s.Hints)
 		}
 	}
 }

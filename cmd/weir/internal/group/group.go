@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // Command returns weir group.
@@ -23,50 +24,23 @@ func Command(c *cli.CLI) *cobra.Command {
 	return cli.Group("group", "List, describe, reset and delete consumer groups", cmds...)
 }
 
-type groupRow struct {
-	Name         string `json:"name"`
-	State        string `json:"state"`
-	ProtocolType string `json:"protocol_type"`
-	Coordinator  int32  `json:"coordinator"`
-}
-
 func groupList(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List groups", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				groups, err := adm.ListGroups(cmd.Context())
+				groups, err := inspect.ListGroups(cmd.Context(), adm)
 				if err != nil {
 					return err
 				}
-				list, rows := []groupRow{}, [][]string{}
-				for _, g := range groups.Sorted() {
-					list = append(list, groupRow{g.Group, g.State, g.ProtocolType, g.Coordinator})
-					rows = append(rows, []string{g.Group, g.State, g.ProtocolType})
+				var rows [][]string
+				for _, g := range groups {
+					rows = append(rows, []string{g.Name, g.State, g.ProtocolType})
 				}
-				return c.Print(list, []string{"NAME", "STATE", "TYPE"}, rows)
+				return c.Print(groups, []string{"NAME", "STATE", "TYPE"}, rows)
 			})
 		},
 	}
-}
-
-type lagRow struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Committed int64  `json:"committed"`
-	End       int64  `json:"end"`
-	Lag       int64  `json:"lag"`
-	Member    string `json:"member,omitempty"`
-	Host      string `json:"host,omitempty"`
-}
-
-type groupDetail struct {
-	Name     string   `json:"name"`
-	State    string   `json:"state"`
-	Protocol string   `json:"protocol"`
-	Members  int      `json:"members"`
-	TotalLag int64    `json:"total_lag"`
-	Lag      []lagRow `json:"lag"`
 }
 
 func groupDescribe(c *cli.CLI) *cobra.Command {
@@ -74,19 +48,16 @@ func groupDescribe(c *cli.CLI) *cobra.Command {
 		Use: "describe NAME...", Short: "Show state, offsets and lag of groups", Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, groups []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				lags, err := adm.Lag(cmd.Context(), groups...)
-				if err == nil {
-					err = lagError(lags)
-				}
+				details, err := inspect.DescribeGroups(cmd.Context(), adm, groups...)
 				if err != nil {
 					return err
 				}
-				details, rows := []groupDetail{}, [][]string{}
-				for _, l := range lags.Sorted() {
-					d := detail(l)
-					details = append(details, d)
+				var rows [][]string
+				for _, d := range details {
 					for _, r := range d.Lag {
-						rows = append(rows, []string{d.Name, d.State, r.Topic, fmt.Sprint(r.Partition), offsetText(r.Committed), fmt.Sprint(r.End), fmt.Sprint(r.Lag), r.Member})
+						rows = append(rows, []string{
+							d.Name, d.State, r.Topic, fmt.Sprint(r.Partition), offsetText(r.Committed), fmt.Sprint(r.End), fmt.Sprint(r.Lag), r.Member,
+						})
 					}
 					if len(d.Lag) == 0 {
 						rows = append(rows, []string{d.Name, d.State, "-", "-", "-", "-", "-", "-"})
@@ -98,37 +69,11 @@ func groupDescribe(c *cli.CLI) *cobra.Command {
 	}
 }
 
-// lagError returns why the lag of a group is not known. Brokers describe a group that
-// is not there as dead.
-func lagError(lags kadm.DescribedGroupLags) error {
-	for _, l := range lags.Sorted() {
-		if errors.Is(l.Error(), kerr.GroupIDNotFound) || l.Error() == nil && l.State == "Dead" {
-			return fmt.Errorf("group %s does not exist; weir group list shows those that do", l.Group)
-		}
-		if err := l.Error(); err != nil {
-			return fmt.Errorf("group %s: %w", l.Group, err)
-		}
-	}
-	return nil
-}
-
 func offsetText(n int64) string {
 	if n < 0 {
 		return "-"
 	}
 	return strconv.FormatInt(n, 10)
-}
-
-func detail(l kadm.DescribedGroupLag) groupDetail {
-	d := groupDetail{Name: l.Group, State: l.State, Protocol: l.Protocol, Members: len(l.Members), TotalLag: l.Lag.Total(), Lag: []lagRow{}}
-	for _, p := range l.Lag.Sorted() {
-		row := lagRow{Topic: p.Topic, Partition: p.Partition, Committed: p.Commit.At, End: p.End.Offset, Lag: p.Lag}
-		if p.Member != nil {
-			row.Member, row.Host = p.Member.MemberID, p.Member.ClientHost
-		}
-		d.Lag = append(d.Lag, row)
-	}
-	return d
 }
 
 func groupReset(c *cli.CLI) *cobra.Command {
@@ -172,7 +117,7 @@ func groupReset(c *cli.CLI) *cobra.Command {
 }
 
 // resetTarget returns the offsets to reset a group to.
-func resetTarget(ctx context.Context, adm *kadm.Client, name string, topics []string, to cli.Position) (kadm.Offsets, error) {
+func resetTarget(ctx context.Context, adm *kadm.Client, name string, topics []string, to inspect.Position) (kadm.Offsets, error) {
 	if len(topics) == 0 {
 		committed, err := adm.FetchOffsets(ctx, name)
 		if err != nil {
@@ -183,10 +128,10 @@ func resetTarget(ctx context.Context, adm *kadm.Client, name string, topics []st
 		}
 		topics = slices.Sorted(maps.Keys(committed))
 	}
-	if _, err := cli.Existing(ctx, adm, topics); err != nil {
+	if _, err := inspect.TopicMetadata(ctx, adm, topics...); err != nil {
 		return nil, err
 	}
-	target, _, err := to.Offsets(ctx, adm, topics)
+	target, err := inspect.OffsetsAt(ctx, adm, to, topics...)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // The values of --isolation-level, as Kafka's clients spell them.
@@ -32,8 +33,8 @@ type consumeFlags struct {
 	count, last        int64
 	exit               bool
 
-	start   cli.Position // parsed from --from
-	endTime time.Time    // parsed from --until; zero if it is not set
+	start   inspect.Position // parsed from --from
+	endTime time.Time        // parsed from --until; zero if it is not set
 }
 
 const consumeHelp = `Prints the committed records of topics, and waits for more unless --exit or --until is given.

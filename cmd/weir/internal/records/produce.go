@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // deliveryTimeout is how long a record may remain unacknowledged.
@@ -80,7 +81,7 @@ func Produce(c *cli.CLI) *cobra.Command {
 				err = fmt.Errorf("%w; topic %s accepts at most %d bytes before compression; raise that with: weir topic alter %[2]s -c max.message.bytes=N", err, topics[0], limit())
 			}
 			if errors.Is(err, kgo.ErrRecordTimeout) {
-				err = errors.Join(err, CheckDiskSpace(cmd.Context(), kadm.NewClient(client)))
+				err = errors.Join(err, inspect.CheckDiskSpace(cmd.Context(), kadm.NewClient(client)))
 			}
 			if err != nil {
 				return fmt.Errorf("%w (%d records were acknowledged, no line after %d was read)", err, sent, p.read)

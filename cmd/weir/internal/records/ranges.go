@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 type topicPartition struct {
@@ -44,7 +45,7 @@ type ranges struct {
 // newRanges checks that the topics and partitions exist, and finds the offsets that the flags describe.
 func newRanges(ctx context.Context, f *consumeFlags, client *kgo.Client, topics []string) (*ranges, error) {
 	rs := &ranges{flags: f, admin: kadm.NewClient(client), topics: topics, partitions: map[topicPartition]*offsetRange{}}
-	details, err := cli.Existing(ctx, rs.admin, topics)
+	details, err := inspect.TopicMetadata(ctx, rs.admin, topics...)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // probeTimeout bounds each of the two probes of weir health.
@@ -62,7 +63,7 @@ func probeClients(ctx context.Context, addr string) error {
 		return err
 	}
 	defer client.Close()
-	if _, err := cli.FirstToRespond(ctx, client.SeedBrokers()); err != nil {
+	if _, err := inspect.FirstToRespond(ctx, client.SeedBrokers()); err != nil {
 		return fmt.Errorf("no broker responds at %s: %w", addr, err)
 	}
 	return nil

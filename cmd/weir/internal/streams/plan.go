@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 	"github.com/weirstream/weir/internal/topology"
 	"github.com/weirstream/weir/internal/topology/saved"
 )
@@ -43,7 +43,7 @@ type offsetRow struct {
 }
 
 // makePlan computes a reset without changing anything.
-func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to cli.Position) (*plan, error) {
+func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to inspect.Position) (*plan, error) {
 	adm := kadm.NewClient(app.Client)
 	topics, err := adm.ListTopics(ctx)
 	if err != nil {
@@ -69,7 +69,7 @@ func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to cli.Posit
 	if len(inputs) == 0 {
 		return p, nil
 	}
-	at, _, err := to.Offsets(ctx, adm, inputs)
+	at, err := inspect.OffsetsAt(ctx, adm, to, inputs...)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 	"github.com/weirstream/weir/internal/topology/saved"
 )
 
@@ -61,7 +62,7 @@ func reset(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-func runReset(ctx context.Context, c *cli.CLI, app *saved.App, o *resetOptions, to cli.Position) error {
+func runReset(ctx context.Context, c *cli.CLI, app *saved.App, o *resetOptions, to inspect.Position) error {
 	p, err := makePlan(ctx, app, o, to)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // Command returns weir topic.
@@ -58,33 +59,21 @@ func topicCreate(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-type topicRow struct {
-	Name       string `json:"name"`
-	Partitions int    `json:"partitions"`
-	Replicas   int    `json:"replicas"`
-	Internal   bool   `json:"internal,omitempty"`
-}
-
 func topicList(c *cli.CLI) *cobra.Command {
 	var internal bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List topics", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				topics, err := adm.ListTopicsWithInternal(cmd.Context())
+				topics, err := inspect.ListTopics(cmd.Context(), adm, internal)
 				if err != nil {
 					return err
 				}
-				list, rows := []topicRow{}, [][]string{}
-				for _, t := range topics.Sorted() {
-					if t.IsInternal && !internal {
-						continue
-					}
-					row := topicRow{t.Topic, len(t.Partitions), t.Partitions.NumReplicas(), t.IsInternal}
-					list = append(list, row)
-					rows = append(rows, []string{row.Name, strconv.Itoa(row.Partitions), strconv.Itoa(row.Replicas)})
+				var rows [][]string
+				for _, t := range topics {
+					rows = append(rows, []string{t.Name, strconv.Itoa(t.Partitions), strconv.Itoa(t.Replicas)})
 				}
-				return c.Print(list, []string{"NAME", "PARTITIONS", "REPLICAS"}, rows)
+				return c.Print(topics, []string{"NAME", "PARTITIONS", "REPLICAS"}, rows)
 			})
 		},
 	}
@@ -97,11 +86,7 @@ func topicDescribe(c *cli.CLI) *cobra.Command {
 		Use: "describe NAME...", Short: "Show partitions, offsets and changed configs of topics", Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				found, err := cli.Existing(cmd.Context(), adm, topics)
-				if err != nil {
-					return err
-				}
-				details, err := describe(cmd.Context(), adm, found)
+				details, err := inspect.DescribeTopics(cmd.Context(), adm, topics...)
 				if err != nil {
 					return err
 				}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // Command returns weir txn.
@@ -23,13 +23,6 @@ func Command(c *cli.CLI) *cobra.Command {
 	cmds := []*cobra.Command{txnList(c), txnDescribe(c), txnAbort(c), txnFindHanging(c)}
 	c.BrokersFlag(cmds...)
 	return cli.Group("txn", "List, describe and abort transactions, find hanging ones", cmds...)
-}
-
-type txnRow struct {
-	ID          string `json:"transactional_id"`
-	State       string `json:"state"`
-	ProducerID  int64  `json:"producer_id"`
-	Coordinator int32  `json:"coordinator"`
 }
 
 func txnList(c *cli.CLI) *cobra.Command {
@@ -42,7 +35,10 @@ func txnList(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			defer client.Close()
-			list, err := listTransactions(cmd.Context(), client, states)
+			list, err := inspect.ListTransactions(cmd.Context(), client, states...)
+			if errors.Is(err, inspect.ErrUnknownState) {
+				return cli.Usagef("--state %w; use a state as weir txn list shows it, such as Ongoing", err)
+			}
 			if err != nil {
 				return err
 			}
@@ -57,60 +53,17 @@ func txnList(c *cli.CLI) *cobra.Command {
 	return cmd
 }
 
-// listTransactions asks all coordinators for the ids that are in one of the states, or for all. Which
-// states there are is for them to say.
-func listTransactions(ctx context.Context, client *kgo.Client, states []string) ([]txnRow, error) {
-	req := kmsg.NewPtrListTransactionsRequest()
-	req.StateFilters = states
-	list := []txnRow{}
-	for _, shard := range client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			return nil, shard.Err
-		}
-		resp, ok := shard.Resp.(*kmsg.ListTransactionsResponse)
-		if !ok {
-			return nil, fmt.Errorf("broker %d answers with %T", shard.Meta.NodeID, shard.Resp)
-		}
-		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, err
-		}
-		if unknown := resp.UnknownStateFilters; len(unknown) > 0 {
-			return nil, cli.Usagef("--state %s: no transaction is ever in that state; names are as weir txn list shows them, such as Ongoing", strings.Join(unknown, ","))
-		}
-		for _, x := range resp.TransactionStates {
-			list = append(list, txnRow{x.TransactionalID, x.TransactionState, x.ProducerID, shard.Meta.NodeID})
-		}
-	}
-	slices.SortFunc(list, func(a, b txnRow) int { return strings.Compare(a.ID, b.ID) })
-	return list, nil
-}
-
-type txnDetail struct {
-	ID         string   `json:"transactional_id"`
-	State      string   `json:"state"`
-	ProducerID int64    `json:"producer_id"`
-	Epoch      int16    `json:"epoch"`
-	TimeoutMs  int32    `json:"timeout_ms"`
-	StartedMs  int64    `json:"started_ms"` // since 1970; -1 before the first transaction
-	Partitions []string `json:"partitions"` // topic/number
-}
-
 func txnDescribe(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe ID...", Short: "Show transactional ids and the partitions of their transactions", Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				found, err := adm.DescribeTransactions(cmd.Context(), ids...)
+				list, err := inspect.DescribeTransactions(cmd.Context(), adm, ids...)
 				if err != nil {
 					return err
 				}
-				list, rows := []txnDetail{}, [][]string{}
-				for _, x := range found.Sorted() {
-					if err := txnError(x.TxnID, x.Err); err != nil {
-						return err
-					}
-					d := txnDetail{x.TxnID, x.State, x.ProducerID, x.ProducerEpoch, x.TimeoutMillis, x.StartTimestamp, partitionNames(x.Topics)}
-					list = append(list, d)
+				var rows [][]string
+				for _, d := range list {
 					rows = append(rows, []string{
 						d.ID, d.State, fmt.Sprint(d.ProducerID), fmt.Sprint(d.Epoch), fmt.Sprint(time.Duration(d.TimeoutMs) * time.Millisecond),
 						timeText(d.StartedMs), strings.Join(d.Partitions, " "),
@@ -120,26 +73,6 @@ func txnDescribe(c *cli.CLI) *cobra.Command {
 			})
 		},
 	}
-}
-
-func txnError(id string, err error) error {
-	switch {
-	case errors.Is(err, kerr.TransactionalIDNotFound):
-		return fmt.Errorf("transactional id %s does not exist; weir txn list shows those that do", id)
-	case err != nil:
-		return fmt.Errorf("transactional id %s: %w", id, err)
-	}
-	return nil
-}
-
-func partitionNames(topics kadm.TopicsSet) []string {
-	names := []string{}
-	for _, t := range topics.Sorted() {
-		for _, p := range t.Partitions {
-			names = append(names, fmt.Sprintf("%s/%d", t.Topic, p))
-		}
-	}
-	return names
 }
 
 func timeText(ms int64) string {
@@ -183,16 +116,14 @@ const fenceTimeout = time.Minute
 
 // fence bumps the producer epoch of a transactional ID, which aborts its transaction, and waits for the abort to complete.
 func fence(ctx context.Context, client *kgo.Client, id string) error {
-	found, err := kadm.NewClient(client).DescribeTransactions(ctx, id)
+	found, err := inspect.DescribeTransactions(ctx, kadm.NewClient(client), id)
 	if err != nil {
 		return err
 	}
-	x := found[id]
-	if err := txnError(id, x.Err); err != nil {
-		return err
-	}
-	if x.State != "Ongoing" {
-		return fmt.Errorf("transactional id %s is %s: there is nothing to abort", id, x.State)
+	for _, x := range found {
+		if x.State != "Ongoing" {
+			return fmt.Errorf("transactional id %s is %s: there is nothing to abort", id, x.State)
+		}
 	}
 	for {
 		req := kmsg.NewPtrInitProducerIDRequest()
@@ -214,7 +145,7 @@ func fence(ctx context.Context, client *kgo.Client, id string) error {
 
 // abortHanging writes an abort marker for a transaction to the one partition where it is open.
 func abortHanging(ctx context.Context, adm *kadm.Client, topic string, partition int32, start int64) error {
-	if _, err := cli.Existing(ctx, adm, []string{topic}); err != nil {
+	if _, err := inspect.TopicMetadata(ctx, adm, topic); err != nil {
 		return err
 	}
 	var set kadm.TopicsSet
@@ -249,11 +180,7 @@ func txnFindHanging(c *cli.CLI) *cobra.Command {
 		Use: "find-hanging", Short: "Find transactions that no coordinator will complete", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				found, err := cli.Existing(cmd.Context(), adm, topics)
-				if err != nil {
-					return err
-				}
-				list, err := FindHanging(cmd.Context(), adm, found, time.Now().Add(-older))
+				list, err := inspect.FindHanging(cmd.Context(), adm, time.Now().Add(-older), topics...)
 				if err != nil {
 					return err
 				}

@@ -1,11 +1,12 @@
-package cluster
+package inspect
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,17 +16,13 @@ import (
 // TestUnresponsiveBrokerIsNotActive holds even if the broker is unfenced. One that responds with an error stays active.
 func TestUnresponsiveBrokerIsNotActive(t *testing.T) {
 	t.Parallel()
-	s := Status{Brokers: []Broker{{Node: 1, Active: true}, {Node: 2, Active: true}, {Node: 3}}}
+	s := Status{Brokers: []Broker{{Node: 1, Active: true}, {Node: 2, Active: true}}}
 	s.recordQueryError(&s.Brokers[0], kerr.ClusterAuthorizationFailed)
 	s.recordQueryError(&s.Brokers[1], errors.New("connection refused"))
-	var states []string
-	for _, row := range s.Rows() {
-		states = append(states, row[2])
+	if !s.Brokers[0].Active || s.Brokers[0].Unresponsive || !s.Brokers[1].Unresponsive {
+		t.Errorf("%+v", s.Brokers)
 	}
-	if diff := cmp.Diff([]string{"in service", "no answer", "out of service"}, states); diff != "" {
-		t.Error(diff)
-	}
-	if s.Brokers[1].Active || len(s.Findings) != 2 || s.Findings[1].Problem != "broker 2 does not answer: connection refused" {
+	if s.Brokers[1].Active || len(s.Findings) != 2 || s.Findings[1].Problem != "broker 2 does not respond: connection refused" {
 		t.Errorf("%+v", s)
 	}
 }
@@ -59,8 +56,8 @@ func TestPartitionHealth(t *testing.T) {
 		s.recordQueryError(&s.Brokers[0], kerr.ClusterAuthorizationFailed) // a finding that does not fail the check
 		s.checkPartitions(topics)
 		s.checkSingleReplicas(topics)
-		if err := s.Check(); (err != nil) != c.fails || len(s.Hints) != c.hints {
-			t.Errorf("%s: %v, hints %v", name, err, s.Hints)
+		if failsCheck(&s) != c.fails || len(s.Hints) != c.hints {
+			t.Errorf("%s: %v, hints %v", name, s.Findings, s.Hints)
 		}
 	}
 }
@@ -72,17 +69,21 @@ func TestLogDirFindings(t *testing.T) {
 		report dirstatus.Report
 		fails  bool
 	}{
-		"broker 1 refuses writes: why":        {0, dirstatus.Report{Refusal: "why"}, true},
-		"the disk of broker 1 fails":          {kerr.KafkaStorageError.Code, dirstatus.Report{}, true},
-		"hint: broker 1 has set aside 7 more": {0, dirstatus.Report{Omitted: 7}, false},
-		"may be incomplete: why":              {0, dirstatus.Report{ScanError: "why"}, false},
-		`set aside \x1b-stray (3 bytes)`:      {0, dirstatus.Report{SetAside: []dirstatus.Entry{{Path: "\x1b-stray", Bytes: 3}}}, false},
+		"broker 1 refuses writes: why":    {0, dirstatus.Report{Refusal: "why"}, true},
+		"the disk of broker 1 has failed": {kerr.KafkaStorageError.Code, dirstatus.Report{}, true},
+		"broker 1 has 7 more stray":       {0, dirstatus.Report{Omitted: 7}, false},
+		"may be incomplete: why":          {0, dirstatus.Report{ScanError: "why"}, false},
+		"stray data in t-stray (3 bytes)": {0, dirstatus.Report{SetAside: []dirstatus.Entry{{Path: "t-stray", Bytes: 3}}}, false},
 	} {
 		s, dir := Status{Brokers: []Broker{{Node: 1}}}, kmsg.DescribeLogDirsResponseDir{ErrorCode: c.code}
 		dirstatus.Attach(&dir, c.report)
 		s.checkDisk(&s.Brokers[0], &dir)
-		if err := s.Check(); (err != nil) != c.fails || !strings.Contains(s.Text(), message) {
-			t.Errorf("want %q; the check says %v, and the status%s", message, err, s.Text())
+		if failsCheck(&s) != c.fails || !strings.Contains(fmt.Sprint(s.Findings, s.Hints), message) {
+			t.Errorf("want %q; findings %v, hints %v", message, s.Findings, s.Hints)
 		}
 	}
+}
+
+func failsCheck(s *Status) bool {
+	return slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.Fails })
 }

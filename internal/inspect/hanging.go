@@ -1,4 +1,4 @@
-package txn
+package inspect
 
 import (
 	"context"
@@ -20,8 +20,12 @@ type HangingTransaction struct {
 }
 
 // FindHanging returns the hanging transactions on topics, or on all if there are none, whose producer has not written after since.
-func FindHanging(ctx context.Context, adm *kadm.Client, topics kadm.TopicDetails, since time.Time) ([]HangingTransaction, error) {
-	open, err := openTransactions(ctx, adm, topics, since)
+func FindHanging(ctx context.Context, adm *kadm.Client, since time.Time, topics ...string) ([]HangingTransaction, error) {
+	found, err := TopicMetadata(ctx, adm, topics...)
+	if err != nil {
+		return nil, err
+	}
+	open, err := openTransactions(ctx, adm, found, since)
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,8 @@
-package cluster
+package inspect
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/dirstatus"
 )
 
@@ -62,23 +60,12 @@ func (s *Status) hint(problem, advice string) {
 	s.Hints = append(s.Hints, Finding{Problem: problem, Advice: advice})
 }
 
-// Check returns an error that names the findings which make the cluster unhealthy, or nil.
-func (s *Status) Check() error {
-	var failed []error
-	for _, f := range s.Findings {
-		if f.Fails {
-			failed = append(failed, errors.New("check failed: "+cli.Escape(f.Problem)))
-		}
-	}
-	return errors.Join(failed...)
-}
-
 // ClusterStatus describes a cluster's health. It reads all metadata from the seed broker that responds first, because
 // the client would otherwise pick any broker for each request, including one that hangs.
 func ClusterStatus(ctx context.Context, client *kgo.Client) (Status, error) {
 	s := Status{Brokers: []Broker{}, Findings: []Finding{}, Hints: []Finding{}}
 	seeds := client.SeedBrokers()
-	n, err := cli.FirstToRespond(ctx, seeds)
+	n, err := FirstToRespond(ctx, seeds)
 	if err != nil {
 		return s, err
 	}
@@ -97,6 +84,13 @@ func ClusterStatus(ctx context.Context, client *kgo.Client) (Status, error) {
 	return s, ctx.Err()
 }
 
+// Brokers lists a cluster's brokers by node ID, including fenced ones. Only Node, Address and Active are filled in.
+func Brokers(ctx context.Context, client *kgo.Client) ([]Broker, error) {
+	var s Status
+	err := s.loadBrokers(ctx, client)
+	return s.Brokers, err
+}
+
 // loadBrokers lists the brokers, including fenced ones if the cluster reports them.
 func (s *Status) loadBrokers(ctx context.Context, requestor kmsg.Requestor) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
@@ -110,7 +104,9 @@ func (s *Status) loadBrokers(ctx context.Context, requestor kmsg.Requestor) erro
 	}
 	s.Cluster = resp.ClusterID
 	for _, b := range resp.Brokers {
-		s.Brokers = append(s.Brokers, Broker{Node: b.NodeID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Active: !b.IsFenced, QuorumRole: "-", Free: -1, Total: -1})
+		s.Brokers = append(s.Brokers, Broker{
+			Node: b.NodeID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Active: !b.IsFenced, QuorumRole: "-", Free: -1, Total: -1,
+		})
 		if b.IsFenced {
 			s.fail(fmt.Sprintf("broker %d is fenced (out of service)", b.NodeID),
 				fmt.Sprintf("start it; if it is permanently gone: weir cluster remove %d", b.NodeID))

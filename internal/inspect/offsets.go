@@ -1,0 +1,43 @@
+package inspect
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// Position identifies an offset in each partition of a topic.
+type Position struct {
+	Start, End bool
+	Offset     int64     // used if no other field is set
+	After      time.Time // if not zero, the first record at or after this time
+}
+
+// OffsetsAt resolves a position in each partition of topics. An offset outside a partition's range is clamped to it.
+func OffsetsAt(ctx context.Context, adm *kadm.Client, p Position, topics ...string) (kadm.ListedOffsets, error) {
+	starts, err := kafka.CheckOffsets(adm.ListStartOffsets(ctx, topics...))
+	if err != nil {
+		return nil, err
+	}
+	ends, err := kafka.CheckOffsets(adm.ListEndOffsets(ctx, topics...))
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case p.Start:
+		return starts, nil
+	case p.End:
+		return ends, nil
+	case !p.After.IsZero():
+		return kafka.CheckOffsets(adm.ListOffsetsAfterMilli(ctx, p.After.UnixMilli(), topics...))
+	}
+	ends.Each(func(end kadm.ListedOffset) {
+		o, _ := starts.Lookup(end.Topic, end.Partition)
+		o.Offset = min(max(p.Offset, o.Offset), end.Offset)
+		starts[o.Topic][o.Partition] = o
+	})
+	return starts, nil
+}

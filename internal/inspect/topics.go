@@ -1,0 +1,109 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// TopicSummary is one entry in a list of topics.
+type TopicSummary struct {
+	Name       string `json:"name"`
+	Partitions int    `json:"partitions"`
+	Replicas   int    `json:"replicas"`
+	Internal   bool   `json:"internal,omitempty"`
+}
+
+// Partition is one partition of a topic.
+type Partition struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Leader    int32   `json:"leader"`
+	Epoch     int32   `json:"leader_epoch"`
+	Replicas  []int32 `json:"replicas"`
+	ISR       []int32 `json:"isr"`
+	Start     int64   `json:"start_offset"`
+	End       int64   `json:"end_offset"`
+}
+
+// Topic is a topic with the configs that were set on it.
+type Topic struct {
+	Name       string            `json:"name"`
+	ID         string            `json:"id"`
+	Configs    map[string]string `json:"configs"`
+	Partitions []Partition       `json:"partitions"`
+}
+
+// ListTopics returns all topics, sorted by name.
+func ListTopics(ctx context.Context, adm *kadm.Client, includeInternal bool) ([]TopicSummary, error) {
+	topics, err := adm.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := []TopicSummary{}
+	for _, t := range topics.Sorted() {
+		if includeInternal || !t.IsInternal {
+			list = append(list, TopicSummary{t.Topic, len(t.Partitions), t.Partitions.NumReplicas(), t.IsInternal})
+		}
+	}
+	return list, nil
+}
+
+// TopicMetadata returns the metadata of topics, or of all topics if none are given. It fails if one does not exist.
+func TopicMetadata(ctx context.Context, adm *kadm.Client, topics ...string) (kadm.TopicDetails, error) {
+	found, err := adm.ListTopicsWithInternal(ctx, topics...)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range topics {
+		if err := found[name].Err; errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return nil, fmt.Errorf("topic %s %w; create it with: weir topic create %s", name, ErrNotFound, name)
+		} else if err != nil {
+			return nil, fmt.Errorf("topic %s: %w", name, err)
+		}
+	}
+	return found, nil
+}
+
+// DescribeTopics returns the partitions, offsets and configs of topics, sorted by name.
+func DescribeTopics(ctx context.Context, adm *kadm.Client, topics ...string) ([]Topic, error) {
+	found, err := TopicMetadata(ctx, adm, topics...)
+	if err != nil {
+		return nil, err
+	}
+	names := found.Names()
+	starts, err := adm.ListStartOffsets(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	ends, err := adm.ListEndOffsets(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	configs, err := adm.DescribeTopicConfigs(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	var out []Topic
+	for _, t := range found.Sorted() {
+		d := Topic{Name: t.Topic, ID: t.ID.String(), Configs: map[string]string{}}
+		for _, p := range t.Partitions.Sorted() {
+			start, _ := starts.Lookup(t.Topic, p.Partition)
+			end, _ := ends.Lookup(t.Topic, p.Partition)
+			d.Partitions = append(d.Partitions, Partition{
+				t.Topic, p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, start.Offset, end.Offset,
+			})
+		}
+		resource, _ := configs.On(t.Topic, nil)
+		for _, cfg := range resource.Configs {
+			if cfg.Source.String() == "DYNAMIC_TOPIC_CONFIG" {
+				d.Configs[cfg.Key] = cfg.MaybeValue()
+			}
+		}
+		out = append(out, d)
+	}
+	return out, nil
+}
