@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
+	"slices"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -31,7 +33,8 @@ type lineProducer struct {
 	hasText bool     // a line that is not blank was read
 	blanks  [][]byte // the blank lines since then; they are records only if text follows
 
-	mu         sync.Mutex // guards the fields below
+	mu         sync.Mutex        // guards the fields below
+	pending    map[int]time.Time // when each unacknowledged line was sent, by line number
 	sent       int64
 	failed     error // the error of the earliest line that failed
 	failedLine int   // that line's number
@@ -40,11 +43,10 @@ type lineProducer struct {
 // produceAll sends lines until the input ends or a line fails, and waits until all sent records are acknowledged or
 // rejected. The error includes the line number.
 func (p *lineProducer) produceAll(ctx context.Context, in io.Reader) (int64, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	if p.flags.input == inputJSON {
-		go p.failWhenStalled(ctx, cancel)
-	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	p.pending = map[int]time.Time{}
+	go p.enforceTimeout(ctx, cancel)
 	scan := bufio.NewScanner(in)
 	scan.Buffer(make([]byte, 64<<10), maxLine)
 	for p.ok() && scan.Scan() {
@@ -60,8 +62,6 @@ func (p *lineProducer) produceAll(ctx context.Context, in io.Reader) (int64, err
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case errors.Is(context.Cause(ctx), kgo.ErrRecordTimeout):
-		err = kgo.ErrRecordTimeout
 	case p.failed != nil:
 		err = fmt.Errorf("line %d: %w", p.failedLine, p.failed)
 	case len(p.blanks) > 0:
@@ -70,26 +70,31 @@ func (p *lineProducer) produceAll(ctx context.Context, in io.Reader) (int64, err
 	return p.sent, err
 }
 
-// failWhenStalled cancels ctx if records wait and none is acknowledged for deliveryTimeout. The client's own timeout counts from
-// the timestamp of a record, so it would fail every copy of an old one at once.
-func (p *lineProducer) failWhenStalled(ctx context.Context, cancel context.CancelCauseFunc) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	var sent int64
-	for progress := time.Now(); time.Since(progress) < deliveryTimeout; {
+// enforceTimeout fails the first line that stays unacknowledged for deliveryTimeout, and cancels ctx. The client's own
+// delivery timeout counts from a record's timestamp, so it would fail copies of old records immediately.
+func (p *lineProducer) enforceTimeout(ctx context.Context, cancel context.CancelFunc) {
+	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(time.Second):
 		}
-		waiting := p.client.BufferedProduceRecords() > 0
-		p.mu.Lock()
-		if !waiting || p.sent != sent {
-			sent, progress = p.sent, time.Now()
+		if line, expired := p.oldestPending(); expired {
+			p.recordResult(line, kgo.ErrRecordTimeout)
+			cancel()
 		}
-		p.mu.Unlock()
 	}
-	cancel(kgo.ErrRecordTimeout)
+}
+
+// oldestPending returns the first unacknowledged line, and whether its deliveryTimeout has expired.
+func (p *lineProducer) oldestPending() (line int, expired bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.pending) == 0 {
+		return 0, false
+	}
+	line = slices.Min(slices.Collect(maps.Keys(p.pending)))
+	return line, time.Since(p.pending[line]) >= deliveryTimeout
 }
 
 // handleLine handles the most recently read line.
@@ -143,6 +148,9 @@ func (p *lineProducer) send(ctx context.Context, line int, text []byte) {
 	if !p.flags.keepPartition {
 		record.Partition = max(p.flags.partition, 0)
 	}
+	p.mu.Lock()
+	p.pending[line] = time.Now()
+	p.mu.Unlock()
 	p.client.Produce(ctx, record, func(_ *kgo.Record, err error) { p.recordResult(line, err) })
 }
 
@@ -155,6 +163,7 @@ func (p *lineProducer) ok() bool {
 func (p *lineProducer) recordResult(line int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	delete(p.pending, line)
 	switch {
 	case err == nil:
 		p.sent++

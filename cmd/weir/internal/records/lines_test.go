@@ -15,11 +15,18 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 )
 
-func TestOldRecordsGetTheWholeTimeout(t *testing.T) {
+// TestTimeoutCountsFromSending uses a record with an old timestamp.
+func TestTimeoutCountsFromSending(t *testing.T) {
 	t.Parallel()
+	for _, input := range []string{inputText, inputJSON} {
+		t.Run(input, func(t *testing.T) { testTimeout(t, input) })
+	}
+}
+
+func testTimeout(t *testing.T, input string) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cli.CLI{Streams: cli.Streams{Err: io.Discard}}
-		f := &produceFlags{input: inputJSON, codec: "none", acks: "all", partition: -1}
+		f := &produceFlags{input: input, codec: "none", acks: "all", partition: -1}
 		opts, err := f.options(c, "t")
 		if err != nil {
 			t.Fatal(err)
@@ -35,7 +42,7 @@ func TestOldRecordsGetTheWholeTimeout(t *testing.T) {
 		defer client.Close()
 		p, start := lineProducer{cli: c, flags: f, client: client}, time.Now()
 		_, err = p.produceAll(t.Context(), strings.NewReader(`{"timestamp_ms":1,"value":"v"}`))
-		if !errors.Is(err, kgo.ErrRecordTimeout) || time.Since(start) < deliveryTimeout {
+		if !errors.Is(err, kgo.ErrRecordTimeout) || !strings.HasPrefix(err.Error(), "line 1: ") || time.Since(start) < deliveryTimeout {
 			t.Errorf("%v after %s", err, time.Since(start))
 		}
 	})

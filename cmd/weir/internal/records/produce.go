@@ -123,7 +123,6 @@ func (f *produceFlags) options(c *cli.CLI, topic string) ([]kgo.Opt, error) {
 	}
 	switch {
 	case f.input == inputText:
-		opts = append(opts, kgo.RecordDeliveryTimeout(deliveryTimeout))
 	case f.input != inputJSON:
 		return nil, cli.Usagef("--input %s: want text or json", f.input)
 	case f.key != "" || f.tombstone:
