@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -107,7 +108,13 @@ func counter(t *testing.T, size time.Duration, counts chan<- int64) *streams.Top
 func (s *fixture) start(size time.Duration, dir string) (stop func()) {
 	s.t.Helper()
 	counts := make(chan int64, 8)
-	app, err := streams.NewApp(counter(s.t, size, counts), streams.Config{
+	return s.run(counter(s.t, size, counts), dir, counts, 1)
+}
+
+// run runs a topology as the application "app" until it has reported the wanted counts.
+func (s *fixture) run(built *streams.Topology, dir string, counts <-chan int64, want ...int64) (stop func()) {
+	s.t.Helper()
+	app, err := streams.NewApp(built, streams.Config{
 		ApplicationID: "app", Brokers: s.brokers, StateDir: dir, CommitInterval: 10 * time.Millisecond,
 		ClientOptions: []kgo.Opt{kgo.HeartbeatInterval(50 * time.Millisecond)},
 	})
@@ -115,12 +122,14 @@ func (s *fixture) start(size time.Duration, dir string) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	done := make(chan error, 1)
 	go func() { done <- app.Run(ctx) }()
-	select {
-	case err := <-done:
-		s.t.Fatal(err)
-	case n := <-counts:
-		if n != 1 {
-			s.t.Errorf("counted %d", n)
+	for _, w := range want {
+		select {
+		case err := <-done:
+			s.t.Fatal(err)
+		case n := <-counts:
+			if n != w {
+				s.t.Errorf("counted %d, want %d", n, w)
+			}
 		}
 	}
 	return func() {
@@ -230,4 +239,32 @@ func TestAppDoesNotStartAfterIncompleteReset(t *testing.T) {
 	}
 	s.weir(0, "was reset", "reset", "app")
 	s.start(time.Minute, dir)()
+}
+
+func TestResetRewindsAllTopicsOfAPattern(t *testing.T) {
+	t.Parallel()
+	s, dir := newFixture(t), t.TempDir()
+	s.create(nil, "in-a", "in-b")
+	for _, topic := range []string{"in", "in-a", "in-b"} {
+		must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte(topic), Value: []byte("v")}).FirstErr())
+	}
+	countBoth := func() {
+		b, counts := streams.NewBuilder(), make(chan int64, 8)
+		source := streams.FromPattern(b, regexp.MustCompile(`in-.*`), serde.String(), serde.String())
+		streams.GroupByKey(source).Count(streams.Store("counts")).ToStream().ForEach(func(_ string, n int64) { counts <- n })
+		built, err := b.Build()
+		must(t, err)
+		s.run(built, dir, counts, 1, 1)() // one record per key, so state that survived the reset would count 2
+	}
+	countBoth()
+	s.weir(0, "in-.*", "describe", "app")
+
+	s.weir(0, "was reset", "reset", "app", "--force", "--rejoin-wait", "0s")
+	s.wantTopics()
+	offsets, err := s.adm.FetchOffsets(t.Context(), "app")
+	must(t, err)
+	if got := offsets.Sorted(); len(got) != 2 || got[0].Topic != "in-a" || got[1].Topic != "in-b" || got[0].At != 0 || got[1].At != 0 {
+		t.Fatalf("got offsets %v, want 0 in in-a and in-b", got)
+	}
+	countBoth()
 }
