@@ -99,7 +99,8 @@ func (s *Status) checkStrays(b *Broker) {
 		if e.Kind == dirstatus.Unassigned {
 			problem = fmt.Sprintf("broker %d keeps %s (%d bytes), which the metadata does not assign to it", b.Node, e.Path, e.Bytes)
 		}
-		s.hint(problem, "it may hold the only copy of acknowledged records: archive it on another disk, and read it with weir log dump --records")
+		s.hint(problem,
+			"it may hold the only copy of acknowledged records: archive it on another disk, and read it with weir log dump --records")
 	}
 	if b.Omitted > 0 {
 		s.hint(fmt.Sprintf("broker %d has %d more stray files or directories", b.Node, b.Omitted),

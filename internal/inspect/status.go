@@ -156,7 +156,8 @@ func (s *Status) checkQuorum(ctx context.Context, requestor kmsg.Requestor) {
 		b.QuorumRole = "leader"
 	}
 	if len(p.CurrentVoters) == 2 {
-		s.warn("the metadata quorum has two voters: it is unavailable if either is down", "add a third node; it becomes a voter automatically")
+		s.warn("the metadata quorum has two voters: it is unavailable if either is down",
+			"add a third node; it becomes a voter automatically")
 	}
 }
 

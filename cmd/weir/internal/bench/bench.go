@@ -152,7 +152,8 @@ func benchReport(c *cli.CLI) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&out, "out", "docs", "directory for the page and the chart")
-	f.StringVar(&reasons, "reasons", filepath.Join("bench", "missed.md"), "file with the reasons for missed targets, under a heading for each row")
+	f.StringVar(&reasons, "reasons", filepath.Join("bench", "missed.md"),
+		"file with the reasons for missed targets, under a heading for each row")
 	f.StringVar(&r.Dir, "data", "", "data directory (default: the system's temporary directory)")
 	f.StringArrayVar(&r.Only, "only", nil, "run only workloads whose name contains this; repeatable")
 	f.DurationVar(&r.Warm, "warm", 2*time.Second, "warm-up time before each round; tripled on a newly started broker")

@@ -129,5 +129,6 @@ func KeyValues(flag string, pairs []string) (map[string]*string, error) {
 
 // HostsFlag adds --host to a command that serves an API.
 func HostsFlag(cmd *cobra.Command, hosts *[]string) {
-	cmd.Flags().StringSliceVar(hosts, "host", nil, "allowed host name for the HTTP API, in addition to IP addresses and this machine's name")
+	cmd.Flags().StringSliceVar(hosts, "host", nil,
+		"allowed host name for the HTTP API, in addition to IP addresses and this machine's name")
 }

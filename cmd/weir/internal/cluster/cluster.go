@@ -81,7 +81,8 @@ func clusterElect(c *cli.CLI) *cobra.Command {
 	var unclean bool
 	cmd := &cobra.Command{
 		Use: "elect", Short: "Run a preferred or unclean leader election", Args: cli.Args(cobra.NoArgs),
-		Long: "A partition's preferred leader is its first replica. Leadership moves back to it automatically after\n" + "a while; this command moves it now. With --unclean, a partition without a leader elects any unfenced\n" +
+		Long: "A partition's preferred leader is its first replica. Leadership moves back to it automatically after\n" +
+			"a while; this command moves it now. With --unclean, a partition without a leader elects any unfenced\n" +
 			"replica, even if it is missing records. A replica with a new disk is chosen last.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
@@ -116,7 +117,8 @@ func clusterElect(c *cli.CLI) *cobra.Command {
 func clusterRemove(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NODE...", Short: "Remove brokers that are permanently gone", Args: cli.Args(cobra.MinimumNArgs(1)),
-		Long: "Unregisters a broker that will not return, and removes it from the quorum. Reassign its replicas with:\nweir cluster replicate",
+		Long: "Unregisters a broker that will not return, and removes it from the quorum. Reassign its replicas with:\n" +
+			"weir cluster replicate",
 		RunE: func(cmd *cobra.Command, nodes []string) error {
 			client, err := c.Client(cmd.Context())
 			if err != nil {

@@ -93,7 +93,8 @@ func Plan(topics, all kadm.TopicDetails, members []inspect.Broker, replicas int)
 		for _, p := range t.Partitions.Sorted() {
 			if at := slices.IndexFunc(p.Replicas, func(b int32) bool { return slices.Contains(fenced, b) }); at >= 0 {
 				gone := p.Replicas[at]
-				return nil, nil, fmt.Errorf("broker %d is fenced and holds replicas of %s: start it, or, if it is permanently gone: weir cluster remove %d", gone, t.Topic, gone)
+				return nil, nil, fmt.Errorf("broker %d is fenced and holds replicas of %s: start it, or, if it is permanently gone: "+
+					"weir cluster remove %d", gone, t.Topic, gone)
 			}
 			next := slices.DeleteFunc(slices.Clone(p.Replicas), func(b int32) bool { return !slices.Contains(brokers, b) })
 			want := cmp.Or(replicas, min(max(3, len(p.Replicas)), len(brokers)))

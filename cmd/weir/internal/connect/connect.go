@@ -33,7 +33,8 @@ func Command(shared *cli.CLI) *cobra.Command {
 	for _, cmd := range clientCmds {
 		cmd.Flags().StringVar(&c.worker, "url", defaultURL, "REST API of a Weir or Kafka Connect worker")
 	}
-	return cli.Group("connect", "Run and manage connectors for databases and files", append([]*cobra.Command{connectWorker(c), connectRun(c), connectDoctor(c)}, clientCmds...)...)
+	return cli.Group("connect", "Run and manage connectors for databases and files",
+		append([]*cobra.Command{connectWorker(c), connectRun(c), connectDoctor(c)}, clientCmds...)...)
 }
 
 // Address is the default address of a worker's REST API.

@@ -241,7 +241,8 @@ func connectDelete(c *commands) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&cleanup, "cleanup", false, "also remove its offsets, and the tables and replication slot that it created for its own use")
+	cmd.Flags().BoolVar(&cleanup, "cleanup", false,
+		"also remove its offsets, and the tables and replication slot that it created for its own use")
 	return cmd
 }
 
@@ -296,7 +297,8 @@ func connectOffsets(c *commands) *cobra.Command {
 func connectPlugins(c *commands) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
-		Use: "plugins [CLASS]", Short: "List the connectors that a worker can run, or the keys of one", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Use: "plugins [CLASS]", Short: "List the connectors that a worker can run, or the keys of one",
+		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, class []string) error {
 			if len(class) == 0 {
 				var list []struct {

@@ -80,7 +80,8 @@ func (f *connectorFile) parseProperties(path string, text []byte) error {
 	f.values = values
 	if f.values["connector.class"] == "" && regexp.MustCompile(`"connector\.class"\s*:`).Match(text) {
 		start := len(text) - len(bytes.TrimLeft(blankComments(text), " \t\r\n"))
-		return fmt.Errorf("%s:%d: the file contains JSON, which must begin with {; remove the text in front of it", path, lineOf(text, start))
+		return fmt.Errorf("%s:%d: the file contains JSON, which must begin with {; remove the text in front of it", path,
+			lineOf(text, start))
 	}
 	return nil
 }

@@ -39,7 +39,8 @@ func Command(c *cli.CLI) *cobra.Command {
 	create, run := d.create(), d.run()
 	c.BrokersFlag(create, run)
 	topics := cli.Group("topics", "Manage the topics that hold delayed records", create)
-	return cli.Group("delay", "Deliver records after a delay, with millisecond precision", append([]*cobra.Command{topics, run}, clientCmds...)...)
+	return cli.Group("delay", "Deliver records after a delay, with millisecond precision",
+		append([]*cobra.Command{topics, run}, clientCmds...)...)
 }
 
 type commands struct {
@@ -149,7 +150,8 @@ func (d *commands) run() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")
-	cmd.Flags().StringVar(&config.Dir, "index", "", "directory for the indexes of pending records, which are rebuilt if lost (default: in the user's cache directory)")
+	cmd.Flags().StringVar(&config.Dir, "index", "",
+		"directory for the indexes of pending records, which are rebuilt if lost (default: in the user's cache directory)")
 	cmd.Flags().StringVar(&config.Listen, "listen", Address, "host:port of the REST API and /metrics; empty disables them")
 	cli.HostsFlag(cmd, &config.Hosts)
 	cmd.Flags().IntVar(&config.CatchUp, "catch-up", 0, "maximum overdue records to send per second and partition; 0 means no limit")

@@ -28,8 +28,10 @@ func edit(d *apiClient) *cobra.Command {
 	var f editFlags
 	cmd := &cobra.Command{
 		Use: "edit LETTER", Short: "Edit the value, key or headers of a dead letter", Args: exactArgs(1, "a dead letter name"),
-		Long:    "Writes a new dead letter with the edited record, and prints its name. The original stays\nunchanged in its topic, in the state edited.",
-		Example: "  weir dlq edit dlq.billing/0/17 --value '{\"price\": 4.50}'\n  weir dlq edit dlq.billing/0/17 --value-file order.json --header currency=EUR",
+		Long: "Writes a new dead letter with the edited record, and prints its name. The original stays\n" +
+			"unchanged in its topic, in the state edited.",
+		Example: "  weir dlq edit dlq.billing/0/17 --value '{\"price\": 4.50}'\n" +
+			"  weir dlq edit dlq.billing/0/17 --value-file order.json --header currency=EUR",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if err := checkExclusive(cmd, "value", "value-file"); err != nil {
 				return err
@@ -160,7 +162,8 @@ func replay(d *apiClient) *cobra.Command {
 		Use: "replay [TOPIC|LETTER...]", Short: "Replay dead letters",
 		Long: "Redelivers each record only to the group that failed to process it. A replay that is stopped\n" +
 			"or killed resumes when it is run again, and no record is sent twice. A record that has failed\nafter too many replays stays quarantined.",
-		Example: "  weir dlq replay dlq.billing --kind 3f2a --dry-run\n  weir dlq replay dlq.billing --kind 3f2a --rate 100\n  weir dlq replay dlq.billing/0/17",
+		Example: "  weir dlq replay dlq.billing --kind 3f2a --dry-run\n  weir dlq replay dlq.billing --kind 3f2a --rate 100\n" +
+			"  weir dlq replay dlq.billing/0/17",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if err := checkExclusive(cmd, "to-origin", "to-group", "to-topic"); err != nil {
 				return err
@@ -292,7 +295,8 @@ func purge(d *apiClient) *cobra.Command {
 	var erase, dry bool
 	cmd := &cobra.Command{
 		Use: "purge [TOPIC|LETTER...]", Short: "Delete dead letters that have been handled",
-		Long: "Deletes dead letters that were replayed, resolved or edited, or those in the states given by --state.\n" + "Kafka can only delete from the start of a partition, so dead letters after an open one are just hidden until\n" +
+		Long: "Deletes dead letters that were replayed, resolved or edited, or those in the states given by --state.\n" +
+			"Kafka can only delete from the start of a partition, so dead letters after an open one are just hidden until\n" +
 			"that one is handled. With --erase the open ones are rewritten, and all purged ones are deleted immediately.",
 		Example: "  weir dlq purge dlq.billing\n  weir dlq purge dlq.billing --text jane@example.com --state all --erase",
 		RunE: func(cmd *cobra.Command, names []string) error {

@@ -180,13 +180,15 @@ func list(d *apiClient) *cobra.Command {
 func search(d *apiClient) *cobra.Command {
 	f, limit := &selection{}, 0
 	cmd := &cobra.Command{
-		Use: "search TEXT [TOPIC...]", Short: "Find dead letters by text in their key, value, headers or message", Args: func(_ *cobra.Command, given []string) error {
+		Use: "search TEXT [TOPIC...]", Short: "Find dead letters by text in their key, value, headers or message",
+		Args: func(_ *cobra.Command, given []string) error {
 			if len(given) == 0 {
 				return cli.Usagef("want a text to search for")
 			}
 			return nil
 		},
-		Long: "Finds dead letters by text in their key, value, headers or message, ignoring case.\nOnly the first 1024 bytes of a value are searched; weir dlq export --text searches all.",
+		Long: "Finds dead letters by text in their key, value, headers or message, ignoring case.\n" +
+			"Only the first 1024 bytes of a value are searched; weir dlq export --text searches all.",
 		RunE: func(cmd *cobra.Command, given []string) error {
 			f.addArgs(given[1:])
 			f.text = given[0]

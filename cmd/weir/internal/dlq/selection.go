@@ -29,7 +29,8 @@ func (f *selection) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.text, "text", "", "only dead letters with this text in key, value, headers or message")
 	cmd.Flags().StringVar(&f.since, "since", "", "only dead letters written since this time: 24h, or 2026-01-02T15:04:05Z")
 	cmd.Flags().StringVar(&f.until, "until", "", "only dead letters written before this time")
-	cmd.Flags().StringSliceVar(&f.states, "state", nil, "only these states: open, quarantined, replayed, resolved, edited, or all (default: open and quarantined)")
+	cmd.Flags().StringSliceVar(&f.states, "state", nil,
+		"only these states: open, quarantined, replayed, resolved, edited, or all (default: open and quarantined)")
 }
 
 // addChangeFlags adds the flags of commands that change dead letters.

@@ -16,7 +16,8 @@ func serve(d *apiClient) *cobra.Command {
 	var hosts []string
 	cmd := &cobra.Command{
 		Use: "serve [TOPIC...]", Short: "Serve the dead-letter web UI and API",
-		Long:    "Serves a web UI, its API and metrics. Anyone who can connect can read and change dead letters,\nso by default it listens only on the loopback interface.",
+		Long: "Serves a web UI, its API and metrics. Anyone who can connect can read and change dead letters,\n" +
+			"so by default it listens only on the loopback interface.",
 		Example: "  weir dlq serve\n  weir dlq serve --listen 0.0.0.0:8085 --host letters.example.com",
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			properties, err := d.cli.Properties()

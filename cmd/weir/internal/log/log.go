@@ -22,7 +22,8 @@ func logDump(c *cli.CLI) *cobra.Command {
 	var o logdir.DumpOptions
 	cmd := &cobra.Command{
 		Use: "dump PATH...", Short: "Show the contents of files, partitions or log directories", Args: cli.Args(cobra.MinimumNArgs(1)),
-		Long: "Show the contents of files, partitions or log directories. With -o json each entry is one line, with keys and values in base64.",
+		Long: "Show the contents of files, partitions or log directories. With -o json each entry is one line, " +
+			"with keys and values in base64.",
 		RunE: func(_ *cobra.Command, paths []string) error {
 			show := showEntry(c)
 			for _, path := range paths {

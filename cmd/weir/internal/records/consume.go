@@ -71,7 +71,8 @@ func Consume(c *cli.CLI) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVarP(&f.group, "group", "g", "", "consume as a member of this group and commit")
 	flags.StringVar(&f.from, "from", "start", "start, end, an offset, or "+cli.TimeForms)
-	flags.StringVar(&f.until, "until", "", "an end time, written as for --from: each partition stops before its first record at or after it")
+	flags.StringVar(&f.until, "until", "",
+		"an end time, written as for --from: each partition stops before its first record at or after it")
 	flags.Int64Var(&f.last, "last", 0, "start with the last N records of each partition; the same as --from -N")
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "only this partition, or a comma-separated list")
 	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 means no limit")

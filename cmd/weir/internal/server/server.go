@@ -35,7 +35,8 @@ func Command(c *cli.CLI) *cobra.Command {
 		Long: "Runs one node, broker and controller in one process. Without any flag it listens on\n" +
 			"127.0.0.1:9092 and keeps its data in the user's data directory. Flags override WEIR_ and\n" +
 			"KAFKA_ environment variables, which override the file, which overrides the defaults of the\ncontainer image.",
-		Example: "  weir server\n  weir server --config server.properties\n  weir server --data ./data --listen 127.0.0.1:19092 --set num.partitions=3\n  weir server --join 10.0.0.1:9092 --listen 10.0.0.2:9092",
+		Example: "  weir server\n  weir server --config server.properties\n" +
+			"  weir server --data ./data --listen 127.0.0.1:19092 --set num.partitions=3\n  weir server --join 10.0.0.1:9092 --listen 10.0.0.2:9092",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.changed = cmd.Flags().Changed
 			return serve(cmd.Context(), c, &f)
@@ -49,7 +50,8 @@ func Command(c *cli.CLI) *cobra.Command {
 	cmd.Flags().StringArrayVar(&f.set, "set", nil, "key=value of any broker key, repeatable")
 	cmd.Flags().BoolVar(&f.connect, "connect", false, "also run a Connect worker, with its REST API at 127.0.0.1:8083")
 	cmd.Flags().BoolVar(&f.dlq, "dlq", false, "also serve the dead-letter web UI, at "+dlq.Address)
-	cmd.Flags().BoolVar(&f.delay, "delay", false, "also run the delay service for topics such as delay-5min, with its REST API at "+delay.Address)
+	cmd.Flags().BoolVar(&f.delay, "delay", false,
+		"also run the delay service for topics such as delay-5min, with its REST API at "+delay.Address)
 	cmd.Flags().StringSliceVar(&f.hosts, "host", nil, "additional allowed host name for the APIs of --connect, --dlq and --delay")
 	cmd.Flags().StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	return cmd

@@ -63,7 +63,8 @@ func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to inspect.P
 	}
 	p.addTopics(topics, e, o)
 	if len(p.Delete)+len(p.Undecided)+len(e.read)+len(members) == 0 {
-		return nil, fmt.Errorf("application %s has no internal topics and no offsets; weir group list shows the ids that are in use", app.ID)
+		return nil, fmt.Errorf("application %s has no internal topics and no offsets; weir group list shows the ids that are in use",
+			app.ID)
 	}
 	inputs := p.inputs(topics, e)
 	if len(inputs) == 0 {

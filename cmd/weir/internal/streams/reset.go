@@ -131,7 +131,8 @@ func removeMembers(ctx context.Context, app *saved.App, wait time.Duration) erro
 	}
 	for deadline := time.Now().Add(wait); ; {
 		if members, err = app.Members(ctx); len(members) > 0 {
-			return fmt.Errorf("an instance of %s is still running on %s: stop it first; nothing was deleted", app.ID, members[0].ClientHost)
+			return fmt.Errorf("an instance of %s is still running on %s: stop it first; nothing was deleted", app.ID,
+				members[0].ClientHost)
 		}
 		if err != nil || !time.Now().Before(deadline) {
 			return err

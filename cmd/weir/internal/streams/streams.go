@@ -48,7 +48,8 @@ func describe(c *cli.CLI) *cobra.Command {
 					return err
 				}
 				if s.Revision == 0 {
-					return fmt.Errorf("application %s has no saved topology; one with stores or repartition topics saves it when it runs", app.ID)
+					return fmt.Errorf("application %s has no saved topology; "+
+						"one with stores or repartition topics saves it when it runs", app.ID)
 				}
 				var rows [][]string
 				for i := range s.Entries {

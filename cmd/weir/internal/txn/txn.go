@@ -55,7 +55,8 @@ func txnList(c *cli.CLI) *cobra.Command {
 
 func txnDescribe(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "describe ID...", Short: "Show transactional ids and the partitions of their transactions", Args: cli.Args(cobra.MinimumNArgs(1)),
+		Use: "describe ID...", Short: "Show transactional ids and the partitions of their transactions",
+		Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return c.Admin(cmd, func(adm *kadm.Client) error {
 				list, err := inspect.DescribeTransactions(cmd.Context(), adm, ids...)
@@ -170,7 +171,8 @@ func abortHanging(ctx context.Context, adm *kadm.Client, topic string, partition
 		}
 		return err
 	}
-	return fmt.Errorf("no transaction is open on %s/%d from offset %d; weir txn find-hanging shows the hanging ones", topic, partition, start)
+	return fmt.Errorf("no transaction is open on %s/%d from offset %d; weir txn find-hanging shows the hanging ones", topic, partition,
+		start)
 }
 
 func txnFindHanging(c *cli.CLI) *cobra.Command {
