@@ -53,7 +53,7 @@ func TestRequests(t *testing.T) {
 		}}, 200, "have been altered successfully"},
 		{"PATCH", "/connectors/a/offsets", map[string]any{"offsets": []any{
 			map[string]any{"partition": map[string]any{"filename": in}, "offset": map[string]any{"position": -4}},
-		}}, 400, "with N bytes from its beginning, and is map[position:-4]"},
+		}}, 400, "where N is a byte offset, got map[position:-4]"},
 		{"PATCH", "/connectors/a/offsets", map[string]any{"offsets": []any{
 			map[string]any{"partition": map[string]any{"file": in}, "offset": map[string]any{"position": 4}},
 		}}, 400, "filename"},

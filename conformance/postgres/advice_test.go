@@ -53,7 +53,7 @@ func TestDoctorNamesTheWayOut(t *testing.T) {
 		return db.task(config{"publication.name": "p", "publication.autocreate.mode": "filtered", "table.include.list": list, key: value})
 	}
 	filtered("public.a", "signal.data.collection", "public.keyless").wantFinding(false, "name another table in signal.data.collection")
-	filtered("public.*", "snapshot.mode", "initial").wantFinding(false, "leave it out of table.include.list")
+	filtered("public.*", "snapshot.mode", "initial").wantFinding(false, "remove it from table.include.list")
 	filtered("public.a", "slot.drop.on.stop", "true").wantFinding(true, "snapshot.mode=when_needed")
 
 	x := filtered("public.a", "database.user", user)

@@ -130,11 +130,11 @@ func TestUsersPublication(t *testing.T) {
 	name := strings.Repeat("p", 70)
 	db.run("CREATE TABLE a (id int PRIMARY KEY) PARTITION BY LIST (id)", "CREATE TABLE a1 PARTITION OF a DEFAULT", "INSERT INTO a VALUES (1)",
 		"CREATE PUBLICATION "+name+" FOR TABLE a WITH (publish_via_partition_root, publish = 'insert')")
-	db.task(config{"publication.name": name, "table.include.list": "public.a1"}).wantFinding(true, "come under the name of public.a,")
+	db.task(config{"publication.name": name, "table.include.list": "public.a1"}).wantFinding(true, "are sent under the name of public.a,")
 	db.task(config{"table.include.list": "public.a"}).wantFinding(true, "names of its partitions")
 	x := db.task(config{"publication.name": name, "schema.include.list": "public", "publication.autocreate.mode": "disabled"})
 	x.wantNoFinding(false)
-	db.run(toRun(x.wantFinding(true, "does not send each update, delete.")))
+	db.run(toRun(x.wantFinding(true, "does not publish update, delete.")))
 	got := x.must().read(1)
 	db.run("DELETE FROM a")
 	equal(t, printed(append(got, x.read(2)...)), rows(1)[0], "Struct{id=1} d before Struct{id=1}", "Struct{id=1} tombstone")

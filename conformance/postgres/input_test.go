@@ -84,13 +84,13 @@ func TestLogThatIsGone(t *testing.T) {
 		return strings.Contains(fmt.Sprint(db.list("SELECT wal_status FROM pg_replication_slots WHERE slot_name = '"+db.name+"'")), "lost")
 	})
 	wantError(t, x.start(), "max_slot_wal_keep_size", "snapshot.mode=when_needed")
-	if found := fmt.Sprint(x.check(true)); !strings.Contains(found, "given slot") {
+	if found := fmt.Sprint(x.check(true)); !strings.Contains(found, "invalidated slot") {
 		t.Error(found)
 	}
 	x.values["snapshot.mode"] = "when_needed"
 	x.must()
 	equal(t, printed(x.read(1)), rows(1)...)
-	if !strings.Contains(x.backlog, "At 1MB the server gives the slot up. Then the connector reads all rows again.") {
+	if !strings.Contains(x.backlog, "At 1MB the server invalidates the slot. Then the connector takes a new snapshot.") {
 		t.Errorf("the status says %q", x.backlog)
 	}
 }
@@ -155,7 +155,7 @@ func TestTableWithoutIdentity(t *testing.T) {
 
 // toRun returns the statement that an error names.
 func toRun(text string) string {
-	found := regexp.MustCompile(`(?:Run|Let one run): (.*?)(?:\. Or|$)`).FindStringSubmatch(text)
+	found := regexp.MustCompile(`(?:Run|As a superuser, run): (.*?)(?:\. Or|$)`).FindStringSubmatch(text)
 	if found == nil {
 		return "nothing to run in " + text
 	}
@@ -453,7 +453,7 @@ func TestOtherIdentity(t *testing.T) {
 	db.run("CREATE TABLE a (id int PRIMARY KEY, code text NOT NULL)", "CREATE UNIQUE INDEX codes ON a (code)", "ALTER TABLE a REPLICA IDENTITY USING INDEX codes")
 	x := db.task(nil)
 	found := x.check(true)
-	if len(found) != 1 || !strings.Contains(found[0], "key of a row that is deleted") {
+	if len(found) != 1 || !strings.Contains(found[0], "key of a deleted row") {
 		t.Fatalf("found %q", found)
 	}
 	x.values["message.key.columns"] = "public.a:code"

@@ -80,7 +80,7 @@ func TestPublicationThatChanges(t *testing.T) {
 	db.run("ALTER PUBLICATION " + db.name + " DROP TABLE b")
 	x.must().until("note in the status", func() bool { return strings.Contains(x.backlog, "lacks public.b") })
 	db.run("ALTER TABLE c RENAME TO hidden", "INSERT INTO hidden VALUES (1)")
-	x.logs("do not choose their new names")
+	x.logs("exclude their new names")
 	db.run("ALTER PUBLICATION " + db.name + " SET (publish = 'insert, update')")
 	x.logs("sends no deletes")
 	x.streams(db, 2)

@@ -79,8 +79,8 @@ func TestWrongSignals(t *testing.T) {
 	for data, words := range map[string]string{
 		`{`:                                "skipped",
 		`{"data-collections": "public.a"}`: "skipped",
-		`null`:                             "does not read",
-		`{"data-collections": ["(", "public.x"]}`:  "does not read",
+		`null`:                             "are not captured",
+		`{"data-collections": ["(", "public.x"]}`:  "are not captured",
 		`{"data-collections": ["public.keyless"]}`: "no primary key",
 		filtered("typo > 1"):                       "typo",
 		filtered("id = 'x"):                        "unterminated",
@@ -95,7 +95,7 @@ func TestWrongSignals(t *testing.T) {
 		x.goesOn("INSERT INTO a DEFAULT VALUES", words)
 	}
 	db.signal("snapshot", "")
-	x.goesOn("INSERT INTO a DEFAULT VALUES", "the types are")
+	x.goesOn("INSERT INTO a DEFAULT VALUES", "the supported types are")
 	db.signal("execute-snapshot", `{"data-collections": ["\"public\".\"B.c\""]}`)
 	equal(t, printed(x.read(2)), rows(2)...)
 	db.signal("execute-snapshot", filtered(`SELECT * FROM \"B.c\" WHERE id = 2;`))
@@ -130,7 +130,7 @@ func TestTableChangesUnderSignal(t *testing.T) {
 	equal(t, printed(x.must().read(2)), "Struct{n=0} r after Struct{n=0}", "Struct{n=1} r after Struct{n=1}")
 	x.stop()
 	db.run("DROP TABLE a")
-	x.must().goesOn(insert, "the table is gone")
+	x.must().goesOn(insert, "the table was dropped")
 
 	db.signal("execute-snapshot", `{"data-collections": ["public.bad"]}`)
 	for !strings.Contains(x.said.String(), "abandoned") {

@@ -1,4 +1,4 @@
-// Package connectors lists the connectors that come with Weir, each in a folder of its own.
+// Package connectors lists Weir's built-in connectors, each of which has its own package.
 package connectors
 
 import (
@@ -10,12 +10,11 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// All returns the connectors. Those for files stay inside the folders given, if there are
-// any.
-func All(machine env.Env, folders []string) []plugin.Connector {
+// All returns the built-in connectors. If dirs is not empty, the file connectors are restricted to those directories.
+func All(machine env.Env, dirs []string) []plugin.Connector {
 	return []plugin.Connector{
-		file.Source(machine.FS, folders),
-		file.Sink(machine.FS, folders),
+		file.Source(machine.FS, dirs),
+		file.Sink(machine.FS, dirs),
 		sql.Source(),
 		sql.Sink(),
 		postgres.Source(),

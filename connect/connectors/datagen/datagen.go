@@ -1,4 +1,4 @@
-// Package datagen makes up orders, clicks and readings, to try things with.
+// Package datagen generates sample orders, clicks and sensor readings.
 package datagen
 
 import (
@@ -14,19 +14,28 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Source makes up records at a given rate. The same seed gives the same records, also over
-// restarts; only their times are those of the day.
+// Source returns a connector that generates records at a given rate. The same seed gives the same records, even across
+// restarts, except that timestamps are the current time.
 func Source() plugin.Connector {
 	return plugin.Connector{
 		Class:   "weir.Datagen",
 		Aliases: []string{"io.confluent.kafka.connect.datagen.DatagenConnector", "datagen"},
-		Doc:     "Makes up orders, clicks or readings.",
+		Doc:     "Generates sample orders, clicks or sensor readings.",
 		Keys: []plugin.Key{
-			{Name: "kind", Aliases: []string{"quickstart"}, Default: "orders", Importance: plugin.High, Doc: "What to make up: " + strings.Join(kinds(), ", ") + ".", Refuse: refuseKind},
+			{
+				Name: "kind", Aliases: []string{"quickstart"}, Default: "orders", Importance: plugin.High,
+				Doc: "Kind of records to generate: " + strings.Join(kinds(), ", ") + ".", Refuse: validateKind,
+			},
 			{Name: "topic", Aliases: []string{"kafka.topic"}, Required: true, Importance: plugin.High, Doc: "Topic for the records."},
-			{Name: "rate", Type: plugin.Number, Default: "10", Doc: "Records a second."},
-			{Name: "count", Aliases: []string{"iterations"}, Type: plugin.Long, Default: "0", Doc: "How many records to make; 0 for no end."},
-			{Name: "seed", Aliases: []string{"random.seed"}, Type: plugin.Long, Default: "1", Importance: plugin.Low, Doc: "Another seed gives other records."},
+			{Name: "rate", Type: plugin.Number, Default: "10", Doc: "Records per second."},
+			{
+				Name: "count", Aliases: []string{"iterations"}, Type: plugin.Long, Default: "0",
+				Doc: "Number of records to generate; 0 for no limit.",
+			},
+			{
+				Name: "seed", Aliases: []string{"random.seed"}, Type: plugin.Long, Default: "1", Importance: plugin.Low,
+				Doc: "Random seed; the same seed gives the same records.",
+			},
 		},
 		Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
 			c := t.Config
@@ -38,7 +47,7 @@ func Source() plugin.Connector {
 				return nil, fmt.Errorf("rate=%v: want a number above 0", s.rate)
 			}
 			if at := t.Position(s.partition); at != nil {
-				s.made, _ = at["made"].(int64)
+				s.generated, _ = at["made"].(int64)
 			}
 			return s, nil
 		},
@@ -47,7 +56,7 @@ func Source() plugin.Connector {
 
 func kinds() []string { return slices.Sorted(maps.Keys(all())) }
 
-func refuseKind(kind string) string {
+func validateKind(kind string) string {
 	if _, ok := all()[kind]; ok {
 		return ""
 	}
@@ -62,45 +71,45 @@ type source struct {
 	seed      uint64
 	partition map[string]any
 
-	made  int64
-	began time.Time // of this run
-	here  int64     // made in this run
+	generated int64
+	started   time.Time // start of this run
+	thisRun   int64     // records generated in this run
 }
 
-// burst is the shortest pause between two batches.
-const burst = 10 * time.Millisecond
+// minInterval is the minimum time between two batches.
+const minInterval = 10 * time.Millisecond
 
 // Read implements plugin.Source.
 func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
-	if s.began.IsZero() {
-		s.began = time.Now()
+	if s.started.IsZero() {
+		s.started = time.Now()
 	}
-	if s.count > 0 && s.made >= s.count {
+	if s.count > 0 && s.generated >= s.count {
 		<-ctx.Done()
 		return plugin.Batch{}, ctx.Err()
 	}
-	due := s.began.Add(time.Duration(float64(s.here+1) / s.rate * float64(time.Second)))
-	t := time.NewTimer(max(time.Until(due), burst))
+	due := s.started.Add(time.Duration(float64(s.thisRun+1) / s.rate * float64(time.Second)))
+	t := time.NewTimer(max(time.Until(due), minInterval))
 	defer t.Stop()
 	select {
 	case <-ctx.Done():
 		return plugin.Batch{}, ctx.Err()
 	case now := <-t.C:
-		want := int64(now.Sub(s.began).Seconds() * s.rate)
+		want := int64(now.Sub(s.started).Seconds() * s.rate)
 		if s.count > 0 {
-			want = min(want, s.here+s.count-s.made)
+			want = min(want, s.thisRun+s.count-s.generated)
 		}
 		var b plugin.Batch
-		for ; s.here < want && len(b.Records) < 10_000; s.here++ {
-			random := rand.New(rand.NewPCG(s.seed, uint64(s.made))) //nolint:gosec // made up on purpose
-			s.made++
-			key, value := s.kind.make(random, s.made, now)
+		for ; s.thisRun < want && len(b.Records) < 10_000; s.thisRun++ {
+			random := rand.New(rand.NewPCG(s.seed, uint64(s.generated))) //nolint:gosec // sample data must be reproducible
+			s.generated++
+			key, value := s.kind.generate(random, s.generated, now)
 			b.Records = append(b.Records, &plugin.Record{
 				Topic: s.topic, Partition: plugin.AnyPartition, Time: now,
 				Key: plugin.Value{Schema: s.kind.key, Data: key}, Value: plugin.Value{Schema: s.kind.value, Data: value},
 			})
 		}
-		b.Positions = []plugin.Position{{Partition: s.partition, Offset: map[string]any{"made": s.made}}}
+		b.Positions = []plugin.Position{{Partition: s.partition, Offset: map[string]any{"made": s.generated}}}
 		return b, nil
 	}
 }
@@ -108,15 +117,15 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 // Close implements plugin.Source.
 func (s *source) Close() error { return nil }
 
-// kind is one kind of records.
+// kind describes one kind of record.
 type kind struct {
 	key, value *plugin.Schema
-	make       func(r *rand.Rand, n int64, now time.Time) (key any, value plugin.Struct)
+	generate   func(r *rand.Rand, n int64, now time.Time) (key any, value plugin.Struct)
 }
 
 func all() map[string]kind {
 	text, long := &plugin.Schema{Kind: plugin.String}, &plugin.Schema{Kind: plugin.Int64}
-	moment := &plugin.Schema{Kind: plugin.Int64, Name: plugin.TimestampName, Version: 1}
+	timestamp := &plugin.Schema{Kind: plugin.Int64, Name: plugin.TimestampName, Version: 1}
 	record := func(name string, fields ...plugin.Field) *plugin.Schema {
 		return &plugin.Schema{Kind: plugin.Object, Name: name, Fields: fields}
 	}
@@ -125,13 +134,15 @@ func all() map[string]kind {
 		"orders": {
 			key: long,
 			value: record("order",
-				plugin.Field{Name: "id", Schema: long}, plugin.Field{Name: "customer", Schema: text}, plugin.Field{Name: "item", Schema: text},
+				plugin.Field{Name: "id", Schema: long}, plugin.Field{Name: "customer", Schema: text},
+				plugin.Field{Name: "item", Schema: text},
 				plugin.Field{Name: "quantity", Schema: &plugin.Schema{Kind: plugin.Int32}},
 				plugin.Field{Name: "price", Schema: &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName, Version: 1, Params: map[string]string{plugin.ScaleParam: "2"}}},
-				plugin.Field{Name: "ordered_at", Schema: moment}),
-			make: func(r *rand.Rand, n int64, now time.Time) (any, plugin.Struct) {
+				plugin.Field{Name: "ordered_at", Schema: timestamp}),
+			generate: func(r *rand.Rand, n int64, now time.Time) (any, plugin.Struct) {
 				return n, plugin.Struct{
-					n, fmt.Sprintf("customer-%d", 1+r.IntN(1000)), pick(r, "tea", "coffee", "bread", "apples", "soap", "lamp", "book", "umbrella"),
+					n, fmt.Sprintf("customer-%d", 1+r.IntN(1000)),
+					pick(r, "tea", "coffee", "bread", "apples", "soap", "lamp", "book", "umbrella"),
 					int32(1 + r.IntN(5)),
 					plugin.Decimal{Unscaled: big.NewInt(int64(99 + 50*r.IntN(200))), Scale: 2},
 					now.UTC(),
@@ -141,8 +152,8 @@ func all() map[string]kind {
 		"clicks": {
 			key: text,
 			value: record("click", plugin.Field{Name: "user", Schema: text}, plugin.Field{Name: "page", Schema: text},
-				plugin.Field{Name: "referrer", Schema: text.OrNull()}, plugin.Field{Name: "clicked_at", Schema: moment}),
-			make: func(r *rand.Rand, _ int64, now time.Time) (any, plugin.Struct) {
+				plugin.Field{Name: "referrer", Schema: text.OrNull()}, plugin.Field{Name: "clicked_at", Schema: timestamp}),
+			generate: func(r *rand.Rand, _ int64, now time.Time) (any, plugin.Struct) {
 				user := fmt.Sprintf("user-%d", 1+r.IntN(500))
 				var from any
 				if r.IntN(3) > 0 {
@@ -153,9 +164,10 @@ func all() map[string]kind {
 		},
 		"readings": {
 			key: text,
-			value: record("reading", plugin.Field{Name: "sensor", Schema: text}, plugin.Field{Name: "celsius", Schema: &plugin.Schema{Kind: plugin.Float64}},
-				plugin.Field{Name: "measured_at", Schema: moment}),
-			make: func(r *rand.Rand, _ int64, now time.Time) (any, plugin.Struct) {
+			value: record("reading", plugin.Field{Name: "sensor", Schema: text},
+				plugin.Field{Name: "celsius", Schema: &plugin.Schema{Kind: plugin.Float64}},
+				plugin.Field{Name: "measured_at", Schema: timestamp}),
+			generate: func(r *rand.Rand, _ int64, now time.Time) (any, plugin.Struct) {
 				sensor := fmt.Sprintf("sensor-%d", 1+r.IntN(50))
 				return sensor, plugin.Struct{sensor, float64(r.IntN(400))/10 - 5, now.UTC()}
 			},

@@ -1,5 +1,5 @@
-// Package file reads the lines of a file into a topic and writes those of topics into a
-// file, as Kafka's FileStream connectors do.
+// Package file provides a source that reads a file's lines into a topic and a sink that appends records to a file, like
+// Kafka's FileStream connectors.
 package file
 
 import (
@@ -10,22 +10,23 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// outside returns why a file may not be used, or "".
-func outside(folders []string) func(name string) string {
+// validatePath returns a validator that rejects files outside dirs. With no dirs, all files are allowed.
+func validatePath(dirs []string) func(name string) string {
 	return func(name string) string {
-		if len(folders) == 0 || name == "" {
+		if len(dirs) == 0 || name == "" {
 			return ""
 		}
-		for _, folder := range folders {
-			below, err := filepath.Rel(folder, filepath.Clean(name))
-			if err == nil && below != ".." && !strings.HasPrefix(below, ".."+string(filepath.Separator)) {
+		for _, dir := range dirs {
+			rel, err := filepath.Rel(dir, filepath.Clean(name))
+			if err == nil && rel != ".." && !strings.HasPrefix(rel, ".."+string(filepath.Separator)) {
 				return ""
 			}
 		}
-		return fmt.Sprintf("the file is in none of the folders that connectors.file.paths of the worker allows: %s", strings.Join(folders, ", "))
+		return fmt.Sprintf("the file is outside the directories that the worker's connectors.file.paths allows: %s",
+			strings.Join(dirs, ", "))
 	}
 }
 
-func fileKey(folders []string, doc string) plugin.Key {
-	return plugin.Key{Name: "file", Required: true, Importance: plugin.High, Doc: doc, Refuse: outside(folders)}
+func fileKey(dirs []string, doc string) plugin.Key {
+	return plugin.Key{Name: "file", Required: true, Importance: plugin.High, Doc: doc, Refuse: validatePath(dirs)}
 }

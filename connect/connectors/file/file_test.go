@@ -50,7 +50,7 @@ func TestSink(t *testing.T) {
 	})
 }
 
-func TestFilesOutsideOfTheFoldersAreRefused(t *testing.T) {
+func TestFilesOutsideAllowedDirsAreRejected(t *testing.T) {
 	key := fileKey([]string{"/data"}, "")
 	for name, allowed := range map[string]bool{"/data/a": true, "/data/b/../c": true, "/data/../etc/passwd": false, "/database": false, "a": false} {
 		err := key.Check(name)

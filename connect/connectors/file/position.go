@@ -38,7 +38,7 @@ func readMark(file io.ReaderAt, end int64) (mark, bool, error) {
 	return m, err == nil, err
 }
 
-// after returns the mark behind the bytes that follow m.
+// after returns the mark that results from reading next at m.
 func (m mark) after(next []byte) mark {
 	head := append(bytes.Clone(m.head), next[:min(len(next), sampleSize-len(m.head))]...)
 	tail := append(bytes.Clone(m.tail), next[max(0, len(next)-sampleSize):]...)
@@ -69,11 +69,11 @@ type storedOffset struct {
 func parseOffset(p plugin.Position) (storedOffset, error) {
 	name, ok := p.Partition["filename"].(string)
 	if !ok {
-		return storedOffset{}, fmt.Errorf(`the partition of an offset has to be {"filename": "..."}, and is %v`, p.Partition)
+		return storedOffset{}, fmt.Errorf(`the source partition must be {"filename": "..."}, got %v`, p.Partition)
 	}
 	at, ok := p.Offset["position"].(int64)
 	if !ok || at < 0 {
-		return storedOffset{}, fmt.Errorf(`the offset of %s has to be {"position": N}, with N bytes from its beginning, and is %v`,
+		return storedOffset{}, fmt.Errorf(`the offset of %s must be {"position": N}, where N is a byte offset, got %v`,
 			name, p.Offset)
 	}
 	fingerprint, _ := p.Offset["fingerprint"].(string)

@@ -11,13 +11,13 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Sink appends the values of records to a file, a line each.
-func Sink(files env.FS, folders []string) plugin.Connector {
+// Sink returns a connector that appends record values to a file, one per line.
+func Sink(files env.FS, dirs []string) plugin.Connector {
 	appending := &sync.Mutex{}
 	return plugin.Connector{
 		Class: "org.apache.kafka.connect.file.FileStreamSinkConnector",
-		Doc:   "Appends the values of records to a file, a line each.",
-		Keys:  []plugin.Key{fileKey(folders, "File to write.")},
+		Doc:   "Appends record values to a file, one per line.",
+		Keys:  []plugin.Key{fileKey(dirs, "File to write.")},
 		Sink: func(_ context.Context, t plugin.Task) (plugin.Sink, error) {
 			s := &sink{files: files, name: t.Config.String("file"), appending: appending}
 			if err := s.append(nil); err != nil { // a file that cannot be written fails the task now, not at the first record

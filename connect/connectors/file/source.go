@@ -17,15 +17,18 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// Source reads the lines of a file, and those that are added to it.
-func Source(files env.FS, folders []string) plugin.Connector {
+// Source returns a connector that reads a file's lines and follows it as it grows.
+func Source(files env.FS, dirs []string) plugin.Connector {
 	return plugin.Connector{
 		Class: "org.apache.kafka.connect.file.FileStreamSourceConnector",
-		Doc:   "Reads the lines of a file, and those that are added to it.",
+		Doc:   "Reads the lines of a file and follows it as it grows.",
 		Keys: []plugin.Key{
-			fileKey(folders, "File to read."),
+			fileKey(dirs, "File to read."),
 			{Name: "topic", Required: true, Importance: plugin.High, Doc: "Topic for the lines."},
-			{Name: "batch.size", Type: plugin.Whole, Default: "2000", Min: new(int64(1)), Importance: plugin.Low, Doc: "The most lines in one transaction."},
+			{
+				Name: "batch.size", Type: plugin.Whole, Default: "2000", Min: new(int64(1)), Importance: plugin.Low,
+				Doc: "Maximum number of lines in one transaction.",
+			},
 		},
 		Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
 			s := &source{
@@ -59,12 +62,12 @@ type source struct {
 	stored    storedOffset // where to start in the next file that is opened
 
 	file   env.File // nil until it exists
-	sent   mark     // behind the last line that Read returned
+	sent   mark     // after the last line that Read returned
 	buffer []byte   // the bytes between sent and read
 	read   mark
 	// adopted means that the position came without a fingerprint and has to be stored with one.
 	adopted bool
-	// rotated means that another file has the name, and drained that this one was read to its end since.
+	// rotated means that another file now has the name, and drained that this one was since read to its end.
 	rotated, drained bool
 
 	idle                                                   int // polls since the file last grew
@@ -75,9 +78,9 @@ const (
 	chunk = 1 << 20
 	// maxLine bounds a line: a file without line ends is not text.
 	maxLine = 64 << 20
-	// pollInterval is how often a file is checked that has nothing new.
+	// pollInterval is how often an idle file is checked.
 	pollInterval = 100 * time.Millisecond
-	// partialPolls is how long a line may lack its end before the log says so. Writers often flush in the middle of one.
+	// partialPolls is how many polls a line may stay unterminated before a warning. Writers often flush mid-line.
 	partialPolls = 20
 )
 
@@ -109,13 +112,13 @@ func (s *source) warn(message string, position int64) {
 	s.log.Warn(message, slog.String("file", s.name), slog.Int64("position", position)) //nolint:sloglint // callers pass constants
 }
 
-// open opens the file and goes to the stored position, if that belongs to this file. It reports whether the file exists.
+// open opens the file and seeks to the stored position, if that belongs to this file. It reports whether the file exists.
 func (s *source) open() (bool, error) {
 	file, err := s.files.OpenFile(s.name, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		if !s.warnedMissing {
 			s.warnedMissing = true
-			s.log.Warn("the file is not there yet; it is waited for", slog.String("file", s.name))
+			s.log.Warn("the file does not exist yet; waiting for it", slog.String("file", s.name))
 		}
 		return false, nil
 	}
@@ -128,7 +131,7 @@ func (s *source) open() (bool, error) {
 	}
 	if !found || s.stored.fingerprint != "" && s.stored.fingerprint != at.fingerprint() {
 		s.warn("the file was replaced or truncated since the position was stored; reading it from its start. "+
-			"Lines that the old file had behind the position are not sent", s.stored.position)
+			"Lines that the old file had after the position are not sent", s.stored.position)
 		at = mark{}
 	}
 	s.file, s.sent, s.read = file, at, at
@@ -156,7 +159,7 @@ func (s *source) fill() (bool, error) {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return false, err
 	}
-	// The size cannot tell a file that grew from one that was written again. Checking after the read also covers the data.
+	// The size does not distinguish an append from a rewrite. Checking after the read also validates the data.
 	now, _, err := readMark(s.file, s.read.end)
 	switch {
 	case err != nil:
@@ -170,7 +173,8 @@ func (s *source) fill() (bool, error) {
 		s.drained, s.rotated = s.rotated, s.rotated || s.replaced(size)
 		return s.rotated, nil
 	case len(s.buffer) >= maxLine:
-		return false, fmt.Errorf("%s has a line of more than %d bytes at %d; remove it, or set the offset behind it", s.name, maxLine, s.sent.end)
+		return false, fmt.Errorf("%s has a line of more than %d bytes at %d; remove it, or set the offset past it", s.name, maxLine,
+			s.sent.end)
 	}
 	s.buffer, s.read = append(s.buffer, data[:n]...), s.read.after(data[:n])
 	return true, nil
@@ -179,18 +183,18 @@ func (s *source) fill() (bool, error) {
 // replaced reports whether another file has the name and is being written. While that one is empty the writer may still
 // have the old one open, as it does until logrotate signals it.
 func (s *source) replaced(size int64) bool {
-	there, err := s.files.Stat(s.name)
-	if err != nil || there.Size() == 0 {
+	current, err := s.files.Stat(s.name)
+	if err != nil || current.Size() == 0 {
 		return false
 	}
 	if f, ok := s.file.(env.OSFile); ok {
 		own, err := f.OSFile().Stat()
-		return err == nil && !os.SameFile(own, there)
+		return err == nil && !os.SameFile(own, current)
 	}
-	return there.Size() < size
+	return current.Size() < size
 }
 
-// nextBatch takes whole lines out of the buffer. A line without its end may still grow, unless the file was rotated. The
+// nextBatch takes complete lines from the buffer. An unterminated line may still grow, unless the file was rotated. The
 // batch has no position if there is nothing to commit.
 func (s *source) nextBatch() (plugin.Batch, error) {
 	enc, err := detectEncoding(s.read.head)

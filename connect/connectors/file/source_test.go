@@ -97,8 +97,8 @@ func (f *follower) expectLog(text string) {
 	}
 }
 
-// TestAnotherFileIsReadFromItsStart tries each way to replace a file with each kind of new contents, running and stopped.
-func TestAnotherFileIsReadFromItsStart(t *testing.T) {
+// TestReplacedFileIsReadFromStart combines each way to replace a file with each kind of contents, running and stopped.
+func TestReplacedFileIsReadFromStart(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("h", 2*sampleSize)
 	for name, c := range map[string]struct{ before, after string }{
@@ -151,7 +151,7 @@ func TestARotatedFileIsReadToItsEnd(t *testing.T) {
 	})
 }
 
-func TestHalfALineOfAnOverwrittenFileIsNotJoinedToTheNewOne(t *testing.T) {
+func TestOverwriteDiscardsPartialLine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := follow(t, "half", nil)
@@ -166,7 +166,7 @@ func TestPositionsWithoutAFingerprint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		follow(t, "one\ntwo\n", map[string]any{"position": int64(4)}).expect("two")
 		follow(t, "one\ntwo\n", map[string]any{"position": int64(9)}).expect("one", "two")
-		follow(t, wide("\ufeffa\nb\n", binary.LittleEndian), map[string]any{"position": int64(5)}).expect("b")
+		follow(t, encodeUTF16("\ufeffa\nb\n", binary.LittleEndian), map[string]any{"position": int64(5)}).expect("b")
 
 		f := follow(t, "one\ntwo\n", map[string]any{"position": int64(8)})
 		f.expect() // which stores the fingerprint, though no line follows
@@ -180,7 +180,7 @@ func TestPositionsWithoutAFingerprint(t *testing.T) {
 	})
 }
 
-func wide(text string, order binary.AppendByteOrder) string {
+func encodeUTF16(text string, order binary.AppendByteOrder) string {
 	var data []byte
 	for _, unit := range utf16.Encode([]rune(text)) {
 		data = order.AppendUint16(data, unit)
@@ -192,9 +192,11 @@ func TestEncodings(t *testing.T) {
 	t.Parallel()
 	const text = "tea\r\n\n\u010a\u0a00\u0100 🍵\nno end" // bytes of the third line look like line feeds
 	for name, data := range map[string]string{
-		"UTF-8 with a mark": "\ufeff" + text,
-		"UTF-16LE":          wide("\ufeff"+text, binary.LittleEndian), "UTF-16LE without a mark": wide(text, binary.LittleEndian),
-		"UTF-16BE": wide("\ufeff"+text, binary.BigEndian), "UTF-16BE without a mark": wide(text, binary.BigEndian),
+		"UTF-8 with a BOM":       "\ufeff" + text,
+		"UTF-16LE":               encodeUTF16("\ufeff"+text, binary.LittleEndian),
+		"UTF-16LE without a BOM": encodeUTF16(text, binary.LittleEndian),
+		"UTF-16BE":               encodeUTF16("\ufeff"+text, binary.BigEndian),
+		"UTF-16BE without a BOM": encodeUTF16(text, binary.BigEndian),
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "in.txt")
@@ -234,7 +236,7 @@ func TestOtherEncodingsAreReported(t *testing.T) {
 	})
 }
 
-func TestTheSinkFollowsItsFile(t *testing.T) {
+func TestSinkReopensFile(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join(t.TempDir(), "out.txt")
 	c := Sink(env.RealFS(), nil)

@@ -12,16 +12,17 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// remains says what a connector leaves in the database.
+// remains describes the slot that a deleted connector leaves in the database.
 func remains(c plugin.Config) string {
-	return fmt.Sprintf("Replication slot %s stays, and the server keeps its log for it, until a connector goes on there or somebody runs: SELECT pg_drop_replication_slot('%s')",
+	return fmt.Sprintf("Replication slot %s stays, and the server retains WAL for it, "+
+		"until a connector resumes from it or you run: SELECT pg_drop_replication_slot('%s')",
 		c.String("slot.name"), c.String("slot.name"))
 }
 
-// release is how long a slot may be in use after its connector was deleted.
-const release = 20 * time.Second
+// slotReleaseTimeout is how long a slot may stay active after its connector was deleted.
+const slotReleaseTimeout = 20 * time.Second
 
-// clean drops the slot, and the publication if the connector made it and no other slot may need it.
+// clean drops the slot. It also drops the publication if the connector created it and no other slot may need it.
 func clean(ctx context.Context, c plugin.Config) error {
 	s, err := newSettings(c)
 	if err != nil {
@@ -31,20 +32,21 @@ func clean(ctx context.Context, c plugin.Config) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = client.HangUp(ctx, db) }()
-	if now, err := s.findSlot(ctx, db); err != nil {
+	defer func() { _ = client.Close(ctx, db) }()
+	if state, err := s.findSlot(ctx, db); err != nil {
 		return err
-	} else if now.there {
-		if err := s.letGo(ctx, db); err != nil {
+	} else if state.exists {
+		if err := s.dropSlotWhenIdle(ctx, db); err != nil {
 			return err
 		}
 	}
 	if shared, err := s.mayBeShared(ctx, db); err != nil || shared {
 		return err
 	}
-	var own bool
-	err = db.QueryRow(ctx, "SELECT coalesce(obj_description(oid, 'pg_publication') = $2, false) FROM pg_publication WHERE pubname = $1", s.Publication, s.Mark()).Scan(&own)
-	if client.IsNone(err) || err == nil && !own { // it is not there, or others may need it
+	var owned bool
+	err = db.QueryRow(ctx, "SELECT coalesce(obj_description(oid, 'pg_publication') = $2, false) FROM pg_publication WHERE pubname = $1",
+		s.Publication, s.OwnerComment()).Scan(&owned)
+	if client.IsNoRows(err) || err == nil && !owned { // it does not exist, or the connector did not create it
 		return nil
 	}
 	if err == nil {
@@ -54,7 +56,7 @@ func clean(ctx context.Context, c plugin.Config) error {
 }
 
 // mayBeShared reports whether another slot of the database may read the publication, as connectors with the default name do.
-// Such a slot could never get past the first change without it. Only the command of an active slot shows what it reads.
+// Such a slot could never decode another change without it. Only an active slot's command shows its publication.
 func (s *settings) mayBeShared(ctx context.Context, db *pgx.Conn) (shared bool, err error) {
 	err = db.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_replication_slots s LEFT JOIN pg_stat_activity a ON a.pid = s.active_pid
 		WHERE s.database = current_database() AND s.plugin = 'pgoutput' AND NOT s.temporary AND NOT coalesce(
@@ -63,11 +65,11 @@ func (s *settings) mayBeShared(ctx context.Context, db *pgx.Conn) (shared bool, 
 	return shared, err
 }
 
-// letGo drops the slot, once the task has let go of it.
-func (s *settings) letGo(ctx context.Context, db *pgx.Conn) error {
+// dropSlotWhenIdle drops the slot, retrying while the task still holds it.
+func (s *settings) dropSlotWhenIdle(ctx context.Context, db *pgx.Conn) error {
 	err := s.dropSlot(ctx, db)
-	for end := time.Now().Add(release); client.Code(err) == inUse && time.Now().Before(end) && ctx.Err() == nil; {
-		env.Sleep(ctx, env.RealClock(), release/100)
+	for end := time.Now().Add(slotReleaseTimeout); client.Code(err) == objectInUse && time.Now().Before(end) && ctx.Err() == nil; {
+		env.Sleep(ctx, env.RealClock(), slotReleaseTimeout/100)
 		err = s.dropSlot(ctx, db)
 	}
 	return err

@@ -1,10 +1,11 @@
 // Package postgres streams the changes of a PostgreSQL database into topics, in Debezium's
-// format and with its configuration. What stands where:
+// format and with its configuration keys. The main files are:
 //
-//	source.go     one task, from start to end
-//	stream.go     changes as they are committed
-//	snapshot.go   the rows that were there before
-//	signal.go     snapshots that users ask for while changes go on
-//	slot.go       the replication slot
-//	internal/     the configuration, the catalog and the publication, and the doctor
+//	source.go       the life cycle of a task
+//	stream.go       streaming of committed changes
+//	snapshot.go     the initial snapshot
+//	incremental.go  incremental snapshots, which run while changes are streamed
+//	signal.go       the signals that control them
+//	slot.go         the replication slot
+//	internal/       the configuration, the catalog and the publication, and the doctor
 package postgres

@@ -16,7 +16,7 @@ import (
 // gapError means that the server cannot send the changes that follow the connector's position.
 type gapError struct {
 	cause error
-	stuck bool // the slot cannot get past the gap either
+	stuck bool // the slot cannot advance past the gap either
 }
 
 func (e *gapError) Error() string { return e.cause.Error() }
@@ -24,44 +24,44 @@ func (e *gapError) Unwrap() error { return e.cause }
 
 func gapf(format string, args ...any) error { return &gapError{cause: fmt.Errorf(format, args...)} }
 
-// rereads reports whether the configuration lets the connector read all rows again after a gap.
-func (s *settings) rereads() bool {
+// resnapshots reports whether the configuration allows a new snapshot after a gap.
+func (s *settings) resnapshots() bool {
 	mode := s.String("snapshot.mode")
 	return mode == config.WhenNeeded || mode == config.Always
 }
 
-// resetSteps lists the commands that make a connector start without a position, with more in between.
+// resetSteps lists the commands that restart a connector without an offset, with extra steps before it resumes.
 func (s *settings) resetSteps(between ...string) string {
 	name := s.String("name")
 	steps := append([]string{"weir connect stop " + name, "weir connect offsets " + name + " --reset"}, between...)
 	return strings.Join(append(steps, "weir connect resume "+name), "; ")
 }
 
-// bridge handles every gap: it takes a new snapshot if it may, and else adds the choices to the error.
-// Other errors are returned as they are.
-func (s *source) bridge(ctx context.Context, err error) error {
+// handleGap takes a new snapshot after a gap if the configuration allows it, and otherwise adds the recovery options
+// to the error. Other errors are returned unchanged.
+func (s *source) handleGap(ctx context.Context, err error) error {
 	var gap *gapError
 	if !errors.As(err, &gap) {
 		return err
 	}
-	if !s.rereads() {
+	if !s.resnapshots() {
 		steps := []string{"set snapshot.mode=no_data"}
 		if gap.stuck {
 			steps = append(steps, "SELECT pg_drop_replication_slot('"+s.Slot+"')")
 		}
-		return fmt.Errorf("%w. Changes may be lost to this connector. Either let it read all rows again: set snapshot.mode=when_needed. "+
-			"Or let it go on without them: %s", err, s.resetSteps(steps...))
+		return fmt.Errorf("%w. The connector may have missed changes. To take a new snapshot, set snapshot.mode=when_needed. "+
+			"To continue without them: %s", err, s.resetSteps(steps...))
 	}
-	s.Log.Warn("changes are missing, and all rows are read again", slog.String("slot", s.Slot), slog.Any("why", err))
+	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("why", err))
 	if err := s.closeReaders(); err != nil {
 		return err
 	}
-	now, err := s.findSlot(ctx, s.db)
+	state, err := s.findSlot(ctx, s.db)
 	if err != nil {
 		return err
 	}
-	s.forgetMembers()
-	return s.start(ctx, plan{drop: now.there, create: true, read: true, repeat: true})
+	s.resetMembers()
+	return s.start(ctx, plan{drop: state.exists, create: true, snapshot: true, repeat: true})
 }
 
 // streamError explains why the stream has ended.
@@ -74,14 +74,14 @@ func (s *source) streamError(err error) error {
 	case strings.HasPrefix(code, dataException):
 		return &gapError{stuck: true, cause: fmt.Errorf("%w: the server cannot send a value in the next transaction; "+
 			"fix it first if it is still in its table", err)}
-	case code != "" && !slices.Contains([]string{"08", "40", "53", "57"}, code[:min(len(code), 2)]): // those classes pass by themselves
-		return fmt.Errorf("%w. If each start ends with this error, the slot cannot get past it: set snapshot.mode=when_needed, "+
+	case code != "" && !slices.Contains([]string{"08", "40", "53", "57"}, code[:min(len(code), 2)]): // transient classes
+		return fmt.Errorf("%w. If every restart fails with this error, the slot cannot advance past it: set snapshot.mode=when_needed, "+
 			"and run: SELECT pg_drop_replication_slot('%s')", err, s.Slot)
 	}
 	return err
 }
 
-// openStream starts to read the slot at an LSN.
+// openStream starts streaming from the slot at an LSN.
 func (s *source) openStream(ctx context.Context, from uint64) (*wal.Stream, error) {
 	conn, err := s.replication(ctx)
 	if err != nil {
@@ -89,13 +89,13 @@ func (s *source) openStream(ctx context.Context, from uint64) (*wal.Stream, erro
 	}
 	// PostgreSQL 18 reports a missing publication as a warning, which a role's settings could suppress.
 	if err := conn.Exec(ctx, "SET client_min_messages = notice").Close(); err != nil {
-		return nil, errors.Join(err, client.HangUpReplica(ctx, conn))
+		return nil, errors.Join(err, client.CloseReplication(ctx, conn))
 	}
 	stream, err := wal.Open(ctx, conn, wal.Options{
-		Slot: s.Slot, Publication: s.Publication, From: from, Status: s.Status(), Messages: majorVersion(conn) >= 14,
+		Slot: s.Slot, Publication: s.Publication, From: from, Status: s.StatusInterval(), Messages: majorVersion(conn) >= 14,
 	})
 	if err != nil {
-		return nil, errors.Join(s.Explain(err), client.HangUpReplica(ctx, conn))
+		return nil, errors.Join(s.Explain(err), client.CloseReplication(ctx, conn))
 	}
 	return stream, nil
 }

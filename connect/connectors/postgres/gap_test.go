@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// TestStreamErrors keeps errors that pass by themselves apart from those that need a way past them.
+// TestStreamErrors checks that transient errors are distinguished from those that need recovery steps.
 func TestStreamErrors(t *testing.T) {
 	t.Parallel()
 	s := &source{settings: configured(t)}
@@ -24,7 +24,7 @@ func TestStreamErrors(t *testing.T) {
 			t.Errorf("%s: %v, want %q", code, err, want)
 		}
 	}
-	if err := s.streamError(context.Canceled); err != context.Canceled { //nolint:errorlint // Read compares it so
+	if err := s.streamError(context.Canceled); err != context.Canceled { //nolint:errorlint // Read compares it with ==
 		t.Error(err)
 	}
 }

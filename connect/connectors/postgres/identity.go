@@ -16,14 +16,14 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// identify reads which log the server has. Its replication connection stays open for the next use.
+// identify reads the identity of the server's WAL. The replication connection stays open for reuse.
 func (s *source) identify(ctx context.Context) (err error) {
 	err = s.db.QueryRow(ctx, "SELECT oid, pg_is_in_recovery() FROM pg_database WHERE datname = current_database()").
 		Scan(&s.wal.Database, &s.wal.Standby)
 	if err != nil {
 		return fmt.Errorf("identify the database: %w", err)
 	}
-	if s.spare, err = s.Replicate(ctx, s.name()); err != nil {
+	if s.spare, err = s.DialReplication(ctx, s.name()); err != nil {
 		return s.Explain(err)
 	}
 	return s.readTimeline(ctx, s.spare)
@@ -37,11 +37,11 @@ func (s *source) readTimeline(ctx context.Context, conn *pgconn.PgConn) error {
 	}
 	timeline := uint32(system.Timeline)
 	if s.wal.System != "" && (s.wal.System != system.SystemID || s.wal.Timeline != timeline && !s.wal.Standby) {
-		return errors.New("database.hostname leads to another server than when the task started. The task starts again; " +
-			"if the name stands for several servers, name one of them")
+		return errors.New("database.hostname now points to another server than when the task started. The task will restart; " +
+			"if the name resolves to several servers, configure one of them")
 	}
 	if timeline > 1 && timeline != s.wal.Timeline {
-		// A server that refuses the command has no history file, and so knows of no earlier timeline.
+		// A server that rejects the command has no history file, so there is no earlier timeline.
 		file, err := pglogrepl.TimelineHistory(ctx, conn, system.Timeline)
 		if err != nil && client.Code(err) == "" {
 			return fmt.Errorf("timeline history: %w", err)
@@ -60,12 +60,12 @@ func (s *source) replication(ctx context.Context) (*pgconn.PgConn, error) {
 		s.spare = nil
 		return conn, nil
 	}
-	conn, err := s.Replicate(ctx, s.name())
+	conn, err := s.DialReplication(ctx, s.name())
 	if err != nil {
 		return nil, s.Explain(err)
 	}
 	if err := s.readTimeline(ctx, conn); err != nil {
-		return nil, errors.Join(err, client.HangUpReplica(ctx, conn))
+		return nil, errors.Join(err, client.CloseReplication(ctx, conn))
 	}
 	return conn, nil
 }
@@ -76,17 +76,17 @@ func (s *source) closeSpare(ctx context.Context) error {
 	if s.spare = nil; conn == nil {
 		return nil
 	}
-	return client.HangUpReplica(ctx, conn)
+	return client.CloseReplication(ctx, conn)
 }
 
-// updateTimeline corrects the timeline of positions that were read from a standby. The stream goes on
-// without notice when the standby is promoted or follows a new primary, and only a second replication
-// connection can ask.
+// updateTimeline corrects the timeline of positions that were read from a standby. The stream continues without
+// notice when the standby is promoted or follows a new primary, so the timeline has to be queried on a second
+// replication connection.
 func (s *source) updateTimeline(ctx context.Context, positions []plugin.Position) error {
 	if !s.wal.Standby || len(positions) == 0 {
 		return nil
 	}
-	_, err := client.Ask(ctx, func(ctx context.Context) (_ any, err error) {
+	_, err := client.Detached(ctx, func(ctx context.Context) (_ any, err error) {
 		if s.spare != nil {
 			return nil, s.readTimeline(ctx, s.spare)
 		}
@@ -94,23 +94,23 @@ func (s *source) updateTimeline(ctx context.Context, positions []plugin.Position
 		return nil, err
 	})
 	for _, p := range positions {
-		if at, ok := parsePlace(p.Offset); ok && at.log.System == s.wal.System {
+		if at, ok := parsePosition(p.Offset); ok && at.identity.System == s.wal.System {
 			p.Offset[timelineField] = int64(s.wal.At(at.end()).Timeline)
 		}
 	}
 	return err
 }
 
-// locate finds a stored position in the server's log.
-func (s *source) locate(at *place) error {
+// locate finds a stored position in the server's WAL.
+func (s *source) locate(at *position) error {
 	if at.publication != s.Publication { // another publication has other transactions and tables
 		at.last, at.members = continuity.Mark{}, ""
 	}
-	lsn, err := s.wal.Locate(at.log, at.commit, at.last)
+	lsn, err := s.wal.Locate(at.identity, at.commit, at.last)
 	switch {
 	case errors.Is(err, continuity.ErrBehind):
-		return fmt.Errorf("%w. The task goes on when the standby has caught up. If its primary was restored from a backup, "+
-			"start again with the rows: %s", err, s.resetSteps())
+		return fmt.Errorf("%w. The task will resume when the standby has caught up. If its primary was restored from a backup, "+
+			"take a new snapshot: %s", err, s.resetSteps())
 	case err != nil:
 		return &gapError{cause: err}
 	}
@@ -120,26 +120,26 @@ func (s *source) locate(at *place) error {
 	return nil
 }
 
-// replay reads the stream from the last transaction that was read up to the position, and fails unless
-// the log there is as the connector knows it. Nothing is confirmed meanwhile, so the next try finds the same.
+// replay reads the stream from the last known transaction up to the position, and fails unless that WAL matches what
+// the connector read before. Nothing is confirmed meanwhile, so a retry gets the same result.
 func (s *source) replay(ctx context.Context) error {
-	now, err := s.findSlot(ctx, s.db) // it cannot move any more: the stream holds it
+	state, err := s.findSlot(ctx, s.db) // the slot cannot move while the stream holds it
 	if err != nil {
 		return err
 	}
-	r := continuity.NewReplay(s.at.last, s.at.commit, now.confirmed)
+	r := continuity.NewReplay(s.at.last, s.at.commit, state.confirmed)
 	for !r.Done() {
-		if len(s.rest) == 0 {
-			if s.rest, err = s.stream.Next(ctx, nil); err != nil {
+		if len(s.inbox) == 0 {
+			if s.inbox, err = s.stream.Next(ctx, nil); err != nil {
 				return s.streamError(err)
 			}
 		}
-		m := s.rest[0]
+		m := s.inbox[0]
 		if err := s.compare(ctx, r, m); err != nil {
 			return err
 		}
 		if !r.Done() {
-			s.rest = s.rest[1:]
+			s.inbox = s.inbox[1:]
 		}
 	}
 	return nil
@@ -147,18 +147,18 @@ func (s *source) replay(ctx context.Context) error {
 
 // compare passes one message to a replay.
 func (s *source) compare(ctx context.Context, r *continuity.Replay, m wal.Message) (err error) {
-	const standalone = "M\x00" // a message outside of transactions
+	const standalone = "M\x00" // a non-transactional message
 	switch {
 	case m.Data == "", strings.HasPrefix(m.Data, standalone) && m.LSN > s.at.commit:
 		err = r.Reached(m.LSN)
 	case m.Data[0] == 'B':
 		var begin pglogrepl.BeginMessage
 		if err := begin.Decode([]byte(m.Data[1:])); err != nil {
-			return fmt.Errorf("message of the server: %w", err)
+			return fmt.Errorf("decode pgoutput message: %w", err)
 		}
 		err = r.Begin(markOf(&begin))
 	case m.Data[0] == 'R', m.Data[0] == 'Y': // the server describes a table once
-		return s.take(ctx, m)
+		return s.handleMessage(ctx, m)
 	}
 	if err != nil {
 		return &gapError{cause: err}
@@ -170,7 +170,7 @@ func markOf(begin *pglogrepl.BeginMessage) continuity.Mark {
 	return continuity.Mark{LSN: uint64(begin.FinalLSN), XID: begin.Xid, Micros: begin.CommitTime.UnixMicro()}
 }
 
-// majorVersion returns the major version of the server behind a connection.
+// majorVersion returns the major version of the connected server.
 func majorVersion(conn *pgconn.PgConn) int {
 	version := conn.ParameterStatus("server_version") // such as 15.4 (Debian) or 18beta1
 	major, _ := strconv.Atoi(version[:len(version)-len(strings.TrimLeft(version, "0123456789"))])

@@ -16,97 +16,115 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// part is a part of a table that was read while changes go on. Its rows wait until the stream has come to point: changes
-// that were committed before the part was read have become records by then.
-type part struct {
-	shape *change.Shape
-	rows  debezium.Window[[]change.Cell]
-	last  []string // key of the last row
-	point uint64
-	ended bool // there are no rows behind it
+// chunk is a range of rows that an incremental snapshot has read, in key order, and has not emitted yet.
+//
+// An incremental snapshot reads a table while changes are being streamed. The invariant is that a snapshot row is never
+// emitted after a newer change to the same row, so the last record for each key is the row's latest state. Three rules
+// keep it:
+//
+//  1. A chunk's query must see every transaction that was already streamed, or the chunk is retried (missesStreamed).
+//  2. After the query, the server's WAL position becomes the chunk's watermark. The rows are buffered until the stream
+//     reaches it. By then every transaction that the query could see has been streamed.
+//  3. A change that is streamed meanwhile removes its row from the buffer (deduplicate), since the change supersedes it.
+//
+// For example, the stream is at LSN 100 and a chunk reads rows 1 to 3. An update of row 2 commits at 110, and the
+// watermark is 120. The update is emitted and evicts row 2, whether or not the query saw it. At 120, rows 1 and 3 are
+// emitted. The last key is stored in the offset together with those records, so a restart resumes at the next chunk.
+//
+// By default, Debezium brackets each chunk with a low and a high watermark that it writes to the signal table and
+// waits for in the stream. That needs a signal table and write privileges, and cannot work on a standby. Reading the
+// LSN needs neither. Pausing the stream for the whole table would be simpler, but would delay all changes and make the
+// slot retain WAL for that long.
+type chunk struct {
+	shape     *change.Shape
+	rows      debezium.Window[[]change.Cell]
+	last      []string // key of the last row
+	watermark uint64
+	final     bool // the table has no more rows
 }
 
-// lockRetry is how long changes go on alone after a part could not be read because its table was locked.
-const lockRetry = time.Second
+// lockBackoff is how long to wait before retrying a chunk whose table was locked. Streaming continues meanwhile.
+const lockBackoff = time.Second
 
-// requestError is why a table cannot be read as a signal asked. It ends that snapshot, and never the task.
+// requestError is why a requested table cannot be read. It aborts that incremental snapshot, never the task.
 type requestError string
 
 func (e requestError) Error() string { return string(e) }
 
-// parts sends the part that waits, if its time has come, and reads the next one. It is called between transactions.
-func (s *source) parts(ctx context.Context) (err error) {
-	if p := s.part; p != nil {
-		if s.at.commit < p.point {
+// advanceChunks emits the buffered chunk once the stream has reached its watermark, and then reads the next one. It is
+// called between transactions.
+func (s *source) advanceChunks(ctx context.Context) (err error) {
+	if p := s.chunk; p != nil {
+		if s.at.commit < p.watermark {
 			return nil
 		}
-		s.send(p)
+		s.emitChunk(p)
 	}
-	if len(s.at.asked) == 0 || s.at.resting || s.snapshot != nil || time.Now().Before(s.signals.retryAt) {
+	if len(s.at.requests) == 0 || s.at.paused || s.snapshot != nil || time.Now().Before(s.signals.retryAt) {
 		return nil
 	}
-	if s.part, err = client.Ask(ctx, s.nextPart); err == nil {
+	if s.chunk, err = client.Detached(ctx, s.nextChunk); err == nil {
 		return nil
 	}
 	switch code := client.Code(err); {
 	case s.db.IsClosed(), code == "" && !errors.As(err, new(requestError)):
 		return err
 	case code == "55P03", strings.HasPrefix(code, "40"): // a lock, a deadlock, or a conflict with recovery
-		s.signals.retryAt = time.Now().Add(lockRetry)
+		s.signals.retryAt = time.Now().Add(lockBackoff)
 	case strings.HasPrefix(code, "22") && (len(s.Edits) > 0 || s.Has("column.exclude.list") || s.Has("column.include.list")):
-		s.abandon(fmt.Errorf("a value does not fit the filter (SQLSTATE %s); the server's message may quote a hidden column", code))
+		s.abandon(fmt.Errorf("the filter failed on a value (SQLSTATE %s); details are omitted, as they may quote a hidden column", code))
 	default:
 		s.abandon(s.Explain(err))
 	}
 	return nil
 }
 
-// abandon gives up the snapshot that is being read.
+// abandon aborts the current incremental snapshot.
 func (s *source) abandon(why error) {
-	s.Log.Warn("a snapshot that a signal asked for is abandoned; send the signal again after a fix",
-		slog.String("table", s.at.asked[0].table), slog.Any("error", why))
-	s.at.asked, s.unsaved = s.at.asked[1:], true
+	s.Log.Warn("incremental snapshot abandoned; fix the cause and send the signal again",
+		slog.String("table", s.at.requests[0].table), slog.Any("error", why))
+	s.at.requests, s.unsaved = s.at.requests[1:], true
 }
 
-// send makes the records of a part.
-func (s *source) send(p *part) {
+// emitChunk converts the rows of a chunk to records.
+func (s *source) emitChunk(p *chunk) {
 	now, first := time.Now(), len(s.out)
 	at := &change.Moment{Time: now, Now: now, Snapshot: "incremental", Last: s.at.commit, LSN: s.at.commit}
 	for _, row := range p.rows.Rows() {
 		s.out = p.shape.Append(s.out, at, change.Read, nil, row)
 	}
-	s.part, s.at.asked = nil, slices.Clone(s.at.asked)
+	s.chunk, s.at.requests = nil, slices.Clone(s.at.requests)
 	failed := slices.IndexFunc(s.out[first:], func(r *plugin.Record) bool { return r.Failed != nil })
 	switch {
-	case failed >= 0 && !strings.EqualFold(s.String("errors.tolerance"), "all"): // it would stop the task at each start
+	case failed >= 0 && !strings.EqualFold(s.String("errors.tolerance"), "all"): // it would fail the task on every restart
 		s.abandon(s.out[first+failed].Failed)
 		s.out = s.out[:first+failed]
-	case p.ended:
-		s.Log.Info("the table is read, as a signal asked", slog.String("table", s.at.asked[0].table))
-		s.at.asked, s.unsaved = s.at.asked[1:], true
+	case p.final:
+		s.Log.Info("incremental snapshot of table completed", slog.String("table", s.at.requests[0].table))
+		s.at.requests, s.unsaved = s.at.requests[1:], true
 	default:
-		s.at.asked[0].key, s.at.asked[0].columns = p.last, p.shape.Table.Unique
+		s.at.requests[0].key, s.at.requests[0].columns = p.last, p.shape.Table.Unique
 	}
 }
 
-// nextPart reads the next part of the table that is wanted first, nil if it has to be tried again.
-func (s *source) nextPart(ctx context.Context) (*part, error) {
-	want := s.at.asked[0]
+// nextChunk reads the next chunk of the first requested table. It returns nil if the read has to be retried.
+func (s *source) nextChunk(ctx context.Context) (*chunk, error) {
+	want := s.at.requests[0]
 	tables, err := s.catalog.PublishedTables(ctx)
 	if err != nil {
 		return nil, err
 	}
 	at := slices.IndexFunc(tables, func(p catalog.Published) bool { return p.String() == want.table })
 	if at < 0 {
-		return nil, requestError("the table is gone, or is no longer published")
+		return nil, requestError("the table was dropped, or is no longer published")
 	}
-	// Changes wait meanwhile, so neither a lock nor a slow filter may take long. The query locks the table before any
-	// snapshot of its rows is taken: an older snapshot would find it empty once it is rewritten.
-	var p *part
+	// Streaming is blocked meanwhile, so lock waits and slow filters need timeouts. The table is locked before the MVCC
+	// snapshot is taken, because a rewritten table looks empty to an older snapshot.
+	var p *chunk
 	_, err = s.db.Exec(ctx, "BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY; SET LOCAL lock_timeout = '200ms'; "+
 		"SET LOCAL statement_timeout = '45s'; SELECT FROM "+tables[at].From()+" LIMIT 0")
 	if err == nil {
-		p, err = s.readPart(ctx, &tables[at], want)
+		p, err = s.readChunk(ctx, &tables[at], want)
 	}
 	if _, end := s.db.Exec(ctx, "ROLLBACK"); err == nil {
 		err = end
@@ -117,22 +135,22 @@ func (s *source) nextPart(ctx context.Context) (*part, error) {
 	return p, nil
 }
 
-func (s *source) readPart(ctx context.Context, t *catalog.Published, want request) (*part, error) {
+func (s *source) readChunk(ctx context.Context, t *catalog.Published, want request) (*chunk, error) {
 	var seen string
-	if err := s.db.QueryRow(ctx, "SELECT pg_current_snapshot()::text").Scan(&seen); err != nil || s.late(seen) {
+	if err := s.db.QueryRow(ctx, "SELECT pg_current_snapshot()::text").Scan(&seen); err != nil || s.missesStreamed(seen) {
 		return nil, err
 	}
-	x, err := s.scanPart(ctx, t, want)
+	x, err := s.scanChunk(ctx, t, want)
 	if err != nil {
 		return nil, err
 	}
-	p := &part{shape: x.shape}
-	for range x.part {
+	p := &chunk{shape: x.shape}
+	for range x.pageSize {
 		row, err := x.next()
 		if err != nil {
 			return nil, err
 		}
-		if p.ended = row == nil; p.ended {
+		if p.final = row == nil; p.final {
 			break
 		}
 		p.last = x.keyOf(row)
@@ -141,19 +159,20 @@ func (s *source) readPart(ctx context.Context, t *catalog.Published, want reques
 	if err := x.close(); err != nil {
 		return nil, err
 	}
-	if p.ended && want.key != nil {
-		if err := s.refuseHidden(ctx, t); err != nil {
+	if p.final && want.key != nil {
+		if err := s.checkRowSecurity(ctx, t); err != nil {
 			return nil, err
 		}
 	}
-	// At the start of a page the insert position is behind its header, where the stream of an idle server never comes.
+	// At the start of a WAL page the insert LSN points past the page header, which an idle server's stream never reaches.
 	return p, s.db.QueryRow(ctx, `SELECT lsn - CASE WHEN lsn % pg_size_bytes(current_setting('wal_segment_size')) = 40 THEN 40
 		WHEN lsn % current_setting('wal_block_size')::int = 24 THEN 24 ELSE 0 END FROM (SELECT (CASE WHEN pg_is_in_recovery()
-		THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_insert_lsn() END - '0/0')::bigint) now(lsn)`).Scan(&p.point)
+		THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_insert_lsn() END - '0/0')::bigint) now(lsn)`).Scan(&p.watermark)
 }
 
-// refuseHidden fails a request if row security hides rows. That may read the whole table, so only the first and the last part ask.
-func (s *source) refuseHidden(ctx context.Context, t *catalog.Published) error {
+// checkRowSecurity fails a request if row security hides rows. The check may scan the whole table, so it runs only for
+// the first and the last chunk.
+func (s *source) checkRowSecurity(ctx context.Context, t *catalog.Published) error {
 	problem, err := s.catalog.RowSecurity(ctx, t.OID)
 	if problem != "" {
 		return requestError(problem)
@@ -161,10 +180,10 @@ func (s *source) refuseHidden(ctx context.Context, t *catalog.Published) error {
 	return err
 }
 
-// scanPart begins to read a table behind the last part.
-func (s *source) scanPart(ctx context.Context, t *catalog.Published, want request) (*scan, error) {
+// scanChunk starts a scan after the last key of the previous chunk.
+func (s *source) scanChunk(ctx context.Context, t *catalog.Published, want request) (*scan, error) {
 	if want.key == nil {
-		if err := s.refuseHidden(ctx, t); err != nil {
+		if err := s.checkRowSecurity(ctx, t); err != nil {
 			return nil, err
 		}
 	}
@@ -172,24 +191,24 @@ func (s *source) scanPart(ctx context.Context, t *catalog.Published, want reques
 	if isStatement(condition) {
 		condition, statement = "", condition
 	}
-	x, err := s.look(ctx, s.db, t, statement)
+	x, err := s.newScan(ctx, s.db, t, statement)
 	if err != nil && client.Code(err) == "" {
-		return nil, requestError(err.Error()) // if it is the connection's, the caller sees that closed
+		return nil, requestError(err.Error()) // the caller detects a connection error by IsClosed
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len(x.key) == 0 {
-		return nil, requestError("the table has no primary key or unique index, so nothing could tell which of its rows are newer")
+		return nil, requestError("the table has no primary key or unique index, so its rows cannot be matched with streamed changes")
 	}
-	x.part, x.condition = int(s.Int("incremental.snapshot.chunk.size")), condition
+	x.pageSize, x.condition = int(s.Int("incremental.snapshot.chunk.size")), condition
 	x.after = resumeKey(want.key, want.columns, x.shape.Table.Unique)
 	return x, nil
 }
 
-// touched keeps the rows of a part from coming behind a newer change.
-func (s *source) touched(t *change.Table, old, cells []change.Cell) {
-	p := s.part
+// deduplicate removes a changed row from the buffered chunk, so that it is not emitted after the newer change.
+func (s *source) deduplicate(t *change.Table, old, cells []change.Cell) {
+	p := s.chunk
 	if p == nil || p.shape.Table.Name != t.Name || p.shape.Table.Schema != t.Schema {
 		return
 	}
@@ -199,12 +218,12 @@ func (s *source) touched(t *change.Table, old, cells []change.Cell) {
 		}
 		key, ok := keyIn(t, row, p.shape.Table.Unique)
 		if !ok || !slices.EqualFunc(t.Columns, p.shape.Table.Columns, sameColumn) {
-			s.part = nil // which row it is cannot be told, so the part is read again
+			s.chunk = nil // the row cannot be identified, so the chunk is read again
 			return
 		}
-		// The record of a change lacks long values that did not change, so the row is still needed. It gets the new values.
-		held, there := p.rows.Get(key)
-		if !there || old != nil || !slices.ContainsFunc(row, func(c change.Cell) bool { return c.Kind == change.Same }) {
+		// A change event omits unchanged TOAST values. The buffered row is then still needed, and is updated instead.
+		held, found := p.rows.Get(key)
+		if !found || old != nil || !slices.ContainsFunc(row, func(c change.Cell) bool { return c.Kind == change.Same }) {
 			p.rows.Drop(key)
 			continue
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// logNotices returns a handler that logs the server's notices. One that repeats the last is skipped,
-// since a trigger can raise the same for each heartbeat.
+// logNotices returns a handler that logs the server's notices. Consecutive duplicates are skipped, since a trigger can
+// raise the same notice on every heartbeat.
 func logNotices(log *slog.Logger) pgconn.NoticeHandler {
 	var mu sync.Mutex
 	var last string

@@ -7,70 +7,71 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 )
 
-// plan is what a task does before it follows the log.
+// plan is what a task does before it starts streaming.
 type plan struct {
-	drop, create bool // the slot
-	passing      bool // no slot is needed but for the snapshot
-	read         bool // the rows of the tables, from the first one on
-	repeat       bool // see place.repeated
+	drop, create bool // drop or create the slot
+	temporary    bool // a slot is needed only for the snapshot
+	snapshot     bool // take a snapshot, starting from the first table
+	repeat       bool // see position.repeated
 	from         uint64
 	warning      string
 }
 
 // checkOwner returns an error if the slot cannot be this connector's.
-func (s *settings) checkOwner(now slot) error {
+func (s *settings) checkOwner(state slot) error {
 	switch {
-	case now.there && now.plugin != "pgoutput":
-		return fmt.Errorf("slot %s is there for the plugin %s; name another one with slot.name, or drop it: "+
+	case state.exists && state.plugin != "pgoutput":
+		return fmt.Errorf("slot %s uses the plugin %s; set another slot.name, or drop it: "+
 			"SELECT pg_drop_replication_slot('%s')",
-			s.Slot, now.plugin, s.Slot)
-	case now.there && now.database != s.String("database.dbname"):
-		return fmt.Errorf("slot %s belongs to the database %s; name another one with slot.name", s.Slot, now.database)
+			s.Slot, state.plugin, s.Slot)
+	case state.exists && state.database != s.String("database.dbname"):
+		return fmt.Errorf("slot %s belongs to the database %s; set another slot.name", s.Slot, state.database)
 	}
 	return nil
 }
 
-// decide says how a task begins: where it was, if it was anywhere, and the state of its slot.
-// Changes that nobody can read any more are never passed over in silence.
-func (s *settings) decide(known bool, at place, now slot) (plan, error) {
+// decide returns the startup plan for a stored position, if one is known, and the state of the slot. Lost changes are
+// never skipped silently.
+func (s *settings) decide(known bool, at position, state slot) (plan, error) {
 	mode := s.String("snapshot.mode")
 	reads := mode != config.NoData && mode != config.Never
 	switch {
 	case known:
-		return s.regain(mode, at, now)
-	case !now.there || now.lost:
-		return plan{drop: now.there, create: true, read: reads}, nil
+		return s.resumePlan(mode, at, state)
+	case !state.exists || state.invalidated:
+		return plan{drop: state.exists, create: true, snapshot: reads}, nil
 	}
-	return plan{read: reads, from: now.confirmed}, nil
+	return plan{snapshot: reads, from: state.confirmed}, nil
 }
 
-// regain is for a task that was somewhere.
-func (s *settings) regain(mode string, at place, now slot) (plan, error) {
-	if err := s.checkUsable(now); err != nil {
+// resumePlan returns the plan for a task that has a stored position.
+func (s *settings) resumePlan(mode string, at position, state slot) (plan, error) {
+	if err := s.checkUsable(state); err != nil {
 		return plan{}, err
 	}
 	switch {
-	case recordStart(now.confirmed) <= at.commit:
-		again := mode == config.Always && at.tables == nil
-		return plan{read: again, repeat: again, from: at.commit}, nil
-	case s.rereads():
-		const warning = "the slot is ahead of the connector, and changes are lost; the rows are read again"
-		return plan{read: true, repeat: true, from: now.confirmed, warning: warning}, nil
+	case recordStart(state.confirmed) <= at.commit:
+		repeat := mode == config.Always && at.tables == nil
+		return plan{snapshot: repeat, repeat: repeat, from: at.commit}, nil
+	case s.resnapshots():
+		const warning = "the slot is ahead of the connector, and changes are lost; taking a new snapshot"
+		return plan{snapshot: true, repeat: true, from: state.confirmed, warning: warning}, nil
 	case s.String("offset.mismatch.strategy") == "trust_offset":
 		return plan{}, gapf("slot %s is ahead, at %s, and the connector is at %s: the slot was moved, or dropped and created again",
-			s.Slot, continuity.Format(now.confirmed), continuity.Format(at.commit))
+			s.Slot, continuity.Format(state.confirmed), continuity.Format(at.commit))
 	}
-	return plan{from: now.confirmed, warning: "the slot is ahead of the connector; the changes between them are lost, as offset.mismatch.strategy allows"}, nil
+	const warning = "the slot is ahead of the connector; the changes between them are lost, as offset.mismatch.strategy allows"
+	return plan{from: state.confirmed, warning: warning}, nil
 }
 
-// checkUsable returns a gap if the slot that the connector has read is gone or invalid.
-func (s *settings) checkUsable(now slot) error {
+// checkUsable returns a gapError if the connector's slot no longer exists or was invalidated.
+func (s *settings) checkUsable(state slot) error {
 	switch {
-	case !now.there:
+	case !state.exists:
 		return gapf("slot %s is gone: it was dropped, or the server was restored, upgraded or promoted without it "+
-			"(slot.failover=true keeps it over a promotion, from PostgreSQL 17 on)", s.Slot)
-	case now.lost:
-		return gapf("the server has invalidated slot %s, because %s", s.Slot, now.cause())
+			"(slot.failover=true preserves it across a promotion on PostgreSQL 17 and later)", s.Slot)
+	case state.invalidated:
+		return gapf("the server has invalidated slot %s, because %s", s.Slot, state.cause())
 	}
 	return nil
 }

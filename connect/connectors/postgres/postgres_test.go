@@ -27,35 +27,35 @@ func configured(t *testing.T, values ...string) *settings {
 	return s
 }
 
-// TestDecide has each state in which a task finds itself and its slot.
+// TestDecide covers the combinations of stored position and slot state.
 func TestDecide(t *testing.T) {
-	own := slot{there: true, plugin: "pgoutput", database: "shop", confirmed: 100}
+	own := slot{exists: true, plugin: "pgoutput", database: "shop", confirmed: 100}
 	lost, ahead, foreign, elsewhere := own, own, own, own
-	lost.lost, ahead.confirmed, foreign.plugin, elsewhere.database = true, 300, "wal2json", "other"
-	half := place{commit: 200, tables: &cursor{table: "public.a"}}
+	lost.invalidated, ahead.confirmed, foreign.plugin, elsewhere.database = true, 300, "wal2json", "other"
+	half := position{commit: 200, tables: &cursor{table: "public.a"}}
 	for _, c := range []struct {
 		name, mode, strategy string
 		known                bool
-		at                   place
+		at                   position
 		now                  slot
 		want                 string // a plan, or part of an error
 	}{
-		{"first", config.Initial, "", false, place{}, slot{}, "create read from 0"},
-		{"first without rows", config.NoData, "", false, place{}, slot{}, "create from 0"},
-		{"a slot that somebody made", config.Initial, "", false, place{}, own, "read from 100"},
-		{"the same without rows", config.Never, "", false, place{}, own, "from 100"},
-		{"a useless slot that somebody made", config.Initial, "", false, place{}, lost, "drop create read from 0"},
-		{"again", config.Initial, "", true, place{commit: 200}, own, "from 200"},
-		{"in the middle of the rows", config.Initial, "", true, half, own, "from 200"},
-		{"always", config.Always, "", true, place{commit: 200}, own, "read from 200"},
-		{"always, in the middle", config.Always, "", true, half, own, "from 200"},
-		{"dropped slot", config.Initial, "", true, place{commit: 200}, slot{}, "is gone"},
-		{"lost slot", config.NoData, "", true, place{commit: 200}, lost, "max_slot_wal_keep_size"},
-		{"moved slot", config.Initial, "", true, place{commit: 200}, ahead, "is ahead, at 0/12C"},
-		{"moved slot, when needed", config.WhenNeeded, "", true, place{commit: 200}, ahead, "read from 300 warning"},
-		{"moved slot that is trusted", config.Initial, "trust_slot", true, place{commit: 200}, ahead, "from 300 warning"},
-		{"slot of another plugin", config.Initial, "", false, place{}, foreign, "plugin wal2json"},
-		{"slot of another database", config.Initial, "", true, place{commit: 200}, elsewhere, "belongs to the database other"},
+		{"first start", config.Initial, "", false, position{}, slot{}, "create read from 0"},
+		{"first start without snapshot", config.NoData, "", false, position{}, slot{}, "create from 0"},
+		{"existing slot", config.Initial, "", false, position{}, own, "read from 100"},
+		{"existing slot without snapshot", config.Never, "", false, position{}, own, "from 100"},
+		{"existing invalidated slot", config.Initial, "", false, position{}, lost, "drop create read from 0"},
+		{"restart", config.Initial, "", true, position{commit: 200}, own, "from 200"},
+		{"restart during snapshot", config.Initial, "", true, half, own, "from 200"},
+		{"always", config.Always, "", true, position{commit: 200}, own, "read from 200"},
+		{"always, during snapshot", config.Always, "", true, half, own, "from 200"},
+		{"dropped slot", config.Initial, "", true, position{commit: 200}, slot{}, "is gone"},
+		{"lost slot", config.NoData, "", true, position{commit: 200}, lost, "max_slot_wal_keep_size"},
+		{"moved slot", config.Initial, "", true, position{commit: 200}, ahead, "is ahead, at 0/12C"},
+		{"moved slot, when needed", config.WhenNeeded, "", true, position{commit: 200}, ahead, "read from 300 warning"},
+		{"moved slot that is trusted", config.Initial, "trust_slot", true, position{commit: 200}, ahead, "from 300 warning"},
+		{"slot of another plugin", config.Initial, "", false, position{}, foreign, "plugin wal2json"},
+		{"slot of another database", config.Initial, "", true, position{commit: 200}, elsewhere, "belongs to the database other"},
 	} {
 		s := configured(t, "snapshot.mode", c.mode)
 		if c.strategy != "" {
@@ -72,7 +72,7 @@ func TestDecide(t *testing.T) {
 		for _, part := range []struct {
 			is   bool
 			name string
-		}{{p.drop, "drop "}, {p.create, "create "}, {p.read, "read "}} {
+		}{{p.drop, "drop "}, {p.create, "create "}, {p.snapshot, "read "}} {
 			if part.is {
 				got += part.name
 			}
@@ -87,17 +87,17 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// TestOffsets writes places as JSON and reads them again, and reads those of Debezium.
+// TestOffsets round-trips positions through JSON, and decodes Debezium's offsets.
 func TestOffsets(t *testing.T) {
-	for _, at := range []place{
+	for _, at := range []position{
 		{commit: 7, micros: 9},
 		{
-			commit: 9, log: continuity.Identity{System: "18446744073709551615", Timeline: 2, Database: 5},
+			commit: 9, identity: continuity.Identity{System: "18446744073709551615", Timeline: 2, Database: 5},
 			last: continuity.Mark{LSN: 4, XID: 3, Micros: 2}, publication: "p", members: "AAAA",
 		},
 		{commit: 7, xid: 3, lsn: 8, count: 2, counts: change.Transaction{ID: "3", Tables: map[string]int64{"public.a": 4}}},
 		{commit: 7, tables: &cursor{table: "public.a", key: []string{"1", "it's"}}},
-		{commit: 7, asked: []request{{table: "public.a", key: []string{"5"}, condition: "id > 0"}, {table: "b"}}, resting: true},
+		{commit: 7, requests: []request{{table: "public.a", key: []string{"5"}, condition: "id > 0"}, {table: "b"}}, paused: true},
 	} {
 		text, err := json.Marshal(at.offset())
 		if err != nil {
@@ -107,7 +107,7 @@ func TestOffsets(t *testing.T) {
 		if err := json.Unmarshal(text, &offset); err != nil {
 			t.Fatal(err)
 		}
-		if got, ok := parsePlace(offset); !ok || !reflect.DeepEqual(got, at) {
+		if got, ok := parsePosition(offset); !ok || !reflect.DeepEqual(got, at) {
 			t.Errorf("%s: %+v, want %+v", text, got, at)
 		}
 	}
@@ -116,35 +116,35 @@ func TestOffsets(t *testing.T) {
 		`{"lsn":20,"txId":5,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":true,"last_snapshot_record":true}`:   20,
 		`{"lsn":20,"txId":5,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":false,"last_snapshot_record":false}`: 0,
 		`{"position":1}`: 0,
-		`{"lsn_proc":17,"lsn_commit":17,"lsn":17}`: 16, // behind a message, from an earlier version
+		`{"lsn_proc":17,"lsn_commit":17,"lsn":17}`: 16, // written by an earlier version after a message
 		`{"lsn":17}`: 17,
 	} {
 		var offset map[string]any
 		if err := json.Unmarshal([]byte(text), &offset); err != nil {
 			t.Fatal(err)
 		}
-		if at, ok := parsePlace(offset); ok != (want > 0) || ok && at.commit != want {
+		if at, ok := parsePosition(offset); ok != (want > 0) || ok && at.commit != want {
 			t.Errorf("%s: %v, %v", text, at, ok)
 		}
 	}
-	if _, ok := parsePlace(nil); ok {
-		t.Error("no offset is no place")
+	if _, ok := parsePosition(nil); ok {
+		t.Error("a nil offset was parsed as a position")
 	}
 }
 
-// TestLateSnapshots has snapshots of the server, and transactions that the stream told of.
-func TestLateSnapshots(t *testing.T) {
+// TestMissesStreamed checks MVCC snapshots against the transactions that were streamed.
+func TestMissesStreamed(t *testing.T) {
 	s := &source{}
 	s.recent[0], s.recent[1], s.transactionsRead = 10, 12, 2
 	for snapshot, want := range map[string]bool{"13:13:": false, "11:13:11": false, "10:13:10,11": true, "12:12:": true, "8589934605:8589934605:": false, "x": false} {
-		if got := s.late(snapshot); got != want {
+		if got := s.missesStreamed(snapshot); got != want {
 			t.Errorf("%s: %v", snapshot, got)
 		}
 	}
 }
 
-// TestOffsetsOfUsers refuses offsets that no task can go on from.
-func TestOffsetsOfUsers(t *testing.T) {
+// TestCheckOffset checks that offsets which a task cannot resume from are rejected.
+func TestCheckOffset(t *testing.T) {
 	c := configured(t).Config
 	at := func(server string, offset map[string]any) plugin.Position {
 		return plugin.Position{Partition: map[string]any{"server": server}, Offset: offset}

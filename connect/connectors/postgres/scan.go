@@ -14,28 +14,27 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 )
 
-// scan reads a table in the order of its key, a part at a time. One without a key is read as a
-// whole.
+// scan reads a table in key order, one page per query. A table without a key is read in a single query.
 type scan struct {
-	db      *pgx.Conn
-	query   query
-	table   *catalog.Published
-	shape   *change.Shape
-	from    string
-	columns []string // for a statement
-	key     []int    // the places of the columns of its key
-	part    int      // rows in a part, 0 for all
+	db       *pgx.Conn
+	query    query
+	table    *catalog.Published
+	shape    *change.Shape
+	from     string
+	columns  []string // the select list
+	key      []int    // indexes of the key columns
+	pageSize int      // rows per query, 0 for no limit
 
-	filter    string   // of the publication
-	condition string   // of users, for the rows that they want
-	after     []string // the key behind which it begins, nil for none
+	filter    string   // the publication's row filter
+	condition string   // the user's additional condition
+	after     []string // start after this key; nil to start at the first row
 	last      []change.Cell
 	results   *pgconn.ResultReader
-	got       int // rows of the part
+	pageRows  int // rows read from the current page
 }
 
-// look begins to read a table, through a user's statement unless that is "".
-func (s *source) look(ctx context.Context, db *pgx.Conn, p *catalog.Published, statement string) (*scan, error) {
+// newScan prepares a scan of a table, or of the user's SELECT statement if that is not "".
+func (s *source) newScan(ctx context.Context, db *pgx.Conn, p *catalog.Published, statement string) (*scan, error) {
 	c := s.catalog.On(db)
 	table, err := c.Describe(ctx, p)
 	if err != nil {
@@ -63,8 +62,8 @@ func (s *source) look(ctx context.Context, db *pgx.Conn, p *catalog.Published, s
 	return x, nil
 }
 
-// resumeKey returns the key behind which a table is read on, nil if it has to be read from its start because the saved key
-// is of other columns than the table's. Old offsets name no columns, and end with those that the index merely includes.
+// resumeKey returns the key after which a scan resumes. It returns nil, to restart the table, if the saved key has other
+// columns than the table's. Old offsets have no column names, and their keys end with the index's INCLUDE columns.
 func resumeKey(key, columns, unique []string) []string {
 	if len(unique) == 0 || len(key) < len(unique) || columns != nil && !slices.Equal(columns, unique) {
 		return nil
@@ -85,8 +84,8 @@ func keyIn(t *change.Table, row []change.Cell, columns []string) ([]string, bool
 	return key, true
 }
 
-// ask begins the next part.
-func (x *scan) ask() {
+// queryPage sends the query for the next page.
+func (x *scan) queryPage() {
 	if x.last != nil {
 		x.after = x.keyOf(x.last)
 	}
@@ -101,12 +100,12 @@ func (x *scan) ask() {
 		}
 	}
 	if len(x.after) > 0 {
-		holders := make([]string, len(x.after))
+		placeholders := make([]string, len(x.after))
 		for i, text := range x.after {
-			holders[i] = fmt.Sprintf("$%d", i+1)
+			placeholders[i] = fmt.Sprintf("$%d", i+1)
 			args = append(args, []byte(text))
 		}
-		conditions = append(conditions, "("+strings.Join(order, ", ")+") > ("+strings.Join(holders, ", ")+")")
+		conditions = append(conditions, "("+strings.Join(order, ", ")+") > ("+strings.Join(placeholders, ", ")+")")
 	}
 	statement := "SELECT " + strings.Join(x.columns, ", ") + " FROM " + x.from
 	if len(conditions) > 0 {
@@ -114,18 +113,18 @@ func (x *scan) ask() {
 	}
 	if len(order) > 0 {
 		statement += " ORDER BY " + strings.Join(order, ", ")
-		if x.part > 0 {
-			statement += fmt.Sprintf(" LIMIT %d", x.part)
+		if x.pageSize > 0 {
+			statement += fmt.Sprintf(" LIMIT %d", x.pageSize)
 		}
 	}
-	x.results, x.got = x.query(x.db, statement, args), 0
+	x.results, x.pageRows = x.query(x.db, statement, args), 0
 }
 
-// next returns the next row, nil behind the last one.
+// next returns the next row, or nil after the last one.
 func (x *scan) next() ([]change.Cell, error) {
 	for {
 		if x.results == nil {
-			x.ask()
+			x.queryPage()
 		}
 		if x.results.NextRow() {
 			break
@@ -133,11 +132,11 @@ func (x *scan) next() ([]change.Cell, error) {
 		if err := x.close(); err != nil {
 			return nil, err
 		}
-		if len(x.key) == 0 || x.part == 0 || x.got < x.part {
+		if len(x.key) == 0 || x.pageSize == 0 || x.pageRows < x.pageSize {
 			return nil, nil
 		}
 	}
-	x.got++
+	x.pageRows++
 	values := x.results.Values()
 	row := make([]change.Cell, len(values))
 	for i, v := range values {
@@ -157,7 +156,7 @@ func (x *scan) keyOf(row []change.Cell) []string {
 	return key
 }
 
-// close ends the part.
+// close closes the current page's result.
 func (x *scan) close() error {
 	if x.results == nil {
 		return nil
@@ -167,12 +166,12 @@ func (x *scan) close() error {
 	return err
 }
 
-// before reports whether a row stands before the cursor, or at it, in the order of the table's key. The server compares:
-// it knows the order of each type and collation.
-func (s *source) before(ctx context.Context, p *catalog.Published, t *change.Table, row []change.Cell) (bool, error) {
+// beforeCursor reports whether a row's key sorts at or before the cursor. The server does the comparison, because the
+// order depends on types and collations.
+func (s *source) beforeCursor(ctx context.Context, p *catalog.Published, t *change.Table, row []change.Cell) (bool, error) {
 	at := s.snapshot.resumed
 	key, ok := keyIn(t, row, at.columns)
-	if !ok { // a record too many does less harm than one that is missing
+	if !ok { // a duplicate is less harmful than a missing record
 		return true, nil
 	}
 	var names, left, right []string
@@ -185,9 +184,9 @@ func (s *source) before(ctx context.Context, p *catalog.Published, t *change.Tab
 	// The union gives the values the types and collations of the columns.
 	statement := fmt.Sprintf("SELECT (%[1]s) <= (%[4]s) FROM (SELECT %[1]s FROM %[2]s WHERE false UNION ALL SELECT %[3]s) k",
 		strings.Join(names, ", "), p.From(), strings.Join(left, ", "), strings.Join(right, ", "))
-	return client.Ask(ctx, func(ctx context.Context) (bool, error) {
-		// The snapshot's connection has the table locked already, so it does not wait behind an ALTER TABLE. After an
-		// error it goes on from the savepoint.
+	return client.Detached(ctx, func(ctx context.Context) (bool, error) {
+		// The snapshot's connection already holds a lock on the table, so it does not queue behind an ALTER TABLE. The
+		// savepoint keeps its transaction usable after an error.
 		conn := s.snapshot.db
 		if _, err := conn.Exec(ctx, "SAVEPOINT compare"); err != nil {
 			return false, err

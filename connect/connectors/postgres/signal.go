@@ -15,18 +15,18 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 )
 
-// request is a snapshot of a table that a signal asked for.
+// request is an incremental snapshot of one table, requested by a signal.
 type request struct {
 	table     string
-	key       []string // of the last row that was read, nil for none
-	columns   []string // of that key
-	condition string   // of the rows that are wanted, or a SELECT statement
+	key       []string // key of the last row read, or nil
+	columns   []string // the key's column names
+	condition string   // a row condition, or a whole SELECT statement
 }
 
-// signals is what a task knows of signals beside its position.
+// signals is the signal state that is not part of the position.
 type signals struct {
 	topic   *debezium.SignalTopic
-	retryAt time.Time // no part is read before
+	retryAt time.Time // no chunk is read before this time
 }
 
 // isStatement reports whether a signal's filter is a whole statement, as those of blocking snapshots are.
@@ -34,8 +34,8 @@ func isStatement(filter string) bool {
 	return filter != "" && regexp.MustCompile(`(?i)^(select|with)\b`).MatchString(filter)
 }
 
-// signalRow carries out a row of the table with signals: an id, a type and data.
-func (s *source) signalRow(ctx context.Context, t *change.Table, row []change.Cell) error {
+// handleSignalRow executes a row of the signal table, whose columns are id, type and data.
+func (s *source) handleSignalRow(ctx context.Context, t *change.Table, row []change.Cell) error {
 	if !debezium.Enabled(s.Config, "source") {
 		return nil
 	}
@@ -43,81 +43,81 @@ func (s *source) signalRow(ctx context.Context, t *change.Table, row []change.Ce
 		s.Log.Warn("a signal needs the columns id, type and data", slog.String("table", t.String()))
 		return nil
 	}
-	return s.signal(ctx, debezium.Signal{ID: row[0].Text, Type: row[1].Text, Data: row[2].Text})
+	return s.handleSignal(ctx, debezium.Signal{ID: row[0].Text, Type: row[1].Text, Data: row[2].Text})
 }
 
-// between does what signals ask for between two transactions.
-func (s *source) between(ctx context.Context) error {
+// processSignals executes signals from the topic and advances incremental snapshots. It runs between transactions.
+func (s *source) processSignals(ctx context.Context) error {
 	arrived, moved := s.signals.topic.Take()
 	s.unsaved = s.unsaved || moved
 	for _, signal := range arrived {
-		if err := s.signal(ctx, signal); err != nil {
+		if err := s.handleSignal(ctx, signal); err != nil {
 			return err
 		}
 	}
-	if len(s.at.asked) == 0 {
+	if len(s.at.requests) == 0 {
 		return nil
 	}
-	return s.parts(ctx)
+	return s.advanceChunks(ctx)
 }
 
-// signal carries out a signal. One that is wrong is logged and skipped, because it would come again at each start.
-func (s *source) signal(ctx context.Context, signal debezium.Signal) error {
+// handleSignal executes a signal. An invalid one is logged and skipped, because it would be redelivered on every restart.
+func (s *source) handleSignal(ctx context.Context, signal debezium.Signal) error {
 	log := s.Log.With(slog.String("id", signal.ID), slog.String("type", signal.Type))
 	c, err := signal.Command()
 	if err != nil {
-		log.Warn("a signal is skipped", slog.Any("error", err))
+		log.Warn("skipping signal", slog.Any("error", err))
 		return nil
 	}
-	log.Info("signal")
+	log.Info("received signal")
 	switch signal.Type {
 	case "execute-snapshot":
-		return s.request(ctx, &c)
+		return s.queueSnapshots(ctx, &c)
 	case "stop-snapshot":
-		s.at.asked = slices.DeleteFunc(slices.Clone(s.at.asked), func(r request) bool { return len(c.Tables) == 0 || c.Names(r.table) })
-		s.part = nil
+		s.at.requests = slices.DeleteFunc(slices.Clone(s.at.requests), func(r request) bool { return len(c.Tables) == 0 || c.Names(r.table) })
+		s.chunk = nil
 	case "pause-snapshot":
-		s.at.resting = true
+		s.at.paused = true
 	case "resume-snapshot":
-		s.at.resting = false
+		s.at.paused = false
 	case "log":
-		log.Info("a signal says", slog.String("message", c.Message), slog.Uint64("lsn", s.at.commit))
+		log.Info("log signal", slog.String("message", c.Message), slog.Uint64("lsn", s.at.commit))
 	default:
-		log.Warn("a signal is skipped: the types are execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot and log")
+		log.Warn("skipping signal: the supported types are execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot and log")
 	}
 	return nil
 }
 
-// request notes the tables that a signal wants to be read.
-func (s *source) request(ctx context.Context, c *debezium.Command) error {
-	tables, err := client.Ask(ctx, s.catalog.PublishedTables)
+// queueSnapshots queues an incremental snapshot for each table that a signal names.
+func (s *source) queueSnapshots(ctx context.Context, c *debezium.Command) error {
+	tables, err := client.Detached(ctx, s.catalog.PublishedTables)
 	if err != nil {
 		return err
 	}
-	s.at.asked = slices.Clone(s.at.asked)
+	s.at.requests = slices.Clone(s.at.requests)
 	for i := range tables {
 		if name := tables[i].String(); c.Names(name) {
 			r := request{table: name, condition: c.Filter(name)}
 			if c.Blocking() && r.condition == "" {
 				r.condition = s.Overrides.Of(name)
 			}
-			s.at.asked = append(s.at.asked, r)
+			s.at.requests = append(s.at.requests, r)
 		}
 	}
 	unknown := slices.DeleteFunc(slices.Clone(c.Tables), func(item string) bool {
 		return slices.ContainsFunc(tables, func(p catalog.Published) bool { return debezium.Matches(item, p.String()) })
 	})
 	if len(unknown) > 0 || len(c.Tables) == 0 {
-		s.Log.Warn("a signal asks for tables that the connector does not read; data-collections has names as schema.table",
+		s.Log.Warn("signal names tables that are not captured; data-collections takes schema.table names",
 			slog.Any("tables", unknown))
 	}
 	return nil
 }
 
-// late says that a snapshot, such as 10:20:10,14, does not see a transaction that the stream has
-// told of already: it was committed, and others may still not see it for a moment. A row of
-// before would then come behind its change.
-func (s *source) late(snapshot string) bool {
+// missesStreamed reports whether an MVCC snapshot, such as 10:20:10,14, cannot see a transaction that was already
+// streamed. A commit reaches the WAL shortly before it becomes visible to other sessions. A chunk read in that interval
+// would emit an old row after its change.
+func (s *source) missesStreamed(snapshot string) bool {
 	parts := strings.Split(snapshot, ":")
 	if len(parts) != 3 {
 		return false

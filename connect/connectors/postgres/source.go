@@ -21,61 +21,61 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Source reads the changes of a database.
+// Source returns the change data capture connector for PostgreSQL.
 func Source() plugin.Connector {
 	return plugin.Connector{
 		Class:   "io.debezium.connector.postgresql.PostgresConnector",
 		Aliases: []string{"postgres-cdc", "weir.PostgresCdc"},
-		Doc:     "Reads the rows of PostgreSQL's tables, and each change of them as it is committed.",
+		Doc:     "Snapshots PostgreSQL tables, then streams their committed changes.",
 		Keys:    config.Keys(),
 		Check:   check, Clean: clean, Remains: remains, CheckOffset: checkOffset,
 		Source: open,
 	}
 }
 
-// query sends a statement. Its results are text.
+// query sends a statement and returns its results in text format.
 type query func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultReader
 
-// source is one task. It follows the log of the server and gives its changes to the worker,
-// which tells it what is safe in Kafka; only then does the server hear of it.
+// source is one task. It streams the server's WAL and returns the changes to the worker. It confirms an LSN to the
+// server only after the worker has committed the records to Kafka.
 type source struct {
 	*settings
 	plugin.Task
-	db      *pgx.Conn         // for questions
-	hang    func() error      // ends that connection
-	drop    func() error      // drops the slot
-	query   query             // reads rows until the task ends: the results last longer than a call of Read
-	bridged func(error) error // is bridge, for as long as the task runs
-	repeat  func() error      // is repeatSnapshot, likewise
-	stopped <-chan struct{}   // closed when the task is told to stop
-	catalog *catalog.Catalog
-	maker   *change.Maker
-	server  map[string]any // the partition that its offsets are for
+	db         *pgx.Conn         // for ordinary queries
+	disconnect func() error      // closes db and the spare connection
+	drop       func() error      // drops the slot
+	query      query             // bound to the task's context, because results outlive a call to Read
+	onError    func(error) error // handleGap, bound to the task's context
+	repeat     func() error      // repeatSnapshot, bound to the task's context
+	stopped    <-chan struct{}   // closed when the task is stopped
+	catalog    *catalog.Catalog
+	maker      *change.Maker
+	server     map[string]any // the source partition
 
 	wal   continuity.Server
 	spare *pgconn.PgConn // a replication connection that is not in use, nil for none
 	membership
-	bareNames map[string]bool // of the tables that were chosen at some time, without their schemas
-	published bool            // the publication was created or completed
+	bareNames map[string]bool // unqualified names of all tables captured so far
+	published bool            // the publication was created or updated
 
-	at        place // what was read
-	unchecked bool  // the log before it has not been compared with the server's yet
-	unsaved   bool  // the offset has changed in more than its LSN, and is stored without waiting for a record
+	at        position // how far the task has read
+	unchecked bool     // the WAL before the position has not been verified by replay yet
+	unsaved   bool     // the offset has changed in more than its LSN, and is stored without waiting for a record
 	saved     struct {
-		commit uint64 // of the last position that the worker got
-		time   time.Time
+		handleCommit uint64 // LSN of the last position returned to the worker
+		time         time.Time
 	}
-	beat   time.Time // of the next heartbeat
-	looked time.Time // at the slot
-	fills  bool      // values that the server leaves out are read
-	begun  bool
-	dirty  bool  // records or positions were read since the last commit
-	broken error // what went wrong: a change may have been taken and not given to the worker
+	nextHeartbeat time.Time // when the next heartbeat is due
+	lastCheck     time.Time // when the slot was last checked
+	reselects     bool      // unavailable.value.read
+	started       bool
+	dirty         bool  // records or positions were read since the last commit
+	failure       error // sticky error: a change may have been consumed without reaching the worker
 
-	snapshot *snapshot   // nil when the rows are read
-	stream   *wal.Stream // nil while they are
+	snapshot *snapshot   // nil unless a snapshot is running
+	stream   *wal.Stream // nil while the snapshot reads rows
 	signals  signals
-	follower
+	streamState
 }
 
 func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
@@ -88,44 +88,44 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err
 	}
-	s.hang = func() error { return errors.Join(s.closeSpare(ctx), client.HangUp(ctx, s.db)) }
-	s.bridged = func(err error) error { return s.bridge(ctx, err) }
+	s.disconnect = func() error { return errors.Join(s.closeSpare(ctx), client.Close(ctx, s.db)) }
+	s.onError = func(err error) error { return s.handleGap(ctx, err) }
 	s.repeat, s.stopped = func() error { return s.repeatSnapshot(ctx) }, ctx.Done()
 	s.query = func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultReader {
 		return db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil)
 	}
 	s.drop = func() error {
-		_, err := client.Ask(ctx, func(ctx context.Context) (any, error) { return nil, s.letGo(ctx, s.db) })
+		_, err := client.Detached(ctx, func(ctx context.Context) (any, error) { return nil, s.dropSlotWhenIdle(ctx, s.db) })
 		return err
 	}
 	s.signals.topic = debezium.OpenSignalTopic(ctx, t.Config, t.Position(s.server), t.Log)
-	s.fills = s.Flag("unavailable.value.read")
+	s.reselects = s.Flag("unavailable.value.read")
 	s.catalog = catalog.New(c.Settings, s.db)
-	if err := s.bridge(ctx, s.begin(ctx)); err != nil {
+	if err := s.handleGap(ctx, s.begin(ctx)); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	s.begun = true
+	s.started = true
 	return s, nil
 }
 
-// name is what the server calls the connections of the task.
+// name returns the application_name of the task's connections.
 func (s *source) name() string { return "weir " + s.Connector }
 
-// begin finds out where to go on, and goes there.
+// begin determines where to resume, and starts there.
 func (s *source) begin(ctx context.Context) error {
 	if err := s.identify(ctx); err != nil {
 		return err
 	}
-	at, known := parsePlace(s.Position(s.server))
-	if s.at = at; s.String("snapshot.mode") == config.InitialOnly { // a slot that nobody reads would hold log back for ever
-		elsewhere := at.log.System != "" && (at.log.System != s.wal.System || at.log.Database != s.wal.Database)
-		return s.start(ctx, plan{passing: true, read: !known || at.tables != nil && elsewhere, from: at.commit})
+	at, known := parsePosition(s.Position(s.server))
+	if s.at = at; s.String("snapshot.mode") == config.InitialOnly { // an unused slot would retain WAL forever
+		otherServer := at.identity.System != "" && (at.identity.System != s.wal.System || at.identity.Database != s.wal.Database)
+		return s.start(ctx, plan{temporary: true, snapshot: !known || at.tables != nil && otherServer, from: at.commit})
 	}
-	now, err := s.findSlot(ctx, s.db)
+	state, err := s.findSlot(ctx, s.db)
 	if err != nil {
 		return err
 	}
-	if err := s.checkOwner(now); err != nil {
+	if err := s.checkOwner(state); err != nil {
 		return err
 	}
 	if known {
@@ -134,8 +134,8 @@ func (s *source) begin(ctx context.Context) error {
 		}
 		s.members = continuity.DecodeMembers(s.at.members)
 	}
-	s.unchecked, s.unsaved = known, at.log != s.wal.At(s.at.end()) || at.publication != s.Publication
-	todo, err := s.decide(known, s.at, now)
+	s.unchecked, s.unsaved = known, at.identity != s.wal.At(s.at.end()) || at.publication != s.Publication
+	todo, err := s.decide(known, s.at, state)
 	if err == nil && known { // before start adds the tables that have left the publication
 		err = s.checkMembers(ctx)
 	}
@@ -145,7 +145,7 @@ func (s *source) begin(ctx context.Context) error {
 	return s.start(ctx, todo)
 }
 
-// start carries out a plan.
+// start executes a plan.
 func (s *source) start(ctx context.Context, todo plan) error {
 	if err := s.catalog.Publish(ctx, s.Log); err != nil {
 		return err
@@ -155,53 +155,53 @@ func (s *source) start(ctx context.Context, todo plan) error {
 		s.Log.Warn("changes are missing", slog.String("slot", s.Slot), slog.String("why", todo.warning))
 	}
 	if todo.drop {
-		if err := s.letGo(ctx, s.db); err != nil {
+		if err := s.dropSlotWhenIdle(ctx, s.db); err != nil {
 			return err
 		}
 	}
 	if todo.create || todo.from != s.at.commit {
-		s.at.jump(todo.from)
+		s.at.skipTo(todo.from)
 		s.unchecked, s.unsaved = false, true
 	}
-	if todo.read {
-		if !todo.repeat { // else a transaction that was read in part goes on
-			s.at.pass(todo.from)
+	if todo.snapshot {
+		if !todo.repeat { // otherwise a partially read transaction resumes
+			s.at.advance(todo.from)
 		}
-		// The snapshot does what signals have asked for, except in the tables that it leaves out.
-		s.at.asked = slices.DeleteFunc(slices.Clone(s.at.asked), func(r request) bool { return s.Snapshots.Has(r.table) })
-		s.at.tables, s.at.resting, s.at.repeated = &cursor{}, s.at.resting && len(s.at.asked) > 0, todo.repeat
+		// The snapshot replaces pending incremental snapshots, except for the tables that it excludes.
+		s.at.requests = slices.DeleteFunc(slices.Clone(s.at.requests), func(r request) bool { return s.Snapshots.Has(r.table) })
+		s.at.tables, s.at.paused, s.at.repeated = &cursor{}, s.at.paused && len(s.at.requests) > 0, todo.repeat
 	}
-	if !todo.passing {
+	if !todo.temporary {
 		if err := s.checkMembers(ctx); err != nil {
 			return err
 		}
 	}
 	if !todo.create && s.at.tables == nil {
-		return s.goOn(ctx)
+		return s.startStreaming(ctx)
 	}
-	return s.photograph(ctx, todo)
+	return s.takeSnapshot(ctx, todo)
 }
 
-// photograph takes a snapshot, of a slot that is created or of one that is there.
-func (s *source) photograph(ctx context.Context, todo plan) error {
+// takeSnapshot exports a snapshot from the new slot, or from a temporary one if the slot already exists.
+func (s *source) takeSnapshot(ctx context.Context, todo plan) error {
 	if s.at.tables != nil {
 		env.Sleep(ctx, env.RealClock(), s.Duration("snapshot.delay.ms"))
 	}
-	from, err := s.exported(ctx, todo.create)
+	from, err := s.exportSnapshot(ctx, todo.create)
 	if err != nil {
 		return err
 	}
-	if todo.create || todo.passing {
-		s.at.jump(from.point)
+	if todo.create || todo.temporary {
+		s.at.skipTo(from.point)
 	}
 	if s.at.tables == nil {
-		return errors.Join(client.HangUpReplica(ctx, from.conn), s.goOn(ctx))
+		return errors.Join(client.CloseReplication(ctx, from.conn), s.startStreaming(ctx))
 	}
-	return s.prepare(ctx, from, todo.create || todo.passing)
+	return s.openSnapshot(ctx, from, todo.create || todo.temporary)
 }
 
-// goOn follows the log, unless the rows are all that is wanted.
-func (s *source) goOn(ctx context.Context) error {
+// startStreaming starts streaming, unless snapshot.mode is initial_only.
+func (s *source) startStreaming(ctx context.Context) error {
 	if s.String("snapshot.mode") == config.InitialOnly {
 		return s.closeSpare(ctx)
 	}
@@ -210,18 +210,18 @@ func (s *source) goOn(ctx context.Context) error {
 
 // Read implements plugin.Source.
 func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
-	if s.broken != nil {
-		return plugin.Batch{}, s.broken
+	if s.failure != nil {
+		return plugin.Batch{}, s.failure
 	}
 	batch, err := s.read(ctx)
 	if err == nil {
 		err = s.updateTimeline(ctx, batch.Positions)
 	}
 	if err != nil {
-		batch, err = plugin.Batch{}, s.bridged(err)
+		batch, err = plugin.Batch{}, s.onError(err)
 	}
-	if err != nil && err != ctx.Err() { //nolint:errorlint // that itself is given when nothing was taken
-		s.broken = err
+	if err != nil && err != ctx.Err() { //nolint:errorlint // it is returned unwrapped only if nothing was consumed
+		s.failure = err
 	}
 	s.dirty = s.dirty || len(batch.Records) > 0 || len(batch.Positions) > 0
 	return batch, err
@@ -235,22 +235,22 @@ func (s *source) read(ctx context.Context) (plugin.Batch, error) {
 		return plugin.Batch{}, err
 	}
 	switch {
-	case s.lapse != nil && !s.tx.open && len(s.pending) == 0:
+	case s.pendingGap != nil && !s.tx.open && len(s.pending) == 0:
 		return plugin.Batch{}, s.repeat()
 	case s.snapshot != nil:
-		return s.rows(ctx)
+		return s.readSnapshot(ctx)
 	case s.stream != nil:
-		return s.changes(ctx)
+		return s.readChanges(ctx)
 	}
 	<-ctx.Done()
 	return plugin.Batch{}, ctx.Err()
 }
 
-// Committed implements plugin.Confirmer: the server may forget changes that are in Kafka.
+// Committed implements plugin.Confirmer. It confirms the committed LSN, so that the server can recycle WAL.
 func (s *source) Committed(_ context.Context, positions []plugin.Position) error {
 	s.dirty = false
 	for _, p := range slices.Backward(positions) {
-		if at, ok := parsePlace(p.Offset); ok && s.stream != nil {
+		if at, ok := parsePosition(p.Offset); ok && s.stream != nil {
 			s.stream.Confirm(at.commit)
 			break
 		}
@@ -258,21 +258,21 @@ func (s *source) Committed(_ context.Context, positions []plugin.Position) error
 	return nil
 }
 
-// closeReaders ends the stream and the snapshot.
+// closeReaders closes the stream and the snapshot.
 func (s *source) closeReaders() (err error) {
 	if s.stream != nil {
 		err = s.stream.Close()
 	}
 	if s.snapshot != nil {
-		err = errors.Join(err, s.snapshot.hang())
+		err = errors.Join(err, s.snapshot.close())
 	}
-	s.stream, s.snapshot, s.follower = nil, nil, follower{}
+	s.stream, s.snapshot, s.streamState = nil, nil, streamState{}
 	return err
 }
 
-// readsAgain reports whether the task is closed in order to read records again: the worker does that
-// after it has aborted a transaction, and the slot is needed then.
-func (s *source) readsAgain() bool {
+// restarting reports whether the task is being closed in order to read its records again. The worker does that after
+// aborting a transaction, and the slot is still needed then.
+func (s *source) restarting() bool {
 	select {
 	case <-s.stopped:
 		return false
@@ -285,9 +285,9 @@ func (s *source) readsAgain() bool {
 func (s *source) Close() error {
 	s.signals.topic.Close()
 	err := s.closeReaders()
-	if s.begun && s.broken == nil && !s.readsAgain() && s.Flag("slot.drop.on.stop") {
+	if s.started && s.failure == nil && !s.restarting() && s.Flag("slot.drop.on.stop") {
 		dropped := s.drop()
 		err = errors.Join(err, dropped)
 	}
-	return errors.Join(err, s.hang())
+	return errors.Join(err, s.disconnect())
 }

@@ -16,59 +16,59 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// largestBatch bounds the text of the changes in a batch.
-const largestBatch = 8 << 20
+// maxBatchBytes limits the size of the changes in a batch.
+const maxBatchBytes = 8 << 20
 
-// follower is what a task knows while it follows the log.
-type follower struct {
+// streamState is the state of a task while it is streaming.
+type streamState struct {
 	relations map[uint32]*relation // by OID
-	rest      []wal.Message        // that were received and not yet read
+	inbox     []wal.Message        // received but not yet processed
 	tx        transaction
-	resume    place // a transaction that was read in part before the task began
+	resume    position // position within a transaction that was partially read before the task started
 
-	reached bool // the point of the snapshot
-	part    *part
-	recent  [10_000]uint32 // the last transactions that were read, if there may be signals
+	reached bool // the stream has reached the snapshot's point
+	chunk   *chunk
+	recent  [10_000]uint32 // ring of the latest XIDs read; kept only if signals are enabled
 
 	transactionsRead int
 
-	out       []*plugin.Record
-	size      int
-	pending   []*plugin.Record // of the open transaction, for the next batch
-	cells, or []change.Cell    // used again for each row: the new one and the old one
+	out             []*plugin.Record
+	size            int
+	pending         []*plugin.Record // records of the open transaction, held for the next batch
+	cells, oldCells []change.Cell    // buffers reused for the new and the old row
 }
 
-// transaction is one of the server that is being read.
+// transaction is the database transaction being read.
 type transaction struct {
 	open      bool
 	xid       int64
 	time      time.Time
-	lsn       uint64 // of the last change, and
-	count     int64  // how many changes had it
+	lsn       uint64 // LSN of the last change
+	count     int64  // number of changes at that LSN
 	origin    string
 	originLSN uint64
 
-	before        place // where the task was when it began
-	first         int   // index of its first record in the batch
-	changes, size int   // of it that the worker has not been given
+	before        position // the task's position when the transaction began
+	first         int      // index of its first record in the batch
+	changes, size int      // count and bytes of changes not yet returned to the worker
 }
 
-// follow opens the stream where the task is.
+// follow opens the stream at the task's position.
 func (s *source) follow(ctx context.Context) error {
 	from := s.at.commit
 	if s.unchecked {
 		from = min(from, s.at.last.LSN)
 	}
 	stream, err := s.openStream(ctx, from)
-	for end := time.Now().Add(handOver); client.Code(err) == inUse && time.Now().Before(end) && ctx.Err() == nil; {
-		env.Sleep(ctx, env.RealClock(), handOver/50)
+	for end := time.Now().Add(slotHandoverTimeout); client.Code(err) == objectInUse && time.Now().Before(end) && ctx.Err() == nil; {
+		env.Sleep(ctx, env.RealClock(), slotHandoverTimeout/50)
 		stream, err = s.openStream(ctx, from)
 	}
 	if err != nil {
 		return fmt.Errorf("follow slot %s: %w", s.Slot, err)
 	}
-	s.saved.commit, s.saved.time = s.at.commit, time.Now()
-	s.stream, s.follower = stream, follower{relations: map[uint32]*relation{}, resume: s.at}
+	s.saved.handleCommit, s.saved.time = s.at.commit, time.Now()
+	s.stream, s.streamState = stream, streamState{relations: map[uint32]*relation{}, resume: s.at}
 	if !s.unchecked {
 		return nil
 	}
@@ -77,47 +77,47 @@ func (s *source) follow(ctx context.Context) error {
 }
 
 const (
-	inUse    = "55006"
-	handOver = 5 * time.Second // the server may take a while to see that an earlier connection has ended
+	objectInUse         = "55006"
+	slotHandoverTimeout = 5 * time.Second // the server may be slow to notice that an earlier connection has closed
 )
 
-// changes returns the next changes. A batch ends with a transaction of the server, unless that
-// is larger than a batch.
-func (s *source) changes(ctx context.Context) (plugin.Batch, error) {
+// readChanges returns the next changes. A batch ends at a transaction boundary, unless the transaction is larger than a
+// batch.
+func (s *source) readChanges(ctx context.Context) (plugin.Batch, error) {
 	s.out, s.size, s.pending, s.tx.first = s.pending, s.tx.size, nil, 0
-	for woken := false; ; woken = s.rest == nil {
-		done, err := s.takeAll(ctx)
+	for woken := false; ; woken = s.inbox == nil {
+		done, err := s.handleMessages(ctx)
 		if err == nil && !s.reached && (woken || !time.Now().Before(s.due())) {
-			var told bool
-			told, err = s.idle(ctx)
-			done = done || told
+			var ready bool
+			ready, err = s.idle(ctx)
+			done = done || ready
 		}
 		if err != nil {
 			return plugin.Batch{}, err
 		}
 		if done || len(s.out) > 0 && !s.tx.open && !s.stream.Waiting() {
-			return s.cut(), nil
+			return s.endBatch(), nil
 		}
-		late := time.NewTimer(time.Until(s.due()))
-		s.rest, err = s.stream.Next(ctx, late.C)
-		if late.Stop(); err != nil {
+		timer := time.NewTimer(time.Until(s.due()))
+		s.inbox, err = s.stream.Next(ctx, timer.C)
+		if timer.Stop(); err != nil {
 			return s.interrupted(err)
 		}
 	}
 }
 
-// interrupted returns the whole transactions that were read before the context or the stream ended, and
-// else the error. The next call goes on with the open transaction, or finds the stream's error again.
+// interrupted returns the complete transactions read before the context or the stream ended, or else the error. The
+// next call resumes the open transaction, or gets the stream's error again.
 func (s *source) interrupted(err error) (plugin.Batch, error) {
 	if s.tx.first > 0 || len(s.out) > 0 && !s.tx.open {
-		return s.cut(), nil
+		return s.endBatch(), nil
 	}
 	s.pending = s.out
 	return plugin.Batch{}, s.streamError(err)
 }
 
-// cut ends a batch. An open transaction is kept for the next one, unless it has the batch to itself.
-func (s *source) cut() plugin.Batch {
+// endBatch ends a batch. An open transaction is held for the next one, unless it is alone in the batch.
+func (s *source) endBatch() plugin.Batch {
 	first := s.tx.first
 	if first == 0 {
 		s.tx.changes, s.tx.size = 0, 0
@@ -127,34 +127,33 @@ func (s *source) cut() plugin.Batch {
 	return plugin.Batch{Records: s.out[:first:first], Positions: s.positions(s.tx.before)}
 }
 
-// idle does what is due while the server has nothing to say. told means that there is something
-// for the worker.
-func (s *source) idle(ctx context.Context) (told bool, err error) {
+// idle runs the periodic work between messages. ready reports whether there is something to return to the worker.
+func (s *source) idle(ctx context.Context) (ready bool, err error) {
 	if err := s.watch(ctx); err != nil || s.tx.open {
 		return false, err
 	}
-	if err := s.between(ctx); err != nil {
+	if err := s.processSignals(ctx); err != nil {
 		return false, err
 	}
 	beat, err := s.heartbeat(ctx)
-	// A new position lets the server forget log that has no changes.
-	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.Status()
-	return beat || moved || s.unsaved || s.lapse != nil || len(s.out) > 0, err
+	// Committing a new position lets the server recycle WAL that contains no captured changes.
+	moved := s.at.commit != s.saved.handleCommit && time.Since(s.saved.time) >= s.StatusInterval()
+	return beat || moved || s.unsaved || s.pendingGap != nil || len(s.out) > 0, err
 }
 
-// takeAll reads the messages that were received, until a batch is full.
-func (s *source) takeAll(ctx context.Context) (full bool, err error) {
-	for len(s.rest) > 0 && !full {
-		m, records := s.rest[0], len(s.out)
-		s.rest = s.rest[1:]
-		if err := s.take(ctx, m); err != nil {
+// handleMessages processes the received messages until the batch is full.
+func (s *source) handleMessages(ctx context.Context) (full bool, err error) {
+	for len(s.inbox) > 0 && !full {
+		m, records := s.inbox[0], len(s.out)
+		s.inbox = s.inbox[1:]
+		if err := s.handleMessage(ctx, m); err != nil {
 			return false, err
 		}
 		if len(s.out) > records {
 			s.count(m)
 		}
 		if !s.tx.open {
-			if err := s.between(ctx); err != nil {
+			if err := s.processSignals(ctx); err != nil {
 				return false, err
 			}
 		}
@@ -163,7 +162,7 @@ func (s *source) takeAll(ctx context.Context) (full bool, err error) {
 	return full, nil
 }
 
-// count notes a message that has made records.
+// count accounts for a message that produced records.
 func (s *source) count(m wal.Message) {
 	s.size += len(m.Data)
 	if s.tx.open && m.Data[0] != 'B' {
@@ -175,25 +174,25 @@ func (s *source) count(m wal.Message) {
 // full reports whether the batch has to end.
 func (s *source) full() bool {
 	if s.tx.open && s.tx.first == 0 {
-		return s.tx.changes >= s.Most || s.tx.size >= largestBatch
+		return s.tx.changes >= s.MaxBatchSize || s.tx.size >= maxBatchBytes
 	}
-	return len(s.out) >= s.Most || s.size >= largestBatch
+	return len(s.out) >= s.MaxBatchSize || s.size >= maxBatchBytes
 }
 
-// batch gives the worker what was read.
+// batch returns the records read so far, with the current position.
 func (s *source) batch() plugin.Batch {
 	return plugin.Batch{Records: s.out, Positions: s.positions(s.at)}
 }
 
-// positions returns a place as the worker stores it, with the identity of the log.
-func (s *source) positions(at place) []plugin.Position {
-	at.log, at.publication, at.members = s.wal.At(at.end()), s.Publication, s.at.members
-	s.saved.commit, s.saved.time, s.unsaved = at.commit, time.Now(), false
+// positions encodes a position for the worker, including the WAL's identity.
+func (s *source) positions(at position) []plugin.Position {
+	at.identity, at.publication, at.members = s.wal.At(at.end()), s.Publication, s.at.members
+	s.saved.handleCommit, s.saved.time, s.unsaved = at.commit, time.Now(), false
 	return []plugin.Position{{Partition: s.server, Offset: s.signals.topic.AddTo(at.offset())}}
 }
 
-// take reads one message of the server.
-func (s *source) take(ctx context.Context, m wal.Message) error {
+// handleMessage processes one replication message.
+func (s *source) handleMessage(ctx context.Context, m wal.Message) error {
 	if m.Data == "" {
 		if !s.tx.open {
 			s.at.commit = max(s.at.commit, m.LSN)
@@ -202,33 +201,33 @@ func (s *source) take(ctx context.Context, m wal.Message) error {
 		return nil
 	}
 	if kind := m.Data[0]; kind == 'I' || kind == 'U' || kind == 'D' {
-		return s.row(ctx, m)
+		return s.handleRow(ctx, m)
 	}
 	parsed, err := pglogrepl.Parse([]byte(m.Data))
 	if err != nil {
-		return fmt.Errorf("message of the server: %w", err)
+		return fmt.Errorf("decode pgoutput message: %w", err)
 	}
 	switch x := parsed.(type) {
 	case *pglogrepl.BeginMessage:
-		s.beginning(m, x)
+		s.handleBegin(m, x)
 	case *pglogrepl.CommitMessage:
-		s.commit(m, x)
+		s.handleCommit(m, x)
 	case *pglogrepl.OriginMessage:
 		s.tx.origin, s.tx.originLSN = x.Name, uint64(x.CommitLSN)
 	case *pglogrepl.RelationMessage:
-		s.describe(x)
+		s.handleRelation(x)
 	case *pglogrepl.TypeMessage:
 		s.catalog.Announce(x)
 	case *pglogrepl.TruncateMessage:
-		return s.truncate(ctx, m, x)
+		return s.handleTruncate(ctx, m, x)
 	case *pglogrepl.LogicalDecodingMessage:
-		return s.message(m, x)
+		return s.handleLogicalMessage(m, x)
 	}
 	return nil
 }
 
-// beginning begins a transaction, unless it is one behind the point of a snapshot.
-func (s *source) beginning(m wal.Message, x *pglogrepl.BeginMessage) {
+// handleBegin starts a transaction, unless it commits after the snapshot's point.
+func (s *source) handleBegin(m wal.Message, x *pglogrepl.BeginMessage) {
 	if s.snapshot != nil && uint64(x.FinalLSN) >= s.snapshot.point {
 		s.reached = true
 		return
@@ -237,30 +236,30 @@ func (s *source) beginning(m wal.Message, x *pglogrepl.BeginMessage) {
 	s.at.last = markOf(x)
 	if id := fmt.Sprint(x.Xid); s.Flag("provide.transaction.metadata") && s.at.counts.ID != id {
 		s.at.counts = change.Transaction{ID: id}
-		s.out = append(s.out, s.maker.Boundary(s.transactions(), &s.at.counts, false, m.LSN, x.CommitTime))
+		s.out = append(s.out, s.maker.Boundary(s.transactionTopic(), &s.at.counts, false, m.LSN, x.CommitTime))
 	}
 }
 
-func (s *source) commit(m wal.Message, x *pglogrepl.CommitMessage) {
+func (s *source) handleCommit(m wal.Message, x *pglogrepl.CommitMessage) {
 	if s.at.counts.ID != "" {
-		s.out = append(s.out, s.maker.Boundary(s.transactions(), &s.at.counts, true, m.LSN, x.CommitTime))
+		s.out = append(s.out, s.maker.Boundary(s.transactionTopic(), &s.at.counts, true, m.LSN, x.CommitTime))
 	}
-	s.at.pass(uint64(x.TransactionEndLSN))
+	s.at.advance(uint64(x.TransactionEndLSN))
 	s.at.micros = x.CommitTime.UnixMicro()
 	if s.Signals != "" || s.signals.topic.Active() {
 		s.recent[s.transactionsRead%len(s.recent)] = uint32(s.tx.xid)
 		s.transactionsRead++
 	}
-	s.tx, s.resume = transaction{}, place{}
+	s.tx, s.resume = transaction{}, position{}
 }
 
-// transactions is the topic with the beginnings and ends of transactions.
-func (s *source) transactions() string {
+// transactionTopic returns the name of the transaction metadata topic.
+func (s *source) transactionTopic() string {
 	return s.maker.Name(s.String("topic.prefix"), s.String("topic.transaction"))
 }
 
-// fresh notes a change, and says whether it was not read before the task began.
-func (s *source) fresh(m wal.Message) bool {
+// trackChange advances the position past a change. It returns false if the change was read before the task started.
+func (s *source) trackChange(m wal.Message) bool {
 	if s.tx.lsn != m.LSN {
 		s.tx.lsn, s.tx.count = m.LSN, 0
 	}
@@ -273,7 +272,7 @@ func (s *source) fresh(m wal.Message) bool {
 	return true
 }
 
-// moment is where a change stands. table is what its transaction counts it under.
+// moment returns the source metadata of a change. Transaction metadata counts the change under table.
 func (s *source) moment(table string) *change.Moment {
 	at := &change.Moment{
 		Time: s.tx.time, Now: time.Now(), Snapshot: "false", Xid: s.tx.xid, LSN: s.tx.lsn, Last: s.at.commit, Origin: s.tx.origin, OriginLSN: s.tx.originLSN,
@@ -284,29 +283,29 @@ func (s *source) moment(table string) *change.Moment {
 	return at
 }
 
-// row reads an insert, an update or a delete.
-func (s *source) row(ctx context.Context, m wal.Message) error {
-	if !s.fresh(m) {
+// handleRow processes an insert, an update or a delete.
+func (s *source) handleRow(ctx context.Context, m wal.Message) error {
+	if !s.trackChange(m) {
 		return nil
 	}
 	if len(m.Data) < 6 {
-		return fmt.Errorf("message of the server: %w", errShort)
+		return fmt.Errorf("decode pgoutput message: %w", errShort)
 	}
 	id := uint32(m.Data[1])<<24 | uint32(m.Data[2])<<16 | uint32(m.Data[3])<<8 | uint32(m.Data[4])
 	table, err := s.table(ctx, id)
 	if err != nil || table == nil {
 		return err
 	}
-	old, cells, err := s.cellsOf(m.Data[5:])
+	old, cells, err := s.decodeRows(m.Data[5:])
 	if err != nil {
 		return fmt.Errorf("row of %s: %w", table.Table, err)
 	}
-	if cells != nil && s.fills {
-		if err := s.fill(ctx, table, old, cells); err != nil {
+	if cells != nil && s.reselects {
+		if err := s.reselect(ctx, table, old, cells); err != nil {
 			return err
 		}
 	}
-	if err := s.fit(ctx, table, old, cells); err != nil {
+	if err := s.adjustShape(ctx, table, old, cells); err != nil {
 		return err
 	}
 	op := byte(change.Update)
@@ -316,41 +315,41 @@ func (s *source) row(ctx context.Context, m wal.Message) error {
 	case 'D':
 		op = change.Delete
 	}
-	return s.change(ctx, table, op, old, cells)
+	return s.emitChange(ctx, table, op, old, cells)
 }
 
-// change makes the records of a change.
-func (s *source) change(ctx context.Context, table *relation, op byte, old, cells []change.Cell) (err error) {
+// emitChange converts a change to records.
+func (s *source) emitChange(ctx context.Context, table *relation, op byte, old, cells []change.Cell) (err error) {
 	if name := table.Table.String(); name == s.Signals {
 		if op == change.Create {
-			if err := s.signalRow(ctx, table.Table, cells); err != nil {
+			if err := s.handleSignalRow(ctx, table.Table, cells); err != nil {
 				return err
 			}
 		}
-		if !s.Chosen(table.Table.Schema, table.Table.Name) {
+		if !s.Captures(table.Table.Schema, table.Table.Name) {
 			return nil
 		}
 	}
 	if s.snapshot != nil && !s.at.repeated {
-		if op, old, cells, err = s.split(ctx, table.Table, op, old, cells); op == 0 {
+		if op, old, cells, err = s.filterChange(ctx, table.Table, op, old, cells); op == 0 {
 			return err
 		}
 	}
 	if s.unchanged(table, old, cells) {
 		return nil
 	}
-	s.touched(table.Table, old, cells)
+	s.deduplicate(table.Table, old, cells)
 	s.out = table.Append(s.out, s.moment(table.Table.String()), op, old, cells)
 	return nil
 }
 
-// cellsOf reads the old row and the new one, nil for one that is not there.
-func (s *source) cellsOf(data string) (old, cells []change.Cell, err error) {
+// decodeRows decodes the old and the new row. Either is nil if the message lacks it.
+func (s *source) decodeRows(data string) (old, cells []change.Cell, err error) {
 	if data[0] != 'N' {
-		if s.or, data, err = change.ReadTuple(data[1:], s.or); err != nil {
+		if s.oldCells, data, err = change.ReadTuple(data[1:], s.oldCells); err != nil {
 			return nil, nil, err
 		}
-		old = s.or
+		old = s.oldCells
 	}
 	if data != "" {
 		if s.cells, _, err = change.ReadTuple(data[1:], s.cells); err != nil {
@@ -361,11 +360,11 @@ func (s *source) cellsOf(data string) (old, cells []change.Cell, err error) {
 	return old, cells, nil
 }
 
-var errShort = errors.New("it ends too early")
+var errShort = errors.New("message is truncated")
 
-// truncate reads that tables were emptied.
-func (s *source) truncate(ctx context.Context, m wal.Message, x *pglogrepl.TruncateMessage) error {
-	if !s.fresh(m) {
+// handleTruncate processes a TRUNCATE.
+func (s *source) handleTruncate(ctx context.Context, m wal.Message, x *pglogrepl.TruncateMessage) error {
+	if !s.trackChange(m) {
 		return nil
 	}
 	for _, id := range x.RelationIDs {
@@ -373,24 +372,24 @@ func (s *source) truncate(ctx context.Context, m wal.Message, x *pglogrepl.Trunc
 		if err != nil {
 			return err
 		}
-		if table == nil || s.snapshot != nil && !s.at.repeated && s.snapshot.ahead(s.at.tables, table.Table.String()) {
+		if table == nil || s.snapshot != nil && !s.at.repeated && s.snapshot.notStarted(s.at.tables, table.Table.String()) {
 			continue
 		}
-		if s.part != nil && s.part.shape.Table.String() == table.Table.String() {
-			s.part.rows.Clear()
+		if s.chunk != nil && s.chunk.shape.Table.String() == table.Table.String() {
+			s.chunk.rows.Clear()
 		}
 		s.out = table.Append(s.out, s.moment(table.Table.String()), change.Truncate, nil, nil)
 	}
 	return nil
 }
 
-// message reads what a program wrote into the log. Outside of transactions, it has a place of
-// its own: its LSN is where it ends and the next record begins, which may be a commit.
-func (s *source) message(m wal.Message, x *pglogrepl.LogicalDecodingMessage) error {
-	if x.Transactional && !s.fresh(m) {
+// handleLogicalMessage processes a message from pg_logical_emit_message. A non-transactional one has its own position:
+// its LSN is where it ends and the next WAL record, possibly a commit, begins.
+func (s *source) handleLogicalMessage(m wal.Message, x *pglogrepl.LogicalDecodingMessage) error {
+	if x.Transactional && !s.trackChange(m) {
 		return nil
 	}
-	if !x.Transactional && s.snapshot != nil && m.LSN > s.snapshot.point { // it comes after the rows
+	if !x.Transactional && s.snapshot != nil && m.LSN > s.snapshot.point { // it is emitted after the snapshot
 		s.reached = true
 		return nil
 	}

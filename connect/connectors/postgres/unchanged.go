@@ -6,8 +6,8 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 )
 
-// unchanged reports whether skip.messages.without.change drops an update: the old row is complete, and differs from the
-// new one in no column that a record has.
+// unchanged reports whether skip.messages.without.change drops an update: the old row is complete, and no column that
+// appears in the record has changed.
 func (s *source) unchanged(r *relation, old, cells []change.Cell) bool {
 	t := r.Table
 	if !t.Full || old == nil || cells == nil || !s.Flag("skip.messages.without.change") {

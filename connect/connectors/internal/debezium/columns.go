@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// keyColumn says which columns make up the keys of some tables.
+// keyColumn lists the key columns of the matching tables.
 type keyColumn struct {
 	tables  *regexp.Regexp
 	columns []string // names or regular expressions
@@ -27,17 +27,17 @@ func NewKeyColumns(text string) (KeyColumns, error) {
 		if at < 0 {
 			return nil, fmt.Errorf("%q: want schema.table:column,column", item)
 		}
-		r, err := whole(strings.TrimSpace(item[:at]))
+		r, err := compileAnchored(strings.TrimSpace(item[:at]))
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, keyColumn{tables: r, columns: items(item[at+1:])})
+		all = append(all, keyColumn{tables: r, columns: splitList(item[at+1:])})
 	}
 	return all, nil
 }
 
-// Of returns those of a table's columns that make up its key, in the order of the configuration. It returns nil if the
-// configuration names none of them: the table then keeps its own key. missing are the names that match no column.
+// Of returns a table's key columns, in configuration order. It returns nil if the configuration names none, and the
+// table then keeps its own key. missing lists the patterns that match no column.
 func (all KeyColumns) Of(table string, columns []string) (key, missing []string) {
 	for _, k := range all {
 		if !k.tables.MatchString(table) {
@@ -58,11 +58,11 @@ func (all KeyColumns) Of(table string, columns []string) (key, missing []string)
 	return key, missing
 }
 
-// matching returns the column of a name, or else the columns that the name matches as an expression.
+// matching returns the column named pattern, or else the columns that pattern matches as a regular expression.
 func matching(pattern string, columns []string) []string {
 	if slices.Contains(columns, pattern) {
 		return []string{pattern}
 	}
-	r, err := whole(pattern)
+	r, err := compileAnchored(pattern)
 	return slices.DeleteFunc(slices.Clone(columns), func(name string) bool { return err != nil || !r.MatchString(name) })
 }

@@ -1,3 +1,3 @@
-// Package debezium has what Debezium's sources share, whatever their database: the common keys, filters, masks, key columns
-// and signals.
+// Package debezium provides the database-independent parts of Debezium-compatible sources: common keys, filters, masks,
+// key columns and signals.
 package debezium

@@ -18,34 +18,38 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// EditKeys are keys whose names hold a number, or more. A star stands for that.
+// EditKeys returns the masking and truncation keys. Their names contain parameters, shown as asterisks.
 func EditKeys() []plugin.Key {
 	return In(GroupRecords, []plugin.Key{
-		{Name: "column.truncate.to.*.chars", Type: plugin.Items, Importance: plugin.Low, Doc: "Columns whose values are cut to that length.", Refuse: RefuseRegexes},
+		{
+			Name: "column.truncate.to.*.chars", Type: plugin.Items, Importance: plugin.Low,
+			Doc: "Columns whose values are truncated to the length in the key.", Refuse: ValidateRegexes,
+		},
 		{
 			Name: "column.mask.with.*.chars", Type: plugin.Items, Importance: plugin.Low,
-			Doc:    "Columns whose text becomes as many stars; other values become null.",
-			Refuse: RefuseRegexes,
+			Doc:    "Columns whose text is replaced by the number of asterisks in the key; other values become null.",
+			Refuse: ValidateRegexes,
 		},
 		{
 			Name: "column.mask.hash.*.with.salt.*", Type: plugin.Items, Importance: plugin.Low,
-			Doc:    "Columns whose text becomes a hash, also in keys: MD5, SHA-1, SHA-256 or SHA-512, or v2. and one of these.",
-			Refuse: RefuseRegexes,
+			Doc: "Columns whose text is replaced by a salted hash, also in record keys: MD5, SHA-1, SHA-256 or SHA-512, " +
+				"optionally prefixed with v2.",
+			Refuse: ValidateRegexes,
 		},
 	}...)
 }
 
 // Edit changes the values of a column.
 type Edit struct {
-	Params map[string]string   // of its schema
-	Apply  func(value any) any // also of nulls; nil for none
+	Params map[string]string   // schema parameters
+	Apply  func(value any) any // also called for nulls; may be nil
 }
 
 // Edits are the masks and truncations of a configuration.
 type Edits []edit
 
-// Of returns the edit of a column, nil for none. names are those that the column has, as schema.table.column, and length is
-// that of its type, -1 for any. Masks come before truncations.
+// Of returns a column's edit, or nil. names are the column's names as schema.table.column, and length is its type's
+// maximum length, or -1. Masks take precedence over truncations.
 func (all Edits) Of(names []string, length int) *Edit {
 	for _, e := range all {
 		if slices.ContainsFunc(names, func(name string) bool { return matchAny(e.columns, name) }) {
@@ -55,7 +59,7 @@ func (all Edits) Of(names []string, length int) *Edit {
 	return nil
 }
 
-// Unmatched returns the expressions that match none of some columns.
+// Unmatched returns the expressions that match none of the names.
 func (all Edits) Unmatched(names []string) (found []string) {
 	for _, e := range all {
 		found = append(found, unmatched(e.columns, names)...)
@@ -69,7 +73,7 @@ type edit struct {
 	of      func(length int) *Edit
 }
 
-// NewEdits reads the keys of a configuration that change values. The first that fits a column counts.
+// NewEdits parses the masking and truncation keys. The first one that matches a column applies.
 func NewEdits(c plugin.Config) (Edits, error) {
 	var all []edit
 	values := c.All()
@@ -78,7 +82,7 @@ func NewEdits(c plugin.Config) (Edits, error) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		var of func(int) *Edit
 		if found := sized.FindStringSubmatch(name); found != nil {
-			n, _ := strconv.Atoi(found[2]) // digits alone
+			n, _ := strconv.Atoi(found[2]) // the pattern allows only digits
 			if of = truncated(n); found[1] == "mask.with" {
 				of = masked(func(string) string { return strings.Repeat("*", n) }, true)
 			}
@@ -110,8 +114,7 @@ func hashes() map[string]func() hash.Hash {
 	return map[string]func() hash.Hash{"MD5": md5.New, "SHA-1": sha1.New, "SHA-256": sha256.New, "SHA-384": sha512.New384, "SHA-512": sha512.New}
 }
 
-// hashed returns the hash of a text behind a salt. The first version of it that Debezium had
-// hashes the text as Java serializes it.
+// hashed returns the salted hash of text. Debezium's version 1 hashes the Java serialization of the text.
 func hashed(h hash.Hash, salt, text string, serialized bool) string {
 	h.Write([]byte(salt))
 	if serialized {
@@ -133,8 +136,8 @@ func truncated(n int) func(int) *Edit {
 		return &Edit{Params: map[string]string{"truncateLength": strconv.Itoa(n)}, Apply: func(value any) any {
 			switch x := value.(type) {
 			case string:
-				if letters := []rune(x); len(letters) > n {
-					return string(letters[:n])
+				if runes := []rune(x); len(runes) > n {
+					return string(runes[:n])
 				}
 			case []byte:
 				return x[:min(len(x), n)]
@@ -144,12 +147,12 @@ func truncated(n int) func(int) *Edit {
 	}
 }
 
-// masked changes text. A mask of stars hides nulls, too, and a hash is cut to the length of its column.
+// masked returns a text mask. Asterisks also replace nulls, and a hash is truncated to the column's length.
 func masked(mask func(string) string, stars bool) func(int) *Edit {
 	return func(length int) *Edit {
 		return &Edit{Params: map[string]string{"masked": "true"}, Apply: func(value any) any {
-			text, some := value.(string)
-			if !some && !stars {
+			text, isText := value.(string)
+			if !isText && !stars {
 				return nil
 			}
 			if text = mask(text); length >= 0 && !stars {

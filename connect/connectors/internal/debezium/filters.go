@@ -9,49 +9,49 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Filters are the lists of a configuration that choose what is read.
+// Filters are the include and exclude lists of a configuration.
 type Filters struct {
-	Schemas, Tables, Columns Choice
-	Snapshots                Choice // tables whose rows are read
+	Schemas, Tables, Columns Filter
+	Snapshots                Filter // tables to snapshot
 }
 
 // NewFilters reads the lists.
 func NewFilters(c plugin.Config) (f Filters, err error) {
-	for name, to := range map[string]*Choice{"schema": &f.Schemas, "table": &f.Tables, "column": &f.Columns} {
-		if *to, err = NewChoice(c, name); err != nil {
+	for name, to := range map[string]*Filter{"schema": &f.Schemas, "table": &f.Tables, "column": &f.Columns} {
+		if *to, err = NewFilter(c, name); err != nil {
 			return f, err
 		}
 	}
-	if f.Snapshots.only, err = expressions(c.String("snapshot.include.collection.list")); err != nil {
+	if f.Snapshots.include, err = expressions(c.String("snapshot.include.collection.list")); err != nil {
 		return f, fmt.Errorf("snapshot.include.collection.list: %w", err)
 	}
 	return f, nil
 }
 
-// Choice is what an include list and an exclude list choose.
-type Choice struct{ only, not []*regexp.Regexp }
+// Filter is a pair of an include list and an exclude list.
+type Filter struct{ include, exclude []*regexp.Regexp }
 
-// NewChoice reads kind.include.list and kind.exclude.list.
-func NewChoice(c plugin.Config, kind string) (x Choice, err error) {
-	if x.only, err = expressions(c.String(kind + ".include.list")); err != nil {
+// NewFilter parses kind.include.list and kind.exclude.list.
+func NewFilter(c plugin.Config, kind string) (x Filter, err error) {
+	if x.include, err = expressions(c.String(kind + ".include.list")); err != nil {
 		return x, fmt.Errorf("%s.include.list: %w", kind, err)
 	}
-	if x.not, err = expressions(c.String(kind + ".exclude.list")); err != nil {
+	if x.exclude, err = expressions(c.String(kind + ".exclude.list")); err != nil {
 		return x, fmt.Errorf("%s.exclude.list: %w", kind, err)
 	}
 	return x, nil
 }
 
-// Has reports whether the lists choose a name.
-func (c *Choice) Has(name string) bool {
-	return (len(c.only) == 0 || matchAny(c.only, name)) && !c.Excludes(name)
+// Has reports whether a name passes the filter.
+func (c *Filter) Has(name string) bool {
+	return (len(c.include) == 0 || matchAny(c.include, name)) && !c.Excludes(name)
 }
 
 // Excludes reports whether the exclude list has a name.
-func (c *Choice) Excludes(name string) bool { return matchAny(c.not, name) }
+func (c *Filter) Excludes(name string) bool { return matchAny(c.exclude, name) }
 
-// Unmatched returns the expressions of the exclude list that match none of some names.
-func (c *Choice) Unmatched(names []string) []string { return unmatched(c.not, names) }
+// Unmatched returns the expressions in the exclude list that match none of the names.
+func (c *Filter) Unmatched(names []string) []string { return unmatched(c.exclude, names) }
 
 func matchAny(list []*regexp.Regexp, name string) bool {
 	return slices.ContainsFunc(list, func(r *regexp.Regexp) bool { return r.MatchString(name) })
@@ -66,13 +66,13 @@ func unmatched(list []*regexp.Regexp, names []string) (found []string) {
 	return found
 }
 
-// whole compiles an expression that matches whole names, whatever their case.
-func whole(expression string) (*regexp.Regexp, error) {
+// compileAnchored compiles a case-insensitive expression that must match the whole name.
+func compileAnchored(expression string) (*regexp.Regexp, error) {
 	return regexp.Compile("^(?i:" + expression + ")$")
 }
 
-// items splits a list of expressions. \, is a comma of an expression.
-func items(list string) (all []string) {
+// splitList splits a comma-separated list of expressions. \, is a literal comma.
+func splitList(list string) (all []string) {
 	for item := range strings.SplitSeq(strings.ReplaceAll(list, `\,`, "\x00"), ",") {
 		if item = strings.TrimSpace(strings.ReplaceAll(item, "\x00", ",")); item != "" {
 			all = append(all, item)
@@ -84,8 +84,8 @@ func items(list string) (all []string) {
 // expressions compiles a list of expressions.
 func expressions(list string) ([]*regexp.Regexp, error) {
 	var all []*regexp.Regexp
-	for _, item := range items(list) {
-		r, err := whole(item)
+	for _, item := range splitList(list) {
+		r, err := compileAnchored(item)
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// OverridesKey lists the tables that a snapshot reads with a statement of the user's.
+// OverridesKey lists the tables that a snapshot reads with a custom SELECT statement.
 const OverridesKey = "snapshot.select.statement.overrides"
 
 // Overrides are those statements, by schema.table.
@@ -24,7 +24,7 @@ func NewOverrides(c plugin.Config) (Overrides, error) {
 			}
 		}
 		if statement == "" {
-			return nil, fmt.Errorf("%s lists %s without a statement: set %s.%s, or take the table off the list", OverridesKey, table,
+			return nil, fmt.Errorf("%s lists %s without a statement: set %s.%s, or remove the table from the list", OverridesKey, table,
 				OverridesKey, table)
 		}
 		all[unquote(table)] = statement
@@ -32,7 +32,7 @@ func NewOverrides(c plugin.Config) (Overrides, error) {
 	return all, nil
 }
 
-// Of returns the statement for a table, "" for none. As in the lists, the case of a name does not matter.
+// Of returns the statement for a table, or "". Names are case-insensitive, as in the filters.
 func (all Overrides) Of(table string) string {
 	if statement, ok := all[table]; ok {
 		return statement
@@ -45,7 +45,7 @@ func (all Overrides) Of(table string) string {
 	return ""
 }
 
-// trimStatement removes what would keep a statement from being part of another.
+// trimStatement removes trailing semicolons, so that a statement can be used as a subquery.
 func trimStatement(text string) string { return strings.TrimSpace(strings.TrimRight(text, "; \t\r\n")) }
 
 // unquote turns "schema"."table" into schema.table.

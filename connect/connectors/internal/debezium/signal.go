@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Signal is an order to a running connector, from a table or a topic.
+// Signal is a command to a running connector, from a table or a topic.
 type Signal struct {
 	ID, Type string
 	Data     string // JSON
@@ -38,18 +38,18 @@ func (s Signal) Command() (c Command, err error) {
 	for _, x := range c.Conditions {
 		nul = nul || strings.ContainsRune(x.Filter, 0)
 	}
-	if nul { // a server takes it for a broken connection
+	if nul { // the server would treat it as a protocol violation
 		return c, errors.New("a filter has a NUL character")
 	}
 	return c, nil
 }
 
-// Names reports whether the command is about a table.
+// Names reports whether the command applies to a table.
 func (c *Command) Names(table string) bool {
 	return slices.ContainsFunc(c.Tables, func(item string) bool { return Matches(item, table) })
 }
 
-// Filter returns what selects the rows of a table, "" for all: a condition, or a whole SELECT statement.
+// Filter returns the condition or SELECT statement that selects a table's rows, or "" for all rows.
 func (c *Command) Filter(table string) string {
 	filter := c.Condition
 	for _, x := range c.Conditions {
@@ -60,15 +60,15 @@ func (c *Command) Filter(table string) string {
 	return trimStatement(filter)
 }
 
-// Blocking reports whether the command asks for the kind of snapshot that [Overrides] apply to.
+// Blocking reports whether the command requests a blocking snapshot, to which [Overrides] apply.
 func (c *Command) Blocking() bool { return strings.EqualFold(c.Type, "blocking") }
 
-// Matches reports whether an item of a signal means a table. It is a name, which may be in quotes, or a regular expression.
+// Matches reports whether a signal's item matches a table. The item is a name, optionally quoted, or a regular expression.
 func Matches(item, table string) bool {
 	if item == table || unquote(item) == table {
 		return true
 	}
-	r, err := whole(item)
+	r, err := compileAnchored(item)
 	return err == nil && r.MatchString(table)
 }
 

@@ -42,9 +42,9 @@ type delivery struct {
 }
 
 // SignalTopic reads signals from a Kafka topic. Its position is stored in the connector's offset, so a signal takes effect
-// once. Trouble with the topic is logged and retried, and never stops the connector.
+// once. Errors reading the topic are logged and retried, and never stop the connector.
 type SignalTopic struct {
-	at         topicPosition // behind the signals that were taken
+	at         topicPosition // after the signals that Take returned
 	deliveries chan delivery // nil if the channel is not enabled
 	stop       func()
 }
@@ -74,7 +74,7 @@ func SignalCluster(c plugin.Config) (kafka.Cluster, error) {
 	return cluster, nil
 }
 
-// OpenSignalTopic goes on behind the position in a connector's offset. If the channel is not enabled, it only keeps that position.
+// OpenSignalTopic resumes from the position in a connector's offset. If the channel is disabled, it only keeps that position.
 func OpenSignalTopic(ctx context.Context, c plugin.Config, offset map[string]any, log *slog.Logger) *SignalTopic {
 	t := &SignalTopic{at: readPosition(offset), stop: func() {}}
 	if !Enabled(c, "kafka") {
@@ -146,7 +146,7 @@ type topicReader struct {
 	config     plugin.Config
 	topic, key string
 	log        *slog.Logger
-	at         topicPosition // behind the signals that were delivered
+	at         topicPosition // after the signals that were delivered
 	out        chan<- delivery
 	warned     string // the last error that was logged
 }
@@ -191,7 +191,7 @@ func (r *topicReader) read(ctx context.Context) error {
 		poll, cancel := context.WithTimeout(ctx, checkInterval)
 		fetches := cl.PollFetches(poll)
 		cancel()
-		// Asking after the fetch proves that its records are from the topic that the position is about.
+		// Checking the topic ID after the fetch proves that the records belong to the same topic as the position.
 		if now, count, err := r.describe(ctx, cl); err != nil || now != id || count != partitions {
 			return err
 		}
@@ -221,7 +221,7 @@ func (r *topicReader) assign(ctx context.Context, cl *kgo.Client, id string, par
 	if r.at.id != id {
 		at := topicPosition{id: id, next: map[int32]int64{}}
 		if r.at.id != "" {
-			r.log.Warn("the signal topic is another one than before, and is read from its start")
+			r.log.Warn("the signal topic was re-created or changed; reading it from the start")
 		} else if strings.EqualFold(r.config.String("signal.consumer.auto.offset.reset"), "latest") {
 			ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, r.topic)
 			if err = cmp.Or(err, ends.Error()); err != nil {
@@ -248,10 +248,10 @@ func (r *topicReader) deliver(ctx context.Context, record *kgo.Record) {
 	signal, err := parseSignal(record.Value)
 	switch {
 	case string(record.Key) != r.key:
-		r.log.Info("a signal is skipped: its key is not topic.prefix", slog.String("key", string(record.Key)), slog.Int64("offset",
+		r.log.Info("skipping signal: its key is not topic.prefix", slog.String("key", string(record.Key)), slog.Int64("offset",
 			record.Offset))
 	case err != nil:
-		r.log.Warn("a signal is skipped", slog.Int64("offset", record.Offset), slog.Any("error", err))
+		r.log.Warn("skipping signal", slog.Int64("offset", record.Offset), slog.Any("error", err))
 	default:
 		d.signal = &signal
 	}

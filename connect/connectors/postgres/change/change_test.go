@@ -16,7 +16,7 @@ func maker() *Maker {
 	})
 }
 
-// TestTypes holds each type to its schema and value.
+// TestTypes checks the schema and value for each type.
 func TestTypes(t *testing.T) {
 	scaled := func(precision, scale int32) int32 { return precision<<16 | scale + 4 }
 	list := func(element string) *Type { return &Type{Name: "_" + element, Element: &Type{Name: element}} }
@@ -73,9 +73,9 @@ func TestTypes(t *testing.T) {
 		{list("date"), -1, `[0:1]={1970-01-01,1970-01-02}`, "array ", "[0 1]"},
 		{list("int4"), -1, "{}", "array ", "[]"},
 	} {
-		f, ok := m.form(c.kind, c.modifier)
+		f, ok := m.codec(c.kind, c.modifier)
 		if !ok {
-			t.Errorf("%s is left out", c.kind.Name)
+			t.Errorf("%s is omitted", c.kind.Name)
 			continue
 		}
 		value, err := f.read(c.text)
@@ -88,7 +88,7 @@ func TestTypes(t *testing.T) {
 	}
 }
 
-// TestInfiniteTimes writes them as Debezium does, in each of its modes.
+// TestInfiniteTimes checks that infinity is represented as in Debezium, in each mode.
 func TestInfiniteTimes(t *testing.T) {
 	for mode, want := range map[string]string{
 		"connect": "292278994-08-16 23:00:00 +0000 UTC", "isostring": "+292278994-08-16T23:00:00Z", "microseconds": "9223372036854775807", "nanoseconds": "9223372036854775000",
@@ -101,7 +101,7 @@ func TestInfiniteTimes(t *testing.T) {
 	}
 }
 
-// TestTimesAtTheirLimits wants the exact value, or an error that names a mode which has it.
+// TestTimesAtTheirLimits expects the exact value, or an error that names a mode which can represent it.
 func TestTimesAtTheirLimits(t *testing.T) {
 	const last, advice = "294276-12-31 23:59:59.999999", "time.precision.mode=isostring"
 	for _, c := range []struct{ mode, kind, text, want string }{
@@ -128,16 +128,16 @@ func TestTimesAtTheirLimits(t *testing.T) {
 	}
 }
 
-// TestBadValues wants an error that names the column, and the value in the record that failed.
+// TestBadValues expects an error that names the column, and the value in the failed record.
 func TestBadValues(t *testing.T) {
 	for _, c := range []struct{ kind, text, why string }{
 		{"int4", "x", "invalid syntax"},
 		{"numeric", "NaN", "decimal.handling.mode=string"},
-		{"date", "yesterday", "is no date"},
-		{"time", "1:2", "is no time of day"},
-		{"interval", "1 day", "is no interval"},
+		{"date", "yesterday", "is not a date"},
+		{"time", "1:2", "is not a time of day"},
+		{"interval", "1 day", "is not an interval"},
 		{"bytea", "abc", `begin with \x`},
-		{"box", "(1,2)", "is no box"},
+		{"box", "(1,2)", "is not a box"},
 	} {
 		s, err := maker().Shape(&Table{Schema: "public", Name: "t", Columns: []Column{{Name: "a", Type: &Type{Name: c.kind}, Modifier: -1}}})
 		if err != nil {
@@ -153,7 +153,7 @@ func TestBadValues(t *testing.T) {
 	}
 }
 
-// TestDefaults reads the expressions that the server has for defaults.
+// TestDefaults parses the server's default expressions.
 func TestDefaults(t *testing.T) {
 	m := maker()
 	for _, c := range []struct{ kind, text, want string }{
@@ -170,8 +170,8 @@ func TestDefaults(t *testing.T) {
 		{"inet", "'::1'::inet", "<nil>"},
 	} {
 		column := Column{Type: &Type{Name: c.kind}, Modifier: -1, Default: c.text}
-		f, _ := m.form(column.Type, -1)
-		if got := fmt.Sprint(m.standard(&column, &f)); got != c.want {
+		f, _ := m.codec(column.Type, -1)
+		if got := fmt.Sprint(m.defaultValue(&column, &f)); got != c.want {
 			t.Errorf("%s %s: %s, want %s", c.kind, c.text, got, c.want)
 		}
 	}
@@ -188,7 +188,7 @@ func orders(t *testing.T) *Shape {
 	return s
 }
 
-// TestRecords makes the records of each operation.
+// TestRecords checks the records for each operation.
 func TestRecords(t *testing.T) {
 	s := orders(t)
 	at := &Moment{Time: time.UnixMicro(1_500_000), Now: time.UnixMilli(2000), Snapshot: "false", Xid: 7, LSN: 20, Last: 10}
@@ -235,9 +235,8 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// TestKeysOfOtherColumns moves a row whose records have a key of a column that the server tells of
-// only with the whole old row.
-func TestKeysOfOtherColumns(t *testing.T) {
+// TestCustomKeyColumns updates a row whose record key is a column that the server sends only with the full old row.
+func TestCustomKeyColumns(t *testing.T) {
 	for _, c := range []struct {
 		full     bool
 		old, row []Cell
@@ -260,7 +259,7 @@ func TestKeysOfOtherColumns(t *testing.T) {
 	}
 }
 
-// TestTuples reads rows, and every part of one that ends too early.
+// TestTuples decodes a row, and rejects every truncation of it.
 func TestTuples(t *testing.T) {
 	data := "\x00\x03n" + "t\x00\x00\x00\x02ab" + "u"
 	cells, rest, err := ReadTuple(data+"N", nil)
@@ -269,12 +268,12 @@ func TestTuples(t *testing.T) {
 	}
 	for n := range len(data) {
 		if _, _, err := ReadTuple(data[:n], nil); err == nil {
-			t.Errorf("%d bytes are no row", n)
+			t.Errorf("a row truncated to %d bytes was accepted", n)
 		}
 	}
 }
 
-// BenchmarkChange makes the record of an insert into a table of common types.
+// BenchmarkChange builds the record for an insert into a table with common types.
 func BenchmarkChange(b *testing.B) {
 	columns, row := []Column{}, []Cell{}
 	for _, c := range [][2]string{{"int8", "123456789"}, {"text", "a piece of tea"}, {"numeric", "12.50"}, {"timestamptz", "2026-01-02 03:04:05.678901+00"}, {"timestamp", "2026-01-02 03:04:05"}, {"bool", "t"}, {"date", "2026-01-02"}} {

@@ -8,11 +8,11 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// standard returns the default that a column's schema has: that of the column if it is plain,
-// and Debezium's stand-in where the server works it out for each row. It is nil for none.
-func (f *Format) standard(c *Column, x *form) any {
+// defaultValue returns the default for a column's schema, or nil. It is the column's default if that is a constant, and
+// Debezium's substitute if the server computes it for each row.
+func (f *Format) defaultValue(c *Column, x *codec) any {
 	t, _ := resolve(c.Type, c.Modifier)
-	made, known := stands()[t.Name]
+	substitute, known := computedDefaults()[t.Name]
 	if len(t.Labels) > 0 {
 		known = true
 	}
@@ -24,7 +24,7 @@ func (f *Format) standard(c *Column, x *form) any {
 		if len(t.Labels) > 0 {
 			return nil
 		}
-		text = made
+		text = substitute
 	} else if at := strings.IndexByte(text, '\''); at >= 0 {
 		var ok bool
 		if text, ok = literal(text[at:]); !ok {
@@ -38,9 +38,8 @@ func (f *Format) standard(c *Column, x *form) any {
 	return value
 }
 
-// stands are the types whose defaults schemas have, and what stands for a value that the
-// server works out.
-func stands() map[string]string {
+// computedDefaults maps each type whose schema can have a default to the substitute for a computed default.
+func computedDefaults() map[string]string {
 	return map[string]string{
 		"bit": "00", "varbit": "0", "bool": "false", "bpchar": "", "varchar": "", "text": "", "numeric": "0.0", "float4": "0.0", "float8": "0.0",
 		"int2": "0", "int4": "0", "int8": "0", "json": "{}", "jsonb": "{}", "xml": "", "uuid": "00000000-0000-0000-0000-000000000000",
@@ -48,13 +47,13 @@ func stands() map[string]string {
 	}
 }
 
-// computed says that a default is a call of a function.
+// computed reports whether a default is a function call.
 func computed(text string) bool {
 	call := regexp.MustCompile(`^[(]?[A-Za-z0-9_.]+\(.*\)`)
 	return call.MatchString(text) || slices.Contains([]string{"current_timestamp", "current_time", "current_date", "localtime", "localtimestamp"}, strings.ToLower(text))
 }
 
-// literal reads the text in quotes that another begins with.
+// literal parses the quoted string at the start of text.
 func literal(text string) (string, bool) {
 	for at := 1; at < len(text); at++ {
 		if text[at] != '\'' {

@@ -12,12 +12,12 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// shape is for the server's own geometric types.
-func (f *Format) shape(name string, _ int32) (form, bool) {
+// geometric returns the codec for a built-in geometric type.
+func (f *Format) geometric(name string, _ int32) (codec, bool) {
 	number := &plugin.Schema{Kind: plugin.Float64}
 	switch name {
 	case "point":
-		return form{schema: pointSchema(), zero: pointOf(0, 0), read: func(text string) (any, error) {
+		return codec{schema: pointSchema(), zero: pointOf(0, 0), read: func(text string) (any, error) {
 			n, err := coordinates(text, 2)
 			if err != nil {
 				return nil, err
@@ -28,7 +28,7 @@ func (f *Format) shape(name string, _ int32) (form, bool) {
 		s := named(plugin.Object, "io.debezium.data.geometry.Line")
 		s.Doc, s.Optional = "Geometry (LINE)", true
 		s.Fields = []plugin.Field{{Name: "a", Schema: number}, {Name: "b", Schema: number}, {Name: "c", Schema: number}}
-		return form{schema: s, zero: plugin.Struct{0.0, 1.0, 0.0}, read: func(text string) (any, error) {
+		return codec{schema: s, zero: plugin.Struct{0.0, 1.0, 0.0}, read: func(text string) (any, error) {
 			n, err := coordinates(text, 3)
 			if err != nil {
 				return nil, err
@@ -40,7 +40,7 @@ func (f *Format) shape(name string, _ int32) (form, bool) {
 		s := named(plugin.Object, "io.debezium.data.geometry.Circle")
 		s.Doc, s.Optional = "Geometry (CIRCLE)", true
 		s.Fields = []plugin.Field{{Name: "center", Schema: &center}, {Name: "radius", Schema: number}}
-		return form{schema: s, zero: plugin.Struct{pointOf(0, 0), 0.0}, read: func(text string) (any, error) {
+		return codec{schema: s, zero: plugin.Struct{pointOf(0, 0), 0.0}, read: func(text string) (any, error) {
 			n, err := coordinates(text, 3)
 			if err != nil {
 				return nil, err
@@ -49,15 +49,15 @@ func (f *Format) shape(name string, _ int32) (form, bool) {
 		}}, true
 	case "box", "lseg", "path", "polygon":
 		x := geometry("Geometry")
-		x.read = func(text string) (any, error) { return figure(name, text) }
-		x.zero, _ = figure(name, map[string]string{"box": "(0,0),(1,1)", "lseg": "[(0,0),(1,0)]", "path": "((0,0),(1,0))", "polygon": "((0,0),(1,0),(0,1))"}[name])
+		x.read = func(text string) (any, error) { return multiPoint(name, text) }
+		x.zero, _ = multiPoint(name, map[string]string{"box": "(0,0),(1,1)", "lseg": "[(0,0),(1,0)]", "path": "((0,0),(1,0))", "polygon": "((0,0),(1,0),(0,1))"}[name])
 		return x, true
 	}
-	return form{}, false
+	return codec{}, false
 }
 
-// coordinates reads the numbers in a text, whatever stands between them.
-func coordinates(text string, least int) ([]float64, error) {
+// coordinates parses the numbers in text, ignoring brackets and separators.
+func coordinates(text string, minCount int) ([]float64, error) {
 	fields := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune("()[]{}<>, ", r) })
 	all := make([]float64, len(fields))
 	for i, field := range fields {
@@ -67,7 +67,7 @@ func coordinates(text string, least int) ([]float64, error) {
 		}
 		all[i] = n
 	}
-	if len(all) < least {
+	if len(all) < minCount {
 		return nil, fmt.Errorf("%.40q has too few numbers", text)
 	}
 	return all, nil
@@ -87,7 +87,7 @@ func pointSchema() plugin.Schema {
 
 func pointOf(x, y float64) plugin.Struct { return plugin.Struct{x, y, wkb(1, x, y), nil} }
 
-// wkb writes well-known binary: the numbers in kind are its type and counts.
+// wkb encodes a geometry type and its coordinates as well-known binary (WKB).
 func wkb(kind uint32, numbers ...float64) []byte {
 	out := binary.LittleEndian.AppendUint32([]byte{1}, kind)
 	return appendNumbers(out, numbers)
@@ -100,8 +100,8 @@ func appendNumbers(out []byte, numbers []float64) []byte {
 	return out
 }
 
-// figure writes the server's figures of several points.
-func figure(name, text string) (any, error) {
+// multiPoint converts a box, lseg, path or polygon.
+func multiPoint(name, text string) (any, error) {
 	n, err := coordinates(text, 2)
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func figure(name, text string) (any, error) {
 	switch name {
 	case "box":
 		if len(n) < 4 {
-			return nil, fmt.Errorf("%.40q is no box", text)
+			return nil, fmt.Errorf("%.40q is not a box", text)
 		}
 		n, ring = []float64{n[0], n[1], n[0], n[3], n[2], n[3], n[2], n[1], n[0], n[1]}, true
 	case "path":
@@ -128,8 +128,8 @@ func figure(name, text string) (any, error) {
 	return plugin.Struct{appendNumbers(out, n), nil, extensions}, nil
 }
 
-// geometry is for PostGIS, which writes its binary form in hexadecimal digits.
-func geometry(name string) form {
+// geometry returns the codec for a PostGIS type, whose text format is hex-encoded EWKB.
+func geometry(name string) codec {
 	s := named(plugin.Object, "io.debezium.data.geometry."+name)
 	s.Optional, s.Doc = true, name
 	s.Fields = []plugin.Field{{Name: "wkb", Schema: &plugin.Schema{Kind: plugin.Bytes}}, {Name: "srid", Schema: &plugin.Schema{Kind: plugin.Int32, Optional: true}}}
@@ -139,7 +139,7 @@ func geometry(name string) form {
 		s.Fields = append(s.Fields, plugin.Field{Name: "extensions", Schema: &plugin.Schema{Kind: plugin.Map, Optional: true, Key: text, Elem: text}})
 	}
 	value := func(raw []byte, srid any) plugin.Struct { return plugin.Struct{raw, srid, nil}[:len(s.Fields)] }
-	return form{schema: s, zero: value([]byte{1, 7, 0, 0, 0, 0, 0, 0, 0}, nil), read: func(text string) (any, error) {
+	return codec{schema: s, zero: value([]byte{1, 7, 0, 0, 0, 0, 0, 0, 0}, nil), read: func(text string) (any, error) {
 		raw, err := hex.DecodeString(text)
 		if err != nil {
 			return nil, err
@@ -151,8 +151,8 @@ func geometry(name string) form {
 		if raw[0] == 1 {
 			order = binary.LittleEndian
 		}
-		const hasSystem = 0x20000000
-		if order.Uint32(raw[1:])&hasSystem == 0 {
+		const hasSRID = 0x20000000
+		if order.Uint32(raw[1:])&hasSRID == 0 {
 			return value(raw, nil), nil
 		}
 		return value(raw, int32(order.Uint32(raw[5:]))), nil

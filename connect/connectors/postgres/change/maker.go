@@ -6,38 +6,38 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Maker knows what all records of a connector have in common.
+// Maker is a record builder. It holds the settings that all records of a connector share.
 type Maker struct {
 	Format
 	Server     string // topic.prefix
-	Delimiter  string // between the parts of a topic
+	Delimiter  string // topic.delimiter
 	Database   string
 	Version    string
-	Headers    []plugin.Header // that each record has
-	Tombstones bool            // a delete is followed by one
-	Skip       string          // the letters of operations that are left out
-	NameMode   string          // none, avro or avro_unicode: what becomes of letters that Avro does not allow in names of schemas
-	FieldMode  string          // the same for fields
+	Headers    []plugin.Header // added to every record
+	Tombstones bool            // emit a tombstone after each delete
+	Skip       string          // the letters of the operations to skip
+	NameMode   string          // schema.name.adjustment.mode: none, avro or avro_unicode
+	FieldMode  string          // field.name.adjustment.mode
 
-	Keep func(t *Table, column string) bool // nil for all columns
-	Edit func(t *Table, c *Column) *Edit    // nil for values as they are
+	Keep func(t *Table, column string) bool // column filter; nil keeps all columns
+	Edit func(t *Table, c *Column) *Edit    // nil leaves all values unchanged
 
 	source, transaction *plugin.Schema
 }
 
-// Edit changes the values of a column, such as a mask.
+// Edit is a mask or truncation of a column's values.
 type Edit struct {
-	Params map[string]string   // of its schema
-	Apply  func(value any) any // also of nulls; nil for none
+	Params map[string]string   // schema parameters
+	Apply  func(value any) any // also called for nulls; may be nil
 }
 
-// NewMaker completes a maker.
+// NewMaker returns an initialized copy of m.
 func NewMaker(m Maker) *Maker {
 	m.source, m.transaction = sourceSchema(), transactionSchema()
 	return &m
 }
 
-// Name puts the parts of a topic's name together. Letters that no topic has become _.
+// Name joins the parts of a topic name. Invalid characters become underscores.
 func (m *Maker) Name(parts ...string) string {
 	name := strings.Map(func(r rune) rune {
 		if r == '.' || r == '_' || r == '-' || r < 0x80 && isWord(byte(r)) {
@@ -45,16 +45,16 @@ func (m *Maker) Name(parts ...string) string {
 		}
 		return '_'
 	}, strings.Join(parts, m.Delimiter))
-	return name[:min(len(name), longestName)]
+	return name[:min(len(name), maxTopicLength)]
 }
 
-const longestName = 249
+const maxTopicLength = 249
 
 func isWord(b byte) bool {
 	return b >= 'a' && b <= 'z' || b >= 'A' && b <= 'Z' || b >= '0' && b <= '9' || b == '_'
 }
 
-// adjust makes a name that Avro allows. Fields have no dots.
+// adjust converts a name to one that Avro allows. Field names may not contain dots.
 func adjust(name, mode string, dots bool) string {
 	if mode == "" || mode == "none" {
 		return name
@@ -89,7 +89,7 @@ func long(optional bool) *plugin.Schema {
 	return &plugin.Schema{Kind: plugin.Int64, Optional: optional}
 }
 
-// sourceSchema is that of the field that tells where a change comes from.
+// sourceSchema returns the schema of an event's source field.
 func sourceSchema() *plugin.Schema {
 	snapshot := named(plugin.String, "io.debezium.data.Enum")
 	snapshot.Optional, snapshot.Default = true, "false"
@@ -123,7 +123,7 @@ func transactionSchema() *plugin.Schema {
 	return &s
 }
 
-// envelope is the schema of a change of rows that have a schema.
+// envelope returns the change event schema for a row schema.
 func (m *Maker) envelope(name string, row *plugin.Schema) *plugin.Schema {
 	return &plugin.Schema{Kind: plugin.Object, Name: name, Version: 2, Fields: []plugin.Field{
 		{Name: "before", Schema: row},

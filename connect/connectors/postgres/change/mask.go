@@ -11,9 +11,9 @@ import (
 // masks reports whether an edit hides values, as opposed to shortening them.
 func (e *Edit) masks() bool { return e != nil && e.Params["masked"] == "true" && e.Apply != nil }
 
-// apply returns the form of a column whose values are edited. Editing the form, and not the records, leaves no way
-// around it: defaults, elements of arrays and errors all come from the form.
-func (e *Edit) apply(x form) form {
+// apply returns the codec of a column whose values are edited. Editing the codec rather than the records means that
+// nothing bypasses the edit: defaults, array elements and errors all come from the codec.
+func (e *Edit) apply(x codec) codec {
 	if e == nil {
 		return x
 	}
@@ -27,7 +27,7 @@ func (e *Edit) apply(x form) form {
 	return x
 }
 
-func (e *Edit) values(x form) form {
+func (e *Edit) values(x codec) codec {
 	read, each := x.read, e.Apply
 	if x.schema.Kind == plugin.List {
 		each = e.elements
@@ -47,12 +47,12 @@ func (e *Edit) values(x form) form {
 	case x.schema.Kind == plugin.String:
 		x.schema, x.zero = plugin.Schema{Kind: plugin.String, Optional: x.schema.Optional}, e.Apply("")
 		if stars := e.Apply(nil); stars != nil {
-			x.same = stars
+			x.placeholder = stars
 		}
 	case x.schema.Kind == plugin.List && x.schema.Elem.Kind == plugin.String:
 		x.schema.Elem = text(true)
 	default: // no mask fits the type
-		x.schema.Optional, x.zero, x.same, x.read = true, nil, nil, nil
+		x.schema.Optional, x.zero, x.placeholder, x.read = true, nil, nil, nil
 	}
 	return x
 }
@@ -76,21 +76,21 @@ func (m *Maker) editOf(t *Table, c *Column) *Edit {
 	return m.Edit(t, c)
 }
 
-// keyMask returns the mask of a column of the key, nil for none. Only a hash of text keeps different rows apart.
+// keyMask returns the mask for a key column, or nil. Only a hash of text keeps keys distinct.
 func (m *Maker) keyMask(t *Table, c *Column) (*Edit, error) {
-	e := m.editOf(t, &Column{Name: c.Name, Type: &Type{Name: "text"}, Modifier: -1}) // a hash that is cut might not be unique
+	e := m.editOf(t, &Column{Name: c.Name, Type: &Type{Name: "text"}, Modifier: -1}) // a truncated hash might not be unique
 	if !e.masks() {
 		return nil, nil
 	}
-	if x, ok := m.form(c.Type, c.Modifier); ok && (x.schema.Kind != plugin.String || e.Apply(nil) != nil) {
+	if x, ok := m.codec(c.Type, c.Modifier); ok && (x.schema.Kind != plugin.String || e.Apply(nil) != nil) {
 		return nil, fmt.Errorf("%s.%s is masked, but the key of each record would show it: name other columns in message.key.columns, "+
 			"or, for text, use column.mask.hash.v2.SHA-256.with.salt.SALT, which hashes the key too", t, c.Name)
 	}
 	return e, nil
 }
 
-// failed returns the record of a row that cannot be read. It has the server's text of the columns that a record would
-// have had, edited in the same way.
+// failed returns the record for a row that cannot be converted. It holds the server's text for the included columns,
+// with the same edits applied.
 func (s *Shape) failed(cells []Cell, err error) *plugin.Record {
 	shown := map[string]any{}
 	for i := range s.fields {
@@ -108,6 +108,6 @@ func (s *Shape) failed(cells []Cell, err error) *plugin.Record {
 	}
 }
 
-// errEdited stands for an error whose text might quote the value.
+// errEdited replaces an error whose text might quote the value.
 var errEdited = errors.New("the value does not fit its schema, and is not shown because it is masked or truncated; " +
-	"column.exclude.list leaves the column out")
+	"omit the column with column.exclude.list")

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Heartbeat is the record that shows that the connector is at work.
+// Heartbeat returns a heartbeat record.
 func (m *Maker) Heartbeat(topic string, now time.Time) *plugin.Record {
 	key, value := named(plugin.Object, "io.debezium.connector.common.ServerNameKey"), named(plugin.Object, "io.debezium.connector.common.Heartbeat")
 	key.Fields, value.Fields = []plugin.Field{{Name: "serverName", Schema: text(false)}}, []plugin.Field{{Name: "ts_ms", Schema: long(false)}}
@@ -18,13 +18,13 @@ func (m *Maker) Heartbeat(topic string, now time.Time) *plugin.Record {
 	}
 }
 
-// Transaction counts the changes of a transaction of the server. The zero Transaction is none.
+// Transaction counts the changes in a database transaction. The zero value means no transaction.
 type Transaction struct {
 	ID     string
 	Tables map[string]int64
 }
 
-// total is how many changes the transaction has had.
+// total returns the number of changes so far.
 func (t *Transaction) total() (n int64) {
 	for _, count := range t.Tables {
 		n += count
@@ -32,7 +32,7 @@ func (t *Transaction) total() (n int64) {
 	return n
 }
 
-// Count counts a change, and returns what its record says of the transaction.
+// Count counts a change and returns the transaction metadata for its record.
 func (t *Transaction) Count(table string, at uint64) any {
 	if t.Tables == nil {
 		t.Tables = map[string]int64{}
@@ -41,8 +41,7 @@ func (t *Transaction) Count(table string, at uint64) any {
 	return plugin.Struct{fmt.Sprintf("%s:%d", t.ID, at), t.total(), t.Tables[table]}
 }
 
-// Boundary is the record of the beginning of a transaction, or of its end. now is the time of
-// the commit, and at the place in the log.
+// Boundary returns the BEGIN or END event of a transaction. now is the commit time, and at is the LSN.
 func (m *Maker) Boundary(topic string, t *Transaction, end bool, at uint64, now time.Time) *plugin.Record {
 	count := named(plugin.Object, "event.collection")
 	count.Optional, count.Fields = true, []plugin.Field{{Name: "data_collection", Schema: text(false)}, {Name: "event_count", Schema: long(false)}}
@@ -69,8 +68,7 @@ func (m *Maker) Boundary(topic string, t *Transaction, end bool, at uint64, now 
 	}
 }
 
-// Message is the record of a message that a program wrote into the server's log with
-// pg_logical_emit_message.
+// Message returns the record for a logical decoding message, which pg_logical_emit_message writes.
 func (m *Maker) Message(topic string, at *Moment, prefix, content string) (*plugin.Record, error) {
 	body := m.encoded(func(text string) ([]byte, error) { return []byte(text), nil })
 	body.schema.Optional = true

@@ -12,20 +12,23 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// errSpecial names the way out for values that no decimal has.
-var errSpecial = errors.New("no decimal has this value; decimal.handling.mode=string or double does")
+// errSpecial is returned for NaN and infinity, which a decimal cannot represent.
+var errSpecial = errors.New("a decimal cannot represent this value; set decimal.handling.mode=string or double")
 
-// numeric is for numeric(precision, scale). Without them each value has a scale of its own.
-func (f *Format) numeric(modifier int32) form {
+// numeric returns the codec for numeric(precision, scale). Without a modifier, each value has its own scale.
+func (f *Format) numeric(modifier int32) codec {
 	precision, scale := 0, 0
 	if modifier >= 4 {
-		precision, scale = int((modifier-4)>>16)&0xffff, int(int16((modifier-4)<<5)>>5) // a scale has 11 bits with a sign
+		precision, scale = int((modifier-4)>>16)&0xffff, int(int16((modifier-4)<<5)>>5) // the scale is a signed 11-bit number
 	}
 	switch {
 	case f.Decimals == "double":
-		return form{schema: plugin.Schema{Kind: plugin.Float64}, zero: float64(0), read: func(text string) (any, error) { return strconv.ParseFloat(text, 64) }}
+		return codec{
+			schema: plugin.Schema{Kind: plugin.Float64}, zero: float64(0),
+			read: func(text string) (any, error) { return strconv.ParseFloat(text, 64) },
+		}
 	case f.Decimals == "string":
-		return form{schema: plugin.Schema{Kind: plugin.String}, zero: "0", same: f.Placeholder, read: func(text string) (any, error) {
+		return codec{schema: plugin.Schema{Kind: plugin.String}, zero: "0", placeholder: f.Placeholder, read: func(text string) (any, error) {
 			return cmp.Or(special(text), text), nil
 		}}
 	case modifier < 4:
@@ -33,7 +36,7 @@ func (f *Format) numeric(modifier int32) form {
 	}
 	s := named(plugin.Bytes, plugin.DecimalName)
 	s.Params = map[string]string{plugin.ScaleParam: strconv.Itoa(scale), "connect.decimal.precision": strconv.Itoa(precision)}
-	return form{schema: s, zero: plugin.Decimal{Unscaled: new(big.Int), Scale: scale}, read: func(text string) (any, error) {
+	return codec{schema: s, zero: plugin.Decimal{Unscaled: new(big.Int), Scale: scale}, read: func(text string) (any, error) {
 		if special(text) != "" {
 			return nil, errSpecial
 		}
@@ -45,7 +48,7 @@ func (f *Format) numeric(modifier int32) form {
 	}}
 }
 
-// special returns Debezium's name of a number that is none, "" for others.
+// special returns Debezium's name for NaN or an infinity, and "" for other numbers.
 func special(text string) string {
 	switch text {
 	case "NaN":
@@ -58,12 +61,15 @@ func special(text string) string {
 	return ""
 }
 
-// variableScale is for numbers that each have their own count of digits.
-func variableScale() form {
+// variableScale returns the codec for decimals that each have their own scale.
+func variableScale() codec {
 	s := named(plugin.Object, "io.debezium.data.VariableScaleDecimal")
 	s.Doc = "Variable scaled decimal"
-	s.Fields = []plugin.Field{{Name: "scale", Schema: &plugin.Schema{Kind: plugin.Int32}}, {Name: "value", Schema: &plugin.Schema{Kind: plugin.Bytes}}}
-	return form{schema: s, zero: plugin.Struct{int32(0), []byte{0}}, read: func(text string) (any, error) {
+	s.Fields = []plugin.Field{
+		{Name: "scale", Schema: &plugin.Schema{Kind: plugin.Int32}},
+		{Name: "value", Schema: &plugin.Schema{Kind: plugin.Bytes}},
+	}
+	return codec{schema: s, zero: plugin.Struct{int32(0), []byte{0}}, read: func(text string) (any, error) {
 		if special(text) != "" {
 			return nil, errSpecial
 		}
@@ -78,7 +84,7 @@ func variableScale() form {
 	}}
 }
 
-// twosComplement writes a number as Java's BigInteger does: the fewest bytes, the highest first.
+// twosComplement encodes a number as Java's BigInteger does: big-endian, in the fewest bytes.
 func twosComplement(n *big.Int) []byte {
 	if n.Sign() >= 0 {
 		raw := n.Bytes()
@@ -91,8 +97,8 @@ func twosComplement(n *big.Int) []byte {
 	return new(big.Int).Add(n, new(big.Int).Lsh(big.NewInt(1), size*8)).Bytes()
 }
 
-// money is written by the server as "$1,234.50"; the session sees to that.
-func (f *Format) money() form {
+// money returns the codec for money. The session's lc_monetary makes the server format it as "$1,234.50".
+func (f *Format) money() codec {
 	digits := func(text string) string {
 		negative := strings.HasPrefix(text, "-") || strings.HasPrefix(text, "(")
 		text = strings.Map(func(r rune) rune {
@@ -114,7 +120,7 @@ func (f *Format) money() form {
 	}
 	s := named(plugin.Bytes, plugin.DecimalName)
 	s.Params = map[string]string{plugin.ScaleParam: strconv.Itoa(f.MoneyDigits)}
-	return form{schema: s, zero: plugin.Decimal{Unscaled: new(big.Int), Scale: f.MoneyDigits}, read: func(text string) (any, error) {
+	return codec{schema: s, zero: plugin.Decimal{Unscaled: new(big.Int), Scale: f.MoneyDigits}, read: func(text string) (any, error) {
 		d, err := plugin.ParseDecimal(digits(text))
 		if err == nil {
 			d, _ = d.Rescale(f.MoneyDigits)
@@ -123,8 +129,8 @@ func (f *Format) money() form {
 	}}
 }
 
-// binary is for bytes and bits.
-func (f *Format) binary(name string, modifier int32) (form, bool) {
+// binary returns the codec for bytea and bit strings.
+func (f *Format) binary(name string, modifier int32) (codec, bool) {
 	switch name {
 	case "bytea":
 		return f.encoded(func(text string) ([]byte, error) {
@@ -136,7 +142,10 @@ func (f *Format) binary(name string, modifier int32) (form, bool) {
 		}), true
 	case "bit", "varbit":
 		if modifier == 1 || modifier < 0 && name == "bit" {
-			return form{schema: plugin.Schema{Kind: plugin.Bool}, zero: false, read: func(text string) (any, error) { return strings.Contains(text, "1"), nil }}, true
+			return codec{
+				schema: plugin.Schema{Kind: plugin.Bool}, zero: false,
+				read: func(text string) (any, error) { return strings.Contains(text, "1"), nil },
+			}, true
 		}
 		length := int32(1<<31 - 1)
 		if modifier > 0 {
@@ -144,12 +153,12 @@ func (f *Format) binary(name string, modifier int32) (form, bool) {
 		}
 		s := named(plugin.Bytes, "io.debezium.data.Bits")
 		s.Params = map[string]string{"length": strconv.Itoa(int(length))}
-		return form{schema: s, zero: []byte{}, read: bits}, true
+		return codec{schema: s, zero: []byte{}, read: bits}, true
 	}
-	return form{}, false
+	return codec{}, false
 }
 
-// bits writes a row of digits as bytes, the last digit first.
+// bits converts a bit string to little-endian bytes.
 func bits(text string) (any, error) {
 	raw := make([]byte, (len(text)+7)/8)
 	for i := range len(text) {
@@ -163,8 +172,8 @@ func bits(text string) (any, error) {
 	return raw, nil
 }
 
-// encoded is for bytes, or for text that stands for them.
-func (f *Format) encoded(raw func(text string) ([]byte, error)) form {
+// encoded returns the codec for binary values, following binary.handling.mode.
+func (f *Format) encoded(raw func(text string) ([]byte, error)) codec {
 	var encode func([]byte) string
 	switch f.Binary {
 	case "base64":
@@ -174,9 +183,12 @@ func (f *Format) encoded(raw func(text string) ([]byte, error)) form {
 	case "hex":
 		encode = hex.EncodeToString
 	default:
-		return form{schema: plugin.Schema{Kind: plugin.Bytes}, zero: []byte{}, same: []byte(f.Placeholder), read: func(text string) (any, error) { return raw(text) }}
+		return codec{
+			schema: plugin.Schema{Kind: plugin.Bytes}, zero: []byte{}, placeholder: []byte(f.Placeholder),
+			read: func(text string) (any, error) { return raw(text) },
+		}
 	}
-	return form{schema: plugin.Schema{Kind: plugin.String}, zero: "", same: encode([]byte(f.Placeholder)), read: func(text string) (any, error) {
+	return codec{schema: plugin.Schema{Kind: plugin.String}, zero: "", placeholder: encode([]byte(f.Placeholder)), read: func(text string) (any, error) {
 		b, err := raw(text)
 		return encode(b), err
 	}}

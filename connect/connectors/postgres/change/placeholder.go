@@ -11,9 +11,9 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// placeholder returns the value of a schema that stands for one which the server left out because it
-// did not change. Any type of variable length can be left out, so each schema has one. Where
-// possible it holds the bytes of the configured placeholder, as Debezium's do.
+// placeholder returns the value that replaces an unchanged TOAST value, which the server omits. Any variable-length
+// type can be TOASTed, so every such schema needs one. Where possible it holds the bytes of the configured placeholder,
+// as in Debezium.
 func (f *Format) placeholder(s *plugin.Schema) any {
 	raw := []byte(f.Placeholder)
 	switch {

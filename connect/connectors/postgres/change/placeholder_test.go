@@ -8,11 +8,11 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// TestPlaceholders gives each type of variable length, and each array, a placeholder that fits its schema in each mode.
+// TestPlaceholders checks that every variable-length type and array has a placeholder that fits its schema in each mode.
 func TestPlaceholders(t *testing.T) {
 	t.Parallel()
 	long := []string{"numeric", "bytea", "varbit", "bit", "hstore", "vector", "halfvec", "geometry", "geography", "path", "polygon", "unknown"}
-	for name := range texts() {
+	for name := range textTypes() {
 		long = append(long, name)
 	}
 	short := []string{
@@ -34,16 +34,16 @@ func TestPlaceholders(t *testing.T) {
 		f.Placeholder = "gone"
 		for _, kind := range types {
 			for _, modifier := range []int32{-1, 9<<16 | 2 + 4} {
-				x, _ := f.form(kind, modifier)
-				if x.schema.Kind != plugin.Bool && !fits(&x.schema, x.same) {
-					t.Errorf("%+v, %s %+v: %#v does not fit %s %s", f, kind.Name, kind.Element, x.same, x.schema.Kind, x.schema.Name)
+				x, _ := f.codec(kind, modifier)
+				if x.schema.Kind != plugin.Bool && !fits(&x.schema, x.placeholder) {
+					t.Errorf("%+v, %s %+v: %#v does not fit %s %s", f, kind.Name, kind.Element, x.placeholder, x.schema.Kind, x.schema.Name)
 				}
 			}
 		}
 	}
 }
 
-// fits reports whether a value is one of a schema, without a null that could be taken for a real one.
+// fits reports whether a value conforms to a schema, and has no null that could be mistaken for a real one.
 func fits(s *plugin.Schema, value any) bool {
 	switch v := value.(type) {
 	case plugin.Decimal:
@@ -65,10 +65,10 @@ func fits(s *plugin.Schema, value any) bool {
 	}[s.Kind]
 }
 
-// TestArrayDelimiters reads an array whose elements have commas of their own.
+// TestArrayDelimiters parses an array whose elements contain commas.
 func TestArrayDelimiters(t *testing.T) {
 	t.Parallel()
-	x, _ := maker().form(&Type{Element: &Type{Name: "box"}}, -1)
+	x, _ := maker().codec(&Type{Element: &Type{Name: "box"}}, -1)
 	if got, err := x.read("{(1,1),(0,0);(3,3),(2,2)}"); err != nil || len(got.([]any)) != 2 {
 		t.Error(got, err)
 	}

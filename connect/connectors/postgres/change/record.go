@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// errLeftOut names the ways out for a value that no placeholder fits.
-var errLeftOut = errors.New("the value did not change, so the server left it out, and no placeholder fits its type; " +
+// errOmitted is returned for an unchanged TOAST value whose type has no placeholder.
+var errOmitted = errors.New("the value did not change, so the server omitted it, and no placeholder fits its type; " +
 	"ALTER TABLE ... REPLICA IDENTITY FULL makes the server send it, and unavailable.value.read=true reads it from the table")
 
 // The operations.
@@ -22,17 +22,17 @@ const (
 	Truncate = 't'
 )
 
-// Moment is when a change was made, and where it stands in the server's log.
+// Moment is the source metadata of a change: its time and its position in the WAL.
 type Moment struct {
-	Time      time.Time // of the commit, or of the reading of a row
-	Now       time.Time // at which the record is made
-	Snapshot  string    // "false" for a change, or Debezium's word for a row that was read
+	Time      time.Time // commit time, or when a snapshot read the row
+	Now       time.Time // when the record is created
+	Snapshot  string    // "false" for a streamed change, or Debezium's marker for a snapshot row
 	Xid       int64     // 0 for none
-	LSN, Last uint64    // of the change, and the end of the transaction before; 0 for none
-	Origin    string    // server that the change was made on first
+	LSN, Last uint64    // LSN of the change, and end of the previous transaction; 0 for none
+	Origin    string    // replication origin
 	OriginLSN uint64
 
-	Count func() any // counts a record, and returns what it says of its transaction; nil for nothing
+	Count func() any // counts a record and returns its transaction metadata; may be nil
 }
 
 // orNull turns 0 into null.
@@ -61,8 +61,7 @@ func (m *Maker) sourceOf(schema, table string, at *Moment) plugin.Struct {
 	}
 }
 
-// Append makes the records of one change and appends them. old is nil where the server does not
-// tell the old row.
+// Append appends the records for one change to out. old is nil if the server did not send the old row.
 func (s *Shape) Append(out []*plugin.Record, at *Moment, op byte, old, cells []Cell) []*plugin.Record {
 	more, err := s.records(out, at, op, old, cells)
 	if err == nil {
@@ -95,30 +94,30 @@ func (s *Shape) records(out []*plugin.Record, at *Moment, op byte, old, cells []
 	}
 	switch {
 	case op == Delete:
-		return s.put(out, at, op, oldKey, before, nil), nil
-	case op == Update && s.key != nil && old != nil && s.moved(old, cells):
+		return s.appendEvent(out, at, op, oldKey, before, nil), nil
+	case op == Update && s.key != nil && old != nil && s.keyChanged(old, cells):
 		header := func(name string, key any) plugin.Header {
 			return plugin.Header{Name: name, Value: plugin.Value{Schema: s.key, Data: key}}
 		}
-		out = s.put(out, at, Delete, oldKey, before, nil, header("__debezium.newkey", newKey))
-		return s.put(out, at, Create, newKey, nil, after, header("__debezium.oldkey", oldKey)), nil
+		out = s.appendEvent(out, at, Delete, oldKey, before, nil, header("__debezium.newkey", newKey))
+		return s.appendEvent(out, at, Create, newKey, nil, after, header("__debezium.oldkey", oldKey)), nil
 	}
-	return s.put(out, at, op, newKey, before, after), nil
+	return s.appendEvent(out, at, op, newKey, before, after), nil
 }
 
-// moved says that a row has another key than before.
-func (s *Shape) moved(old, cells []Cell) bool {
+// keyChanged reports whether an update changed the row's key.
+func (s *Shape) keyChanged(old, cells []Cell) bool {
 	for i := range s.keys {
 		at := s.keys[i].at
-		told := s.Table.Full || old[at].Kind != Null // else the server tells the replica identity alone
-		if told && cells[at].Kind != Same && old[at] != cells[at] {
+		sent := s.Table.Full || old[at].Kind != Null // otherwise the server sends only the replica identity
+		if sent && cells[at].Kind != Same && old[at] != cells[at] {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *Shape) put(out []*plugin.Record, at *Moment, op byte, key, before, after any, headers ...plugin.Header) []*plugin.Record {
+func (s *Shape) appendEvent(out []*plugin.Record, at *Moment, op byte, key, before, after any, headers ...plugin.Header) []*plugin.Record {
 	m := s.maker
 	if strings.IndexByte(m.Skip, op) >= 0 {
 		return out

@@ -7,13 +7,13 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Table is a table, or what a publication shows of one. Cells come in the order of its columns.
+// Table is a table, limited to its published columns. A row's cells are in column order.
 type Table struct {
 	Schema, Name string
 	Columns      []Column
-	Key          []string // names of the columns that a record's key has
-	Unique       []string // of those that tell its rows apart, nil for none
-	Full         bool     // old rows come with all columns
+	Key          []string // columns of the record key
+	Unique       []string // columns that identify a row, or nil
+	Full         bool     // REPLICA IDENTITY FULL: old rows have all columns
 }
 
 // String returns the name with its schema.
@@ -21,17 +21,17 @@ func (t *Table) String() string { return t.Schema + "." + t.Name }
 
 // field is a column of a schema.
 type field struct {
-	at   int // of its cell
-	name string
-	read reader        // nil for a masked column that is always null
-	null any           // what a null becomes
-	same any           // what a value becomes that was left out, nil if nothing can stand for it
-	edit func(any) any // what read applies, nil for nothing
+	at          int // index of its cell
+	name        string
+	read        reader        // nil for a masked column that is always null
+	null        any           // the value for a null
+	placeholder any           // the placeholder for an unchanged TOAST value, or nil
+	edit        func(any) any // the edit that read applies, or nil
 
 	labels []string // of an enum
 }
 
-// Shape is how the records of a table look.
+// Shape is a table's record layout: its topic, schemas and column converters.
 type Shape struct {
 	Table                *Table
 	Topic                string
@@ -40,7 +40,7 @@ type Shape struct {
 	maker                *Maker
 }
 
-// Shape works out how the records of a table look.
+// Shape builds the record layout for a table.
 func (m *Maker) Shape(t *Table) (*Shape, error) {
 	s := &Shape{Table: t, maker: m, Topic: m.Name(m.Server, t.Schema, t.Name)}
 	s.key = &plugin.Schema{Kind: plugin.Object, Name: adjust(s.Topic+".Key", m.NameMode, true)}
@@ -71,19 +71,19 @@ func (m *Maker) Shape(t *Table) (*Shape, error) {
 	return s, nil
 }
 
-// add adds a column to a schema, unless its type is left out.
+// add adds a column to a schema, unless its type is omitted.
 func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *Edit) []field {
 	c := &t.Columns[at]
-	x, ok := m.form(c.Type, c.Modifier)
+	x, ok := m.codec(c.Type, c.Modifier)
 	if !ok {
 		return to
 	}
 	x = edit.apply(x)
 	kind, _ := resolve(c.Type, -1)
-	f := field{at: at, name: c.Name, read: x.read, same: x.same, labels: kind.Labels}
+	f := field{at: at, name: c.Name, read: x.read, placeholder: x.placeholder, labels: kind.Labels}
 	s := x.schema
 	if s.Optional = s.Optional || !c.Required; !edit.masks() {
-		s.Default = m.standard(c, &x)
+		s.Default = m.defaultValue(c, &x)
 	}
 	if c.Comment != "" {
 		s.Doc = c.Comment
@@ -103,28 +103,27 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *E
 	return append(to, f)
 }
 
-// Keyed says that the records of the table have keys.
+// Keyed reports whether the table's records have keys.
 func (s *Shape) Keyed() bool { return s.key != nil }
 
-// Stale says that a row has a label of an enum that was not there when the shape was made.
+// Stale reports whether a row has an enum label that did not exist when the shape was built.
 func (s *Shape) Stale(row []Cell) bool {
 	return slices.ContainsFunc(s.enums, func(f field) bool { return row[f.at].Kind == Text && !slices.Contains(f.labels, row[f.at].Text) })
 }
 
-// Lacks returns the columns whose values were left out of a row and are not in the old one
-// either. With all, those count for which a placeholder stands too.
-func (s *Shape) Lacks(old, row []Cell, all bool) (lacking []int) {
+// Lacks returns the columns whose values the server omitted from both the new and the old row. Columns that have a
+// placeholder are included only if all is set.
+func (s *Shape) Lacks(old, row []Cell, all bool) (missing []int) {
 	for i := range s.fields {
 		f := &s.fields[i]
-		if row[f.at].Kind == Same && f.read != nil && (old == nil || old[f.at].Kind != Text) && (all || f.same == nil) {
-			lacking = append(lacking, f.at)
+		if row[f.at].Kind == Same && f.read != nil && (old == nil || old[f.at].Kind != Text) && (all || f.placeholder == nil) {
+			missing = append(missing, f.at)
 		}
 	}
-	return lacking
+	return missing
 }
 
-// row writes cells as the fields of a schema. Values that were left out are taken from the old
-// row, where it has them.
+// row converts cells to the fields of a schema. Omitted values are taken from the old row if it has them.
 func row(fields []field, cells, old []Cell) (plugin.Struct, error) {
 	values := make(plugin.Struct, len(fields))
 	for i := range fields {
@@ -141,8 +140,8 @@ func row(fields []field, cells, old []Cell) (plugin.Struct, error) {
 		case Null:
 			values[i] = f.null
 		case Same:
-			if values[i] = f.same; f.same == nil {
-				err = errLeftOut
+			if values[i] = f.placeholder; f.placeholder == nil {
+				err = errOmitted
 			}
 		default:
 			values[i], err = f.read(c.Text)

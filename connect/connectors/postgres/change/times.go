@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	second = int64(1_000_000) // in microseconds, which the server counts in
+	second = int64(1_000_000) // in microseconds, the server's unit
 	day    = 24 * 60 * 60 * second
 
-	// What stands for infinite times, in microseconds.
+	// The values for infinity and -infinity, in microseconds.
 	latest   = int64(math.MaxInt64)
 	earliest = int64(math.MinInt64)
 
@@ -25,7 +25,7 @@ const (
 	earliestMillis = -9223372036832400000
 )
 
-// sinceEpoch returns a time in units of which a microsecond has so many. The ends of the range stand for infinite times.
+// sinceEpoch returns a Unix time with perMicro units per microsecond. The ends of the range represent infinity.
 func sinceEpoch(at time.Time, perMicro int64) (int64, error) {
 	first, last := earliest/perMicro, latest/perMicro
 	switch {
@@ -39,8 +39,8 @@ func sinceEpoch(at time.Time, perMicro int64) (int64, error) {
 	return at.UnixMicro() * perMicro, nil
 }
 
-// time is for dates and times.
-func (f *Format) time(name string, modifier int32) (form, bool) {
+// time returns the codec for a date or time type.
+func (f *Format) time(name string, modifier int32) (codec, bool) {
 	digits := int32(6)
 	if modifier >= 0 {
 		digits = modifier
@@ -63,51 +63,51 @@ func (f *Format) time(name string, modifier int32) (form, bool) {
 	case "interval":
 		return f.interval(), true
 	}
-	return form{}, false
+	return codec{}, false
 }
 
-func (f *Format) date() form {
+func (f *Format) date() codec {
 	switch f.Times {
 	case "connect":
-		return form{schema: named(plugin.Int32, plugin.DateName), zero: time.Unix(0, 0).UTC(), read: func(text string) (any, error) {
+		return codec{schema: named(plugin.Int32, plugin.DateName), zero: time.Unix(0, 0).UTC(), read: func(text string) (any, error) {
 			days, err := parseDate(text)
 			return time.Unix(days*86400, 0).UTC(), err
 		}}
 	case "isostring":
-		return form{schema: named(plugin.String, "io.debezium.time.IsoDate"), zero: "1970-01-01Z", read: func(text string) (any, error) {
+		return codec{schema: named(plugin.String, "io.debezium.time.IsoDate"), zero: "1970-01-01Z", read: func(text string) (any, error) {
 			days, err := parseDate(text)
 			return isoDate(time.Unix(days*86400, 0).UTC()) + "Z", err
 		}}
 	}
-	return form{schema: named(plugin.Int32, "io.debezium.time.Date"), zero: int32(0), read: func(text string) (any, error) {
+	return codec{schema: named(plugin.Int32, "io.debezium.time.Date"), zero: int32(0), read: func(text string) (any, error) {
 		days, err := parseDate(text)
 		return int32(days), err
 	}}
 }
 
-// clock is for times of day.
-func (f *Format) clock(digits int32) form {
-	long := func(name string, unit func(micros int64) int64) form {
-		return form{schema: named(plugin.Int64, name), zero: int64(0), read: func(text string) (any, error) {
+// clock returns the codec for a time of day.
+func (f *Format) clock(digits int32) codec {
+	long := func(name string, unit func(micros int64) int64) codec {
+		return codec{schema: named(plugin.Int64, name), zero: int64(0), read: func(text string) (any, error) {
 			micros, err := parseClock(text)
 			return unit(micros), err
 		}}
 	}
 	switch {
 	case f.Times == "connect":
-		return form{schema: named(plugin.Int32, plugin.TimeName), zero: time.Unix(0, 0).UTC(), read: func(text string) (any, error) {
+		return codec{schema: named(plugin.Int32, plugin.TimeName), zero: time.Unix(0, 0).UTC(), read: func(text string) (any, error) {
 			micros, err := parseClock(text)
 			return time.UnixMilli(micros / 1000).UTC(), err
 		}}
 	case f.Times == "isostring":
-		return form{schema: named(plugin.String, "io.debezium.time.IsoTime"), zero: "00:00:00Z", read: func(text string) (any, error) {
+		return codec{schema: named(plugin.String, "io.debezium.time.IsoTime"), zero: "00:00:00Z", read: func(text string) (any, error) {
 			micros, err := parseClock(text)
 			return isoClock(micros) + "Z", err
 		}}
 	case f.Times == "nanoseconds":
 		return long("io.debezium.time.NanoTime", func(micros int64) int64 { return micros * 1000 })
 	case f.Times == "adaptive" && digits <= 3:
-		return form{schema: named(plugin.Int32, "io.debezium.time.Time"), zero: int32(0), read: func(text string) (any, error) {
+		return codec{schema: named(plugin.Int32, "io.debezium.time.Time"), zero: int32(0), read: func(text string) (any, error) {
 			micros, err := parseClock(text)
 			return int32(micros / 1000), err
 		}}
@@ -115,10 +115,10 @@ func (f *Format) clock(digits int32) form {
 	return long("io.debezium.time.MicroTime", func(micros int64) int64 { return micros })
 }
 
-// timestamp is for times without a zone.
-func (f *Format) timestamp(digits int32) form {
-	as := func(schema plugin.Schema, zero any, value func(time.Time) (any, error)) form {
-		return form{schema: schema, zero: zero, read: func(text string) (any, error) {
+// timestamp returns the codec for timestamp without time zone.
+func (f *Format) timestamp(digits int32) codec {
+	as := func(schema plugin.Schema, zero any, value func(time.Time) (any, error)) codec {
+		return codec{schema: schema, zero: zero, read: func(text string) (any, error) {
 			at, err := parseTimestamp(text)
 			if err != nil {
 				return nil, err
@@ -126,7 +126,7 @@ func (f *Format) timestamp(digits int32) form {
 			return value(at)
 		}}
 	}
-	long := func(name string, value func(time.Time) (any, error)) form {
+	long := func(name string, value func(time.Time) (any, error)) codec {
 		return as(named(plugin.Int64, name), int64(0), value)
 	}
 	switch {
@@ -167,7 +167,7 @@ func parseDate(text string) (int64, error) {
 		part, after, more := strings.Cut(rest, "-")
 		var err error
 		if n[i], err = strconv.Atoi(part); err != nil || more != (i < 2) {
-			return 0, fmt.Errorf("%.40q is no date", text)
+			return 0, fmt.Errorf("%.40q is not a date", text)
 		}
 		rest = after
 	}
@@ -179,7 +179,7 @@ func parseDate(text string) (int64, error) {
 
 // parseClock returns the microseconds since midnight.
 func parseClock(text string) (int64, error) {
-	bad := func() (int64, error) { return 0, fmt.Errorf("%.40q is no time of day", text) }
+	bad := func() (int64, error) { return 0, fmt.Errorf("%.40q is not a time of day", text) }
 	if len(text) < 8 || text[2] != ':' || text[5] != ':' || len(text) > 8 && text[8] != '.' || len(text) > 15 {
 		return bad()
 	}
@@ -230,7 +230,7 @@ func parseTimestamp(text string) (time.Time, error) {
 	return time.Unix(days*86400, micros*1000).UTC(), err
 }
 
-// cutZone takes the offset from UTC off a time, in seconds.
+// cutZone splits the UTC offset, in seconds, from a time.
 func cutZone(text string) (rest string, offset int64, err error) {
 	at := strings.LastIndexAny(text, "+-")
 	if at < 0 {
@@ -249,7 +249,7 @@ func cutZone(text string) (rest string, offset int64, err error) {
 	return text[:at], offset, nil
 }
 
-// zoned writes a time with a zone in UTC.
+// zoned converts a timestamptz to UTC.
 func zoned(text string, digits int) (any, error) {
 	if strings.HasSuffix(text, "infinity") {
 		return text, nil
@@ -314,8 +314,8 @@ func isoClock(micros int64) string {
 	return out
 }
 
-// interval is for spans of time. A month counts as 30.4375 days in microseconds.
-func (f *Format) interval() form {
+// interval returns the codec for intervals. In microseconds, a month counts as 30.4375 days.
+func (f *Format) interval() codec {
 	if f.Intervals == "string" {
 		x := f.text("io.debezium.time.Interval")
 		x.zero, x.read = "P0Y0M0DT0H0M0S", func(text string) (any, error) {
@@ -330,7 +330,7 @@ func (f *Format) interval() form {
 		}
 		return x
 	}
-	return form{schema: named(plugin.Int64, "io.debezium.time.MicroDuration"), zero: int64(0), read: func(text string) (any, error) {
+	return codec{schema: named(plugin.Int64, "io.debezium.time.MicroDuration"), zero: int64(0), read: func(text string) (any, error) {
 		switch text {
 		case "infinity":
 			return int64(math.MaxInt64), nil
@@ -353,13 +353,13 @@ func (s span) micros() (int64, error) {
 	}
 	const month = 2_629_800 // seconds
 	seconds := (s.whole['Y']*12+s.whole['m'])*month + s.whole['D']*86400 + s.whole['H']*3600 + s.whole['M']*60
-	if most := latest/second - 60; seconds > most || seconds < -most {
+	if limit := latest/second - 60; seconds > limit || seconds < -limit {
 		return 0, errors.New("the interval is too long for microseconds; set interval.handling.mode=string")
 	}
 	return seconds*second + fraction.Microseconds(), nil
 }
 
-// span is a span of time in its parts; m is for months, M for minutes.
+// span is a parsed interval. The key m is for months, and M for minutes.
 type span struct {
 	whole   map[byte]int64
 	seconds string
@@ -392,7 +392,7 @@ func parseSpan(text string) (span, error) {
 		s.whole[unit] += n
 	}
 	if !ok {
-		return s, fmt.Errorf("%.40q is no interval", text)
+		return s, fmt.Errorf("%.40q is not an interval", text)
 	}
 	return s, nil
 }

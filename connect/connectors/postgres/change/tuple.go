@@ -5,10 +5,10 @@ import (
 	"errors"
 )
 
-// The kinds of cells, as the server names them.
+// The kinds of cells, with pgoutput's codes.
 const (
 	Null byte = 'n'
-	Same byte = 'u' // it did not change, and was too long to send again
+	Same byte = 'u' // an unchanged TOAST value, which the server omits
 	Text byte = 't'
 )
 
@@ -18,10 +18,10 @@ type Cell struct {
 	Text string
 }
 
-var errShort = errors.New("a message of the server ends too early")
+var errShort = errors.New("pgoutput message is truncated")
 
-// ReadTuple reads the cells of a row as pgoutput sends them into to, which is used again, and
-// returns what stands behind them. The texts are parts of data.
+// ReadTuple decodes pgoutput's TupleData, reusing the slice to, and returns the remaining data. The cells' texts are
+// substrings of data.
 func ReadTuple(data string, to []Cell) (cells []Cell, rest string, err error) {
 	if len(data) < 2 {
 		return to, "", errShort

@@ -7,12 +7,12 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Type is a type of the server.
+// Type is a PostgreSQL data type.
 type Type struct {
 	Name     string // as the catalog has it, such as int4 or _text
 	Element  *Type  // of an array
 	Base     *Type  // of a domain
-	Modifier int32  // that a domain gives its base, -1 for none
+	Modifier int32  // a domain's modifier for its base type, or -1
 	Labels   []string
 }
 
@@ -21,19 +21,19 @@ type Column struct {
 	Name     string
 	Type     *Type
 	Modifier int32 // length, precision or scale; -1 for none
-	Required bool  // it has no null
+	Required bool  // NOT NULL
 	Default  string
 	Comment  string
 }
 
-// What becomes of columns whose type has no schema of its own.
+// The values of include.unknown.datatypes, for columns whose type has no schema.
 const (
 	UnknownAsText  = ""
 	UnknownAsBytes = "true"
 	UnknownLeftOut = "false"
 )
 
-// Format says how values are written; the words are those of Debezium's keys.
+// Format specifies how values are represented. Its fields take the values of Debezium's keys.
 type Format struct {
 	Decimals    string // precise, double or string
 	Times       string // adaptive, adaptive_time_microseconds, connect, isostring, microseconds or nanoseconds
@@ -42,21 +42,21 @@ type Format struct {
 	Hstore      string // json or map
 	Unknown     string
 	MoneyDigits int
-	Placeholder string // for values that did not change and that the server leaves out
+	Placeholder string // for unchanged TOAST values
 }
 
-// reader turns the text of a value into what its schema holds.
+// reader parses a value's text into the Go value for its schema.
 type reader func(text string) (any, error)
 
-// form is how the values of a column are written.
-type form struct {
-	schema plugin.Schema // of a column that has no null
-	read   reader
-	zero   any // stands for a null where the schema has none: Debezium's choice
-	same   any // stands for a value that was left out; nil for a type that never is
+// codec converts a column's values.
+type codec struct {
+	schema      plugin.Schema // for a NOT NULL column
+	read        reader
+	zero        any // Debezium's substitute for a null in a required field
+	placeholder any // placeholder for an unchanged TOAST value; nil if the type cannot be TOASTed
 }
 
-// resolve follows domains to the type that they are made of.
+// resolve follows domains to their base type.
 func resolve(t *Type, modifier int32) (*Type, int32) {
 	for t.Base != nil {
 		if t.Modifier != -1 {
@@ -67,17 +67,17 @@ func resolve(t *Type, modifier int32) (*Type, int32) {
 	return t, modifier
 }
 
-// form returns how values of a type are written, and false for a type that is left out.
-func (f *Format) form(t *Type, modifier int32) (form, bool) {
-	x, ok := f.baseForm(resolve(t, modifier))
-	if ok && x.same == nil {
-		x.same = f.placeholder(&x.schema)
+// codec returns the codec for a type, or false if the type is omitted.
+func (f *Format) codec(t *Type, modifier int32) (codec, bool) {
+	x, ok := f.baseCodec(resolve(t, modifier))
+	if ok && x.placeholder == nil {
+		x.placeholder = f.placeholder(&x.schema)
 	}
 	return x, ok
 }
 
-// baseForm is form for a type that is not a domain.
-func (f *Format) baseForm(t *Type, modifier int32) (form, bool) {
+// baseCodec is codec for a type that is not a domain.
+func (f *Format) baseCodec(t *Type, modifier int32) (codec, bool) {
 	if t.Element != nil {
 		return f.array(t, modifier)
 	}
@@ -86,10 +86,10 @@ func (f *Format) baseForm(t *Type, modifier int32) (form, bool) {
 		labels.schema.Params = map[string]string{"allowed": strings.Join(t.Labels, ",")}
 		return labels, true
 	}
-	if name, ok := texts()[t.Name]; ok {
+	if name, ok := textTypes()[t.Name]; ok {
 		return f.text(name), true
 	}
-	for _, family := range []func(string, int32) (form, bool){f.number, f.time, f.binary, f.shape, f.extension} {
+	for _, family := range []func(string, int32) (codec, bool){f.number, f.time, f.binary, f.geometric, f.extension} {
 		if x, ok := family(t.Name, modifier); ok {
 			return x, true
 		}
@@ -97,8 +97,8 @@ func (f *Format) baseForm(t *Type, modifier int32) (form, bool) {
 	return f.unknown()
 }
 
-// texts are the types whose values stay text, and the names of their schemas.
-func texts() map[string]string {
+// textTypes maps the types whose values remain text to their schema names.
+func textTypes() map[string]string {
 	return map[string]string{
 		"text": "", "varchar": "", "bpchar": "", "name": "", "char": "", "citext": "", "isbn": "",
 		"inet": "", "cidr": "", "macaddr": "", "macaddr8": "",
@@ -117,27 +117,27 @@ func named(kind plugin.Kind, name string) plugin.Schema {
 	return s
 }
 
-func (f *Format) text(name string) form {
-	return form{schema: named(plugin.String, name), read: asText, zero: "", same: f.Placeholder}
+func (f *Format) text(name string) codec {
+	return codec{schema: named(plugin.String, name), read: asText, zero: "", placeholder: f.Placeholder}
 }
 
 func asText(text string) (any, error) { return text, nil }
 
-// unknown is for types that neither Debezium nor Weir has a schema for.
-func (f *Format) unknown() (form, bool) {
+// unknown returns the codec for types that neither Debezium nor Weir has a schema for.
+func (f *Format) unknown() (codec, bool) {
 	switch f.Unknown {
 	case UnknownLeftOut:
-		return form{}, false
+		return codec{}, false
 	case UnknownAsBytes:
 		return f.encoded(func(text string) ([]byte, error) { return []byte(text), nil }), true
 	}
 	return f.text(""), true
 }
 
-// number is for numbers and booleans.
-func (f *Format) number(name string, modifier int32) (form, bool) {
-	plain := func(kind plugin.Kind, zero any, read reader) (form, bool) {
-		return form{schema: plugin.Schema{Kind: kind}, read: read, zero: zero}, true
+// number returns the codec for a numeric or boolean type.
+func (f *Format) number(name string, modifier int32) (codec, bool) {
+	plain := func(kind plugin.Kind, zero any, read reader) (codec, bool) {
+		return codec{schema: plugin.Schema{Kind: kind}, read: read, zero: zero}, true
 	}
 	switch name {
 	case "bool":
@@ -166,5 +166,5 @@ func (f *Format) number(name string, modifier int32) (form, bool) {
 	case "money":
 		return f.money(), true
 	}
-	return form{}, false
+	return codec{}, false
 }

@@ -16,43 +16,42 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// Message is what the server says. With an empty Data it only says how far its log is read:
-// all transactions that were committed before LSN have been sent.
+// Message is a replication message. One with empty Data is a keepalive: all transactions that committed before LSN have
+// been sent.
 type Message struct {
 	LSN  uint64
-	Data string // of pgoutput
+	Data string // a pgoutput message
 }
 
 const (
-	packetSize  = 64 << 10 // bytes of messages that are handed over at once
-	packetCount = 32       // of them that wait
-	lookEvery   = time.Second
+	packetSize      = 64 << 10 // bytes of messages that Next returns together
+	packetCount     = 32       // packets that can be queued
+	confirmInterval = time.Second
 )
 
-// Stream is an open stream of changes. The server is told of what was confirmed, also while
-// nobody reads.
+// Stream is an open replication stream. It reports the confirmed LSN to the server even while the caller is not reading.
 type Stream struct {
-	conn    *pgconn.HijackedConn // a PgConn is for one goroutine, and the stream reads and writes at once
-	packets chan []Message
-	failed  error // why packets was closed
-	every   time.Duration
-	notice  func(*pgconn.Notice) // nil for none
+	conn           *pgconn.HijackedConn // a PgConn is for one goroutine, and the stream reads and writes at once
+	packets        chan []Message
+	failed         error // why packets was closed
+	statusInterval time.Duration
+	notice         func(*pgconn.Notice) // nil for none
 
-	confirmed atomic.Uint64 // 0 for nothing yet: From may not be safe
+	confirmed atomic.Uint64 // 0 until Confirm is called, since From may not be committed
 	writing   sync.Mutex
 	done      chan struct{}
 	work      sync.WaitGroup
 }
 
-// Options say what to follow.
+// Options configures a Stream.
 type Options struct {
 	Slot, Publication string
-	From              uint64        // all transactions that were committed before were seen
-	Status            time.Duration // how often the server hears of the stream
-	Messages          bool          // those of pg_logical_emit_message too; servers before 14 have none
+	From              uint64        // start LSN: all transactions that committed earlier were already read
+	Status            time.Duration // interval between status updates
+	Messages          bool          // include pg_logical_emit_message messages; needs PostgreSQL 14
 }
 
-// Open begins to follow the log, on a connection of its own that it closes in the end.
+// Open starts replication on conn. The Stream takes over the connection and closes it on Close.
 // The OnNotice handler of the connection is called from another goroutine.
 func Open(ctx context.Context, conn *pgconn.PgConn, o Options) (*Stream, error) {
 	args := []string{"proto_version '1'", "publication_names " + quoteText(quoteName(o.Publication))}
@@ -66,40 +65,40 @@ func Open(ctx context.Context, conn *pgconn.PgConn, o Options) (*Stream, error) 
 	if err != nil {
 		return nil, err
 	}
-	s := &Stream{conn: raw, packets: make(chan []Message, packetCount), every: o.Status, done: make(chan struct{})}
+	s := &Stream{conn: raw, packets: make(chan []Message, packetCount), statusInterval: o.Status, done: make(chan struct{})}
 	if handler := raw.Config.OnNotice; handler != nil {
 		s.notice = func(n *pgconn.Notice) { handler(conn, n) }
 	}
 	s.work.Go(s.receive)
-	s.work.Go(s.report)
+	s.work.Go(s.statusLoop)
 	return s, nil
 }
 
-// Next returns the next messages, nil when it gets late. It returns an error when ctx ends or
-// the stream has broken.
-func (s *Stream) Next(ctx context.Context, late <-chan time.Time) ([]Message, error) {
+// Next returns the next messages, or nil when timeout fires. It returns an error when ctx is done or the stream has
+// failed.
+func (s *Stream) Next(ctx context.Context, timeout <-chan time.Time) ([]Message, error) {
 	select {
 	case packet, ok := <-s.packets:
 		if !ok {
 			return nil, s.failed
 		}
 		return packet, nil
-	case <-late:
+	case <-timeout:
 		return nil, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// Waiting says that there are messages which Next returns at once.
+// Waiting reports whether Next would return messages immediately.
 func (s *Stream) Waiting() bool { return len(s.packets) > 0 }
 
-// Confirm lets the server forget what was committed before a place in its log.
+// Confirm lets the server discard the WAL of transactions that committed before lsn.
 func (s *Stream) Confirm(lsn uint64) { s.confirmed.Store(max(lsn, s.confirmed.Load())) }
 
-// Close tells the server what was confirmed last, and ends the stream.
+// Close reports the last confirmed LSN to the server and closes the stream.
 func (s *Stream) Close() error {
-	_ = s.tell(false) // the connection may have broken; changes that are not confirmed come again
+	_ = s.sendStatus(false) // the connection may be broken; unconfirmed changes are redelivered
 	close(s.done)
 	s.writing.Lock()
 	s.conn.Frontend.Send(&pgproto3.Terminate{})
@@ -113,15 +112,15 @@ func (s *Stream) Close() error {
 	return err
 }
 
-// receive reads what the server sends, and hands it over when there is no more at the moment.
+// receive reads messages and queues them as a packet when it is full or the read buffer is empty.
 func (s *Stream) receive() {
 	defer close(s.packets)
 	var packet []Message
 	size := 0
 	for {
-		m, ask, err := s.message()
-		if err == nil && ask {
-			err = s.tell(false)
+		m, reply, err := s.readMessage()
+		if err == nil && reply {
+			err = s.sendStatus(false)
 		}
 		if err == nil && (m.Data != "" || m.LSN != 0) {
 			packet, size = append(packet, m), size+len(m.Data)
@@ -141,8 +140,8 @@ func (s *Stream) receive() {
 	}
 }
 
-// message reads one message. ask is set when the server wants to hear from the stream.
-func (s *Stream) message() (m Message, ask bool, err error) {
+// readMessage reads one message. reply is set if the server requests a status update.
+func (s *Stream) readMessage() (m Message, reply bool, err error) {
 	received, err := s.conn.Frontend.Receive()
 	if err != nil {
 		return m, false, fmt.Errorf("the connection to the server has broken: %w", err)
@@ -151,7 +150,7 @@ func (s *Stream) message() (m Message, ask bool, err error) {
 	case *pgproto3.ErrorResponse:
 		return m, false, pgconn.ErrorResponseToPgError(x)
 	case *pgproto3.NoticeResponse:
-		return m, false, s.noticed(pgconn.ErrorResponseToPgError((*pgproto3.ErrorResponse)(x)))
+		return m, false, s.handleNotice(pgconn.ErrorResponseToPgError((*pgproto3.ErrorResponse)(x)))
 	case *pgproto3.CopyDone, *pgproto3.CommandComplete: // the latter when it shuts down
 		return m, false, fmt.Errorf("the server has ended the stream: %w", io.ErrUnexpectedEOF)
 	case *pgproto3.CopyData:
@@ -170,9 +169,9 @@ func (s *Stream) message() (m Message, ask bool, err error) {
 	return m, false, nil
 }
 
-// noticed passes a notice on. From version 18 on, the server only warns that the publication does not exist,
-// and leaves the changes out. That becomes the error of earlier versions, before any later position is read.
-func (s *Stream) noticed(n *pgconn.PgError) error {
+// handleNotice forwards a notice. Since version 18, the server only warns about a missing publication and skips the
+// changes. That warning is turned into the error of earlier versions, before any later position is read.
+func (s *Stream) handleNotice(n *pgconn.PgError) error {
 	if s.notice != nil {
 		s.notice((*pgconn.Notice)(n))
 	}
@@ -185,44 +184,44 @@ func (s *Stream) noticed(n *pgconn.PgError) error {
 	return &failure
 }
 
-// report tells the server of the stream, soon after something was confirmed and now and then.
-func (s *Stream) report() {
-	tick := time.NewTicker(min(lookEvery, s.every))
+// statusLoop sends status updates periodically, and soon after each confirmation.
+func (s *Stream) statusLoop() {
+	tick := time.NewTicker(min(confirmInterval, s.statusInterval))
 	defer tick.Stop()
-	told, last := uint64(0), time.Now()
+	reported, last := uint64(0), time.Now()
 	for {
 		select {
 		case <-s.done:
 			return
 		case <-tick.C:
 		}
-		due := time.Since(last) >= s.every
-		if !due && s.confirmed.Load() == told {
+		due := time.Since(last) >= s.statusInterval
+		if !due && s.confirmed.Load() == reported {
 			continue
 		}
-		if told = s.confirmed.Load(); due {
+		if reported = s.confirmed.Load(); due {
 			last = time.Now()
 		}
-		// A server that works through log without changes does not say how far it is, unless it is asked.
-		if s.tell(due) != nil {
+		// While it decodes WAL without changes, the server reports its position only on request.
+		if s.sendStatus(due) != nil {
 			return // the receiver sees it too
 		}
 	}
 }
 
-// tell reports the place up to which all is confirmed. It stands for what was written, too: while
-// that is behind, the server tells where it is before it waits.
-func (s *Stream) tell(ask bool) error {
+// sendStatus sends a standby status update with the confirmed LSN. That LSN is also reported as written: while it lags,
+// the server sends a keepalive with its own position before it waits.
+func (s *Stream) sendStatus(reply bool) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	lsn, epoch := s.confirmed.Load(), time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
-	status, reply := []byte{pglogrepl.StandbyStatusUpdateByteID}, byte(0)
+	status, replyFlag := []byte{pglogrepl.StandbyStatusUpdateByteID}, byte(0)
 	for _, n := range []uint64{lsn, lsn, lsn, uint64(time.Since(epoch).Microseconds())} { // written, flushed, applied, clock
 		status = binary.BigEndian.AppendUint64(status, n)
 	}
-	if ask {
-		reply = 1
+	if reply {
+		replyFlag = 1
 	}
-	s.conn.Frontend.Send(&pgproto3.CopyData{Data: append(status, reply)})
+	s.conn.Frontend.Send(&pgproto3.CopyData{Data: append(status, replyFlag)})
 	return s.conn.Frontend.Flush()
 }

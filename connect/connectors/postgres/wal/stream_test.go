@@ -13,17 +13,17 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// server is the other side of a stream.
+// server is a fake PostgreSQL server.
 type server struct {
 	t *testing.T
 	*pgproto3.Backend
-	conn  net.Conn
-	asked string // the command that began the stream
+	conn    net.Conn
+	command string // the command that started the stream
 
-	notices chan string // that the client's connection has handled
+	notices chan string // notices that the client has handled
 }
 
-// follow opens a stream to a server of the test.
+// follow opens a stream to a fake server.
 func follow(t *testing.T, o Options) (*Stream, *server) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -47,7 +47,7 @@ func follow(t *testing.T, o Options) (*Stream, *server) {
 		s.send(&pgproto3.AuthenticationOk{}, &pgproto3.ReadyForQuery{TxStatus: 'I'})
 		m, err := s.Receive()
 		if q, ok := m.(*pgproto3.Query); ok {
-			s.asked = q.String
+			s.command = q.String
 		} else {
 			t.Error(m, err)
 		}
@@ -83,19 +83,19 @@ func (s *server) send(all ...pgproto3.BackendMessage) {
 	}
 }
 
-// data is a message of the log, or with "" a word that the server lives and may want an answer.
-func data(lsn uint64, text string, ask byte) *pgproto3.CopyData {
+// data returns an XLogData message, or for empty text a keepalive that may request a reply.
+func data(lsn uint64, text string, reply byte) *pgproto3.CopyData {
 	if text == "" {
 		out := binary.BigEndian.AppendUint64([]byte{'k'}, lsn)
-		return &pgproto3.CopyData{Data: append(binary.BigEndian.AppendUint64(out, 0), ask)}
+		return &pgproto3.CopyData{Data: append(binary.BigEndian.AppendUint64(out, 0), reply)}
 	}
 	out := binary.BigEndian.AppendUint64([]byte{'w'}, lsn)
 	out = binary.BigEndian.AppendUint64(out, lsn)
 	return &pgproto3.CopyData{Data: append(binary.BigEndian.AppendUint64(out, 0), text...)}
 }
 
-// told returns the place that the stream reports next.
-func (s *server) told() uint64 {
+// nextStatus returns the LSN in the stream's next status update.
+func (s *server) nextStatus() uint64 {
 	s.t.Helper()
 	for {
 		m, err := s.Receive()
@@ -110,12 +110,12 @@ func (s *server) told() uint64 {
 
 func TestStream(t *testing.T) {
 	stream, s := follow(t, Options{Slot: "a", Publication: `my "pub`, From: 7, Status: time.Hour, Messages: true})
-	if want := `START_REPLICATION SLOT "a" LOGICAL 0/7 (proto_version '1', publication_names '"my ""pub"', messages 'true')`; s.asked != want {
-		t.Errorf("asked %s, want %s", s.asked, want)
+	if want := `START_REPLICATION SLOT "a" LOGICAL 0/7 (proto_version '1', publication_names '"my ""pub"', messages 'true')`; s.command != want {
+		t.Errorf("command %s, want %s", s.command, want)
 	}
 	s.send(data(10, "one", 0), data(11, "two", 0), data(12, "", 1))
-	if got := s.told(); got != 0 {
-		t.Errorf("told %d before anything was confirmed", got)
+	if got := s.nextStatus(); got != 0 {
+		t.Errorf("reported %d before anything was confirmed", got)
 	}
 	var got []Message
 	for len(got) < 3 {
@@ -130,12 +130,12 @@ func TestStream(t *testing.T) {
 	}
 	stream.Confirm(11)
 	stream.Confirm(5) // it never goes back
-	if got := s.told(); got != 11 {
-		t.Errorf("told %d, want 11", got)
+	if got := s.nextStatus(); got != 11 {
+		t.Errorf("reported %d, want 11", got)
 	}
-	late := make(chan time.Time, 1)
-	late <- time.Time{}
-	if packet, err := stream.Next(t.Context(), late); packet != nil || err != nil {
+	timeout := make(chan time.Time, 1)
+	timeout <- time.Time{}
+	if packet, err := stream.Next(t.Context(), timeout); packet != nil || err != nil {
 		t.Error(packet, err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
@@ -147,12 +147,12 @@ func TestStream(t *testing.T) {
 	if err := stream.Close(); err != nil {
 		t.Error(err)
 	}
-	if got := s.told(); got != 12 {
-		t.Errorf("told %d in the end, want 12", got)
+	if got := s.nextStatus(); got != 12 {
+		t.Errorf("reported %d on close, want 12", got)
 	}
 }
 
-// TestFailures has what the server says instead of changes.
+// TestFailures checks the ways in which a server can end the stream.
 func TestFailures(t *testing.T) {
 	for _, c := range []struct {
 		name, want string
@@ -180,7 +180,7 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// TestNotices passes notices on, and keeps the messages that came before an error.
+// TestNotices checks that notices are forwarded, and that messages received before an error are kept.
 func TestNotices(t *testing.T) {
 	stream, s := follow(t, Options{Slot: "a", Publication: "p", Status: time.Hour})
 	defer stream.Close()
@@ -193,8 +193,8 @@ func TestNotices(t *testing.T) {
 	}
 }
 
-// TestNobodyReads fills the queue, and closes the stream then.
-func TestNobodyReads(t *testing.T) {
+// TestCloseWithFullQueue checks that Close does not block when the queue is full.
+func TestCloseWithFullQueue(t *testing.T) {
 	stream, s := follow(t, Options{Slot: "a", Publication: "p", Status: time.Hour})
 	sent := make(chan struct{})
 	go func() {

@@ -14,13 +14,13 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 )
 
-// Catalog knows the tables and types of a database.
+// Catalog looks up the tables and types of a database.
 type Catalog struct {
 	*config.Settings
 	DB    *pgx.Conn
 	Types Types
 
-	announced map[uint32]announced // by the stream
+	announced map[uint32]announced // types from the stream's Type messages
 }
 
 // New returns the catalog as a connection sees it.
@@ -39,32 +39,32 @@ func (c *Catalog) Describe(ctx context.Context, p *Published) (*change.Table, er
 	if err != nil {
 		return nil, fmt.Errorf("columns of %s: %w", p, err)
 	}
-	known = slices.DeleteFunc(known, func(f facts) bool { return !f.sent })
+	known = slices.DeleteFunc(known, func(f attribute) bool { return !f.sent })
 	return c.table(ctx, p.Schema, p.Name, known)
 }
 
-// facts are what the catalog of the server says of a column.
-type facts struct {
-	name              string
-	kind              uint32
-	modifier          int32
-	required          bool
-	standard, comment string
-	primary, unique   int      // place in the primary key, or in a unique index of columns without null; 0 for none
-	sent              bool     // by the publication
-	partial           bool     // a column of its table's key is not sent
-	ancestors         []string // of its table
+// attribute is a column as the system catalogs describe it.
+type attribute struct {
+	name                 string
+	typeOID              uint32
+	modifier             int32
+	required             bool
+	defaultExpr, comment string
+	primary, unique      int      // position in the primary key, or in a unique index on NOT NULL columns; 0 for none
+	sent                 bool     // the publication sends it
+	partial              bool     // a column of its table's key is not sent
+	ancestors            []string // the tables that its table inherits from
 }
 
 // neverNull is the condition that no row has a null in an attribute. Since PostgreSQL 18, NOT NULL can be NOT VALID.
-func neverNull(attribute string) string {
+func neverNull(alias string) string {
 	return fmt.Sprintf(`(%[1]s.attnotnull AND NOT EXISTS (SELECT FROM pg_constraint
-		WHERE conrelid = %[1]s.attrelid AND contype = 'n' AND NOT convalidated AND %[1]s.attnum = ANY (conkey)))`, attribute)
+		WHERE conrelid = %[1]s.attrelid AND contype = 'n' AND NOT convalidated AND %[1]s.attnum = ANY (conkey)))`, alias)
 }
 
-// columns returns the columns that a table has now. A publication that the connector has yet to create sends generated
-// columns where it can and must.
-func (c *Catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
+// columns returns a table's current columns. If the connector has yet to create the publication, stored generated
+// columns count as sent on servers that can publish them.
+func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) {
 	rows, err := c.DB.Query(ctx, `
 		WITH RECURSIVE other AS (
 			SELECT `+keyOf("i")+` AS keys FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid
@@ -89,12 +89,13 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (f facts, err error) {
-		return f, r.Scan(&f.name, &f.kind, &f.modifier, &f.required, &f.standard, &f.comment, &f.primary, &f.unique, &f.sent, &f.ancestors)
+	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (f attribute, err error) {
+		return f, r.Scan(&f.name, &f.typeOID, &f.modifier, &f.required, &f.defaultExpr, &f.comment, &f.primary, &f.unique, &f.sent,
+			&f.ancestors)
 	})
-	primary := slices.ContainsFunc(all, func(f facts) bool { return f.primary > 0 })
-	inKey := func(f facts) bool { return f.primary > 0 || !primary && f.unique > 0 }
-	if slices.ContainsFunc(all, func(f facts) bool { return inKey(f) && !f.sent }) {
+	primary := slices.ContainsFunc(all, func(f attribute) bool { return f.primary > 0 })
+	inKey := func(f attribute) bool { return f.primary > 0 || !primary && f.unique > 0 }
+	if slices.ContainsFunc(all, func(f attribute) bool { return inKey(f) && !f.sent }) {
 		for i := range all {
 			all[i].partial = true
 		}
@@ -102,17 +103,17 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]facts, error) {
 	return all, err
 }
 
-// table makes a table of its columns.
-func (c *Catalog) table(ctx context.Context, schema, name string, columns []facts) (*change.Table, error) {
+// table builds a table from its columns.
+func (c *Catalog) table(ctx context.Context, schema, name string, columns []attribute) (*change.Table, error) {
 	t := &change.Table{Schema: schema, Name: name, Unique: unique(columns)}
 	t.Key = t.Unique
 	for i := range columns {
 		f := &columns[i]
-		kind, err := c.kind(ctx, f.kind)
+		kind, err := c.typeOf(ctx, f.typeOID)
 		if err != nil {
 			return nil, fmt.Errorf("type of %s.%s: %w", t, f.name, err)
 		}
-		column := change.Column{Name: f.name, Type: kind, Modifier: f.modifier, Required: f.required, Default: f.standard}
+		column := change.Column{Name: f.name, Type: kind, Modifier: f.modifier, Required: f.required, Default: f.defaultExpr}
 		if c.Flag("include.schema.comments") {
 			column.Comment = f.comment
 		}
@@ -127,22 +128,22 @@ func (c *Catalog) table(ctx context.Context, schema, name string, columns []fact
 	return t, c.SetKey(t)
 }
 
-// unique returns the columns that tell rows apart: the primary key, or a unique index. A part of a key does not.
-func unique(columns []facts) []string {
-	for _, place := range []func(*facts) int{func(f *facts) int { return f.primary }, func(f *facts) int { return f.unique }} {
-		var key []*facts
+// unique returns the columns that identify a row: the primary key or a unique index. It returns nil for a partial key.
+func unique(columns []attribute) []string {
+	for _, ordinal := range []func(*attribute) int{func(f *attribute) int { return f.primary }, func(f *attribute) int { return f.unique }} {
+		var key []*attribute
 		for i := range columns {
-			if place(&columns[i]) > 0 {
+			if ordinal(&columns[i]) > 0 {
 				key = append(key, &columns[i])
 			}
 		}
 		if len(key) == 0 {
 			continue
 		}
-		if slices.ContainsFunc(key, func(f *facts) bool { return f.partial }) {
+		if slices.ContainsFunc(key, func(f *attribute) bool { return f.partial }) {
 			return nil
 		}
-		slices.SortFunc(key, func(a, b *facts) int { return place(a) - place(b) })
+		slices.SortFunc(key, func(a, b *attribute) int { return ordinal(a) - ordinal(b) })
 		names := make([]string, len(key))
 		for i, f := range key {
 			names[i] = f.name
@@ -155,8 +156,8 @@ func unique(columns []facts) []string {
 // Subquery returns a user's statement as an item of FROM. It may end with a comment.
 func Subquery(statement string) string { return "(" + statement + "\n) AS q" }
 
-// Selection returns an expression for each column of a table, to read it from a user's statement, or from the table if that
-// is "". Columns that the statement leaves out are null.
+// Selection returns the select list that reads a table's columns from a user's statement, or from the table if the
+// statement is "". Columns that the statement omits are null.
 func (c *Catalog) Selection(ctx context.Context, t *change.Table, statement string) ([]string, error) {
 	all := make([]string, len(t.Columns))
 	for i := range t.Columns {

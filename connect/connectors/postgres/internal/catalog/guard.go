@@ -8,8 +8,8 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 )
 
-// A publication makes the server refuse UPDATE and DELETE, to every user, in a table whose changed rows it cannot identify.
-// This file finds such tables among all that a statement of the connector would publish.
+// Publishing a table without a usable replica identity makes the server reject UPDATE and DELETE on it for every user.
+// This file finds such tables among those that the connector would publish.
 
 func isIndex(identity string) bool { return strings.HasPrefix(identity, "USING INDEX") }
 
@@ -22,8 +22,8 @@ func Subset(a, b []string) bool {
 	return !slices.ContainsFunc(a, func(name string) bool { return !slices.Contains(b, name) })
 }
 
-// Blocked returns why the server refuses UPDATE or DELETE in a table with rows while it is published, and the statement that
-// ends that. Both are empty if it does not.
+// Blocked returns why the server rejects UPDATE or DELETE on a leaf table while it is published, and how to fix that.
+// Both are empty if the table is not blocked.
 func (v *Survey) Blocked(t *Table) (why, fix string) {
 	identity := v.IdentityOf(t)
 	if t.Unlogged || !v.Pub.Updates && !v.Pub.Deletes || isIndex(identity) && identity != t.Identity {
@@ -44,7 +44,7 @@ func (v *Survey) unidentified(t *Table, identity string) (why, fix string) {
 	case t.PrimaryKey != nil && !t.Deferrable:
 		return why, fix + "DEFAULT"
 	case t.Deferrable:
-		why += " (a deferrable primary key is none)"
+		why += " (a deferrable primary key does not count)"
 	}
 	if v.Version >= generatedSince && t.Virtual != nil {
 		return why, "Give it a primary key that is not deferrable"
@@ -52,7 +52,7 @@ func (v *Survey) unidentified(t *Table, identity string) (why, fix string) {
 	return why, fix + "FULL. Or give it a primary key that is not deferrable"
 }
 
-// unpublished checks the columns of a table's identity against what the publication says of its columns.
+// unpublished checks a table's replica identity against the publication's column list, row filter and options.
 func (v *Survey) unpublished(t *Table, identity []string) (why, fix string) {
 	entry, alter := t, "Run: ALTER PUBLICATION "+client.Quote(v.Publication)
 	if root := v.Root(t); root != nil {
@@ -76,13 +76,13 @@ func (v *Survey) unpublished(t *Table, identity []string) (why, fix string) {
 
 // needsGenerated reports whether a new publication has to send generated columns.
 func (v *Survey) needsGenerated() bool {
-	return v.Version >= generatedSince && slices.ContainsFunc(v.Touched(), func(t *Table) bool {
+	return v.Version >= generatedSince && slices.ContainsFunc(v.NewlyPublished(), func(t *Table) bool {
 		return overlap(t.IdentityColumns(v.IdentityOf(t)), t.Stored)
 	})
 }
 
-// withholdIdentities finds the published tables in which the configured replica identity would make the server refuse
-// UPDATE and DELETE. They keep the identity that they have.
+// withholdIdentities finds the published tables on which the configured replica identity would make the server reject
+// UPDATE and DELETE. They keep their current identity.
 func (v *Survey) withholdIdentities() {
 	for _, t := range v.Tables {
 		identity := v.IdentityOf(t)
@@ -94,8 +94,8 @@ func (v *Survey) withholdIdentities() {
 			continue
 		}
 		t.keepsIdentity = true
-		v.Withheld = append(v.Withheld, fmt.Sprintf("with REPLICA IDENTITY %s, %s %s, and the server would refuse UPDATE and DELETE in it "+
-			"to everybody. %s. Or leave it out of replica.identity.autoset.values", identity, t, why, fix))
+		v.Withheld = append(v.Withheld, fmt.Sprintf("with REPLICA IDENTITY %s, %s %s, and the server would refuse UPDATE and DELETE on it "+
+			"for all users. %s. Or remove it from replica.identity.autoset.values", identity, t, why, fix))
 	}
 }
 
@@ -104,8 +104,8 @@ func (v *Survey) Adds() bool {
 	return !v.Pub.All && v.String("publication.autocreate.mode") == "filtered"
 }
 
-// Touched returns the tables with rows that the connector would newly publish, chosen or not.
-func (v *Survey) Touched() (all []*Table) {
+// NewlyPublished returns the leaf tables that the connector would add to the publication, captured or not.
+func (v *Survey) NewlyPublished() (all []*Table) {
 	switch {
 	case v.Pub.All && !v.Pub.Exists:
 		return slices.DeleteFunc(slices.Clone(v.Tables), func(t *Table) bool { return t.Partitioned })
@@ -119,33 +119,34 @@ func (v *Survey) Touched() (all []*Table) {
 	return all
 }
 
-// Refusals returns why some tables with rows must not be published, one text each.
+// Refusals returns one message for each of the leaf tables that must not be published.
 func (v *Survey) Refusals(tables []*Table) (found []string) {
 	for _, t := range tables {
 		why, fix := v.Blocked(t)
 		if why == "" {
 			continue
 		}
-		found = append(found, fmt.Sprintf("%s %s: once it is in publication %s, the server would refuse UPDATE and DELETE in it to everybody. "+
-			"%s. %s. Or, for a table that only grows, publish it yourself", t, why, v.Publication, fix, v.wayOut(t)))
+		found = append(found, fmt.Sprintf("%s %s: once it is in publication %s, "+
+			"the server would refuse UPDATE and DELETE on it for all users. "+
+			"%s. %s. Or, for an insert-only table, publish it yourself", t, why, v.Publication, fix, v.exclusionAdvice(t)))
 	}
 	return found
 }
 
-// wayOut says how the configuration keeps a table out of the publication.
-func (v *Survey) wayOut(t *Table) string {
+// exclusionAdvice describes how to keep a table out of the publication.
+func (v *Survey) exclusionAdvice(t *Table) string {
 	switch {
 	case t.String() == v.Signals:
 		return "Or name another table in signal.data.collection"
 	case v.Pub.All:
-		return "Or set publication.autocreate.mode=filtered, with lists that leave it out"
+		return "Or set publication.autocreate.mode=filtered, with table filters that exclude it"
 	case v.Has("table.include.list"):
-		return "Or leave it out of table.include.list"
+		return "Or remove it from table.include.list"
 	}
-	return "Or leave it out with table.exclude.list"
+	return "Or add it to table.exclude.list"
 }
 
-// Outages returns a text for each published table in which the server refuses UPDATE and DELETE now.
+// Outages returns a message for each published table on which the server currently rejects UPDATE and DELETE.
 func (v *Survey) Outages() (found []string) {
 	for _, sent := range v.Tables {
 		if !sent.Sent {
@@ -153,18 +154,18 @@ func (v *Survey) Outages() (found []string) {
 		}
 		for _, t := range sent.Leaves() {
 			if why, fix := v.Blocked(t); why != "" {
-				found = append(found, fmt.Sprintf("%s %s, so the server refuses UPDATE and DELETE there; inserts come through. %s", t, why, fix))
+				found = append(found, fmt.Sprintf("%s %s, so the server refuses UPDATE and DELETE on it; inserts still work. %s", t, why, fix))
 			}
 		}
 	}
 	return found
 }
 
-// Guardrail returns a text if more tables are read than guardrail.collections.max allows, and whether that is an error.
+// Guardrail returns a message if more tables are captured than guardrail.collections.max allows, and whether that is fatal.
 func (v *Survey) Guardrail() (text string, fails bool) {
-	read := slices.DeleteFunc(v.Wanted(), func(t *Table) bool { return !v.Publishes(t) || !v.Chosen(t.Schema, t.Name) })
-	if most := v.Int("guardrail.collections.max"); most > 0 && int64(len(read)) > most {
-		return fmt.Sprintf("the lists choose %d tables: narrow them, or raise guardrail.collections.max", len(read)),
+	read := slices.DeleteFunc(v.Wanted(), func(t *Table) bool { return !v.Publishes(t) || !v.Captures(t.Schema, t.Name) })
+	if limit := v.Int("guardrail.collections.max"); limit > 0 && int64(len(read)) > limit {
+		return fmt.Sprintf("the table filters match %d tables: narrow them, or raise guardrail.collections.max", len(read)),
 			strings.EqualFold(v.String("guardrail.collections.limit.action"), "fail")
 	}
 	return "", false

@@ -21,7 +21,7 @@ type Membership struct {
 // Membership returns nil if there is no publication.
 //
 // It reads the catalogs and not the view pg_publication_tables, which waits for locks on the tables.
-// Partitions count only where the publication names them: they are attached and detached as a matter of routine.
+// Partitions count only if the publication names them, because they are routinely attached and detached.
 func (c *Catalog) Membership(ctx context.Context) (*Membership, error) {
 	m := &Membership{}
 	var hasSchemas bool // from PostgreSQL 15 on
@@ -29,7 +29,7 @@ func (c *Catalog) Membership(ctx context.Context) (*Membership, error) {
 		array_remove(ARRAY[CASE WHEN NOT pubinsert THEN 'inserts' END, CASE WHEN NOT pubupdate THEN 'updates' END,
 			CASE WHEN NOT pubdelete THEN 'deletes' END], NULL)
 		FROM pg_publication WHERE pubname = $1`, c.Publication).Scan(&m.OID, &m.AllTables, &hasSchemas, &m.Skipped)
-	if client.IsNone(err) {
+	if client.IsNoRows(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -59,6 +59,6 @@ func (c *Catalog) Membership(ctx context.Context) (*Membership, error) {
 func (c *Catalog) member(row pgx.CollectableRow) (t continuity.Table, err error) {
 	var schema, name string
 	err = row.Scan(&schema, &name, &t.OID, &t.Published, &t.Entry)
-	t.Name, t.Chosen = schema+"."+name, c.Chosen(schema, name)
+	t.Name, t.Captured = schema+"."+name, c.Captures(schema, name)
 	return t, err
 }

@@ -17,23 +17,23 @@ import (
 type Published struct {
 	OID          uint32
 	Schema, Name string
-	Whole        bool  // it is partitioned, and its partitions are read with it
-	Rows         int64 // about
+	Partitioned  bool  // it is partitioned, and its partitions are read with it
+	Rows         int64 // estimate
 }
 
 // String returns the name with its schema.
 func (p *Published) String() string { return p.Schema + "." + p.Name }
 
-// From names the table in a statement. Tables that inherit from it are tables of their own.
+// From returns the table as a FROM item. Tables that inherit from it are excluded, since they are read separately.
 func (p *Published) From() string {
-	if p.Whole {
+	if p.Partitioned {
 		return client.Quote(p.Schema, p.Name)
 	}
 	return "ONLY " + client.Quote(p.Schema, p.Name)
 }
 
-// Publish creates the publication if there is none and the configuration wants one, and adds the tables that it lacks. It
-// publishes no table in which the server would then refuse UPDATE and DELETE.
+// Publish creates the publication if it is missing and the configuration allows it, and adds any missing tables. It
+// never publishes a table on which the server would then reject UPDATE and DELETE.
 func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
 	v, err := c.Survey(ctx)
 	if err != nil {
@@ -48,20 +48,20 @@ func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	refusals := v.Refusals(v.Touched())
+	refusals := v.Refusals(v.NewlyPublished())
 	if len(refusals) > 0 && !v.Pub.Exists {
 		return errors.New(strings.Join(refusals[:min(len(refusals), 10)], "\n"))
 	}
-	for _, why := range refusals { // the other tables go on
-		log.Warn("a table is not published, and its changes are not read until the task restarts after a fix", slog.String("why", why))
+	for _, why := range refusals { // the other tables are still captured
+		log.Warn("a table is not published, so its changes are not captured; fix the cause and restart the task", slog.String("why", why))
 	}
 	for _, why := range v.Withheld {
 		log.Warn("a table keeps its replica identity", slog.String("why", why))
 	}
 	for _, why := range v.Outages() {
-		log.Warn("the publication blocks changes of a table", slog.String("why", why))
+		log.Warn("the publication blocks writes to a table", slog.String("why", why))
 	}
-	if err := c.identify(ctx, v); err != nil || statement == "" {
+	if err := c.setIdentities(ctx, v); err != nil || statement == "" {
 		return err
 	}
 	return c.runPublication(ctx, statement, !v.Pub.Exists)
@@ -70,15 +70,15 @@ func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
 func (c *Catalog) runPublication(ctx context.Context, statement string, creates bool) error {
 	mark := ""
 	if creates { // in the same transaction
-		mark = "; COMMENT ON PUBLICATION " + client.Quote(c.Publication) + " IS '" + strings.ReplaceAll(c.Mark(), "'", "''") + "'"
+		mark = "; COMMENT ON PUBLICATION " + client.Quote(c.Publication) + " IS '" + strings.ReplaceAll(c.OwnerComment(), "'", "''") + "'"
 	}
 	if _, err := c.DB.Exec(ctx, statement+mark); err != nil {
-		return c.Explain(fmt.Errorf("publication %s: %w; somebody who may do so can run: %s", c.Publication, err, statement))
+		return c.Explain(fmt.Errorf("publication %s: %w; a user with the required privileges can run: %s", c.Publication, err, statement))
 	}
 	return nil
 }
 
-// Statement returns what makes the publication as the configuration wants it, "" if it is so.
+// Statement returns the SQL that brings the publication in line with the configuration, or "" if none is needed.
 func (v *Survey) Statement() (string, error) {
 	name, names := client.Quote(v.Publication), strings.Join(v.additions(), ", ")
 	switch mode := v.String("publication.autocreate.mode"); {
@@ -87,14 +87,14 @@ func (v *Survey) Statement() (string, error) {
 	case v.Pub.Exists:
 		return "ALTER PUBLICATION " + name + " ADD TABLE " + names, nil
 	case mode == "disabled":
-		return "", fmt.Errorf("there is no publication %s, and publication.autocreate.mode=disabled makes none; "+
+		return "", fmt.Errorf("there is no publication %s, and publication.autocreate.mode=disabled does not create one; "+
 			"run: CREATE PUBLICATION %s FOR TABLE schema.table", v.Publication, name)
 	case mode == "no_tables":
 		return "CREATE PUBLICATION " + name + v.options(), nil
 	case mode == "all_tables":
 		return "CREATE PUBLICATION " + name + " FOR ALL TABLES" + v.options(), nil
 	case names == "":
-		return "", fmt.Errorf("the lists choose no table that can be published, so publication %s has none to begin with; "+
+		return "", fmt.Errorf("the table filters match no table that can be published, so publication %s would be empty; "+
 			"create the tables first, or change table.include.list", v.Publication)
 	}
 	return "CREATE PUBLICATION " + name + " FOR TABLE " + names + v.options(), nil
@@ -140,12 +140,12 @@ func (v *Survey) additions() (names []string) {
 // coversLaterPartitions reports whether a new publication names a partitioned table instead of its partitions, so that
 // those that are created later are published too. They inherit the primary key, but no other replica identity.
 func (v *Survey) coversLaterPartitions(t *Table) bool {
-	return !v.Pub.Exists && !v.Pub.ViaRoot && t.Partitioned && t.Chosen && t.Owned && t.PrimaryKey != nil && !t.Deferrable &&
-		!slices.ContainsFunc(t.Leaves(), func(p *Table) bool { return !p.Chosen })
+	return !v.Pub.Exists && !v.Pub.ViaRoot && t.Partitioned && t.Captured && t.Owned && t.PrimaryKey != nil && !t.Deferrable &&
+		!slices.ContainsFunc(t.Leaves(), func(p *Table) bool { return !p.Captured })
 }
 
-// identify sets the replica identities that the configuration names.
-func (c *Catalog) identify(ctx context.Context, v *Survey) error {
+// setIdentities sets the configured replica identities.
+func (c *Catalog) setIdentities(ctx context.Context, v *Survey) error {
 	for _, t := range v.Tables {
 		identity := v.IdentityOf(t)
 		if identity == t.Identity || t.Partitioned && !v.Pub.ViaRoot {
@@ -153,7 +153,7 @@ func (c *Catalog) identify(ctx context.Context, v *Survey) error {
 		}
 		statement := "ALTER TABLE " + t.Quoted() + " REPLICA IDENTITY " + identity
 		if _, err := c.DB.Exec(ctx, statement); err != nil {
-			return c.Explain(fmt.Errorf("replica.identity.autoset.values: %w; somebody who may do so can run: %s", err, statement))
+			return c.Explain(fmt.Errorf("replica.identity.autoset.values: %w; a user with the required privileges can run: %s", err, statement))
 		}
 	}
 	return nil
@@ -167,8 +167,8 @@ func (c *Catalog) bySchema() string {
 	return "(p.oid, c.relnamespace) IN (SELECT pnpubid, pnnspid FROM pg_publication_namespace)"
 }
 
-// withSent begins a query with the table sent: the OIDs of the tables under whose names publication $1 sends changes. The
-// view pg_publication_tables has the same, but waits for a lock on any of them.
+// withSent returns a WITH clause that defines sent: the OIDs of the tables under whose names publication $1 sends
+// changes. The view pg_publication_tables lists the same tables, but blocks if any of them is locked.
 func (c *Catalog) withSent() string {
 	return `WITH RECURSIVE member(oid) AS (
 			SELECT c.oid FROM pg_class c, pg_publication p WHERE p.pubname = $1 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p'
@@ -181,7 +181,7 @@ func (c *Catalog) withSent() string {
 			THEN c.oid IN (TABLE member EXCEPT TABLE below) ELSE c.relkind = 'r' AND c.oid IN (TABLE member UNION TABLE below) END) `
 }
 
-// PublishedTables lists the tables that the publication sends and the lists choose, in the order in which they are read.
+// PublishedTables lists the tables that are both published and captured, in snapshot order.
 func (c *Catalog) PublishedTables(ctx context.Context) ([]Published, error) {
 	rows, err := c.DB.Query(ctx, c.withSent()+`SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', greatest(c.reltuples, 0)::bigint
 		FROM sent JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = c.relnamespace
@@ -190,15 +190,15 @@ func (c *Catalog) PublishedTables(ctx context.Context) ([]Published, error) {
 		return nil, err
 	}
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (p Published, err error) {
-		return p, r.Scan(&p.OID, &p.Schema, &p.Name, &p.Whole, &p.Rows)
+		return p, r.Scan(&p.OID, &p.Schema, &p.Name, &p.Partitioned, &p.Rows)
 	})
-	return slices.DeleteFunc(all, func(p Published) bool { return !c.Chosen(p.Schema, p.Name) }), err
+	return slices.DeleteFunc(all, func(p Published) bool { return !c.Captures(p.Schema, p.Name) }), err
 }
 
-// RowFilter returns the condition of the rows that the publication sends of a table, "" for all.
+// RowFilter returns the publication's row filter for a table, or "" if it has none.
 func (c *Catalog) RowFilter(ctx context.Context, oid uint32) (filter string, err error) {
 	bySchema := c.bySchema()
-	if bySchema == "false" { // row filters came with the same version
+	if bySchema == "false" { // row filters were also added in PostgreSQL 15
 		return "", nil
 	}
 	err = c.DB.QueryRow(ctx, `SELECT coalesce(max(pg_get_expr(r.prqual, r.prrelid)), '') FROM pg_publication p

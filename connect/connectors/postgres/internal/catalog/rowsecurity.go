@@ -17,18 +17,18 @@ type Restriction struct {
 	Total       bool   // no policy lets the user see anything
 }
 
-// Ways returns the statements that let the user see all rows.
-func (r Restriction) Ways() string {
+// Advice returns the statements that let the user see all rows.
+func (r Restriction) Advice() string {
 	return fmt.Sprintf("Run: ALTER USER %[2]s BYPASSRLS. Or, unless a restrictive policy applies: "+
 		"CREATE POLICY weir_reads_all ON %[1]s FOR SELECT TO %[2]s USING (true)", r.Table, r.User)
 }
 
 // String describes the problem of a restriction that does hide rows.
 func (r Restriction) String() string {
-	return fmt.Sprintf("row security hides rows of %s from %s. %s", r.Table, r.User, r.Ways())
+	return fmt.Sprintf("row security hides rows of %s from %s. %s", r.Table, r.User, r.Advice())
 }
 
-// Restrictions returns those of some tables, by the catalog alone.
+// Restrictions returns the restrictions on the given tables. It queries only the catalog.
 func (c *Catalog) Restrictions(ctx context.Context, oids ...uint32) ([]Restriction, error) {
 	rows, _ := c.DB.Query(ctx, `WITH own AS (
 			SELECT polrelid, polpermissive, pg_get_expr(polqual, polrelid) = 'true' AS open FROM pg_policy
@@ -48,8 +48,8 @@ func (c *Catalog) Restrictions(ctx context.Context, oids ...uint32) ([]Restricti
 	return all, nil
 }
 
-// RowSecurity describes the problem and the ways out if policies hide rows of one of the tables from the user now. It returns
-// "" if they let every row through. A table with such policies is read once for that.
+// RowSecurity describes the problem and its fixes if policies currently hide rows of any of the tables from the user.
+// It returns "" if all rows are visible. Each table with such policies is scanned once.
 func (c *Catalog) RowSecurity(ctx context.Context, oids ...uint32) (problem string, err error) {
 	restrictions, err := c.Restrictions(ctx, oids...)
 	for _, r := range restrictions {

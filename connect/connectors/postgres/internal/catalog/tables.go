@@ -11,12 +11,12 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 )
 
-// Table is a table of the database, whether the lists choose it or not.
+// Table is a table in the database, captured or not.
 type Table struct {
 	OID          uint32
 	Schema, Name string
-	Chosen       bool // by the lists, or as the signal table
-	Sent         bool // by the publication, under its own name
+	Captured     bool // matches the table filters, or is the signal table
+	Sent         bool // the publication sends it under its own name
 	Partitioned  bool
 	Parent       *Table // of a partition
 	Partitions   []*Table
@@ -27,8 +27,8 @@ type Table struct {
 
 	Identity        string   // its replica identity, as ALTER TABLE writes it
 	PrimaryKey      []string // nil for none
-	Deferrable      bool     // the primary key
-	IdentityIndex   []string // the columns of that index
+	Deferrable      bool     // the primary key is deferrable
+	IdentityIndex   []string // columns of the replica identity index
 	Columns         []string
 	Stored, Virtual []string // generated columns
 	Listed          []string // in the publication's column list, nil for no list
@@ -77,7 +77,7 @@ func (t *Table) IdentityColumns(identity string) []string {
 	return t.IdentityIndex
 }
 
-// Publication is the connector's publication as it is, or as it would be created.
+// Publication is the connector's publication, either existing or as it would be created.
 type Publication struct {
 	Exists, All, ViaRoot                 bool
 	Inserts, Updates, Deletes, Truncates bool
@@ -85,17 +85,17 @@ type Publication struct {
 	Owned                                bool // by the user
 }
 
-// Survey is the publication and all tables at one time. Its methods decide without the server.
+// Survey is a point-in-time view of the publication and all tables. Its methods do not query the server.
 type Survey struct {
 	*config.Settings
 	Version    int // of the server
 	Pub        Publication
 	Tables     []*Table
-	Withheld   []string // why replica.identity.autoset.values is not applied to some tables, one text each
+	Withheld   []string // one message for each table that replica.identity.autoset.values is not applied to
 	identities []config.Identity
 }
 
-// generatedSince is the first version that publishes generated columns, and insists on it for those of a replica identity.
+// generatedSince is the first version that can publish generated columns, and requires it for a replica identity.
 const generatedSince = 180000
 
 // Survey reads the publication and the tables.
@@ -128,7 +128,7 @@ func columnNames(condition string) string {
 		WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND ` + condition + ")"
 }
 
-// keyOf is an expression for the numbers of an index's key columns, without those that it merely includes.
+// keyOf is an expression for the numbers of an index's key columns, without its INCLUDE columns.
 func keyOf(index string) string {
 	return "(" + index + ".indkey::int2[])[0:" + index + ".indnkeyatts - 1]"
 }
@@ -160,7 +160,7 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 		t, parent := &Table{}, uint32(0)
 		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Unlogged, &t.Secured, &t.Sent, &parent, &t.Readable, &t.Owned,
 			&t.Identity, &t.Deferrable, &t.PrimaryKey, &t.IdentityIndex, &t.Columns, &t.Stored, &t.Virtual, &t.Listed, &t.Filtered)
-		t.Chosen = c.Chosen(t.Schema, t.Name) || t.String() == c.Signals
+		t.Captured = c.Captures(t.Schema, t.Name) || t.String() == c.Signals
 		byOID[t.OID], parents[t] = t, parent
 		return t, err
 	})
@@ -172,7 +172,7 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 	return all, err
 }
 
-// Root returns the table under whose name the changes of a partition are sent, or will be; nil if they have its own.
+// Root returns the table under whose name a partition's changes are or will be published, or nil if it uses its own.
 func (v *Survey) Root(t *Table) (root *Table) {
 	if !v.Pub.ViaRoot || t.Sent {
 		return nil
@@ -181,26 +181,26 @@ func (v *Survey) Root(t *Table) (root *Table) {
 		if p.Sent {
 			return p
 		}
-		if p.Chosen || v.Pub.All {
+		if p.Captured || v.Pub.All {
 			root = p
 		}
 	}
 	return root
 }
 
-// Wanted returns the chosen tables whose changes come under their own names once they are published.
+// Wanted returns the captured tables whose changes are sent under their own names once they are published.
 func (v *Survey) Wanted() []*Table {
 	return slices.DeleteFunc(slices.Clone(v.Tables), func(t *Table) bool {
-		return !t.Chosen || t.Unlogged || t.Partitioned && !v.Pub.ViaRoot || v.Root(t) != nil
+		return !t.Captured || t.Unlogged || t.Partitioned && !v.Pub.ViaRoot || v.Root(t) != nil
 	})
 }
 
 // IdentityOf returns the replica identity that a table has once replica.identity.autoset.values is applied. The server
-// goes by the identity of each partition, so one for a partitioned table is also for its partitions.
+// uses each partition's own identity, so a setting for a partitioned table also applies to its partitions.
 func (v *Survey) IdentityOf(t *Table) string {
 	for p := t; p != nil && !t.keepsIdentity; p = p.Parent {
 		for _, w := range slices.Backward(v.identities) {
-			if p.Chosen && w.Tables.MatchString(p.String()) && (p == t || t.Owned && !isIndex(w.Clause)) {
+			if p.Captured && w.Tables.MatchString(p.String()) && (p == t || t.Owned && !isIndex(w.Clause)) {
 				return w.Clause
 			}
 		}

@@ -14,13 +14,13 @@ import (
 // Types are the types of a database that have been looked up, by OID.
 type Types map[uint32]*change.Type
 
-// announced is what the stream says of a type that is not built in. For a domain it names the base type.
+// announced is the stream's description of a type that is not built in. For a domain it names the base type.
 type announced struct {
 	schema, name string       // the schema is "" for pg_catalog
-	last         *change.Type // as the catalog had it before, nil if it was never looked up
+	last         *change.Type // the previous catalog entry, nil if it was never looked up
 }
 
-// Announce notes a type that the stream names. The type may have changed, or be gone by now.
+// Announce records a Type message. The type may have been altered or dropped since.
 func (c *Catalog) Announce(m *pglogrepl.TypeMessage) {
 	if c.announced == nil {
 		c.announced = map[uint32]announced{}
@@ -33,12 +33,12 @@ func (c *Catalog) Announce(m *pglogrepl.TypeMessage) {
 	delete(c.Types, m.DataType)
 }
 
-// kind returns a type, and the types that it is made of.
-func (c *Catalog) kind(ctx context.Context, oid uint32) (t *change.Type, err error) {
+// typeOf returns a type, including its element or base type.
+func (c *Catalog) typeOf(ctx context.Context, oid uint32) (t *change.Type, err error) {
 	if t = c.Types[oid]; t != nil {
 		return t, nil
 	}
-	if t, err = c.lookUpType(ctx, oid); client.IsNone(err) {
+	if t, err = c.lookUpType(ctx, oid); client.IsNoRows(err) {
 		t, err = c.droppedType(ctx, c.announced[oid])
 	}
 	if err != nil {
@@ -57,16 +57,16 @@ func (c *Catalog) lookUpType(ctx context.Context, oid uint32) (*change.Type, err
 		ARRAY(SELECT e.enumlabel::text FROM pg_enum e WHERE e.enumtypid = t.oid ORDER BY e.enumsortorder) FROM pg_type t WHERE t.oid = $1`, oid).
 		Scan(&t.Name, &element, &base, &t.Modifier, &t.Labels)
 	if err == nil && element != 0 {
-		t.Element, err = c.kind(ctx, element)
+		t.Element, err = c.typeOf(ctx, element)
 	}
 	if err == nil && base != 0 {
-		t.Base, err = c.kind(ctx, base)
+		t.Base, err = c.typeOf(ctx, base)
 	}
 	return t, err
 }
 
 // droppedType returns a type that the catalog no longer has, by the name that the stream gave it.
-// Where the name does not tell how to read the values, they stay the text that the server sent.
+// If the name does not determine a format, the values remain the text that the server sent.
 func (c *Catalog) droppedType(ctx context.Context, a announced) (*change.Type, error) {
 	if a.last != nil {
 		return a.last, nil
@@ -78,9 +78,9 @@ func (c *Catalog) droppedType(ctx context.Context, a announced) (*change.Type, e
 		WHERE t.typname = $2 AND (n.nspname = 'pg_catalog' AND $1 = '' OR n.nspname::text = $1 AND 'e' IN (t.typtype, e.typtype))`,
 		a.schema, a.name).Scan(&oid)
 	if err == nil {
-		return c.kind(ctx, oid)
+		return c.typeOf(ctx, oid)
 	}
-	if !client.IsNone(err) {
+	if !client.IsNoRows(err) {
 		return nil, err
 	}
 	name, isArray := strings.CutPrefix(a.name, "_")

@@ -1,4 +1,4 @@
-// Package client has what all parts of the connector need to query PostgreSQL.
+// Package client provides helpers for querying PostgreSQL.
 package client
 
 import (
@@ -10,21 +10,21 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// questionTime bounds what a task asks the database beside the stream.
-const questionTime = time.Minute
+// queryTimeout limits the queries that a task runs alongside the stream.
+const queryTimeout = time.Minute
 
-// Ask runs a question that does not end with the reading of a batch: the connection would end
-// with it.
-func Ask[T any](ctx context.Context, question func(ctx context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), questionTime)
+// Detached runs fn with queryTimeout and without ctx's cancellation. The context of a Read ends with each batch, and
+// canceling a query would close the connection.
+func Detached[T any](ctx context.Context, fn func(ctx context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()
-	return question(ctx)
+	return fn(ctx)
 }
 
-// Quote writes a name for a statement.
+// Quote quotes an identifier, which may be qualified.
 func Quote(parts ...string) string { return pgx.Identifier(parts).Sanitize() }
 
-// Code returns the code of an error of the server, "" for others.
+// Code returns the SQLSTATE of a server error, or "" for other errors.
 func Code(err error) string {
 	if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
 		return e.Code
@@ -32,17 +32,17 @@ func Code(err error) string {
 	return ""
 }
 
-// HangUp ends a connection, also when the task has no time any more.
-func HangUp(ctx context.Context, db *pgx.Conn) error {
-	_, err := Ask(ctx, func(ctx context.Context) (any, error) { return nil, db.Close(ctx) })
+// Close closes a connection, even if ctx is done.
+func Close(ctx context.Context, db *pgx.Conn) error {
+	_, err := Detached(ctx, func(ctx context.Context) (any, error) { return nil, db.Close(ctx) })
 	return err
 }
 
-// HangUpReplica ends a connection for replication.
-func HangUpReplica(ctx context.Context, conn *pgconn.PgConn) error {
-	_, err := Ask(ctx, func(ctx context.Context) (any, error) { return nil, conn.Close(ctx) })
+// CloseReplication closes a replication connection, even if ctx is done.
+func CloseReplication(ctx context.Context, conn *pgconn.PgConn) error {
+	_, err := Detached(ctx, func(ctx context.Context) (any, error) { return nil, conn.Close(ctx) })
 	return err
 }
 
-// IsNone reports whether a query found no row.
-func IsNone(err error) bool { return errors.Is(err, pgx.ErrNoRows) }
+// IsNoRows reports whether a query returned no rows.
+func IsNoRows(err error) bool { return errors.Is(err, pgx.ErrNoRows) }

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 )
 
-// SetAncestors notes the tables that a table is a partition of, or inherits from. A column that is hidden in one of them is
-// hidden in it too, because queries of that table show its rows.
+// SetAncestors records the tables that a table is a partition of or inherits from. A column that is hidden in an
+// ancestor is hidden in the table too, because queries on the ancestor return the table's rows.
 func (s *Settings) SetAncestors(table string, ancestors []string) { s.ancestors[table] = ancestors }
 
 // columnNames returns the names that the configuration may have for a column.
@@ -20,21 +20,21 @@ func (s *Settings) columnNames(t *change.Table, column string) []string {
 	return names
 }
 
-// Keeps reports whether the values of records have a column.
+// Keeps reports whether record values include a column.
 func (s *Settings) Keeps(t *change.Table, column string) bool {
 	names := s.columnNames(t, column)
 	return s.Columns.Has(names[0]) && !slices.ContainsFunc(names, s.Columns.Excludes)
 }
 
-// editOf returns what the configuration changes of a column, nil for nothing.
+// editOf returns the mask or truncation configured for a column, or nil.
 func (s *Settings) editOf(t *change.Table, c *change.Column) *change.Edit {
-	if t.String() == s.Signals && !s.Chosen(t.Schema, t.Name) {
+	if t.String() == s.Signals && !s.Captures(t.Schema, t.Name) {
 		return nil
 	}
 	return (*change.Edit)(s.Edits.Of(s.columnNames(t, c.Name), length(c.Type, c.Modifier)))
 }
 
-// length returns how many characters a type takes, -1 for any number.
+// length returns a type's maximum length in characters, or -1 if it is unlimited.
 func length(t *change.Type, modifier int32) int {
 	switch {
 	case t.Base != nil:
@@ -58,9 +58,9 @@ func (s *Settings) SetKey(t *change.Table) error {
 		return nil
 	}
 	for _, name := range t.Key {
-		if s.Chosen(t.Schema, t.Name) && slices.ContainsFunc(s.columnNames(t, name), s.Columns.Excludes) {
+		if s.Captures(t.Schema, t.Name) && slices.ContainsFunc(s.columnNames(t, name), s.Columns.Excludes) {
 			return fmt.Errorf("column.exclude.list has %s.%s, but the key of each record would show it: "+
-				"name the columns of the key in message.key.columns, with this one if keys may have it", t, name)
+				"list the key columns in message.key.columns, including this one if keys may contain it", t, name)
 		}
 	}
 	return nil

@@ -24,12 +24,12 @@ func configured(t *testing.T, values ...string) *Settings {
 	return s
 }
 
-// TestLists has the expressions of users.
-func TestLists(t *testing.T) {
+// TestFilters checks the regular expressions in the filters, and the validation of values.
+func TestFilters(t *testing.T) {
 	s := configured(t, "table.include.list", `public.orders,shop\..*`, "table.exclude.list", `.*\.secret.{0\,2}`, "message.key.columns", "public.a:b, c;shop.(.*):id")
 	for name, want := range map[string]bool{"public.orders": true, "public.ORDERS": true, "public.orders2": false, "shop.x": true, "shop.secrets": false, "pg_catalog.pg_class": false} {
 		schema, table, _ := strings.Cut(name, ".")
-		if got := s.Chosen(schema, table); got != want {
+		if got := s.Captures(schema, table); got != want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
@@ -61,7 +61,7 @@ func TestLists(t *testing.T) {
 	}
 }
 
-// TestEdits hides and cuts values, and refuses what it does not know.
+// TestEdits checks masking and truncation, and that an unknown hash algorithm is rejected.
 func TestEdits(t *testing.T) {
 	s := configured(t, "column.mask.with.3.chars", "public.a.m", "column.truncate.to.2.chars", "public.a.t.*", "column.mask.hash.SHA-256.with.salt.x.y", "public.a.h", "column.mask.hash.v2.MD5.with.salt.x", "public.a.v")
 	table := &change.Table{Schema: "public", Name: "a"}
@@ -83,7 +83,7 @@ func TestEdits(t *testing.T) {
 		}
 	}
 	if e := s.editOf(table, &change.Column{Name: "t", Type: &change.Type{Name: "varchar"}, Modifier: 4 + 2}); e != nil {
-		t.Error("a column that is short is cut")
+		t.Error("a column within the limit is truncated")
 	}
 	if _, err := New(plugin.NewConfig(Keys(), map[string]string{"column.mask.hash.ROT13.with.salt.x": "a"})); err == nil || !strings.Contains(err.Error(), "SHA-256") {
 		t.Error(err)

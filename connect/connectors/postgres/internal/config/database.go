@@ -28,22 +28,22 @@ func (s *Settings) address() string {
 	return u.String()
 }
 
-// session are the parameters that make the server write values in the way that package change
-// reads them, whatever the user and the database have.
-func session() map[string]string {
+// sessionParams returns the parameters that make the server format values as package change expects, whatever the
+// defaults of the user and the database are.
+func sessionParams() map[string]string {
 	return map[string]string{
 		"client_encoding": "UTF8", "datestyle": "ISO, YMD", "intervalstyle": "iso_8601", "timezone": "UTC", "extra_float_digits": "3",
 		"bytea_output": "hex", "lc_monetary": "C", "statement_timeout": "0", "idle_in_transaction_session_timeout": "0",
 	}
 }
 
-// Dial connects. The error names the server without the password.
+// Dial opens a connection. Its error names the server but not the password.
 func (s *Settings) Dial(ctx context.Context, name string) (*pgx.Conn, error) {
 	c, err := pgx.ParseConfig(s.address())
 	if err != nil {
 		return nil, s.addressError()
 	}
-	maps.Copy(c.RuntimeParams, session())
+	maps.Copy(c.RuntimeParams, sessionParams())
 	c.RuntimeParams["application_name"] = name
 	c.OnNotice = s.OnNotice
 	conn, err := pgx.ConnectConfig(ctx, c)
@@ -58,16 +58,16 @@ func (s *Settings) Dial(ctx context.Context, name string) (*pgx.Conn, error) {
 	return conn, nil
 }
 
-// addressError stands in for the error of pgx, which quotes the address with its secrets.
+// addressError replaces pgx's error, which quotes the URL including its secrets.
 func (s *Settings) addressError() error {
 	read := func(name string) ([]byte, error) { return env.ReadFile(env.RealFS(), name) }
 	if err := textfile.CheckCertificates(read, s.property("sslrootcert"), s.property("sslcert"), s.property("sslkey")); err != nil {
 		return err
 	}
-	return errors.New("database.*: the files of TLS cannot be read, or a value has letters that no address has")
+	return errors.New("database.*: the TLS files cannot be read, or a value has characters that are invalid in an address")
 }
 
-// statements are those that begin each connection.
+// statements returns the statements to run on each new connection.
 func (s *Settings) statements() []string {
 	var all []string
 	for item := range strings.SplitSeq(strings.ReplaceAll(s.String("database.initial.statements"), ";;", "\x00"), ";") {
@@ -78,13 +78,13 @@ func (s *Settings) statements() []string {
 	return all
 }
 
-// Replicate makes a connection that can follow the log.
-func (s *Settings) Replicate(ctx context.Context, name string) (*pgconn.PgConn, error) {
+// DialReplication opens a logical replication connection.
+func (s *Settings) DialReplication(ctx context.Context, name string) (*pgconn.PgConn, error) {
 	c, err := pgconn.ParseConfig(s.address())
 	if err != nil {
 		return nil, s.addressError()
 	}
-	maps.Copy(c.RuntimeParams, session())
+	maps.Copy(c.RuntimeParams, sessionParams())
 	c.RuntimeParams["application_name"], c.RuntimeParams["replication"] = name, "database"
 	c.OnNotice = s.OnNotice
 	conn, err := pgconn.ConnectConfig(ctx, c)

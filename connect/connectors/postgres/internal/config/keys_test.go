@@ -22,7 +22,7 @@ func TestDebeziumKeysAreDeclared(t *testing.T) {
 			fits, _ := path.Match(k.Name, name)
 			return fits || slices.Contains(k.Aliases, name)
 		}) {
-			t.Errorf("%s is neither obeyed, refused nor listed as harmless", name)
+			t.Errorf("%s is not declared as supported, rejected or ignored", name)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func TestTLSIsNeverWeaker(t *testing.T) {
 	}
 }
 
-// TestUnsafeValues has values that would send more, or with less protection, if they were ignored.
+// TestUnsafeValues checks that values are rejected if ignoring them would expose more data or weaken security.
 func TestUnsafeValues(t *testing.T) {
 	t.Parallel()
 	for key, value := range map[string]string{

@@ -1,4 +1,4 @@
-// Package config reads the configuration of the connector, and connects as it says.
+// Package config parses the connector's configuration and opens database connections.
 package config
 
 import (
@@ -16,16 +16,16 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Settings are what a configuration comes to.
+// Settings is a parsed configuration.
 type Settings struct {
 	plugin.Config
 	debezium.Filters
-	OnNotice          pgconn.NoticeHandler // of all connections; nil for none
+	OnNotice          pgconn.NoticeHandler // for all connections; may be nil
 	Slot, Publication string
-	Prefixes          debezium.Choice
+	Prefixes          debezium.Filter
 	KeyColumns        debezium.KeyColumns
-	Signals           string // the table with signals
-	Most              int    // changes in a batch
+	Signals           string // the signal table
+	MaxBatchSize      int    // maximum number of changes in a batch
 	Edits             debezium.Edits
 	Overrides         debezium.Overrides
 
@@ -35,10 +35,10 @@ type Settings struct {
 // New reads a configuration.
 func New(c plugin.Config) (s *Settings, err error) {
 	s = &Settings{
-		Config: c, Slot: c.String("slot.name"), Publication: shortened(c.String("publication.name")), ancestors: map[string][]string{},
-		Signals: c.String("signal.data.collection"), Most: int(c.Int("max.batch.size")),
+		Config: c, Slot: c.String("slot.name"), Publication: truncateName(c.String("publication.name")), ancestors: map[string][]string{},
+		Signals: c.String("signal.data.collection"), MaxBatchSize: int(c.Int("max.batch.size")),
 	}
-	if err := refuseUnsafe(c); err != nil {
+	if err := rejectUnsafe(c); err != nil {
 		return nil, err
 	}
 	if s.Overrides, err = debezium.NewOverrides(c); err != nil {
@@ -47,7 +47,7 @@ func New(c plugin.Config) (s *Settings, err error) {
 	if s.Filters, err = debezium.NewFilters(c); err != nil {
 		return nil, err
 	}
-	if s.Prefixes, err = debezium.NewChoice(c, "message.prefix"); err != nil {
+	if s.Prefixes, err = debezium.NewFilter(c, "message.prefix"); err != nil {
 		return nil, err
 	}
 	if s.Edits, err = debezium.NewEdits(c); err != nil {
@@ -57,21 +57,21 @@ func New(c plugin.Config) (s *Settings, err error) {
 	return s, err
 }
 
-// longestName is how many bytes of a name the server keeps.
-const longestName = 63
+// maxNameLength is the server's limit on identifiers, in bytes.
+const maxNameLength = 63
 
-// shortened cuts a name as the server does.
-func shortened(name string) string {
-	if len(name) <= longestName {
+// truncateName truncates an identifier as the server does.
+func truncateName(name string) string {
+	if len(name) <= maxNameLength {
 		return name
 	}
-	return strings.ToValidUTF8(name[:longestName], "")
+	return strings.ToValidUTF8(name[:maxNameLength], "")
 }
 
 // Identity is a replica identity that the connector sets.
 type Identity struct {
 	Tables *regexp.Regexp
-	Clause string // behind REPLICA IDENTITY
+	Clause string // the text after REPLICA IDENTITY
 }
 
 // Identities reads replica.identity.autoset.values.
@@ -99,8 +99,8 @@ func Identities(text string) ([]Identity, error) {
 	return all, nil
 }
 
-// Chosen says that the changes of a table are read.
-func (s *Settings) Chosen(schema, table string) bool {
+// Captures reports whether the table filters include a table.
+func (s *Settings) Captures(schema, table string) bool {
 	return !builtin(schema) && s.Schemas.Has(schema) && s.Tables.Has(schema+"."+table)
 }
 
@@ -108,7 +108,7 @@ func builtin(schema string) bool {
 	return schema == "pg_catalog" || schema == "information_schema" || strings.HasPrefix(schema, "pg_toast") || strings.HasPrefix(schema, "pg_temp")
 }
 
-// Maker makes the records of a task.
+// Maker returns the record builder for a task.
 func (s *Settings) Maker(t plugin.Task, version string) *change.Maker {
 	c := s.Config
 	m := change.Maker{
@@ -135,16 +135,16 @@ func (s *Settings) Maker(t plugin.Task, version string) *change.Maker {
 	return change.NewMaker(m)
 }
 
-// Heartbeats returns the topic of heartbeats.
-func (s *Settings) Heartbeats() string {
+// HeartbeatTopic returns the name of the heartbeat topic.
+func (s *Settings) HeartbeatTopic() string {
 	if name := s.String("topic.heartbeat.name"); name != "" {
 		return name
 	}
 	return s.String("topic.heartbeat.prefix") + s.String("topic.delimiter") + s.String("topic.prefix")
 }
 
-// Status is how often the server hears from the connector.
-func (s *Settings) Status() time.Duration { return s.Duration("status.update.interval.ms") }
+// StatusInterval returns the interval between status updates to the server.
+func (s *Settings) StatusInterval() time.Duration { return s.Duration("status.update.interval.ms") }
 
-// Mark is the comment of a publication that a connector made, and may drop.
-func (s *Settings) Mark() string { return "made by Weir for the connector " + s.String("name") }
+// OwnerComment returns the comment that marks a publication as created by this connector, which may then drop it.
+func (s *Settings) OwnerComment() string { return "made by Weir for the connector " + s.String("name") }

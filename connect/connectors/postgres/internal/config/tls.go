@@ -18,7 +18,7 @@ const (
 	nonValidatingFactory = "org.postgresql.ssl.NonValidatingFactory"
 )
 
-// sslModes are in the order of their strength.
+// sslModes returns the modes from weakest to strongest.
 func sslModes() []string {
 	return []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}
 }
@@ -28,16 +28,16 @@ func driverKeys() []plugin.Key {
 	const files = "use database.sslmode, database.sslrootcert, database.sslcert and database.sslkey"
 	both := []plugin.Key{
 		{Name: "ssl", Type: plugin.Flag, Doc: "With true and no sslmode, the same as sslmode=verify-full."},
-		{Name: "sslfactory", Doc: "One of pgJDBC's LibPQFactory, DefaultJavaSSLFactory and NonValidatingFactory.", Refuse: refuseFactory},
+		{Name: "sslfactory", Doc: "One of pgJDBC's LibPQFactory, DefaultJavaSSLFactory and NonValidatingFactory.", Refuse: validateFactory},
 		{Name: "channelBinding", OneOf: []string{"disable", "prefer", "require"}, Doc: "Whether SCRAM is bound to the TLS connection."},
-		{Name: "requireAuth", Doc: "Authentication methods that the server may ask for."},
+		{Name: "requireAuth", Doc: "Authentication methods that the server may request."},
 		{Name: "options", Doc: "Options for the server, such as -c role=reader."},
 		{Name: "currentSchema", Doc: "Search path of the statements in the configuration."},
-		{Name: "gssEncMode", Doc: "Any value but require: connections are encrypted with TLS alone.", Refuse: refuseGSS},
-		{Name: "sslhostnameverifier", Doc: "Is refused.", Refused: "Java classes are not loaded; " + files},
-		{Name: "socketFactory", Doc: "Is refused.", Refused: "Java classes are not loaded; connect through a proxy, or " + files},
+		{Name: "gssEncMode", Doc: "Any value but require: connections are encrypted only with TLS.", Refuse: validateGSS},
+		{Name: "sslhostnameverifier", Doc: "Not supported.", Refused: "Java classes are not loaded; " + files},
+		{Name: "socketFactory", Doc: "Not supported.", Refused: "Java classes are not loaded; connect through a proxy, or " + files},
 	}
-	both = append(both, debezium.Harmless("it belongs to the Java driver", `tcpKeepAlive connectTimeout socketTimeout loginTimeout
+	both = append(both, debezium.Ignored("it is specific to the Java driver", `tcpKeepAlive connectTimeout socketTimeout loginTimeout
 		ApplicationName sslNegotiation sslfactoryarg socketFactoryArg sslpasswordcallback targetServerType prepareThreshold`)...)
 	var all []plugin.Key
 	for _, prefix := range []string{"database.", "driver."} {
@@ -55,14 +55,14 @@ func driverKeys() []plugin.Key {
 	return debezium.In(debezium.GroupDatabase, all...)
 }
 
-func refuseFactory(class string) string {
+func validateFactory(class string) string {
 	if !slices.Contains([]string{libpqFactory, javaFactory, nonValidatingFactory}, strings.TrimSpace(class)) {
 		return "Java classes are not loaded; use database.sslmode=verify-full and database.sslrootcert"
 	}
 	return ""
 }
 
-func refuseGSS(mode string) string {
+func validateGSS(mode string) string {
 	if strings.EqualFold(strings.TrimSpace(mode), "require") {
 		return "GSS encryption is not supported; use database.sslmode=verify-full"
 	}
@@ -74,7 +74,7 @@ func (s *Settings) property(name string) string {
 	return cmp.Or(s.String("driver."+name), s.String("database."+name))
 }
 
-// sslMode returns the strongest mode that a key asks for.
+// sslMode returns the strongest mode that any key requests.
 func (s *Settings) sslMode() string {
 	modes, level := sslModes(), -1
 	for _, key := range []string{"database.sslmode", "driver.sslmode"} {

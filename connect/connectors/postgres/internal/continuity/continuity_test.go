@@ -16,7 +16,7 @@ func TestLocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := ParseHistory("nonsense"); err == nil {
-		t.Error("nonsense is a history")
+		t.Error("an invalid history file was accepted")
 	}
 	s := Server{Identity: Identity{"7", 4, 5}, End: 300, History: history}
 	for _, c := range []struct {
@@ -61,8 +61,8 @@ func TestMarkBelongsToItsPosition(t *testing.T) {
 	}
 }
 
-// TestReplay reads a random log up to a random position, restores a copy from a random time, and writes other
-// transactions. The replay must fail exactly if that has changed what the connector counts as read.
+// TestReplay reads a random WAL up to a random position, restores a backup from a random time, and writes other
+// transactions. The replay must fail if and only if that changed the range which the connector has read.
 func TestReplay(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(5000) {
@@ -80,7 +80,7 @@ func TestReplay(t *testing.T) {
 		}
 		log, position, last := grow(nil, 1, 1), 1+rng.Uint64N(38), Mark{LSN: 1}
 		read := below(log, position)
-		if len(read) < len(log) && rng.IntN(3) == 0 { // the next one is read in part
+		if len(read) < len(log) && rng.IntN(3) == 0 { // the next one is partially read
 			read = log[:len(read)+1]
 		}
 		if len(read) > 0 {
@@ -107,7 +107,7 @@ func TestReplay(t *testing.T) {
 
 func TestMembers(t *testing.T) {
 	t.Parallel()
-	a := Table{Name: "a", OID: 10, Chosen: true, Published: true, Entry: 20}
+	a := Table{Name: "a", OID: 10, Captured: true, Published: true, Entry: 20}
 	for name, c := range map[string]struct {
 		publication uint32
 		now         []Table

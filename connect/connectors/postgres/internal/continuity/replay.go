@@ -2,15 +2,15 @@ package continuity
 
 import "fmt"
 
-// Mark is the last transaction that a connector has begun to read. The server sent no other between
-// it and the connector's position. Without an XID it is where the connector began to read.
+// Mark identifies the last transaction that a connector started to read. The server sent no other transaction between
+// it and the connector's position. A Mark without an XID is the LSN at which the connector started.
 type Mark struct {
 	LSN    uint64 // where the commit record begins
 	XID    uint32
 	Micros int64 // time of the commit
 }
 
-// End returns the least end of a log that has the mark.
+// End returns the LSN that the WAL must reach to contain the mark.
 func (m Mark) End() uint64 {
 	if m.XID == 0 {
 		return m.LSN
@@ -36,13 +36,13 @@ func DecodeMark(text string, lsn uint64) Mark {
 
 // Replay compares a stream that starts at a mark with what the connector read there before.
 //
-// A server that was restored from a copy of its files keeps its system identifier and timeline, and its
-// log soon grows past the position. Only the content of the log shows that it is another one. The
-// restored slot is as old as the copy, so the server can still send that part.
+// A server restored from a file-level backup keeps its system identifier and timeline, and its WAL soon grows past the
+// position. Only the WAL's content shows that it has diverged. The restored slot is as old as the backup, so the
+// server can still send that range.
 type Replay struct {
 	last     Mark
 	position uint64
-	awaited  bool // the transaction of the mark has yet to come
+	awaited  bool // the mark's transaction has not arrived yet
 	done     bool
 }
 
@@ -53,23 +53,24 @@ func NewReplay(last Mark, position, confirmed uint64) *Replay {
 	return r
 }
 
-// Done reports whether the log was found to be the same. The message that ended the replay, and all
-// after it, are new to the connector.
+// Done reports whether the WAL was found to match. The message that ended the replay, and all later ones, are new to
+// the connector.
 func (r *Replay) Done() bool { return r.done }
 
-// Begin notes that the server begins to send a transaction.
+// Begin records the start of a streamed transaction.
 func (r *Replay) Begin(tx Mark) error {
 	switch {
 	case r.awaited && tx != r.last:
 		return r.missing()
 	case !r.awaited && tx.LSN < r.position:
-		return fmt.Errorf("the log has transaction %d at %s, where it had none when the connector read it: %s", tx.XID, Format(tx.LSN), restored)
+		return fmt.Errorf("the WAL has transaction %d at %s, where it had none when the connector read it: %s", tx.XID, Format(tx.LSN),
+			restored)
 	}
 	r.awaited, r.done = false, tx.LSN >= r.position
 	return nil
 }
 
-// Reached notes that the server has sent all that was committed before lsn.
+// Reached records that the server has sent everything committed before lsn.
 func (r *Replay) Reached(lsn uint64) error {
 	if r.awaited && lsn > r.last.LSN {
 		return r.missing()
@@ -81,5 +82,5 @@ func (r *Replay) Reached(lsn uint64) error {
 const restored = "the server was restored from a backup, and has written other changes since"
 
 func (r *Replay) missing() error {
-	return fmt.Errorf("the log no longer has transaction %d, which the connector read at %s: %s", r.last.XID, Format(r.last.LSN), restored)
+	return fmt.Errorf("the WAL no longer has transaction %d, which the connector read at %s: %s", r.last.XID, Format(r.last.LSN), restored)
 }

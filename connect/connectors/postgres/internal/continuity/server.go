@@ -1,5 +1,5 @@
-// Package continuity decides whether a server continues the log that a connector has read: whether it is the same
-// system, whether its history holds the position, and whether its publication still has the same tables.
+// Package continuity decides whether a server's WAL continues what a connector has read: whether it is the same system,
+// whether its timeline history contains the position, and whether its publication still has the same tables.
 package continuity
 
 import (
@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Identity names the log that a position belongs to. The zero Identity is that of a position which
-// Debezium, a user or an earlier version wrote.
+// Identity identifies the WAL that a position belongs to. It is zero for a position written by Debezium, a user or an
+// earlier version.
 type Identity struct {
 	System   string // the system identifier; as a number it is too large for JSON
 	Timeline uint32
@@ -23,15 +23,15 @@ type Fork struct {
 	LSN      uint64
 }
 
-// Server is what a server reports about its log.
+// Server is what a server reports about its WAL.
 type Server struct {
 	Identity
-	End     uint64 // of the log that is flushed
+	End     uint64 // the flush LSN
 	Standby bool
 	History []Fork // oldest first
 }
 
-// ErrBehind means that a standby has not received the log up to a position yet.
+// ErrBehind means that a standby has not yet received the WAL up to a position.
 var ErrBehind = errors.New("the standby is behind the connector")
 
 // Format writes an LSN as the server does.
@@ -53,7 +53,7 @@ func ParseHistory(text string) ([]Fork, error) {
 	return history, nil
 }
 
-// At returns the identity of a position in the server's log.
+// At returns the identity of a position in the server's WAL.
 func (s *Server) At(lsn uint64) Identity {
 	id := s.Identity
 	for _, fork := range s.History {
@@ -65,10 +65,10 @@ func (s *Server) At(lsn uint64) Identity {
 	return id
 }
 
-// Locate returns where a position is in the server's log, or an error that says why the log is another one.
+// Locate returns a position's LSN in the server's WAL, or an error that explains how the WAL has diverged.
 //
-// The result is lsn itself, except after a failover that lost only log without changes for the connector.
-// Then it is where the new timeline begins.
+// The result is lsn itself, except after a failover that lost only WAL without captured changes. Then it is the start
+// of the new timeline.
 func (s *Server) Locate(id Identity, lsn uint64, last Mark) (uint64, error) {
 	end := max(lsn, last.End())
 	switch {
@@ -88,9 +88,9 @@ func (s *Server) Locate(id Identity, lsn uint64, last Mark) (uint64, error) {
 	case end <= s.End:
 		return lsn, nil
 	case s.Standby:
-		return 0, fmt.Errorf("%w: its log ends at %s, and the position is %s", ErrBehind, Format(s.End), Format(end))
+		return 0, fmt.Errorf("%w: its WAL ends at %s, and the position is %s", ErrBehind, Format(s.End), Format(end))
 	}
-	return 0, fmt.Errorf("the position %s lies beyond the end of the server's log, %s: the server was restored from a backup, "+
+	return 0, fmt.Errorf("the position %s lies beyond the end of the server's WAL, %s: the server was restored from a backup, "+
 		"or is another one", Format(end), Format(s.End))
 }
 

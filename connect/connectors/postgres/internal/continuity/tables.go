@@ -11,7 +11,7 @@ import (
 type Table struct {
 	Name      string // with its schema
 	OID       uint32
-	Chosen    bool // by the connector's lists
+	Captured  bool // matches the table filters
 	Published bool
 	Entry     uint32 // OID of its row in pg_publication_rel, or one of the constants below
 }
@@ -24,8 +24,8 @@ const (
 	Filtered = 1
 )
 
-// Members are the chosen tables that a publication had. The server reports nothing when a table leaves a
-// publication, so the connector has to remember them. They are part of each offset, hence the short form.
+// Members are the captured tables that a publication contained. The server reports nothing when a table leaves a
+// publication, so the connector has to remember them. They are stored in every offset, hence the compact form.
 type Members struct {
 	publication uint32 // OID
 	tables      []member
@@ -42,14 +42,14 @@ const (
 	maxAbsent  = 16  // names that are remembered in case a new table gets one
 )
 
-// Changes are what happened to the members of a publication, by the names that the tables have now.
+// Changes lists what happened to a publication's members, by their current names.
 type Changes struct {
-	Removed  []string // are chosen, and no longer published
-	Readded  []string // were out of the publication for a while
-	Replaced []string // are other tables than before, or are published in another way; there may have been a gap
-	Swapped  []string // are other tables than before, and were published from the start, maybe under a name that is not chosen
-	Renamed  []string // are not chosen under their new names
-	Added    []string // were added to the publication at some time
+	Removed  []string // captured, but no longer published
+	Readded  []string // temporarily missing from the publication
+	Replaced []string // re-created, or published in a different way; there may have been a gap
+	Swapped  []string // name taken by a table that was always published, possibly under a name that is not captured
+	Renamed  []string // not captured under their new names
+	Added    []string // newly added to the publication
 	Dropped  int
 }
 
@@ -67,7 +67,7 @@ func (m Members) Update(publication uint32, tables []Table) (Members, Changes) {
 	for i := range tables {
 		t := &tables[i]
 		byName[checksum(t.Name)], byOID[t.OID] = t, t
-		if t.Chosen && t.Published {
+		if t.Captured && t.Published {
 			now.tables = append(now.tables, member{checksum(t.Name), t.OID, t.Entry})
 		}
 	}
@@ -81,13 +81,13 @@ func (m Members) Update(publication uint32, tables []Table) (Members, Changes) {
 			t = byOID[old.OID]
 			changes.absent(old, t)
 		}
-		if t != nil && t.Chosen && !known[t] {
+		if t != nil && t.Captured && !known[t] {
 			known[t] = true
 			changes.compare(old, t, publication == m.publication)
 		}
 	}
 	for i := range tables {
-		if t := &tables[i]; m.publication != 0 && t.Chosen && t.Entry != Implied && !known[t] {
+		if t := &tables[i]; m.publication != 0 && t.Captured && t.Entry != Implied && !known[t] {
 			changes.Added = append(changes.Added, t.Name)
 		}
 	}
@@ -95,12 +95,12 @@ func (m Members) Update(publication uint32, tables []Table) (Members, Changes) {
 	return now, changes
 }
 
-// absent notes a member whose name no table has. t is the table under its new name, nil for none.
+// absent records a member whose name no longer exists. t is the table under its new name, or nil.
 func (c *Changes) absent(old member, t *Table) {
 	switch {
 	case t == nil && old.OID != 0:
 		c.Dropped++
-	case t != nil && !t.Chosen:
+	case t != nil && !t.Captured:
 		c.Renamed = append(c.Renamed, t.Name)
 	}
 }
@@ -119,7 +119,7 @@ func (c *Changes) compare(old member, t *Table, samePublication bool) {
 	}
 }
 
-// Encode writes the members for an offset. It returns "" if they are too many.
+// Encode encodes the members for an offset. It returns "" if there are too many.
 func (m Members) Encode() string {
 	if len(m.tables) > maxEncoded {
 		return ""

@@ -1,4 +1,4 @@
-// Package doctor finds what a database lacks for the connector.
+// Package doctor checks that a database meets the connector's requirements.
 package doctor
 
 import (
@@ -15,10 +15,10 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// oldest is the first version of PostgreSQL that has all that the connector asks for.
-const oldest = 130000
+// minVersion is the oldest supported PostgreSQL version.
+const minVersion = 130000
 
-// Check looks for what the database lacks, and names the statement that fixes it. slot checks the replication slot.
+// Check returns the unmet requirements, each with the statement that fixes it. slot checks the replication slot.
 func Check(ctx context.Context, s *config.Settings, slot func(context.Context, *Doctor) error) []plugin.Problem {
 	if problems := contradictions(s); len(problems) > 0 {
 		return problems
@@ -27,22 +27,22 @@ func Check(ctx context.Context, s *config.Settings, slot func(context.Context, *
 	if err != nil {
 		return []plugin.Problem{{Key: "database.hostname", Text: err.Error()}}
 	}
-	defer func() { _ = client.HangUp(ctx, db) }()
+	defer func() { _ = client.Close(ctx, db) }()
 	d := &Doctor{Catalog: catalog.New(s, db)}
 	slots := func(ctx context.Context) error { return slot(ctx, d) }
-	for _, look := range []func(context.Context) error{d.server, slots, d.published, d.tables, d.unused} {
-		if err := look(ctx); err != nil {
+	for _, check := range []func(context.Context) error{d.checkServer, slots, d.checkPublication, d.checkTables, d.checkUnusedKeys} {
+		if err := check(ctx); err != nil {
 			return append(d.found, plugin.Problem{Key: "database.hostname", Text: err.Error()})
 		}
 	}
 	return d.found
 }
 
-// contradictions are the problems that a configuration has by itself.
+// contradictions returns the problems that can be found without connecting.
 func contradictions(s *config.Settings) (found []plugin.Problem) {
 	for _, kind := range []string{"schema", "table", "column", "message.prefix"} {
 		if s.Has(kind+".include.list") && s.Has(kind+".exclude.list") {
-			found = append(found, plugin.Problem{Key: kind + ".exclude.list", Text: kind + ".include.list and " + kind + ".exclude.list exclude one another"})
+			found = append(found, plugin.Problem{Key: kind + ".exclude.list", Text: kind + ".include.list and " + kind + ".exclude.list are mutually exclusive"})
 		}
 	}
 	if s.Signals != "" && strings.Count(s.Signals, ".") != 1 {
@@ -51,7 +51,7 @@ func contradictions(s *config.Settings) (found []plugin.Problem) {
 	return found
 }
 
-// Doctor collects what is wrong with a database.
+// Doctor collects the problems found in a database.
 type Doctor struct {
 	*catalog.Catalog
 	found  []plugin.Problem
@@ -59,18 +59,18 @@ type Doctor struct {
 	super  bool
 }
 
-// Fail notes a problem that keeps the connector from working.
+// Fail records a problem that keeps the connector from working.
 func (d *Doctor) Fail(key, format string, args ...any) {
 	d.found = append(d.found, plugin.Problem{Key: key, Text: fmt.Sprintf(format, args...)})
 }
 
-// Warn notes a problem that the connector can work with.
+// Warn records a problem that does not stop the connector.
 func (d *Doctor) Warn(key, format string, args ...any) {
 	d.found = append(d.found, plugin.Problem{Key: key, Text: fmt.Sprintf(format, args...), Warning: true})
 }
 
-// server looks at the server and the user.
-func (d *Doctor) server(ctx context.Context) error {
+// checkServer checks the server's version and wal_level, and the user's attributes.
+func (d *Doctor) checkServer(ctx context.Context) error {
 	var version int
 	var level, user string
 	var replication bool
@@ -80,28 +80,29 @@ func (d *Doctor) server(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if version < oldest {
+	if version < minVersion {
 		return fmt.Errorf("the server is PostgreSQL %d; the connector needs 13 or later", version/10000)
 	}
 	if level != "logical" {
-		d.Fail("database.hostname", "the server's wal_level is %s. Run, and restart the server: ALTER SYSTEM SET wal_level = logical", level)
+		d.Fail("database.hostname", "the server's wal_level is %s. Run this, then restart the server: ALTER SYSTEM SET wal_level = logical",
+			level)
 	}
 	if !replication {
-		d.Fail("database.user", "%s may not replicate. Run: ALTER USER %s REPLICATION", user, client.Quote(user))
+		d.Fail("database.user", "%s lacks the REPLICATION attribute. Run: ALTER USER %s REPLICATION", user, client.Quote(user))
 	}
 	return nil
 }
 
-// published looks at the publication, and at all tables that it has or would have.
-func (d *Doctor) published(ctx context.Context) (err error) {
+// checkPublication checks the publication and all tables that it contains or would contain.
+func (d *Doctor) checkPublication(ctx context.Context) (err error) {
 	if d.survey, err = d.Survey(ctx); err != nil {
 		return err
 	}
 	v := d.survey
 	if d.Publication != d.String("publication.name") {
-		d.Warn("publication.name", "the server cuts names at 63 bytes, so the publication is %s", d.Publication)
+		d.Warn("publication.name", "the server truncates names to 63 bytes, so the publication is %s", d.Publication)
 	}
-	for _, text := range v.Refusals(v.Touched()) {
+	for _, text := range v.Refusals(v.NewlyPublished()) {
 		d.Fail("publication.autocreate.mode", "%s", text)
 	}
 	for _, text := range v.Withheld {
@@ -111,21 +112,21 @@ func (d *Doctor) published(ctx context.Context) (err error) {
 		d.Warn("publication.name", "%s", text)
 	}
 	if v.Pub.Exists {
-		d.operations()
-		return d.alteration()
+		d.checkOperations()
+		return d.checkAlter()
 	}
-	return d.creation(ctx)
+	return d.checkCreate(ctx)
 }
 
-// operations looks whether the publication sends what the configuration does not skip.
-func (d *Doctor) operations() {
+// checkOperations checks that the publication sends every operation that the configuration does not skip.
+func (d *Doctor) checkOperations() {
 	p, name := &d.survey.Pub, client.Quote(d.Publication)
 	var all, missing []string
 	for _, op := range []struct {
-		letter, name string
-		sent         bool
+		code, name string
+		sent       bool
 	}{{"c", "insert", p.Inserts}, {"u", "update", p.Updates}, {"d", "delete", p.Deletes}, {"t", "truncate", p.Truncates}} {
-		wanted := !slices.Contains(d.List("skipped.operations"), op.letter)
+		wanted := !slices.Contains(d.List("skipped.operations"), op.code)
 		if wanted && !op.sent {
 			missing = append(missing, op.name)
 		}
@@ -134,7 +135,8 @@ func (d *Doctor) operations() {
 		}
 	}
 	if missing != nil {
-		d.Warn("publication.name", "publication %s does not send each %s. Run: ALTER PUBLICATION %s SET (publish = '%s'). Or set skipped.operations",
+		d.Warn("publication.name", "publication %s does not publish %s. Run: ALTER PUBLICATION %s SET (publish = '%s'). "+
+			"Or set skipped.operations",
 			d.Publication, strings.Join(missing, ", "), name, strings.Join(all, ", "))
 	}
 	if d.Signals != "" && !p.Inserts {
@@ -147,8 +149,8 @@ func (d *Doctor) operations() {
 	}
 }
 
-// alteration checks that the user may add the tables that the publication lacks.
-func (d *Doctor) alteration() error {
+// checkAlter checks that the user may add the missing tables to the publication.
+func (d *Doctor) checkAlter() error {
 	statement, err := d.survey.Statement()
 	if statement != "" && !d.survey.Pub.Owned {
 		d.Fail("publication.name", "only the owner of publication %s may add tables to it. Let the owner run: %s", d.Publication, statement)
@@ -156,14 +158,14 @@ func (d *Doctor) alteration() error {
 	return err
 }
 
-// rereads reports whether the connector reads all rows again when changes are missing.
-func (d *Doctor) rereads() bool {
+// resnapshots reports whether the connector takes a new snapshot when changes are missing.
+func (d *Doctor) resnapshots() bool {
 	mode := d.String("snapshot.mode")
 	return mode == config.WhenNeeded || mode == config.Always
 }
 
-// creation looks whether the user may create the publication.
-func (d *Doctor) creation(ctx context.Context) error {
+// checkCreate checks that the user may create the publication.
+func (d *Doctor) checkCreate(ctx context.Context) error {
 	var create bool
 	if err := d.DB.QueryRow(ctx, "SELECT has_database_privilege(current_database(), 'CREATE')").Scan(&create); err != nil {
 		return err
@@ -173,31 +175,32 @@ func (d *Doctor) creation(ctx context.Context) error {
 	case err != nil:
 		d.Fail("publication.name", "%v", err)
 	case v.Pub.All && !d.super:
-		d.Fail("publication.autocreate.mode", "only a superuser may publish all tables. Let one run: %s. Or set publication.autocreate.mode=filtered", statement)
+		d.Fail("publication.autocreate.mode", "only a superuser may publish all tables. As a superuser, run: %s. "+
+			"Or set publication.autocreate.mode=filtered", statement)
 	case !create:
-		d.Fail("publication.name", "the user may not create a publication. Run: GRANT CREATE ON DATABASE %s TO %s",
+		d.Fail("publication.name", "the user lacks the privilege to create a publication. Run: GRANT CREATE ON DATABASE %s TO %s",
 			client.Quote(d.String("database.dbname")), client.Quote(d.String("database.user")))
 	case v.Pub.All && (d.Has("table.include.list") || d.Has("schema.include.list")):
 		d.Warn("publication.autocreate.mode",
-			"publication %s will have all tables, also later ones that the lists do not choose, and the server "+
-				"refuses UPDATE and DELETE in one without a primary key; filtered publishes the chosen tables alone", d.Publication)
+			"publication %s will include all tables, even future ones that are not captured, and the server "+
+				"refuses UPDATE and DELETE on any without a primary key; filtered publishes only the captured tables", d.Publication)
 	}
 	return nil
 }
 
-// unused warns of keys that do nothing without others.
-func (d *Doctor) unused(context.Context) error {
-	if d.Flag("slot.drop.on.stop") && !d.rereads() && d.String("snapshot.mode") != config.InitialOnly {
-		d.Warn("slot.drop.on.stop", "the task will fail after its first stop, also one for a new configuration, because changes "+
-			"are lost without the slot. Set snapshot.mode=when_needed to read all rows again then")
+// checkUnusedKeys warns about keys that depend on other keys which are not set.
+func (d *Doctor) checkUnusedKeys(context.Context) error {
+	if d.Flag("slot.drop.on.stop") && !d.resnapshots() && d.String("snapshot.mode") != config.InitialOnly {
+		d.Warn("slot.drop.on.stop", "the task will fail after its first stop, including a reconfiguration, because changes "+
+			"are lost without the slot. Set snapshot.mode=when_needed to take a new snapshot in that case")
 	}
 	for _, channel := range d.List("signal.enabled.channels") {
 		if !slices.Contains([]string{"source", "kafka"}, strings.ToLower(channel)) {
-			d.Warn("signal.enabled.channels", "%s has no effect: signals come through source and kafka", channel)
+			d.Warn("signal.enabled.channels", "%s has no effect: the supported channels are source and kafka", channel)
 		}
 	}
 	if d.Signals != "" && !debezium.Enabled(d.Config, "source") {
-		d.Warn("signal.enabled.channels", "it lacks source, so the rows of %s are not taken as signals", d.Signals)
+		d.Warn("signal.enabled.channels", "it lacks source, so the rows of %s are not treated as signals", d.Signals)
 	}
 	if !debezium.Enabled(d.Config, "kafka") {
 		if d.Has("signal.kafka.topic") {

@@ -14,25 +14,25 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// tables looks at the tables that the lists choose.
-func (d *Doctor) tables(ctx context.Context) error {
+// checkTables checks the captured tables.
+func (d *Doctor) checkTables(ctx context.Context) error {
 	v := d.survey
-	if !slices.ContainsFunc(v.Tables, func(t *catalog.Table) bool { return t.Chosen }) {
-		d.Warn("table.include.list", "no table is there yet that the lists choose")
+	if !slices.ContainsFunc(v.Tables, func(t *catalog.Table) bool { return t.Captured }) {
+		d.Warn("table.include.list", "no existing table matches the table filters")
 	}
 	if text, fails := v.Guardrail(); text != "" {
 		d.found = append(d.found, plugin.Problem{Key: "guardrail.collections.max", Text: text, Warning: !fails})
 	}
 	for _, t := range v.Tables {
-		if t.Chosen {
-			d.unseen(t)
+		if t.Captured {
+			d.checkCapturable(t)
 		}
 	}
 	named := d.Has("table.include.list") || d.Has("schema.include.list")
 	// A task that has lost a table needs snapshot.mode=when_needed before the table is published again: otherwise it
-	// goes on without the rows. So that configuration has to be accepted while the table is still missing.
+	// continues without the rows. So that configuration has to be accepted while the table is still missing.
 	var recovers bool
-	err := d.DB.QueryRow(ctx, "SELECT $2 AND EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1)", d.Slot, d.rereads()).
+	err := d.DB.QueryRow(ctx, "SELECT $2 AND EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1)", d.Slot, d.resnapshots()).
 		Scan(&recovers)
 	if err != nil {
 		return err
@@ -40,66 +40,68 @@ func (d *Doctor) tables(ctx context.Context) error {
 	for _, t := range v.Wanted() {
 		if !v.Publishes(t) {
 			if v.Pub.Exists && (named || t.String() == d.Signals) {
-				d.lacks(t, named && !recovers)
+				d.reportUnpublished(t, named && !recovers)
 			}
 			continue
 		}
-		if err := d.table(ctx, t); err != nil {
+		if err := d.checkTable(ctx, t); err != nil {
 			return err
 		}
 	}
-	d.names()
+	d.checkNames()
 	return nil
 }
 
-func (d *Doctor) lacks(t *catalog.Table, fails bool) {
+func (d *Doctor) reportUnpublished(t *catalog.Table, fails bool) {
 	report := d.Warn
 	if fails {
 		report = d.Fail
 	}
-	report("publication.name", "publication %s lacks %s, so its changes would not come. Run: ALTER PUBLICATION %s ADD TABLE ONLY %s",
+	report("publication.name", "publication %s lacks %s, so its changes would not be captured. Run: ALTER PUBLICATION %s ADD TABLE ONLY %s",
 		d.Publication, t, client.Quote(d.Publication), t.Quoted())
 }
 
-// unseen warns of a chosen table whose changes never come, or only under a name that the lists do not choose.
-func (d *Doctor) unseen(t *catalog.Table) {
+// checkCapturable warns about a table whose changes are never sent, or only under a name that the filters exclude.
+func (d *Doctor) checkCapturable(t *catalog.Table) {
 	v := d.survey
 	switch root := v.Root(t); {
 	case t.Unlogged:
-		d.Warn("table.include.list", "%s is unlogged, so nobody can tell its changes. Run: ALTER TABLE %s SET LOGGED", t, t.Quoted())
-	case root != nil && !root.Chosen:
-		d.Warn("table.include.list", "the changes of %s come under the name of %s, which the lists do not choose. Choose that table", t, root)
-	case t.Partitioned && !v.Pub.ViaRoot && !slices.ContainsFunc(t.Leaves(), func(p *catalog.Table) bool { return p.Chosen }):
+		d.Warn("table.include.list", "%s is unlogged, so its changes are not in the WAL. Run: ALTER TABLE %s SET LOGGED", t, t.Quoted())
+	case root != nil && !root.Captured:
+		d.Warn("table.include.list", "the changes of %s are sent under the name of %s, which the table filters exclude. "+
+			"Include that table", t, root)
+	case t.Partitioned && !v.Pub.ViaRoot && !slices.ContainsFunc(t.Leaves(), func(p *catalog.Table) bool { return p.Captured }):
 		fix := "Set publish.via.partition.root=true"
 		if v.Pub.Exists {
 			fix = "Run: ALTER PUBLICATION " + client.Quote(d.Publication) + " SET (publish_via_partition_root = true)"
 		}
-		d.Warn("table.include.list", "the changes of %s come under the names of its partitions, which the lists do not choose. "+
-			"%s. Or choose the partitions", t, fix)
+		d.Warn("table.include.list", "the changes of %s are sent under the names of its partitions, which the table filters exclude. "+
+			"%s. Or include the partitions", t, fix)
 	}
 }
 
-// table looks at a table whose changes will come.
-func (d *Doctor) table(ctx context.Context, t *catalog.Table) error {
+// checkTable checks a table that is or will be published.
+func (d *Doctor) checkTable(ctx context.Context, t *catalog.Table) error {
 	if !t.Sent && d.survey.Adds() && !t.Owned {
-		d.Fail("database.user", "only the owner of %s may publish it. Let a superuser create the publication with it, or: ALTER TABLE %s OWNER TO %s",
+		d.Fail("database.user", "only the owner of %s may publish it. Let a superuser create the publication with it, or: "+
+			"ALTER TABLE %s OWNER TO %s",
 			t, t.Quoted(), client.Quote(d.String("database.user")))
 	}
-	if !d.Chosen(t.Schema, t.Name) {
+	if !d.Captures(t.Schema, t.Name) {
 		return nil
 	}
-	if err := d.access(ctx, t); err != nil {
+	if err := d.checkAccess(ctx, t); err != nil {
 		return err
 	}
-	return d.key(ctx, t)
+	return d.checkKey(ctx, t)
 }
 
-// access looks whether the user's queries see all rows of a table.
-func (d *Doctor) access(ctx context.Context, t *catalog.Table) error {
+// checkAccess checks that the user's queries can see all rows of a table.
+func (d *Doctor) checkAccess(ctx context.Context, t *catalog.Table) error {
 	mode, user := d.String("snapshot.mode"), client.Quote(d.String("database.user"))
 	snapshot := mode != config.NoData && mode != config.Never && d.Snapshots.Has(t.String())
 	if snapshot && !t.Readable {
-		d.Fail("database.user", "the user may not read %s. Run: GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %s",
+		d.Fail("database.user", "the user lacks the privilege to read %s. Run: GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %s",
 			t, client.Quote(t.Schema), user, t.Quoted(), user)
 	}
 	needed := snapshot || d.Flag("unavailable.value.read")
@@ -109,16 +111,16 @@ func (d *Doctor) access(ctx context.Context, t *catalog.Table) error {
 	restrictions, err := d.Restrictions(ctx, t.OID)
 	for _, r := range restrictions {
 		text := r.String()
-		if !r.Total { // only reading the table tells, which takes too long here
-			text = fmt.Sprintf("row security applies to %s; if it hides any row, the table cannot be read. %s", r.Table, r.Ways())
+		if !r.Total { // finding out needs a full scan, which is too slow here
+			text = fmt.Sprintf("row security applies to %s; if it hides any row, the table cannot be read. %s", r.Table, r.Advice())
 		}
 		d.found = append(d.found, plugin.Problem{Key: "database.user", Text: text, Warning: !needed || !r.Total})
 	}
 	return err
 }
 
-// key looks whether the records of a table get a key that shows nothing hidden, and that a delete has too.
-func (d *Doctor) key(ctx context.Context, t *catalog.Table) error {
+// checkKey checks that a table's record key exposes no hidden column and is also available for deletes.
+func (d *Doctor) checkKey(ctx context.Context, t *catalog.Table) error {
 	key, override := t.PrimaryKey, d.Overrides.Of(t.String())
 	if override != "" || !d.plain(t) {
 		table, err := d.Describe(ctx, &catalog.Published{OID: t.OID, Schema: t.Schema, Name: t.Name})
@@ -136,32 +138,33 @@ func (d *Doctor) key(ctx context.Context, t *catalog.Table) error {
 			d.Fail(debezium.OverridesKey, "the statement for %s: %v", t, err)
 		}
 		key = table.Key
-		d.keyColumns(t, table)
+		d.checkKeyColumns(t, table)
 	}
 	identity := d.survey.IdentityOf(t)
 	if columns := t.IdentityColumns(identity); columns != nil && !t.Partitioned && d.survey.Pub.Deletes && !catalog.Subset(key, columns) {
 		d.Warn("message.key.columns",
-			"the replica identity of %s lacks columns of its key, so nobody can tell the key of a row that is deleted. "+
+			"the replica identity of %s lacks columns of its key, so the key of a deleted row is unknown. "+
 				"Run: ALTER TABLE %s REPLICA IDENTITY FULL. Or name the columns of the identity in message.key.columns", t, t.Quoted())
 	}
 	return nil
 }
 
-func (d *Doctor) keyColumns(t *catalog.Table, table *change.Table) {
+func (d *Doctor) checkKeyColumns(t *catalog.Table, table *change.Table) {
 	if t.PrimaryKey != nil && table.Key == nil {
 		d.Warn("message.key.columns", "the server does not send all columns of the primary key of %s (%s), so its records have no key. "+
 			"Name other columns in message.key.columns", t, strings.Join(t.PrimaryKey, ", "))
 	}
 	for _, name := range table.Key {
 		if d.Has("column.include.list") && !d.Keeps(table, name) {
-			d.Warn("column.include.list", "%s.%s is not listed, but the key of each record has it; message.key.columns names other columns", t,
+			d.Warn("column.include.list", "%s.%s is not listed, but the key of each record has it; "+
+				"message.key.columns names other columns", t,
 				name)
 		}
 	}
 }
 
-// names warns of names in the configuration that match nothing: a mask with a typing error hides nothing.
-func (d *Doctor) names() {
+// checkNames warns about configured names that match nothing. A mask with a typo would hide nothing.
+func (d *Doctor) checkNames() {
 	var columns, tables []string
 	keyed := len(d.KeyColumns) == 0
 	for _, t := range d.survey.Wanted() {
@@ -182,7 +185,8 @@ func (d *Doctor) names() {
 	}
 	for _, name := range d.List(debezium.OverridesKey) {
 		if !slices.ContainsFunc(tables, func(table string) bool { return debezium.Matches(name, table) }) {
-			d.Warn(debezium.OverridesKey, "%s is not the schema.table of a table that the connector reads, so its statement is not used", name)
+			d.Warn(debezium.OverridesKey, "%s is not the schema.table of a table that the connector reads, so its statement is not used",
+				name)
 		}
 	}
 	if d.Signals != "" && !slices.Contains(tables, d.Signals) {
@@ -190,7 +194,7 @@ func (d *Doctor) names() {
 	}
 }
 
-// plain reports whether a table's key is its primary key and nothing of it is hidden, which spares queries for each table.
+// plain reports whether a table's key is its primary key with no hidden column. Such a table needs no extra queries.
 func (d *Doctor) plain(t *catalog.Table) bool {
 	return len(d.Edits) == 0 && len(d.KeyColumns) == 0 && !d.Has("column.exclude.list") && !d.Has("column.include.list") &&
 		t.Stored == nil && t.Listed == nil && (t.PrimaryKey != nil || t.IdentityIndex == nil)

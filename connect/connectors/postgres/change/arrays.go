@@ -10,12 +10,12 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// array is for arrays of one dimension: Kafka Connect has no schema for those whose count of
-// dimensions differs from row to row.
-func (f *Format) array(t *Type, modifier int32) (form, bool) {
-	element, ok := f.form(t.Element, modifier)
+// array returns the codec for a one-dimensional array. Kafka Connect has no schema for arrays whose number of
+// dimensions varies by row.
+func (f *Format) array(t *Type, modifier int32) (codec, bool) {
+	element, ok := f.codec(t.Element, modifier)
 	if !ok {
-		return form{}, false
+		return codec{}, false
 	}
 	element.schema.Optional = true
 	delimiter := ","
@@ -25,8 +25,9 @@ func (f *Format) array(t *Type, modifier int32) (form, bool) {
 	case "geometry", "geography":
 		delimiter = ":"
 	}
-	return form{
-		schema: plugin.Schema{Kind: plugin.List, Elem: &element.schema}, zero: []any{}, same: f.placeholderList(&element.schema, element.same),
+	return codec{
+		schema: plugin.Schema{Kind: plugin.List, Elem: &element.schema}, zero: []any{},
+		placeholder: f.placeholderList(&element.schema, element.placeholder),
 		read: func(text string) (any, error) {
 			cells, err := parseArray(text, delimiter)
 			if err != nil {
@@ -48,17 +49,17 @@ func (f *Format) array(t *Type, modifier int32) (form, bool) {
 
 // parseArray reads an array such as {1,NULL,"a, b"}.
 func parseArray(text, delimiter string) ([]Cell, error) {
-	if strings.HasPrefix(text, "[") { // bounds other than 1 stand before it
+	if strings.HasPrefix(text, "[") { // a lower bound other than 1 is written as a prefix
 		_, text, _ = strings.Cut(text, "=")
 	}
 	inner, begins := strings.CutPrefix(text, "{")
 	inner, ends := strings.CutSuffix(inner, "}")
 	if !begins || !ends {
-		return nil, fmt.Errorf("%.40q is no array", text)
+		return nil, fmt.Errorf("%.40q is not an array", text)
 	}
 	if strings.HasPrefix(inner, "{") {
 		return nil, errors.New("an array of several dimensions has no schema in Kafka Connect; " +
-			"column.exclude.list leaves the column out, and errors.tolerance=all the record")
+			"omit the column with column.exclude.list, or skip the record with errors.tolerance=all")
 	}
 	cells := []Cell{}
 	for inner != "" {
@@ -73,8 +74,7 @@ func parseArray(text, delimiter string) ([]Cell, error) {
 	return cells, nil
 }
 
-// cutItem reads an item up to one of the ends. In quotes, a backslash stands before those that
-// belong to it.
+// cutItem parses an item up to any of the characters in ends. A quoted item may contain backslash escapes.
 func cutItem(text, ends string) (item, rest string, quoted bool) {
 	if !strings.HasPrefix(text, `"`) {
 		if at := strings.IndexAny(text, ends); at >= 0 {
@@ -98,25 +98,25 @@ func cutItem(text, ends string) (item, rest string, quoted bool) {
 	return out.String(), "", true
 }
 
-// extension is for types of extensions that have schemas of their own.
-func (f *Format) extension(name string, _ int32) (form, bool) {
+// extension returns the codec for an extension type that has its own schema.
+func (f *Format) extension(name string, _ int32) (codec, bool) {
 	switch name {
 	case "hstore":
 		return f.hstore(), true
 	case "vector":
 		s := named(plugin.List, "io.debezium.data.DoubleVector")
 		s.Elem = &plugin.Schema{Kind: plugin.Float64}
-		return form{schema: s, zero: []any{}, read: vector(64)}, true
+		return codec{schema: s, zero: []any{}, read: vector(64)}, true
 	case "halfvec":
 		s := named(plugin.List, "io.debezium.data.FloatVector")
 		s.Elem = &plugin.Schema{Kind: plugin.Float32}
-		return form{schema: s, zero: []any{}, read: vector(32)}, true
+		return codec{schema: s, zero: []any{}, read: vector(32)}, true
 	case "geometry":
 		return geometry("Geometry"), true
 	case "geography":
 		return geometry("Geography"), true
 	}
-	return form{}, false
+	return codec{}, false
 }
 
 // vector reads numbers such as [1,2.5].
@@ -138,21 +138,21 @@ func vector(bits int) reader {
 	}
 }
 
-// hstore is for maps of text, as JSON or as maps.
-func (f *Format) hstore() form {
+// hstore returns the codec for hstore, represented as JSON or as a map.
+func (f *Format) hstore() codec {
 	if f.Hstore == "map" {
 		s := plugin.Schema{Kind: plugin.Map, Key: &plugin.Schema{Kind: plugin.String}, Elem: &plugin.Schema{Kind: plugin.String, Optional: true}}
-		return form{schema: s, zero: map[string]any{}, same: map[string]any{f.Placeholder: f.Placeholder}, read: func(text string) (any, error) {
+		return codec{schema: s, zero: map[string]any{}, placeholder: map[string]any{f.Placeholder: f.Placeholder}, read: func(text string) (any, error) {
 			all := map[string]any{}
 			return all, eachPair(text, func(name string, value any) { all[name] = value })
 		}}
 	}
 	x := f.text("io.debezium.data.Json")
 	quote := func(v any) string {
-		b, _ := json.Marshal(v) // text and nil always can
+		b, _ := json.Marshal(v) // cannot fail for a string or nil
 		return string(b)
 	}
-	x.zero, x.same = "{}", "{"+quote(f.Placeholder)+":"+quote(f.Placeholder)+"}"
+	x.zero, x.placeholder = "{}", "{"+quote(f.Placeholder)+":"+quote(f.Placeholder)+"}"
 	x.read = func(text string) (any, error) {
 		pairs := []string{}
 		err := eachPair(text, func(name string, value any) { pairs = append(pairs, quote(name)+":"+quote(value)) })
@@ -162,18 +162,18 @@ func (f *Format) hstore() form {
 }
 
 // eachPair reads pairs such as "a"=>"1", "b"=>NULL.
-func eachPair(text string, tell func(name string, value any)) error {
+func eachPair(text string, yield func(name string, value any)) error {
 	for text != "" {
 		name, rest, _ := cutItem(text, "=")
 		rest, ok := strings.CutPrefix(rest, "=>")
 		if !ok {
-			return fmt.Errorf("%.40q is no hstore", text)
+			return fmt.Errorf("%.40q is not an hstore value", text)
 		}
 		item, rest, quoted := cutItem(rest, ",")
 		if value := any(item); quoted || item != "NULL" {
-			tell(name, value)
+			yield(name, value)
 		} else {
-			tell(name, nil)
+			yield(name, nil)
 		}
 		text = strings.TrimLeft(rest, ", ")
 	}
