@@ -113,7 +113,7 @@ func TestGrantsForTheCurrentSchemaAndASequence(t *testing.T) {
 		if err == nil {
 			return
 		}
-		said := regexp.MustCompile(`may do so run: ([^;\n]*)`).FindStringSubmatch(err.Error())
+		said := regexp.MustCompile(`database administrator to run: ([^;\n]*)`).FindStringSubmatch(err.Error())
 		if said == nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ func TestErrorsSayWhatToGrant(t *testing.T) {
 				if err == nil {
 					return
 				}
-				said := regexp.MustCompile(`may do so run: ([^;\n]*)`).FindStringSubmatch(err.Error())
+				said := regexp.MustCompile(`database administrator to run: ([^;\n]*)`).FindStringSubmatch(err.Error())
 				if said == nil {
 					t.Fatalf("%s: %v", what, err)
 				}

@@ -237,7 +237,7 @@ func TestNamesThatADatabaseRefuses(t *testing.T) {
 		s.refuses(`{"": 1}`, "ReplaceField")
 		s.refuses(map[bool]string{true: `{"xmin": 1}`, false: `{"a": 1, "A": 2}`}[db.kind == "postgresql"], "ReplaceField")
 		s.takes(`{"a": "x"}`, `{"A": "y"}`)
-		s.refuses(`{"a": 1, "A": 2}`, "both go into column a")
+		s.refuses(`{"a": 1, "A": 2}`, "both map to column a")
 		switch db.kind {
 		case "postgresql":
 			s.takes(`{"`+long+`1": "z"}`, `{"`+long+`1": "z", "a": "z"}`)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// What postgres-cdc sends is tested against real servers in conformance/databases. These are the other sources' values,
+// The values that postgres-cdc sends are tested against real servers in conformance/databases. These are the other sources' values,
 // extensions, and malformed records.
 func TestConvert(t *testing.T) {
 	t.Parallel()
@@ -77,7 +77,7 @@ func TestPlaceholderMatchesNoOrdinaryValue(t *testing.T) {
 		math.NaN(),
 	} {
 		if p.Matches(nil, data) {
-			t.Errorf("%#v is taken for the placeholder", data)
+			t.Errorf("%#v matches the placeholder", data)
 		}
 	}
 	if off, _ := NewPlaceholder(""); off.Matches(nil, "") {

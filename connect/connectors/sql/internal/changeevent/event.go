@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Op is what a record asks of a table.
+// Op is the operation that a record applies to a table.
 type Op int8
 
 // The operations.
@@ -22,7 +22,7 @@ const (
 	Metadata // a heartbeat, schema change, transaction boundary or message: it changes no table
 )
 
-// Event is the meaning of a record.
+// Event is a parsed change record.
 type Event struct {
 	Op       Op
 	Row      plugin.Value
@@ -39,7 +39,7 @@ type Reader struct {
 	wrapped bool
 }
 
-// Read returns the meaning of a record. An error is the record's own.
+// Read parses a record. Any error is a record error.
 func (x *Reader) Read(r *plugin.Record) (Event, error) {
 	v := x.unwrap(r.Value)
 	switch {

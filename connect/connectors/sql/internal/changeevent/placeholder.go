@@ -81,7 +81,7 @@ func (p *Placeholder) isBytes(data any) bool {
 	return ok && string(raw) == p.raw || data == p.texts[1]
 }
 
-// matchesList knows two forms: the placeholder as the only item, and a number for each of its bytes.
+// matchesList recognizes two forms: the placeholder as the only item, and one number for each of its bytes.
 func (p *Placeholder) matchesList(elem *plugin.Schema, list []any) bool {
 	if len(list) == 1 {
 		isShape := elem != nil && strings.HasPrefix(elem.Name, shapePrefix) && list[0] != nil

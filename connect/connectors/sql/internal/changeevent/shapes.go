@@ -15,9 +15,9 @@ import (
 
 var errShape = errors.New("malformed geometry")
 
-// WithFigure returns the schema from which the column for a field is created. PostgreSQL's box, lseg, path and polygon
+// WithShapeType returns the schema from which the column for a field is created. PostgreSQL's box, lseg, path and polygon
 // share the schema of a PostGIS geometry, and only their values tell them apart.
-func WithFigure(v plugin.Value) *plugin.Schema {
+func WithShapeType(v plugin.Value) *plugin.Schema {
 	if v.Schema == nil || v.Schema.Name != geometryName {
 		return v.Schema
 	}
@@ -48,7 +48,7 @@ func (t Types) shape(v plugin.Value, column string) (any, error) {
 	case name == "Point" && !spatial:
 		return fmt.Sprintf("(%v,%v)", number(v, "x"), number(v, "y")), nil
 	case slices.Contains([]string{"box", "lseg", "path", "polygon"}, column):
-		return figure(raw, column, field(field(v, "extensions"), "closed").Data == "true")
+		return nativeShape(raw, column, field(field(v, "extensions"), "closed").Data == "true")
 	}
 	return extendedWKB(raw, uint32(srid))
 }
@@ -76,8 +76,8 @@ func extendedWKB(wkb []byte, srid uint32) (any, error) {
 	return hex.EncodeToString(wkb), nil
 }
 
-// figure writes a line string, or a polygon of one ring, as one of PostgreSQL's own geometric types.
-func figure(wkb []byte, column string, closed bool) (any, error) {
+// nativeShape formats a line string, or a polygon with one ring, as one of PostgreSQL's built-in geometric types.
+func nativeShape(wkb []byte, column string, closed bool) (any, error) {
 	const pointSize = 16
 	header, ring := 9, column == "box" || column == "polygon" // byte order, type, number of points
 	if ring {

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// What sources send for PostgreSQL's infinite dates and timestamps. The bounds are those of the Java driver in
+// The values that sources send for PostgreSQL's infinite dates and timestamps. The bounds are those of the Java driver in
 // milliseconds; in finer units sources send the same numbers or ones beyond them.
 const (
 	infiniteDays, minusInfiniteDays = 2146033979, -2147472691
@@ -41,7 +41,7 @@ func (t Types) temporal(name string, data any, column string) (any, error) {
 	case !IsTemporal(column):
 		return data, nil
 	case isNumber:
-		return t.count(strings.TrimPrefix(name, timePrefix), n, data)
+		return t.fromEpoch(strings.TrimPrefix(name, timePrefix), n, data)
 	}
 	switch x := data.(type) {
 	case time.Time:
@@ -52,8 +52,8 @@ func (t Types) temporal(name string, data any, column string) (any, error) {
 	return data, nil
 }
 
-// count converts the types that count days or fractions of a second.
-func (t Types) count(name string, n int64, data any) (any, error) {
+// fromEpoch converts the types that count days or fractions of a second.
+func (t Types) fromEpoch(name string, n int64, data any) (any, error) {
 	if strings.HasSuffix(name, "Timestamp") && (n >= infiniteTime || n <= minusInfiniteTime) {
 		return t.infinity(n > 0)
 	}
@@ -70,17 +70,17 @@ func (t Types) count(name string, n int64, data any) (any, error) {
 	case "NanoTimestamp":
 		return time.Unix(0, n).UTC(), nil
 	case "Time":
-		return clock(n, time.Millisecond)
+		return timeOfDay(n, time.Millisecond)
 	case "MicroTime", "MicroDuration":
-		return clock(n, time.Microsecond)
+		return timeOfDay(n, time.Microsecond)
 	case "NanoTime":
-		return clock(n, time.Nanosecond)
+		return timeOfDay(n, time.Nanosecond)
 	}
 	return data, nil
 }
 
-// clock converts a time of day. PostgreSQL's 24:00:00, and MySQL's times beyond one day or below zero, are text.
-func clock(n int64, unit time.Duration) (any, error) {
+// timeOfDay converts a time of day. PostgreSQL's 24:00:00, and MySQL's times beyond one day or below zero, are text.
+func timeOfDay(n int64, unit time.Duration) (any, error) {
 	if limit := int64(839 * time.Hour / unit); n <= -limit || n >= limit {
 		return nil, errors.New("the time is beyond 838 hours")
 	}
@@ -111,7 +111,7 @@ func (t Types) iso(name, text string) (any, error) {
 	}
 	at, ok := parseISO(text)
 	if !ok {
-		return text, nil // the sink knows more forms, and reports those that it does not
+		return text, nil // the sink parses more formats, and reports invalid ones
 	}
 	return t.finite(at)
 }

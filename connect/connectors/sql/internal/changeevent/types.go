@@ -142,8 +142,8 @@ func (t Types) bitsType(s *plugin.Schema) string {
 
 // bitsLength returns the length of a bit string, or 0 if it varies.
 func bitsLength(s *plugin.Schema) int {
-	const longest = 1 << 20 // Debezium writes the largest int32 for a string without a limit
-	if n, _ := strconv.Atoi(s.Params["length"]); n > 0 && n <= longest {
+	const maxLength = 1 << 20 // Debezium writes the largest int32 for a string without a limit
+	if n, _ := strconv.Atoi(s.Params["length"]); n > 0 && n <= maxLength {
 		return n
 	}
 	return 0

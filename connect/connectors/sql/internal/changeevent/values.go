@@ -13,12 +13,12 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Convert returns the data of a field as a column of the given kind takes it: a time.Time, a Decimal, or text in the
-// database's syntax. The column decides, so one that holds a date as a number keeps getting the number.
-// An error is the record's own.
+// Convert returns a field's data in the form that a column of the given kind accepts: a time.Time, a Decimal, or text in
+// the database's syntax. The column type decides, so a numeric column still gets a date as a number. Any error is a
+// record error.
 func (t Types) Convert(s *plugin.Schema, data any, column string) (any, error) {
 	if days, ok := data.(int64); ok && s == nil && column == "date" && t.Database != database.SQLite {
-		return t.count("Date", days, data) // the unit of a timestamp without a schema is not known, but that of a date is
+		return t.fromEpoch("Date", days, data) // the unit of a timestamp without a schema is not known, but that of a date is
 	}
 	if s == nil || data == nil {
 		return data, nil
@@ -71,7 +71,7 @@ func variableScale(data any) (plugin.Decimal, bool) {
 	return plugin.Decimal{Unscaled: signed(raw), Scale: int(scale)}, isScale && isBytes && scale >= -maxScale && scale <= maxScale
 }
 
-// signed reads a number in two's complement, the highest byte first.
+// signed reads a big-endian two's complement number.
 func signed(raw []byte) *big.Int {
 	n := new(big.Int).SetBytes(raw)
 	if len(raw) > 0 && raw[0] >= 0x80 {
@@ -80,7 +80,7 @@ func signed(raw []byte) *big.Int {
 	return n
 }
 
-// Integer returns a whole number of any width.
+// Integer returns an integer of any width as an int64.
 func Integer(data any) (int64, bool) {
 	switch n := data.(type) {
 	case int8:

@@ -27,7 +27,7 @@ func AppendText(out []byte, param any) []byte {
 	return fmt.Append(out, param)
 }
 
-// toArray converts for PostgreSQL's arrays. Each item goes through the table by itself.
+// toArray converts a value for a PostgreSQL array column. Each item is converted by the rule of the element type.
 func toArray(c *Column, v value) (any, bool, error) {
 	w := arrayWriter{elem: c.elem}
 	var err error

@@ -1,8 +1,8 @@
-// Package coerce decides what becomes of a value of a record in a column of a database.
+// Package coerce converts record values for database columns.
 //
-// Databases round, cut and reinterpret many values without an error. So no value reaches a
-// statement except through [Column.Convert], which consults one table of value type and column
-// class and returns a parameter that the column stores unchanged, or an error. The package does no I/O.
+// Databases silently round, truncate and reinterpret many values. So every value reaches a statement through
+// [Column.Convert], which looks up the value type and column class in one rule table, and returns either a parameter
+// that the column stores unchanged or an error. The package does no I/O.
 package coerce
 
 import (
@@ -25,7 +25,7 @@ const (
 
 func (d Database) isMySQL() bool { return d == MariaDB || d == MySQL }
 
-// Type is the type of a value, as far as columns tell types apart.
+// Type is the type of a value, at the granularity that matters to columns.
 type Type int8
 
 // The types of values.
@@ -102,17 +102,17 @@ func (c *Column) convert(s *plugin.Schema, data any) (param any, rounded bool, e
 	if !known {
 		return nil, false, fmt.Errorf("cannot hold a %T, which is not a type of Connect data", data)
 	}
-	if c.rule.verdicts[t] == refused {
-		return nil, false, fmt.Errorf("takes no value of type %v; %s", t, advice(t, c.rule.class))
+	if c.rule.conversions[t] == rejected {
+		return nil, false, fmt.Errorf("does not accept values of type %v; %s", t, advice(t, c.rule.class))
 	}
 	return c.rule.convert(c, value{t, s, data})
 }
 
-// advice says how to get a value into a column that refuses its type.
+// advice returns how to get a value into a column that rejects its type.
 func advice(t Type, c class) string {
 	switch {
 	case t == Object:
-		return "the transform Flatten gives each field a column, and a JSON column takes the whole"
+		return "the transform Flatten gives each field a column, and a JSON column stores the whole object"
 	case c == dates || c == times || c == timestamps || t == Date || t == Time || t == Timestamp:
 		return "convert the field with the transform TimestampConverter, or change the type of the column"
 	default:

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Description is what the catalog says about a column.
+// Description is a column's entry in the catalog.
 type Description struct {
 	Name string
 	// Declared is the type with its modifiers, such as numeric(9,2)[] or int unsigned. For a
-	// domain it is the type behind it.
+	// domain it is the base type.
 	Declared  string
 	Collation string // in MariaDB and MySQL; it begins with the character set
 	NotNull   bool
@@ -32,19 +32,19 @@ type Column struct {
 	scaled    bool
 	chars     int64 // the longest text in characters, 0 for no limit
 	bytes     int64 // the longest value in bytes, 0 for no limit
-	padded    bool  // shorter values are filled up
+	padded    bool  // shorter values are padded
 	members   []string
 	tick      time.Duration // the precision of times
-	zoned     bool          // times are instants, not what a clock showed
+	zoned     bool          // times are instants rather than wall-clock times
 	nullIsNow bool
 	elem      *Column   // of arrays
 	parts     []*Column // the fields of a composite type, or the bounds of a range
-	cut       string    // the last field of an interval that has limits
+	lastField string    // the last field of an interval that has limits
 
 	multirange bool // its one part is the type of its ranges
 }
 
-// NewColumn returns the column of a description. zone is that of times that have none.
+// NewColumn returns the column for a description. zone applies to times without a zone.
 func NewColumn(d Database, desc Description, zone *time.Location) *Column {
 	c := &Column{Description: desc, database: d, zone: zone}
 	var cl class
@@ -85,11 +85,11 @@ func splitType(declared string) (base string, modifiers []int) {
 	return before + after, modifiers
 }
 
-func modifier(modifiers []int, i, otherwise int) int {
+func modifier(modifiers []int, i, fallback int) int {
 	if i < len(modifiers) {
 		return modifiers[i]
 	}
-	return otherwise
+	return fallback
 }
 
 func (c *Column) setWidth(width int, unsigned bool) {

@@ -12,7 +12,7 @@ import (
 const ExactText = " CHARACTER SET utf8mb4 COLLATE /*M!100202 utf8mb4_nopad_bin */ /*!80017 utf8mb4_0900_bin */"
 
 // ColumnType returns the type of a new column for a value. s is nil if the record has no schema.
-// keyed says that the column is a part of the primary key. The type is empty for a column of SQLite
+// keyed reports whether the column is part of the primary key. The type is empty for a column of SQLite
 // that stores values as they are.
 func ColumnType(d Database, s *plugin.Schema, data any, keyed bool) (string, error) {
 	pick := func(postgres, mysql, sqlite string) (string, error) {
@@ -20,7 +20,7 @@ func ColumnType(d Database, s *plugin.Schema, data any, keyed bool) (string, err
 	}
 	if s == nil {
 		switch t, _ := typeOf(nil, data); {
-		case data == nil: // text takes whatever comes later
+		case data == nil: // text accepts any later value
 			s = &plugin.Schema{Kind: plugin.String}
 		case t == Integer || t == Float || t == Decimal:
 			// JSON has one type of numbers: the 100 of this record may be 104.99 in the next.
@@ -82,7 +82,7 @@ func schemaTypes(s *plugin.Schema, keyed bool) (types [3]string, ok bool) {
 		return types, true
 	}
 	text, blob := "LONGTEXT", "LONGBLOB"
-	if keyed { // MySQL cannot index the whole of those
+	if keyed { // MySQL cannot index those types in full
 		text, blob = "VARCHAR(256)"+ExactText, "VARBINARY(256)"
 	}
 	types, ok = map[plugin.Kind][3]string{

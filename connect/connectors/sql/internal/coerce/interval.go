@@ -14,33 +14,33 @@ func (c *Column) parseInterval(modifiers []int) {
 		return
 	}
 	c.setTick(modifier(modifiers, 0, 6))
-	if c.cut = c.base[strings.LastIndexByte(c.base, ' ')+1:]; c.cut == "interval" {
-		c.cut = "second"
+	if c.lastField = c.base[strings.LastIndexByte(c.base, ' ')+1:]; c.lastField == "interval" {
+		c.lastField = "second"
 	}
 }
 
 // toInterval converts for an interval with fields or a precision. The server drops what is below the last field.
 func (c *Column) toInterval(text string) (param any, rounded bool, err error) {
-	if digits, ok := strings.CutSuffix(text, " microseconds"); ok && c.cut == "day" { // Debezium's durations have no days
+	if digits, ok := strings.CutSuffix(text, " microseconds"); ok && c.lastField == "day" { // Debezium's durations have no days
 		if n, err := strconv.ParseInt(digits, 10, 64); err == nil && n%day.Microseconds() == 0 {
 			return strconv.FormatInt(n/day.Microseconds(), 10) + " days", false, nil
 		}
 	}
 	var v interval
-	known := v.read(strings.ToLower(strings.TrimSpace(text)))
-	if c.cut == "second" {
+	known := v.parse(strings.ToLower(strings.TrimSpace(text)))
+	if c.lastField == "second" {
 		return text, known && !isMultiple(&v.nanos, int64(c.tick)), nil
 	}
 	if !known {
 		return nil, false, fmt.Errorf("takes intervals such as 1 day 02:03 or P1DT2H3M, not %.60q; the type interval takes more forms", text)
 	}
-	if !v.fits(c.cut) {
-		return nil, false, fmt.Errorf("would cut %.60q to whole %ss; change its type to interval", text, c.cut)
+	if !v.fits(c.lastField) {
+		return nil, false, fmt.Errorf("would truncate %.60q to whole %ss; change its type to interval", text, c.lastField)
 	}
 	return text, false, nil
 }
 
-// interval has the three counts that PostgreSQL keeps apart.
+// interval holds the three components that PostgreSQL stores separately.
 type interval struct{ months, days, nanos big.Rat }
 
 func isMultiple(n *big.Rat, unit int64) bool { return new(big.Rat).Quo(n, big.NewRat(unit, 1)).IsInt() }
@@ -58,8 +58,8 @@ func (v *interval) fits(field string) bool {
 	return isMultiple(&v.nanos, int64(time.Minute))
 }
 
-// read reads the styles that PostgreSQL writes. The sign of the whole does not matter here.
-func (v *interval) read(text string) bool {
+// parse parses PostgreSQL's interval output styles. The overall sign does not matter here.
+func (v *interval) parse(text string) bool {
 	if strings.TrimLeft(text, "+-") == "infinity" {
 		return true
 	}
@@ -76,7 +76,7 @@ func (v *interval) read(text string) bool {
 		rest = strings.TrimLeft(rest, " ")
 		text = strings.TrimLeft(rest, "abcdefghijklmnopqrstuvwxyz")
 		unit := rest[:len(rest)-len(text)]
-		if inDate && len(unit) > 1 { // the T follows at once
+		if inDate && len(unit) > 1 { // the T follows immediately
 			unit, text = unit[:1], rest[1:]
 		}
 		if inDate && unit == "m" {

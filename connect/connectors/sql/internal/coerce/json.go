@@ -43,8 +43,8 @@ func toJSON(c *Column, v value) (any, bool, error) {
 	return param, false, nil
 }
 
-// checkJSONNumbers refuses numbers that MySQL cannot hold: in JSON it has integers of 64 bits and floats.
-// Its parser may miss a float by the last digit, unless the digits and the power of ten are exact floats.
+// checkJSONNumbers rejects numbers that MySQL cannot store: its JSON has only 64-bit integers and floats. Its parser may
+// be off in the last digit of a float, unless the digits and the power of ten are both exact floats.
 func checkJSONNumbers(text string) (rounded bool, err error) {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()

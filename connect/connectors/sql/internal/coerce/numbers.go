@@ -140,7 +140,7 @@ func nonFinite(text string) (float64, bool) {
 }
 
 func notANumber(text string) error {
-	return fmt.Errorf("takes finite numbers, not %.60q; a column of a text type takes both", text)
+	return fmt.Errorf("takes finite numbers, not %.60q; a column of a text type accepts any value", text)
 }
 
 func outOfRange(text string) error {
@@ -152,7 +152,7 @@ func wouldRound(text string) error {
 }
 
 func (c *Column) inRange(n int64) bool {
-	return n >= c.min && (n < 0 || uint64(n) <= c.max) || n == 0 // YEAR has 0 beside its range
+	return n >= c.min && (n < 0 || uint64(n) <= c.max) || n == 0 // YEAR also allows 0
 }
 
 func toInteger(c *Column, v value) (any, bool, error) {
@@ -163,7 +163,7 @@ func toInteger(c *Column, v value) (any, bool, error) {
 	n, ok := parseNumber(text)
 	switch {
 	case !ok:
-		return c.integerWord(v)
+		return c.integerFromText(v)
 	case n.scale() > 0:
 		return nil, false, wouldRound(text)
 	}
@@ -176,8 +176,8 @@ func toInteger(c *Column, v value) (any, bool, error) {
 	return nil, false, outOfRange(text)
 }
 
-// integerWord converts text that is not a number. TINYINT(1) is the BOOLEAN of MySQL.
-func (c *Column) integerWord(v value) (any, bool, error) {
+// integerFromText converts text that is not a number. TINYINT(1) is the BOOLEAN of MySQL.
+func (c *Column) integerFromText(v value) (any, bool, error) {
 	if strings.HasPrefix(c.Declared, "tinyint(1)") {
 		return toBoolean(c, v)
 	}
@@ -195,7 +195,7 @@ func toDecimal(c *Column, v value) (any, bool, error) {
 	n, ok := parseNumber(text)
 	switch {
 	case !ok:
-		return c.decimalWord(text)
+		return c.decimalFromText(text)
 	case c.database.isMySQL() && (n.scale() > maxMySQLScale || max(n.point, 0)+max(n.scale(), 0) > maxMySQLPrecision):
 		if n.scale() > c.scale || n.point > c.precision-c.scale { // MariaDB allows a few more digits after the point
 			return nil, false, fmt.Errorf("has too few digits for %.60s; DOUBLE takes the nearest value, and LONGTEXT keeps all", text)
@@ -210,9 +210,9 @@ func toDecimal(c *Column, v value) (any, bool, error) {
 	return n.String(), false, nil
 }
 
-// decimalWord converts text that is not a plain number: PostgreSQL has NaN and Infinity, and writes
+// decimalFromText converts text that is not a plain number: PostgreSQL has NaN and Infinity, and writes
 // money as $1,234.50.
-func (c *Column) decimalWord(text string) (any, bool, error) {
+func (c *Column) decimalFromText(text string) (any, bool, error) {
 	if f, ok := nonFinite(text); ok && c.base == "numeric" {
 		return FormatFloat(f, 64), false, nil
 	}
@@ -263,7 +263,7 @@ func toBoolean(_ *Column, v value) (any, bool, error) {
 	return nil, false, fmt.Errorf("takes true, false, 1 and 0, not %.60q", text)
 }
 
-// toBits converts for MySQL's BIT, which is an unsigned number. Bytes have the highest first.
+// toBits converts for MySQL's BIT, which is an unsigned number. Bytes are big-endian.
 func toBits(c *Column, v value) (any, bool, error) {
 	raw, ok := v.data.([]byte)
 	if !ok {
@@ -279,5 +279,5 @@ func toBits(c *Column, v value) (any, bool, error) {
 	return n, false, nil
 }
 
-// toBitString converts for PostgreSQL's bit, which refuses a string of another length itself.
+// toBitString converts for PostgreSQL's bit. The server rejects a string of the wrong length.
 func toBitString(_ *Column, v value) (any, bool, error) { return v.numberText(), false, nil }

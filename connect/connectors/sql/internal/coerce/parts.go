@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Compound is a type of PostgreSQL that is made of others.
+// Compound is a PostgreSQL type that is built from other types.
 type Compound struct {
 	Kind  string   // as in pg_type: c for a composite type, r for a range, m for a multirange, d for a domain
-	Parts []string // the declared types of its fields, of its bounds, of its ranges, or behind it
+	Parts []string // the declared types of its fields, bounds or ranges, or its base type
 }
 
-// Resolve gives a column of PostgreSQL the parts of its type, so that each goes through the table by itself.
-// The server would round them without an error. compounds are by the name of the type.
+// Resolve attaches the parts of a PostgreSQL column's type, so that each part is converted by its own rule. Otherwise the
+// server would round them silently. compounds is keyed by type name.
 func (c *Column) Resolve(compounds map[string]Compound) {
 	if c.elem != nil {
 		c.elem.Resolve(compounds)
@@ -35,10 +35,12 @@ func (c *Column) Resolve(compounds map[string]Compound) {
 }
 
 // unchecked reports whether only the server can check the values of a column.
-func (c *Column) unchecked() bool { return c.rule.class == others && c.parts == nil && c.cut == "" }
+func (c *Column) unchecked() bool {
+	return c.rule.class == others && c.parts == nil && c.lastField == ""
+}
 
 // toParts converts the text of a composite value or a range, such as (1,"a b") or [1,2). Text of another form,
-// such as empty, is left for the server to read or refuse.
+// such as empty, is left for the server to parse or reject.
 func (c *Column) toParts(text string) (param any, rounded bool, err error) {
 	literal := strings.Trim(text, arraySpace)
 	last := len(literal) - 1
@@ -54,11 +56,11 @@ func (c *Column) toParts(text string) (param any, rounded bool, err error) {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		part, less, err := c.parts[i].convert(nil, item)
+		part, partRounded, err := c.parts[i].convert(nil, item)
 		if err != nil {
 			return nil, false, fmt.Errorf("has a part of type %s that %w", c.parts[i].Declared, err)
 		}
-		if rounded = rounded || less; part != nil {
+		if rounded = rounded || partRounded; part != nil {
 			out = appendQuoted(out, part)
 		}
 	}
@@ -74,13 +76,13 @@ func (c *Column) toRanges(text string) (param any, rounded bool, err error) {
 			return out.String() + text, rounded, nil
 		}
 		end := start + rangeLength(text[start:])
-		part, less, err := c.parts[0].toParts(text[start:end])
+		part, partRounded, err := c.parts[0].toParts(text[start:end])
 		if err != nil {
 			return nil, false, err
 		}
 		out.WriteString(text[:start])
 		out.Write(AppendText(nil, part))
-		text, rounded = text[end:], rounded || less
+		text, rounded = text[end:], rounded || partRounded
 	}
 }
 

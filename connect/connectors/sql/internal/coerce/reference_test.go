@@ -14,19 +14,19 @@ const referencePage = "../../../../../docs/sql-values.md"
 
 const referenceIntro = `# Values in columns
 
-Rendered from the table that the JDBC sink uses. [Connect](connect.md) explains the sink.
+How the [JDBC sink](jdbc.md) converts each type of value for each type of column. This page is generated from the sink's rules.
 
 | entry | meaning |
 |---|---|
-| exact | The column gives back the value. If it would round or cut it, the record fails. |
-| converted | The column gives back the same value in its own type, such as 12 for "12". If there is none, the record fails. |
-| nearest | The column keeps the precision that it has. The log says so once. A value out of range fails. |
+| exact | The column stores the value unchanged. If it would round or truncate it, the record fails. |
+| converted | The column stores the equal value of its own type, such as 12 for "12". If there is none, the record fails. |
+| nearest | The value is rounded to the column's precision, with one warning in the log. A value out of range fails. |
 | - | The record fails. |
 
-A float counts by its shortest decimal form. A string in a JSON column is the text of a document. Times in strings are ISO 8601,
+A float is converted from its shortest decimal form. A string in a JSON column is the text of a document. Times in strings are ISO 8601,
 and those without an offset are in ` + "`db.timezone`" + `. Strings for the types in the last row of PostgreSQL and MySQL are parsed by the
-server. The fields of a composite type and the bounds of a range or multirange count as columns of their types.
-An interval fails if its column lacks one of its fields, and keeps the nearest fraction of a second.
+server. The fields of a composite type and the bounds of a range or multirange are converted like columns of their types.
+An interval fails if its column lacks one of its fields, and fractional seconds are rounded.
 `
 
 func TestReferencePage(t *testing.T) {
@@ -42,8 +42,8 @@ func TestReferencePage(t *testing.T) {
 		page.WriteString("\n|---|" + strings.Repeat("---|", int(typeCount)) + "\n")
 		for _, r := range rules(d) {
 			fmt.Fprintf(&page, "| %s |", r.columns)
-			for _, v := range r.verdicts {
-				fmt.Fprintf(&page, " %s |", map[verdict]string{refused: "-", exact: "exact", converted: "converted", nearest: "nearest"}[v])
+			for _, v := range r.conversions {
+				fmt.Fprintf(&page, " %s |", map[conversion]string{rejected: "-", exact: "exact", converted: "converted", nearest: "nearest"}[v])
 			}
 			page.WriteString("\n")
 		}

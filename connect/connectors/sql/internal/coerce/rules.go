@@ -2,16 +2,16 @@ package coerce
 
 import "slices"
 
-// verdict is what a class of columns does with a type of values.
-type verdict int8
+// conversion is how a column class handles a value type.
+type conversion int8
 
 const (
-	// refused means that the record fails.
-	refused verdict = iota
-	// exact means that the column gives back the value. One that it would round or cut fails.
+	// rejected means that the record fails.
+	rejected conversion = iota
+	// exact means that the column stores the value unchanged. A value that it would round or truncate fails.
 	exact
-	// converted means that the column gives back the same value as its own type, such as 12 for
-	// "12". One that has no equal there fails.
+	// converted means that the column stores the equal value of its own type, such as 12 for "12". A value without an
+	// equivalent fails.
 	converted
 	// nearest means that the column keeps as much precision as it has, which is logged once.
 	nearest
@@ -41,18 +41,18 @@ const (
 	untyped  // SQLite's BLOB affinity
 )
 
-// rule is one row of the table.
+// rule is one row of the rule table.
 type rule struct {
-	class    class
-	verdicts [typeCount]verdict
-	convert  func(*Column, value) (param any, rounded bool, err error)
-	columns  string // the types of the class, for the reference
+	class       class
+	conversions [typeCount]conversion
+	convert     func(*Column, value) (param any, rounded bool, err error)
+	columns     string // the types of the class, for the reference
 }
 
 // rules returns the table of a database.
 func rules(d Database) []rule {
-	const o, e, c, n = refused, exact, converted, nearest
-	type row = [typeCount]verdict
+	const o, e, c, n = rejected, exact, converted, nearest
+	type row = [typeCount]conversion
 	// The order in a row: integer, float, decimal, boolean, string, bytes, date, time, timestamp, array, object.
 	switch d {
 	case PostgreSQL:

@@ -59,7 +59,7 @@ func (c *Column) text(v value) (string, error) {
 	return v.numberText(), nil
 }
 
-// checkText checks the length itself, because servers cut trailing spaces without an error even in strict mode.
+// checkText checks the length itself, because servers silently trim trailing spaces even in strict mode.
 func (c *Column) checkText(text string) error {
 	if !utf8.ValidString(text) {
 		return errNotUTF8
@@ -93,8 +93,8 @@ func (c *Column) encodedSize(text string) int64 {
 	case "utf32":
 		return 4 * int64(utf8.RuneCountInString(text))
 	case "big5", "cp932", "eucjpms", "euckr", "gb18030", "gb2312", "gbk", "sjis", "ujis":
-		// The size is not known here. The server refuses too long a text unless the excess is white
-		// space, so only then is an upper bound needed.
+		// The size is not known here. The server rejects text that is too long unless the excess is white space, so an upper
+		// bound is needed only in that case.
 		if strings.TrimRight(text, " \t\n\v\f\r") != text {
 			return 2 * int64(len(text))
 		}
@@ -174,16 +174,16 @@ func toBinary(c *Column, v value) (any, bool, error) {
 	case c.bytes > 0 && size > c.bytes:
 		return nil, false, tooLong(size, c.bytes, "bytes")
 	case c.padded && size < c.bytes:
-		return nil, false, fmt.Errorf("would fill up the %d bytes of the value with zeros; change its type to VARBINARY", size)
+		return nil, false, fmt.Errorf("would pad the %d bytes of the value with zeros; change its type to VARBINARY", size)
 	case size == 0:
-		return []byte{}, false, nil // drivers take a nil slice for null
+		return []byte{}, false, nil // drivers treat a nil slice as null
 	case v.Type == Bytes:
 		return v.data, false, nil
 	}
 	return raw, false, nil
 }
 
-// toOther converts for types that only the server knows. It parses their text, and refuses what is not valid.
+// toOther converts for types that only the server can validate. It parses their text, and rejects invalid values.
 func toOther(c *Column, v value) (any, bool, error) {
 	raw, isBytes := v.data.([]byte)
 	switch {
@@ -191,7 +191,7 @@ func toOther(c *Column, v value) (any, bool, error) {
 		return c.toRanges(v.numberText())
 	case !isBytes && c.parts != nil:
 		return c.toParts(v.numberText())
-	case !isBytes && c.cut != "":
+	case !isBytes && c.lastField != "":
 		return c.toInterval(v.numberText())
 	case !isBytes || c.database.isMySQL():
 		return v.data, false, nil

@@ -17,7 +17,7 @@ const (
 	debeziumTime    = "io.debezium.time."
 )
 
-// timeType returns which part of a time.Time counts.
+// timeType returns whether a time.Time represents a date, a time or a timestamp.
 func timeType(s *plugin.Schema) Type {
 	if s == nil {
 		return Timestamp
@@ -31,7 +31,7 @@ func timeType(s *plugin.Schema) Type {
 	return Timestamp
 }
 
-// isInstant reports whether a time.Time is an instant. Others are what a clock showed, given in UTC.
+// isInstant reports whether a time.Time is an instant. Otherwise it is a wall-clock time, represented in UTC.
 func (v value) isInstant() bool {
 	return v.Type == Timestamp && (v.schema == nil || !strings.HasPrefix(v.schema.Name, debeziumTime) ||
 		v.schema.Name == debeziumTime+"ZonedTimestamp")
@@ -225,10 +225,10 @@ func (s *scanner) expect(oneOf string) { s.failed = !s.skip(oneOf) || s.failed }
 
 func (s *scanner) countDigits() int { return len(s.rest) - len(strings.TrimLeft(s.rest, "0123456789")) }
 
-func (s *scanner) digits(least, most int) int {
-	count := min(s.countDigits(), most)
+func (s *scanner) digits(minDigits, maxDigits int) int {
+	count := min(s.countDigits(), maxDigits)
 	n, err := strconv.Atoi(s.rest[:count])
-	s.rest, s.failed = s.rest[count:], s.failed || err != nil || count < least
+	s.rest, s.failed = s.rest[count:], s.failed || err != nil || count < minDigits
 	return n
 }
 

@@ -8,28 +8,28 @@ import (
 
 // Column describes a column.
 type Column struct {
-	Name      string
-	Kind      string // the database's type, in lower case, without its length
-	Nullable  bool
-	OldNulls  bool // it is NOT NULL, but that is not validated for the rows from before
-	Defaulted bool // the database fills it in
-	Auto      bool // it counts up by itself
-	Key       int  // its place in the primary key, from 1; 0 for none
-	Precision int  // digits of a decimal; 0 for any number of them
-	Scale     int
-	Unsigned  bool
-	Tick      time.Duration // between two of its times that can be told apart
-	Zoned     bool          // its times are moments; others are what a clock showed
-	Bits      bool          // of PostgreSQL, which writes bits as text
-	Lite      bool          // of SQLite, whose integers and reals are the widest
+	Name               string
+	Kind               string // the database's type, in lower case, without its length
+	Nullable           bool
+	UnvalidatedNotNull bool // it is NOT NULL, but the constraint was not validated for existing rows
+	HasDefault         bool // it has a default value
+	AutoIncrement      bool // auto-increment
+	Key                int  // position in the primary key, from 1; 0 for none
+	Precision          int  // digits of a decimal; 0 for unlimited
+	Scale              int
+	Unsigned           bool
+	Tick               time.Duration // resolution of its times
+	Zoned              bool          // its times are instants rather than wall-clock times
+	Bits               bool          // a PostgreSQL column; PostgreSQL returns bits as text
+	IsSQLite           bool          // a SQLite column; its integers and reals have 64 bits
 
 	Declared  string // the type with its modifiers, such as numeric(9,2)[]; domains are replaced by their types
 	Collation string // of text in MariaDB and MySQL
 	Generated bool   // the database computes it, and it cannot be written
-	Identity  bool   // GENERATED ALWAYS AS IDENTITY: an INSERT needs OVERRIDING SYSTEM VALUE, and an UPDATE is refused
+	Identity  bool   // GENERATED ALWAYS AS IDENTITY: an INSERT needs OVERRIDING SYSTEM VALUE, and an UPDATE fails
 }
 
-// Find returns a column by its name, in any case if no other fits.
+// Find returns a column by name. An exact match is preferred to a case-insensitive one.
 func Find(columns []Column, name string) *Column {
 	for _, same := range []func(a, b string) bool{func(a, b string) bool { return a == b }, strings.EqualFold} {
 		if i := slices.IndexFunc(columns, func(c Column) bool { return same(c.Name, name) }); i >= 0 {
@@ -44,8 +44,7 @@ func IsTimestamp(kind string) bool {
 	return kind == "datetime" || strings.HasPrefix(kind, "timestamp") && !strings.HasSuffix(kind, "[]")
 }
 
-// tick is the time between two that can be told apart with some digits behind the second; a
-// negative number stands for the six of PostgreSQL.
+// tick returns the resolution of a time with the given fractional digits. A negative number means PostgreSQL's default, six.
 func tick(digits int) time.Duration {
 	if digits < 0 {
 		digits = 6

@@ -1,5 +1,5 @@
-// Package database connects to the database of a JDBC URL, and knows what source and sink both
-// need: the quoting of names, the columns of a table, and the missing privileges.
+// Package database connects to the database of a JDBC URL, and provides what the source and the sink share:
+// identifier quoting, column descriptions, and advice on missing privileges.
 package database
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// DB is an open database and how it speaks.
+// DB is an open database and its dialect.
 type DB struct {
 	*sql.DB
 	Dialect
@@ -27,24 +27,22 @@ type DB struct {
 // account is the user of a connection, and the database and schema that its URL names.
 type account struct{ user, database, schema string }
 
-// Explain adds to an error what can be done about it. rights are those that the statement
-// needs on a table.
-func (d *DB) Explain(err error, rights string, t Table) error {
+// Explain adds advice to an error. privileges are those that the statement needs on the table.
+func (d *DB) Explain(err error, privileges string, t Table) error {
 	if err == nil {
 		return nil
 	}
-	if grant := d.grant(err, d.account, rights, t); grant != "" {
-		return fmt.Errorf("%w; let somebody who may do so run: %s", err, grant)
+	if grant := d.grant(err, d.account, privileges, t); grant != "" {
+		return fmt.Errorf("%w; ask a database administrator to run: %s", err, grant)
 	}
 	return d.Advise(err)
 }
 
-// Denied returns an error if a table cannot be seen because rights are missing, and not
-// because it is not there.
-func (d *DB) Denied(ctx context.Context, rights string, t Table) error {
+// CheckPrivileges returns an error if a table is inaccessible because of missing privileges, as opposed to not existing.
+func (d *DB) CheckPrivileges(ctx context.Context, privileges string, t Table) error {
 	_, err := d.ExecContext(ctx, "SELECT 1 FROM "+Quoted(d, t)+" WHERE 1 = 0")
-	if err != nil && d.grant(err, d.account, rights, t) != "" {
-		return d.Explain(err, rights, t)
+	if err != nil && d.grant(err, d.account, privileges, t) != "" {
+		return d.Explain(err, privileges, t)
 	}
 	return nil
 }
@@ -56,11 +54,11 @@ func WithLogger(ctx context.Context, log *slog.Logger) context.Context {
 	return context.WithValue(ctx, loggerKey{}, log)
 }
 
-// Open connects. Its errors never have the password.
+// Open connects to the database. Its errors never contain the password.
 //
-// Of several hosts it takes the first that fits, and all connections of the DB go to that one: a source that asked one server for
-// its open transactions and read the rows of another would lose some. When that host fails, so does the task, and its restart
-// chooses again.
+// With several hosts it picks the first suitable one, and all connections of the DB go to that host: a source that listed
+// the open transactions on one server and read rows from another would lose rows. When that host fails, the task fails
+// too, and picks a host again when it restarts.
 func Open(ctx context.Context, c plugin.Config) (*DB, error) {
 	log, _ := ctx.Value(loggerKey{}).(*slog.Logger)
 	if log == nil {
@@ -71,7 +69,7 @@ func Open(ctx context.Context, c plugin.Config) (*DB, error) {
 		return nil, err
 	}
 	for _, problem := range p.problems {
-		log.Warn("connection parameter", slog.String("key", problem.Key), slog.String("warning", problem.Text))
+		log.Warn("problem with a connection parameter", slog.String("key", problem.Key), slog.String("warning", problem.Text))
 	}
 	zone, err := time.LoadLocation(c.String("db.timezone"))
 	if err != nil {
@@ -86,11 +84,11 @@ func Open(ctx context.Context, c plugin.Config) (*DB, error) {
 		db.SetMaxOpenConns(t.connections)
 		kind, err := serverKind(ctx, db, t.Dialect)
 		if err != nil {
-			failures = append(failures, errors.Join(fmt.Errorf("connect to %s: %w", r.shown, adviseTLS(err, t.Dialect)), db.Close()))
+			failures = append(failures, errors.Join(fmt.Errorf("connect to %s: %w", r.display, adviseTLS(err, t.Dialect)), db.Close()))
 			continue
 		}
 		if len(failures) > 0 {
-			log.Warn("connected after other attempts failed", slog.String("to", r.shown), slog.Any("error", errors.Join(failures...)))
+			log.Warn("connected after other attempts failed", slog.String("to", r.display), slog.Any("error", errors.Join(failures...)))
 		}
 		return &DB{DB: db, Dialect: t.Dialect, Kind: kind, Zone: zone, ZeroIsNull: t.zeroIsNull, account: t.account}, nil
 	}
@@ -103,7 +101,7 @@ type Querier interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-// Collect reads rows of text into structs.
+// Collect scans all rows into a slice and closes them. It returns err unchanged if it is not nil.
 func Collect[T any](rows *sql.Rows, err error, scan func(*sql.Rows, *T) error) ([]T, error) {
 	if err != nil {
 		return nil, err
@@ -120,7 +118,7 @@ func Collect[T any](rows *sql.Rows, err error, scan func(*sql.Rows, *T) error) (
 	return all, rows.Err()
 }
 
-// serverKind connects, and reports what kind of database answers.
+// serverKind connects, and returns the kind of database server.
 func serverKind(ctx context.Context, db *sql.DB, d Dialect) (Kind, error) {
 	switch d.(type) {
 	case postgres:

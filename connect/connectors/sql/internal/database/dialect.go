@@ -18,24 +18,23 @@ const (
 // IsMySQL reports whether the database is MySQL or MariaDB.
 func (k Kind) IsMySQL() bool { return k == MariaDB || k == MySQL }
 
-// Dialect is how one kind of database speaks. Names and values of users reach statements
-// only through Quote and as parameters.
+// Dialect holds the SQL syntax of one kind of database. User-supplied names and values reach statements only through
+// Quote and as parameters.
 type Dialect interface {
-	// Quote writes a name so that it is nothing but a name.
+	// Quote quotes an identifier.
 	Quote(name string) string
-	// Holder writes the nth parameter, from 1.
-	Holder(n int) string
-	// Holders is the most parameters that a statement may have.
-	Holders() int
+	// Placeholder returns the placeholder for the nth parameter, starting at 1.
+	Placeholder(n int) string
+	// MaxParams returns the maximum number of parameters in a statement.
+	MaxParams() int
 
-	// Columns describes a table, in the order of its columns; none for one that is not there.
+	// Columns returns a table's columns in order, or none if the table does not exist.
 	Columns(ctx context.Context, db Querier, t Table) ([]Column, error)
-	// Mark notes what only the kind of database tells about a column.
-	Mark(c *Column)
+	// Annotate sets the database-specific fields of a column.
+	Annotate(c *Column)
 
-	// grant is the statement that gives a user rights on a table, if err says that they are
-	// missing, and "" otherwise.
-	grant(err error, a account, rights string, t Table) string
-	// Advise adds to an error what can be done about it.
+	// grant returns the statement that grants a user privileges on a table if err reports them missing, and "" otherwise.
+	grant(err error, a account, privileges string, t Table) string
+	// Advise adds database-specific advice to an error.
 	Advise(err error) error
 }

@@ -6,19 +6,41 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Keys are those that source and sink share.
+// Keys returns the config keys that the source and the sink share.
 func Keys() []plugin.Key {
 	return []plugin.Key{
-		{Name: "connection.url", Required: true, Importance: plugin.High, Group: "Database", Doc: "Where the database is: jdbc:postgresql://host:5432/db, jdbc:mysql://host:3306/db, jdbc:mariadb://..., jdbc:sqlite:/path/to/file."},
-		{Name: "connection.user", Aliases: []string{"connection.username"}, Importance: plugin.High, Group: "Database", Doc: "User of the database."},
-		{Name: "connection.password", Type: plugin.Secret, Importance: plugin.High, Group: "Database", Doc: "Password of the user."},
-		{Name: "dialect.name", Importance: plugin.Low, Group: "Database", Doc: "Kind of the database.", Ignored: "connection.url tells it"},
-		{Name: "db.timezone", Aliases: []string{"use.time.zone"}, Default: "UTC", Group: "Database", Doc: "Time zone of times that have none.", Refuse: refuseZone},
-		{Name: "quote.sql.identifiers", Aliases: []string{"quote.identifiers", "sql.quote.identifiers"}, Importance: plugin.Low, Group: "Database", Doc: "Whether names are quoted.", Ignored: "names are always quoted"},
-		{Name: "connection.attempts", Type: plugin.Whole, Importance: plugin.Low, Group: "Database", Doc: "How often to try to connect.", Ignored: "a task tries again with growing pauses"},
-		{Name: "connection.backoff.ms", Type: plugin.Long, Importance: plugin.Low, Group: "Database", Doc: "Pause between tries to connect.", Ignored: "a task tries again with growing pauses"},
 		{
-			Name: "jdbc.credentials.provider.class", Importance: plugin.Low, Group: "Database", Doc: "Class that provides the login.",
+			Name: "connection.url", Required: true, Importance: plugin.High, Group: "Database",
+			Doc: "JDBC URL: jdbc:postgresql://host:5432/db, jdbc:mysql://host:3306/db, jdbc:mariadb://..., jdbc:sqlite:/path/to/file.",
+		},
+		{
+			Name: "connection.user", Aliases: []string{"connection.username"}, Importance: plugin.High, Group: "Database",
+			Doc: "Database user.",
+		},
+		{Name: "connection.password", Type: plugin.Secret, Importance: plugin.High, Group: "Database", Doc: "Database password."},
+		{
+			Name: "dialect.name", Importance: plugin.Low, Group: "Database",
+			Doc: "SQL dialect.", Ignored: "it is detected from connection.url",
+		},
+		{
+			Name: "db.timezone", Aliases: []string{"use.time.zone"}, Default: "UTC", Group: "Database",
+			Doc: "Time zone for times that are stored without one.", Refuse: validateZone,
+		},
+		{
+			Name: "quote.sql.identifiers", Aliases: []string{"quote.identifiers", "sql.quote.identifiers"},
+			Importance: plugin.Low, Group: "Database",
+			Doc: "Whether names are quoted.", Ignored: "names are always quoted",
+		},
+		{
+			Name: "connection.attempts", Type: plugin.Whole, Importance: plugin.Low, Group: "Database",
+			Doc: "Number of connection attempts.", Ignored: "tasks retry with exponential backoff",
+		},
+		{
+			Name: "connection.backoff.ms", Type: plugin.Long, Importance: plugin.Low, Group: "Database",
+			Doc: "Backoff between connection attempts.", Ignored: "tasks retry with exponential backoff",
+		},
+		{
+			Name: "jdbc.credentials.provider.class", Importance: plugin.Low, Group: "Database", Doc: "Class that provides the credentials.",
 			Default: "io.confluent.connect.jdbc.util.DefaultJdbcCredentialsProvider", Ignored: noCredentialsProvider,
 		},
 		{
@@ -39,7 +61,7 @@ func DriverKey() plugin.Key {
 	}
 }
 
-func refuseZone(name string) string {
+func validateZone(name string) string {
 	if _, err := time.LoadLocation(name); err != nil {
 		return "want the name of a time zone, such as UTC or Europe/Vienna"
 	}

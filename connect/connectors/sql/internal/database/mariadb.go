@@ -12,25 +12,27 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// mariadb is MySQL too.
+// mariadb is the dialect for MariaDB and MySQL.
 type mariadb struct{}
 
 func (mariadb) Quote(name string) string {
 	return "`" + strings.ReplaceAll(strings.ReplaceAll(name, "\x00", ""), "`", "``") + "`"
 }
 
-func (mariadb) Holder(int) string { return "?" }
+func (mariadb) Placeholder(int) string { return "?" }
 
-func (mariadb) Holders() int { return 65535 }
+func (mariadb) MaxParams() int { return 65535 }
 
-// Columns asks for the key by itself: joined, MariaDB opens every table that there is.
+// Columns queries the primary key separately, because with a join MariaDB opens every table.
 func (mariadb) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
 	const ofTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
 	type keyed struct {
 		name string
 		at   int
 	}
-	rows, err := db.QueryContext(ctx, "SELECT column_name, seq_in_index FROM information_schema.statistics"+ofTable+" AND index_name = 'PRIMARY'", t.Name, t.Schema, t.Schema)
+	rows, err := db.QueryContext(ctx,
+		"SELECT column_name, seq_in_index FROM information_schema.statistics"+ofTable+" AND index_name = 'PRIMARY'",
+		t.Name, t.Schema, t.Schema)
 	key, err := Collect(rows, err, func(r *sql.Rows, k *keyed) error { return r.Scan(&k.name, &k.at) })
 	if err != nil {
 		return nil, err
@@ -43,26 +45,26 @@ func (mariadb) Columns(ctx context.Context, db Querier, t Table) ([]Column, erro
 		FROM information_schema.columns`+ofTable+" ORDER BY ordinal_position", t.Name, t.Schema, t.Schema)
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var digits int
-		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.Defaulted, &c.Auto, &c.Precision, &c.Scale, &c.Unsigned, &digits,
+		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.HasDefault, &c.AutoIncrement, &c.Precision, &c.Scale, &c.Unsigned, &digits,
 			&c.Declared, &c.Collation, &c.Generated)
 		if i := slices.IndexFunc(key, func(k keyed) bool { return k.name == c.Name }); i >= 0 {
 			c.Key = key[i].at
 		}
 		c.Tick = tick(digits)
-		mariadb{}.Mark(c)
+		mariadb{}.Annotate(c)
 		return err
 	})
 }
 
-// Mark knows that times of the kind timestamp are moments; the connection has them in UTC.
-func (mariadb) Mark(c *Column) {
+// Annotate marks timestamp columns as instants; the session returns them in UTC.
+func (mariadb) Annotate(c *Column) {
 	if kind, unsigned := strings.CutPrefix(c.Kind, "unsigned "); unsigned {
 		c.Kind, c.Unsigned = kind, true
 	}
 	c.Zoned = c.Kind == "timestamp"
 }
 
-func (m mariadb) grant(err error, a account, rights string, t Table) string {
+func (m mariadb) grant(err error, a account, privileges string, t Table) string {
 	e := (*mysql.MySQLError)(nil)
 	if !errors.As(err, &e) || e.Number != 1142 && e.Number != 1143 && e.Number != 1044 {
 		return ""
@@ -74,7 +76,7 @@ func (m mariadb) grant(err error, a account, rights string, t Table) string {
 	if t.Schema == "" {
 		t.Schema = a.database
 	}
-	return "GRANT " + rights + " ON " + Quoted(m, t) + " TO " + to
+	return "GRANT " + privileges + " ON " + Quoted(m, t) + " TO " + to
 }
 
 func (mariadb) Advise(err error) error {
@@ -88,5 +90,5 @@ func (mariadb) Advise(err error) error {
 	return err
 }
 
-// deniedUser finds the user as the server knows him, with the host.
+// deniedUser matches the 'user'@'host' account name in a server error.
 func deniedUser() *regexp.Regexp { return regexp.MustCompile(`'[^']*'@'[^']*'`) }

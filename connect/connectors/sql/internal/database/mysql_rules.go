@@ -4,97 +4,97 @@ import "slices"
 
 // mysqlRules covers the parameters of MySQL's and MariaDB's Connector/J.
 func mysqlRules() []rule {
-	return slices.Concat(mysqlObeyed(), mysqlRefused(), mysqlIgnored(), mysqlTuning())
+	return slices.Concat(mysqlSupported(), mysqlRejected(), mysqlIgnored(), mysqlTuning())
 }
 
-func mysqlObeyed() []rule {
+func mysqlSupported() []rule {
 	return []rule{
-		{effect: obeyed, names: "user password/password1", text: "The login; they override connection.user and connection.password."},
-		{effect: obeyed, names: "dbname/database", text: "The database, if the URL names none."},
+		{effect: supported, names: "user password/password1", text: "Credentials; they override connection.user and connection.password."},
+		{effect: supported, names: "dbname/database", text: "The database, if the URL names none."},
 		{
-			effect: obeyed, names: "sslMode",
+			effect: supported, names: "sslMode",
 			text: "DISABLED, PREFERRED, REQUIRED, VERIFY_CA, VERIFY_IDENTITY, or MariaDB's disable, trust, verify-ca, verify-full. The " +
 				"default is PREFERRED for jdbc:mysql: and DISABLED for jdbc:mariadb:.",
 		},
 		{
-			effect: obeyed, names: "useSSL requireSSL verifyServerCertificate",
+			effect: supported, names: "useSSL requireSSL verifyServerCertificate",
 			text: "Without sslMode: useSSL=false is DISABLED, verifyServerCertificate=true is VERIFY_CA, and useSSL=true or " +
 				"requireSSL=true is REQUIRED.",
 		},
 		{
-			effect: obeyed, names: "trustServerCertificate disableSslHostnameVerification",
+			effect: supported, names: "trustServerCertificate disableSslHostnameVerification",
 			text: "MariaDB's useSsl=true, and useSSL=true with jdbc:mariadb:, is VERIFY_IDENTITY; these lower it to REQUIRED and " +
 				"VERIFY_CA.",
 		},
 		{
-			effect: obeyed,
+			effect: supported,
 			names: "serverSslCert trustCertificateKeyStoreUrl/trustStore trustCertificateKeyStorePassword/trustStorePassword " +
 				"fallbackToSystemTrustStore",
 			text: "The certificates to trust: a PEM, DER, PKCS12 or JKS file, or PEM text; by default those of the system.",
 		},
 		{
-			effect: obeyed,
+			effect: supported,
 			names:  "clientCertificateKeyStoreUrl/keyStore clientCertificateKeyStorePassword/keyStorePassword keyPassword",
 			text:   "The client's certificate and key, in a PKCS12 or JKS file.",
 		},
 		{
-			effect: obeyed, names: "tlsVersions/enabledTLSProtocols/enabledSslProtocolSuites tlsCiphersuites/enabledSSLCipherSuites",
+			effect: supported, names: "tlsVersions/enabledTLSProtocols/enabledSslProtocolSuites tlsCiphersuites/enabledSSLCipherSuites",
 			text: "The versions (TLSv1.2, TLSv1.3) and cipher suites that are allowed.",
 		},
 		{
-			effect: obeyed, names: "serverRSAPublicKeyFile allowPublicKeyRetrieval",
-			text: "The key that encrypts the password without TLS. The server is asked for it unless allowPublicKeyRetrieval=false.",
+			effect: supported, names: "serverRSAPublicKeyFile allowPublicKeyRetrieval",
+			text: "The key that encrypts the password without TLS. It is requested from the server unless allowPublicKeyRetrieval=false.",
 		},
 		{
-			effect: obeyed, names: "sessionVariables initSql transactionIsolation connectionCollation",
-			text: "Settings of the session. It still runs in UTC, in utf8mb4, with autocommit and in a strict sql_mode.",
+			effect: supported, names: "sessionVariables initSql transactionIsolation connectionCollation",
+			text: "Session settings. The session still runs in UTC, in utf8mb4, with autocommit and in a strict sql_mode.",
 		},
 		{
-			effect: obeyed, names: "failOverReadOnly",
+			effect: supported, names: "failOverReadOnly",
 			text: "In a plain list of hosts of jdbc:mysql:, all but the first are read-only unless it is false.",
 		},
 		{
-			effect: obeyed, names: "connectTimeout socketTimeout",
-			text: "Milliseconds to connect and log in (30,000 by default), and that the server may be silent during a statement.",
+			effect: supported, names: "connectTimeout socketTimeout",
+			text: "Timeouts in milliseconds: to connect and log in (30,000 by default), and for each read or write.",
 		},
 		{
-			effect: obeyed, names: "localSocket useCompression",
+			effect: supported, names: "localSocket useCompression",
 			text: "A Unix socket to connect to, and compression.",
 		},
 		{
-			effect: obeyed, names: "zeroDateTimeBehavior",
+			effect: supported, names: "zeroDateTimeBehavior",
 			text: "CONVERT_TO_NULL reads dates such as 0000-00-00 as null; otherwise their rows fail.",
 		},
 	}
 }
 
-func mysqlRefused() []rule {
+func mysqlRejected() []rule {
 	return []rule{
-		{effect: refused, names: "maxRows", text: "results are never cut; remove it and narrow the rows with query", unless: "-1 0"},
+		{effect: rejected, names: "maxRows", text: "results are never truncated; remove it and filter the rows with query", unless: "-1 0"},
 		{
-			effect: refused, names: "socketFactory socksProxyHost tlsSocketType",
-			text:   "other transports cannot be used; remove it and connect through a local proxy, such as that of the cloud's provider",
+			effect: rejected, names: "socketFactory socksProxyHost tlsSocketType",
+			text:   "other transports cannot be used; remove it and connect through a local proxy, such as your cloud provider's",
 			unless: "com.mysql.cj.protocol.StandardSocketFactory default",
 		},
 		{
-			effect: refused, names: "authenticationPlugins disabledAuthenticationPlugins restrictedAuth",
-			text: "the ways to log in cannot be limited; remove it and protect the login with sslMode=VERIFY_IDENTITY",
+			effect: rejected, names: "authenticationPlugins disabledAuthenticationPlugins restrictedAuth",
+			text: "authentication methods cannot be restricted; remove it and protect the login with sslMode=VERIFY_IDENTITY",
 		},
 		{
-			effect: refused,
+			effect: rejected,
 			names:  "fipsCompliantJsse KeyManagerFactoryProvider keyStoreProvider sslContextProvider trustManagerFactoryProvider",
 			text:   "Java's security providers cannot be used; remove it and set sslMode=VERIFY_IDENTITY",
 			unless: "false",
 		},
 		{
-			effect: refused, names: "propertiesTransform queryInterceptors connectionLifecycleInterceptors",
+			effect: rejected, names: "propertiesTransform queryInterceptors connectionLifecycleInterceptors",
 			text: "Java classes cannot be loaded, and these may change the connection or its queries; remove it",
 		},
 		{
-			effect: refused, names: "galeraAllowedState",
+			effect: rejected, names: "galeraAllowedState",
 			text: "the state of a Galera node is not checked; remove it and set sessionVariables=wsrep_sync_wait=1",
 		},
-		{effect: refused, names: "paranoid", text: "errors name the host and the user; remove it", unless: "false"},
+		{effect: rejected, names: "paranoid", text: "errors name the host and the user; remove it", unless: "false"},
 	}
 }
 
@@ -111,7 +111,7 @@ func mysqlIgnored() []rule {
 			names: "authenticationOpenidConnectCallbackHandler authenticationWebAuthnCallbackHandler credentialType " +
 				"defaultAuthenticationPlugin idTokenFile ldapServerHostname ociConfigFile ociConfigProfile password2 password3 " +
 				"servicePrincipalName disconnectOnExpiredPasswords",
-			text: "the login uses one password, in the way that the server asks for",
+			text: "authentication uses one password and the method that the server requests",
 		},
 		{
 			effect: ignored,
@@ -143,7 +143,7 @@ func mysqlIgnored() []rule {
 		},
 		{
 			effect: ignored, names: "jdbcCompliantTruncation allowNanAndInf sendFractionalSeconds sendFractionalSecondsForTime",
-			text: "values are sent whole, and one that does not fit its column fails",
+			text: "values are sent unmodified, and one that does not fit its column fails",
 		},
 		{effect: ignored, names: "createDatabaseIfNotExist", text: "the database must exist", unless: "false"},
 		{effect: ignored, names: "autocommit useAffectedRows", text: "the connectors manage their transactions"},

@@ -22,9 +22,9 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// sessionStatement sets what the connectors rely on, whatever the server's defaults and the URL say. Without it the server would
-// cut or replace values that do not fit, turn an id of 0 into the next number or an empty string into NULL, show a source the
-// same snapshot forever, or end results early. Other modes stay, because a user's query may depend on them.
+// sessionStatement sets what the connectors rely on, regardless of the server's defaults and the URL. Without it the server could
+// truncate or replace values that do not fit, turn an ID of 0 into the next auto-increment value or an empty string into NULL, show a
+// source the same snapshot forever, or truncate results. Other SQL modes are kept, because a user's query may depend on them.
 const sessionStatement = `SET time_zone = '+00:00', autocommit = 1, sql_select_limit = 18446744073709551615, sql_mode = CONCAT(
 	REPLACE(REPLACE(@@sql_mode, 'EMPTY_STRING_IS_NULL', 'STRICT_ALL_TABLES'), 'ALLOW_INVALID_DATES', 'STRICT_ALL_TABLES'),
 	',STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO')`
@@ -54,26 +54,26 @@ func mysqlTarget(u *jdbcURL, p *params, log *slog.Logger) target {
 		if i > 0 && othersReadOnly {
 			c.setup = append(slices.Clone(setup), readOnlyStatement)
 		}
-		shown := c.config.Addr + "/" + base.DBName
-		t.routes = append(t.routes, route{shown: shown, connector: c})
+		display := c.config.Addr + "/" + base.DBName
+		t.routes = append(t.routes, route{display: display, connector: c})
 		if mode == tlsPrefer { // old servers offer only versions or ciphers that Go does not have
 			plain := &mysqlConnector{config: c.config.Clone(), setup: c.setup, timeout: timeout}
 			plain.config.TLS = nil
-			t.routes = append(t.routes, route{shown: shown + " without TLS", connector: plain, onlyAfter: isHandshakeError})
+			t.routes = append(t.routes, route{display: display + " without TLS", connector: plain, onlyAfter: isHandshakeError})
 		}
 	}
 	return t
 }
 
-// isHandshakeError reports whether a server was reached and did not get as far as accepting or refusing the login.
+// isHandshakeError reports whether a server was reached but the connection failed before it accepted or rejected the login.
 func isHandshakeError(err error) bool {
-	_, answered := errors.AsType[*mysql.MySQLError](err)
+	_, responded := errors.AsType[*mysql.MySQLError](err)
 	op, failed := errors.AsType[*net.OpError](err)
-	return !answered && (!failed || op.Op != "dial") && !errors.Is(err, context.DeadlineExceeded)
+	return !responded && (!failed || op.Op != "dial") && !errors.Is(err, context.DeadlineExceeded)
 }
 
-// primaries returns the hosts that may be used. The drivers use the replicas of a replication URL only when a program asks for
-// a read-only connection, which the connectors do not.
+// primaries returns the hosts that may be used. The Java drivers use the replicas in a replication URL only for read-only
+// connections, which the connectors never request.
 func primaries(u *jdbcURL) []host {
 	var hosts []host
 	for i, h := range u.hosts {
@@ -91,7 +91,7 @@ func mysqlConfig(p *params, log *slog.Logger) *mysql.Config {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net = p.get("user"), p.get("password"), "tcp"
 	c.ClientFoundRows = true
-	c.MaxAllowedPacket = 0 // as the server has it
+	c.MaxAllowedPacket = 0 // use the server's value
 	c.Logger = driverLog{log}
 	c.ReadTimeout = p.duration("socketTimeout", time.Millisecond, 0)
 	c.WriteTimeout = c.ReadTimeout
@@ -227,7 +227,7 @@ func mysqlRoots(p *params) *x509.CertPool {
 	return nil
 }
 
-// mysqlSetup returns the statements that begin each session.
+// mysqlSetup returns the statements that initialize each session.
 func mysqlSetup(p *params) []string {
 	var statements []string
 	for _, item := range splitList(p.get("sessionVariables"), ",;") {
@@ -253,9 +253,9 @@ func mysqlSetup(p *params) []string {
 		statements = append(statements, "SET SESSION TRANSACTION ISOLATION LEVEL "+level)
 	}
 	collation := "utf8mb4_general_ci"
-	if own := strings.ToLower(p.get("connectionCollation")); strings.HasPrefix(own, "utf8mb4_") && isWord(own) {
-		collation = own
-	} else if own != "" {
+	if configured := strings.ToLower(p.get("connectionCollation")); strings.HasPrefix(configured, "utf8mb4_") && isWord(configured) {
+		collation = configured
+	} else if configured != "" {
 		p.warn(p.values["connectionCollation"], "connectionCollation is ignored: want a collation of utf8mb4")
 	}
 	// A server may ignore the character set of the handshake.
@@ -266,7 +266,7 @@ func mysqlSetup(p *params) []string {
 type mysqlConnector struct {
 	config  *mysql.Config
 	setup   []string
-	timeout time.Duration // of all that; 0 for none
+	timeout time.Duration // for connecting and setup; 0 for none
 }
 
 // Driver implements driver.Connector.
@@ -304,7 +304,7 @@ func (c *mysqlConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	return conn, nil
 }
 
-// driverLog takes what the driver would print to the standard error. It often has the cause of an "invalid connection".
+// driverLog logs what the driver would print to standard error, which often includes the cause of an "invalid connection".
 type driverLog struct{ log *slog.Logger }
 
 // Print implements mysql.Logger.

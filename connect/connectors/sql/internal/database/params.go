@@ -13,21 +13,21 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// effect is what becomes of a parameter of a JDBC driver.
+// effect is how a JDBC driver parameter is handled.
 type effect string
 
 const (
-	obeyed  effect = "obeyed"
-	ignored effect = "ignored" // with a warning
-	refused effect = "refused" // it protects or narrows, and cannot be obeyed
+	supported effect = "supported"
+	ignored   effect = "ignored"  // with a warning
+	rejected  effect = "rejected" // unsupported, and unsafe to ignore because it protects the connection or restricts results
 )
 
-// rule says what becomes of some parameters. docs/jdbc-urls.md is rendered from the rules.
+// rule describes how a group of parameters is handled. docs/jdbc-urls.md is rendered from the rules.
 type rule struct {
 	effect effect
-	names  string // separated by spaces; a/b makes b another name of a
+	names  string // separated by spaces; a/b makes b an alias of a
 	text   string // what they do, why they are harmless, or what to do instead
-	unless string // values, separated by spaces, that ask for nothing: they cause no warning and no error
+	unless string // space-separated values that request nothing, and so cause no warning or error
 }
 
 // params are the parameters of a connection, from its URL and from connection.* keys. Reading one that has an invalid value
@@ -52,22 +52,22 @@ func readParams(u *jdbcURL, c plugin.Config) *params {
 			inURL = append(inURL, param{"connection.url", unescapeQuery(name), unescapeQuery(value)})
 		}
 	}
-	all := slices.Concat(passedThrough(c), inURL) // the last one counts
+	all := slices.Concat(passedThrough(c), inURL) // the last one wins
 	if u.scheme == schemeMySQL {                  // Connector/J alone lets properties override the URL
 		all = slices.Concat(inURL, passedThrough(c))
 	}
 	p, rules := &params{values: map[string]param{}}, rulesOf(u.scheme)
-	for _, one := range all {
-		r, name := findRule(rules, u.scheme, one.name)
+	for _, given := range all {
+		r, name := findRule(rules, u.scheme, given.name)
 		switch {
-		case r == nil && one.key != "connection.url":
+		case r == nil && given.key != "connection.url":
 			// CheckURL reports it, unless it is a key of the connector.
-		case r == nil && (one.value == "" || !regexp.MustCompile(`^[\w.-]+$`).MatchString(one.name)):
-			p.warn(one, "a part of the URL is not a known parameter and is ignored; an & in a value must be written as %26")
+		case r == nil && (given.value == "" || !regexp.MustCompile(`^[\w.-]+$`).MatchString(given.name)):
+			p.warn(given, "a part of the URL is not a known parameter and is ignored; an & in a value must be written as %26")
 		case r == nil:
-			p.warn(one, one.name+" is ignored: the JDBC driver has no such parameter")
+			p.warn(given, given.name+" is ignored: the JDBC driver has no such parameter")
 		default:
-			p.apply(r, name, one)
+			p.apply(r, name, given)
 		}
 	}
 	return p
@@ -89,8 +89,8 @@ func passedThrough(c plugin.Config) []param {
 
 // findRule returns the rule of a parameter and its first name, or nil.
 //
-// MariaDB's and SQLite's drivers ignore the case of names. pgJDBC does not, so a currentschema never had an effect and must not
-// get one. A wrong case is still not a reason to connect without TLS.
+// MariaDB's and SQLite's drivers match names case-insensitively. pgJDBC does not, so currentschema never had an effect and must
+// not get one. TLS parameters are the exception: wrong case must not lead to a connection without TLS.
 func findRule(rules []rule, scheme, name string) (*rule, string) {
 	exact := scheme == schemePostgres && !strings.HasPrefix(strings.ToLower(name), "ssl")
 	for i := range rules {
@@ -117,28 +117,28 @@ func rulesOf(scheme string) []rule {
 	}
 }
 
-func (p *params) apply(r *rule, name string, one param) {
+func (p *params) apply(r *rule, name string, given param) {
 	switch {
-	case r.effect == obeyed:
-		if !strings.Contains(strings.ToLower(name), "password") && name != "initSql" && holdsPassword(one.value) {
-			p.fail(one, errStrayPassword.Error())
-		} else if name != "user" || one.value != "" {
-			p.values[name] = one
+	case r.effect == supported:
+		if !strings.Contains(strings.ToLower(name), "password") && name != "initSql" && holdsPassword(given.value) {
+			p.fail(given, errStrayPassword.Error())
+		} else if name != "user" || given.value != "" {
+			p.values[name] = given
 		}
-	case one.value == "" || slices.Contains(strings.Fields(strings.ToLower(r.unless)), strings.ToLower(one.value)):
-	case r.effect == refused:
-		p.fail(one, one.name+" is not supported: "+r.text)
+	case given.value == "" || slices.Contains(strings.Fields(strings.ToLower(r.unless)), strings.ToLower(given.value)):
+	case r.effect == rejected:
+		p.fail(given, given.name+" is not supported: "+r.text)
 	default:
-		p.warn(one, one.name+" has no effect: "+r.text)
+		p.warn(given, given.name+" has no effect: "+r.text)
 	}
 }
 
-func (p *params) warn(one param, text string) {
-	p.problems = append(p.problems, plugin.Problem{Key: one.key, Text: text, Warning: true})
+func (p *params) warn(given param, text string) {
+	p.problems = append(p.problems, plugin.Problem{Key: given.key, Text: text, Warning: true})
 }
 
-func (p *params) fail(one param, text string) {
-	p.problems = append(p.problems, plugin.Problem{Key: one.key, Text: text})
+func (p *params) fail(given param, text string) {
+	p.problems = append(p.problems, plugin.Problem{Key: given.key, Text: text})
 }
 
 // invalid records that a parameter cannot be used.
@@ -164,10 +164,10 @@ func (p *params) has(name string) bool {
 	return ok
 }
 
-// flag returns a boolean. A name without a value is true. Flags decide about TLS and writing, so a misspelt value is an error.
-func (p *params) flag(name string, otherwise bool) bool {
+// flag returns a boolean. A name without a value is true. Flags control TLS and writing, so a misspelled value is an error.
+func (p *params) flag(name string, fallback bool) bool {
 	if !p.has(name) {
-		return otherwise
+		return fallback
 	}
 	switch strings.ToLower(strings.TrimSpace(p.get(name))) {
 	case "", "true", "yes", "on", "1":
@@ -176,7 +176,7 @@ func (p *params) flag(name string, otherwise bool) bool {
 		return false
 	}
 	p.invalid(name, errors.New("want true or false"))
-	return otherwise
+	return fallback
 }
 
 // choice returns a value in lower case, which must be one of the choices, or "" if it is not set.
@@ -190,13 +190,13 @@ func (p *params) choice(name string, choices ...string) string {
 }
 
 // duration returns a timeout that is given as a number of units; 0 is none. An invalid one is only a warning.
-func (p *params) duration(name string, unit, otherwise time.Duration) time.Duration {
+func (p *params) duration(name string, unit, fallback time.Duration) time.Duration {
 	if !p.has(name) {
-		return otherwise
+		return fallback
 	}
 	if n, err := strconv.ParseFloat(strings.TrimSpace(p.get(name)), 64); err == nil && n >= 0 && n < 1<<31 {
 		return time.Duration(n * float64(unit))
 	}
 	p.warn(p.values[name], p.values[name].name+" is ignored: want a number that is not negative")
-	return otherwise
+	return fallback
 }

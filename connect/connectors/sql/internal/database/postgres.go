@@ -18,9 +18,9 @@ func (postgres) Quote(name string) string {
 	return `"` + strings.ReplaceAll(strings.ReplaceAll(name, "\x00", ""), `"`, `""`) + `"`
 }
 
-func (postgres) Holder(n int) string { return "$" + strconv.Itoa(n) }
+func (postgres) Placeholder(n int) string { return "$" + strconv.Itoa(n) }
 
-func (postgres) Holders() int { return 65535 }
+func (postgres) MaxParams() int { return 65535 }
 
 // declaredType is the type of the attribute a, through any depth of domains and arrays of domains.
 const declaredType = `WITH RECURSIVE chain(id, modifier, brackets, depth) AS (
@@ -55,7 +55,8 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 			a.attidentity <> '' OR `+defaultIsNextval+`,
 			coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum), 0), base.modifier,
 			a.attgenerated <> '', a.attidentity = 'a', (`+declaredType+`)
-		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid JOIN pg_class c ON c.oid = a.attrelid
+		JOIN pg_namespace n ON n.oid = c.relnamespace
 		CROSS JOIN LATERAL (`+baseType+`) base
 		LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
 		LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisprimary
@@ -63,12 +64,12 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 		AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.Name, t.Schema)
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var modifier int
-		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.OldNulls, &c.Defaulted, &c.Auto, &c.Key, &modifier,
+		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.UnvalidatedNotNull, &c.HasDefault, &c.AutoIncrement, &c.Key, &modifier,
 			&c.Generated, &c.Identity, &c.Declared)
 		if err != nil {
 			return err
 		}
-		postgres{}.Mark(c)
+		postgres{}.Annotate(c)
 		switch {
 		case c.Kind == "numeric" && modifier > 0:
 			c.Precision, c.Scale = (modifier-4)>>16, ((modifier-4)&0x7ff^0x400)-0x400 // the scale has 11 bits and a sign
@@ -79,22 +80,22 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 	})
 }
 
-func (postgres) Mark(c *Column) {
+func (postgres) Annotate(c *Column) {
 	c.Bits, c.Zoned = true, c.Kind == "timestamp with time zone" || c.Kind == "timestamptz"
 }
 
-func (p postgres) grant(err error, a account, rights string, t Table) string {
+func (p postgres) grant(err error, a account, privileges string, t Table) string {
 	e := (*pgconn.PgError)(nil)
 	// The server skips the schemas of the search path that the user may not use, and then finds none to create a table in.
 	if !errors.As(err, &e) || e.Code != "42501" && (e.Code != "3F000" || t.Schema != "") {
 		return ""
 	}
-	t.Schema = cmp.Or(t.Schema, a.schema) // whoever runs the statement has another search path
+	t.Schema = cmp.Or(t.Schema, a.schema) // the administrator who runs the statement has a different search path
 	schema := cmp.Or(t.Schema, "public")
 	switch {
-	case rights == "ALTER":
+	case privileges == "ALTER":
 		return "ALTER TABLE " + Quoted(p, t) + " OWNER TO " + p.Quote(a.user)
-	case rights == "CREATE":
+	case privileges == "CREATE":
 		return "GRANT USAGE, CREATE ON SCHEMA " + p.Quote(schema) + " TO " + p.Quote(a.user)
 	case strings.Contains(e.Message, "row-level security"): // no grant helps
 		return ""
@@ -104,7 +105,7 @@ func (p postgres) grant(err error, a account, rights string, t Table) string {
 	case strings.Contains(e.Message, "for schema "):
 		return "GRANT USAGE ON SCHEMA " + p.Quote(schema) + " TO " + p.Quote(a.user)
 	}
-	return "GRANT " + rights + " ON " + Quoted(p, t) + " TO " + p.Quote(a.user)
+	return "GRANT " + privileges + " ON " + Quoted(p, t) + " TO " + p.Quote(a.user)
 }
 
 func (postgres) Advise(err error) error {

@@ -151,7 +151,7 @@ type noticeLog struct {
 	log *slog.Logger
 
 	mu     sync.Mutex
-	minute time.Time    // when the counts began
+	minute time.Time    // start of the current rate limit window
 	counts map[bool]int // by whether they are warnings, so that notices do not crowd those out
 }
 

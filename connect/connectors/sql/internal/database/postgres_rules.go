@@ -4,63 +4,63 @@ import "slices"
 
 // postgresRules covers the parameters of pgJDBC, and those of libpq that mean the same.
 func postgresRules() []rule {
-	return slices.Concat(postgresObeyed(), postgresRefused(), postgresIgnored())
+	return slices.Concat(postgresSupported(), postgresRejected(), postgresIgnored())
 }
 
-func postgresObeyed() []rule {
+func postgresSupported() []rule {
 	return []rule{
-		{effect: obeyed, names: "user password", text: "The login; they override connection.user and connection.password."},
-		{effect: obeyed, names: "PGHOST PGPORT PGDBNAME", text: "They override the hosts, the ports and the database of the URL."},
-		{effect: obeyed, names: "ssl", text: "Unless sslmode is set: true is verify-full, and a value of sslmode is that mode."},
-		{effect: obeyed, names: "sslmode", text: "disable, allow, prefer (the default), require, verify-ca or verify-full."},
+		{effect: supported, names: "user password", text: "Credentials; they override connection.user and connection.password."},
+		{effect: supported, names: "PGHOST PGPORT PGDBNAME", text: "They override the hosts, the ports and the database of the URL."},
+		{effect: supported, names: "ssl", text: "Unless sslmode is set: true is verify-full, and a value of sslmode is that mode."},
+		{effect: supported, names: "sslmode", text: "disable, allow, prefer (the default), require, verify-ca or verify-full."},
 		{
-			effect: obeyed, names: "sslrootcert",
+			effect: supported, names: "sslrootcert",
 			text: "PEM file with the certificates to trust; by default ~/.postgresql/root.crt, or else those of the system.",
 		},
 		{
-			effect: obeyed, names: "sslcert sslkey sslpassword",
+			effect: supported, names: "sslcert sslkey sslpassword",
 			text: "The client's certificate and key: PEM or DER files, or a .p12 or .pfx file with its password.",
 		},
 		{
-			effect: obeyed, names: "sslfactory sslfactoryarg",
+			effect: supported, names: "sslfactory sslfactoryarg",
 			text: "pgJDBC's LibPQFactory, NonValidatingFactory, DefaultJavaSSLFactory (with the system's certificates) and " +
-				"SingleCertValidatingFactory (with file: or PEM text). Other classes are refused.",
+				"SingleCertValidatingFactory (with file: or PEM text). Other classes are rejected.",
 		},
 		{
-			effect: obeyed, names: "sslNegotiation channelBinding/channel_binding requireAuth/require_auth",
-			text: "How TLS begins, and which ways to log in are accepted.",
+			effect: supported, names: "sslNegotiation channelBinding/channel_binding requireAuth/require_auth",
+			text: "How TLS is negotiated, and which authentication methods are accepted.",
 		},
-		{effect: obeyed, names: "currentSchema/search_path options ApplicationName/application_name", text: "Settings of the session."},
+		{effect: supported, names: "currentSchema/search_path options ApplicationName/application_name", text: "Session settings."},
 		{
-			effect: obeyed, names: "targetServerType/target_session_attrs",
+			effect: supported, names: "targetServerType/target_session_attrs",
 			text: "Which of the hosts is used: any, primary, secondary, preferPrimary or preferSecondary.",
 		},
 		{
-			effect: obeyed, names: "readOnly readOnlyMode",
-			text: "Transactions are read-only, and with readOnlyMode=always the session is. A sink is refused.",
+			effect: supported, names: "readOnly readOnlyMode",
+			text: "Transactions are read-only, and with readOnlyMode=always the session is. A sink is rejected.",
 		},
-		{effect: obeyed, names: "connectTimeout/connect_timeout loginTimeout", text: "Seconds to connect and log in; 30 by default."},
-		{effect: obeyed, names: "socketTimeout", text: "Seconds that the server may be silent during a statement."},
+		{effect: supported, names: "connectTimeout/connect_timeout loginTimeout", text: "Seconds to connect and log in; 30 by default."},
+		{effect: supported, names: "socketTimeout", text: "Read timeout in seconds."},
 	}
 }
 
-func postgresRefused() []rule {
+func postgresRejected() []rule {
 	return []rule{
 		{
-			effect: refused, names: "gssEncMode",
+			effect: rejected, names: "gssEncMode",
 			text:   "there is no GSS encryption; use sslmode=verify-full",
 			unless: "disable allow prefer",
 		},
 		{
-			effect: refused, names: "sslhostnameverifier",
+			effect: rejected, names: "sslhostnameverifier",
 			text:   "Java classes cannot be loaded; remove it and use sslmode=verify-full or verify-ca",
 			unless: "org.postgresql.ssl.PGjdbcHostnameVerifier",
 		},
 		{
-			effect: refused, names: "socketFactory",
-			text: "Java classes cannot be loaded; remove it and connect through a proxy, such as that of the cloud's provider",
+			effect: rejected, names: "socketFactory",
+			text: "Java classes cannot be loaded; remove it and connect through a proxy, such as your cloud provider's",
 		},
-		{effect: refused, names: "service", text: "pg_service.conf is not read; write its settings into the URL"},
+		{effect: rejected, names: "service", text: "pg_service.conf is not read; write its settings into the URL"},
 	}
 }
 
@@ -74,7 +74,7 @@ func postgresIgnored() []rule {
 			effect: ignored,
 			names: "gsslib gssResponseTimeout gssUseDefaultCreds jaasApplicationName jaasLogin kerberosServerName sspiServiceClass " +
 				"useSpnego",
-			text: "there is no login with Kerberos or SSPI",
+			text: "Kerberos and SSPI authentication are not supported",
 		},
 		{
 			effect: ignored,
@@ -82,7 +82,7 @@ func postgresIgnored() []rule {
 			text:   "no statement stays prepared on the server, so poolers work without it",
 			unless: "0",
 		},
-		{effect: ignored, names: "stringtype", text: "the server always takes text as the type of its column", unless: "unspecified"},
+		{effect: ignored, names: "stringtype", text: "the server always parses text as the type of its column", unless: "unspecified"},
 		{
 			effect: ignored, names: "loadBalanceHosts hostRecheckSeconds",
 			text:   "hosts are tried in their order whenever a task starts",
@@ -97,7 +97,7 @@ func postgresIgnored() []rule {
 			effect: ignored, names: "sslResponseTimeout scramMaxIterations cancelSignalTimeout",
 			text: "connectTimeout limits the whole login",
 		},
-		{effect: ignored, names: "logServerErrorDetail", text: "errors never have the detail, which may quote a row", unless: "false"},
+		{effect: ignored, names: "logServerErrorDetail", text: "errors never include the detail, which may quote a row", unless: "false"},
 		{effect: ignored, names: "localSocketAddress", text: "the system chooses the address to connect from"},
 		{effect: ignored, names: "tcpKeepAlive tcpNoDelay", text: "both are always on", unless: "true"},
 		{

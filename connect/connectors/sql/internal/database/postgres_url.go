@@ -54,7 +54,7 @@ func postgresTarget(u *jdbcURL, p *params, log *slog.Logger) target {
 			for _, fallback := range c.Fallbacks {
 				adjustTLS(fallback.TLSConfig)
 			}
-			t.routes = append(t.routes, route{shown: dsn.Host + dsn.Path, connector: newPostgresConnector(c, t.readOnly)})
+			t.routes = append(t.routes, route{display: dsn.Host + dsn.Path, connector: newPostgresConnector(c, t.readOnly)})
 		}
 	}
 	return t
@@ -121,7 +121,7 @@ func serverTypes(p *params) []string {
 	}
 }
 
-// The values of sslfactory that pgJDBC brings.
+// The sslfactory classes that ship with pgJDBC.
 const (
 	factoryLibPQ         = "org.postgresql.ssl.LibPQFactory"
 	factoryOldLibPQ      = "org.postgresql.ssl.jdbc4.LibPQFactory"
@@ -130,8 +130,8 @@ const (
 	factorySingleCert    = "org.postgresql.ssl.SingleCertValidatingFactory"
 )
 
-// postgresTLS adds the TLS mode to settings. It returns a function that adds to a configuration of pgx what pgx cannot be told:
-// keys in Java's formats, and the checks of an sslfactory.
+// postgresTLS adds the TLS mode to settings. It returns a function that adds what pgx's settings cannot express to a TLS
+// configuration: keys in Java's formats, and the checks of an sslfactory.
 func postgresTLS(p *params, settings url.Values) func(*tls.Config) {
 	p.choice("sslfactory", factoryLibPQ, factoryOldLibPQ, factoryNonValidating, factoryJava, factorySingleCert)
 	factory := strings.TrimSpace(p.get("sslfactory"))
@@ -152,14 +152,14 @@ func postgresTLS(p *params, settings url.Values) func(*tls.Config) {
 		settings.Del("sslrootcert")
 		return func(*tls.Config) {}
 	}
-	own := postgresCertificate(p)
+	clientCerts := postgresCertificate(p)
 	trust := factoryTrust(p, factory)
 	return func(c *tls.Config) {
 		if c == nil {
 			return
 		}
-		if own != nil {
-			c.Certificates = own
+		if clientCerts != nil {
+			c.Certificates = clientCerts
 		}
 		trust(c)
 	}
@@ -192,16 +192,16 @@ func postgresCertificate(p *params) []tls.Certificate {
 		return nil
 	}
 	home, _ := os.UserHomeDir() // without one, the error names the file that is missing
-	var own []tls.Certificate
+	var clientCerts []tls.Certificate
 	var err error
 	if strings.HasSuffix(key, ".p12") || strings.HasSuffix(key, ".pfx") {
-		own, err = readKeyStore(key, p.get("sslpassword"), "")
+		clientCerts, err = readKeyStore(key, p.get("sslpassword"), "")
 	} else {
-		own, err = readKeyPair(cmp.Or(cert, filepath.Join(home, ".postgresql", "postgresql.crt")),
+		clientCerts, err = readKeyPair(cmp.Or(cert, filepath.Join(home, ".postgresql", "postgresql.crt")),
 			cmp.Or(key, filepath.Join(home, ".postgresql", "postgresql.pk8")))
 	}
 	if err != nil {
 		p.fail(param{key: "connection.url"}, "sslcert and sslkey: "+err.Error())
 	}
-	return own
+	return clientCerts
 }

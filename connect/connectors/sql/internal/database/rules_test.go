@@ -59,8 +59,8 @@ func TestEachParameterHasOneRule(t *testing.T) {
 	}
 }
 
-// A rule alone obeys nothing: the code that builds the connection has to read the parameter.
-func TestObeyedParametersAreRead(t *testing.T) {
+// A rule alone has no effect: the code that builds the connection has to read the parameter.
+func TestSupportedParametersAreRead(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{schemePostgres: "postgres_url.go", schemeMySQL: "mysql_url.go", schemeSQLite: "sqlite_url.go"}
 	for scheme, file := range files {
@@ -71,7 +71,7 @@ func TestObeyedParametersAreRead(t *testing.T) {
 		for _, r := range rulesOf(scheme) {
 			for names := range strings.FieldsSeq(r.names) {
 				name, _, _ := strings.Cut(names, "/")
-				if r.effect == obeyed && r.names != sqlitePragmas && !strings.Contains(string(code), `"`+name+`"`) {
+				if r.effect == supported && r.names != sqlitePragmas && !strings.Contains(string(code), `"`+name+`"`) {
 					t.Errorf("%s does not read %s", file, name)
 				}
 			}
@@ -79,11 +79,11 @@ func TestObeyedParametersAreRead(t *testing.T) {
 	}
 }
 
-func TestParametersThatAreNotObeyedAreReported(t *testing.T) {
+func TestUnsupportedParametersAreReported(t *testing.T) {
 	t.Parallel()
 	for _, scheme := range []string{schemePostgres, schemeMySQL, schemeSQLite} {
 		url := "jdbc:" + scheme + "://localhost/shop"
-		for _, r := range slices.DeleteFunc(rulesOf(scheme), func(r rule) bool { return r.effect == obeyed }) {
+		for _, r := range slices.DeleteFunc(rulesOf(scheme), func(r rule) bool { return r.effect == supported }) {
 			name := strings.Fields(r.names)[0]
 			for _, c := range []plugin.Config{config(url + "?" + name + "=x"), config(url, "connection."+name+"=x")} {
 				if name == "password" && c.Has("connection.password") { // the connector's own key
@@ -107,17 +107,17 @@ const pageStart = `# JDBC URLs
 
 <!-- Rendered from the rules in connect/connectors/sql/internal/database by make docs. -->
 
-The JDBC source and sink of [connect](connect.md) take the URLs of the Java drivers. A parameter stands in the URL, or in a key
-such as ~connection.sslmode~ or ~hibernate.connection.sslmode~. If it is in both, the URL counts, except with ~jdbc:mysql:~.
+The JDBC source and sink of [Connect](connect.md) accept the URLs of the Java drivers. Set a parameter in the URL, or in a key
+such as ~connection.sslmode~ or ~hibernate.connection.sslmode~. If it is in both, the URL wins, except with ~jdbc:mysql:~.
 
 | effect | meaning |
 |---|---|
-| obeyed | It works as the table says. |
-| refused | It protects or narrows, and cannot be obeyed. The connector does not start. |
+| supported | It works as described. |
+| rejected | It is unsupported, and ignoring it could weaken security or change results. The connector does not start. |
 | ignored | It is harmless. Creating the connector gives a warning, as it does for a name that is not listed. |
 
-A URL may list several hosts: ~//one:5432,two:5432/shop~. A task takes the first that answers and fits, and stays on it until it
-restarts. Of a ~replication:~ URL only the primary is used.
+A URL may list several hosts: ~//one:5432,two:5432/shop~. A task uses the first reachable, suitable host, and stays on it until it
+restarts. With a ~replication:~ URL, only the primary is used.
 `
 
 func TestReferencePage(t *testing.T) {
@@ -131,7 +131,7 @@ func TestReferencePage(t *testing.T) {
 		fmt.Fprintf(&page, "\n## %s\n\n| parameters | effect | notes |\n|---|---|---|\n", part[0])
 		for _, r := range rulesOf(part[1]) {
 			text := r.text
-			if r.effect != obeyed {
+			if r.effect != supported {
 				text = strings.ToUpper(text[:1]) + text[1:] + "."
 			}
 			if r.unless != "" {

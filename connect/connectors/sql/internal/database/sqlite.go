@@ -13,9 +13,9 @@ type sqlite struct{}
 
 func (sqlite) Quote(name string) string { return postgres{}.Quote(name) }
 
-func (sqlite) Holder(int) string { return "?" }
+func (sqlite) Placeholder(int) string { return "?" }
 
-func (sqlite) Holders() int { return 32766 }
+func (sqlite) MaxParams() int { return 32766 }
 
 func (s sqlite) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
 	rows, err := db.QueryContext(ctx, `SELECT name, lower(type), "notnull", dflt_value IS NOT NULL, pk, hidden > 1,
@@ -23,11 +23,11 @@ func (s sqlite) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 		FROM pragma_table_xinfo(?1) WHERE hidden <> 1`, t.Name)
 	all, err := Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var notNull bool
-		if err := r.Scan(&c.Name, &c.Kind, &notNull, &c.Defaulted, &c.Key, &c.Generated, &c.Declared); err != nil {
+		if err := r.Scan(&c.Name, &c.Kind, &notNull, &c.HasDefault, &c.Key, &c.Generated, &c.Declared); err != nil {
 			return err
 		}
 		c.Nullable = !notNull && c.Key == 0
-		sqlite{}.Mark(c)
+		sqlite{}.Annotate(c)
 		kind, size, sized := strings.Cut(c.Kind, "(")
 		c.Kind = strings.TrimSpace(kind)
 		if sized {
@@ -45,13 +45,13 @@ func (s sqlite) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 	}
 	for i := range all {
 		if keys == 1 && all[i].Key == 1 && all[i].Kind == "integer" { // another name of the rowid
-			all[i].Auto, all[i].Defaulted = true, true
+			all[i].AutoIncrement, all[i].HasDefault = true, true
 		}
 	}
 	return all, err
 }
 
-func (sqlite) Mark(c *Column) { c.Lite, c.Tick = true, time.Second }
+func (sqlite) Annotate(c *Column) { c.IsSQLite, c.Tick = true, time.Second }
 
 func (sqlite) grant(error, account, string, Table) string { return "" }
 

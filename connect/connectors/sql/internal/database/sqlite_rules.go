@@ -4,16 +4,16 @@ package database
 func sqliteRules() []rule {
 	return []rule{
 		{
-			effect: obeyed, names: "open_mode mode immutable",
-			text: "Whether the file is opened read-only, and whether a missing one is created. A sink refuses a read-only one.",
+			effect: supported, names: "open_mode mode immutable",
+			text: "Whether the file is opened read-only, and whether a missing one is created. A sink rejects a read-only file.",
 		},
 		{
-			effect: obeyed, names: sqlitePragmas,
+			effect: supported, names: sqlitePragmas,
 			text: "They are run as pragmas. By default busy_timeout is 10000 and foreign_keys is on. journal_mode OFF and MEMORY are " +
 				"ignored.",
 		},
 		{
-			effect: refused, names: "password key hexkey cipher",
+			effect: rejected, names: "password key hexkey cipher",
 			text: "encrypted databases cannot be opened; remove it if the file is not encrypted",
 		},
 		{

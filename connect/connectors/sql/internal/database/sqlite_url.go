@@ -24,7 +24,7 @@ func sqliteTarget(u *jdbcURL, p *params) target {
 	file := filePath(u.database)
 	mode := sqliteMode(p)
 	if file == "" || mode == "memory" || strings.HasPrefix(file, ":memory:") || strings.HasPrefix(file, ":resource:") {
-		p.fail(param{key: "connection.url"}, "want jdbc:sqlite:/path/to/file; a database in memory is gone with its connection")
+		p.fail(param{key: "connection.url"}, "want jdbc:sqlite:/path/to/file; a database in memory is lost when its connection closes")
 	}
 	query := url.Values{"_txlock": {"immediate"}, "_pragma": sqlitePragmaValues(p)}
 	if mode != "" {
@@ -40,7 +40,7 @@ func sqliteTarget(u *jdbcURL, p *params) target {
 	}
 	return target{
 		Dialect: sqlite{}, connections: 2, readOnly: mode == "ro" || p.flag("query_only", false),
-		routes: []route{{shown: file, connector: connector}},
+		routes: []route{{display: file, connector: connector}},
 	}
 }
 
@@ -66,14 +66,14 @@ func sqlitePragmaValues(p *params) []string {
 	defaults := map[string]string{"busy_timeout": "10000", "foreign_keys": "1"}
 	for name := range strings.FieldsSeq(sqlitePragmas) {
 		value := defaults[name]
-		switch own := strings.ToLower(p.get(name)); {
-		case own == "":
-		case !isWord(own):
+		switch configured := strings.ToLower(p.get(name)); {
+		case configured == "":
+		case !isWord(configured):
 			p.warn(p.values[name], name+" is ignored: want a word or a number")
-		case name == "journal_mode" && (own == "off" || own == "memory"):
+		case name == "journal_mode" && (configured == "off" || configured == "memory"):
 			p.warn(p.values[name], "journal_mode is ignored: without a journal on disk, a crash would corrupt the database")
 		default:
-			value = own
+			value = configured
 		}
 		if value != "" {
 			pragmas = append(pragmas, name+"("+value+")")

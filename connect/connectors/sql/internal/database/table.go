@@ -4,10 +4,10 @@ import (
 	"strings"
 )
 
-// OffsetsTable keeps how far each sink is, in the database that it writes.
+// OffsetsTable stores the offsets of each sink in its target database.
 const OffsetsTable = "weir_offsets"
 
-// Table names a table. Schema is empty for the one that the connection is in.
+// Table names a table. Schema is empty for the connection's current schema.
 type Table struct{ Schema, Name string }
 
 // String returns the name without quotes.
@@ -24,7 +24,7 @@ func ParseTable(text string) Table {
 	return t
 }
 
-// ParseTables reads names as QuotedName writes them, with commas between.
+// ParseTables parses a comma-separated list of names in the format of QuotedName.
 func ParseTables(text string) []Table {
 	var all []Table
 	for text != "" {
@@ -96,7 +96,7 @@ func QuotedList(d Dialect, names []string) string {
 	return strings.Join(all, ", ")
 }
 
-// QuotedName writes a table so that ParseTable reads it.
+// QuotedName formats a table name so that ParseTable can parse it.
 func QuotedName(t Table) string {
 	quote := func(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 	if t.Schema == "" {

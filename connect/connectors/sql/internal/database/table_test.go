@@ -6,9 +6,10 @@ import (
 	"testing"
 )
 
-func TestNamesOfTables(t *testing.T) {
+func TestParseTableNames(t *testing.T) {
 	for text, want := range map[string]Table{
-		`orders`: {Name: "orders"}, `public.orders`: {"public", "orders"}, `shop.public.orders`: {"public", "orders"}, `"a.b"."c""d"`: {"a.b", `c"d`}, "`a``b`": {Name: "a`b"},
+		`orders`: {Name: "orders"}, `public.orders`: {"public", "orders"}, `shop.public.orders`: {"public", "orders"},
+		`"a.b"."c""d"`: {"a.b", `c"d`}, "`a``b`": {Name: "a`b"},
 		`it's "one"`: {Name: `it's "one"`}, `"open`: {Name: `"open`}, `a,b`: {Name: "a,b"}, ``: {},
 	} {
 		if got := ParseTable(text); got != want {

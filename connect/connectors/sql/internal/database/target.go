@@ -12,10 +12,10 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// defaultConnectTimeout bounds connecting and logging in, so that a server that is silent does not hang a task.
+// defaultConnectTimeout limits connecting and logging in, so that an unresponsive server does not hang a task.
 const defaultConnectTimeout = 30 * time.Second
 
-// target is the database of a configuration, as the Go drivers want it.
+// target is the configured database, translated for the Go drivers.
 type target struct {
 	Dialect
 	account
@@ -25,9 +25,9 @@ type target struct {
 	readOnly    bool
 }
 
-// route is one way to reach the database: a host, and what is asked of it.
+// route is one way to reach the database: a host and its connection settings.
 type route struct {
-	shown     string // for people, without the password
+	display   string // for messages, without the password
 	connector driver.Connector
 	// onlyAfter reports whether the route is worth trying after the one before it failed with err; nil for always.
 	onlyAfter func(err error) bool
@@ -60,7 +60,7 @@ func resolve(c plugin.Config, log *slog.Logger) (target, *params) {
 func CheckURL(connector *plugin.Connector, c plugin.Config) []plugin.Problem {
 	t, p := resolve(c, slog.New(slog.DiscardHandler))
 	if t.readOnly && connector.Sink != nil {
-		p.fail(param{key: "connection.url"}, "the URL asks for a read-only connection, and a sink writes; remove that parameter")
+		p.fail(param{key: "connection.url"}, "the URL requests a read-only connection, and a sink writes; remove that parameter")
 	}
 	u, err := parseURL(c.String("connection.url"))
 	if err != nil {

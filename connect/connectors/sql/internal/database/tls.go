@@ -16,25 +16,25 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// The levels of TLS, by PostgreSQL's names.
+// The TLS modes, using PostgreSQL's names.
 const (
 	tlsDisable    = "disable"
-	tlsPrefer     = "prefer" // if the server has it
+	tlsPrefer     = "prefer" // if the server supports it
 	tlsRequire    = "require"
 	tlsVerifyCA   = "verify-ca"
-	tlsVerifyFull = "verify-full" // the name of the host too
+	tlsVerifyFull = "verify-full" // also verifies the host name
 )
 
-// verifyChainOnly makes c check who signed the server's certificate, but not the name in it.
+// verifyChainOnly makes c verify the server's certificate chain, but not its host name.
 func verifyChainOnly(c *tls.Config) {
 	roots := c.RootCAs
 	c.InsecureSkipVerify = true
 	alsoVerify(c, func(s tls.ConnectionState) error {
-		between := x509.NewCertPool()
+		intermediates := x509.NewCertPool()
 		for _, cert := range s.PeerCertificates[1:] {
-			between.AddCert(cert)
+			intermediates.AddCert(cert)
 		}
-		if _, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between}); err != nil {
+		if _, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates}); err != nil {
 			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 		}
 		return nil
@@ -169,7 +169,7 @@ func limitCiphers(c *tls.Config, list string) error {
 	if !has13 {
 		c.MaxVersion = tls.VersionTLS12
 	}
-	// Go offers all suites of TLS 1.3 whatever the configuration says, so the server's choice is checked.
+	// Go offers all suites of TLS 1.3 regardless of the configuration, so the server's choice is checked.
 	alsoVerify(c, func(s tls.ConnectionState) error {
 		if name := tls.CipherSuiteName(s.CipherSuite); !slices.Contains(names, name) {
 			return fmt.Errorf("the server chose the cipher suite %s; add it to those in connection.url", name)
@@ -181,7 +181,7 @@ func limitCiphers(c *tls.Config, list string) error {
 
 func isListSeparator(r rune) bool { return r == ',' || r == ';' || r == ' ' }
 
-// adviseTLS adds to the error of a certificate that is not trusted how to go on.
+// adviseTLS adds advice to an error about an untrusted certificate.
 func adviseTLS(err error, d Dialect) error {
 	_, rejected := errors.AsType[*tls.CertificateVerificationError](err)
 	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)

@@ -57,8 +57,8 @@ func selfSigned(ips ...net.IP) *tls.Certificate {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: must(x509.ParseCertificate(der))}
 }
 
-// secure does the server's part of a handshake, and says how the login will arrive.
-func secure(conn net.Conn, cert *tls.Certificate) (net.Conn, string) {
+// serverHandshake performs the server side of a TLS handshake, and describes the resulting connection.
+func serverHandshake(conn net.Conn, cert *tls.Certificate) (net.Conn, string) {
 	s := tls.Server(conn, &tls.Config{Certificates: []tls.Certificate{*cert}, ClientAuth: tls.RequestClientCert})
 	switch {
 	case s.Handshake() != nil:
@@ -71,7 +71,7 @@ func secure(conn net.Conn, cert *tls.Certificate) (net.Conn, string) {
 	return s, "login=tls"
 }
 
-// mockPostgres refuses each login with an error that says how it arrived. Without a certificate it has no TLS.
+// mockPostgres rejects each login with an error that describes the connection. Without a certificate it has no TLS.
 func mockPostgres(conn net.Conn, cert *tls.Certificate) {
 	read := func() []byte {
 		var size uint32
@@ -86,7 +86,7 @@ func mockPostgres(conn net.Conn, cert *tls.Certificate) {
 			conn.Write([]byte("N"))
 		} else {
 			conn.Write([]byte("S"))
-			if conn, how = secure(conn, cert); conn == nil {
+			if conn, how = serverHandshake(conn, cert); conn == nil {
 				return
 			}
 		}
@@ -115,7 +115,7 @@ func mockMySQL(conn net.Conn, cert *tls.Certificate) {
 	write("\x0a8.4.0\x00\x01\x00\x00\x0012345678\x00" + capabilities + "\x2d\x02\x00\x08\x00\x15" + strings.Repeat("\x00", 10) +
 		"123456789012\x00mysql_native_password\x00")
 	if len(read()) == 32 { // SSLRequest
-		if conn, how = secure(conn, cert); conn == nil {
+		if conn, how = serverHandshake(conn, cert); conn == nil {
 			return
 		}
 		read()
@@ -123,9 +123,9 @@ func mockMySQL(conn net.Conn, cert *tls.Certificate) {
 	write("\xff\x15\x04#28000" + how + ".")
 }
 
-// TestTLSIsNotWeakerThanTheURLAsks connects to four servers: one without TLS, one that is not trusted, one that is trusted
-// and has another name, and one that is right. "-" means that the login is not sent.
-func TestTLSIsNotWeakerThanTheURLAsks(t *testing.T) {
+// TestTLSIsAtLeastAsStrictAsTheURL connects to four servers: one without TLS, one untrusted, one trusted but with the wrong
+// host name, and one valid. "-" means that no credentials are sent.
+func TestTLSIsAtLeastAsStrictAsTheURL(t *testing.T) {
 	t.Parallel()
 	dir, here := t.TempDir(), net.IPv4(127, 0, 0, 1)
 	misnamed, right, client := selfSigned(), selfSigned(here), selfSigned()

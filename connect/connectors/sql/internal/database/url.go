@@ -12,7 +12,7 @@ import (
 )
 
 // A URL may hold a password, and in a malformed one the password can end up in any part. So no error in this file quotes
-// the URL or a part of it, and a URL is refused if a part that servers quote in their errors seems to hold a password.
+// the URL or a part of it, and a URL is rejected if a part that servers quote in their errors seems to hold a password.
 var (
 	errURL = errors.New("want a URL such as jdbc:postgresql://host:5432/database?name=value&name=value; " +
 		"characters such as / ? @ & in a password must be percent-encoded, or the password set in connection.password")
@@ -66,7 +66,8 @@ func parseURL(text string) (*jdbcURL, error) {
 	case schemeMySQL, schemeMariaDB:
 		err = u.parseMode(rest)
 	default:
-		return nil, errors.New("the URL is not of a supported database; want jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite: at its start")
+		return nil, errors.New("the URL is not for a supported database; " +
+			"want jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite: at its start")
 	}
 	if err != nil {
 		return nil, err
@@ -156,7 +157,7 @@ func parseHostProperties(text string) (h host, err error) {
 	return h, nil
 }
 
-// splitList splits text at each of the separators that stands outside of quotes and parentheses.
+// splitList splits text at each separator that is outside of quotes and parentheses.
 func splitList(text, separators string) []string {
 	var items []string
 	var quote rune

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-func TestRoutesOfURLs(t *testing.T) {
+func TestURLRoutes(t *testing.T) {
 	t.Parallel()
 	for url, want := range map[string]string{
 		"jdbc:postgresql://a/shop":                                                       "a:5432/shop",
@@ -31,7 +31,7 @@ func TestRoutesOfURLs(t *testing.T) {
 	} {
 		var got []string
 		for _, r := range mustResolve(t, url).routes {
-			got = append(got, r.shown)
+			got = append(got, r.display)
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: %q, want %s", url, got, want)
@@ -39,13 +39,13 @@ func TestRoutesOfURLs(t *testing.T) {
 	}
 }
 
-func TestProblemsOfURLs(t *testing.T) {
+func TestURLProblems(t *testing.T) {
 	t.Parallel()
 	const pg, my = "jdbc:postgresql://a/shop?", "jdbc:mysql://a/shop?"
 	sink := &plugin.Connector{Keys: append(Keys(), DriverKey())}
 	sink.Sink = func(context.Context, plugin.Task) (plugin.Sink, error) { return nil, nil }
 	for _, c := range []struct{ url, key, want string }{
-		{"jdbc:oracle:thin:@a", "", "error: not of a supported database"},
+		{"jdbc:oracle:thin:@a", "", "error: not for a supported database"},
 		{"jdbc:mysql:other://a/shop", "", "error: want a URL"},
 		{"jdbc:mysql://(host=a,sslMode=REQUIRED)/shop", "", "error: go after the ?"},
 		{"jdbc:sqlite::memory:", "", "error: in memory"},
@@ -100,14 +100,14 @@ func TestErrorsHaveNoPassword(t *testing.T) {
 		} {
 			c := config("jdbc:" + scheme + "://" + strings.ReplaceAll(form, "H", host))
 			_, err := Open(t.Context(), c)
-			if said := fmt.Sprint(err, CheckURL(&plugin.Connector{Keys: Keys()}, c)); err == nil || strings.Contains(said, "s3cret") {
-				t.Errorf("%s %s: %s", scheme, form, said)
+			if output := fmt.Sprint(err, CheckURL(&plugin.Connector{Keys: Keys()}, c)); err == nil || strings.Contains(output, "s3cret") {
+				t.Errorf("%s %s: %s", scheme, form, output)
 			}
 		}
 	}
 }
 
-func TestTimeoutsEndTheWaitForASilentServer(t *testing.T) {
+func TestTimeoutsWithUnresponsiveServer(t *testing.T) {
 	t.Parallel()
 	host := listen(t, func(net.Conn) { <-t.Context().Done() })
 	for url, want := range map[string]string{
@@ -124,7 +124,7 @@ func TestTimeoutsEndTheWaitForASilentServer(t *testing.T) {
 	}
 }
 
-func TestParametersOfSQLite(t *testing.T) {
+func TestSQLiteParameters(t *testing.T) {
 	t.Parallel()
 	url := "jdbc:sqlite:" + filepath.Join(t.TempDir(), "shop.db")
 	if _, err := Open(t.Context(), config(url+"?open_mode=2")); err == nil {

@@ -1,5 +1,5 @@
-// Package decode chooses the schemas of columns, and turns what drivers return into values of records. A value that its
-// schema cannot hold is an error.
+// Package decode chooses the schemas of columns, and converts driver values to record values. A value that its schema
+// cannot hold is an error.
 package decode
 
 import (
@@ -23,7 +23,7 @@ type Field struct {
 	local     *time.Location // of times that have no zone of their own; nil for others
 }
 
-// Decoder says how columns become fields.
+// Decoder converts columns to fields.
 type Decoder struct {
 	numbers string // numeric.mapping
 	times   string // timestamp.granularity
@@ -51,7 +51,7 @@ func IsInteger(c database.Column) bool {
 	return k >= plugin.Int8 && k <= plugin.Int64
 }
 
-// kinds are the types of columns whose schema is a kind alone.
+// kinds maps the column types that have a primitive schema to its kind.
 func kinds() map[string]plugin.Kind {
 	return map[string]plugin.Kind{
 		"tinyint": plugin.Int8, "smallint": plugin.Int16, "int2": plugin.Int16, "integer": plugin.Int32, "int": plugin.Int32,
@@ -73,7 +73,7 @@ func (r Decoder) Field(c database.Column) Field {
 	f := Field{Column: c, Schema: s}
 	logical := func(kind plugin.Kind, name string) { s.Kind, s.Name, s.Version = kind, name, 1 }
 	if known := kinds()[c.Kind]; known != 0 {
-		f.Schema = r.plain(c, known)
+		f.Schema = r.primitiveSchema(c, known)
 		return f
 	}
 	switch {
@@ -95,15 +95,15 @@ func (r Decoder) Field(c database.Column) Field {
 	return f
 }
 
-// plain is the schema of numbers, bytes and booleans. SQLite's numbers are the widest, and
-// unsigned ones need a wider kind. The widest of those has none: Java's connectors send it as an
-// int64, and most columns that count up by themselves in MySQL are of it.
-func (r Decoder) plain(c database.Column, kind plugin.Kind) *plugin.Schema {
+// primitiveSchema returns the schema for numbers, bytes and booleans. SQLite's numbers have 64 bits, and unsigned integers
+// need the next wider kind. BIGINT UNSIGNED has none, so by default it is an int64: the Java connectors send it that way,
+// and most auto-increment columns in MySQL have that type.
+func (r Decoder) primitiveSchema(c database.Column, kind plugin.Kind) *plugin.Schema {
 	s := &plugin.Schema{Kind: kind, Optional: c.Nullable}
 	switch {
-	case kind <= plugin.Int64 && c.Lite:
+	case kind <= plugin.Int64 && c.IsSQLite:
 		s.Kind = plugin.Int64
-	case kind == plugin.Float32 && c.Lite:
+	case kind == plugin.Float32 && c.IsSQLite:
 		s.Kind = plugin.Float64
 	case kind == plugin.Int64 && c.Unsigned && r.precise:
 		s.Kind, s.Name, s.Version, s.Params = plugin.Bytes, plugin.DecimalName, 1, map[string]string{plugin.ScaleParam: "0"}
@@ -113,8 +113,8 @@ func (r Decoder) plain(c database.Column, kind plugin.Kind) *plugin.Schema {
 	return s
 }
 
-// decimal chooses the schema of exact numbers. Those of any scale are text, so that no digit
-// is lost, unless the user prefers floats.
+// decimal chooses the schema for exact numbers. Those without a fixed scale are text, so that no digit is lost, unless
+// the user prefers floats.
 func (r Decoder) decimal(c database.Column, s *plugin.Schema) {
 	float := strings.HasPrefix(r.numbers, "best_fit")
 	whole := c.Scale == 0 && c.Precision > 0 && c.Precision < 19 && r.numbers != "none"
@@ -137,7 +137,7 @@ func (r Decoder) decimal(c database.Column, s *plugin.Schema) {
 	}
 }
 
-// timestamp chooses the schema of times. That of Kafka Connect counts milliseconds.
+// timestamp chooses the schema for timestamps. Kafka Connect's Timestamp has millisecond precision.
 func (r Decoder) timestamp(s *plugin.Schema) {
 	switch r.times {
 	case "micros_long", "nanos_long":
@@ -148,7 +148,7 @@ func (r Decoder) timestamp(s *plugin.Schema) {
 	}
 }
 
-// Read turns what a driver gives into data of the field.
+// Read converts a driver value to the field's data.
 func (r Decoder) Read(f *Field, data any) (any, error) {
 	if data == nil {
 		return nil, nil
@@ -169,11 +169,11 @@ func (r Decoder) Read(f *Field, data any) (any, error) {
 func (r Decoder) convert(f *Field, data any) (any, error) {
 	switch {
 	case f.timestamp || f.Schema.Name == plugin.DateName:
-		return r.moment(f, data)
+		return r.readTime(f, data)
 	case f.Schema.Name == plugin.DecimalName:
-		return exact(f.Schema, data)
+		return toDecimal(f.Schema, data)
 	case f.Schema.Name == plugin.TimeName:
-		return clock(data)
+		return timeOfDay(data)
 	}
 	switch f.Schema.Kind {
 	case plugin.Int8, plugin.Int16, plugin.Int32, plugin.Int64:
@@ -188,12 +188,12 @@ func (r Decoder) convert(f *Field, data any) (any, error) {
 		}
 		return []byte(fmt.Sprint(data)), nil // SQLite keeps text and numbers in any column
 	default:
-		return characters(data)
+		return toText(data)
 	}
 }
 
-// characters returns a value as text. Converters would replace bytes that are not UTF-8.
-func characters(data any) (any, error) {
+// toText returns a value as text. Converters would replace bytes that are not UTF-8.
+func toText(data any) (any, error) {
 	switch x := data.(type) {
 	case string:
 		if !utf8.ValidString(x) {
@@ -206,7 +206,7 @@ func characters(data any) (any, error) {
 	return fmt.Sprint(data), nil
 }
 
-func exact(s *plugin.Schema, data any) (any, error) {
+func toDecimal(s *plugin.Schema, data any) (any, error) {
 	scale, _ := strconv.Atoi(s.Params[plugin.ScaleParam])
 	d, err := plugin.ParseDecimal(fmt.Sprint(data))
 	if err != nil {
@@ -214,7 +214,7 @@ func exact(s *plugin.Schema, data any) (any, error) {
 	}
 	d, whole := d.Rescale(scale)
 	if !whole {
-		return nil, fmt.Errorf("%v has more than %d digits behind the point", data, scale)
+		return nil, fmt.Errorf("%v has more than %d digits after the decimal point", data, scale)
 	}
 	return d, nil
 }
@@ -230,7 +230,7 @@ func integer(kind plugin.Kind, data any) (any, error) {
 		}
 	case float64:
 		if n = int64(x); float64(n) != x {
-			return nil, fmt.Errorf("%v is no whole number", x)
+			return nil, fmt.Errorf("%v is not an integer", x)
 		}
 	default:
 		var err error
@@ -238,11 +238,11 @@ func integer(kind plugin.Kind, data any) (any, error) {
 			if errors.Is(err, strconv.ErrRange) {
 				return nil, fmt.Errorf("%v does not fit an int64", data)
 			}
-			return nil, fmt.Errorf("%.60q is no whole number", fmt.Sprint(data))
+			return nil, fmt.Errorf("%.60q is not an integer", fmt.Sprint(data))
 		}
 	}
-	most := int64(math.MaxInt64) >> (64 - 8<<(kind-plugin.Int8))
-	if n > most || n < -most-1 {
+	maxValue := int64(math.MaxInt64) >> (64 - 8<<(kind-plugin.Int8))
+	if n > maxValue || n < -maxValue-1 {
 		return nil, fmt.Errorf("%d does not fit an %v", n, kind)
 	}
 	switch kind {
@@ -262,7 +262,7 @@ func float(kind plugin.Kind, data any) (any, error) {
 	if !ok {
 		var err error
 		if f, err = strconv.ParseFloat(fmt.Sprint(data), 64); err != nil {
-			return nil, fmt.Errorf("%.60q is no number", fmt.Sprint(data))
+			return nil, fmt.Errorf("%.60q is not a number", fmt.Sprint(data))
 		}
 	}
 	if kind == plugin.Float32 {

@@ -25,10 +25,10 @@ func parseIn(text string, zone *time.Location) (t time.Time, err error) {
 			return t, nil
 		}
 	}
-	return t, fmt.Errorf("%.60q is no time that a record can have", text)
+	return t, fmt.Errorf("%.60q is not a time that a record can hold", text)
 }
 
-// fromNumber reads a time that SQLite keeps as a number. Its size tells the unit: a Julian day of the years 0 to 9999, or
+// fromNumber reads a time that SQLite stores as a number. Its magnitude gives the unit: a Julian day of the years 0 to 9999, or
 // seconds, milliseconds, microseconds or nanoseconds since 1970.
 func fromNumber(data any) (time.Time, bool) {
 	f, ok := data.(float64)
@@ -51,13 +51,13 @@ func fromNumber(data any) (time.Time, bool) {
 	return time.Unix(0, n), true
 }
 
-// InZone returns the moment at which the clocks of a zone show what t shows.
+// InZone returns the instant that has t's wall-clock time in zone.
 func InZone(t time.Time, zone *time.Location) time.Time {
 	return time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone).UTC()
 }
 
-// moment reads a date or a timestamp. A time.Time from a driver is what a clock showed, if the column has no zone.
-func (r Decoder) moment(f *Field, data any) (any, error) {
+// readTime reads a date or a timestamp. If the column has no zone, a time.Time from the driver is a wall-clock time.
+func (r Decoder) readTime(f *Field, data any) (any, error) {
 	if t, ok := fromNumber(data); ok {
 		return r.format(f, t.UTC())
 	}
@@ -87,10 +87,10 @@ func (r Decoder) unreadable(text string, err error) error {
 	case r.zeroIsNull:
 		return nil
 	}
-	return fmt.Errorf("%.60q is no date that a record can have; zeroDateTimeBehavior=CONVERT_TO_NULL in connection.url makes it null", text)
+	return fmt.Errorf("%.60q is not a valid date; zeroDateTimeBehavior=CONVERT_TO_NULL in connection.url makes it null", text)
 }
 
-// format writes a timestamp as timestamp.granularity says.
+// format formats a timestamp according to timestamp.granularity.
 func (r Decoder) format(f *Field, t time.Time) (any, error) {
 	if !f.timestamp {
 		return t, nil
@@ -103,9 +103,9 @@ func (r Decoder) format(f *Field, t time.Time) (any, error) {
 	case "nanos_iso_datetime_string":
 		return t.In(r.zone).Format("2006-01-02T15:04:05.000000000"), nil
 	case "micros_string":
-		return digits(t, time.Microsecond), nil
+		return epochString(t, time.Microsecond), nil
 	case "nanos_string":
-		return digits(t, time.Nanosecond), nil
+		return epochString(t, time.Nanosecond), nil
 	case "micros_long":
 		n = t.UnixMicro()
 		back = time.UnixMicro(n)
@@ -122,21 +122,21 @@ func (r Decoder) format(f *Field, t time.Time) (any, error) {
 	return n, nil
 }
 
-// digits counts the units since 1970, also where no int64 holds them.
-func digits(t time.Time, unit time.Duration) string {
+// epochString returns the number of units since 1970 as a string, even if it overflows an int64.
+func epochString(t time.Time, unit time.Duration) string {
 	n := big.NewInt(t.Unix())
 	n.Mul(n, big.NewInt(int64(time.Second/unit)))
 	return n.Add(n, big.NewInt(int64(t.Nanosecond())/int64(unit))).String()
 }
 
-func clock(data any) (any, error) {
+func timeOfDay(data any) (any, error) {
 	if t, ok := data.(time.Time); ok {
 		return time.UnixMilli(0).UTC().Add(t.Sub(t.Truncate(24 * time.Hour))), nil
 	}
 	text := fmt.Sprint(data)
 	t, err := time.Parse("15:04:05.999999999", text)
 	if err != nil {
-		return nil, fmt.Errorf("%.60q is no time of a day", text)
+		return nil, fmt.Errorf("%.60q is not a time of day", text)
 	}
 	return t.AddDate(1970, 0, 0), nil
 }

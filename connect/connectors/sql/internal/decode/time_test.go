@@ -20,7 +20,7 @@ func TestGranularities(t *testing.T) {
 		{"micros_iso_datetime_string", "2026-03-04 06:06:07", "2026-03-04T06:06:07.000000"},
 		{"nanos_iso_datetime_string", "2026-03-04 06:06:07.12345", "2026-03-04T06:06:07.123450000"},
 		{"nanos_long", "9999-01-01 01:00:00", "column at: the year 9999 does not fit timestamp.granularity=nanos_long; nanos_string holds it"},
-		{"micros_string", "infinity", `column at: "infinity" is no time that a record can have`},
+		{"micros_string", "infinity", `column at: "infinity" is not a time that a record can hold`},
 	} {
 		r := Decoder{times: c.granularity, zone: zone}
 		f := r.Field(database.Column{Name: "at", Kind: "datetime"})

@@ -12,12 +12,12 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// columnType returns the type of a new column, or "" for the one that its schema usually gets.
+// columnType returns the type of a new column, or "" to use the default type for the schema.
 func (m *mapping) columnType(s *plugin.Schema, keyed bool) string {
 	switch {
-	case s == m.countedTime && m.types.Database.IsMySQL():
+	case s == m.epochTime && m.types.Database.IsMySQL():
 		return "DATETIME(6)"
-	case s == m.countedTime:
+	case s == m.epochTime:
 		return "TIMESTAMP"
 	case s == nil || m.events == nil:
 		return ""
@@ -25,8 +25,8 @@ func (m *mapping) columnType(s *plugin.Schema, keyed bool) string {
 	return m.types.ColumnType(s, keyed)
 }
 
-// adapt changes what depends on the columns of a row's table: it leaves out unchanged values, and converts logical
-// types. If it returns another row, that one is written next.
+// adapt applies the changes that depend on the table's columns: it omits unchanged values and converts logical types.
+// If it returns another row, the caller writes that row next.
 func (s *sink) adapt(t *table, r *record) (next *record, err error) {
 	var unchanged []int
 	for i, data := range r.values {
@@ -45,24 +45,24 @@ func (s *sink) adapt(t *table, r *record) (next *record, err error) {
 	return next, nil
 }
 
-// convert returns the value that the data of a field stands for, if its column can take that.
+// convert returns the logical value of a field, if its column can store it.
 func (s *sink) convert(t *table, name string, schema *plugin.Schema, data any) (any, error) {
 	plain := schema != nil && schema.Name == "" && schema.Kind < plugin.List
-	if schema != s.countedTime && (s.events == nil || plain) {
+	if schema != s.epochTime && (s.events == nil || plain) {
 		return data, nil
 	}
 	kind := s.column(t, name).Kind
-	if schema == s.countedTime && changeevent.IsTemporal(kind) {
+	if schema == s.epochTime && changeevent.IsTemporal(kind) {
 		return s.sinceEpoch(data), nil
 	}
-	if schema == s.countedTime || changeevent.IsTimeAsNumber(schema, kind) {
-		s.warnOnce(t, name, "the field is a date or a time, but the column is not, so it gets the number; a new column would get the time")
+	if schema == s.epochTime || changeevent.IsTimeAsNumber(schema, kind) {
+		s.warnOnce(t, name, "the field is a date or time but the column is not, so it gets the number; a new column would store a time")
 		return data, nil
 	}
 	return s.types.Convert(schema, data, kind)
 }
 
-// sinceEpoch converts a field of timestamp.fields.list. A value that is not a count is left for the column to read or refuse.
+// sinceEpoch converts a field in timestamp.fields.list. Non-integer values are left for the column to parse or reject.
 func (m *mapping) sinceEpoch(data any) any {
 	n, ok := changeevent.Integer(data)
 	if text, isText := data.(string); isText {
@@ -80,22 +80,23 @@ func (m *mapping) sinceEpoch(data any) any {
 const unchangedAdvice = "the table lacks the row, and the record lacks a long value that did not change. Copy the row into the table, " +
 	"or set errors.tolerance=all; REPLICA IDENTITY FULL on the source table prevents this"
 
-// omit takes the fields that hold the placeholder out of a row, so that their columns keep what they have.
+// omit removes the fields that hold the placeholder from a row, so that their columns keep their current values.
 //
-// The databases check the row of an upsert before they look for its key, so one without a NOT NULL column fails even
-// if the row exists. It becomes an update then. The row that omit returns makes the record fail if that finds nothing.
+// Databases validate the row of an upsert before they look up its key, so an upsert that omits a NOT NULL column fails
+// even if the row exists. Such an upsert becomes an update, and omit returns a second row that makes the record fail
+// if the update matched nothing.
 func (s *sink) omit(t *table, r *record, unchanged []int) (next *record) {
 	for _, i := range slices.Backward(unchanged) {
 		c := s.column(t, r.names[i])
 		if _, isText := r.values[i].(string); r.kind == insert && isText && isTextColumn(c) {
-			continue // nothing is overwritten, and the placeholder says more than a null
+			continue // nothing is overwritten, and the placeholder is more informative than null
 		}
 		s.warnOnce(t, c.Name, "a record lacks this long value because it did not change. An existing row keeps it, but a new row, "+
 			"also one whose key changed, does not get it; REPLICA IDENTITY FULL on the source table prevents this")
-		if r.kind == upsert && !c.Nullable && !c.Defaulted {
+		if r.kind == upsert && !c.Nullable && !c.HasDefault {
 			next = &record{kind: ensure, names: slices.Clone(r.names), schemas: slices.Clone(r.schemas), values: slices.Clone(r.values), key: r.key}
 			for _, j := range unchanged {
-				if j <= i { // the later ones are gone
+				if j <= i { // the later ones were already removed
 					next.values[j] = nil
 				}
 			}
@@ -111,7 +112,7 @@ func isTextColumn(c *database.Column) bool {
 	return strings.HasSuffix(c.Kind, "text") && c.Collation != "utf8mb4_bin" || c.Kind == "varchar" || c.Kind == "character varying"
 }
 
-// composeEnsure writes the statement that inserts a row only if none has its key.
+// composeEnsure builds a statement that inserts a row only if its key does not exist.
 func (s *sink) composeEnsure(st *statement, name string, all, key []field) {
 	s.composeInsert(st, name, all, key)
 	from := ""

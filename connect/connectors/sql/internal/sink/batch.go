@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// batch is the records of one transaction, as changes in the order of the records.
+// batch holds the changes of one transaction, in record order.
 type batch struct {
 	changes []*change
 	tables  []*table // the descriptions that the values were checked against
@@ -20,22 +20,22 @@ type batch struct {
 // recordError is an error that a record causes before it reaches a table.
 type recordError struct{ error }
 
-// Unwrap returns the reason.
+// Unwrap returns the underlying error.
 func (e recordError) Unwrap() error { return e.error }
 
-var errAltered = errors.New("a table is altered again and again while the sink writes it; the task continues when that has ended")
+var errAltered = errors.New("a table is being altered repeatedly while the sink writes to it; the task resumes when that stops")
 
 // maxAttempts bounds how often a batch is planned again because a table was altered.
 const maxAttempts = 5
 
-// write writes records in one transaction, with what last adds to it. Neither a success nor a failure
-// counts until the tables are known to be as they were described.
-func (s *sink) write(ctx context.Context, records []*plugin.Record, last func(*sql.Tx) error) error {
+// write writes records in one transaction, and calls beforeCommit inside it. The outcome, success or failure, is
+// accepted only after verifying that the tables still match their cached descriptions.
+func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit func(*sql.Tx) error) error {
 	for range maxAttempts {
 		var b batch
 		err := s.plan(ctx, &b, records)
 		if err == nil {
-			err = s.commit(ctx, &b, last)
+			err = s.commit(ctx, &b, beforeCommit)
 		}
 		if err == nil {
 			return nil
@@ -73,10 +73,10 @@ func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) err
 	return errors.Join(bad...)
 }
 
-// add appends a row to a batch that has at most remaining more. Only neighbors share a change: rows
-// are never reordered or dropped, since constraints, collations and triggers can make any order matter.
+// add appends a row to a batch that will get at most remaining more rows. Only consecutive rows share a change. Rows
+// are never reordered or dropped, since constraints, collations and triggers can make the order significant.
 func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record, remaining int) error {
-	t, err := s.fit(ctx, name, r)
+	t, err := s.ensureTable(ctx, name, r)
 	if t != nil && !slices.Contains(b.tables, t) {
 		b.tables = append(b.tables, t)
 	}
@@ -84,8 +84,8 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 		return err
 	}
 	if r.differs != "" {
-		s.warnOnce(t, r.differs, "the key and the value of a record differ in this field. The row gets that of the value as before, "+
-			"so a tombstone does not find it. A new connector would write that of the key; for that, drop the field with ReplaceField")
+		s.warnOnce(t, r.differs, "the key and the value of a record differ in this field. The field is taken from the value, as before, "+
+			"so a tombstone does not find it. A new connector would take it from the key; to do the same, drop the field with ReplaceField")
 	}
 	missing, err := s.adapt(t, r)
 	if err == nil {
@@ -116,8 +116,8 @@ func (s *sink) appendRow(b *batch, t *table, r *record, remaining int) error {
 	return nil
 }
 
-// commit runs a batch.
-func (s *sink) commit(ctx context.Context, b *batch, last func(*sql.Tx) error) error {
+// commit executes a batch in one transaction.
+func (s *sink) commit(ctx context.Context, b *batch, beforeCommit func(*sql.Tx) error) error {
 	// The sink may have added a column after it planned some rows, and a table without transactions
 	// cannot undo a write. Other tables are verified under the locks that the write takes.
 	early := slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return s.tables[t.Table] == t && t.engine == "" })
@@ -133,14 +133,14 @@ func (s *sink) commit(ctx context.Context, b *batch, last func(*sql.Tx) error) e
 	if err != nil {
 		return err
 	}
-	defer func() { _ = tx.Rollback() }() // after a commit it does nothing
+	defer func() { _ = tx.Rollback() }() // no-op after a commit
 	if c, err := s.db.run(ctx, &transaction{tx, conn, map[string]*sql.Stmt{}}, b.changes); err != nil {
 		return s.classify(err, c)
 	}
 	if err := s.verify(ctx, tx, slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return t.engine != "" })); err != nil {
 		return err
 	}
-	if err := last(tx); err != nil {
+	if err := beforeCommit(tx); err != nil {
 		return err
 	}
 	err = tx.Commit()
@@ -150,23 +150,23 @@ func (s *sink) commit(ctx context.Context, b *batch, last func(*sql.Tx) error) e
 	return err
 }
 
-// classify tells an error of a record from one of the system. c is nil if the change is not known.
-// The record is not named: the worker halves the batch, so that it fails only if it fails alone.
+// classify separates record errors from system errors. c is nil if the failed change is unknown. The error does not
+// identify the record: the worker bisects the batch, so a record fails only if it also fails on its own.
 func (s *sink) classify(err error, c *change) error {
 	if c != nil {
 		err = fmt.Errorf("%s %s: %w", c.kind, c.table.Table, err)
 	}
 	switch {
-	case s.db.blames(err) && c != nil && c.kind == ensure:
+	case s.db.isRecordError(err) && c != nil && c.kind == ensure:
 		return plugin.BadRecord(-1, fmt.Errorf("%w; %s", err, unchangedAdvice))
-	case s.db.blames(err):
+	case s.db.isRecordError(err):
 		return plugin.BadRecord(-1, err)
 	case c == nil:
 		return err
 	}
-	rights := map[string]string{
+	privileges := map[string]string{
 		insert: "INSERT", upsert: "SELECT, INSERT, UPDATE", update: "SELECT, UPDATE", remove: "SELECT, DELETE", truncate: "DELETE",
 		ensure: "SELECT, INSERT",
 	}
-	return s.db.Explain(err, rights[c.kind], c.table.Table)
+	return s.db.Explain(err, privileges[c.kind], c.table.Table)
 }

@@ -14,11 +14,11 @@ type statement struct {
 	table      *table
 	kind       string
 	names, key []string // of the records
-	absent     []int    // fields without a column; they are null
+	absent     []int    // fields without a column; their values are null
 
 	params []param
 	text   string // for one row; empty if there is nothing to write
-	// head and tail stand around the part of text that MySQL repeats for more rows.
+	// head and tail surround row, the part of text that is repeated in MySQL's multi-row statements.
 	head, row, tail string
 }
 
@@ -28,19 +28,19 @@ type param struct {
 	column *coerce.Column
 }
 
-// change is the rows of consecutive records that have one statement.
+// change holds the rows of consecutive records that share a statement.
 type change struct {
 	*statement
 	rows   int
 	values []any // the parameters, row after row
 }
 
-// valuesOf returns the parameters of n rows from the given one on.
+// valuesOf returns the parameters of n rows, starting at row.
 func (c *change) valuesOf(row, n int) []any {
 	return c.values[row*len(c.params) : (row+n)*len(c.params)]
 }
 
-// addRow converts the values of a record. If one does not fit, the change stays as it was.
+// addRow converts and appends the values of a record. If a value does not fit, the change is left unmodified.
 func (s *sink) addRow(c *change, r *record) error {
 	values := c.values
 	for _, p := range c.params {
@@ -72,10 +72,10 @@ func sizeOf(param any) int {
 	return 0
 }
 
-// untypedNull reports whether a field says nothing about its column: it is null and has no schema.
+// untypedNull reports whether a field is null and has no schema, so that its type is unknown.
 func (r *record) untypedNull(i int) bool { return r.values[i] == nil && r.schemas[i] == nil }
 
-// cached returns the statement for a record if an earlier one needed the same.
+// cached returns the cached statement for a record, or nil.
 func (t *table) cached(r *record) *statement {
 	for _, st := range slices.Backward(t.statements) {
 		if st.kind == r.kind && slices.Equal(st.names, r.names) && slices.Equal(st.key, r.key) &&
@@ -89,7 +89,7 @@ func (t *table) cached(r *record) *statement {
 // maxStatements bounds the cache of a table: JSON without a schema can have any set of fields.
 const maxStatements = 32
 
-// statementFor returns the statement for a record that [sink.fit] has found columns for.
+// statementFor returns the statement for a record that has passed [sink.ensureTable].
 func (s *sink) statementFor(t *table, r *record) (*statement, error) {
 	if st := t.cached(r); st != nil {
 		return st, nil
@@ -102,7 +102,7 @@ func (s *sink) statementFor(t *table, r *record) (*statement, error) {
 			st.absent = append(st.absent, i)
 			continue
 		}
-		if err := s.claim(t, r, all, field{i, c}); err != nil {
+		if err := s.checkCollision(t, r, all, field{i, c}); err != nil {
 			return nil, err
 		}
 		if all = append(all, field{i, c}); slices.Contains(r.key, name) {
@@ -123,9 +123,9 @@ type field struct {
 	*database.Column
 }
 
-// claim checks that no other field goes into the column of f, which can happen because names match in
-// any case and PostgreSQL cuts them.
-func (s *sink) claim(t *table, r *record, earlier []field, f field) error {
+// checkCollision checks that no other field maps to f's column. That can happen because names are matched
+// case-insensitively and PostgreSQL truncates them.
+func (s *sink) checkCollision(t *table, r *record, earlier []field, f field) error {
 	name := r.names[f.index]
 	other := name
 	if i := slices.IndexFunc(earlier, func(e field) bool { return e.Column == f.Column }); i >= 0 {
@@ -134,12 +134,12 @@ func (s *sink) claim(t *table, r *record, earlier []field, f field) error {
 		other = first
 	}
 	if other != name {
-		return recordError{fmt.Errorf("the fields %s and %s both go into column %s of table %s; rename one with the transform ReplaceField",
+		return recordError{fmt.Errorf("the fields %s and %s both map to column %s of table %s; rename one with the transform ReplaceField",
 			other, name, f.Name, t.Table)}
 	}
 	if s.storedName(name) != name {
 		t.longNames[f.Name] = name
-		s.warnOnce(t, f.Name, "the name of the field is too long, and is cut to 63 bytes")
+		s.warnOnce(t, f.Name, "the field name is too long and is truncated to 63 bytes")
 	}
 	if (s.create || s.evolve) && t.types[f.Name].Outdated(r.schemas[f.index], r.values[f.index]) {
 		s.warnOnce(t, f.Name, "a new column for this field would have a type that holds every digit; this one keeps its type")
@@ -147,11 +147,11 @@ func (s *sink) claim(t *table, r *record, earlier []field, f field) error {
 	return nil
 }
 
-// compose writes the text of a statement.
+// compose builds the SQL text of a statement.
 func (s *sink) compose(st *statement, all, key []field) {
 	name := database.Quoted(s.db, st.table.Table)
 	if st.table.rowSecurity && st.kind != insert && st.kind != upsert {
-		s.warnOnce(st.table, st.kind, "row security applies to the user of the sink, so rows that a policy hides are not updated or deleted")
+		s.warnOnce(st.table, st.kind, "row security applies to the sink's user, so rows that a policy hides are not updated or deleted")
 	}
 	switch st.kind {
 	case truncate:
@@ -176,15 +176,15 @@ func (s *sink) compose(st *statement, all, key []field) {
 
 func (s *sink) composeInsert(st *statement, name string, all, key []field) {
 	written := s.writable(st.table, all)
-	holders := make([]string, len(written))
+	placeholders := make([]string, len(written))
 	for i, f := range written {
-		holders[i] = s.bind(st, f)
+		placeholders[i] = s.bind(st, f)
 	}
 	st.head = "INSERT INTO " + name + " (" + database.QuotedList(s.db, namesOf(written)) + ")"
 	if slices.ContainsFunc(written, func(f field) bool { return f.Identity }) {
 		st.head += " OVERRIDING SYSTEM VALUE"
 	}
-	st.head, st.row = st.head+" VALUES ", "("+strings.Join(holders, ", ")+")"
+	st.head, st.row = st.head+" VALUES ", "("+strings.Join(placeholders, ", ")+")"
 	if len(written) == 0 && !s.db.Kind.IsMySQL() {
 		st.head, st.row = "INSERT INTO "+name, " DEFAULT VALUES"
 	}
@@ -202,18 +202,18 @@ func (s *sink) composeInsert(st *statement, name string, all, key []field) {
 // bind adds a parameter to a statement and returns its placeholder.
 func (s *sink) bind(st *statement, f field) string {
 	st.params = append(st.params, param{f.index, st.table.types[f.Name]})
-	return s.db.Holder(len(st.params))
+	return s.db.Placeholder(len(st.params))
 }
 
-// condition returns the condition for the row of a key.
+// condition returns the WHERE condition that selects a row by key.
 func (s *sink) condition(st *statement, key []field) string {
 	terms := make([]string, len(key))
 	for i, f := range key {
-		holder := s.bind(st, f)
+		placeholder := s.bind(st, f)
 		if decimal := st.table.types[f.Name].DecimalType(); decimal != "" && s.db.Kind.IsMySQL() {
-			holder = "CAST(" + holder + " AS " + decimal + ")" // or the text may be compared as a float
+			placeholder = "CAST(" + placeholder + " AS " + decimal + ")" // otherwise the text may be compared as a float
 		}
-		terms[i] = s.db.Quote(f.Name) + " = " + holder
+		terms[i] = s.db.Quote(f.Name) + " = " + placeholder
 	}
 	return strings.Join(terms, " AND ")
 }
@@ -228,7 +228,7 @@ func (s *sink) writable(t *table, all []field) []field {
 	})
 }
 
-// updatable returns the fields that change in a row that exists.
+// updatable returns the fields that are updated in an existing row.
 func (s *sink) updatable(t *table, all, key []field) []field {
 	return slices.DeleteFunc(s.writable(t, all), func(f field) bool {
 		isKey := slices.Contains(key, f)

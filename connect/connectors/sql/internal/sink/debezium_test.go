@@ -29,11 +29,11 @@ type eventSink struct {
 
 func newEventSink(t *testing.T, statements ...string) *eventSink {
 	t.Helper()
-	db, url := shop(t, statements...)
+	db, url := newTestDB(t, statements...)
 	return &eventSink{t: t, db: db, url: url}
 }
 
-// config adds settings such as "insert.mode=insert" to the usual ones of Debezium's sink.
+// config adds settings such as "insert.mode=insert" to a typical configuration of Debezium's sink.
 func (e *eventSink) config(settings ...string) plugin.Config {
 	values := map[string]string{
 		"connector.class": debeziumClass, "connection.url": e.url, "topics.regex": `db\..*`, "insert.mode": "upsert",
@@ -58,7 +58,7 @@ func (e *eventSink) start(settings ...string) *eventSink {
 	return e
 }
 
-func (e *eventSink) must(records ...*plugin.Record) {
+func (e *eventSink) mustWrite(records ...*plugin.Record) {
 	e.t.Helper()
 	if err := e.Write(e.t.Context(), records); err != nil {
 		e.t.Fatal(err)
@@ -88,8 +88,8 @@ func (e *eventSink) dump() string {
 	return strings.Join(tables, " / ")
 }
 
-// plain makes a record of JSON without schemas. An empty text is null.
-func plain(t *testing.T, key, value string) *plugin.Record {
+// schemaless builds a record from JSON without schemas. An empty string means null.
+func schemaless(t *testing.T, key, value string) *plugin.Record {
 	t.Helper()
 	formats := convert.Formats()
 	format := formats[slices.IndexFunc(formats, func(f plugin.Format) bool { return strings.HasSuffix(f.Class, ".JsonConverter") })]
@@ -129,10 +129,10 @@ func TestRecordsBecomeRows(t *testing.T) {
 		if op == "d" {
 			part = "before"
 		}
-		return plain(t, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"op":%q,%q:%s,"source":{"schema":"s","table":"a.\"b"}}`, op, part, row))
+		return schemaless(t, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"op":%q,%q:%s,"source":{"schema":"s","table":"a.\"b"}}`, op, part, row))
 	}
 	withValue := func(v plugin.Value) *plugin.Record {
-		r := plain(t, `{"id":"1"}`, "")
+		r := schemaless(t, `{"id":"1"}`, "")
 		r.Value = v
 		return r
 	}
@@ -147,13 +147,13 @@ func TestRecordsBecomeRows(t *testing.T) {
 		unchanged = changeevent.DefaultPlaceholder
 		named     = "table.name.format=t"
 	)
-	tea, tombstone := event("c", 1, "tea"), plain(t, `{"id":1}`, "")
-	flat, emptied := plain(t, `{"id":1}`, `{"id":1,"item":"tea"}`), plain(t, "", `{"op":"t","source":{"table":"orders"}}`)
+	tea, tombstone := event("c", 1, "tea"), schemaless(t, `{"id":1}`, "")
+	flat, emptied := schemaless(t, `{"id":1}`, `{"id":1,"item":"tea"}`), schemaless(t, "", `{"op":"t","source":{"table":"orders"}}`)
 	typed := structOf("x.Envelope", "op", "r", "after", structOf("x.Value", "id", "1", "item", "tea"))
 	day := plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32, Name: "io.debezium.time.Date"}, Data: int32(20516)}
 	dated := withValue(structOf("", "day", day))
 	defaulted := withValue(structOf("", "a", plugin.Value{Schema: &plugin.Schema{Kind: plugin.String, Optional: true, Default: "d"}}))
-	counted := plain(t, `{"id":1}`, `{"a":-1,"b":"1500000"}`)
+	counted := schemaless(t, `{"id":1}`, `{"a":-1,"b":"1500000"}`)
 	for name, c := range map[string]struct {
 		ddl, settings string // settings are separated by spaces
 		records       records
@@ -163,7 +163,7 @@ func TestRecordsBecomeRows(t *testing.T) {
 		"with schemas":    {records: records{withValue(typed)}, want: table + "1 tea"},
 		"cloud event":     {records: records{withValue(structOf("db.CloudEvents.Envelope", "data", typed))}, want: table + "1 tea"},
 		"flattened":       {records: records{flat, event("c", 2, "a"), tombstone}, want: table + "2 a"},
-		"column named op": {records: records{plain(t, `{"id":1}`, `{"op":"d","after":null}`)}, want: "db_main_orders(id,op): 1 d"},
+		"column named op": {records: records{schemaless(t, `{"id":1}`, `{"op":"d","after":null}`)}, want: "db_main_orders(id,op): 1 d"},
 		"deletion first":  {records: records{event("d", 1, ""), tombstone, tea}, want: table + "1 tea"},
 		"no deletions": {
 			settings: "delete.enabled=false",
@@ -174,17 +174,18 @@ func TestRecordsBecomeRows(t *testing.T) {
 		"metadata": {records: records{
 			withValue(structOf("io.debezium.connector.common.Heartbeat", "ts_ms", "1")), event("m", 3, ""),
 			withValue(structOf("io.debezium.connector.mysql.SchemaChangeValue", "ddl", "x")),
-			plain(t, "", `{"ddl":"x","source":{"table":"t"}}`), tea,
+			schemaless(t, "", `{"ddl":"x","source":{"table":"t"}}`), tea,
 		}, want: table + "1 tea", log: "heartbeats"},
 		"unknown op":  {records: records{event("x", 1, "")}, want: "unknown op x"},
-		"without row": {records: records{plain(t, "1", `{"op":"c","source":{"table":"t"}}`)}, want: "no row in its field after"},
+		"without row": {records: records{schemaless(t, "1", `{"op":"c","source":{"table":"t"}}`)}, want: "no row in its field after"},
 
 		"key in the value": {
 			settings: "primary.key.mode=RECORD_VALUE primary.key.fields=id",
 			records:  records{tea, event("c", 2, "a"), event("d", 2, ""), tombstone}, want: table + "1 tea",
 		},
 		"no old row": {
-			settings: "primary.key.mode=record_value", records: records{plain(t, "", `{"op":"d","source":{"table":"t"}}`)}, want: "has no old row",
+			settings: "primary.key.mode=record_value", records: records{schemaless(t, "", `{"op":"d","source":{"table":"t"}}`)},
+			want: "has no old row",
 		},
 		"key in a header": {
 			settings: "primary.key.mode=record_header", want: "db_main_orders(n,id,item): 7 3 b",
@@ -215,11 +216,11 @@ func TestRecordsBecomeRows(t *testing.T) {
 		"exclude in topic": {settings: "field.exclude.list=" + eventTopic + ":it.*", records: records{tea}, want: "db_main_orders(id): 1"},
 		"exclude in other": {settings: "field.exclude.list=db.main.other:item", records: records{tea}, want: table + "1 tea"},
 		"exclude from key": {
-			settings: "field.exclude.list=origin", records: records{plain(t, `{"id":1,"origin":2}`, `{"item":"tea"}`)}, want: table + "1 tea",
+			settings: "field.exclude.list=origin", records: records{schemaless(t, `{"id":1,"origin":2}`, `{"item":"tea"}`)}, want: table + "1 tea",
 		},
 		"include": {
 			settings: "field.include.list=" + eventTopic + ":item",
-			records:  records{plain(t, `{"id":1}`, `{"item":"tea","x":1}`)}, want: table + "1 tea",
+			records:  records{schemaless(t, `{"id":1}`, `{"item":"tea","x":1}`)}, want: table + "1 tea",
 		},
 		"include nothing": {
 			settings: "field.include.list=x primary.key.mode=none insert.mode=insert delete.enabled=false",
@@ -233,14 +234,14 @@ func TestRecordsBecomeRows(t *testing.T) {
 		},
 		"unchanged and required": {
 			ddl: "CREATE TABLE t (id PRIMARY KEY, item NOT NULL, n)", settings: named + " " + confluent,
-			records: records{flat, plain(t, `{"id":1}`, `{"item":"`+unchanged+`","n":5}`)}, want: "t(id,item,n): 1 tea 5",
+			records: records{flat, schemaless(t, `{"id":1}`, `{"item":"`+unchanged+`","n":5}`)}, want: "t(id,item,n): 1 tea 5",
 		},
 		"unchanged and no row": {
 			ddl: "CREATE TABLE t (id PRIMARY KEY, item NOT NULL)", settings: named,
 			records: records{event("u", 1, unchanged)}, want: "Copy the row",
 		},
 		"unchanged in an insert": {settings: "insert.mode=insert", records: records{event("u", 1, unchanged)}, want: table + "1 " + unchanged},
-		"own placeholder": {
+		"custom placeholder": {
 			settings: "unavailable.value.placeholder=hex:3f", records: records{tea, event("u", 1, "?")}, want: table + "1 tea",
 		},
 
@@ -250,11 +251,11 @@ func TestRecordsBecomeRows(t *testing.T) {
 			records: records{dated}, want: "t(id,day): 1 20516", log: "gets the number",
 		},
 		"date for Confluent": {settings: named + " " + confluent, records: records{dated}, want: "t(id,day): 1 20516"},
-		"counted times": {
+		"epoch times": {
 			settings: named + " timestamp.fields.list=a,b",
 			records:  records{counted}, want: "t(id,a,b): 1 1969-12-31 23:59:59.999999 1970-01-01 00:00:01.5",
 		},
-		"counted nanoseconds": {
+		"epoch nanoseconds": {
 			ddl:      "CREATE TABLE t (id PRIMARY KEY, a INTEGER, b TIMESTAMP)",
 			settings: named + " timestamp.fields.list=a,b timestamp.precision.mode=NANOSECONDS",
 			records:  records{counted}, want: "t(id,a,b): 1 -1 1970-01-01 00:00:00.0015",
@@ -353,6 +354,6 @@ func TestEachJavaKeyIsDeclared(t *testing.T) {
 	}
 	mode := keys[slices.IndexFunc(keys, func(k plugin.Key) bool { return k.Name == "insert.mode" })]
 	if mode.Check("UPSERT") != nil || mode.Check("merge") == nil {
-		t.Error("insert.mode must take its words in any case, and no others")
+		t.Error("insert.mode must accept its values case-insensitively and reject others")
 	}
 }

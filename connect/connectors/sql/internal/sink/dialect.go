@@ -10,28 +10,28 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// dialect is how a sink writes to one kind of database.
+// dialect holds the database-specific parts of the sink.
 type dialect interface {
-	// describe adds to a table what only this kind of database has.
+	// describe adds database-specific details to a table description.
 	describe(ctx context.Context, db *database.DB, t *table) error
-	// version returns a text that changes when the table is altered, dropped or created again.
+	// version returns a string that changes when the table is altered, dropped or re-created.
 	version(ctx context.Context, q database.Querier, t database.Table) (string, error)
 
-	// upsert ends an INSERT so that it updates the row that has the key already.
+	// upsert returns the clause that makes an INSERT update the existing row with the same key.
 	upsert(t *table, key, others []string) string
-	// run executes changes in their order. It succeeds only if each row would also succeed, with the
-	// same effect, in a transaction of its own. With an error it returns the change that failed, if any.
+	// run executes changes in order. It succeeds only if each row would also succeed, with the same effect, in its own
+	// transaction. On error it returns the change that failed, if known.
 	run(ctx context.Context, tx *transaction, changes []*change) (*change, error)
 
-	// blames reports whether an error is caused by a record, which the database would refuse again.
-	blames(err error) bool
-	// blamesField reports whether a CREATE or ALTER TABLE failed because of the fields of a record.
-	blamesField(err error) bool
-	// duplicate reports whether a row is there already.
-	duplicate(err error) bool
+	// isRecordError reports whether err is caused by a record, so that a retry would fail too.
+	isRecordError(err error) bool
+	// isFieldError reports whether a CREATE or ALTER TABLE failed because of a record's fields.
+	isFieldError(err error) bool
+	// isDuplicate reports whether err is a duplicate key error.
+	isDuplicate(err error) bool
 }
 
-// conn is an open database with the dialect of its kind.
+// conn is an open database and its dialect.
 type conn struct {
 	*database.DB
 	dialect
@@ -62,7 +62,7 @@ type transaction struct {
 	prepared map[string]*sql.Stmt // they are closed when the transaction ends
 }
 
-// exec runs a statement that is likely to come again in the transaction.
+// exec runs a statement, and keeps it prepared for the rest of the transaction.
 func (tx *transaction) exec(ctx context.Context, statement string, params []any) error {
 	prepared := tx.prepared[statement]
 	if prepared == nil {
@@ -76,7 +76,7 @@ func (tx *transaction) exec(ctx context.Context, statement string, params []any)
 	return err
 }
 
-// conflictClause is the upsert of PostgreSQL and SQLite.
+// conflictClause returns the upsert clause for PostgreSQL and SQLite.
 func conflictClause(d database.Dialect, key, others []string) string {
 	if len(others) == 0 {
 		return " ON CONFLICT (" + database.QuotedList(d, key) + ") DO NOTHING"
@@ -88,7 +88,7 @@ func conflictClause(d database.Dialect, key, others []string) string {
 	return " ON CONFLICT (" + database.QuotedList(d, key) + ") DO UPDATE SET " + strings.Join(sets, ", ")
 }
 
-// queryText returns the result of a query for one text, "" if there is no row or it is null.
+// queryText runs a query that returns one string. It returns "" for no row or null.
 func queryText(ctx context.Context, q database.Querier, query string, args ...any) (string, error) {
 	rows, err := q.QueryContext(ctx, query, args...)
 	all, err := database.Collect(rows, err, func(r *sql.Rows, text *sql.NullString) error { return r.Scan(text) })

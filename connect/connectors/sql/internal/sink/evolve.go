@@ -14,10 +14,10 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 )
 
-// fit returns a table with a column for each field of a row, and creates the table or adds columns if
-// it may. Columns that exist are never altered. The table is nil if there is nothing to write. With an
-// error it is the description that the error rests on, if any.
-func (s *sink) fit(ctx context.Context, name database.Table, r *record) (t *table, err error) {
+// ensureTable returns a table that has a column for each field of a row, creating the table or adding columns if the
+// configuration allows it. Existing columns are never altered. The table is nil if there is nothing to write. On
+// error, the returned table is the description that the error is based on, if any.
+func (s *sink) ensureTable(ctx context.Context, name database.Table, r *record) (t *table, err error) {
 	if t = s.tables[name]; t == nil {
 		if t, err = s.describe(ctx, name); err != nil {
 			return nil, err
@@ -37,17 +37,17 @@ func (s *sink) fit(ctx context.Context, name database.Table, r *record) (t *tabl
 			"or leave the field out with fields.whitelist or ReplaceField", name, strings.Join(missing, ", "))
 	}
 	for _, field := range missing {
-		if s.column(t, field) != nil { // it came with another field, or from another task
+		if s.column(t, field) != nil { // added for another field, or by another task
 			continue
 		}
 		err := s.addColumn(ctx, name, r, slices.Index(r.names, field))
-		wider, again := s.describe(ctx, name)
+		wider, describeErr := s.describe(ctx, name)
 		switch {
-		case again != nil:
-			return nil, again
+		case describeErr != nil:
+			return nil, describeErr
 		case wider == nil:
 			return nil, errAltered
-		case s.column(wider, field) == nil: // otherwise an error means that another task was first
+		case s.column(wider, field) == nil: // if the column exists, an error only means that another task added it first
 			return wider, cmp.Or(err, errAltered)
 		}
 		t = wider
@@ -69,13 +69,13 @@ func (s *sink) missing(t *table, r *record) []string {
 // createTable creates a table for a row.
 func (s *sink) createTable(ctx context.Context, name database.Table, r *record) (*table, error) {
 	if s.db.Kind.IsMySQL() && utf8.RuneCountInString(name.Name) > maxMySQLName {
-		return nil, fmt.Errorf("the name of table %s has more than %d characters; name another in table.name.format", name, maxMySQLName)
+		return nil, fmt.Errorf("the name of table %s has more than %d characters; choose another name with table.name.format", name, maxMySQLName)
 	}
-	if err := s.db.Denied(ctx, "SELECT, INSERT, UPDATE", name); err != nil {
+	if err := s.db.CheckPrivileges(ctx, "SELECT, INSERT, UPDATE", name); err != nil {
 		return nil, err
 	}
 	if !s.create {
-		return nil, fmt.Errorf("table %s is not there; create it, set auto.create=true, or name another in table.name.format", name)
+		return nil, fmt.Errorf("table %s does not exist; create it, set auto.create=true, or change table.name.format", name)
 	}
 	if r.kind == remove || r.kind == truncate {
 		return nil, nil
@@ -88,22 +88,22 @@ func (s *sink) createTable(ctx context.Context, name database.Table, r *record) 
 	if s.storedName(name.Name) != name.Name {
 		statements = append(statements, recordFullName(s.db, name))
 	}
-	err = s.define(ctx, "CREATE", name, statements...)
-	t, again := s.describe(ctx, name)
-	if t != nil { // perhaps another task was first
+	err = s.execDDL(ctx, "CREATE", name, statements...)
+	t, describeErr := s.describe(ctx, name)
+	if t != nil { // another task may have created it first
 		return t, nil
 	}
-	return nil, cmp.Or(again, err, errAltered)
+	return nil, cmp.Or(describeErr, err, errAltered)
 }
 
 // definitions returns the columns and the key of a new table.
 func (s *sink) definitions(r *record) ([]string, error) {
-	// A null without a schema has no type. Its column is added with the first value if the sink may do
-	// that, and is otherwise text, which takes any value.
-	later := s.evolve && slices.ContainsFunc(r.values, func(v any) bool { return v != nil })
+	// A null without a schema has no type. With auto.evolve its column is added when the first value arrives. Otherwise
+	// it gets a text column, which accepts any value.
+	deferNulls := s.evolve && slices.ContainsFunc(r.values, func(v any) bool { return v != nil })
 	var lines []string
 	for i, name := range r.names {
-		if later && r.untypedNull(i) {
+		if deferNulls && r.untypedNull(i) {
 			continue
 		}
 		line, err := s.definition(r, i)
@@ -128,7 +128,7 @@ func (s *sink) definitions(r *record) ([]string, error) {
 func (s *sink) definition(r *record, i int) (string, error) {
 	name, schema := r.names[i], r.schemas[i]
 	if !s.validName(name) {
-		return "", recordError{fmt.Errorf("the database allows no column of the name %.100q; %s", name, renameAdvice)}
+		return "", recordError{fmt.Errorf("the database does not allow the column name %.100q; %s", name, renameAdvice)}
 	}
 	keyed := slices.Contains(r.key, name)
 	quoted := s.db.Quote(s.names.folded(name))
@@ -144,7 +144,7 @@ func (s *sink) definition(r *record, i int) (string, error) {
 
 const renameAdvice = "rename the field or leave it out with the transform ReplaceField"
 
-// validName reports whether a new column can have a name.
+// validName reports whether name is a valid column name.
 func (s *sink) validName(name string) bool {
 	if name == "" || !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
 		return false
@@ -160,23 +160,23 @@ func (s *sink) addColumn(ctx context.Context, name database.Table, r *record, i 
 		return err
 	}
 	if schema := r.schemas[i]; schema != nil && !schema.Optional && schema.Default == nil {
-		s.log.Info("a new column allows null: rows that are there have no value for it",
+		s.log.Info("adding the column as nullable because existing rows have no value for it",
 			slog.String("table", name.String()), slog.String("column", r.names[i]))
 	}
-	return s.define(ctx, "ALTER", name, "ALTER TABLE "+database.Quoted(s.db, name)+" ADD COLUMN "+definition)
+	return s.execDDL(ctx, "ALTER", name, "ALTER TABLE "+database.Quoted(s.db, name)+" ADD COLUMN "+definition)
 }
 
-// define creates or alters a table.
-func (s *sink) define(ctx context.Context, rights string, t database.Table, statements ...string) error {
+// execDDL runs the statements that create or alter a table.
+func (s *sink) execDDL(ctx context.Context, privileges string, t database.Table, statements ...string) error {
 	for _, statement := range statements {
-		s.log.Info("table", slog.String("statement", statement))
+		s.log.Info("changing table definition", slog.String("statement", statement))
 		_, err := s.db.ExecContext(ctx, statement)
 		switch {
 		case err == nil:
-		case s.db.blamesField(err):
+		case s.db.isFieldError(err):
 			return recordError{fmt.Errorf("%s: %w; %s", statement, err, renameAdvice)}
 		default:
-			return fmt.Errorf("%s: %w; or have the table created or altered by hand", statement, s.db.Explain(err, rights, t))
+			return fmt.Errorf("%s: %w; or have the table created or altered by hand", statement, s.db.Explain(err, privileges, t))
 		}
 	}
 	return nil

@@ -11,15 +11,15 @@ import (
 // maxCached bounds the caches whose keys come from records.
 const maxCached = 10_000
 
-// fieldFilter obeys fields.whitelist, field.include.list and field.exclude.list. A field has to pass all three.
+// fieldFilter applies fields.whitelist, field.include.list and field.exclude.list. A field has to pass all three.
 type fieldFilter struct {
 	whitelist        []string
 	include, exclude []fieldPattern
 	decided          map[[2]string]bool // by topic and field
 }
 
-// fieldPattern is an entry of one of Debezium's lists. Its manual describes plain names and its key definitions
-// regular expressions, so both work.
+// fieldPattern is an entry in one of Debezium's field lists. Debezium's manual describes plain names and its key
+// definitions describe regular expressions, so both are accepted.
 type fieldPattern struct {
 	topic, field           string // topic is "" for all
 	topicRegex, fieldRegex *regexp.Regexp
@@ -32,13 +32,14 @@ func newFieldFilter(c plugin.Config) fieldFilter {
 	}
 }
 
-// regexSigns make an entry an expression. A dot alone is a part of a name.
-const regexSigns = `*+?|\[(^${`
+// regexMetachars mark an entry as a regular expression. A dot alone is treated as part of a name.
+const regexMetachars = `*+?|\[(^${`
 
-// refuseFieldExclusions refuses an expression that would exclude nothing because Go cannot read it.
-func refuseFieldExclusions(value string) string {
+// validateFieldExclusions rejects an expression that Go cannot compile, since it would silently exclude nothing.
+func validateFieldExclusions(value string) string {
 	for _, p := range fieldPatterns(plugin.NewConfig(nil, map[string]string{"": value}).List("")) {
-		if p.topicRegex == nil && strings.ContainsAny(p.topic, regexSigns) || p.fieldRegex == nil && strings.ContainsAny(p.field, regexSigns) {
+		if p.topicRegex == nil && strings.ContainsAny(p.topic, regexMetachars) ||
+			p.fieldRegex == nil && strings.ContainsAny(p.field, regexMetachars) {
 			return "want names, or regular expressions in the syntax of RE2, which has no lookahead; write .*_secret for *_secret"
 		}
 	}
@@ -47,10 +48,10 @@ func refuseFieldExclusions(value string) string {
 
 func fieldPatterns(entries []string) (patterns []fieldPattern) {
 	regex := func(text string) *regexp.Regexp {
-		if !strings.ContainsAny(text, regexSigns) {
+		if !strings.ContainsAny(text, regexMetachars) {
 			return nil
 		}
-		compiled, _ := wholeMatch(text) // what is not an expression is still a name
+		compiled, _ := compileAnchored(text) // an invalid expression can still match as a name
 		return compiled
 	}
 	for _, entry := range entries {
@@ -91,8 +92,8 @@ func (f *fieldFilter) passes(topic, field string) bool {
 	return passes
 }
 
-// excludes reports whether field.exclude.list names a field. Only that list narrows a key: to drop a key field
-// because an include list does not mention it would merge rows.
+// excludes reports whether field.exclude.list matches a field. Only that list can remove key fields: dropping a key
+// field because an include list omits it would merge rows.
 func (f *fieldFilter) excludes(topic, field string) bool { return matchesAny(f.exclude, topic, field) }
 
 func matchesAny(patterns []fieldPattern, topic, field string) bool {

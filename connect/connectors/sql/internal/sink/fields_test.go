@@ -7,11 +7,11 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-func TestAnExclusionExcludesOrIsRefused(t *testing.T) {
+func TestFieldExclusionMatchesOrIsRejected(t *testing.T) {
 	t.Parallel()
 	for _, entry := range []string{"ssn", "^ssn$", "(?:ssn|pin)", "t:(?:ssn|pin)", "s{2}n", "t.*:ssn", "(?i)T:ssn", "(?:t|u):ssn"} {
 		f := fieldFilter{exclude: fieldPatterns([]string{entry})}
-		if !f.excludes("t", "ssn") || f.excludes("t", "name") || refuseFieldExclusions(entry) != "" {
+		if !f.excludes("t", "ssn") || f.excludes("t", "name") || validateFieldExclusions(entry) != "" {
 			t.Errorf("%s does not exclude ssn alone", entry)
 		}
 	}

@@ -17,7 +17,7 @@ func Connector() plugin.Connector {
 	return plugin.Connector{
 		Class:   "io.confluent.connect.jdbc.JdbcSinkConnector",
 		Aliases: []string{"io.aiven.connect.jdbc.JdbcSinkConnector", debeziumClass, "weir.SqlSink", "SqlSink"},
-		Doc:     "Writes records into tables: inserts, upserts, updates and deletions, each once.",
+		Doc:     "Writes records into tables: inserts, upserts, updates and deletes, each exactly once.",
 		Keys:    sinkKeys(),
 		Check:   checkSink, Move: moveOffsets, Sink: openSink,
 	}
@@ -37,8 +37,8 @@ func grouped(group string, keys []plugin.Key) []plugin.Key {
 	return keys
 }
 
-// words makes a key take one of some words in any case, as the Java connectors do. [word] reads it.
-func words(k plugin.Key, allowed ...string) plugin.Key {
+// enumKey restricts a key to the allowed values, case-insensitively as in the Java connectors. [enumValue] reads it.
+func enumKey(k plugin.Key, allowed ...string) plugin.Key {
 	k.Recommend = func(plugin.Config) []string { return allowed }
 	k.Refuse = func(value string) string {
 		if slices.Contains(allowed, strings.ToLower(strings.TrimSpace(value))) {
@@ -49,18 +49,18 @@ func words(k plugin.Key, allowed ...string) plugin.Key {
 	return k
 }
 
-func word(c plugin.Config, name string) string {
+func enumValue(c plugin.Config, name string) string {
 	return strings.ToLower(strings.TrimSpace(c.String(name)))
 }
 
-// connectionKeys are the shared ones, with what they mean for a sink.
+// connectionKeys returns the shared connection keys, adjusted for the sink.
 func connectionKeys() []plugin.Key {
 	keys := database.Keys()
 	for i := range keys {
 		switch k := &keys[i]; k.Name {
 		case "quote.sql.identifiers":
 			k.Ignored = ""
-			k.Doc = "With never or false, names are put in lower case as PostgreSQL does with unquoted ones. " +
+			k.Doc = "With never or false, names are folded to lower case, as PostgreSQL does with unquoted names. " +
 				"The default is false for Debezium's class, and always for the others."
 		case "db.timezone":
 			k.Aliases = append(k.Aliases, "database.time_zone")
@@ -71,7 +71,7 @@ func connectionKeys() []plugin.Key {
 
 func writeKeys() []plugin.Key {
 	return []plugin.Key{
-		words(plugin.Key{
+		enumKey(plugin.Key{
 			Name: "insert.mode", Default: insert, Importance: plugin.High,
 			Doc: "insert (or multi) adds rows, upsert also replaces the row with the same key, and update only changes rows.",
 		}, insert, "multi", upsert, update),
@@ -82,43 +82,43 @@ func writeKeys() []plugin.Key {
 		{Name: "truncate.enabled", Type: plugin.Flag, Default: "false", Doc: "Whether Debezium's truncate event deletes all rows of its table."},
 		{
 			Name: "exactly.once", Type: plugin.Flag, Default: "true",
-			Doc: "Whether offsets are kept in the table " + offsetsTable + " of the database, in the transaction of their records, " +
-				"so that none is written twice.",
+			Doc: "Whether offsets are stored in the table " + offsetsTable + " of the database, in the same transaction as the records, " +
+				"so that no record is written twice.",
 		},
 		{
 			Name: "trim.sensitive.log", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
-			Doc: "Whether the error of a refused record leaves out the details, which can contain its values.",
+			Doc: "Whether the error for a rejected record omits the details, which can contain its values.",
 		},
 	}
 }
 
 func dataKeys() []plugin.Key {
 	return []plugin.Key{
-		words(plugin.Key{
+		enumKey(plugin.Key{
 			Name: "pk.mode", Aliases: []string{"primary.key.mode"}, Default: noKey, Importance: plugin.High,
 			Doc: "Where the primary key comes from: none, kafka (topic, partition and offset), record_key, record_value or record_header.",
 		}, noKey, kafkaKey, recordKey, recordValue, recordHeader),
 		{Name: "pk.fields", Aliases: []string{"primary.key.fields"}, Type: plugin.Items, Doc: "Columns of the primary key."},
 		{Name: "fields.whitelist", Type: plugin.Items, Doc: "Fields to write; all if it is empty."},
 		{Name: "field.include.list", Type: plugin.Items, Doc: "Fields to write, each as field or topic:field; all if it is empty."},
-		{Name: "field.exclude.list", Type: plugin.Items, Doc: "Fields to leave out, each as field or topic:field."},
+		{Name: "field.exclude.list", Type: plugin.Items, Doc: "Fields to exclude, each as field or topic:field."},
 		{Name: "string.output.value.column.name", Default: "record_value", Importance: plugin.Low, Doc: "Column for values without fields."},
 		{
 			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
-			Doc: "Whether a null that the converter left becomes the default of its field. JsonConverter has a key of the same name.",
+			Doc: "Whether a null from the converter is replaced by the field's default. JsonConverter has a key of the same name.",
 		},
-		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields whose numbers, or strings of digits, count the time since 1970."},
-		words(plugin.Key{
+		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields that hold a Unix time, as a number or a string of digits."},
+		enumKey(plugin.Key{
 			Name: "timestamp.precision.mode", Default: "microseconds", Importance: plugin.Low,
-			Doc: "The unit of these fields: microseconds or nanoseconds.",
+			Doc: "Unit of the fields in timestamp.fields.list: microseconds or nanoseconds.",
 		}, "microseconds", "nanoseconds"),
 		{
 			Name: "unavailable.value.placeholder", Default: changeevent.DefaultPlaceholder, Importance: plugin.Low,
-			Doc: "What the source sends for a long value that did not change. It never overwrites a column; empty turns that off.",
+			Doc: "Placeholder that the source sends for an unchanged long value. It never overwrites a column; empty disables the check.",
 		},
 		{
 			Name: "cloud.events.schema.name.pattern", Default: `.*CloudEvents\.Envelope$`, Importance: plugin.Low,
-			Doc: "For Debezium's class: schema names of records that have the change event in their field data.",
+			Doc: "For Debezium's class: schema names of records that wrap the change event in their data field.",
 		},
 	}
 }
@@ -128,48 +128,48 @@ func tableKeys() []plugin.Key {
 		{
 			Name: "table.name.format", Aliases: []string{"collection.name.format"}, Default: "${topic}",
 			Doc: "Name of the table, with ${topic}. Debezium's class replaces the dots of the topic with underscores, " +
-				"and knows ${source.table} and the other fields of source.",
+				"and supports ${source.table} and the other fields of source.",
 		},
 		{
 			Name: "table.name.normalize", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
-			Doc: "Whether each character of that name other than a letter or a digit becomes an underscore.",
+			Doc: "Whether each character in the table name other than a letter or a digit becomes an underscore.",
 		},
-		{Name: "topics.to.tables.mapping", Type: plugin.Items, Doc: "Tables for single topics, each as topic:table."},
+		{Name: "topics.to.tables.mapping", Type: plugin.Items, Doc: "Tables for individual topics, each as topic:table."},
 		{
 			Name: "collection.naming.strategy", Aliases: []string{"table.naming.strategy"}, Importance: plugin.Low,
 			Doc: "For Debezium's class: DefaultCollectionNamingStrategy, or PassthroughCollectionNamingStrategy, which keeps the dots.",
 		},
 		{Name: "auto.create", Type: plugin.Flag, Default: "false", Doc: "Whether a missing table is created from the schema of the records."},
 		{Name: "auto.evolve", Type: plugin.Flag, Default: "false", Doc: "Whether missing columns are added."},
-		words(plugin.Key{
+		enumKey(plugin.Key{
 			Name: "schema.evolution", Default: "none",
-			Doc: "basic is auto.create and auto.evolve. With none or validate-only, tables have to exist.",
+			Doc: "basic enables auto.create and auto.evolve. With none or validate-only, tables have to exist.",
 		}, "none", "validate-only", "basic"),
-		{Name: "dialect.postgres.postgis.schema", Default: "public", Importance: plugin.Low, Doc: "Schema of the extension PostGIS."},
+		{Name: "dialect.postgres.postgis.schema", Default: "public", Importance: plugin.Low, Doc: "Schema of the PostGIS extension."},
 	}
 }
 
-// ignoredKeys are those of the Java sinks that are harmless here. They have no types, because a value that is not
-// used must not stop a connector.
+// ignoredKeys returns the keys of the Java sinks that are safe to ignore. They have no types, because an unused value
+// must not stop a connector.
 func ignoredKeys() []plugin.Key {
 	const (
-		retries  = "a task tries again with growing pauses"
+		retries  = "tasks retry with exponential backoff"
 		pool     = "a task writes through one connection at a time"
-		batches  = "a batch always gives the same table as its records one by one"
+		batches  = "a batch always has the same result as writing its records one by one"
 		dialect  = "that database is not supported"
 		strategy = "io.debezium.sink.naming.DefaultColumnNamingStrategy"
 	)
 	keys := []plugin.Key{
-		{Name: "batch.size", Doc: "Records in one batch.", Ignored: "consumer.override.max.poll.records says how many there are"},
-		{Name: "max.retries", Aliases: []string{"flush.max.retries"}, Doc: "How often to try again.", Ignored: retries},
-		{Name: "retry.backoff.ms", Aliases: []string{"flush.retry.delay.ms"}, Doc: "Pause between tries.", Ignored: retries},
-		{Name: "connection.restart.on.errors", Default: "true", Doc: "Whether to connect again after an error.", Ignored: retries},
+		{Name: "batch.size", Doc: "Records in one batch.", Ignored: "consumer.override.max.poll.records sets the batch size"},
+		{Name: "max.retries", Aliases: []string{"flush.max.retries"}, Doc: "Maximum number of retries.", Ignored: retries},
+		{Name: "retry.backoff.ms", Aliases: []string{"flush.retry.delay.ms"}, Doc: "Backoff between retries.", Ignored: retries},
+		{Name: "connection.restart.on.errors", Default: "true", Doc: "Whether to reconnect after an error.", Ignored: retries},
 		{Name: "connection.provider", Doc: "Class of the connection pool.", Ignored: pool},
 		{Name: "connection.pool.*", Doc: "Size and timeout of the connection pool.", Ignored: pool},
 		{Name: "hibernate.connection.*", Doc: "A parameter of the JDBC driver, as in the URL."},
 		{
-			Name: "hibernate.*", Doc: "Other settings of Hibernate. Those that ask for TLS are refused.",
-			Ignored: "Hibernate is not used; parameters of the connection belong in connection.url",
+			Name: "hibernate.*", Doc: "Other Hibernate settings. Those that request TLS are rejected.",
+			Ignored: "Hibernate is not used; connection parameters belong in connection.url",
 		},
 		{Name: "use.reduction.buffer", Doc: "Whether changes of one row are merged.", Ignored: batches},
 		{Name: "keyed.message.batch.mode", Doc: "Whether changes of one row are merged.", Ignored: batches},

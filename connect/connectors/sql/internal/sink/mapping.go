@@ -13,25 +13,25 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// mapping is how a configuration makes rows of records.
+// mapping holds the settings that turn records into rows.
 type mapping struct {
-	mode      string
-	keys      keying
-	deletes   bool
-	truncates bool
-	whole     string // column of values without fields
-	defaults  bool   // a null becomes the default of its field
-	fields    fieldFilter
-	names     naming
-	redacts   bool // errors of records have no details
+	mode        string
+	keys        keyConfig
+	deletes     bool
+	truncates   bool
+	valueColumn string // column of values without fields
+	defaults    bool   // a null becomes the default of its field
+	fields      fieldFilter
+	names       naming
+	redacts     bool // record errors omit their details
 
 	events      *changeevent.Reader // nil unless the class is Debezium's
 	types       changeevent.Types   // set when the database is known
 	placeholder changeevent.Placeholder
 
-	timestamps    []string // fields that count the time since 1970
+	timestamps    []string // fields that hold a time since the Unix epoch
 	timestampUnit time.Duration
-	countedTime   *plugin.Schema // stands for their schemas
+	epochTime     *plugin.Schema // marker schema for those fields
 }
 
 // newMapping reads a configuration. The mapping can be used if all problems are warnings.
@@ -39,20 +39,20 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 	var problems []plugin.Problem
 	debezium := strings.TrimSpace(c.String("connector.class")) == debeziumClass
 	m := mapping{
-		mode: word(c, "insert.mode"), keys: keying{mode: word(c, "pk.mode"), fields: c.List("pk.fields")},
-		deletes: c.Flag("delete.enabled"), truncates: c.Flag("truncate.enabled"), whole: c.String("string.output.value.column.name"),
+		mode: enumValue(c, "insert.mode"), keys: keyConfig{mode: enumValue(c, "pk.mode"), fields: c.List("pk.fields")},
+		deletes: c.Flag("delete.enabled"), truncates: c.Flag("truncate.enabled"), valueColumn: c.String("string.output.value.column.name"),
 		defaults: c.Flag("replace.null.with.default"), fields: newFieldFilter(c), redacts: c.Flag("trim.sensitive.log"),
 		timestamps: c.List("timestamp.fields.list"), timestampUnit: time.Microsecond,
-		countedTime: &plugin.Schema{Kind: plugin.Int64, Name: "weir.CountedTime", Optional: true},
+		epochTime: &plugin.Schema{Kind: plugin.Int64, Name: "weir.CountedTime", Optional: true},
 	}
 	if m.mode == "multi" {
 		m.mode = insert
 	}
-	if word(c, "timestamp.precision.mode") == "nanoseconds" {
+	if enumValue(c, "timestamp.precision.mode") == "nanoseconds" {
 		m.timestampUnit = time.Nanosecond
 	}
 	m.names, problems = newNaming(c, debezium)
-	if why := refuseFieldExclusions(c.String("field.exclude.list")); why != "" {
+	if why := validateFieldExclusions(c.String("field.exclude.list")); why != "" {
 		problems = append(problems, plugin.Problem{Key: "field.exclude.list", Text: why})
 	}
 	var err error
@@ -61,18 +61,18 @@ func newMapping(c plugin.Config) (mapping, []plugin.Problem) {
 	}
 	if debezium {
 		m.events = &changeevent.Reader{}
-		if m.events.CloudEvents, err = wholeMatch(c.String("cloud.events.schema.name.pattern")); err != nil {
+		if m.events.CloudEvents, err = compileAnchored(c.String("cloud.events.schema.name.pattern")); err != nil {
 			problems = append(problems, plugin.Problem{Key: "cloud.events.schema.name.pattern", Text: err.Error(), Warning: true})
 		}
 	}
 	return m, slices.Concat(problems, m.conflicts(), hibernateTLS(c))
 }
 
-func wholeMatch(expression string) (*regexp.Regexp, error) {
+func compileAnchored(expression string) (*regexp.Regexp, error) {
 	return regexp.Compile("^(?:" + expression + ")$")
 }
 
-// conflicts finds keys that do not fit each other.
+// conflicts returns the problems caused by incompatible settings.
 func (m *mapping) conflicts() (problems []plugin.Problem) {
 	if m.mode != insert && m.keys.mode == noKey {
 		problems = append(problems, plugin.Problem{
@@ -82,7 +82,7 @@ func (m *mapping) conflicts() (problems []plugin.Problem) {
 	inEvent := m.events != nil && (m.keys.mode == recordValue || m.keys.mode == recordHeader)
 	if m.deletes && m.keys.mode != recordKey && !inEvent {
 		problems = append(problems, plugin.Problem{
-			Key: "delete.enabled", Text: "only the key of a deletion tells its row; set pk.mode=record_key",
+			Key: "delete.enabled", Text: "only the key of a deletion identifies its row; set pk.mode=record_key",
 		})
 	}
 	if m.truncates && m.events == nil {
@@ -93,8 +93,8 @@ func (m *mapping) conflicts() (problems []plugin.Problem) {
 	return problems
 }
 
-// hibernateTLS refuses the settings that a connection pool of Hibernate would hand to the driver to protect the
-// connection. Those below hibernate.connection are obeyed.
+// hibernateTLS rejects TLS settings that a Hibernate connection pool would pass to the driver, since ignoring them would
+// weaken the connection. Settings under hibernate.connection are supported.
 func hibernateTLS(c plugin.Config) (problems []plugin.Problem) {
 	values := c.All()
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -102,7 +102,7 @@ func hibernateTLS(c plugin.Config) (problems []plugin.Problem) {
 		protects := slices.ContainsFunc([]string{"ssl", "tls", "certificate", "channelbinding"}, func(part string) bool {
 			return strings.Contains(strings.ToLower(parameter), part)
 		})
-		off := slices.Contains([]string{"", "false", "disable", "disabled", "allow", "prefer", "preferred"}, word(c, name))
+		off := slices.Contains([]string{"", "false", "disable", "disabled", "allow", "prefer", "preferred"}, enumValue(c, name))
 		if strings.HasPrefix(name, "hibernate.") && !strings.HasPrefix(name, "hibernate.connection.") && protects && !off {
 			problems = append(problems, plugin.Problem{
 				Key: name, Text: fmt.Sprintf("%s would not protect the connection; remove it, and add %s to connection.url", name, parameter),
@@ -122,7 +122,7 @@ func firstError(problems []plugin.Problem) error {
 	return nil
 }
 
-// redact removes the details from the errors of records. Both the sink's messages and the servers' quote values.
+// redact removes the details from record errors, because both the sink's and the server's messages quote values.
 func (m *mapping) redact(err error) error {
 	bad := plugin.BadRecords(err)
 	if !m.redacts || bad == nil {
@@ -136,4 +136,4 @@ func (m *mapping) redact(err error) error {
 }
 
 var errRedacted = errors.New("the record does not fit its table; set trim.sensitive.log=false to see why, " +
-	"or errors.tolerance=all to go on")
+	"or errors.tolerance=all to skip it")

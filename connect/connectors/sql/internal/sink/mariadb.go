@@ -15,13 +15,13 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 )
 
-// mariadb is MySQL too.
+// mariadb is the dialect for MariaDB and MySQL.
 type mariadb struct{ database.Dialect }
 
 const (
 	exactText    = coerce.ExactText
 	maxMySQLName = 64 // characters
-	// More rows make a statement no faster.
+	// Larger statements are not faster.
 	maxInserts = 1024
 	maxDeletes = 64
 )
@@ -49,7 +49,7 @@ func (mariadb) describe(ctx context.Context, db *database.DB, t *table) (err err
 	return db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&t.maxValue)
 }
 
-// version is the table's definition, which is much faster to get than its columns.
+// version returns the table definition, which is much faster to query than the columns.
 func (m mariadb) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
 	rows, err := q.QueryContext(ctx, "SHOW CREATE TABLE "+database.Quoted(m, t))
 	found, err := database.Collect(rows, err, func(r *sql.Rows, text *string) error { return r.Scan(new(string), text) })
@@ -58,15 +58,15 @@ func (m mariadb) version(ctx context.Context, q database.Querier, t database.Tab
 		return fmt.Sprint(columns), err
 	}
 	definition := found[0]
-	if i := strings.LastIndex(definition, "\n)"); i >= 0 { // the options of the table have its next number
+	if i := strings.LastIndex(definition, "\n)"); i >= 0 { // the table options include the next AUTO_INCREMENT value
 		before, after, _ := strings.Cut(definition[i:], " AUTO_INCREMENT=")
 		definition = definition[:i] + before + strings.TrimLeft(after, "0123456789")
 	}
 	return definition, nil
 }
 
-// otherRow is an exponent that overflows a double. See upsert.
-const otherRow = 710
+// overflowExponent is an exponent that overflows a double. See upsert.
+const overflowExponent = 710
 
 // upsert guards against a trait of ON DUPLICATE KEY UPDATE: if a new key collides with a row in another
 // unique key, it overwrites that row. PostgreSQL and SQLite report a duplicate then. An expression cannot
@@ -83,7 +83,7 @@ func (m mariadb) upsert(t *table, key, others []string) string {
 				same[i] = m.Quote(name) + " <=> VALUES(" + m.Quote(name) + ")"
 			}
 			k := m.Quote(key[0])
-			sets[0] = fmt.Sprintf("%s = IF(EXP(%d * (NOT (%s))) > 0, %s, %s)", k, otherRow, strings.Join(same, " AND "), k, k)
+			sets[0] = fmt.Sprintf("%s = IF(EXP(%d * (NOT (%s))) > 0, %s, %s)", k, overflowExponent, strings.Join(same, " AND "), k, k)
 		} else if len(others) > 0 {
 			sets = nil
 		}
@@ -94,19 +94,19 @@ func (m mariadb) upsert(t *table, key, others []string) string {
 	return " ON DUPLICATE KEY UPDATE " + strings.Join(sets, ", ")
 }
 
-// run puts many rows into one statement. That is the same as one by one here: the server takes the rows
-// in order, and checks constraints and runs triggers for each before the next.
+// run uses multi-row statements. In MySQL they are equivalent to one statement per row: the server processes the rows
+// in order, and checks constraints and runs triggers for each row before the next.
 func (m mariadb) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
 	for _, c := range changes {
-		most := 1
+		maxRows := 1
 		switch width := max(len(c.params), 1); c.kind {
 		case insert, upsert:
-			most = min(maxInserts, m.Holders()/width)
+			maxRows = min(maxInserts, m.MaxParams()/width)
 		case remove:
-			most = maxDeletes
+			maxRows = maxDeletes
 		}
-		for row := 0; row < c.rows; row += most {
-			if err := execRows(ctx, tx, c, row, min(most, c.rows-row)); err != nil {
+		for row := 0; row < c.rows; row += maxRows {
+			if err := execRows(ctx, tx, c, row, min(maxRows, c.rows-row)); err != nil {
 				return c, err
 			}
 		}
@@ -128,7 +128,7 @@ func execRows(ctx context.Context, tx *transaction, c *change, from, n int) (err
 	e := (*mysql.MySQLError)(nil)
 	switch {
 	case !errors.As(err, &e):
-	case e.Number == 1690 && strings.Contains(e.Message, strconv.Itoa(otherRow)+" *"):
+	case e.Number == 1690 && strings.Contains(e.Message, strconv.Itoa(overflowExponent)+" *"):
 		return &mysql.MySQLError{Number: 1062, SQLState: [5]byte([]byte("23000")), Message: "Duplicate entry: " +
 			"a row with another key has the same value in a unique key, and the upsert would overwrite it"}
 	case e.Number == 1032 && c.kind == remove && n > 1: // a cascade removed a later row; the statement was undone
@@ -164,13 +164,13 @@ func deleteRows(ctx context.Context, tx *transaction, st *statement, keys []any,
 	return nil
 }
 
-func (mariadb) blames(err error) bool {
+func (mariadb) isRecordError(err error) bool {
 	e := (*mysql.MySQLError)(nil)
 	if !errors.As(err, &e) {
 		return errors.Is(err, mysql.ErrPktTooLarge)
 	}
 	switch e.Number {
-	case 167: // an AUTO_INCREMENT column has no more numbers
+	case 167: // an AUTO_INCREMENT column is exhausted
 		return false
 	case 1265, 1267, 1300, 1364, 1366, 1411, 1525, 3854, 3988, 4078, // bad or missing values, character sets
 		1369, 3819, // check options and constraints
@@ -183,13 +183,13 @@ func (mariadb) blames(err error) bool {
 	return slices.Contains([]string{"21", "22", "23", "44", "45"}, string(e.SQLState[:2])) && e.Number != 1136 // a trigger is broken
 }
 
-func (mariadb) blamesField(err error) bool {
+func (mariadb) isFieldError(err error) bool {
 	e := (*mysql.MySQLError)(nil)
 	// The name is taken or not valid, there are too many columns, or a key is an object.
 	return errors.As(err, &e) && slices.Contains([]uint16{1060, 1166, 1117, 1118, 1170, 3152}, e.Number)
 }
 
-func (mariadb) duplicate(err error) bool {
+func (mariadb) isDuplicate(err error) bool {
 	e := (*mysql.MySQLError)(nil)
 	return errors.As(err, &e) && e.Number == 1062
 }

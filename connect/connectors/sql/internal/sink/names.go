@@ -13,11 +13,11 @@ import (
 // naming derives the name of a table from a record.
 type naming struct {
 	format       string
-	sourceFields []string          // those that the format takes from the source of a change event
+	sourceFields []string          // fields of the change event's source that the format uses
 	underscores  bool              // dots of the topic become underscores
-	normalize    bool              // so does everything else that is not a letter or a digit
+	normalize    bool              // all other non-alphanumeric characters become underscores too
 	mapped       map[string]string // tables by topic
-	fold         bool              // names are written as PostgreSQL reads unquoted ones
+	fold         bool              // names are folded to lower case, like unquoted names in PostgreSQL
 }
 
 func newNaming(c plugin.Config, debezium bool) (n naming, problems []plugin.Problem) {
@@ -25,14 +25,14 @@ func newNaming(c plugin.Config, debezium bool) (n naming, problems []plugin.Prob
 		problems = append(problems, plugin.Problem{Key: key, Text: text, Warning: true})
 	}
 	n = naming{format: c.String("table.name.format"), underscores: debezium, normalize: c.Flag("table.name.normalize"), fold: debezium}
-	switch quote := word(c, "quote.sql.identifiers"); quote {
+	switch quote := enumValue(c, "quote.sql.identifiers"); quote {
 	case "":
 	case "never", "false", "always", "true":
 		n.fold = quote == "never" || quote == "false"
 	default:
 		warn("quote.sql.identifiers", "want always, never, true or false; the default applies")
 	}
-	switch class := word(c, "collection.naming.strategy"); class[strings.LastIndexByte(class, '.')+1:] {
+	switch class := enumValue(c, "collection.naming.strategy"); class[strings.LastIndexByte(class, '.')+1:] {
 	case "", "defaultcollectionnamingstrategy", "defaulttablenamingstrategy":
 	case "passthroughcollectionnamingstrategy":
 		n.underscores = false
@@ -58,15 +58,15 @@ func newNaming(c plugin.Config, debezium bool) (n naming, problems []plugin.Prob
 	return n, problems
 }
 
-// renames reports whether any table can have another name than [naming.former] gives it.
+// renames reports whether any table name can differ from the one that [naming.legacyTable] returns.
 func (n *naming) renames() bool { return n.underscores || n.normalize || n.fold || len(n.mapped) > 0 }
 
-// former returns the table that earlier releases wrote, which only filled in the topic.
-func (n *naming) former(topic string) database.Table {
+// legacyTable returns the table name used by earlier releases, which only substituted the topic.
+func (n *naming) legacyTable(topic string) database.Table {
 	return database.ParseTable(strings.ReplaceAll(n.format, "${topic}", topic))
 }
 
-// appendKey appends all that the name of an event's table depends on.
+// appendKey appends everything that an event's table name depends on, for use as a cache key.
 func (n *naming) appendKey(key []byte, topic string, e *changeevent.Event) []byte {
 	key = append(key, topic...)
 	for _, name := range n.sourceFields {
@@ -77,7 +77,7 @@ func (n *naming) appendKey(key []byte, topic string, e *changeevent.Event) []byt
 	return key
 }
 
-// table returns the table of an event. An error is the record's own.
+// table returns the table for an event. Any error is a record error.
 func (n *naming) table(topic string, e *changeevent.Event) (database.Table, error) {
 	if name, ok := n.mapped[topic]; ok {
 		return database.ParseTable(n.foldUnquoted(name)), nil
@@ -85,8 +85,8 @@ func (n *naming) table(topic string, e *changeevent.Event) (database.Table, erro
 	if n.underscores {
 		topic = strings.ReplaceAll(topic, ".", "_")
 	}
-	// What a record puts into the name must not end it or choose a schema, so its dots and quotes are hidden from
-	// the parser behind characters for private use.
+	// Text from a record must not terminate the name or select a schema, so its dots and quotes are replaced by
+	// private-use characters while the name is parsed.
 	hide := strings.NewReplacer(".", "\ue000", `"`, "\ue001", "`", "\ue002")
 	show := strings.NewReplacer("\ue000", ".", "\ue001", `"`, "\ue002", "`")
 	pairs := []string{"${topic}", topic}

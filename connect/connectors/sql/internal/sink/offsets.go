@@ -9,14 +9,14 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// offsetsTable keeps how far each sink is, in the database that it writes.
+// offsetsTable stores the offsets of each sink in its target database.
 const (
-	offsetsTable  = database.OffsetsTable
-	offsetsRights = "SELECT, INSERT, UPDATE, DELETE"
+	offsetsTable      = database.OffsetsTable
+	offsetsPrivileges = "SELECT, INSERT, UPDATE, DELETE"
 )
 
-// offsetsStatement creates the table. Topics differ where a collation of MariaDB finds them
-// equal, and only some of its engines have transactions.
+// offsetsStatement returns the DDL for the offsets table. MariaDB needs an exact collation, because its default treats
+// distinct topic names as equal, and InnoDB, because not all of its engines have transactions.
 func offsetsStatement(db *conn) string {
 	text, end := "", ""
 	if db.Kind.IsMySQL() {
@@ -32,14 +32,13 @@ func offsetsStatement(db *conn) string {
 )` + end
 }
 
-// createOffsets creates the table for offsets if it is not there, and checks that it can be
-// used.
+// createOffsets creates the offsets table if it does not exist, and checks that it can be used.
 func createOffsets(ctx context.Context, db *conn) error {
-	t, rights := database.Table{Name: offsetsTable}, offsetsRights
-	if db.Kind.IsMySQL() { // which has rights on tables that are not there yet
-		rights += ", CREATE"
+	t, privileges := database.Table{Name: offsetsTable}, offsetsPrivileges
+	if db.Kind.IsMySQL() { // MySQL can grant privileges on tables that do not exist yet
+		privileges += ", CREATE"
 	}
-	if err := db.Denied(ctx, rights, t); err != nil {
+	if err := db.CheckPrivileges(ctx, privileges, t); err != nil {
 		return err
 	}
 	columns, err := db.Columns(ctx, db, t)
@@ -47,18 +46,21 @@ func createOffsets(ctx context.Context, db *conn) error {
 		return nil
 	}
 	if _, err := db.ExecContext(ctx, offsetsStatement(db)); err != nil {
-		return fmt.Errorf("%w; so that no record is written twice, offsets are kept in the database. Or set exactly.once=false, or have this table created:\n%s",
+		return fmt.Errorf("%w; offsets are stored in the database so that no record is written twice. "+
+			"Alternatively, set exactly.once=false, or have this table created:\n%s",
 			db.Explain(err, "CREATE", t), offsetsStatement(db))
 	}
 	return nil
 }
 
-// keeper is a sink that keeps offsets in the transactions of its rows.
-type keeper struct{ *sink }
+// offsetSink is a sink that stores its offsets in the same transaction as its rows.
+type offsetSink struct{ *sink }
 
 // Kept implements plugin.Keeper.
-func (k *keeper) Kept(ctx context.Context, places []plugin.Place) (map[plugin.Place]int64, error) {
-	rows, err := k.db.QueryContext(ctx, "SELECT topic, topic_partition, next_offset FROM "+offsetsTable+" WHERE connector = "+k.db.Holder(1), k.connector)
+func (k *offsetSink) Kept(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
+	rows, err := k.db.QueryContext(ctx,
+		"SELECT topic, topic_partition, next_offset FROM "+offsetsTable+" WHERE connector = "+k.db.Placeholder(1),
+		k.connector)
 	type kept struct {
 		plugin.Place
 		next int64
@@ -69,7 +71,7 @@ func (k *keeper) Kept(ctx context.Context, places []plugin.Place) (map[plugin.Pl
 	}
 	next := map[plugin.Place]int64{}
 	for _, o := range all {
-		for _, p := range places {
+		for _, p := range partitions {
 			if p == o.Place {
 				next[p] = o.next
 			}
@@ -79,17 +81,17 @@ func (k *keeper) Kept(ctx context.Context, places []plugin.Place) (map[plugin.Pl
 }
 
 // WriteKept implements plugin.Keeper.
-func (k *keeper) WriteKept(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
-	return k.writeKept(ctx, records, spans, func(*sql.Tx, plugin.Place) error { return nil })
+func (k *offsetSink) WriteKept(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
+	return k.writeWithOffsets(ctx, records, spans, func(*sql.Tx, plugin.Place) error { return nil })
 }
 
-// writeKept calls inserted for each place whose offset is new, in the same transaction.
-func (k *keeper) writeKept(
+// writeWithOffsets writes records and offsets in one transaction, and calls inserted in it for each new offset row.
+func (k *offsetSink) writeWithOffsets(
 	ctx context.Context, records []*plugin.Record, spans []plugin.Span, inserted func(*sql.Tx, plugin.Place) error,
 ) error {
 	return k.write(ctx, records, func(tx *sql.Tx) error {
 		for _, s := range spans {
-			isNew, err := k.move(ctx, tx, s)
+			isNew, err := k.advanceOffset(ctx, tx, s)
 			if err == nil && isNew {
 				err = inserted(tx, s.Place)
 			}
@@ -101,26 +103,27 @@ func (k *keeper) writeKept(
 	})
 }
 
-// move moves the offset of a partition, if it is where the span begins or is not kept yet.
-func (k *keeper) move(ctx context.Context, tx *sql.Tx, s plugin.Span) (isNew bool, err error) {
-	h := k.db.Holder
+// advanceOffset updates a partition's offset, provided that the stored offset equals the span's start or is missing.
+func (k *offsetSink) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Span) (isNew bool, err error) {
+	h := k.db.Placeholder
 	result, err := tx.ExecContext(ctx, "UPDATE "+offsetsTable+" SET next_offset = "+h(1)+" WHERE connector = "+h(2)+" AND topic = "+h(3)+
 		" AND topic_partition = "+h(4)+" AND next_offset = "+h(5), s.Next, k.connector, s.Topic, s.Partition, s.From)
 	if err != nil {
-		return false, fmt.Errorf("offset of %s-%d: %w", s.Topic, s.Partition, k.db.Explain(err, offsetsRights, database.Table{Name: offsetsTable}))
+		return false, fmt.Errorf("offset of %s-%d: %w", s.Topic, s.Partition,
+			k.db.Explain(err, offsetsPrivileges, database.Table{Name: offsetsTable}))
 	}
 	if n, err := result.RowsAffected(); err != nil || n == 1 {
 		return false, err
 	}
 	_, err = tx.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
 		h(1)+", "+h(2)+", "+h(3)+", "+h(4)+")", k.connector, s.Topic, s.Partition, s.Next)
-	if k.db.duplicate(err) {
+	if k.db.isDuplicate(err) {
 		return false, fmt.Errorf("%s-%d from %d: %w", s.Topic, s.Partition, s.From, plugin.ErrMoved)
 	}
 	return true, err
 }
 
-// moveOffsets sets the offsets that a sink keeps in its database.
+// moveOffsets sets the offsets that a sink stores in its database.
 func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plugin.Place]int64) error {
 	if !c.Flag("exactly.once") {
 		return nil
@@ -137,18 +140,19 @@ func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plu
 	if err != nil {
 		return err
 	}
-	defer func() { _ = tx.Rollback() }() // after a commit it does nothing
+	defer func() { _ = tx.Rollback() }() // no-op after a commit
 	if next == nil {
-		if _, err := tx.ExecContext(ctx, "DELETE FROM "+offsetsTable+" WHERE connector = "+db.Holder(1), name); err != nil {
+		if _, err := tx.ExecContext(ctx, "DELETE FROM "+offsetsTable+" WHERE connector = "+db.Placeholder(1), name); err != nil {
 			return err
 		}
 	}
-	for place, at := range next {
-		_, err := tx.ExecContext(ctx, "DELETE FROM "+offsetsTable+" WHERE connector = "+db.Holder(1)+" AND topic = "+db.Holder(2)+" AND topic_partition = "+db.Holder(3),
-			name, place.Topic, place.Partition)
+	for tp, at := range next {
+		_, err := tx.ExecContext(ctx, "DELETE FROM "+offsetsTable+" WHERE connector = "+db.Placeholder(1)+
+			" AND topic = "+db.Placeholder(2)+" AND topic_partition = "+db.Placeholder(3),
+			name, tp.Topic, tp.Partition)
 		if err == nil && at >= 0 {
 			_, err = tx.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
-				db.Holder(1)+", "+db.Holder(2)+", "+db.Holder(3)+", "+db.Holder(4)+")", name, place.Topic, place.Partition, at)
+				db.Placeholder(1)+", "+db.Placeholder(2)+", "+db.Placeholder(3)+", "+db.Placeholder(4)+")", name, tp.Topic, tp.Partition, at)
 		}
 		if err != nil {
 			return err

@@ -19,22 +19,22 @@ import (
 
 type postgres struct{ database.Dialect }
 
-// fullNameComment begins the comment of a table whose name was cut.
+// fullNameComment is the prefix of the comment on a table whose name was truncated.
 const fullNameComment = "Created by Weir for "
 
-// recordFullName returns the statement that notes which name a new table stands for.
+// recordFullName returns the statement that records a new table's full name in its comment.
 func recordFullName(d database.Dialect, t database.Table) string {
 	comment := strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(fullNameComment + t.Name)
 	return "COMMENT ON TABLE " + database.Quoted(d, t) + " IS E'" + comment + "'"
 }
 
-// describe also keeps two long names that are cut to the same from sharing a table.
+// describe also prevents two long names that are truncated to the same prefix from sharing a table.
 func (p postgres) describe(ctx context.Context, db *database.DB, t *table) error {
 	var comment string
 	err := db.QueryRowContext(ctx, `SELECT coalesce(obj_description(id, 'pg_class'), ''), coalesce(row_security_active(id::oid), false)
 		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity)
-	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name && cutName(t.Name) != t.Name {
-		return fmt.Errorf("PostgreSQL cuts the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
+	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name && truncateName(t.Name) != t.Name {
+		return fmt.Errorf("PostgreSQL truncates the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
 			"or the transform RegexRouter", other, t.Name)
 	}
 	if err != nil {
@@ -79,7 +79,7 @@ func (p postgres) upsert(_ *table, key, others []string) string {
 }
 
 // run sends a statement for each row, all in one round trip. A statement for many rows would not be the
-// same: it checks foreign keys and runs AFTER triggers only at its end, and refuses to update a row twice.
+// same: it checks foreign keys and runs AFTER triggers only at its end, and cannot update a row twice.
 // The statements are unnamed, so that nothing stays on the server and poolers do not matter.
 func (postgres) run(ctx context.Context, tx *transaction, changes []*change) (failed *change, err error) {
 	if len(changes) == 0 {
@@ -88,7 +88,7 @@ func (postgres) run(ctx context.Context, tx *transaction, changes []*change) (fa
 	err = tx.conn.Raw(func(driverConn any) error {
 		conn, ok := driverConn.(interface{ Conn() *pgx.Conn })
 		if !ok {
-			return fmt.Errorf("a %T is not a connection of pgx", driverConn)
+			return fmt.Errorf("a %T is not a pgx connection", driverConn)
 		}
 		pipeline := conn.Conn().PgConn().StartPipeline(ctx)
 		// A later row must not satisfy the deferred constraint of an earlier one. A single record keeps
@@ -119,7 +119,7 @@ func (postgres) run(ctx context.Context, tx *transaction, changes []*change) (fa
 	return failed, withHint(err)
 }
 
-// withHint adds to an error what can be done about it.
+// withHint adds advice to an error.
 func withHint(err error) error {
 	e := (*pgconn.PgError)(nil)
 	switch {
@@ -155,7 +155,7 @@ type encoder struct {
 
 func (e *encoder) encode(params []any) {
 	if e.buffer == nil {
-		e.buffer = make([]byte, 0, 1024) // a nil slice would make null of an empty string
+		e.buffer = make([]byte, 0, 1024) // a nil slice would turn an empty string into null
 	}
 	e.values, e.formats, e.buffer = e.values[:0], e.formats[:0], e.buffer[:0]
 	for _, param := range params {
@@ -172,16 +172,16 @@ func (e *encoder) encode(params []any) {
 	}
 }
 
-func (postgres) blames(err error) bool {
+func (postgres) isRecordError(err error) bool {
 	e := (*pgconn.PgError)(nil)
 	if !errors.As(err, &e) {
 		return false
 	}
 	class := e.Code[:min(2, len(e.Code))]
 	switch {
-	case slices.Contains([]string{"08", "25", "40", "53", "55", "57", "58"}, class): // of the system, whoever raises them
+	case slices.Contains([]string{"08", "25", "40", "53", "55", "57", "58"}, class): // system errors, even if a trigger raises them
 		return false
-	case e.Code == "2200H": // a sequence has no more numbers
+	case e.Code == "2200H": // a sequence is exhausted
 		return false
 	case e.Code == "54000": // a row or an index entry is too large, but also: the server has run out of something
 		return !slices.Contains([]string{"GetNewTransactionId", "GetNewMultiXactId", "mdextend", "mdzeroextend"}, e.Routine)
@@ -190,8 +190,8 @@ func (postgres) blames(err error) bool {
 	case slices.Contains([]string{"21", "22", "23", "27", "44", "P0"}, class):
 		return true
 	}
-	// A trigger may raise any code, row security has that of a missing privilege, and some types
-	// report bad text as a syntax error or an internal error.
+	// A trigger may raise any code, row security uses the code for a missing privilege, and some types report invalid
+	// input as a syntax error or an internal error.
 	return e.Routine == "exec_stmt_raise" || e.Routine == "ExecWithCheckOptions" || inParameter(e)
 }
 
@@ -202,13 +202,13 @@ func inParameter(e *pgconn.PgError) bool {
 	return e.Code == "42601" && e.Position == 0 && e.Where == "" || regexp.MustCompile(`(?m)^[^"\n]*\$\d+( = '.*')?\z`).MatchString(e.Where)
 }
 
-func (postgres) blamesField(err error) bool {
+func (postgres) isFieldError(err error) bool {
 	e := (*pgconn.PgError)(nil)
 	// The name is taken, also by a system column such as xmin, or there are too many columns.
 	return errors.As(err, &e) && (e.Code == "42701" || e.Code == "54011")
 }
 
-func (postgres) duplicate(err error) bool {
+func (postgres) isDuplicate(err error) bool {
 	e := (*pgconn.PgError)(nil)
 	return errors.As(err, &e) && e.Code == "23505"
 }

@@ -25,20 +25,20 @@ const (
 	recordHeader = "record_header"
 )
 
-// keying says where the primary key of a row comes from.
-type keying struct {
+// keyConfig specifies where a row's primary key comes from.
+type keyConfig struct {
 	mode   string
 	fields []string
 }
 
-// record is a record as a row of a table.
+// record is a Connect record converted to a table row.
 type record struct {
 	kind    string // insert, upsert, update, remove, truncate or ensure
 	names   []string
 	schemas []*plugin.Schema // nil where there is none
 	values  []any
 	key     []string // columns of the primary key
-	differs string   // a column of the key for which the value has other data than the record's key
+	differs string   // a key column whose data differs between the record's key and value
 }
 
 func (r *record) set(name string, s *plugin.Schema, data any) {
@@ -49,15 +49,15 @@ func (r *record) set(name string, s *plugin.Schema, data any) {
 	r.names, r.schemas, r.values = append(r.names, name), append(r.schemas, s), append(r.values, data)
 }
 
-// read returns a record as a row, and its table. The row is nil for a record that changes nothing, and with an error.
+// read converts a record to a row and returns its table. The row is nil on error, and for a record that changes nothing.
 func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table, r *record, err error) {
 	e, err := s.event(from)
 	if err != nil {
 		return t, nil, recordError{err}
 	}
-	if reason := s.skips(&e); reason != "" {
-		if n := (notice{name: from.Topic, text: reason}); !s.noticed[n] {
-			s.noticed[n] = true
+	if reason := s.skipReason(&e); reason != "" {
+		if n := (warningKey{name: from.Topic, text: reason}); !s.warned[n] {
+			s.warned[n] = true
 			s.log.Warn("records of this kind are skipped", slog.String("topic", from.Topic), slog.String("reason", reason))
 		}
 		return t, nil, nil
@@ -82,7 +82,7 @@ func (s *sink) tableOf(ctx context.Context, topic string, e *changeevent.Event) 
 	if err != nil {
 		return t, recordError{err}
 	}
-	if t, err = s.upgraded(ctx, topic, t, e.Envelope); err != nil {
+	if t, err = s.resolveTable(ctx, topic, t, e.Envelope); err != nil {
 		return t, err
 	}
 	if len(s.routes) >= maxCached {
@@ -92,7 +92,7 @@ func (s *sink) tableOf(ctx context.Context, topic string, e *changeevent.Event) 
 	return t, nil
 }
 
-// event returns the meaning of a record. Only Debezium's class looks into envelopes.
+// event interprets a record. Only Debezium's class unwraps envelopes.
 func (m *mapping) event(r *plugin.Record) (changeevent.Event, error) {
 	switch {
 	case m.events != nil:
@@ -106,8 +106,8 @@ func (m *mapping) event(r *plugin.Record) (changeevent.Event, error) {
 	return changeevent.Event{Op: changeevent.Tombstone}, nil
 }
 
-// skips returns why an event changes no table, or "" if it does.
-func (m *mapping) skips(e *changeevent.Event) string {
+// skipReason returns why an event is skipped, or "" if it is not.
+func (m *mapping) skipReason(e *changeevent.Event) string {
 	switch {
 	case e.Op == changeevent.Write:
 		return ""
@@ -123,7 +123,7 @@ func (m *mapping) skips(e *changeevent.Event) string {
 	return ""
 }
 
-// row makes a row of an event that is not skipped.
+// row converts an event that is not skipped to a row.
 func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 	if e.Op == changeevent.Truncate {
 		return &record{kind: truncate}, nil
@@ -140,7 +140,7 @@ func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 	if s.keys.mode == recordValue && s.events == nil { // a new table has its columns in the order of the value
 		r.names, r.schemas, r.values = r.names[:0], r.schemas[:0], r.values[:0]
 	}
-	s.each(e.Row, func(name string, v plugin.Value) {
+	s.eachField(e.Row, func(name string, v plugin.Value) {
 		keyed := slices.Contains(r.key, name)
 		if keyed && s.replacesKey(r, from.Topic, e, name, v) || !keyed && s.fields.passes(from.Topic, name) {
 			s.addField(r, name, v)
@@ -152,9 +152,10 @@ func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 	return r, nil
 }
 
-// replacesKey reports whether a field of the value goes into the key column of its name. A copy of the record's key
-// does, because it can have a better type: a number where the key is a string. A field with other data does not,
-// or a tombstone would miss the row. But earlier releases wrote it, so a connector that ran then goes on with that.
+// replacesKey reports whether a value field overwrites the key column of the same name. A field that equals the record's
+// key does, because it may have a better type, such as a number where the key is a string. A field with different data
+// does not, since a tombstone would then miss the row. Earlier releases did write it, so connectors that ran on them
+// keep doing so.
 func (s *sink) replacesKey(r *record, topic string, e *changeevent.Event, name string, v plugin.Value) bool {
 	switch {
 	case s.keys.mode != recordKey:
@@ -190,10 +191,10 @@ func (m *mapping) addField(r *record, name string, v plugin.Value) {
 	case m.defaults && v.Data == nil && v.Schema != nil:
 		v.Data = v.Schema.Default
 	case m.events != nil:
-		v.Schema = changeevent.WithFigure(v)
+		v.Schema = changeevent.WithShapeType(v)
 	}
 	if _, isTime := v.Data.(time.Time); !isTime && slices.Contains(m.timestamps, name) {
-		v.Schema = m.countedTime
+		v.Schema = m.epochTime
 	}
 	r.set(name, v.Schema, v.Data)
 }
@@ -209,9 +210,9 @@ func fieldCount(v plugin.Value) int {
 	}
 }
 
-// each gives f the fields of a value, in the same order for all records that have the same, so
-// that many rows fit one statement.
-func (m *mapping) each(v plugin.Value, f func(string, plugin.Value)) {
+// eachField calls f for each field of a value. The order is the same for all records with the same fields, so that
+// they can share a statement.
+func (m *mapping) eachField(v plugin.Value, f func(string, plugin.Value)) {
 	switch data := v.Data.(type) {
 	case plugin.Struct:
 		for i, field := range v.Schema.Fields {
@@ -222,7 +223,7 @@ func (m *mapping) each(v plugin.Value, f func(string, plugin.Value)) {
 			f(name, plugin.Value{Data: data[name]})
 		}
 	default:
-		f(m.whole, v)
+		f(m.valueColumn, v)
 	}
 }
 
@@ -263,14 +264,14 @@ func (m *mapping) addRecordKey(r *record, from *plugin.Record) error {
 	return nil
 }
 
-// addKeyFields takes the key from the fields of a part of the record: those of pk.fields, or else all that are wanted.
+// addKeyFields builds the key from a part of the record: from the fields in pk.fields, or else all that wanted accepts.
 func (m *mapping) addKeyFields(r *record, part string, v plugin.Value, wanted func(name string) bool) error {
 	if v.IsNull() {
 		return errors.New("the delete event has no old row; set pk.mode=record_key")
 	}
 	if r.key = m.keys.fields; len(r.key) == 0 {
 		r.key = nil
-		m.each(v, func(name string, _ plugin.Value) {
+		m.eachField(v, func(name string, _ plugin.Value) {
 			if wanted(name) {
 				r.key = append(r.key, name)
 			}
@@ -281,7 +282,7 @@ func (m *mapping) addKeyFields(r *record, part string, v plugin.Value, wanted fu
 	}
 	for _, name := range r.key {
 		field, ok := v.Field(name)
-		if !ok && name == m.whole && !changeevent.HasFields(v) {
+		if !ok && name == m.valueColumn && !changeevent.HasFields(v) {
 			field = v
 		}
 		if field.IsNull() {
@@ -296,7 +297,7 @@ func (m *mapping) addKeyFields(r *record, part string, v plugin.Value, wanted fu
 // holds it, which would make a column too narrow for later keys.
 func headerFields(headers []plugin.Header) plugin.Value {
 	schema, data := &plugin.Schema{Kind: plugin.Object}, make(plugin.Struct, 0, len(headers))
-	for _, h := range slices.Backward(headers) { // of two with one name the last counts
+	for _, h := range slices.Backward(headers) { // of duplicate names, the last one wins
 		if schema.Index(h.Name) >= 0 {
 			continue
 		}

@@ -40,7 +40,7 @@ func TestKeyInKeyAndValue(t *testing.T) {
 			e.start("primary.key.fields=id", "table.name.format=t")
 			for _, r := range c.records {
 				key, value, _ := strings.Cut(r, "|")
-				e.must(plain(t, key, value))
+				e.mustWrite(schemaless(t, key, value))
 			}
 			if got := e.dump(); got != "t(id,v): "+c.want {
 				t.Errorf("got %s, want %s", got, c.want)
@@ -55,9 +55,9 @@ func TestKeyInKeyAndValue(t *testing.T) {
 func TestValueDoesNotReplaceKafkaCoordinates(t *testing.T) {
 	t.Parallel()
 	e := newEventSink(t).start("primary.key.mode=kafka", "primary.key.fields=t,p,offset", "table.name.format=t", "delete.enabled=false")
-	first, second := plain(t, "", `{"offset":7}`), plain(t, "", `{"offset":7}`)
+	first, second := schemaless(t, "", `{"offset":7}`), schemaless(t, "", `{"offset":7}`)
 	second.Offset = 1
-	e.must(first, second)
+	e.mustWrite(first, second)
 	if got, want := e.dump(), "t(t,p,offset): db.main.orders 0 0; db.main.orders 0 1"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// The ways in which a sink writes.
+// The kinds of writes.
 const (
 	insert = "insert"
 	upsert = "upsert"
@@ -20,25 +20,25 @@ const (
 
 	remove   = "delete"
 	truncate = "truncate" // deletes all rows
-	// ensure inserts a row only if none has its key.
+	// ensure inserts a row only if its key does not exist.
 	ensure = "insert missing row into"
 )
 
 type sink struct {
 	mapping
 
-	db        *conn
-	log       *slog.Logger
-	connector string
-	create    bool
-	evolve    bool
-	once      bool // offsets are kept beside the rows
+	db          *conn
+	log         *slog.Logger
+	connector   string
+	create      bool
+	evolve      bool
+	exactlyOnce bool // offsets are stored in the same database as the rows
 
 	history history
-	routes  map[string]database.Table // by what [naming.appendKey] appends
-	route   []byte                    // a buffer for that
+	routes  map[string]database.Table // keyed by [naming.appendKey]
+	route   []byte                    // buffer for the routes key
 	tables  map[database.Table]*table
-	noticed map[notice]bool
+	warned  map[warningKey]bool
 }
 
 func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
@@ -51,17 +51,17 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.names.fold = m.names.fold && db.Kind == database.PostgreSQL // the others read names alike with and without quotes
+	m.names.fold = m.names.fold && db.Kind == database.PostgreSQL // in the other databases, quoting does not affect case
 	m.types = changeevent.Types{Database: db.Kind, PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema"))}
-	basic := word(c, "schema.evolution") == "basic"
+	basic := enumValue(c, "schema.evolution") == "basic"
 	s := &sink{
 		mapping: m, db: db, log: t.Log, connector: t.Connector,
-		create: c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, once: c.Flag("exactly.once"),
-		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, noticed: map[notice]bool{},
+		create: c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
+		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
 	}
 	var opened plugin.Sink = s
-	if s.once {
-		opened, err = newKeeper(ctx, s)
+	if s.exactlyOnce {
+		opened, err = newOffsetSink(ctx, s)
 	}
 	if err == nil {
 		err = s.readHistory(ctx, c)

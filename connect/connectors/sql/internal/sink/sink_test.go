@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin/plugintest"
 )
 
-func shop(t *testing.T, statements ...string) (*sql.DB, string) {
+func newTestDB(t *testing.T, statements ...string) (*sql.DB, string) {
 	t.Helper()
 	url := "jdbc:sqlite:" + filepath.Join(t.TempDir(), "shop.db")
 	db, err := database.Open(t.Context(), plugin.NewConfig(database.Keys(), map[string]string{"connection.url": url}))
@@ -28,11 +28,15 @@ func shop(t *testing.T, statements ...string) (*sql.DB, string) {
 }
 
 func TestSinkWritesOnce(t *testing.T) {
-	db, url := shop(t)
-	narrow := &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "id", Schema: &plugin.Schema{Kind: plugin.Int64}}, {Name: "the \"item\"", Schema: &plugin.Schema{Kind: plugin.String}}}}
-	wide := &plugin.Schema{Kind: plugin.Object, Fields: append(narrow.Fields[:2:2], plugin.Field{Name: "note", Schema: &plugin.Schema{Kind: plugin.String, Optional: true}})}
+	db, url := newTestDB(t)
+	narrow := &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{
+		{Name: "id", Schema: &plugin.Schema{Kind: plugin.Int64}}, {Name: "the \"item\"", Schema: &plugin.Schema{Kind: plugin.String}},
+	}}
+	note := plugin.Field{Name: "note", Schema: &plugin.Schema{Kind: plugin.String, Optional: true}}
+	wide := &plugin.Schema{Kind: plugin.Object, Fields: append(narrow.Fields[:2:2], note)}
 	plugintest.Sink(t, plugintest.SinkCase{
-		Connector: Connector(), Config: map[string]string{"connection.url": url, "auto.create": "true", "auto.evolve": "true", "table.name.format": "o'rders; --"},
+		Connector: Connector(),
+		Config:    map[string]string{"connection.url": url, "auto.create": "true", "auto.evolve": "true", "table.name.format": "o'rders; --"},
 		Record: func(offset int64) *plugin.Record {
 			r := &plugin.Record{Topic: "t", Value: plugin.Value{Schema: narrow, Data: plugin.Struct{offset, "it's"}}}
 			if offset >= 25 {

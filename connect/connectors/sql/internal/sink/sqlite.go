@@ -38,7 +38,7 @@ func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*cha
 	checkDeferred := func(driverConn any) error {
 		conn, ok := driverConn.(driver.DBStatus)
 		if !ok {
-			return fmt.Errorf("a %T is not a connection of SQLite", driverConn)
+			return fmt.Errorf("a %T is not a SQLite connection", driverConn)
 		}
 		violated, _, err := conn.Status(driver.DBStatusDeferredFKs, false)
 		if violated != 0 {
@@ -62,7 +62,7 @@ func (sqlite) run(ctx context.Context, tx *transaction, changes []*change) (*cha
 	return nil, nil
 }
 
-func (sqlite) blames(err error) bool {
+func (sqlite) isRecordError(err error) bool {
 	e := (*driver.Error)(nil)
 	if !errors.As(err, &e) {
 		return errors.Is(err, errDeferredKey)
@@ -71,21 +71,21 @@ func (sqlite) blames(err error) bool {
 	case 18, 19, 20: // too big, constraint or RAISE, mismatch
 		return true
 	}
-	return hasMessage(err, "malformed JSON", "integer overflow") // of a function in a check, an index or a trigger
+	return hasMessage(err, "malformed JSON", "integer overflow") // from a function in a check, an index or a trigger
 }
 
-func (sqlite) blamesField(err error) bool {
+func (sqlite) isFieldError(err error) bool {
 	return hasMessage(err, "duplicate column name", "too many columns")
 }
 
-// hasMessage tells apart the errors that SQLite gives one code.
+// hasMessage distinguishes errors for which SQLite has only its generic code.
 func hasMessage(err error, texts ...string) bool {
 	e := (*driver.Error)(nil)
 	return errors.As(err, &e) && e.Code() == 1 &&
 		slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(e.Error(), text) })
 }
 
-func (sqlite) duplicate(err error) bool {
+func (sqlite) isDuplicate(err error) bool {
 	e := (*driver.Error)(nil)
 	return errors.As(err, &e) && (e.Code() == 1555 || e.Code() == 2067) // primary key, unique
 }

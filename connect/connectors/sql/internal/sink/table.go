@@ -13,17 +13,17 @@ import (
 
 // table is the description of a table at one version.
 type table struct {
-	database.Table // as it was asked for; PostgreSQL may have cut the name
+	database.Table // as requested; PostgreSQL may have truncated the name
 	version        string
 	columns        []database.Column
 	types          map[string]*coerce.Column // by the name of the column
-	statements     []*statement              // the latest ones
-	longNames      map[string]string         // by column, the field whose name was cut to it
+	statements     []*statement              // cache of the most recent statements
+	longNames      map[string]string         // maps a column to the field whose name was truncated to it
 	rowSecurity    bool                      // PostgreSQL's policies apply to the sink
 
 	// These are set for MariaDB and MySQL.
-	engine     string     // if it has no transactions
-	uniqueKeys [][]string // the primary key too
+	engine     string     // set only if the engine has no transactions
+	uniqueKeys [][]string // including the primary key
 	maxValue   int        // in bytes
 }
 
@@ -50,18 +50,18 @@ func (s *sink) describe(ctx context.Context, name database.Table) (*table, error
 	if err := s.db.describe(ctx, s.db.DB, t); err != nil {
 		return nil, err
 	}
-	if s.once && t.engine != "" {
-		return nil, fmt.Errorf("table %s is kept by %s, which has no transactions, so rows could come twice; "+
+	if s.exactlyOnce && t.engine != "" {
+		return nil, fmt.Errorf("table %s uses engine %s, which has no transactions, so rows could be written twice; "+
 			"run ALTER TABLE %s ENGINE=InnoDB, or set exactly.once=false", name, t.engine, database.Quoted(s.db, name))
 	}
 	if stored != name {
-		s.warnOnce(t, stored.Name, "the name of the table is too long, and is cut to 63 bytes")
+		s.warnOnce(t, stored.Name, "the table name is too long and is truncated to 63 bytes")
 	}
 	s.tables[name] = t
 	return t, nil
 }
 
-// verify returns errAltered if a description is no longer true, and forgets it.
+// verify returns errAltered if a table description is stale, and removes it from the cache.
 func (s *sink) verify(ctx context.Context, q database.Querier, tables []*table) (stale error) {
 	for _, t := range tables {
 		if s.tables[t.Table] != t {
@@ -73,7 +73,7 @@ func (s *sink) verify(ctx context.Context, q database.Querier, tables []*table) 
 			return fmt.Errorf("describe %s: %w", t.Table, err)
 		}
 		if version != t.version {
-			s.log.Info("the table was altered, and is described again", slog.String("table", t.String()))
+			s.log.Info("table was altered, reloading its definition", slog.String("table", t.String()))
 			delete(s.tables, t.Table)
 			stale = errAltered
 		}
@@ -81,10 +81,10 @@ func (s *sink) verify(ctx context.Context, q database.Querier, tables []*table) 
 	return stale
 }
 
-// storedName returns a name as the catalog has it.
+// storedName returns a name as it is stored in the catalog.
 func (s *sink) storedName(name string) string {
 	if s.db.Kind == database.PostgreSQL {
-		return cutName(name)
+		return truncateName(name)
 	}
 	return name
 }
@@ -106,22 +106,22 @@ func (t *table) isUnique(columns []string) bool {
 	})
 }
 
-// notice is something that the log says once.
-type notice struct {
+// warningKey identifies a warning that is logged only once.
+type warningKey struct {
 	table      database.Table
 	name, text string
 }
 
-// warnOnce logs something about a table or its column, once while the task runs.
+// warnOnce logs a warning about a table or column, once per task run.
 func (s *sink) warnOnce(t *table, name, text string) {
-	if n := (notice{t.Table, name, text}); !s.noticed[n] {
-		s.noticed[n] = true
+	if n := (warningKey{t.Table, name, text}); !s.warned[n] {
+		s.warned[n] = true
 		s.log.Warn("the table differs from the records", slog.String("table", t.String()), slog.String("name", name), slog.String("reason", text))
 	}
 }
 
-// cutName cuts a name as PostgreSQL does.
-func cutName(name string) string {
+// truncateName truncates a name as PostgreSQL does.
+func truncateName(name string) string {
 	const maxBytes = 63
 	if len(name) <= maxBytes {
 		return name

@@ -15,51 +15,51 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Earlier releases put the topic into table.name.format and nothing else, whatever the class and the other keys
-// said. A connector that ran then keeps those tables. A newer one must never get them: for the topic
-// db.public.orders the former name is public.orders, which can be the table that the changes come from.
+// Earlier releases only substituted the topic into table.name.format, regardless of the class and the other keys. A
+// connector that ran on such a release keeps writing to those legacy tables. A newer connector must never use them: for
+// the topic db.public.orders the legacy name is public.orders, which may be the table that the changes come from.
 //
-// Offsets alone cannot tell the two apart, because every connector has them after its first batch. So the first task
-// that runs with today's names stores which topics had offsets before it, and later tasks go by that. Every sink does so,
-// because a later configuration may rename its tables. [sink.replacesKey] uses the history too.
+// Offsets alone cannot distinguish the two cases, because every connector has offsets after its first batch. So the first
+// task that runs with the current naming stores which topics already had offsets, and later tasks use that list. Every
+// sink does this, because a later configuration may rename its tables. [sink.replacesKey] uses the history too.
 
 // Keys in the connector's [sinkstate.Store].
 const (
 	historyKey = "topics with former table names"
-	choiceKey  = "keeps former table " // and its name; the value is "true" or "false"
+	choiceKey  = "keeps former table " // followed by the table name; the value is "true" or "false"
 )
 
-// history is what a connector did before it first ran with today's names.
+// history records what a connector wrote before it first ran with the current naming.
 type history struct {
-	Format string   `json:"format"` // with another one, the former names are not those that were written
-	Topics []string `json:"topics"` // that had offsets
+	Format string   `json:"format"` // if the format changes, the legacy names no longer apply
+	Topics []string `json:"topics"` // topics that had offsets
 
 	store      sinkstate.Store // nil outside of a worker
 	subscribed *regexp.Regexp  // the topics that the connector reads
 }
 
-// readHistory starts the history with the offsets in the database.
+// readHistory initializes the history from the offsets in the database.
 func (s *sink) readHistory(ctx context.Context, c plugin.Config) error {
 	topics := c.List("topics")
 	for i := range topics {
 		topics[i] = regexp.QuoteMeta(topics[i])
 	}
 	s.history.Format = s.names.format
-	s.history.subscribed, _ = wholeMatch(strings.Join(append(topics, c.String("topics.regex")), "|")) // the worker has checked it
-	if !s.once {
+	s.history.subscribed, _ = compileAnchored(strings.Join(append(topics, c.String("topics.regex")), "|")) // the worker has checked it
+	if !s.exactlyOnce {
 		return nil
 	}
-	rows, err := s.db.QueryContext(ctx, "SELECT DISTINCT topic FROM "+offsetsTable+" WHERE connector = "+s.db.Holder(1), s.connector)
+	rows, err := s.db.QueryContext(ctx, "SELECT DISTINCT topic FROM "+offsetsTable+" WHERE connector = "+s.db.Placeholder(1), s.connector)
 	s.history.Topics, err = database.Collect(rows, err, func(r *sql.Rows, topic *string) error { return r.Scan(topic) })
-	return s.db.Explain(err, offsetsRights, database.Table{Name: offsetsTable})
+	return s.db.Explain(err, offsetsPrivileges, database.Table{Name: offsetsTable})
 }
 
-// UseState implements [sinkstate.User]. The offsets are read before the stored history. Offsets of another task of
-// today are therefore never seen without the history that this task stored before it wrote them.
+// UseState implements [sinkstate.User]. It reads the offsets before the stored history. Another task stores the history
+// before it writes offsets, so this task never sees those offsets without also seeing the history.
 func (s *sink) UseState(ctx context.Context, store sinkstate.Store) (err error) {
 	h := &s.history
 	h.store = store
-	if !s.once {
+	if !s.exactlyOnce {
 		if h.Topics, err = store.GroupTopics(ctx); err != nil {
 			return err
 		}
@@ -69,7 +69,7 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) (err error) 
 		return err
 	}
 	resumed := h.Topics
-	if stored != "" && len(resumed) == 0 && s.once { // without rows in weir_offsets it goes on from the group's offsets
+	if stored != "" && len(resumed) == 0 && s.exactlyOnce { // without rows in weir_offsets, it resumes from the group's offsets
 		if resumed, err = store.GroupTopics(ctx); err != nil {
 			return err
 		}
@@ -77,11 +77,11 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) (err error) 
 	if stored != "" && len(resumed) > 0 { // without any offsets the connector starts over
 		return json.Unmarshal([]byte(stored), h)
 	}
-	given, err := store.Get(ctx, sinkstate.UserOffsets)
+	userOffsets, err := store.Get(ctx, sinkstate.UserOffsets)
 	if err != nil {
 		return err
 	}
-	if given != "" {
+	if userOffsets != "" {
 		h.Topics = nil
 	}
 	text, err := json.Marshal(h)
@@ -91,8 +91,8 @@ func (s *sink) UseState(ctx context.Context, store sinkstate.Store) (err error) 
 	return store.Set(ctx, historyKey, string(text))
 }
 
-// covers reports whether the connector may have written records of a topic. One that it does not read got its name
-// from a transform, and nothing tells which topic its records came from.
+// covers reports whether the connector may have written records for a topic. A topic that the connector does not
+// subscribe to was named by a transform, so the original topic is unknown and is assumed to be covered.
 func (h *history) covers(format, topic string) bool {
 	if len(h.Topics) == 0 || format != h.Format {
 		return false
@@ -100,34 +100,34 @@ func (h *history) covers(format, topic string) bool {
 	return slices.Contains(h.Topics, topic) || h.subscribed == nil || !h.subscribed.MatchString(topic)
 }
 
-// upgraded returns the table that a topic goes to: today's, or the one that the connector wrote before.
-func (s *sink) upgraded(ctx context.Context, topic string, today database.Table, envelope bool) (database.Table, error) {
-	former := s.names.former(topic)
-	if former == today || !s.names.renames() || len(s.names.sourceFields) > 0 || !s.history.covers(s.names.format, topic) {
-		return today, nil
+// resolveTable returns the table for a topic: the current name, or the legacy table that the connector wrote before.
+func (s *sink) resolveTable(ctx context.Context, topic string, current database.Table, envelope bool) (database.Table, error) {
+	legacy := s.names.legacyTable(topic)
+	if legacy == current || !s.names.renames() || len(s.names.sourceFields) > 0 || !s.history.covers(s.names.format, topic) {
+		return current, nil
 	}
-	keep, err := s.keepsFormer(ctx, former, today, envelope)
+	keep, err := s.keepsLegacy(ctx, legacy, current, envelope)
 	if err != nil {
-		return today, fmt.Errorf("find out whether the connector wrote the table %s: %w", former, err)
+		return current, fmt.Errorf("check whether the connector wrote the table %s: %w", legacy, err)
 	}
 	if !keep {
-		return today, nil
+		return current, nil
 	}
 	s.log.Warn("the connector keeps writing the table that it wrote before; a new connector would use another name. "+
 		"To switch, stop the connector and rename the table",
-		slog.String("topic", topic), slog.String("table", former.String()), slog.String("new_name", today.String()))
-	return former, nil
+		slog.String("topic", topic), slog.String("table", legacy.String()), slog.String("new_name", current.String()))
+	return legacy, nil
 }
 
-// keepsFormer decides once for each table, so that tables which others create later do not change the choice.
-func (s *sink) keepsFormer(ctx context.Context, former, today database.Table, envelope bool) (keep bool, err error) {
-	store, key, choice := s.history.store, choiceKey+database.QuotedName(former), ""
+// keepsLegacy decides once per table and stores the choice, so that tables created later do not change it.
+func (s *sink) keepsLegacy(ctx context.Context, legacy, current database.Table, envelope bool) (keep bool, err error) {
+	store, key, choice := s.history.store, choiceKey+database.QuotedName(legacy), ""
 	if store != nil {
 		if choice, err = store.Get(ctx, key); err != nil || choice == "false" {
 			return false, err
 		}
 	}
-	if keep, err = s.choose(ctx, former, today, choice == "true", envelope); err != nil {
+	if keep, err = s.chooseLegacy(ctx, legacy, current, choice == "true", envelope); err != nil {
 		return false, err
 	}
 	if store == nil || fmt.Sprint(keep) == choice {
@@ -136,24 +136,24 @@ func (s *sink) keepsFormer(ctx context.Context, former, today database.Table, en
 	return keep, store.Set(ctx, key, fmt.Sprint(keep))
 }
 
-// choose reports whether the former table is the right one, given the tables that exist.
-func (s *sink) choose(ctx context.Context, former, today database.Table, kept, envelope bool) (bool, error) {
-	hasFormer, err := s.exists(ctx, former)
+// chooseLegacy reports whether to use the legacy table, given the tables that exist.
+func (s *sink) chooseLegacy(ctx context.Context, legacy, current database.Table, kept, envelope bool) (bool, error) {
+	hasLegacy, err := s.exists(ctx, legacy)
 	if err != nil {
 		return false, err
 	}
-	hasToday, err := s.exists(ctx, today)
+	hasCurrent, err := s.exists(ctx, current)
 	switch stored := s.history.store != nil; {
 	case err != nil:
 		return false, err
-	case kept: // a table that was dropped is created again, and one that was renamed is followed
-		return hasFormer || !hasToday, nil
-	case envelope: // earlier releases could not write those
+	case kept: // a dropped table is re-created; a renamed one is used under its new name
+		return hasLegacy || !hasCurrent, nil
+	case envelope: // earlier releases could not write envelopes
 		return false, nil
-	case s.once && stored:
-		return hasFormer, nil
-	default: // the offsets can be those of Debezium's own sink, which wrote today's table
-		return hasFormer && (!hasToday || stored && strings.EqualFold(former.String(), today.String())), nil
+	case s.exactlyOnce && stored:
+		return hasLegacy, nil
+	default: // the offsets may be from Debezium's own sink, which wrote to the current name
+		return hasLegacy && (!hasCurrent || stored && strings.EqualFold(legacy.String(), current.String())), nil
 	}
 }
 

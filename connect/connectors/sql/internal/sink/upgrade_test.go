@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// memoryState is what a worker keeps for a sink.
+// memoryState is an in-memory sinkstate.Store.
 type memoryState struct {
 	values map[string]string
 	topics []string
@@ -25,40 +25,40 @@ func (m *memoryState) Set(_ context.Context, key, value string) error {
 
 func (m *memoryState) GroupTopics(context.Context) ([]string, error) { return m.topics, nil }
 
-// TestTableNamesAcrossUpgrade plays histories of a connector. The table orders is the former name for its topic, and
-// db_main_orders is today's.
+// TestTableNamesAcrossUpgrade replays connector histories. The legacy table name for its topic is orders, and the
+// current one is db_main_orders.
 func TestTableNamesAcrossUpgrade(t *testing.T) {
 	t.Parallel()
-	const former, today = "orders", "db_main_orders"
+	const legacy, current = "orders", "db_main_orders"
 	for name, steps := range map[string]string{
-		"new":                        "+former start =today offsets start =today",
-		"new, its table is dropped":  "+former start =today offsets -today start =today",
-		"new, nothing written yet":   "+former start offsets start =today",
-		"new, offsets of a user":     "+former user offsets start =today",
-		"old":                        "+former offsets start =former start =former",
-		"old, another sink is added": "+former offsets start =former +today start =former",
-		"old, its table is dropped":  "+former offsets start =former -former start =former",
-		"old, its table is renamed":  "+former offsets start =former -former +today start =today +former start =today",
-		"old, never wrote the table": "offsets start =today +former start =today",
-		"old, a new topic":           "+former other start =today offsets -today start =today",
-		"old, a renamed topic":       "+former other start-renamed =former",
-		"old, only dead letters":     "+former offsets start =envelope start =today",
-		"old, with another format":   "+former offsets start-copy start =today",
-		"old, weir_offsets is empty": "+former offsets start =former lost start =former",
-		"old, offsets are gone":      "+former offsets start =former reset start =today offsets start =today",
+		"new":                        "+legacy start =current offsets start =current",
+		"new, its table is dropped":  "+legacy start =current offsets -current start =current",
+		"new, nothing written yet":   "+legacy start offsets start =current",
+		"new, offsets of a user":     "+legacy user offsets start =current",
+		"old":                        "+legacy offsets start =legacy start =legacy",
+		"old, another sink is added": "+legacy offsets start =legacy +current start =legacy",
+		"old, its table is dropped":  "+legacy offsets start =legacy -legacy start =legacy",
+		"old, its table is renamed":  "+legacy offsets start =legacy -legacy +current start =current +legacy start =current",
+		"old, never wrote the table": "offsets start =current +legacy start =current",
+		"old, a new topic":           "+legacy other start =current offsets -current start =current",
+		"old, a renamed topic":       "+legacy other start-renamed =legacy",
+		"old, only dead letters":     "+legacy offsets start =envelope start =current",
+		"old, with another format":   "+legacy offsets start-copy start =current",
+		"old, weir_offsets is empty": "+legacy offsets start =legacy lost start =legacy",
+		"old, offsets are gone":      "+legacy offsets start =legacy reset start =current offsets start =current",
 	} {
 		for _, once := range []string{"true", "false"} {
 			t.Run(name+"/"+once, func(t *testing.T) {
 				t.Parallel()
 				e, state := newEventSink(t), &memoryState{values: map[string]string{}}
-				checkSink(t.Context(), e.config()) // creates the table of offsets
+				checkSink(t.Context(), e.config()) // creates the offsets table
 				exec := func(statement string, args ...any) {
 					if _, err := e.db.Exec(statement, args...); err != nil {
 						t.Fatal(err)
 					}
 				}
 				for i, step := range strings.Fields(steps) {
-					table := map[string]string{"former": former, "today": today, "envelope": today}[step[1:]]
+					table := map[string]string{"legacy": legacy, "current": current, "envelope": current}[step[1:]]
 					switch step[0] {
 					case '+':
 						exec("CREATE TABLE " + table + " (id PRIMARY KEY)")
@@ -66,15 +66,15 @@ func TestTableNamesAcrossUpgrade(t *testing.T) {
 						exec("DROP TABLE " + table)
 					case '=':
 						row := fmt.Sprintf(`{"id":%d}`, i)
-						r := plain(t, row, row)
+						r := schemaless(t, row, row)
 						if step == "=envelope" {
-							r = plain(t, row, `{"op":"c","after":`+row+`}`)
+							r = schemaless(t, row, `{"op":"c","after":`+row+`}`)
 						}
-						e.must(r)
+						e.mustWrite(r)
 						if err := e.db.QueryRow("SELECT id FROM "+table+" WHERE id = ?", i).Scan(new(int)); err != nil {
 							t.Fatalf("step %d, %s: %v; the tables are %s", i, step, err, e.dump())
 						}
-						if table == former && !strings.Contains(e.log.String(), "new_name="+today) {
+						if table == legacy && !strings.Contains(e.log.String(), "new_name="+current) {
 							t.Errorf("no warning: %s", &e.log)
 						}
 					case 'o':
@@ -98,15 +98,17 @@ func TestTableNamesAcrossUpgrade(t *testing.T) {
 	}
 }
 
-func TestANewSinkObeysAMappingThatIsAddedLater(t *testing.T) {
+func TestNewSinkUsesMappingAddedLater(t *testing.T) {
 	t.Parallel()
 	e, state := newEventSink(t), &memoryState{values: map[string]string{}}
-	plainSink := []string{"connector.class=JdbcSinkConnector", "exactly.once=false", "pk.mode=record_value", "pk.fields=id", "delete.enabled=false"}
+	plainSink := []string{
+		"connector.class=JdbcSinkConnector", "exactly.once=false", "pk.mode=record_value", "pk.fields=id", "delete.enabled=false",
+	}
 	useState(t, e.start(plainSink...).Sink, state)
-	e.must(plain(t, `{"id":1}`, `{"id":1}`))
+	e.mustWrite(schemaless(t, `{"id":1}`, `{"id":1}`))
 	state.topics = []string{eventTopic}
 	useState(t, e.start(append(plainSink, "topics.to.tables.mapping="+eventTopic+":mapped")...).Sink, state)
-	e.must(plain(t, `{"id":2}`, `{"id":2}`))
+	e.mustWrite(schemaless(t, `{"id":2}`, `{"id":2}`))
 	if err := e.db.QueryRow("SELECT id FROM mapped WHERE id = 2").Scan(new(int)); err != nil {
 		t.Errorf("%v; the tables are %s", err, e.dump())
 	}
@@ -119,7 +121,7 @@ func useState(t *testing.T, s plugin.Sink, state sinkstate.Store) {
 	}
 }
 
-// With both tables, offsets in the database show that Weir wrote the former one. Those of the group can be Debezium's.
+// If both tables exist, offsets in the database prove that Weir wrote the legacy one. Group offsets may be Debezium's.
 func TestBothTablesAtUpgrade(t *testing.T) {
 	t.Parallel()
 	for once, want := range map[string]string{"true": "orders(id): 1", "false": "db_main_orders(id): 1"} {
@@ -130,7 +132,7 @@ func TestBothTablesAtUpgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 		useState(t, e.start("exactly.once="+once).Sink, &memoryState{values: map[string]string{}, topics: []string{eventTopic}})
-		if e.must(plain(t, `{"id":1}`, `{"id":1}`)); e.dump() != want {
+		if e.mustWrite(schemaless(t, `{"id":1}`, `{"id":1}`)); e.dump() != want {
 			t.Errorf("exactly.once=%s: got %s, want %s", once, e.dump(), want)
 		}
 	}

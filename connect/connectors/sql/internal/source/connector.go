@@ -18,7 +18,7 @@ func Connector() plugin.Connector {
 		Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector", "weir.SqlSource", "SqlSource"},
 		Doc:     "Reads the rows of tables, and those that are added or changed.",
 		Keys:    keys(),
-		Check:   check, Tasks: divide, Watch: watch, CheckOffset: checkOffset,
+		Check:   check, Tasks: taskConfigs, Watch: watch, CheckOffset: checkOffset,
 		Source: openSource,
 	}
 }
@@ -34,7 +34,7 @@ func queryOf(c plugin.Config) string {
 
 func hasQuery(c plugin.Config) bool { return c.Has("query") || c.Has("query.masked") }
 
-// isolationOf returns the isolation level of a configuration, and whether it names one that is known.
+// isolationOf returns the configured isolation level, and whether the name is valid.
 func isolationOf(c plugin.Config) (sql.IsolationLevel, bool) {
 	level, known := map[string]sql.IsolationLevel{
 		"": sql.LevelDefault, "DEFAULT": sql.LevelDefault, "REPEATABLE_READ": sql.LevelRepeatableRead, "SERIALIZABLE": sql.LevelSerializable,
@@ -45,7 +45,7 @@ func isolationOf(c plugin.Config) (sql.IsolationLevel, bool) {
 }
 
 func check(ctx context.Context, c plugin.Config) []plugin.Problem {
-	if problems := contradictions(c); len(problems) > 0 {
+	if problems := conflicts(c); len(problems) > 0 {
 		return problems
 	}
 	db, err := open(ctx, c)
@@ -53,7 +53,7 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 		return []plugin.Problem{{Key: "connection.url", Text: err.Error()}}
 	}
 	defer func() { _ = db.Close() }()
-	tables, problems, err := chosen(ctx, db, c)
+	tables, problems, err := selectTables(ctx, db, c)
 	if err != nil {
 		return []plugin.Problem{{Key: "connection.url", Text: err.Error()}}
 	}
@@ -83,8 +83,8 @@ func isolationWarnings(db *conn, c plugin.Config) []plugin.Problem {
 	return []plugin.Problem{{Key: "transaction.isolation.mode", Text: text, Warning: true}}
 }
 
-// contradictions are the problems that a configuration has by itself.
-func contradictions(c plugin.Config) (problems []plugin.Problem) {
+// conflicts returns the problems that can be found without connecting to the database.
+func conflicts(c plugin.Config) (problems []plugin.Problem) {
 	mode, query := c.String("mode"), hasQuery(c)
 	lists := slices.ContainsFunc([]string{"table.whitelist", "table.blacklist", "table.include.list", "table.exclude.list"}, c.Has)
 	timed, numbered := mode == timestamp || mode == both, mode == incrementing || mode == both
@@ -94,9 +94,9 @@ func contradictions(c plugin.Config) (problems []plugin.Problem) {
 		wrong     bool
 		key, text string
 	}{
-		{c.Has("table.whitelist") && c.Has("table.blacklist"), "table.blacklist", "table.whitelist and table.blacklist exclude one another"},
-		{c.Has("query") && c.Has("query.masked"), "query.masked", "query and query.masked exclude one another; remove one"},
-		{query && lists, "query", "query and the lists of tables exclude one another"},
+		{c.Has("table.whitelist") && c.Has("table.blacklist"), "table.blacklist", "table.whitelist and table.blacklist are mutually exclusive"},
+		{c.Has("query") && c.Has("query.masked"), "query.masked", "query and query.masked are mutually exclusive; remove one"},
+		{query && lists, "query", "query and the table lists are mutually exclusive"},
 		{query && !named, "topic.prefix", "a query needs it as the name of its topic"},
 		{timed && !times, "timestamp.column.name", "mode=" + mode + " needs it"},
 		{query && numbered && !c.Has("incrementing.column.name"), "incrementing.column.name", "a query with mode=" + mode + " needs it"},

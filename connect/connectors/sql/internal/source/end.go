@@ -9,22 +9,22 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// tableEnd follows a table that ends before its position. That is harmless if its last rows were deleted, and loses
-// rows if it was truncated, re-created or restored and gives out numbers a second time.
+// tableEnd tracks a table that ends before the scan's position. That is harmless if its last rows were deleted, but rows
+// are lost if the table was truncated, re-created or restored and now reuses numbers.
 //
-// Only the table's counter tells the two apart. If it has gone back the task stops, and marks its offset: otherwise the
-// error would go away, and the rows with it, once the table has grown past the position. In all other cases the status
-// has a note.
+// Only the table's auto-increment counter distinguishes the two cases. If it has moved back, the task stops and marks its
+// offset. Without the mark, the error would disappear, along with the rows, once the table had grown past the position.
+// In all other cases the task status gets a note.
 type tableEnd struct {
-	lowest  *big.Int // that the end has been; nil while the table reaches the position
+	lowest  *big.Int // lowest end seen; nil while the table reaches the position
 	reset   bool     // the counter was before the position
 	checked time.Time
 }
 
-// checkEnd compares the position of mode incrementing with the largest number of the table, nil for none.
+// checkEnd compares the position in incrementing mode with last, the table's largest number (nil if it is empty).
 func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
-	about := subject{s.what, "end"}
-	short := s.at.number.Cmp(s.initialNumber()) > 0 && (last == nil || last.Cmp(s.at.number) < 0)
+	about := subject{s.name, "end"}
+	short := s.pos.number.Cmp(s.initialNumber()) > 0 && (last == nil || last.Cmp(s.pos.number) < 0)
 	if !short && s.end.lowest == nil {
 		return nil
 	}
@@ -40,18 +40,18 @@ func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
 	}
 	switch {
 	case last != nil && (reset || refilled && s.end.reset):
-		offset := s.offset(s.at)
+		offset := s.offset(s.pos)
 		offset[endField] = last.String()
 		s.unsaved, s.failed = []plugin.Position{{Partition: s.partition, Offset: offset}}, s.beyondEnd(last)
 		return nil
-	case refilled: // this note stays
-		s.notes.set(subject{s.what, "skipped"}, s.what+" has new rows with numbers up to its offset, which are not sent; "+toReadAgain)
+	case refilled: // this note is never cleared
+		s.notes.set(subject{s.name, "skipped"}, s.name+" has new rows with numbers up to its offset, which are not sent; "+rereadAdvice)
 	}
 	s.noteEnd(about, short, reset, last)
 	return nil
 }
 
-const toReadAgain = "to send them, stop the connector and lower or delete that offset (weir connect offsets)"
+const rereadAdvice = "to send them, stop the connector and lower or delete that offset (weir connect offsets)"
 
 func (s *scan) noteEnd(about subject, short, reset bool, last *big.Int) {
 	if !short {
@@ -63,7 +63,7 @@ func (s *scan) noteEnd(about subject, short, reset bool, last *big.Int) {
 	text := ""
 	if last != nil || reset {
 		text = fmt.Sprintf("%s ends before its offset %v. That is harmless if its last rows were deleted. If it was truncated, "+
-			"re-created or restored, new rows with numbers up to %[2]v are skipped; %s", s.what, s.at.number, toReadAgain)
+			"re-created or restored, new rows with numbers up to %[2]v are skipped; %s", s.name, s.pos.number, rereadAdvice)
 	}
 	s.notes.set(about, text)
 	if last == nil {
@@ -81,18 +81,18 @@ func (s *scan) refilled(ctx context.Context, last *big.Int) (bool, error) {
 	}
 	f := &filter{db: s.db}
 	f.add(s.numberOperand(s.end.lowest), ">")
-	f.add(s.numberOperand(s.at.number), "<=")
+	f.add(s.numberOperand(s.pos.number), "<=")
 	return s.exists(ctx, f)
 }
 
-// counterReset reports whether the counter that numbers the rows of the table is before the position. That of a replica
-// may only be late.
+// counterReset reports whether the table's auto-increment counter is before the position. It is false on a replica,
+// whose counter may only be lagging.
 func (s *scan) counterReset(ctx context.Context, last *big.Int) (bool, error) {
-	if s.query != "" || !s.number.Auto {
+	if s.query != "" || !s.number.AutoIncrement {
 		return false, nil
 	}
 	counter, err := s.db.counter(ctx, s.db.DB, s.table, s.number.Name)
-	if err != nil || counter == nil || counter.Cmp(s.at.number) >= 0 || last != nil && last.Cmp(counter) > 0 {
+	if err != nil || counter == nil || counter.Cmp(s.pos.number) >= 0 || last != nil && last.Cmp(counter) > 0 {
 		return false, err
 	}
 	server, err := s.server(ctx)
@@ -100,15 +100,15 @@ func (s *scan) counterReset(ctx context.Context, last *big.Int) (bool, error) {
 }
 
 func (s *scan) beyondEnd(end *big.Int) error {
-	return fmt.Errorf("table %s was truncated, re-created or restored: it gives out numbers again that are not after its offset %v, "+
+	return fmt.Errorf("table %s was truncated, re-created or restored: it reuses numbers that are not after its offset %v, "+
 		"and those rows would be skipped. Stop the connector and change that offset (weir connect offsets): delete it to send all "+
-		`rows, or set it to {"incrementing": N} to send those after N; the table ended at %v`, s.what, s.at.number, end)
+		`rows, or set it to {"incrementing": N} to send those after N; the table ended at %v`, s.name, s.pos.number, end)
 }
 
-// checkTimes is checkEnd for the modes with a time. New rows get new times, so it only notes that old ones would be
-// skipped. Without an index it reads the whole table, so it runs at every tenth poll.
+// checkTimes is checkEnd for the timestamp modes. New rows get new timestamps, so it only notes that old rows would be
+// skipped. Without an index it reads the whole table, so it runs only on every tenth poll.
 func (s *scan) checkTimes(ctx context.Context) error {
-	if time.Since(s.end.checked) < 10*s.every {
+	if time.Since(s.end.checked) < 10*s.pollInterval {
 		return nil
 	}
 	short, err := s.endsBeforeTime(ctx)
@@ -118,30 +118,30 @@ func (s *scan) checkTimes(ctx context.Context) error {
 	text := ""
 	if short {
 		text = fmt.Sprintf("all rows of %s are older than its offset. That is harmless if its last rows were deleted. If it was "+
-			"re-created or restored, the rows that it has now are skipped; %s", s.what, toReadAgain)
+			"re-created or restored, the rows that it has now are skipped; %s", s.name, rereadAdvice)
 	}
-	s.notes.set(subject{s.what, "end"}, text)
+	s.notes.set(subject{s.name, "end"}, text)
 	if s.computesTime() {
-		odd, err := s.exists(ctx, &filter{db: s.db, conditions: []string{coalesce(s.times) + " IS NOT NULL", s.timeExpr + " IS NULL"}})
+		invalid, err := s.exists(ctx, &filter{db: s.db, conditions: []string{coalesce(s.times) + " IS NOT NULL", s.timeExpr + " IS NULL"}})
 		if err != nil {
 			return err
 		}
-		if text = ""; odd {
-			text = s.what + " has rows whose time is neither ISO 8601 text nor a number; they are not sent until it is set to the present time"
+		if text = ""; invalid {
+			text = s.name + " has rows whose time is neither ISO 8601 text nor a number; they are not sent until it is set to the current time"
 		}
-		s.notes.set(subject{s.what, "times"}, text)
+		s.notes.set(subject{s.name, "times"}, text)
 	}
 	s.end.checked = time.Now()
 	return nil
 }
 
 func (s *scan) endsBeforeTime(ctx context.Context) (bool, error) {
-	if !s.at.timed || s.config.Has("timestamp.initial") { // that may be after all rows on purpose
+	if !s.pos.timed || s.config.Has("timestamp.initial") { // that may be after all rows on purpose
 		return false, nil
 	}
 	f := &filter{db: s.db}
 	s.narrow(f)
-	f.add(s.timeOperand(s.at), ">=")
+	f.add(s.timeOperand(s.pos), ">=")
 	if reached, err := s.exists(ctx, f); err != nil || reached {
 		return false, err
 	}

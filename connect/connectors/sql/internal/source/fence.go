@@ -12,21 +12,21 @@ import (
 const (
 	// fenceInterval is how often open transactions are listed.
 	fenceInterval = 50 * time.Millisecond
-	// fenceWarning is how often the log says what a source waits for.
+	// fenceWarning is how often the source logs the transactions it is waiting for.
 	fenceWarning = 10 * time.Second
-	// lastingName begins the names of transactions that keep it until they end.
-	lastingName = "transaction "
+	// stableNamePrefix starts the name of a transaction whose name does not change until it ends.
+	stableNamePrefix = "transaction "
 )
 
-// server is the role of a database server at one moment.
+// server is a snapshot of a database server's replication role.
 type server struct {
 	replica bool // its rows are written on another server
-	standby bool // it is a replica that knows which transactions have written there
-	// behind is the time on the primary up to which a standby has the commits; nil if it has all that it can tell of.
-	behind *time.Time
+	standby bool // it is a replica that knows which transactions have written on the primary
+	// replayedUntil is the primary's time up to which a standby has replayed commits; nil if it appears to be caught up.
+	replayedUntil *time.Time
 }
 
-// server asks for the role of the server, and notes what the fence cannot do there.
+// server queries the server's role, and adds a status note if the fence is incomplete there.
 func (s *scan) server(ctx context.Context) (server, error) {
 	role, err := s.db.role(ctx, s.db.DB)
 	if err != nil {
@@ -47,27 +47,28 @@ func (s *scan) server(ctx context.Context) (server, error) {
 	return role, nil
 }
 
-// fence waits until the transactions have ended that were open when the end of a pass was chosen. They may hold numbers
-// and times that are smaller than some that can be seen: without this, a source that passed those would never read theirs.
+// fence waits for the transactions that were open when the upper bound of a pass was chosen. They may hold numbers or
+// timestamps smaller than some that are already visible. For example, if transaction A takes ID 7 and B commits ID 8
+// first, a source that moved its offset to 8 would never read row 7.
 //
-// It is asked again and again and never blocks, so that the other tables of a task go on: what these have open may be
-// what it waits for.
+// The fence is polled and never blocks, so that the task's other tables make progress: their open statements may be
+// among the transactions that it is waiting for.
 type fence struct {
 	open            []string
 	listed, renamed bool
-	horizon         int64 // on a standby, the id after those of the transactions that it waits for; else 0
+	horizon         int64 // on a standby, the first transaction ID that it does not wait for; otherwise 0
 	due             time.Time
-	began, warned   time.Time
+	started, warned time.Time
 }
 
-// passing reports whether a transaction can get another name before it ends.
-func passing(name string) bool { return !strings.HasPrefix(name, lastingName) }
+// hasTemporaryName reports whether a transaction's name can change before it ends.
+func hasTemporaryName(name string) bool { return !strings.HasPrefix(name, stableNamePrefix) }
 
-// newFence lists the transactions after a delay, and never at once: a statement that has its number or its time may not
-// be in the list yet.
+// newFence returns a fence that lists the transactions after a delay, never immediately: a statement that has already
+// taken its number or timestamp may not be listed yet.
 func newFence(delay time.Duration) *fence {
 	due := time.Now().Add(max(delay, fenceInterval))
-	return &fence{due: due, began: due, warned: due}
+	return &fence{due: due, started: due, warned: due}
 }
 
 // passed reports whether the transactions have ended.
@@ -76,7 +77,7 @@ func (f *fence) passed(ctx context.Context, s *scan) (bool, error) {
 		return false, nil
 	}
 	var err error
-	if f.horizon > 0 || s.db.standby { // after a promotion too, which ends them all
+	if f.horizon > 0 || s.db.standby { // also after a promotion, which ends all of them
 		err = f.listOnStandby(ctx, s)
 	} else {
 		err = f.list(ctx, s)
@@ -87,29 +88,29 @@ func (f *fence) passed(ctx context.Context, s *scan) (bool, error) {
 	f.due = time.Now().Add(fenceInterval)
 	if len(f.open) > 0 && time.Since(f.warned) > fenceWarning {
 		f.warned = time.Now()
-		s.notes.log.Warn("the source waits for open transactions, which may hold earlier rows", slog.String("table", s.what),
-			slog.Duration("for", time.Since(f.began).Round(time.Second)), slog.Any("transactions", f.open))
+		s.notes.log.Warn("the source waits for open transactions, which may hold earlier rows", slog.String("table", s.name),
+			slog.Duration("for", time.Since(f.started).Round(time.Second)), slog.Any("transactions", f.open))
 	}
 	return len(f.open) == 0, nil
 }
 
 func (f *fence) list(ctx context.Context, s *scan) error {
-	now, err := s.db.open(ctx, s.db.DB, !s.timed())
+	now, err := s.db.openTransactions(ctx, s.db.DB, !s.timed())
 	if err != nil {
 		return err
 	}
 	if !f.listed {
-		f.open, f.listed, f.renamed = now, true, slices.ContainsFunc(now, passing)
+		f.open, f.listed, f.renamed = now, true, slices.ContainsFunc(now, hasTemporaryName)
 		return nil
 	}
 	f.open = slices.DeleteFunc(f.open, func(name string) bool { return !slices.Contains(now, name) })
-	if len(f.open) == 0 && f.renamed { // some may go on under such a name
-		f.renamed, f.open = false, slices.DeleteFunc(now, passing)
+	if len(f.open) == 0 && f.renamed { // some may continue under a stable name
+		f.renamed, f.open = false, slices.DeleteFunc(now, hasTemporaryName)
 	}
 	return nil
 }
 
-// listOnStandby goes by transaction ids, since the primary's locks do not reach a standby.
+// listOnStandby uses transaction IDs, since the primary's locks are not visible on a standby.
 func (f *fence) listOnStandby(ctx context.Context, s *scan) error {
 	oldest, next, err := transactionIDs(ctx, s.db.DB)
 	if err != nil {
@@ -119,7 +120,7 @@ func (f *fence) listOnStandby(ctx context.Context, s *scan) error {
 		f.horizon = next
 	}
 	if f.open = nil; oldest < f.horizon {
-		f.open = []string{fmt.Sprintf("%s%d on the primary", lastingName, oldest)}
+		f.open = []string{fmt.Sprintf("%s%d on the primary", stableNamePrefix, oldest)}
 	}
 	return nil
 }

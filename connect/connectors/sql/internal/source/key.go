@@ -65,7 +65,7 @@ type keyValue struct {
 	Encoding string `json:"encoding,omitempty"` // "" for text
 }
 
-// orderType names the type of a column, with one name for those that order their values alike.
+// orderType returns a column's type name, using one name for types that sort their values the same way.
 func orderType(c database.Column) string {
 	switch {
 	case decode.IsInteger(c):
@@ -76,7 +76,7 @@ func orderType(c database.Column) string {
 	return c.Kind
 }
 
-// encodeKey writes the key of a row. It returns "" if a value is null, which SQLite allows in a primary key.
+// encodeKey encodes the key of a row. It returns "" if a value is null, which SQLite allows in a primary key.
 func encodeKey(key []keyColumn, values []any) string {
 	all := make([]keyValue, len(key))
 	for i, c := range key {
@@ -89,7 +89,7 @@ func encodeKey(key []keyColumn, values []any) string {
 		case float64:
 			v.Value, v.Encoding = strconv.FormatFloat(x, 'g', -1, 64), "float"
 		case []byte:
-			if v.Value = string(x); c.Lite { // the other drivers return text as bytes
+			if v.Value = string(x); c.IsSQLite { // the other drivers return text as bytes
 				v.Value, v.Encoding = hex.EncodeToString(x), "bytes"
 			}
 		default:
@@ -101,7 +101,7 @@ func encodeKey(key []keyColumn, values []any) string {
 		all[i] = v
 	}
 	var text strings.Builder
-	_ = json.NewEncoder(&text).Encode(all) // strings always can be written
+	_ = json.NewEncoder(&text).Encode(all) // encoding strings cannot fail
 	return strings.TrimSpace(text.String())
 }
 
@@ -123,8 +123,8 @@ func (v keyValue) decode() (any, error) {
 	return nil, fmt.Errorf("unknown encoding %q", v.Encoding)
 }
 
-// decodeKey returns the columns of a key that encodeKey wrote, each with its value. They need not be the table's key any
-// more: they were unique among the rows that are left to read. It returns nil if one is gone or has another type.
+// decodeKey returns the columns and values of a key that encodeKey wrote. The columns need not be the table's key any
+// more, because they were unique among the remaining rows. It returns nil if a column was dropped or changed its type.
 func decodeKey(db *conn, text string, columns []database.Column) []keyColumn {
 	var values []keyValue
 	if json.Unmarshal([]byte(text), &values) != nil {

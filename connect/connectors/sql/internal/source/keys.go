@@ -31,30 +31,30 @@ func modeKeys() []plugin.Key {
 	return []plugin.Key{
 		{
 			Name: "mode", Required: true, Importance: plugin.High, OneOf: []string{bulk, incrementing, timestamp, both},
-			Doc: "How new rows are found: all of them each time, by a number that grows, by the time of their last change, or by both.",
+			Doc: "How new rows are found: bulk rereads the whole table; the others use an incrementing column, a timestamp, or both.",
 		},
 		{
 			Name: "incrementing.column.name",
-			Doc:  "Column with the number, in a query also with its table, as in o.id; the auto-increment column if it is empty.",
+			Doc:  "Incrementing column; in a query it may be qualified, as in o.id. If empty, the auto-increment column.",
 		},
-		{Name: "timestamp.column.name", Type: plugin.Items, Doc: "Columns with the time; the first that is not null counts."},
+		{Name: "timestamp.column.name", Type: plugin.Items, Doc: "Timestamp columns; the first that is not null is used."},
 		{
-			Name: "incrementing.column.mapping", Type: plugin.Items, Refuse: refuseMapping,
-			Doc: "The column with the number for each table, as regex:column; the first match counts, else incrementing.column.name.",
+			Name: "incrementing.column.mapping", Type: plugin.Items, Refuse: validateMapping,
+			Doc: "Incrementing column per table, as regex:column; the first match wins, otherwise incrementing.column.name.",
 		},
 		{
-			Name: "timestamp.columns.mapping", Type: plugin.Items, Refuse: refuseMapping,
-			Doc: "The columns with the time for each table, as regex:[a|b]; the first match counts, else timestamp.column.name.",
+			Name: "timestamp.columns.mapping", Type: plugin.Items, Refuse: validateMapping,
+			Doc: "Timestamp columns per table, as regex:[a|b]; the first match wins, otherwise timestamp.column.name.",
 		},
-		{Name: "validate.non.null", Type: plugin.Flag, Default: "true", Doc: "Whether those columns must not allow null, which would hide rows."},
-		{Name: "incrementing.initial", Type: plugin.Long, Default: "-1", Doc: "Number after which a new source begins."},
+		{Name: "validate.non.null", Type: plugin.Flag, Default: "true", Doc: "Whether those columns must be NOT NULL, as nulls hide rows."},
+		{Name: "incrementing.initial", Type: plugin.Long, Default: "-1", Doc: "Value after which a new source starts."},
 		{
 			Name: "timestamp.initial", Aliases: []string{"timestamp.initial.ms"}, Type: plugin.Long,
-			Doc: "Time in milliseconds after which a new source begins; -1 for now.",
+			Doc: "Time in milliseconds after which a new source starts; -1 for now.",
 		},
 		{
 			Name: "timestamp.delay.interval.ms", Type: plugin.Long, Default: "0",
-			Doc: "How long rows wait, for clocks that differ and for transactions that a replica cannot see, there in any mode.",
+			Doc: "Delay before rows are read, to cover clock skew. On a replica it also covers invisible transactions, in any mode.",
 		},
 		{
 			Name: "transaction.fence", Type: plugin.Flag, Default: "true",
@@ -65,29 +65,29 @@ func modeKeys() []plugin.Key {
 
 func tableKeys() []plugin.Key {
 	return []plugin.Key{
-		{Name: "table.whitelist", Type: plugin.Items, Doc: "Tables to read; all if it is empty. Regular expressions will do."},
-		{Name: "table.blacklist", Type: plugin.Items, Refuse: refuseExclusions, Doc: "Tables to leave out."},
+		{Name: "table.whitelist", Type: plugin.Items, Doc: "Tables to read; all if it is empty. Regular expressions are accepted."},
+		{Name: "table.blacklist", Type: plugin.Items, Refuse: validateExclusions, Doc: "Tables to exclude."},
 		{Name: "table.include.list", Type: plugin.Items, Doc: `Regular expressions for the tables to read, such as shop\.order.*.`},
-		{Name: "table.exclude.list", Type: plugin.Items, Refuse: refuseExclusions, Doc: "Regular expressions for the tables to leave out."},
-		{Name: "schema.pattern", Doc: "Schemas of the tables, as a pattern of LIKE; all if it is empty."},
-		{Name: "catalog.pattern", Doc: "Databases of the tables in MySQL, as a pattern of LIKE; that of connection.url if it is empty."},
+		{Name: "table.exclude.list", Type: plugin.Items, Refuse: validateExclusions, Doc: "Regular expressions for the tables to exclude."},
+		{Name: "schema.pattern", Doc: "Schemas of the tables, as a LIKE pattern; all if it is empty."},
+		{Name: "catalog.pattern", Doc: "Databases of the tables in MySQL, as a LIKE pattern; the one in connection.url if it is empty."},
 		{
 			Name: "table.types", Type: plugin.Items, Default: "TABLE",
 			Doc: "Any of TABLE, VIEW, PARTITIONED TABLE, MATERIALIZED VIEW and FOREIGN TABLE; TABLE includes partitioned tables.",
 		},
 		{
 			Name: "query",
-			Doc:  "A query instead of tables. The source adds WHERE and ORDER BY, so put one with them in brackets: SELECT * FROM (...) AS q.",
+			Doc:  "A query instead of tables. The source adds WHERE and ORDER BY, so wrap a query that has them: SELECT * FROM (...) AS q.",
 		},
 		{Name: "query.masked", Type: plugin.Secret, Doc: "Like query, but hidden as a password is, and left out of errors."},
 		{Name: "query.suffix", Importance: plugin.Low, Doc: "Text at the end of each statement that reads rows, such as LIMIT 1000."},
 		{
 			Name: "table.poll.interval.ms", Type: plugin.Long, Default: "60000", Min: new(int64(1)), Importance: plugin.Low,
-			Doc: "How often new tables are looked for.",
+			Doc: "How often to check for new tables.",
 		},
 		{
 			Name: "table.names.qualify", Type: plugin.Flag, Importance: plugin.Low,
-			Doc: "Whether names have their schema.", Ignored: "they have it where it is needed",
+			Doc: "Whether names include the schema.", Ignored: "the schema is included where it is needed",
 		},
 		{
 			Name: "table.monitoring.startup.polling.limit.ms", Importance: plugin.Low,
@@ -98,14 +98,14 @@ func tableKeys() []plugin.Key {
 
 func topicKeys() []plugin.Key {
 	return []plugin.Key{
-		{Name: "topic.prefix", Importance: plugin.High, Doc: "Prefix of a table's name in its topic; with query, the topic."},
+		{Name: "topic.prefix", Importance: plugin.High, Doc: "Topic name prefix for tables; with query, the full topic name."},
 		{
 			Name: "poll.interval.ms", Type: plugin.Long, Default: "5000", Min: new(int64(1)), Importance: plugin.High,
 			Doc: "How often a table is queried.",
 		},
 		{
 			Name: "batch.max.rows", Type: plugin.Whole, Default: "1000", Min: new(int64(1)), Importance: plugin.Low,
-			Doc: "The most rows in one transaction, unless no offset can tell them apart.",
+			Doc: "Maximum rows per transaction; exceeded if no offset can separate the rows.",
 		},
 		{
 			Name: "max.buffer.size", Importance: plugin.Low,
@@ -126,7 +126,7 @@ func databaseKeys() []plugin.Key {
 		},
 		{
 			Name: "bigint.unsigned.handling.mode", Default: "long", OneOf: []string{"long", "precise"},
-			Doc: "How MySQL's BIGINT UNSIGNED is sent: as an int64, in which its upper half fails, or as a Decimal, which holds all.",
+			Doc: "How MySQL's BIGINT UNSIGNED is sent: as an int64, where values from 2^63 fail, or as a Decimal, which holds all values.",
 		},
 		{Name: "numeric.precision.mapping", Type: plugin.Flag, Doc: "Old name for numeric.mapping=precision_only."},
 		{
@@ -134,7 +134,7 @@ func databaseKeys() []plugin.Key {
 				"connect_logical", "micros_long", "nanos_long", "micros_string", "nanos_string",
 				"micros_iso_datetime_string", "nanos_iso_datetime_string",
 			},
-			Doc: "Times as Kafka Connect has them, in milliseconds; as a finer count since 1970, a number or text; or as ISO text in db.timezone.",
+			Doc: "Timestamp format: Connect's milliseconds, micro- or nanoseconds since 1970 (number or string), or ISO text in db.timezone.",
 		},
 		{
 			Name: "transaction.isolation.mode", Default: "DEFAULT",
@@ -142,7 +142,7 @@ func databaseKeys() []plugin.Key {
 		},
 		{
 			Name: "query.retry.attempts",
-			Doc:  "How often a query that fails is tried.", Ignored: "a task retries with growing pauses, and its status shows the error",
+			Doc:  "Number of attempts for a failing query.", Ignored: "a task retries with exponential backoff, and its status shows the error",
 		},
 		{
 			Name: "date.calendar.system",

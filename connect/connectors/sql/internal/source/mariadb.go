@@ -17,13 +17,13 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 )
 
-// roleInterval is how long the role of a MySQL server is remembered. Asking for it lists all connections.
+// roleInterval is how long a MySQL server's role is cached, because the query for it lists all connections.
 const roleInterval = 5 * time.Second
 
-// mariadb is MySQL too.
+// mariadb is the dialect for MariaDB and MySQL.
 type mariadb struct {
-	server server
-	asked  time.Time
+	server    server
+	checkedAt time.Time
 }
 
 func (*mariadb) relations(ctx context.Context, db *database.DB, wanted func(string) bool) (all []relation, err error) {
@@ -50,7 +50,7 @@ func (*mariadb) relations(ctx context.Context, db *database.DB, wanted func(stri
 	return all, nil
 }
 
-// uniqueIndexes has no use for those on a prefix or a hash: their values may be too long to be sorted whole.
+// uniqueIndexes marks prefix and hash indexes as unusable: their values may be too long to be sorted in full.
 func (*mariadb) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
 	rows, err := db.QueryContext(ctx, `SELECT index_name, CASE WHEN sub_part IS NULL AND index_type <> 'HASH' THEN column_name END
 		FROM information_schema.statistics WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END
@@ -58,7 +58,7 @@ func (*mariadb) uniqueIndexes(ctx context.Context, db *database.DB, t database.T
 	return database.Collect(rows, err, scanIndexColumn)
 }
 
-// keyColumn compares as exact numbers all that is ordered by a number. With a plain parameter, an enum would be compared
+// keyColumn compares every numerically ordered type as an exact number. With a plain parameter, an enum would be compared
 // by its name, a large integer as a float, and a zero date not at all.
 func (*mariadb) keyColumn(db *database.DB, c database.Column) keyColumn {
 	name := db.Quote(c.Name)
@@ -85,8 +85,8 @@ func decimalOperand(expr string, scale int, value any) operand {
 	return operand{expr: expr, before: "CAST(", after: fmt.Sprintf(" AS DECIMAL(65, %d))", scale), value: value}
 }
 
-// selectWord lets the server sort strings by all their bytes, and not by the first 1,024.
-func (*mariadb) selectWord(db *database.DB, key []keyColumn) string {
+// selectKeyword makes the server sort strings by all their bytes instead of the first 1,024.
+func (*mariadb) selectKeyword(db *database.DB, key []keyColumn) string {
 	switch {
 	case !slices.ContainsFunc(key, func(c keyColumn) bool { return c.Kind == "varchar" || c.Kind == "varbinary" }):
 		return "SELECT"
@@ -119,7 +119,7 @@ func (m *mariadb) counter(ctx context.Context, db *database.DB, t database.Table
 	case options[1] == "":
 		return new(big.Int), nil
 	}
-	next := wholeNumber(options[1])
+	next := parseInteger(options[1])
 	return next.Sub(next, big.NewInt(1)), nil
 }
 
@@ -129,7 +129,7 @@ func (*mariadb) now(ctx context.Context, db *database.DB) (time.Time, error) {
 
 func (*mariadb) timeExpr(expr string) string { return expr }
 
-// timeText compares the digits of a date, since MySQL refuses a parameter such as 0000-00-00.
+// timeText compares the digits of a date, since MySQL rejects a parameter such as 0000-00-00.
 func (*mariadb) timeText(expr, text string, temporal bool) operand {
 	if !temporal {
 		return operand{expr: expr, value: text}
@@ -141,16 +141,16 @@ func (*mariadb) zoned(_ context.Context, _ *database.DB, _ string, c column) (bo
 	return c.Zoned, nil
 }
 
-// role looks for the threads that apply another server's changes. The fence needs the privilege to see them, whereas
-// SHOW REPLICA STATUS needs another.
+// role looks for replication applier threads. The fence already needs the privilege to see them, whereas
+// SHOW REPLICA STATUS would need an additional one.
 func (m *mariadb) role(ctx context.Context, db *database.DB) (server, error) {
-	if time.Since(m.asked) < roleInterval {
+	if time.Since(m.checkedAt) < roleInterval {
 		return m.server, nil
 	}
 	err := db.QueryRowContext(ctx, `SELECT @@global.read_only NOT IN ('0', 'OFF')
 		OR EXISTS (SELECT 1 FROM information_schema.processlist WHERE user = 'system user' AND command <> 'Daemon')`).Scan(&m.server.replica)
 	if err == nil {
-		m.asked = time.Now()
+		m.checkedAt = time.Now()
 	}
 	return m.server, err
 }
@@ -162,9 +162,9 @@ func (*mariadb) errorCode(err error) string {
 	return ""
 }
 
-// open reads the status of InnoDB. The table innodb_trx tells the same, but it can be old: it
-// is renewed only after nobody has read it for a while.
-func (*mariadb) open(ctx context.Context, db *database.DB, _ bool) ([]string, error) {
+// openTransactions reads the InnoDB status. The innodb_trx table has the same information but can be stale: it is
+// refreshed only after it has not been read for a while.
+func (*mariadb) openTransactions(ctx context.Context, db *database.DB, _ bool) ([]string, error) {
 	var engine, name, status string
 	err := db.QueryRowContext(ctx, "SHOW ENGINE INNODB STATUS").Scan(&engine, &name, &status)
 	if e := (*mysql.MySQLError)(nil); errors.As(err, &e) && e.Number == 1227 {
@@ -174,19 +174,21 @@ func (*mariadb) open(ctx context.Context, db *database.DB, _ bool) ([]string, er
 			at := strings.LastIndexByte(user, '@')
 			to = "'" + strings.ReplaceAll(user[:at], "'", "''") + "'@'" + user[at+1:] + "'"
 		}
-		return nil, fmt.Errorf("%w; the source looks at open transactions, because rows that commit late would be lost; let somebody who may do so run: GRANT PROCESS ON *.* TO %s; or set transaction.fence=false", err, to)
+		return nil, fmt.Errorf("%w; the source lists open transactions so that rows that commit late are not lost; "+
+			"ask a database administrator to run: GRANT PROCESS ON *.* TO %s; or set transaction.fence=false", err, to)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return writers(status)
+	return parseWriters(status)
 }
 
-// writers finds the transactions that write. One has a number from its first row on; before
-// that, its statement has locked tables.
-func writers(status string) ([]string, error) {
+// parseWriters returns the transactions that write. A transaction gets an ID with its first row; before that, it is
+// recognized by the tables that its statement has locked.
+func parseWriters(status string) ([]string, error) {
 	if strings.Contains(status, "\n... truncated...") {
-		return nil, errors.New("SHOW ENGINE INNODB STATUS does not show all transactions, because there are too many connections; transaction.fence=false does without it, and loses rows that commit late")
+		return nil, errors.New("SHOW ENGINE INNODB STATUS does not show all transactions, because there are too many connections; " +
+			"transaction.fence=false skips this check, but loses rows that commit late")
 	}
 	var open []string
 	lines := strings.Split(status, "\n")
@@ -197,8 +199,8 @@ func writers(status string) ([]string, error) {
 		}
 		id, state, _ := strings.Cut(rest, ", ")
 		number, err := strconv.ParseUint(id, 10, 64)
-		if err == nil && number < 1<<48 && !strings.HasPrefix(state, "not started") { // MySQL gives larger ones to those that only read
-			open = append(open, lastingName+id)
+		if err == nil && number < 1<<48 && !strings.HasPrefix(state, "not started") { // MySQL gives larger IDs to read-only transactions
+			open = append(open, stableNamePrefix+id)
 			continue
 		}
 		if _, locked, _ := strings.Cut(lines[min(i+1, len(lines)-1)], ", locked "); locked != "" && locked != "0" {

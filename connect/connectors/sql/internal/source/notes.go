@@ -8,22 +8,22 @@ import (
 	"strings"
 )
 
-// notes are the reasons for which a task may miss or repeat rows at present. Each is logged when it appears, and stays
-// in the status of the task until it is withdrawn.
+// notes are the current reasons why a task may miss or repeat rows. Each is logged when it appears, and stays in the
+// task status until it is cleared.
 type notes struct {
 	log    *slog.Logger
 	status func(bytes int64, note string) // may be nil
 	texts  map[subject]string
 }
 
-// subject is what a note is about; table is "" for the server.
+// subject identifies a note; table is "" for a note about the server.
 type subject struct{ table, topic string }
 
 func newNotes(log *slog.Logger, status func(int64, string)) *notes {
 	return &notes{log: log, status: status, texts: map[subject]string{}}
 }
 
-// set replaces the note on a subject; "" withdraws it.
+// set replaces the note on a subject; "" clears it.
 func (n *notes) set(about subject, text string) {
 	before := n.texts[about]
 	if before == text {
@@ -42,10 +42,10 @@ func (n *notes) set(about subject, text string) {
 
 // all returns the first few notes, and the number of the others.
 func (n *notes) all() []string {
-	const most = 3
+	const maxShown = 3
 	texts := slices.Sorted(maps.Values(n.texts))
-	if len(texts) > most {
-		texts = append(texts[:most], fmt.Sprintf("the task's log has %d more warnings", len(texts)-most))
+	if len(texts) > maxShown {
+		texts = append(texts[:maxShown], fmt.Sprintf("the task's log has %d more warnings", len(texts)-maxShown))
 	}
 	return texts
 }

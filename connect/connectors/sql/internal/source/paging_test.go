@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// worker runs tasks of one connector, and keeps its offsets.
+// worker runs the tasks of one connector and stores its offsets.
 type worker struct {
 	t       *testing.T
 	values  map[string]string
@@ -41,7 +41,7 @@ func newWorker(t *testing.T, url string, pairs ...string) *worker {
 func (w *worker) config() plugin.Config { return plugin.NewConfig(keys(), w.values) }
 
 func (w *worker) tryOpen() (*source, error) {
-	tasks, err := divide(w.t.Context(), w.config(), 1)
+	tasks, err := taskConfigs(w.t.Context(), w.config(), 1)
 	if err != nil || len(tasks) != 1 {
 		w.t.Fatalf("%d tasks, %v", len(tasks), err)
 	}
@@ -68,18 +68,18 @@ func (w *worker) open() *source {
 
 // step reads once from the first table, whether it is due or not, and commits.
 func (w *worker) step(s *source) (b plugin.Batch, err error) {
-	b, err = s.scans[0].read(w.t.Context(), s.most)
+	b, err = s.scans[0].read(w.t.Context(), s.maxRows)
 	for _, p := range b.Positions {
 		if w.offsets[fmt.Sprint(p.Partition)] = p.Offset; p.Offset[endField] == nil {
 			if err := checkOffset(w.config(), p); err != nil {
-				w.t.Errorf("the source refuses its own offset: %v", err)
+				w.t.Errorf("the source rejects its own offset: %v", err)
 			}
 		}
 	}
 	return b, err
 }
 
-// drain returns the first field of each record, until some polls in a row have found nothing.
+// drain returns the first field of each record, until several consecutive polls find nothing.
 func (w *worker) drain(s *source) string {
 	w.t.Helper()
 	var all []string
@@ -121,7 +121,7 @@ func TestEachRowOnceAcrossStops(t *testing.T) {
 		}
 		values = append(values, fmt.Sprintf("(%d, %d, '%x', '2026-01-01 00:00:%02d')", n, group, random.Int64(), group/2))
 	}
-	_, url := shop(t, "CREATE TABLE keyed (n INT, g INT NOT NULL, k TEXT, at DATETIME NOT NULL, PRIMARY KEY (g, k))",
+	_, url := newTestDB(t, "CREATE TABLE keyed (n INT, g INT NOT NULL, k TEXT, at DATETIME NOT NULL, PRIMARY KEY (g, k))",
 		"INSERT INTO keyed VALUES "+strings.Join(values, ", "), "CREATE TABLE plain AS SELECT * FROM keyed")
 	for _, mode := range []string{bulk, incrementing, timestamp, both} {
 		for _, from := range []string{"table.whitelist=keyed", "table.whitelist=plain", "query=SELECT * FROM keyed k -- all"} {
@@ -166,13 +166,13 @@ func (w *worker) readWithStops(random *rand.Rand, rows int, paged bool) (got []s
 	return got
 }
 
-func TestOffsetSurvivesAnotherKey(t *testing.T) {
+func TestOffsetSurvivesKeyChange(t *testing.T) {
 	t.Parallel()
 	for change, want := range map[string]string{
 		"DROP INDEX k": "3 4", "DROP INDEX k; CREATE UNIQUE INDEX j ON t (b)": "3 4",
 		"DROP INDEX k; CREATE UNIQUE INDEX j ON t (b); ALTER TABLE t DROP COLUMN a": "4 3 2 1",
 	} {
-		db, url := shop(t, "CREATE TABLE t (n INT, a INT NOT NULL, b INT NOT NULL, at DATETIME NOT NULL DEFAULT '2026-01-01')",
+		db, url := newTestDB(t, "CREATE TABLE t (n INT, a INT NOT NULL, b INT NOT NULL, at DATETIME NOT NULL DEFAULT '2026-01-01')",
 			"CREATE UNIQUE INDEX k ON t (a)", "INSERT INTO t (n, a, b) VALUES (1, 1, 4), (2, 2, 3), (3, 3, 2), (4, 4, 1)")
 		w := newWorker(t, url, "mode=timestamp", "batch.max.rows=2")
 		s := w.open()
@@ -192,7 +192,7 @@ func TestOffsetSurvivesAnotherKey(t *testing.T) {
 
 func TestKeysOfEveryStorageClass(t *testing.T) {
 	t.Parallel()
-	_, url := shop(t, "CREATE TABLE t (n INT, k DATETIME COLLATE NOCASE PRIMARY KEY, at DATETIME NOT NULL DEFAULT '2026-01-01')",
+	_, url := newTestDB(t, "CREATE TABLE t (n INT, k DATETIME COLLATE NOCASE PRIMARY KEY, at DATETIME NOT NULL DEFAULT '2026-01-01')",
 		`INSERT INTO t (n, k) VALUES (1, NULL), (2, NULL), (3, 0.1), (4, 9007199254740992), (5, 9007199254740993), (6, '2026-01-01T00:00:00.50'),
 			(7, 'B'), (8, 'a'), (9, CAST(x'ff' AS TEXT)), (10, x''), (11, x'00')`)
 	w := newWorker(t, url, "mode=timestamp", "batch.max.rows=1")
@@ -210,8 +210,8 @@ func TestKeysOfEveryStorageClass(t *testing.T) {
 	}
 }
 
-// TestTimesOfSQLite has each form in one column, in the order of their times.
-func TestTimesOfSQLite(t *testing.T) {
+// TestTimeFormatsInSQLite has each format in one column, in the order of their times.
+func TestTimeFormatsInSQLite(t *testing.T) {
 	t.Parallel()
 	times := []string{
 		"'2024-01-02'", "'2024-01-02 09:00'", "'2024-01-02T10:00:00'", "'2024-01-02 10:00:00.500'", "'2024-01-02T10:00:00.500001Z'",
@@ -219,7 +219,7 @@ func TestTimesOfSQLite(t *testing.T) {
 		"1704189605000001", "1704189606000001000", "2460312.0", "'2024-01-02T14:00:00+0100'",
 	}
 	for _, declared := range []string{"DATETIME", "TEXT", "INTEGER"} {
-		db, url := shop(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, at "+declared+" NOT NULL)")
+		db, url := newTestDB(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, at "+declared+" NOT NULL)")
 		w := newWorker(t, url, "mode="+both, "timestamp.granularity=micros_long")
 		s := w.open()
 		for i, at := range times {
@@ -230,8 +230,8 @@ func TestTimesOfSQLite(t *testing.T) {
 			if err != nil || len(b.Records) != 1 {
 				t.Fatalf("%s %s: %d records, %v", declared, at, len(b.Records), err)
 			}
-			if value, _ := b.Records[0].Value.Field("at"); declared == "DATETIME" && value.Data != s.scans[0].at.time.UnixMicro() {
-				t.Errorf("%s is %v in the record (%v), and %v in the offset", at, value.Data, b.Records[0].Failed, s.scans[0].at.time)
+			if value, _ := b.Records[0].Value.Field("at"); declared == "DATETIME" && value.Data != s.scans[0].pos.time.UnixMicro() {
+				t.Errorf("%s is %v in the record (%v), and %v in the offset", at, value.Data, b.Records[0].Failed, s.scans[0].pos.time)
 			}
 		}
 		if _, err := db.Exec("INSERT INTO t VALUES (1, 'yesterday')"); err != nil {
@@ -243,11 +243,11 @@ func TestTimesOfSQLite(t *testing.T) {
 	}
 }
 
-func TestTimesThatNoMomentStandsFor(t *testing.T) {
+func TestNonexistentLocalTimes(t *testing.T) {
 	t.Parallel()
-	db, url := shop(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, at DATETIME NOT NULL)")
+	db, url := newTestDB(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, at DATETIME NOT NULL)")
 	w := newWorker(t, url, "mode=timestamp", "db.timezone=America/New_York")
-	// No clock in that zone showed the third.
+	// The third time does not exist in that zone, because of daylight saving time.
 	for i, at := range []string{"0001-01-01 00:00:00", "2024-03-10 01:45:00", "2024-03-10 02:30:00", "2024-03-10 03:10:00"} {
 		if _, err := db.Exec("INSERT INTO t VALUES (?, ?)", i, at); err != nil {
 			t.Fatal(err)
@@ -258,7 +258,7 @@ func TestTimesThatNoMomentStandsFor(t *testing.T) {
 
 func TestUnreadableValuesFailTheirRecords(t *testing.T) {
 	t.Parallel()
-	_, url := shop(t, "CREATE TABLE t (id INT NOT NULL, body TEXT)",
+	_, url := newTestDB(t, "CREATE TABLE t (id INT NOT NULL, body TEXT)",
 		"INSERT INTO t VALUES (1, 'a'), (1.5, 'b'), (2, x'ff'), (3, 'c'), ('four', 'd')")
 	w := newWorker(t, url, "mode=incrementing", "incrementing.column.name=id", "batch.max.rows=1")
 	w.want(w.open(), "1 failed failed 3")
@@ -271,7 +271,7 @@ func TestTableThatEndsBeforeItsOffset(t *testing.T) {
 	t.Parallel()
 	const create = "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, at DATETIME NOT NULL DEFAULT '2026-01-01');"
 	const insert = "INSERT INTO t DEFAULT VALUES;"
-	db, url := shop(t, create, insert, insert, insert)
+	db, url := newTestDB(t, create, insert, insert, insert)
 	run := func(statements string) {
 		if _, err := db.Exec(statements); err != nil {
 			t.Fatal(err)
@@ -293,7 +293,7 @@ func TestTableThatEndsBeforeItsOffset(t *testing.T) {
 	w.want(s, "")
 	run("INSERT INTO t (id) VALUES (2), (5)")
 	if w.want(s, "5"); !strings.Contains(w.note, "which are not sent") {
-		t.Errorf("after a row behind the offset, the note is %q", w.note)
+		t.Errorf("after a row below the offset, the note is %q", w.note)
 	}
 
 	run("DROP TABLE t;" + create + insert)
@@ -318,10 +318,10 @@ func TestTableThatEndsBeforeItsOffset(t *testing.T) {
 	}
 }
 
-// TestAdviceWorks takes each error of a configuration, and then does what it says.
+// TestAdviceWorks triggers each configuration error, and then applies the fix that the error suggests.
 func TestAdviceWorks(t *testing.T) {
 	t.Parallel()
-	_, url := shop(t, "CREATE TABLE t (id INT, name TEXT, at DATETIME)", "INSERT INTO t VALUES (1, 'a', '2026-01-01')",
+	_, url := newTestDB(t, "CREATE TABLE t (id INT, name TEXT, at DATETIME)", "INSERT INTO t VALUES (1, 'a', '2026-01-01')",
 		"CREATE TABLE u (id INT)", "INSERT INTO u VALUES (7)")
 	const table, join = "table.whitelist=t|validate.non.null=false|", "incrementing.column.name=t.id|query=SELECT "
 	for _, c := range []struct{ config, advice, fix string }{
@@ -334,7 +334,7 @@ func TestAdviceWorks(t *testing.T) {
 			"timestamp.columns.mapping=u:[a],t:[at|id]",
 		},
 		{table + "incrementing.column.name=id|query.suffix=WHERE id = 1", "check query.suffix", "query.suffix=LIMIT 9"},
-		{join + "* FROM t WHERE id = 1", "in brackets", "query=SELECT * FROM (SELECT * FROM t WHERE id = 1) AS t;"},
+		{join + "* FROM t WHERE id = 1", "in parentheses", "query=SELECT * FROM (SELECT * FROM t WHERE id = 1) AS t;"},
 		{join + "* FROM t, u", "another name with AS", "query=SELECT t.id, u.id AS other FROM t, u"},
 		{
 			"incrementing.column.name=t.id|query.masked=SELECT secret FROM t", "the database refused query.masked",
@@ -359,7 +359,7 @@ func TestAdviceWorks(t *testing.T) {
 
 func TestInterruptedRead(t *testing.T) {
 	t.Parallel()
-	_, url := shop(t, "CREATE TABLE t (n INT, at DATETIME NOT NULL)",
+	_, url := newTestDB(t, "CREATE TABLE t (n INT, at DATETIME NOT NULL)",
 		"INSERT INTO t VALUES (1, '2026-01-01'), (2, '2026-01-02'), (3, '2026-01-03')")
 	w := newWorker(t, url, "mode=timestamp", "batch.max.rows=1")
 	s := w.open()
@@ -373,13 +373,13 @@ func TestInterruptedRead(t *testing.T) {
 
 func TestLongBulkPassCommits(t *testing.T) {
 	t.Parallel()
-	_, url := shop(t, "CREATE TABLE t AS SELECT value FROM json_each('[1,2,3,4,5,6,7]')")
+	_, url := newTestDB(t, "CREATE TABLE t AS SELECT value FROM json_each('[1,2,3,4,5,6,7]')")
 	w := newWorker(t, url, "mode=bulk", "batch.max.rows=1")
 	s := w.open()
 	if b, err := w.step(s); err != nil || !b.More {
 		t.Fatal(b, err)
 	}
-	s.scans[0].pass.began = time.Now().Add(-2 * bulkTransaction)
+	s.scans[0].pass.started = time.Now().Add(-2 * bulkTransaction)
 	if b, err := w.step(s); err != nil || b.More || len(b.Records) != 1 || !strings.Contains(w.note, "a stop repeats") {
 		t.Fatal(b, err, w.note)
 	}
@@ -396,9 +396,9 @@ func TestLongBulkPassCommits(t *testing.T) {
 	}
 }
 
-func TestChosenTables(t *testing.T) {
+func TestSelectTables(t *testing.T) {
 	t.Parallel()
-	_, url := shop(t, "CREATE TABLE orders (id INT)", "CREATE TABLE orders_old (id INT)", "CREATE VIEW totals AS SELECT 1")
+	_, url := newTestDB(t, "CREATE TABLE orders (id INT)", "CREATE TABLE orders_old (id INT)", "CREATE VIEW totals AS SELECT 1")
 	for config, want := range map[string]string{
 		"table.include.list=ord.*|table.exclude.list=.*_old": "[orders]",
 		"table.include.list=ord.*|table.whitelist=orders":    "[orders]",
@@ -409,7 +409,7 @@ func TestChosenTables(t *testing.T) {
 		"transaction.isolation.mode=SQL_SERVER_SNAPSHOT":     "[orders orders_old] no such level",
 	} {
 		w := newWorker(t, url, strings.Split("mode=bulk|"+config, "|")...)
-		tables, _, err := chosen(t.Context(), w.connect(), w.config())
+		tables, _, err := selectTables(t.Context(), w.connect(), w.config())
 		names, warning, _ := strings.Cut(want, "]")
 		problems := fmt.Sprint(check(t.Context(), w.config()))
 		if err != nil || fmt.Sprint(tables) != names+"]" || !strings.Contains(problems, strings.TrimSpace(warning)) || warning == "" &&
@@ -417,8 +417,9 @@ func TestChosenTables(t *testing.T) {
 			t.Errorf("%s: %v, %s, %v", config, tables, problems, err)
 		}
 	}
-	if refuseExclusions("(?!keep).*") == "" || refuseExclusions(`a.*,"b("`) != "" || refuseMapping("t") == "" || refuseMapping("(:a") == "" {
-		t.Error("an expression that cannot be read is accepted, or a name is refused")
+	if validateExclusions("(?!keep).*") == "" || validateExclusions(`a.*,"b("`) != "" ||
+		validateMapping("t") == "" || validateMapping("(:a") == "" {
+		t.Error("an invalid expression is accepted, or a valid name is rejected")
 	}
 	for text, want := range map[string]bool{"my_app": false, "my_app%": true, `my\_%`: false, "%": true, "my.%": false} {
 		if like(text)("my1app") != want {

@@ -16,12 +16,12 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// bulkTransaction is how long a pass of mode bulk without a key stays in one transaction. The pass is repeated anyway,
-// so a large table is not worth a task that stops at the broker's limit.
+// bulkTransaction is how long a bulk pass without a key stays in one transaction. The pass is repeated anyway, so for a
+// large table it is better to commit early than to fail the task at the broker's transaction timeout.
 const bulkTransaction = 45 * time.Second
 
-// splitGrace is the time that a batch of such a pass has to end when Read is interrupted, as it is after each
-// transaction.boundary.interval.ms. If its statement is cancelled, the pass begins again at its first row.
+// splitGrace is how long a batch of such a pass may take to finish when Read is interrupted, which happens after each
+// transaction.boundary.interval.ms. If its statement is canceled, the pass restarts at its first row.
 const splitGrace = 3 * time.Second
 
 // row holds what the driver returns for a row.
@@ -38,31 +38,31 @@ func newRow(n int) row {
 	return r
 }
 
-// pass is a statement whose rows are being read. It lasts for many calls of Read, so it has a context of its own.
+// pass is a statement whose rows are being read. It spans many calls to Read, so it has its own context.
 type pass struct {
 	*plan
-	cancel    context.CancelFunc
-	cancelled bool
-	tx        *sql.Tx   // nil without an isolation level
-	prepared  *sql.Stmt // nil unless the database is MySQL
-	rows      *sql.Rows
-	began     time.Time
+	cancel   context.CancelFunc
+	canceled bool
+	tx       *sql.Tx   // nil without an isolation level
+	prepared *sql.Stmt // nil unless the database is MySQL
+	rows     *sql.Rows
+	started  time.Time
 
-	types    []*sql.ColumnType // nil for those of rows
+	types    []*sql.ColumnType // nil to use rows.ColumnTypes
 	fields   []decode.Field
 	numberAt int   // index in a row, -1 for none
-	timesAt  []int // the first that is not null counts
+	timesAt  []int // the first that is not null is used
 	keyAt    int   // where the key begins
 
 	previous, current row
 	count             int  // of the rows up to previous
-	held              bool // current was read, and is not in a batch yet
+	peeked            bool // current was read, and is not in a batch yet
 	more              bool // the last batch had no position after it
 	split             bool // a pass without positions has taken more than one transaction
 }
 
-// read returns the next rows; none if it has to be asked again when it is due.
-func (s *scan) read(ctx context.Context, most int) (b plugin.Batch, err error) {
+// read returns the next rows. If it returns none, the caller retries when the scan is due.
+func (s *scan) read(ctx context.Context, maxRows int) (b plugin.Batch, err error) {
 	if s.pass == nil && len(s.unsaved) == 0 && s.failed == nil {
 		if err := s.start(ctx); err != nil {
 			return b, err
@@ -87,28 +87,28 @@ func (s *scan) read(ctx context.Context, most int) (b plugin.Batch, err error) {
 		}
 		p.cancel()
 	})
-	b, err = s.fill(p, most)
+	b, err = s.fill(p, maxRows)
 	close(filled)
-	interrupted := p.cancelled
-	p.cancelled = !stop() || p.cancelled
+	interrupted := p.canceled
+	p.canceled = !stop() || p.canceled
 	if err == nil {
 		return b, nil
 	}
-	s.abandon()
+	s.abort()
 	if p.more { // a new pass would repeat rows of the open transaction
-		s.failed = fmt.Errorf("the query ended among rows that share a transaction, which is started again: %w", err)
+		s.failed = fmt.Errorf("the query ended among rows that share a transaction, which will be retried: %w", err)
 	} else if interrupted { // by the context of an earlier call
 		err = nil
 	}
 	return plugin.Batch{}, err
 }
 
-// start begins a pass, if there is something to read and its fence has passed.
+// start starts a pass if there is something to read and its fence has passed.
 func (s *scan) start(ctx context.Context) (err error) {
 	if s.next == nil {
 		if s.next, err = s.newPlan(ctx); err != nil || s.next == nil {
 			if s.next = nil; s.failed == nil {
-				s.due = time.Now().Add(s.every)
+				s.due = time.Now().Add(s.pollInterval)
 			}
 			return err
 		}
@@ -124,7 +124,7 @@ func (s *scan) start(ctx context.Context) (err error) {
 	if err = s.run(ctx, p); err == nil {
 		return nil
 	}
-	s.abandon()
+	s.abort()
 	before := s.columns
 	if s.query == "" && s.describe(ctx) == nil && !slices.Equal(before, s.columns) { // the plan may name a column that is gone
 		return nil
@@ -137,29 +137,29 @@ func (s *scan) start(ctx context.Context) (err error) {
 
 // run sends the statement of a plan.
 func (s *scan) run(ctx context.Context, planned *plan) (err error) {
-	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	passCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	p := &pass{plan: planned, cancel: cancel}
 	s.pass = p
 	stop := context.AfterFunc(ctx, cancel)
-	defer func() { p.cancelled = !stop() }()
+	defer func() { p.canceled = !stop() }()
 	var on interface {
 		database.Querier
 		PrepareContext(ctx context.Context, query string) (*sql.Stmt, error)
 	} = s.db
 	if level := s.isolation(); level != sql.LevelDefault {
-		if p.tx, err = s.db.BeginTx(own, &sql.TxOptions{Isolation: level}); err != nil {
+		if p.tx, err = s.db.BeginTx(passCtx, &sql.TxOptions{Isolation: level}); err != nil {
 			return err
 		}
 		on = p.tx
 	}
 	var statement string
-	if statement, p.types, err = s.withRawTimes(own, s.statement(planned), p.args); err != nil {
+	if statement, p.types, err = s.withRawTimes(passCtx, s.statement(planned), p.args); err != nil {
 		return err
 	}
 	if !s.db.Kind.IsMySQL() {
-		p.rows, err = on.QueryContext(own, statement, p.args...)
-	} else if p.prepared, err = on.PrepareContext(own, statement); err == nil { // else floats come rounded
-		p.rows, err = p.prepared.QueryContext(own, p.args...)
+		p.rows, err = on.QueryContext(passCtx, statement, p.args...)
+	} else if p.prepared, err = on.PrepareContext(passCtx, statement); err == nil { // without a prepared statement, floats are rounded
+		p.rows, err = p.prepared.QueryContext(passCtx, p.args...)
 	}
 	if err != nil {
 		return err
@@ -168,9 +168,9 @@ func (s *scan) run(ctx context.Context, planned *plan) (err error) {
 	if s.suffix != "" {
 		counted = s.statement(planned)
 	}
-	s.progress = progress{tell: s.progress.tell, count: "SELECT count(*) FROM (" + counted + "\n) AS seen", args: p.args}
-	p.began = time.Now()
-	return s.learn(ctx, p)
+	s.progress = progress{report: s.progress.report, count: "SELECT count(*) FROM (" + counted + "\n) AS seen", args: p.args}
+	p.started = time.Now()
+	return s.loadSchema(ctx, p)
 }
 
 func (s *scan) isolation() sql.IsolationLevel {
@@ -184,10 +184,10 @@ func (s *scan) isolation() sql.IsolationLevel {
 	return level
 }
 
-// abandon ends a pass before its last row.
-func (s *scan) abandon() {
+// abort ends a pass before its last row.
+func (s *scan) abort() {
 	if p := s.pass; p != nil {
-		p.cancel()    // or the driver reads all rows that are left
+		p.cancel()    // otherwise the driver reads all remaining rows
 		_ = p.close() // they are read again
 		s.pass = nil
 	}
@@ -209,8 +209,8 @@ func (p *pass) close() (err error) {
 
 // advance makes the next row the current one, and reports whether there is one.
 func (p *pass) advance() (bool, error) {
-	if p.held {
-		p.held = false
+	if p.peeked {
+		p.peeked = false
 		return true, nil
 	}
 	if !p.rows.Next() {
@@ -219,11 +219,11 @@ func (p *pass) advance() (bool, error) {
 	return true, p.rows.Scan(p.current.to...)
 }
 
-// fill reads a batch. It ends where a position can tell the rows before it from those after it, and has More if that
-// takes too many rows.
-func (s *scan) fill(p *pass, most int) (b plugin.Batch, err error) {
-	complete, before := 0, s.at // the records before the last group, and the position after them
-	// A limit may cut the last group short. Without a key, it has to be taken back then, so it stays in one batch.
+// fill reads a batch. The batch ends where a position can separate the rows before it from those after it. If that takes
+// too many rows, the batch has More set.
+func (s *scan) fill(p *pass, maxRows int) (b plugin.Batch, err error) {
+	complete, before := 0, s.pos // the records before the last group, and the position after them
+	// A limit may truncate the last group. Without a key the group must then be discarded, so it stays in one batch.
 	holdsGroup := p.limited && p.key == nil
 	for {
 		found, err := p.advance()
@@ -233,18 +233,18 @@ func (s *scan) fill(p *pass, most int) (b plugin.Batch, err error) {
 		if !found {
 			return s.finish(p, b, complete, before)
 		}
-		if n := len(b.Records); n >= most || holdsGroup && n > 0 {
-			at, ok, err := s.between(p)
+		if n := len(b.Records); n >= maxRows || holdsGroup && n > 0 {
+			at, ok, err := s.positionBetween(p)
 			switch {
 			case err != nil:
 				return b, err
-			case ok && n >= most:
-				p.held, p.more, b.Positions = true, false, s.move(at)
+			case ok && n >= maxRows:
+				p.peeked, p.more, b.Positions = true, false, s.moveTo(at)
 				return b, nil
 			case ok:
 				complete, before = n, at
-			case n >= 4*most && !holdsGroup:
-				p.held, p.more, b.More = true, true, true
+			case n >= 4*maxRows && !holdsGroup:
+				p.peeked, p.more, b.More = true, true, true
 				return b, nil
 			}
 		}
@@ -254,17 +254,17 @@ func (s *scan) fill(p *pass, most int) (b plugin.Batch, err error) {
 	}
 }
 
-// between returns the position between the previous row and the current one, if there is one.
-func (s *scan) between(p *pass) (at position, ok bool, err error) {
+// positionBetween returns the position between the previous row and the current one, if there is one.
+func (s *scan) positionBetween(p *pass) (at position, ok bool, err error) {
 	if s.mode == bulk && p.key == nil {
 		return position{}, s.splits(p), nil
 	}
 	a, b := p.previous.values, p.current.values
 	newTime, newNumber := !s.sameTime(p.time(a), p.time(b)), p.numberAt >= 0 && !sameNumber(a[p.numberAt], b[p.numberAt])
-	if !newTime && !newNumber && slices.EqualFunc(a[p.keyAt:], b[p.keyAt:], same) {
+	if !newTime && !newNumber && slices.EqualFunc(a[p.keyAt:], b[p.keyAt:], equalValues) {
 		return at, false, nil
 	}
-	at, exact, err := s.after(p)
+	at, exact, err := s.positionAfter(p)
 	if err != nil || newTime || newNumber {
 		return at, newTime || exact, err
 	}
@@ -272,21 +272,21 @@ func (s *scan) between(p *pass) (at position, ok bool, err error) {
 	return at, at.key != "", nil
 }
 
-// splits reports whether a pass of mode bulk without a key has lasted too long for one transaction.
+// splits reports whether a bulk pass without a key has run too long for one transaction.
 func (s *scan) splits(p *pass) bool {
-	if !p.split && time.Since(p.began) > bulkTransaction {
+	if !p.split && time.Since(p.started) > bulkTransaction {
 		p.split = true
-		s.notes.set(subject{s.what, "bulk"}, "a pass over "+s.what+" takes too long for one transaction, so a stop repeats the rows "+
+		s.notes.set(subject{s.name, "bulk"}, "a pass over "+s.name+" takes too long for one transaction, so a stop repeats the rows "+
 			"that it has sent; a pass over a table with a unique key, and without query.suffix, would be resumed")
 	}
 	return p.split
 }
 
-// after returns the position after the group of the previous row. If the row's number is not a whole one, exact is
+// positionAfter returns the position after the previous row's group. If the row's number is not an integer, exact is
 // false, and the position is after all numbers that the pass has for the row's time.
-func (s *scan) after(p *pass) (at position, exact bool, err error) {
+func (s *scan) positionAfter(p *pass) (at position, exact bool, err error) {
 	values := p.previous.values
-	at = s.at
+	at = s.pos
 	at.partial, at.key = false, ""
 	if s.timed() {
 		at = s.withTime(at, p.time(values))
@@ -294,7 +294,7 @@ func (s *scan) after(p *pass) (at position, exact bool, err error) {
 	if p.numberAt < 0 {
 		return at, true, nil
 	}
-	at.number = wholeNumber(values[p.numberAt])
+	at.number = parseInteger(values[p.numberAt])
 	switch {
 	case at.number == nil && p.last == nil:
 		at.number = big.NewInt(math.MaxInt64)
@@ -305,34 +305,34 @@ func (s *scan) after(p *pass) (at position, exact bool, err error) {
 			at.number = below.Add(below, big.NewInt(1))
 		}
 		return at, false, nil
-	case p.last != nil && (at.number.Cmp(s.at.number) <= 0 || at.number.Cmp(p.last) > 0):
-		return at, false, otherColumn(*s.number)
+	case p.last != nil && (at.number.Cmp(s.pos.number) <= 0 || at.number.Cmp(p.last) > 0):
+		return at, false, wrongColumnError(*s.number)
 	}
 	return at, true, nil
 }
 
 // finish ends a pass with its last batch.
 func (s *scan) finish(p *pass, b plugin.Batch, complete int, before position) (plugin.Batch, error) {
-	at, exact := s.at, false
+	at, exact := s.pos, false
 	at.partial, at.key = false, ""
 	var err error
 	if p.count > 0 {
-		at, exact, err = s.after(p)
+		at, exact, err = s.positionAfter(p)
 	}
 	if err := errors.Join(err, p.close()); err != nil {
 		return b, err
 	}
 	s.pass = nil
-	if !p.rest || s.mode == bulk || s.limits() { // else the rows after the group are due
-		s.due = time.Now().Add(s.every)
+	if !p.rest || s.mode == bulk || s.limits() { // otherwise the rows after the group are due
+		s.due = time.Now().Add(s.pollInterval)
 	}
 	switch cut := p.limited && exact; {
 	case cut && p.key == nil:
 		if b.Records = b.Records[:complete]; complete > 0 {
-			b.Positions = s.move(before)
+			b.Positions = s.moveTo(before)
 		}
-		s.at, s.due = at, time.Time{}
-		s.at.partial = true
+		s.pos, s.due = at, time.Time{}
+		s.pos.partial = true
 		return b, nil
 	case cut:
 		at.key = encodeKey(p.key, p.previous.values[p.keyAt:])
@@ -340,11 +340,11 @@ func (s *scan) finish(p *pass, b plugin.Batch, complete int, before position) (p
 	case p.count == 0 && !at.timed && !p.rest:
 		return b, nil
 	}
-	b.Positions = s.move(at)
+	b.Positions = s.moveTo(at)
 	return b, nil
 }
 
-// time returns the time of a row as the driver gave it, nil in modes without one.
+// time returns a row's time as the driver returned it, or nil in modes without a timestamp.
 func (p *pass) time(values []any) any {
 	for _, i := range p.timesAt {
 		if values[i] != nil {
@@ -354,27 +354,27 @@ func (p *pass) time(values []any) any {
 	return nil
 }
 
-// sameTime reports whether two times give one position. MySQL writes a time with as many digits as its column has, and two
-// rows may have theirs from different columns.
+// sameTime reports whether two times map to the same position. MySQL formats a time with the precision of its column,
+// and two rows may take their times from different columns.
 func (s *scan) sameTime(a, b any) bool {
-	if same(a, b) {
+	if equalValues(a, b) {
 		return true
 	}
 	x, y := s.withTime(position{}, a), s.withTime(position{}, b)
 	return x.time.Equal(y.time) && x.text == y.text
 }
 
-// sameNumber reports whether two numbers give one position, as 1 and 1.0 in PostgreSQL's numeric do.
+// sameNumber reports whether two numbers map to the same position, as 1 and 1.0 in PostgreSQL's numeric do.
 func sameNumber(a, b any) bool {
-	if same(a, b) {
+	if equalValues(a, b) {
 		return true
 	}
-	x, y := wholeNumber(a), wholeNumber(b)
+	x, y := parseInteger(a), parseInteger(b)
 	return x != nil && y != nil && x.Cmp(y) == 0
 }
 
-// same reports whether a driver returned one value twice.
-func same(a, b any) bool {
+// equalValues reports whether two driver values are equal.
+func equalValues(a, b any) bool {
 	switch x := a.(type) {
 	case []byte:
 		y, ok := b.([]byte)

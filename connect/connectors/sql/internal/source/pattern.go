@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// pattern is an item of a list of tables: a name, with or without its schema, or a regular expression.
+// pattern is an entry in a table list: a name, with or without its schema, or a regular expression.
 type pattern struct {
 	key, text string
 	name      database.Table
@@ -24,7 +24,7 @@ func newPattern(key, text string) pattern {
 }
 
 // separated rewrites an expression for a name whose parts are joined by newlines. A single dot matches the newline and .* does
-// not, so the expression has to spell out the parts: user.*_log is not for audit_log in a database that is called user.
+// not, so the expression has to spell out the parts: user.*_log does not match audit_log in a database named user.
 func separated(text string) string {
 	return regexp.MustCompile(`\\.|\[(?:\\.|[^]])+]|\.[*+?{]?`).ReplaceAllStringFunc(text, func(token string) string {
 		switch token {
@@ -56,16 +56,16 @@ func patterns(c plugin.Config, keys ...string) (all []pattern) {
 
 func (p pattern) isName() bool { return !strings.ContainsAny(p.text, `*+?[](){}|^$\`) }
 
-// names reports whether the pattern begins with the name of a schema. user.* does not: it is for tables such as user_roles.
-func (p pattern) names(schema string) bool {
+// namesSchema reports whether the pattern starts with a schema's name. user.* does not: it matches tables such as user_roles.
+func (p pattern) namesSchema(schema string) bool {
 	return strings.IndexAny(p.name.Name, "*+?{") != 0 && strings.EqualFold(p.name.Schema, schema) ||
 		strings.HasPrefix(strings.ToLower(strings.TrimPrefix(p.text, "^")), strings.ToLower(schema)+`\.`)
 }
 
-// matches reports whether the pattern is for a table. The name of the database may be given or left out.
+// matches reports whether the pattern matches a table. The database name is optional.
 func (p pattern) matches(t database.Table, in location) bool {
 	if t.Schema == "" {
-		t.Schema = in.home
+		t.Schema = in.defaultDB
 	}
 	switch {
 	case strings.EqualFold(p.name.Name, t.Name) && (p.name.Schema == "" || strings.EqualFold(p.name.Schema, t.Schema)):
@@ -74,14 +74,14 @@ func (p pattern) matches(t database.Table, in location) bool {
 		return false
 	case p.regex.MatchString(t.Name):
 		return true
-	case t.Schema != in.home:
+	case t.Schema != in.defaultDB:
 		return p.regex.MatchString(t.String()) || in.catalog != "" && p.matchesParts(in, in.catalog, t.Schema, t.Name)
 	}
-	return in.home != "" && p.matchesParts(in, in.home, t.Name)
+	return in.defaultDB != "" && p.matchesParts(in, in.defaultDB, t.Name)
 }
 
-// matchesParts reports whether the expression matches a name that begins with the database. Where it decides what is not read,
-// or how, it may also run across the dots, if it begins like the full name: shop.*secret excludes shop.secret.
+// matchesParts reports whether the expression matches a name that starts with the database. In exclude lists and column
+// mappings it may also match across the dots, if it starts like the full name: shop.*secret excludes shop.secret.
 func (p pattern) matchesParts(in location, parts ...string) bool {
 	text := strings.ToLower(strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(strings.TrimPrefix(p.text, "^")))
 	begins := func(n int) bool { return strings.HasPrefix(text, strings.ToLower(strings.Join(parts[:n], "."))+".") }
@@ -97,15 +97,15 @@ func (p pattern) matchesParts(in location, parts ...string) bool {
 	case p.regex.MatchString(parts[0] + "."): // the name of the database alone would decide
 		return false
 	case len(parts) == 3:
-		return p.names(parts[0]) && !in.schemaToo || p.key == "table.exclude.list" && strings.HasPrefix(text, ".*.")
+		return p.namesSchema(parts[0]) && !in.schemaNamedLikeCatalog || p.key == "table.exclude.list" && strings.HasPrefix(text, ".*.")
 	case p.key == "table.blacklist":
-		return p.names(parts[0])
+		return p.namesSchema(parts[0])
 	}
 	return begins(1) || strings.HasPrefix(text, ".*")
 }
 
-// refuseExclusions refuses an expression that would exclude nothing because Go cannot read it.
-func refuseExclusions(value string) string {
+// validateExclusions rejects an expression that Go cannot compile, since it would silently exclude nothing.
+func validateExclusions(value string) string {
 	for _, p := range patterns(plugin.NewConfig(nil, map[string]string{"": value}), "") {
 		if _, err := regexp.Compile(p.text); err != nil && !strings.ContainsAny(p.text[:1], "\"`") {
 			return fmt.Sprintf("%v; use the syntax of RE2, which has no lookahead, or put a table's name in double quotes", err)
@@ -128,7 +128,7 @@ func cutMapping(item string) (regex string, columns []string) {
 	return strings.TrimSpace(item[:at]), columns
 }
 
-func refuseMapping(value string) string {
+func validateMapping(value string) string {
 	for _, item := range plugin.NewConfig(nil, map[string]string{"": value}).List("") {
 		regex, columns := cutMapping(item)
 		if regex == "" || len(columns) == 0 {
@@ -151,7 +151,7 @@ func mapped(c plugin.Config, key string, t database.Table, in location) []string
 	return nil
 }
 
-// like returns a test for a pattern of SQL's LIKE. One without % is a name, since _ is common in names.
+// like returns a matcher for an SQL LIKE pattern. A pattern without % is a literal name, since _ is common in names.
 func like(text string) func(string) bool {
 	if !strings.Contains(text, "%") {
 		return func(name string) bool { return name == text || name == strings.ReplaceAll(text, `\_`, "_") }

@@ -8,17 +8,17 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-func TestTheNameOfADatabaseAloneChoosesNoTable(t *testing.T) {
+func TestDatabaseNameAloneMatchesNoTable(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]bool{
 		`.*order.*`: false, `orders.*`: false, `orders\..*`: true, `orders.users`: true, `.*\.users`: true, `.*.users`: true, `.*`: true,
 	} {
-		if got := newPattern("table.include.list", text).matches(database.Table{Name: "users"}, location{home: "orders"}); got != want {
+		if got := newPattern("table.include.list", text).matches(database.Table{Name: "users"}, location{defaultDB: "orders"}); got != want {
 			t.Errorf("%s matches orders.users: %t", text, got)
 		}
 	}
 	for text, want := range map[string]bool{`user.*`: false, `user.+`: false, `user.*_log`: false, `user\..*`: true, `user.roles`: true} {
-		if got := newPattern("table.whitelist", text).names("user"); got != want {
+		if got := newPattern("table.whitelist", text).namesSchema("user"); got != want {
 			t.Errorf("%s names the database user: %t", text, got)
 		}
 	}
@@ -27,7 +27,7 @@ func TestTheNameOfADatabaseAloneChoosesNoTable(t *testing.T) {
 func TestExpressionsWithTheNameOfTheDatabase(t *testing.T) {
 	t.Parallel()
 	const include, exclude = "table.include.list", "table.exclude.list"
-	mysql, postgres := location{home: "user"}, location{catalog: "shop"}
+	mysql, postgres := location{defaultDB: "user"}, location{catalog: "shop"}
 	for _, c := range []struct {
 		key, text, table string
 		in               location
@@ -49,7 +49,7 @@ func TestExpressionsWithTheNameOfTheDatabase(t *testing.T) {
 		{include, `shop\.[^.]+`, "hr.pay", postgres, false},
 		{include, `shop\.[^-_]+|shop\.\D+`, "hr.pay", postgres, false},
 		{exclude, `shop\..*secret`, "public.secret", postgres, true},
-		{exclude, `shop\..*_tmp`, "hr.pay_tmp", location{catalog: "shop", schemaToo: true}, false},
+		{exclude, `shop\..*_tmp`, "hr.pay_tmp", location{catalog: "shop", schemaNamedLikeCatalog: true}, false},
 		{exclude, `shop.*_archive`, "public.orders_archive", postgres, false},
 		{exclude, `.*\.hr.*`, "hr.pay", postgres, true},
 		{exclude, `^shop\..*secret$`, "public.secret", postgres, true},
@@ -62,7 +62,7 @@ func TestExpressionsWithTheNameOfTheDatabase(t *testing.T) {
 	}
 }
 
-func TestAStoredExclusionThatExcludesNothingStopsTheTask(t *testing.T) {
+func TestInvalidStoredExclusionFailsTask(t *testing.T) {
 	t.Parallel()
 	task := plugin.Task{Config: plugin.NewConfig(nil, map[string]string{"table.blacklist": "*_secret"})}
 	if _, err := openSource(t.Context(), task); err == nil || !strings.Contains(err.Error(), "RE2") {

@@ -16,13 +16,13 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 )
 
-// operand is an expression and a value to compare it with. The parameter stands between before and after.
+// operand is an expression and a value to compare it with. The placeholder goes between before and after.
 type operand struct {
 	expr, before, after string
 	value               any
 }
 
-// filter is a WHERE clause that grows.
+// filter builds a WHERE clause.
 type filter struct {
 	db         *conn
 	conditions []string
@@ -31,14 +31,14 @@ type filter struct {
 
 func (f *filter) compare(o operand, operator string) string {
 	f.args = append(f.args, o.value)
-	return o.expr + " " + operator + " " + o.before + f.db.Holder(len(f.args)) + o.after
+	return o.expr + " " + operator + " " + o.before + f.db.Placeholder(len(f.args)) + o.after
 }
 
 func (f *filter) add(o operand, operator string) {
 	f.conditions = append(f.conditions, f.compare(o, operator))
 }
 
-// addAfter keeps the rows that ORDER BY puts after some values. The form lets an index on the first find them.
+// addAfter keeps the rows that sort after the given values. The condition's form can use an index on the first column.
 func (f *filter) addAfter(all ...operand) {
 	var text strings.Builder
 	for _, o := range all[:len(all)-1] {
@@ -61,8 +61,8 @@ func (f *filter) where() string {
 type plan struct {
 	filter
 	key     []keyColumn
-	last    *big.Int // the largest number that it returns, in mode incrementing
-	rest    bool     // it returns the rest of the group of the position, and nothing else
+	last    *big.Int // the largest number that it returns, in incrementing mode
+	rest    bool     // it returns only the rest of the position's group
 	limited bool     // query.suffix may end it inside a group
 	fence   *fence   // nil for none
 }
@@ -75,8 +75,8 @@ func (s *scan) selectAll() string {
 	return "SELECT * FROM " + s.from
 }
 
-// statement writes a plan. After the columns of the table it selects the time, if the database has to compute that,
-// and the key.
+// statement returns the SQL for a plan. After the table's columns it selects the time, if the database has to compute
+// it, and the key.
 func (s *scan) statement(p *plan) string {
 	var added, order []string
 	if s.timed() {
@@ -93,10 +93,10 @@ func (s *scan) statement(p *plan) string {
 	}
 	text := s.selectAll()
 	if len(added) > 0 {
-		for i := range added { // without names of their own, ORDER BY would take them for the table's columns
+		for i := range added { // without aliases, ORDER BY would confuse them with the table's columns
 			added[i] += fmt.Sprintf(" AS weir_position_%d", i)
 		}
-		text = s.db.selectWord(s.db.DB, p.key) + " *, " + strings.Join(added, ", ") + " FROM " + s.from
+		text = s.db.selectKeyword(s.db.DB, p.key) + " *, " + strings.Join(added, ", ") + " FROM " + s.from
 	}
 	if text += p.where(); len(order) > 0 {
 		text += "\nORDER BY " + strings.Join(order, ", ")
@@ -123,7 +123,7 @@ func (s *scan) newPlan(ctx context.Context) (*plan, error) {
 	}
 	p := &plan{filter: filter{db: s.db}, key: s.key}
 	switch {
-	case s.at.partial:
+	case s.pos.partial:
 		s.planRest(p)
 		return p, nil
 	case s.mode == bulk:
@@ -134,23 +134,23 @@ func (s *scan) newPlan(ctx context.Context) (*plan, error) {
 	return s.planByNumber(ctx, p)
 }
 
-// planRest asks for the rest of a group. It needs no fence: the group was complete when its first row was sent.
+// planRest plans the query for the rest of a group. It needs no fence: the group was complete when its first row was sent.
 func (s *scan) planRest(p *plan) {
 	p.rest = true
 	if s.timed() {
 		s.narrow(&p.filter)
-		p.add(s.timeOperand(s.at), "=")
+		p.add(s.timeOperand(s.pos), "=")
 	}
 	if s.numbered() {
-		p.add(s.numberOperand(s.at.number), "=")
+		p.add(s.numberOperand(s.pos.number), "=")
 	}
-	if s.at.key == "" {
+	if s.pos.key == "" {
 		return
 	}
-	key := decodeKey(s.db, s.at.key, s.columns)
+	key := decodeKey(s.db, s.pos.key, s.columns)
 	if key == nil || s.mode == bulk && s.key == nil {
-		s.notes.log.Warn("the key in the offset cannot be used any more, so the rows with its time, or of the pass, are sent again",
-			slog.String("table", s.what))
+		s.notes.log.Warn("the key in the offset is no longer usable, so the rows with its timestamp, or of the bulk pass, are sent again",
+			slog.String("table", s.name))
 		return
 	}
 	after := make([]operand, len(key))
@@ -161,7 +161,7 @@ func (s *scan) planRest(p *plan) {
 	p.addAfter(after...)
 }
 
-// planByTime asks for the rows that changed after the position, up to a time that no new row can get.
+// planByTime plans the query for the rows that changed after the position, up to a time that no new row can get.
 func (s *scan) planByTime(ctx context.Context, p *plan) (*plan, error) {
 	now, err := s.db.now(ctx, s.db.DB)
 	if err != nil {
@@ -174,22 +174,22 @@ func (s *scan) planByTime(ctx context.Context, p *plan) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.fenced && server.behind != nil && server.behind.Before(now) {
-		now = *server.behind
+	if s.fenced && server.replayedUntil != nil && server.replayedUntil.Before(now) {
+		now = *server.replayedUntil
 	}
-	if s.narrow(&p.filter); s.at.timed && s.numbered() {
-		p.addAfter(s.timeOperand(s.at), s.numberOperand(s.at.number))
-	} else if s.at.timed {
-		p.add(s.timeOperand(s.at), ">")
+	if s.narrow(&p.filter); s.pos.timed && s.numbered() {
+		p.addAfter(s.timeOperand(s.pos), s.numberOperand(s.pos.number))
+	} else if s.pos.timed {
+		p.add(s.timeOperand(s.pos), ">")
 	}
 	p.add(operand{expr: s.timeExpr, value: s.db.time(now.Add(-s.delay - s.tick).In(s.clock))}, "<")
 	if s.fenced && server.standby {
-		// A standby knows the transactions that wrote before a row that it shows, and perhaps not those after it.
+		// A standby knows the transactions that wrote before a visible row, but may not know later ones.
 		last, err := s.largest(ctx, &p.filter, s.timeExpr, s.times)
 		if err != nil || last == nil {
 			return nil, err
 		}
-		p.add(s.timeOperand(s.withTime(s.at, last)), "<=")
+		p.add(s.timeOperand(s.withTime(s.pos, last)), "<=")
 	}
 	p.limited = s.limits()
 	if s.fenced {
@@ -198,16 +198,16 @@ func (s *scan) planByTime(ctx context.Context, p *plan) (*plan, error) {
 	return p, nil
 }
 
-// planByNumber asks for the rows after the position, up to the largest number that can be seen.
+// planByNumber plans the query for the rows after the position, up to the largest visible number.
 func (s *scan) planByNumber(ctx context.Context, p *plan) (*plan, error) {
 	last, err := s.largestNumber(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkEnd(ctx, last); err != nil || s.failed != nil || last == nil || last.Cmp(s.at.number) <= 0 {
+	if err := s.checkEnd(ctx, last); err != nil || s.failed != nil || last == nil || last.Cmp(s.pos.number) <= 0 {
 		return nil, err
 	}
-	p.add(s.numberOperand(s.at.number), ">")
+	p.add(s.numberOperand(s.pos.number), ">")
 	p.add(s.numberOperand(last), "<=")
 	p.last, p.limited = last, s.limits()
 	if !s.fenced {
@@ -241,7 +241,7 @@ func (s *scan) largest(ctx context.Context, f *filter, expr string, columns []co
 		err := s.db.QueryRowContext(ctx, "SELECT max("+expr+") FROM "+s.from+f.where(), f.args...).Scan(&value)
 		return value, err
 	}
-	// In brackets, a query loses the names of its tables, and MySQL refuses it if two of its columns have one name.
+	// As a subquery, a query loses its table names, and MySQL rejects it if two of its columns have the same name.
 	rows, err := s.db.QueryContext(ctx, s.query+f.where()+"\nORDER BY "+expr+" DESC LIMIT 1", f.args...)
 	_, err = database.Collect(rows, err, func(r *sql.Rows, _ *struct{}) error {
 		names, err := r.Columns()
@@ -282,10 +282,10 @@ func (s *scan) timeOperand(at position) operand {
 // narrow lets an index on SQLite's column skip the rows that are much older than the position, which it cannot do for
 // the computed time. Numbers sort before the year 2000, also as text until 2033.
 func (s *scan) narrow(f *filter) {
-	if !s.computesTime() || !s.at.timed || len(s.times) > 1 || s.at.time.Year() < 2001 {
+	if !s.computesTime() || !s.pos.timed || len(s.times) > 1 || s.pos.time.Year() < 2001 {
 		return
 	}
-	day := operand{expr: s.times[0].expr, value: s.at.time.AddDate(0, 0, -2).Format(time.DateOnly)}
+	day := operand{expr: s.times[0].expr, value: s.pos.time.AddDate(0, 0, -2).Format(time.DateOnly)}
 	f.conditions = append(f.conditions, "("+f.compare(day, ">=")+" OR "+day.expr+" < '2000-')")
 }
 

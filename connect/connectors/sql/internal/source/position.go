@@ -21,50 +21,50 @@ const (
 	numberField   = "incrementing" // text if no int64 holds it
 	millisField   = "timestamp"
 	nanosField    = "timestamp_nanos"
-	textField     = "timestamp_text" // the time as the database has it, where no moment stands for it
+	textField     = "timestamp_text" // the database's text for a time that maps to no instant
 	keyField      = "key"            // of the last row that was sent, while more have its time
-	bulkField     = "bulk_key"       // of the last row that was sent, during a pass of mode bulk
+	bulkField     = "bulk_key"       // of the last row that was sent, during a bulk pass
 	databaseField = "database"       // see scan.load
 	endField      = "table_end"      // see tableEnd
 )
 
-// position says after which row a scan is.
+// position identifies the last row that a scan has read.
 type position struct {
 	number  *big.Int
 	timed   bool // time or text is set
 	time    time.Time
 	text    string
-	partial bool   // rows of this group are left; in mode bulk the table is the group
-	key     string // they come after this one; "" for all of them
+	partial bool   // rows of this group remain; in bulk mode the group is the whole table
+	key     string // the remaining rows come after this key; "" means the whole group
 }
 
-// resume continues where the source was.
+// resume restores the position from the stored offset.
 func (s *scan) resume(ctx context.Context, stored func(map[string]any) map[string]any) error {
-	s.at.number = s.initialNumber()
+	s.pos.number = s.initialNumber()
 	if initial := s.config.String("timestamp.initial"); initial == "-1" && s.timed() {
 		now, err := s.db.now(ctx, s.db.DB)
 		if err != nil {
 			return err
 		}
-		s.at.time, s.at.timed = decode.InZone(now.In(s.clock), s.local), true
+		s.pos.time, s.pos.timed = decode.InZone(now.In(s.clock), s.local), true
 	} else if initial != "" {
-		s.at.time, s.at.timed = time.UnixMilli(s.config.Int("timestamp.initial")).UTC(), true
+		s.pos.time, s.pos.timed = time.UnixMilli(s.config.Int("timestamp.initial")).UTC(), true
 	}
 	offset := s.load(stored)
 	if s.mode == bulk {
-		s.at.key, s.at.partial = offset[bulkField].(string)
+		s.pos.key, s.pos.partial = offset[bulkField].(string)
 		return nil
 	}
-	if n := wholeNumber(offset[numberField]); n != nil {
-		s.at.number = n
+	if n := parseInteger(offset[numberField]); n != nil {
+		s.pos.number = n
 	}
 	s.resumeTime(offset)
-	if end := wholeNumber(offset[endField]); end != nil && s.mode == incrementing {
+	if end := parseInteger(offset[endField]); end != nil && s.mode == incrementing {
 		return s.beyondEnd(end)
 	}
-	if offset != nil && (len(s.unsaved) > 0 || s.inHome() && offset[databaseField] != s.db.home) {
-		if s.saved = maps.Clone(offset); s.inHome() {
-			s.saved[databaseField] = s.db.home
+	if offset != nil && (len(s.unsaved) > 0 || s.inDefaultDB() && offset[databaseField] != s.db.defaultDB) {
+		if s.saved = maps.Clone(offset); s.inDefaultDB() {
+			s.saved[databaseField] = s.db.defaultDB
 		}
 		s.unsaved = append(s.unsaved, plugin.Position{Partition: s.partition, Offset: s.saved})
 	}
@@ -77,30 +77,30 @@ func (s *scan) resumeTime(offset map[string]any) {
 		return
 	}
 	nanos, _ := offset[nanosField].(int64)
-	s.at.time, s.at.timed = time.UnixMilli(ms).Add(time.Duration(nanos%1e6)).UTC(), true
+	s.pos.time, s.pos.timed = time.UnixMilli(ms).Add(time.Duration(nanos%1e6)).UTC(), true
 	text, _ := offset[textField].(string)
-	if t, err := decode.ParseTime(text); err != nil || decode.InZone(t, s.local).Equal(s.at.time) { // else a user has changed the time only
-		s.at.text = text
+	if t, err := decode.ParseTime(text); err != nil || decode.InZone(t, s.local).Equal(s.pos.time) { // otherwise a user changed only the time
+		s.pos.text = text
 	}
 	if s.mode == timestamp {
-		s.at.key, s.at.partial = offset[keyField].(string)
+		s.pos.key, s.pos.partial = offset[keyField].(string)
 	}
 }
 
-// inHome reports whether the scan keeps its offset under a name that lacks the MySQL database.
-func (s *scan) inHome() bool {
-	return s.db.home != "" && s.query == "" && s.table.Schema == "" && s.mode != bulk
+// inDefaultDB reports whether the scan stores its offset under a name that omits the MySQL database.
+func (s *scan) inDefaultDB() bool {
+	return s.db.defaultDB != "" && s.query == "" && s.table.Schema == "" && s.mode != bulk
 }
 
 // load returns the stored offset, nil for none.
 //
-// Confluent's connector keeps that of a table under a name that begins with the database (in PostgreSQL since pgJDBC 42.7.5), and
-// this one does not. An offset under the long name is moved to the short one, if that has none. In PostgreSQL it also replaces
-// one that is behind it, as the driver's upgrade leaves it. In MySQL the short one is marked with its database, so one under the long name
-// is newer than one that has the mark.
+// Confluent's connector stores a table's offset under a long name that starts with the database (in PostgreSQL since pgJDBC
+// 42.7.5), whereas this connector uses the short name. An offset under the long name is moved to the short name if that has
+// none. In PostgreSQL it also replaces an older offset, which is what a driver upgrade leaves behind. In MySQL the offset
+// under the short name is marked with its database, so an offset under the long name is newer than one that has the mark.
 func (s *scan) load(stored func(map[string]any) map[string]any) map[string]any {
 	s.saved = stored(s.partition)
-	if name := cmp.Or(s.db.home, s.db.catalog); s.inHome() || s.db.catalog != "" && s.query == "" && s.mode != bulk {
+	if name := cmp.Or(s.db.defaultDB, s.db.catalog); s.inDefaultDB() || s.db.catalog != "" && s.query == "" && s.mode != bulk {
 		long := map[string]any{"protocol": "1", "table": name + "." + s.table.String()}
 		if offset := stored(long); offset != nil {
 			s.unsaved = []plugin.Position{{Partition: long}}
@@ -108,7 +108,7 @@ func (s *scan) load(stored func(map[string]any) map[string]any) map[string]any {
 				return offset
 			}
 			s.notes.log.Warn("a table has two offsets, and the one under the longer name is removed; to set an offset, use the shorter name",
-				slog.String("table", s.what), slog.Any("removed", long["table"]), slog.Any("offset", offset))
+				slog.String("table", s.name), slog.Any("removed", long["table"]), slog.Any("offset", offset))
 		}
 	}
 	if s.saved != nil || s.query != "" {
@@ -120,17 +120,17 @@ func (s *scan) load(stored func(map[string]any) map[string]any) map[string]any {
 // isAhead reports whether offset a is after b.
 func isAhead(a, b map[string]any) bool {
 	for _, field := range []string{millisField, nanosField, numberField} {
-		if x, y := wholeNumber(a[field]), wholeNumber(b[field]); x != nil && y != nil && x.Cmp(y) != 0 {
+		if x, y := parseInteger(a[field]), parseInteger(b[field]); x != nil && y != nil && x.Cmp(y) != 0 {
 			return x.Cmp(y) > 0
 		}
 	}
 	return false
 }
 
-// offset writes a position.
+// offset encodes a position as a Connect offset.
 func (s *scan) offset(at position) map[string]any {
 	offset := map[string]any{}
-	if s.mode == bulk { // the position of another mode stays, for a connector that returns to it
+	if s.mode == bulk { // keep another mode's position, in case the connector switches back
 		maps.Copy(offset, s.saved)
 		if delete(offset, bulkField); at.partial {
 			offset[bulkField] = at.key
@@ -151,15 +151,15 @@ func (s *scan) offset(at position) map[string]any {
 	if at.partial {
 		offset[keyField] = at.key
 	}
-	if s.inHome() {
-		offset[databaseField] = s.db.home
+	if s.inDefaultDB() {
+		offset[databaseField] = s.db.defaultDB
 	}
 	return offset
 }
 
-// move makes a position the scan's, and returns what the worker has to store for it.
-func (s *scan) move(at position) []plugin.Position {
-	s.at = at
+// moveTo sets the scan's position, and returns the offset that the worker has to store.
+func (s *scan) moveTo(at position) []plugin.Position {
+	s.pos = at
 	offset := s.offset(at)
 	if sameOffset(offset, s.saved) {
 		return nil
@@ -175,8 +175,8 @@ func sameOffset(a, b map[string]any) bool {
 	return maps.EqualFunc(a, b, func(x, y any) bool { return fmt.Sprint(x) == fmt.Sprint(y) })
 }
 
-// wholeNumber reads a number of a row or an offset; nil if it is not a whole one.
-func wholeNumber(data any) *big.Int {
+// parseInteger parses a number from a row or an offset. It returns nil if the number is not an integer.
+func parseInteger(data any) *big.Int {
 	if n, ok := data.(int64); ok {
 		return big.NewInt(n)
 	}
@@ -200,8 +200,8 @@ func floor(data any) (n *big.Int, exact bool) {
 	return whole.Unscaled, exact
 }
 
-// checkOffset refuses an offset that a source would not find, and so start again, or that is before the first row that
-// it would ever read.
+// checkOffset rejects an offset that the source would not find, which would make it start over, and one that is before
+// the first row that it would ever read.
 func checkOffset(c plugin.Config, p plugin.Position) error {
 	table, isTable := p.Partition["table"].(string)
 	if _, isQuery := p.Partition["query"].(string); isQuery {
@@ -211,7 +211,7 @@ func checkOffset(c plugin.Config, p plugin.Position) error {
 	}
 	url := strings.TrimPrefix(strings.TrimSpace(c.String("connection.url")), "jdbc:")
 	if isTable && p.Offset != nil && p.Partition["protocol"] != nil && strings.HasPrefix(url, "postgres") && !strings.Contains(table, ".") {
-		return fmt.Errorf("the offset of a PostgreSQL table is kept under its schema and name, such as public.%s", table)
+		return fmt.Errorf("the offset of a PostgreSQL table is stored under its schema and name, such as public.%s", table)
 	}
 	for name, value := range p.Offset {
 		if err := checkField(c, name, value); err != nil {
@@ -245,7 +245,7 @@ func checkField(c plugin.Config, name string, value any) error {
 func checkNumber(c plugin.Config, name string, value any) error {
 	n, whole := value.(int64)
 	if text, ok := value.(string); ok && name == numberField {
-		if large := wholeNumber(text); large != nil && !large.IsInt64() {
+		if large := parseInteger(text); large != nil && !large.IsInt64() {
 			return nil
 		}
 	}
@@ -255,7 +255,7 @@ func checkNumber(c plugin.Config, name string, value any) error {
 	case name == nanosField && (n < 0 || n >= 1e9):
 		return fmt.Errorf("timestamp_nanos has to be between 0 and 999999999, and is %d", n)
 	case name == numberField && n < min(initial, -1):
-		return fmt.Errorf("incrementing is %d, but a source begins behind %d; incrementing.initial sets where", n, initial)
+		return fmt.Errorf("incrementing is %d, but a source starts after %d; set incrementing.initial to change that", n, initial)
 	}
 	return nil
 }

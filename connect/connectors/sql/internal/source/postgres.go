@@ -17,8 +17,8 @@ import (
 
 type postgres struct{}
 
-// relations reads pg_class, since information_schema lacks materialized views. Like that, it leaves out the tables on
-// which the user has no privilege.
+// relations reads pg_class, since information_schema lacks materialized views. Like information_schema, it omits the
+// tables on which the user has no privilege.
 func (postgres) relations(ctx context.Context, db *database.DB, wanted func(string) bool) ([]relation, error) {
 	rows, err := db.QueryContext(ctx, `SELECT n.nspname, c.relname, c.relispartition, CASE c.relkind WHEN 'r' THEN 'TABLE'
 			WHEN 'p' THEN 'PARTITIONED TABLE' WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' ELSE 'FOREIGN TABLE' END
@@ -31,7 +31,7 @@ func (postgres) relations(ctx context.Context, db *database.DB, wanted func(stri
 	return slices.DeleteFunc(all, func(r relation) bool { return !wanted(r.Schema) }), err
 }
 
-// uniqueIndexes has none for a table that others inherit from: its indexes do not cover their rows.
+// uniqueIndexes returns none for a table that others inherit from, since its indexes do not cover their rows.
 func (postgres) uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error) {
 	rows, err := db.QueryContext(ctx, `SELECT i.indexrelid::text,
 			CASE WHEN i.indcollation[k] = a.attcollation AND o.opcdefault AND m.amname = 'btree' THEN a.attname::text END
@@ -45,7 +45,7 @@ func (postgres) uniqueIndexes(ctx context.Context, db *database.DB, t database.T
 	return database.Collect(rows, err, scanIndexColumn)
 }
 
-// keyColumn reads the text of a value, which every type reads back. coalesce gives the parameter the type of the column,
+// keyColumn reads a value as text, which round-trips for every type. coalesce gives the parameter the type of the column,
 // which a comparison alone does not do for composite types; the planner removes it.
 func (postgres) keyColumn(db *database.DB, c database.Column) keyColumn {
 	name := db.Quote(c.Name)
@@ -56,7 +56,7 @@ func (postgres) keyColumn(db *database.DB, c database.Column) keyColumn {
 	return k
 }
 
-func (postgres) selectWord(*database.DB, []keyColumn) string { return "SELECT" }
+func (postgres) selectKeyword(*database.DB, []keyColumn) string { return "SELECT" }
 
 func (postgres) number(expr string, n *big.Int) operand {
 	if n.IsInt64() {
@@ -90,20 +90,20 @@ func (postgres) zoned(_ context.Context, _ *database.DB, _ string, c column) (bo
 	return c.Zoned, nil
 }
 
-// role takes a standby to be behind unless it is connected and has replayed all that it received. The last commit of an
-// idle primary may be old, so that alone does not tell.
+// role treats a standby as lagging unless it is connected and has replayed everything it received. The last commit time
+// alone is not enough, because it can be old on an idle primary.
 func (postgres) role(ctx context.Context, db *database.DB) (s server, err error) {
 	if err := db.QueryRowContext(ctx, "SELECT pg_is_in_recovery()").Scan(&s.standby); err != nil || !s.standby {
 		return s, err
 	}
 	s.replica = true
 	err = db.QueryRowContext(ctx, `SELECT CASE WHEN pg_last_wal_replay_lsn() >= pg_last_wal_receive_lsn()
-		AND EXISTS (SELECT FROM pg_stat_wal_receiver) THEN NULL ELSE pg_last_xact_replay_timestamp() END`).Scan(&s.behind)
+		AND EXISTS (SELECT FROM pg_stat_wal_receiver) THEN NULL ELSE pg_last_xact_replay_timestamp() END`).Scan(&s.replayedUntil)
 	return s, err
 }
 
-// transactionIDs returns the oldest transaction that has written and not ended, and the id after all that the server
-// knows. The xmax of a snapshot is not that: it follows the newest transaction that has ended. age counts from the next id.
+// transactionIDs returns the oldest transaction that has written and is still open, and the next transaction ID.
+// A snapshot's xmax is not the next ID: it follows the newest completed transaction. age counts from the next ID.
 func transactionIDs(ctx context.Context, db *database.DB) (oldest, next int64, err error) {
 	err = db.QueryRowContext(ctx, `SELECT txid_snapshot_xmin(s), txid_snapshot_xmax(s) + age((txid_snapshot_xmax(s) % 4294967296)::text::xid)
 		FROM txid_current_snapshot() s`).Scan(&oldest, &next)
@@ -111,7 +111,7 @@ func transactionIDs(ctx context.Context, db *database.DB) (oldest, next int64, e
 }
 
 // hidesRows reports whether row security applies to a query, also through views and joins. With row_security off, the
-// server refuses to plan such a query. Its other refusals are left to the statement that reads the rows.
+// server refuses to plan such a query. Other errors are left to the statement that reads the rows.
 func hidesRows(ctx context.Context, db *database.DB, query string) (bool, error) {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
@@ -146,17 +146,19 @@ func (postgres) errorCode(err error) string {
 	return ""
 }
 
-// open asks for locks: all users see them, and they tell prepared transactions too. Each
-// transaction has one on itself. One that takes a number has locked a table or a sequence for
-// writing before.
-func (postgres) open(ctx context.Context, db *database.DB, numbered bool) ([]string, error) {
-	rows, err := db.QueryContext(ctx, `SELECT DISTINCT CASE WHEN l.pid IS NULL THEN '`+lastingName+`' || l.transactionid ELSE l.virtualtransaction || ' of process ' || l.pid END
+// openTransactions queries pg_locks, which every user can read and which also shows prepared transactions. Every
+// transaction holds a lock on itself. A transaction that takes a number has first locked a table or a sequence for
+// writing.
+func (postgres) openTransactions(ctx context.Context, db *database.DB, numbered bool) ([]string, error) {
+	rows, err := db.QueryContext(ctx, `SELECT DISTINCT CASE WHEN l.pid IS NULL THEN '`+stableNamePrefix+`' || l.transactionid
+		ELSE l.virtualtransaction || ' of process ' || l.pid END
 		FROM pg_locks l LEFT JOIN pg_stat_activity a ON a.pid = l.pid LEFT JOIN pg_class c ON c.oid = l.relation
 		WHERE l.granted AND l.pid IS DISTINCT FROM pg_backend_pid()
 		AND (a.datname = current_database() AND a.usesysid IS NOT NULL
 			OR l.pid IS NULL AND l.transactionid IN (SELECT transaction FROM pg_prepared_xacts WHERE database = current_database()))
 		AND (l.locktype = 'transactionid' AND l.mode = 'ExclusiveLock' OR NOT $1 AND l.locktype = 'virtualxid' AND l.mode = 'ExclusiveLock'
-			OR l.locktype = 'relation' AND c.relkind IN ('r', 'p', 'S', 'f') AND l.mode IN ('RowExclusiveLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock'))`, numbered)
+			OR l.locktype = 'relation' AND c.relkind IN ('r', 'p', 'S', 'f')
+			AND l.mode IN ('RowExclusiveLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock'))`, numbered)
 	return database.Collect(rows, err, func(r *sql.Rows, t *string) error { return r.Scan(t) })
 }
 

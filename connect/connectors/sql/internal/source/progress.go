@@ -7,24 +7,23 @@ import (
 )
 
 const (
-	// longPass is how many rows a pass has that takes so long that people want to know how far
-	// it is: the first load of a table, or what gathered while the source was away.
+	// longPass is the number of rows from which a pass reports progress, typically during the initial load of a table or
+	// while catching up after downtime.
 	longPass = 10_000
-	// countTime bounds the counting of its rows.
-	countTime = 30 * time.Second
+	// countTimeout limits the query that counts the rows of a pass.
+	countTimeout = 30 * time.Second
 )
 
-// progress is how far a pass is.
+// progress tracks how many rows of a pass have been read.
 type progress struct {
-	tell        func(what string, done, total int64)
-	count       string // asks for the number of its rows
+	report      func(name string, done, total int64)
+	count       string // query for the total number of rows
 	args        []any
 	done, total int64 // total is 0 if it is not known
 }
 
-// passed counts rows that were read. Those of a pass are counted in the database only when it
-// turns out to be long.
-func (s *scan) passed(ctx context.Context, rows int) {
+// reportProgress adds to the number of rows read. The total is queried only once the pass turns out to be long.
+func (s *scan) reportProgress(ctx context.Context, rows int) {
 	p := &s.progress
 	before := p.done
 	p.done += int64(rows)
@@ -32,21 +31,21 @@ func (s *scan) passed(ctx context.Context, rows int) {
 	case p.done < longPass:
 		return
 	case before < longPass && s.pass != nil:
-		limited, cancel := context.WithTimeout(ctx, countTime)
+		limited, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
 		if err := s.db.QueryRowContext(limited, p.count, p.args...).Scan(&p.total); err != nil {
 			s.notes.log.Warn("the rows of a table cannot be counted, so its progress has no total",
-				slog.String("table", s.what), slog.Any("error", s.mask(err)))
+				slog.String("table", s.name), slog.Any("error", s.mask(err)))
 			p.total = 0
 		}
 	}
-	if s.pass == nil { // it has come to its end
-		p.tell(s.what, p.done, p.done)
-		s.progress = progress{tell: p.tell}
+	if s.pass == nil { // the pass has finished
+		p.report(s.name, p.done, p.done)
+		s.progress = progress{report: p.report}
 		return
 	}
-	if p.total > 0 { // rows may have come since they were counted
+	if p.total > 0 { // rows may have been added since they were counted
 		p.total = max(p.total, p.done+1)
 	}
-	p.tell(s.what, p.done, p.total)
+	p.report(s.name, p.done, p.total)
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 )
 
-// withRawTimes returns a statement for the same rows, with timestamps as SQLite stores them, and the columns of the given
-// statement; nil if it is not changed. The driver parses such text by the declared type, and returns the same for 10:00Z as for
-// 10:00, which is in db.timezone. The plus sign hides the declared type. SQLite keeps the order of a subquery if the outer
-// query has no join and no ORDER BY.
+// withRawTimes rewrites a statement to return timestamps as SQLite stores them. It also returns the original column types,
+// or nil if the statement is unchanged. The driver parses such text based on the declared type, and returns the same value
+// for 10:00Z as for 10:00, although the latter is in db.timezone. The unary plus hides the declared type. SQLite keeps the
+// order of a subquery if the outer query has no join and no ORDER BY.
 func (s *scan) withRawTimes(ctx context.Context, statement string, args []any) (string, []*sql.ColumnType, error) {
 	if s.db.Kind != database.SQLite || s.db.Zone == time.UTC {
 		return statement, nil, nil

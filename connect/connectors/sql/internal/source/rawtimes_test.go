@@ -8,9 +8,9 @@ import (
 	"github.com/weirstream/weir/connect/plugin/plugintest"
 )
 
-func TestOnlyTimesWithoutAZoneAreInTheZoneOfTheDatabase(t *testing.T) {
+func TestDBTimezoneAppliesOnlyToTimesWithoutZone(t *testing.T) {
 	t.Parallel()
-	db, url := shop(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, at DATETIME NOT NULL, fine TIMESTAMP(3), day DATE)")
+	db, url := newTestDB(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, at DATETIME NOT NULL, fine TIMESTAMP(3), day DATE)")
 	var want []string
 	for i, text := range []string{
 		"2026-01-01 05:00:00", "2026-01-01T10:00:00Z", "2026-01-01 10:00:00+00:00", "2026-01-01 12:00:00+02:00",

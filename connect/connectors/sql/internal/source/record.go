@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// resultColumns describes the columns of a result: as the catalog does if it knows them, else as the driver does.
+// resultColumns describes the columns of a result, from the catalog if possible and otherwise from the driver.
 func resultColumns(db *conn, types []*sql.ColumnType, known []database.Column) []database.Column {
 	columns := make([]database.Column, len(types))
 	for i, t := range types {
@@ -26,15 +26,15 @@ func resultColumns(db *conn, types []*sql.ColumnType, known []database.Column) [
 		if precision, scale, ok := t.DecimalSize(); ok && precision < 1000 {
 			c.Precision, c.Scale = int(precision), int(scale)
 		}
-		db.Mark(&c)
+		db.Annotate(&c)
 		columns[i] = c
 	}
 	return columns
 }
 
-// learn finds out what the columns of a pass are. It reads the catalog while the statement keeps the table from being
-// altered. A table that was altered gives another schema from then on.
-func (s *scan) learn(ctx context.Context, p *pass) error {
+// loadSchema determines the columns of a pass. It reads the catalog while the open statement prevents the table from being
+// altered. After a table is altered, its records get a new schema.
+func (s *scan) loadSchema(ctx context.Context, p *pass) error {
 	types, err := p.rows.ColumnTypes()
 	if err != nil {
 		return err
@@ -87,8 +87,7 @@ func (s *scan) locate(p *pass) error {
 	return nil
 }
 
-// record makes a record of a row. One that does not fit its schema becomes a record that failed, with what there is as
-// text.
+// record converts a row to a record. A row that does not fit its schema becomes a failed record with its values as text.
 func (s *scan) record(p *pass, values []any) *plugin.Record {
 	r := &plugin.Record{Topic: s.topic, Partition: plugin.AnyPartition}
 	schema, data := s.schema, make(plugin.Struct, len(p.fields))
@@ -112,7 +111,7 @@ func withOptional(s *plugin.Schema, field int) *plugin.Schema {
 	return &changed
 }
 
-// asText writes a row for a dead letter. Values that are not UTF-8 are in hexadecimal, so that no byte is lost.
+// asText formats a row for a dead letter. Values that are not UTF-8 are in hexadecimal, so that no byte is lost.
 func asText(fields []decode.Field, values []any) map[string]any {
 	all := make(map[string]any, len(fields))
 	for i := range fields {

@@ -18,31 +18,31 @@ import (
 // scan reads one table or query, in one pass after another. A pass is one statement, which returns the rows after the
 // position in the order of their time, number and key. Rows with the same time and number are a group.
 type scan struct {
-	db      *conn
-	config  plugin.Config
-	notes   *notes
-	what    string         // for people
-	table   database.Table // empty for a query
-	from    string         // the table, or the query in brackets; "" if the query is used as it was written
-	query   string
-	suffix  string
-	mode    string
-	topic   string
-	every   time.Duration
-	delay   time.Duration
-	fenced  bool
-	decoder decode.Decoder
+	db           *conn
+	config       plugin.Config
+	notes        *notes
+	name         string         // table name or "query", for messages
+	table        database.Table // empty for a query
+	from         string         // the table, or the query as a subquery; "" if the query is used as written
+	query        string
+	suffix       string
+	mode         string
+	topic        string
+	pollInterval time.Duration
+	delay        time.Duration
+	fenced       bool
+	decoder      decode.Decoder
 
 	layout
 	described time.Time // zero if the layout has to be read again
 
 	partition map[string]any
-	at        position          // after the last batch
+	pos       position          // after the last batch
 	saved     map[string]any    // the offset that the worker has
 	unsaved   []plugin.Position // to be returned before any row
 	due       time.Time
 	next      *plan // of the next pass, while it waits for its fence
-	pass      *pass // nil between two
+	pass      *pass // nil between passes
 	failed    error // ends the task
 	schema    *plugin.Schema
 	end       tableEnd
@@ -55,14 +55,14 @@ type layout struct {
 	number   *column // nil for none
 	times    []column
 	timeExpr string
-	tick     time.Duration  // between two times that the database tells apart
-	local    *time.Location // in which the times of the database are those of positions
+	tick     time.Duration  // resolution of the time columns
+	local    *time.Location // zone that converts the database's times to position times
 	clock    *time.Location // in which the database's times are written
 	temporal bool           // the times have a type for dates or times
 	key      []keyColumn    // orders the rows of a group; nil for none
 }
 
-// column is a column that tells new rows.
+// column is an incrementing or timestamp column.
 type column struct {
 	database.Column
 	expr string // in WHERE and ORDER BY
@@ -71,18 +71,18 @@ type column struct {
 func newScan(db *conn, c plugin.Config, t database.Table, notes *notes) *scan {
 	s := &scan{
 		db: db, config: c, notes: notes, table: t, mode: c.String("mode"), suffix: strings.TrimSpace(c.String("query.suffix")),
-		every: c.Duration("poll.interval.ms"), delay: c.Duration("timestamp.delay.interval.ms"), fenced: c.Flag("transaction.fence"),
+		pollInterval: c.Duration("poll.interval.ms"), delay: c.Duration("timestamp.delay.interval.ms"), fenced: c.Flag("transaction.fence"),
 		decoder: decode.New(db.DB, c),
 	}
-	if s.mode == bulk || s.mode == incrementing && db.Kind == database.SQLite { // its writers come one after the other
+	if s.mode == bulk || s.mode == incrementing && db.Kind == database.SQLite { // SQLite serializes its writers
 		s.fenced = false
 	}
 	if !hasQuery(c) {
-		s.what, s.from, s.topic = t.String(), database.Quoted(db, t), c.String("topic.prefix")+t.Name
+		s.name, s.from, s.topic = t.String(), database.Quoted(db, t), c.String("topic.prefix")+t.Name
 		s.partition = map[string]any{"protocol": "1", "table": t.String()}
 		return s
 	}
-	s.what, s.query, s.topic, s.partition = "query", queryOf(c), c.String("topic.prefix"), map[string]any{"query": "query"}
+	s.name, s.query, s.topic, s.partition = "query", queryOf(c), c.String("topic.prefix"), map[string]any{"query": "query"}
 	if db.Kind == database.SQLite && s.timed() { // its times are read from a column that the source adds
 		s.from = "(" + s.query + "\n) AS weir_query"
 	}
@@ -104,7 +104,7 @@ func (s *scan) describe(ctx context.Context) (err error) {
 	if err == nil && s.timed() {
 		err = s.chooseTimes(ctx, &l)
 	}
-	// In mode bulk a suffix may have WHERE or ORDER BY, so the source can add neither.
+	// In bulk mode a suffix may have WHERE or ORDER BY, so the source can add neither.
 	if err == nil && s.query == "" && (s.mode == timestamp || s.mode == bulk && s.suffix == "") {
 		l.key, err = uniqueKey(ctx, s.db, s.table, l.columns)
 	}
@@ -125,13 +125,13 @@ func (s *scan) describe(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkOrder notes columns by which the server hides new rows without an error.
+// checkOrder adds a status note for columns whose ordering can silently hide new rows.
 func (s *scan) checkOrder(ctx context.Context) error {
 	text := ""
 	switch {
 	case s.db.Kind.IsMySQL() && s.timed() && decode.IsInteger(s.times[0].Column) && s.times[0].Kind != "year":
 		text = fmt.Sprintf("column %s of %s holds numbers, which the server does not compare as times since 1970, so such rows are "+
-			"not sent; use mode=incrementing, or a query that converts it with FROM_UNIXTIME", s.times[0].Name, s.what)
+			"not sent; use mode=incrementing, or a query that converts it with FROM_UNIXTIME", s.times[0].Name, s.name)
 	case s.db.Kind == database.PostgreSQL && s.mode == incrementing && s.query == "":
 		cached, err := cachesNumbers(ctx, s.db.DB, s.table, s.number.Name)
 		if err != nil {
@@ -139,10 +139,10 @@ func (s *scan) checkOrder(ctx context.Context) error {
 		}
 		if cached {
 			text = fmt.Sprintf("the sequence of column %s of %s has a CACHE, so a session may insert a number that is before the offset, "+
-				"and that row is not sent; run ALTER SEQUENCE with CACHE 1, or use a mode with a timestamp", s.number.Name, s.what)
+				"and that row is not sent; run ALTER SEQUENCE with CACHE 1, or use a mode with a timestamp", s.number.Name, s.name)
 		}
 	}
-	s.notes.set(subject{s.what, "order"}, text)
+	s.notes.set(subject{s.name, "order"}, text)
 	return nil
 }
 
@@ -154,7 +154,7 @@ func (s *scan) readColumns(ctx context.Context) ([]database.Column, error) {
 	if err != nil || len(columns) > 0 {
 		return columns, err
 	}
-	if err := s.db.Denied(ctx, "SELECT", s.table); err != nil {
+	if err := s.db.CheckPrivileges(ctx, "SELECT", s.table); err != nil {
 		return nil, err
 	}
 	return nil, fmt.Errorf("table %s is gone; the connector continues without it after table.poll.interval.ms, or a restart", s.table)
@@ -166,7 +166,7 @@ func (s *scan) queryColumns(ctx context.Context) ([]database.Column, error) {
 	}
 	rows, err := s.db.QueryContext(ctx, s.selectAll()+"\nWHERE 1 = 0")
 	if err != nil {
-		return nil, fmt.Errorf("%w; the source adds WHERE and ORDER BY to the query, so put one that has such clauses in brackets: "+
+		return nil, fmt.Errorf("%w; the source adds WHERE and ORDER BY to the query, so wrap a query that has them in parentheses: "+
 			"SELECT * FROM (...) AS q", s.mask(err))
 	}
 	defer func() { _ = rows.Close() }()
@@ -184,10 +184,10 @@ func (s *scan) checkRowSecurity(ctx context.Context) error {
 	}
 	text := ""
 	if hidden {
-		text = "row security applies to " + s.what + ": rows that its policies hide from the connector's user are not sent, " +
-			"not even if they become visible behind the offset; to send all rows, give that user BYPASSRLS"
+		text = "row security applies to " + s.name + ": rows that its policies hide from the connector's user are not sent, " +
+			"not even if they become visible after the offset has passed them; to send all rows, give that user BYPASSRLS"
 	}
-	s.notes.set(subject{s.what, "row security"}, text)
+	s.notes.set(subject{s.name, "row security"}, text)
 	return nil
 }
 
@@ -197,10 +197,10 @@ func (s *scan) chooseNumber(ctx context.Context, l *layout) error {
 		name = names[0]
 	}
 	if name == "" {
-		i := slices.IndexFunc(l.columns, func(c database.Column) bool { return c.Auto })
+		i := slices.IndexFunc(l.columns, func(c database.Column) bool { return c.AutoIncrement })
 		if i < 0 {
 			return fmt.Errorf("table %s has no auto-increment column; name a column in incrementing.column.name or "+
-				"incrementing.column.mapping, or use another mode", s.what)
+				"incrementing.column.mapping, or use another mode", s.name)
 		}
 		name = l.columns[i].Name
 	}
@@ -214,34 +214,34 @@ func (s *scan) chooseNumber(ctx context.Context, l *layout) error {
 	return s.checkNulls(c)
 }
 
-// checkQualified refuses a join that is ordered by o.id and returns the id of another table, whose numbers would
-// become the position. No driver tells the table of a column, so it asks for a number that the query has returned.
+// checkQualified rejects a join that is ordered by o.id but returns another table's id, whose values would become the
+// position. No driver reports a column's table, so it filters by a value that the query returned and compares the result.
 func (s *scan) checkQualified(ctx context.Context, c column) error {
 	f := &filter{db: s.db, conditions: []string{s.db.isNumber(c)}}
 	last, err := s.largest(ctx, f, c.expr, []column{c})
-	n := wholeNumber(last)
+	n := parseInteger(last)
 	if err != nil || n == nil {
 		return err
 	}
 	f.add(s.db.number(c.expr, n), "=")
-	again, err := s.largest(ctx, f, c.expr, []column{c})
-	if m := wholeNumber(again); err == nil && (m == nil || m.Cmp(n) != 0) {
-		return otherColumn(c)
+	requeried, err := s.largest(ctx, f, c.expr, []column{c})
+	if m := parseInteger(requeried); err == nil && (m == nil || m.Cmp(n) != 0) {
+		return wrongColumnError(c)
 	}
 	return err
 }
 
-func otherColumn(c column) error {
+func wrongColumnError(c column) error {
 	return fmt.Errorf("the column %s that the query returns is not %s; select that one under its own name", c.Name, c.expr)
 }
 
 func (s *scan) chooseTimes(ctx context.Context, l *layout) error {
 	names := s.config.List("timestamp.column.name")
-	if own := mapped(s.config, "timestamp.columns.mapping", s.table, s.db.location); s.query == "" && own != nil {
-		names = own
+	if mappedNames := mapped(s.config, "timestamp.columns.mapping", s.table, s.db.location); s.query == "" && mappedNames != nil {
+		names = mappedNames
 	}
 	if len(names) == 0 {
-		return fmt.Errorf("table %s matches nothing in timestamp.columns.mapping; add it there, or set timestamp.column.name", s.what)
+		return fmt.Errorf("table %s matches nothing in timestamp.columns.mapping; add it there, or set timestamp.column.name", s.name)
 	}
 	for _, name := range names {
 		c, err := s.resolve(l.columns, name, "timestamp.column.name or timestamp.columns.mapping")
@@ -279,7 +279,7 @@ func coalesce(columns []column) string {
 	return "coalesce(" + strings.Join(all, ", ") + ")"
 }
 
-// resolve finds the column that a key names, perhaps with its table, as in o.id.
+// resolve finds the column that a config key names. The name may be qualified, as in o.id.
 func (s *scan) resolve(columns []database.Column, name, key string) (column, error) {
 	c, table := database.Find(columns, name), ""
 	if c == nil {
@@ -287,7 +287,7 @@ func (s *scan) resolve(columns []database.Column, name, key string) (column, err
 		c, table = database.Find(columns, parts.Name), parts.Schema
 	}
 	if c == nil {
-		return column{}, fmt.Errorf("%s has no column %s; name one that it returns in %s", s.what, name, key)
+		return column{}, fmt.Errorf("%s has no column %s; name one that it returns in %s", s.name, name, key)
 	}
 	if n := len(slices.DeleteFunc(slices.Clone(columns), func(o database.Column) bool { return o.Name != c.Name })); n > 1 {
 		return column{}, fmt.Errorf("the query returns %d columns called %s; give the others another name with AS", n, c.Name)
@@ -303,7 +303,7 @@ func (s *scan) resolve(columns []database.Column, name, key string) (column, err
 	return column{*c, table + "." + expr}, nil
 }
 
-// checkNulls refuses columns that can all be null at once. A query does not tell whether they can.
+// checkNulls rejects columns that can all be null at the same time. For a query, nullability is unknown.
 func (s *scan) checkNulls(columns ...column) error {
 	if s.query != "" || !s.config.Flag("validate.non.null") || slices.ContainsFunc(columns, func(c column) bool { return !c.Nullable }) {
 		return nil
@@ -313,12 +313,12 @@ func (s *scan) checkNulls(columns ...column) error {
 		names[i] = c.Name
 	}
 	return fmt.Errorf("column %s of %s allows null, and such rows would be lost; make it NOT NULL, "+
-		"with a constraint that is valid for all rows, or set validate.non.null=false", strings.Join(names, ", "), s.what)
+		"with a constraint that is valid for all rows, or set validate.non.null=false", strings.Join(names, ", "), s.name)
 }
 
 func (s *scan) initialNumber() *big.Int { return big.NewInt(s.config.Int("incrementing.initial")) }
 
-// explain adds to an error what can be done about it.
+// explain adds advice to an error.
 func (s *scan) explain(err error) error {
 	if s.query != "" { // its tables are not known
 		return s.db.Advise(s.mask(err))
@@ -326,7 +326,7 @@ func (s *scan) explain(err error) error {
 	return s.db.Explain(err, "SELECT", s.table)
 }
 
-// mask removes the server's words from an error of a masked query, because they quote the statement.
+// mask removes the server's message from an error of a masked query, because it may quote the statement.
 func (s *scan) mask(err error) error {
 	if code := s.db.errorCode(err); code != "" && s.config.Has("query.masked") {
 		return fmt.Errorf("the database refused query.masked with error %s; to see its message, set it as query", code)

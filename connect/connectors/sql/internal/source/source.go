@@ -12,18 +12,18 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// source reads some tables, one after the other.
+// source reads its tables in turn.
 type source struct {
-	db    *conn
-	every time.Duration
-	most  int
-	scans []*scan
-	open  *scan // the one whose pass has not ended; there is one at a time, because each holds a connection
+	db           *conn
+	pollInterval time.Duration
+	maxRows      int
+	scans        []*scan
+	active       *scan // the scan with a pass in progress; there is at most one, because each holds a connection
 }
 
 func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	for _, key := range []string{"table.blacklist", "table.exclude.list"} { // a stored configuration is not validated again
-		if why := refuseExclusions(t.Config.String(key)); why != "" {
+		if why := validateExclusions(t.Config.String(key)); why != "" {
 			return nil, fmt.Errorf("%s: %s", key, why)
 		}
 	}
@@ -31,7 +31,7 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{db: db, every: t.Config.Duration("poll.interval.ms"), most: int(t.Config.Int("batch.max.rows"))}
+	s := &source{db: db, pollInterval: t.Config.Duration("poll.interval.ms"), maxRows: int(t.Config.Int("batch.max.rows"))}
 	tables := database.ParseTables(t.Config.String("tables"))
 	if hasQuery(t.Config) {
 		tables = []database.Table{{}}
@@ -39,7 +39,7 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	notes := newNotes(t.Log, t.Backlog)
 	for _, table := range tables {
 		scan := newScan(db, t.Config, table, notes)
-		scan.progress.tell = t.Progress
+		scan.progress.report = t.Progress
 		err := scan.describe(ctx)
 		if err == nil {
 			err = scan.resume(ctx, t.Position)
@@ -56,21 +56,21 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 	for {
 		for i, scan := range s.scans {
-			if s.open != nil && s.open != scan || time.Now().Before(scan.due) {
+			if s.active != nil && s.active != scan || time.Now().Before(scan.due) {
 				continue
 			}
-			batch, err := scan.read(ctx, s.most)
-			if s.open = nil; scan.pass != nil {
-				s.open = scan
+			batch, err := scan.read(ctx, s.maxRows)
+			if s.active = nil; scan.pass != nil {
+				s.active = scan
 			}
 			if err != nil {
-				return plugin.Batch{}, fmt.Errorf("%s: %w", scan.what, scan.explain(err))
+				return plugin.Batch{}, fmt.Errorf("%s: %w", scan.name, scan.explain(err))
 			}
-			scan.passed(ctx, len(batch.Records))
+			scan.reportProgress(ctx, len(batch.Records))
 			if len(batch.Records) == 0 && len(batch.Positions) == 0 {
 				continue
 			}
-			if s.open == nil { // the others have their turn
+			if s.active == nil { // round-robin: move this scan to the end
 				s.scans = slices.Concat(s.scans[i+1:], s.scans[:i+1])
 			}
 			return batch, nil
@@ -82,7 +82,7 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 }
 
 func (s *source) wait(ctx context.Context) error {
-	next := time.Now().Add(s.every)
+	next := time.Now().Add(s.pollInterval)
 	for _, scan := range s.scans {
 		if scan.due.Before(next) {
 			next = scan.due
@@ -95,7 +95,7 @@ func (s *source) wait(ctx context.Context) error {
 // Close implements plugin.Source.
 func (s *source) Close() error {
 	for _, scan := range s.scans {
-		scan.abandon()
+		scan.abort()
 	}
 	return s.db.Close()
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin/plugintest"
 )
 
-func shop(t *testing.T, statements ...string) (*sql.DB, string) {
+func newTestDB(t *testing.T, statements ...string) (*sql.DB, string) {
 	t.Helper()
 	url := "jdbc:sqlite:" + filepath.Join(t.TempDir(), "shop.db")
 	db, err := database.Open(t.Context(), plugin.NewConfig(database.Keys(), map[string]string{"connection.url": url}))
@@ -31,23 +31,30 @@ func shop(t *testing.T, statements ...string) (*sql.DB, string) {
 }
 
 func TestSourceModes(t *testing.T) {
-	_, url := shop(t, "CREATE TABLE orders (id INTEGER PRIMARY KEY, item TEXT, changed TIMESTAMP NOT NULL)", `INSERT INTO orders VALUES
-		(1, 'a', '2026-01-01 00:00:00'), (2, 'b', '2026-01-01 00:00:00'), (3, NULL, '2026-01-01 00:00:00'), (4, 'd', '2026-01-02 00:00:00'), (5, 'e', '2026-01-03 00:00:00')`)
+	_, url := newTestDB(t, "CREATE TABLE orders (id INTEGER PRIMARY KEY, item TEXT, changed TIMESTAMP NOT NULL)", `INSERT INTO orders VALUES
+		(1, 'a', '2026-01-01 00:00:00'), (2, 'b', '2026-01-01 00:00:00'), (3, NULL, '2026-01-01 00:00:00'),
+		(4, 'd', '2026-01-02 00:00:00'), (5, 'e', '2026-01-03 00:00:00')`)
 	row := func(id int, item, day string) string {
 		return fmt.Sprintf("Struct{id=%d%s,changed=Thu Jan %s 00:00:00 UTC 2026}", id, item, day)
 	}
-	want := []string{row(1, ",item=a", "01"), row(2, ",item=b", "01"), row(3, "", "01"), "Struct{id=4,item=d,changed=Fri Jan 02 00:00:00 UTC 2026}", "Struct{id=5,item=e,changed=Sat Jan 03 00:00:00 UTC 2026}"}
+	want := []string{
+		row(1, ",item=a", "01"), row(2, ",item=b", "01"), row(3, "", "01"),
+		"Struct{id=4,item=d,changed=Fri Jan 02 00:00:00 UTC 2026}", "Struct{id=5,item=e,changed=Sat Jan 03 00:00:00 UTC 2026}",
+	}
 	for _, mode := range []string{incrementing, timestamp, both} {
 		t.Run(mode, func(t *testing.T) {
 			plugintest.Source(t, plugintest.SourceCase{
 				Connector: Connector(), Want: want,
-				Config: map[string]string{"connection.url": url, "mode": mode, "timestamp.column.name": "changed", "topic.prefix": "x-", "batch.max.rows": "1", "poll.interval.ms": "10"},
+				Config: map[string]string{
+					"connection.url": url, "mode": mode, "timestamp.column.name": "changed", "topic.prefix": "x-",
+					"batch.max.rows": "1", "poll.interval.ms": "10",
+				},
 			})
 		})
 	}
 }
 
-func TestWritersOfInnoDB(t *testing.T) {
+func TestParseInnoDBWriters(t *testing.T) {
 	status := `LIST OF TRANSACTIONS FOR EACH SESSION:
 ---TRANSACTION (0x7f7e58b17280), ACTIVE 1 sec
 mysql tables in use 1, locked 0
@@ -59,16 +66,16 @@ mysql tables in use 1, locked 1
 ---TRANSACTION 421973422710000, not started
 0 lock struct(s), heap size 1128, 0 row lock(s)
 ---TRANSACTION 421973422710001, ACTIVE 3 sec`
-	got, err := writers(status)
+	got, err := parseWriters(status)
 	if err != nil || !slices.Equal(got, []string{"transaction 25", "statement of (0x7f7e58b15c80)", "transaction 24"}) {
 		t.Errorf("%q, %v", got, err)
 	}
-	if _, err := writers(status + "\n... truncated...\n"); err == nil {
-		t.Error("a list that is not whole counts")
+	if _, err := parseWriters(status + "\n... truncated...\n"); err == nil {
+		t.Error("a truncated list was accepted")
 	}
 }
 
-func TestOffsetsOfUsers(t *testing.T) {
+func TestCheckOffsetValidatesUserOffsets(t *testing.T) {
 	table := map[string]any{"protocol": "1", "table": "orders"}
 	for _, c := range []struct {
 		initial           string
@@ -80,7 +87,7 @@ func TestOffsetsOfUsers(t *testing.T) {
 		{"", map[string]any{"query": "query"}, map[string]any{}, ""},
 		{"-100", table, map[string]any{"incrementing": int64(-100)}, ""},
 		{"100", table, map[string]any{"incrementing": int64(5)}, ""},
-		{"", table, map[string]any{"incrementing": int64(-4)}, "begins behind -1"},
+		{"", table, map[string]any{"incrementing": int64(-4)}, "starts after -1"},
 		{"", table, map[string]any{"incrementing": "7"}, "whole number"},
 		{"", table, map[string]any{"incrementing": 7.5}, "whole number"},
 		{"", table, map[string]any{"timestamp_nanos": int64(-1)}, "between 0 and 999999999"},
@@ -98,17 +105,21 @@ func TestOffsetsOfUsers(t *testing.T) {
 	}
 }
 
-// TestProgressOfALongTable reads a table that is long, and one that is not.
+// TestProgressOfALongTable reads a long table and a short one; only the long one reports progress.
 func TestProgressOfALongTable(t *testing.T) {
 	const rows = 25_000
-	_, url := shop(t, "CREATE TABLE short (id INTEGER PRIMARY KEY)", "INSERT INTO short VALUES (1)", "CREATE TABLE long (id INTEGER PRIMARY KEY)",
+	_, url := newTestDB(t, "CREATE TABLE short (id INTEGER PRIMARY KEY)", "INSERT INTO short VALUES (1)",
+		"CREATE TABLE long (id INTEGER PRIMARY KEY)",
 		fmt.Sprintf("WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < %d) INSERT INTO long SELECT id FROM n", rows))
 	connector := Connector()
-	config := plugin.NewConfig(connector.Keys, map[string]string{"connection.url": url, "mode": incrementing, "topic.prefix": "x-", "tables": "short,long"})
-	var told []string
+	config := plugin.NewConfig(connector.Keys,
+		map[string]string{"connection.url": url, "mode": incrementing, "topic.prefix": "x-", "tables": "short,long"})
+	var reported []string
 	s, err := connector.Source(t.Context(), plugin.Task{
 		Config: config, Log: slog.New(slog.DiscardHandler), Position: func(map[string]any) map[string]any { return nil },
-		Progress: func(what string, done, total int64) { told = append(told, fmt.Sprint(what, " ", done, "/", total)) },
+		Progress: func(name string, done, total int64) {
+			reported = append(reported, fmt.Sprint(name, " ", done, "/", total))
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -121,7 +132,7 @@ func TestProgressOfALongTable(t *testing.T) {
 		}
 		n += len(b.Records)
 	}
-	if len(told) != 16 || told[0] != "long 10000/25000" || told[14] != "long 24000/25000" || told[15] != "long 25000/25000" {
-		t.Errorf("told %q", told)
+	if len(reported) != 16 || reported[0] != "long 10000/25000" || reported[14] != "long 24000/25000" || reported[15] != "long 25000/25000" {
+		t.Errorf("reported %q", reported)
 	}
 }

@@ -31,14 +31,14 @@ func (sqlite) uniqueIndexes(ctx context.Context, db *database.DB, t database.Tab
 	return database.Collect(rows, err, scanIndexColumn)
 }
 
-// keyColumn orders by bytes, which differ wherever any collation tells two values apart. The plus sign hides the declared
-// type, by which the driver would parse times.
+// keyColumn orders by bytes, which differ whenever any collation distinguishes two values. The unary plus hides the
+// declared type, which would make the driver parse times.
 func (sqlite) keyColumn(db *database.DB, c database.Column) keyColumn {
 	name := db.Quote(c.Name)
 	return keyColumn{Column: c, order: name + " COLLATE BINARY", read: "+" + name, compare: operand{expr: name + " COLLATE BINARY"}}
 }
 
-func (sqlite) selectWord(*database.DB, []keyColumn) string { return "SELECT" }
+func (sqlite) selectKeyword(*database.DB, []keyColumn) string { return "SELECT" }
 
 func (sqlite) number(expr string, n *big.Int) operand {
 	if n.IsInt64() {
@@ -55,7 +55,7 @@ func (sqlite) isNumber(c column) string {
 	return c.expr + " IS NOT NULL"
 }
 
-// counter knows that of AUTOINCREMENT. A plain rowid has none: it goes back whenever the last row is deleted.
+// counter reads the AUTOINCREMENT counter. A plain rowid has none: it moves back whenever the last row is deleted.
 func (sqlite) counter(ctx context.Context, db *database.DB, t database.Table, _ string) (*big.Int, error) {
 	exists, err := queryNumber(ctx, db, "SELECT 1 FROM sqlite_master WHERE name = 'sqlite_sequence'")
 	if exists == nil {
@@ -89,11 +89,11 @@ func (sqlite) timeExpr(expr string) string {
 func (sqlite) time(t time.Time) any { return decode.InZone(t, time.UTC).UnixMicro() }
 
 func (s sqlite) timeText(expr, text string, _ bool) operand {
-	t, _ := decode.ParseTime(text) // the source wrote it from a time; else all rows come again
+	t, _ := decode.ParseTime(text) // the source formatted it from a time; if it is invalid, all rows are sent again
 	return operand{expr: expr, value: s.time(t)}
 }
 
-// zoned goes by one row: numbers and text with a zone are moments.
+// zoned samples one row: numbers and text with a zone are instants.
 func (sqlite) zoned(ctx context.Context, db *database.DB, from string, c column) (bool, error) {
 	if db.Zone == time.UTC {
 		return true, nil
@@ -112,8 +112,8 @@ func (sqlite) errorCode(err error) string {
 	return ""
 }
 
-// open waits for the one who writes, by asking for the same lock.
-func (sqlite) open(ctx context.Context, db *database.DB, _ bool) ([]string, error) {
+// openTransactions detects an active writer by trying to take the write lock.
+func (sqlite) openTransactions(ctx context.Context, db *database.DB, _ bool) ([]string, error) {
 	tx, err := db.BeginTx(ctx, nil) // an immediate one
 	if err == nil {
 		return nil, tx.Rollback()
@@ -121,7 +121,7 @@ func (sqlite) open(ctx context.Context, db *database.DB, _ bool) ([]string, erro
 	if e := (*driver.Error)(nil); errors.As(err, &e) {
 		switch e.Code() & 0xff {
 		case 5, 6: // busy, locked
-			return []string{lastingName + "of another program"}, nil
+			return []string{stableNamePrefix + "of another program"}, nil
 		case 8: // read-only
 			return nil, nil
 		}

@@ -19,21 +19,21 @@ type relation struct {
 	partition bool
 }
 
-// selection is what a configuration says about tables.
+// selection holds the configured table filters.
 type selection struct {
 	location
-	scope     func(schema string) bool // where tables are looked for
-	elsewhere bool                     // an item may name a schema outside the scope
-	kinds     []string
-	only      [][]pattern // a table has to match each list
-	not       []pattern
+	scope           func(schema string) bool // schemas in which to look for tables
+	allowOutOfScope bool                     // a list entry may name a schema outside the scope
+	kinds           []string
+	include         [][]pattern // a table has to match each list
+	exclude         []pattern
 }
 
 func newSelection(db *conn, c plugin.Config) *selection {
-	s := &selection{location: db.location, kinds: c.List("table.types"), not: patterns(c, "table.blacklist", "table.exclude.list")}
+	s := &selection{location: db.location, kinds: c.List("table.types"), exclude: patterns(c, "table.blacklist", "table.exclude.list")}
 	for _, key := range []string{"table.whitelist", "table.include.list"} {
 		if list := patterns(c, key); len(list) > 0 {
-			s.only = append(s.only, list)
+			s.include = append(s.include, list)
 		}
 	}
 	schemas := c.String("schema.pattern")
@@ -46,8 +46,8 @@ func newSelection(db *conn, c plugin.Config) *selection {
 		s.scope = func(string) bool { return true }
 	case strings.Trim(schemas, "%") != "":
 		s.scope = like(schemas)
-	case db.home != "":
-		s.scope, s.elsewhere = func(schema string) bool { return schema == db.home }, true
+	case db.defaultDB != "":
+		s.scope, s.allowOutOfScope = func(schema string) bool { return schema == db.defaultDB }, true
 	default:
 		s.scope = func(schema string) bool { return !db.Kind.IsMySQL() || !slices.Contains(system, schema) }
 	}
@@ -56,12 +56,13 @@ func newSelection(db *conn, c plugin.Config) *selection {
 
 // searches reports whether a schema has to be listed.
 func (s *selection) searches(schema string) bool {
-	return s.scope(schema) || s.elsewhere && slices.ContainsFunc(slices.Concat(s.only...), func(p pattern) bool { return p.names(schema) })
+	return s.scope(schema) ||
+		s.allowOutOfScope && slices.ContainsFunc(slices.Concat(s.include...), func(p pattern) bool { return p.namesSchema(schema) })
 }
 
 func (s *selection) includes(p pattern, r relation) bool {
-	schema := cmp.Or(r.Schema, s.home)
-	return (s.scope(schema) || p.names(schema)) && p.matches(r.Table, s.location)
+	schema := cmp.Or(r.Schema, s.defaultDB)
+	return (s.scope(schema) || p.namesSchema(schema)) && p.matches(r.Table, s.location)
 }
 
 func (s *selection) hasKind(r relation) bool {
@@ -70,22 +71,22 @@ func (s *selection) hasKind(r relation) bool {
 	})
 }
 
-// takes reports whether a table is read. Partitions have to be asked for, since their rows come with their parent's.
-func (s *selection) takes(r relation) bool {
-	if r.Name == database.OffsetsTable || !s.hasKind(r) || r.partition && len(s.only) == 0 {
+// selects reports whether a table is read. Partitions must be listed explicitly, since their parent includes their rows.
+func (s *selection) selects(r relation) bool {
+	if r.Name == database.OffsetsTable || !s.hasKind(r) || r.partition && len(s.include) == 0 {
 		return false
 	}
-	for _, list := range s.only {
+	for _, list := range s.include {
 		if !slices.ContainsFunc(list, func(p pattern) bool { return s.includes(p, r) }) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.not, func(p pattern) bool { return p.matches(r.Table, s.location) })
+	return !slices.ContainsFunc(s.exclude, func(p pattern) bool { return p.matches(r.Table, s.location) })
 }
 
-// chosen lists the tables that a configuration is for, with warnings about what it asks for and is not there. A query
-// is one table without a name.
-func chosen(ctx context.Context, db *conn, c plugin.Config) (tables []database.Table, warnings []plugin.Problem, err error) {
+// selectTables lists the tables that a configuration selects, with warnings for entries that match nothing. A query
+// counts as one table without a name.
+func selectTables(ctx context.Context, db *conn, c plugin.Config) (tables []database.Table, warnings []plugin.Problem, err error) {
 	if hasQuery(c) {
 		return []database.Table{{}}, nil, nil
 	}
@@ -95,27 +96,27 @@ func chosen(ctx context.Context, db *conn, c plugin.Config) (tables []database.T
 		return nil, nil, err
 	}
 	for i, r := range all {
-		if r.Schema == db.home {
+		if r.Schema == db.defaultDB {
 			all[i].Schema = ""
 		}
-		if s.takes(all[i]) {
+		if s.selects(all[i]) {
 			tables = append(tables, all[i].Table)
 		}
 	}
-	for _, p := range slices.Concat(s.only...) {
+	for _, p := range slices.Concat(s.include...) {
 		why := s.unmatched(p, all)
 		if why == "" {
 			continue
 		}
-		if p.isName() { // a table without privileges is in no list
-			if err := db.Denied(ctx, "SELECT", p.name); err != nil {
+		if p.isName() { // a table without privileges is not listed in the catalog
+			if err := db.CheckPrivileges(ctx, "SELECT", p.name); err != nil {
 				return nil, nil, err
 			}
 		}
 		warnings = append(warnings, plugin.Problem{Key: p.key, Text: why, Warning: true})
 	}
 	if len(tables) == 0 && len(warnings) == 0 {
-		text := "no table matches table.types, schema.pattern, catalog.pattern and the lists of tables" + waiting(all)
+		text := "no table matches table.types, schema.pattern, catalog.pattern and the table lists" + visibleTablesHint(all)
 		warnings = append(warnings, plugin.Problem{Key: "table.whitelist", Text: text, Warning: true})
 	}
 	if c.Has("catalog.pattern") && !db.Kind.IsMySQL() {
@@ -125,7 +126,7 @@ func chosen(ctx context.Context, db *conn, c plugin.Config) (tables []database.T
 	return tables, warnings, nil
 }
 
-// unmatched says why an item finds no table, "" if it finds one.
+// unmatched returns why an entry matches no table, or "" if it matches one.
 func (s *selection) unmatched(p pattern, all []relation) (why string) {
 	for _, r := range all {
 		if !s.includes(p, r) {
@@ -142,27 +143,27 @@ func (s *selection) unmatched(p pattern, all []relation) (why string) {
 	case p.regex == nil:
 		return fmt.Sprintf("no table matches %s, which is not a regular expression in the syntax of RE2", p.text)
 	}
-	return "no table matches " + p.text + waiting(all)
+	return "no table matches " + p.text + visibleTablesHint(all)
 }
 
-// waiting ends a warning about tables that are not found.
-func waiting(all []relation) string {
-	const most = 5
+// visibleTablesHint returns the end of a warning about tables that were not found.
+func visibleTablesHint(all []relation) string {
+	const limit = 5
 	if len(all) == 0 {
 		return "; the connector waits for one. Its user sees no tables there: check connection.url, the patterns and the privileges"
 	}
 	var names []string
-	for _, r := range all[:min(most, len(all))] {
+	for _, r := range all[:min(limit, len(all))] {
 		names = append(names, r.String()+" ("+r.kind+")")
 	}
-	if len(all) > most {
-		names = append(names, fmt.Sprintf("and %d more", len(all)-most))
+	if len(all) > limit {
+		names = append(names, fmt.Sprintf("and %d more", len(all)-limit))
 	}
 	return "; the connector waits for one. Its user sees " + strings.Join(names, ", ")
 }
 
-// divide gives each task some of the tables; a query has one task.
-func divide(ctx context.Context, c plugin.Config, most int) ([]map[string]string, error) {
+// taskConfigs distributes the tables over the tasks; a query has one task.
+func taskConfigs(ctx context.Context, c plugin.Config, limit int) ([]map[string]string, error) {
 	if hasQuery(c) {
 		return []map[string]string{c.All()}, nil
 	}
@@ -171,11 +172,11 @@ func divide(ctx context.Context, c plugin.Config, most int) ([]map[string]string
 		return nil, err
 	}
 	defer func() { _ = db.Close() }()
-	tables, _, err := chosen(ctx, db, c)
+	tables, _, err := selectTables(ctx, db, c)
 	if err != nil {
 		return nil, err
 	}
-	n := min(most, len(tables))
+	n := min(limit, len(tables))
 	parts := make([][]string, n)
 	for i, t := range tables {
 		parts[i%n] = append(parts[i%n], database.QuotedName(t))
@@ -188,7 +189,7 @@ func divide(ctx context.Context, c plugin.Config, most int) ([]map[string]string
 	return tasks, nil
 }
 
-// watch waits until there are other tables.
+// watch blocks until the set of selected tables changes.
 func watch(ctx context.Context, c plugin.Config) error {
 	if hasQuery(c) {
 		<-ctx.Done()
@@ -199,7 +200,7 @@ func watch(ctx context.Context, c plugin.Config) error {
 		return err
 	}
 	defer func() { _ = db.Close() }()
-	first, _, err := chosen(ctx, db, c)
+	first, _, err := selectTables(ctx, db, c)
 	if err != nil {
 		return err
 	}
@@ -211,7 +212,7 @@ func watch(ctx context.Context, c plugin.Config) error {
 			return ctx.Err()
 		case <-tick.C:
 		}
-		now, _, err := chosen(ctx, db, c)
+		now, _, err := selectTables(ctx, db, c)
 		if err != nil {
 			return err
 		}

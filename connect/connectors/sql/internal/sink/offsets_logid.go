@@ -14,44 +14,44 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// The column of weir_offsets that names the log of each offset: the ids of its cluster and its topic.
+// The weir_offsets column that identifies the log an offset belongs to, by cluster ID and topic ID.
 const (
 	logColumn     = "log_id"
 	logDefinition = logColumn + " VARCHAR(255)"
 	addLogColumn  = "ALTER TABLE " + offsetsTable + " ADD COLUMN " + logDefinition
-	// alterWait is short because the writes of other sinks queue up behind an ALTER that waits for its lock.
-	alterWait = 5 * time.Second
+	// alterTimeout is short because other sinks' writes queue up behind an ALTER that is waiting for its lock.
+	alterTimeout = 5 * time.Second
 )
 
-// logKeeper is a keeper whose table has the column log_id. The task looks for the methods Logs and SetLogs.
-type logKeeper struct {
-	keeper
+// logIDSink is an offsetSink whose table has the log_id column. The task detects it by its Logs and SetLogs methods.
+type logIDSink struct {
+	offsetSink
 
 	mu   sync.Mutex
 	logs map[plugin.Place]string // for offsets that have no row yet
 }
 
-// newKeeper returns a sink that keeps its offsets in its database. The table of an older version gets the column
-// log_id if the user may add it. Otherwise the worker stores the ids in Kafka.
-func newKeeper(ctx context.Context, s *sink) (plugin.Sink, error) {
+// newOffsetSink returns a sink that stores its offsets in its database. It adds the log_id column to a table from an
+// older version if the user has the privilege. Otherwise the worker stores the IDs in Kafka.
+func newOffsetSink(ctx context.Context, s *sink) (plugin.Sink, error) {
 	if err := createOffsets(ctx, s.db); err != nil {
 		return nil, err
 	}
 	has, err := hasLogColumn(ctx, s.db)
 	if err == nil && !has {
-		limited, cancel := context.WithTimeout(ctx, alterWait)
+		limited, cancel := context.WithTimeout(ctx, alterTimeout)
 		defer cancel()
-		_, refused := s.db.ExecContext(limited, addLogColumn)
+		_, alterErr := s.db.ExecContext(limited, addLogColumn)
 		if has, err = hasLogColumn(ctx, s.db); err == nil && !has { // another task may have added it
 			s.log.Warn("weir_offsets has no column log_id, so the sink will not notice if it is connected to another Kafka cluster; "+
-				"have the table's owner run the statement", slog.String("statement", addLogColumn), slog.Any("error", refused))
-			return &keeper{s}, nil
+				"have the table's owner run the statement", slog.String("statement", addLogColumn), slog.Any("error", alterErr))
+			return &offsetSink{s}, nil
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &logKeeper{keeper: keeper{s}, logs: map[plugin.Place]string{}}, nil
+	return &logIDSink{offsetSink: offsetSink{s}, logs: map[plugin.Place]string{}}, nil
 }
 
 func hasLogColumn(ctx context.Context, db *conn) (bool, error) {
@@ -60,9 +60,9 @@ func hasLogColumn(ctx context.Context, db *conn) (bool, error) {
 }
 
 // Logs returns which log each offset belongs to.
-func (k *logKeeper) Logs(ctx context.Context, _ []plugin.Place) (map[plugin.Place]string, error) {
+func (k *logIDSink) Logs(ctx context.Context, _ []plugin.Place) (map[plugin.Place]string, error) {
 	rows, err := k.db.QueryContext(ctx, "SELECT topic, topic_partition, "+logColumn+" FROM "+offsetsTable+
-		" WHERE "+logColumn+" IS NOT NULL AND connector = "+k.db.Holder(1), k.connector)
+		" WHERE "+logColumn+" IS NOT NULL AND connector = "+k.db.Placeholder(1), k.connector)
 	type row struct {
 		plugin.Place
 		log string
@@ -75,8 +75,8 @@ func (k *logKeeper) Logs(ctx context.Context, _ []plugin.Place) (map[plugin.Plac
 	return logs, err
 }
 
-// SetLogs stores which log the offset of each place belongs to.
-func (k *logKeeper) SetLogs(ctx context.Context, logs map[plugin.Place]string) error {
+// SetLogs stores which log each partition's offset belongs to.
+func (k *logIDSink) SetLogs(ctx context.Context, logs map[plugin.Place]string) error {
 	k.mu.Lock()
 	maps.Copy(k.logs, logs)
 	k.mu.Unlock()
@@ -88,16 +88,16 @@ func (k *logKeeper) SetLogs(ctx context.Context, logs map[plugin.Place]string) e
 	return nil
 }
 
-func (k *logKeeper) setLog(ctx context.Context, q database.Querier, p plugin.Place, log string) error {
-	h := k.db.Holder
+func (k *logIDSink) setLog(ctx context.Context, q database.Querier, p plugin.Place, log string) error {
+	h := k.db.Placeholder
 	_, err := q.ExecContext(ctx, "UPDATE "+offsetsTable+" SET "+logColumn+" = "+h(1)+" WHERE connector = "+h(2)+" AND topic = "+h(3)+
 		" AND topic_partition = "+h(4), log, k.connector, p.Topic, p.Partition)
-	return k.db.Explain(err, offsetsRights, database.Table{Name: offsetsTable})
+	return k.db.Explain(err, offsetsPrivileges, database.Table{Name: offsetsTable})
 }
 
 // WriteKept implements plugin.Keeper.
-func (k *logKeeper) WriteKept(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
-	return k.writeKept(ctx, records, spans, func(tx *sql.Tx, p plugin.Place) error {
+func (k *logIDSink) WriteKept(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
+	return k.writeWithOffsets(ctx, records, spans, func(tx *sql.Tx, p plugin.Place) error {
 		k.mu.Lock()
 		log, known := k.logs[p]
 		k.mu.Unlock()
