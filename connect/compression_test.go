@@ -7,12 +7,12 @@ import (
 	"testing"
 )
 
-func TestSourcesCompressAsTheProducerIsTold(t *testing.T) {
-	at, in := broker(t), filepath.Join(t.TempDir(), "in.txt")
+func TestSourcesUseConfiguredCompression(t *testing.T) {
+	at, in := startBroker(t), filepath.Join(t.TempDir(), "in.txt")
 	if err := os.WriteFile(in, []byte(strings.Repeat("tea ", 1000)+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	u := work(t, at, map[string]string{"producer.compression.type": "gzip"})
+	u := startWorker(t, at, map[string]string{"producer.compression.type": "gzip"})
 	for codec, want := range map[string]uint8{"": 1, "none": 0, "lz4": 3} {
 		config := map[string]string{"connector.class": "FileStreamSource", "file": in, "topic": "t" + codec}
 		if codec != "" {

@@ -1,5 +1,5 @@
-// Package connect runs connectors: databases and files into topics, topics into databases
-// and files, with the configurations and the REST API of Kafka Connect.
+// Package connect runs connectors that copy data from databases and files into topics, and from topics into
+// databases and files. It uses the configurations and the REST API of Kafka Connect.
 //
 //	w, err := connect.New(connect.Config{
 //		Properties: map[string]string{"bootstrap.servers": "127.0.0.1:9092"},
@@ -8,8 +8,7 @@
 //	...
 //	err = w.Run(ctx)
 //
-// Workers with the same group.id share the work. A connector of one's own is described in
-// package plugin.
+// Workers with the same group.id share the work. Package plugin explains how to write a custom connector.
 package connect
 
 import (
@@ -33,22 +32,22 @@ import (
 	"github.com/weirstream/weir/internal/ops"
 )
 
-// Config is what a worker is made of.
+// Config configures a worker.
 type Config struct {
-	// Properties are those of Kafka Connect's worker.properties. All have defaults.
+	// Properties holds the keys of Kafka Connect's worker.properties. All have defaults.
 	Properties map[string]string
-	// Plugins are connectors beside those that come with Weir.
+	// Plugins are custom connectors, in addition to the built-in ones.
 	Plugins []plugin.Connector
-	// Connectors are the configurations of the connectors that there should be, by name, and no
-	// others, if it is not nil.
+	// Connectors, if not nil, is the complete set of connector configurations, by name. The worker creates or updates
+	// them at startup, and deletes all other connectors.
 	Connectors map[string]map[string]string
-	// Log gets what the worker has to say; the default logger if it is nil.
+	// Log is the worker's logger. If it is nil, the default logger is used.
 	Log *slog.Logger
 	// Version is shown by the REST API.
 	Version string
 }
 
-// Worker is one worker of a connect cluster.
+// Worker is one worker of a Connect cluster.
 type Worker struct {
 	worker *worker.Worker
 	api    *ops.Guarded
@@ -56,8 +55,7 @@ type Worker struct {
 	log    *slog.Logger
 }
 
-// New makes a worker, and begins to listen for its REST API. An empty listeners property is
-// for none.
+// New creates a worker and opens the listener for its REST API. An empty listeners property disables the listener.
 func New(c Config) (*Worker, error) {
 	if c.Log == nil {
 		c.Log = slog.Default()
@@ -69,30 +67,30 @@ func New(c Config) (*Worker, error) {
 		return nil, err
 	}
 	for _, text := range warnings {
-		log.Warn(text) //nolint:sloglint // each is a sentence of its own
+		log.Warn(text) //nolint:sloglint // each warning is a complete message
 	}
 	rules, err := parseHeaderRules(settings.Get("response.http.headers.config"))
 	if err != nil {
 		return nil, err
 	}
-	// The worker's name has the port, so the listener is opened before the routes exist. It serves nothing until Run.
+	// The worker's name includes the port, so the listener is opened before the routes exist. It serves nothing until Run.
 	var routes http.Handler
 	w := &Worker{log: log}
 	w.api = guard(settings).Protect(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		applyHeaderRules(rules, out.Header())
 		routes.ServeHTTP(out, r)
 	}))
-	name, folders, err := w.open(machine, settings)
+	name, dirs, err := w.open(machine, settings)
 	if err != nil {
 		return nil, err
 	}
-	all := append(connectors.All(machine, folders), c.Plugins...)
+	all := append(connectors.All(machine, dirs), c.Plugins...)
 	for i := range all {
 		all[i].Version = cmp.Or(all[i].Version, c.Version)
 	}
 	w.worker, err = worker.New(worker.Options{
 		Settings: settings, Catalog: catalog.New(all), Name: name, Log: log,
-		Machine:    provider.Machine{ReadFile: func(name string) ([]byte, error) { return env.ReadFile(machine.FS, name) }, Getenv: os.LookupEnv},
+		Host:       provider.Host{ReadFile: func(name string) ([]byte, error) { return env.ReadFile(machine.FS, name) }, Getenv: os.LookupEnv},
 		Connectors: c.Connectors,
 		SetLevel:   func(logger, level string) { levels.SetLevel(logger, level) },
 	})
@@ -118,36 +116,35 @@ func guard(s *worker.Settings) ops.Guard {
 	return g
 }
 
-// open listens, and returns the name of the worker and the folders that its file connectors
-// may use.
-func (w *Worker) open(machine env.Env, s *worker.Settings) (name string, folders []string, err error) {
-	folders = s.List("connectors.file.paths")
+// open opens the listener. It returns the worker's name and the directories that file connectors may use.
+func (w *Worker) open(machine env.Env, s *worker.Settings) (name string, dirs []string, err error) {
+	dirs = s.List("connectors.file.paths")
 	listeners := s.List("listeners")
 	switch len(listeners) {
 	case 0:
-		host, _ := os.Hostname() // a name for people
-		return fmt.Sprintf("%s:%d", host, os.Getpid()), folders, nil
+		host, _ := os.Hostname() // only for display
+		return fmt.Sprintf("%s:%d", host, os.Getpid()), dirs, nil
 	case 1:
 	default:
-		return "", nil, fmt.Errorf("listeners=%s: one is served", s.Get("listeners"))
+		return "", nil, fmt.Errorf("listeners=%s: only one listener is supported", s.Get("listeners"))
 	}
 	at, err := url.Parse(listeners[0])
 	if err != nil || at.Scheme != "http" || at.Port() == "" {
-		return "", nil, fmt.Errorf("listeners=%s: want http://host:port; TLS is the business of a proxy before it", listeners[0])
+		return "", nil, fmt.Errorf("listeners=%s: want http://host:port; for TLS, put a proxy in front of the worker", listeners[0])
 	}
 	w.listen = ops.New(ops.Options{Net: machine.Net, Addr: at.Host, Key: "listeners", Log: w.log, API: w.api})
-	if err := w.listen.Listen(context.Background()); err != nil { //nolint:forbidigo // New has no context: Run ends what it began
+	if err := w.listen.Listen(context.Background()); err != nil { //nolint:forbidigo // New has no context: Run closes the listener
 		return "", nil, err
 	}
 	own, _ := w.listen.Addr().(*net.TCPAddr)
-	if (own == nil || !own.IP.IsLoopback()) && len(folders) == 0 {
-		w.log.Warn("the REST API is not on loopback: whoever reaches it can run connectors; file connectors are off until connectors.file.paths names their folders")
-		folders = []string{nowhere}
+	if (own == nil || !own.IP.IsLoopback()) && len(dirs) == 0 {
+		w.log.Warn("the REST API is not on loopback: anyone who can reach it can run connectors; file connectors are disabled until connectors.file.paths lists their directories")
+		dirs = []string{noDirectory}
 	}
-	return advertised(s, at.Hostname(), w.listen.Addr().String()), folders, nil
+	return advertised(s, at.Hostname(), w.listen.Addr().String()), dirs, nil
 }
 
-// advertised is the name of a worker for people and other workers.
+// advertised returns the worker id that users and other workers see.
 func advertised(s *worker.Settings, host, listening string) string {
 	_, port, err := net.SplitHostPort(listening)
 	if err != nil {
@@ -165,10 +162,10 @@ func advertised(s *worker.Settings, host, listening string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// nowhere is a folder that has no files.
-const nowhere = "/dev/null/no-folder-is-allowed"
+// noDirectory is a path that cannot contain files. Allowing only this path disables the file connectors.
+const noDirectory = "/dev/null/no-folder-is-allowed"
 
-// URL returns where the REST API is, "" for nowhere.
+// URL returns the base URL of the REST API, or "" if there is no listener.
 func (w *Worker) URL() string {
 	if w.listen == nil {
 		return ""
@@ -183,7 +180,7 @@ func (w *Worker) close() error {
 	return w.listen.Close()
 }
 
-// Run works until ctx ends, and then lets tasks commit what they have.
+// Run runs the worker until ctx is canceled, and then lets its tasks commit their pending work.
 func (w *Worker) Run(ctx context.Context) error {
 	if w.listen != nil {
 		serving, stop := context.WithCancel(context.WithoutCancel(ctx)) // the API stays up while tasks commit
@@ -192,7 +189,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		defer func() {
 			stop()
 			if err := <-served; err != nil {
-				w.log.Warn("REST API", slog.Any("error", err))
+				w.log.Warn("REST API server failed", slog.Any("error", err))
 			}
 		}()
 		w.log.Info("REST API", slog.String("url", w.URL()))
@@ -201,6 +198,6 @@ func (w *Worker) Run(ctx context.Context) error {
 }
 
 // Handler returns the REST API, for a program that serves it itself. It has the same guard as the worker's own listener: it
-// refuses changes that pages of other origins request, unless access.control.allow.origin allows them, and on loopback it
-// refuses host names that are not this machine's or in rest.hosts.
+// rejects cross-origin changes unless access.control.allow.origin allows them, and on loopback it rejects host names
+// that are neither this machine's nor listed in rest.hosts.
 func (w *Worker) Handler() http.Handler { return w.api }

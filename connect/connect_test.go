@@ -19,27 +19,27 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// broker runs one until the test ends, and makes the test parallel.
-func broker(t *testing.T) string {
+// startBroker runs a broker until the test ends, and marks the test as parallel.
+func startBroker(t *testing.T) string {
 	t.Helper()
 	t.Parallel()
 	return testcluster.Start(t)[0]
 }
 
-// user is somebody who uses the REST API of a worker.
-type user struct {
+// restClient is a client of a worker's REST API.
+type restClient struct {
 	t    *testing.T
 	url  string
 	stop func()
 }
 
-// work runs a worker until the test ends, or stop is called.
-func work(t *testing.T, broker string, properties map[string]string, plugins ...plugin.Connector) *user {
+// startWorker runs a worker until the test ends or stop is called.
+func startWorker(t *testing.T, broker string, properties map[string]string, plugins ...plugin.Connector) *restClient {
 	t.Helper()
-	return workWithLog(t, broker, properties, t.Output(), plugins...)
+	return startWorkerWithLog(t, broker, properties, t.Output(), plugins...)
 }
 
-func workWithLog(t *testing.T, broker string, properties map[string]string, log io.Writer, plugins ...plugin.Connector) *user {
+func startWorkerWithLog(t *testing.T, broker string, properties map[string]string, log io.Writer, plugins ...plugin.Connector) *restClient {
 	t.Helper()
 	all := map[string]string{
 		"bootstrap.servers": broker, "listeners": "http://127.0.0.1:0", "offset.storage.partitions": "1", "status.storage.partitions": "1",
@@ -54,7 +54,7 @@ func workWithLog(t *testing.T, broker string, properties map[string]string, log 
 	done := make(chan error, 1)
 	go func() { done <- w.Run(ctx) }()
 	stopped := false
-	u := &user{t: t, url: w.URL(), stop: func() {
+	u := &restClient{t: t, url: w.URL(), stop: func() {
 		if stopped {
 			return
 		}
@@ -65,12 +65,12 @@ func workWithLog(t *testing.T, broker string, properties map[string]string, log 
 		}
 	}}
 	t.Cleanup(u.stop)
-	u.until("a healthy worker", func() bool { status, _ := u.ask("GET", "/health", nil); return status == http.StatusOK })
+	u.until("a healthy worker", func() bool { status, _ := u.request("GET", "/health", nil); return status == http.StatusOK })
 	return u
 }
 
-// ask sends a request, and returns the answer's status and text.
-func (u *user) ask(method, path string, body any) (int, string) {
+// request sends a request, and returns the response status and body.
+func (u *restClient) request(method, path string, body any) (int, string) {
 	u.t.Helper()
 	var text io.Reader
 	if body != nil {
@@ -97,23 +97,22 @@ func (u *user) ask(method, path string, body any) (int, string) {
 }
 
 // want sends a request and expects its status.
-func (u *user) want(status int, method, path string, body any) string {
+func (u *restClient) want(status int, method, path string, body any) string {
 	u.t.Helper()
-	got, text := u.ask(method, path, body)
+	got, text := u.request(method, path, body)
 	if got != status {
 		u.t.Fatalf("%s %s: %d %s, want %d", method, path, got, text, status)
 	}
 	return text
 }
 
-// until asks until something holds; what it is about is done by other goroutines and
-// brokers, which have no clock of ours.
-func (u *user) until(what string, holds func() bool) {
+// until polls until cond is true. The workers and brokers under test use the real clock, so the test has to poll.
+func (u *restClient) until(what string, cond func() bool) {
 	u.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	limit := time.After(30 * time.Second)
-	for !holds() {
+	for !cond() {
 		select {
 		case <-tick.C:
 		case <-limit:
@@ -130,8 +129,8 @@ func lines(from, to int) string {
 	return out.String()
 }
 
-func TestLinesOfAFileGoThroughATopicIntoAnother(t *testing.T) {
-	at, dir := broker(t), t.TempDir()
+func TestFileSourceToFileSink(t *testing.T) {
+	at, dir := startBroker(t), t.TempDir()
 	in, out := filepath.Join(dir, "in.txt"), filepath.Join(dir, "out.txt")
 	write := func(text string) {
 		f, err := os.OpenFile(in, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -153,7 +152,7 @@ func TestLinesOfAFileGoThroughATopicIntoAnother(t *testing.T) {
 		return string(text)
 	}
 	write(lines(0, 3000))
-	u := work(t, at, nil)
+	u := startWorker(t, at, nil)
 	u.want(201, "POST", "/connectors", map[string]any{"name": "in", "config": map[string]any{
 		"connector.class": "FileStreamSource", "tasks.max": 1, "file": in, "topic": "lines",
 	}})
@@ -163,8 +162,8 @@ func TestLinesOfAFileGoThroughATopicIntoAnother(t *testing.T) {
 	u.until("whole file", func() bool { return read() == lines(0, 3000) })
 	u.stop()
 	write(lines(3000, 4000))
-	u = work(t, at, nil)
-	u.until("file that goes on after a restart", func() bool { return read() == lines(0, 4000) })
+	u = startWorker(t, at, nil)
+	u.until("new lines after a restart", func() bool { return read() == lines(0, 4000) })
 	if text := u.want(200, "GET", "/connectors/in/offsets", nil); !strings.Contains(text, fmt.Sprintf(`"position":%d`, len(lines(0, 4000)))) {
 		t.Errorf("offsets %s", text)
 	}

@@ -9,27 +9,26 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// The verdicts on a key of a configuration.
+// The values of [Finding.Verdict].
 const (
-	Accepted = "accepted" // it is read
-	Ignored  = "ignored"  // it has no effect, or nobody reads it
-	Wrong    = "wrong"    // the connector cannot start with it
-	Note     = "note"     // what else there is to know
+	Accepted = "accepted" // the key is valid and in effect
+	Ignored  = "ignored"  // the key has no effect or is unknown
+	Wrong    = "wrong"    // the key is invalid: the connector cannot start
+	Note     = "note"     // a warning or other information
 )
 
-// Finding is what there is to say about a key of a configuration, or about the system that
-// the connector reads or writes.
+// Finding is a validation result for a configuration key, or for the connector's external system.
 type Finding struct {
 	Verdict string `json:"verdict"`
 	Key     string `json:"key"`
 	Text    string `json:"text"`
 }
 
-// Examine explains a connector's configuration, and has the connector look at its system.
+// Examine validates a connector's configuration, explains each key, and runs the connector's checks of its external system.
 func Examine(ctx context.Context, values map[string]string, plugins ...plugin.Connector) []Finding {
 	c := catalog.New(append(connectors.All(env.Real(), nil), plugins...))
 	report := c.Check(values)
-	c.Ask(ctx, values, report)
+	c.CheckExternal(ctx, values, report)
 	var found []Finding
 	for _, item := range report.Items {
 		for _, text := range item.Errors {

@@ -8,24 +8,24 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// nothing is a source without records.
-type nothing struct{}
+// emptySource is a source without records.
+type emptySource struct{}
 
-func (nothing) Read(ctx context.Context) (plugin.Batch, error) {
+func (emptySource) Read(ctx context.Context) (plugin.Batch, error) {
 	<-ctx.Done()
 	return plugin.Batch{}, ctx.Err()
 }
 
-func (nothing) Close() error { return nil }
+func (emptySource) Close() error { return nil }
 
 func mine() plugin.Connector {
 	return plugin.Connector{
 		Class:  "com.example.Nothing",
-		Source: func(context.Context, plugin.Task) (plugin.Source, error) { return nothing{}, nil },
+		Source: func(context.Context, plugin.Task) (plugin.Source, error) { return emptySource{}, nil },
 	}
 }
 
-// A worker with a connector of one's own beside those that come with Weir.
+// This example runs a worker with a custom connector in addition to the built-in ones.
 func Example() {
 	w, err := connect.New(connect.Config{
 		Properties: map[string]string{"bootstrap.servers": "127.0.0.1:9092"},

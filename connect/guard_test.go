@@ -24,7 +24,7 @@ func TestPropertiesReachTheGuard(t *testing.T) {
 	for _, c := range []struct {
 		method, host, origin, body string
 		status                     int
-		says                       string
+		wantBody                   string
 	}{
 		{"PUT", "worker-1:8083", "", level, 200, ""},
 		{"PUT", "b.example", "", level, 200, ""},
@@ -40,14 +40,14 @@ func TestPropertiesReachTheGuard(t *testing.T) {
 		got := httptest.NewRecorder()
 		w.Handler().ServeHTTP(got, r)
 		allowed := got.Header().Get("Access-Control-Allow-Origin") == ui
-		if got.Code != c.status || !strings.Contains(got.Body.String(), c.says) || allowed != (c.origin == ui) {
+		if got.Code != c.status || !strings.Contains(got.Body.String(), c.wantBody) || allowed != (c.origin == ui) {
 			t.Errorf("%s at %s from %q: %d %v %s", c.method, c.host, c.origin, got.Code, got.Header(), got.Body)
 		}
 	}
 }
 
 func TestWarningsAreInResponsesOnlyOnRequest(t *testing.T) {
-	u := work(t, broker(t), nil)
+	u := startWorker(t, startBroker(t), nil)
 	config := map[string]string{"connector.class": "FileStreamSource", "file": filepath.Join(t.TempDir(), "in"), "topic": "t", "colour": "red"}
 	if text := u.want(http.StatusCreated, "PUT", "/connectors/a/config", config); strings.Contains(text, "warnings") {
 		t.Errorf("Kafka Connect has no such field: %s", text)

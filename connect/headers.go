@@ -14,8 +14,8 @@ import (
 type headerRule struct {
 	name, value string
 	replace     bool
-	date        bool          // the value is a time instead
-	ahead       time.Duration // of the response
+	date        bool          // the value is a date, computed for each response
+	ahead       time.Duration // how far the date is after the response time
 }
 
 // parseHeaderRules reads rules such as: add X-Frame-Options: DENY, "set Cache-Control: no-cache, no-store".

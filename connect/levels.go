@@ -12,12 +12,12 @@ import (
 	"github.com/weirstream/weir/connect/internal/rest"
 )
 
-// levels is a handler whose levels can be changed while it is used: of everything by the
-// name root, and of single connectors by theirs.
+// levels is a slog.Handler whose levels can be changed at run time. The logger "root" sets the default level, and a
+// connector's name sets the level of that connector.
 type levels struct {
 	slog.Handler
 	shared    *levelTable
-	connector string // whose lines these are, "" for the worker's own
+	connector string // the connector that this handler logs for; "" for the worker itself
 }
 
 type levelTable struct {
@@ -31,14 +31,14 @@ type setLevel struct {
 	at    int64
 }
 
-// root is the logger above all others.
+// root is the name of the root logger.
 const root = "root"
 
-// newLevels begins with the level of the handler, and not below INFO.
+// newLevels sets the initial root level to the handler's level, but not below INFO.
 func newLevels(h slog.Handler) *levels {
 	first := setLevel{level: slog.LevelError + 1, name: "OFF"}
 	for _, level := range []slog.Level{slog.LevelError, slog.LevelWarn, slog.LevelInfo} {
-		if h.Enabled(context.Background(), level) { //nolint:forbidigo // a level holds for all contexts
+		if h.Enabled(context.Background(), level) { //nolint:forbidigo // levels do not depend on the context
 			first = setLevel{level: level, name: level.String()}
 		}
 	}
@@ -49,11 +49,11 @@ func newLevels(h slog.Handler) *levels {
 func (l *levels) Enabled(_ context.Context, level slog.Level) bool {
 	l.shared.mu.Lock()
 	defer l.shared.mu.Unlock()
-	least, own := l.shared.set[l.connector]
+	threshold, own := l.shared.set[l.connector]
 	if !own {
-		least = l.shared.set[root]
+		threshold = l.shared.set[root]
 	}
-	return level >= least.level
+	return level >= threshold.level
 }
 
 // WithAttrs implements slog.Handler.
@@ -86,7 +86,7 @@ func (l *levels) Levels() map[string]rest.Level {
 	return all
 }
 
-// SetLevel implements rest.Loggers. What is said of root holds for all.
+// SetLevel implements rest.Loggers. Setting the root level sets all levels.
 func (l *levels) SetLevel(name, level string) []string {
 	slogs := map[string]slog.Level{
 		"ALL": slog.LevelDebug, "TRACE": slog.LevelDebug, "DEBUG": slog.LevelDebug, "INFO": slog.LevelInfo,

@@ -8,10 +8,10 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// loader is a source with a long piece of work. Each step it gets is how far it is, of 8.
+// loader is a source with a long-running load. It reports each value from steps as its progress, out of 8.
 type loader struct {
-	tell  func(what string, done, total int64)
-	steps chan int64
+	progress func(what string, done, total int64)
+	steps    chan int64
 }
 
 func (l loader) Read(ctx context.Context) (plugin.Batch, error) {
@@ -19,7 +19,7 @@ func (l loader) Read(ctx context.Context) (plugin.Batch, error) {
 	case <-ctx.Done():
 		return plugin.Batch{}, ctx.Err()
 	case done := <-l.steps:
-		l.tell("rows of orders", done, 8)
+		l.progress("rows of orders", done, 8)
 		return plugin.Batch{}, nil
 	}
 }
@@ -28,7 +28,7 @@ func (l loader) Close() error { return nil }
 
 func TestStatusShowsTheProgressOfALongLoad(t *testing.T) {
 	steps := make(chan int64)
-	u := work(t, broker(t), nil, plugin.Connector{Class: "Loader", Version: "1", Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
+	u := startWorker(t, startBroker(t), nil, plugin.Connector{Class: "Loader", Version: "1", Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
 		return loader{t.Progress, steps}, nil
 	}})
 	u.want(201, "POST", "/connectors", map[string]any{"name": "load", "config": map[string]string{"connector.class": "Loader"}})
@@ -46,6 +46,6 @@ func TestStatusShowsTheProgressOfALongLoad(t *testing.T) {
 	steps <- 8
 	u.until("end of the load", func() bool { return !strings.Contains(status(), "progress") })
 	if text := metrics(); !strings.Contains(text, `kafka_connect_task_progress_done{connector="load",task="0"} 0`) {
-		t.Errorf("a load that is over shows %s", text)
+		t.Errorf("a finished load shows %s", text)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// target is a SQLite database that a sink writes the topic numbers to.
+// target is a SQLite database into which a sink writes the topic "numbers".
 type target struct {
 	*sql.DB
 	t      *testing.T
@@ -43,8 +43,8 @@ func (d *target) run(statement string) {
 	}
 }
 
-// has waits until the table has these rows and no others.
-func (d *target) has(u *user, want string) {
+// waitForRows waits until the table has exactly these rows.
+func (d *target) waitForRows(u *restClient, want string) {
 	d.t.Helper()
 	u.until(fmt.Sprintf("rows %q", want), func() bool {
 		var got string
@@ -69,86 +69,86 @@ func TestARecreatedTopicIsReadFromItsStart(t *testing.T) {
 	for name, more := range map[string]map[string]string{
 		"offsets in the target": nil,
 		"offsets in the group":  {"exactly.once": "false"},
-		"with dead letters":     {"exactly.once": "false", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters"},
+		"with dead letters":     {"exactly.once": "false", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dlq"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			at, db := broker(t), newTarget(t, more)
+			at, db := startBroker(t), newTarget(t, more)
 			const topic = "numbers"
 			produce(t, at, topic, "1", "2")
-			u := work(t, at, nil)
+			u := startWorker(t, at, nil)
 			u.want(201, "PUT", "/connectors/c/config", db.config)
-			db.has(u, "1 2")
+			db.waitForRows(u, "1 2")
 			recreate(t, at, topic, "3", "4", "5") // while the sink runs
-			db.has(u, "1 2 3 4 5")
+			db.waitForRows(u, "1 2 3 4 5")
 			u.stop()
-			recreate(t, at, topic, "6") // while it does not
-			u = work(t, at, nil)
-			db.has(u, "1 2 3 4 5 6")
+			recreate(t, at, topic, "6") // while it is stopped
+			u = startWorker(t, at, nil)
+			db.waitForRows(u, "1 2 3 4 5 6")
 			u.stop()
 			produce(t, at, topic, "7")
-			db.has(work(t, at, nil), "1 2 3 4 5 6 7")
+			db.waitForRows(startWorker(t, at, nil), "1 2 3 4 5 6 7")
 		})
 	}
 }
 
-func TestARecreatedTopicIsNoticedForAnyKeeper(t *testing.T) {
-	at := broker(t)
-	l := &ledger{next: map[plugin.Place]int64{}, written: make(chan string, 10), after: func() {}}
-	connector := plugin.Connector{Class: "Ledger", Version: "1", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return l, nil }}
+func TestRecreatedTopicIsDetectedForSinkWithoutLogStore(t *testing.T) {
+	at := startBroker(t)
+	l := &memoryKeeper{next: map[plugin.Place]int64{}, written: make(chan string, 10), after: func() {}}
+	connector := plugin.Connector{Class: "Keeper", Version: "1", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return l, nil }}
 	produce(t, at, "words", "one")
-	u := work(t, at, nil, connector)
-	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Ledger", "topics": "words"})
+	u := startWorker(t, at, nil, connector)
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keeper", "topics": "words"})
 	u.until("first record", func() bool { return len(l.written) == 1 })
 	u.stop()
 	recreate(t, at, "words", "two", "three")
-	work(t, at, nil, connector).until("records of the new topic", func() bool { return len(l.written) == 3 })
+	startWorker(t, at, nil, connector).until("records of the new topic", func() bool { return len(l.written) == 3 })
 }
 
-// offsets stops a connector, changes its offsets, and resumes it.
-func (u *user) offsets(connector, method string, body any) {
+// changeOffsets stops a connector, changes its offsets, and resumes it.
+func (u *restClient) changeOffsets(connector, method string, body any) {
 	u.t.Helper()
 	path := "/connectors/" + connector
-	u.ask("PUT", path+"/stop", nil)
-	u.until("changed offsets", func() bool { status, _ := u.ask(method, path+"/offsets", body); return status == http.StatusOK })
-	u.ask("PUT", path+"/resume", nil)
+	u.request("PUT", path+"/stop", nil)
+	u.until("changed offsets", func() bool { status, _ := u.request(method, path+"/offsets", body); return status == http.StatusOK })
+	u.request("PUT", path+"/resume", nil)
 }
 
 func TestOffsetsOfAnotherClusterStopASink(t *testing.T) {
-	at, db := broker(t), newTarget(t, nil)
+	at, db := startBroker(t), newTarget(t, nil)
 	produce(t, at, "numbers", "1", "2")
-	u := work(t, at, nil)
+	u := startWorker(t, at, nil)
 	u.want(201, "PUT", "/connectors/c/config", db.config)
-	db.has(u, "1 2")
+	db.waitForRows(u, "1 2")
 	u.stop()
 
 	mirror := testcluster.Start(t)[0]
 	produce(t, mirror, "numbers", "2", "3", "4")
-	u = work(t, mirror, nil)
+	u = startWorker(t, mirror, nil)
 	u.want(201, "PUT", "/connectors/c/config", db.config)
-	u.fails("c", "PATCH /connectors/c/offsets")
-	u.offsets("c", "PATCH", map[string]any{"offsets": []any{map[string]any{
+	u.waitForFailure("c", "PATCH /connectors/c/offsets")
+	u.changeOffsets("c", "PATCH", map[string]any{"offsets": []any{map[string]any{
 		"partition": map[string]any{"kafka_topic": "numbers", "kafka_partition": 0}, "offset": map[string]any{"kafka_offset": 1},
 	}}})
-	db.has(u, "1 2 3 4")
+	db.waitForRows(u, "1 2 3 4")
 }
 
-func TestAnOffsetWithoutALogAdoptsThePresentOneUnlessItIsBeyondTheEnd(t *testing.T) {
-	at, db := broker(t), newTarget(t, nil)
+func TestOffsetWithoutLogIDIsValidUnlessBeyondLogEnd(t *testing.T) {
+	at, db := startBroker(t), newTarget(t, nil)
 	db.run(`CREATE TABLE weir_offsets (connector TEXT, topic TEXT, topic_partition INT, next_offset BIGINT,
 		PRIMARY KEY (connector, topic, topic_partition));
 		INSERT INTO weir_offsets VALUES ('behind', 'numbers', 0, 1), ('beyond', 'numbers', 0, 3)`)
 	produce(t, at, "numbers", "1", "2")
-	u := work(t, at, nil)
+	u := startWorker(t, at, nil)
 	u.want(201, "PUT", "/connectors/behind/config", db.config)
-	db.has(u, "2")
+	db.waitForRows(u, "2")
 	u.want(204, "DELETE", "/connectors/behind", nil)
 	u.want(201, "PUT", "/connectors/beyond/config", db.config)
-	u.fails("beyond", "DELETE /connectors/beyond/offsets")
+	u.waitForFailure("beyond", "DELETE /connectors/beyond/offsets")
 	u.stop()
 
-	produce(t, at, "numbers", "3", "4") // the offset is within the log now, and as wrong as before
-	u = work(t, at, nil)
-	u.fails("beyond", "DELETE /connectors/beyond/offsets")
-	u.offsets("beyond", "DELETE", nil)
-	db.has(u, "2 1 2 3 4")
+	produce(t, at, "numbers", "3", "4") // the offset is now within the log, but still invalid
+	u = startWorker(t, at, nil)
+	u.waitForFailure("beyond", "DELETE /connectors/beyond/offsets")
+	u.changeOffsets("beyond", "DELETE", nil)
+	db.waitForRows(u, "2 1 2 3 4")
 }

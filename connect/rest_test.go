@@ -13,10 +13,10 @@ import (
 	"time"
 )
 
-// TestRequests sends requests in turn and compares the answers with those of Kafka Connect.
+// TestRequests sends a sequence of requests and compares the responses with Kafka Connect's.
 func TestRequests(t *testing.T) {
-	at, in := broker(t), filepath.Join(t.TempDir(), "in.txt")
-	u := work(t, at, nil)
+	at, in := startBroker(t), filepath.Join(t.TempDir(), "in.txt")
+	u := startWorker(t, at, nil)
 	config := func(more ...string) map[string]string {
 		all := map[string]string{"connector.class": "FileStreamSource", "file": in, "topic": "t", "password": "secret"}
 		for i := 0; i < len(more); i += 2 {
@@ -28,7 +28,7 @@ func TestRequests(t *testing.T) {
 		method, path string
 		body         any
 		status       int
-		want         string // a part of the answer
+		want         string // a substring of the response
 	}{
 		{"GET", "/", nil, 200, `"version":"test"`},
 		{"GET", "/connectors/", nil, 200, `[]`},
@@ -85,34 +85,34 @@ func TestRequests(t *testing.T) {
 		{"DELETE", "/connectors/a", nil, 204, ""},
 		{"DELETE", "/connectors/a", nil, 404, "Connector a not found"},
 	} {
-		status, text := u.ask(r.method, r.path, r.body)
+		status, text := u.request(r.method, r.path, r.body)
 		if status != r.status || !strings.Contains(text, r.want) {
 			t.Errorf("%s %s %v:\n got %d %s\nwant %d %s", r.method, r.path, r.body, status, text, r.status, r.want)
 		}
 	}
 }
 
-// TestForgottenTopicsAreGone asks for the topics right after they were reset.
-func TestForgottenTopicsAreGone(t *testing.T) {
-	at := broker(t)
+// TestResetTopicsIsVisibleImmediately reads the active topics right after they were reset.
+func TestResetTopicsIsVisibleImmediately(t *testing.T) {
+	at := startBroker(t)
 	in := filepath.Join(t.TempDir(), "in.txt")
 	if err := os.WriteFile(in, []byte("one\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	u := work(t, at, nil)
+	u := startWorker(t, at, nil)
 	u.want(201, "POST", "/connectors", map[string]any{"name": "a", "config": map[string]any{"connector.class": "FileStreamSource", "file": in, "topic": "lines"}})
 	for range 10 {
 		u.until("topic", func() bool {
-			_, text := u.ask("GET", "/connectors/a/topics", nil)
+			_, text := u.request("GET", "/connectors/a/topics", nil)
 			return strings.Contains(text, "lines")
 		})
 		u.want(204, "PUT", "/connectors/a/stop", nil)
 		u.until("stop", func() bool {
-			_, text := u.ask("GET", "/connectors/a/status", nil)
+			_, text := u.request("GET", "/connectors/a/status", nil)
 			return strings.Contains(text, "STOPPED")
 		})
 		u.want(202, "PUT", "/connectors/a/topics/reset", nil)
-		if _, text := u.ask("GET", "/connectors/a/topics", nil); strings.TrimSpace(text) != `{"a":{"topics":[]}}` {
+		if _, text := u.request("GET", "/connectors/a/topics", nil); strings.TrimSpace(text) != `{"a":{"topics":[]}}` {
 			t.Errorf("after a reset: %s", text)
 		}
 		u.want(200, "DELETE", "/connectors/a/offsets", nil)
@@ -120,10 +120,10 @@ func TestForgottenTopicsAreGone(t *testing.T) {
 	}
 }
 
-// A table refuses one record; the others are written, and the refused one is a dead letter
-// with its bytes as they came.
-func TestGoodRowsLandAndTheBadOneIsADeadLetter(t *testing.T) {
-	at := broker(t)
+// The table rejects one record. The others are written, and the rejected one becomes a dead letter with its original
+// bytes.
+func TestGoodRowsAreWrittenAndBadRowIsDeadLettered(t *testing.T) {
+	at := startBroker(t)
 	db, url := sqlite(t)
 	run(t, db, "CREATE TABLE people (id INTEGER PRIMARY KEY, name TEXT NOT NULL CHECK (name <> 'bad'))")
 	values := []string{}
@@ -131,27 +131,27 @@ func TestGoodRowsLandAndTheBadOneIsADeadLetter(t *testing.T) {
 		values = append(values, `{"id":`+string(rune('1'+i))+`,"name":"`+name+`"}`)
 	}
 	produce(t, at, "people", append(values, "no json")...)
-	u := work(t, at, map[string]string{"value.converter": jsonConverter, "value.converter.schemas.enable": "false"})
+	u := startWorker(t, at, map[string]string{"value.converter": jsonConverter, "value.converter.schemas.enable": "false"})
 	u.want(201, "POST", "/connectors", map[string]any{"name": "people", "config": map[string]any{
 		"connector.class": "JdbcSinkConnector", "connection.url": url, "topics": "people", "errors.tolerance": "all",
 		"errors.deadletterqueue.topic.name": "people-dlq", "errors.deadletterqueue.context.headers.enable": true,
 	}})
-	u.until("good rows", func() bool { return table(t, db, "SELECT name FROM people ORDER BY id") == "Ann\nBob\nCy\n" })
-	letters := consume(t, at, "people-dlq", 2)
+	u.until("good rows", func() bool { return queryRows(t, db, "SELECT name FROM people ORDER BY id") == "Ann\nBob\nCy\n" })
+	deadLetters := consume(t, at, "people-dlq", 2)
 	for i, want := range []struct{ value, stage string }{{"no json", "VALUE_CONVERTER"}, {values[2], "TASK_PUT"}} {
-		if got := letters[i]; string(got.Value) != want.value || header(got, "__connect.errors.stage") != want.stage || header(got, "dlq.origin.topic") != "people" {
-			t.Errorf("letter %s %v", got.Value, got.Headers)
+		if got := deadLetters[i]; string(got.Value) != want.value || header(got, "__connect.errors.stage") != want.stage || header(got, "dlq.origin.topic") != "people" {
+			t.Errorf("dead letter %s %v", got.Value, got.Headers)
 		}
 	}
 }
 
-// TestRequestsWaitForAWorkerThatStarts asks a worker whose broker is not there yet.
-func TestRequestsWaitForAWorkerThatStarts(t *testing.T) {
+// TestRequestsWaitForWorkerStartup sends a request to a worker whose broker is not up yet.
+func TestRequestsWaitForWorkerStartup(t *testing.T) {
 	gone, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = gone.Close() // nobody listens there now
+	_ = gone.Close() // nothing listens on this port now
 	w, err := New(Config{Properties: map[string]string{"bootstrap.servers": gone.Addr().String(), "listeners": "http://127.0.0.1:0"}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -159,14 +159,14 @@ func TestRequestsWaitForAWorkerThatStarts(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- w.Run(ctx) }()
-	soon, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	shortCtx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	req, err := http.NewRequestWithContext(soon, http.MethodGet, w.URL()+"/connectors", nil)
+	req, err := http.NewRequestWithContext(shortCtx, http.MethodGet, w.URL()+"/connectors", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if resp, err := http.DefaultClient.Do(req); err == nil {
-		t.Errorf("a worker without a broker answers %s", resp.Status)
+		t.Errorf("a worker without a broker responded with %s", resp.Status)
 		_ = resp.Body.Close()
 	} else if !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)

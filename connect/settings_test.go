@@ -21,16 +21,16 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// basket is a sink that keeps its values, refuses those that start with "bad", and fails while it is broken.
-type basket struct {
+// memorySink is a sink that stores its values, rejects those that start with "bad", and fails while broken is set.
+type memorySink struct {
 	broken atomic.Bool
 	mu     sync.Mutex
 	values []string
 }
 
-func (b *basket) Write(_ context.Context, records []*plugin.Record) error {
+func (b *memorySink) Write(_ context.Context, records []*plugin.Record) error {
 	if b.broken.Load() {
-		return errors.New("the basket is broken")
+		return errors.New("the sink is broken")
 	}
 	var values []string
 	for i, r := range records {
@@ -46,41 +46,41 @@ func (b *basket) Write(_ context.Context, records []*plugin.Record) error {
 	return nil
 }
 
-func (*basket) Close() error { return nil }
+func (*memorySink) Close() error { return nil }
 
-func (b *basket) String() string {
+func (b *memorySink) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return strings.Join(b.values, " ")
 }
 
-func (b *basket) connector(keys ...plugin.Key) plugin.Connector {
-	return plugin.Connector{Class: "Basket", Keys: keys, Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return b, nil }}
+func (b *memorySink) connector(keys ...plugin.Key) plugin.Connector {
+	return plugin.Connector{Class: "Memory", Keys: keys, Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return b, nil }}
 }
 
 // untilStatus waits until the status of a connector or task has all texts, and returns it.
-func (u *user) untilStatus(of string, texts ...string) (status string) {
+func (u *restClient) untilStatus(of string, texts ...string) (status string) {
 	u.t.Helper()
 	u.until(fmt.Sprintf("status of %s with %q", of, texts), func() bool {
-		_, status = u.ask("GET", "/connectors/"+of+"/status", nil)
+		_, status = u.request("GET", "/connectors/"+of+"/status", nil)
 		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(status, text) })
 	})
 	return status
 }
 
 func TestASinkThatStartsAtTheEndSkipsNothingWhenItIsRetried(t *testing.T) {
-	at, b := broker(t), &basket{}
+	at, b := startBroker(t), &memorySink{}
 	produce(t, at, "t", "old")
 	b.broken.Store(true)
-	u := work(t, at, nil, b.connector())
-	config := map[string]string{"connector.class": "Basket", "topics": "t", "consumer.override.auto.offset.reset": "none"}
+	u := startWorker(t, at, nil, b.connector())
+	config := map[string]string{"connector.class": "Memory", "topics": "t", "consumer.override.auto.offset.reset": "none"}
 	u.want(201, "PUT", "/connectors/s/config", config)
 	u.untilStatus("s/tasks/0", "FAILED", "set it to earliest or latest")
 	config["consumer.override.auto.offset.reset"] = "latest"
 	u.want(200, "PUT", "/connectors/s/config", config)
 	u.untilStatus("s/tasks/0", "RUNNING")
 	produce(t, at, "t", "new")
-	u.untilStatus("s/tasks/0", "FAILED", "the basket is broken")
+	u.untilStatus("s/tasks/0", "FAILED", "the sink is broken")
 	b.broken.Store(false)
 	u.untilStatus("s/tasks/0", "RUNNING")
 	if got := b.String(); got != "new" {
@@ -88,23 +88,23 @@ func TestASinkThatStartsAtTheEndSkipsNothingWhenItIsRetried(t *testing.T) {
 	}
 }
 
-func TestOnlyARefusedKeyStopsAStoredConnector(t *testing.T) {
-	at, b := broker(t), &basket{}
-	u := work(t, at, nil, b.connector())
-	u.want(201, "PUT", "/connectors/odd/config", map[string]string{"connector.class": "Basket", "topics": "t", "size": "large"})
-	u.want(201, "PUT", "/connectors/narrow/config", map[string]string{"connector.class": "Basket", "topics": "t", "only": "some"})
+func TestOnlyRejectedKeyStopsStoredConnector(t *testing.T) {
+	at, b := startBroker(t), &memorySink{}
+	u := startWorker(t, at, nil, b.connector())
+	u.want(201, "PUT", "/connectors/odd/config", map[string]string{"connector.class": "Memory", "topics": "t", "size": "large"})
+	u.want(201, "PUT", "/connectors/narrow/config", map[string]string{"connector.class": "Memory", "topics": "t", "only": "some"})
 	u.untilStatus("narrow/tasks/0", "RUNNING")
 	u.stop()
 	produce(t, at, "t", "one")
-	u = work(t, at, nil, b.connector(plugin.Key{Name: "size", Type: plugin.Whole}, plugin.Key{Name: "only", Refused: "remove it"}))
+	u = startWorker(t, at, nil, b.connector(plugin.Key{Name: "size", Type: plugin.Whole}, plugin.Key{Name: "only", Refused: "remove it"}))
 	u.untilStatus("narrow/tasks/0", "FAILED", "only is not supported: remove it")
 	u.until("the record from one sink", func() bool { return b.String() == "one" })
 	u.want(200, "PATCH", "/connectors/narrow/config", map[string]any{"only": nil})
 	u.until("the record from both", func() bool { return b.String() == "one one" })
 }
 
-func TestALetterThatIsTooLargeStopsNoTask(t *testing.T) {
-	at, b := broker(t), &basket{}
+func TestOversizedDeadLetterDoesNotFailTask(t *testing.T) {
+	at, b := startBroker(t), &memorySink{}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(at), kgo.ProducerBatchMaxBytes(3<<20))
 	if err != nil {
 		t.Fatal(err)
@@ -121,41 +121,41 @@ func TestALetterThatIsTooLargeStopsNoTask(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	u := work(t, at, map[string]string{"producer.compression.type": "none"}, b.connector())
-	for _, letters := range []string{"new", "low"} {
-		u.want(201, "PUT", "/connectors/"+letters+"/config", map[string]string{
-			"connector.class": "Basket", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": letters,
+	u := startWorker(t, at, map[string]string{"producer.compression.type": "none"}, b.connector())
+	for _, deadLetters := range []string{"new", "low"} {
+		u.want(201, "PUT", "/connectors/"+deadLetters+"/config", map[string]string{
+			"connector.class": "Memory", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": deadLetters,
 		})
 	}
 	u.until("the good record", func() bool { return b.String() == "good good" })
 	if got := consume(t, at, "new", 3)[0]; string(got.Value) != large || header(got, "dlq.truncated") != "" {
-		t.Errorf("the topic that the worker created has a letter of %d bytes", len(got.Value))
+		t.Errorf("the topic that the worker created has a dead letter of %d bytes", len(got.Value))
 	}
 	got := consume(t, at, "low", 3)
 	if header(got[0], "dlq.truncated") != "value" || header(got[0], "dlq.origin.offset") != "0" || len(got[1].Value) != 1000 {
-		t.Errorf("letters in a topic with a low limit: %v", got[0].Headers)
+		t.Errorf("dead letters in a topic with a low limit: %v", got[0].Headers)
 	}
 }
 
-func TestASinkOfAnotherClusterHasItsLettersAndOffsetsThere(t *testing.T) {
-	at, other, b := broker(t), testcluster.Start(t)[0], &basket{}
+func TestSinkKeepsDeadLettersAndOffsetsInConsumerCluster(t *testing.T) {
+	at, other, b := startBroker(t), testcluster.Start(t)[0], &memorySink{}
 	produce(t, other, "t", "bad", "good")
-	u := work(t, at, nil, b.connector())
+	u := startWorker(t, at, nil, b.connector())
 	u.want(201, "PUT", "/connectors/s/config", map[string]string{
-		"connector.class": "Basket", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters",
+		"connector.class": "Memory", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dlq",
 		"consumer.override.bootstrap.servers": "PLAINTEXT://" + other,
 	})
 	u.until("the offset", func() bool {
-		_, offsets := u.ask("GET", "/connectors/s/offsets", nil)
+		_, offsets := u.request("GET", "/connectors/s/offsets", nil)
 		return strings.Contains(offsets, `"kafka_offset":2`)
 	})
-	if got := consume(t, other, "letters", 1)[0]; string(got.Value) != "bad" {
-		t.Errorf("letter %s", got.Value)
+	if got := consume(t, other, "dlq", 1)[0]; string(got.Value) != "bad" {
+		t.Errorf("dead letter %s", got.Value)
 	}
 }
 
 func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
-	at, file := broker(t), filepath.Join(t.TempDir(), "secrets")
+	at, file := startBroker(t), filepath.Join(t.TempDir(), "secrets")
 	if err := os.WriteFile(file, []byte("token=hunter2"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
 	var appeared atomic.Bool
 	appear := make(chan struct{})
 	providers := map[string]string{"config.providers": "file", "config.providers.file.class": "FileConfigProvider"}
-	u := workWithLog(t, at, providers, &log, plugin.Connector{
+	u := startWorkerWithLog(t, at, providers, &log, plugin.Connector{
 		Class: "Leaky", Keys: []plugin.Key{{Name: "token"}},
 		Check: func(_ context.Context, c plugin.Config) []plugin.Problem {
 			return []plugin.Problem{{Key: "token", Text: "no table is visible to " + c.String("token"), Warning: true}}

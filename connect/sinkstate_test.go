@@ -8,23 +8,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// TestSinkKeepsItsTableUntilOffsetsAreReset begins with the table and the offsets that an earlier release would have left.
+// TestSinkKeepsItsTableUntilOffsetsAreReset starts with the table and offsets that an earlier release would have left.
 func TestSinkKeepsItsTableUntilOffsetsAreReset(t *testing.T) {
-	b := broker(t)
+	b := startBroker(t)
 	db, url := sqlite(t)
-	u := work(t, b, nil)
+	u := startWorker(t, b, nil)
 	config := map[string]string{
 		"connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "connection.url": url, "topics": "db.main.orders",
 		"auto.create": "true", "exactly.once": "false",
 	}
 	wantRows := func(name, n string) {
 		t.Helper()
-		u.until(n+" rows in "+name, func() bool { return strings.Contains(table(t, db, "SELECT count(*) FROM "+name), n) })
+		u.until(n+" rows in "+name, func() bool { return strings.Contains(queryRows(t, db, "SELECT count(*) FROM "+name), n) })
 	}
 	whileStopped := func(method string, body any) {
 		t.Helper()
-		u.ask("PUT", "/connectors/s/stop", nil)
-		u.until("new offsets", func() bool { status, _ := u.ask(method, "/connectors/s/offsets", body); return status == http.StatusOK })
+		u.request("PUT", "/connectors/s/stop", nil)
+		u.until("new offsets", func() bool {
+			status, _ := u.request(method, "/connectors/s/offsets", body)
+			return status == http.StatusOK
+		})
 	}
 	produce(t, b, "db.main.orders", "a")
 	if _, err := db.Exec("CREATE TABLE orders (record_value TEXT); INSERT INTO orders VALUES ('earlier')"); err != nil {
@@ -40,11 +43,11 @@ func TestSinkKeepsItsTableUntilOffsetsAreReset(t *testing.T) {
 		"partition": map[string]any{"kafka_topic": "db.main.orders", "kafka_partition": 0}, "offset": map[string]any{"kafka_offset": 0},
 	}}}
 	whileStopped("PATCH", rewind)
-	u.ask("PUT", "/connectors/s/resume", nil)
+	u.request("PUT", "/connectors/s/resume", nil)
 	wantRows("orders", "3")
 
 	whileStopped("DELETE", nil)
-	whileStopped("PATCH", rewind) // offsets that a user gives are not a history
-	u.ask("PUT", "/connectors/s/resume", nil)
+	whileStopped("PATCH", rewind) // offsets set by a user do not show that the sink has written before
+	u.request("PUT", "/connectors/s/resume", nil)
 	wantRows("db_main_orders", "1")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// sqlite opens a database file, which the driver of the connectors reads too.
+// sqlite opens a database file, and returns it with the JDBC URL for connectors.
 func sqlite(t *testing.T) (db *sql.DB, url string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "shop.db")
@@ -31,8 +31,8 @@ func run(t *testing.T, db *sql.DB, statement string, args ...any) {
 	}
 }
 
-// table returns all rows of a table as text, "" if it is not there.
-func table(t *testing.T, db *sql.DB, query string) string {
+// queryRows returns the result of a query as text, or "" if the query fails, as it does for a missing table.
+func queryRows(t *testing.T, db *sql.DB, query string) string {
 	t.Helper()
 	rows, err := db.Query(query)
 	if err != nil {
@@ -59,15 +59,15 @@ func table(t *testing.T, db *sql.DB, query string) string {
 
 const jsonConverter = "org.apache.kafka.connect.json.JsonConverter"
 
-func TestRowsGoThroughATopicIntoAnotherDatabase(t *testing.T) {
-	at := broker(t)
+func TestJDBCSourceToJDBCSink(t *testing.T) {
+	at := startBroker(t)
 	shop, from := sqlite(t)
 	copies, to := sqlite(t)
 	run(t, shop, `CREATE TABLE "my orders" (id INTEGER PRIMARY KEY, "the item" TEXT NOT NULL, price DECIMAL(10,2), at TIMESTAMP, raw BLOB)`)
 	for i := range 2500 {
 		run(t, shop, `INSERT INTO "my orders" ("the item", price, at, raw) VALUES (?, ?, ?, ?)`, fmt.Sprintf("item %d", i), fmt.Sprintf("%d.50", i), "2026-01-31 10:00:00.123", []byte{0, byte(i)})
 	}
-	u := work(t, at, map[string]string{"key.converter": jsonConverter, "value.converter": jsonConverter})
+	u := startWorker(t, at, map[string]string{"key.converter": jsonConverter, "value.converter": jsonConverter})
 	u.want(201, "POST", "/connectors", map[string]any{"name": "from-shop", "config": map[string]any{
 		"connector.class": "JdbcSourceConnector", "connection.url": from, "mode": "incrementing", "topic.prefix": "shop-", "poll.interval.ms": 50,
 		"transforms": "name", "transforms.name.type": "org.apache.kafka.connect.transforms.RegexRouter", "transforms.name.regex": ".*", "transforms.name.replacement": "shop-orders",
@@ -78,14 +78,14 @@ func TestRowsGoThroughATopicIntoAnotherDatabase(t *testing.T) {
 	}})
 	same := func() bool {
 		const columns = `"the item", CAST(price AS REAL), substr(at, 1, 23), hex(raw)`
-		return table(t, copies, "SELECT id, "+columns+" FROM orders ORDER BY id") == table(t, shop, "SELECT id, "+columns+` FROM "my orders" ORDER BY id`)
+		return queryRows(t, copies, "SELECT id, "+columns+" FROM orders ORDER BY id") == queryRows(t, shop, "SELECT id, "+columns+` FROM "my orders" ORDER BY id`)
 	}
 	u.until("same rows", same)
 	u.stop()
 	run(t, shop, `INSERT INTO "my orders" ("the item") VALUES ('after a restart')`)
-	u = work(t, at, map[string]string{"key.converter": jsonConverter, "value.converter": jsonConverter})
+	u = startWorker(t, at, map[string]string{"key.converter": jsonConverter, "value.converter": jsonConverter})
 	u.until("row after a restart", same)
-	if got := table(t, copies, "SELECT connector, topic, next_offset >= 2501 FROM weir_offsets"); got != "to-copies shop-orders 1\n" {
+	if got := queryRows(t, copies, "SELECT connector, topic, next_offset >= 2501 FROM weir_offsets"); got != "to-copies shop-orders 1\n" {
 		t.Errorf("offsets %q", got)
 	}
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// lateKeeper is a target into which an earlier task still writes while the next one starts.
+// lateKeeper is a target that a zombie task still writes to while its successor starts.
 type lateKeeper struct {
-	meanwhile func()
+	beforeKept func()
 	written   chan string
 }
 
-func (k *lateKeeper) Kept(_ context.Context, places []plugin.Place) (map[plugin.Place]int64, error) {
-	k.meanwhile()
-	return map[plugin.Place]int64{places[0]: 2}, nil
+func (k *lateKeeper) Kept(_ context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
+	k.beforeKept()
+	return map[plugin.Place]int64{partitions[0]: 2}, nil
 }
 
 func (k *lateKeeper) WriteKept(ctx context.Context, records []*plugin.Record, _ []plugin.Span) error {
@@ -32,11 +32,11 @@ func (k *lateKeeper) Write(_ context.Context, records []*plugin.Record) error {
 
 func (*lateKeeper) Close() error { return nil }
 
-func TestAnOffsetThatMovesDuringATakeoverIsNoTruncation(t *testing.T) {
-	at := broker(t)
+func TestOffsetAdvancedDuringTakeoverIsNotTruncation(t *testing.T) {
+	at := startBroker(t)
 	produce(t, at, "t", "0")
-	k := &lateKeeper{meanwhile: func() { produce(t, at, "t", "1", "2") }, written: make(chan string, 100)}
-	u := work(t, at, nil, plugin.Connector{
+	k := &lateKeeper{beforeKept: func() { produce(t, at, "t", "1", "2") }, written: make(chan string, 100)}
+	u := startWorker(t, at, nil, plugin.Connector{
 		Class: "Late", Version: "1", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return k, nil },
 	})
 	u.want(201, "PUT", "/connectors/s/config", map[string]string{"connector.class": "Late", "topics": "t"})

@@ -18,11 +18,11 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// keyless is a table without a key: its rows come ten at a time, and the only position is behind the last.
+// keyless is a table without a key. Its rows are read ten at a time, and the only position is after the last row.
 type keyless struct {
 	rows   []*plugin.Record
-	before func(ctx context.Context, row int) error // each batch; may be nil
-	keyed  atomic.Bool                              // it has got a key, so each batch has a position
+	before func(ctx context.Context, row int) error // called before each batch; may be nil
+	keyed  atomic.Bool                              // a key was added, so each batch has a position
 }
 
 func (k *keyless) connector() plugin.Connector {
@@ -58,7 +58,7 @@ func (r *keylessReader) Read(ctx context.Context) (b plugin.Batch, err error) {
 	return b, nil
 }
 
-// numbered returns rows for the topic rows, whose keys count from 0.
+// numbered returns n records for the topic "rows", with keys that count from 0.
 func numbered(n int, value func() string) []*plugin.Record {
 	rows := make([]*plugin.Record, n)
 	for i := range rows {
@@ -69,8 +69,8 @@ func numbered(n int, value func() string) []*plugin.Record {
 	return rows
 }
 
-// noise returns text that does not compress.
-func noise(bytes int) string {
+// incompressible returns text that does not compress.
+func incompressible(bytes int) string {
 	var b strings.Builder
 	for b.Len() < bytes {
 		b.WriteString(rand.Text())
@@ -88,7 +88,7 @@ func admin(t *testing.T, broker string) *kadm.Client {
 	return kadm.NewClient(cl)
 }
 
-// wantRows checks that the topic has each row once and in order, but for some.
+// wantRows checks that the topic has each row once and in order, except the missing ones.
 func wantRows(t *testing.T, broker string, n int, missing ...int) {
 	t.Helper()
 	var got, want []string
@@ -105,54 +105,54 @@ func wantRows(t *testing.T, broker string, n int, missing ...int) {
 	}
 }
 
-func TestARecordThatKafkaRefusesFailsAlone(t *testing.T) {
+func TestRecordRejectedByKafkaFailsAlone(t *testing.T) {
 	for name, c := range map[string]struct {
 		setting, value string
-		spoil          func(r *plugin.Record)
+		corrupt        func(r *plugin.Record)
 	}{
-		"too large for the topic":    {"max.message.bytes", "4000", func(r *plugin.Record) { r.Value.Data = noise(5000) }},
+		"too large for the topic":    {"max.message.bytes", "4000", func(r *plugin.Record) { r.Value.Data = incompressible(5000) }},
 		"no key in a compacted one":  {"cleanup.policy", "compact", func(r *plugin.Record) { r.Key = plugin.Value{} }},
-		"too large for the producer": {"retention.ms", "-1", func(r *plugin.Record) { r.Value.Data = noise(1 << 20) }},
+		"too large for the producer": {"retention.ms", "-1", func(r *plugin.Record) { r.Value.Data = incompressible(1 << 20) }},
 		"no such partition":          {"retention.ms", "-1", func(r *plugin.Record) { r.Partition = 1 }},
-		"no name of a topic":         {"retention.ms", "-1", func(r *plugin.Record) { r.Topic = "two words" }},
+		"invalid topic name":         {"retention.ms", "-1", func(r *plugin.Record) { r.Topic = "two words" }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			at := broker(t)
+			at := startBroker(t)
 			if _, err := admin(t, at).CreateTopic(t.Context(), 1, 1, map[string]*string{c.setting: &c.value}, "rows"); err != nil {
 				t.Fatal(err)
 			}
-			table := &keyless{rows: numbered(50, func() string { return noise(500) })} // ten are more than 4000 bytes
-			c.spoil(table.rows[25])
-			c.spoil(table.rows[41])
+			table := &keyless{rows: numbered(50, func() string { return incompressible(500) })} // ten are more than 4000 bytes
+			c.corrupt(table.rows[25])
+			c.corrupt(table.rows[41])
 			table.rows[45].Value.Data = strings.Repeat("it compresses", 1000)
-			u := work(t, at, nil, table.connector())
+			u := startWorker(t, at, nil, table.connector())
 			u.want(201, "PUT", "/connectors/c/config", map[string]string{
-				"connector.class": "Keyless", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters",
+				"connector.class": "Keyless", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dlq",
 			})
 			wantRows(t, at, 50, 25, 41)
-			if letters := consume(t, at, "letters", 2); len(letters) != 2 {
-				t.Errorf("%d dead letters, want 2", len(letters))
+			if deadLetters := consume(t, at, "dlq", 2); len(deadLetters) != 2 {
+				t.Errorf("%d dead letters, want 2", len(deadLetters))
 			}
 		})
 	}
 }
 
-func TestATaskGetsPastARefusedRecordAsItsErrorSays(t *testing.T) {
-	at := broker(t)
+func TestErrorAdviceFixesOversizedRecord(t *testing.T) {
+	at := startBroker(t)
 	table := &keyless{rows: numbered(30, rand.Text)}
 	table.rows[25].Value.Data = strings.Repeat("x", 2<<20)
-	u := work(t, at, nil, table.connector())
+	u := startWorker(t, at, nil, table.connector())
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
-	u.fails("c", "producer.override.max.request.size")
+	u.waitForFailure("c", "producer.override.max.request.size")
 	u.want(200, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless", "producer.override.max.request.size": "3000000"})
 	wantRows(t, at, 30)
 }
 
-// fails waits until the status of a connector has an error with some text.
-func (u *user) fails(connector, text string) {
+// waitForFailure waits until a connector's status is FAILED and contains text.
+func (u *restClient) waitForFailure(connector, text string) {
 	u.t.Helper()
 	u.until(fmt.Sprintf("error with %q", text), func() bool {
-		_, status := u.ask("GET", "/connectors/"+connector+"/status", nil)
+		_, status := u.request("GET", "/connectors/"+connector+"/status", nil)
 		return strings.Contains(status, "FAILED") && strings.Contains(status, text)
 	})
 }
@@ -161,7 +161,7 @@ func TestNoRowIsCommittedWithoutItsPosition(t *testing.T) {
 	for _, event := range []string{"stop", "pause", "error", "timeout"} {
 		for _, boundary := range []string{"poll", "interval"} {
 			t.Run(event+" with boundary "+boundary, func(t *testing.T) {
-				at, reached := broker(t), make(chan struct{})
+				at, reached := startBroker(t), make(chan struct{})
 				var passed atomic.Bool
 				table := &keyless{rows: numbered(50, rand.Text), before: func(ctx context.Context, row int) error {
 					if row != 30 || passed.Swap(true) {
@@ -176,16 +176,16 @@ func TestNoRowIsCommittedWithoutItsPosition(t *testing.T) {
 				if event == "timeout" {
 					config["producer.override.transaction.timeout.ms"] = "1000"
 				}
-				u := work(t, at, nil, table.connector())
+				u := startWorker(t, at, nil, table.connector())
 				u.want(201, "PUT", "/connectors/c/config", config)
 				<-reached
 				if state := map[string]string{"stop": "STOPPED", "pause": "PAUSED"}[event]; state != "" {
-					u.ask("PUT", "/connectors/c/"+event, nil)
+					u.request("PUT", "/connectors/c/"+event, nil)
 					u.until(state, func() bool {
-						_, status := u.ask("GET", "/connectors/c/status", nil)
+						_, status := u.request("GET", "/connectors/c/status", nil)
 						return strings.Contains(status, state)
 					})
-					u.ask("PUT", "/connectors/c/resume", nil)
+					u.request("PUT", "/connectors/c/resume", nil)
 				}
 				wantRows(t, at, 50)
 			})
@@ -194,8 +194,8 @@ func TestNoRowIsCommittedWithoutItsPosition(t *testing.T) {
 }
 
 func TestAnIntervalBeyondTheBrokersLimitIsShortened(t *testing.T) {
-	at := broker(t)
-	u := work(t, at, nil, (&keyless{rows: numbered(5, rand.Text)}).connector())
+	at := startBroker(t)
+	u := startWorker(t, at, nil, (&keyless{rows: numbered(5, rand.Text)}).connector())
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{
 		"connector.class": "Keyless", "transaction.boundary": "interval", "transaction.boundary.interval.ms": "3600000",
 	})
@@ -208,19 +208,19 @@ func TestAnIntervalBeyondTheBrokersLimitIsShortened(t *testing.T) {
 	wantRows(t, at, 5)
 }
 
-func TestATaskGetsPastAMissingPartitionAsItsErrorSays(t *testing.T) {
-	at := broker(t)
+func TestErrorAdviceFixesMissingPartition(t *testing.T) {
+	at := startBroker(t)
 	table := &keyless{rows: numbered(5, rand.Text)}
 	for _, r := range table.rows {
 		r.Partition = 1
 	}
-	u := work(t, at, nil, table.connector())
+	u := startWorker(t, at, nil, table.connector())
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
-	u.fails("c", "add partitions")
+	u.waitForFailure("c", "add partitions")
 	if _, err := admin(t, at).CreatePartitions(t.Context(), 1, "rows"); err != nil {
 		t.Fatal(err)
 	}
-	u.ask("POST", "/connectors/c/tasks/0/restart", nil)
+	u.request("POST", "/connectors/c/tasks/0/restart", nil)
 	wantRows(t, at, 5)
 }
 
@@ -231,7 +231,7 @@ func strictBroker(t *testing.T) string {
 	return testcluster.StartWith(t, map[string]string{"transaction.max.timeout.ms": "2000"})[0]
 }
 
-func TestATaskGetsPastTheBrokersTimeoutAsItsErrorSays(t *testing.T) {
+func TestErrorAdviceFixesTransactionTimeout(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it waits for two timeouts")
 	}
@@ -242,25 +242,25 @@ func TestATaskGetsPastTheBrokersTimeoutAsItsErrorSays(t *testing.T) {
 		}
 		return ctx.Err()
 	}
-	u := work(t, at, nil, table.connector())
+	u := startWorker(t, at, nil, table.connector())
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
-	u.fails("c", "read 30 records in 2s without reaching a position")
+	u.waitForFailure("c", "read 30 records in 2s without reaching a position")
 	table.keyed.Store(true)
-	u.ask("POST", "/connectors/c/tasks/0/restart", nil)
+	u.request("POST", "/connectors/c/tasks/0/restart", nil)
 	wantRows(t, at, 50)
-	u.ask("PUT", "/connectors/c/stop", nil)
+	u.request("PUT", "/connectors/c/stop", nil)
 	u.untilStatus("c", "STOPPED", `"tasks":[]`)
 	u.want(200, "DELETE", "/connectors/c/offsets", nil)
 }
 
-func TestASinkWithDeadLettersKeepsToTheBrokersTimeout(t *testing.T) {
+func TestSinkWithDeadLettersRespectsBrokerMaxTimeout(t *testing.T) {
 	at := strictBroker(t)
 	produce(t, at, "t", "good", "bad")
-	u := work(t, at, nil, (&basket{}).connector())
+	u := startWorker(t, at, nil, (&memorySink{}).connector())
 	u.want(201, "PUT", "/connectors/s/config", map[string]string{
-		"connector.class": "Basket", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters",
+		"connector.class": "Memory", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dlq",
 	})
-	if got := consume(t, at, "letters", 1)[0]; string(got.Value) != "bad" {
+	if got := consume(t, at, "dlq", 1)[0]; string(got.Value) != "bad" {
 		t.Errorf("the dead letter is %q, want bad", got.Value)
 	}
 }
@@ -269,37 +269,37 @@ func TestASourceFindsItsOffsetsInAnotherCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it starts two brokers and two workers")
 	}
-	at, other := broker(t), testcluster.Start(t)[0]
+	at, other := startBroker(t), testcluster.Start(t)[0]
 	table := &keyless{rows: numbered(20, rand.Text)}
 	first := &keyless{rows: table.rows[:10]}
-	u := work(t, at, nil, first.connector())
+	u := startWorker(t, at, nil, first.connector())
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless", "producer.override.bootstrap.servers": other})
 	wantRows(t, other, 10)
 	u.stop()
 
-	u = work(t, at, nil, table.connector())
+	u = startWorker(t, at, nil, table.connector())
 	wantRows(t, other, 20)
-	u.ask("PUT", "/connectors/c/stop", nil)
+	u.request("PUT", "/connectors/c/stop", nil)
 	u.untilStatus("c", "STOPPED", `"tasks":[]`)
 	if got := u.want(200, "GET", "/connectors/c/offsets", nil); !strings.Contains(got, `"row":20`) {
 		t.Errorf("the offsets are %s, want row 20", got)
 	}
 	u.want(200, "DELETE", "/connectors/c/offsets", nil)
-	u.ask("PUT", "/connectors/c/resume", nil)
+	u.request("PUT", "/connectors/c/resume", nil)
 	if again := consume(t, other, "rows", 21)[20]; string(again.Key) != "0" {
-		t.Errorf("after a reset comes row %s, want 0", again.Key)
+		t.Errorf("the first row after a reset is %s, want 0", again.Key)
 	}
 }
 
-func TestATaskGetsPastAMissingTopicAsItsErrorSays(t *testing.T) {
+func TestErrorAdviceFixesMissingTopic(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the producer retries for seconds")
 	}
 	t.Parallel()
 	at := testcluster.StartWith(t, map[string]string{"auto.create.topics.enable": "false"})[0]
-	u := work(t, at, nil, (&keyless{rows: numbered(5, rand.Text)}).connector())
+	u := startWorker(t, at, nil, (&keyless{rows: numbered(5, rand.Text)}).connector())
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keyless"})
-	u.fails("c", "topic.creation.default.partitions")
+	u.waitForFailure("c", "topic.creation.default.partitions")
 	u.want(200, "PUT", "/connectors/c/config", map[string]string{
 		"connector.class": "Keyless", "topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1",
 	})

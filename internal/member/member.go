@@ -1,6 +1,6 @@
-// Package member keeps a worker in the group of its cluster. It is a classic Kafka group, so that it
-// works on any Kafka. All that the group decides is
-// who is there; the work follows from that, see package assign.
+// Package member maintains a worker's membership in its cluster's group. It uses the classic group protocol, so it works
+// with any Kafka broker. The group only establishes which workers are alive; each worker derives its assignment from that
+// list with package rendezvous.
 package member
 
 import (
@@ -19,44 +19,44 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Options say who joins what.
+// Options configures a group member.
 type Options struct {
 	Client    *kgo.Client
 	Group     string
-	Kind      string // of the workers, the group's protocol type
-	Worker    string // host:port, the same after a restart
-	Instance  string // what nobody else is called, and the same after a restart; without one a worker that was killed is waited for
+	Kind      string // the group's protocol type
+	Worker    string // host:port; stable across restarts
+	Instance  string // static member id, unique and stable across restarts; if empty, a killed worker's session must expire
 	Session   time.Duration
 	Heartbeat time.Duration
 	Rebalance time.Duration
 	Log       *slog.Logger
 }
 
-// Membership is who is in the group.
+// Membership lists the members of one group generation.
 type Membership struct {
 	Generation int32
 	Self       string   // the name of this worker, one of Workers
 	Workers    []string // all names, distinct
 }
 
-// protocol is the name of the group protocol. Java workers have others, so that they are
-// refused in a group of ours, and we in theirs.
+// protocol is the name of the group protocol. Java workers use other names, so the coordinator does not let the two kinds
+// of worker join the same group.
 const protocol = "weir"
 
-// note is what a member says of itself. Later versions add fields.
-type note struct {
+// memberMetadata is the metadata that a member sends in JoinGroup. Later versions may add fields.
+type memberMetadata struct {
 	Version int    `json:"version"`
 	Worker  string `json:"worker"`
 }
 
-// Run keeps the worker in its group until ctx ends, and then leaves. changed gets the crew
-// after each change, and an empty one when the worker may be thought dead by the others: it
-// has to stop its work before it returns.
+// Run keeps the worker in its group until ctx is canceled, and then leaves. It calls changed with the membership after
+// each rebalance, and with an empty one when the worker's session may have expired. In that case other workers may take
+// over, so changed must stop the work before it returns.
 func Run(ctx context.Context, o Options, changed func(Membership)) {
 	m := &member{Options: o, changed: changed}
 	for ctx.Err() == nil {
-		if err := m.stay(ctx); err != nil && ctx.Err() == nil {
-			o.Log.Warn("group of workers", slog.String("group", o.Group), slog.Any("error", err))
+		if err := m.joinAndHeartbeat(ctx); err != nil && ctx.Err() == nil {
+			o.Log.Warn("cannot join the worker group; retrying", slog.String("group", o.Group), slog.Any("error", err))
 			env.Sleep(ctx, env.RealClock(), o.Heartbeat)
 		}
 	}
@@ -65,50 +65,50 @@ func Run(ctx context.Context, o Options, changed func(Membership)) {
 
 type member struct {
 	Options
-	changed    func(Membership)
-	id         string
-	membership Membership
-	seen       time.Time // when the group last knew us
+	changed     func(Membership)
+	id          string
+	membership  Membership
+	lastContact time.Time // time of the last successful join or heartbeat
 }
 
-// stay joins and sends heartbeats until the group changes.
-func (m *member) stay(ctx context.Context) error {
+// joinAndHeartbeat joins the group and sends heartbeats until it has to rejoin.
+func (m *member) joinAndHeartbeat(ctx context.Context) error {
 	if err := m.join(ctx); err != nil {
-		m.lose()
+		m.checkSessionExpiry()
 		return err
 	}
-	m.seen = time.Now()
+	m.lastContact = time.Now()
 	m.changed(m.membership)
 	for {
 		if env.Sleep(ctx, env.RealClock(), m.Heartbeat); ctx.Err() != nil {
-			return nil //nolint:nilerr // the worker stops
+			return nil //nolint:nilerr // the worker is shutting down
 		}
-		err := m.beat(ctx)
+		err := m.heartbeat(ctx)
 		switch {
 		case err == nil:
-			m.seen = time.Now()
+			m.lastContact = time.Now()
 		case errors.Is(err, kerr.RebalanceInProgress):
 			return nil
 		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.IllegalGeneration), errors.Is(err, kerr.FencedInstanceID):
 			m.id = ""
-			m.lose()
+			m.checkSessionExpiry()
 			return nil
 		default:
-			m.lose()
-			m.Log.Debug("heartbeat", slog.Any("error", err))
+			m.checkSessionExpiry()
+			m.Log.Debug("heartbeat failed", slog.Any("error", err))
 		}
 	}
 }
 
-// lose tells that the others may have our work, once the session is over.
-func (m *member) lose() {
-	if m.membership.Self != "" && time.Since(m.seen) >= m.Session {
+// checkSessionExpiry reports an empty membership once the session has timed out, since other workers may then take over.
+func (m *member) checkSessionExpiry() {
+	if m.membership.Self != "" && time.Since(m.lastContact) >= m.Session {
 		m.membership = Membership{}
 		m.changed(m.membership)
 	}
 }
 
-// instance is the id of a static member (KIP-345), whose place is kept when it is killed, for the one that comes after it.
+// instance returns the static member id (KIP-345), or nil. A restarted static member takes over its old slot in the group.
 func (m *member) instance() *string {
 	if m.Instance == "" {
 		return nil
@@ -117,7 +117,7 @@ func (m *member) instance() *string {
 }
 
 func (m *member) join(ctx context.Context) error {
-	about, err := json.Marshal(note{Version: 1, Worker: m.Worker})
+	metadata, err := json.Marshal(memberMetadata{Version: 1, Worker: m.Worker})
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (m *member) join(ctx context.Context) error {
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = int32(m.Session.Milliseconds()), int32(m.Rebalance.Milliseconds())
 	req.InstanceID = m.instance()
 	p := kmsg.NewJoinGroupRequestProtocol()
-	p.Name, p.Metadata = protocol, about
+	p.Name, p.Metadata = protocol, metadata
 	req.Protocols = append(req.Protocols, p)
 	resp, err := req.RequestWith(ctx, m.Client)
 	if err == nil {
@@ -147,7 +147,7 @@ func (m *member) join(ctx context.Context) error {
 	m.id = resp.MemberID
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Group, sync.MemberID, sync.Generation, sync.InstanceID = m.Group, m.id, resp.Generation, m.instance()
-	sync.ProtocolType, sync.Protocol = &m.Kind, resp.Protocol // Kafka refuses a request without them
+	sync.ProtocolType, sync.Protocol = &m.Kind, resp.Protocol // Kafka rejects a request without them
 	if resp.LeaderID == m.id && !resp.SkipAssignment {
 		if sync.GroupAssignment, err = assignments(resp.Members); err != nil {
 			return err
@@ -176,11 +176,11 @@ func (m *member) sync(ctx context.Context, req *kmsg.SyncGroupRequest) error {
 	return nil
 }
 
-// assignments tells every member all names. Workers that have one name get different ones.
+// assignments builds the SyncGroup assignments, which give every member all worker names. Duplicate names get a suffix.
 func assignments(members []kmsg.JoinGroupResponseMember) ([]kmsg.SyncGroupRequestGroupAssignment, error) {
 	names := make([]string, len(members))
 	for i := range members {
-		var n note
+		var n memberMetadata
 		if err := json.Unmarshal(members[i].ProtocolMetadata, &n); err != nil {
 			return nil, fmt.Errorf("member %s: %w", members[i].MemberID, err)
 		}
@@ -201,7 +201,7 @@ func assignments(members []kmsg.JoinGroupResponseMember) ([]kmsg.SyncGroupReques
 	return all, nil
 }
 
-func (m *member) beat(ctx context.Context) error {
+func (m *member) heartbeat(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.Session)
 	defer cancel()
 	req := kmsg.NewPtrHeartbeatRequest()
@@ -213,21 +213,21 @@ func (m *member) beat(ctx context.Context) error {
 	return kerr.ErrorForCode(resp.ErrorCode)
 }
 
-// leaveWait bounds how long a worker says goodbye.
-const leaveWait = 2 * time.Second
+// leaveTimeout limits the LeaveGroup request.
+const leaveTimeout = 2 * time.Second
 
 func (m *member) leave(ctx context.Context) {
 	if m.id == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaveWait)
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group, req.MemberID = m.Group, m.id
-	of := kmsg.NewLeaveGroupRequestMember()
-	of.MemberID, of.InstanceID = m.id, m.instance()
-	req.Members = append(req.Members, of)
+	leaving := kmsg.NewLeaveGroupRequestMember()
+	leaving.MemberID, leaving.InstanceID = m.id, m.instance()
+	req.Members = append(req.Members, leaving)
 	if _, err := req.RequestWith(ctx, m.Client); err != nil {
-		m.Log.Debug("leave the group", slog.Any("error", err))
+		m.Log.Debug("cannot leave the group", slog.Any("error", err))
 	}
 }

@@ -1,6 +1,5 @@
-// Package rendezvous says which worker runs what. The answer follows from the names of the
-// workers and of the work alone, so every worker finds it by itself, nothing is handed
-// around, and a worker that comes back gets its own work again.
+// Package rendezvous assigns work items to workers. The assignment depends only on the names of the workers and items, so
+// every worker computes it independently, and a worker that rejoins gets the same items back.
 package rendezvous
 
 import (
@@ -9,35 +8,35 @@ import (
 	"slices"
 )
 
-// Assign returns the work of one worker, in the order of work.
+// Assign returns the items that are assigned to worker, in the order in which they appear in work.
 //
-// Each piece prefers the workers in an order that its name gives (rendezvous hashing), and
-// goes to the first one that is not full. No worker has more than one piece above the
-// average. When a worker goes, its pieces find others; few of the rest move.
+// Each item ranks the workers by a hash of both names (rendezvous hashing), and goes to the first one with spare
+// capacity. No worker gets more than the average, rounded up. When a worker leaves, its items are reassigned, and few of
+// the others move.
 func Assign(worker string, workers, work []string) []string {
 	if !slices.Contains(workers, worker) {
 		return nil
 	}
-	full := (len(work) + len(workers) - 1) / len(workers)
+	capacity := (len(work) + len(workers) - 1) / len(workers)
 	load := map[string]int{}
-	var mine []string
-	for _, piece := range sortedBy(work, "") {
-		for _, w := range sortedBy(workers, piece) {
-			if load[w] == full {
+	var assigned []string
+	for _, item := range sortedBy(work, "") {
+		for _, w := range sortedBy(workers, item) {
+			if load[w] == capacity {
 				continue
 			}
 			load[w]++
 			if w == worker {
-				mine = append(mine, piece)
+				assigned = append(assigned, item)
 			}
 			break
 		}
 	}
-	slices.SortFunc(mine, func(a, b string) int { return cmp.Compare(slices.Index(work, a), slices.Index(work, b)) })
-	return mine
+	slices.SortFunc(assigned, func(a, b string) int { return cmp.Compare(slices.Index(work, a), slices.Index(work, b)) })
+	return assigned
 }
 
-// sortedBy returns names in the order of their hash with a salt.
+// sortedBy returns names sorted by their salted hash.
 func sortedBy(names []string, salt string) []string {
 	type ranked struct {
 		name string
@@ -60,7 +59,7 @@ func mix(salt, name string) uint64 {
 	_, _ = h.Write([]byte(salt))
 	_, _ = h.Write([]byte{0})
 	_, _ = h.Write([]byte(name))
-	x := h.Sum64() // names that differ in their last letter are near one another until here
+	x := h.Sum64() // FNV gives similar hashes to names that differ in the last byte, so mix the bits
 	x ^= x >> 33
 	x *= 0xff51afd7ed558ccd
 	x ^= x >> 33

@@ -1,5 +1,5 @@
-// Package catalog knows all plugins of a worker by their names, says what is wrong with a
-// configuration, and makes of it what records pass through.
+// Package catalog looks up a worker's plugins by name, validates connector configurations, and builds
+// the converters and transforms that they specify.
 package catalog
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/transform"
 )
 
-// Catalog has the plugins of a worker. It does not change.
+// Catalog holds the plugins of a worker. It is immutable.
 type Catalog struct {
 	Connectors []plugin.Connector
 	Formats    []plugin.Format
@@ -19,13 +19,12 @@ type Catalog struct {
 	Predicates []plugin.Condition
 }
 
-// New returns the converters, transforms and predicates that come with Weir, and the
-// connectors given.
+// New returns a catalog with the given connectors and the built-in converters, transforms and predicates.
 func New(connectors []plugin.Connector) *Catalog {
 	return &Catalog{Connectors: connectors, Formats: convert.Formats(), Transforms: transform.All(), Predicates: transform.Predicates()}
 }
 
-// Connector finds a connector by what connector.class says.
+// Connector finds a connector by its connector.class value.
 func (c *Catalog) Connector(class string) *plugin.Connector {
 	return find(c.Connectors, class, func(x *plugin.Connector) []string { return append([]string{x.Class}, x.Aliases...) })
 }
@@ -35,7 +34,7 @@ func (c *Catalog) Format(class string) *plugin.Format {
 	return find(c.Formats, class, func(x *plugin.Format) []string { return append([]string{x.Class}, x.Aliases...) })
 }
 
-// ConverterChoices says which converters there are, for an error about one that is missing.
+// ConverterChoices lists the supported converters, for the error about an unknown one.
 func (c *Catalog) ConverterChoices() string {
 	return "Supported converters: " + shortNames(c.Formats, func(f *plugin.Format) string { return f.Class }) +
 		". Formats that need a schema registry (Avro, Protobuf, JSON Schema) and CloudEvents are not supported; JsonConverter carries schemas."
@@ -61,14 +60,14 @@ func (c *Catalog) Condition(class string) *plugin.Condition {
 	return find(c.Predicates, class, func(x *plugin.Condition) []string { return append([]string{x.Class}, x.Aliases...) })
 }
 
-// find takes a whole class name, its last part, and that without its kind at the end:
+// find matches a fully qualified class name, a simple name, or a simple name without its Connector or Converter suffix:
 // FileStreamSource for org.apache.kafka.connect.file.FileStreamSourceConnector.
 func find[T any](all []T, class string, names func(*T) []string) *T {
 	class = strings.TrimSpace(class)
 	if class == "" {
 		return nil
 	}
-	for _, fits := range []func(name string) bool{
+	for _, matches := range []func(name string) bool{
 		func(name string) bool { return name == class },
 		func(name string) bool { return shortName(name) == class },
 		func(name string) bool {
@@ -77,7 +76,7 @@ func find[T any](all []T, class string, names func(*T) []string) *T {
 		},
 	} {
 		for i := range all {
-			if slices.ContainsFunc(names(&all[i]), fits) {
+			if slices.ContainsFunc(names(&all[i]), matches) {
 				return &all[i]
 			}
 		}
@@ -87,7 +86,7 @@ func find[T any](all []T, class string, names func(*T) []string) *T {
 
 func shortName(class string) string { return class[strings.LastIndexByte(class, '.')+1:] }
 
-// Kind returns what a connector is, in the words of Kafka Connect.
+// Kind returns the connector type as Kafka Connect names it.
 func Kind(c *plugin.Connector) string {
 	switch {
 	case c == nil:

@@ -7,7 +7,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// config returns the values below a prefix.
+// config returns the values whose keys start with prefix, with the prefix removed.
 func (c *Catalog) config(values map[string]string, prefix string, keys []plugin.Key) plugin.Config {
 	below := map[string]string{}
 	for name, value := range values {
@@ -18,21 +18,20 @@ func (c *Catalog) config(values map[string]string, prefix string, keys []plugin.
 	return plugin.NewConfig(keys, below)
 }
 
-// Converters turn the parts of records into bytes and back.
+// Converters serialize and deserialize the key, value and headers of records.
 type Converters struct{ Key, Value, Header plugin.Converter }
 
-// Converters makes the converters of a task: those that the connector names, and else
-// those of the worker.
+// Converters creates the converters of a task. The connector's configuration takes precedence over the worker's.
 func (c *Catalog) Converters(connector, worker map[string]string) (Converters, error) {
-	var made Converters
+	var converters Converters
 	for _, part := range []struct {
-		key, otherwise string
-		use            plugin.Use
-		to             *plugin.Converter
+		key, fallback string
+		use           plugin.Use
+		to            *plugin.Converter
 	}{
-		{"key.converter", "org.apache.kafka.connect.json.JsonConverter", plugin.ForKey, &made.Key},
-		{"value.converter", "org.apache.kafka.connect.json.JsonConverter", plugin.ForValue, &made.Value},
-		{"header.converter", "org.apache.kafka.connect.storage.SimpleHeaderConverter", plugin.ForHeader, &made.Header},
+		{"key.converter", "org.apache.kafka.connect.json.JsonConverter", plugin.ForKey, &converters.Key},
+		{"value.converter", "org.apache.kafka.connect.json.JsonConverter", plugin.ForValue, &converters.Value},
+		{"header.converter", "org.apache.kafka.connect.storage.SimpleHeaderConverter", plugin.ForHeader, &converters.Header},
 	} {
 		values := connector
 		if values[part.key] == "" {
@@ -40,30 +39,30 @@ func (c *Catalog) Converters(connector, worker map[string]string) (Converters, e
 		}
 		class := values[part.key]
 		if class == "" {
-			class = part.otherwise
+			class = part.fallback
 		}
 		format := c.Format(class)
 		if format == nil {
-			return made, fmt.Errorf("%s=%s: there is no such converter. %s", part.key, class, c.ConverterChoices())
+			return converters, fmt.Errorf("%s=%s: there is no such converter. %s", part.key, class, c.ConverterChoices())
 		}
 		converter, err := format.New(c.config(values, part.key+".", format.Keys), part.use)
 		if err != nil {
-			return made, fmt.Errorf("%s: %w", part.key, err)
+			return converters, fmt.Errorf("%s: %w", part.key, err)
 		}
 		*part.to = converter
 	}
-	return made, nil
+	return converters, nil
 }
 
-// Stage is one transform and the records that it applies to.
+// Stage is one transform and its optional predicate.
 type Stage struct {
 	Name, Class string
 	Apply       plugin.Transform
-	only        plugin.Predicate // nil for all
+	predicate   plugin.Predicate // nil to transform all records
 	negate      bool
 }
 
-// Stages makes the transforms of a task, in their order.
+// Stages creates the transforms of a task, in order.
 func (c *Catalog) Stages(values map[string]string) ([]Stage, error) {
 	var stages []Stage
 	for _, name := range split(values["transforms"]) {
@@ -83,7 +82,7 @@ func (c *Catalog) Stages(values map[string]string) ([]Stage, error) {
 			if condition == nil {
 				return nil, fmt.Errorf("%stype=%s: there is no such predicate", below, values[below+"type"])
 			}
-			if stage.only, err = condition.New(c.config(values, below, condition.Keys)); err != nil {
+			if stage.predicate, err = condition.New(c.config(values, below, condition.Keys)); err != nil {
 				return nil, fmt.Errorf("predicate %s: %w", p, err)
 			}
 		}
@@ -92,9 +91,9 @@ func (c *Catalog) Stages(values map[string]string) ([]Stage, error) {
 	return stages, nil
 }
 
-// Pass gives a record to the stage, which returns nil for one that it drops.
-func (s *Stage) Pass(r *plugin.Record) (*plugin.Record, error) {
-	if s.only != nil && s.only(r) == s.negate {
+// Process applies the transform to a record that satisfies the predicate. It returns nil if the record is dropped.
+func (s *Stage) Process(r *plugin.Record) (*plugin.Record, error) {
+	if s.predicate != nil && s.predicate(r) == s.negate {
 		return r, nil
 	}
 	return s.Apply(r)

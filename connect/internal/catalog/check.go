@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Item is what there is to say about one key of a configuration.
+// Item is the validation result for one configuration key.
 type Item struct {
 	Key         plugin.Key
 	Order       int // in its group
@@ -21,11 +21,11 @@ type Item struct {
 	Set         bool
 	Errors      []string
 	Recommended []string
-	Unknown     bool // nobody reads the key
-	Refused     bool // the key has a value that cannot be obeyed; see [plugin.Key.Refused]
+	Unknown     bool // no plugin declares the key
+	Rejected    bool // the key has an unsupported value; see [plugin.Key.Rejected]
 }
 
-// Report is what there is to say about a configuration, in the order of its keys.
+// Report is the validation result for a configuration, in key order.
 type Report struct {
 	Items    []*Item
 	Warnings []string
@@ -40,7 +40,7 @@ func (r *Report) Errors() int {
 	return n
 }
 
-// Err returns all errors as one, in the words that tools look for, or nil.
+// Err returns all errors as one, or nil. It uses Kafka Connect's wording, which tools match on.
 func (r *Report) Err(class string) error {
 	n := r.Errors()
 	if n == 0 {
@@ -49,7 +49,7 @@ func (r *Report) Err(class string) error {
 	lines := make([]string, 0, n)
 	for _, item := range r.Items {
 		for _, text := range item.Errors {
-			if !strings.Contains(text, item.Key.Name) { // in the report it stands beside its key
+			if !strings.Contains(text, item.Key.Name) { // in the report, the item identifies the key
 				text = item.Key.Name + ": " + text
 			}
 			lines = append(lines, text)
@@ -59,28 +59,28 @@ func (r *Report) Err(class string) error {
 		"You can also find the above list of errors at the endpoint `/connector-plugins/%s/config/validate`", n, strings.Join(lines, "\n"), class)
 }
 
-// Refusal returns the errors about refused keys, or nil. Only these keep a stored connector from starting.
-func (r *Report) Refusal() error {
+// RejectedErr returns the errors about unsupported keys, or nil. Only these prevent a stored connector from starting.
+func (r *Report) RejectedErr() error {
 	var all []error
 	for _, item := range r.Items {
-		if item.Refused {
+		if item.Rejected {
 			all = append(all, errors.New(strings.Join(item.Errors, "; ")))
 		}
 	}
 	return errors.Join(all...)
 }
 
-// checker collects what a configuration's keys say.
+// checker builds the report for one configuration.
 type checker struct {
 	values  map[string]string
 	report  *Report
 	byName  map[string]*Item
 	groups  map[string]int
-	aliases map[string]bool // that are set, with their prefixes
+	aliases map[string]bool // the aliases that are set, with their prefixes
 }
 
-// Check finds everything that is wrong with a configuration, without asking the systems
-// that the connector reads or writes; see [Catalog.Ask] for that.
+// Check validates a configuration without contacting the connector's external system. See [Catalog.CheckExternal]
+// for that.
 func (c *Catalog) Check(values map[string]string) *Report {
 	x := &checker{values: values, report: &Report{}, byName: map[string]*Item{}, groups: map[string]int{}, aliases: map[string]bool{}}
 	connector := c.Connector(values["connector.class"])
@@ -97,7 +97,7 @@ func (c *Catalog) Check(values map[string]string) *Report {
 	if connector != nil && connector.Sink != nil {
 		x.topics()
 	} else {
-		x.creation()
+		x.topicCreation()
 	}
 	x.overrides(connector != nil && connector.Sink != nil)
 	x.unknown()
@@ -112,9 +112,9 @@ func (c *Catalog) classes() string {
 	return strings.Join(names, ", ")
 }
 
-// Ask has the connector look at what only it can see, such as its database. The report
-// has no errors yet.
-func (c *Catalog) Ask(ctx context.Context, values map[string]string, r *Report) {
+// CheckExternal runs the connector's own Check function, which may connect to its database, and adds the problems to r.
+// It does nothing if r already has errors.
+func (c *Catalog) CheckExternal(ctx context.Context, values map[string]string, r *Report) {
 	connector := c.Connector(values["connector.class"])
 	if connector == nil || connector.Check == nil || r.Errors() > 0 {
 		return
@@ -138,7 +138,7 @@ func (x *checker) add(prefix string, keys []plugin.Key) {
 		k := keys[i]
 		k.Name = prefix + k.Name
 		if strings.Contains(k.Name, "*") {
-			x.family(k)
+			x.addWildcard(k)
 			continue
 		}
 		if x.byName[k.Name] != nil {
@@ -155,14 +155,14 @@ func (x *checker) add(prefix string, keys []plugin.Key) {
 		if k.Recommend != nil {
 			item.Recommended = k.Recommend(plugin.NewConfig(keys, x.values))
 		}
-		x.judge(item, value)
+		x.validate(item, value)
 	}
 }
 
-// family checks the values whose names fit a key with stars.
-func (x *checker) family(k plugin.Key) {
+// addWildcard checks the values whose names match a key with wildcards.
+func (x *checker) addWildcard(k plugin.Key) {
 	for _, name := range slices.Sorted(maps.Keys(x.values)) {
-		if fits, err := path.Match(k.Name, name); err == nil && fits {
+		if matches, err := path.Match(k.Name, name); err == nil && matches {
 			one := k
 			one.Name = name
 			x.add("", []plugin.Key{one})
@@ -170,7 +170,7 @@ func (x *checker) family(k plugin.Key) {
 	}
 }
 
-// value returns what a key is set to, also under another name.
+// value returns the value of a key, or of one of its aliases.
 func (x *checker) value(prefix string, k *plugin.Key) (value string, set bool) {
 	value, set = x.values[k.Name]
 	for _, alias := range k.Aliases {
@@ -185,18 +185,18 @@ func (x *checker) value(prefix string, k *plugin.Key) (value string, set bool) {
 	return value, set
 }
 
-// judge notes what is wrong with a value.
-func (x *checker) judge(item *Item, value string) {
+// validate adds the errors and warnings for a value.
+func (x *checker) validate(item *Item, value string) {
 	k := &item.Key
 	switch {
 	case strings.TrimSpace(value) == "" && k.Required:
 		item.Errors = append(item.Errors, fmt.Sprintf("Missing required configuration %q which has no default value.", k.Name))
 	case !item.Set || value == "" && k.Default == "":
 	case k.Refused != "":
-		if item.Refused = !IsDefault(k, value); item.Refused {
+		if item.Rejected = !IsDefault(k, value); item.Rejected {
 			item.Errors = append(item.Errors, fmt.Sprintf("%s is not supported: %s", k.Name, k.Refused))
 		}
-	case strings.HasPrefix(value, "${"): // a config provider fills it in
+	case strings.HasPrefix(value, "${"): // resolved later by a config provider
 	default:
 		if err := k.Check(value); err != nil {
 			item.Errors = append(item.Errors, err.Error())
@@ -244,18 +244,18 @@ func (x *checker) stages(c *Catalog) {
 		x.add(prefix, []plugin.Key{pluginVersion("", groupPredicates+": "+name)})
 		condition := c.Condition(x.values[prefix+"type"])
 		if condition == nil {
-			x.missing(prefix+"type", "Predicate", shortNames(c.Predicates, func(p *plugin.Condition) string { return p.Class }))
+			x.unknownClass(prefix+"type", "Predicate", shortNames(c.Predicates, func(p *plugin.Condition) string { return p.Class }))
 			continue
 		}
 		x.add(prefix, inGroup(condition.Keys, groupPredicates+": "+name))
-		x.try(prefix+"type", func() error { _, err := condition.New(c.config(x.values, prefix, condition.Keys)); return err })
+		x.tryCreate(prefix+"type", func() error { _, err := condition.New(c.config(x.values, prefix, condition.Keys)); return err })
 	}
 	for _, name := range split(x.values["transforms"]) {
 		prefix, group := "transforms."+name+".", groupTransforms+": "+name
 		x.add(prefix, []plugin.Key{
 			{Name: "type", Type: plugin.Class, Required: true, Importance: plugin.High, Group: group, Doc: "Class of the transform."},
-			{Name: "predicate", Group: group, Doc: "Name of the predicate that says which records it applies to."},
-			{Name: "negate", Type: plugin.Flag, Default: "false", Group: group, Doc: "Whether it applies to the others instead."},
+			{Name: "predicate", Group: group, Doc: "Name of the predicate that selects the records to transform."},
+			{Name: "negate", Type: plugin.Flag, Default: "false", Group: group, Doc: "Whether to negate the predicate."},
 			pluginVersion("", group),
 		})
 		if p := x.values[prefix+"predicate"]; p != "" && !slices.Contains(predicates, p) {
@@ -266,25 +266,25 @@ func (x *checker) stages(c *Catalog) {
 		}
 		transformation := c.Transformation(x.values[prefix+"type"])
 		if transformation == nil {
-			x.missing(prefix+"type", "Transformation", shortNames(c.Transforms, func(t *plugin.Transformation) string { return t.Class }))
+			x.unknownClass(prefix+"type", "Transformation", shortNames(c.Transforms, func(t *plugin.Transformation) string { return t.Class }))
 			continue
 		}
 		x.add(prefix, inGroup(transformation.Keys, group))
-		x.try(prefix+"type", func() error {
+		x.tryCreate(prefix+"type", func() error {
 			_, err := transformation.New(c.config(x.values, prefix, transformation.Keys))
 			return err
 		})
 	}
 }
 
-func (x *checker) missing(key, kind, supported string) {
+func (x *checker) unknownClass(key, kind, supported string) {
 	if class := x.values[key]; class != "" {
 		x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Not a %s. Supported: %s.", class, key, kind, supported))
 	}
 }
 
-// try makes a plugin when its keys have no errors of their own.
-func (x *checker) try(key string, make func() error) {
+// tryCreate instantiates a plugin to find further errors, unless the report already has some.
+func (x *checker) tryCreate(key string, make func() error) {
 	if x.report.Errors() == 0 {
 		if err := make(); err != nil {
 			x.fail(key, err.Error())
@@ -309,30 +309,30 @@ func (x *checker) topics() {
 	case len(topics) == 0 && regex == "":
 		both("Must configure one of topics or topics.regex")
 	}
-	letters := strings.TrimSpace(x.values["errors.deadletterqueue.topic.name"])
-	if letters == "" {
+	dlqTopic := strings.TrimSpace(x.values["errors.deadletterqueue.topic.name"])
+	if dlqTopic == "" {
 		if x.values["errors.tolerance"] == "all" {
 			x.report.Warnings = append(x.report.Warnings, "errors.tolerance=all without errors.deadletterqueue.topic.name: records that fail are dropped")
 		}
 		return
 	}
-	if slices.Contains(topics, letters) {
-		x.fail("topics", fmt.Sprintf("The DLQ topic '%s' may not be included in the list of topics consumed by the connector", letters))
+	if slices.Contains(topics, dlqTopic) {
+		x.fail("topics", fmt.Sprintf("The DLQ topic '%s' may not be included in the list of topics consumed by the connector", dlqTopic))
 	}
-	if whole, err := regexp.Compile("^(?:" + regex + ")$"); regex != "" && err == nil && whole.MatchString(letters) {
-		x.fail("topics.regex", fmt.Sprintf("The DLQ topic '%s' may not be matched by the regex for the topics consumed by the connector", letters))
+	if re, err := regexp.Compile("^(?:" + regex + ")$"); regex != "" && err == nil && re.MatchString(dlqTopic) {
+		x.fail("topics.regex", fmt.Sprintf("The DLQ topic '%s' may not be matched by the regex for the topics consumed by the connector", dlqTopic))
 	}
 }
 
-func refuseRegex(text string) string {
+func validateRegex(text string) string {
 	if _, err := regexp.Compile(text); err != nil {
-		return "want a regular expression without look-around and references back: " + err.Error()
+		return "want a regular expression without lookaround or backreferences: " + err.Error()
 	}
 	return ""
 }
 
-// creation checks the groups of settings for new topics.
-func (x *checker) creation() {
+// topicCreation checks the topic.creation groups.
+func (x *checker) topicCreation() {
 	groups := split(x.values["topic.creation.groups"])
 	used := slices.ContainsFunc(slices.Collect(maps.Keys(x.values)), func(key string) bool { return strings.HasPrefix(key, "topic.creation.") })
 	if !used {
@@ -341,37 +341,37 @@ func (x *checker) creation() {
 	for _, group := range append([]string{"default"}, slices.DeleteFunc(groups, func(g string) bool { return g == "default" })...) {
 		name, own := groupTopics+": "+group, group == "default"
 		keys := []plugin.Key{
-			{Name: "replication.factor", Type: plugin.Whole, Required: own, Group: name, Doc: "Replicas of the topics; -1 for the broker's default.", Refuse: refuseZero},
-			{Name: "partitions", Type: plugin.Whole, Required: own, Group: name, Doc: "Partitions of the topics; -1 for the broker's default.", Refuse: refuseZero},
+			{Name: "replication.factor", Type: plugin.Whole, Required: own, Group: name, Doc: "Replication factor of new topics; -1 for the broker's default.", Refuse: validateCount},
+			{Name: "partitions", Type: plugin.Whole, Required: own, Group: name, Doc: "Partition count of new topics; -1 for the broker's default.", Refuse: validateCount},
 		}
 		if !own {
 			keys = append(keys,
-				plugin.Key{Name: "include", Type: plugin.Items, Required: true, Importance: plugin.High, Group: name, Doc: "Regular expressions of the topics that the group is for.", Refuse: refuseRegex},
-				plugin.Key{Name: "exclude", Type: plugin.Items, Group: name, Doc: "Regular expressions of topics that it is not for.", Refuse: refuseRegex},
+				plugin.Key{Name: "include", Type: plugin.Items, Required: true, Importance: plugin.High, Group: name, Doc: "Regular expressions for the topics that the group applies to.", Refuse: validateRegex},
+				plugin.Key{Name: "exclude", Type: plugin.Items, Group: name, Doc: "Regular expressions for the topics to exclude from the group.", Refuse: validateRegex},
 			)
 		}
 		x.add("topic.creation."+group+".", keys)
 	}
 }
 
-func refuseZero(value string) string {
+func validateCount(value string) string {
 	if value = strings.TrimSpace(value); value == "0" || strings.HasPrefix(value, "-") && value != "-1" {
 		return "want a number above 0, or -1 for the broker's default"
 	}
 	return ""
 }
 
-// unknown lists the keys that nobody reads. Configurations are pasted from elsewhere, so
-// they are no errors.
+// unknown reports the keys that no plugin declares. They are only warnings, because configurations are often copied from
+// other installations.
 func (x *checker) unknown() {
 	for _, name := range slices.Sorted(maps.Keys(x.values)) {
 		if x.byName[name] != nil || x.aliases[name] || x.isTopicConfig(name) {
 			continue
 		}
-		k := plugin.Key{Name: name, Ignored: "nothing here reads it"}
+		k := plugin.Key{Name: name, Ignored: "unknown key"}
 		for _, converter := range []string{"key.converter", "value.converter", "header.converter"} {
 			if strings.HasPrefix(name, converter+".") && x.values[converter] == "" {
-				k.Ignored = "it counts only if the connector also sets " + converter
+				k.Ignored = "it applies only if the connector also sets " + converter
 			}
 		}
 		x.report.Warnings = append(x.report.Warnings, name+" is ignored: "+k.Ignored)

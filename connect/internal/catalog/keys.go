@@ -8,14 +8,14 @@ import (
 
 // The groups of keys that every connector has.
 const (
-	groupCommon     = "Common"
-	groupTransforms = "Transforms"
-	groupPredicates = "Predicates"
-	groupErrors     = "Error Handling"
-	groupTopics     = "Topic Creation"
-	groupOnce       = "Exactly Once Support"
-	groupClients    = "Client Overrides"
-	groupOffsets    = "offsets.topic"
+	groupCommon      = "Common"
+	groupTransforms  = "Transforms"
+	groupPredicates  = "Predicates"
+	groupErrors      = "Error Handling"
+	groupTopics      = "Topic Creation"
+	groupExactlyOnce = "Exactly Once Support"
+	groupClients     = "Client Overrides"
+	groupOffsets     = "offsets.topic"
 )
 
 const alwaysRetried = "converters and transforms give the same result each time, and a task that fails is retried until it succeeds"
@@ -27,18 +27,18 @@ func pluginVersion(prefix, group string) plugin.Key {
 	}
 }
 
-// Keys returns the keys that the worker itself reads of a connector's configuration.
+// Keys returns the keys of a connector's configuration that the worker itself reads.
 func Keys(c *plugin.Connector) []plugin.Key {
 	keys := []plugin.Key{
-		{Name: "name", Required: true, Importance: plugin.High, Group: groupCommon, Label: "Connector name", Doc: "Name of the connector, unique among all.", Refuse: refuseName},
-		{Name: "connector.class", Required: true, Importance: plugin.High, Group: groupCommon, Label: "Connector class", Doc: "Class of the connector, or its last part."},
-		{Name: "tasks.max", Type: plugin.Whole, Default: "1", Min: new(int64(1)), Importance: plugin.High, Group: groupCommon, Label: "Tasks max", Doc: "The most tasks that the work is divided into."},
-		{Name: "tasks.max.enforce", Type: plugin.Flag, Default: "true", Importance: plugin.Low, Group: groupCommon, Label: "Enforce tasks max", Doc: "Whether tasks.max holds; here it always does.", Ignored: "tasks.max always holds"},
-		{Name: "key.converter", Type: plugin.Class, Importance: plugin.Low, Group: groupCommon, Label: "Key converter class", Doc: "How keys are written; the worker's converter if it is empty."},
-		{Name: "value.converter", Type: plugin.Class, Importance: plugin.Low, Group: groupCommon, Label: "Value converter class", Doc: "How values are written; the worker's converter if it is empty."},
-		{Name: "header.converter", Type: plugin.Class, Importance: plugin.Low, Group: groupCommon, Label: "Header converter class", Doc: "How headers are written; the worker's converter if it is empty."},
-		{Name: "transforms", Type: plugin.Items, Importance: plugin.Low, Group: groupTransforms, Label: "Transforms", Doc: "Names of the transforms, in the order in which records pass them.", Refuse: refuseTwins},
-		{Name: "predicates", Type: plugin.Items, Importance: plugin.Low, Group: groupPredicates, Label: "Predicates", Doc: "Names of the predicates that transforms ask.", Refuse: refuseTwins},
+		{Name: "name", Required: true, Importance: plugin.High, Group: groupCommon, Label: "Connector name", Doc: "Unique name of the connector.", Refuse: validateName},
+		{Name: "connector.class", Required: true, Importance: plugin.High, Group: groupCommon, Label: "Connector class", Doc: "Class name of the connector, fully qualified or simple."},
+		{Name: "tasks.max", Type: plugin.Whole, Default: "1", Min: new(int64(1)), Importance: plugin.High, Group: groupCommon, Label: "Tasks max", Doc: "Maximum number of tasks."},
+		{Name: "tasks.max.enforce", Type: plugin.Flag, Default: "true", Importance: plugin.Low, Group: groupCommon, Label: "Enforce tasks max", Doc: "Whether tasks.max is enforced.", Ignored: "tasks.max is always enforced"},
+		{Name: "key.converter", Type: plugin.Class, Importance: plugin.Low, Group: groupCommon, Label: "Key converter class", Doc: "Converter for record keys. Defaults to the worker's."},
+		{Name: "value.converter", Type: plugin.Class, Importance: plugin.Low, Group: groupCommon, Label: "Value converter class", Doc: "Converter for record values. Defaults to the worker's."},
+		{Name: "header.converter", Type: plugin.Class, Importance: plugin.Low, Group: groupCommon, Label: "Header converter class", Doc: "Converter for record headers. Defaults to the worker's."},
+		{Name: "transforms", Type: plugin.Items, Importance: plugin.Low, Group: groupTransforms, Label: "Transforms", Doc: "Names of the transforms, in the order in which they are applied.", Refuse: validateUnique},
+		{Name: "predicates", Type: plugin.Items, Importance: plugin.Low, Group: groupPredicates, Label: "Predicates", Doc: "Names of the predicates that transforms refer to.", Refuse: validateUnique},
 		{
 			Name: "config.action.reload", Default: "restart", OneOf: []string{"none", "restart"}, Importance: plugin.Low, Group: groupCommon,
 			Label: "Reload Action", Doc: "What to do when a value of a config provider expires.",
@@ -51,19 +51,19 @@ func Keys(c *plugin.Connector) []plugin.Key {
 		},
 		{
 			Name: "errors.retry.delay.max.ms", Type: plugin.Long, Default: "60000", Group: groupErrors,
-			Label: "Maximum Delay Between Retries for Errors", Doc: "The longest pause between retries.",
+			Label: "Maximum Delay Between Retries for Errors", Doc: "Maximum backoff between retries.",
 			Ignored: alwaysRetried,
 		},
-		{Name: "errors.tolerance", Default: "none", OneOf: []string{"none", "all"}, Group: groupErrors, Label: "Error Tolerance", Doc: "With all, records that fail are passed over, or become dead letters; with none, the task fails."},
+		{Name: "errors.tolerance", Default: "none", OneOf: []string{"none", "all"}, Group: groupErrors, Label: "Error Tolerance", Doc: "With all, failed records are skipped or sent to the dead letter queue; with none, the task fails."},
 		{
 			Name: "errors.tolerance.percent", Type: plugin.Whole, Default: "50", Group: groupErrors, Label: "Error Tolerance in Percent",
-			Doc: "Share of the last 1,000 records that may fail for one reason before the task fails.",
+			Doc: "Percentage of the last 1,000 records that may fail for the same reason before the task fails.",
 		},
 		{Name: "errors.log.enable", Type: plugin.Flag, Default: "false", Group: groupErrors, Label: "Log Errors", Doc: "Whether records that fail are logged."},
-		{Name: "errors.log.include.messages", Type: plugin.Flag, Default: "false", Group: groupErrors, Label: "Log Error Details", Doc: "Whether the log shows what the records hold."},
-		{Name: "errors.deadletterqueue.topic.name", Group: groupErrors, Label: "Dead Letter Queue Topic Name", Doc: "Topic for records that fail."},
-		{Name: "errors.deadletterqueue.topic.replication.factor", Type: plugin.Whole, Default: "3", Group: groupErrors, Label: "Dead Letter Queue Topic Replication Factor", Doc: "Replicas of that topic, at most one for each broker there is."},
-		{Name: "errors.deadletterqueue.context.headers.enable", Type: plugin.Flag, Default: "false", Group: groupErrors, Label: "Enable Error Context Headers", Doc: "Whether dead letters have Kafka Connect's headers too; Weir's own they always have."},
+		{Name: "errors.log.include.messages", Type: plugin.Flag, Default: "false", Group: groupErrors, Label: "Log Error Details", Doc: "Whether the log includes the keys and values of failed records."},
+		{Name: "errors.deadletterqueue.topic.name", Group: groupErrors, Label: "Dead Letter Queue Topic Name", Doc: "Dead letter queue topic for failed records."},
+		{Name: "errors.deadletterqueue.topic.replication.factor", Type: plugin.Whole, Default: "3", Group: groupErrors, Label: "Dead Letter Queue Topic Replication Factor", Doc: "Replication factor of the dead letter queue topic, capped at the number of brokers."},
+		{Name: "errors.deadletterqueue.context.headers.enable", Type: plugin.Flag, Default: "false", Group: groupErrors, Label: "Enable Error Context Headers", Doc: "Whether dead letters get Kafka Connect's error context headers in addition to Weir's."},
 	}
 	for _, of := range []string{"connector", "key.converter", "value.converter", "header.converter"} {
 		keys = append(keys, pluginVersion(of+".", groupCommon))
@@ -71,29 +71,29 @@ func Keys(c *plugin.Connector) []plugin.Key {
 	if c != nil && c.Sink != nil {
 		return append(keys,
 			plugin.Key{Name: "topics", Type: plugin.Items, Importance: plugin.High, Group: groupCommon, Label: "Topics", Doc: "Topics to read."},
-			plugin.Key{Name: "topics.regex", Importance: plugin.High, Group: groupCommon, Label: "Topics regex", Doc: "Regular expression of the topics to read.", Refuse: refuseRegex},
+			plugin.Key{Name: "topics.regex", Importance: plugin.High, Group: groupCommon, Label: "Topics regex", Doc: "Regular expression of the topics to read.", Refuse: validateRegex},
 		)
 	}
 	return append(keys,
-		plugin.Key{Name: "topic.creation.groups", Type: plugin.Items, Importance: plugin.Low, Group: groupTopics, Label: "Topic Creation Groups", Doc: "Names of groups of settings for the topics that are created.", Refuse: refuseTwins},
-		plugin.Key{Name: "exactly.once.support", Default: "requested", Group: groupOnce, Label: "Exactly once support", Doc: "Sources run in transactions either way.", Refuse: oneOf("requested", "required")},
-		plugin.Key{Name: "transaction.boundary", Default: "poll", Group: groupOnce, Label: "Transaction Boundary", Doc: "A transaction for each batch that was read (poll), or one for all of an interval.", Refuse: oneOf("poll", "interval", "connector")},
-		plugin.Key{Name: "transaction.boundary.interval.ms", Type: plugin.Long, Min: new(int64(0)), Importance: plugin.Low, Group: groupOnce, Label: "Transaction boundary interval", Doc: "That interval; offset.flush.interval.ms of the worker if it is empty."},
+		plugin.Key{Name: "topic.creation.groups", Type: plugin.Items, Importance: plugin.Low, Group: groupTopics, Label: "Topic Creation Groups", Doc: "Names of groups of settings for the topics that are created.", Refuse: validateUnique},
+		plugin.Key{Name: "exactly.once.support", Default: "requested", Group: groupExactlyOnce, Label: "Exactly once support", Doc: "Sources always run in transactions, with either value.", Refuse: oneOf("requested", "required")},
+		plugin.Key{Name: "transaction.boundary", Default: "poll", Group: groupExactlyOnce, Label: "Transaction Boundary", Doc: "One transaction per batch (poll), or one per time interval (interval).", Refuse: oneOf("poll", "interval", "connector")},
+		plugin.Key{Name: "transaction.boundary.interval.ms", Type: plugin.Long, Min: new(int64(0)), Importance: plugin.Low, Group: groupExactlyOnce, Label: "Transaction boundary interval", Doc: "Interval for transaction.boundary=interval. Defaults to the worker's offset.flush.interval.ms."},
 		plugin.Key{Name: "offsets.storage.topic", Importance: plugin.Low, Group: groupOffsets, Label: "Offsets topic", Doc: "Topic for the offsets of this connector.", Ignored: "offsets of all connectors are in the worker's topic"},
 	)
 }
 
-func refuseName(name string) string {
+func validateName(name string) string {
 	if strings.TrimSpace(name) == "" {
-		return "a name is needed"
+		return "the name must not be empty"
 	}
 	if strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-		return "a name has no control characters"
+		return "the name must not contain control characters"
 	}
 	return ""
 }
 
-func refuseTwins(list string) string {
+func validateUnique(list string) string {
 	seen := map[string]bool{}
 	for item := range strings.SplitSeq(list, ",") {
 		if item = strings.TrimSpace(item); item != "" && seen[item] {

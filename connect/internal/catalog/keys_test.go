@@ -32,15 +32,15 @@ func testCatalog() *Catalog {
 	return c
 }
 
-func TestWhatIsSaidAboutAKey(t *testing.T) {
+func TestKeyErrorsAndWarnings(t *testing.T) {
 	t.Parallel()
 	const sink, own = "connector.class=Sink topics=t ", "transforms=a transforms.a.type=Own "
 	const creates = "topic.creation.default.partitions=1 topic.creation.default.replication.factor=1 "
 	for text, want := range map[string]string{
-		"narrow=true":                          "refusal: narrow is not supported: use a view",
-		"old.narrow=true":                      "refusal: narrow is not supported",
-		"narrow=${x}":                          "refusal: narrow is not supported",
-		"mask.a=b":                             "refusal: mask.a is not supported",
+		"narrow=true":                          "rejected: narrow is not supported: use a view",
+		"old.narrow=true":                      "rejected: narrow is not supported",
+		"narrow=${x}":                          "rejected: narrow is not supported",
+		"mask.a=b":                             "rejected: mask.a is not supported",
 		"narrow=FALSE":                         "",
 		"narrow=":                              "",
 		"harmless=1":                           "",
@@ -49,14 +49,14 @@ func TestWhatIsSaidAboutAKey(t *testing.T) {
 		"value.converter.schemas.enable=false": "warning: also sets value.converter",
 		"value.converter=io.confluent.connect.avro.AvroConverter":   "error: Supported converters: ",
 		"transforms=a transforms.a.type=Missing":                    "error: MaskField",
-		own + "transforms.a.narrow=true":                            "refusal: transforms.a.narrow is not supported",
-		own + "transforms.a.mask.b=c":                               "refusal: transforms.a.mask.b is not supported",
+		own + "transforms.a.narrow=true":                            "rejected: transforms.a.narrow is not supported",
+		own + "transforms.a.mask.b=c":                               "rejected: transforms.a.mask.b is not supported",
 		own + "transforms.a.pass=c":                                 "warning: transforms.a.pass is read as transforms.a.password.",
 		"producer.override.linger.ms=5":                             "",
 		"producer.override.linger.ms=soon":                          "error: producer.override.linger.ms",
 		"producer.override.lingr.ms=5":                              "warning: producer.override.lingr.ms is ignored",
 		"producer.override.acks=0":                                  "warning: all in-sync replicas",
-		"producer.override.interceptor.classes=com.example.Encrypt": "refusal: producer.override.interceptor.classes",
+		"producer.override.interceptor.classes=com.example.Encrypt": "rejected: producer.override.interceptor.classes",
 		"consumer.override.auto.offset.reset=latest":                "warning: a source has no consumer",
 		creates + "topic.creation.default.retention.ms=1":           "",
 		creates + "topic.creation.other.retention.ms=1":             "warning: topic.creation.other.retention.ms is ignored",
@@ -71,22 +71,22 @@ func TestWhatIsSaidAboutAKey(t *testing.T) {
 			name, value, _ := strings.Cut(pair, "=")
 			values[name] = value
 		}
-		r, kind, said := testCatalog().Check(values), "", ""
+		r, kind, message := testCatalog().Check(values), "", ""
 		switch {
-		case r.Refusal() != nil:
-			kind, said = "refusal", r.Refusal().Error()
+		case r.RejectedErr() != nil:
+			kind, message = "rejected", r.RejectedErr().Error()
 		case r.Errors() > 0:
-			kind, said = "error", r.Err("").Error()
+			kind, message = "error", r.Err("").Error()
 		case len(r.Warnings) > 0:
-			kind, said = "warning", strings.Join(r.Warnings, "; ")+"."
+			kind, message = "warning", strings.Join(r.Warnings, "; ")+"."
 		}
-		if wantKind, words, _ := strings.Cut(want, ": "); kind != wantKind || !strings.Contains(said, words) {
-			t.Errorf("%s: %s: %s, want %s", text, kind, said, want)
+		if wantKind, words, _ := strings.Cut(want, ": "); kind != wantKind || !strings.Contains(message, words) {
+			t.Errorf("%s: %s: %s, want %s", text, kind, message, want)
 		}
 	}
 }
 
-func TestSecretsAreTakenOutOfText(t *testing.T) {
+func TestSecretsAreRedacted(t *testing.T) {
 	t.Parallel()
 	written := map[string]string{
 		"connector.class": "Source", "pass": "hunter2", "url": "db://me:p%40ss@host/db?password=other&x=1", "table": "${env:T}",

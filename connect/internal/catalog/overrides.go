@@ -15,7 +15,7 @@ func Override(name string) (kind, property string, ok bool) {
 	return kind, property, ok && (kind == client.Producer || kind == client.Consumer || kind == client.Admin)
 }
 
-// overrides checks the properties that a connector sets for its clients. Those that no client has are left to unknown.
+// overrides checks a connector's client overrides. Properties that no client has are reported later, as unknown keys.
 func (x *checker) overrides(sink bool) {
 	for _, name := range slices.Sorted(maps.Keys(x.values)) {
 		kind, property, ok := Override(name)
@@ -33,7 +33,7 @@ func (x *checker) overrides(sink bool) {
 		case sink && kind == client.Producer && slices.ContainsFunc(slices.Concat(client.Security(), client.Common()), connects):
 			k = plugin.Key{Type: secretOrText(&k), Ignored: "dead letters use the consumer's connections; set consumer.override." + property}
 		case sink && name == "producer.override.transaction.timeout.ms":
-			k = plugin.Key{Ignored: "it is for sources"}
+			k = plugin.Key{Ignored: "it applies only to sources"}
 		}
 		k.Name, k.Group, k.Importance = name, groupClients, plugin.Low
 		x.add("", []plugin.Key{k})

@@ -18,11 +18,11 @@ type Redactor struct {
 	shown   map[string]string
 }
 
-// shortestSecret is the length below which a value is more likely to be an ordinary word or number of a message.
-const shortestSecret = 4
+// minSecretLen is the length below which a match is more likely to be an ordinary word or number in a message.
+const minSecretLen = 4
 
-// Redactor returns what keeps secrets out of errors and logs. Passwords become stars, and what config providers filled
-// in becomes its reference. filled has those references by their values.
+// Redactor returns a Redactor for a configuration. It replaces passwords with asterisks, and values from config providers
+// with their references. filled maps those values to their references.
 func (c *Catalog) Redactor(written, resolved, filled map[string]string) Redactor {
 	shown, masked := maps.Clone(filled), c.Mask(resolved)
 	if shown == nil {
@@ -33,7 +33,7 @@ func (c *Catalog) Redactor(written, resolved, filled map[string]string) Redactor
 			shown[password] = cmp.Or(shown[password], hidden)
 		}
 	}
-	// A password such as "postgres" may also be the name of the user. To hide it there would garble messages, and give it away.
+	// A password such as "postgres" may also be the user name. Redacting it there would garble messages and reveal it.
 	for name, value := range c.Mask(written) {
 		if value == written[name] && value != resolved[name] {
 			continue // a reference
@@ -44,7 +44,7 @@ func (c *Catalog) Redactor(written, resolved, filled map[string]string) Redactor
 }
 
 func newRedactor(shown map[string]string) Redactor {
-	secrets := slices.DeleteFunc(slices.Sorted(maps.Keys(shown)), func(s string) bool { return len(s) < shortestSecret })
+	secrets := slices.DeleteFunc(slices.Sorted(maps.Keys(shown)), func(s string) bool { return len(s) < minSecretLen })
 	slices.SortStableFunc(secrets, func(a, b string) int { return len(b) - len(a) })
 	return Redactor{secrets: secrets, shown: shown}
 }
@@ -119,18 +119,18 @@ type redactedError struct {
 // Error returns the message without the secrets.
 func (e *redactedError) Error() string { return e.text }
 
-// Unwrap returns the error with them.
+// Unwrap returns the original, unredacted error.
 func (e *redactedError) Unwrap() error { return e.err }
 
-// Unresolve puts the references to config providers back into the configuration of a task, which a connector has made of its
-// resolved configuration, so that it can be stored. filled has the references by their values.
+// Unresolve restores the config provider references in a task configuration, which the connector generated from its
+// resolved configuration, so that it can be stored. filled maps resolved values to their references.
 func (c *Catalog) Unresolve(task, written, resolved, filled map[string]string) map[string]string {
 	var keys []plugin.Key
 	if connector := c.Connector(resolved["connector.class"]); connector != nil {
 		keys = connector.Keys
 	}
 	asWritten, asResolved := plugin.NewConfig(keys, written).All(), plugin.NewConfig(keys, resolved).All() // with aliases under both names
-	// In values that the connector has built, only secrets are looked for: the name of a table may be there by chance.
+	// In values that the connector built, replace only secrets: other values, such as a table name, may match by chance.
 	secrets := map[string]string{}
 	for name, masked := range c.Mask(resolved) {
 		for value, reference := range filled {

@@ -10,11 +10,11 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// hidden stands for a password wherever a configuration is shown.
+// hidden replaces a password wherever a configuration is displayed.
 const hidden = "***"
 
-// Mask returns a configuration that may be shown. References to config providers stay as
-// they are written: they hold no secret.
+// Mask returns a copy of a configuration with its secrets masked. Config provider references are left unchanged, because
+// they contain no secret.
 func (c *Catalog) Mask(values map[string]string) map[string]string {
 	shown := maps.Clone(values)
 	secret := map[string]bool{}
@@ -26,14 +26,14 @@ func (c *Catalog) Mask(values map[string]string) map[string]string {
 		}
 	}
 	for name, value := range shown {
-		shown[name] = maskOne(secret[name] || soundsSecret(name), value)
+		shown[name] = maskOne(secret[name] || looksSecret(name), value)
 	}
 	return shown
 }
 
-// soundsSecret knows the secrets of keys that no connector here declares: those of
-// clients, and of connectors that run elsewhere.
-func soundsSecret(name string) bool {
+// looksSecret recognizes secret keys by name. It covers keys that no connector in the catalog declares: client
+// properties, and keys of other connectors.
+func looksSecret(name string) bool {
 	name = strings.TrimRight(strings.ToLower(name), "123") // Connector/J has password1 to password3
 	return strings.HasSuffix(name, "password") || strings.HasSuffix(name, "secret") || strings.HasSuffix(name, "sasl.jaas.config") ||
 		strings.HasSuffix(name, "ssl.keystore.key") || strings.HasSuffix(name, "basic.auth.user.info") || strings.HasSuffix(name, "passphrase")
@@ -69,7 +69,7 @@ func maskURL(value string) string {
 		pairs := strings.Split(query, "&")
 		for i, pair := range pairs {
 			name, _, _ := strings.Cut(pair, "=")
-			if plain, err := url.QueryUnescape(name); err == nil && soundsSecret(plain) {
+			if plain, err := url.QueryUnescape(name); err == nil && looksSecret(plain) {
 				pairs[i] = name + "=" + hidden
 			}
 		}
@@ -78,12 +78,11 @@ func maskURL(value string) string {
 	return value[:start] + rest
 }
 
-// Unmask puts the secrets back that a configuration had when it was shown: a value that
-// comes back as [Catalog.Mask] gave it is unchanged. It fails where there is nothing to put
-// back.
+// Unmask restores masked secrets from the previous configuration: a value that equals the output of [Catalog.Mask] is
+// treated as unchanged. It returns an error if a masked value has no stored secret.
 func (c *Catalog) Unmask(values, before map[string]string) (map[string]string, error) {
 	shown := c.Mask(before)
-	whole := maps.Clone(values)
+	unmasked := maps.Clone(values)
 	var lost []string
 	for name, value := range values {
 		if !strings.Contains(value, hidden) {
@@ -91,14 +90,14 @@ func (c *Catalog) Unmask(values, before map[string]string) (map[string]string, e
 		}
 		old, had := before[name]
 		if had && value == shown[name] {
-			whole[name] = old
+			unmasked[name] = old
 		} else if value == hidden || maskURL(value) == value && (strings.Contains(value, "://") || strings.HasPrefix(value, "jdbc:")) {
 			lost = append(lost, name)
 		}
 	}
 	if len(lost) > 0 {
 		slices.Sort(lost)
-		return nil, fmt.Errorf("%s: %s stands for a password that was hidden, and there is none to put back; write the password", strings.Join(lost, ", "), hidden)
+		return nil, fmt.Errorf("%s: %s stands for a password that was masked, but no stored password matches; provide the actual password", strings.Join(lost, ", "), hidden)
 	}
-	return whole, nil
+	return unmasked, nil
 }

@@ -1,5 +1,5 @@
-// Package client knows the properties of Kafka's Java producer, consumer and admin client: which of them a worker obeys,
-// refuses or ignores, and the client options that they stand for.
+// Package client declares the properties of Kafka's Java producer, consumer and admin client: which of them a worker
+// supports, rejects or ignores, and the franz-go options that they map to.
 package client
 
 import (
@@ -17,7 +17,7 @@ const (
 	Admin    = "admin"
 )
 
-// Find returns the key of a property, without its prefix, of one kind of client. The value matters where only some are harmless.
+// Find returns the key for an unprefixed property of one kind of client. For interceptor.classes it depends on the value.
 func Find(kind, name, value string) (plugin.Key, bool) {
 	keys := slices.Concat(Keys(kind), Security(), Common())
 	at := slices.IndexFunc(keys, func(k plugin.Key) bool { return k.Name == name })
@@ -51,7 +51,7 @@ func Keys(kind string) []plugin.Key {
 	)
 }
 
-// ignored declares keys that are harmless for one reason.
+// ignored declares keys that are ignored for the same reason.
 func ignored(why string, names ...string) []plugin.Key {
 	keys := make([]plugin.Key, len(names))
 	for i, name := range names {
@@ -73,18 +73,18 @@ func interceptors() plugin.Key {
 
 func producerKeys() []plugin.Key {
 	return slices.Concat([]plugin.Key{
-		{Name: "compression.type", Default: "snappy", Refuse: refuseCodec, Doc: "Compression of batches: none, gzip, snappy, lz4 or zstd."},
-		{Name: "compression.gzip.level", Type: plugin.Whole, Doc: "Level of gzip, 1 to 9."},
+		{Name: "compression.type", Default: "snappy", Refuse: validateCodec, Doc: "Compression of batches: none, gzip, snappy, lz4 or zstd."},
+		{Name: "compression.gzip.level", Type: plugin.Whole, Doc: "Compression level for gzip, 1 to 9."},
 		{Name: "max.request.size", Type: plugin.Long, Default: "1048576", Doc: "Size limit of a batch before compression, up to 100 MiB."},
 		number("linger.ms", "How long a batch waits for more records. The end of a transaction does not wait."),
-		number("transaction.timeout.ms", "Timeout of a source's transactions."),
+		number("transaction.timeout.ms", "Transaction timeout of a source."),
 		{Name: "acks", Default: "all", Ignored: "records always wait for all in-sync replicas"},
 		{Name: "enable.idempotence", Default: "true", Ignored: "producers are always idempotent"},
 		interceptors(),
 	},
 		ignored("the codec's default level is used", "compression.lz4.level", "compression.zstd.level"),
 		ignored("batches grow up to max.request.size", "batch.size"),
-		ignored("a task buffers only what its connector read at once", "buffer.memory", "max.block.ms"),
+		ignored("a task buffers only one batch from its connector", "buffer.memory", "max.block.ms"),
 		ignored("records are retried, in order, until their transaction times out",
 			"retries", "delivery.timeout.ms", "max.in.flight.requests.per.connection"),
 		ignored("converters serialize records", "key.serializer", "value.serializer"),
@@ -99,19 +99,19 @@ func consumerKeys() []plugin.Key {
 	return slices.Concat([]plugin.Key{
 		{Name: "group.id", Doc: "Consumer group of a sink, connect-NAME by default. Only a connector may set it."},
 		{
-			Name: "auto.offset.reset", Default: "earliest", Refuse: refuseReset,
+			Name: "auto.offset.reset", Default: "earliest", Refuse: validateReset,
 			Doc: "Where a sink starts in a partition without an offset: earliest, latest, by_duration:PT1H, or none to fail.",
 		},
 		{
-			Name: "isolation.level", Default: "read_committed", Refuse: refuseIsolation,
+			Name: "isolation.level", Default: "read_committed", Refuse: validateIsolation,
 			Doc: "With read_uncommitted, a sink also gets the records of open and aborted transactions.",
 		},
-		{Name: "max.poll.records", Type: plugin.Whole, Default: "5000", Doc: "The most records that a sink gets at once."},
+		{Name: "max.poll.records", Type: plugin.Whole, Default: "5000", Doc: "Maximum number of records in one batch of a sink."},
 		number("max.poll.interval.ms", "How long a rebalance waits for a sink that is writing."),
 		number("session.timeout.ms", "Session timeout of a sink; the worker's by default."),
 		number("heartbeat.interval.ms", "Heartbeat interval of a sink; the worker's by default."),
-		number("fetch.min.bytes", "How much data a fetch waits for."),
-		number("fetch.max.wait.ms", "How long a fetch waits for that."),
+		number("fetch.min.bytes", "Minimum amount of data that a fetch waits for."),
+		number("fetch.max.wait.ms", "How long a fetch waits for fetch.min.bytes."),
 		number("fetch.max.bytes", "Size limit of a fetch response."),
 		number("max.partition.fetch.bytes", "Size limit of one partition in a fetch response."),
 		{Name: "client.rack", Doc: "Rack of the worker, to fetch from the nearest replica."},
@@ -130,14 +130,14 @@ func consumerKeys() []plugin.Key {
 	)
 }
 
-// Common returns the properties of all clients, other than those of [Security]. A worker has them without a prefix too.
+// Common returns the properties of all clients, except those of [Security]. A worker also accepts them without a prefix.
 func Common() []plugin.Key {
 	return slices.Concat([]plugin.Key{
-		{Name: "bootstrap.servers", Type: plugin.Items, Doc: "Brokers to start from, host:port."},
-		{Name: "client.id", Doc: "Name of the client in the logs and quotas of the brokers."},
+		{Name: "bootstrap.servers", Type: plugin.Items, Doc: "Bootstrap brokers, as host:port."},
+		{Name: "client.id", Doc: "Client id, used in broker logs and quotas."},
 		number("request.timeout.ms", "How long a client waits for a response."),
 		number("socket.connection.setup.timeout.ms", "How long a client waits for a connection."),
-		number("connections.max.idle.ms", "When an idle connection is closed, after 15 minutes at the latest."),
+		number("connections.max.idle.ms", "Idle time after which a connection is closed; at most 15 minutes."),
 		number("metadata.max.age.ms", "How often metadata is refreshed, which finds new topics and partitions."),
 	},
 		ignored("clients retry and reconnect with their own backoff", "retry.backoff.ms", "retry.backoff.max.ms", "reconnect.backoff.ms",
@@ -151,7 +151,7 @@ func Common() []plugin.Key {
 	)
 }
 
-// Security returns the properties of TLS and SASL. A worker has them without a prefix too.
+// Security returns the TLS and SASL properties. A worker also accepts them without a prefix.
 func Security() []plugin.Key {
 	const oauth = "sasl.oauthbearer."
 	text := func(name, doc string) plugin.Key { return plugin.Key{Name: name, Doc: doc} }
@@ -159,10 +159,10 @@ func Security() []plugin.Key {
 	return slices.Concat([]plugin.Key{
 		{Name: "security.protocol", Default: "PLAINTEXT", Doc: "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL."},
 		text("ssl.truststore.location", "File with the certificates to trust: PEM, PKCS12 or JKS."),
-		secret("ssl.truststore.password", "Its password; JKS needs none."),
+		secret("ssl.truststore.password", "Password of the trust store; JKS needs none."),
 		text("ssl.truststore.certificates", "The certificates to trust, in PEM."),
 		text("ssl.keystore.location", "File with the client's certificate and key: PEM, PKCS12 or JKS."),
-		secret("ssl.keystore.password", "Its password."),
+		secret("ssl.keystore.password", "Password of the key store."),
 		secret("ssl.key.password", "Password of the key in a JKS store."),
 		text("ssl.keystore.certificate.chain", "The client's certificates, in PEM."),
 		secret("ssl.keystore.key", "The client's key, in PEM and not encrypted."),
@@ -171,7 +171,7 @@ func Security() []plugin.Key {
 		{Name: "ssl.cipher.suites", Type: plugin.Items, Doc: "The allowed cipher suites."},
 		{
 			Name: "ssl.engine.factory.class", Default: "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory",
-			Refused: "a Java class cannot decide whom to trust here; use ssl.truststore.location and ssl.keystore.location",
+			Refused: "a Java SSL engine factory cannot run here; use ssl.truststore.location and ssl.keystore.location",
 		},
 		text("sasl.mechanism", "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER."),
 		secret("sasl.jaas.config", "The login: username, password and tokenauth, or clientId, clientSecret, scope, extension_* and ssl.*."),
@@ -187,11 +187,11 @@ func Security() []plugin.Key {
 	},
 		ignored("the type of a store is detected from its content", "ssl.keystore.type", "ssl.truststore.type"),
 		ignored("the newest version in ssl.enabled.protocols is used", "ssl.protocol"),
-		ignored("TLS is that of Go's standard library",
+		ignored("TLS is provided by Go's standard library",
 			"security.providers", "ssl.provider", "ssl.keymanager.algorithm", "ssl.trustmanager.algorithm", "ssl.secure.random.implementation"),
 		ignored("sasl.mechanism alone selects how clients log in",
 			"sasl.client.callback.handler.class", "sasl.login.callback.handler.class", "sasl.login.class", oauth+"jwt.retriever.class"),
-		ignored("sasl.mechanism=GSSAPI is refused", "sasl.kerberos.kinit.cmd", "sasl.kerberos.min.time.before.relogin",
+		ignored("sasl.mechanism=GSSAPI is not supported", "sasl.kerberos.kinit.cmd", "sasl.kerberos.min.time.before.relogin",
 			"sasl.kerberos.service.name", "sasl.kerberos.ticket.renew.jitter", "sasl.kerberos.ticket.renew.window.factor"),
 		ignored("a token is renewed after 80 % of its lifetime, and a failed login is retried",
 			"sasl.login.refresh.buffer.seconds", "sasl.login.refresh.min.period.seconds", "sasl.login.refresh.window.factor",

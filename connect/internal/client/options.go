@@ -11,21 +11,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Properties are those of one client, without their prefix.
+// Properties holds the properties of one client, without their prefix.
 //
-// A stored connector may have values that were never checked. So a number that cannot be parsed counts as not set, and one
-// outside the range of the client library counts as the nearest that is inside.
+// A stored connector may have values that were never validated. A number that cannot be parsed is therefore treated as
+// unset, and one outside the client library's range is clamped.
 type Properties map[string]string
 
 func (p Properties) text(name string) string { return strings.ToLower(strings.TrimSpace(p[name])) }
 
-func (p Properties) number(name string, least, most int64) (int64, bool) {
+func (p Properties) number(name string, lo, hi int64) (int64, bool) {
 	n, err := strconv.ParseInt(p.text(name), 10, 64)
-	return min(max(n, least), most), err == nil && n >= 0
+	return min(max(n, lo), hi), err == nil && n >= 0
 }
 
-func (p Properties) duration(name string, least, most time.Duration) (time.Duration, bool) {
-	ms, ok := p.number(name, least.Milliseconds(), most.Milliseconds())
+func (p Properties) duration(name string, lo, hi time.Duration) (time.Duration, bool) {
+	ms, ok := p.number(name, lo.Milliseconds(), hi.Milliseconds())
 	return time.Duration(ms) * time.Millisecond, ok
 }
 
@@ -46,7 +46,7 @@ func (p Properties) CommonOptions() (opts []kgo.Opt) {
 	return opts
 }
 
-// MaxRequest is the most that a client sends or receives at once.
+// MaxRequest is the maximum size of a request or response.
 const MaxRequest = 100 << 20
 
 // MaxRecord returns the size limit of a producer's batches, and reports whether a property sets it.
@@ -62,7 +62,7 @@ func (p Properties) ProducerOptions() ([]kgo.Opt, error) {
 	name := p.text("compression.type")
 	codec, ok := codecs()[name]
 	if !ok {
-		return nil, fmt.Errorf("compression.type=%s of the producer: %s", name, refuseCodec(name))
+		return nil, fmt.Errorf("compression.type=%s of the producer: %s", name, validateCodec(name))
 	}
 	if level, ok := p.number("compression.gzip.level", 1, 9); ok && name == "gzip" {
 		codec = codec.WithLevel(int(level))
@@ -81,16 +81,16 @@ func codecs() map[string]kgo.CompressionCodec {
 	}
 }
 
-func refuseCodec(name string) string {
+func validateCodec(name string) string {
 	if _, ok := codecs()[strings.ToLower(strings.TrimSpace(name))]; !ok {
 		return "want none, gzip, snappy, lz4 or zstd"
 	}
 	return ""
 }
 
-// ConsumerOptions returns the options of a group consumer, other than where it starts. session and heartbeat are the defaults.
+// ConsumerOptions returns the options of a group consumer, except auto.offset.reset. session and heartbeat are defaults.
 func (p Properties) ConsumerOptions(session, heartbeat time.Duration) (opts []kgo.Opt) {
-	if d, ok := p.duration("session.timeout.ms", min(session, 6*time.Second), 30*time.Minute); ok { // what brokers allow by default
+	if d, ok := p.duration("session.timeout.ms", min(session, 6*time.Second), 30*time.Minute); ok { // the range that brokers allow by default
 		session = d
 	}
 	if d, ok := p.duration("heartbeat.interval.ms", 10*time.Millisecond, time.Hour); ok {
@@ -109,7 +109,7 @@ func (p Properties) ConsumerOptions(session, heartbeat time.Duration) (opts []kg
 	for name, option := range map[string]func(int32) kgo.ConsumerOpt{
 		"fetch.min.bytes": kgo.FetchMinBytes, "fetch.max.bytes": kgo.FetchMaxBytes, "max.partition.fetch.bytes": kgo.FetchMaxPartitionBytes,
 	} {
-		if n, ok := p.number(name, 1, MaxRequest-1<<20); ok { // the rest of a response needs room too
+		if n, ok := p.number(name, 1, MaxRequest-1<<20); ok { // leave space for the rest of the response
 			opts = append(opts, option(int32(n)))
 		}
 	}
@@ -125,14 +125,14 @@ func (p Properties) ConsumerOptions(session, heartbeat time.Duration) (opts []kg
 // ReadsUncommitted reports whether a consumer gets the records of open and aborted transactions.
 func (p Properties) ReadsUncommitted() bool { return p.text("isolation.level") == "read_uncommitted" }
 
-func refuseIsolation(level string) string {
+func validateIsolation(level string) string {
 	if level = strings.ToLower(strings.TrimSpace(level)); level != "read_committed" && level != "read_uncommitted" {
 		return "want read_committed or read_uncommitted"
 	}
 	return ""
 }
 
-// MaxPollRecords returns how many records a sink gets at once.
+// MaxPollRecords returns the maximum number of records in one batch of a sink.
 func (p Properties) MaxPollRecords() int {
 	n, _ := p.number("max.poll.records", 0, 1<<31-1)
 	return cmp.Or(int(n), 5000)
@@ -146,8 +146,8 @@ const (
 	ByDuration = "by_duration"
 )
 
-// Reset returns the strategy of auto.offset.reset, and the duration of [ByDuration]. An invalid value is an error: it may be meant
-// to leave records out.
+// Reset returns the auto.offset.reset strategy, and the duration for [ByDuration]. An invalid value is an error instead
+// of falling back to earliest, because the user may have meant to skip old records.
 func (p Properties) Reset() (strategy string, back time.Duration, err error) {
 	value := cmp.Or(p.text("auto.offset.reset"), Earliest)
 	if value == Earliest || value == Latest || value == None {
@@ -168,7 +168,7 @@ func (p Properties) Reset() (strategy string, back time.Duration, err error) {
 
 const wantReset = "want earliest, latest, none, or by_duration with an ISO 8601 duration, as in by_duration:P1DT12H"
 
-func refuseReset(value string) string {
+func validateReset(value string) string {
 	if _, _, err := (Properties{"auto.offset.reset": value}).Reset(); err != nil {
 		return wantReset
 	}

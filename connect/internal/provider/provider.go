@@ -1,5 +1,5 @@
-// Package provider fills references such as ${file:/run/secrets/db:password} into
-// configurations. Values are looked up when a task starts and stored nowhere.
+// Package provider resolves config provider references such as ${file:/run/secrets/db:password}.
+// Values are looked up when a task starts, and are never stored.
 package provider
 
 import (
@@ -13,20 +13,20 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// Source looks up what it is asked for, by path and key.
+// Source looks up a value by path and key.
 type Source func(path, key string) (string, error)
 
-// Machine is where values come from.
-type Machine struct {
+// Host gives providers access to files and environment variables.
+type Host struct {
 	ReadFile func(name string) ([]byte, error)
 	Getenv   func(name string) (string, bool)
 }
 
-// Set has the providers of a worker by name.
+// Set holds a worker's config providers by name.
 type Set map[string]Source
 
-// New reads config.providers and what belongs to it. Without them nothing is looked up.
-func New(properties map[string]string, m Machine) (Set, error) {
+// New creates the providers that config.providers lists. Without that property no reference is resolved.
+func New(properties map[string]string, h Host) (Set, error) {
 	set := Set{}
 	for _, name := range config.SplitList(properties["config.providers"]) {
 		prefix := "config.providers." + name + "."
@@ -34,15 +34,15 @@ func New(properties map[string]string, m Machine) (Set, error) {
 		paths := config.SplitList(properties[prefix+"param.allowed.paths"])
 		switch class[strings.LastIndexByte(class, '.')+1:] {
 		case "FileConfigProvider":
-			set[name] = m.file(paths)
+			set[name] = h.file(paths)
 		case "DirectoryConfigProvider":
-			set[name] = m.directory(paths)
+			set[name] = h.directory(paths)
 		case "EnvVarConfigProvider":
 			allowed, err := regexp.Compile("^(?:" + properties[prefix+"param.allowlist.pattern"] + ")$")
 			if err != nil {
 				return nil, fmt.Errorf("%sparam.allowlist.pattern: %w", prefix, err)
 			}
-			set[name] = m.variable(allowed, properties[prefix+"param.allowlist.pattern"] == "")
+			set[name] = h.variable(allowed, properties[prefix+"param.allowlist.pattern"] == "")
 		default:
 			return nil, fmt.Errorf("%sclass=%s: want FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider", prefix, class)
 		}
@@ -50,24 +50,24 @@ func New(properties map[string]string, m Machine) (Set, error) {
 	return set, nil
 }
 
-// inside says that a path is below one of the folders, or that there are none to be below.
-func inside(path string, folders []string) bool {
-	return len(folders) == 0 || slices.ContainsFunc(folders, func(folder string) bool {
-		below, err := filepath.Rel(folder, filepath.Clean(path))
-		return err == nil && below != ".." && !strings.HasPrefix(below, ".."+string(filepath.Separator))
+// isAllowed reports whether path is inside one of dirs. An empty list allows every path.
+func isAllowed(path string, dirs []string) bool {
+	return len(dirs) == 0 || slices.ContainsFunc(dirs, func(dir string) bool {
+		rel, err := filepath.Rel(dir, filepath.Clean(path))
+		return err == nil && rel != ".." && !strings.HasPrefix(rel, ".."+string(filepath.Separator))
 	})
 }
 
-func (m Machine) read(path string, allowed []string) ([]byte, error) {
-	if !inside(path, allowed) {
-		return nil, fmt.Errorf("%s is not below allowed.paths", path)
+func (h Host) read(path string, allowed []string) ([]byte, error) {
+	if !isAllowed(path, allowed) {
+		return nil, fmt.Errorf("%s is outside allowed.paths", path)
 	}
-	return m.ReadFile(path)
+	return h.ReadFile(path)
 }
 
-func (m Machine) file(allowed []string) Source {
+func (h Host) file(allowed []string) Source {
 	return func(path, key string) (string, error) {
-		text, err := m.read(path, allowed)
+		text, err := h.read(path, allowed)
 		if err != nil {
 			return "", err
 		}
@@ -83,49 +83,49 @@ func (m Machine) file(allowed []string) Source {
 	}
 }
 
-func (m Machine) directory(allowed []string) Source {
+func (h Host) directory(allowed []string) Source {
 	return func(path, key string) (string, error) {
 		if strings.ContainsRune(key, filepath.Separator) {
-			return "", fmt.Errorf("%s is no name of a file in %s", key, path)
+			return "", fmt.Errorf("%s is not a valid file name in %s", key, path)
 		}
-		text, err := m.read(filepath.Join(path, key), allowed)
+		text, err := h.read(filepath.Join(path, key), allowed)
 		if err != nil {
 			return "", err
 		}
 		if text, err = textfile.UTF8(text); err != nil {
 			return "", fmt.Errorf("%s: %w", filepath.Join(path, key), err)
 		}
-		return string(textfile.TrimEnd(text)), nil // echo and editors end a password with a line feed
+		return string(textfile.TrimEnd(text)), nil // echo and editors add a trailing newline to a password
 	}
 }
 
-func (m Machine) variable(allowed *regexp.Regexp, all bool) Source {
+func (h Host) variable(allowed *regexp.Regexp, all bool) Source {
 	return func(_, key string) (string, error) {
 		if !all && !allowed.MatchString(key) {
 			return "", fmt.Errorf("allowlist.pattern does not allow the variable %s", key)
 		}
-		value, ok := m.Getenv(key)
+		value, ok := h.Getenv(key)
 		if !ok {
-			return "", fmt.Errorf("there is no variable %s", key)
+			return "", fmt.Errorf("environment variable %s is not set", key)
 		}
 		return value, nil
 	}
 }
 
-// Resolve returns values with all references filled in. One to a provider that is not
-// configured stays as it is: it may be text.
+// Resolve returns values with all references resolved. A reference to a provider that is not configured is left
+// unchanged, because it may be literal text.
 func (s Set) Resolve(values map[string]string) (map[string]string, error) {
-	whole, _, err := s.Lookup(values)
-	return whole, err
+	resolved, _, err := s.Lookup(values)
+	return resolved, err
 }
 
-// Lookup is [Set.Resolve], and also returns the references by the text that was filled in for them.
-func (s Set) Lookup(values map[string]string) (whole, filled map[string]string, err error) {
+// Lookup is like [Set.Resolve], but also returns a map from each resolved value to its reference.
+func (s Set) Lookup(values map[string]string) (resolved, filled map[string]string, err error) {
 	reference := regexp.MustCompile(`\$\{([^}:]+):(?:([^}]*?):)?([^}:]*)\}`)
-	whole, filled = make(map[string]string, len(values)), map[string]string{}
+	resolved, filled = make(map[string]string, len(values)), map[string]string{}
 	for name, value := range values {
 		var failed error
-		whole[name] = reference.ReplaceAllStringFunc(value, func(text string) string {
+		resolved[name] = reference.ReplaceAllStringFunc(value, func(text string) string {
 			parts := reference.FindStringSubmatch(text)
 			source := s[parts[1]]
 			if source == nil {
@@ -142,5 +142,5 @@ func (s Set) Lookup(values map[string]string) (whole, filled map[string]string, 
 			return nil, nil, failed
 		}
 	}
-	return whole, filled, nil
+	return resolved, filled, nil
 }

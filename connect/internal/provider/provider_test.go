@@ -7,7 +7,7 @@ import (
 )
 
 func TestResolve(t *testing.T) {
-	m := Machine{
+	h := Host{
 		ReadFile: func(name string) ([]byte, error) {
 			files := map[string]string{"/run/db.properties": "password=s3cret\nuser=me", "/run/token": "abc"}
 			files["/run/saved"], files["/run/wide"] = "\uFEFFabc\r\n\r\n", "\xff\xfea\x00"
@@ -22,7 +22,7 @@ func TestResolve(t *testing.T) {
 		"config.providers": "file,dir,env", "config.providers.file.class": "org.apache.kafka.common.config.provider.FileConfigProvider",
 		"config.providers.file.param.allowed.paths": "/run", "config.providers.dir.class": "DirectoryConfigProvider",
 		"config.providers.env.class": "EnvVarConfigProvider", "config.providers.env.param.allowlist.pattern": "DB_.*",
-	}, m)
+	}, h)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,13 +37,13 @@ func TestResolve(t *testing.T) {
 	for text, want := range map[string]string{
 		"${file:/run/db.properties:no}": "has no key no", "${file:/etc/passwd:x}": "allowed.paths", "${file:/run/../etc/passwd:x}": "allowed.paths",
 		"${dir:/run:wide}":          "UTF-16",
-		"${dir:/run:../etc/passwd}": "no name of a file", "${env:HOME}": "allowlist.pattern", "${env:DB}": "allowlist.pattern", "${dir:/run:gone}": "no such file",
+		"${dir:/run:../etc/passwd}": "not a valid file name", "${env:HOME}": "allowlist.pattern", "${env:DB}": "allowlist.pattern", "${dir:/run:gone}": "no such file",
 	} {
 		if _, err := set.Resolve(map[string]string{"k": text}); err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "k: ") {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}
-	if _, err := New(map[string]string{"config.providers": "x", "config.providers.x.class": "Vault"}, m); err == nil {
-		t.Error("an unknown class was taken")
+	if _, err := New(map[string]string{"config.providers": "x", "config.providers.x.class": "Vault"}, h); err == nil {
+		t.Error("an unknown class was accepted")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// connectors are the configurations of connectors.
+// connectors returns the routes for connector configurations.
 func (a *API) connectors() []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /connectors", Handle: a.list},
@@ -85,9 +85,9 @@ func (a *API) list(r *http.Request) (any, error) {
 	all := map[string]map[string]any{}
 	for _, name := range names {
 		parts := map[string]any{}
-		info, gone := a.Worker.Connector(name)
-		status, gone2 := a.Worker.Status(name)
-		if gone != nil || gone2 != nil {
+		info, infoErr := a.Worker.Connector(name)
+		status, statusErr := a.Worker.Status(name)
+		if infoErr != nil || statusErr != nil {
 			continue // deleted meanwhile
 		}
 		if slices.Contains(expand, "info") {
@@ -108,12 +108,12 @@ func (a *API) create(r *http.Request) (any, error) {
 		State   string         `json:"initial_state"`
 		Offsets []position     `json:"initial_offsets"`
 
-		Tasks, Type any // what GET shows can be posted as it is
+		Tasks, Type any // ignored, so that a GET response can be posted unchanged
 	}
 	if err := rest.Read(r, maxBody, &body); err != nil {
 		return nil, err
 	}
-	config, err := flat(body.Config)
+	config, err := stringValues(body.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (a *API) put(r *http.Request) (any, error) {
 	if err := rest.Read(r, maxBody, &body); err != nil {
 		return nil, err
 	}
-	config, err := flat(body)
+	config, err := stringValues(body)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +161,7 @@ func (a *API) patch(r *http.Request) (any, error) {
 			delete(body, name)
 		}
 	}
-	set, err := flat(body)
+	set, err := stringValues(body)
 	if err != nil {
 		return nil, err
 	}

@@ -7,12 +7,11 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Loggers are the levels of a worker's log, by name.
+// Loggers gives access to a worker's log levels, by logger name.
 type Loggers interface {
-	// Levels returns the level of each logger, and when it was changed, in milliseconds; 0
-	// for never.
+	// Levels returns the level of each logger, and the time of its last change in Unix milliseconds (0 for never).
 	Levels() map[string]Level
-	// SetLevel changes the level of a logger and of those below it, and returns their names.
+	// SetLevel changes the level of a logger and its descendants, and returns their names.
 	SetLevel(name, level string) []string
 }
 
@@ -22,7 +21,7 @@ type Level struct {
 	Changed int64
 }
 
-// loggers are the levels of the log.
+// loggers returns the routes for log levels.
 func (a *API) loggers() []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /admin/loggers", Handle: func(*http.Request) (any, error) {

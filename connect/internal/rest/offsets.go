@@ -23,9 +23,9 @@ func readPositions(all []position) []plugin.Position {
 	return read
 }
 
-// offsets are where a connector stands.
+// offsets returns the routes for connector offsets.
 func (a *API) offsets() []rest.Route {
-	said := func(text string, err error) (any, error) {
+	respond := func(text string, err error) (any, error) {
 		return map[string]string{"message": text}, err
 	}
 	return []rest.Route{
@@ -47,10 +47,10 @@ func (a *API) offsets() []rest.Route {
 			if len(body.Offsets) == 0 {
 				return nil, rest.Errorf(http.StatusBadRequest, "Partitions / offsets need to be provided for an alter offsets request")
 			}
-			return said(a.Worker.AlterOffsets(r.Context(), r.PathValue("name"), readPositions(body.Offsets)))
+			return respond(a.Worker.AlterOffsets(r.Context(), r.PathValue("name"), readPositions(body.Offsets)))
 		}},
 		{Pattern: "DELETE /connectors/{name}/offsets", Handle: func(r *http.Request) (any, error) {
-			return said(a.Worker.ResetOffsets(r.Context(), r.PathValue("name")))
+			return respond(a.Worker.ResetOffsets(r.Context(), r.PathValue("name")))
 		}},
 	}
 }

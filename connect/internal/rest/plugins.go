@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// plugins are what configurations can name.
+// plugins returns the routes that list plugins and validate configurations.
 func (a *API) plugins() []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /connector-plugins", Handle: func(r *http.Request) (any, error) {
@@ -64,7 +64,7 @@ func (a *API) allPlugins(connectorsOnly bool) []pluginInfo {
 	return all
 }
 
-// keys returns those of any plugin; a connector's own come first, and then the worker's.
+// keys returns the configuration keys of a plugin. A connector's own keys come before the common ones.
 func (a *API) keys(class string) ([]plugin.Key, bool) {
 	c := a.Worker.Catalog
 	if x := c.Connector(class); x != nil {
@@ -82,7 +82,7 @@ func (a *API) keys(class string) ([]plugin.Key, bool) {
 	return nil, false
 }
 
-// definition is what there is to know of a key.
+// definition describes a configuration key.
 type definition struct {
 	Name       string   `json:"name"`
 	Type       string   `json:"type"`
@@ -115,8 +115,8 @@ func define(k *plugin.Key, order int) definition {
 	return d
 }
 
-// checked is what there is to say about the value of a key.
-type checked struct {
+// validatedValue is the validation result for the value of a key.
+type validatedValue struct {
 	Name        string   `json:"name"`
 	Value       *string  `json:"value"`
 	Recommended []string `json:"recommended_values"`
@@ -129,7 +129,7 @@ func (a *API) validate(r *http.Request) (any, error) {
 	if err := rest.Read(r, maxBody, &body); err != nil {
 		return nil, err
 	}
-	config, err := flat(body)
+	config, err := stringValues(body)
 	if err != nil {
 		return nil, err
 	}
@@ -138,13 +138,13 @@ func (a *API) validate(r *http.Request) (any, error) {
 		return nil, err
 	}
 	type pair struct {
-		Definition *definition `json:"definition"`
-		Value      checked     `json:"value"`
+		Definition *definition    `json:"definition"`
+		Value      validatedValue `json:"value"`
 	}
 	groups, pairs := []string{}, make([]pair, 0, len(report.Items))
 	shown := a.Worker.Catalog.Mask(config)
 	for _, item := range report.Items {
-		p := pair{Value: checked{Name: item.Key.Name, Recommended: notNil(item.Recommended), Errors: notNil(item.Errors), Visible: true}}
+		p := pair{Value: validatedValue{Name: item.Key.Name, Recommended: notNil(item.Recommended), Errors: notNil(item.Errors), Visible: true}}
 		if !item.Unknown {
 			d := define(&item.Key, item.Order)
 			p.Definition = &d

@@ -1,5 +1,5 @@
-// Package rest is Kafka Connect's REST API, one file a resource. Handlers read requests
-// and write answers; the worker decides.
+// Package rest implements Kafka Connect's REST API, with one file per resource. Handlers only parse requests
+// and format responses; the logic is in package worker.
 package rest
 
 import (
@@ -35,7 +35,7 @@ func (a *API) Handler() http.Handler {
 	}
 	mux.Handle("GET /metrics", telemetry.Collector{Metrics: metric.Connect(), Samples: a.Worker.Samples}.Handler())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if path := strings.TrimSuffix(r.URL.Path, "/"); path != "" { // clients ask for /connectors/ too
+		if path := strings.TrimSuffix(r.URL.Path, "/"); path != "" { // clients also request /connectors/
 			r.URL.Path = path
 			r.URL.RawPath = strings.TrimSuffix(r.URL.RawPath, "/")
 		}
@@ -47,7 +47,7 @@ func (a *API) Handler() http.Handler {
 	})
 }
 
-// afterStart makes a route wait until the worker knows its connectors.
+// afterStart makes a route wait until the worker has loaded its connectors.
 func (a *API) afterStart(route rest.Route) rest.Route {
 	return rest.Route{Pattern: route.Pattern, Handle: func(r *http.Request) (any, error) {
 		if err := rest.Buffer(r, maxBody); err != nil {
@@ -72,8 +72,8 @@ func noRoute(r *http.Request, mux *http.ServeMux) error {
 	return rest.Errorf(http.StatusNotFound, "HTTP 404 Not Found")
 }
 
-// flat turns the values of a configuration into text: clients send numbers and booleans.
-func flat(values map[string]any) (map[string]string, error) {
+// stringValues converts configuration values to strings, because clients also send numbers and booleans.
+func stringValues(values map[string]any) (map[string]string, error) {
 	all := make(map[string]string, len(values))
 	for name, value := range values {
 		switch x := value.(type) {
@@ -86,7 +86,7 @@ func flat(values map[string]any) (map[string]string, error) {
 		case bool:
 			all[name] = fmt.Sprint(x)
 		default:
-			return nil, rest.Errorf(http.StatusBadRequest, "%s: want text, a number or a boolean, not a list or an object", name)
+			return nil, rest.Errorf(http.StatusBadRequest, "%s: want a string, a number or a boolean, not a list or an object", name)
 		}
 	}
 	return all, nil

@@ -6,19 +6,19 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// root is what a worker says of itself.
+// root returns the routes for the worker's version and health.
 func (a *API) root() []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /{$}", Handle: func(*http.Request) (any, error) {
 			return map[string]string{"version": a.Version, "commit": a.Commit, "kafka_cluster_id": a.Worker.ClusterID()}, nil
 		}},
 		{Pattern: "GET /health", Handle: func(*http.Request) (any, error) {
-			waits, starting := a.Worker.Health()
+			waitingFor, starting := a.Worker.Health()
 			switch {
 			case starting:
-				return rest.Response{Status: http.StatusServiceUnavailable, Body: health{"starting", "Worker is still starting up: " + waits}}, nil
-			case waits != "":
-				return rest.Response{Status: http.StatusInternalServerError, Body: health{"unhealthy", waits}}, nil
+				return rest.Response{Status: http.StatusServiceUnavailable, Body: health{"starting", "Worker is still starting up: " + waitingFor}}, nil
+			case waitingFor != "":
+				return rest.Response{Status: http.StatusInternalServerError, Body: health{"unhealthy", waitingFor}}, nil
 			}
 			return health{"healthy", "Worker has completed startup and is ready to handle requests."}, nil
 		}},

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// states are what connectors do, and what they should do.
+// states returns the routes for connector status, target state and restarts.
 func (a *API) states() []rest.Route {
 	target := func(t state.Target, status int) func(*http.Request) (any, error) {
 		return func(r *http.Request) (any, error) {
@@ -27,37 +27,37 @@ func (a *API) states() []rest.Route {
 	}
 }
 
-type phase struct {
-	State  state.Phase `json:"state"`
-	Worker string      `json:"worker_id"`
-	Trace  string      `json:"trace,omitempty"`
+type stateInfo struct {
+	State  state.RunState `json:"state"`
+	Worker string         `json:"worker_id"`
+	Trace  string         `json:"trace,omitempty"`
 	// Version is the connector's.
 	Version string `json:"version,omitempty"`
-	// Progress and Backlog are not in Kafka Connect's answers.
+	// Progress and Backlog are not in Kafka Connect's responses.
 	Progress *state.Progress `json:"progress,omitempty"`
 	Backlog  *state.Backlog  `json:"backlog,omitempty"`
 }
 
-type taskPhase struct {
+type taskStateInfo struct {
 	ID int `json:"id"`
-	phase
+	stateInfo
 }
 
 type status struct {
-	Name      string      `json:"name"`
-	Connector phase       `json:"connector"`
-	Tasks     []taskPhase `json:"tasks"`
-	Type      string      `json:"type"`
+	Name      string          `json:"name"`
+	Connector stateInfo       `json:"connector"`
+	Tasks     []taskStateInfo `json:"tasks"`
+	Type      string          `json:"type"`
 }
 
-func showPhase(s state.Status) phase {
-	return phase{s.State, s.Worker, s.Trace, s.Version, s.Progress, s.Backlog}
+func showState(s state.Status) stateInfo {
+	return stateInfo{s.State, s.Worker, s.Trace, s.Version, s.Progress, s.Backlog}
 }
 
 func showStatus(s worker.Status) status {
-	shown := status{Name: s.Name, Connector: showPhase(s.Connector), Tasks: []taskPhase{}, Type: s.Kind}
+	shown := status{Name: s.Name, Connector: showState(s.Connector), Tasks: []taskStateInfo{}, Type: s.Kind}
 	for n, task := range s.Tasks {
-		shown.Tasks = append(shown.Tasks, taskPhase{n, showPhase(task)})
+		shown.Tasks = append(shown.Tasks, taskStateInfo{n, showState(task)})
 	}
 	return shown
 }
@@ -75,8 +75,8 @@ func (a *API) restart(r *http.Request) (any, error) {
 		return rest.Response{Status: http.StatusNoContent}, nil
 	}
 	mark := func(s *state.Status) {
-		if !onlyFailed || s.State == state.Failed {
-			s.State, s.Trace = state.Restarting, ""
+		if !onlyFailed || s.State == state.StateFailed {
+			s.State, s.Trace = state.StateRestarting, ""
 		}
 	}
 	mark(&before.Connector)

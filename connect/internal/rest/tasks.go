@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// tasks are the tasks of a connector.
+// tasks returns the routes for a connector's tasks.
 func (a *API) tasks() []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /connectors/{name}/tasks", Handle: func(r *http.Request) (any, error) {
@@ -39,7 +39,7 @@ func (a *API) tasks() []rest.Route {
 			if err != nil {
 				return nil, err
 			}
-			return taskPhase{n, showPhase(status.Tasks[n])}, nil
+			return taskStateInfo{n, showState(status.Tasks[n])}, nil
 		}},
 		{Pattern: "POST /connectors/{name}/tasks/{task}/restart", Handle: func(r *http.Request) (any, error) {
 			n, status, err := a.task(r)
@@ -51,7 +51,7 @@ func (a *API) tasks() []rest.Route {
 	}
 }
 
-// task reads which task a path names.
+// task returns the task number in the request path, and the status of its connector.
 func (a *API) task(r *http.Request) (int, worker.Status, error) {
 	status, err := a.Worker.Status(r.PathValue("name"))
 	if err != nil {

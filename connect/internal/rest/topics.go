@@ -6,7 +6,7 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// topics are those that a connector has used.
+// topics returns the routes for a connector's active topics.
 func (a *API) topics() []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /connectors/{name}/topics", Handle: func(r *http.Request) (any, error) {
@@ -18,7 +18,7 @@ func (a *API) topics() []rest.Route {
 			return map[string]any{name: map[string]any{"topics": topics}}, err
 		}},
 		{Pattern: "PUT /connectors/{name}/topics/reset", Handle: func(r *http.Request) (any, error) {
-			return rest.Response{Status: http.StatusAccepted}, a.Worker.ForgetTopics(r.Context(), r.PathValue("name"))
+			return rest.Response{Status: http.StatusAccepted}, a.Worker.ResetTopics(r.Context(), r.PathValue("name"))
 		}},
 	}
 }

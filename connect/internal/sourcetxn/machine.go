@@ -1,9 +1,9 @@
 // Package sourcetxn decides what a source task does next. It is a pure state machine: the task
-// carries out each [Action] and reports its [Result].
+// executes each [Action] and reports its [Result].
 //
-// Records and the positions behind them commit together or not at all. A transaction is therefore
-// committed only after a batch without More. When records of earlier batches are lost with an aborted
-// transaction, the source is opened again and reads on from its committed positions, as after a crash.
+// Records and the positions that cover them are committed atomically. A transaction is therefore
+// committed only after a batch without More. When an abort discards the records of earlier batches,
+// the source is reopened and resumes from its committed positions, as after a crash.
 package sourcetxn
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Kind says what an [Action] is.
+// Kind is the type of an [Action].
 type Kind int8
 
 // The actions.
@@ -24,45 +24,45 @@ const (
 	Send                // send records in the transaction
 	Abort               // abort the transaction
 	Commit              // add positions to the transaction, and commit it
-	Confirm             // tell the source that the positions are committed
+	Confirm             // notify the source that the positions are committed
 	End                 // end the task
 )
 
 // Action is what the task does next. R is the type of a record that is ready to be sent.
 type Action[R any] struct {
-	Kind      Kind
-	Longest   bool              // Open: ask for the longest transaction timeout that the broker allows
-	Until     time.Time         // Read: interrupt the source then; zero for never
-	Records   []R               // Reject, Send
-	Reasons   map[int]error     // Reject: by index in Records
-	Chunk     int               // Send: wait for the broker after this many bytes; 0 for no limit
-	Positions []plugin.Position // Commit, Confirm
-	Count     int               // Commit: records in the transaction
-	Err       error             // End: nil for a task that was stopped
+	Kind       Kind
+	MaxTimeout bool              // Open: use the maximum transaction timeout that the broker allows
+	Until      time.Time         // Read: interrupt the source at this time; zero for never
+	Records    []R               // Reject, Send
+	Reasons    map[int]error     // Reject: by index in Records
+	Chunk      int               // Send: wait for the broker after this many bytes; 0 for no limit
+	Positions  []plugin.Position // Commit, Confirm
+	Count      int               // Commit: records in the transaction
+	Err        error             // End: nil for a task that was stopped
 }
 
-// Result is what came of an [Action].
+// Result is the outcome of an [Action].
 type Result[R any] struct {
 	Now      time.Time
-	Stopping bool // the task was told to stop
+	Stopping bool // the task is being stopped
 	Err      error
 
 	Timeout   time.Duration     // Open: the transaction timeout of the new producer
 	Records   []R               // Read, Reject
 	Positions []plugin.Position // Read
 	More      bool              // Read
-	Refused   map[int]error     // Send: by index; the broker may refuse good records together with a bad one
+	Rejected  map[int]error     // Send: by index; the broker may reject good records together with a bad one
 }
 
-// Config is what a [Machine] needs to know.
+// Config configures a [Machine].
 type Config[R any] struct {
 	// Interval is how long a transaction collects batches; 0 commits after each batch without More.
 	Interval time.Duration
-	// Size returns the bytes of a record.
+	// Size returns the size of a record in bytes.
 	Size func(R) int
-	// Like returns a test for records that the broker would refuse for the same reason as this one.
-	// It recognizes a record that is read again, whose bytes may differ by a timestamp.
-	Like func(refused R, reason error) func(R) bool
+	// SimilarTo returns a predicate that matches records which the broker would reject for the same reason as this one.
+	// It must recognize a record that is read again, whose bytes may differ in a timestamp.
+	SimilarTo func(rejected R, reason error) func(R) bool
 }
 
 // Machine is the state of one source task. Its first action is [Open], the zero [Action].
@@ -70,31 +70,31 @@ type Machine[R any] struct {
 	config Config[R]
 	last   Action[R]
 
-	now      time.Time
-	stopping bool
-	timeout  time.Duration
-	longest  bool // timeout is the broker's maximum
-	chunk    int
+	now        time.Time
+	stopping   bool
+	timeout    time.Duration
+	maxTimeout bool // timeout is the broker's maximum
+	chunk      int
 
-	batch  Result[R] // read, and not in the transaction yet
-	txn    transaction
-	search *search[R] // for the records that the broker refuses, while it lasts
-	ending *Action[R] // follows the abort that is under way
+	batch      Result[R] // read, but not yet part of the transaction
+	txn        transaction
+	search     *search[R] // the bisection for rejected records; nil unless one is in progress
+	afterAbort *Action[R] // the action after the abort that is in progress
 
 	// Since the last commit:
-	refusals []refusal[R]
-	timeouts int
-	rereads  int
+	rejections []rejection[R]
+	timeouts   int
+	rereads    int
 }
 
-// transaction is what was read since the last commit.
+// transaction tracks the batches read since the last commit.
 type transaction struct {
 	positions []plugin.Position
 	count     int       // records sent
-	more      bool      // the last batch had More, so no position is behind its records
+	more      bool      // the last batch had More, so no position covers its records yet
 	long      bool      // some batch had More
-	since     time.Time // of the first batch; zero if there was none
-	began     time.Time // before the first record was sent; zero if the broker knows of no transaction
+	since     time.Time // time of the first batch; zero if there was none
+	began     time.Time // time just before the first send; zero if no transaction is open on the broker
 }
 
 // New returns the machine of a task that has not opened its source yet.
@@ -109,9 +109,9 @@ func (m *Machine[R]) Step(r Result[R]) Action[R] {
 
 func (m *Machine[R]) step(r *Result[R]) Action[R] {
 	switch {
-	case m.ending != nil: // If the abort failed, the next producer or the timeout ends the transaction.
-		next := *m.ending
-		m.ending = nil
+	case m.afterAbort != nil: // If the abort failed, the next producer or the timeout ends the transaction.
+		next := *m.afterAbort
+		m.afterAbort = nil
 		return next
 	case m.last.Kind == Read && m.stopping:
 		return m.stop()
@@ -124,26 +124,26 @@ func (m *Machine[R]) step(r *Result[R]) Action[R] {
 	}
 }
 
-// succeeded goes on after an action that did not fail.
+// succeeded returns the action that follows a successful one.
 func (m *Machine[R]) succeeded(r *Result[R]) Action[R] {
 	switch m.last.Kind {
 	case Open:
-		m.timeout, m.longest = r.Timeout, m.last.Longest
+		m.timeout, m.maxTimeout = r.Timeout, m.last.MaxTimeout
 		return m.read()
 	case Read:
 		m.batch = *r
-		return m.screen()
+		return m.filterRejected()
 	case Reject:
 		m.batch.Records = r.Records
 		return m.send()
 	case Send:
-		return m.sent(r.Refused)
+		return m.sent(r.Rejected)
 	case Abort:
 		m.txn.began = time.Time{}
 		return m.probe()
 	case Commit:
 		positions := m.txn.positions
-		m.txn, m.refusals, m.timeouts, m.rereads = transaction{}, nil, 0, 0
+		m.txn, m.rejections, m.timeouts, m.rereads = transaction{}, nil, 0, 0
 		return Action[R]{Kind: Confirm, Positions: positions}
 	case Confirm:
 		return m.read()
@@ -166,7 +166,7 @@ func (m *Machine[R]) read() Action[R] {
 	return next
 }
 
-// interval leaves time to commit, also where the broker allows less than the configuration asks for.
+// interval returns the commit interval. It is shortened if the broker's timeout would leave no time to commit.
 func (m *Machine[R]) interval() time.Duration {
 	if m.config.Interval >= m.timeout {
 		return m.timeout / 2
@@ -189,7 +189,7 @@ func (m *Machine[R]) sendRecords(records []R) Action[R] {
 	return Action[R]{Kind: Send, Records: records, Chunk: m.chunk}
 }
 
-// accepted makes the batch a part of the transaction, and commits if that is due.
+// accepted adds the batch to the transaction, and commits if a commit is due.
 func (m *Machine[R]) accepted() Action[R] {
 	t, b := &m.txn, m.batch
 	m.batch = Result[R]{}
@@ -211,7 +211,7 @@ func (m *Machine[R]) commit() Action[R] {
 	return Action[R]{Kind: Commit, Positions: m.txn.positions, Count: m.txn.count}
 }
 
-// stop commits what has its positions. Anything else is read again at the next start.
+// stop commits the transaction if positions cover all its records. Otherwise they are read again at the next start.
 func (m *Machine[R]) stop() Action[R] {
 	if m.txn.more || m.txn.since.IsZero() {
 		return m.end(nil)
@@ -219,17 +219,17 @@ func (m *Machine[R]) stop() Action[R] {
 	return m.commit()
 }
 
-// end ends the task. It aborts first, because an open transaction holds up consumers until it times out.
+// end ends the task. It aborts first, because an open transaction blocks consumers until it times out.
 func (m *Machine[R]) end(err error) Action[R] {
 	return m.abortThen(Action[R]{Kind: End, Err: err})
 }
 
-// reopen drops the transaction, and reads on from the committed positions.
-func (m *Machine[R]) reopen(longest bool) Action[R] {
+// reopen aborts the transaction, and resumes from the committed positions.
+func (m *Machine[R]) reopen(maxTimeout bool) Action[R] {
 	if m.stopping {
 		return m.end(nil)
 	}
-	return m.abortThen(Action[R]{Kind: Open, Longest: longest})
+	return m.abortThen(Action[R]{Kind: Open, MaxTimeout: maxTimeout})
 }
 
 func (m *Machine[R]) abortThen(next Action[R]) Action[R] {
@@ -238,7 +238,7 @@ func (m *Machine[R]) abortThen(next Action[R]) Action[R] {
 	if !open {
 		return next
 	}
-	m.ending = &next
+	m.afterAbort = &next
 	return Action[R]{Kind: Abort}
 }
 
@@ -247,12 +247,12 @@ func (m *Machine[R]) expired() bool {
 	return !m.txn.began.IsZero() && !m.now.Before(m.txn.began.Add(m.timeout))
 }
 
-// timedOut tries again with the longest timeout. A task does not start with that one, because the transaction of a
-// worker that is lost holds up consumers for as long. A single timeout proves nothing: the broker may have been down.
+// timedOut retries with the maximum timeout. A task does not start with that timeout, because the open transaction of a
+// crashed worker would block consumers for that long. One timeout is not conclusive: the broker may have been down.
 func (m *Machine[R]) timedOut(err error) Action[R] {
 	m.timeouts++
 	switch {
-	case m.timeouts < 2 || !m.longest:
+	case m.timeouts < 2 || !m.maxTimeout:
 		return m.reopen(true)
 	case m.txn.long:
 		return m.end(&TimeoutError{Timeout: m.timeout, Records: m.txn.count})
@@ -263,13 +263,13 @@ func (m *Machine[R]) timedOut(err error) Action[R] {
 	}
 }
 
-// TimeoutError means that the records between two positions take longer than the broker allows a transaction.
+// TimeoutError reports that the records between two positions do not fit into the broker's maximum transaction timeout.
 type TimeoutError struct {
 	Timeout time.Duration
-	Records int // sent by then
+	Records int // records sent before the timeout
 }
 
-// Error names the choices.
+// Error describes the problem and the possible remedies.
 func (e *TimeoutError) Error() string {
 	return fmt.Sprintf("the source read %d records in %s without reaching a position that it could resume from, and the broker allows "+
 		"no longer transaction; none of them is committed. This happens where rows have no unique key and share one timestamp, "+

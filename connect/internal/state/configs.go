@@ -1,6 +1,5 @@
-// Package state is what the workers of a connect cluster know: the records of its three
-// topics, in Kafka Connect's formats, and what they add up to. It decides nothing and acts
-// on nothing.
+// Package state encodes the records of a Connect cluster's config, offset and status topics, in Kafka Connect's formats,
+// and builds in-memory views from them. It makes no decisions and performs no I/O.
 package state
 
 import (
@@ -12,45 +11,44 @@ import (
 	"strings"
 )
 
-// Target is what a connector should do.
+// Target is the target state of a connector.
 type Target string
 
-// The targets.
+// The target states.
 const (
 	Started Target = "STARTED"
 	Paused  Target = "PAUSED"
 	Stopped Target = "STOPPED"
 )
 
-// Connector is one connector as it is configured.
+// Connector is the stored configuration of one connector.
 type Connector struct {
 	Config map[string]string
 	Target Target
-	Tasks  []map[string]string // nil before there are any
-	// Whole is false after compaction took some of the tasks' configurations; they have to
-	// be made again.
-	Whole bool
-	// Clear is false from when tasks are written until the producers of all earlier ones are
-	// fenced. Tasks of a source must not run before: a lost worker may still read what they
-	// read.
-	Clear   bool
-	Fenced  int // how many producers there were then
-	Version int // counts what changed it
+	Tasks  []map[string]string // nil until task configurations are committed
+	// TasksComplete is false if compaction removed some task configurations of the last commit. They must then be
+	// regenerated.
+	TasksComplete bool
+	// ZombiesFenced is false from the time new task configurations are committed until the producers of all earlier tasks
+	// are fenced. Source tasks must not start before then, because a zombie task may still be reading the same data.
+	ZombiesFenced    bool
+	FencingTaskCount int // task count in the last fencing record: the producers to fence next time
+	Version          int // incremented on each change
 }
 
-// Restart asks for a restart, at once.
+// Restart is a request for an immediate restart.
 type Restart struct {
 	Connector  string
-	Tasks      bool // the tasks too
-	Task       int  // one task alone; -1 for none
+	Tasks      bool // also restart the tasks
+	Task       int  // restart only this task; -1 for none
 	OnlyFailed bool
 }
 
-// Configs adds up the topic of configurations. The zero Configs is empty.
+// Configs is the view of the config topic. The zero value is empty.
 type Configs struct {
 	connectors map[string]*Connector
-	deferred   map[string]map[int]map[string]string // of tasks that are not committed yet
-	targets    map[string]Target                    // also of connectors that come later
+	deferred   map[string]map[int]map[string]string // task configurations that are not committed yet
+	targets    map[string]Target                    // may include connectors whose configuration comes later in the topic
 	loggers    map[string]string
 }
 
@@ -63,9 +61,9 @@ func (c *Configs) Connector(name string) (Connector, bool) {
 	if !ok {
 		return Connector{}, false
 	}
-	whole := *x
-	whole.Target = c.target(name)
-	return whole, true
+	connector := *x
+	connector.Target = c.target(name)
+	return connector, true
 }
 
 func (c *Configs) target(name string) Target {
@@ -78,7 +76,7 @@ func (c *Configs) target(name string) Target {
 // Loggers returns the levels that were set for all workers.
 func (c *Configs) Loggers() map[string]string { return maps.Clone(c.loggers) }
 
-// The beginnings of keys.
+// The key prefixes of the config topic.
 const (
 	connectorKey = "connector-"
 	taskKey      = "task-"
@@ -89,8 +87,8 @@ const (
 	loggerKey    = "logger-cluster-"
 )
 
-// Apply takes a record. It returns the restart that a record asks for, if it does. Records
-// that others wrote and nobody here knows are left alone.
+// Apply applies a record, and returns the restart that it requests, if any. Records of unknown types, such as those of
+// Java workers, are ignored.
 func (c *Configs) Apply(key string, value []byte) (*Restart, error) {
 	if c.connectors == nil {
 		*c = Configs{connectors: map[string]*Connector{}, deferred: map[string]map[int]map[string]string{}, targets: map[string]Target{}, loggers: map[string]string{}}
@@ -135,7 +133,7 @@ func (c *Configs) applyConnector(name string, value []byte) error {
 	}
 	x := c.connectors[name]
 	if x == nil {
-		x = &Connector{Whole: true}
+		x = &Connector{TasksComplete: true}
 		c.connectors[name] = x
 	}
 	x.Config = p.Properties
@@ -143,9 +141,9 @@ func (c *Configs) applyConnector(name string, value []byte) error {
 	return nil
 }
 
-// applyTask keeps the configuration of a task until the record that commits all of them.
+// applyTask buffers a task configuration until the connector's commit record arrives.
 func (c *Configs) applyTask(name string, value []byte) error {
-	dash := strings.LastIndexByte(name, '-') // names have dashes
+	dash := strings.LastIndexByte(name, '-') // connector names may contain dashes
 	if dash < 0 || value == nil {
 		return nil
 	}
@@ -180,11 +178,11 @@ func (c *Configs) applyCommit(name string, value []byte) error {
 	for n := 0; n < commit.Tasks && c.deferred[name][n] != nil; n++ {
 		tasks = append(tasks, c.deferred[name][n])
 	}
-	x.Whole = len(tasks) == commit.Tasks
-	if !x.Whole {
+	x.TasksComplete = len(tasks) == commit.Tasks
+	if !x.TasksComplete {
 		return nil
 	}
-	x.Tasks, x.Clear = tasks, false
+	x.Tasks, x.ZombiesFenced = tasks, false
 	x.Version++
 	delete(c.deferred, name)
 	return nil
@@ -218,7 +216,7 @@ func (c *Configs) applyFencing(name string, value []byte) error {
 		Count int `json:"task-count"`
 	}
 	err := json.Unmarshal(value, &f)
-	x.Fenced, x.Clear = f.Count, true
+	x.FencingTaskCount, x.ZombiesFenced = f.Count, true
 	return err
 }
 

@@ -12,20 +12,19 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Offsets adds up the topic of source offsets. The zero Offsets is empty.
+// Offsets is the view of the source offsets topic. The zero value is empty.
 type Offsets struct {
-	connectors map[string]map[string]place
+	connectors map[string]map[string]offsetEntry
 }
 
-// place is where a source stands in one of its partitions. The key stays as it was first
-// written: others order the names in it in their own way, and compaction and partitioning
-// go by its bytes.
-type place struct {
+// offsetEntry is the offset of one source partition. It keeps the record key exactly as it was written, because Java
+// workers may order its JSON fields differently, and compaction and partitioning depend on the bytes.
+type offsetEntry struct {
 	key      []byte
 	position plugin.Position
 }
 
-// Apply takes a record.
+// Apply applies a record.
 func (o *Offsets) Apply(key, value []byte) error {
 	name, partition, err := readOffsetKey(key)
 	if err != nil {
@@ -36,34 +35,34 @@ func (o *Offsets) Apply(key, value []byte) error {
 		delete(o.connectors[name], id)
 		return nil
 	}
-	offset, err := object(value)
+	offset, err := parseObject(value)
 	if err != nil {
 		return fmt.Errorf("offset of %s: %w", name, err)
 	}
 	if o.connectors == nil {
-		o.connectors = map[string]map[string]place{}
+		o.connectors = map[string]map[string]offsetEntry{}
 	}
 	if o.connectors[name] == nil {
-		o.connectors[name] = map[string]place{}
+		o.connectors[name] = map[string]offsetEntry{}
 	}
-	o.connectors[name][id] = place{key: key, position: plugin.Position{Partition: partition, Offset: offset}}
+	o.connectors[name][id] = offsetEntry{key: key, position: plugin.Position{Partition: partition, Offset: offset}}
 	return nil
 }
 
 func readOffsetKey(key []byte) (name string, partition map[string]any, err error) {
 	var parts []json.RawMessage
 	if err := json.Unmarshal(key, &parts); err != nil || len(parts) != 2 {
-		return "", nil, fmt.Errorf("%.80q is no key of an offset", key)
+		return "", nil, fmt.Errorf("%.80q is not a valid offset key", key)
 	}
 	if err := json.Unmarshal(parts[0], &name); err != nil {
-		return "", nil, fmt.Errorf("%.80q is no key of an offset", key)
+		return "", nil, fmt.Errorf("%.80q is not a valid offset key", key)
 	}
-	partition, err = object(parts[1])
+	partition, err = parseObject(parts[1])
 	return name, partition, err
 }
 
-// object reads a JSON object; whole numbers are int64.
-func object(text []byte) (map[string]any, error) {
+// parseObject parses a JSON object. Integers become int64.
+func parseObject(text []byte) (map[string]any, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	var m map[string]any
@@ -73,10 +72,10 @@ func object(text []byte) (map[string]any, error) {
 	if m == nil {
 		return nil, errors.New("want an object")
 	}
-	return Numbers(m).(map[string]any), nil //nolint:errcheck,forcetypeassert // it gives back what it gets
+	return Numbers(m).(map[string]any), nil //nolint:errcheck,forcetypeassert // Numbers returns the map that it was given
 }
 
-// Numbers turns the numbers of JSON into int64 and float64, as positions have them.
+// Numbers converts each json.Number in data to int64 or float64, the types that positions use. It modifies data in place.
 func Numbers(data any) any {
 	switch x := data.(type) {
 	case json.Number:
@@ -97,21 +96,21 @@ func Numbers(data any) any {
 	return data
 }
 
-// canonical returns the text of a partition, the same for equal ones.
+// canonical returns a string that is equal for equal source partitions.
 func canonical(partition map[string]any) string {
-	text, err := json.Marshal(partition) // sorts names
+	text, err := json.Marshal(partition) // sorts the keys
 	if err != nil {
 		return fmt.Sprint(partition)
 	}
 	return string(text)
 }
 
-// Positions returns where a connector stands, sorted.
+// Positions returns the offsets of a connector, sorted by partition.
 func (o *Offsets) Positions(name string) []plugin.Position {
-	places := o.connectors[name]
-	all := make([]plugin.Position, 0, len(places))
-	for _, id := range slices.Sorted(maps.Keys(places)) {
-		all = append(all, places[id].position)
+	entries := o.connectors[name]
+	all := make([]plugin.Position, 0, len(entries))
+	for _, id := range slices.Sorted(maps.Keys(entries)) {
+		all = append(all, entries[id].position)
 	}
 	return all
 }
@@ -121,19 +120,18 @@ func (o *Offsets) At(name string, partition map[string]any) map[string]any {
 	return o.connectors[name][canonical(partition)].position.Offset
 }
 
-// Set returns the record that moves a connector to a position; a nil offset forgets its
-// partition.
+// Set returns the record that stores a connector's position. A nil offset yields a tombstone for its partition.
 func (o *Offsets) Set(name string, p plugin.Position) (key, value []byte, err error) {
 	if known, ok := o.connectors[name][canonical(p.Partition)]; ok {
 		key = known.key
 	} else if key, err = json.Marshal([]any{name, p.Partition}); err != nil {
-		return nil, nil, fmt.Errorf("partition of a source: %w", err)
+		return nil, nil, fmt.Errorf("encode source partition: %w", err)
 	}
 	if p.Offset == nil {
 		return key, nil, nil
 	}
 	if value, err = json.Marshal(p.Offset); err != nil {
-		return nil, nil, fmt.Errorf("offset of a source: %w", err)
+		return nil, nil, fmt.Errorf("encode source offset: %w", err)
 	}
 	return key, value, nil
 }

@@ -22,7 +22,7 @@ func apply(t *testing.T, c *Configs, records ...Record) (restarts []Restart) {
 	return restarts
 }
 
-func TestTasksCountWhenTheyAreCommitted(t *testing.T) {
+func TestTaskConfigsApplyOnCommit(t *testing.T) {
 	var c Configs
 	one, two := map[string]string{"n": "1"}, map[string]string{"n": "2"}
 	apply(t, &c, SetConnector("my-sink", map[string]string{"a": "b"}))
@@ -36,8 +36,8 @@ func TestTasksCountWhenTheyAreCommitted(t *testing.T) {
 		t.Errorf("after the commit: %+v", x)
 	}
 	apply(t, &c, SetTasks("my-sink", []map[string]string{one})[0], SetTasks("my-sink", []map[string]string{one, two})[2])
-	if x, _ := c.Connector("my-sink"); x.Whole || len(x.Tasks) != 2 {
-		t.Errorf("a commit of two tasks where one is known: %+v", x)
+	if x, _ := c.Connector("my-sink"); x.TasksComplete || len(x.Tasks) != 2 {
+		t.Errorf("a commit of two tasks with only one configuration: %+v", x)
 	}
 	apply(t, &c, SetTarget("my-sink", Stopped))
 	if x, _ := c.Connector("my-sink"); x.Target != Stopped {
@@ -57,7 +57,7 @@ func TestConfigsOfKafkaConnect(t *testing.T) {
 		Record{"session-key", []byte(`{"key":"","algorithm":"HmacSHA256","creation-timestamp":1}`)},
 		Record{"logger-cluster-root", []byte(`{"level":"DEBUG"}`)},
 		Record{"restart-connector-f", []byte(`{"include-tasks":true,"only-failed":false}`)},
-		AskRestart(Restart{Connector: "f", Task: 2}),
+		RequestRestart(Restart{Connector: "f", Task: 2}),
 	)
 	if d := cmp.Diff([]Restart{{Connector: "f", Tasks: true, Task: -1}, {Connector: "f", Task: 2}}, got); d != "" {
 		t.Error(d)
@@ -67,7 +67,7 @@ func TestConfigsOfKafkaConnect(t *testing.T) {
 	}
 	for _, bad := range []Record{{"connector-f", []byte("x")}, {"task-f-x", []byte("{}")}, {"commit-f", []byte("x")}, {"target-state-f", []byte("x")}, {"restart-connector-f", []byte("x")}} {
 		if _, err := c.Apply(bad.Key, bad.Value); err == nil {
-			t.Errorf("%s took %s", bad.Key, bad.Value)
+			t.Errorf("%s: accepted %s", bad.Key, bad.Value)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestOffsetsKeepTheirKeys(t *testing.T) {
 	}
 	for _, bad := range []string{"x", `["a"]`, `[1,{}]`, `["a",1]`} {
 		if err := o.Apply([]byte(bad), []byte("{}")); err == nil {
-			t.Errorf("%s is a key", bad)
+			t.Errorf("accepted the invalid key %s", bad)
 		}
 	}
 }
@@ -109,14 +109,14 @@ func TestStatuses(t *testing.T) {
 			}
 		}
 	}
-	put(SetConnectorStatus("a-1", Status{State: Running, Worker: "w:1"}), SetTaskStatus("a-1", 0, Status{State: Failed, Trace: "why", Worker: "w:1"}), UseTopic("t", "a-1", 0, 5))
-	if c, ok := s.Connector("a-1"); !ok || c.State != Running || s.Tasks("a-1")[0] != 0 || s.Topics("a-1")[0] != "t" {
+	put(SetConnectorStatus("a-1", Status{State: StateRunning, Worker: "w:1"}), SetTaskStatus("a-1", 0, Status{State: StateFailed, Trace: "why", Worker: "w:1"}), UseTopic("t", "a-1", 0, 5))
+	if c, ok := s.Connector("a-1"); !ok || c.State != StateRunning || s.Tasks("a-1")[0] != 0 || s.Topics("a-1")[0] != "t" {
 		t.Errorf("%+v", s)
 	}
 	if task, _ := s.Task("a-1", 0); task.Trace != "why" {
 		t.Errorf("%+v", task)
 	}
-	put(s.ForgetConnector("a-1")...)
+	put(s.DeleteConnector("a-1")...)
 	if _, ok := s.Connector("a-1"); ok || len(s.Tasks("a-1")) != 0 || len(s.Topics("a-1")) != 0 {
 		t.Errorf("left %+v", s)
 	}

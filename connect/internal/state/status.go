@@ -9,46 +9,46 @@ import (
 	"strings"
 )
 
-// Phase is what a connector or a task does.
-type Phase string
+// RunState is the actual state of a connector or task, as opposed to its target state.
+type RunState string
 
-// The phases.
+// The run states.
 const (
-	Unassigned Phase = "UNASSIGNED"
-	Running    Phase = "RUNNING"
-	Pausing    Phase = "PAUSED"
-	Failed     Phase = "FAILED"
-	Restarting Phase = "RESTARTING"
-	Halted     Phase = "STOPPED"
-	Destroyed  Phase = "DESTROYED" // never shown
+	StateUnassigned RunState = "UNASSIGNED"
+	StateRunning    RunState = "RUNNING"
+	StatePaused     RunState = "PAUSED"
+	StateFailed     RunState = "FAILED"
+	StateRestarting RunState = "RESTARTING"
+	StateStopped    RunState = "STOPPED"
+	StateDestroyed  RunState = "DESTROYED" // never shown
 )
 
-// Status is what the worker of a connector or a task last said of it.
+// Status is the status of a connector or task, as last published by its worker.
 type Status struct {
-	State      Phase  `json:"state"`
-	Trace      string `json:"trace,omitempty"`
-	Worker     string `json:"worker_id"`
-	Generation int    `json:"generation"`
-	Version    string `json:"version,omitempty"` // of the connector
+	State      RunState `json:"state"`
+	Trace      string   `json:"trace,omitempty"`
+	Worker     string   `json:"worker_id"`
+	Generation int      `json:"generation"`
+	Version    string   `json:"version,omitempty"` // of the connector
 
-	Progress *Progress `json:"progress,omitempty"` // nil unless a long piece of work is under way
-	Backlog  *Backlog  `json:"backlog,omitempty"`  // nil for systems that keep nothing for a task
+	Progress *Progress `json:"progress,omitempty"` // nil unless a long-running operation is in progress
+	Backlog  *Backlog  `json:"backlog,omitempty"`  // nil if the external system retains no data for the task
 }
 
-// Backlog is what a system keeps for a task.
+// Backlog is the data that an external system retains for a task.
 type Backlog struct {
 	Bytes int64  `json:"bytes"`
-	Note  string `json:"note,omitempty"` // what users have to know of it
+	Note  string `json:"note,omitempty"` // explanation for users
 }
 
-// Progress is how far a task is with a long piece of work.
+// Progress is the progress of a task's long-running operation.
 type Progress struct {
 	What  string `json:"what"`
 	Done  int64  `json:"done"`
-	Total int64  `json:"total,omitempty"` // 0 if it is not known
+	Total int64  `json:"total,omitempty"` // 0 if unknown
 }
 
-// Statuses adds up the topic of statuses. The zero Statuses is empty.
+// Statuses is the view of the status topic. The zero value is empty.
 type Statuses struct {
 	connectors map[string]Status
 	tasks      map[string]map[int]Status
@@ -61,7 +61,7 @@ const (
 	topicStatus     = "status-topic-"
 )
 
-// Apply takes a record.
+// Apply applies a record.
 func (s *Statuses) Apply(key string, value []byte) error {
 	if s.connectors == nil {
 		*s = Statuses{connectors: map[string]Status{}, tasks: map[string]map[int]Status{}, topics: map[string]map[string]bool{}}
@@ -76,10 +76,10 @@ func (s *Statuses) Apply(key string, value []byte) error {
 			return fmt.Errorf("record %s: %w", key, err)
 		}
 	}
-	gone := value == nil || status.State == Destroyed
+	deleted := value == nil || status.State == StateDestroyed
 	if name, ok := strings.CutPrefix(key, connectorStatus); ok {
 		s.connectors[name] = status
-		if gone {
+		if deleted {
 			delete(s.connectors, name)
 		}
 		return nil
@@ -91,13 +91,13 @@ func (s *Statuses) Apply(key string, value []byte) error {
 	dash := strings.LastIndexByte(name, '-')
 	n, err := strconv.Atoi(name[dash+1:])
 	if dash < 0 || err != nil {
-		return fmt.Errorf("record %s names no task", key)
+		return fmt.Errorf("record %s has no task number", key)
 	}
 	if s.tasks[name[:dash]] == nil {
 		s.tasks[name[:dash]] = map[int]Status{}
 	}
 	s.tasks[name[:dash]][n] = status
-	if gone {
+	if deleted {
 		delete(s.tasks[name[:dash]], n)
 	}
 	return nil
@@ -135,32 +135,32 @@ func (s *Statuses) Tasks(name string) []int { return slices.Sorted(maps.Keys(s.t
 // Topics returns the topics that a connector has used, sorted.
 func (s *Statuses) Topics(name string) []string { return slices.Sorted(maps.Keys(s.topics[name])) }
 
-// SetConnectorStatus returns the record of the status of a connector.
+// SetConnectorStatus returns the record that stores a connector's status.
 func SetConnectorStatus(name string, s Status) Record { return record(connectorStatus+name, s) }
 
-// SetTaskStatus returns the record of the status of a task.
+// SetTaskStatus returns the record that stores a task's status.
 func SetTaskStatus(name string, n int, s Status) Record {
 	return record(taskStatus+name+"-"+strconv.Itoa(n), s)
 }
 
-// ForgetConnector returns the records that delete the statuses of a connector.
-func (s *Statuses) ForgetConnector(name string) []Record {
+// DeleteConnector returns the tombstones for a connector's statuses and active topics.
+func (s *Statuses) DeleteConnector(name string) []Record {
 	records := []Record{{Key: connectorStatus + name}}
 	for _, n := range s.Tasks(name) {
 		records = append(records, Record{Key: taskStatus + name + "-" + strconv.Itoa(n)})
 	}
-	return append(records, s.ForgetTopics(name)...)
+	return append(records, s.ResetTopics(name)...)
 }
 
-// UseTopic returns the record that a connector used a topic.
+// UseTopic returns the record that marks a topic as an active topic of a connector.
 func UseTopic(topic, connector string, task int, ms int64) Record {
 	return record(topicStatus+topic+":connector-"+connector, map[string]any{"topic": map[string]any{
 		"name": topic, "connector": connector, "task": task, "discoverTimestamp": ms,
 	}})
 }
 
-// ForgetTopics returns the records that forget the topics of a connector.
-func (s *Statuses) ForgetTopics(name string) []Record {
+// ResetTopics returns the tombstones for a connector's active topics.
+func (s *Statuses) ResetTopics(name string) []Record {
 	var records []Record
 	for _, topic := range s.Topics(name) {
 		records = append(records, Record{Key: topicStatus + topic + ":connector-" + name})

@@ -1,6 +1,6 @@
 // Package task runs one source or sink task: it reads, transforms, converts, sends and
-// commits, and decides what becomes of records that fail.
+// commits, and applies the error tolerance to records that fail.
 //
-// A task ends with an error when the system behind it fails, or Kafka does. [Supervise]
-// starts it again, with growing pauses, from what was committed last.
+// A task returns an error when its external system or Kafka fails. [Supervise] restarts it from
+// its last committed offsets, with exponential backoff.
 package task

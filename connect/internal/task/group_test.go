@@ -17,10 +17,10 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// tray hands over what a sink writes.
-type tray chan string
+// chanSink sends the values that it writes to a channel.
+type chanSink chan string
 
-func (t tray) Write(_ context.Context, records []*plugin.Record) error {
+func (t chanSink) Write(_ context.Context, records []*plugin.Record) error {
 	for _, r := range records {
 		text, _ := r.Value.Data.(string)
 		t <- text
@@ -28,10 +28,11 @@ func (t tray) Write(_ context.Context, records []*plugin.Record) error {
 	return nil
 }
 
-func (tray) Close() error { return nil }
+func (chanSink) Close() error { return nil }
 
-// TestSinkThatIsPutOutWhileItJoins: while it is out of its group, the offsets move. It begins anew there, with dead letters and without.
-func TestSinkThatIsPutOutWhileItJoins(t *testing.T) {
+// TestSinkExpelledWhileRejoining moves the group's offsets while the sink is out of the group. The sink must restart from
+// the new offsets, with and without a dead letter queue.
+func TestSinkExpelledWhileRejoining(t *testing.T) {
 	brokers := testcluster.Start(t)
 	converters, err := catalog.New(nil).Converters(map[string]string{
 		"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.storage.StringConverter",
@@ -48,18 +49,19 @@ func TestSinkThatIsPutOutWhileItJoins(t *testing.T) {
 	if err := cl.ProduceSync(t.Context(), kgo.StringRecord("one"), kgo.StringRecord("two")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	for _, letters := range []string{"", "letters"} {
-		t.Run("letters to "+letters, func(t *testing.T) {
-			group, written, armed := "sink"+letters, make(tray, 10), &atomic.Bool{}
-			putOut := func() {
-				if err := moveBack(t.Context(), adm, cl, group); err != nil {
+	for _, deadLetters := range []string{"", "dlq"} {
+		t.Run("dead letters to "+deadLetters, func(t *testing.T) {
+			group, written, armed := "sink"+deadLetters, make(chanSink, 10), &atomic.Bool{}
+			expel := func() {
+				if err := expelAndRewind(t.Context(), adm, cl, group); err != nil {
 					t.Error(err)
 				}
 			}
 			s := &Sink{
-				Path: Path{Converters: converters}, Policy: Policy{Letters: letters, Counts: &Counts{}, Logger: slog.New(slog.DiscardHandler)},
-				Group: group, Topics: []string{"in"}, Most: 10, ID: group, Timeout: time.Minute,
-				Cluster: kafka.Cluster{Brokers: brokers, Options: []kgo.Opt{testcluster.BeforeJoin(armed, putOut)}},
+				Pipeline: Pipeline{Converters: converters},
+				Policy:   Policy{DLQTopic: deadLetters, Counts: &Counts{}, Logger: slog.New(slog.DiscardHandler)},
+				Group:    group, Topics: []string{"in"}, MaxPollRecords: 10, ID: group, Timeout: time.Minute,
+				Cluster: kafka.Cluster{Brokers: brokers, Options: []kgo.Opt{testcluster.BeforeJoin(armed, expel)}},
 				Open:    func(context.Context) (plugin.Sink, error) { return written, nil },
 			}
 			ctx, stop := context.WithCancel(t.Context())
@@ -96,7 +98,7 @@ func TestSinkThatIsPutOutWhileItJoins(t *testing.T) {
 					t.Fatal(err)
 				}
 			case <-time.After(20 * time.Second):
-				t.Fatal("the sink goes on where it was")
+				t.Fatal("the sink continued from its old offset")
 			}
 			run()
 			want("two")
@@ -108,8 +110,8 @@ func TestSinkThatIsPutOutWhileItJoins(t *testing.T) {
 	}
 }
 
-// moveBack puts the one member out of a group, as it does with those that it hears nothing of, and moves the offset.
-func moveBack(ctx context.Context, adm *kadm.Client, cl *kgo.Client, group string) error {
+// expelAndRewind removes the only member from a group, as a session timeout would, and rewinds the group's offset.
+func expelAndRewind(ctx context.Context, adm *kadm.Client, cl *kgo.Client, group string) error {
 	if err := testcluster.Expel(ctx, cl, group); err != nil {
 		return err
 	}

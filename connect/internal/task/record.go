@@ -13,20 +13,20 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-// Path is what records pass through between Kafka and a system.
-type Path struct {
-	Converters catalog.Converters
-	Stages     []catalog.Stage
-	Remarks    *slog.Logger // for what transforms say
+// Pipeline holds the converters and transforms that records pass through between Kafka and an external system.
+type Pipeline struct {
+	Converters   catalog.Converters
+	Stages       []catalog.Stage
+	TransformLog *slog.Logger // receives the messages that transforms return as plugin.RemarkError
 }
 
-// transform gives a record to all stages; nil means that one dropped it.
-func (p *Path) transform(ctx context.Context, r *plugin.Record) (*plugin.Record, *failure) {
+// transform applies all transforms to a record. It returns nil if one of them dropped it.
+func (p *Pipeline) transform(ctx context.Context, r *plugin.Record) (*plugin.Record, *failure) {
 	for i := range p.Stages {
 		s := &p.Stages[i]
-		next, err := s.Pass(r)
+		next, err := s.Process(r)
 		if remark := (plugin.RemarkError{}); err != nil && errors.As(err, &remark) {
-			p.Remarks.Log(ctx, remark.Level, remark.Text, slog.String("transform", s.Name)) //nolint:sloglint // each remark is a sentence of its own
+			p.TransformLog.Log(ctx, remark.Level, remark.Text, slog.String("transform", s.Name)) //nolint:sloglint // text from the transform
 			err = nil
 		}
 		if err != nil {
@@ -40,8 +40,8 @@ func (p *Path) transform(ctx context.Context, r *plugin.Record) (*plugin.Record,
 	return r, nil
 }
 
-// decode turns a record of Kafka into one for a sink, which stands in r unless a transform makes another.
-func (p *Path) decode(ctx context.Context, from *kgo.Record, r *plugin.Record) (*plugin.Record, *failure) {
+// decode converts a Kafka record into a sink record. The result is stored in r, unless a transform returns a new record.
+func (p *Pipeline) decode(ctx context.Context, from *kgo.Record, r *plugin.Record) (*plugin.Record, *failure) {
 	*r = plugin.Record{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset, Time: from.Timestamp}
 	var err error
 	if r.Key, err = p.Converters.Key.Decode(from.Topic, from.Key); err != nil {
@@ -60,8 +60,8 @@ func (p *Path) decode(ctx context.Context, from *kgo.Record, r *plugin.Record) (
 	return p.transform(ctx, r)
 }
 
-// encode turns a record of a source into one for Kafka, which stands in to.
-func (p *Path) encode(ctx context.Context, r *plugin.Record, to *kgo.Record) (*kgo.Record, *failure) {
+// encode converts a source record into a Kafka record, which is stored in to.
+func (p *Pipeline) encode(ctx context.Context, r *plugin.Record, to *kgo.Record) (*kgo.Record, *failure) {
 	if r.Failed != nil {
 		return nil, &failure{stage: stagePoll, class: "source", err: r.Failed}
 	}
@@ -87,7 +87,7 @@ func (p *Path) encode(ctx context.Context, r *plugin.Record, to *kgo.Record) (*k
 	return to, nil
 }
 
-// origin is where a record of Kafka stands.
+// origin returns the topic, partition, offset and timestamp of a Kafka record.
 func origin(r *kgo.Record) dlqheaders.Origin {
 	return dlqheaders.Origin{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: milliseconds(r.Timestamp)}
 }

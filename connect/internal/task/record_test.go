@@ -11,12 +11,12 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// A remark goes into the log, and the record goes on; any other error fails it.
-func TestRemarks(t *testing.T) {
-	var said strings.Builder
+// A RemarkError is logged and the record continues; any other error fails the record.
+func TestRemarkErrorIsOnlyLogged(t *testing.T) {
+	var logged strings.Builder
 	var result error
 	dropped := false
-	path := Path{Remarks: slog.New(slog.NewTextHandler(&said, nil)), Stages: []catalog.Stage{{Name: "outbox", Apply: func(r *plugin.Record) (*plugin.Record, error) {
+	path := Pipeline{TransformLog: slog.New(slog.NewTextHandler(&logged, nil)), Stages: []catalog.Stage{{Name: "outbox", Apply: func(r *plugin.Record) (*plugin.Record, error) {
 		if dropped {
 			return nil, result
 		}
@@ -27,8 +27,8 @@ func TestRemarks(t *testing.T) {
 	if next, failed := path.transform(t.Context(), r); next != r || failed != nil {
 		t.Errorf("%v, %+v", next, failed)
 	}
-	if got := said.String(); !strings.Contains(got, "level=WARN") || !strings.Contains(got, "it was odd") || !strings.Contains(got, "transform=outbox") {
-		t.Errorf("the log says %q", got)
+	if got := logged.String(); !strings.Contains(got, "level=WARN") || !strings.Contains(got, "it was odd") || !strings.Contains(got, "transform=outbox") {
+		t.Errorf("logged %q", got)
 	}
 	dropped = true
 	if next, failed := path.transform(t.Context(), r); next != nil || failed != nil {

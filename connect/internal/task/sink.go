@@ -20,49 +20,50 @@ import (
 
 // Sink is a sink task, ready to run.
 type Sink struct {
-	Path
+	Pipeline
 	Policy
-	Cluster kafka.Cluster
-	Group   string
-	Topics  []string
-	Regex   bool // Topics are regular expressions
-	Most    int  // records in one batch
-	Options []kgo.Opt
-	// ID is the transactional id of the task: dead letters and the offsets behind their
-	// records are one transaction. Where the target keeps the offsets, the letters are sent before
-	// them, since a transaction that is aborted later would take them back.
+	Cluster        kafka.Cluster
+	Group          string
+	Topics         []string
+	Regex          bool // Topics are regular expressions
+	MaxPollRecords int  // maximum records per batch
+	Options        []kgo.Opt
+	// ID is the task's transactional id. Dead letters are committed in one transaction with the consumer offsets. A sink
+	// that stores offsets in its target instead sends dead letters without a transaction, before it stores the offsets:
+	// a later abort would discard the dead letters while the offsets had already moved on.
 	ID      string
-	Timeout time.Duration // of a transaction
+	Timeout time.Duration // transaction timeout
 
-	// Open makes the plugin's task.
+	// Open creates the plugin's task.
 	Open func(ctx context.Context) (plugin.Sink, error)
 
-	// Start chooses offsets for assigned partitions that have none. It may be nil; what it leaves out is read from its start.
+	// Start chooses offsets for assigned partitions that have none. It may be nil. Partitions that it omits are read from
+	// the beginning.
 	Start func(context.Context, *kgo.Client, []plugin.Place) (map[plugin.Place]int64, error)
-	// Logs is for a keeper that is no [LogStore] itself.
+	// Logs is used for a [plugin.Keeper] that does not implement [LogStore] itself.
 	Logs LogStore
 
 	cl       *kgo.Client
-	joined   chan struct{}      // closed when cl is set; its callbacks may come earlier
-	guard    *kafka.MemberGuard // of cl
-	producer *kafka.TxnProducer // for dead letters; nil for a sink without them, and for a keeper
+	joined   chan struct{}      // closed once cl is set; its callbacks may run earlier
+	guard    *kafka.MemberGuard // guards the group membership of cl
+	producer *kafka.TxnProducer // for dead letters; nil without a dead letter queue, and if keeper is set
 	sink     plugin.Sink
-	keeper   plugin.Keeper // nil for a sink that keeps no offsets
-	store    LogStore      // of the keeper
+	keeper   plugin.Keeper // nil unless the sink stores offsets in its target
+	store    LogStore      // log ids of the keeper's offsets
 
-	halt context.CancelCauseFunc // ends the reading
+	stopPolling context.CancelCauseFunc // stops the poll loop
 
-	mu            sync.Mutex // the client calls begin while the task waits for records
+	mu            sync.Mutex // the client calls adjustOffsets while the task is polling
 	next          map[plugin.Place]int64
 	logs          map[string]kafka.LogID  // by topic
-	committedLogs map[plugin.Place]string // what the group's offsets belong to
+	committedLogs map[plugin.Place]string // log ids of the group's committed offsets
 	outdated      map[plugin.Place]int64  // offsets in the target that belong to a deleted topic
 
-	records []plugin.Record // used again for each batch
+	records []plugin.Record // reused for each batch
 }
 
-// item is a record on its way, and the offset behind it. What has no record any more only
-// moves the offsets.
+// item is a fetched record and its decoded form. record is nil for a control record, and for one that was dropped or has
+// failed; such an item only advances the offset.
 type item struct {
 	from   *kgo.Record
 	record *plugin.Record
@@ -71,7 +72,7 @@ type item struct {
 // fetchWait is how long a fetch waits for records.
 const fetchWait = 500 * time.Millisecond
 
-// Run runs the task until ctx ends or it fails.
+// Run runs the task until ctx is canceled or the task fails.
 func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 	if s.sink, err = s.Open(ctx); err != nil {
 		return err
@@ -85,33 +86,33 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 		if err := s.consume(ctx, started); !errors.Is(err, errRejoin) {
 			return err
 		}
-		if !env.Sleep(ctx, env.RealClock(), fetchWait) { // a broker whose metadata is stale needs a moment
+		if !env.Sleep(ctx, env.RealClock(), fetchWait) { // give a broker with stale metadata time to catch up
 			return nil
 		}
 	}
 }
 
-// consume joins the group, and writes records until ctx ends or something fails.
+// consume joins the group, and writes records until ctx is canceled or an error occurs.
 func (s *Sink) consume(ctx context.Context, started func()) error {
-	reading, halt := context.WithCancelCause(ctx)
-	defer halt(nil)
+	reading, stopPolling := context.WithCancelCause(ctx)
+	defer stopPolling(nil)
 	s.mu.Lock()
-	s.halt, s.guard, s.logs = halt, &kafka.MemberGuard{}, map[string]kafka.LogID{}
+	s.stopPolling, s.guard, s.logs = stopPolling, &kafka.MemberGuard{}, map[string]kafka.LogID{}
 	s.next, s.outdated, s.committedLogs = map[plugin.Place]int64{}, map[plugin.Place]int64{}, map[plugin.Place]string{}
 	s.mu.Unlock()
 	if err := s.join(ctx); err != nil {
 		return err
 	}
 	var watcher sync.WaitGroup
-	watcher.Go(func() { s.watch(reading) })
+	watcher.Go(func() { s.watchTopics(reading) })
 	defer func() {
-		halt(nil)
+		stopPolling(nil)
 		s.leave(context.WithoutCancel(ctx))
 		watcher.Wait()
 	}()
 	started()
 	for {
-		fetches := s.cl.PollRecords(reading, s.Most)
+		fetches := s.cl.PollRecords(reading, s.MaxPollRecords)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -121,14 +122,14 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 		if err := s.verify(ctx, fetches); err != nil {
 			return err
 		}
-		if err := s.take(ctx, fetches); err != nil {
+		if err := s.process(ctx, fetches); err != nil {
 			return err
 		}
 		s.cl.AllowRebalance()
 	}
 }
 
-// fetchError returns an error of a fetch that the client does not get past by itself.
+// fetchError returns a fetch error from which the client does not recover by itself, if there is one.
 func fetchError(fetches kgo.Fetches) error {
 	if slices.ContainsFunc(fetches.Errors(), func(e kgo.FetchError) bool { return errors.Is(e.Err, kerr.UnknownTopicID) }) {
 		return errRejoin
@@ -136,12 +137,12 @@ func fetchError(fetches kgo.Fetches) error {
 	return kafka.CheckPoll(fetches, nil)
 }
 
-// lasting returns a context that ends some time after ctx.
-func lasting(ctx context.Context) (context.Context, context.CancelFunc) {
+// withGracePeriod returns a context that is canceled stopTimeout after ctx.
+func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		late := time.AfterFunc(stopWait, cancel)
-		context.AfterFunc(longer, func() { late.Stop() })
+		timer := time.AfterFunc(stopTimeout, cancel)
+		context.AfterFunc(longer, func() { timer.Stop() })
 	})
 	return longer, func() {
 		stop()
@@ -149,18 +150,18 @@ func lasting(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// take brings what was fetched into the target, and commits.
-func (s *Sink) take(ctx context.Context, fetches kgo.Fetches) error {
+// process writes fetched records to the target, and commits their offsets.
+func (s *Sink) process(ctx context.Context, fetches kgo.Fetches) error {
 	if fetches.NumRecords() == 0 {
-		return nil // errors alone
+		return nil // the fetches hold only errors
 	}
-	items, letters, err := s.read(ctx, fetches)
-	defer clear(s.records) // what they point to can be large
+	items, deadLetters, err := s.decodeAll(ctx, fetches)
+	defer clear(s.records) // release the keys and values, which can be large
 	s.Counts.Read.Add(int64(len(items)))
 	if err != nil {
 		return err
 	}
-	if err := s.send(ctx, letters); err != nil {
+	if err := s.sendDeadLetters(ctx, deadLetters); err != nil {
 		return err
 	}
 	if len(items) > 0 {
@@ -171,8 +172,8 @@ func (s *Sink) take(ctx context.Context, fetches kgo.Fetches) error {
 	return s.commit(ctx, items)
 }
 
-// read decodes what was fetched, and judges what cannot be.
-func (s *Sink) read(ctx context.Context, fetches kgo.Fetches) (items []item, letters []*kgo.Record, err error) {
+// decodeAll decodes fetched records, and applies the error policy to those that fail.
+func (s *Sink) decodeAll(ctx context.Context, fetches kgo.Fetches) (items []item, deadLetters []*kgo.Record, err error) {
 	n := fetches.NumRecords()
 	if cap(s.records) < n {
 		s.records = make([]plugin.Record, n)
@@ -187,30 +188,30 @@ func (s *Sink) read(ctx context.Context, fetches kgo.Fetches) (items []item, let
 				items = append(items, item{from: r})
 				continue
 			}
-			to, bad := s.decode(ctx, s.first(r), &s.records[len(items)])
+			to, bad := s.decode(ctx, s.original(r), &s.records[len(items)])
 			if bad != nil {
 				bad.origin, bad.record = origin(r), r
-				var letter *kgo.Record
-				if letter, err = s.judge(bad); letter != nil {
-					letters = append(letters, letter)
+				var deadLetter *kgo.Record
+				if deadLetter, err = s.handleFailure(bad); deadLetter != nil {
+					deadLetters = append(deadLetters, deadLetter)
 				}
 			}
 			items = append(items, item{from: r, record: to})
 		}
 	})
-	return items, letters, err
+	return items, deadLetters, err
 }
 
-// first returns a record as it first came: one that was replayed, for this sink alone, names its origin.
-func (s *Sink) first(r *kgo.Record) *kgo.Record {
-	if s.TakenBack == "" || r.Topic != dlqheaders.RetryTopic(s.TakenBack) {
+// original returns a record from this sink's retry topic as it was first consumed, and any other record unchanged.
+func (s *Sink) original(r *kgo.Record) *kgo.Record {
+	if s.RetryGroup == "" || r.Topic != dlqheaders.RetryTopic(s.RetryGroup) {
 		return r
 	}
 	return kafka.OriginalRecord(r)
 }
 
-// deliver writes items. Records that the target refuses are taken out, and the rest is
-// written without them; where nobody knows which one it is, halving finds it.
+// deliver writes items. If the target rejects records, deliver applies the error policy to them and writes the rest. If
+// the target does not identify the bad record, deliver bisects the batch to find it.
 func (s *Sink) deliver(ctx context.Context, items []item) error {
 	err := s.write(ctx, items)
 	if err == nil {
@@ -231,7 +232,7 @@ func (s *Sink) deliver(ctx context.Context, items []item) error {
 		}
 		bad = map[int]error{0: reason}
 	}
-	if err := s.bury(ctx, items, bad); err != nil {
+	if err := s.dropRejected(ctx, items, bad); err != nil {
 		return err
 	}
 	return s.deliver(ctx, items)
@@ -247,9 +248,9 @@ func countRecords(items []item) int {
 	return n
 }
 
-// bury takes out the records that a target refused, by their place among the records.
-func (s *Sink) bury(ctx context.Context, items []item, bad map[int]error) error {
-	var letters []*kgo.Record
+// dropRejected applies the error policy to rejected records and sends their dead letters. bad is indexed by written record.
+func (s *Sink) dropRejected(ctx context.Context, items []item, bad map[int]error) error {
+	var deadLetters []*kgo.Record
 	at := -1
 	for i := range items {
 		if items[i].record == nil {
@@ -260,16 +261,18 @@ func (s *Sink) bury(ctx context.Context, items []item, bad map[int]error) error 
 		if reason == nil {
 			continue
 		}
-		letter, err := s.judge(&failure{origin: origin(items[i].from), stage: stagePut, class: s.Connector, err: reason, record: items[i].from})
+		deadLetter, err := s.handleFailure(&failure{
+			origin: origin(items[i].from), stage: stagePut, class: s.Connector, err: reason, record: items[i].from,
+		})
 		if err != nil {
 			return err
 		}
-		if letter != nil {
-			letters = append(letters, letter)
+		if deadLetter != nil {
+			deadLetters = append(deadLetters, deadLetter)
 		}
 		items[i].record = nil
 	}
-	return s.send(ctx, letters)
+	return s.sendDeadLetters(ctx, deadLetters)
 }
 
 func (s *Sink) write(ctx context.Context, items []item) error {
@@ -288,38 +291,40 @@ func (s *Sink) write(ctx context.Context, items []item) error {
 	return s.sink.Write(ctx, records)
 }
 
-// spans are the offsets that items cover, by partition.
+// spans returns the offset range that items cover in each partition.
 func (s *Sink) spans(items []item) []plugin.Span {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var spans []plugin.Span
-	at := -1 // the span of the item before
+	at := -1 // index of the previous item's span
 	for i := range items {
-		place := placeOf(items[i].from)
-		if at < 0 || spans[at].Place != place {
-			at = slices.IndexFunc(spans, func(s plugin.Span) bool { return s.Place == place })
+		tp := partitionOf(items[i].from)
+		if at < 0 || spans[at].Place != tp {
+			at = slices.IndexFunc(spans, func(s plugin.Span) bool { return s.Place == tp })
 		}
 		if at < 0 {
-			from, read := s.next[place]
+			from, read := s.next[tp]
 			if !read {
 				from = items[i].from.Offset
 			}
 			at = len(spans)
-			spans = append(spans, plugin.Span{Place: place, From: from})
+			spans = append(spans, plugin.Span{Place: tp, From: from})
 		}
 		spans[at].Next = items[i].from.Offset + 1
 	}
 	return spans
 }
 
-func placeOf(r *kgo.Record) plugin.Place { return plugin.Place{Topic: r.Topic, Partition: r.Partition} }
+func partitionOf(r *kgo.Record) plugin.Place {
+	return plugin.Place{Topic: r.Topic, Partition: r.Partition}
+}
 
 func (s *Sink) advance(items []item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range items {
-		if place := placeOf(items[i].from); i == len(items)-1 || placeOf(items[i+1].from) != place {
-			s.next[place] = items[i].from.Offset + 1
+		if tp := partitionOf(items[i].from); i == len(items)-1 || partitionOf(items[i+1].from) != tp {
+			s.next[tp] = items[i].from.Offset + 1
 		}
 	}
 	n := countRecords(items)
@@ -327,27 +332,27 @@ func (s *Sink) advance(items []item) {
 	s.Counts.Written.Add(int64(n))
 }
 
-// send writes letters, which are safe before the offsets pass their records.
-func (s *Sink) send(ctx context.Context, letters []*kgo.Record) error {
-	if len(letters) == 0 {
+// sendDeadLetters produces dead letters. It must be called before the offsets move past their records.
+func (s *Sink) sendDeadLetters(ctx context.Context, deadLetters []*kgo.Record) error {
+	if len(deadLetters) == 0 {
 		return nil
 	}
 	var err error
 	if s.producer != nil {
-		err = s.producer.Send(ctx, letters, false)
+		err = s.producer.Send(ctx, deadLetters, false)
 	} else {
-		err = s.cl.ProduceSync(ctx, letters...).FirstErr()
+		err = s.cl.ProduceSync(ctx, deadLetters...).FirstErr()
 	}
 	if err != nil {
-		return fmt.Errorf("dead letter to %s: %w", s.Letters, err)
+		return fmt.Errorf("dead letter to %s: %w", s.DLQTopic, err)
 	}
 	return nil
 }
 
-// commit commits the offsets behind items, in one transaction with dead letters. They are written, so a
-// task that is stopped still has a while for it.
+// commit commits the offsets of items, in the same transaction as their dead letters. The records are already written,
+// so a stopping task gets a grace period to finish the commit.
 func (s *Sink) commit(ctx context.Context, items []item) error {
-	ctx, cancel := lasting(ctx)
+	ctx, cancel := withGracePeriod(ctx)
 	defer cancel()
 	if len(items) == 0 {
 		return nil

@@ -59,9 +59,9 @@ func TestSinkResendsDeadLettersAfterAbortedCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &Sink{
-		Path:   Path{Converters: converters},
-		Policy: Policy{Letters: "dlq", Tolerate: true, Most: 100, Counts: &Counts{}, Logger: slog.New(slog.DiscardHandler)},
-		Group:  "sink", Topics: []string{"in"}, Most: 1, ID: "sink", Timeout: time.Minute, Cluster: cluster,
+		Pipeline: Pipeline{Converters: converters},
+		Policy:   Policy{DLQTopic: "dlq", Tolerate: true, MaxFailurePercent: 100, Counts: &Counts{}, Logger: slog.New(slog.DiscardHandler)},
+		Group:    "sink", Topics: []string{"in"}, MaxPollRecords: 1, ID: "sink", Timeout: time.Minute, Cluster: cluster,
 		Open: func(context.Context) (plugin.Sink, error) { return rejectingSink{}, nil },
 	}
 	ended := make(chan error, 1)
@@ -85,7 +85,7 @@ func TestSinkResendsDeadLettersAfterAbortedCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	table.Close()
-	if want := []string{"one", "two"}; !slices.Equal(got, want) || s.Counts.Letters.Load() != 3 {
-		t.Errorf("committed %q after sending %d dead letters, want %q after 3", got, s.Counts.Letters.Load(), want)
+	if want := []string{"one", "two"}; !slices.Equal(got, want) || s.Counts.DeadLetters.Load() != 3 {
+		t.Errorf("committed %q after sending %d dead letters, want %q after 3", got, s.Counts.DeadLetters.Load(), want)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // join creates the group member and, for transactional dead letters, the producer. The producer comes first: it aborts
 // the transaction that the task's previous run left open, which would block fetching the group's offsets.
 func (s *Sink) join(ctx context.Context) (err error) {
-	if s.producer = nil; s.Letters != "" && s.keeper == nil {
+	if s.producer = nil; s.DLQTopic != "" && s.keeper == nil {
 		timeout, err := kafka.WithTxnTimeout(ctx, s.Cluster, s.ID, s.Timeout, func(timeout time.Duration) (err error) {
 			s.producer, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
 			return err
@@ -28,8 +28,8 @@ func (s *Sink) join(ctx context.Context) (err error) {
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(s.Group), kgo.ConsumeTopics(s.Topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.FetchMaxWait(fetchWait), kgo.AdjustFetchOffsetsFn(s.begin), kgo.KeepControlRecords(),
-		kgo.OnPartitionsAssigned(s.assigned), kgo.OnOffsetsFetched(s.fetched),
+		kgo.FetchMaxWait(fetchWait), kgo.AdjustFetchOffsetsFn(s.adjustOffsets), kgo.KeepControlRecords(),
+		kgo.OnPartitionsAssigned(s.assigned), kgo.OnOffsetsFetched(s.offsetsFetched),
 	}
 	if s.Regex {
 		opts = append(opts, kgo.ConsumeRegex())
@@ -51,7 +51,7 @@ func (s *Sink) client() *kgo.Client {
 // assigned stops the task if it was expelled while it rejoined. Its supervisor restarts it.
 func (s *Sink) assigned(_ context.Context, cl *kgo.Client, _ map[string][]int32) {
 	if s.guard.Observe(cl, nil) {
-		s.halt(kafka.ErrExpelled)
+		s.stopPolling(kafka.ErrExpelled)
 	}
 }
 
@@ -78,13 +78,13 @@ func (s *Sink) rewind(items []item) {
 }
 
 func (s *Sink) leave(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, stopWait)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if s.producer != nil {
 		_ = s.producer.Abort(ctx) // otherwise the transaction times out
 		s.producer.Close()
 	}
 	s.cl.AllowRebalance()
-	_ = s.cl.LeaveGroupContext(ctx) // its session ends by itself
+	_ = s.cl.LeaveGroupContext(ctx) // on error, the session times out
 	s.cl.CloseAllowingRebalance()
 }

@@ -19,46 +19,46 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// LogStore stores which log each offset of a [plugin.Keeper] belongs to. A keeper that implements it has these ids in
-// its target, where they are found by a worker of another cluster too.
+// LogStore stores the log id (cluster id and topic id) that each offset of a [plugin.Keeper] belongs to. A sink that
+// implements it stores the ids in its target, where a worker connected to another cluster also finds them.
 type LogStore interface {
-	// Logs returns the text that was stored for each place that has one.
-	Logs(ctx context.Context, places []plugin.Place) (map[plugin.Place]string, error)
-	// SetLogs stores a text for each place.
+	// Logs returns the stored log id of each partition that has one.
+	Logs(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]string, error)
+	// SetLogs stores a log id for each partition.
 	SetLogs(ctx context.Context, logs map[plugin.Place]string) error
 }
 
 const (
-	// truncatedLog is stored in place of a log's id once an offset was found beyond the end. Without it the
-	// offset would look valid again as soon as the log has grown past it.
+	// truncatedLog is stored instead of a log id once an offset was found beyond the log end offset. Without it, the
+	// offset would look valid again as soon as the log had grown past it.
 	truncatedLog = "truncated"
-	// logMetadata precedes the log's id in the metadata of a group's offset.
+	// logMetadata is the prefix of the log id in the metadata of a committed group offset.
 	logMetadata = "weir.log="
-	// logCheckInterval is how often a task asks whether its topics were re-created.
+	// logCheckInterval is how often a task checks whether its topics were re-created.
 	logCheckInterval = 5 * time.Second
 )
 
-// errRejoin makes a task leave its group and join it again, with a new client.
-var errRejoin = errors.New("the task has to join its group again")
+// errRejoin makes a task leave its group and rejoin with a new client.
+var errRejoin = errors.New("the task must rejoin its group")
 
-// verdict says what a stored offset is worth in the present log of its partition.
-type verdict int8
+// offsetValidity classifies a stored offset against the current log of its partition.
+type offsetValidity int8
 
 const (
-	sameLog verdict = iota
+	sameLog offsetValidity = iota
 	recreated
 	otherCluster
 	beyondEnd
 )
 
-// compare compares an offset, and the text that was stored with it, with the present log. An offset without a log's id
-// is from an older version or from a user, and counts for the present log.
-func compare(offset int64, stored string, present kafka.LogID, end int64) verdict {
+// classifyOffset compares an offset and its stored log id with the current log. An offset without a log id was written
+// by an older version or set by a user, and is assumed to belong to the current log.
+func classifyOffset(offset int64, stored string, current kafka.LogID, end int64) offsetValidity {
 	was := kafka.ParseLogID(stored)
 	switch {
-	case was.Cluster != "" && was.Cluster != present.Cluster:
+	case was.Cluster != "" && was.Cluster != current.Cluster:
 		return otherCluster
-	case was.Topic != "" && present.Topic != "" && was.Topic != present.Topic:
+	case was.Topic != "" && current.Topic != "" && was.Topic != current.Topic:
 		return recreated
 	case stored == truncatedLog || offset > end:
 		return beyondEnd
@@ -67,14 +67,14 @@ func compare(offset int64, stored string, present kafka.LogID, end int64) verdic
 	}
 }
 
-// partitionLog is the present state of an assigned partition.
+// partitionLog is the current log id and offset range of an assigned partition.
 type partitionLog struct {
 	id         kafka.LogID
 	start, end int64
 }
 
-// fetched notes the group's offsets. The client calls it right before begin.
-func (s *Sink) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+// offsetsFetched records the log ids of the group's offsets. The client calls it right before adjustOffsets.
+func (s *Sink) offsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.committedLogs)
@@ -92,49 +92,49 @@ func (s *Sink) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchR
 
 type offsets = map[string]map[int32]kgo.Offset
 
-// begin says where newly assigned partitions are read from: where the sink's own offsets are, if it keeps them, and
-// else where the group's are.
-func (s *Sink) begin(ctx context.Context, committed offsets) (offsets, error) {
+// adjustOffsets chooses the start offsets of newly assigned partitions. An offset stored in the sink's target takes
+// precedence over the group's committed offset.
+func (s *Sink) adjustOffsets(ctx context.Context, committed offsets) (offsets, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	logs, err := s.describe(ctx, committed)
 	if err == nil && s.keeper != nil {
-		err = s.resumeKept(ctx, logs, committed)
+		err = s.resumeFromTarget(ctx, logs, committed)
 	}
 	if err == nil && s.Start != nil {
 		err = s.startNew(ctx, logs, committed)
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			s.halt(err)
+			s.stopPolling(err)
 		}
 		return nil, err
 	}
-	for place, log := range logs {
-		if _, kept := s.next[place]; !kept {
-			s.resumeCommitted(place, log, committed)
+	for tp, log := range logs {
+		if _, inTarget := s.next[tp]; !inTarget {
+			s.resumeCommitted(tp, log, committed)
 		}
 	}
 	return committed, nil
 }
 
-// startNew asks where to start in the partitions for which neither the target nor the group has an offset.
+// startNew calls s.Start for the partitions that have no offset in either the target or the group.
 func (s *Sink) startNew(ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets) error {
-	var places []plugin.Place
-	for place := range logs {
-		if _, kept := s.next[place]; !kept && committed[place.Topic][place.Partition].EpochOffset().Offset < 0 {
-			places = append(places, place)
+	var partitions []plugin.Place
+	for tp := range logs {
+		if _, inTarget := s.next[tp]; !inTarget && committed[tp.Topic][tp.Partition].EpochOffset().Offset < 0 {
+			partitions = append(partitions, tp)
 		}
 	}
-	chosen, err := s.Start(ctx, s.client(), places)
-	for place, offset := range chosen {
-		committed[place.Topic][place.Partition] = kgo.NewOffset().At(offset)
+	chosen, err := s.Start(ctx, s.client(), partitions)
+	for tp, offset := range chosen {
+		committed[tp.Topic][tp.Partition] = kgo.NewOffset().At(offset)
 	}
 	return err
 }
 
-// describe returns the logs of newly assigned partitions, and forgets what the task knew of these partitions: another
-// task may have had them.
+// describe returns the logs of newly assigned partitions. It also clears the task's cached offsets for them, because
+// another task may have owned them in the meantime.
 func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place]partitionLog, error) {
 	if len(assigned) == 0 {
 		return nil, nil
@@ -144,8 +144,8 @@ func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place
 	if err != nil {
 		return nil, fmt.Errorf("describe the topics: %w", err)
 	}
-	// An offset that cannot be listed is left out. Its partition has no leader, and the others must not wait for it;
-	// if it is read from beyond its end later, verify notices that.
+	// Ignore offsets that cannot be listed: such a partition has no leader, and the others must not wait for it. If its
+	// offset turns out to be beyond the log end, verify detects that later.
 	starts, _ := adm.ListStartOffsets(ctx, topics...)
 	ends, _ := adm.ListEndOffsets(ctx, topics...)
 	logs := map[plugin.Place]partitionLog{}
@@ -156,89 +156,107 @@ func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place
 		}
 		s.logs[topic] = id
 		for partition := range partitions {
-			place := plugin.Place{Topic: topic, Partition: partition}
-			logs[place] = partitionLog{id, listed(starts, place, 0), listed(ends, place, 1<<63-1)}
-			delete(s.next, place)
-			delete(s.outdated, place)
+			tp := plugin.Place{Topic: topic, Partition: partition}
+			logs[tp] = partitionLog{id, listedOffset(starts, tp, 0), listedOffset(ends, tp, 1<<63-1)}
+			delete(s.next, tp)
+			delete(s.outdated, tp)
 		}
 	}
 	return logs, ctx.Err()
 }
 
-func listed(all kadm.ListedOffsets, place plugin.Place, otherwise int64) int64 {
-	if o, ok := all.Lookup(place.Topic, place.Partition); ok && o.Err == nil && o.Offset >= 0 {
+func listedOffset(all kadm.ListedOffsets, tp plugin.Place, fallback int64) int64 {
+	if o, ok := all.Lookup(tp.Topic, tp.Partition); ok && o.Err == nil && o.Offset >= 0 {
 		return o.Offset
 	}
-	return otherwise
+	return fallback
 }
 
-// resumeCommitted checks an offset of the group. Such a sink may get a record twice, so it reads a log that is not
-// the offset's from the start. An offset that names another cluster was translated by a mirror, which copies metadata.
-func (s *Sink) resumeCommitted(place plugin.Place, log partitionLog, committed offsets) {
-	offset := committed[place.Topic][place.Partition].EpochOffset().Offset
+// resumeCommitted validates a committed group offset. Such a sink is at-least-once, so it reads a re-created or truncated
+// log from the beginning. An offset with another cluster's id is kept: a mirroring tool translated it and copied its
+// metadata.
+func (s *Sink) resumeCommitted(tp plugin.Place, log partitionLog, committed offsets) {
+	offset := committed[tp.Topic][tp.Partition].EpochOffset().Offset
 	if offset < 0 {
 		return
 	}
-	switch compare(offset, s.committedLogs[place], log.id, log.end) {
+	switch classifyOffset(offset, s.committedLogs[tp], log.id, log.end) {
 	case recreated, beyondEnd:
-		s.warnRecreated(place, offset)
-		committed[place.Topic][place.Partition] = kgo.NewOffset().AtStart()
+		s.warnRecreated(tp, offset)
+		committed[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart()
 	case sameLog, otherCluster:
-		s.warnDeleted(place, offset, log)
+		s.warnDeleted(tp, offset, log)
 	}
 }
 
-// resumeKept checks the offsets that the target keeps, and stores the ids of their logs.
-func (s *Sink) resumeKept(ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets) error {
-	places := slices.Collect(maps.Keys(logs))
-	kept, err := s.keeper.Kept(ctx, places)
+// resumeFromTarget validates the offsets that are stored in the target, resumes from them, and stores their log ids.
+//
+// A [plugin.Keeper] writes records and their next offset in one transaction of the target. The invariant is that the
+// target holds the effect of exactly the records below its stored offset, in the log that the stored log id names. So
+// the target decides where to resume. The group's offset is committed afterwards and may lag; it is used only for a
+// partition that has no offset in the target. Each write also carries the offset that it starts from (plugin.Span.From),
+// so the target can reject a zombie task with plugin.ErrMoved.
+//
+// For example, a task writes offsets 100 to 149, stores 150, and crashes before it commits to the group. The next task
+// finds 100 in the group and 150 in the target, and resumes at 150, so nothing is written twice. Now suppose the topic
+// was re-created in between and has grown to 200 records. Offset 150 is in range, but resuming there would silently skip
+// 150 new records. The topic id differs, so the task starts at 0. If instead the ids match and the log ends before 150,
+// or the cluster id differs, the task cannot know which records the target already has. It fails, and the user decides.
+//
+// Two alternatives were rejected. Using only the group's offsets leaves a window between the two commits, because no
+// transaction spans Kafka and the target; a crash in that window duplicates the batch. Storing bare offsets and relying
+// on OFFSET_OUT_OF_RANGE detects a new log only while it is shorter than the offset, and the automatic reset that follows
+// would duplicate or skip records.
+func (s *Sink) resumeFromTarget(ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets) error {
+	partitions := slices.Collect(maps.Keys(logs))
+	inTarget, err := s.keeper.Kept(ctx, partitions)
 	if err != nil {
-		return fmt.Errorf("offsets in the target: %w", err)
+		return fmt.Errorf("read offsets from the target: %w", err)
 	}
-	stored, err := s.store.Logs(ctx, places)
+	stored, err := s.store.Logs(ctx, partitions)
 	if err != nil {
-		return fmt.Errorf("ids of the topics: %w", err)
+		return fmt.Errorf("read stored topic ids: %w", err)
 	}
-	if err := s.refreshEnds(ctx, logs, kept); err != nil {
+	if err := s.refreshEnds(ctx, logs, inTarget); err != nil {
 		return err
 	}
-	changed, refused := map[plugin.Place]string{}, error(nil)
-	for place, log := range logs {
-		next, has := kept[place]
+	changed, rejected := map[plugin.Place]string{}, error(nil)
+	for tp, log := range logs {
+		next, has := inTarget[tp]
 		v := sameLog
 		if has {
-			v, s.next[place] = compare(next, stored[place], log.id, log.end), next
+			v, s.next[tp] = classifyOffset(next, stored[tp], log.id, log.end), next
 		}
 		switch v {
 		case sameLog:
-			changed[place] = log.id.String()
+			changed[tp] = log.id.String()
 			if has {
-				s.warnDeleted(place, next, log)
-				committed[place.Topic][place.Partition] = kgo.NewOffset().At(next)
+				s.warnDeleted(tp, next, log)
+				committed[tp.Topic][tp.Partition] = kgo.NewOffset().At(next)
 			}
 		case recreated:
-			s.warnRecreated(place, next)
-			s.outdated[place], s.next[place] = next, 0
-			committed[place.Topic][place.Partition] = kgo.NewOffset().AtStart()
+			s.warnRecreated(tp, next)
+			s.outdated[tp], s.next[tp] = next, 0
+			committed[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart()
 		case beyondEnd:
-			changed[place], refused = truncatedLog, s.truncated(place, next)
+			changed[tp], rejected = truncatedLog, s.truncationError(tp, next)
 		case otherCluster:
 			return fmt.Errorf("the target has offset %d for %s-%d of the cluster %s, but this is the cluster %s. Connect the worker to that "+
-				"cluster again, or %s", next, place.Topic, place.Partition, kafka.ParseLogID(stored[place]).Cluster, log.id.Cluster, s.choices())
+				"cluster again, or %s", next, tp.Topic, tp.Partition, kafka.ParseLogID(stored[tp]).Cluster, log.id.Cluster, s.recoveryAdvice())
 		}
 	}
-	maps.DeleteFunc(changed, func(place plugin.Place, log string) bool { return stored[place] == log })
-	return errors.Join(refused, s.setLogs(ctx, changed))
+	maps.DeleteFunc(changed, func(tp plugin.Place, log string) bool { return stored[tp] == log })
+	return errors.Join(rejected, s.setLogs(ctx, changed))
 }
 
-// refreshEnds lists the end of a log again if the target's offset is beyond it. The task that had the partition before may have
-// lost its group without knowing, and have written newer records since the end was listed.
-func (s *Sink) refreshEnds(ctx context.Context, logs map[plugin.Place]partitionLog, kept map[plugin.Place]int64) error {
-	for place, log := range logs {
-		if kept[place] > log.end {
-			ends, _ := kadm.NewClient(s.client()).ListEndOffsets(ctx, place.Topic)
-			log.end = listed(ends, place, log.end)
-			logs[place] = log
+// refreshEnds lists the log end offset again if the target's offset is beyond it. The partition's previous owner may be a
+// zombie that has written newer records since the end offset was listed.
+func (s *Sink) refreshEnds(ctx context.Context, logs map[plugin.Place]partitionLog, inTarget map[plugin.Place]int64) error {
+	for tp, log := range logs {
+		if inTarget[tp] > log.end {
+			ends, _ := kadm.NewClient(s.client()).ListEndOffsets(ctx, tp.Topic)
+			log.end = listedOffset(ends, tp, log.end)
+			logs[tp] = log
 		}
 	}
 	return ctx.Err()
@@ -249,35 +267,35 @@ func (s *Sink) setLogs(ctx context.Context, logs map[plugin.Place]string) error 
 		return nil
 	}
 	if err := s.store.SetLogs(ctx, logs); err != nil {
-		return fmt.Errorf("store the ids of the topics: %w", err)
+		return fmt.Errorf("store topic ids: %w", err)
 	}
 	return nil
 }
 
-func (s *Sink) warnRecreated(place plugin.Place, offset int64) {
+func (s *Sink) warnRecreated(tp plugin.Place, offset int64) {
 	s.Logger.Warn("the topic was re-created or truncated, so the sink reads it from its start",
-		slog.String("topic", place.Topic), slog.Int("partition", int(place.Partition)), slog.Int64("old_offset", offset))
+		slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("old_offset", offset))
 }
 
-func (s *Sink) warnDeleted(place plugin.Place, offset int64, log partitionLog) {
+func (s *Sink) warnDeleted(tp plugin.Place, offset int64, log partitionLog) {
 	if offset > 0 && offset < log.start {
 		s.Logger.Warn("records were deleted from the topic before the sink read them; raise its retention.ms or retention.bytes",
-			slog.String("topic", place.Topic), slog.Int("partition", int(place.Partition)),
+			slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)),
 			slog.Int64("from", offset), slog.Int64("to", log.start-1))
 	}
 }
 
-func (s *Sink) truncated(place plugin.Place, next int64) error {
+func (s *Sink) truncationError(tp plugin.Place, next int64) error {
 	return fmt.Errorf("the target has offset %d for %s-%d, but the log there ended before it: the topic was re-created, restored or "+
-		"truncated, and the same offsets now hold other records. To go on, %s", next, place.Topic, place.Partition, s.choices())
+		"truncated, and the same offsets now hold other records. To continue, %s", next, tp.Topic, tp.Partition, s.recoveryAdvice())
 }
 
-func (s *Sink) choices() string {
+func (s *Sink) recoveryAdvice() string {
 	return fmt.Sprintf("stop the connector (PUT /connectors/%[1]s/stop), then either reset its offsets to read the topics from their start "+
 		"(DELETE /connectors/%[1]s/offsets) or set them (PATCH /connectors/%[1]s/offsets), and resume it", s.Connector)
 }
 
-// verify checks that fetched records come from the logs that begin saw, and that they follow what the target has.
+// verify checks that fetched records come from the logs that adjustOffsets saw, and do not precede the target's offsets.
 func (s *Sink) verify(ctx context.Context, fetches kgo.Fetches) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -287,7 +305,7 @@ func (s *Sink) verify(ctx context.Context, fetches kgo.Fetches) error {
 				return errRejoin
 			}
 			for _, p := range t.Partitions {
-				if err := s.verifyKept(ctx, t.Topic, &p); err != nil {
+				if err := s.verifyTargetOffset(ctx, t.Topic, &p); err != nil {
 					return err
 				}
 			}
@@ -296,34 +314,34 @@ func (s *Sink) verify(ctx context.Context, fetches kgo.Fetches) error {
 	return nil
 }
 
-func (s *Sink) verifyKept(ctx context.Context, topic string, p *kgo.FetchPartition) error {
+func (s *Sink) verifyTargetOffset(ctx context.Context, topic string, p *kgo.FetchPartition) error {
 	if s.keeper == nil {
 		return nil
 	}
-	place, lost := plugin.Place{Topic: topic, Partition: p.Partition}, (*kgo.ErrDataLoss)(nil)
-	if next := s.next[place]; errors.As(p.Err, &lost) && lost.ResetTo < next || len(p.Records) > 0 && p.Records[0].Offset < next {
-		if present, err := kafka.LogIDs(ctx, s.cl, []string{topic}); err != nil || present[topic] != s.logs[topic] {
+	tp, lost := plugin.Place{Topic: topic, Partition: p.Partition}, (*kgo.ErrDataLoss)(nil)
+	if next := s.next[tp]; errors.As(p.Err, &lost) && lost.ResetTo < next || len(p.Records) > 0 && p.Records[0].Offset < next {
+		if current, err := kafka.LogIDs(ctx, s.cl, []string{topic}); err != nil || current[topic] != s.logs[topic] {
 			return cmp.Or(err, errRejoin)
 		}
-		return errors.Join(s.truncated(place, next), s.setLogs(ctx, map[plugin.Place]string{place: truncatedLog}))
+		return errors.Join(s.truncationError(tp, next), s.setLogs(ctx, map[plugin.Place]string{tp: truncatedLog}))
 	}
-	old, outdated := s.outdated[place]
+	old, outdated := s.outdated[tp]
 	if !outdated || len(p.Records) == 0 {
 		return nil
 	}
-	// The offset of a re-created topic is dropped only now that its leader has confirmed the new id, because metadata
-	// can be stale. Offset 0 is right for any log, so a crash between the two writes does no harm.
+	// Reset the offset of a re-created topic only now that its leader has confirmed the new id, because metadata can be
+	// stale. Offset 0 is valid for any log, so a crash between the two writes is harmless.
 	if old != 0 {
-		if err := s.keeper.WriteKept(ctx, nil, []plugin.Span{{Place: place, From: old}}); err != nil {
+		if err := s.keeper.WriteKept(ctx, nil, []plugin.Span{{Place: tp, From: old}}); err != nil {
 			return err
 		}
 	}
-	delete(s.outdated, place)
-	return s.setLogs(ctx, map[plugin.Place]string{place: s.logs[topic].String()})
+	delete(s.outdated, tp)
+	return s.setLogs(ctx, map[plugin.Place]string{tp: s.logs[topic].String()})
 }
 
-// watch makes the task join again when one of its topics was re-created. The client would go on asking for the old one.
-func (s *Sink) watch(ctx context.Context) {
+// watchTopics makes the task rejoin when one of its topics is re-created. The client would keep fetching the old topic id.
+func (s *Sink) watchTopics(ctx context.Context) {
 	tick := time.NewTicker(logCheckInterval)
 	defer tick.Stop()
 	for {
@@ -338,17 +356,17 @@ func (s *Sink) watch(ctx context.Context) {
 		if len(known) == 0 {
 			continue
 		}
-		present, _ := kafka.LogIDs(ctx, s.cl, slices.Collect(maps.Keys(known))) // after an error it asks again
-		for topic, id := range present {
+		current, _ := kafka.LogIDs(ctx, s.cl, slices.Collect(maps.Keys(known))) // on error, retry at the next tick
+		for topic, id := range current {
 			if id != known[topic] {
 				s.Logger.Warn("the topic was re-created", slog.String("topic", topic))
-				s.halt(errRejoin)
+				s.stopPolling(errRejoin)
 			}
 		}
 	}
 }
 
-// metadata returns what is committed with the offsets of a topic.
+// metadata returns the metadata to commit with the offsets of a topic.
 func (s *Sink) metadata(topic string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,15 +15,15 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-func TestWhatAStoredOffsetIsWorth(t *testing.T) {
+func TestClassifyOffset(t *testing.T) {
 	t.Parallel()
 	const end = 10
-	present := kafka.LogID{Cluster: "a/b", Topic: "t"}
+	current := kafka.LogID{Cluster: "a/b", Topic: "t"}
 	for _, c := range []struct {
 		name   string
 		offset int64
 		stored string
-		want   verdict
+		want   offsetValidity
 	}{
 		{"the same log", 10, "a/b/t", sameLog},
 		{"no id", 10, "", sameLog},
@@ -35,38 +35,38 @@ func TestWhatAStoredOffsetIsWorth(t *testing.T) {
 		{"re-created, and shorter", 50, "a/b/old", recreated},
 		{"another cluster", 5, "c/t", otherCluster},
 	} {
-		if got := compare(c.offset, c.stored, present, end); got != c.want {
-			t.Errorf("%s: verdict %d, want %d", c.name, got, c.want)
+		if got := classifyOffset(c.offset, c.stored, current, end); got != c.want {
+			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
 		}
 	}
 }
 
-// book is a keeper that has one offset.
-type book struct {
-	tray
+// fakeKeeper is a plugin.Keeper with one stored offset.
+type fakeKeeper struct {
+	chanSink
 	next int64
 	logs map[plugin.Place]string
 }
 
-func (b *book) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
+func (b *fakeKeeper) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
 	return map[plugin.Place]int64{{Topic: "in"}: b.next}, nil
 }
 
-func (b *book) WriteKept(ctx context.Context, records []*plugin.Record, _ []plugin.Span) error {
+func (b *fakeKeeper) WriteKept(ctx context.Context, records []*plugin.Record, _ []plugin.Span) error {
 	return b.Write(ctx, records)
 }
 
-func (b *book) Logs(context.Context, []plugin.Place) (map[plugin.Place]string, error) {
+func (b *fakeKeeper) Logs(context.Context, []plugin.Place) (map[plugin.Place]string, error) {
 	return b.logs, nil
 }
 
-func (b *book) SetLogs(_ context.Context, logs map[plugin.Place]string) error {
+func (b *fakeKeeper) SetLogs(_ context.Context, logs map[plugin.Place]string) error {
 	b.logs = logs
 	return nil
 }
 
-// A client that finds its offset beyond the end of the log goes back by itself.
-func TestALogThatIsTruncatedUnderAKeeperStopsIt(t *testing.T) {
+// The client resets an offset that is beyond the log end by itself, so the task has to detect that from the fetches.
+func TestLogTruncationFailsSinkWithOffsetsInTarget(t *testing.T) {
 	t.Parallel()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(testcluster.Start(t)...), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("in"))
 	if err != nil {
@@ -76,25 +76,25 @@ func TestALogThatIsTruncatedUnderAKeeperStopsIt(t *testing.T) {
 	if err := cl.ProduceSync(t.Context(), kgo.StringRecord("one")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	present, err := kafka.LogIDs(t.Context(), cl, []string{"in"})
+	current, err := kafka.LogIDs(t.Context(), cl, []string{"in"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	place := plugin.Place{Topic: "in"}
+	tp := plugin.Place{Topic: "in"}
 	for _, fetched := range []kgo.FetchPartition{{Records: []*kgo.Record{{Offset: 4}}}, {Err: &kgo.ErrDataLoss{ResetTo: 4}}} {
-		b, fetches := &book{}, kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: "in", Partitions: []kgo.FetchPartition{fetched}}}}}
-		s := &Sink{cl: cl, keeper: b, store: b, next: map[plugin.Place]int64{place: 5}, logs: map[string]kafka.LogID{"in": {Topic: "deleted"}}}
+		b, fetches := &fakeKeeper{}, kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: "in", Partitions: []kgo.FetchPartition{fetched}}}}}
+		s := &Sink{cl: cl, keeper: b, store: b, next: map[plugin.Place]int64{tp: 5}, logs: map[string]kafka.LogID{"in": {Topic: "deleted"}}}
 		if err := s.verify(t.Context(), fetches); !errors.Is(err, errRejoin) || b.logs != nil {
 			t.Errorf("a topic that was re-created: %v, stored %v", err, b.logs)
 		}
-		s.logs = present
-		if err := s.verify(t.Context(), fetches); err == nil || !strings.Contains(err.Error(), "offset 5") || b.logs[place] != truncatedLog {
+		s.logs = current
+		if err := s.verify(t.Context(), fetches); err == nil || !strings.Contains(err.Error(), "offset 5") || b.logs[tp] != truncatedLog {
 			t.Errorf("a topic that was truncated: %v, stored %v", err, b.logs)
 		}
 	}
 }
 
-// A commit that was under way while its topic was re-created lands on the new topic.
+// A commit that is in flight while its topic is re-created is applied to the new topic.
 func TestAGroupOffsetOfADeletedTopicIsNotUsed(t *testing.T) {
 	t.Parallel()
 	s := &Sink{Policy: Policy{Logger: slog.New(slog.DiscardHandler)}, committedLogs: map[plugin.Place]string{}}
@@ -106,7 +106,7 @@ func TestAGroupOffsetOfADeletedTopicIsNotUsed(t *testing.T) {
 		committed["in"][int32(i)] = kgo.NewOffset().At(5)
 	}
 	resp := &kmsg.OffsetFetchResponse{Groups: []kmsg.OffsetFetchResponseGroup{{Topics: []kmsg.OffsetFetchResponseGroupTopic{topic}}}}
-	if err := s.fetched(t.Context(), nil, resp); err != nil {
+	if err := s.offsetsFetched(t.Context(), nil, resp); err != nil {
 		t.Fatal(err)
 	}
 	for i := range int32(len(stored)) {

@@ -17,31 +17,31 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// Source is a source task, ready to run. It carries out what a [sourcetxn.Machine] decides.
+// Source is a source task, ready to run. It executes the actions of a [sourcetxn.Machine].
 type Source struct {
-	Path
+	Pipeline
 	Policy
 	Cluster  kafka.Cluster
-	ID       string        // transactional
-	Timeout  time.Duration // of a transaction, until one needs more
-	Interval time.Duration // one transaction for all that is read in it; 0 for one a batch
-	Options  []kgo.Opt     // of the producer
+	ID       string        // transactional id
+	Timeout  time.Duration // initial transaction timeout; raised if a transaction times out
+	Interval time.Duration // transaction interval; 0 for one transaction per batch
+	Options  []kgo.Opt     // producer options
 
-	// Open makes the plugin's task. It is called when no earlier task can commit any more.
+	// Open creates the plugin's task. It is called after all earlier producers are fenced.
 	Open func(ctx context.Context) (plugin.Source, error)
-	// Offset returns the record that keeps a position.
+	// Offset returns the record that stores a position.
 	Offset func(plugin.Position) (*kgo.Record, error)
-	// Topic is called before the first record of a topic; it creates the topic if it has to.
+	// Topic is called before the first record is sent to a topic. It creates the topic if necessary.
 	Topic func(ctx context.Context, topic string) error
 
-	unit   *kafka.TxnProducer
-	source plugin.Source
-	known  map[string]bool // topics
-	// partitions has the number of partitions of each topic, as far as records have named any.
+	producer    *kafka.TxnProducer
+	source      plugin.Source
+	knownTopics map[string]bool // topics for which Topic was called
+	// partitions caches the partition counts of topics whose records specify a partition.
 	partitions map[string]partitionCount
 
-	// A source may keep the context of one Read for the next, in a query that it reads batch by batch.
-	// So the context is replaced only after an interruption.
+	// A source may keep using the context of one Read in the next, for a query that it reads batch by batch.
+	// The context is therefore replaced only after an interruption.
 	reading   context.Context //nolint:containedctx // see above
 	interrupt context.CancelFunc
 }
@@ -51,15 +51,15 @@ type (
 	result = sourcetxn.Result[*kgo.Record]
 )
 
-// stopWait bounds the last commit or abort of a task that is stopped.
-const stopWait = 5 * time.Second
+// stopTimeout limits the final commit or abort of a stopping task.
+const stopTimeout = 5 * time.Second
 
-// Run runs the task until ctx ends or it fails.
+// Run runs the task until ctx is canceled or the task fails.
 func (s *Source) Run(ctx context.Context, started func()) (err error) {
-	writing, cancel := lasting(ctx)
+	writing, cancel := withGracePeriod(ctx)
 	defer cancel()
 	defer func() { err = errors.Join(err, s.close()) }()
-	m := sourcetxn.New(sourcetxn.Config[*kgo.Record]{Interval: s.Interval, Size: kafka.Size, Like: s.like})
+	m := sourcetxn.New(sourcetxn.Config[*kgo.Record]{Interval: s.Interval, Size: kafka.Size, SimilarTo: s.similarTo})
 	var next action
 	for next.Kind != sourcetxn.End {
 		r := s.do(ctx, writing, &next)
@@ -72,21 +72,21 @@ func (s *Source) Run(ctx context.Context, started func()) (err error) {
 	return next.Err
 }
 
-// do carries out an action. writing ends a little later than ctx, so that a task that is stopped can end its transaction.
+// do executes an action. writing is canceled a little later than ctx, so that a stopping task can end its transaction.
 func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 	switch a.Kind {
 	case sourcetxn.Open:
-		r.Timeout, r.Err = s.open(ctx, a.Longest)
+		r.Timeout, r.Err = s.open(ctx, a.MaxTimeout)
 	case sourcetxn.Read:
 		return s.read(ctx, a.Until)
 	case sourcetxn.Reject:
 		r.Records, r.Err = s.reject(ctx, a.Records, a.Reasons)
 	case sourcetxn.Send:
-		r.Refused, r.Err = s.send(writing, a.Records, a.Chunk)
+		r.Rejected, r.Err = s.send(writing, a.Records, a.Chunk)
 	case sourcetxn.Abort:
 		limited, cancel := context.WithTimeout(writing, s.Timeout)
 		defer cancel()
-		r.Err = s.unit.Abort(limited)
+		r.Err = s.producer.Abort(limited)
 	case sourcetxn.Commit:
 		if r.Err = s.commit(writing, a.Positions); r.Err == nil {
 			s.Counts.Written.Add(int64(a.Count))
@@ -102,34 +102,34 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 	return r
 }
 
-// open opens the producer and then the source, and returns the timeout of the producer's transactions.
-func (s *Source) open(ctx context.Context, longest bool) (timeout time.Duration, err error) {
-	again := s.source != nil
+// open opens the producer and then the source, and returns the producer's transaction timeout.
+func (s *Source) open(ctx context.Context, useMaxTimeout bool) (timeout time.Duration, err error) {
+	reopened := s.source != nil
 	if err := s.close(); err != nil {
 		return 0, err
 	}
 	timeout = s.Timeout
-	if longest {
+	if useMaxTimeout {
 		if timeout, err = kafka.MaxTxnTimeout(ctx, s.Cluster, s.ID); err != nil {
 			return 0, err
 		}
 	}
 	timeout, err = kafka.WithTxnTimeout(ctx, s.Cluster, s.ID, timeout, func(timeout time.Duration) (err error) {
-		s.unit, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
+		s.producer, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
 		return err
 	})
 	if err != nil {
 		return 0, err
 	}
-	if again {
-		s.Logger.Warn("a transaction timed out or held a record that the broker refuses; the source reads its records again",
+	if reopened {
+		s.Logger.Warn("a transaction timed out or contained a record that the broker rejected; the source reads its records again",
 			slog.Duration("transaction_timeout", timeout))
 	}
 	source, err := s.Open(ctx)
 	if err != nil {
 		return 0, err
 	}
-	s.source, s.known, s.partitions = source, map[string]bool{}, map[string]partitionCount{}
+	s.source, s.knownTopics, s.partitions = source, map[string]bool{}, map[string]partitionCount{}
 	return timeout, nil
 }
 
@@ -137,13 +137,13 @@ func (s *Source) close() (err error) {
 	if s.source != nil {
 		err = s.source.Close()
 	}
-	if s.unit != nil {
-		s.unit.Close()
+	if s.producer != nil {
+		s.producer.Close()
 	}
 	if s.reading != nil {
 		s.interrupt()
 	}
-	s.source, s.unit, s.reading = nil, nil, nil
+	s.source, s.producer, s.reading = nil, nil, nil
 	return err
 }
 
@@ -159,7 +159,7 @@ func (s *Source) read(ctx context.Context, until time.Time) result {
 	batch, err := s.source.Read(s.reading) //nolint:contextcheck // it is derived from ctx
 	r := result{Positions: batch.Positions, More: batch.More}
 	if timer != nil && !timer.Stop() {
-		s.reading, err = nil, nil // the error is that of the interruption
+		s.reading, err = nil, nil // the error comes from the interruption
 	}
 	if r.Err = err; err == nil && ctx.Err() == nil {
 		r.Records, r.Err = s.encodeAll(ctx, batch.Records)
@@ -167,15 +167,15 @@ func (s *Source) read(ctx context.Context, until time.Time) result {
 	return r
 }
 
-// send sends records, and returns those that the broker refused.
+// send sends records, and returns the errors of those that the broker rejected, by index.
 func (s *Source) send(ctx context.Context, records []*kgo.Record, chunk int) (map[int]error, error) {
 	for from, to := 0, len(records); from < len(records); from = to {
 		if chunk > 0 {
 			to = chunkEnd(records, from, chunk)
 		}
-		err := s.unit.Send(ctx, records[from:to], false)
-		if refused := (kafka.RejectedError{}); errors.As(err, &refused) {
-			return refusals(refused, from)
+		err := s.producer.Send(ctx, records[from:to], false)
+		if rejected := (kafka.RejectedError{}); errors.As(err, &rejected) {
+			return rejections(rejected, from)
 		}
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return nil, fmt.Errorf("%w; create the topic, or set topic.creation.default.partitions and "+
@@ -188,7 +188,7 @@ func (s *Source) send(ctx context.Context, records []*kgo.Record, chunk int) (ma
 	return nil, nil
 }
 
-// chunkEnd returns the end of the records from an index on that fit into so many bytes. It takes one at least.
+// chunkEnd returns the end index of the chunk that starts at from and fits into bytes. A chunk has at least one record.
 func chunkEnd(records []*kgo.Record, from, bytes int) int {
 	for i := from; i < len(records); i++ {
 		if bytes -= kafka.Size(records[i]); bytes < 0 {
@@ -208,8 +208,8 @@ func (s *Source) commit(ctx context.Context, positions []plugin.Position) error 
 		}
 		last[string(r.Key)] = r
 	}
-	if err := s.unit.Send(ctx, slices.Collect(maps.Values(last)), false); err != nil {
+	if err := s.producer.Send(ctx, slices.Collect(maps.Values(last)), false); err != nil {
 		return err
 	}
-	return s.unit.Commit(ctx)
+	return s.producer.Commit(ctx)
 }

@@ -16,29 +16,29 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// encodeAll turns the records of a batch into Kafka's, and those that fail into dead letters.
+// encodeAll converts a batch into Kafka records, and the records that fail into dead letters.
 func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.Record, error) {
 	s.Counts.Read.Add(int64(len(batch)))
 	all, records := make([]kgo.Record, len(batch)), make([]*kgo.Record, 0, len(batch))
-	began := time.Now()
-	last, limit := "", 0 // the topic of the record before, and the largest record that the producer sends there
+	startedAt := time.Now()
+	last, limit := "", 0 // the previous record's topic, and the producer's record size limit for it
 	for i, r := range batch {
 		before := *r // transforms change it
 		to, failed := s.encode(ctx, r, &all[i])
 		if failed != nil {
-			failed.origin, failed.record = from(before.Topic), display(before)
+			failed.origin, failed.record = sourceOrigin(before.Topic), asText(before)
 		}
 		if to != nil && (to.Topic != last || limit == 0) {
 			if err := kafka.CheckTopic(to.Topic); err != nil {
 				failed = unsendable(to, err)
-			} else if err := s.prepare(ctx, to.Topic); err != nil {
+			} else if err := s.ensureTopic(ctx, to.Topic); err != nil {
 				return nil, err
 			} else {
-				last, limit = to.Topic, s.unit.MaxRecordSize(to.Topic)
+				last, limit = to.Topic, s.producer.MaxRecordSize(to.Topic)
 			}
 		}
 		if failed == nil && to != nil {
-			failed = s.check(ctx, to, limit, began)
+			failed = s.check(ctx, to, limit, startedAt)
 		}
 		var err error
 		if failed != nil {
@@ -56,14 +56,14 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 	return records, nil
 }
 
-// partitionCount is the number of partitions that a topic had at some time; 0 if the broker did not tell.
+// partitionCount is a topic's partition count at some time; 0 if the broker did not report it.
 type partitionCount struct {
 	n  int32
 	at time.Time
 }
 
-// check returns the failure of a record that the producer cannot send, or nil. Found here, it costs no transaction. Partitions may
-// have been added, so a record fails only by a count that is newer than its batch.
+// check returns a failure if the producer cannot send a record. Detecting that here avoids aborting a transaction.
+// Partitions may have been added, so a record fails only against a partition count that is newer than its batch.
 func (s *Source) check(ctx context.Context, r *kgo.Record, limit int, batch time.Time) *failure {
 	if size := kafka.Size(r); size > limit {
 		return unsendable(r, fmt.Errorf("%w: it has %d bytes; raise producer.override.max.request.size, "+
@@ -74,7 +74,7 @@ func (s *Source) check(ctx context.Context, r *kgo.Record, limit int, batch time
 	}
 	count := s.partitions[r.Topic]
 	if r.Partition >= count.n && count.at.Before(batch) {
-		count = partitionCount{s.unit.Partitions(ctx, r.Topic), time.Now()}
+		count = partitionCount{s.producer.Partitions(ctx, r.Topic), time.Now()}
 		s.partitions[r.Topic] = count
 	}
 	if r.Partition < count.n || count.n == 0 {
@@ -84,37 +84,37 @@ func (s *Source) check(ctx context.Context, r *kgo.Record, limit int, batch time
 		r.Partition, count.n))
 }
 
-// prepare makes sure that a topic is there.
-func (s *Source) prepare(ctx context.Context, topic string) error {
-	if s.known[topic] {
+// ensureTopic calls s.Topic once for each topic.
+func (s *Source) ensureTopic(ctx context.Context, topic string) error {
+	if s.knownTopics[topic] {
 		return nil
 	}
 	if err := s.Topic(ctx, topic); err != nil {
 		return err
 	}
-	s.known[topic] = true
+	s.knownTopics[topic] = true
 	return nil
 }
 
-// fail returns the dead letter of a record, nil for none, or an error if the task must not go on.
+// fail returns the dead letter for a failed record, nil if there is none, or an error if the task must fail.
 func (s *Source) fail(ctx context.Context, f *failure) (*kgo.Record, error) {
-	letter, err := s.judge(f)
-	if letter == nil {
+	deadLetter, err := s.handleFailure(f)
+	if deadLetter == nil {
 		return nil, err
 	}
-	return letter, s.prepare(ctx, letter.Topic)
+	return deadLetter, s.ensureTopic(ctx, deadLetter.Topic)
 }
 
-// unsendable is the failure of a record that Kafka does not take.
+// unsendable returns the failure for a record that cannot be produced.
 func unsendable(r *kgo.Record, reason error) *failure {
-	return &failure{origin: from(r.Topic), stage: stageProduce, class: "producer", err: reason, record: r}
+	return &failure{origin: sourceOrigin(r.Topic), stage: stageProduce, class: "producer", err: reason, record: r}
 }
 
-// reject replaces the records that the broker refuses with their dead letters.
+// reject replaces the records that the broker rejects with their dead letters.
 func (s *Source) reject(ctx context.Context, records []*kgo.Record, reasons map[int]error) (kept []*kgo.Record, err error) {
 	for i, r := range records {
 		if reason := reasons[i]; reason != nil {
-			if s.Letters != "" && r.Topic == s.Letters {
+			if s.DLQTopic != "" && r.Topic == s.DLQTopic {
 				return nil, fmt.Errorf("dead letter: %w; change that topic, or name another in errors.deadletterqueue.topic.name", reason)
 			}
 			if r, err = s.fail(ctx, unsendable(r, reason)); err != nil {
@@ -128,10 +128,10 @@ func (s *Source) reject(ctx context.Context, records []*kgo.Record, reasons map[
 	return kept, nil
 }
 
-// refusals returns the refusals of a chunk by their index in the batch. A missing ACL is not the fault of a record.
-func refusals(refused kafka.RejectedError, offset int) (map[int]error, error) {
-	all := make(map[int]error, len(refused))
-	for i, reason := range refused {
+// rejections re-indexes the errors of a chunk by batch index. A missing ACL fails the task instead of the record.
+func rejections(rejected kafka.RejectedError, offset int) (map[int]error, error) {
+	all := make(map[int]error, len(rejected))
+	for i, reason := range rejected {
 		if errors.Is(reason, kerr.TopicAuthorizationFailed) {
 			return nil, fmt.Errorf("%w; the producer needs the ACL Write on that topic", reason)
 		}
@@ -140,35 +140,34 @@ func refusals(refused kafka.RejectedError, offset int) (map[int]error, error) {
 	return all, nil
 }
 
-// like returns a test for records that the broker would refuse as it refused this one.
-func (s *Source) like(refused *kgo.Record, reason error) func(*kgo.Record) bool {
+// similarTo returns a predicate that matches records which the broker would reject for the same reason as this one.
+func (s *Source) similarTo(rejected *kgo.Record, reason error) func(*kgo.Record) bool {
 	var same func(*kgo.Record) bool
 	switch {
 	case errors.Is(reason, kerr.MessageTooLarge), errors.Is(reason, kerr.RecordListTooLarge):
-		size := s.unit.CompressedSize(refused) // the limits of the broker count compressed bytes
-		same = func(r *kgo.Record) bool { return kafka.Size(r) >= size && s.unit.CompressedSize(r) >= size }
+		size := s.producer.CompressedSize(rejected) // the broker's limits apply to compressed bytes
+		same = func(r *kgo.Record) bool { return kafka.Size(r) >= size && s.producer.CompressedSize(r) >= size }
 	case errors.Is(reason, kerr.InvalidTimestamp):
-		same = func(r *kgo.Record) bool { return r.Timestamp.UnixMilli() == refused.Timestamp.UnixMilli() }
-	case errors.Is(reason, kerr.InvalidRecord) && refused.Key == nil: // a compacted topic
+		same = func(r *kgo.Record) bool { return r.Timestamp.UnixMilli() == rejected.Timestamp.UnixMilli() }
+	case errors.Is(reason, kerr.InvalidRecord) && rejected.Key == nil: // a compacted topic
 		same = func(r *kgo.Record) bool { return r.Key == nil }
 	default:
 		same = func(r *kgo.Record) bool {
-			return bytes.Equal(r.Key, refused.Key) && bytes.Equal(r.Value, refused.Value)
+			return bytes.Equal(r.Key, rejected.Key) && bytes.Equal(r.Value, rejected.Value)
 		}
 	}
-	return func(r *kgo.Record) bool { return r.Topic == refused.Topic && same(r) }
+	return func(r *kgo.Record) bool { return r.Topic == rejected.Topic && same(r) }
 }
 
-// from is the origin of a source's record: the topic that it was for.
-func from(topic string) dlqheaders.Origin {
+// sourceOrigin returns the origin of a source record, of which only the destination topic is known.
+func sourceOrigin(topic string) dlqheaders.Origin {
 	o := dlqheaders.UnknownOrigin()
 	o.Topic = topic
 	return o
 }
 
-// display writes a record that could not be converted as text, so that a dead letter holds
-// what there was.
-func display(r plugin.Record) *kgo.Record {
+// asText renders a record that could not be converted as text, so that its dead letter still carries the data.
+func asText(r plugin.Record) *kgo.Record {
 	to := &kgo.Record{Topic: r.Topic}
 	if !r.Key.IsNull() {
 		to.Key = []byte(convert.Text(r.Key))

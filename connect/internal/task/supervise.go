@@ -12,50 +12,50 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// The pauses between the tries of a task that fails.
+// The backoff between the attempts of a failing task.
 const (
 	minBackoff = time.Second
 	maxBackoff = time.Minute
-	// settled is how long a task has to run until a failure counts as the first again.
-	settled = 2 * time.Minute
+	// backoffResetAfter is how long a task must run for its backoff to be reset.
+	backoffResetAfter = 2 * time.Minute
 )
 
-// How long a task that failed has to run, without writing anything, until it counts as running again.
+// The probation is how long a restarted task must run, if it writes nothing, before it counts as recovered.
 const (
-	shortestTrial = 10 * time.Second
-	longestTrial  = 30 * time.Minute
-	// trialTick is how often its counts are read. It has to outlive its first write by as much: a sink may write the start of a
-	// batch in each try, and then fail on the rest.
-	trialTick = 500 * time.Millisecond
+	minProbation = 10 * time.Second
+	maxProbation = 30 * time.Minute
+	// probationTick is how often the counters are polled. A task must also survive its first write by this long, because a
+	// sink may write the start of a batch in every attempt and then fail on the rest.
+	probationTick = 500 * time.Millisecond
 )
 
-// State is what became of a task. Without Err it runs. With Err it failed and is tried again at Next, or is being tried now
-// if Next is zero.
+// State is the state of a supervised task. If Err is nil, the task is running. Otherwise it has failed and is retried at
+// Next, or is being retried now if Next is zero.
 type State struct {
 	Err  error
 	Next time.Time
 }
 
-// attempt is what one run of a task did.
+// attempt is the outcome of one run of a task.
 type attempt struct {
 	err           error
 	started       bool
-	lasted        time.Duration // since it started
+	lasted        time.Duration // measured from its start
 	read, written bool
 }
 
-// trial returns how long the run after a has to last to show that it is past a's failure. repeated reports whether the run
-// before a failed after its start too.
-func (a attempt) trial(repeated bool) time.Duration {
+// probation returns how long the next run must last to count as recovered from a's failure. repeated reports whether the
+// run before a also failed after it had started.
+func (a attempt) probation(repeated bool) time.Duration {
 	switch {
-	case !a.started: // to start is to be past it
+	case !a.started: // a successful start is enough
 		return 0
 	case a.timeout() > 0:
-		return max(2*a.lasted, shortestTrial)
-	case !a.written && (a.read || repeated && a.lasted < settled): // it is likely to fail at the same point again
-		return min(max(2*a.lasted, shortestTrial), longestTrial)
+		return max(2*a.lasted, minProbation)
+	case !a.written && (a.read || repeated && a.lasted < backoffResetAfter): // it is likely to fail at the same point again
+		return min(max(2*a.lasted, minProbation), maxProbation)
 	}
-	return shortestTrial
+	return minProbation
 }
 
 // timeout returns the timeout of the transaction that the run could not finish, or 0 if it failed otherwise.
@@ -66,45 +66,45 @@ func (a attempt) timeout() time.Duration {
 	return 0
 }
 
-// Supervise runs a task until ctx ends. When it fails or panics, tell gets the reason, and it runs again after a pause. run calls
-// started when the task is at work; only its first call counts.
-// No failure is final: a database comes back, a table is created, a password is corrected.
+// Supervise runs a task until ctx is canceled. When the task fails or panics, Supervise passes the error to report and
+// restarts the task after a backoff. run calls started once the task is running; only the first call counts.
+// No failure is treated as fatal: a database comes back, a table is created, a password is corrected.
 //
-// A task that failed counts as running again only when it has written something or has run for a while, so one that can never
-// succeed stays failed. Calls of tell do not overlap.
-func Supervise(ctx context.Context, counts *Counts, run func(ctx context.Context, started func()) error, tell func(State)) {
+// A failed task is reported as running again only after it has written a record or survived its probation, so a task that
+// can never succeed stays failed. Calls to report do not overlap.
+func Supervise(ctx context.Context, counts *Counts, run func(ctx context.Context, started func()) error, report func(State)) {
 	var last attempt
-	var trial time.Duration
+	var probation time.Duration
 	backoff := env.Backoff{Min: minBackoff, Max: maxBackoff}
 	for failures := 1; ctx.Err() == nil; failures++ {
-		now := try(ctx, counts, run, func(ctx context.Context, written int64) {
-			if trial > 0 {
-				tell(State{Err: last.err})
-				if !survives(ctx, counts, written, trial) {
+		now := runOnce(ctx, counts, run, func(ctx context.Context, written int64) {
+			if probation > 0 {
+				report(State{Err: last.err})
+				if !survives(ctx, counts, written, probation) {
 					return
 				}
 			}
-			tell(State{})
+			report(State{})
 		})
 		if ctx.Err() != nil {
 			return
 		}
-		if now.lasted > settled {
+		if now.lasted > backoffResetAfter {
 			failures = 1
 		}
-		last, trial = now, now.trial(last.started)
-		wait := max(backoff.Delay(failures), 4*now.timeout()) // such a try holds up consumers, and fills the topic with aborted records
-		tell(State{Err: now.err, Next: time.Now().Add(wait)})
+		last, probation = now, now.probation(last.started)
+		wait := max(backoff.Delay(failures), 4*now.timeout()) // a timed-out attempt blocks consumers and fills the topic with aborted records
+		report(State{Err: now.err, Next: time.Now().Add(wait)})
 		env.Sleep(ctx, env.RealClock(), wait)
 	}
 }
 
-// try runs a task once, and makes a panic of a plugin an error of its task alone. watch runs beside it from its start on, and gets
-// the count of written records before the run.
-func try(ctx context.Context, counts *Counts, run func(context.Context, func()) error, watch func(context.Context, int64)) (a attempt) {
+// runOnce runs a task once, and turns a plugin's panic into an error of that task. Once the task has started, watch runs
+// concurrently; it receives the count of records written before this run.
+func runOnce(ctx context.Context, counts *Counts, run func(context.Context, func()) error, watch func(context.Context, int64)) (a attempt) {
 	ctx, cancel := context.WithCancel(ctx)
 	read, written := counts.Read.Load(), counts.Written.Load()
-	var began time.Time
+	var startedAt time.Time
 	var watcher sync.WaitGroup
 	defer func() {
 		if p := recover(); p != nil {
@@ -112,26 +112,26 @@ func try(ctx context.Context, counts *Counts, run func(context.Context, func()) 
 		}
 		cancel()
 		watcher.Wait()
-		if a.started = !began.IsZero(); a.started {
-			a.lasted = time.Since(began)
+		if a.started = !startedAt.IsZero(); a.started {
+			a.lasted = time.Since(startedAt)
 		}
 		a.read, a.written = counts.Read.Load() > read, counts.Written.Load() > written
 	}()
 	a.err = run(ctx, sync.OnceFunc(func() {
-		began = time.Now()
+		startedAt = time.Now()
 		watcher.Go(func() { watch(ctx, written) })
 	}))
 	if a.err == nil {
-		a.err = errors.New("the task ended by itself")
+		a.err = errors.New("the task exited unexpectedly")
 	}
 	return a
 }
 
-// survives waits until a task has written more than before or has run for the time of its trial, and reports whether it still runs.
-func survives(ctx context.Context, counts *Counts, before int64, trial time.Duration) bool {
-	tick := time.NewTicker(trialTick)
+// survives waits until a task has written a record or completed its probation, and reports whether it is still running.
+func survives(ctx context.Context, counts *Counts, before int64, probation time.Duration) bool {
+	tick := time.NewTicker(probationTick)
 	defer tick.Stop()
-	for end, wrote := time.Now().Add(trial), false; ; wrote = counts.Written.Load() > before {
+	for end, wrote := time.Now().Add(probation), false; ; wrote = counts.Written.Load() > before {
 		select {
 		case <-ctx.Done():
 			return false

@@ -18,17 +18,17 @@ type fakeRun struct {
 	err           error
 }
 
-// supervise returns when a task was shown as running, counted from the start of the run, and how many runs it had in three
-// hours. The last of runs is repeated.
+// supervise runs a task for three hours. It returns when the task was reported as running, measured from the start of each
+// run, and the number of runs. The last element of runs is repeated.
 func supervise(t *testing.T, runs ...fakeRun) (running []time.Duration, n int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Hour)
 	defer cancel()
 	var counts Counts
-	var began time.Time
+	var startedAt time.Time
 	Supervise(ctx, &counts, func(ctx context.Context, started func()) error {
 		r := runs[min(n, len(runs)-1)]
-		n, began = n+1, time.Now()
+		n, startedAt = n+1, time.Now()
 		if r.unreachable {
 			panic("no connection")
 		}
@@ -42,7 +42,7 @@ func supervise(t *testing.T, runs ...fakeRun) (running []time.Duration, n int) {
 		return errors.Join(errors.New("failed"), r.err)
 	}, func(s State) {
 		if s.Err == nil {
-			running = append(running, time.Since(began))
+			running = append(running, time.Since(startedAt))
 		}
 	})
 	return running, n
@@ -62,7 +62,7 @@ func TestATaskThatCannotSucceedStaysFailed(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		if running, n := supervise(t, fakeRun{lasts: time.Minute}); len(running) != 2 { // the first failure may have been chance
+		if running, n := supervise(t, fakeRun{lasts: time.Minute}); len(running) != 2 { // the first failure may have been transient
 			t.Errorf("a query that times out: shown as running %d times in %d runs", len(running), n)
 		}
 	})
@@ -74,7 +74,7 @@ func TestATaskThatCannotSucceedStaysFailed(t *testing.T) {
 	})
 }
 
-func TestATaskRunsAgainWhenItIsPastItsFailure(t *testing.T) {
+func TestRecoveredTaskIsReportedAsRunning(t *testing.T) {
 	t.Parallel()
 	const forever = 4 * time.Hour
 	for name, c := range map[string]struct {
@@ -83,7 +83,7 @@ func TestATaskRunsAgainWhenItIsPastItsFailure(t *testing.T) {
 	}{
 		"it connects": {fakeRun{unreachable: true}, fakeRun{lasts: forever}, 0},
 		"it writes":   {fakeRun{read: 1, lasts: time.Hour}, fakeRun{written: 1, lasts: forever}, time.Second},
-		"it is idle":  {fakeRun{lasts: time.Hour}, fakeRun{lasts: forever}, shortestTrial},
+		"it is idle":  {fakeRun{lasts: time.Hour}, fakeRun{lasts: forever}, minProbation},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			running, _ := supervise(t, c.failed, c.next)

@@ -12,49 +12,49 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// runTask makes a task of its configuration and runs it.
-func (w *Worker) runTask(ctx context.Context, want wanted, started func()) error {
-	c, ok := w.known.connector(want.connector)
-	if !ok || want.task >= len(c.Tasks) {
+// runTask builds a task from its configuration and runs it.
+func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) error {
+	c, ok := w.state.connector(spec.connector)
+	if !ok || spec.task >= len(c.Tasks) {
 		<-ctx.Done()
 		return nil
 	}
 	connector := w.Catalog.Connector(c.Config["connector.class"])
 	if connector == nil {
-		return fmt.Errorf("this worker has no connector %s", c.Config["connector.class"])
+		return fmt.Errorf("connector class %s is not available on this worker", c.Config["connector.class"])
 	}
 	values, err := w.providers.Resolve(c.Config)
 	if err != nil {
 		return err
 	}
-	if err := w.inspect(values).Refusal(); err != nil {
+	if err := w.inspect(values).RejectedErr(); err != nil {
 		return err
 	}
-	own, err := w.providers.Resolve(c.Tasks[want.task])
+	own, err := w.providers.Resolve(c.Tasks[spec.task])
 	if err != nil {
 		return err
 	}
-	log := w.log.With(slog.String("connector", want.connector), slog.Int("task", want.task))
+	log := w.log.With(slog.String("connector", spec.connector), slog.Int("task", spec.task))
 	log = slog.New(redactingHandler{log.Handler(), w.redactor(c.Config)})
-	path := task.Path{Remarks: log}
-	if path.Converters, err = w.Catalog.Converters(values, w.converters()); err != nil {
+	pipeline := task.Pipeline{TransformLog: log}
+	if pipeline.Converters, err = w.Catalog.Converters(values, w.converters()); err != nil {
 		return err
 	}
-	if path.Stages, err = w.Catalog.Stages(values); err != nil {
+	if pipeline.Stages, err = w.Catalog.Stages(values); err != nil {
 		return err
 	}
-	about := plugin.Task{
-		Connector: want.connector, Number: want.task, Version: connector.Version, Config: plugin.NewConfig(connector.Keys, own), Log: log,
-		Position: func(partition map[string]any) map[string]any { return w.ownOffsets().at(want.connector, partition) },
-		Progress: w.progress(ctx, want.piece, log), Backlog: w.backlog(ctx, want.piece, log),
+	info := plugin.Task{
+		Connector: spec.connector, Number: spec.task, Version: connector.Version, Config: plugin.NewConfig(connector.Keys, own), Log: log,
+		Position: func(partition map[string]any) map[string]any { return w.ownOffsets().at(spec.connector, partition) },
+		Progress: w.progress(ctx, spec.workItem, log), Backlog: w.backlog(ctx, spec.workItem, log),
 	}
 	if connector.Source != nil {
-		return w.runSource(ctx, connector, values, c.Tasks[want.task], path, about, started)
+		return w.runSource(ctx, connector, values, c.Tasks[spec.task], pipeline, info, started)
 	}
-	return w.runSink(ctx, connector, values, path, about, started)
+	return w.runSink(ctx, connector, values, pipeline, info, started)
 }
 
-// converters are the worker's own.
+// converters returns the worker's converter properties, which are the defaults for its connectors.
 func (w *Worker) converters() map[string]string {
 	values := map[string]string{}
 	for name, value := range w.settings.values {
@@ -68,13 +68,14 @@ func (w *Worker) converters() map[string]string {
 	return values
 }
 
-// sourceTimeout bounds a transaction of a task whose worker is lost, beside the interval that it is to last.
+// sourceTimeout is the default transaction timeout, on top of the transaction interval if there is one. It limits how
+// long the open transaction of a crashed worker blocks consumers.
 const sourceTimeout = time.Minute
 
-// use remembers that a connector uses a topic.
-func (w *Worker) use(topic string, about plugin.Task) {
+// trackTopic records that a connector uses a topic.
+func (w *Worker) trackTopic(topic string, info plugin.Task) {
 	if !w.settings.flag("topic.tracking.enable") {
 		return
 	}
-	w.tell([]state.Record{state.UseTopic(topic, about.Connector, about.Number, time.Now().UnixMilli())})
+	w.publishStatus([]state.Record{state.UseTopic(topic, info.Connector, info.Number, time.Now().UnixMilli())})
 }

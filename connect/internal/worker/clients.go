@@ -13,16 +13,16 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// producerOptions returns the options of the client that sends a connector's records and dead letters. They are
-// usable also with an error, which is about the compression.
+// producerOptions returns the options of the client that produces a connector's records and dead letters. An error means
+// that the compression type is invalid; the returned options are still usable.
 func (w *Worker) producerOptions(values map[string]string, policy *task.Policy) ([]kgo.Opt, error) {
 	properties := w.settings.client(client.Producer, values)
 	opts, err := properties.ProducerOptions()
 	maxRecord, _ := properties.MaxRecord()
-	letters, maxLetter := policy.Letters, int32(policy.MaxLetter)
+	dlqTopic, maxDeadLetter := policy.DLQTopic, int32(policy.MaxDeadLetterBytes)
 	opts = append(opts, kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
-		if letters != "" && topic == letters {
-			return maxLetter
+		if dlqTopic != "" && topic == dlqTopic {
+			return maxDeadLetter
 		}
 		return maxRecord
 	}))
@@ -32,14 +32,15 @@ func (w *Worker) producerOptions(values map[string]string, policy *task.Policy) 
 	return opts, err
 }
 
-// consumerOptions returns the options of a sink's consumer. By default the partitions of a lost worker move as soon as its tasks.
+// consumerOptions returns the options of a sink's consumer. The session timeout defaults to the worker's, so the
+// partitions of a crashed worker are reassigned as quickly as its tasks.
 func (w *Worker) consumerOptions(values map[string]string) []kgo.Opt {
 	session, heartbeat := w.settings.duration("session.timeout.ms"), w.settings.duration("heartbeat.interval.ms")
 	return w.settings.client(client.Consumer, values).ConsumerOptions(session, heartbeat)
 }
 
-// admin returns the client that manages a connector's topics and group, and the function that releases it. A connector that
-// names brokers for its records but none for the admin client has its topics on those brokers.
+// admin returns the client that manages a connector's topics and group, and a function that releases it. If a connector
+// overrides the brokers of its producer or consumer but not of its admin client, the client connects to those brokers.
 func (w *Worker) admin(ctx context.Context, values map[string]string) (*kgo.Client, func(), error) {
 	kind, own := client.Producer, false
 	if w.kindOf(values) == "sink" {
@@ -56,7 +57,7 @@ func (w *Worker) admin(ctx context.Context, values map[string]string) (*kgo.Clie
 	if sameBrokers || values["admin.override."+brokers] != "" {
 		kind = client.Admin
 	}
-	cluster, err := w.settings.cluster(kind, values, w.Machine.ReadFile)
+	cluster, err := w.settings.cluster(kind, values, w.Host.ReadFile)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -68,7 +69,7 @@ func (w *Worker) admin(ctx context.Context, values map[string]string) (*kgo.Clie
 	return cl, cl.Close, nil
 }
 
-// withGroup calls f with the consumer group of a sink, whose configuration is as it is stored, and with the client that manages it.
+// withGroup calls f with a sink's admin client and consumer group. config is the stored, unresolved configuration.
 func (w *Worker) withGroup(ctx context.Context, name string, config map[string]string, f func(adm *kadm.Client, group string) error) error {
 	values, err := w.overrides(config)
 	if err != nil {
@@ -82,8 +83,8 @@ func (w *Worker) withGroup(ctx context.Context, name string, config map[string]s
 	return f(kadm.NewClient(cl), sinkGroup(name, values))
 }
 
-// overrides resolves the client properties of a stored configuration. A secret of the connector's own that is gone must not hide
-// its offsets.
+// overrides resolves only the client overrides of a stored configuration, so that the offsets stay accessible when one
+// of the connector's other secrets can no longer be resolved.
 func (w *Worker) overrides(config map[string]string) (map[string]string, error) {
 	overrides := maps.Clone(config)
 	maps.DeleteFunc(overrides, func(key, _ string) bool { return key != "connector.class" && !strings.Contains(key, ".override.") })

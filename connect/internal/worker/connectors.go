@@ -16,27 +16,27 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Info describes a connector. Its configuration may be shown: passwords are hidden.
+// Info describes a connector. Passwords in its configuration are masked.
 type Info struct {
 	Name   string
 	Config map[string]string
 	Tasks  int
 	Kind   string
-	// Warnings are those of the check. Only Create, Put and Patch set them.
+	// Warnings come from validation. Only Create, Put and Patch set them.
 	Warnings []string
 }
 
 // Names returns all connectors, sorted.
 func (w *Worker) Names() (names []string) {
-	w.known.with(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { names = c.Names() })
+	w.state.with(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { names = c.Names() })
 	return names
 }
 
 // Connector describes a connector.
 func (w *Worker) Connector(name string) (Info, error) {
-	c, ok := w.known.connector(name)
+	c, ok := w.state.connector(name)
 	if !ok {
-		return Info{}, missing(name)
+		return Info{}, notFound(name)
 	}
 	return w.info(name, c), nil
 }
@@ -47,14 +47,14 @@ func (w *Worker) info(name string, c state.Connector) Info {
 
 // Tasks returns the configurations of a connector's tasks.
 func (w *Worker) Tasks(name string) ([]map[string]string, error) {
-	c, ok := w.known.connector(name)
+	c, ok := w.state.connector(name)
 	if !ok {
-		return nil, missing(name)
+		return nil, notFound(name)
 	}
 	tasks := make([]map[string]string, len(c.Tasks))
 	for n, config := range c.Tasks {
 		shown := maps.Clone(config)
-		shown["connector.class"] = c.Config["connector.class"] // tells the secrets
+		shown["connector.class"] = c.Config["connector.class"] // Mask needs the class to know which keys are secret
 		shown = w.Catalog.Mask(shown)
 		if _, has := config["connector.class"]; !has {
 			delete(shown, "connector.class")
@@ -64,17 +64,17 @@ func (w *Worker) Tasks(name string) ([]map[string]string, error) {
 	return tasks, nil
 }
 
-// Request is a connector that is to be created.
+// Request describes a connector to create.
 type Request struct {
 	Name    string
 	Config  map[string]string
-	Target  state.Target // "" to start it
+	Target  state.Target // initial target state; "" means started
 	Offsets []plugin.Position
 }
 
 // Create adds a connector.
 func (w *Worker) Create(ctx context.Context, n Request) (Info, error) {
-	if _, there := w.known.connector(n.Name); there {
+	if _, exists := w.state.connector(n.Name); exists {
 		return Info{}, conflict("Connector %s already exists", n.Name)
 	}
 	config, warnings, err := w.prepare(ctx, n.Name, n.Config, nil)
@@ -82,12 +82,12 @@ func (w *Worker) Create(ctx context.Context, n Request) (Info, error) {
 		return Info{}, err
 	}
 	if len(n.Offsets) > 0 {
-		if err := w.begin(ctx, n.Name, config, n.Offsets); err != nil {
+		if err := w.setInitialOffsets(ctx, n.Name, config, n.Offsets); err != nil {
 			return Info{}, err
 		}
 	}
 	err = w.write(ctx, func(c *state.Configs) ([]state.Record, error) {
-		if _, there := c.Connector(n.Name); there {
+		if _, exists := c.Connector(n.Name); exists {
 			return nil, conflict("Connector %s already exists", n.Name)
 		}
 		records := []state.Record{state.SetConnector(n.Name, config)}
@@ -106,8 +106,8 @@ func (w *Worker) Create(ctx context.Context, n Request) (Info, error) {
 
 // Put replaces the configuration of a connector, or creates it.
 func (w *Worker) Put(ctx context.Context, name string, config map[string]string) (info Info, created bool, err error) {
-	before, there := w.known.connector(name)
-	if !there {
+	before, exists := w.state.connector(name)
+	if !exists {
 		info, err = w.Create(ctx, Request{Name: name, Config: config})
 		return info, err == nil, err
 	}
@@ -126,11 +126,11 @@ func (w *Worker) Put(ctx context.Context, name string, config map[string]string)
 	return info, false, err
 }
 
-// Patch changes keys of a configuration; those that are null are removed.
+// Patch changes keys of a configuration. A nil value removes its key.
 func (w *Worker) Patch(ctx context.Context, name string, changes map[string]*string) (Info, error) {
-	before, there := w.known.connector(name)
-	if !there {
-		return Info{}, missing(name)
+	before, exists := w.state.connector(name)
+	if !exists {
+		return Info{}, notFound(name)
 	}
 	config := maps.Clone(before.Config)
 	for key, value := range changes {
@@ -144,10 +144,10 @@ func (w *Worker) Patch(ctx context.Context, name string, changes map[string]*str
 	return info, err
 }
 
-// checkTime bounds how long a connector may look at its database.
-const checkTime = 30 * time.Second
+// checkTimeout limits how long a connector may take to validate its configuration against its external system.
+const checkTimeout = 30 * time.Second
 
-// prepare checks a configuration and puts the secrets back that it had when it was shown. It returns the warnings too.
+// prepare restores the masked secrets of a configuration and validates it. It returns the result and the warnings.
 func (w *Worker) prepare(ctx context.Context, name string, config, before map[string]string) (map[string]string, []string, error) {
 	config = maps.Clone(config)
 	if config == nil {
@@ -174,12 +174,12 @@ func (w *Worker) prepare(ctx context.Context, name string, config, before map[st
 	return config, report.Warnings, nil
 }
 
-// check says what is wrong with a configuration, the connector's own view included.
+// check validates a configuration, including the connector's own checks.
 func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.Report, error) {
 	report := w.inspect(config)
 	group := "consumer.override.group.id"
 	if own := w.settings.Get("group.id"); w.kindOf(config) == "sink" && sinkGroup(config["name"], config) == own {
-		report.Warnings = append(report.Warnings, group+" is the group of the workers")
+		report.Warnings = append(report.Warnings, group+" conflicts with the Connect worker group")
 		for _, item := range report.Items {
 			if item.Key.Name == "name" {
 				item.Errors = append(item.Errors, "Consumer group for sink connector named "+config["name"]+" conflicts with Connect worker group "+own)
@@ -190,9 +190,9 @@ func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkTime)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	w.Catalog.Ask(ctx, values, report)
+	w.Catalog.CheckExternal(ctx, values, report)
 	redactor := w.redactor(config)
 	redact := func(texts []string) {
 		for i := range texts {
@@ -206,7 +206,7 @@ func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.
 	return report, nil
 }
 
-// Validate checks a configuration of a class.
+// Validate validates a configuration for a connector class.
 func (w *Worker) Validate(ctx context.Context, class string, config map[string]string) (*catalog.Report, error) {
 	named := config["connector.class"]
 	if named == "" {
@@ -216,32 +216,32 @@ func (w *Worker) Validate(ctx context.Context, class string, config map[string]s
 		return nil, invalid("Included connector type %s does not match request type %s", named, class)
 	}
 	var before map[string]string
-	if c, there := w.known.connector(config["name"]); there {
+	if c, exists := w.state.connector(config["name"]); exists {
 		before = c.Config
 	}
-	whole, err := w.Catalog.Unmask(config, before)
+	unmasked, err := w.Catalog.Unmask(config, before)
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
-	return w.check(ctx, whole)
+	return w.check(ctx, unmasked)
 }
 
-// Delete removes a connector. Its offsets stay, so that it can go on when it is made again.
-// With clean, what it left in the system that it reads or writes goes too, and its offsets.
+// Delete removes a connector. Its offsets are kept, so it resumes if it is created again. If clean is set, Delete also
+// removes the offsets and the resources that the connector created in its external system.
 func (w *Worker) Delete(ctx context.Context, name string, clean bool) error {
-	c, there := w.known.connector(name)
-	if !there {
-		return missing(name)
+	c, exists := w.state.connector(name)
+	if !exists {
+		return notFound(name)
 	}
 	if err := w.write(ctx, func(*state.Configs) ([]state.Record, error) { return state.DeleteConnector(name), nil }); err != nil {
 		return err
 	}
 	if clean {
 		if err := w.clean(ctx, name, c.Config); err != nil {
-			return rest.Errorf(http.StatusInternalServerError, "the connector is deleted, but something is left of it: %v", err)
+			return rest.Errorf(http.StatusInternalServerError, "the connector was deleted, but its cleanup failed: %v", err)
 		}
 	}
-	w.known.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { w.tell(s.ForgetConnector(name)) })
+	w.state.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { w.publishStatus(s.DeleteConnector(name)) })
 	return nil
 }
 
@@ -256,16 +256,16 @@ func (w *Worker) clean(ctx context.Context, name string, config map[string]strin
 	}
 	if connector.Clean != nil {
 		if err := connector.Clean(ctx, plugin.NewConfig(connector.Keys, values)); err != nil {
-			return w.redactor(config).Error(err) // the offsets stay with what is left
+			return w.redactor(config).Error(err) // keep the offsets as long as the resources exist
 		}
 	}
-	return w.forgetOffsets(ctx, name, config)
+	return w.deleteOffsets(ctx, name, config)
 }
 
-// Remains says what a connector leaves in its system when it is deleted without cleaning, "" for
-// nothing.
+// Remains describes the resources that stay in the external system if a connector is deleted without cleanup. It returns
+// "" if there are none.
 func (w *Worker) Remains(name string) string {
-	c, _ := w.known.connector(name)
+	c, _ := w.state.connector(name)
 	connector := w.Catalog.Connector(c.Config["connector.class"])
 	if connector == nil || connector.Remains == nil {
 		return ""
@@ -276,11 +276,11 @@ func (w *Worker) Remains(name string) string {
 // SetTarget starts, pauses or stops a connector.
 func (w *Worker) SetTarget(ctx context.Context, name string, t state.Target) error {
 	return w.write(ctx, func(c *state.Configs) ([]state.Record, error) {
-		now, there := c.Connector(name)
-		if !there {
-			return nil, missing(name)
+		current, exists := c.Connector(name)
+		if !exists {
+			return nil, notFound(name)
 		}
-		if now.Target == t {
+		if current.Target == t {
 			return nil, nil
 		}
 		return []state.Record{state.SetTarget(name, t)}, nil
@@ -290,14 +290,14 @@ func (w *Worker) SetTarget(ctx context.Context, name string, t state.Target) err
 // Restart restarts a connector, its tasks, or one task.
 func (w *Worker) Restart(ctx context.Context, r state.Restart) error {
 	return w.write(ctx, func(c *state.Configs) ([]state.Record, error) {
-		now, there := c.Connector(r.Connector)
-		if !there {
-			return nil, missing(r.Connector)
+		current, exists := c.Connector(r.Connector)
+		if !exists {
+			return nil, notFound(r.Connector)
 		}
-		if r.Task >= len(now.Tasks) {
-			return nil, rest.Errorf(http.StatusNotFound, "Unknown task: %s", piece{r.Connector, r.Task}.String())
+		if r.Task >= len(current.Tasks) {
+			return nil, rest.Errorf(http.StatusNotFound, "Unknown task: %s", workItem{r.Connector, r.Task}.String())
 		}
-		return []state.Record{state.AskRestart(r)}, nil
+		return []state.Record{state.RequestRestart(r)}, nil
 	})
 }
 
@@ -308,8 +308,8 @@ func (w *Worker) SetLogger(ctx context.Context, name, level string) error {
 	})
 }
 
-// only makes the connectors those of the options, if these name any.
-func (w *Worker) only(ctx context.Context) error {
+// syncConnectors creates, updates and deletes connectors to match Options.Connectors, unless that is nil.
+func (w *Worker) syncConnectors(ctx context.Context) error {
 	if w.Connectors == nil {
 		return nil
 	}
@@ -322,15 +322,15 @@ func (w *Worker) only(ctx context.Context) error {
 	}
 	for name, config := range w.Connectors {
 		info, _, err := w.Put(ctx, name, config)
-		logged := w.inspect(config).Warnings // when the connector starts
+		logged := w.inspect(config).Warnings // these are logged when the connector starts
 		for _, text := range info.Warnings {
 			if !slices.Contains(logged, text) {
 				w.log.Warn("connector configuration", slog.String("connector", name), slog.String("warning", text))
 			}
 		}
-		if err != nil && w.isStored(name, config) { // it ran before, and a newer check must not stop it
+		if err != nil && w.isStored(name, config) { // it ran before, so stricter validation must not stop it
 			w.log.Warn("connector configuration", slog.String("connector", name), slog.Any("warning", err))
-			err = w.inspect(config).Refusal()
+			err = w.inspect(config).RejectedErr()
 		}
 		if err != nil {
 			return fmt.Errorf("connector %s: %w", name, err)
@@ -343,6 +343,6 @@ func (w *Worker) only(ctx context.Context) error {
 func (w *Worker) isStored(name string, config map[string]string) bool {
 	named := map[string]string{"name": name}
 	maps.Copy(named, config)
-	stored, ok := w.known.connector(name)
+	stored, ok := w.state.connector(name)
 	return ok && maps.Equal(stored.Config, named)
 }

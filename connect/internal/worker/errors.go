@@ -6,7 +6,7 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-func missing(name string) error {
+func notFound(name string) error {
 	return rest.Errorf(http.StatusNotFound, "Connector %s not found", name)
 }
 

@@ -11,36 +11,36 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// tally is what this worker knows of a task that it runs, or has run.
-type tally struct {
+// taskStats holds the counters and status details of a task that runs, or has run, on this worker.
+type taskStats struct {
 	task.Counts
-	reporting sync.Mutex                     // keeps the statuses of the task in order
-	progress  atomic.Pointer[state.Progress] // nil unless a long piece of work is under way
+	reporting sync.Mutex                     // serializes the task's status updates
+	progress  atomic.Pointer[state.Progress] // nil unless a long-running operation is in progress
 	backlog   atomic.Pointer[state.Backlog]  // nil for none
-	failure   atomic.Pointer[string]         // the trace, from a failure until the task is past it
-	note      atomic.Pointer[string]         // why a connector has no tasks
+	failure   atomic.Pointer[string]         // the status trace, from a failure until the task recovers
+	note      atomic.Pointer[string]         // the trace while running, such as why a connector has no tasks
 }
 
-// tallies has those of all tasks.
-type tallies struct {
-	mu   sync.Mutex
-	each map[piece]*tally
+// statsRegistry holds the stats of all work items.
+type statsRegistry struct {
+	mu     sync.Mutex
+	byItem map[workItem]*taskStats
 }
 
-func (t *tallies) of(p piece) *tally {
+func (t *statsRegistry) get(p workItem) *taskStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.each == nil {
-		t.each = map[piece]*tally{}
+	if t.byItem == nil {
+		t.byItem = map[workItem]*taskStats{}
 	}
-	if t.each[p] == nil {
-		t.each[p] = &tally{}
+	if t.byItem[p] == nil {
+		t.byItem[p] = &taskStats{}
 	}
-	return t.each[p]
+	return t.byItem[p]
 }
 
 // addSamples appends the metrics of one source or sink task.
-func (t *tally) addSamples(out *metric.Samples, kind string, labels ...string) {
+func (t *taskStats) addSamples(out *metric.Samples, kind string, labels ...string) {
 	add := func(name string, value int64) { out.Add(name, float64(value), labels...) }
 	switch kind {
 	case "source":
@@ -53,9 +53,9 @@ func (t *tally) addSamples(out *metric.Samples, kind string, labels ...string) {
 	}
 	add("kafka_connect_task_error_total_record_failures", t.Failed.Load())
 	add("kafka_connect_task_error_total_records_skipped", t.Skipped.Load())
-	add("kafka_connect_task_error_deadletterqueue_produce_requests", t.Letters.Load())
+	add("kafka_connect_task_error_deadletterqueue_produce_requests", t.DeadLetters.Load())
 	add("kafka_connect_task_error_total_retries", t.Retries.Load())
-	add("kafka_connect_task_error_last_error_timestamp", t.Error.Load())
+	add("kafka_connect_task_error_last_error_timestamp", t.LastErrorTime.Load())
 	progress := cmp.Or(t.progress.Load(), &state.Progress{})
 	add("kafka_connect_task_progress_done", progress.Done)
 	add("kafka_connect_task_progress_expected", progress.Total)
@@ -84,7 +84,7 @@ func (w *Worker) Samples() (out metric.Samples) {
 			}
 			tasks++
 			out.Add("kafka_connect_connector_task_status", 1, name, strconv.Itoa(n), string(s.State))
-			w.tallies.of(piece{name, n}).addSamples(&out, status.Kind, name, strconv.Itoa(n))
+			w.stats.get(workItem{name, n}).addSamples(&out, status.Kind, name, strconv.Itoa(n))
 		}
 	}
 	out.Add("kafka_connect_worker_connector_count", float64(connectors))

@@ -13,11 +13,11 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Offsets returns where a connector stands: a source in its system, a sink in Kafka.
+// Offsets returns a connector's offsets: source offsets for a source, consumer group offsets for a sink.
 func (w *Worker) Offsets(ctx context.Context, name string) ([]plugin.Position, error) {
-	c, there := w.known.connector(name)
-	if !there {
-		return nil, missing(name)
+	c, exists := w.state.connector(name)
+	if !exists {
+		return nil, notFound(name)
 	}
 	if w.kindOf(c.Config) != "sink" {
 		stores, err := w.openOffsets(ctx, c.Config)
@@ -45,11 +45,11 @@ func (w *Worker) Offsets(ctx context.Context, name string) ([]plugin.Position, e
 	return positions, nil
 }
 
-// stopped refuses what may only happen while no task runs.
-func (w *Worker) stopped(name string) (state.Connector, error) {
-	c, there := w.known.connector(name)
-	if !there {
-		return c, missing(name)
+// requireStopped returns a connector, or an error unless its target state is STOPPED.
+func (w *Worker) requireStopped(name string) (state.Connector, error) {
+	c, exists := w.state.connector(name)
+	if !exists {
+		return c, notFound(name)
 	}
 	if c.Target != state.Stopped {
 		return c, invalid("Connectors must be in the STOPPED state before their offsets can be modified. This can be done for the specified connector by issuing a 'PUT' request to the '/connectors/%s/stop' endpoint", name)
@@ -57,44 +57,44 @@ func (w *Worker) stopped(name string) (state.Connector, error) {
 	return c, nil
 }
 
-// AlterOffsets moves a connector that is stopped. A nil offset forgets its partition.
-func (w *Worker) AlterOffsets(ctx context.Context, name string, to []plugin.Position) (said string, err error) {
-	c, err := w.stopped(name)
+// AlterOffsets sets offsets of a stopped connector. A nil offset resets its partition.
+func (w *Worker) AlterOffsets(ctx context.Context, name string, to []plugin.Position) (message string, err error) {
+	c, err := w.requireStopped(name)
 	if err != nil {
 		return "", err
 	}
-	if err := w.move(ctx, name, c.Config, to); err != nil {
+	if err := w.alterOffsets(ctx, name, c.Config, to); err != nil {
 		return "", err
 	}
 	return "The offsets for this connector have been altered successfully", nil
 }
 
-// ResetOffsets makes a connector that is stopped begin anew.
-func (w *Worker) ResetOffsets(ctx context.Context, name string) (said string, err error) {
-	c, err := w.stopped(name)
+// ResetOffsets deletes all offsets of a stopped connector, so that it starts from scratch.
+func (w *Worker) ResetOffsets(ctx context.Context, name string) (message string, err error) {
+	c, err := w.requireStopped(name)
 	if err != nil {
 		return "", err
 	}
-	if err := w.forgetOffsets(ctx, name, c.Config); err != nil {
+	if err := w.deleteOffsets(ctx, name, c.Config); err != nil {
 		return "", err
 	}
 	return "The offsets for this connector have been reset successfully", nil
 }
 
-func (w *Worker) move(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {
+func (w *Worker) alterOffsets(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {
 	if w.kindOf(config) == "sink" {
-		if err := w.noteUserOffsets(ctx, name, config); err != nil {
+		if err := w.markUserOffsets(ctx, name, config); err != nil {
 			return err
 		}
-		return w.moveSink(ctx, name, config, to)
+		return w.alterSinkOffsets(ctx, name, config, to)
 	}
 	if err := w.checkOffsets(config, to); err != nil {
 		return err
 	}
-	return w.moveSource(ctx, name, config, to)
+	return w.alterSourceOffsets(ctx, name, config, to)
 }
 
-// checkOffsets asks the connector whether its tasks could go on from offsets.
+// checkOffsets lets the connector validate that its tasks could resume from the given offsets.
 func (w *Worker) checkOffsets(config map[string]string, to []plugin.Position) error {
 	connector := w.Catalog.Connector(config["connector.class"])
 	if connector == nil || connector.CheckOffset == nil {
@@ -105,7 +105,7 @@ func (w *Worker) checkOffsets(config map[string]string, to []plugin.Position) er
 		return err
 	}
 	for _, p := range to {
-		if p.Offset == nil { // whatever it is, it can be forgotten
+		if p.Offset == nil { // a reset is always valid
 			continue
 		}
 		if err := connector.CheckOffset(plugin.NewConfig(connector.Keys, values), p); err != nil {
@@ -115,18 +115,18 @@ func (w *Worker) checkOffsets(config map[string]string, to []plugin.Position) er
 	return nil
 }
 
-// begin sets the first offsets of a connector that is made: nothing that an earlier one of
-// its name left counts.
-func (w *Worker) begin(ctx context.Context, name string, config map[string]string, at []plugin.Position) error {
-	if err := w.forgetOffsets(ctx, name, config); err != nil {
+// setInitialOffsets sets the offsets of a new connector. It first deletes any offsets left by an earlier connector with
+// the same name.
+func (w *Worker) setInitialOffsets(ctx context.Context, name string, config map[string]string, at []plugin.Position) error {
+	if err := w.deleteOffsets(ctx, name, config); err != nil {
 		return err
 	}
-	return w.move(ctx, name, config, at)
+	return w.alterOffsets(ctx, name, config, at)
 }
 
-func (w *Worker) forgetOffsets(ctx context.Context, name string, config map[string]string) error {
+func (w *Worker) deleteOffsets(ctx context.Context, name string, config map[string]string) error {
 	if w.kindOf(config) == "sink" {
-		if err := w.moveInTarget(ctx, name, config, nil); err != nil {
+		if err := w.alterTargetOffsets(ctx, name, config, nil); err != nil {
 			return err
 		}
 		err := w.withGroup(ctx, name, config, func(adm *kadm.Client, group string) error {
@@ -136,7 +136,7 @@ func (w *Worker) forgetOffsets(ctx context.Context, name string, config map[stri
 		if errors.Is(err, kerr.GroupIDNotFound) {
 			return nil
 		}
-		return busy(err)
+		return conflictIfActive(err)
 	}
 	stores, err := w.openOffsets(ctx, config)
 	if err != nil {
@@ -150,24 +150,24 @@ func (w *Worker) forgetOffsets(ctx context.Context, name string, config map[stri
 	for i := range all {
 		all[i].Offset = nil
 	}
-	return w.moveSource(ctx, name, config, all)
+	return w.alterSourceOffsets(ctx, name, config, all)
 }
 
-func busy(err error) error {
+func conflictIfActive(err error) error {
 	if errors.Is(err, kerr.NonEmptyGroup) || errors.Is(err, kerr.GroupSubscribedToTopic) || errors.Is(err, kerr.UnknownMemberID) {
-		return conflict("a task of the connector still runs; try again in a moment")
+		return conflict("a task of the connector is still running; retry in a moment")
 	}
 	return err
 }
 
-// moveSource writes offsets of a source. The producers of its tasks are fenced first, so
-// that none that still runs writes over them.
-func (w *Worker) moveSource(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {
+// alterSourceOffsets writes the offsets of a source. It fences the task producers first, so that a task that is still
+// running cannot overwrite them.
+func (w *Worker) alterSourceOffsets(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {
 	if len(to) == 0 {
 		return nil
 	}
-	c, _ := w.known.connector(name)
-	if err := w.fence(ctx, name, config, max(len(c.Tasks), c.Fenced, 1)); err != nil {
+	c, _ := w.state.connector(name)
+	if err := w.fence(ctx, name, config, max(len(c.Tasks), c.FencingTaskCount, 1)); err != nil {
 		return err
 	}
 	stores, err := w.openOffsets(ctx, config)
@@ -183,49 +183,49 @@ func (w *Worker) moveSource(ctx context.Context, name string, config map[string]
 	return nil
 }
 
-func (w *Worker) moveSink(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {
-	offsets, forget := kadm.Offsets{}, kadm.TopicsSet{}
+func (w *Worker) alterSinkOffsets(ctx context.Context, name string, config map[string]string, to []plugin.Position) error {
+	offsets, reset := kadm.Offsets{}, kadm.TopicsSet{}
 	next := map[plugin.Place]int64{}
 	for _, p := range to {
 		topic, _ := p.Partition["kafka_topic"].(string)
-		partition, ok := wholeNumber(p.Partition["kafka_partition"])
+		partition, ok := asInt64(p.Partition["kafka_partition"])
 		if topic == "" || !ok {
 			return invalid("The partition for a sink connector offset must contain the keys 'kafka_topic' and 'kafka_partition'")
 		}
-		place := plugin.Place{Topic: topic, Partition: int32(partition)}
+		tp := plugin.Place{Topic: topic, Partition: int32(partition)}
 		if p.Offset == nil {
-			forget.Add(topic, int32(partition))
-			next[place] = -1
+			reset.Add(topic, int32(partition))
+			next[tp] = -1
 			continue
 		}
-		at, ok := wholeNumber(p.Offset["kafka_offset"])
+		at, ok := asInt64(p.Offset["kafka_offset"])
 		if !ok {
-			return invalid("The offset for a sink connector must contain the key 'kafka_offset' with a whole number")
+			return invalid("The offset for a sink connector must contain the key 'kafka_offset' with an integer value")
 		}
 		offsets.Add(kadm.Offset{Topic: topic, Partition: int32(partition), At: at, LeaderEpoch: -1})
-		next[place] = at
+		next[tp] = at
 	}
-	if err := w.moveInTarget(ctx, name, config, next); err != nil {
+	if err := w.alterTargetOffsets(ctx, name, config, next); err != nil {
 		return err
 	}
 	return w.withGroup(ctx, name, config, func(adm *kadm.Client, group string) error {
 		if len(offsets) > 0 {
 			if err := adm.CommitAllOffsets(ctx, group, offsets); err != nil {
-				return busy(err)
+				return conflictIfActive(err)
 			}
 		}
-		if len(forget) > 0 {
-			resp, err := adm.DeleteOffsets(ctx, group, forget)
+		if len(reset) > 0 {
+			resp, err := adm.DeleteOffsets(ctx, group, reset)
 			if err == nil {
 				err = resp.Error()
 			}
-			return busy(err)
+			return conflictIfActive(err)
 		}
 		return nil
 	})
 }
 
-func wholeNumber(v any) (int64, bool) {
+func asInt64(v any) (int64, bool) {
 	switch x := v.(type) {
 	case int64:
 		return x, true
@@ -236,8 +236,8 @@ func wholeNumber(v any) (int64, bool) {
 	return 0, false
 }
 
-// moveInTarget sets the offsets that the tasks of a sink keep beside the records.
-func (w *Worker) moveInTarget(ctx context.Context, name string, config map[string]string, next map[plugin.Place]int64) error {
+// alterTargetOffsets sets the offsets that a sink stores in its target system. A nil map deletes them all.
+func (w *Worker) alterTargetOffsets(ctx context.Context, name string, config map[string]string, next map[plugin.Place]int64) error {
 	if connector := w.Catalog.Connector(config["connector.class"]); connector != nil && connector.Move != nil {
 		values, err := w.providers.Resolve(config)
 		if err != nil {
@@ -247,5 +247,5 @@ func (w *Worker) moveInTarget(ctx context.Context, name string, config map[strin
 			return err
 		}
 	}
-	return sinkLogs{w, name}.forget(ctx, next)
+	return sinkLogs{w, name}.remove(ctx, next)
 }

@@ -17,26 +17,26 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// offsetStore is the topic of source offsets in one Kafka cluster.
+// offsetStore is the source offsets topic in one Kafka cluster.
 type offsetStore struct {
 	topic string
 	cl    *kgo.Client
-	known *knowledge
+	state *clusterState
 }
 
 func (w *Worker) ownOffsets() offsetStore {
-	return offsetStore{w.settings.Get("offset.storage.topic"), w.cl, w.known}
+	return offsetStore{w.settings.Get("offset.storage.topic"), w.cl, w.state}
 }
 
 func (s offsetStore) at(name string, partition map[string]any) (at map[string]any) {
-	s.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { at = o.At(name, partition) })
+	s.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { at = o.At(name, partition) })
 	return at
 }
 
 // record returns the record that stores a position.
 func (s offsetStore) record(name string, p plugin.Position) (r *kgo.Record, err error) {
 	r = &kgo.Record{Topic: s.topic, Partition: -1}
-	s.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { r.Key, r.Value, err = o.Set(name, p) })
+	s.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { r.Key, r.Value, err = o.Set(name, p) })
 	return r, err
 }
 
@@ -48,7 +48,7 @@ func (s offsetStore) write(ctx context.Context, name string, to []plugin.Positio
 	records := make([]*kgo.Record, 0, len(to))
 	for _, p := range to {
 		if len(p.Partition) == 0 {
-			return invalid("an offset without its partition")
+			return invalid("each offset must specify a partition")
 		}
 		r, err := s.record(name, p)
 		if err != nil {
@@ -59,31 +59,32 @@ func (s offsetStore) write(ctx context.Context, name string, to []plugin.Positio
 	if err := s.cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return fmt.Errorf("offsets: %w", err)
 	}
-	return s.known.offsetTable.Refresh(ctx)
+	return s.state.offsetTable.Refresh(ctx)
 }
 
-// sourceOffsets are the stores that have the offsets of one source. Offsets are in the transactions of their records, so a source
-// that writes to another cluster has them there. The worker's own store counts for partitions that have none there yet.
+// sourceOffsets holds the offset stores of one source. Offsets are committed in the same transaction as their records,
+// so a source that produces to another cluster stores them there. The worker's own store is the fallback for partitions
+// that have no offset in that cluster yet.
 type sourceOffsets struct {
-	all   []offsetStore // the first one that has an offset counts
-	lapse string        // why the store in the other cluster is missing, for the status
-	close func()
+	all     []offsetStore // in order of precedence
+	warning string        // why the store in the other cluster is unavailable; shown in the status
+	close   func()
 }
 
-// openOffsets opens the stores of a source, whose configuration is as it is stored.
+// openOffsets opens the offset stores of a source. config is the stored, unresolved configuration.
 func (w *Worker) openOffsets(ctx context.Context, config map[string]string) (*sourceOffsets, error) {
 	s := &sourceOffsets{all: []offsetStore{w.ownOffsets()}, close: func() {}}
 	cluster, cl, err := w.otherCluster(ctx, config)
 	if cl == nil {
 		return s, err
 	}
-	other := offsetStore{s.all[0].topic, cl, newKnowledge(w.log)}
+	other := offsetStore{s.all[0].topic, cl, newClusterState(w.log)}
 	if _, err = w.create(ctx, cl, w.settings.storageTopic("offset")); err == nil {
-		other.known.offsetTable, err = kafka.OpenTable(ctx, cluster, other.topic, other.known.applyOffset)
+		other.state.offsetTable, err = kafka.OpenTable(ctx, cluster, other.topic, other.state.applyOffset)
 	}
 	if err == nil {
 		s.all, s.close = []offsetStore{other, s.all[0]}, func() {
-			other.known.close()
+			other.state.close()
 			cl.Close()
 		}
 		return s, nil
@@ -92,15 +93,15 @@ func (w *Worker) openOffsets(ctx context.Context, config map[string]string) (*so
 	if !errors.Is(err, kerr.TopicAuthorizationFailed) && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return nil, fmt.Errorf("offsets in the producer's cluster: %w", err)
 	}
-	// Earlier releases ran such a source without these rights.
-	s.lapse = fmt.Sprintf("The source sends its records again at each restart. Create the compacted topic %s in the producer's cluster, "+
+	// Earlier releases ran such a source without these ACLs, so this is not an error.
+	s.warning = fmt.Sprintf("The source sends its records again at each restart. Create the compacted topic %s in the producer's cluster, "+
 		"allow the producer's user to read it, and restart the task: %v", other.topic, err)
 	return s, nil
 }
 
 func (s *sourceOffsets) refresh(ctx context.Context) error {
 	for _, store := range s.all {
-		if err := store.known.offsetTable.Refresh(ctx); err != nil {
+		if err := store.state.offsetTable.Refresh(ctx); err != nil {
 			return err
 		}
 	}
@@ -116,7 +117,7 @@ func (s *sourceOffsets) at(name string, partition map[string]any) map[string]any
 	return nil
 }
 
-// positions returns the offsets that are committed now.
+// positions returns the currently committed offsets.
 func (s *sourceOffsets) positions(ctx context.Context, name string) ([]plugin.Position, error) {
 	all := []plugin.Position{}
 	if err := s.refresh(ctx); err != nil {
@@ -124,14 +125,14 @@ func (s *sourceOffsets) positions(ctx context.Context, name string) ([]plugin.Po
 	}
 	for i, store := range s.all {
 		var own []plugin.Position
-		store.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { own = o.Positions(name) })
+		store.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { own = o.Positions(name) })
 		all = append(all, slices.DeleteFunc(own, func(p plugin.Position) bool { return i > 0 && s.all[0].at(name, p.Partition) != nil })...)
 	}
 	return all, nil
 }
 
-// otherCluster returns the cluster that a source writes to, and a client of it. The client is nil if that is the worker's own
-// cluster, under whatever address.
+// otherCluster returns the cluster that a source produces to, and a client for it. The client is nil if that is the
+// worker's own cluster, even under a different address.
 func (w *Worker) otherCluster(ctx context.Context, config map[string]string) (kafka.Cluster, *kgo.Client, error) {
 	const brokers = "bootstrap.servers"
 	if w.settings.client(client.Producer, config)[brokers] == w.settings.client(client.Admin, nil)[brokers] {
@@ -141,7 +142,7 @@ func (w *Worker) otherCluster(ctx context.Context, config map[string]string) (ka
 	if err != nil {
 		return w.cluster, nil, err
 	}
-	cluster, err := w.settings.cluster(client.Producer, values, w.Machine.ReadFile)
+	cluster, err := w.settings.cluster(client.Producer, values, w.Host.ReadFile)
 	if err != nil {
 		return w.cluster, nil, err
 	}
@@ -162,7 +163,7 @@ func (w *Worker) otherCluster(ctx context.Context, config map[string]string) (ka
 	return cluster, cl, nil
 }
 
-// fence fences the producers of the first tasks of a source.
+// fence fences the producers of a source's tasks 0 to tasks-1.
 func (w *Worker) fence(ctx context.Context, name string, config map[string]string, tasks int) error {
 	if tasks == 0 {
 		return nil
@@ -176,7 +177,7 @@ func (w *Worker) fence(ctx context.Context, name string, config map[string]strin
 	}
 	timeout := sourceTimeout
 	for n := 0; n < tasks && err == nil; n++ {
-		id := w.producer(name, n)
+		id := w.transactionalID(name, n)
 		timeout, err = kafka.WithTxnTimeout(ctx, cluster, id, timeout, func(d time.Duration) error { return kafka.Fence(ctx, cluster, d, id) })
 	}
 	return err

@@ -9,16 +9,16 @@ import (
 	"github.com/weirstream/weir/connect/internal/state"
 )
 
-// progressWord is how often the log and the other workers learn how far a task is. This worker
-// knows at any time.
-const progressWord = 10 * time.Second
+// progressInterval is how often progress is logged and published to the other workers. The local worker always has the
+// latest value.
+const progressInterval = 10 * time.Second
 
-// progress returns what a task calls to tell how far a long piece of work is.
-func (w *Worker) progress(ctx context.Context, p piece, log *slog.Logger) func(what string, done, total int64) {
-	tally := w.tallies.of(p)
-	tally.progress.Store(nil)
+// progress returns the callback with which a task reports the progress of a long-running operation.
+func (w *Worker) progress(ctx context.Context, p workItem, log *slog.Logger) func(what string, done, total int64) {
+	stats := w.stats.get(p)
+	stats.progress.Store(nil)
 	var mu sync.Mutex
-	told, others := time.Now(), false // whether other workers know of this work
+	lastPublished, published := time.Now(), false // whether the other workers have seen this operation
 	return func(what string, done, total int64) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -26,39 +26,39 @@ func (w *Worker) progress(ctx context.Context, p piece, log *slog.Logger) func(w
 			return
 		}
 		now := &state.Progress{What: what, Done: done, Total: total}
-		over := done == total
-		if over {
+		finished := done == total
+		if finished {
 			now = nil
 		}
-		tally.progress.Store(now)
-		if time.Since(told) < progressWord && (!over || !others) {
+		stats.progress.Store(now)
+		if time.Since(lastPublished) < progressInterval && (!finished || !published) {
 			return
 		}
-		told, others = time.Now(), !over
+		lastPublished, published = time.Now(), !finished
 		log.Info("progress", slog.String("what", what), slog.Int64("done", done), slog.Int64("total", total))
 		w.reportActive(p)
 	}
 }
 
-// backlogWord is how often the other workers learn of a backlog that changes.
-const backlogWord = time.Minute
+// backlogInterval is how often a changing backlog is published to the other workers.
+const backlogInterval = time.Minute
 
-// backlog returns what a task calls to tell how much its system keeps for it.
-func (w *Worker) backlog(ctx context.Context, p piece, log *slog.Logger) func(bytes int64, note string) {
-	tally := w.tallies.of(p)
-	tally.backlog.Store(nil)
-	var told time.Time
+// backlog returns the callback with which a task reports how much data its external system retains for it.
+func (w *Worker) backlog(ctx context.Context, p workItem, log *slog.Logger) func(bytes int64, note string) {
+	stats := w.stats.get(p)
+	stats.backlog.Store(nil)
+	var lastPublished time.Time
 	return func(bytes int64, note string) {
 		if ctx.Err() != nil {
 			return
 		}
-		before := tally.backlog.Swap(&state.Backlog{Bytes: bytes, Note: note})
+		before := stats.backlog.Swap(&state.Backlog{Bytes: bytes, Note: note})
 		first := before == nil || (before.Note == "") != (note == "") || bytes == 0 && before.Note != note
-		if !first && (before.Bytes == bytes || time.Since(told) < backlogWord) {
+		if !first && (before.Bytes == bytes || time.Since(lastPublished) < backlogInterval) {
 			return
 		}
-		if told = time.Now(); note != "" && bytes > 0 {
-			log.Warn("the system keeps much for this task", slog.Int64("bytes", bytes), slog.String("note", note))
+		if lastPublished = time.Now(); note != "" && bytes > 0 {
+			log.Warn("the source system retains a large backlog for this task", slog.Int64("bytes", bytes), slog.String("note", note))
 		}
 		w.reportActive(p)
 	}

@@ -13,12 +13,13 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// UnsupportedKeys are those of Kafka Connect's worker.properties that a worker refuses, and those that it ignores whatever their value.
+// UnsupportedKeys returns the keys of Kafka Connect's worker.properties that a worker rejects or always ignores.
 func UnsupportedKeys() []plugin.Key {
 	keys := []plugin.Key{
 		{
-			Name:    "rest.extension.classes",
-			Refused: "Java extensions cannot run here, so the REST API would have no login; put a proxy with one in front of it, and remove the key",
+			Name: "rest.extension.classes",
+			Refused: "Java extensions cannot run here, so the REST API would have no authentication; " +
+				"put an authenticating proxy in front of it, and remove the key",
 		},
 		{
 			Name:    "admin.listeners",
@@ -26,9 +27,9 @@ func UnsupportedKeys() []plugin.Key {
 		},
 	}
 	for _, group := range [][]string{
-		{"https listeners are refused", "ssl.client.auth", "rest.advertised.listener"},
+		{"https listeners are not supported", "ssl.client.auth", "rest.advertised.listener"},
 		{
-			"workers talk through topics alone", "inter.worker.key.generation.algorithm", "inter.worker.key.size",
+			"workers communicate only through topics", "inter.worker.key.generation.algorithm", "inter.worker.key.size",
 			"inter.worker.signature.algorithm", "inter.worker.verification.algorithms",
 		},
 		{"each plugin has one version", "key.converter.plugin.version", "value.converter.plugin.version", "header.converter.plugin.version"},
@@ -40,9 +41,9 @@ func UnsupportedKeys() []plugin.Key {
 	return keys
 }
 
-// findProperty returns the key of a worker's property that is not one of [Keys].
+// findProperty looks up a worker property that is not one of [Keys].
 func findProperty(name, value string) (plugin.Key, bool) {
-	if name == "rest.extension.classes" && !slices.ContainsFunc(config.SplitList(value), mayProtect) {
+	if name == "rest.extension.classes" && !slices.ContainsFunc(config.SplitList(value), maySecureAPI) {
 		return plugin.Key{Ignored: "Debezium's extra endpoints are not served"}, true
 	}
 	unsupported := UnsupportedKeys()
@@ -54,7 +55,7 @@ func findProperty(name, value string) (plugin.Key, bool) {
 	case name == "consumer.group.id":
 		return plugin.Key{Ignored: "each sink has its own group; see consumer.override.group.id"}, true
 	case strings.HasPrefix(name, "listeners.https."):
-		return plugin.Key{Ignored: "https listeners are refused"}, true
+		return plugin.Key{Ignored: "https listeners are not supported"}, true
 	case kind == client.Producer || kind == client.Consumer || kind == client.Admin:
 		return client.Find(kind, property, value)
 	}
@@ -72,9 +73,9 @@ func findProperty(name, value string) (plugin.Key, bool) {
 	return plugin.Key{}, false
 }
 
-func mayProtect(extension string) bool { return !strings.HasPrefix(extension, "io.debezium.") }
+func maySecureAPI(extension string) bool { return !strings.HasPrefix(extension, "io.debezium.") }
 
-// checkProperties checks the properties that findProperty knows, and returns the rest. Only a refused key is an error.
+// checkProperties validates the properties that findProperty knows, and returns the rest. Only a rejected key is an error.
 func checkProperties(origin string, properties map[string]string) (rest map[string]string, warnings []string, err error) {
 	rest, own := map[string]string{}, Keys()
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
@@ -103,13 +104,13 @@ const (
 	overrideAllowlist = "connector.client.config.override.allowlist"
 )
 
-// policyName takes the class of a policy or its short name.
+// policyName normalizes the class name or short name of an override policy.
 func policyName(class string) string {
 	class = strings.TrimPrefix(strings.TrimSpace(class), "org.apache.kafka.connect.connector.policy.")
 	return strings.ToLower(strings.TrimSuffix(class, "ConnectorClientConfigOverridePolicy"))
 }
 
-func refusePolicy(class string) string {
+func validatePolicy(class string) string {
 	if !slices.Contains([]string{"", "all", "none", "principal", "allowlist"}, policyName(class)) {
 		return "a Java class cannot run here; want All, None, Principal, or Allowlist with " + overrideAllowlist
 	}
@@ -129,13 +130,13 @@ func (s *Settings) mayOverride(property string) bool {
 	return true
 }
 
-// inspect checks a configuration against its keys and the worker's properties.
+// inspect validates a configuration against its keys and the worker's properties, without contacting any system.
 func (w *Worker) inspect(values map[string]string) *catalog.Report {
 	report, converters := w.Catalog.Check(values), w.converters()
 	for _, item := range report.Items {
 		name := item.Key.Name
 		if _, property, ok := catalog.Override(name); ok && !w.settings.mayOverride(property) {
-			item.Refused = true
+			item.Rejected = true
 			item.Errors = append(item.Errors, fmt.Sprintf("%s is not allowed by the worker's %s=%s; remove the key, or change the policy",
 				name, overridePolicy, w.settings.Get(overridePolicy)))
 		}
@@ -146,7 +147,7 @@ func (w *Worker) inspect(values map[string]string) *catalog.Report {
 	return report
 }
 
-// resolveProperties fills references to config providers into the properties of clients and converters.
+// resolveProperties resolves config provider references in the client and converter properties.
 func (w *Worker) resolveProperties() (warnings []error) {
 	w.settings.values = maps.Clone(w.settings.values)
 	for name, value := range w.settings.values {
@@ -154,7 +155,7 @@ func (w *Worker) resolveProperties() (warnings []error) {
 			continue
 		}
 		resolved, err := w.providers.Resolve(map[string]string{name: value})
-		if err != nil { // it may be a property that nothing reads
+		if err != nil { // not fatal: the property may be unused
 			warnings = append(warnings, err)
 			continue
 		}

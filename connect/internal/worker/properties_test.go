@@ -30,8 +30,8 @@ func pairs(text string) map[string]string {
 	return values
 }
 
-// idle returns a worker that does not run, with the connectors Source and Sink.
-func idle(t *testing.T, properties string) *Worker {
+// newIdleWorker returns a worker that is not running, with the connectors Source and Sink.
+func newIdleWorker(t *testing.T, properties string) *Worker {
 	t.Helper()
 	settings, _, err := NewSettings("test", pairs(properties))
 	if err != nil {
@@ -39,7 +39,7 @@ func idle(t *testing.T, properties string) *Worker {
 	}
 	w, err := New(Options{
 		Settings: settings, Log: slog.New(slog.DiscardHandler), Catalog: catalog.New(testConnectors()),
-		Machine: provider.Machine{Getenv: func(name string) (string, bool) { return "value of " + name, name != "UNSET" }},
+		Host: provider.Host{Getenv: func(name string) (string, bool) { return "value of " + name, name != "UNSET" }},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -70,12 +70,12 @@ func TestEveryKeyOfKafkaIsDeclared(t *testing.T) {
 			declared = found && k.Doc+k.Ignored+k.Refused != ""
 		}
 		if !declared {
-			t.Errorf("%s of the %s is neither obeyed, refused nor listed as harmless", name, of)
+			t.Errorf("%s of the %s is not declared as supported, rejected or ignored", name, of)
 		}
 	}
 }
 
-func TestOnlyPropertiesThatProtectStopAWorker(t *testing.T) {
+func TestOnlyUnsupportedSecurityPropertiesAreFatal(t *testing.T) {
 	t.Parallel()
 	for property, want := range map[string]string{
 		"rest.extension.classes=org.apache.kafka.connect.rest.basic.auth.extension.BasicAuthSecurityRestExtension":   "error",
@@ -102,14 +102,14 @@ func TestOnlyPropertiesThatProtectStopAWorker(t *testing.T) {
 		"offset.storage.min.insync.replicas=2":                                                                   "",
 	} {
 		_, warnings, err := NewSettings("test", pairs(property))
-		got, said := "", strings.Join(warnings, "\n")
+		got, message := "", strings.Join(warnings, "\n")
 		if err != nil {
-			got, said = "error", err.Error()
+			got, message = "error", err.Error()
 		} else if len(warnings) > 0 {
 			got = "warning"
 		}
-		if name, _, _ := strings.Cut(property, "="); got != want || got != "" && !strings.Contains(said, name) {
-			t.Errorf("%s: %q (%s), want %q", property, got, said, want)
+		if name, _, _ := strings.Cut(property, "="); got != want || got != "" && !strings.Contains(message, name) {
+			t.Errorf("%s: %q (%s), want %q", property, got, message, want)
 		}
 	}
 }
@@ -123,24 +123,24 @@ func TestOverridePolicies(t *testing.T) {
 		overridePolicy + "=org.apache.kafka.connect.connector.policy.AllowlistConnectorClientConfigOverridePolicy " +
 			overrideAllowlist + "=linger.ms,unknown": "consumer.override.sasl.mechanism",
 	} {
-		report := idle(t, properties).inspect(pairs("name=a connector.class=Sink topics=t " +
+		report := newIdleWorker(t, properties).inspect(pairs("name=a connector.class=Sink topics=t " +
 			"consumer.override.sasl.mechanism=PLAIN consumer.override.unknown=1 producer.override.linger.ms=5"))
-		var refused []string
+		var rejected []string
 		for _, item := range report.Items {
-			if item.Refused {
-				refused = append(refused, item.Key.Name)
+			if item.Rejected {
+				rejected = append(rejected, item.Key.Name)
 			}
 		}
-		slices.Sort(refused)
-		if got := strings.Join(refused, " "); got != want || (report.Refusal() == nil) != (want == "") {
-			t.Errorf("%s: refused %q, want %q", properties, got, want)
+		slices.Sort(rejected)
+		if got := strings.Join(rejected, " "); got != want || (report.RejectedErr() == nil) != (want == "") {
+			t.Errorf("%s: rejected %q, want %q", properties, got, want)
 		}
 	}
 }
 
-func TestAWorkersUnknownConverterRefusesOnlyConnectorsThatUseIt(t *testing.T) {
+func TestUnknownWorkerConverterFailsOnlyConnectorsThatUseIt(t *testing.T) {
 	t.Parallel()
-	w := idle(t, "value.converter=io.confluent.connect.avro.AvroConverter")
+	w := newIdleWorker(t, "value.converter=io.confluent.connect.avro.AvroConverter")
 	if err := w.inspect(pairs("name=a connector.class=Source")).Err(""); err == nil || !strings.Contains(err.Error(), "JsonConverter") {
 		t.Errorf("a connector without a converter: %v", err)
 	}
@@ -151,7 +151,7 @@ func TestAWorkersUnknownConverterRefusesOnlyConnectorsThatUseIt(t *testing.T) {
 
 func TestClientPropertiesReachTheClient(t *testing.T) {
 	t.Parallel()
-	w := idle(t, "config.providers=env config.providers.env.class=EnvVarConfigProvider ssl.key.password=${env:UNSET} "+
+	w := newIdleWorker(t, "config.providers=env config.providers.env.class=EnvVarConfigProvider ssl.key.password=${env:UNSET} "+
 		"consumer.client.rack=${env:RACK} consumer.fetch.min.bytes=7 consumer.fetch.max.wait.ms=70 metadata.max.age.ms=1 producer.linger.ms=soon")
 	values := pairs("connector.class=Sink consumer.override.fetch.max.wait.ms=80 consumer.override.fetch.max.bytes=9999999999 " +
 		"consumer.override.session.timeout.ms=45000 consumer.override.heartbeat.interval.ms=45000 consumer.override.max.poll.interval.ms=9000 " +
@@ -160,7 +160,7 @@ func TestClientPropertiesReachTheClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opts, err := w.producerOptions(values, &task.Policy{Letters: "letters", MaxLetter: 2000})
+	opts, err := w.producerOptions(values, &task.Policy{DLQTopic: "dlq", MaxDeadLetterBytes: 2000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,14 +180,14 @@ func TestClientPropertiesReachTheClient(t *testing.T) {
 			t.Errorf("%s is %v (%[2]T), want %v", name, got, want)
 		}
 	}
-	if limit := cl.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32); limit("letters") != 2000 || limit("other") != 1<<20 {
-		t.Errorf("limits %d and %d", limit("letters"), limit("other"))
+	if limit := cl.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32); limit("dlq") != 2000 || limit("other") != 1<<20 {
+		t.Errorf("limits %d and %d", limit("dlq"), limit("other"))
 	}
 }
 
 func TestStorageTopicsGetTheirConfigs(t *testing.T) {
 	t.Parallel()
-	topic := idle(t, "offset.storage.min.insync.replicas=2 offset.storage.cleanup.policy=delete offset.storage.file.filename=x "+
+	topic := newIdleWorker(t, "offset.storage.min.insync.replicas=2 offset.storage.cleanup.policy=delete offset.storage.file.filename=x "+
 		"offset.storage.partitions=3 status.storage.retention.ms=1").settings.storageTopic("offset")
 	if c := topic.Configs; len(c) != 2 || *c["min.insync.replicas"] != "2" || *c["cleanup.policy"] != "compact" || topic.Partitions != 3 {
 		t.Errorf("%+v", topic)

@@ -7,16 +7,16 @@ import (
 	"github.com/weirstream/weir/connect/internal/catalog"
 )
 
-// redactor returns what keeps the secrets of a configuration out of errors and logs.
+// redactor returns a Redactor that removes the secrets of a configuration from errors and logs.
 func (w *Worker) redactor(written map[string]string) catalog.Redactor {
 	resolved, filled, err := w.providers.Lookup(written)
-	if err != nil { // then nothing runs with these values
+	if err != nil { // no task can start with this configuration
 		resolved = written
 	}
 	return w.Catalog.Redactor(written, resolved, filled)
 }
 
-// redactingHandler takes secrets out of the messages, texts and errors that a task logs.
+// redactingHandler removes secrets from the messages, strings and errors that a task logs.
 type redactingHandler struct {
 	slog.Handler
 	redactor catalog.Redactor

@@ -13,39 +13,39 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, values map[string]string, path task.Path, about plugin.Task, started func()) error {
-	cluster, err := w.settings.cluster("consumer", values, w.Machine.ReadFile)
+func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, values map[string]string, pipeline task.Pipeline, info plugin.Task, started func()) error {
+	cluster, err := w.settings.cluster("consumer", values, w.Host.ReadFile)
 	if err != nil {
 		return err
 	}
-	policy, err := w.errorPolicy(ctx, values, about)
+	policy, err := w.errorPolicy(ctx, values, info)
 	if err != nil {
 		return err
 	}
 	opts, err := w.producerOptions(values, &policy)
-	if err != nil { // no reason to stop a sink
-		about.Log.Warn("dead letters are sent with the default compression", slog.Any("error", err))
+	if err != nil { // not fatal for a sink
+		info.Log.Warn("dead letters are sent with the default compression", slog.Any("error", err))
 	}
-	cluster.Logger = about.Log
+	cluster.Logger = info.Log
 	topics, regex := config.SplitList(values["topics"]), values["topics.regex"]
 	if regex != "" {
 		topics = []string{"^(?:" + regex + ")$"}
 	}
 	s := &task.Sink{
-		Path: path, Policy: policy, Cluster: cluster, ID: w.producer(about.Connector, about.Number), Timeout: sourceTimeout,
-		Group: sinkGroup(about.Connector, values), Topics: topics, Regex: regex != "",
-		Options: append(opts, w.consumerOptions(values)...), Most: w.settings.client(client.Consumer, values).MaxPollRecords(),
+		Pipeline: pipeline, Policy: policy, Cluster: cluster, ID: w.transactionalID(info.Connector, info.Number), Timeout: sourceTimeout,
+		Group: sinkGroup(info.Connector, values), Topics: topics, Regex: regex != "",
+		Options: append(opts, w.consumerOptions(values)...), MaxPollRecords: w.settings.client(client.Consumer, values).MaxPollRecords(),
 	}
-	store := sinkState{w, about.Connector, s.Group, cluster}
-	s.Open = func(ctx context.Context) (plugin.Sink, error) { return store.open(ctx, connector, about) }
-	s.Logs = sinkLogs{w, about.Connector}
+	store := sinkState{w, info.Connector, s.Group, cluster}
+	s.Open = func(ctx context.Context) (plugin.Sink, error) { return store.open(ctx, connector, info) }
+	s.Logs = sinkLogs{w, info.Connector}
 	for _, topic := range topics {
 		if regex == "" {
-			w.use(topic, about)
+			w.trackTopic(topic, info)
 		}
 	}
-	if s.Letters != "" {
-		w.takeBack(ctx, s, values)
+	if s.DLQTopic != "" {
+		w.subscribeRetryTopic(ctx, s, values)
 	}
 	if err := w.setStart(ctx, s, values); err != nil {
 		return err
@@ -53,27 +53,30 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 	return s.Run(ctx, started)
 }
 
-// takeBack lets a sink read what is replayed of its dead letters. It does without where it has no right to the
-// topic: then its letters name no group, and whoever replays them is asked for another way.
-func (w *Worker) takeBack(ctx context.Context, s *task.Sink, values map[string]string) {
+// subscribeRetryTopic subscribes a sink to the topic through which its dead letters are replayed. If that topic cannot be
+// created, as without the ACL, the sink runs without it. Its dead letters then name no group, and a replay must specify
+// another destination.
+func (w *Worker) subscribeRetryTopic(ctx context.Context, s *task.Sink, values map[string]string) {
 	topic := dlqheaders.RetryTopic(s.Group)
 	cl, done, err := w.admin(ctx, values)
 	if err == nil {
 		defer done()
-		_, err = w.createWithLimit(ctx, cl, kafka.Topic{Name: topic, Partitions: 1, Replicas: -1}, max(int32(s.MaxLetter), defaultMaxMessage))
+		size := max(int32(s.MaxDeadLetterBytes), defaultMaxMessage)
+		_, err = w.createWithLimit(ctx, cl, kafka.Topic{Name: topic, Partitions: 1, Replicas: -1}, size)
 	}
 	if err != nil {
-		w.log.Warn("the sink cannot take its dead letters back", slog.String("group", s.Group), slog.Any("error", err))
+		w.log.Warn("cannot set up the retry topic; dead letters cannot be replayed to this sink",
+			slog.String("group", s.Group), slog.Any("error", err))
 		return
 	}
-	s.TakenBack = s.Group
+	s.RetryGroup = s.Group
 	if s.Regex {
 		topic = "^" + regexp.QuoteMeta(topic) + "$"
 	}
 	s.Topics = append(s.Topics, topic)
 }
 
-// sinkGroup is the consumer group of a sink.
+// sinkGroup returns the consumer group of a sink.
 func sinkGroup(name string, values map[string]string) string {
 	if group := values["consumer.override.group.id"]; group != "" {
 		return group

@@ -21,8 +21,8 @@ type sinkState struct {
 }
 
 // open opens a task of a sink, and gives it the store if it wants one.
-func (s sinkState) open(ctx context.Context, connector *plugin.Connector, about plugin.Task) (plugin.Sink, error) {
-	sink, err := connector.Sink(ctx, about)
+func (s sinkState) open(ctx context.Context, connector *plugin.Connector, info plugin.Task) (plugin.Sink, error) {
+	sink, err := connector.Sink(ctx, info)
 	if user, ok := sink.(sinkstate.User); ok && err == nil {
 		if err := user.UseState(ctx, s); err != nil {
 			return nil, errors.Join(err, sink.Close())
@@ -31,14 +31,15 @@ func (s sinkState) open(ctx context.Context, connector *plugin.Connector, about 
 	return sink, err
 }
 
-// statePartition has kafka_topic so that a reset clears it together with the ids of the logs. No topic has that name.
+// statePartition returns the offset key for a state entry. It includes kafka_topic so that an offset reset deletes it
+// together with the log ids. The empty name cannot collide with a real topic.
 func statePartition(key string) map[string]any {
 	return map[string]any{"kafka_topic": "", "sink_state": key}
 }
 
 // Get implements [sinkstate.Store].
 func (s sinkState) Get(ctx context.Context, key string) (value string, err error) {
-	if err := s.w.known.offsetTable.Refresh(ctx); err != nil {
+	if err := s.w.state.offsetTable.Refresh(ctx); err != nil {
 		return "", err
 	}
 	value, _ = s.w.ownOffsets().at(s.connector, statePartition(key))["value"].(string)
@@ -66,8 +67,8 @@ func (s sinkState) GroupTopics(ctx context.Context) ([]string, error) {
 	return committed.Partitions().Topics(), nil
 }
 
-// noteUserOffsets is called before a user's offsets are stored.
-func (w *Worker) noteUserOffsets(ctx context.Context, name string, config map[string]string) error {
+// markUserOffsets sets [sinkstate.UserOffsets] if the group has no offsets yet. It is called before a user's offsets are stored.
+func (w *Worker) markUserOffsets(ctx context.Context, name string, config map[string]string) error {
 	s := sinkState{w, name, sinkGroup(name, config), w.cluster}
 	if topics, err := s.GroupTopics(ctx); err != nil || len(topics) > 0 {
 		return err

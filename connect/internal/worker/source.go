@@ -13,75 +13,75 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, values, own map[string]string, path task.Path, about plugin.Task, started func()) error {
-	cluster, err := w.settings.cluster("producer", values, w.Machine.ReadFile)
+func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, values, own map[string]string, pipeline task.Pipeline, info plugin.Task, started func()) error {
+	cluster, err := w.settings.cluster("producer", values, w.Host.ReadFile)
 	if err != nil {
 		return err
 	}
-	policy, err := w.errorPolicy(ctx, values, about)
+	policy, err := w.errorPolicy(ctx, values, info)
 	if err != nil {
 		return err
 	}
-	cluster.Logger = about.Log
+	cluster.Logger = info.Log
 	opts, err := w.producerOptions(values, &policy)
 	if err != nil {
 		return err
 	}
-	c, _ := w.known.connector(about.Connector)
+	c, _ := w.state.connector(info.Connector)
 	stores, err := w.openOffsets(ctx, c.Config)
 	if err != nil {
 		return err
 	}
 	defer stores.close()
-	if w.tallies.of(piece{about.Connector, about.Number}).note.Store(&stores.lapse); stores.lapse != "" {
-		about.Log.Warn("the source cannot read its offsets", slog.String("reason", stores.lapse))
+	if w.stats.get(workItem{info.Connector, info.Number}).note.Store(&stores.warning); stores.warning != "" {
+		info.Log.Warn("the source cannot read its offsets", slog.String("reason", stores.warning))
 	}
-	about.Position = func(partition map[string]any) map[string]any { return stores.at(about.Connector, partition) }
+	info.Position = func(partition map[string]any) map[string]any { return stores.at(info.Connector, partition) }
 	interval := w.interval(values)
 	timeout := interval + sourceTimeout
 	if ms := parseNumber(w.settings.client("producer", values)["transaction.timeout.ms"]); ms > 0 {
 		timeout = time.Duration(ms) * time.Millisecond
 	}
 	s := &task.Source{
-		Path: path, Policy: policy, Cluster: cluster, Timeout: timeout, Interval: interval,
-		ID:      w.producer(about.Connector, about.Number),
+		Pipeline: pipeline, Policy: policy, Cluster: cluster, Timeout: timeout, Interval: interval,
+		ID:      w.transactionalID(info.Connector, info.Number),
 		Options: opts,
 		Open: func(ctx context.Context) (plugin.Source, error) {
-			if err := w.still(ctx, about, own); err != nil {
+			if err := w.checkCurrent(ctx, info, own); err != nil {
 				return nil, err
 			}
-			if err := stores.refresh(ctx); err != nil { // what an earlier task committed
+			if err := stores.refresh(ctx); err != nil { // read the offsets that the previous task committed
 				return nil, err
 			}
-			return connector.Source(ctx, about)
+			return connector.Source(ctx, info)
 		},
-		Offset: func(p plugin.Position) (*kgo.Record, error) { return stores.all[0].record(about.Connector, p) },
+		Offset: func(p plugin.Position) (*kgo.Record, error) { return stores.all[0].record(info.Connector, p) },
 		Topic: func(ctx context.Context, topic string) error {
-			w.use(topic, about)
-			return w.newTopic(ctx, values, topic)
+			w.trackTopic(topic, info)
+			return w.createSourceTopic(ctx, values, topic)
 		},
 	}
 	return s.Run(ctx, started)
 }
 
-// errReplaced ends a task that was about to begin when its configuration changed. The worker
-// is on its way to start the new one.
-var errReplaced = errors.New("the task has another configuration by now")
+// errReplaced stops a task whose configuration changed while it was starting. The worker is about to start its
+// replacement.
+var errReplaced = errors.New("the task configuration has changed")
 
-// still refuses a task whose configuration was replaced. It is asked when the task has
-// fenced the others: from then on, a newer one fences it.
-func (w *Worker) still(ctx context.Context, about plugin.Task, config map[string]string) error {
-	if err := w.known.configTable.Refresh(ctx); err != nil {
+// checkCurrent returns errReplaced if a task's configuration is outdated. It is called after the task has fenced its
+// predecessors, so any later replacement fences this task in turn.
+func (w *Worker) checkCurrent(ctx context.Context, info plugin.Task, config map[string]string) error {
+	if err := w.state.configTable.Refresh(ctx); err != nil {
 		return err
 	}
-	now, _ := w.known.connector(about.Connector)
-	if !now.Clear || about.Number >= len(now.Tasks) || text(now.Tasks[about.Number]) != text(config) {
+	now, _ := w.state.connector(info.Connector)
+	if !now.ZombiesFenced || info.Number >= len(now.Tasks) || configString(now.Tasks[info.Number]) != configString(config) {
 		return errReplaced
 	}
 	return nil
 }
 
-// interval is 0 for a transaction a batch.
+// interval returns the transaction interval, or 0 for one transaction per batch.
 func (w *Worker) interval(values map[string]string) time.Duration {
 	if !strings.EqualFold(values["transaction.boundary"], "interval") {
 		return 0

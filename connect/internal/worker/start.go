@@ -22,17 +22,17 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// startOffsets obeys auto.offset.reset. The client's own option would look for the end of a partition again each time that
-// a task starts, so a task that fails on its first record would skip it when it is retried. Here the offsets are listed before
-// the task shows RUNNING, and committed when it gets a partition that has none.
+// startOffsets implements auto.offset.reset. The client's own option would look up the end offset again on every task
+// start, so a task that fails on its first record would skip that record when it is retried. Instead, the offsets are
+// listed before the task reports RUNNING, and committed when it is assigned a partition without a committed offset.
 type startOffsets struct {
 	group  string
 	fail   bool                // auto.offset.reset=none
-	listed kadm.ListedOffsets  // a partition that is not among them is newer than the task, and is read from its start
-	ids    map[string][16]byte // of the listed topics, which may be re-created
+	listed kadm.ListedOffsets  // a partition missing here is newer than the task, and is read from the beginning
+	ids    map[string][16]byte // ids of the listed topics, to detect re-creation
 }
 
-// setStart makes a sink start where its auto.offset.reset says.
+// setStart applies a sink's auto.offset.reset.
 func (w *Worker) setStart(ctx context.Context, s *task.Sink, values map[string]string) error {
 	properties := w.settings.client(client.Consumer, values)
 	strategy, back, err := properties.Reset()
@@ -69,7 +69,7 @@ func (w *Worker) setStart(ctx context.Context, s *task.Sink, values map[string]s
 // existingTopics returns the ids of the topics that a sink reads and that exist now.
 func existingTopics(ctx context.Context, cl *kgo.Client, values map[string]string) (map[string][16]byte, error) {
 	wanted, pattern := config.SplitList(values["topics"]), values["topics.regex"]
-	whole, err := regexp.Compile("^(?:" + pattern + ")$")
+	re, err := regexp.Compile("^(?:" + pattern + ")$")
 	if err != nil {
 		return nil, fmt.Errorf("topics.regex: %w", err)
 	}
@@ -77,11 +77,11 @@ func existingTopics(ctx context.Context, cl *kgo.Client, values map[string]strin
 		wanted = nil
 	}
 	ids, err := topicIDs(ctx, cl, wanted)
-	maps.DeleteFunc(ids, func(name string, _ [16]byte) bool { return pattern != "" && !whole.MatchString(name) })
+	maps.DeleteFunc(ids, func(name string, _ [16]byte) bool { return pattern != "" && !re.MatchString(name) })
 	return ids, err
 }
 
-// topicIDs returns the ids of those topics that exist; nil asks for all.
+// topicIDs returns the ids of the named topics that exist, or of all topics if names is nil.
 func topicIDs(ctx context.Context, cl *kgo.Client, names []string) (map[string][16]byte, error) {
 	topics, err := kafka.DescribeTopics(ctx, cl, names)
 	if err != nil {
@@ -96,12 +96,12 @@ func topicIDs(ctx context.Context, cl *kgo.Client, names []string) (map[string][
 	return ids, nil
 }
 
-// choose returns the first offsets of partitions, and commits them.
+// choose returns the starting offsets of partitions, and commits them.
 func (s *startOffsets) choose(ctx context.Context, cl *kgo.Client, places []plugin.Place) (map[plugin.Place]int64, error) {
 	byTopic := map[string][]int32{}
-	for _, place := range places {
-		if place.Topic != dlqheaders.RetryTopic(s.group) {
-			byTopic[place.Topic] = append(byTopic[place.Topic], place.Partition)
+	for _, tp := range places {
+		if tp.Topic != dlqheaders.RetryTopic(s.group) {
+			byTopic[tp.Topic] = append(byTopic[tp.Topic], tp.Partition)
 		}
 	}
 	chosen := map[plugin.Place]int64{}
@@ -135,7 +135,7 @@ func (s *startOffsets) choose(ctx context.Context, cl *kgo.Client, places []plug
 	return chosen, commitStart(ctx, cl, req)
 }
 
-// commitStart sends the request itself, since the client's commits wait for the assignment that calls this.
+// commitStart sends a raw request, because the client's commit methods block until the calling assignment callback returns.
 func commitStart(ctx context.Context, cl *kgo.Client, req *kmsg.OffsetCommitRequest) error {
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {

@@ -11,22 +11,22 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Status is what a connector and its tasks do.
+// Status is the status of a connector and its tasks.
 type Status struct {
 	Name      string
 	Kind      string
 	Connector state.Status
-	Tasks     []state.Status // by number
+	Tasks     []state.Status // by task number
 }
 
-// Status returns what a connector does. Pieces that nobody has begun with are unassigned.
+// Status returns the status of a connector. A connector or task that no worker has started is UNASSIGNED.
 func (w *Worker) Status(name string) (Status, error) {
-	c, there := w.known.connector(name)
-	if !there {
-		return Status{}, missing(name)
+	c, exists := w.state.connector(name)
+	if !exists {
+		return Status{}, notFound(name)
 	}
-	s := Status{Name: name, Kind: w.kindOf(c.Config), Connector: state.Status{State: state.Unassigned}}
-	w.known.with(func(_ *state.Configs, _ *state.Offsets, statuses *state.Statuses) {
+	s := Status{Name: name, Kind: w.kindOf(c.Config), Connector: state.Status{State: state.StateUnassigned}}
+	w.state.with(func(_ *state.Configs, _ *state.Offsets, statuses *state.Statuses) {
 		if own, ok := statuses.Connector(name); ok {
 			s.Connector = own
 		}
@@ -36,10 +36,10 @@ func (w *Worker) Status(name string) (Status, error) {
 		for n := range c.Tasks {
 			task, ok := statuses.Task(name, n)
 			if !ok {
-				task = state.Status{State: state.Unassigned}
+				task = state.Status{State: state.StateUnassigned}
 			}
-			if task.Worker == w.Name && task.State == state.Running { // newer than what it told the others
-				task.Progress, task.Backlog = w.tallies.of(piece{name, n}).progress.Load(), w.tallies.of(piece{name, n}).backlog.Load()
+			if task.Worker == w.Name && task.State == state.StateRunning { // the local values are newer than the published ones
+				task.Progress, task.Backlog = w.stats.get(workItem{name, n}).progress.Load(), w.stats.get(workItem{name, n}).backlog.Load()
 			}
 			s.Tasks = append(s.Tasks, task)
 		}
@@ -52,12 +52,12 @@ func (w *Worker) Topics(name string) (topics []string, err error) {
 	if !w.settings.flag("topic.tracking.enable") {
 		return nil, rest.Errorf(http.StatusForbidden, "Topic tracking is disabled.")
 	}
-	w.known.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { topics = s.Topics(name) })
+	w.state.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { topics = s.Topics(name) })
 	return topics, nil
 }
 
-// ForgetTopics forgets them, and returns when Topics tells so.
-func (w *Worker) ForgetTopics(ctx context.Context, name string) error {
+// ResetTopics clears the active topics of a connector. It returns once Topics reflects the reset.
+func (w *Worker) ResetTopics(ctx context.Context, name string) error {
 	switch {
 	case !w.settings.flag("topic.tracking.enable"):
 		return rest.Errorf(http.StatusForbidden, "Topic tracking is disabled.")
@@ -65,19 +65,19 @@ func (w *Worker) ForgetTopics(ctx context.Context, name string) error {
 		return rest.Errorf(http.StatusForbidden, "Topic tracking reset is disabled.")
 	}
 	var records []state.Record
-	w.known.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { records = s.ForgetTopics(name) })
+	w.state.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { records = s.ResetTopics(name) })
 	if err := w.cl.ProduceSync(ctx, toKafka(w.settings.Get("status.storage.topic"), records)...).FirstErr(); err != nil {
-		return fmt.Errorf("forget the topics of %s: %w", name, err)
+		return fmt.Errorf("reset the active topics of %s: %w", name, err)
 	}
-	return w.known.statusTable.Refresh(ctx)
+	return w.state.statusTable.Refresh(ctx)
 }
 
-// healthTime is how long the worker may take to show that it works.
-const healthTime = 10 * time.Second
+// metadataTimeout limits the metadata request of ClusterID.
+const metadataTimeout = 10 * time.Second
 
-// Health returns "" for a worker that is ready, and else what it waits for; starting tells
-// whether that is how it begins.
-func (w *Worker) Health() (waits string, starting bool) {
+// Health returns "" if the worker is ready, and otherwise what it is waiting for. starting reports whether the worker is
+// still starting up.
+func (w *Worker) Health() (waitingFor string, starting bool) {
 	select {
 	case <-w.ready:
 		return "", false
@@ -86,19 +86,19 @@ func (w *Worker) Health() (waits string, starting bool) {
 	}
 }
 
-// startTime is how long a request waits for a worker that starts, as long as Kafka Connect's.
-const startTime = 90 * time.Second
+// startupTimeout is how long a request waits for a starting worker. It matches Kafka Connect's request timeout.
+const startupTimeout = 90 * time.Second
 
 // Await waits until the worker is ready.
 func (w *Worker) Await(ctx context.Context) error {
-	late := time.NewTimer(startTime)
-	defer late.Stop()
+	timeout := time.NewTimer(startupTimeout)
+	defer timeout.Stop()
 	select {
 	case <-w.ready:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-late.C:
+	case <-timeout.C:
 		return rest.Errorf(http.StatusInternalServerError, "Request timed out. The worker is still starting up: %s", w.stage.get())
 	}
 }
@@ -110,7 +110,7 @@ func (w *Worker) ClusterID() string {
 	default:
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(w.cl.Context(), healthTime)
+	ctx, cancel := context.WithTimeout(w.cl.Context(), metadataTimeout)
 	defer cancel()
 	meta, err := w.adm.BrokerMetadata(ctx)
 	if err != nil {
@@ -120,4 +120,4 @@ func (w *Worker) ClusterID() string {
 }
 
 // Workers returns the names of all workers, sorted.
-func (w *Worker) Workers() []string { return slices.Sorted(slices.Values(w.crew.Load().Workers)) }
+func (w *Worker) Workers() []string { return slices.Sorted(slices.Values(w.membership.Load().Workers)) }

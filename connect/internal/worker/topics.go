@@ -16,8 +16,8 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// prepareTopics creates the three topics of a cluster of workers, and refuses those whose
-// form would lose records.
+// prepareTopics creates the config, offset and status topics. It returns an error if an existing one is configured in a
+// way that would lose or reorder records.
 func (w *Worker) prepareTopics(ctx context.Context) error {
 	for _, kind := range []string{"config", "offset", "status"} {
 		t := w.settings.storageTopic(kind)
@@ -26,14 +26,14 @@ func (w *Worker) prepareTopics(ctx context.Context) error {
 		}
 		configs, err := w.adm.DescribeTopicConfigs(ctx, t.Name)
 		if denied := (*kadm.AuthError)(nil); errors.As(err, &denied) {
-			w.log.Warn("the worker may not check that its topic has cleanup.policy=compact", slog.String("topic", t.Name))
+			w.log.Warn("the worker is not authorized to verify that its internal topic has cleanup.policy=compact", slog.String("topic", t.Name))
 		} else if err != nil {
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
 		for _, c := range configs {
 			for _, entry := range c.Configs {
 				if entry.Key == "cleanup.policy" && entry.Value != nil && *entry.Value != "compact" {
-					return fmt.Errorf("topic %s has cleanup.policy=%s, which would delete what the workers know; set it to compact: "+
+					return fmt.Errorf("topic %s has cleanup.policy=%s, which would delete the workers' state; set it to compact: "+
 						"weir topic alter %[1]s --config cleanup.policy=compact", t.Name, *entry.Value)
 				}
 			}
@@ -46,13 +46,13 @@ func (w *Worker) prepareTopics(ctx context.Context) error {
 	}
 	for _, t := range topics {
 		if n := len(t.Partitions); n > 1 {
-			return fmt.Errorf("topic %s has %d partitions, which mixes up the order of changes; it has to have one", name, n)
+			return fmt.Errorf("topic %s has %d partitions, which would reorder configuration changes; it must have exactly one", name, n)
 		}
 	}
 	return nil
 }
 
-// storageTopic returns one of the worker's topics. Properties such as offset.storage.min.insync.replicas are its configs.
+// storageTopic describes an internal topic. Properties such as offset.storage.min.insync.replicas become its topic configs.
 func (s *Settings) storageTopic(kind string) kafka.Topic {
 	prefix := kind + ".storage."
 	t := kafka.Topic{
@@ -73,7 +73,7 @@ func (s *Settings) storageTopic(kind string) kafka.Topic {
 
 var errTooFewBrokers = errors.New("start the missing brokers, or lower the replication factor in the configuration")
 
-// create creates a topic unless it exists, with at most one replica for each broker of the cluster, and reports whether it did.
+// create creates a topic unless it exists, and reports whether it did. It caps the replication factor at the broker count.
 func (w *Worker) create(ctx context.Context, cl *kgo.Client, t kafka.Topic) (created bool, err error) {
 	wanted := t.Replicas
 	if t.Replicas, err = kafka.MaxReplicas(ctx, cl, wanted); err != nil {
@@ -84,23 +84,23 @@ func (w *Worker) create(ctx context.Context, cl *kgo.Client, t kafka.Topic) (cre
 		return false, fmt.Errorf("%w; %w", err, errTooFewBrokers)
 	}
 	if created && t.Replicas < wanted {
-		w.log.Info("fewer replicas than configured: there are not as many brokers",
+		w.log.Info("created topic with a lower replication factor than configured: too few brokers",
 			slog.String("topic", t.Name), slog.Int("replicas", int(t.Replicas)))
 	}
 	return created, err
 }
 
-// newTopic creates a topic for a source as its topic.creation keys say. Without them the
-// broker may create it by itself.
-func (w *Worker) newTopic(ctx context.Context, values map[string]string, topic string) error {
+// createSourceTopic creates a topic according to a source's topic.creation keys. Without those keys it does nothing, and
+// the broker may auto-create the topic.
+func (w *Worker) createSourceTopic(ctx context.Context, values map[string]string, topic string) error {
 	const prefix = "topic.creation."
 	if values[prefix+"default.partitions"] == "" || !w.settings.flag("topic.creation.enable") {
 		return nil
 	}
 	from := prefix + "default."
 	for _, group := range config.SplitList(values[prefix+"groups"]) {
-		if below := prefix + group + "."; matches(values[below+"include"], topic) && !matches(values[below+"exclude"], topic) {
-			from = below
+		if groupPrefix := prefix + group + "."; matches(values[groupPrefix+"include"], topic) && !matches(values[groupPrefix+"exclude"], topic) {
+			from = groupPrefix
 			break
 		}
 	}

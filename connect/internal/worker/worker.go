@@ -1,6 +1,6 @@
-// Package worker is one worker of a connect cluster. All workers read the same three
-// topics and know who is there; from that each finds by itself what it has to run, and
-// does. A change of the cluster is a record, which any worker may write.
+// Package worker implements one worker of a Connect cluster. All workers read the same config, offset and status topics
+// and know the group membership. From those, each worker computes its own assignment and runs it. There is no leader: a
+// configuration change is a record, which any worker may write.
 package worker
 
 import (
@@ -24,19 +24,19 @@ import (
 	"github.com/weirstream/weir/internal/member"
 )
 
-// Options are what a worker is made of.
+// Options configures a worker.
 type Options struct {
 	Settings *Settings
 	Catalog  *catalog.Catalog
-	Machine  provider.Machine
-	Name     string                     // host:port, the same after a restart
-	SetLevel func(logger, level string) // for all workers; from one goroutine
-	// Connectors are those that there should be, if it is not nil.
+	Host     provider.Host
+	Name     string                     // host:port; stable across restarts
+	SetLevel func(logger, level string) // applies a cluster-wide level; called from one goroutine
+	// Connectors, if not nil, is the complete set of connectors, by name. All others are deleted at startup.
 	Connectors map[string]map[string]string
 	Log        *slog.Logger
 }
 
-// Worker runs its share of the cluster's connectors and tasks.
+// Worker runs the connectors and tasks that are assigned to it.
 type Worker struct {
 	Options
 	settings  *Settings
@@ -45,90 +45,90 @@ type Worker struct {
 	providers provider.Set
 	cl        *kgo.Client // for statuses and administration
 	adm       *kadm.Client
-	known     *knowledge
-	ready     chan struct{} // closed once the topics were read
-	stage     stage
-	send      func(*kgo.Record) // a status, also while the worker stops
-	tallies   tallies
+	state     *clusterState
+	ready     chan struct{} // closed once the internal topics are loaded
+	stage     startupStage
+	send      func(*kgo.Record) // produces a status record, even during shutdown
+	stats     statsRegistry
 
 	configWriter *kafka.FencedWriter
 
-	crews chan member.Membership // the newest, in a room for one
-	jobs  map[string]*job        // by piece of work; the steering goroutine's own
-	crew  atomic.Pointer[member.Membership]
+	membershipUpdates chan member.Membership // capacity 1; holds the latest membership
+	jobs              map[string]*job        // by work item key; owned by runLoop
+	membership        atomic.Pointer[member.Membership]
 }
 
 // configTxnTimeout is how long an unfinished change of the config topic blocks its readers.
 const configTxnTimeout = 10 * time.Second
 
-// stage tells what a worker is waiting for while it starts.
-type stage struct {
+// startupStage describes what a starting worker is waiting for.
+type startupStage struct {
 	mu   sync.Mutex
 	text string
 }
 
-func (s *stage) set(text string) {
+func (s *startupStage) set(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.text = text
 }
 
-func (s *stage) get() string {
+func (s *startupStage) get() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text
 }
 
 func parseNumber(text string) int64 {
-	n, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 64) // it was checked
+	n, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 64) // already validated
 	return n
 }
 
-// New makes a worker; Run starts it.
+// New creates a worker. Run starts it.
 func New(o Options) (*Worker, error) {
 	w := &Worker{
-		Options: o, settings: o.Settings, log: o.Log, known: newKnowledge(o.Log), ready: make(chan struct{}),
-		crews: make(chan member.Membership, 1), jobs: map[string]*job{},
+		Options: o, settings: o.Settings, log: o.Log, state: newClusterState(o.Log), ready: make(chan struct{}),
+		membershipUpdates: make(chan member.Membership, 1), jobs: map[string]*job{},
 	}
-	w.crew.Store(&member.Membership{})
+	w.membership.Store(&member.Membership{})
 	var err error
-	if w.providers, err = provider.New(w.settings.values, o.Machine); err != nil {
+	if w.providers, err = provider.New(w.settings.values, o.Host); err != nil {
 		return nil, err
 	}
 	for _, err := range w.resolveProperties() {
-		w.log.Warn("a reference in the worker's properties is not resolved", slog.Any("error", err))
+		w.log.Warn("cannot resolve a config provider reference in the worker properties", slog.Any("error", err))
 	}
-	if w.cluster, err = w.settings.cluster("admin", nil, o.Machine.ReadFile); err != nil {
+	if w.cluster, err = w.settings.cluster("admin", nil, o.Host.ReadFile); err != nil {
 		return nil, err
 	}
 	w.cluster.Logger = o.Log
 	for _, key := range []string{"key.converter", "value.converter", "header.converter"} {
 		if class := w.settings.Get(key); class != "" && w.Catalog.Format(class) == nil {
-			w.log.Warn("the worker's converter is not supported, so each connector has to name its own",
+			w.log.Warn("the worker's converter is not supported, so each connector must set its own",
 				slog.String("key", key), slog.String("class", class), slog.String("choices", w.Catalog.ConverterChoices()))
 		}
 	}
 	w.configWriter = kafka.NewFencedWriter(w.cluster, "connect-cluster-"+w.settings.Get("group.id"), configTxnTimeout, w.refreshConfigs)
-	w.stage.set("it has not begun")
+	w.stage.set("not started yet")
 	return w, nil
 }
 
-// Run works until ctx ends. It returns early when the cluster's topics cannot be used.
+// Run runs the worker until ctx is canceled. It returns early if the internal topics are unusable.
 func (w *Worker) Run(ctx context.Context) error {
-	life, stop := context.WithCancel(context.WithoutCancel(ctx)) // the client outlives the work: statuses are written last
+	clientCtx, stop := context.WithCancel(context.WithoutCancel(ctx)) // the client outlives the jobs, to write their final statuses
 	defer stop()
 	var err error
-	if w.cl, err = w.cluster.Client(life); err != nil {
+	if w.cl, err = w.cluster.Client(clientCtx); err != nil {
 		return err
 	}
 	defer w.cl.Close()
 	w.adm = kadm.NewClient(w.cl)
-	w.send = func(r *kgo.Record) { w.cl.Produce(life, r, nil) }
-	if err := w.learn(ctx); err != nil {
+	w.send = func(r *kgo.Record) { w.cl.Produce(clientCtx, r, nil) }
+	if err := w.loadState(ctx); err != nil {
 		return err
 	}
-	defer w.known.close()
-	if err := w.only(ctx); err != nil {
+	defer w.state.close()
+	if err := w.syncConnectors(ctx); err != nil {
 		return err
 	}
 	close(w.ready)
@@ -139,25 +139,25 @@ func (w *Worker) Run(ctx context.Context) error {
 			Client: w.cl, Group: w.settings.Get("group.id"), Kind: "connect", Worker: w.Name, Log: w.log,
 			Session: w.settings.duration("session.timeout.ms"), Heartbeat: w.settings.duration("heartbeat.interval.ms"),
 			Rebalance: w.settings.duration("rebalance.timeout.ms"),
-		}, w.changed)
+		}, w.membershipChanged)
 	})
-	w.steer(ctx)
+	w.runLoop(ctx)
 	group.Wait()
 	stop() // cancels a write in progress, which Close waits for
 	w.configWriter.Close()
 	return nil
 }
 
-// learn creates and reads the topics. A Kafka that is not there yet is waited for.
-func (w *Worker) learn(ctx context.Context) error {
+// loadState creates and reads the internal topics. It retries until the brokers are available.
+func (w *Worker) loadState(ctx context.Context) error {
 	backoff := env.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	for attempt := 1; ; attempt++ {
-		w.stage.set("it waits for a broker at " + strings.Join(w.cluster.Brokers, ", "))
+		w.stage.set("waiting for a broker at " + strings.Join(w.cluster.Brokers, ", "))
 		err := w.cl.Ping(ctx)
 		if err != nil {
-			w.log.Warn("no broker answers", slog.Any("error", err))
+			w.log.Warn("no broker is reachable; retrying", slog.Any("error", err))
 		} else {
-			w.stage.set("it prepares its topics")
+			w.stage.set("creating internal topics")
 			if err = w.prepareTopics(ctx); err == nil {
 				break
 			}
@@ -165,26 +165,26 @@ func (w *Worker) learn(ctx context.Context) error {
 				return err
 			}
 			w.stage.set(err.Error())
-			w.log.Warn("the worker waits for more brokers", slog.Any("error", err))
+			w.log.Warn("waiting for more brokers", slog.Any("error", err))
 		}
 		if !backoff.Wait(ctx, env.RealClock(), attempt) {
 			return errors.Join(ctx.Err(), err)
 		}
 	}
-	w.stage.set("it reads its topics")
-	err := w.known.learn(ctx, w.cluster, w.settings.Get("config.storage.topic"), w.settings.Get("offset.storage.topic"), w.settings.Get("status.storage.topic"))
+	w.stage.set("reading internal topics")
+	err := w.state.load(ctx, w.cluster, w.settings.Get("config.storage.topic"), w.settings.Get("offset.storage.topic"), w.settings.Get("status.storage.topic"))
 	if err != nil {
-		w.known.close()
-		return fmt.Errorf("read what the workers know: %w", err)
+		w.state.close()
+		return fmt.Errorf("read internal topics: %w", err)
 	}
 	return nil
 }
 
-// changed hands the newest crew to the steering goroutine.
-func (w *Worker) changed(c member.Membership) {
+// membershipChanged passes the latest membership to runLoop, replacing one that is still pending.
+func (w *Worker) membershipChanged(c member.Membership) {
 	select {
-	case <-w.crews:
+	case <-w.membershipUpdates:
 	default:
 	}
-	w.crews <- c
+	w.membershipUpdates <- c
 }

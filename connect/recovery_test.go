@@ -19,10 +19,10 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// TestSinkGoesOnAtOnceAfterALostWorker starts a worker whose predecessor was killed between the
-// offsets of a sink and the end of their transaction. The broker would wait a minute for that.
-func TestSinkGoesOnAtOnceAfterALostWorker(t *testing.T) {
-	at, dir := broker(t), t.TempDir()
+// TestSinkResumesImmediatelyAfterWorkerCrash starts a worker whose predecessor was killed after it added a sink's offsets
+// to a transaction, but before it committed. The broker alone would abort that transaction only after a minute.
+func TestSinkResumesImmediatelyAfterWorkerCrash(t *testing.T) {
+	at, dir := startBroker(t), t.TempDir()
 	out := filepath.Join(dir, "out.txt")
 	cl, err := kgo.NewClient(kgo.SeedBrokers(at), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("lines"))
 	if err != nil {
@@ -59,9 +59,9 @@ func TestSinkGoesOnAtOnceAfterALostWorker(t *testing.T) {
 	if err := kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode); err != nil {
 		t.Fatal(err)
 	}
-	u := work(t, at, nil)
+	u := startWorker(t, at, nil)
 	u.want(201, "POST", "/connectors", map[string]any{"name": "out", "config": map[string]string{
-		"connector.class": "FileStreamSink", "file": out, "topics": "lines", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "letters",
+		"connector.class": "FileStreamSink", "file": out, "topics": "lines", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dlq",
 	}})
 	u.until("lines, without the offset that was never committed", func() bool {
 		text, err := os.ReadFile(out)
@@ -69,10 +69,10 @@ func TestSinkGoesOnAtOnceAfterALostWorker(t *testing.T) {
 	})
 }
 
-// slow is a sink whose first write ends after its worker was told to stop.
-type slow struct{ began, got chan string }
+// slowSink is a sink whose first write returns only after its worker has begun to stop.
+type slowSink struct{ began, got chan string }
 
-func (s slow) Write(ctx context.Context, records []*plugin.Record) error {
+func (s slowSink) Write(ctx context.Context, records []*plugin.Record) error {
 	for _, r := range records {
 		text, _ := r.Value.Data.(string)
 		if text == "one" {
@@ -84,20 +84,20 @@ func (s slow) Write(ctx context.Context, records []*plugin.Record) error {
 	return nil
 }
 
-func (slow) Close() error { return nil }
+func (slowSink) Close() error { return nil }
 
 // TestStoppedSinkCommitsWhatItWrote stops a worker in the middle of a write that succeeds.
 func TestStoppedSinkCommitsWhatItWrote(t *testing.T) {
-	at := broker(t)
-	s := slow{make(chan string, 10), make(chan string, 10)}
+	at := startBroker(t)
+	s := slowSink{make(chan string, 10), make(chan string, 10)}
 	connector := plugin.Connector{Class: "Slow", Version: "1", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return s, nil }}
 	produce(t, at, "words", "one")
-	u := work(t, at, nil, connector)
+	u := startWorker(t, at, nil, connector)
 	u.want(201, "POST", "/connectors", map[string]any{"name": "slow", "config": map[string]string{"connector.class": "Slow", "topics": "words"}})
 	<-s.began
 	u.stop()
 	produce(t, at, "words", "two")
-	work(t, at, nil, connector)
+	startWorker(t, at, nil, connector)
 	for _, want := range []string{"one", "two"} {
 		select {
 		case got := <-s.got:
@@ -105,34 +105,34 @@ func TestStoppedSinkCommitsWhatItWrote(t *testing.T) {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		case again := <-s.began:
-			t.Fatalf("%s came again", again)
+			t.Fatalf("%s was redelivered", again)
 		case <-time.After(30 * time.Second):
 			t.Fatalf("no %s after 30 s", want)
 		}
 	}
 }
 
-// ledger is a target that keeps offsets, and refuses records that say bad.
-type ledger struct {
+// memoryKeeper is a sink that stores offsets in its target, and rejects records with the value "bad".
+type memoryKeeper struct {
 	mu      sync.Mutex
 	next    map[plugin.Place]int64
 	written chan string
-	after   func() // the first write
+	after   func() // called after the first write
 }
 
-func (*ledger) Close() error { return nil }
+func (*memoryKeeper) Close() error { return nil }
 
-func (*ledger) Write(context.Context, []*plugin.Record) error {
+func (*memoryKeeper) Write(context.Context, []*plugin.Record) error {
 	return errors.New("the offsets are missing")
 }
 
-func (l *ledger) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
+func (l *memoryKeeper) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return maps.Clone(l.next), nil
 }
 
-func (l *ledger) WriteKept(_ context.Context, records []*plugin.Record, spans []plugin.Span) error {
+func (l *memoryKeeper) WriteKept(_ context.Context, records []*plugin.Record, spans []plugin.Span) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, r := range records {
@@ -152,20 +152,20 @@ func (l *ledger) WriteKept(_ context.Context, records []*plugin.Record, spans []
 	return nil
 }
 
-// TestNoDeadLetterIsLostBehindTheOffsetsOfTheTarget takes the transactional id away from a sink that has just written. What it has
-// open is aborted, as it is when a write takes too long, and the target does not ask for the records again.
-func TestNoDeadLetterIsLostBehindTheOffsetsOfTheTarget(t *testing.T) {
-	at := broker(t)
-	l := &ledger{next: map[plugin.Place]int64{}, written: make(chan string, 10), after: func() {
+// TestDeadLetterSurvivesFencingAfterTargetCommit fences a sink's transactional id right after a write. That aborts any open
+// transaction, as a timeout would, and the records are not redelivered because the target's offsets have moved on.
+func TestDeadLetterSurvivesFencingAfterTargetCommit(t *testing.T) {
+	at := startBroker(t)
+	l := &memoryKeeper{next: map[plugin.Place]int64{}, written: make(chan string, 10), after: func() {
 		if err := kafka.Fence(t.Context(), kafka.Cluster{Brokers: []string{at}}, time.Minute, "weir-connect-kept-0"); err != nil {
 			t.Error(err)
 		}
 	}}
-	connector := plugin.Connector{Class: "Ledger", Version: "1", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return l, nil }}
+	connector := plugin.Connector{Class: "Keeper", Version: "1", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return l, nil }}
 	produce(t, at, "words", "bad", "one")
-	u := work(t, at, nil, connector)
+	u := startWorker(t, at, nil, connector)
 	u.want(201, "POST", "/connectors", map[string]any{"name": "kept", "config": map[string]string{
-		"connector.class": "Ledger", "topics": "words", "errors.tolerance": "all", "errors.tolerance.percent": "100", "errors.deadletterqueue.topic.name": "letters",
+		"connector.class": "Keeper", "topics": "words", "errors.tolerance": "all", "errors.tolerance.percent": "100", "errors.deadletterqueue.topic.name": "dlq",
 	}})
 	for _, word := range []string{"one", "two"} {
 		select {
@@ -180,19 +180,19 @@ func TestNoDeadLetterIsLostBehindTheOffsetsOfTheTarget(t *testing.T) {
 			produce(t, at, "words", "two")
 		}
 	}
-	if letters := consume(t, at, "letters", 1); string(letters[0].Value) != "bad" {
-		t.Errorf("the letter says %s", letters[0].Value)
+	if deadLetters := consume(t, at, "dlq", 1); string(deadLetters[0].Value) != "bad" {
+		t.Errorf("the dead letter is %s", deadLetters[0].Value)
 	}
 }
 
-// TestTransactionsMayLastTheirInterval asks the broker when it would abort one that is to stay open for a minute.
-func TestTransactionsMayLastTheirInterval(t *testing.T) {
-	at := broker(t)
+// TestTransactionTimeoutExceedsInterval checks the broker's timeout for a transaction that is meant to stay open for a minute.
+func TestTransactionTimeoutExceedsInterval(t *testing.T) {
+	at := startBroker(t)
 	in := filepath.Join(t.TempDir(), "in.txt")
 	if err := os.WriteFile(in, []byte("one\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	u := work(t, at, nil)
+	u := startWorker(t, at, nil)
 	u.want(201, "POST", "/connectors", map[string]any{"name": "in", "config": map[string]string{
 		"connector.class": "FileStreamSource", "file": in, "topic": "lines", "transaction.boundary": "interval",
 	}})

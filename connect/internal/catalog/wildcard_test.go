@@ -7,9 +7,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// A key with stars stands for all names that fit: their values are checked, and nobody calls them
-// unknown.
-func TestFamilies(t *testing.T) {
+// A key with wildcards covers all matching names: their values are validated, and they are not reported as unknown.
+func TestWildcardKeys(t *testing.T) {
 	c := New([]plugin.Connector{{
 		Class: "Test", Source: nil, Keys: []plugin.Key{{Name: "mask.*.chars", Type: plugin.Whole, Doc: "How many."}},
 	}})
@@ -17,7 +16,7 @@ func TestFamilies(t *testing.T) {
 	if err := r.Err("Test"); err == nil || r.Errors() != 1 || !strings.Contains(err.Error(), "mask.4.chars") {
 		t.Errorf("errors: %v", err)
 	}
-	if said := strings.Join(r.Warnings, "; "); !strings.Contains(said, "mask.3.words is ignored") || strings.Contains(said, "chars") {
-		t.Errorf("warnings: %s", said)
+	if message := strings.Join(r.Warnings, "; "); !strings.Contains(message, "mask.3.words is ignored") || strings.Contains(message, "chars") {
+		t.Errorf("warnings: %s", message)
 	}
 }

@@ -19,29 +19,29 @@ import (
 )
 
 const (
-	// letterHeadroom is how much larger than its record a dead letter may be.
-	letterHeadroom = 64 << 10
+	// deadLetterHeadroom is how much larger than its record a dead letter may be.
+	deadLetterHeadroom = 64 << 10
 	// defaultMaxMessage is Kafka's default of max.message.bytes.
 	defaultMaxMessage = 1<<20 + 12
-	// largestLetter leaves room for the rest of a produce request, and of a fetch response.
-	largestLetter = client.MaxRequest - 64<<10
+	// maxDeadLetterBytes leaves space for the rest of a produce request or fetch response.
+	maxDeadLetterBytes = client.MaxRequest - 64<<10
 )
 
-// errorPolicy returns what a task does with records that fail, and creates the topic for its dead letters.
-func (w *Worker) errorPolicy(ctx context.Context, values map[string]string, about plugin.Task) (task.Policy, error) {
-	most := int64(50)
+// errorPolicy returns the error handling policy of a task, and creates its dead letter queue topic.
+func (w *Worker) errorPolicy(ctx context.Context, values map[string]string, info plugin.Task) (task.Policy, error) {
+	maxPercent := int64(50)
 	if v := values["errors.tolerance.percent"]; v != "" {
-		most = parseNumber(v)
+		maxPercent = parseNumber(v)
 	}
-	c, _ := w.known.connector(about.Connector)
+	c, _ := w.state.connector(info.Connector)
 	p := task.Policy{
-		Connector: about.Connector, Task: about.Number, Tolerate: values["errors.tolerance"] == "all", Most: int(most),
-		Letters: strings.TrimSpace(values["errors.deadletterqueue.topic.name"]),
-		Headers: isTrue(values["errors.deadletterqueue.context.headers.enable"]),
-		Log:     isTrue(values["errors.log.enable"]), Content: isTrue(values["errors.log.include.messages"]),
-		Logger: about.Log, Redactor: w.redactor(c.Config), Counts: &w.tallies.of(piece{about.Connector, about.Number}).Counts,
+		Connector: info.Connector, Task: info.Number, Tolerate: values["errors.tolerance"] == "all", MaxFailurePercent: int(maxPercent),
+		DLQTopic:       strings.TrimSpace(values["errors.deadletterqueue.topic.name"]),
+		ContextHeaders: isTrue(values["errors.deadletterqueue.context.headers.enable"]),
+		Log:            isTrue(values["errors.log.enable"]), LogMessages: isTrue(values["errors.log.include.messages"]),
+		Logger: info.Log, Redactor: w.redactor(c.Config), Counts: &w.stats.get(workItem{info.Connector, info.Number}).Counts,
 	}
-	if p.Letters == "" {
+	if p.DLQTopic == "" {
 		return p, nil
 	}
 	cl, done, err := w.admin(ctx, values)
@@ -61,18 +61,18 @@ func (w *Worker) errorPolicy(ctx context.Context, values map[string]string, abou
 	if v := values["errors.deadletterqueue.topic.replication.factor"]; v != "" {
 		replicas = parseNumber(v)
 	}
-	wanted := min(largest+letterHeadroom, largestLetter)
-	limit, err := w.createWithLimit(ctx, cl, kafka.Topic{Name: p.Letters, Partitions: 1, Replicas: int16(replicas)}, wanted)
-	if !limited { // an operator who raised the topic's limit wants whole letters
-		wanted = largestLetter
+	size := min(largest+deadLetterHeadroom, maxDeadLetterBytes)
+	limit, err := w.createWithLimit(ctx, cl, kafka.Topic{Name: p.DLQTopic, Partitions: 1, Replicas: int16(replicas)}, size)
+	if !limited { // use the topic's limit, which an operator may have raised to avoid truncation
+		size = maxDeadLetterBytes
 	}
-	p.MaxLetter = int(max(min(wanted, limit), 512))
+	p.MaxDeadLetterBytes = int(max(min(size, limit), 512))
 	return p, err
 }
 
 func isTrue(value string) bool { return strings.EqualFold(strings.TrimSpace(value), "true") }
 
-// createWithLimit creates a topic for records of a size, and returns the size that the topic really accepts.
+// createWithLimit creates a topic with max.message.bytes set to size, and returns the limit that is actually in effect.
 func (w *Worker) createWithLimit(ctx context.Context, cl *kgo.Client, t kafka.Topic, size int32) (int32, error) {
 	t.Configs = map[string]*string{"max.message.bytes": new(strconv.Itoa(int(size)))}
 	created, err := w.create(ctx, cl, t)
@@ -89,7 +89,8 @@ func (w *Worker) createWithLimit(ctx context.Context, cl *kgo.Client, t kafka.To
 	return maxMessage(ctx, cl, t.Name), nil
 }
 
-// maxMessage returns the largest max.message.bytes of topics. It is Kafka's default if none tells, since the worker needs no right to ask.
+// maxMessage returns the largest max.message.bytes of the topics. The worker does not require the DescribeConfigs ACL,
+// so it assumes Kafka's default if no topic can be described.
 func maxMessage(ctx context.Context, cl *kgo.Client, topics ...string) int32 {
 	largest := int64(0)
 	configs, _ := kadm.NewClient(cl).DescribeTopicConfigs(ctx, topics...)
@@ -103,5 +104,5 @@ func maxMessage(ctx context.Context, cl *kgo.Client, topics ...string) int32 {
 	if largest == 0 {
 		return defaultMaxMessage
 	}
-	return int32(min(largest, largestLetter))
+	return int32(min(largest, maxDeadLetterBytes))
 }

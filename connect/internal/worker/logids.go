@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// sinkLogs is the task.LogStore of a sink whose target keeps offsets but not the ids of their logs. It has them in
-// the topic of source offsets, which a sink does not use otherwise.
+// sinkLogs is the task.LogStore of a sink that stores offsets in its target, but not the log ids. It stores the ids in
+// the source offsets topic, where sinks have no offsets of their own.
 type sinkLogs struct {
 	w         *Worker
 	connector string
@@ -19,13 +19,13 @@ func sinkPartition(p plugin.Place) map[string]any {
 }
 
 // Logs implements task.LogStore.
-func (s sinkLogs) Logs(ctx context.Context, places []plugin.Place) (map[plugin.Place]string, error) {
-	if err := s.w.known.offsetTable.Refresh(ctx); err != nil {
+func (s sinkLogs) Logs(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]string, error) {
+	if err := s.w.state.offsetTable.Refresh(ctx); err != nil {
 		return nil, err
 	}
 	logs := map[plugin.Place]string{}
-	s.w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
-		for _, p := range places {
+	s.w.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
+		for _, p := range partitions {
 			if log, ok := o.At(s.connector, sinkPartition(p))["log"].(string); ok {
 				logs[p] = log
 			}
@@ -43,16 +43,16 @@ func (s sinkLogs) SetLogs(ctx context.Context, logs map[plugin.Place]string) err
 	return s.w.ownOffsets().write(ctx, s.connector, positions)
 }
 
-// forget forgets the logs of offsets that a user has set, or of all for a nil map.
-func (s sinkLogs) forget(ctx context.Context, moved map[plugin.Place]int64) error {
-	if err := s.w.known.offsetTable.Refresh(ctx); err != nil {
+// remove deletes the log ids of the partitions whose offsets a user has altered, or all of them if moved is nil.
+func (s sinkLogs) remove(ctx context.Context, moved map[plugin.Place]int64) error {
+	if err := s.w.state.offsetTable.Refresh(ctx); err != nil {
 		return err
 	}
 	var positions []plugin.Position
-	s.w.known.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
+	s.w.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
 		for _, p := range o.Positions(s.connector) {
 			topic, isSink := p.Partition["kafka_topic"].(string)
-			partition, _ := wholeNumber(p.Partition["kafka_partition"])
+			partition, _ := asInt64(p.Partition["kafka_partition"])
 			if _, set := moved[plugin.Place{Topic: topic, Partition: int32(partition)}]; isSink && (set || moved == nil) {
 				positions = append(positions, plugin.Position{Partition: p.Partition})
 			}
