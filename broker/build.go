@@ -90,8 +90,8 @@ func (n *Node) build(ctx context.Context) (*components, error) {
 	p.replicas = replicamanager.New(replicamanager.Options{
 		Env: n.env, Dir: dir, NodeID: n.settings.nodeID, Logger: n.logger, Configs: p.configs.topic, Meters: meters,
 		Image: func() *metadata.Image { return p.controller.Image() }, Groups: n.groupCoordinatorOptions(), Transactions: n.txnCoordinatorOptions(),
-		Followers: p.followers, Ask: p.sendToBroker, MaxLag: n.settings.cluster.lag,
-		Sure: func() bool { return p.controller.Sure() }, Life: func() int64 { return p.controller.Life() },
+		Followers: p.followers, SendRequest: p.sendToBroker, MaxLag: n.settings.cluster.lag,
+		HasLease: func() bool { return p.controller.HasLease() }, BrokerEpoch: func() int64 { return p.controller.BrokerEpoch() },
 		Propose: func(ctx context.Context, c metadata.Command) (metadata.Result, error) {
 			return p.controller.Propose(ctx, c)
 		},
@@ -227,13 +227,13 @@ func (p *components) deps() api.Deps {
 	admin := apiadmin.Deps{
 		NodeID: n.settings.nodeID, Image: p.controller.Image, Propose: p.controller.Change,
 		TopicKeys: n.topicKeys, BrokerKeys: n.brokerKeys, Static: n.settings.static,
-		Authorizer: allowAll, Quota: quota.Unlimited{}, Rand: n.env.Rand, Logger: n.logger, LogDirs: p.logDirs, Quorum: p.controller.Quorum, Current: p.controller.Current,
-		Await: p.controller.Await, Vanished: p.followers.Vanished,
+		Authorizer: allowAll, Quota: quota.Unlimited{}, Rand: n.env.Rand, Logger: n.logger, LogDirs: p.logDirs, Quorum: p.controller.Quorum, SyncMetadata: p.controller.AwaitCurrent,
+		Await: p.controller.Await, DeadLeaders: p.followers.DeadLeaders,
 	}
 	return api.Deps{
 		Admin: admin, Coordinator: p.replicas.Groups, Random: n.env.Rand, Logger: n.logger,
 		Data: data.Deps{
-			Image: p.controller.Image, Partitions: p.replicas, Transactions: p.replicas.Transactions, Current: p.controller.Current, Delete: p.followers.Delete,
+			Image: p.controller.Image, Partitions: p.replicas, Transactions: p.replicas.Transactions, SyncMetadata: p.controller.AwaitCurrent, DeleteOnFollowers: p.followers.Delete,
 			Authorizer: allowAll, Quota: quota.Unlimited{}, Clock: n.env.Clock, Logger: n.logger, Random: rand.Int32, FetchMaxBytes: int(n.settings.fetchMaxBytes), FetchSessions: disabledIfZero(n.settings.fetchSessions),
 		},
 		Txn: txn.Deps{
@@ -350,7 +350,7 @@ func (p *components) startServing(ctx context.Context) error {
 	if self, ok := p.controller.Image().Broker(p.node.settings.nodeID); ok {
 		p.dir.SetBrokerEpoch(self.Epoch)
 	}
-	if err := errors.Join(p.bootstrapFeatures(ctx), p.dir.Confirm()); err != nil {
+	if err := errors.Join(p.bootstrapFeatures(ctx), p.dir.EnsureMeta()); err != nil {
 		return err
 	}
 	close(p.serving)

@@ -44,7 +44,7 @@ func (p *components) unassigned(ctx context.Context) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	assigned := func(f commitlog.Found) bool {
+	assigned := func(f commitlog.LogInfo) bool {
 		image := p.controller.Image()
 		t, _ := image.Topic(f.Topic)
 		q, known := image.Partition(f.Topic, f.Partition)
@@ -56,7 +56,7 @@ func (p *components) unassigned(ctx context.Context) (map[string]bool, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, currentTimeout)
 	defer cancel()
-	if err := p.controller.Current(ctx); err != nil {
+	if err := p.controller.AwaitCurrent(ctx); err != nil {
 		return nil, errors.New("unassigned partition directories are not listed, because the metadata may be stale")
 	}
 	names := map[string]bool{}

@@ -71,21 +71,21 @@ func (n *Node) discover(ctx context.Context) (discovery, error) {
 
 // discoverAsEmpty runs discovery for an empty node. hasID reports whether the node already has an ID.
 func (n *Node) discoverAsEmpty(ctx context.Context, cluster string, hasID bool) (discovery, error) {
-	self := peer.Introduction{Node: n.settings.nodeID, Cluster: cluster, Empty: true, Voters: n.settings.cluster.seeds}
+	self := peer.NodeInfo{Node: n.settings.nodeID, Cluster: cluster, Empty: true, Voters: n.settings.cluster.seeds}
 	incarnation := make([]byte, 16)
 	if _, err := n.env.Rand.Read(incarnation); err != nil {
 		return discovery{}, fmt.Errorf("generate incarnation ID: %w", err)
 	}
-	self.Life = hex.EncodeToString(incarnation)
+	self.Incarnation = hex.EncodeToString(incarnation)
 	return n.findCluster(ctx, self, hasID)
 }
 
 // findCluster polls the seeds until the node has a cluster. Meanwhile it serves only Introduce requests.
-func (n *Node) findCluster(ctx context.Context, self peer.Introduction, hasID bool) (p discovery, err error) {
+func (n *Node) findCluster(ctx context.Context, self peer.NodeInfo, hasID bool) (p discovery, err error) {
 	serverCtx, stop := context.WithCancel(ctx)
 	l := n.settings.peerListener()
 	srv := server.New(server.Options{
-		Env: n.env, Logger: n.logger, Routes: []route.Route{peers.Introduce(func() peer.Introduction { return self })},
+		Env: n.env, Logger: n.logger, Routes: []route.Route{peers.Introduce(func() peer.NodeInfo { return self })},
 		Listeners: []server.Listener{{Name: l.name, Addr: l.address(), Protocol: "PLAINTEXT", Peers: true}}, Gate: make(chan struct{}),
 	})
 	done := make(chan error, 1)
@@ -109,7 +109,7 @@ func (n *Node) findCluster(ctx context.Context, self peer.Introduction, hasID bo
 }
 
 // pollSeeds queries the seeds until their responses allow the node to bootstrap or join a cluster.
-func (n *Node) pollSeeds(ctx context.Context, client *peer.Client, self peer.Introduction, hasID bool) (discovery, error) {
+func (n *Node) pollSeeds(ctx context.Context, client *peer.Client, self peer.NodeInfo, hasID bool) (discovery, error) {
 	var lastLogged, firstRejected time.Time
 	lastReason := ""
 	for {
@@ -118,11 +118,11 @@ func (n *Node) pollSeeds(ctx context.Context, client *peer.Client, self peer.Int
 			return discovery{}, err
 		}
 		switch {
-		case step.Found != nil:
-			n.logger.Info("bootstrapping a new cluster", slog.Any("voters", step.Found))
+		case step.Bootstrap != nil:
+			n.logger.Info("bootstrapping a new cluster", slog.Any("voters", step.Bootstrap))
 			n.settings.clusterID = step.Cluster
-			return discovery{voters: step.Found}, nil
-		case step.Begin:
+			return discovery{voters: step.Bootstrap}, nil
+		case step.StartAsVoter:
 			n.settings.clusterID = step.Cluster
 			return discovery{member: true}, nil
 		case step.Join != "":
@@ -159,7 +159,7 @@ func (n *Node) checkCluster(ctx context.Context, own string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	seeds := n.settings.cluster.seeds
-	responses := make(chan bootstrap.Answer, len(seeds))
+	responses := make(chan bootstrap.Response, len(seeds))
 	for _, seed := range seeds {
 		go func() { responses <- querySeed(ctx, client, seed) }()
 	}
@@ -178,17 +178,17 @@ func (n *Node) checkCluster(ctx context.Context, own string) error {
 }
 
 // querySeed requests a seed's identity.
-func querySeed(ctx context.Context, client *peer.Client, seed peer.Voter) bootstrap.Answer {
+func querySeed(ctx context.Context, client *peer.Client, seed peer.Voter) bootstrap.Response {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	a := bootstrap.Answer{Seed: seed}
-	a.Err = client.Call(ctx, seed.Address, peer.KeyIntroduce, struct{}{}, &a.Introduction)
+	a := bootstrap.Response{Seed: seed}
+	a.Err = client.Call(ctx, seed.Address, peer.KeyIdentify, struct{}{}, &a.NodeInfo)
 	return a
 }
 
 // querySeeds requests the identities of all seeds concurrently.
-func (n *Node) querySeeds(ctx context.Context, client *peer.Client) []bootstrap.Answer {
-	responses := make([]bootstrap.Answer, len(n.settings.cluster.seeds))
+func (n *Node) querySeeds(ctx context.Context, client *peer.Client) []bootstrap.Response {
+	responses := make([]bootstrap.Response, len(n.settings.cluster.seeds))
 	done := make(chan struct{})
 	for i, seed := range n.settings.cluster.seeds {
 		go func() {
@@ -203,7 +203,7 @@ func (n *Node) querySeeds(ctx context.Context, client *peer.Client) []bootstrap.
 }
 
 // join sends a request to join the cluster to the node at addr.
-func (n *Node) join(ctx context.Context, client *peer.Client, addr string, hasID bool) (joined peer.Joined, err error) {
+func (n *Node) join(ctx context.Context, client *peer.Client, addr string, hasID bool) (joined peer.JoinResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, logInterval)
 	defer cancel()
 	address, err := n.peerAddress(tcpAddr(n.settings.peerListener().address()))

@@ -99,7 +99,7 @@ func (p *components) lostLogs(newMember bool) (metadata.Lost, error) {
 	}
 	lost := metadata.Lost{
 		Cache: !p.dir.StoppedCleanly(), Default: mode == "pagecache", Internal: p.node.settings.internal != 0,
-		Logs: missing, Ends: ends, Restored: restored, Ahead: p.replicas.Ahead(image),
+		Logs: missing, Ends: ends, Restored: restored, Ahead: p.replicas.LogsAheadOf(image),
 	}
 	if len(lost.Ahead) > 0 && image.Level() < metadata.LevelRestored {
 		p.node.logger.Error("logs have later leader epochs than the metadata, as after a restore from a backup, and other brokers may "+

@@ -34,7 +34,7 @@ func (p *components) quarantineFork(fork *controller.ForkError) error {
 			return err
 		}
 	}
-	strayPath, err := p.dir.SetAside(metadata.ClusterMetadata, 0)
+	strayPath, err := p.dir.Quarantine(metadata.ClusterMetadata, 0)
 	if err != nil {
 		return err
 	}

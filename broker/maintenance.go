@@ -44,7 +44,7 @@ func (p *components) replicateInternalTopics(ctx context.Context) error {
 		case <-due:
 		}
 		image := p.controller.Image()
-		if len(image.Brokers()) < 2 || !p.controller.Leads() {
+		if len(image.Brokers()) < 2 || !p.controller.IsLeader() {
 			continue
 		}
 		current := p.configs.node(image)
@@ -53,7 +53,7 @@ func (p *components) replicateInternalTopics(ctx context.Context) error {
 			metadata.ConsumerOffsets: "offsets.topic.replication.factor", metadata.TransactionState: "transaction.state.log.replication.factor",
 		} {
 			if t, ok := image.Topic(name); ok {
-				c.Partitions = append(c.Partitions, image.Widen(t, int32(current.int(key)))...)
+				c.Partitions = append(c.Partitions, image.IncreaseReplication(t, int32(current.int(key)))...)
 			}
 		}
 		if len(c.Partitions) == 0 {

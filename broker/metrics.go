@@ -127,7 +127,7 @@ func (p *components) registerGauges(self int32, image func() *metadata.Image) {
 		"Partitions led by this node with fewer in-sync replicas than replicas, not counting those that a reassignment adds.", nil,
 		countPartitions(func(p *metadata.Partition) bool { return led(p) && underReplicated(p) }))
 	r.Gauge(controller+"activecontrollercount", "1 on the node that is the controller, 0 on the others.", nil,
-		flag(func() bool { return p.controller.Leads() }))
+		flag(func() bool { return p.controller.IsLeader() }))
 	r.Gauge(controller+"globaltopiccount", "Topics in the cluster.", nil, count(func() int { return image().TopicCount() }))
 	r.Gauge(controller+"globalpartitioncount", "Partitions in the cluster.", nil, count(func() int { return image().PartitionCount() }))
 	r.Gauge(controller+"activebrokercount", "Registered brokers that are not fenced.", nil,
@@ -209,8 +209,8 @@ func (c *serverMeter) Closed(string) { c.closed.Mark(1) }
 // Received counts a request.
 func (c *serverMeter) Received(key int16, _ int) { c.byKey[key].requests.Mark(1) }
 
-// Answered counts a response.
-func (c *serverMeter) Answered(key int16, bytes int, latency time.Duration) {
+// Responded counts a response.
+func (c *serverMeter) Responded(key int16, bytes int, latency time.Duration) {
 	c.byKey[key].bytes.Mark(int64(bytes))
 	c.byKey[key].latency.Observe(latency)
 }

@@ -24,7 +24,7 @@ func (p *components) newFollowers() *replicafetcher.Followers {
 	s := &p.node.settings
 	return replicafetcher.New(replicafetcher.Options{
 		NodeID: s.nodeID, Clock: p.node.env.Clock, Logger: p.node.logger, Peers: p.peers, Address: p.addressOf,
-		Epoch: func() int64 { return p.controller.Life() }, MaxWait: s.cluster.fetchWait, MaxBytes: s.cluster.fetchBytes,
+		Epoch: func() int64 { return p.controller.BrokerEpoch() }, MaxWait: s.cluster.fetchWait, MaxBytes: s.cluster.fetchBytes,
 		Replicas: p.otherReplicas,
 		Level:    p.levelOf,
 	})
@@ -63,16 +63,16 @@ func (p *components) newController(discovered discovery) *controller.Controller 
 	}
 	return controller.New(controller.Options{
 		Env: n.env, Dir: p.dir, NodeID: n.settings.nodeID, ClusterID: p.dir.ClusterID(), Logger: n.logger,
-		Register: p.register, Lost: p.lostLogs, Registered: p.saveEpoch, Reconcile: p.reconcile, Claimed: p.handleClaim,
-		Peers: p.peers, Addresses: p.peerAddresses, Seeds: seeds, Known: n.voterAddress, Found: discovered.voters, Member: discovered.member,
+		Register: p.register, Lost: p.lostLogs, Registered: p.saveEpoch, Reconcile: p.reconcile, OnClaim: p.handleClaim,
+		Peers: p.peers, Addresses: p.peerAddresses, Seeds: seeds, ConfiguredAddress: n.voterAddress, BootstrapVoters: discovered.voters, Member: discovered.member,
 		JoinedAt: discovered.joinedAt, Foreign: discovered.clusterMismatch,
-		SessionTimeout: n.settings.cluster.session, PreferEvery: n.settings.cluster.rebalanceInterval, SnapshotBytes: n.settings.cluster.snapshotBytes,
+		SessionTimeout: n.settings.cluster.session, RebalanceInterval: n.settings.cluster.rebalanceInterval, SnapshotBytes: n.settings.cluster.snapshotBytes,
 	})
 }
 
 // replicaFetchDeps returns the dependencies for serving fetch requests from followers.
-func (p *components) replicaFetchDeps() peers.Copying {
-	return peers.Copying{
+func (p *components) replicaFetchDeps() peers.Replication {
+	return peers.Replication{
 		Clock: p.node.env.Clock,
 		Level: p.levelOf,
 		Find:  func(id peer.PartitionID) (*partition.Partition, error) { return p.replicas.ByID(id.Topic, id.Index) },
@@ -112,7 +112,7 @@ func (p *components) sendToBroker(node int32, req kmsg.Request, done func(resp k
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), brokerTimeout) //nolint:forbidigo // it outlives the request that caused it
 		defer cancel()
-		done(p.peers.Ask(ctx, addr, req))
+		done(p.peers.Request(ctx, addr, req))
 	}()
 }
 

@@ -96,7 +96,7 @@ func (p *components) canDropMetadata(claim controller.Claim) bool {
 		return false
 	}
 	logs, err := p.dir.Logs()
-	isData := func(l commitlog.Found) bool { return l.Topic != metadata.ClusterMetadata }
+	isData := func(l commitlog.LogInfo) bool { return l.Topic != metadata.ClusterMetadata }
 	return err == nil && (claim.Cluster == p.dir.ClusterID() || !slices.ContainsFunc(logs, isData))
 }
 

@@ -82,7 +82,7 @@ func (l *load) stopClients(c *clientGroup, kind string) {
 }
 
 // awaitGroup waits until the group has copied everything.
-func (l *load) awaitGroup(ctx context.Context, log map[history.Place]history.Value) {
+func (l *load) awaitGroup(ctx context.Context, log map[history.Position]history.Value) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
@@ -112,7 +112,7 @@ func (l *load) awaitGroup(ctx context.Context, log map[history.Place]history.Val
 
 // readAll reads all committed records of a topic. It fails if a transaction stays open, on that topic or on one of the
 // others.
-func (l *load) readAll(ctx context.Context, topic string, others ...string) map[history.Place]history.Value {
+func (l *load) readAll(ctx context.Context, topic string, others ...string) map[history.Position]history.Value {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
@@ -123,7 +123,7 @@ func (l *load) readAll(ctx context.Context, topic string, others ...string) map[
 		l.t.Errorf("open-transaction: the last stable offset of %s does not reach the high watermark", topic)
 		return nil
 	}
-	log := map[history.Place]history.Value{}
+	log := map[history.Position]history.Value{}
 	for left := ends[topic]; len(left) > 0; {
 		fetches := c.PollFetches(ctx)
 		if ctx.Err() != nil {

@@ -57,15 +57,15 @@ func (l *load) longTransaction(c *kgo.Client, records []*kgo.Record, open time.D
 	ctx, cancel := context.WithTimeout(l.ctx, clientTimeout+open)
 	defer cancel()
 	if err := c.BeginTransaction(); err != nil {
-		return history.Refused, err
+		return history.Aborted, err
 	}
 	err := c.ProduceSync(ctx, records...).FirstErr()
 	time.Sleep(open)
 	if err != nil || !commit {
-		return history.Refused, errors.Join(err, c.EndTransaction(ctx, kgo.TryAbort))
+		return history.Aborted, errors.Join(err, c.EndTransaction(ctx, kgo.TryAbort))
 	}
 	if err := c.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return history.Unknown, err
 	}
-	return history.Done, nil
+	return history.Acked, nil
 }

@@ -83,14 +83,14 @@ func (l *load) watchGroup() {
 }
 
 // offsets returns those of the group's committed offsets that could be fetched.
-func (l *load) offsets(ctx context.Context, c *kgo.Client) (all []history.Place) {
+func (l *load) offsets(ctx context.Context, c *kgo.Client) (all []history.Position) {
 	fetched, err := kadm.NewClient(c).FetchOffsets(ctx, copiers)
 	if err != nil {
 		return nil
 	}
 	fetched.Each(func(o kadm.OffsetResponse) {
 		if o.Err == nil && o.Topic == source {
-			all = append(all, history.Place{Partition: o.Partition, Offset: o.At})
+			all = append(all, history.Position{Partition: o.Partition, Offset: o.At})
 		}
 	})
 	return all

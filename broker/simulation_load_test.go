@@ -151,8 +151,8 @@ func (l *load) reader(topic string, opts ...kgo.Opt) *kgo.Client {
 	return l.client(append(opts, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 }
 
-func positionOf(r *kgo.Record) history.Place {
-	return history.Place{Partition: r.Partition, Offset: r.Offset}
+func positionOf(r *kgo.Record) history.Position {
+	return history.Position{Partition: r.Partition, Offset: r.Offset}
 }
 
 func textOf(v history.Value) []byte { return fmt.Appendf(nil, "%d %d", v.Producer, v.Number) }
@@ -171,9 +171,9 @@ func (l *load) produce(id int) {
 	for i := 0; l.senders.ctx.Err() == nil; i++ {
 		v := history.Value{Producer: id, Number: i}
 		c.Produce(l.ctx, &kgo.Record{Topic: source, Partition: int32(i % 3), Value: textOf(v)}, func(r *kgo.Record, err error) {
-			w := history.Write{Value: v, Place: positionOf(r), Outcome: history.Done}
+			w := history.Write{Value: v, Position: positionOf(r), Outcome: history.Acked}
 			if err != nil {
-				w = history.Write{Value: v, Place: history.Place{Partition: r.Partition, Offset: -1}}
+				w = history.Write{Value: v, Position: history.Position{Partition: r.Partition, Offset: -1}}
 			}
 			l.checkProduced(source, err)
 			l.history.Wrote(w)
@@ -234,7 +234,7 @@ func (l *load) transact(id int) {
 		}
 		var writes []history.Write
 		for range 1 + rng.IntN(4) {
-			writes = append(writes, history.Write{Value: history.Value{Producer: id, Number: number}, Place: history.Place{Partition: int32(number % 3), Offset: -1}, Txn: txn})
+			writes = append(writes, history.Write{Value: history.Value{Producer: id, Number: number}, Position: history.Position{Partition: int32(number % 3), Offset: -1}, Txn: txn})
 			number++
 		}
 		outcome, healthy := l.transaction(c, writes, rng.IntN(10))
@@ -258,7 +258,7 @@ func (l *load) transaction(c *kgo.Client, writes []history.Write, roll int) (out
 	ctx, cancel := context.WithTimeout(l.ctx, clientTimeout)
 	defer cancel()
 	if err := c.BeginTransaction(); err != nil {
-		return history.Refused, false
+		return history.Aborted, false
 	}
 	var records []*kgo.Record
 	for _, w := range writes {
@@ -267,11 +267,11 @@ func (l *load) transaction(c *kgo.Client, writes []history.Write, roll int) (out
 	err := c.ProduceSync(ctx, records...).FirstErr()
 	switch {
 	case roll == 0:
-		return history.Refused, false
+		return history.Aborted, false
 	case err != nil || roll == 1:
-		return history.Refused, errors.Join(err, c.EndTransaction(ctx, kgo.TryAbort)) == nil
+		return history.Aborted, errors.Join(err, c.EndTransaction(ctx, kgo.TryAbort)) == nil
 	case c.EndTransaction(ctx, kgo.TryCommit) != nil:
 		return history.Unknown, false
 	}
-	return history.Done, true
+	return history.Acked, true
 }

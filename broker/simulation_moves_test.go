@@ -116,7 +116,7 @@ func (l *load) checkTrimmed() {
 	}
 	starts.Each(func(start kadm.ListedOffset) {
 		for offset := start.Offset; offset < ends[start.Partition]; offset++ {
-			if _, ok := log[history.Place{Partition: start.Partition, Offset: offset}]; !ok {
+			if _, ok := log[history.Position{Partition: start.Partition, Offset: offset}]; !ok {
 				l.t.Errorf("lost-write: %s-%d begins at offset %d, and lacks %d", trimmedTopic, start.Partition, start.Offset, offset)
 				return
 			}

@@ -24,7 +24,7 @@ type shortLived struct {
 	name         string
 	id           kadm.TopicID
 	generation   int
-	acknowledged map[history.Place]history.Value
+	acknowledged map[history.Position]history.Value
 }
 
 // recreateTopics repeatedly creates a topic, writes to it, and deletes it after a while. It deletes a topic only after reading
@@ -35,7 +35,7 @@ func (l *load) recreateTopics() {
 	defer c.Close()
 	var waiter chan struct{}
 	for generation := 0; l.senders.ctx.Err() == nil; generation++ {
-		next := shortLived{name: shortLivedNames[rng.IntN(4)/3], generation: generation, acknowledged: map[history.Place]history.Value{}}
+		next := shortLived{name: shortLivedNames[rng.IntN(4)/3], generation: generation, acknowledged: map[history.Position]history.Value{}}
 		if !l.retry(func() error { return l.create(c, &next) }) {
 			return
 		}

@@ -127,10 +127,10 @@ func (l *load) produce(ctx context.Context, id int) {
 				if l.refused.Add(1) == 1 {
 					l.t.Errorf("produce %s: %v", r.Value, err)
 				}
-				l.history.Wrote(history.Write{Value: v, Place: history.Place{Partition: r.Partition, Offset: -1}})
+				l.history.Wrote(history.Write{Value: v, Position: history.Position{Partition: r.Partition, Offset: -1}})
 				return
 			}
-			l.history.Wrote(history.Write{Value: v, Place: history.Place{Partition: r.Partition, Offset: r.Offset}, Outcome: history.Done})
+			l.history.Wrote(history.Write{Value: v, Position: history.Position{Partition: r.Partition, Offset: r.Offset}, Outcome: history.Acked})
 			l.progress(&l.acked, "producer", r.Partition)
 		})
 		time.Sleep(2 * time.Millisecond)
@@ -172,13 +172,13 @@ func (l *load) one(ctx context.Context, client *kgo.Client, id, txn int, number 
 		v := history.Value{Producer: id, Number: *number}
 		at := int32(*number % partitions)
 		*number++
-		writes = append(writes, history.Write{Value: v, Place: history.Place{Partition: at, Offset: -1}, Txn: txn})
+		writes = append(writes, history.Write{Value: v, Position: history.Position{Partition: at, Offset: -1}, Txn: txn})
 		records = append(records, &kgo.Record{Partition: at, Value: text(v)})
 	}
 	sent := client.ProduceSync(ctx, records...).FirstErr()
-	how, outcome := kgo.TryCommit, history.Done
+	how, outcome := kgo.TryCommit, history.Acked
 	if sent != nil || rand.IntN(10) == 0 {
-		how, outcome = kgo.TryAbort, history.Refused
+		how, outcome = kgo.TryAbort, history.Aborted
 	}
 	if err := client.EndTransaction(ctx, how); err != nil {
 		return writes, false
@@ -197,7 +197,7 @@ func (l *load) read(ctx context.Context) {
 	for ctx.Err() == nil {
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			l.progress(&l.heard, "consumer", r.Partition)
-			l.history.Read(0, history.Place{Partition: r.Partition, Offset: r.Offset}, parse(l.t, r))
+			l.history.Read(0, history.Position{Partition: r.Partition, Offset: r.Offset}, parse(l.t, r))
 		})
 	}
 }
@@ -232,7 +232,7 @@ func (l *load) finish() {
 }
 
 // readAll reads the committed log from its start to its end.
-func (l *load) readAll() map[history.Place]history.Value {
+func (l *load) readAll() map[history.Position]history.Value {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.t.Context()), 2*time.Minute)
 	defer cancel()
@@ -267,7 +267,7 @@ func (l *load) readAll() map[history.Place]history.Value {
 			l.t.Fatal(err)
 		}
 	}
-	log := map[history.Place]history.Value{}
+	log := map[history.Position]history.Value{}
 	for left := len(ends[l.topic]); left > 0; {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
@@ -278,7 +278,7 @@ func (l *load) readAll() map[history.Place]history.Value {
 				left--
 				return
 			}
-			log[history.Place{Partition: r.Partition, Offset: r.Offset}] = parse(l.t, r)
+			log[history.Position{Partition: r.Partition, Offset: r.Offset}] = parse(l.t, r)
 		})
 	}
 	return log

@@ -6,14 +6,14 @@ import (
 )
 
 // Committed records a group's committed offset, as seen by a client that polls it repeatedly.
-func (h *History) Committed(next Place) {
+func (h *History) Committed(next Position) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.committed = append(h.committed, next)
 }
 
 // checkOffsets checks that committed offsets never decrease.
-func (c *checker) checkOffsets(committed []Place) {
+func (c *checker) checkOffsets(committed []Position) {
 	last := map[int32]int64{}
 	for _, at := range committed {
 		if at.Offset < last[at.Partition] {
@@ -25,7 +25,7 @@ func (c *checker) checkOffsets(committed []Place) {
 
 // CheckCopy checks the output of a group that copies a topic in transactions, each record to the same partition: every
 // record must be copied exactly once and in order. It returns the anomalies.
-func CheckCopy(from, to map[Place]Value) []string {
+func CheckCopy(from, to map[Position]Value) []string {
 	c := &checker{found: map[string]int{}}
 	want, got := byPartition(from), byPartition(to)
 	for partition := range got {
@@ -68,7 +68,7 @@ func (c *checker) checkCopy(partition int32, want, got []Value) {
 }
 
 // byPartition returns the records of each partition in offset order.
-func byPartition(log map[Place]Value) map[int32][]Value {
+func byPartition(log map[Position]Value) map[int32][]Value {
 	all := map[int32][]Value{}
 	for _, at := range slices.SortedFunc(maps.Keys(log), comparePositions) {
 		all[at.Partition] = append(all[at.Partition], log[at])

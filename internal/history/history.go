@@ -16,15 +16,15 @@ type Outcome int
 // The possible outcomes. Unknown means that the response was lost, so the write may or may not have succeeded.
 const (
 	Unknown Outcome = iota
-	Done
-	Refused
+	Acked
+	Aborted
 )
 
 // Value identifies a record. Each value is sent once.
 type Value struct{ Producer, Number int }
 
 // Position is the partition and offset of a record.
-type Place struct {
+type Position struct {
 	Partition int32
 	Offset    int64
 }
@@ -32,9 +32,9 @@ type Place struct {
 // Write is a record that was sent.
 type Write struct {
 	Value
-	Place           // Offset is -1 if the client did not learn it
-	Txn     int     // the producer's transaction number, from 1; 0 outside transactions
-	Outcome Outcome // of the transaction, if there is one
+	Position         // Offset is -1 if the client did not learn it
+	Txn      int     // the producer's transaction number, from 1; 0 outside transactions
+	Outcome  Outcome // of the transaction, if there is one
 }
 
 // History records the writes and reads of clients. Its methods may be called from any goroutine.
@@ -42,11 +42,11 @@ type History struct {
 	mu        sync.Mutex
 	writes    []Write
 	reads     map[int][]read // by reader
-	committed []Place        // a group's committed offsets
+	committed []Position     // a group's committed offsets
 }
 
 type read struct {
-	Place
+	Position
 	Value
 }
 
@@ -58,7 +58,7 @@ func (h *History) Wrote(w ...Write) {
 }
 
 // Read records that a reader received a record. A reader that restarts, as after a rebalance, must use a new number.
-func (h *History) Read(reader int, at Place, v Value) {
+func (h *History) Read(reader int, at Position, v Value) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.reads == nil {
@@ -72,7 +72,7 @@ func (h *History) Acknowledged() (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, w := range h.writes {
-		if w.Outcome == Done {
+		if w.Outcome == Acked {
 			n++
 		}
 	}
@@ -84,8 +84,8 @@ const maxReported = 5
 
 // checker collects anomalies.
 type checker struct {
-	log       map[Place]Value // the committed records, as read at the end
-	at        map[Value]Place
+	log       map[Position]Value // the committed records, as read at the end
+	at        map[Value]Position
 	found     map[string]int
 	anomalies []string
 }
@@ -98,10 +98,10 @@ func (c *checker) add(kind, format string, args ...any) {
 
 // Check compares the history with the committed log, as read from its start after all clients have stopped. It returns
 // the anomalies.
-func (h *History) Check(log map[Place]Value) []string {
+func (h *History) Check(log map[Position]Value) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := &checker{log: log, at: map[Value]Place{}, found: map[string]int{}}
+	c := &checker{log: log, at: map[Value]Position{}, found: map[string]int{}}
 	for _, at := range slices.SortedFunc(maps.Keys(log), comparePositions) {
 		if first, twice := c.at[log[at]]; twice {
 			c.add("duplicate", "%v is at %v and at %v", log[at], first, at)
@@ -123,7 +123,7 @@ func (h *History) Check(log map[Place]Value) []string {
 	return c.anomalies
 }
 
-func comparePositions(a, b Place) int {
+func comparePositions(a, b Position) int {
 	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 }
 
@@ -134,11 +134,11 @@ func (c *checker) checkWrites(all []Write) {
 		sent[w.Value] = true
 		at, found := c.at[w.Value]
 		switch {
-		case w.Outcome == Done && !found:
-			c.add("lost-write", "%v was acknowledged at %v", w.Value, w.Place)
-		case w.Outcome == Done && w.Offset >= 0 && at != w.Place:
-			c.add("inconsistent-offset", "%v was acknowledged at %v and is at %v", w.Value, w.Place, at)
-		case w.Outcome == Refused && found:
+		case w.Outcome == Acked && !found:
+			c.add("lost-write", "%v was acknowledged at %v", w.Value, w.Position)
+		case w.Outcome == Acked && w.Offset >= 0 && at != w.Position:
+			c.add("inconsistent-offset", "%v was acknowledged at %v and is at %v", w.Value, w.Position, at)
+		case w.Outcome == Aborted && found:
 			c.add("aborted-read", "%v at %v was aborted", w.Value, at)
 		}
 	}
@@ -195,8 +195,8 @@ func (c *checker) checkReader(id int, reads []read) {
 		slices.Sort(skipped[p])
 	}
 	for _, r := range reads {
-		if v, ok := c.log[r.Place]; !ok || v != r.Value {
-			c.add("read-then-lost", "reader %d got %v at %v, where %v is now", id, r.Value, r.Place, v)
+		if v, ok := c.log[r.Position]; !ok || v != r.Value {
+			c.add("read-then-lost", "reader %d got %v at %v, where %v is now", id, r.Value, r.Position, v)
 			continue
 		}
 		if from, started := next[r.Partition]; started {
@@ -204,9 +204,9 @@ func (c *checker) checkReader(id int, reads []read) {
 			i, _ := slices.BinarySearch(offsets, from)
 			switch {
 			case r.Offset < from:
-				c.add("went-back", "reader %d got %v after offset %d", id, r.Place, from-1)
+				c.add("went-back", "reader %d got %v after offset %d", id, r.Position, from-1)
 			case i < len(offsets) && offsets[i] < r.Offset:
-				c.add("skipped", "reader %d got %v and not offset %d before it", id, r.Place, offsets[i])
+				c.add("skipped", "reader %d got %v and not offset %d before it", id, r.Position, offsets[i])
 			}
 		}
 		next[r.Partition] = r.Offset + 1

@@ -50,11 +50,11 @@ func (r Replica) CheckState(updates []Update) []string {
 			allowed[u.Key] = []string{""}
 		}
 		switch u.Outcome {
-		case Done:
+		case Acked:
 			allowed[u.Key] = []string{u.Value}
 		case Unknown:
 			allowed[u.Key] = append(allowed[u.Key], u.Value)
-		case Refused:
+		case Aborted:
 			aborted[u] = true
 		}
 	}
@@ -65,7 +65,7 @@ func (r Replica) CheckState(updates []Update) []string {
 		case slices.Contains(want, got):
 		case want == nil:
 			c.add("phantom", "broker %d has the key %q, which was never sent", r.Broker, key)
-		case got != "" && aborted[Update{key, got, Refused}]:
+		case got != "" && aborted[Update{key, got, Aborted}]:
 			c.add("aborted-read", "broker %d has %q for the key %q", r.Broker, got, key)
 		case want[0] == "":
 			c.add("deleted-key-returns", "broker %d has %q for the key %q", r.Broker, got, key)

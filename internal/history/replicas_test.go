@@ -20,11 +20,11 @@ func kindsOf(anomalies []string) string {
 func TestTheStateOfACompactedReplica(t *testing.T) {
 	t.Parallel()
 	updates := []history.Update{
-		{Key: "kept", Value: "1", Outcome: history.Done},
+		{Key: "kept", Value: "1", Outcome: history.Acked},
 		{Key: "kept", Value: "2", Outcome: history.Unknown},
-		{Key: "kept", Value: "3", Outcome: history.Refused},
-		{Key: "deleted", Value: "4", Outcome: history.Done},
-		{Key: "deleted", Outcome: history.Done},
+		{Key: "kept", Value: "3", Outcome: history.Aborted},
+		{Key: "deleted", Value: "4", Outcome: history.Acked},
+		{Key: "deleted", Outcome: history.Acked},
 	}
 	kept, aborted := history.Record{Key: "kept", Value: "1"}, history.Record{Key: "kept", Value: "3", Aborted: true}
 	for name, c := range map[string]struct {

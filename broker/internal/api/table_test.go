@@ -112,9 +112,9 @@ func emptyDeps(t *testing.T) Deps {
 	log, authorizer := slog.New(slog.DiscardHandler), auth.AllowAll{}
 	return Deps{
 		Data: data.Deps{
-			Current: func(context.Context) error { return nil },
-			Delete:  func(_ context.Context, led []*partition.Partition) []error { return make([]error, len(led)) },
-			Image:   images, Partitions: noPartitions{}, Transactions: noTransactions{}, Authorizer: authorizer, Quota: quota.Unlimited{}, Clock: env.RealClock(),
+			SyncMetadata:      func(context.Context) error { return nil },
+			DeleteOnFollowers: func(_ context.Context, led []*partition.Partition) []error { return make([]error, len(led)) },
+			Image:             images, Partitions: noPartitions{}, Transactions: noTransactions{}, Authorizer: authorizer, Quota: quota.Unlimited{}, Clock: env.RealClock(),
 			Logger: log, Random: mathrand.Int32,
 		},
 		Admin: admin.Deps{
@@ -151,8 +151,8 @@ func serve(r *route.Route, version int16, body []byte) (err error) {
 	if pending != nil {
 		w := make(waiter)
 		pending.Wait(w)
-		if p, ok := resp.(route.Poll); ok {
-			p.Hurry()
+		if p, ok := resp.(route.LongPoll); ok {
+			p.ForceComplete()
 		}
 		<-w
 		if pending.Err() != nil {

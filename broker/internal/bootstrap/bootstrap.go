@@ -25,23 +25,23 @@ import (
 )
 
 // Response is the result of querying one seed.
-type Answer struct {
+type Response struct {
 	Seed peer.Voter // as configured; Node is -1 if the configuration gives no id
-	peer.Introduction
+	peer.NodeInfo
 	Err error // why the seed did not respond
 }
 
 // Step is the node's next action.
 type Step struct {
-	Found   []peer.Voter // bootstrap a cluster with these voters
-	Begin   bool         // start as a voter of a cluster that was just bootstrapped
-	Join    string       // send a join request to this address
-	Wait    string       // what the node is waiting for, for the log; retry later
-	Cluster string       // the cluster id; "" if the bootstrapping node should generate one
+	Bootstrap    []peer.Voter // bootstrap a cluster with these voters
+	StartAsVoter bool         // start as a voter of a cluster that was just bootstrapped
+	Join         string       // send a join request to this address
+	Wait         string       // what the node is waiting for, for the log; retry later
+	Cluster      string       // the cluster id; "" if the bootstrapping node should generate one
 }
 
 // Decide returns a node's next step. An error means that the configuration can never form a cluster.
-func Decide(self peer.Introduction, responses []Answer) (Step, error) {
+func Decide(self peer.NodeInfo, responses []Response) (Step, error) {
 	for _, a := range responses {
 		if a.Err != nil || a.Empty {
 			continue
@@ -50,7 +50,7 @@ func Decide(self peer.Introduction, responses []Answer) (Step, error) {
 			return Step{}, fmt.Errorf("the node at %s belongs to cluster %s, this one to cluster %s; name nodes of one cluster, or another log.dirs", a.Seed.Address, a.Cluster, self.Cluster)
 		}
 		if a.JustBootstrapped && slices.ContainsFunc(a.Voters, func(v peer.Voter) bool { return v.Node == self.Node }) {
-			return Step{Begin: true, Cluster: a.Cluster}, nil
+			return Step{StartAsVoter: true, Cluster: a.Cluster}, nil
 		}
 		return Step{Join: a.Seed.Address}, nil
 	}
@@ -74,17 +74,17 @@ func Decide(self peer.Introduction, responses []Answer) (Step, error) {
 	switch {
 	case len(missing) > 0:
 		return Step{Wait: "a response from " + strings.Join(missing, ", ")}, nil
-	case !slices.ContainsFunc(responses, func(a Answer) bool { return a.Life == self.Life }):
+	case !slices.ContainsFunc(responses, func(a Response) bool { return a.Incarnation == self.Incarnation }):
 		return Step{Wait: "a cluster: the nodes named in the configuration have none yet"}, nil
 	case voters[0].Node != self.Node:
 		return Step{Wait: fmt.Sprintf("node %d to bootstrap the cluster", voters[0].Node)}, nil
 	}
-	return Step{Found: voters, Cluster: cluster}, nil
+	return Step{Bootstrap: voters, Cluster: cluster}, nil
 }
 
 // check detects seeds that could never form one cluster.
-func check(self peer.Introduction, responses []Answer) error {
-	seen := map[int32]Answer{}
+func check(self peer.NodeInfo, responses []Response) error {
+	seen := map[int32]Response{}
 	for _, a := range responses {
 		if a.Err != nil {
 			continue
@@ -92,14 +92,14 @@ func check(self peer.Introduction, responses []Answer) error {
 		if a.Seed.Node >= 0 && a.Seed.Node != a.Node {
 			return fmt.Errorf("the node at %s has node.id=%d, and controller.quorum.voters lists it as %d", a.Seed.Address, a.Node, a.Seed.Node)
 		}
-		if other, twice := seen[a.Node]; twice && other.Life != a.Life {
+		if other, twice := seen[a.Node]; twice && other.Incarnation != a.Incarnation {
 			return fmt.Errorf("the nodes at %s and %s both have node.id=%d; give each its own", other.Seed.Address, a.Seed.Address, a.Node)
 		}
 		seen[a.Node] = a
 		if a.Cluster != "" && self.Cluster != "" && a.Cluster != self.Cluster {
 			return fmt.Errorf("the node at %s is configured for cluster %s, this one for cluster %s", a.Seed.Address, a.Cluster, self.Cluster)
 		}
-		if want, has := formatVoters(self.Voters), formatVoters(a.Voters); a.Life != self.Life && len(has) > 0 && want != has {
+		if want, has := formatVoters(self.Voters), formatVoters(a.Voters); a.Incarnation != self.Incarnation && len(has) > 0 && want != has {
 			return fmt.Errorf("the nodes do not name the same voters: this one %s, the one at %s %s; give all the same list", want, a.Seed.Address, has)
 		}
 	}

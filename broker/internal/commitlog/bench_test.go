@@ -131,7 +131,7 @@ func BenchmarkClean(b *testing.B) {
 					b.Fatal(err)
 				}
 				l := openLog(b, d, "a", Config{SegmentBytes: 16 << 20, IndexIntervalBytes: 4096, Compact: true}, nil)
-				l.SetKeeper(allowAll())
+				l.SetCompactionGuard(allowAll())
 				value, n, written := make([]byte, 80), 0, 0
 				for half := range 2 {
 					for written < (half+1)*size/2 {

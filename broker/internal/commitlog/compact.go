@@ -54,7 +54,7 @@ func (l *Log) SetPurgedOffset(offset int64) error {
 type ProducerLast = cleaner.Last
 
 // SetCompactionGuard sets the guard. A log without one is never compacted. Call it once, before the first append.
-func (l *Log) SetKeeper(k CompactionGuard) { l.guard.Store(&k) }
+func (l *Log) SetCompactionGuard(k CompactionGuard) { l.guard.Store(&k) }
 
 // errStale reports that segments were deleted or truncated during their compaction. Nothing was changed.
 var errStale = errors.New("segments changed under compaction")

@@ -164,6 +164,6 @@ func initLikePartition(l *Log) error {
 	at, err := lastStable(data, func(t AbortedTxn) error { return l.AppendAborted(t) })
 	guard := allowAll()
 	guard.at.Store(at)
-	l.SetKeeper(guard)
+	l.SetCompactionGuard(guard)
 	return err
 }

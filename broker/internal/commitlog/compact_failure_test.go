@@ -280,7 +280,7 @@ func TestAPlanIsNotAppliedToOtherSegments(t *testing.T) {
 	churn(t, l, 50, 3)
 	segs, guard := *l.segs.Load(), new(fakeGuard)
 	guard.at.Store(segs[2].Base)
-	l.SetKeeper(guard)
+	l.SetCompactionGuard(guard)
 	p, err := l.plan()
 	if err != nil || p.Segments != 2 {
 		t.Fatalf("%+v, %v", p.Plan, err)

@@ -66,7 +66,7 @@ func churn(t testing.TB, l *Log, n, keys int) {
 func openCompacted(t testing.TB, d *Dir, topic string, c Config) *Log {
 	t.Helper()
 	l := openLog(t, d, topic, c, nil)
-	l.SetKeeper(allowAll())
+	l.SetCompactionGuard(allowAll())
 	return l
 }
 
@@ -218,7 +218,7 @@ func TestCompactionPreconditions(t *testing.T) {
 		{name: "other policy", change: func(c *Config) { c.Compact, c.Delete = false, true }},
 		{name: "both policies", change: func(c *Config) { c.Delete = true }, cleaned: true},
 		{name: "no guard", prepare: func(l *Log) { l.guard.Store(nil) }},
-		{name: "nothing is stable", prepare: func(l *Log) { l.SetKeeper(&fakeGuard{}) }},
+		{name: "nothing is stable", prepare: func(l *Log) { l.SetCompactionGuard(&fakeGuard{}) }},
 		{name: "ratio out of reach", change: func(c *Config) { c.MinDirtyRatio = 1.1 }},
 		{name: "ratio out of reach, records too old", change: func(c *Config) { c.MinDirtyRatio, c.MaxLagMs = 1.1, 1000 }, cleaned: true},
 		{name: "records too young", change: func(c *Config) { c.MinLagMs = 1 << 60 }},

@@ -299,7 +299,7 @@ func (w *crashRun) retain() {
 	for topic, l := range w.logs {
 		w.update(topic, func(m *model) { m.ahead = max(m.ahead, l.CheckpointedHighWatermark()) })
 	}
-	if err := w.dir.Retain(); err != nil {
+	if err := w.dir.ApplyRetention(); err != nil {
 		w.t.Fatalf("retain: %v", err)
 	}
 	for topic, l := range w.logs {

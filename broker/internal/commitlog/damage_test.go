@@ -57,7 +57,7 @@ func (s *scrubFixture) start() {
 	if s.Log, err = d.Open("t", 0, [16]byte{1}, Config{SegmentBytes: 3 * s.size}, nil); err != nil {
 		s.t.Fatal(err)
 	}
-	d.Recovered()
+	d.MarkRecovered()
 	s.SetReplicated(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -138,7 +138,7 @@ func TestDamageIsDetectedAndTruncated(t *testing.T) {
 				if epoch, end, _ := s.Tail(); epoch != -1 || end != 3 || s.errors.Load() != 1 {
 					t.Fatalf("the tail is at %d in epoch %d, with %d errors logged", end, epoch, s.errors.Load())
 				}
-				err := s.AtRest(func(l Resting) error { return l.SaveAndTruncateTo(3) })
+				err := s.Quiesce(func(l Quiesced) error { return l.SaveAndTruncateTo(3) })
 				if _, gap := s.Gap(); err != nil || gap || s.EndOffset() != 3 {
 					t.Fatalf("after truncation the log ends at %d, gap %v: %v", s.EndOffset(), gap, err)
 				}
@@ -190,7 +190,7 @@ func TestAMissingSegmentIsSkippedOnlyWithoutAnotherReplica(t *testing.T) {
 			if err := s.read(3); IsDamage(err) != replicated || s.errors.Load() != 1 {
 				t.Errorf("replicated %v: %v, with %d errors logged", replicated, err, s.errors.Load())
 			}
-			s.SetKeeper(allowAll())
+			s.SetCompactionGuard(allowAll())
 			s.SetConfig(compacted())
 			s.dir.Clean(t.Context())
 			if refused := s.dir.CleanerStats().Uncleanable > 0; refused != replicated {

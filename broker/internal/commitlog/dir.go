@@ -170,7 +170,7 @@ func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecon
 
 // EnsureMeta recreates meta.properties in a directory that has logs but lost the file. The caller must have verified that
 // the logs belong to ClusterID.
-func (d *Dir) Confirm() error { return d.claim.EnsureMeta() }
+func (d *Dir) EnsureMeta() error { return d.claim.EnsureMeta() }
 
 // ClusterID returns the ID of the cluster that the directory belongs to.
 func (d *Dir) ClusterID() string { return d.claim.Meta.Cluster }
@@ -209,7 +209,7 @@ func (d *Dir) Full() bool { return d.disk.Full() }
 func (d *Dir) Space() (total, free int64, err error) { return d.claim.Volume.Space() }
 
 // LogInfo describes a partition directory on disk.
-type Found struct {
+type LogInfo struct {
 	Topic     string
 	Partition int32
 	TopicID   [16]byte
@@ -219,12 +219,12 @@ type Found struct {
 }
 
 // Logs lists the partitions on disk, open or not, by the names of their directories.
-func (d *Dir) Logs() ([]Found, error) {
+func (d *Dir) Logs() ([]LogInfo, error) {
 	entries, err := d.env.FS.ReadDir(d.path)
 	if err != nil {
 		return nil, fmt.Errorf("list log directory: %w", err)
 	}
-	var out []Found
+	var out []LogInfo
 	for _, e := range entries {
 		t, ok := layout.ParseTP(e.Name())
 		if !ok || !e.IsDir() {
@@ -236,7 +236,7 @@ func (d *Dir) Logs() ([]Found, error) {
 			return nil, err
 		}
 		_, statErr := d.env.FS.Stat(filepath.Join(path, layout.DivergedFile))
-		out = append(out, Found{
+		out = append(out, LogInfo{
 			Topic: t.Topic, Partition: t.Partition, TopicID: id, HasID: known && err == nil,
 			Blank: !known && err == nil && claim.IsBlank(d.env.FS, path), Diverged: statErr == nil,
 		})
@@ -337,7 +337,7 @@ func (d *Dir) open(l *Log) error {
 
 // RemoveFromCheckpoints removes partitions from the checkpoints, in one write. Call it before Delete. Checkpoints are keyed
 // by name, so otherwise a crash in between would make a recreated topic seem to have lost its directories.
-func (d *Dir) Forget(all ...layout.TP) error {
+func (d *Dir) RemoveFromCheckpoints(all ...layout.TP) error {
 	d.checkpointMu.Lock()
 	d.mu.Lock()
 	for _, t := range all {
@@ -417,7 +417,7 @@ func (d *Dir) remove(t layout.TP, suffix string) error {
 // Quarantine renames a partition directory to end in -stray. It is for a log that is not open and whose topic ID is not in
 // the metadata. This frees the name and keeps the data for an operator to inspect. Quarantine returns the new path once
 // the rename is durable. A missing directory is not an error.
-func (d *Dir) SetAside(topic string, partition int32) (string, error) {
+func (d *Dir) Quarantine(topic string, partition int32) (string, error) {
 	t := layout.TP{Topic: topic, Partition: partition}
 	d.mu.Lock()
 	_, open := d.logs[t]

@@ -103,7 +103,7 @@ func TestLogWithOtherTopicIDIsRejectedUnchanged(t *testing.T) {
 		t.Errorf("error is %v", err)
 	}
 	found, err := d.Logs()
-	if err != nil || len(found) != 1 || found[0] != (Found{Topic: "a", TopicID: topicID("a"), HasID: true}) {
+	if err != nil || len(found) != 1 || found[0] != (LogInfo{Topic: "a", TopicID: topicID("a"), HasID: true}) {
 		t.Errorf("found %v, %v", found, err)
 	}
 	if disk.Fingerprint() != before {
@@ -235,7 +235,7 @@ func TestQuarantineKeepsDataUnderAnotherName(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openLog(t, d, "a", Config{}, nil)
-	if _, err := d.SetAside("a", 0); !errors.Is(err, ErrLocked) {
+	if _, err := d.Quarantine("a", 0); !errors.Is(err, ErrLocked) {
 		t.Errorf("an open log was quarantined: %v", err)
 	}
 	if _, _, err := l.Append(batchOf(compress.None, 1, "x"), 0); err != nil {
@@ -247,7 +247,7 @@ func TestQuarantineKeepsDataUnderAnotherName(t *testing.T) {
 	if _, err := d.Open("a", 0, topicID("other"), Config{}, nil); !errors.Is(err, ErrForeign) {
 		t.Fatalf("a log of another id was opened: %v", err)
 	}
-	to, err := d.SetAside("a", 0)
+	to, err := d.Quarantine("a", 0)
 	if err != nil || !strings.HasSuffix(to, layout.StraySuffix) {
 		t.Fatalf("quarantined as %q: %v", to, err)
 	}
@@ -258,11 +258,11 @@ func TestQuarantineKeepsDataUnderAnotherName(t *testing.T) {
 	if again, err := d.Open("a", 0, topicID("other"), Config{}, nil); err != nil || again.EndOffset() != 0 {
 		t.Errorf("the name is not free: %v", err)
 	}
-	if _, err := d.SetAside("none", 0); err != nil {
+	if _, err := d.Quarantine("none", 0); err != nil {
 		t.Errorf("a partition without a directory: %v", err)
 	}
 	fsys.OnOp(env.FailNth(env.OpRename, 1, syscall.EIO))
-	if _, err := d.SetAside("none", 1); !errors.Is(err, ErrOffline) {
+	if _, err := d.Quarantine("none", 1); !errors.Is(err, ErrOffline) {
 		t.Errorf("a failing disk: %v", err)
 	}
 }
@@ -296,7 +296,7 @@ func TestRunSyncsManyLogsInFewRounds(t *testing.T) {
 		if logs[7].RecoveryPoint() != 2 {
 			t.Errorf("recovery point is %d", logs[7].RecoveryPoint())
 		}
-		d.Recovered()
+		d.MarkRecovered()
 		stop()
 		want := "0\n50\n"
 		if data, err := env.ReadFile(fsys, dataDir+"/"+layout.RecoveryFile); err != nil || !strings.HasPrefix(string(data), want) || !strings.Contains(string(data), "\nt7 0 2\n") {
@@ -454,7 +454,7 @@ func TestCleanShutdownWritesNothingForUnchangedLogs(t *testing.T) {
 				mustAppend(t, l, batchOf(0, int64(1000+run), "x"))
 			}
 		}
-		d.Recovered()
+		d.MarkRecovered()
 		before := fsys.Ops()
 		if err := d.close(); err != nil {
 			t.Fatal(err)
@@ -539,7 +539,7 @@ func exerciseLog(d *Dir, c Config) (acked, low int64, err error) {
 			continue
 		}
 		low = acked
-		if err := errors.Join(d.Checkpoint(), d.Retain()); err != nil {
+		if err := errors.Join(d.Checkpoint(), d.ApplyRetention()); err != nil {
 			return acked, low, err
 		}
 		acked = min(acked, acked-1)

@@ -259,7 +259,7 @@ func TestFailedSegmentDeletionIsRetried(t *testing.T) {
 		}
 		return nil
 	})
-	if err := d.Retain(); !errors.Is(err, ErrNoSpace) || l.StartOffset() != 10 {
+	if err := d.ApplyRetention(); !errors.Is(err, ErrNoSpace) || l.StartOffset() != 10 {
 		t.Fatalf("the log starts at %d, %v", l.StartOffset(), err)
 	}
 	if err := errors.Join(l.Sync(), d.Checkpoint()); err != nil {
@@ -270,7 +270,7 @@ func TestFailedSegmentDeletionIsRetried(t *testing.T) {
 		t.Errorf("after a crash the log starts at %d", l.StartOffset())
 	}
 	fsys.OnOp(nil)
-	if err := d.Retain(); err != nil || l.Size() != 0 {
+	if err := d.ApplyRetention(); err != nil || l.Size() != 0 {
 		t.Errorf("%d bytes stay, %v", l.Size(), err)
 	}
 }

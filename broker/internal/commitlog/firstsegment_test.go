@@ -83,7 +83,7 @@ func TestLostFirstSegmentsAreReportedUntilDeletedOrRefetched(t *testing.T) {
 		"they are deleted":     {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[2]) }, -1},
 		"more is deleted":      {func(l *Log, bases []int64) error { return l.SetStartOffset(bases[3] + 1) }, -1},
 		"the log is truncated": {func(l *Log, _ []int64) error { return l.TruncateTo(0) }, -1},
-		"the log is reset":     {func(l *Log, _ []int64) error { return l.BeginAt(1000) }, -1},
+		"the log is reset":     {func(l *Log, _ []int64) error { return l.ResetTo(1000) }, -1},
 		"a deletion is refused": {func(l *Log, _ []int64) error {
 			if err := l.SetStartOffset(1000); !errors.Is(err, ErrOffsetOutOfRange) {
 				return errors.Join(errors.New("not out of range"), err)
@@ -92,7 +92,7 @@ func TestLostFirstSegmentsAreReportedUntilDeletedOrRefetched(t *testing.T) {
 		}, 0},
 		"retention passes them": {func(l *Log, _ []int64) error {
 			l.SetConfig(Config{Delete: true, RetentionMs: -1, RetentionBytes: 1000})
-			return l.dir.Retain()
+			return l.dir.ApplyRetention()
 		}, -1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -178,10 +178,10 @@ func TestSegmentsAreDeletedWithoutSpaceForMarker(t *testing.T) {
 func TestSegmentsAreKeptIfMarkerCannotBeChanged(t *testing.T) {
 	for name, do := range map[string]func(l *Log, bases []int64) error{
 		"lost ones are deleted": func(l *Log, bases []int64) error { return l.SetStartOffset(bases[1]) },
-		"the log is reset":      func(l *Log, _ []int64) error { return l.BeginAt(1000) },
+		"the log is reset":      func(l *Log, _ []int64) error { return l.ResetTo(1000) },
 		"retention": func(l *Log, _ []int64) error {
 			l.SetConfig(Config{Delete: true, RetentionMs: -1, RetentionBytes: 1000})
-			return l.dir.Retain()
+			return l.dir.ApplyRetention()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

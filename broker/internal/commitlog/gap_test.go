@@ -41,7 +41,7 @@ func TestGapIsReportedUntilResolved(t *testing.T) {
 			var l *Log
 			for range 2 {
 				disk, l = restarted(t, disk)
-				if epoch, end, synced := l.Tail(); epoch != -1 || end != base || synced != base || !l.Short() {
+				if epoch, end, synced := l.Tail(); epoch != -1 || end != base || synced != base || !l.LostRecords() {
 					t.Fatalf("without segment %d the tail is %d in epoch %d, synced up to %d", base, end, epoch, synced)
 				}
 			}
@@ -69,7 +69,7 @@ func TestGapIsReportedUntilResolved(t *testing.T) {
 
 func TestInterruptedDeletionLeavesNoGap(t *testing.T) {
 	disk, _, _ := withoutSegment(t, 0, segment.DeletedSuffix)
-	if _, l := restarted(t, disk); l.Short() {
+	if _, l := restarted(t, disk); l.LostRecords() {
 		t.Error("the log reports lost records")
 	}
 }
@@ -93,10 +93,10 @@ func TestGapSurvivesMarkerErrors(t *testing.T) {
 	disk, file, _ := withoutSegment(t, 1, layout.StraySuffix)
 	disk, l := restarted(t, refused(disk))
 	disk.OnOp(refuse)
-	if err := l.AcceptGaps(); !errors.Is(err, syscall.EIO) || l.Short() {
-		t.Errorf("accepted: %v, lost records %v", err, l.Short())
+	if err := l.AcceptGaps(); !errors.Is(err, syscall.EIO) || l.LostRecords() {
+		t.Errorf("accepted: %v, lost records %v", err, l.LostRecords())
 	}
-	if disk, l = restarted(t, disk); !l.Short() {
+	if disk, l = restarted(t, disk); !l.LostRecords() {
 		t.Error("the gap is forgotten")
 	}
 	if err := disk.Rename(file+layout.StraySuffix, file); err != nil {
@@ -113,7 +113,7 @@ func TestUnrelatedFileIsNotAGap(t *testing.T) {
 	if err := env.WriteFile(disk, dataDir+"/a-0/copy-of-the-segment0.index", nil); err != nil { // as long as a segment's name
 		t.Fatal(err)
 	}
-	if _, l := restarted(t, disk); l.Short() {
+	if _, l := restarted(t, disk); l.LostRecords() {
 		t.Error("the log reports lost records")
 	}
 }

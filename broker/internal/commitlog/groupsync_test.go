@@ -33,7 +33,7 @@ func openManyLogs(t *testing.T, fsys env.FS) (*Dir, []*Log) {
 	if t.Failed() {
 		t.FailNow()
 	}
-	d.Recovered()
+	d.MarkRecovered()
 	return d, logs
 }
 

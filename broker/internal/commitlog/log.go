@@ -166,7 +166,7 @@ func (l *Log) Missing() bool { return l.missing }
 
 // LostRecords reports whether records that were once durable are damaged or missing. If the process stops before
 // Dir.SetBrokerEpoch, the next run reports the loss too.
-func (l *Log) Short() bool {
+func (l *Log) LostRecords() bool {
 	_, gap := l.Gap()
 	return gap || l.lost > 0
 }
@@ -181,7 +181,7 @@ func (l *Log) usable() error {
 
 // CheckWritable returns an error that wraps ErrNoSpace if a batch must be rejected because the disk is full. Producer
 // batches are rejected immediately. The broker's internal batches are rejected once they have used their part of the reserve.
-func (l *Log) Room(internal bool) error {
+func (l *Log) CheckWritable(internal bool) error {
 	if disk := l.dir.disk; internal && disk.Exhausted() || !internal && disk.Full() {
 		return errDiskFull
 	}

@@ -263,7 +263,7 @@ func TestRetentionDropsTheOldestSegments(t *testing.T) {
 					t.Fatal(err)
 				}
 				l.SetHighWatermark(c.hw)
-				if err := d.Retain(); err != nil {
+				if err := d.ApplyRetention(); err != nil {
 					t.Fatal(err)
 				}
 				if l.StartOffset() != c.start || l.EndOffset() != 10 {
@@ -286,11 +286,11 @@ func TestRetentionWithoutTimestampsUsesModTime(t *testing.T) {
 		l := openLog(t, d, "a", Config{Delete: true, RetentionBytes: -1, RetentionMs: 1000}, nil)
 		mustAppend(t, l, batchOf(0, -1, "x"))
 		l.SetHighWatermark(1)
-		if err := d.Retain(); err != nil || l.StartOffset() != 0 {
+		if err := d.ApplyRetention(); err != nil || l.StartOffset() != 0 {
 			t.Errorf("start %d, %v", l.StartOffset(), err)
 		}
 		time.Sleep(2 * time.Second)
-		if err := d.Retain(); err != nil || l.StartOffset() != 1 {
+		if err := d.ApplyRetention(); err != nil || l.StartOffset() != 1 {
 			t.Errorf("start %d, %v", l.StartOffset(), err)
 		}
 	})
@@ -307,7 +307,7 @@ func TestRetentionFreesSpaceOnFullDisk(t *testing.T) {
 	l.SetHighWatermark(10)
 	for _, step := range []struct{ capacity, start int64 }{{1, 8}, {1, 8}, {0, 10}} {
 		fsys.SetCapacity(step.capacity)
-		err := d.Retain()
+		err := d.ApplyRetention()
 		if l.StartOffset() != step.start || err != nil && !errors.Is(err, ErrNoSpace) {
 			t.Errorf("with a capacity of %d the log starts at %d, not %d: %v", step.capacity, l.StartOffset(), step.start, err)
 		}
@@ -455,7 +455,7 @@ func TestReadersAndAppendersDoNotDisturbEachOther(t *testing.T) {
 	for i := range total {
 		mustAppend(t, l, batchOf(0, int64(i), "some value"))
 		if i%500 == 0 {
-			if err := errors.Join(d.Retain(), d.Checkpoint()); err != nil {
+			if err := errors.Join(d.ApplyRetention(), d.Checkpoint()); err != nil {
 				t.Error(err)
 			}
 		}

@@ -51,7 +51,7 @@ func TestMissingMetaIsWrittenOnlyByEnsureMeta(t *testing.T) {
 	if _, err := disk.Stat(dataDir + "/" + layout.MetaFile); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("meta.properties was created too early: %v", err)
 	}
-	if err := d.Confirm(); err != nil {
+	if err := d.EnsureMeta(); err != nil {
 		t.Fatal(err)
 	}
 	data, err := env.ReadFile(disk, dataDir+"/"+layout.MetaFile)
@@ -111,8 +111,8 @@ func TestLossIsReportedUntilBrokerRegisters(t *testing.T) {
 				d = openDir(t, disk, DirOptions{})
 				l = openLog(t, d, "a", Config{}, nil)
 				l.SetHighWatermark(l.EndOffset())
-				if known := run == 3; l.Short() == known || l.Missing() != (c.missing && !known) || l.EndOffset() != c.end {
-					t.Errorf("run %d: missing %v, lost records %v, ends at %d", run, l.Missing(), l.Short(), l.EndOffset())
+				if known := run == 3; l.LostRecords() == known || l.Missing() != (c.missing && !known) || l.EndOffset() != c.end {
+					t.Errorf("run %d: missing %v, lost records %v, ends at %d", run, l.Missing(), l.LostRecords(), l.EndOffset())
 				}
 				if point := d.recovery.Offsets[l.tp]; point > c.end {
 					t.Errorf("run %d: recovery would start at %d, after the log's end %d", run, point, c.end)

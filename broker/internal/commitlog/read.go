@@ -50,12 +50,12 @@ func (l *Log) readRange(q search.Query) (Range, error) {
 }
 
 // MaxPrefetch is the maximum number of logs for one call of Prefetch.
-const Touched = segment.MaxPrefetch
+const MaxPrefetch = segment.MaxPrefetch
 
 // Prefetch loads the data that ReadInto needs first, for one offset of each log, into the CPU cache. With many logs most of
 // it is not cached. Prefetching overlaps the cache misses that the reads would otherwise take one by one.
-func Touch(logs []*Log, from []int64) {
-	var newest [Touched]*segment.Segment
+func Prefetch(logs []*Log, from []int64) {
+	var newest [MaxPrefetch]*segment.Segment
 	for i, l := range logs {
 		if l.usable() == nil {
 			newest[i] = l.active()

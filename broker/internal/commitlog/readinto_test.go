@@ -72,7 +72,7 @@ func TestReadIntoMatchesRead(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					if !bytes.Equal(bytesOf(t, got), bytesOf(t, want)) || got.Lent() && got.Len() > bufSize || !got.InMemory() && want.Len() > 0 && want.Len() <= bufSize {
+					if !bytes.Equal(bytesOf(t, got), bytesOf(t, want)) || got.InCallerBuffer() && got.Len() > bufSize || !got.InMemory() && want.Len() > 0 && want.Len() <= bufSize {
 						t.Fatalf("[%d, %d) max %d min one %v into %d: %d bytes, in memory %v, want %d",
 							from, upTo, maxBytes, minOne, bufSize, got.Len(), got.InMemory(), want.Len())
 					}

@@ -361,7 +361,7 @@ func TestCleanShutdownSkipsScan(t *testing.T) {
 	disk := crashedDisk(t, 2000, Config{IndexIntervalBytes: 4096})
 	d := openDir(t, disk, DirOptions{})
 	openLog(t, d, "a", Config{}, &fakeReplayer{})
-	d.Recovered()
+	d.MarkRecovered()
 	d.SetBrokerEpoch(42)
 	if err := d.close(); err != nil {
 		t.Fatal(err)
@@ -397,7 +397,7 @@ func TestShutdownIsCleanOnlyAfterFullRecovery(t *testing.T) {
 		}
 		disk.OnOp(nil)
 	}
-	recovered := func(_ *testing.T, d *Dir) { d.Recovered() }
+	recovered := func(_ *testing.T, d *Dir) { d.MarkRecovered() }
 	type step = func(*testing.T, *Dir)
 	for name, row := range map[string]struct {
 		before, run []step // the first run after a crash, and the run after that

@@ -149,39 +149,39 @@ func (l *Log) exceedsRetentionMs(s *segment.Segment, c *Config) (bool, error) {
 }
 
 // Quiesced is a log while no sync is running. A log can be truncated only in that state.
-type Resting struct{ log *Log }
+type Quiesced struct{ log *Log }
 
 // Quiesce waits for the current sync and calls f before the next one. A caller that truncates the log under its own lock
 // should take that lock inside f, so that other users of the lock do not wait for the disk.
-func (l *Log) AtRest(f func(l Resting) error) error {
+func (l *Log) Quiesce(f func(l Quiesced) error) error {
 	l.dir.syncLock.Take()
 	defer l.dir.syncLock.Leave()
-	return f(Resting{l})
+	return f(Quiesced{l})
 }
 
 // TruncateTo quiesces the log and calls Quiesced.TruncateTo.
 func (l *Log) TruncateTo(offset int64) error {
-	return l.AtRest(func(l Resting) error { return l.TruncateTo(offset) })
+	return l.Quiesce(func(l Quiesced) error { return l.TruncateTo(offset) })
 }
 
 // ResetTo quiesces the log and calls Quiesced.ResetTo.
-func (l *Log) BeginAt(offset int64) error {
-	return l.AtRest(func(l Resting) error { return l.BeginAt(offset, nil) })
+func (l *Log) ResetTo(offset int64) error {
+	return l.Quiesce(func(l Quiesced) error { return l.ResetTo(offset, nil) })
 }
 
 // TruncateTo truncates the log so that it ends at offset, or before the batch that contains it, and rewinds the replayer.
 // An offset before the log start empties the log, which restarts there. The truncation is durable when the call returns nil.
 // Reads of open ranges beyond the new end fail.
-func (r Resting) TruncateTo(offset int64) error {
+func (r Quiesced) TruncateTo(offset int64) error {
 	return r.log.truncate(offset, truncateOptions{})
 }
 
 // SaveAndTruncateTo is TruncateTo for records that may be committed. It saves them in the log's directory as -stray files and
 // logs the names. Each file is durable before the log loses its records. On a full disk nothing is truncated. Truncating at
 // the base offset of a segment does not read that segment, so it may be damaged or missing.
-func (r Resting) SaveAndTruncateTo(offset int64) error {
+func (r Quiesced) SaveAndTruncateTo(offset int64) error {
 	l := r.log
-	if err := l.Room(false); err != nil {
+	if err := l.CheckWritable(false); err != nil {
 		return err
 	}
 	return l.truncate(offset, truncateOptions{save: &stray.Saver{FS: l.dir.env.FS, Now: l.dir.now(), Sync: func(file string) error {
@@ -194,7 +194,7 @@ func (r Resting) SaveAndTruncateTo(offset int64) error {
 // ResetTo drops all records of a log that ends before offset, and continues at that offset. A follower calls it when the
 // leader has deleted the records in between. The replayer restarts from the snapshot, or empty if there is none. The change
 // is durable when the call returns nil.
-func (r Resting) BeginAt(offset int64, snapshot []byte) error {
+func (r Quiesced) ResetTo(offset int64, snapshot []byte) error {
 	return r.log.truncate(offset, truncateOptions{reset: true, snapshot: snapshot})
 }
 

@@ -28,7 +28,7 @@ func (d *Dir) SetBrokerEpoch(epoch int64) {
 
 // MarkRecovered records that every log that is still needed has been opened since an unclean shutdown or a failed Open.
 // Until then the state of the other logs is unknown, and no clean shutdown marker is written.
-func (d *Dir) Recovered() { d.clean.Store(true) }
+func (d *Dir) MarkRecovered() { d.clean.Store(true) }
 
 // Run syncs, cleans and checkpoints the directory until ctx is canceled. It then closes all logs, writes the clean shutdown
 // marker if the unopened logs are clean too, and unlocks the directory. All appends and other uses of the replayers must
@@ -54,14 +54,14 @@ func (d *Dir) Run(ctx context.Context) error {
 			workers.Wait()
 			return d.close()
 		case <-retention:
-			err = d.Retain()
+			err = d.ApplyRetention()
 		case <-points:
 			err = d.Checkpoint()
 		case <-watermarks:
 			err = d.checkpointWatermarks()
 			d.trash.Empty(false)
 		case <-spaceCheck:
-			err = d.MakeRoom()
+			err = d.ReclaimSpace()
 		}
 		d.warn(err)
 	}
@@ -72,11 +72,11 @@ const spaceCheckInterval = time.Second
 
 // ReclaimSpace runs retention and pending deletions immediately if the disk is full, and accepts producers again once there
 // is enough space. Run calls it every second.
-func (d *Dir) MakeRoom() error {
+func (d *Dir) ReclaimSpace() error {
 	if !d.disk.Full() {
 		return nil
 	}
-	err := d.Retain()
+	err := d.ApplyRetention()
 	d.trash.Empty(true)
 	if !d.disk.Recover() {
 		return err
@@ -111,7 +111,7 @@ func (d *Dir) warn(err error) {
 }
 
 // ApplyRetention deletes the segments that have expired or are before their log's start offset.
-func (d *Dir) Retain() error { return d.retain(func(*Config) bool { return true }) }
+func (d *Dir) ApplyRetention() error { return d.retain(func(*Config) bool { return true }) }
 
 // retain applies retention to the logs that wanted selects.
 func (d *Dir) retain(wanted func(*Config) bool) error {

@@ -76,7 +76,7 @@ func (c *Controller) wait(ctx context.Context, start func() raft.Future) error {
 }
 
 // AwaitCurrent returns once this node's image has every change that the cluster committed before the call.
-func (c *Controller) Current(ctx context.Context) error {
+func (c *Controller) AwaitCurrent(ctx context.Context) error {
 	r := c.running.Load()
 	if r == nil {
 		return fmt.Errorf("the node is starting: %w", kerr.NotController)
@@ -140,24 +140,24 @@ func (c *Controller) awaitApplied(ctx context.Context, r *running, index int64) 
 }
 
 // HandleHeartbeat records a heartbeat and responds with the index of the current image.
-func (c *Controller) Hear(ctx context.Context, q peer.Heartbeat) (peer.Heard, error) {
+func (c *Controller) HandleHeartbeat(ctx context.Context, q peer.Heartbeat) (peer.HeartbeatResponse, error) {
 	r, err := c.checkLeaderFor(q.ForLeader)
 	if err != nil {
-		return peer.Heard{}, err
+		return peer.HeartbeatResponse{}, err
 	}
 	if q.IfReady && r.barrierTerm.Load() != r.node.CurrentTerm() {
-		return peer.Heard{}, fmt.Errorf("the leader has not applied its log yet: %w", kerr.NotController)
+		return peer.HeartbeatResponse{}, fmt.Errorf("the leader has not applied its log yet: %w", kerr.NotController)
 	}
 	r.mu.Lock()
 	alive := r.tracker.Heartbeat(q.Node, q.Epoch, c.o.Env.Clock.Now())
 	r.mu.Unlock()
 	if !alive && q.Epoch > 0 {
-		return peer.Heard{}, errFenced
+		return peer.HeartbeatResponse{}, errFenced
 	}
 	image, err := c.currentImage(ctx, r)
 	if err != nil {
-		return peer.Heard{}, err
+		return peer.HeartbeatResponse{}, err
 	}
 	follows, err := c.follows(ctx, r, q.Position)
-	return peer.Heard{Index: image.Version(), Forked: !follows}, err
+	return peer.HeartbeatResponse{Index: image.Version(), Forked: !follows}, err
 }

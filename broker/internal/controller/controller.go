@@ -72,18 +72,18 @@ type Options struct {
 	// Foreign is non-nil if the seeds belong to a different cluster.
 	Foreign error
 	// OnClaim is called for each Raft request from a different cluster. It may be nil.
-	Claimed func(Claim)
+	OnClaim func(Claim)
 	// ConfiguredAddress returns a node's configured address, or "". It may be nil.
-	Known func(node int32) string
+	ConfiguredAddress func(node int32) string
 	// BootstrapVoters are the voters with which an empty node bootstraps a cluster; if empty, it is the only voter. Member
 	// means that the empty node has joined an existing cluster instead.
-	Found  []peer.Voter
-	Member bool
+	BootstrapVoters []peer.Voter
+	Member          bool
 	// JoinedAt is peer.JoinResponse.Index, if the node joined during this start.
 	JoinedAt uint64
 	// SessionTimeout is how long a broker may miss heartbeats before it is fenced, 3 s if zero. RebalanceInterval is how
 	// often leadership moves back to the preferred replicas, never if zero.
-	SessionTimeout, PreferEvery time.Duration
+	SessionTimeout, RebalanceInterval time.Duration
 }
 
 // Controller manages the metadata on one node. It is safe for concurrent use.
@@ -165,7 +165,7 @@ func (c *Controller) Ready() <-chan struct{} { return c.ready }
 func (c *Controller) Image() *metadata.Image { return c.published.Load().image }
 
 // BrokerEpoch returns this node's broker epoch, or 0 before it is registered.
-func (c *Controller) Life() int64 { return c.brokerEpoch.Load() }
+func (c *Controller) BrokerEpoch() int64 { return c.brokerEpoch.Load() }
 
 // Change commits a command on behalf of a client, and returns once it is applied on this node and visible in Image. Since
 // the client may contact any broker next, it also waits for the other brokers, except those that do not respond. It returns
@@ -272,7 +272,7 @@ func (c *Controller) tryPropose(ctx context.Context, r *running, cmd metadata.Co
 	if err != nil {
 		return metadata.Result{}, err
 	}
-	var resp peer.Proposed
+	var resp peer.ProposeResponse
 	err = c.o.Peers.Call(ctx, at, peer.KeyPropose, peer.Propose{ForLeader: r.node.ForLeader(), Entry: entry}, &resp)
 	switch {
 	case errors.Is(err, peer.ErrUnreachable):

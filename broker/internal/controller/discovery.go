@@ -101,8 +101,8 @@ func (c *Controller) AddressOf(node int32) string {
 }
 
 // identity returns the NodeInfo that this node announces.
-func (c *Controller) identity(r *running) peer.Introduction {
-	return peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.incarnation, Addresses: r.addresses}
+func (c *Controller) identity(r *running) peer.NodeInfo {
+	return peer.NodeInfo{Node: c.o.NodeID, Cluster: c.o.ClusterID, Incarnation: c.incarnation, Addresses: r.addresses}
 }
 
 // announce announces this node at the given addresses, and at any new member addresses that the responses contain.
@@ -145,8 +145,8 @@ func (c *Controller) announce(ctx context.Context, r *running, at []string) erro
 func (c *Controller) announceAt(ctx context.Context, r *running, client *peer.Client, address string) (next []string, err error) {
 	limited, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
-	var other peer.Introduction
-	if err := client.Call(limited, address, peer.KeyIntroduce, c.identity(r), &other); err != nil || !c.isPeer(&other) {
+	var other peer.NodeInfo
+	if err := client.Call(limited, address, peer.KeyIdentify, c.identity(r), &other); err != nil || !c.isPeer(&other) {
 		return nil, err
 	}
 	_ = c.locate(ctx, r, &other) // a duplicate gets this error when it announces itself
@@ -160,14 +160,14 @@ func (c *Controller) announceAt(ctx context.Context, r *running, client *peer.Cl
 }
 
 // isPeer reports whether other is a different node of this cluster.
-func (c *Controller) isPeer(other *peer.Introduction) bool {
+func (c *Controller) isPeer(other *peer.NodeInfo) bool {
 	return other.Cluster == c.o.ClusterID && other.Node != c.o.NodeID && !other.Empty
 }
 
 // locate finds the address at which this node can reach a process that has announced itself. It returns an error if
 // another process is already running as that node.
-func (c *Controller) locate(ctx context.Context, r *running, other *peer.Introduction) error {
-	if len(other.Addresses) == 0 || r.node.HasAddress(other.Node, other.Life) { // older versions send no addresses
+func (c *Controller) locate(ctx context.Context, r *running, other *peer.NodeInfo) error {
+	if len(other.Addresses) == 0 || r.node.HasAddress(other.Node, other.Incarnation) { // older versions send no addresses
 		return nil
 	}
 	current := ""
@@ -183,13 +183,13 @@ func (c *Controller) locate(ctx context.Context, r *running, other *peer.Introdu
 		}
 		switch info, ok := c.probe(ctx, address, timeout); {
 		case !ok || info.Cluster != c.o.ClusterID || info.Node != other.Node || info.Empty:
-		case info.Life != other.Life:
+		case info.Incarnation != other.Incarnation:
 			return duplicateError(other.Node, address)
 		default:
 			if address != current && current != "" {
 				c.o.Logger.Info("a broker has a new address", slog.Int("node", int(other.Node)), slog.String("address", address))
 			}
-			r.node.SetAddress(other.Node, other.Life, address)
+			r.node.SetAddress(other.Node, other.Incarnation, address)
 			return nil
 		}
 	}
@@ -197,22 +197,22 @@ func (c *Controller) locate(ctx context.Context, r *running, other *peer.Introdu
 }
 
 // probe asks the node at an address to identify itself.
-func (c *Controller) probe(ctx context.Context, address string, timeout time.Duration) (info peer.Introduction, ok bool) {
+func (c *Controller) probe(ctx context.Context, address string, timeout time.Duration) (info peer.NodeInfo, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	ok = address != "" && c.o.Peers.Call(ctx, address, peer.KeyIntroduce, struct{}{}, &info) == nil
+	ok = address != "" && c.o.Peers.Call(ctx, address, peer.KeyIdentify, struct{}{}, &info) == nil
 	return info, ok
 }
 
 // HandleIdentify returns this node's identity. If the caller announces itself, it is located first.
-func (c *Controller) Introduce(ctx context.Context, caller peer.Introduction) (peer.Introduction, error) {
+func (c *Controller) HandleIdentify(ctx context.Context, caller peer.NodeInfo) (peer.NodeInfo, error) {
 	r := c.running.Load()
 	if r == nil {
-		return peer.Introduction{Node: c.o.NodeID, Cluster: c.o.ClusterID, Life: c.incarnation}, nil
+		return peer.NodeInfo{Node: c.o.NodeID, Cluster: c.o.ClusterID, Incarnation: c.incarnation}, nil
 	}
 	if c.isPeer(&caller) {
 		if err := c.locate(ctx, r, &caller); err != nil {
-			return peer.Introduction{}, err
+			return peer.NodeInfo{}, err
 		}
 	}
 	self := c.identity(r)
@@ -229,7 +229,7 @@ func (c *Controller) checkUnique(ctx context.Context, r *running) error {
 			continue
 		}
 		other, ok := c.probe(ctx, string(s.Address), probeTimeout)
-		if ok && other.Node == c.o.NodeID && other.Cluster == c.o.ClusterID && other.Life != c.incarnation {
+		if ok && other.Node == c.o.NodeID && other.Cluster == c.o.ClusterID && other.Incarnation != c.incarnation {
 			return duplicateError(c.o.NodeID, string(s.Address))
 		}
 	}

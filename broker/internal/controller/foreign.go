@@ -25,7 +25,7 @@ type Claim struct {
 }
 
 // HandleRaft handles a Raft RPC from another node.
-func (c *Controller) Raft(ctx context.Context, q peer.Raft) (json.RawMessage, error) {
+func (c *Controller) HandleRaft(ctx context.Context, q peer.Raft) (json.RawMessage, error) {
 	r := c.running.Load()
 	if r == nil {
 		return nil, fmt.Errorf("the node is starting: %w", kerr.NotController)
@@ -52,12 +52,12 @@ func (c *Controller) Raft(ctx context.Context, q peer.Raft) (json.RawMessage, er
 // reportClaim reports a request from another metadata log.
 func (c *Controller) reportClaim(r *running, q *peer.Raft) {
 	var header raft.RPCHeader
-	if json.Unmarshal(q.Request, &header) == nil && len(header.Addr) > 0 && c.o.Claimed != nil {
+	if json.Unmarshal(q.Request, &header) == nil && len(header.Addr) > 0 && c.o.OnClaim != nil {
 		claim := Claim{Cluster: q.Cluster, Caller: string(header.Addr), Node: -1, Alone: len(r.node.Servers()) == 1}
 		if q.To != nil {
 			claim.Node = *q.To
 		}
-		c.o.Claimed(claim)
+		c.o.OnClaim(claim)
 	}
 }
 

@@ -123,7 +123,7 @@ func (c *Controller) checkCaller(ctx context.Context, r *running, caller raft.RP
 func (c *Controller) compareWith(ctx context.Context, r *running, leader, incarnation string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout) // the caller may time out and retry
 	defer cancel()
-	var resp peer.Heard
+	var resp peer.HeartbeatResponse
 	req := peer.Heartbeat{ForLeader: peer.ForLeader{Leader: incarnation}, Node: c.o.NodeID, Position: r.stored, IfReady: true}
 	err := c.o.Peers.Call(ctx, leader, peer.KeyHeartbeat, req, &resp)
 	if err == nil && resp.Forked {
@@ -155,7 +155,7 @@ func (c *Controller) leaveFork(ctx context.Context, r *running) error {
 		}
 		limited, cancel := context.WithTimeout(ctx, appendTimeout)
 		join := peer.Join{ForLeader: r.node.ForLeader(), Node: c.o.NodeID, Address: string(r.node.Self().Address), Level: metadata.Level}
-		err := c.o.Peers.Call(limited, at, peer.KeyJoin, join, new(peer.Joined))
+		err := c.o.Peers.Call(limited, at, peer.KeyJoin, join, new(peer.JoinResponse))
 		cancel()
 		if err == nil {
 			return &ForkError{Leader: at}

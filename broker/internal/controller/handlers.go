@@ -17,22 +17,22 @@ import (
 // This file handles requests from other nodes.
 
 // HandlePropose commits a command forwarded by another node, if this node is the leader.
-func (c *Controller) Take(ctx context.Context, q peer.Propose) (peer.Proposed, error) {
+func (c *Controller) HandlePropose(ctx context.Context, q peer.Propose) (peer.ProposeResponse, error) {
 	cmd, err := metadata.Decode(q.Entry)
 	if err != nil {
-		return peer.Proposed{}, fmt.Errorf("%w: %w", kerr.InvalidRequest, err)
+		return peer.ProposeResponse{}, fmt.Errorf("%w: %w", kerr.InvalidRequest, err)
 	}
 	r, err := c.checkLeaderFor(q.ForLeader)
 	if err != nil {
-		return peer.Proposed{}, err
+		return peer.ProposeResponse{}, err
 	}
 	result, err := c.commitAsLeader(ctx, r, cmd)
 	if err != nil {
-		return peer.Proposed{}, err
+		return peer.ProposeResponse{}, err
 	}
-	resp := peer.Proposed{Index: result.Index, First: result.First, Err: peer.Refused(result.Err)}
+	resp := peer.ProposeResponse{Index: result.Index, First: result.First, Err: peer.NewRefusal(result.Err)}
 	for _, item := range result.Items {
-		resp.Items = append(resp.Items, peer.Refused(item))
+		resp.Items = append(resp.Items, peer.NewRefusal(item))
 	}
 	return resp, nil
 }
@@ -66,10 +66,10 @@ func (c *Controller) Quorum(ctx context.Context) (peer.Quorum, error) {
 	now := c.o.Env.Clock.Now().UnixMilli()
 	q := peer.Quorum{Leader: c.o.NodeID, Term: int32(r.node.CurrentTerm()), Index: int64(r.node.CommitIndex())}
 	for _, s := range all {
-		m := peer.Member{Node: raftnode.NodeOf(s.ID), Address: string(s.Address), Votes: s.Suffrage == raft.Voter, Index: q.Index, Heard: now, CaughtUp: now}
+		m := peer.Member{Node: raftnode.NodeOf(s.ID), Address: string(s.Address), Votes: s.Suffrage == raft.Voter, Index: q.Index, LastContact: now, CaughtUp: now}
 		if s.ID != r.node.Self().ID {
 			seen := r.node.Contact(s.ID)
-			m.Index, m.Heard, m.CaughtUp = int64(seen.Last), unixMillis(seen.At), unixMillis(seen.CaughtUp)
+			m.Index, m.LastContact, m.CaughtUp = int64(seen.Last), unixMillis(seen.At), unixMillis(seen.CaughtUp)
 		}
 		q.Nodes = append(q.Nodes, m)
 	}

@@ -60,7 +60,7 @@ func (c *Controller) leaderLoop(ctx context.Context, r *running) error {
 				c.proposeBestEffort(ctx, r, metadata.ElectLeaders{Unclean: true, Partitions: lost})
 			}
 		}
-		if c.o.PreferEvery > 0 && now.Sub(lastRebalance) >= c.o.PreferEvery {
+		if c.o.RebalanceInterval > 0 && now.Sub(lastRebalance) >= c.o.RebalanceInterval {
 			lastRebalance = now
 			c.electPreferred(ctx, r, image)
 		}
@@ -94,12 +94,12 @@ func (c *Controller) fenceExpired(ctx context.Context, r *running, image *metada
 func (c *Controller) probeBroker(ctx context.Context, r *running, b metadata.Broker) {
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
-	var there peer.Introduction
-	err := c.o.Peers.Call(ctx, r.brokerAddress(&b), peer.KeyIntroduce, struct{}{}, &there)
+	var there peer.NodeInfo
+	err := c.o.Peers.Call(ctx, r.brokerAddress(&b), peer.KeyIdentify, struct{}{}, &there)
 	replaced := err == nil && (there.Empty || there.Node != b.ID || there.Cluster != c.o.ClusterID)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tracker.Probed(b.ID, b.Epoch, replaced || peer.Gone(err))
+	r.tracker.Probed(b.ID, b.Epoch, replaced || peer.IsGone(err))
 }
 
 // electPreferred moves leadership back to the preferred replica of each partition.
@@ -172,12 +172,12 @@ func (c *Controller) removed(image *metadata.Image, epoch int64) bool {
 var errRemoved = errors.New("this broker was removed from its cluster while it was offline; restart it to rejoin")
 
 // HasLease reports whether this broker holds a valid lease, so that no other broker can have taken over without its knowledge.
-func (c *Controller) Sure() bool {
+func (c *Controller) HasLease() bool {
 	return len(c.Image().Brokers()) < 2 || c.lease.Valid(c.o.Env.Clock.Now())
 }
 
 // sendHeartbeat sends a heartbeat to the leader. With epoch 0, it only queries the current index.
-func (c *Controller) sendHeartbeat(ctx context.Context, r *running, epoch int64) (resp peer.Heard, err error) {
+func (c *Controller) sendHeartbeat(ctx context.Context, r *running, epoch int64) (resp peer.HeartbeatResponse, err error) {
 	req := peer.Heartbeat{ForLeader: r.node.ForLeader(), Node: c.o.NodeID, Epoch: epoch, Position: c.position(r)}
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
@@ -188,7 +188,7 @@ func (c *Controller) sendHeartbeat(ctx context.Context, r *running, epoch int64)
 	case at == "":
 		return resp, errNoLeader
 	case self:
-		resp, err = c.Hear(ctx, req)
+		resp, err = c.HandleHeartbeat(ctx, req)
 	default:
 		err = c.o.Peers.Call(ctx, at, peer.KeyHeartbeat, req, &resp)
 	}
@@ -232,7 +232,7 @@ func (c *Controller) Leave(ctx context.Context) (left bool, err error) {
 func (c *Controller) allKnowCommitted(r *running, index int64) bool {
 	image := c.Image()
 	return !slices.ContainsFunc(r.node.Servers(), func(s raft.Server) bool {
-		return image.InService(raftnode.NodeOf(s.ID)) && r.node.Contact(s.ID).Committed < uint64(index)
+		return image.Unfenced(raftnode.NodeOf(s.ID)) && r.node.Contact(s.ID).Committed < uint64(index)
 	})
 }
 

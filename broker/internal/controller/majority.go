@@ -83,8 +83,8 @@ func (c *Controller) checkMajority(ctx context.Context, r *running) (lost string
 			continue
 		}
 		probes.Go(func() {
-			var other peer.Introduction
-			err := c.o.Peers.Call(ctx, r.node.AddressOf(raftnode.NodeOf(s.ID), string(s.Address)), peer.KeyIntroduce, struct{}{}, &other)
+			var other peer.NodeInfo
+			err := c.o.Peers.Call(ctx, r.node.AddressOf(raftnode.NodeOf(s.ID), string(s.Address)), peer.KeyIdentify, struct{}{}, &other)
 			responded.Store(err == nil && c.isPeer(&other)) // an empty node cannot vote
 		})
 	}

@@ -42,7 +42,7 @@ func (c *Controller) reconcileVoters(r *running, image *metadata.Image) error {
 			voters++
 			continue
 		}
-		if seen := r.node.Contact(s.ID); image.InService(raftnode.NodeOf(s.ID)) && now.Sub(seen.CaughtUp) < maxPromotionLag {
+		if seen := r.node.Contact(s.ID); image.Unfenced(raftnode.NodeOf(s.ID)) && now.Sub(seen.CaughtUp) < maxPromotionLag {
 			ready = append(ready, s)
 		}
 	}
@@ -134,7 +134,7 @@ func (c *Controller) requestRejoin(ctx context.Context, r *running, at string) e
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
 	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Rejoin: true, Level: metadata.Level, Position: c.position(r)}
-	err := c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.Joined))
+	err := c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.JoinResponse))
 	if err == nil {
 		r.readmitted.Store(true)
 	}
@@ -143,7 +143,7 @@ func (c *Controller) requestRejoin(ctx context.Context, r *running, at string) e
 
 // HandleJoin adds a node to the cluster. A node that returns without its disk has forgotten how it voted, so it starts as
 // a non-voter.
-func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined, err error) {
+func (c *Controller) HandleJoin(ctx context.Context, j peer.Join) (joined peer.JoinResponse, err error) {
 	r, err := c.checkLeaderFor(j.ForLeader)
 	if err == nil {
 		return c.admit(ctx, r, j)
@@ -160,37 +160,37 @@ func (c *Controller) Admit(ctx context.Context, j peer.Join) (joined peer.Joined
 }
 
 // admit is HandleJoin on the leader. It rejects a node whose binary is too old to register, since it could not read the log.
-func (c *Controller) admit(ctx context.Context, r *running, j peer.Join) (peer.Joined, error) {
+func (c *Controller) admit(ctx context.Context, r *running, j peer.Join) (peer.JoinResponse, error) {
 	image, err := c.currentImage(ctx, r)
 	if err == nil {
 		err = image.CheckBinary(max(j.Level, metadata.BaseLevel))
 	}
 	if err != nil {
-		return peer.Joined{}, err
+		return peer.JoinResponse{}, err
 	}
 	// An unlisted node was either removed, or this node was restored from before it joined. In the latter case it must keep its log.
 	if follows, err := c.follows(ctx, r, j.Position); err != nil || !follows {
-		return peer.Joined{}, cmp.Or[error](err, metadata.Refuse(kerr.InconsistentClusterID,
+		return peer.JoinResponse{}, cmp.Or[error](err, metadata.Refuse(kerr.InconsistentClusterID,
 			"broker %d has older metadata than node %d, as after a restore from a backup", c.o.NodeID, j.Node))
 	}
 	return c.addMember(r, image, j)
 }
 
 // addMember adds a node as a non-voter.
-func (c *Controller) addMember(r *running, image *metadata.Image, j peer.Join) (peer.Joined, error) {
+func (c *Controller) addMember(r *running, image *metadata.Image, j peer.Join) (peer.JoinResponse, error) {
 	all := r.node.Servers()
 	chosen := j.Node < 0
 	if chosen {
 		j.Node = freeID(all, image, j.Address)
 	}
-	joined := peer.Joined{Node: j.Node, Cluster: c.o.ClusterID}
+	joined := peer.JoinResponse{Node: j.Node, Cluster: c.o.ClusterID}
 	at := slices.IndexFunc(all, func(s raft.Server) bool { return s.ID == raftnode.ID(j.Node) })
 	b, registered := image.Broker(j.Node)
 	switch {
 	case registered && !b.Fenced && chosen:
-		return peer.Joined{}, metadata.Refuse(kerr.DuplicateBrokerRegistration, "%s is the address of broker %d, which is running; give this node its own in listeners or advertised.listeners", j.Address, j.Node)
+		return peer.JoinResponse{}, metadata.Refuse(kerr.DuplicateBrokerRegistration, "%s is the address of broker %d, which is running; give this node its own in listeners or advertised.listeners", j.Address, j.Node)
 	case registered && !b.Fenced:
-		return peer.Joined{}, metadata.Refuse(kerr.DuplicateBrokerRegistration, "node.id=%d is in use by the broker at %s; give this node another one", j.Node, b.Peer)
+		return peer.JoinResponse{}, metadata.Refuse(kerr.DuplicateBrokerRegistration, "node.id=%d is in use by the broker at %s; give this node another one", j.Node, b.Peer)
 	case at >= 0 && j.Rejoin:
 		return joined, nil // it is still a member with its vote, and the leader will contact it
 	case at >= 0 && !registered:
@@ -200,12 +200,12 @@ func (c *Controller) addMember(r *running, image *metadata.Image, j peer.Join) (
 		return joined, updateAddress(r, all[at], j.Address)
 	case at >= 0:
 		if err := r.node.RemoveServer(raftnode.ID(j.Node), 0, appendTimeout).Error(); err != nil {
-			return peer.Joined{}, proposalError(err)
+			return peer.JoinResponse{}, proposalError(err)
 		}
 	}
 	added := r.node.AddNonvoter(raftnode.ID(j.Node), raft.ServerAddress(j.Address), 0, appendTimeout)
 	if err := added.Error(); err != nil {
-		return peer.Joined{}, proposalError(err)
+		return peer.JoinResponse{}, proposalError(err)
 	}
 	joined.Index = added.Index()
 	return joined, nil
@@ -240,7 +240,7 @@ func freeID(all []raft.Server, image *metadata.Image, address string) int32 {
 }
 
 // IsLeader reports whether this node leads the metadata log.
-func (c *Controller) Leads() bool {
+func (c *Controller) IsLeader() bool {
 	_, err := c.checkLeader()
 	return err == nil
 }

@@ -28,7 +28,7 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, s.Close()) }()
 	o := raftnode.Options{
 		ID: c.o.NodeID, Address: fmt.Sprint("node-", c.o.NodeID), ClusterID: c.o.ClusterID, Clock: c.o.Env.Clock, Logger: c.o.Logger,
-		Incarnation: c.incarnation, Peers: c.o.Peers, ConfiguredAddress: c.o.Known, Voters: c.o.Found, Member: c.o.Member, JoinedAt: c.o.JoinedAt,
+		Incarnation: c.incarnation, Peers: c.o.Peers, ConfiguredAddress: c.o.ConfiguredAddress, Voters: c.o.BootstrapVoters, Member: c.o.Member, JoinedAt: c.o.JoinedAt,
 	}
 	r := &running{stores: s, machine: newFSM(c.o.Logger, c.onApplied, failed), unique: make(chan struct{}), checkLock: env.NewTurn()}
 	r.tracker.SessionTimeout = c.o.SessionTimeout

@@ -113,7 +113,7 @@ func (l *fakeLog) Committed(context.Context, int64) error {
 	return l.commitErr
 }
 
-func (l *fakeLog) Doubtful() bool { return l.leaseExpired.Load() }
+func (l *fakeLog) LeaseExpired() bool { return l.leaseExpired.Load() }
 
 func (l *fakeLog) StartOffset() int64 { return l.start }
 

@@ -28,7 +28,7 @@ type Log interface {
 	Committed(ctx context.Context, end int64) error
 
 	// LeaseExpired reports whether another broker may have become the leader without this broker knowing.
-	Doubtful() bool
+	LeaseExpired() bool
 
 	// StartOffset is the first offset that the log may still hold.
 	StartOffset() int64

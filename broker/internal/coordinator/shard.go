@@ -147,7 +147,7 @@ func (s *shard) query(event any) (any, error) {
 	if err := s.checkActive(); err != nil {
 		return nil, err
 	}
-	if s.log.Doubtful() { // a write would fail waiting for the followers, but a read would return stale state
+	if s.log.LeaseExpired() { // a write would fail waiting for the followers, but a read would return stale state
 		return nil, errNotHosted()
 	}
 	return s.machine.Query(event)

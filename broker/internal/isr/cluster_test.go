@@ -20,7 +20,7 @@ type cluster struct {
 	lag            time.Duration
 	images         []*metadata.Image // the newest last
 	brokers        []*broker
-	requests       []metadata.ChangeInSync
+	requests       []metadata.AlterISR
 	late           []*fetch // fetches that their followers abandoned; they may still arrive
 	slow           int32    // a broker that rarely receives metadata updates; -1 for none
 	next           int
@@ -275,9 +275,9 @@ func (c *cluster) proposeISR() {
 		return
 	}
 	v := c.view(b)
-	if want := b.set.ProposeISR(c.now, c.images[b.seen].Life); want != nil {
-		in := metadata.InSync{Topic: metadata.ID{1}, LeaderEpoch: v.LeaderEpoch, PartitionEpoch: v.PartitionEpoch, ISR: want}
-		c.requests = append(c.requests, metadata.ChangeInSync{Broker: b.id, Epoch: b.brokerEpoch, Partitions: []metadata.InSync{in}})
+	if want := b.set.ProposeISR(c.now, c.images[b.seen].BrokerEpoch); want != nil {
+		in := metadata.ISRChange{Topic: metadata.ID{1}, LeaderEpoch: v.LeaderEpoch, PartitionEpoch: v.PartitionEpoch, ISR: want}
+		c.requests = append(c.requests, metadata.AlterISR{Broker: b.id, Epoch: b.brokerEpoch, Partitions: []metadata.ISRChange{in}})
 	}
 }
 

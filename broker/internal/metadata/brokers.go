@@ -161,7 +161,7 @@ func (i *Image) leaveISR(p *Partition, id int32, empty, restored bool) {
 		return registered && other != id
 	})
 	switch {
-	case empty || first(others, i.InService) >= 0:
+	case empty || first(others, i.Unfenced) >= 0:
 		p.ISR = others
 	case !slices.Contains(p.ISR, id) || len(p.Replicas) == 1:
 	case restored && len(p.FormerISR) > 0:
@@ -204,7 +204,7 @@ func (c UnregisterBroker) apply(img *Image, _ int64) (*Image, Result) {
 	switch _, ok := img.Broker(c.ID); {
 	case !ok:
 		return next, Result{Err: Refuse(kerr.BrokerIDNotRegistered, "broker %d is not registered", c.ID)}
-	case img.InService(c.ID):
+	case img.Unfenced(c.ID):
 		return next, Result{Err: Refuse(kerr.InvalidRequest, "broker %d is still running; stop it first", c.ID)}
 	}
 	next.brokers = slices.DeleteFunc(slices.Clone(img.brokers), func(b Broker) bool { return b.ID == c.ID })
@@ -224,13 +224,13 @@ func (i *Image) checkBrokerEpoch(id int32, epoch int64) error {
 }
 
 // Unfenced reports whether a broker is registered and not fenced.
-func (i *Image) InService(id int32) bool {
+func (i *Image) Unfenced(id int32) bool {
 	b, ok := i.Broker(id)
 	return ok && !b.Fenced
 }
 
 // BrokerEpoch returns the epoch of an unfenced broker, or 0 if the broker is fenced or unknown.
-func (i *Image) Life(id int32) int64 {
+func (i *Image) BrokerEpoch(id int32) int64 {
 	if b, ok := i.Broker(id); ok && !b.Fenced {
 		return b.Epoch
 	}

@@ -178,7 +178,7 @@ func commands() []commandDecoder {
 	return []commandDecoder{
 		decoderFor[SetFeatures](), decoderFor[CreateTopics](), decoderFor[DeleteTopics](), decoderFor[CreatePartitions](), decoderFor[SetConfigs](),
 		decoderFor[RegisterBroker](), decoderFor[FenceBroker](), decoderFor[UnfenceBroker](), decoderFor[UnregisterBroker](), decoderFor[AllocateProducerIDs](),
-		decoderFor[ChangeInSync](), decoderFor[ElectLeaders](), decoderFor[Reassign](),
+		decoderFor[AlterISR](), decoderFor[ElectLeaders](), decoderFor[Reassign](),
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // ISRChange is the new ISR that a partition's leader requests.
-type InSync struct {
+type ISRChange struct {
 	Topic     ID    `json:"topic"`
 	Partition int32 `json:"partition"`
 	// LeaderEpoch and PartitionEpoch identify the partition state on which the leader based the request.
@@ -20,13 +20,13 @@ type InSync struct {
 
 // AlterISR changes the ISRs of partitions that a broker leads, like Kafka's AlterPartition. Each partition succeeds or
 // fails independently. If the leader removes itself, another ISR member is elected. A follower may only remove itself.
-type ChangeInSync struct {
-	Broker     int32    `json:"broker"`
-	Epoch      int64    `json:"epoch"` // the requester's broker epoch
-	Partitions []InSync `json:"partitions"`
+type AlterISR struct {
+	Broker     int32       `json:"broker"`
+	Epoch      int64       `json:"epoch"` // the requester's broker epoch
+	Partitions []ISRChange `json:"partitions"`
 }
 
-func (ChangeInSync) kind() string { return "change_in_sync" }
+func (AlterISR) kind() string     { return "change_in_sync" }
 func (ElectLeaders) kind() string { return "elect_leaders" }
 
 // elect updates a partition's ISR and leader to match the unfenced brokers, and reports whether anything changed.
@@ -36,11 +36,11 @@ func (ElectLeaders) kind() string { return "elect_leaders" }
 // one of them returns. Electing another replica would lose records, which unclean allows.
 func (i *Image) elect(p *Partition, unclean bool) bool {
 	changed := false
-	if left := keep(p.ISR, i.InService); len(left) > 0 && len(left) < len(p.ISR) {
+	if left := keep(p.ISR, i.Unfenced); len(left) > 0 && len(left) < len(p.ISR) {
 		i.setISR(p, left)
 		changed = true
 	}
-	eligible := func(id int32) bool { return i.InService(id) && slices.Contains(p.ISR, id) }
+	eligible := func(id int32) bool { return i.Unfenced(id) && slices.Contains(p.ISR, id) }
 	if !eligible(p.Leader) {
 		next := first(p.Replicas, eligible)
 		if unclean && next < 0 {
@@ -72,10 +72,10 @@ func (i *Image) setISR(p *Partition, isr []int32) {
 // uncleanCandidate returns the unfenced replica that an unclean election chooses, or -1. The other replicas will truncate
 // their logs to match it, so a replica that started empty and has not caught up is the last choice.
 func (i *Image) uncleanCandidate(p *Partition) int32 {
-	if id := first(without(without(p.Replicas, p.Emptied), p.Adding), i.InService); id >= 0 && i.allSupport(LevelEmptied) {
+	if id := first(without(without(p.Replicas, p.Emptied), p.Adding), i.Unfenced); id >= 0 && i.allSupport(LevelEmptied) {
 		return id
 	}
-	return first(p.Replicas, i.InService)
+	return first(p.Replicas, i.Unfenced)
 }
 
 // first returns the first id that satisfies f, or -1.
@@ -113,12 +113,12 @@ func (p *Partition) bumpLeaderEpoch() {
 
 // CanElectPreferred reports whether leadership could move back to the preferred replica.
 func (p *Partition) CanElectPreferred(i *Image) bool {
-	return p.Leader >= 0 && p.Leader != p.Replicas[0] && i.InService(p.Replicas[0]) && slices.Contains(p.ISR, p.Replicas[0])
+	return p.Leader >= 0 && p.Leader != p.Replicas[0] && i.Unfenced(p.Replicas[0]) && slices.Contains(p.ISR, p.Replicas[0])
 }
 
 // DependsOn reports whether a broker is the leader and only ISR member while another replica is unfenced.
 func (p *Partition) DependsOn(i *Image, id int32) bool {
-	return p.Leader == id && len(p.ISR) == 1 && len(keep(p.Replicas, i.InService)) > 1
+	return p.Leader == id && len(p.ISR) == 1 && len(keep(p.Replicas, i.Unfenced)) > 1
 }
 
 // uncleanEnabled reports whether unclean leader election is enabled for a topic.
@@ -162,12 +162,12 @@ func (t *Topic) withPartitions(partitions []Partition) *Topic {
 	return &next
 }
 
-func (c ChangeInSync) apply(img *Image, _ int64) (*Image, Result) {
+func (c AlterISR) apply(img *Image, _ int64) (*Image, Result) {
 	next := img.edit()
 	if err := img.checkBrokerEpoch(c.Broker, c.Epoch); err != nil {
 		return next, Result{Err: err}
 	}
-	return next, each(c.Partitions, func(want InSync) error { return next.alterISR(c.Broker, want) })
+	return next, each(c.Partitions, func(want ISRChange) error { return next.alterISR(c.Broker, want) })
 }
 
 // lookupPartition returns a topic by its id, and a copy of one of its partitions.
@@ -214,7 +214,7 @@ func removesOnly(isr, want []int32, id int32) bool {
 // follower refresh its metadata although the leader is the same.
 //
 // The epochs are checked first, so that a leader that retries an applied request learns that its state is out of date.
-func (i *Image) alterISR(by int32, want InSync) error {
+func (i *Image) alterISR(by int32, want ISRChange) error {
 	t, p, err := i.lookupPartition(want.Topic, want.Partition)
 	if err != nil {
 		return err
@@ -231,7 +231,7 @@ func (i *Image) alterISR(by int32, want InSync) error {
 		switch {
 		case slices.Contains(want.ISR[:n], id) || !slices.Contains(p.Replicas, id):
 			return Refuse(kerr.InvalidRequest, "the ISR %v of %s-%d is not a subset of its replicas %v", want.ISR, t.Name, want.Partition, p.Replicas)
-		case !i.InService(id):
+		case !i.Unfenced(id):
 			return Refuse(kerr.IneligibleReplica, "broker %d is fenced", id)
 		}
 	}
@@ -254,7 +254,7 @@ type ElectLeaders struct {
 func (i *Image) Leaderless() (all []PartitionID) {
 	for _, t := range i.Topics() {
 		for n := range t.Partitions {
-			if p := &t.Partitions[n]; p.Leader < 0 && first(p.Replicas, i.InService) >= 0 && i.uncleanEnabled(t) {
+			if p := &t.Partitions[n]; p.Leader < 0 && first(p.Replicas, i.Unfenced) >= 0 && i.uncleanEnabled(t) {
 				all = append(all, PartitionID{Topic: t.ID, Partition: int32(n)})
 			}
 		}
@@ -288,7 +288,7 @@ func (i *Image) electOne(id PartitionID, unclean bool) error {
 		if !i.elect(&p, true) {
 			return Refuse(kerr.EligibleLeadersNotAvailable, "no replica of %s-%d is online: start a broker that holds one, or, if all are lost, delete the topic and create it again", t.Name, id.Partition)
 		}
-	case !i.InService(preferred) || !slices.Contains(p.ISR, preferred):
+	case !i.Unfenced(preferred) || !slices.Contains(p.ISR, preferred):
 		return Refuse(kerr.PreferredLeaderNotAvailable, "broker %d, the preferred leader of %s-%d, is fenced or not in the ISR", preferred, t.Name, id.Partition)
 	default:
 		p.Leader = preferred

@@ -36,8 +36,8 @@ func TestUncleanElectionCandidate(t *testing.T) {
 			}
 			inSync := func(isr ...int32) {
 				p, _ := img.Partition("t", 0)
-				want := metadata.InSync{Topic: id.Topic, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: isr}
-				apply(metadata.ChangeInSync{Broker: 1, Epoch: img.Life(1), Partitions: []metadata.InSync{want}})
+				want := metadata.ISRChange{Topic: id.Topic, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: isr}
+				apply(metadata.AlterISR{Broker: 1, Epoch: img.BrokerEpoch(1), Partitions: []metadata.ISRChange{want}})
 			}
 			register(1, metadata.Level-c.older)
 			register(2, metadata.Level)
@@ -55,9 +55,9 @@ func TestUncleanElectionCandidate(t *testing.T) {
 			}
 			inSync(1)
 			if c.alone {
-				apply(metadata.FenceBroker{ID: 3, Epoch: img.Life(3)})
+				apply(metadata.FenceBroker{ID: 3, Epoch: img.BrokerEpoch(3)})
 			}
-			apply(metadata.FenceBroker{ID: 1, Epoch: img.Life(1)})
+			apply(metadata.FenceBroker{ID: 1, Epoch: img.BrokerEpoch(1)})
 			apply(metadata.ElectLeaders{Unclean: true, Partitions: []metadata.PartitionID{id}})
 			if p, _ := img.Partition("t", 0); p.Leader != c.want {
 				t.Errorf("broker %d leads, not %d", p.Leader, c.want)

@@ -117,7 +117,7 @@ func (SetConfigs) level() int16       { return BaseLevel }
 func (FenceBroker) level() int16      { return BaseLevel }
 func (UnfenceBroker) level() int16    { return BaseLevel }
 func (UnregisterBroker) level() int16 { return BaseLevel }
-func (ChangeInSync) level() int16     { return BaseLevel }
+func (AlterISR) level() int16         { return BaseLevel }
 func (ElectLeaders) level() int16     { return BaseLevel }
 
 func (c SetFeatures) level() int16 {

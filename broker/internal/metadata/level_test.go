@@ -83,15 +83,15 @@ func (c *cluster) partition() *metadata.Partition {
 func (c *cluster) fence(ids ...int32) {
 	c.Helper()
 	for _, id := range ids {
-		c.must(metadata.FenceBroker{ID: id, Epoch: c.img.Life(id)})
+		c.must(metadata.FenceBroker{ID: id, Epoch: c.img.BrokerEpoch(id)})
 	}
 }
 
 func (c *cluster) setISR(isr ...int32) {
 	c.Helper()
 	p := c.partition()
-	want := metadata.InSync{Topic: topicT, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: isr}
-	c.must(metadata.ChangeInSync{Broker: p.Leader, Epoch: c.img.Life(p.Leader), Partitions: []metadata.InSync{want}})
+	want := metadata.ISRChange{Topic: topicT, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: isr}
+	c.must(metadata.AlterISR{Broker: p.Leader, Epoch: c.img.BrokerEpoch(p.Leader), Partitions: []metadata.ISRChange{want}})
 }
 
 func TestClusterLevelRequiresAllBrokers(t *testing.T) {

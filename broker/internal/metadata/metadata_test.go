@@ -161,8 +161,8 @@ func commands() *rapid.Generator[metadata.Command] {
 		case 7:
 			return metadata.UnfenceBroker{ID: rapid.Int32Range(0, 3).Draw(t, "broker"), Epoch: rapid.Int64Range(0, 25).Draw(t, "epoch")}
 		case 8:
-			want := metadata.InSync{Topic: id.Draw(t, "id"), Partition: rapid.Int32Range(0, 3).Draw(t, "partition"), PartitionEpoch: rapid.Int32Range(0, 3).Draw(t, "partition epoch"), ISR: rapid.SliceOfN(rapid.Int32Range(0, 3), 0, 3).Draw(t, "isr")}
-			return metadata.ChangeInSync{Broker: rapid.Int32Range(0, 3).Draw(t, "broker"), Epoch: rapid.Int64Range(0, 25).Draw(t, "epoch"), Partitions: []metadata.InSync{want}}
+			want := metadata.ISRChange{Topic: id.Draw(t, "id"), Partition: rapid.Int32Range(0, 3).Draw(t, "partition"), PartitionEpoch: rapid.Int32Range(0, 3).Draw(t, "partition epoch"), ISR: rapid.SliceOfN(rapid.Int32Range(0, 3), 0, 3).Draw(t, "isr")}
+			return metadata.AlterISR{Broker: rapid.Int32Range(0, 3).Draw(t, "broker"), Epoch: rapid.Int64Range(0, 25).Draw(t, "epoch"), Partitions: []metadata.ISRChange{want}}
 		default:
 			return metadata.SetFeatures{Features: map[string]int16{key.Draw(t, "feature"): rapid.Int16Range(-1, 3).Draw(t, "level")}}
 		}
@@ -537,9 +537,9 @@ func TestBulkISRChangeCopiesTopicOnce(t *testing.T) {
 	const all = 2000
 	assignments := slices.Repeat([][]int32{{0, 1}}, all)
 	before, _ := metadata.ApplyCommand(img, 3, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", ID: metadata.ID{1}, Assignments: assignments}}})
-	change := metadata.ChangeInSync{Broker: 0, Epoch: 1}
+	change := metadata.AlterISR{Broker: 0, Epoch: 1}
 	for i := range int32(all) {
-		change.Partitions = append(change.Partitions, metadata.InSync{Topic: metadata.ID{1}, Partition: i, ISR: []int32{0}})
+		change.Partitions = append(change.Partitions, metadata.ISRChange{Topic: metadata.ID{1}, Partition: i, ISR: []int32{0}})
 	}
 	var memBefore, done runtime.MemStats
 	runtime.ReadMemStats(&memBefore)

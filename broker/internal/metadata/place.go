@@ -42,7 +42,7 @@ func (i *Image) Place(partitions, factor int32, start uint32) ([][]int32, error)
 
 // IncreaseReplication returns the reassignments that raise a topic's replication factor. Partitions keep their replicas
 // and get new ones on the next unfenced brokers. It returns nil if there is nothing to do or replicas are already being added.
-func (i *Image) Widen(t *Topic, factor int32) []Reassignment {
+func (i *Image) IncreaseReplication(t *Topic, factor int32) []Reassignment {
 	factor = min(factor, i.LiveBrokers())
 	var all []Reassignment
 	for n := range t.Partitions {

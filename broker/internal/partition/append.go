@@ -135,7 +135,7 @@ func (p *Partition) appendLocked(b record.Batch, r AppendRequest, c *Config, now
 
 // write appends a validated batch to the log and applies the effects of markers. The caller holds the mutex.
 func (p *Partition) write(b record.Batch, r AppendRequest) (first, last int64, err error) {
-	if err := p.log.Room(r.Internal); err != nil {
+	if err := p.log.CheckWritable(r.Internal); err != nil {
 		p.diskFull = true
 		return -1, -1, err
 	}
@@ -181,7 +181,7 @@ func (p *Partition) leaseExpired() bool {
 
 // LeaseExpired reports whether another broker may have become the leader. A reader that finds no records must then
 // assume that the other broker may have more.
-func (p *Partition) Doubtful() bool {
+func (p *Partition) LeaseExpired() bool {
 	if p.hasLease == nil || p.hasLease() {
 		return false
 	}

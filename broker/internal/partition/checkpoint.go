@@ -87,11 +87,11 @@ func (p *Partition) ResetToCheckpoint(epoch int32, c Checkpoint) error {
 	if end < p.log.EndOffset() {
 		p.log.CheckHeaders(end)
 	}
-	err := p.runTruncation(epoch, func(log commitlog.Resting) error {
+	err := p.runTruncation(epoch, func(log commitlog.Quiesced) error {
 		if err := p.truncateLog(log, end, lost); err != nil { // a log can only restart beyond its end
 			return err
 		}
-		if err := log.BeginAt(c.Offset, c.Producers); err != nil {
+		if err := log.ResetTo(c.Offset, c.Producers); err != nil {
 			return err
 		}
 		p.hw.Store(c.Offset)

@@ -15,7 +15,7 @@ func (p *Partition) AwaitEpoch(ctx context.Context, epoch int32, timeout time.Du
 	timedOut := make(chan struct{})
 	timer := p.env.Clock.AfterFunc(timeout, func() { close(timedOut) })
 	defer timer.Stop()
-	for p.Expects(epoch) {
+	for p.IsFutureEpoch(epoch) {
 		select {
 		case <-changed:
 		case <-timedOut:
@@ -27,7 +27,7 @@ func (p *Partition) AwaitEpoch(ctx context.Context, epoch int32, timeout time.Du
 }
 
 // IsFutureEpoch reports whether a leader epoch is later than the one that this broker knows.
-func (p *Partition) Expects(epoch int32) bool {
+func (p *Partition) IsFutureEpoch(epoch int32) bool {
 	current, _ := p.leadership()
 	return epoch > current
 }

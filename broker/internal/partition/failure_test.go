@@ -75,7 +75,7 @@ func TestFullDiskRejectsAppendsAndRecovers(t *testing.T) {
 		t.Fatal("reads must still work", n)
 	}
 	fs.SetCapacity(0)
-	if err := r.dir.MakeRoom(); err != nil {
+	if err := r.dir.ReclaimSpace(); err != nil {
 		t.Fatal(err)
 	}
 	if a := r.append(idempotent(5, next, 1)); a.err != nil || a.r.BaseOffset != int64(next) {

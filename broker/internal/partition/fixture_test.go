@@ -91,7 +91,7 @@ func (r *fixture) open(path string) {
 	if r.log, err = r.dir.Open(o.Topic, o.Index, o.TopicID, c, o.Producers); err != nil {
 		r.t.Fatal(err)
 	}
-	r.dir.Recovered()
+	r.dir.MarkRecovered()
 	o.Log = r.log
 	r.p = partition.New(o)
 	r.epoch++

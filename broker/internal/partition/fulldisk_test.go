@@ -122,7 +122,7 @@ func TestTransactionLeavesNoGapOnFullDisk(t *testing.T) {
 		b := inTxnOf(record.Producer{ID: 5, Sequence: sequence}, "x")
 		v := r.p.AppendVerified(b, partition.AppendRequest{Acks: 1, CurrentEpoch: -1, ProduceVersion: 12}, &got)
 		if v != nil {
-			v.Answer(nil)
+			v.Complete(nil)
 		}
 		return v, got.only(t).err
 	}
@@ -134,7 +134,7 @@ func TestTransactionLeavesNoGapOnFullDisk(t *testing.T) {
 		t.Fatalf("on a full disk: %v, verification started: %v", err, v != nil)
 	}
 	fs.SetCapacity(0)
-	if err := r.dir.MakeRoom(); err != nil {
+	if err := r.dir.ReclaimSpace(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := send(1); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {

@@ -98,7 +98,7 @@ func (p *Partition) EpochEnd(currentEpoch, epoch int32) (int32, int64, error) {
 		return -1, -1, err
 	}
 	found, end := p.log.EpochEnd(epoch)
-	if (end < 0 || end >= p.log.EndOffset()) && p.Doubtful() {
+	if (end < 0 || end >= p.log.EndOffset()) && p.LeaseExpired() {
 		return -1, -1, p.notLeading() // a consumer would mistake the new leader's later records for truncated ones
 	}
 	return found, end, nil
@@ -108,7 +108,7 @@ func (p *Partition) EpochEnd(currentEpoch, epoch int32) (int32, int64, error) {
 const maxConcurrentDeletes = 128
 
 // DeleteConcurrently calls f concurrently for each index below deletions, and waits for all calls.
-func SideBySide(deletions int, f func(i int)) {
+func DeleteConcurrently(deletions int, f func(i int)) {
 	var deleting errgroup.Group
 	deleting.SetLimit(maxConcurrentDeletes)
 	for i := range deletions {

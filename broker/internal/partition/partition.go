@@ -163,11 +163,11 @@ func New(o Options) *Partition {
 	p.producers.SetHighWatermark(hw)
 	p.lso.Store(p.stableOffset(hw))
 	p.failed = p.indexAborted()
-	p.stateLost.Store(o.Log.Short() && p.emptied())
+	p.stateLost.Store(o.Log.LostRecords() && p.emptied())
 	p.markersPurged.Store(o.Log.PurgedOffset() > o.Log.EndOffset())
 	p.role.Store(packRole(0, false))
 	o.Log.OnSync(p.onSync)
-	o.Log.SetKeeper(p)
+	o.Log.SetCompactionGuard(p)
 	return p
 }
 
@@ -280,9 +280,9 @@ func (p *Partition) Follow(leader, epoch int32) {
 
 // ProposeISR returns the ISR change that the leader wants, or false if none is needed. brokerEpochOf returns a broker's
 // epoch, or 0 while it is fenced. See isr.Set.ProposeISR.
-func (p *Partition) ProposeISR(brokerEpochOf func(id int32) int64) (metadata.InSync, bool) {
+func (p *Partition) ProposeISR(brokerEpochOf func(id int32) int64) (metadata.ISRChange, bool) {
 	now := p.env.Clock.Now()
-	want := metadata.InSync{Topic: p.id, Partition: p.index}
+	want := metadata.ISRChange{Topic: p.id, Partition: p.index}
 	p.mu.Lock()
 	if _, leads := p.leadership(); leads {
 		want.ISR = p.replicas.ProposeISR(now, brokerEpochOf)

@@ -88,7 +88,7 @@ func (p *Partition) clampPurgedOffset() {
 // Resync empties a follower's log after the leader of an epoch has returned ErrResync.
 func (p *Partition) Resync(epoch int32) error {
 	p.log.CheckHeaders(0)
-	return p.runTruncation(epoch, func(log commitlog.Resting) error {
+	return p.runTruncation(epoch, func(log commitlog.Quiesced) error {
 		p.logger.Warn("replicating the log from scratch: the leader has removed tombstones or markers that this replica may have missed",
 			slog.Int64("end", p.log.EndOffset()))
 		return p.truncateLog(log, 0, false)

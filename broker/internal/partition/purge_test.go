@@ -338,7 +338,7 @@ func TestCheckpointOmitsTransactionWithPurgedMarker(t *testing.T) {
 				a.end(marker(0, record.Commit)) // offset 1, in a new segment
 				time.Sleep(2 * maxLag)
 				a.purge(1)
-				if err := a.dir.Retain(); err != nil {
+				if err := a.dir.ApplyRetention(); err != nil {
 					t.Fatal(err)
 				}
 				c.compact()

@@ -83,7 +83,7 @@ func (p *Partition) readError(offset int64, err error) error {
 // outOfRange returns the error for an offset outside the log. If another broker may have taken over, an offset beyond the
 // end may be valid there, and OFFSET_OUT_OF_RANGE would make the consumer reset its position.
 func (p *Partition) outOfRange(beyond bool) error {
-	if beyond && p.Doubtful() {
+	if beyond && p.LeaseExpired() {
 		return p.notLeading()
 	}
 	return kerr.OffsetOutOfRange
@@ -100,16 +100,16 @@ func (p *Partition) readRange(r ReadRequest, limit int64) (commitlog.Range, erro
 
 // Prefetch loads the data that Read accesses first, for one offset of each partition, into the CPU caches. It takes at
 // most MaxPrefetch partitions. This reduces cache misses for fetches that read many partitions.
-func Touch(ps []*Partition, from []int64) {
-	var logs [Touched]*commitlog.Log
+func Prefetch(ps []*Partition, from []int64) {
+	var logs [MaxPrefetch]*commitlog.Log
 	for i, p := range ps {
 		logs[i] = p.log
 	}
-	commitlog.Touch(logs[:len(ps)], from)
+	commitlog.Prefetch(logs[:len(ps)], from)
 }
 
 // MaxPrefetch is the maximum number of partitions in one Prefetch call.
-const Touched = commitlog.Touched
+const MaxPrefetch = commitlog.MaxPrefetch
 
 // Fetched counts bytes that are sent to a client.
 func (p *Partition) Fetched(bytes int) { p.meter.Fetched(bytes) }

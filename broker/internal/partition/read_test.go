@@ -295,15 +295,15 @@ func TestAwaitCommit(t *testing.T) {
 				r := newFixture(t, nil)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				r.p.CatchUp(ctx, time.Now().Add(time.Second)) // there is nothing to wait for
+				r.p.AwaitCommit(ctx, time.Now().Add(time.Second)) // there is nothing to wait for
 				r.append(batch(3))
 				var caught atomic.Bool
 				go func() {
-					r.p.CatchUp(ctx, time.Now().Add(time.Second))
+					r.p.AwaitCommit(ctx, time.Now().Add(time.Second))
 					caught.Store(true)
 				}()
 				synctest.Wait()
-				if caught.Load() || !r.p.Behind() {
+				if caught.Load() || !r.p.HasUncommitted() {
 					t.Fatal("AwaitCommit returned before the sync")
 				}
 				c.end(r, cancel)
@@ -312,7 +312,7 @@ func TestAwaitCommit(t *testing.T) {
 					t.Fatalf("returned: %v, high watermark %d", caught.Load(), r.p.HighWatermark())
 				}
 				if name != "deadline" && name != "cancelled" {
-					r.p.CatchUp(t.Context(), time.Now().Add(time.Hour)) // must return immediately
+					r.p.AwaitCommit(t.Context(), time.Now().Add(time.Hour)) // must return immediately
 				}
 			})
 		})
@@ -353,7 +353,7 @@ func TestExpireProducersRacesWithRetention(t *testing.T) {
 		}
 		r.sync()
 		retention.Go(func() {
-			if err := r.dir.Retain(); err != nil {
+			if err := r.dir.ApplyRetention(); err != nil {
 				t.Error(err)
 			}
 		})
@@ -376,7 +376,7 @@ func TestRetentionWorksOnAnIdleLogAfterACrash(t *testing.T) {
 	crashed, _ := disk.Crash(env.KeepNothing, 1)
 	r = openFixture(t, crashed, nil)
 	r.log.SetConfig(commitlog.Config{Delete: true, RetentionMs: 1})
-	if err := r.dir.Retain(); err != nil || r.log.StartOffset() != 1 {
+	if err := r.dir.ApplyRetention(); err != nil || r.log.StartOffset() != 1 {
 		t.Errorf("the log starts at %d, want 1: %v", r.log.StartOffset(), err)
 	}
 }

@@ -31,12 +31,12 @@ func (p *Partition) repair(epoch int32, gap int64, known bool) error {
 		return ErrDamaged
 	}
 	p.log.CheckHeaders(gap)
-	return p.runTruncation(epoch, func(log commitlog.Resting) error { return p.truncateLog(log, gap, true) })
+	return p.runTruncation(epoch, func(log commitlog.Quiesced) error { return p.truncateLog(log, gap, true) })
 }
 
 // truncateLog truncates a follower's log at an offset, or at its gap if that is earlier. Records after a gap are always
 // saved, because no leader has compared them with its own log. The caller holds the mutex.
-func (p *Partition) truncateLog(log commitlog.Resting, offset int64, save bool) error {
+func (p *Partition) truncateLog(log commitlog.Quiesced, offset int64, save bool) error {
 	gap, damaged := p.log.Gap()
 	switch {
 	case damaged && p.followerState.InISR:

@@ -141,7 +141,7 @@ func (p *Partition) AppendFromLeader(epoch int32, batches []byte, high, start in
 	}
 	if b, _, err := record.Split(batches); err == nil && b.BaseOffset() < p.log.EndOffset() {
 		p.log.CheckHeaders(b.BaseOffset())
-		return p.runTruncation(epoch, func(log commitlog.Resting) error { // matching logs can end mid-batch only at the leader's log start
+		return p.runTruncation(epoch, func(log commitlog.Quiesced) error { // matching logs can end mid-batch only at the leader's log start
 			return p.truncateLog(log, b.BaseOffset(), p.log.EndOffset() > start && p.mayBeCommitted(b.BaseOffset()))
 		})
 	}
@@ -170,7 +170,7 @@ func (p *Partition) appendReplicated(epoch int32, batches []byte) error {
 	if len(batches) == 0 {
 		return nil
 	}
-	if err := p.log.Room(true); err != nil {
+	if err := p.log.CheckWritable(true); err != nil {
 		p.diskFull = true
 		return err
 	}
@@ -195,7 +195,7 @@ func (p *Partition) appendReplicated(epoch int32, batches []byte) error {
 // may be committed are first saved to -stray files: the leader has lost them, and this may be the last copy.
 func (p *Partition) Truncate(epoch int32, at isr.Tail) error {
 	p.log.CheckHeaders(isr.TruncationOffset(p.log, p.log.EndOffset(), at))
-	return p.runTruncation(epoch, func(log commitlog.Resting) error {
+	return p.runTruncation(epoch, func(log commitlog.Quiesced) error {
 		end := isr.TruncationOffset(p.log, p.log.EndOffset(), at)
 		return p.truncateLog(log, end, p.mayBeCommitted(end))
 	})
@@ -210,8 +210,8 @@ func (p *Partition) mayBeCommitted(offset int64) bool {
 }
 
 // runTruncation calls f, under the mutex, to shorten the log, provided that this broker is a follower in the given epoch.
-func (p *Partition) runTruncation(epoch int32, f func(log commitlog.Resting) error) error {
-	return p.log.AtRest(func(log commitlog.Resting) error {
+func (p *Partition) runTruncation(epoch int32, f func(log commitlog.Quiesced) error) error {
+	return p.log.Quiesce(func(log commitlog.Quiesced) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if err := p.checkFollowing(epoch); err != nil {

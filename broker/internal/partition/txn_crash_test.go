@@ -87,7 +87,7 @@ func (w *txnWorkload) produce() {
 	})
 	verification := w.fixture.p.AppendVerified(inTxnOf(by, value), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
 	if verification != nil {
-		verification.Answer(nil)
+		verification.Complete(nil)
 	}
 }
 

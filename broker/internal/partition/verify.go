@@ -120,7 +120,7 @@ func (p *Partition) verificationFor(b record.Batch, r AppendRequest) (*Verificat
 	if p.verifying == nil {
 		p.verifying = make(map[producerKey]*Verification)
 	}
-	if err := p.log.Room(false); err != nil {
+	if err := p.log.CheckWritable(false); err != nil {
 		if len(p.verifying) <= maxFailed {
 			p.verifying[by] = v // otherwise a later batch that finds space would leave a sequence gap
 		}
@@ -141,14 +141,14 @@ func (v *Verification) hold(b record.Batch, r AppendRequest, done Completion) er
 }
 
 // Needed reports whether the held batches can still be appended here if the verification succeeds.
-func (v *Verification) Wanted() bool {
+func (v *Verification) Needed() bool {
 	v.partition.mu.Lock()
 	defer v.partition.mu.Unlock()
 	return !v.stale && v.partition.closed == nil && v.partition.Leading()
 }
 
 // Complete appends the held batches in order if err is nil, and otherwise fails all of them with err.
-func (v *Verification) Answer(err error) {
+func (v *Verification) Complete(err error) {
 	p := v.partition
 	now := p.env.Clock.Now()
 	c := p.config.Load()

@@ -79,7 +79,7 @@ func TestFirstBatchOfTransactionWaits(t *testing.T) {
 	if got.len() != 0 || r.log.EndOffset() != 0 {
 		t.Fatalf("%d completions, log end %d before the coordinator responded", got.len(), r.log.EndOffset())
 	}
-	verification.Answer(nil)
+	verification.Complete(nil)
 	expectErrs(t, &got, nil, nil)
 	if r.verified(inTxn(5, 0, 2), 2, &got) != nil {
 		t.Error("a later batch of the open transaction is verified again")
@@ -122,7 +122,7 @@ func TestFailedVerification(t *testing.T) {
 	var got outcomes
 	verification := r.verified(inTxn(5, 0, 0), 0, &got)
 	r.verified(inTxn(5, 0, 1), 1, &got)
-	verification.Answer(kerr.NotEnoughReplicas)
+	verification.Complete(kerr.NotEnoughReplicas)
 	expectErrs(t, &got, kerr.NotEnoughReplicas, kerr.NotEnoughReplicas)
 
 	// A batch that was in flight after the rejected ones must not be appended before them.
@@ -133,13 +133,13 @@ func TestFailedVerification(t *testing.T) {
 	if again == nil {
 		t.Fatal("the retried first batch is not verified")
 	}
-	again.Answer(nil)
+	again.Complete(nil)
 	if got.all()[3].err != nil || r.log.EndOffset() != 1 {
 		t.Errorf("again: %v, log end %d", got.errs(), r.log.EndOffset())
 	}
 
 	// A non-retriable error leaves no state behind.
-	r.verified(inTxn(7, 0, 4), 4, &got).Answer(kerr.InvalidTxnState)
+	r.verified(inTxn(7, 0, 4), 4, &got).Complete(kerr.InvalidTxnState)
 	if r.verified(inTxn(7, 0, 9), 5, &got) == nil {
 		t.Error("no verification after a non-retriable error")
 	}
@@ -152,7 +152,7 @@ func TestFailedVerificationIsDroppedAfterLeaderChange(t *testing.T) {
 	var got outcomes
 	verification := r.verified(inTxn(5, 0, 0), 0, &got)
 	r.p.Follow(2, 8)
-	verification.Answer(nil)
+	verification.Complete(nil)
 	expectErrs(t, &got, kerr.NotLeaderForPartition)
 	elsewhere := append(stamped(inTxn(5, 0, 0), 0, 8), stamped(marker(0, record.Commit), 1, 8)...)
 	if err := r.p.AppendFromLeader(8, elsewhere, 2, 0); err != nil {
@@ -163,7 +163,7 @@ func TestFailedVerificationIsDroppedAfterLeaderChange(t *testing.T) {
 	if verification == nil {
 		t.Fatalf("the next transaction is rejected: %v", got.errs())
 	}
-	verification.Answer(nil)
+	verification.Complete(nil)
 	expectErrs(t, &got, kerr.NotLeaderForPartition, nil)
 }
 
@@ -175,7 +175,7 @@ func TestLateBatchDoesNotReopen(t *testing.T) {
 			var got outcomes
 			verification := r.verified(inTxn(5, 0, 0), 0, &got)
 			r.end(marker(epoch, record.Abort))
-			verification.Answer(nil)
+			verification.Complete(nil)
 			want := error(kerr.InvalidTxnState)
 			if epoch > 0 {
 				want = kerr.InvalidProducerEpoch
@@ -188,7 +188,7 @@ func TestLateBatchDoesNotReopen(t *testing.T) {
 			if next == nil {
 				t.Fatal("the next transaction is not verified")
 			}
-			next.Answer(nil)
+			next.Complete(nil)
 			if got.all()[1].err != nil {
 				t.Errorf("next transaction: %v", got.all()[1].err)
 			}
@@ -199,7 +199,7 @@ func TestLateBatchDoesNotReopen(t *testing.T) {
 func TestVerificationOfAnotherEpoch(t *testing.T) {
 	r := newFixture(t, nil)
 	var got outcomes
-	r.verified(inTxn(5, 0, 0), 0, &got).Answer(nil)
+	r.verified(inTxn(5, 0, 0), 0, &got).Complete(nil)
 	// A new epoch must not join the old epoch's transaction without verification.
 	verification := r.verified(inTxn(5, 1, 0), 1, &got)
 	if verification == nil {
@@ -209,7 +209,7 @@ func TestVerificationOfAnotherEpoch(t *testing.T) {
 	if r.verified(inTxn(5, 0, 1), 2, &got) != nil || got.all()[1].err != nil {
 		t.Error("the open transaction is blocked")
 	}
-	verification.Answer(kerr.InvalidProducerEpoch)
+	verification.Complete(kerr.InvalidProducerEpoch)
 	expectErrs(t, &got, nil, kerr.InvalidProducerEpoch, nil)
 }
 
@@ -254,7 +254,7 @@ func TestVerificationOnClosedPartition(t *testing.T) {
 	verification := r.verified(inTxn(5, 0, 0), 0, &got)
 	r.verified(inTxn(5, 0, 1), 1, &got)
 	r.p.Close(kerr.UnknownTopicOrPartition)
-	verification.Answer(nil)
+	verification.Complete(nil)
 	expectErrs(t, &got, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition)
 }
 
@@ -268,7 +268,7 @@ func TestHeldBatchesAreBounded(t *testing.T) {
 	if got.len() != 17 || !errors.Is(got.all()[0].err, kerr.NotEnoughReplicas) {
 		t.Fatalf("%d of 81 are rejected: %v", got.len(), got.errs())
 	}
-	verification.Answer(nil)
+	verification.Complete(nil)
 	if r.log.EndOffset() != 64 {
 		t.Errorf("log end %d, want 64", r.log.EndOffset())
 	}

@@ -57,7 +57,7 @@ func (p *Partition) commit(to int64) {
 }
 
 // HasUncommitted reports whether this broker is the leader and its log has records above the high watermark.
-func (p *Partition) Behind() bool {
+func (p *Partition) HasUncommitted() bool {
 	_, leader := p.leadership()
 	return leader && p.hw.Load() < p.log.EndOffset()
 }
@@ -65,9 +65,9 @@ func (p *Partition) Behind() bool {
 // AwaitCommit waits until everything appended before the call is below the high watermark. This lets a producer that used
 // acks=0 or acks=1 query the end offset and see its own writes. It gives up at the deadline, when ctx is done, and after a
 // failed sync, a leader change or Close.
-func (p *Partition) CatchUp(ctx context.Context, deadline time.Time) {
+func (p *Partition) AwaitCommit(ctx context.Context, deadline time.Time) {
 	p.mu.Lock()
-	if !p.Behind() || p.closed != nil || p.failed != nil {
+	if !p.HasUncommitted() || p.closed != nil || p.failed != nil {
 		p.mu.Unlock()
 		return
 	}

@@ -6,7 +6,7 @@ import "github.com/weirstream/weir/broker/internal/metadata"
 const KeyCheckpoint int16 = 1020
 
 // CheckpointLevel is the first level at which brokers serve KeyCheckpoint and read the Refetch and Purged fetch fields.
-const KnowsCheckpoint = metadata.LevelRestored
+const CheckpointLevel = metadata.LevelRestored
 
 // Checkpoint is the request of a follower whose log ends at End. The response is a partition.Checkpoint.
 type Checkpoint struct {

@@ -25,7 +25,7 @@ var errConnClosed = errors.New("the connection was closed")
 
 // IsGone reports whether err shows that the remote process is gone: the connection was refused, reset or closed. A slow or
 // partitioned broker causes timeouts instead.
-func Gone(err error) bool {
+func IsGone(err error) bool {
 	goneErrors := []error{errConnClosed, io.EOF, io.ErrUnexpectedEOF, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE}
 	return slices.ContainsFunc(goneErrors, func(target error) bool { return errors.Is(err, target) })
 }
@@ -171,7 +171,7 @@ func (c *Client) Call(ctx context.Context, addr string, key int16, request, valu
 }
 
 // Request sends a Kafka protocol request, whose version must already be set.
-func (c *Client) Ask(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response, error) {
+func (c *Client) Request(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response, error) {
 	response, err := c.roundTrip(ctx, addr, func(l *pooledConn) error { return l.write(c.format.AppendRequest(nil, req, 1)) })
 	if err != nil {
 		return nil, err

@@ -60,7 +60,7 @@ func serve(c net.Conn, response func(key int16) []byte) {
 }
 
 func TestCallErrors(t *testing.T) {
-	success := peer.AppendAnswer(nil, peer.Heard{Index: 7}, nil)
+	success := peer.AppendResponse(nil, peer.HeartbeatResponse{Index: 7}, nil)
 	for name, c := range map[string]struct {
 		response    func(int16) []byte
 		noListener  bool
@@ -69,7 +69,7 @@ func TestCallErrors(t *testing.T) {
 		gone        bool
 	}{
 		"success":           {response: func(int16) []byte { return success }},
-		"refused":           {response: func(int16) []byte { return peer.AppendAnswer(nil, nil, kerr.NotController) }, want: kerr.NotController},
+		"refused":           {response: func(int16) []byte { return peer.AppendResponse(nil, nil, kerr.NotController) }, want: kerr.NotController},
 		"no listener":       {noListener: true, unreachable: true, gone: true},
 		"connection closed": {response: func(int16) []byte { return nil }, gone: true},
 		"slow broker":       {response: func(int16) []byte { time.Sleep(time.Minute); return success }, want: context.DeadlineExceeded},
@@ -86,10 +86,10 @@ func TestCallErrors(t *testing.T) {
 				defer client.Close()
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				var got peer.Heard
+				var got peer.HeartbeatResponse
 				err := client.Call(ctx, "b:1", peer.KeyHeartbeat, peer.Heartbeat{Node: 1}, &got)
-				if c.want != nil && !errors.Is(err, c.want) || errors.Is(err, peer.ErrUnreachable) != c.unreachable || peer.Gone(err) != c.gone {
-					t.Errorf("%v: unreached %v, gone %v", err, errors.Is(err, peer.ErrUnreachable), peer.Gone(err))
+				if c.want != nil && !errors.Is(err, c.want) || errors.Is(err, peer.ErrUnreachable) != c.unreachable || peer.IsGone(err) != c.gone {
+					t.Errorf("%v: unreached %v, gone %v", err, errors.Is(err, peer.ErrUnreachable), peer.IsGone(err))
 				}
 				if fine := c.want == nil && !c.gone; fine != (err == nil) || fine && got.Index != 7 {
 					t.Errorf("%+v, %v", got, err)
@@ -104,7 +104,7 @@ func TestCallErrors(t *testing.T) {
 func TestConnectionsAreReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := env.NewMemNetwork()
-		fakeBroker(t, n, func(int16) []byte { return peer.AppendAnswer(nil, peer.Heard{}, nil) })
+		fakeBroker(t, n, func(int16) []byte { return peer.AppendResponse(nil, peer.HeartbeatResponse{}, nil) })
 		e := env.Real()
 		dials := 0
 		e.Net = countingNetwork{n, &dials}
@@ -112,7 +112,7 @@ func TestConnectionsAreReused(t *testing.T) {
 		defer client.Close()
 		call := func() {
 			t.Helper()
-			if err := client.Call(t.Context(), "b:1", peer.KeyHeartbeat, peer.Heartbeat{}, new(peer.Heard)); err != nil {
+			if err := client.Call(t.Context(), "b:1", peer.KeyHeartbeat, peer.Heartbeat{}, new(peer.HeartbeatResponse)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -142,11 +142,11 @@ func (c countingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error
 
 func TestReplicaFetchRoundTrip(t *testing.T) {
 	id := peer.PartitionID{Topic: [16]byte{1, 2}, Index: 3}
-	want := peer.CopyRequest{Node: 1, Epoch: 1 << 40, MaxWait: 500, MaxBytes: 1 << 20, Parts: []peer.CopyAsk{
-		{PartitionID: id, LeaderEpoch: 4, Tail: isr.Tail{Epoch: -1, End: 0}, Synced: 0, Wants: true},
-		{PartitionID: id, Leave: true},
+	want := peer.ReplicaFetchRequest{Node: 1, Epoch: 1 << 40, MaxWait: 500, MaxBytes: 1 << 20, Partitions: []peer.ReplicaFetchPartition{
+		{PartitionID: id, LeaderEpoch: 4, Tail: isr.Tail{Epoch: -1, End: 0}, Synced: 0, WantRecords: true},
+		{PartitionID: id, Remove: true},
 	}}
-	var got peer.CopyRequest
+	var got peer.ReplicaFetchRequest
 	text := want.Append(nil)
 	if err := got.Read(text); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v", got, err)
@@ -154,8 +154,8 @@ func TestReplicaFetchRoundTrip(t *testing.T) {
 	if err := got.Read(text[:len(text)-1]); err == nil {
 		t.Error("a truncated request was decoded")
 	}
-	part := peer.CopyPart{PartitionID: id, LeaderEpoch: 5, Code: 6, Parted: true, At: isr.Tail{Epoch: 2, End: 9}, HighWatermark: 8, LogStart: 1, Records: 3}
-	response, err := peer.ReadCopyAnswer(append(part.Append([]byte{0, 0}), "abc"...))
+	part := peer.ReplicaFetchResult{PartitionID: id, LeaderEpoch: 5, Code: 6, Diverged: true, At: isr.Tail{Epoch: 2, End: 9}, HighWatermark: 8, LogStart: 1, Records: 3}
+	response, err := peer.ReadReplicaFetchResponse(append(part.Append([]byte{0, 0}), "abc"...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func TestReplicaFetchRoundTrip(t *testing.T) {
 	if _, _, more, err := response.Next(); more || err != nil {
 		t.Errorf("at the end: %v, %v", more, err)
 	}
-	if _, err := peer.ReadCopyAnswer([]byte{0, byte(kerr.NotController.Code)}); !errors.Is(err, kerr.NotController) {
+	if _, err := peer.ReadReplicaFetchResponse([]byte{0, byte(kerr.NotController.Code)}); !errors.Is(err, kerr.NotController) {
 		t.Error(err)
 	}
 }

@@ -70,7 +70,7 @@ func (c *Conn) Receive() ([]byte, error) {
 
 // SetReadTimeout limits how long Receive waits for more bytes. A large response on a slow network may take longer in
 // total, as long as data keeps arriving.
-func (c *Conn) Patience(d time.Duration) { c.readTimeout = d }
+func (c *Conn) SetReadTimeout(d time.Duration) { c.readTimeout = d }
 
 // timeoutReader applies the connection's read timeout to each read.
 type timeoutReader struct{ *Conn }

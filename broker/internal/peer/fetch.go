@@ -19,34 +19,34 @@ type PartitionID struct {
 }
 
 // ReplicaFetchRequest is a follower's fetch request.
-type CopyRequest struct {
-	Node     int32
-	Epoch    int64 // the follower's broker epoch
-	MaxWait  int32 // milliseconds
-	MaxBytes int32
-	Parts    []CopyAsk
+type ReplicaFetchRequest struct {
+	Node       int32
+	Epoch      int64 // the follower's broker epoch
+	MaxWait    int32 // milliseconds
+	MaxBytes   int32
+	Partitions []ReplicaFetchPartition
 }
 
 // ReplicaFetchPartition is the follower's position in one partition.
-type CopyAsk struct {
+type ReplicaFetchPartition struct {
 	PartitionID
 	LeaderEpoch int32
 	Tail        isr.Tail
 	Synced      int64
-	Wants       bool // fetch the records after Tail; if false, only report progress
-	Leave       bool // the broker no longer follows the partition
+	WantRecords bool // fetch the records after Tail; if false, only report progress
+	Remove      bool // the broker no longer follows the partition
 }
 
 // ReplicaFetchResult is the leader's response for one partition.
-type CopyPart struct {
+type ReplicaFetchResult struct {
 	PartitionID
 	LeaderEpoch int32
 	Code        int16
-	Parted      bool // the logs diverge at or before At
+	Diverged    bool // the logs diverge at or before At
 	// Refetch, with Diverged, makes the follower fetch the whole log again. Purged is the leader's purged offset, or 0. Both
 	// are sent only to followers at CheckpointLevel or above.
-	Again  bool
-	Purged int64
+	Refetch bool
+	Purged  int64
 	// If records follow, At.End is the fetch offset that they were requested for.
 	At                      isr.Tail
 	HighWatermark, LogStart int64
@@ -64,14 +64,14 @@ const (
 )
 
 // Append appends the encoded request to dst.
-func (r *CopyRequest) Append(dst []byte) []byte {
+func (r *ReplicaFetchRequest) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(r.Node))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(r.Epoch))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(r.MaxWait))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(r.MaxBytes))
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(r.Parts)))
-	for i := range r.Parts {
-		p := &r.Parts[i]
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(r.Partitions)))
+	for i := range r.Partitions {
+		p := &r.Partitions[i]
 		dst = append(dst, p.Topic[:]...)
 		dst = binary.BigEndian.AppendUint32(dst, uint32(p.Index))
 		dst = binary.BigEndian.AppendUint32(dst, uint32(p.LeaderEpoch))
@@ -79,10 +79,10 @@ func (r *CopyRequest) Append(dst []byte) []byte {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(p.Tail.End))
 		dst = binary.BigEndian.AppendUint64(dst, uint64(p.Synced))
 		flags := byte(0)
-		if p.Wants {
+		if p.WantRecords {
 			flags |= wantRecordsBit
 		}
-		if p.Leave {
+		if p.Remove {
 			flags |= removeBit
 		}
 		dst = append(dst, flags)
@@ -91,32 +91,32 @@ func (r *CopyRequest) Append(dst []byte) []byte {
 }
 
 // Read decodes a request, reusing the memory of the previous one.
-func (r *CopyRequest) Read(b []byte) error {
+func (r *ReplicaFetchRequest) Read(b []byte) error {
 	in := wire.NewReader(b, false)
 	r.Node, r.Epoch, r.MaxWait, r.MaxBytes = in.Int32(), in.Int64(), in.Int32(), in.Int32()
-	r.Parts = r.Parts[:0]
+	r.Partitions = r.Partitions[:0]
 	for range in.ArrayLen(fetchPartitionSize) {
-		p := CopyAsk{PartitionID: PartitionID{in.UUID(), in.Int32()}, LeaderEpoch: in.Int32()}
+		p := ReplicaFetchPartition{PartitionID: PartitionID{in.UUID(), in.Int32()}, LeaderEpoch: in.Int32()}
 		p.Tail = isr.Tail{Epoch: in.Int32(), End: in.Int64()}
 		p.Synced = in.Int64()
 		flags := in.Int8()
-		p.Wants, p.Leave = flags&wantRecordsBit != 0, flags&removeBit != 0
-		r.Parts = append(r.Parts, p)
+		p.WantRecords, p.Remove = flags&wantRecordsBit != 0, flags&removeBit != 0
+		r.Partitions = append(r.Partitions, p)
 	}
 	return in.Done()
 }
 
 // Append appends the header that precedes the partition's records.
-func (p *CopyPart) Append(dst []byte) []byte {
+func (p *ReplicaFetchResult) Append(dst []byte) []byte {
 	dst = append(dst, p.Topic[:]...)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(p.Index))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(p.LeaderEpoch))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(p.Code))
 	flags := byte(0)
-	if p.Parted {
+	if p.Diverged {
 		flags |= divergedBit
 	}
-	if p.Again {
+	if p.Refetch {
 		flags |= refetchBit
 	}
 	if p.Purged > 0 {
@@ -135,7 +135,7 @@ func (p *CopyPart) Append(dst []byte) []byte {
 type ReplicaFetchResponse struct{ in wire.Reader }
 
 // ReadReplicaFetchResponse starts decoding a response. An error applies to the whole request.
-func ReadCopyAnswer(b []byte) (ReplicaFetchResponse, error) {
+func ReadReplicaFetchResponse(b []byte) (ReplicaFetchResponse, error) {
 	a := ReplicaFetchResponse{wire.NewReader(b, false)}
 	if code := a.in.Int16(); code != 0 {
 		return a, (&Refusal{Code: code, Detail: string(a.in.Span(a.in.Remaining()))}).Err()
@@ -144,14 +144,14 @@ func ReadCopyAnswer(b []byte) (ReplicaFetchResponse, error) {
 }
 
 // Next returns the next partition and its records, which alias the response. more is false at the end.
-func (a *ReplicaFetchResponse) Next() (p CopyPart, records []byte, more bool, err error) {
+func (a *ReplicaFetchResponse) Next() (p ReplicaFetchResult, records []byte, more bool, err error) {
 	if a.in.Remaining() < fetchResultSize {
 		return p, nil, false, a.in.Done()
 	}
 	p.PartitionID, p.LeaderEpoch = PartitionID{a.in.UUID(), a.in.Int32()}, a.in.Int32()
 	p.Code = a.in.Int16()
 	flags := a.in.Int8()
-	p.Parted, p.Again = flags&divergedBit != 0, flags&refetchBit != 0
+	p.Diverged, p.Refetch = flags&divergedBit != 0, flags&refetchBit != 0
 	if flags&purgedBit != 0 {
 		p.Purged = a.in.Int64()
 	}

@@ -16,15 +16,15 @@ import (
 
 // The API keys of private requests, well above Kafka's range.
 const (
-	KeyIntroduce int16 = 1000 + iota // exchange node identities
-	KeyRaft                          // a Raft RPC for the metadata log
-	KeyPropose                       // forward a metadata command to the Raft leader
-	KeyHeartbeat                     // broker heartbeat
-	KeyJoin                          // add a node to the cluster
-	KeyQuorum                        // describe the metadata quorum
-	KeyCopy                          // fetch records for a follower
-	KeyAwait                         // wait until a metadata change is applied
-	KeyDelete                        // delete records that the leader has deleted
+	KeyIdentify     int16 = 1000 + iota // exchange node identities
+	KeyRaft                             // a Raft RPC for the metadata log
+	KeyPropose                          // forward a metadata command to the Raft leader
+	KeyHeartbeat                        // broker heartbeat
+	KeyJoin                             // add a node to the cluster
+	KeyQuorum                           // describe the metadata quorum
+	KeyReplicaFetch                     // fetch records for a follower
+	KeyAwait                            // wait until a metadata change is applied
+	KeyDelete                           // delete records that the leader has deleted
 )
 
 // Version is the version of all private requests. A broker that supports a later version must fall back to this one for
@@ -32,11 +32,11 @@ const (
 const Version = 0
 
 // NodeInfo describes a node. It is the response to KeyIdentify, and also the request when a node announces itself.
-type Introduction struct {
-	Node    int32  `json:"node"`
-	Cluster string `json:"cluster,omitempty"`
-	Life    string `json:"life"`            // random for each start; lets a node detect that it called itself
-	Empty   bool   `json:"empty,omitempty"` // the node has no metadata
+type NodeInfo struct {
+	Node        int32  `json:"node"`
+	Cluster     string `json:"cluster,omitempty"`
+	Incarnation string `json:"life"`            // random for each start; lets a node detect that it called itself
+	Empty       bool   `json:"empty,omitempty"` // the node has no metadata
 	// JustBootstrapped means that the cluster was bootstrapped and has not committed any command yet.
 	JustBootstrapped bool     `json:"young,omitempty"`
 	Voters           []Voter  `json:"voters,omitempty"`    // for an empty node, the voters to bootstrap with; otherwise all cluster members
@@ -73,7 +73,7 @@ type Propose struct {
 }
 
 // ProposeResponse is the result of a proposed command.
-type Proposed struct {
+type ProposeResponse struct {
 	Index int64      `json:"index"`
 	First int64      `json:"first,omitempty"`
 	Err   *Refusal   `json:"err,omitempty"`
@@ -98,7 +98,7 @@ type Await struct {
 
 // Delete asks a follower to delete the records that the leader has deleted.
 type Delete struct {
-	Parts []Deletion `json:"parts"`
+	Partitions []Deletion `json:"parts"`
 }
 
 // Deletion is one partition of a Delete request.
@@ -109,12 +109,12 @@ type Deletion struct {
 }
 
 // DeleteResponse has one error per partition, nil on success.
-type Deleted struct {
+type DeleteResponse struct {
 	Errs []*Refusal `json:"errs"`
 }
 
 // HeartbeatResponse carries the index of the latest metadata change.
-type Heard struct {
+type HeartbeatResponse struct {
 	Index  int64 `json:"index"`
 	Forked bool  `json:"forked,omitempty"` // the leader's history does not contain the broker's position
 }
@@ -130,7 +130,7 @@ type Join struct {
 }
 
 // JoinResponse is the response to Join.
-type Joined struct {
+type JoinResponse struct {
 	Node    int32  `json:"node"`
 	Cluster string `json:"cluster"`
 	Index   uint64 `json:"index,omitempty"` // of the entry that added it as a non-voter, or a later one; 0 for a voter
@@ -146,12 +146,12 @@ type Quorum struct {
 
 // Member is one node of a quorum.
 type Member struct {
-	Node     int32  `json:"node"`
-	Address  string `json:"address"`
-	Votes    bool   `json:"votes,omitempty"`
-	Index    int64  `json:"index"`     // of its last entry; -1 where that is not known
-	Heard    int64  `json:"heard"`     // time of its last response, in Unix milliseconds; -1 for never
-	CaughtUp int64  `json:"caught_up"` // when it was last caught up
+	Node        int32  `json:"node"`
+	Address     string `json:"address"`
+	Votes       bool   `json:"votes,omitempty"`
+	Index       int64  `json:"index"`     // of its last entry; -1 where that is not known
+	LastContact int64  `json:"heard"`     // time of its last response, in Unix milliseconds; -1 for never
+	CaughtUp    int64  `json:"caught_up"` // when it was last caught up
 }
 
 // Refusal is the wire form of an error.
@@ -161,7 +161,7 @@ type Refusal struct {
 }
 
 // NewRefusal converts an error to its wire form. It returns nil for nil.
-func Refused(err error) *Refusal {
+func NewRefusal(err error) *Refusal {
 	if err == nil {
 		return nil
 	}
@@ -185,14 +185,14 @@ func (r *Refusal) Err() error {
 }
 
 // AppendResponse appends the response to a private request: an error code, then the value or the error message.
-func AppendAnswer(dst []byte, value any, err error) []byte {
+func AppendResponse(dst []byte, value any, err error) []byte {
 	if err == nil {
 		var data []byte
 		if data, err = json.Marshal(value); err == nil {
 			return append(binary.BigEndian.AppendUint16(dst, 0), data...)
 		}
 	}
-	r := Refused(err)
+	r := NewRefusal(err)
 	return append(binary.BigEndian.AppendUint16(dst, uint16(r.Code)), r.Detail...)
 }
 

@@ -44,7 +44,7 @@ func TestProbesShareAConnection(t *testing.T) {
 			accepted = otherLeader(t, f.net, "b:2")
 			f.o.Address = func(int32) string { return "b:2" }
 			for i := range 20 {
-				time.AfterFunc(time.Duration(1+i)*130*time.Millisecond, func() { f.Vanished(t.Context()) })
+				time.AfterFunc(time.Duration(1+i)*130*time.Millisecond, func() { f.DeadLeaders(t.Context()) })
 			}
 		})
 		if n := accepted.Load(); n != 2 {

@@ -58,9 +58,9 @@ func (f *Followers) sendDeletes(ctx context.Context, led []*partition.Partition,
 			var q peer.Delete
 			for _, i := range parts {
 				p := led[i]
-				q.Parts = append(q.Parts, peer.Deletion{PartitionID: idOf(p), LeaderEpoch: p.Status().Epoch, Start: p.DeletedOffset()})
+				q.Partitions = append(q.Partitions, peer.Deletion{PartitionID: idOf(p), LeaderEpoch: p.Status().Epoch, Start: p.DeletedOffset()})
 			}
-			var a peer.Deleted
+			var a peer.DeleteResponse
 			err := f.o.Peers.Call(ctx, f.o.Address(node), peer.KeyDelete, q, &a)
 			mu.Lock()
 			defer mu.Unlock()

@@ -18,7 +18,7 @@ import (
 )
 
 // serveDeletes serves requests to delete records on one connection.
-func (l *leader) serveDeletes(c net.Conn, respond func(q peer.Delete) peer.Deleted) {
+func (l *leader) serveDeletes(c net.Conn, respond func(q peer.Delete) peer.DeleteResponse) {
 	defer func() { _ = c.Close() }()
 	for frame := range l.requests(c) {
 		var q peer.Delete
@@ -26,7 +26,7 @@ func (l *leader) serveDeletes(c net.Conn, respond func(q peer.Delete) peer.Delet
 			l.t.Error(err)
 			return
 		}
-		body := peer.AppendAnswer(nil, respond(q), nil)
+		body := peer.AppendResponse(nil, respond(q), nil)
 		out := append(binary.BigEndian.AppendUint32(nil, uint32(4+len(body))), frame[4:8]...)
 		if _, err := c.Write(append(out, body...)); err != nil {
 			return
@@ -71,9 +71,9 @@ func TestDeleteWaitsForFollowers(t *testing.T) {
 					l.serving.Go(func() {
 						for conn, err := at.Accept(); err == nil; conn, err = at.Accept() {
 							l.serving.Go(func() {
-								l.serveDeletes(conn, func(q peer.Delete) peer.Deleted {
-									requests = append(requests, q.Parts...)
-									return peer.Deleted{Errs: c.responses[min(len(requests), len(c.responses))-1:][:1]}
+								l.serveDeletes(conn, func(q peer.Delete) peer.DeleteResponse {
+									requests = append(requests, q.Partitions...)
+									return peer.DeleteResponse{Errs: c.responses[min(len(requests), len(c.responses))-1:][:1]}
 								})
 							})
 						}

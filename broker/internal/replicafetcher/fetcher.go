@@ -176,7 +176,7 @@ func (f *fetcher) recordStatus(err error) {
 		return
 	}
 	message := err.Error()
-	if peer.Gone(err) {
+	if peer.IsGone(err) {
 		message = "gone" // the error text includes port numbers, which vary
 	}
 	if message == f.lastLogged && now.Sub(f.lastLoggedAt) < logRepeatInterval {
@@ -190,7 +190,7 @@ func (f *fetcher) recordStatus(err error) {
 func (f *fetcher) leaderDead() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.failed != nil && len(f.followers) > 0 && peer.Gone(f.failed) && f.o.Clock.Now().Sub(f.failingSince) < failoverWindow
+	return f.failed != nil && len(f.followers) > 0 && peer.IsGone(f.failed) && f.o.Clock.Now().Sub(f.failingSince) < failoverWindow
 }
 
 // ping checks whether the leader's process is still alive. It uses a pooled connection, so it dials only if that
@@ -208,7 +208,7 @@ func (f *fetcher) ping(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	if err := f.o.Peers.Call(ctx, addr, peer.KeyIntroduce, struct{}{}, new(struct{})); peer.Gone(err) {
+	if err := f.o.Peers.Call(ctx, addr, peer.KeyIdentify, struct{}{}, new(struct{})); peer.IsGone(err) {
 		f.recordStatus(err)
 	}
 }
@@ -281,7 +281,7 @@ func (f *fetcher) resetSession() {
 
 // send reports progress to the leader and keeps at least one request waiting there for records.
 func (f *fetcher) send(ctx context.Context, conn *peer.Conn, epoch int64, inFlight *atomic.Int32) error {
-	r := peer.CopyRequest{Node: f.o.NodeID, Epoch: epoch, MaxWait: int32(f.o.MaxWait.Milliseconds()), MaxBytes: int32(f.o.MaxBytes)}
+	r := peer.ReplicaFetchRequest{Node: f.o.NodeID, Epoch: epoch, MaxWait: int32(f.o.MaxWait.Milliseconds()), MaxBytes: int32(f.o.MaxBytes)}
 	for {
 		select {
 		case <-f.wake:
@@ -289,45 +289,45 @@ func (f *fetcher) send(ctx context.Context, conn *peer.Conn, epoch int64, inFlig
 			return nil
 		}
 		f.fillRequest(&r)
-		if len(r.Parts) == 0 && inFlight.Load() > 0 {
+		if len(r.Partitions) == 0 && inFlight.Load() > 0 {
 			continue
 		}
 		inFlight.Add(1)
-		if err := conn.Send(peer.KeyCopy, r.Append); err != nil {
+		if err := conn.Send(peer.KeyReplicaFetch, r.Append); err != nil {
 			return fmt.Errorf("send replica fetch: %w", err)
 		}
 	}
 }
 
 // fillRequest moves the queued and removed partitions into a request.
-func (f *fetcher) fillRequest(r *peer.CopyRequest) {
+func (f *fetcher) fillRequest(r *peer.ReplicaFetchRequest) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	r.Parts = r.Parts[:0]
+	r.Partitions = r.Partitions[:0]
 	for _, id := range f.removed {
-		r.Parts = append(r.Parts, peer.CopyAsk{PartitionID: id, Leave: true})
+		r.Partitions = append(r.Partitions, peer.ReplicaFetchPartition{PartitionID: id, Remove: true})
 	}
 	for _, c := range f.queue {
 		if c.queued = false; c.removed {
 			continue
 		}
-		entry := peer.CopyAsk{PartitionID: c.id, LeaderEpoch: c.epoch, Wants: !c.fetching}
+		entry := peer.ReplicaFetchPartition{PartitionID: c.id, LeaderEpoch: c.epoch, WantRecords: !c.fetching}
 		entry.Tail, entry.Synced = c.partition.Tail()
 		c.fetching, c.synced = true, entry.Synced
-		r.Parts = append(r.Parts, entry)
+		r.Partitions = append(r.Partitions, entry)
 	}
 	f.queue, f.removed = f.queue[:0], f.removed[:0]
 }
 
 // receive processes responses until the connection closes.
 func (f *fetcher) receive(ctx context.Context, conn *peer.Conn, inFlight *atomic.Int32) error {
-	conn.Patience(f.o.MaxWait + readGrace)
+	conn.SetReadTimeout(f.o.MaxWait + readGrace)
 	for {
 		b, err := conn.Receive()
 		if err != nil {
 			return fmt.Errorf("read replica fetch response: %w", err)
 		}
-		resp, err := peer.ReadCopyAnswer(b)
+		resp, err := peer.ReadReplicaFetchResponse(b)
 		if err != nil {
 			return err
 		}
@@ -348,7 +348,7 @@ func (f *fetcher) receive(ctx context.Context, conn *peer.Conn, inFlight *atomic
 }
 
 // handlePartition applies the leader's response for one partition. An error in it does not block other partitions.
-func (f *fetcher) handlePartition(ctx context.Context, part *peer.CopyPart, records []byte) {
+func (f *fetcher) handlePartition(ctx context.Context, part *peer.ReplicaFetchResult, records []byte) {
 	c := f.followerFor(part)
 	if c == nil {
 		return
@@ -357,9 +357,9 @@ func (f *fetcher) handlePartition(ctx context.Context, part *peer.CopyPart, reco
 	switch tail, _ := c.partition.Tail(); {
 	case err != nil:
 	case len(records) > 0 && part.At.End != tail.End:
-	case part.Again:
+	case part.Refetch:
 		err = c.partition.Resync(c.epoch)
-	case part.Parted:
+	case part.Diverged:
 		err = c.partition.Truncate(c.epoch, part.At)
 	case c.partition.MissedPurge(part.Purged, part.LogStart):
 		err = c.handleMissedPurge(part)
@@ -367,20 +367,20 @@ func (f *fetcher) handlePartition(ctx context.Context, part *peer.CopyPart, reco
 		if err = c.partition.InheritPurged(part.Purged); err != nil {
 			break
 		}
-		if c.partition.NeedsCheckpoint(c.epoch, records, part.LogStart) && f.o.Level(f.leader) >= peer.KnowsCheckpoint {
+		if c.partition.NeedsCheckpoint(c.epoch, records, part.LogStart) && f.o.Level(f.leader) >= peer.CheckpointLevel {
 			f.startCheckpointFetch(ctx, c)
 			return
 		}
 		err = c.partition.AppendFromLeader(c.epoch, records, part.HighWatermark, part.LogStart)
 	}
-	if err != nil || part.Parted || part.Records >= 0 {
+	if err != nil || part.Diverged || part.Records >= 0 {
 		f.refetch(c, err)
 	}
 }
 
 // followerFor returns the follower that a partition response belongs to. It returns nil if the response is from an
 // earlier epoch, or if the log is being reset to a checkpoint.
-func (f *fetcher) followerFor(part *peer.CopyPart) *follower {
+func (f *fetcher) followerFor(part *peer.ReplicaFetchResult) *follower {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if c := f.followers[part.PartitionID]; c != nil && part.LeaderEpoch == c.epoch && !c.awaitsCheckpoint {
@@ -392,7 +392,7 @@ func (f *fetcher) followerFor(part *peer.CopyPart) *follower {
 // handleMissedPurge resyncs a log that lacks tombstones or markers which the leader has purged, if the leader still sent
 // records for it. Committed records are saved first, because only the leader knows whether its own log is intact. A
 // response with only a high watermark is ignored: the leader has not seen this log's end yet, and will decide then.
-func (c *follower) handleMissedPurge(part *peer.CopyPart) error {
+func (c *follower) handleMissedPurge(part *peer.ReplicaFetchResult) error {
 	if part.Records < 0 {
 		return nil
 	}

@@ -37,7 +37,7 @@ func batch(offset int64, epoch int32) []byte {
 
 // reply is one scripted response of the leader to a fetch.
 type reply struct {
-	part    peer.CopyPart
+	part    peer.ReplicaFetchResult
 	records []byte
 	raw     []byte // if set, the raw body of the whole response
 	slow    bool   // it is written in chunks over 20 s
@@ -45,12 +45,12 @@ type reply struct {
 }
 
 func errorReply(err *kerr.Error) reply {
-	return reply{part: peer.CopyPart{LeaderEpoch: 5, Code: err.Code, Records: -1}}
+	return reply{part: peer.ReplicaFetchResult{LeaderEpoch: 5, Code: err.Code, Records: -1}}
 }
 
 // recordsReply returns a reply with records for a fetch at the given offset.
 func recordsReply(offset int64, records []byte) reply {
-	m := reply{part: peer.CopyPart{LeaderEpoch: 5, HighWatermark: 5, Records: len(records)}, records: records}
+	m := reply{part: peer.ReplicaFetchResult{LeaderEpoch: 5, HighWatermark: 5, Records: len(records)}, records: records}
 	m.part.At.End = offset
 	return m
 }
@@ -112,12 +112,12 @@ func (l *leader) serve(c net.Conn) {
 		}
 	}()
 	for frame, ok := <-frames; ok; {
-		if int16(binary.BigEndian.Uint16(frame)) == peer.KeyIntroduce {
+		if int16(binary.BigEndian.Uint16(frame)) == peer.KeyIdentify {
 			_, _ = c.Write(append([]byte{0, 0, 0, 4}, frame[4:8]...)) // any response shows that it is alive
 			frame, ok = <-frames
 			continue
 		}
-		var r peer.CopyRequest
+		var r peer.ReplicaFetchRequest
 		if err := r.Read(frame[10+binary.BigEndian.Uint16(frame[8:]):]); err != nil {
 			l.t.Error(err)
 			return
@@ -156,11 +156,11 @@ func (l *leader) serve(c net.Conn) {
 }
 
 // respond returns the scripted response for the requested partitions, or nil if the request has to wait.
-func (l *leader) respond(r *peer.CopyRequest) (body []byte, last reply) {
+func (l *leader) respond(r *peer.ReplicaFetchRequest) (body []byte, last reply) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, entry := range r.Parts {
-		if !entry.Wants {
+	for _, entry := range r.Partitions {
+		if !entry.WantRecords {
 			continue
 		}
 		l.fetches = append(l.fetches, fmt.Sprintf("%v: %d after %d of epoch %d", time.Since(l.start), entry.Index, entry.Tail.End, entry.Tail.Epoch))
@@ -209,7 +209,7 @@ func follow(t *testing.T, partitions int, d time.Duration, during func(f *fixtur
 	f.Followers = New(Options{
 		NodeID: 1, Clock: e.Clock, Logger: slog.New(slog.NewTextHandler(f.logged, nil)), Peers: client,
 		Address: func(int32) string { return "b:1" }, Epoch: func() int64 { return 7 },
-		Level: func(int32) int16 { return peer.KnowsCheckpoint - 1 },
+		Level: func(int32) int16 { return peer.CheckpointLevel - 1 },
 	})
 	running.Go(func() { _ = f.Run(ctx) }) // returns nil
 	for i := range int32(partitions) {
@@ -246,7 +246,7 @@ func follow(t *testing.T, partitions int, d time.Duration, during func(f *fixtur
 
 // TestFollowerHandlesLeaderResponses checks when, and from which offset, the follower fetches after each response.
 func TestFollowerHandlesLeaderResponses(t *testing.T) {
-	diverged := reply{part: peer.CopyPart{LeaderEpoch: 5, Parted: true, Records: -1}}
+	diverged := reply{part: peer.ReplicaFetchResult{LeaderEpoch: 5, Diverged: true, Records: -1}}
 	diverged.part.At.Epoch, diverged.part.At.End = 3, 2
 	later := recordsReply(5, nil)
 	later.part.LogStart = 9
@@ -361,10 +361,10 @@ func TestDeadLeadersProbesOnDemand(t *testing.T) {
 				}
 				return address(node)
 			}
-			time.AfterFunc(1100*time.Millisecond, func() { before = f.Vanished(t.Context()) }) // between two responses
+			time.AfterFunc(1100*time.Millisecond, func() { before = f.DeadLeaders(t.Context()) }) // between two responses
 			time.AfterFunc(1200*time.Millisecond, func() {
 				dead.Store(true)
-				after = f.Vanished(t.Context())
+				after = f.DeadLeaders(t.Context())
 				dead.Store(false)
 			})
 		})
@@ -399,7 +399,7 @@ func TestProbeWaitsOnlyForDyingLeader(t *testing.T) {
 							addr.Store(new("b:2"))
 						}
 						start := time.Now()
-						gone = f.Vanished(t.Context())
+						gone = f.DeadLeaders(t.Context())
 						took = time.Since(start)
 					})
 				})
@@ -434,8 +434,8 @@ func TestDeadLeaderIsReportedTemporarily(t *testing.T) {
 		var early, late []int32
 		follow(t, 1, 25*time.Second, func(f *fixture) {
 			f.o.Address = func(int32) string { return "unreachable:1" }
-			time.AfterFunc(time.Second, func() { early = f.Vanished(t.Context()) })
-			time.AfterFunc(20*time.Second, func() { late = f.Vanished(t.Context()) })
+			time.AfterFunc(time.Second, func() { early = f.DeadLeaders(t.Context()) })
+			time.AfterFunc(20*time.Second, func() { late = f.DeadLeaders(t.Context()) })
 		})
 		if !slices.Equal(early, []int32{2}) || len(late) > 0 {
 			t.Errorf("dead leaders: %v after a second, %v after 20", early, late)
@@ -446,7 +446,7 @@ func TestDeadLeaderIsReportedTemporarily(t *testing.T) {
 // TestFollowerNeverDiscardsRecordsOnItsOwn checks that a follower saves its records unless told to resync. Only the
 // leader knows whether its own log is intact, and so whether the follower's is expendable.
 func TestFollowerNeverDiscardsRecordsOnItsOwn(t *testing.T) {
-	watermark := reply{part: peer.CopyPart{LeaderEpoch: 5, HighWatermark: 9, Purged: 9, Records: -1}}
+	watermark := reply{part: peer.ReplicaFetchResult{LeaderEpoch: 5, HighWatermark: 9, Purged: 9, Records: -1}}
 	records := recordsReply(5, batch(8, 5))
 	records.part.Purged = 9
 	for name, c := range map[string]struct {

@@ -104,7 +104,7 @@ func (f *Followers) Follow(ctx context.Context, p *partition.Partition, leader, 
 
 // DeadLeaders returns the leaders that have probably just died, before the metadata shows it. It probes them first,
 // because the client that is requesting metadata may have noticed the failure before this broker did.
-func (f *Followers) Vanished(ctx context.Context) []int32 {
+func (f *Followers) DeadLeaders(ctx context.Context) []int32 {
 	f.probe(ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -123,7 +123,7 @@ func (l internalLog) Append(batches []byte, done func(err error)) {
 }
 
 // LeaseExpired reports whether another broker may have become the leader.
-func (l internalLog) Doubtful() bool { return l.p.Doubtful() }
+func (l internalLog) LeaseExpired() bool { return l.p.LeaseExpired() }
 
 // Check reports whether the log would accept a batch or marker.
 func (l internalLog) Check(batch record.Batch, bumped bool) error { return l.p.Check(batch, bumped) }
@@ -149,7 +149,7 @@ const commitTimeout = time.Second
 
 // Committed waits until the high watermark has passed an offset.
 func (l internalLog) Committed(ctx context.Context, end int64) error {
-	l.p.CatchUp(ctx, l.clock.Now().Add(commitTimeout))
+	l.p.AwaitCommit(ctx, l.clock.Now().Add(commitTimeout))
 	if hw := l.p.HighWatermark(); hw < end {
 		return fmt.Errorf("the log is committed up to offset %d, and ends at %d", hw, end)
 	}

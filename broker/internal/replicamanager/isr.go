@@ -34,11 +34,11 @@ func (r *Replicas) isrLoop(ctx context.Context) error {
 // proposeISRChanges collects the ISR changes of all replicated partitions on this node and sends them in one request.
 // The outcome arrives through the metadata, and a rejected change is proposed again in the next round.
 func (r *Replicas) proposeISRChanges(ctx context.Context) {
-	image, brokerEpoch := r.o.Image(), r.o.Life()
+	image, brokerEpoch := r.o.Image(), r.o.BrokerEpoch()
 	if len(image.Brokers()) < 2 || brokerEpoch == 0 {
 		return
 	}
-	c := metadata.ChangeInSync{Broker: r.o.NodeID, Epoch: brokerEpoch}
+	c := metadata.AlterISR{Broker: r.o.NodeID, Epoch: brokerEpoch}
 	for name, h := range r.topics.Range {
 		t, ok := image.Topic(name.(string)) //nolint:errcheck,forcetypeassert // the only type stored
 		if !ok {
@@ -62,7 +62,7 @@ func (r *Replicas) proposeISRChanges(ctx context.Context) {
 }
 
 // isrChange returns the ISR change that this node proposes for a partition, if any.
-func (r *Replicas) isrChange(image *metadata.Image, t *metadata.Topic, index int32, p replica) []metadata.InSync {
+func (r *Replicas) isrChange(image *metadata.Image, t *metadata.Topic, index int32, p replica) []metadata.ISRChange {
 	if p.absent() || p.TakeDiskFull() {
 		return r.leaveISR(t, index)
 	}
@@ -71,19 +71,19 @@ func (r *Replicas) isrChange(image *metadata.Image, t *metadata.Topic, index int
 			return without
 		}
 	}
-	if want, changed := p.ProposeISR(image.Life); changed {
-		return []metadata.InSync{want}
+	if want, changed := p.ProposeISR(image.BrokerEpoch); changed {
+		return []metadata.ISRChange{want}
 	}
 	return nil
 }
 
 // leaveISR returns the change that removes this node, leader or not, from the ISR of a partition that failed to open,
 // is damaged or is out of disk space. It returns nil if this node is not in the ISR or is its last member.
-func (r *Replicas) leaveISR(t *metadata.Topic, index int32) []metadata.InSync {
+func (r *Replicas) leaveISR(t *metadata.Topic, index int32) []metadata.ISRChange {
 	p := &t.Partitions[index]
 	others := slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return id == r.o.NodeID })
 	if len(others) == len(p.ISR) || len(others) == 0 {
 		return nil
 	}
-	return []metadata.InSync{{Topic: t.ID, Partition: index, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: others}}
+	return []metadata.ISRChange{{Topic: t.ID, Partition: index, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: others}}
 }

@@ -19,7 +19,7 @@ import (
 
 // leftover is a partition directory that is not assigned to this broker.
 type leftover struct {
-	commitlog.Found
+	commitlog.LogInfo
 	epoch    int32 // the latest leader epoch in its checkpoint file; may be too low
 	reported bool
 }
@@ -65,20 +65,20 @@ func (r *Replicas) findLeftovers(image *metadata.Image) {
 		r.o.Logger.Warn("cannot list the data directory", slog.Any("err", err))
 	}
 	for _, dir := range found {
-		if dir.Topic != metadata.ClusterMetadata && classifyDir(leftover{Found: dir}, image, r.o.NodeID) != assigned {
+		if dir.Topic != metadata.ClusterMetadata && classifyDir(leftover{LogInfo: dir}, image, r.o.NodeID) != assigned {
 			r.addLeftover(dir)
 		}
 	}
 }
 
-func (r *Replicas) addLeftover(dir commitlog.Found) {
+func (r *Replicas) addLeftover(dir commitlog.LogInfo) {
 	var history epochs.History
 	name := filepath.Join(r.o.Dir.Path(), layout.TP{Topic: dir.Topic, Partition: dir.Partition}.String(), layout.EpochFile)
 	epoch := int32(0) // without the file, assume the most conservative epoch
 	if data, err := env.ReadFile(r.o.Dir.FS(), name); err == nil && history.Decode(data) == nil {
 		epoch, _ = history.Latest()
 	}
-	r.leftovers = append(r.leftovers, &leftover{Found: dir, epoch: max(epoch, 0)})
+	r.leftovers = append(r.leftovers, &leftover{LogInfo: dir, epoch: max(epoch, 0)})
 }
 
 // deleteLeftovers deletes the leftovers that an image proves obsolete. It runs before the image's partitions are opened.
@@ -123,5 +123,5 @@ func (r *Replicas) closeAndKeep(t *metadata.Topic, index int32, p replica, cause
 	if err := p.log.Close(); err != nil { // the next start recovers it
 		r.o.Logger.Error("cannot close log", slog.String("topic", t.Name), slog.Int("partition", int(index)), slog.Any("err", err))
 	}
-	r.addLeftover(commitlog.Found{Topic: t.Name, Partition: index, TopicID: t.ID, HasID: true})
+	r.addLeftover(commitlog.LogInfo{Topic: t.Name, Partition: index, TopicID: t.ID, HasID: true})
 }

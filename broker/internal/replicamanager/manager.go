@@ -37,14 +37,14 @@ type Options struct {
 	// Followers replicates partitions from their leaders on other brokers.
 	Followers Followers
 	// Propose commits a metadata change. BrokerEpoch returns this broker's epoch, or 0 before it is registered.
-	Propose func(ctx context.Context, c metadata.Command) (metadata.Result, error)
-	Life    func() int64
+	Propose     func(ctx context.Context, c metadata.Command) (metadata.Result, error)
+	BrokerEpoch func() int64
 	// SendRequest sends a request to another broker. done is called once, from any goroutine.
-	Ask func(node int32, req kmsg.Request, done func(resp kmsg.Response, err error))
+	SendRequest func(node int32, req kmsg.Request, done func(resp kmsg.Response, err error))
 	// MaxLag is how long a replica may lag and stay in the ISR.
 	MaxLag time.Duration
 	// HasLease reports whether this broker's lease is valid, so that no other broker can have taken over its partitions.
-	Sure func() bool
+	HasLease func() bool
 	// Groups and Transactions configure the coordinators. Their Partitions fields are the partition counts that the
 	// internal topics are created with. New sets their Sender fields.
 	Groups, Transactions coordinator.Options
@@ -153,7 +153,7 @@ func (r *Replicas) Lost(newDisk, suspect bool) (whole, partial []metadata.Partit
 			switch {
 			case p.log.Missing(), p.replaced, newDisk && p.log.EndOffset() == 0:
 				whole = append(whole, id)
-			case p.log.Short(), suspect:
+			case p.log.LostRecords(), suspect:
 				partial = append(partial, id)
 			}
 		}
@@ -162,7 +162,7 @@ func (r *Replicas) Lost(newDisk, suspect bool) (whole, partial []metadata.Partit
 }
 
 // LogsAheadOf lists the logs with a later leader epoch than an image that was current after their last write.
-func (r *Replicas) Ahead(image *metadata.Image) (logs []metadata.LogEpoch) {
+func (r *Replicas) LogsAheadOf(image *metadata.Image) (logs []metadata.LogEpoch) {
 	for _, t := range image.Topics() {
 		h := r.topic(t.Name)
 		for i := 0; h != nil && h.id == t.ID && i < min(len(h.partitions), len(t.Partitions)); i++ {

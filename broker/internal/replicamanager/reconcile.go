@@ -55,7 +55,7 @@ func (r *Replicas) Reconcile(ctx context.Context, from, to *metadata.Image) erro
 	r.deleteLeftovers(to)
 	err := r.assignRoles(ctx, changedTopics(delta), to)
 	if err == nil {
-		r.o.Dir.Recovered()
+		r.o.Dir.MarkRecovered()
 	}
 	r.reconfigure(delta, to)
 	r.Groups.notifyDeleted(delta.Deleted)
@@ -202,7 +202,7 @@ func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (
 	}
 	p := partition.New(partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, NodeID: r.o.NodeID, Log: log, Producers: producers, Env: r.o.Env,
-		Config: partitionConfig, Logger: r.o.Logger, Coders: &r.coders, Meter: r.o.Meters.Topic(t.Name), MaxLag: r.o.MaxLag, HasLease: r.o.Sure,
+		Config: partitionConfig, Logger: r.o.Logger, Coders: &r.coders, Meter: r.o.Meters.Topic(t.Name), MaxLag: r.o.MaxLag, HasLease: r.o.HasLease,
 	})
 	return replica{Partition: p, log: log, replaced: replaced}, nil
 }
@@ -210,7 +210,7 @@ func (r *Replicas) open(t *metadata.Topic, index int32, image *metadata.Image) (
 // openAfterStray renames the directory of an earlier topic with the same name to -stray, and opens a new log. The
 // metadata decides which topic ID the name refers to.
 func (r *Replicas) openAfterStray(t *metadata.Topic, index int32, c commitlog.Config, producers *producer.State) (*commitlog.Log, error) {
-	kept, err := r.o.Dir.SetAside(t.Name, index)
+	kept, err := r.o.Dir.Quarantine(t.Name, index)
 	if err != nil {
 		return nil, err
 	}
@@ -260,7 +260,7 @@ func (r *Replicas) removeFromCheckpoints(all []layout.TP) {
 	if len(all) == 0 {
 		return // an election must not wait for a checkpoint that is being written
 	}
-	if err := r.o.Dir.Forget(all...); err != nil {
+	if err := r.o.Dir.RemoveFromCheckpoints(all...); err != nil {
 		r.o.Logger.Warn("cannot remove deleted partitions from the checkpoint files; the next checkpoint will omit them", slog.Any("err", err))
 	}
 }

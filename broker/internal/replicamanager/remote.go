@@ -28,7 +28,7 @@ func (t *Transactions) addPartitionsRemote(leader int32, e *txn.AddPartitions, d
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.SetVersion(addVersion)
 	req.Transactions = append(req.Transactions, in)
-	t.replicas.o.Ask(leader, req, func(response kmsg.Response, err error) {
+	t.replicas.o.SendRequest(leader, req, func(response kmsg.Response, err error) {
 		resp, ok := response.(*kmsg.AddPartitionsToTxnResponse)
 		switch {
 		case err != nil || !ok:
@@ -102,7 +102,7 @@ func (t *Transactions) writeMarkersRemote(leader int32, w *txn.WriteMarkers, don
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.SetVersion(markerVersion)
 	req.Markers = append(req.Markers, marker)
-	t.replicas.o.Ask(leader, req, func(response kmsg.Response, err error) {
+	t.replicas.o.SendRequest(leader, req, func(response kmsg.Response, err error) {
 		errs := make([]error, len(w.Partitions))
 		resp, ok := response.(*kmsg.WriteTxnMarkersResponse)
 		valid := err == nil && ok && len(resp.Markers) == 1 && len(resp.Markers[0].Topics) == len(errs)

@@ -105,7 +105,7 @@ func (c *conn) serve(ctx context.Context, group *sync.WaitGroup) {
 func (c *conn) finish(err error) {
 	c.fail(err)
 	for _, p := range c.polls() {
-		p.Hurry()
+		p.ForceComplete()
 	}
 	c.mu.Lock()
 	for c.writing {

@@ -38,7 +38,7 @@ type Meter interface {
 	Opened(listener string)
 	Closed(listener string)
 	Received(key int16, bytes int)
-	Answered(key int16, bytes int, took time.Duration)
+	Responded(key int16, bytes int, took time.Duration)
 	Refused(reason Reason)
 }
 
@@ -365,11 +365,11 @@ func needsLogin(protocol string) bool { return strings.HasPrefix(protocol, "SASL
 
 type noMeter struct{}
 
-func (noMeter) Opened(string)                      {}
-func (noMeter) Closed(string)                      {}
-func (noMeter) Received(int16, int)                {}
-func (noMeter) Answered(int16, int, time.Duration) {}
-func (noMeter) Refused(Reason)                     {}
+func (noMeter) Opened(string)                       {}
+func (noMeter) Closed(string)                       {}
+func (noMeter) Received(int16, int)                 {}
+func (noMeter) Responded(int16, int, time.Duration) {}
+func (noMeter) Refused(Reason)                      {}
 
 // logLimiter allows at most one log line per second, so that a hostile client
 // cannot fill the disk.

@@ -130,7 +130,7 @@ func (c *conn) drain() {
 	c.stop = true
 	c.mu.Unlock()
 	for _, p := range c.polls() {
-		p.Hurry()
+		p.ForceComplete()
 	}
 	c.closeIfDrained()
 }
@@ -145,15 +145,15 @@ func (c *conn) closeIfDrained() {
 }
 
 // polls returns the pending long polls, which can be completed early.
-func (c *conn) polls() []route.Poll {
+func (c *conn) polls() []route.LongPoll {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.awake == nil {
 		return nil
 	}
-	var polls []route.Poll
+	var polls []route.LongPoll
 	for s := c.head; s != nil; s = s.next {
-		if p, ok := s.resp.(route.Poll); ok {
+		if p, ok := s.resp.(route.LongPoll); ok {
 			polls = append(polls, p)
 		}
 	}
@@ -218,7 +218,7 @@ func (c *conn) writeSlots(first *slot, out *wire.Out) error {
 		if err != nil {
 			return fmt.Errorf("%s version %d: %w", s.route.Name, s.header.Version, err)
 		}
-		c.server.o.Meter.Answered(s.route.Key, n, now.Sub(s.startedAt))
+		c.server.o.Meter.Responded(s.route.Key, n, now.Sub(s.startedAt))
 		next := s.next
 		*s = slot{}
 		c.server.slots.Put(s)

@@ -35,13 +35,13 @@ type Deps struct {
 	Quota                 route.Quota
 	Rand                  io.Reader // for topic ids
 	Logger                *slog.Logger
-	// Current blocks until Image includes everything that the cluster committed before the call. It may be nil if
+	// SyncMetadata blocks until Image includes everything that the cluster committed before the call. It may be nil if
 	// Image is never stale.
-	Current func(ctx context.Context) error
+	SyncMetadata func(ctx context.Context) error
 	// Await blocks until Image includes the given index of the metadata log. It is nil on a standalone node.
 	Await func(ctx context.Context, index int64) error
-	// Vanished returns the leaders that appear to have just died. It is nil on a standalone node.
-	Vanished func(ctx context.Context) []int32
+	// DeadLeaders returns the leaders that appear to have just died. It is nil on a standalone node.
+	DeadLeaders func(ctx context.Context) []int32
 	// Quorum describes the metadata quorum.
 	Quorum func(ctx context.Context) (peer.Quorum, error)
 	// LogDirs describes the log directories of this node.
@@ -65,8 +65,8 @@ func (d *Deps) propose(ctx context.Context, millis int32, c metadata.Command) (m
 // freshImage returns the metadata after catching up with the cluster, since another broker may have just changed it.
 // If catching up fails, it returns the local image.
 func (d *Deps) freshImage(ctx context.Context) *metadata.Image {
-	if d.Current != nil {
-		if err := d.Current(ctx); err != nil {
+	if d.SyncMetadata != nil {
+		if err := d.SyncMetadata(ctx); err != nil {
 			d.Logger.Debug("could not catch up with the controller; metadata may be stale", slog.Any("error", err))
 		}
 	}
@@ -180,7 +180,7 @@ func endpoint(b *metadata.Broker, listener string) (metadata.Endpoint, bool) {
 func offlineReplicas(img *metadata.Image, p *metadata.Partition) []int32 {
 	offline := []int32{}
 	for _, id := range p.Replicas {
-		if !img.InService(id) || p.Leader < 0 && len(p.Replicas) == 1 {
+		if !img.Unfenced(id) || p.Leader < 0 && len(p.Replicas) == 1 {
 			offline = append(offline, id)
 		}
 	}

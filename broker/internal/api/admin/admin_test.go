@@ -70,7 +70,7 @@ func newCluster(t testing.TB) *cluster {
 		Authorizer: auth.AllowAll{}, Quota: quota.Unlimited{}, Rand: rand.Reader, Logger: slog.New(slog.DiscardHandler),
 		LogDirs: func() []admin.LogDir { return nil }, Quorum: func(context.Context) (peer.Quorum, error) {
 			return peer.Quorum{Leader: 1, Term: 7, Index: 9, Nodes: []peer.Member{
-				{Node: 1, Address: "a:9093", Votes: true, Index: 9, Heard: 1, CaughtUp: 1}, {Node: 2, Address: "b:9093", Index: 4, Heard: 2, CaughtUp: -1},
+				{Node: 1, Address: "a:9093", Votes: true, Index: 9, LastContact: 1, CaughtUp: 1}, {Node: 2, Address: "b:9093", Index: 4, LastContact: 2, CaughtUp: -1},
 			}}, nil
 		},
 	}

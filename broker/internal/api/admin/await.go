@@ -24,8 +24,8 @@ func (d *Deps) awaitFresh(ctx context.Context, outdated func(img *metadata.Image
 	for d.multiBroker() && ctx.Err() == nil {
 		img := d.Image()
 		var dead []int32
-		if d.Vanished != nil {
-			dead = d.Vanished(ctx)
+		if d.DeadLeaders != nil {
+			dead = d.DeadLeaders(ctx)
 		}
 		if !outdated(img, dead) {
 			return

@@ -12,7 +12,7 @@ func TestAwaitLeaders(t *testing.T) {
 	c := newCluster(t)
 	c.register(2)
 	c.must(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", ID: metadata.ID{7}, Assignments: [][]int32{{1}, {2, 1}}}}})
-	c.Vanished = func(context.Context) []int32 { return []int32{2} }
+	c.DeadLeaders = func(context.Context) []int32 { return []int32{2} }
 	waited := 0
 	c.Await = func(context.Context, int64) error {
 		if waited++; waited == 3 {

@@ -51,7 +51,7 @@ func fillQuorumState(q *peer.Quorum, out *kmsg.DescribeQuorumResponseTopicPartit
 	out.LeaderID, out.LeaderEpoch, out.HighWatermark = q.Leader, q.Term, q.Index
 	for _, m := range q.Nodes {
 		r := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
-		r.ReplicaID, r.LogEndOffset, r.LastFetchTimestamp, r.LastCaughtUpTimestamp = m.Node, m.Index, m.Heard, m.CaughtUp
+		r.ReplicaID, r.LogEndOffset, r.LastFetchTimestamp, r.LastCaughtUpTimestamp = m.Node, m.Index, m.LastContact, m.CaughtUp
 		if m.Votes {
 			out.CurrentVoters = append(out.CurrentVoters, r)
 		} else {

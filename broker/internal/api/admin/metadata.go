@@ -80,13 +80,13 @@ func (a *metadataBuilder) missingTopics() []string {
 func (a *metadataBuilder) awaitFresh(ctx context.Context) {
 	a.d.awaitFresh(ctx, func(img *metadata.Image, dead []int32) bool {
 		a.dead = dead
-		return a.hasDeadLeader(img) || a.hasUnknownTopic(img) && a.d.Current(ctx) != nil
+		return a.hasDeadLeader(img) || a.hasUnknownTopic(img) && a.d.SyncMetadata(ctx) != nil
 	})
 }
 
 // hasUnknownTopic reports whether a requested topic is unknown here but may have just been created via another broker.
 func (a *metadataBuilder) hasUnknownTopic(img *metadata.Image) bool {
-	return a.d.Current != nil &&
+	return a.d.SyncMetadata != nil &&
 		slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return lookup(img, keyOf(&t)) == nil })
 }
 

@@ -75,7 +75,7 @@ func TestMetadataWaitsForFreshMetadata(t *testing.T) {
 	c.register(2)
 	c.must(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "led", ID: metadata.ID{7}, Assignments: [][]int32{{2, 1}}}}})
 	current := 0
-	c.Current = func(context.Context) error {
+	c.SyncMetadata = func(context.Context) error {
 		if current++; current < 3 {
 			return kerr.NotController // no controller for the first two calls
 		}
@@ -92,7 +92,7 @@ func TestMetadataWaitsForFreshMetadata(t *testing.T) {
 		return nil
 	}
 	dead := []int32{}
-	c.Vanished = func(context.Context) []int32 { return dead }
+	c.DeadLeaders = func(context.Context) []int32 { return dead }
 	topic := func(name string) kmsg.MetadataResponseTopic {
 		return roundTrip[*kmsg.MetadataResponse](t, admin.Metadata(c.Deps), client(), &kmsg.MetadataRequest{Version: 9, Topics: topicsNamed(name)}).Topics[0]
 	}

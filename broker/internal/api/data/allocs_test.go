@@ -101,8 +101,8 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 	})
 	requests["fetch that times out"] = wait(1, 2, func(route.Response) {})
 	requests["fetch that is completed early"] = wait(60_000, 2, func(resp route.Response) {
-		if p, ok := resp.(route.Poll); ok {
-			p.Hurry()
+		if p, ok := resp.(route.LongPoll); ok {
+			p.ForceComplete()
 		}
 	})
 	for name, request := range requests {

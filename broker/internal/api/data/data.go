@@ -28,18 +28,18 @@ type Deps struct {
 	Image        func() *metadata.Image
 	Partitions   Partitions
 	Transactions Transactions
-	// Current blocks until this broker has applied all metadata that the cluster committed before the call.
-	Current func(ctx context.Context) error
-	// Delete makes the followers of the partitions delete the records that were deleted here. It returns one error per
+	// SyncMetadata blocks until this broker has applied all metadata that the cluster committed before the call.
+	SyncMetadata func(ctx context.Context) error
+	// DeleteOnFollowers makes the followers of the partitions delete the records that were deleted here. It returns one error per
 	// partition: nil if the followers have done so, or else why that was still unconfirmed when ctx was done.
-	Delete        func(ctx context.Context, led []*partition.Partition) []error
-	Authorizer    route.Authorizer
-	Quota         route.Quota
-	Clock         env.Clock
-	Logger        *slog.Logger
-	Random        func() int32 // source of fetch session ids; safe for concurrent use
-	FetchMaxBytes int          // fetch.max.bytes; 0 means Kafka's 55 MiB
-	FetchSessions int          // max.incremental.fetch.session.cache.slots; 0 means Kafka's 1000, negative disables sessions
+	DeleteOnFollowers func(ctx context.Context, led []*partition.Partition) []error
+	Authorizer        route.Authorizer
+	Quota             route.Quota
+	Clock             env.Clock
+	Logger            *slog.Logger
+	Random            func() int32 // source of fetch session ids; safe for concurrent use
+	FetchMaxBytes     int          // fetch.max.bytes; 0 means Kafka's 55 MiB
+	FetchSessions     int          // max.incremental.fetch.session.cache.slots; 0 means Kafka's 1000, negative disables sessions
 }
 
 // topicIDVersion is the first version of Produce and Fetch that identifies topics by id (KIP-516).

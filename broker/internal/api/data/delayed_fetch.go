@@ -40,7 +40,7 @@ func (f *fetch) delay() *route.Pending {
 	due := f.due || !all
 	f.mu.Unlock()
 	if due {
-		f.Hurry()
+		f.ForceComplete()
 	}
 	return &f.pending
 }
@@ -82,7 +82,7 @@ func (w *fetchWatch) Advanced(p *partition.Partition) {
 	n, err := f.readable(p, f.readRequest(w.index))
 	f.readableBytes += n - w.bytes
 	w.bytes = n
-	due := err != nil || f.readableBytes >= f.request.minBytes || n == 0 && p.Doubtful()
+	due := err != nil || f.readableBytes >= f.request.minBytes || n == 0 && p.LeaseExpired()
 	f.mu.Unlock()
 	if due {
 		f.tryComplete(wait, false)
@@ -111,11 +111,11 @@ func (a *waitTimer) fire() {
 	}
 }
 
-var _ route.Poll = (*fetch)(nil)
+var _ route.LongPoll = (*fetch)(nil)
 
-// Hurry completes the fetch with the data available. Because fetches are pooled, a closing connection may call it when
+// ForceComplete completes the fetch with the data available. Because fetches are pooled, a closing connection may call it when
 // the fetch already serves another connection, which then merely gets its response early.
-func (f *fetch) Hurry() {
+func (f *fetch) ForceComplete() {
 	f.mu.Lock()
 	wait := f.waitID
 	f.mu.Unlock()

@@ -32,7 +32,7 @@ func TestStaleCallbackDoesNotCompleteReusedFetch(t *testing.T) {
 		expiry, wait, watch := f.expiry, f.waitID, &f.watches[0]
 		expiry.timer.Stop()
 		expiry.timer = firedTimer{}
-		f.Hurry()
+		f.ForceComplete()
 		watch.Advanced(other)
 		c.body()
 
@@ -82,7 +82,7 @@ func TestRepeatedDelayedFetches(t *testing.T) {
 				r.mustProduce(id, 0, batch(1, 10))
 			default:
 				if f, ok := c.resp.(*fetch); ok {
-					f.Hurry()
+					f.ForceComplete()
 				}
 				<-c.ready
 				r.mustProduce(id, 0, batch(1, 10))

@@ -64,13 +64,13 @@ type deletion struct {
 // deleteOnLeader deletes records from the local partitions that were found.
 func (d *Deps) deleteOnLeader(ctx context.Context, all []*deletion) {
 	deadline := d.Clock.Now().Add(catchUpTimeout)
-	partition.SideBySide(len(all), func(i int) {
+	partition.DeleteConcurrently(len(all), func(i int) {
 		one := all[i]
 		if one.err != nil {
 			return
 		}
 		if one.upTo < 0 || one.upTo > one.from.HighWatermark() {
-			one.from.CatchUp(ctx, deadline)
+			one.from.AwaitCommit(ctx, deadline)
 		}
 		one.resp.LowWatermark, one.err = one.from.DeleteRecords(one.upTo)
 	})
@@ -83,7 +83,7 @@ func (d *Deps) deleteOnFollowers(ctx context.Context, all []*deletion) {
 	for i, one := range done {
 		led[i] = one.from
 	}
-	for i, err := range d.Delete(ctx, led) {
+	for i, err := range d.DeleteOnFollowers(ctx, led) {
 		done[i].err = err
 	}
 }

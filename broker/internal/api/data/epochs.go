@@ -20,7 +20,7 @@ func OffsetForLeaderEpoch(d Deps) route.Route {
 		ctx context.Context, s *route.Session, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse,
 	) *route.Pending {
 		requested := d.findEpochPartitions(s, req)
-		early := slices.DeleteFunc(slices.Clone(requested), func(a epochQuery) bool { return a.err != nil || !a.partition.Expects(a.current) })
+		early := slices.DeleteFunc(slices.Clone(requested), func(a epochQuery) bool { return a.err != nil || !a.partition.IsFutureEpoch(a.current) })
 		if len(early) == 0 {
 			d.fillEpochEnds(req, requested, resp)
 			return nil

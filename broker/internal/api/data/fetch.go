@@ -128,7 +128,7 @@ func (f *fetch) satisfied() bool {
 
 // readable estimates how many bytes the fetch can read from a partition. It never overestimates.
 func (f *fetch) readable(p *partition.Partition, r partition.ReadRequest) (int, error) {
-	if p.Expects(r.CurrentEpoch) {
+	if p.IsFutureEpoch(r.CurrentEpoch) {
 		return 0, nil // the client learned of the election first; the metadata update wakes the fetch
 	}
 	if f.request.minBytes <= 1 {

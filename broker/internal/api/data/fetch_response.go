@@ -157,8 +157,8 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 	a.include = slices.Grow(a.include[:0], count)[:count]
 	left, files := min(f.request.maxBytes, f.deps.FetchMaxBytes), 0
 	for i := range a.parts {
-		if i%partition.Touched == 0 {
-			f.findAndTouch(n, i, min(i+partition.Touched, count))
+		if i%partition.MaxPrefetch == 0 {
+			f.findAndTouch(n, i, min(i+partition.MaxPrefetch, count))
 		}
 		part := &a.parts[i]
 		if part.from != nil {
@@ -176,13 +176,13 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 		if part.Len() > 0 {
 			part.from.Fetched(part.Len())
 			switch r := &part.result.Range; {
-			case r.Lent():
+			case r.InCallerBuffer():
 				a.space = a.space[part.Len():]
 			case !r.InMemory():
 				files++
 			}
 		}
-		if part.from != nil && part.code == 0 && bytes+part.Len() == 0 && part.from.Doubtful() {
+		if part.from != nil && part.code == 0 && bytes+part.Len() == 0 && part.from.LeaseExpired() {
 			part.fail(kerr.NotLeaderForPartition) // otherwise the consumer would keep waiting on a deposed leader
 		}
 		bytes += part.Len()
@@ -196,8 +196,8 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 // findAndTouch looks up partitions first to end-1 and prefetches their state for the reads that follow.
 func (f *fetch) findAndTouch(n *finder, first, end int) {
 	a := &f.response
-	var found [partition.Touched]*partition.Partition
-	var offsets [partition.Touched]int64
+	var found [partition.MaxPrefetch]*partition.Partition
+	var offsets [partition.MaxPrefetch]int64
 	count := 0
 	for i := first; i < end; i++ {
 		requested := &f.selected.Partitions[i]
@@ -215,7 +215,7 @@ func (f *fetch) findAndTouch(n *finder, first, end int) {
 		count++
 	}
 	if count > 1 {
-		partition.Touch(found[:count], offsets[:count])
+		partition.Prefetch(found[:count], offsets[:count])
 	}
 }
 

@@ -217,13 +217,13 @@ func TestForcedCompletionIsImmediateAndIdempotent(t *testing.T) {
 		wait.MaxWaitMillis = 60_000
 		c := r.start(wait)
 		start := time.Now()
-		c.resp.(route.Poll).Hurry()
-		c.resp.(route.Poll).Hurry()
+		c.resp.(route.LongPoll).ForceComplete()
+		c.resp.(route.LongPoll).ForceComplete()
 		if p := firstFetched(awaitResponse[*kmsg.FetchResponse](r, c)); p.ErrorCode != 0 || time.Since(start) > 0 {
 			r.Errorf("%+v after %v", p, time.Since(start))
 		}
 		immediate := r.start(fetchFrom(13, "t", id, 0, 0))
-		immediate.resp.(route.Poll).Hurry()
+		immediate.resp.(route.LongPoll).ForceComplete()
 		awaitResponse[*kmsg.FetchResponse](r, immediate)
 	})
 }

@@ -116,7 +116,7 @@ func newHarness(t testing.TB, fs env.FS, path string) *harness {
 	}})
 	r.image, _ = metadata.ApplyCommand(r.image, 5, metadata.NewFeatures())
 	r.deps = Deps{
-		Image: r.currentImage, Partitions: r, Transactions: &r.txns, Current: r.current, Delete: r.delete, Authorizer: r, Quota: quota.Unlimited{}, Clock: r.env.Clock,
+		Image: r.currentImage, Partitions: r, Transactions: &r.txns, SyncMetadata: r.current, DeleteOnFollowers: r.delete, Authorizer: r, Quota: quota.Unlimited{}, Clock: r.env.Clock,
 		Logger: slog.New(slog.DiscardHandler), Random: func() int32 { r.ids++; return r.ids },
 	}
 	r.table = []route.Route{

@@ -33,11 +33,11 @@ func ListOffsets(d Deps) route.Route {
 		return route.Go(ctx, func(ctx context.Context) {
 			deadline := d.Clock.Now().Add(catchUpTimeout)
 			for _, w := range l.queries {
-				if w.from.Expects(w.requested.CurrentLeaderEpoch) {
+				if w.from.IsFutureEpoch(w.requested.CurrentLeaderEpoch) {
 					w.from.AwaitEpoch(ctx, w.requested.CurrentLeaderEpoch, newEpochTimeout)
 				}
 				if w.needsHighWatermark {
-					w.from.CatchUp(ctx, deadline)
+					w.from.AwaitCommit(ctx, deadline)
 				}
 			}
 			l.fill()
@@ -104,7 +104,7 @@ func (l *offsetList) addQuery(
 		return err
 	}
 	l.queries = append(l.queries, offsetQuery{p, requested, resp, needsHighWatermark})
-	l.blocks = l.blocks || searched || needsHighWatermark && p.Behind() || p.Expects(requested.CurrentLeaderEpoch)
+	l.blocks = l.blocks || searched || needsHighWatermark && p.HasUncommitted() || p.IsFutureEpoch(requested.CurrentLeaderEpoch)
 	return nil
 }
 

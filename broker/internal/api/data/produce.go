@@ -184,7 +184,7 @@ const newLeaderTimeout = 200 * time.Millisecond
 func (d *Deps) awaitMetadata(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()
-	if err := d.Current(ctx); err != nil {
+	if err := d.SyncMetadata(ctx); err != nil {
 		d.Logger.Debug("could not refresh metadata for a produce request; leadership may be stale", slog.Any("error", err))
 	}
 }

@@ -61,7 +61,7 @@ func (d *Deps) verify(transactionalID string, version int16, all []pendingVerifi
 	same := all[:0]
 	for _, a := range all {
 		if a.ProducerID != first.ProducerID || a.ProducerEpoch != first.ProducerEpoch {
-			a.Answer(kerr.InvalidProducerIDMapping)
+			a.Complete(kerr.InvalidProducerIDMapping)
 			continue
 		}
 		same = append(same, a)
@@ -70,9 +70,9 @@ func (d *Deps) verify(transactionalID string, version int16, all []pendingVerifi
 	d.callCoordinator(e, same, d.Clock.Now().Add(coordinatorTimeout), func(errs []error, err error) {
 		for i, a := range same {
 			if err != nil {
-				a.Answer(toProduceError(err, version))
+				a.Complete(toProduceError(err, version))
 			} else {
-				a.Answer(toProduceError(errs[i], version))
+				a.Complete(toProduceError(errs[i], version))
 			}
 		}
 	})
@@ -89,7 +89,7 @@ const (
 func (d *Deps) callCoordinator(e *txn.AddPartitions, waiting []pendingVerification, until time.Time, done func(errs []error, err error)) {
 	d.Transactions.AddPartitions(e, func(errs []error, err error) {
 		busy := coordinatorUnavailable(err) || len(errs) > 0 && coordinatorUnavailable(errs[0])
-		if busy && d.Clock.Now().Before(until) && slices.ContainsFunc(waiting, func(a pendingVerification) bool { return a.Wanted() }) {
+		if busy && d.Clock.Now().Before(until) && slices.ContainsFunc(waiting, func(a pendingVerification) bool { return a.Needed() }) {
 			d.Clock.AfterFunc(coordinatorBackoff, func() { d.callCoordinator(e, waiting, until, done) })
 			return
 		}

@@ -60,7 +60,7 @@ func (l *memLog) Read(from int64, _ int) ([]byte, int64, error) {
 	return nil, from, nil
 }
 
-func (l *memLog) Doubtful() bool     { return false }
+func (l *memLog) LeaseExpired() bool { return false }
 func (l *memLog) StartOffset() int64 { return 0 }
 
 func (l *memLog) EndOffset() int64 {

@@ -8,7 +8,7 @@ import (
 )
 
 // checkpoint handles peer.KeyCheckpoint.
-func (c *Copying) checkpoint(_ context.Context, q peer.Checkpoint) (partition.Checkpoint, error) {
+func (c *Replication) checkpoint(_ context.Context, q peer.Checkpoint) (partition.Checkpoint, error) {
 	p, err := c.Find(q.PartitionID)
 	if err != nil {
 		return partition.Checkpoint{}, err

@@ -16,7 +16,7 @@ import (
 // TestResyncWorksForAllFollowerLevels checks that an older follower truncates to 0 and gets no fields it cannot read.
 func TestResyncWorksForAllFollowerLevels(t *testing.T) {
 	t.Parallel()
-	for level, purged := range map[int16]int64{peer.KnowsCheckpoint - 1: 0, peer.KnowsCheckpoint: 2} {
+	for level, purged := range map[int16]int64{peer.CheckpointLevel - 1: 0, peer.CheckpointLevel: 2} {
 		l := newLeader(t, 1)
 		l.level = level
 		l.partitions[0].Lead(metadata.Partition{Leader: 1, LeaderEpoch: 5, PartitionEpoch: 1, Replicas: []int32{1, 2}, ISR: []int32{1}})
@@ -35,9 +35,9 @@ func TestResyncWorksForAllFollowerLevels(t *testing.T) {
 		if err := resp.Respond(out); err != nil {
 			t.Fatal(err)
 		}
-		response, _ := peer.ReadCopyAnswer(out.Buf)
+		response, _ := peer.ReadReplicaFetchResponse(out.Buf)
 		part, _, _, err := response.Next()
-		if err != nil || !part.Parted || part.At.End != 0 || part.Again != (purged > 0) || part.Purged != purged {
+		if err != nil || !part.Diverged || part.At.End != 0 || part.Refetch != (purged > 0) || part.Purged != purged {
 			t.Errorf("level %d: %+v, %v", level, part, err)
 		}
 	}
@@ -48,8 +48,8 @@ func TestLaggingFollowerNeedsCheckpointBeforeDelete(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, 1)
 	l.partitions[0].Follow(2, 6)
-	replication := Copying{Find: l.find}
-	a, err := replication.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{{LeaderEpoch: 6, Start: 9}}})
+	replication := Replication{Find: l.find}
+	a, err := replication.delete(t.Context(), peer.Delete{Partitions: []peer.Deletion{{LeaderEpoch: 6, Start: 9}}})
 	if err != nil || !errors.Is(a.Errs[0].Err(), kerr.ReplicaNotAvailable) || l.partitions[0].EndOffset() != 0 {
 		t.Errorf("%v, %v, and the log ends at %d", a.Errs[0], err, l.partitions[0].EndOffset())
 	}

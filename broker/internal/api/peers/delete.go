@@ -10,10 +10,10 @@ import (
 )
 
 // delete handles peer.KeyDelete: the follower deletes the records that its leader has deleted.
-func (c *Copying) delete(_ context.Context, q peer.Delete) (peer.Deleted, error) {
-	a := peer.Deleted{Errs: make([]*peer.Refusal, len(q.Parts))}
-	partition.SideBySide(len(q.Parts), func(i int) {
-		d := &q.Parts[i]
+func (c *Replication) delete(_ context.Context, q peer.Delete) (peer.DeleteResponse, error) {
+	a := peer.DeleteResponse{Errs: make([]*peer.Refusal, len(q.Partitions))}
+	partition.DeleteConcurrently(len(q.Partitions), func(i int) {
+		d := &q.Partitions[i]
 		p, err := c.Find(d.PartitionID)
 		switch {
 		case err != nil:
@@ -23,7 +23,7 @@ func (c *Copying) delete(_ context.Context, q peer.Delete) (peer.Deleted, error)
 		default:
 			err = p.AppendFromLeader(d.LeaderEpoch, nil, d.Start, d.Start) // only committed records are deleted
 		}
-		a.Errs[i] = peer.Refused(err)
+		a.Errs[i] = peer.NewRefusal(err)
 	})
 	return a, nil
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // Replication holds the dependencies of the replication handlers.
-type Copying struct {
+type Replication struct {
 	Clock env.Clock
 	// Find returns a partition that this broker hosts.
 	Find func(id peer.PartitionID) (*partition.Partition, error)
@@ -33,10 +33,10 @@ type Copying struct {
 const maxPartitionBytes = 1 << 20
 
 // fetchRoute handles replica fetches. Each connection from a follower broker has its own session.
-func fetchRoute(c Copying) route.Route {
+func fetchRoute(c Replication) route.Route {
 	var mu sync.Mutex
 	sessions := map[uint64]*session{} // by connection
-	return route.NewPrivate(peer.KeyCopy, peer.Version, "PeerCopy", func(ctx context.Context, from *route.Session, _ int16, body []byte) (route.Response, *route.Pending, error) {
+	return route.NewPrivate(peer.KeyReplicaFetch, peer.Version, "PeerCopy", func(ctx context.Context, from *route.Session, _ int16, body []byte) (route.Response, *route.Pending, error) {
 		mu.Lock()
 		s := sessions[from.ConnID]
 		if s == nil {
@@ -56,8 +56,8 @@ func fetchRoute(c Copying) route.Route {
 
 // session is the leader's fetch state for one follower connection.
 type session struct {
-	c       *Copying
-	request peer.CopyRequest // used only by the connection's reader
+	c       *Replication
+	request peer.ReplicaFetchRequest // used only by the connection's reader
 
 	mu         sync.Mutex
 	closed     bool
@@ -102,8 +102,8 @@ func (s *session) handle(body []byte) (route.Response, *route.Pending, error) {
 		a.err = kerr.StaleBrokerEpoch
 		return a, nil, nil
 	}
-	for i := range r.Parts {
-		s.updatePartition(&r.Parts[i])
+	for i := range r.Partitions {
+		s.updatePartition(&r.Partitions[i])
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +116,7 @@ func (s *session) handle(body []byte) (route.Response, *route.Pending, error) {
 }
 
 // updatePartition applies the follower's request for one partition.
-func (s *session) updatePartition(entry *peer.CopyAsk) {
+func (s *session) updatePartition(entry *peer.ReplicaFetchPartition) {
 	f := s.findPartition(entry)
 	if f == nil {
 		return
@@ -132,7 +132,7 @@ func (s *session) updatePartition(entry *peer.CopyAsk) {
 		err = nil
 	}
 	f.epoch, f.at, f.diverged, f.err = entry.LeaderEpoch, at, diverged, err
-	if entry.Wants {
+	if entry.WantRecords {
 		f.next = entry.Tail.End
 	}
 	if wake := diverged || err != nil || f.needsResponse(); wake || f.offsetsStale() {
@@ -141,18 +141,18 @@ func (s *session) updatePartition(entry *peer.CopyAsk) {
 }
 
 // findPartition returns the session state of a partition, creating it if needed, or nil if the follower removes it.
-func (s *session) findPartition(entry *peer.CopyAsk) *sessionPartition {
+func (s *session) findPartition(entry *peer.ReplicaFetchPartition) *sessionPartition {
 	s.mu.Lock()
 	f := s.partitions[entry.PartitionID]
-	if f != nil && (entry.Leave || f.err != nil) {
+	if f != nil && (entry.Remove || f.err != nil) {
 		delete(s.partitions, entry.PartitionID)
 	}
 	s.mu.Unlock()
-	if f != nil && (entry.Leave || f.err != nil) {
+	if f != nil && (entry.Remove || f.err != nil) {
 		f.Cancel()
 		f = nil
 	}
-	if f != nil || entry.Leave {
+	if f != nil || entry.Remove {
 		return f
 	}
 	f = &sessionPartition{id: entry.PartitionID, session: s, next: -1}
@@ -254,14 +254,14 @@ type fetchResponse struct {
 	timer      env.Timer
 }
 
-var _ route.Poll = (*fetchResponse)(nil)
+var _ route.LongPoll = (*fetchResponse)(nil)
 
-// Hurry ends the long poll.
-func (a *fetchResponse) Hurry() { a.session.finish(a) }
+// ForceComplete ends the long poll.
+func (a *fetchResponse) ForceComplete() { a.session.finish(a) }
 
 // Respond encodes the queued partitions.
 func (a *fetchResponse) Respond(out *wire.Out) error {
-	if r := peer.Refused(a.err); r != nil {
+	if r := peer.NewRefusal(a.err); r != nil {
 		out.Buf = append(binary.BigEndian.AppendUint16(out.Buf, uint16(r.Code)), r.Detail...)
 		return nil
 	}
@@ -298,14 +298,14 @@ func (a *fetchResponse) appendPartition(out *wire.Out, f *sessionPartition) bool
 	s.mu.Lock()
 	f.queued = false
 	next, err, node := f.next, f.err, s.node
-	part := peer.CopyPart{PartitionID: f.id, LeaderEpoch: f.epoch, Parted: f.diverged, At: f.at, HighWatermark: -1, LogStart: -1, Records: -1}
-	part.Again = f.resync
-	if f.diverged = false; part.Parted || err != nil {
+	part := peer.ReplicaFetchResult{PartitionID: f.id, LeaderEpoch: f.epoch, Diverged: f.diverged, At: f.at, HighWatermark: -1, LogStart: -1, Records: -1}
+	part.Refetch = f.resync
+	if f.diverged = false; part.Diverged || err != nil {
 		f.next = -1
 	}
 	s.mu.Unlock()
 	var got partition.FollowerRead
-	if err == nil && !part.Parted {
+	if err == nil && !part.Diverged {
 		got, err = f.partition.ReadForFollowerChecked(node, part.LeaderEpoch, next, min(maxPartitionBytes, a.remaining), !a.hasRecords)
 		part.HighWatermark, part.LogStart = got.HighWatermark, got.LogStart
 	}
@@ -333,11 +333,11 @@ func (a *fetchResponse) appendPartition(out *wire.Out, f *sessionPartition) bool
 }
 
 // addNewerFields sets the fields that only newer followers can read. The caller holds session.mu.
-func (a *fetchResponse) addNewerFields(part *peer.CopyPart, f *sessionPartition) {
-	if a.level >= peer.KnowsCheckpoint && f.partition != nil {
-		part.Again, part.Purged = part.Again && part.Parted, f.partition.PurgedOffset()
+func (a *fetchResponse) addNewerFields(part *peer.ReplicaFetchResult, f *sessionPartition) {
+	if a.level >= peer.CheckpointLevel && f.partition != nil {
+		part.Refetch, part.Purged = part.Refetch && part.Diverged, f.partition.PurgedOffset()
 	} else {
-		part.Again = false
+		part.Refetch = false
 	}
 }
 

@@ -57,7 +57,7 @@ func newLeader(t *testing.T, partitions int) *leader {
 		p.Lead(metadata.Partition{Leader: 1, LeaderEpoch: 5, Replicas: []int32{1, 2}, ISR: []int32{1, 2}})
 		l.partitions, l.logs = append(l.partitions, p), append(l.logs, log)
 	}
-	l.route = fetchRoute(Copying{
+	l.route = fetchRoute(Replication{
 		Clock: e.Clock,
 		Find:  l.find,
 		Level: func(int32) int16 { return l.level },
@@ -95,17 +95,17 @@ type completionFunc func(err error)
 func (f completionFunc) Appended(_ int, _ partition.AppendResult, err error) { f(err) }
 
 // fetchFromStart returns the fetch of a follower whose log is empty.
-func fetchFromStart(index int32) peer.CopyAsk {
-	return peer.CopyAsk{PartitionID: peer.PartitionID{Topic: [16]byte{1}, Index: index}, LeaderEpoch: 5, Tail: isr.Tail{Epoch: -1}, Wants: true}
+func fetchFromStart(index int32) peer.ReplicaFetchPartition {
+	return peer.ReplicaFetchPartition{PartitionID: peer.PartitionID{Topic: [16]byte{1}, Index: index}, LeaderEpoch: 5, Tail: isr.Tail{Epoch: -1}, WantRecords: true}
 }
 
 // request returns a request from broker 2.
-func request(entries ...peer.CopyAsk) peer.CopyRequest {
-	return peer.CopyRequest{Node: 2, Epoch: 7, MaxWait: 500, MaxBytes: 1 << 20, Parts: entries}
+func request(entries ...peer.ReplicaFetchPartition) peer.ReplicaFetchRequest {
+	return peer.ReplicaFetchRequest{Node: 2, Epoch: 7, MaxWait: 500, MaxBytes: 1 << 20, Partitions: entries}
 }
 
 // fetch starts a request and returns a function that waits for the response.
-func (l *leader) fetch(r peer.CopyRequest) func() []string {
+func (l *leader) fetch(r peer.ReplicaFetchRequest) func() []string {
 	l.t.Helper()
 	resp, pending, err := l.route.Start(l.connCtx, &route.Session{ConnID: l.conn}, peer.Version, r.Append(nil))
 	if err != nil {
@@ -153,7 +153,7 @@ func (l *leader) read(resp route.Response) (lines []string) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	response, err := peer.ReadCopyAnswer(all)
+	response, err := peer.ReadReplicaFetchResponse(all)
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -169,11 +169,11 @@ func (l *leader) read(resp route.Response) (lines []string) {
 	}
 }
 
-func describe(part *peer.CopyPart, records []byte) string {
+func describe(part *peer.ReplicaFetchResult, records []byte) string {
 	switch err := kerr.ErrorForCode(part.Code); {
 	case err != nil:
 		return strings.SplitN(err.Error(), ":", 2)[0]
-	case part.Parted:
+	case part.Diverged:
 		return fmt.Sprintf("epoch %d ends at %d", part.At.Epoch, part.At.End)
 	case part.Records < 0:
 		return fmt.Sprintf("committed from %d to %d", part.LogStart, part.HighWatermark)
@@ -191,24 +191,24 @@ func describe(part *peer.CopyPart, records []byte) string {
 
 // TestFetchErrors covers the responses that a follower has to act on.
 func TestFetchErrors(t *testing.T) {
-	change := func(f func(r *peer.CopyRequest)) peer.CopyRequest {
+	change := func(f func(r *peer.ReplicaFetchRequest)) peer.ReplicaFetchRequest {
 		r := request(fetchFromStart(0))
 		f(&r)
 		return r
 	}
 	for name, c := range map[string]struct {
-		request peer.CopyRequest
+		request peer.ReplicaFetchRequest
 		want    string
 	}{
 		"nothing is wrong":     {request(fetchFromStart(0)), "0: offsets [0], committed to 0"},
-		"a stale broker epoch": {change(func(r *peer.CopyRequest) { r.Epoch = 6 }), "STALE_BROKER_EPOCH"},
-		"an unknown broker":    {change(func(r *peer.CopyRequest) { r.Node = 9 }), "STALE_BROKER_EPOCH"},
-		"not a replica":        {change(func(r *peer.CopyRequest) { r.Node, r.Epoch = 3, 8 }), "0: UNKNOWN_LEADER_EPOCH"},
+		"a stale broker epoch": {change(func(r *peer.ReplicaFetchRequest) { r.Epoch = 6 }), "STALE_BROKER_EPOCH"},
+		"an unknown broker":    {change(func(r *peer.ReplicaFetchRequest) { r.Node = 9 }), "STALE_BROKER_EPOCH"},
+		"not a replica":        {change(func(r *peer.ReplicaFetchRequest) { r.Node, r.Epoch = 3, 8 }), "0: UNKNOWN_LEADER_EPOCH"},
 		"an unknown partition": {request(fetchFromStart(4)), "4: UNKNOWN_TOPIC_ID"},
-		"an earlier leader":    {change(func(r *peer.CopyRequest) { r.Parts[0].LeaderEpoch = 4 }), "0: FENCED_LEADER_EPOCH"},
-		"a later leader":       {change(func(r *peer.CopyRequest) { r.Parts[0].LeaderEpoch = 6 }), "0: UNKNOWN_LEADER_EPOCH"},
-		"a diverged log":       {change(func(r *peer.CopyRequest) { r.Parts[0].Tail = isr.Tail{Epoch: 3, End: 8} }), "0: epoch 3 ends at 0"},
-		"negative MaxBytes":    {change(func(r *peer.CopyRequest) { r.MaxBytes = -5 }), "0: offsets [0], committed to 0"},
+		"an earlier leader":    {change(func(r *peer.ReplicaFetchRequest) { r.Partitions[0].LeaderEpoch = 4 }), "0: FENCED_LEADER_EPOCH"},
+		"a later leader":       {change(func(r *peer.ReplicaFetchRequest) { r.Partitions[0].LeaderEpoch = 6 }), "0: UNKNOWN_LEADER_EPOCH"},
+		"a diverged log":       {change(func(r *peer.ReplicaFetchRequest) { r.Partitions[0].Tail = isr.Tail{Epoch: 3, End: 8} }), "0: epoch 3 ends at 0"},
+		"negative MaxBytes":    {change(func(r *peer.ReplicaFetchRequest) { r.MaxBytes = -5 }), "0: offsets [0], committed to 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLeader(t, 1)
@@ -268,7 +268,7 @@ func TestFetchWaitsForRecords(t *testing.T) {
 // remember them.
 func TestPartitionsThatDoNotFitGoInNextResponse(t *testing.T) {
 	l := newLeader(t, 4)
-	var entries []peer.CopyAsk
+	var entries []peer.ReplicaFetchPartition
 	for i, size := range []int{300 << 10, 300 << 10, 3 << 20, 10} {
 		l.write(int32(i), size)
 		entries = append(entries, fetchFromStart(int32(i)))
@@ -276,7 +276,7 @@ func TestPartitionsThatDoNotFitGoInNextResponse(t *testing.T) {
 	r := request(entries...)
 	r.MaxBytes = 500 << 10
 	got := [][]string{l.fetch(r)()}
-	for r.Parts = nil; len(got) < 3; {
+	for r.Partitions = nil; len(got) < 3; {
 		got = append(got, l.fetch(r)())
 	}
 	want := [][]string{
@@ -291,7 +291,7 @@ func TestPartitionsThatDoNotFitGoInNextResponse(t *testing.T) {
 }
 
 // writeReplicated writes a record and returns the fetch of a follower that already has it.
-func (l *leader) writeReplicated() peer.CopyAsk {
+func (l *leader) writeReplicated() peer.ReplicaFetchPartition {
 	l.t.Helper()
 	l.write(0, 10)
 	if err := l.logs[0].Sync(); err != nil {
@@ -342,18 +342,18 @@ func TestFollowerAppliesLeaderDeletion(t *testing.T) {
 	l.write(0, 10)
 	l.write(0, 10)
 	l.partitions[0].Follow(2, 6)
-	replication := Copying{Find: l.find}
+	replication := Replication{Find: l.find}
 	at := func(index, epoch int32) peer.Deletion {
 		return peer.Deletion{PartitionID: peer.PartitionID{Topic: [16]byte{1}, Index: index}, LeaderEpoch: epoch, Start: 1}
 	}
-	early, err := replication.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{at(0, 6)}})
+	early, err := replication.delete(t.Context(), peer.Delete{Partitions: []peer.Deletion{at(0, 6)}})
 	if err != nil || !errors.Is(early.Errs[0].Err(), kerr.ReplicaNotAvailable) {
 		t.Errorf("before its log is compared with the new leader's: %v, %v", early.Errs[0], err)
 	}
 	if err := l.partitions[0].AppendFromLeader(6, nil, 2, 0); err != nil {
 		t.Fatal(err)
 	}
-	a, err := replication.delete(t.Context(), peer.Delete{Parts: []peer.Deletion{at(0, 5), at(1, 5), at(7, 5), at(0, 6)}})
+	a, err := replication.delete(t.Context(), peer.Delete{Partitions: []peer.Deletion{at(0, 5), at(1, 5), at(7, 5), at(0, 6)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -374,7 +374,7 @@ func TestFollowerAppliesLeaderDeletion(t *testing.T) {
 func TestClosedSessionLeavesNoWatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeader(t, 1)
-		s := &session{c: &Copying{Clock: env.RealClock(), Epoch: func(int32) int64 { return 7 }, Find: func(peer.PartitionID) (*partition.Partition, error) {
+		s := &session{c: &Replication{Clock: env.RealClock(), Epoch: func(int32) int64 { return 7 }, Find: func(peer.PartitionID) (*partition.Partition, error) {
 			return l.partitions[0], nil
 		}}, partitions: map[peer.PartitionID]*sessionPartition{}}
 		s.c.Level = func(int32) int16 { return 0 }

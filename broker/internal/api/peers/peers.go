@@ -14,23 +14,23 @@ import (
 
 // Controller maintains this node's metadata. controller.Controller implements it.
 type Controller interface {
-	Introduce(ctx context.Context, caller peer.Introduction) (peer.Introduction, error)
-	Raft(ctx context.Context, q peer.Raft) (json.RawMessage, error)
-	Take(ctx context.Context, q peer.Propose) (peer.Proposed, error)
-	Hear(ctx context.Context, q peer.Heartbeat) (peer.Heard, error)
-	Admit(ctx context.Context, q peer.Join) (peer.Joined, error)
+	HandleIdentify(ctx context.Context, caller peer.NodeInfo) (peer.NodeInfo, error)
+	HandleRaft(ctx context.Context, q peer.Raft) (json.RawMessage, error)
+	HandlePropose(ctx context.Context, q peer.Propose) (peer.ProposeResponse, error)
+	HandleHeartbeat(ctx context.Context, q peer.Heartbeat) (peer.HeartbeatResponse, error)
+	HandleJoin(ctx context.Context, q peer.Join) (peer.JoinResponse, error)
 	Quorum(ctx context.Context) (peer.Quorum, error)
 	Await(ctx context.Context, index int64) error
 }
 
 // Table lists the private routes.
-func Table(c Controller, replication Copying) []route.Route {
+func Table(c Controller, replication Replication) []route.Route {
 	return []route.Route{
-		jsonRoute(peer.KeyIntroduce, "PeerIntroduce", c.Introduce),
-		jsonRoute(peer.KeyRaft, "PeerRaft", c.Raft),
-		jsonRoute(peer.KeyPropose, "PeerPropose", c.Take),
-		jsonRoute(peer.KeyHeartbeat, "PeerHeartbeat", c.Hear),
-		jsonRoute(peer.KeyJoin, "PeerJoin", c.Admit),
+		jsonRoute(peer.KeyIdentify, "PeerIntroduce", c.HandleIdentify),
+		jsonRoute(peer.KeyRaft, "PeerRaft", c.HandleRaft),
+		jsonRoute(peer.KeyPropose, "PeerPropose", c.HandlePropose),
+		jsonRoute(peer.KeyHeartbeat, "PeerHeartbeat", c.HandleHeartbeat),
+		jsonRoute(peer.KeyJoin, "PeerJoin", c.HandleJoin),
 		jsonRoute(peer.KeyQuorum, "PeerQuorum", func(ctx context.Context, _ struct{}) (peer.Quorum, error) { return c.Quorum(ctx) }),
 		jsonRoute(peer.KeyAwait, "PeerAwait", func(ctx context.Context, q peer.Await) (struct{}, error) { return struct{}{}, c.Await(ctx, q.Index) }),
 		jsonRoute(peer.KeyDelete, "PeerDelete", replication.delete),
@@ -39,9 +39,9 @@ func Table(c Controller, replication Copying) []route.Route {
 	}
 }
 
-// Introduce handles peer.KeyIntroduce for a node that has no cluster yet and serves no other request.
-func Introduce(introduce func() peer.Introduction) route.Route {
-	return jsonRoute(peer.KeyIntroduce, "PeerIntroduce", func(context.Context, struct{}) (peer.Introduction, error) { return introduce(), nil })
+// Introduce handles peer.KeyIdentify for a node that has no cluster yet and serves no other request.
+func Introduce(introduce func() peer.NodeInfo) route.Route {
+	return jsonRoute(peer.KeyIdentify, "PeerIntroduce", func(context.Context, struct{}) (peer.NodeInfo, error) { return introduce(), nil })
 }
 
 // jsonRoute declares a route whose requests and responses are JSON.
@@ -64,6 +64,6 @@ type jsonResponse struct {
 
 // Respond encodes the response.
 func (a *jsonResponse) Respond(out *wire.Out) error {
-	out.Buf = peer.AppendAnswer(out.Buf, a.value, a.err)
+	out.Buf = peer.AppendResponse(out.Buf, a.value, a.err)
 	return nil
 }

@@ -29,11 +29,11 @@ type Response interface {
 	Respond(out *wire.Out) error
 }
 
-// Poll is a Response that waits only for more data, such as a delayed fetch.
-type Poll interface {
-	// Hurry completes the response with the data available, because the connection is closing or the broker is
+// LongPoll is a Response that waits only for more data, such as a delayed fetch.
+type LongPoll interface {
+	// ForceComplete completes the response with the data available, because the connection is closing or the broker is
 	// stopping. It may be called at any time, even after completion, from any goroutine, and must not block.
-	Hurry()
+	ForceComplete()
 }
 
 // Route binds one API key and its version range to a handler.

@@ -34,7 +34,7 @@ func (r Range) Len() int { return r.n }
 func (r Range) InMemory() bool { return r.data != nil }
 
 // InCallerBuffer reports whether the batches were copied into the buffer that the caller supplied.
-func (r Range) Lent() bool { return r.data != nil && r.window == nil }
+func (r Range) InCallerBuffer() bool { return r.data != nil && r.window == nil }
 
 // ReadAt implements io.ReaderAt. off is relative to the start of the range.
 func (r Range) ReadAt(p []byte, off int64) (int, error) {

@@ -63,7 +63,7 @@ func TestSequentialReadsUseReadAhead(t *testing.T) {
 		Prefetch([]*Segment{nil, s}, []int64{0, offset})
 		var r Range
 		r, offset = readNext(t, s, offset)
-		if r.InMemory() && !r.Lent() {
+		if r.InMemory() && !r.InCallerBuffer() {
 			ahead++
 		}
 		got = append(got, contents(t, r)...)
@@ -123,7 +123,7 @@ func TestWindowsAreEvictedOccasionally(t *testing.T) {
 	read := func(s *Segment, times int) (ahead bool) {
 		for range times {
 			r, _ := readNext(t, s, 5)
-			ahead = !r.Lent()
+			ahead = !r.InCallerBuffer()
 			r.Release()
 		}
 		return ahead

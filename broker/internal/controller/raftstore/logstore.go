@@ -272,7 +272,7 @@ func (s *logStore) skipToSnapshot(entries []*raft.Log) error {
 	if covered, _ := s.lastIncluded(); covered < uint64(next) {
 		return nil
 	}
-	if err := s.log.BeginAt(next); err != nil {
+	if err := s.log.ResetTo(next); err != nil {
 		return s.rollBack(fmt.Errorf("restart the metadata log after a snapshot: %w", err), s.log.EndOffset())
 	}
 	s.setEntries(nil)

@@ -123,7 +123,7 @@ func (s *Stores) checkComplete(found bool) error {
 
 // checkNoLostEntries rejects the log of a voter that has lost entries that the other voters may rely on.
 func (s *Stores) checkNoLostEntries() error {
-	if !s.log.log.Short() {
+	if !s.log.log.LostRecords() {
 		return nil
 	}
 	snaps, err := s.snapshots.List()
