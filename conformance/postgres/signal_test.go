@@ -77,8 +77,8 @@ func TestWrongSignals(t *testing.T) {
 		return `{"data-collections": ["public.B.c"], "additional-conditions": [{"data-collection": "public.B.c", "filter": "` + filter + `"}]}`
 	}
 	for data, words := range map[string]string{
-		`{`:                                "skipped",
-		`{"data-collections": "public.a"}`: "skipped",
+		`{`:                                "skipping signal",
+		`{"data-collections": "public.a"}`: "skipping signal",
 		`null`:                             "are not captured",
 		`{"data-collections": ["(", "public.x"]}`:  "are not captured",
 		`{"data-collections": ["public.keyless"]}`: "no primary key",

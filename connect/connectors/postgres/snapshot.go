@@ -113,8 +113,8 @@ func (s *source) lockTables(ctx context.Context) error {
 // findCursor determines where the interrupted table's scan resumes.
 func (s *source) findCursor(ctx context.Context) error {
 	n, at := s.snapshot, s.at.tables
-	i, chosen := n.find(at.table)
-	if !chosen || at.key == nil {
+	i, included := n.find(at.table)
+	if !included || at.key == nil {
 		return nil
 	}
 	x, err := s.scanTable(ctx, &n.tables[i])
@@ -180,7 +180,7 @@ func (s *source) readError(p *catalog.Published, err error) error {
 }
 
 // find returns the index of a table, or of the next one if the snapshot does not include it.
-func (n *snapshot) find(table string) (index int, chosen bool) {
+func (n *snapshot) find(table string) (index int, included bool) {
 	return slices.BinarySearchFunc(n.tables, table, func(p catalog.Published, name string) int { return strings.Compare(p.String(), name) })
 }
 
@@ -327,9 +327,9 @@ func (s *source) filterChange(ctx context.Context, t *change.Table, op byte, old
 // other rows in their changed state.
 func (s *source) alreadyRead(ctx context.Context, t *change.Table, row []change.Cell) (bool, error) {
 	at := s.at.tables
-	i, chosen := s.snapshot.find(t.String())
+	i, included := s.snapshot.find(t.String())
 	switch {
-	case !chosen || t.String() < at.table:
+	case !included || t.String() < at.table:
 		return true, nil
 	case s.Overrides.Of(t.String()) != "": // the statement may not select the row
 		return true, nil
@@ -343,6 +343,6 @@ func (s *source) alreadyRead(ctx context.Context, t *change.Table, row []change.
 
 // notStarted reports whether a table is in the snapshot and none of its rows were read yet.
 func (n *snapshot) notStarted(at *cursor, table string) bool {
-	_, chosen := n.find(table)
-	return chosen && (table > at.table || table == at.table && at.key == nil)
+	_, included := n.find(table)
+	return included && (table > at.table || table == at.table && at.key == nil)
 }

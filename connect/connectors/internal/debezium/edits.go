@@ -1,8 +1,8 @@
 package debezium
 
 import (
-	"crypto/md5"  //nolint:gosec // users choose it
-	"crypto/sha1" //nolint:gosec // users choose it
+	"crypto/md5"  //nolint:gosec // selected by the configuration
+	"crypto/sha1" //nolint:gosec // selected by the configuration
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/binary"

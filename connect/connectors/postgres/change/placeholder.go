@@ -1,7 +1,7 @@
 package change
 
 import (
-	"crypto/md5" //nolint:gosec // Java makes a UUID of a name so
+	"crypto/md5" //nolint:gosec // the same as Java's UUID.nameUUIDFromBytes
 	"fmt"
 	"math"
 	"math/big"
