@@ -46,6 +46,9 @@ func TestSessionMemoryIsBounded(t *testing.T) {
 	if c.Partitions() > MaxPartitions {
 		t.Errorf("%d partitions are held", c.Partitions())
 	}
+	if f, err := beginFetch(c, now.Add(DefaultEvictAfter+1), request(0, NewSession, 0)); err != nil || f.ID == 0 {
+		t.Errorf("abandoned sessions block a new one: session %d, %v", f.ID, err)
+	}
 }
 
 // TestSessionsRejectOverlongTopicNames covers names that no topic can have, a few of which could exhaust memory.

@@ -228,6 +228,9 @@ func (c *Cache) beginFull(now time.Time, r Request, f *Fetch) {
 // reserveSlot reports whether a session with size partitions fits. If the cache is full, it evicts the least recently
 // used session if that is idle, or else the smallest session older than evictAfter if that is smaller than the new one.
 func (c *Cache) reserveSlot(now time.Time, size int) bool {
+	if c.held+size > MaxPartitions {
+		c.evictIdle(now)
+	}
 	if c.slots <= 0 || c.held+size > MaxPartitions {
 		return false
 	}
@@ -253,6 +256,15 @@ func (c *Cache) reserveSlot(now time.Time, size int) bool {
 		return false
 	}
 	return true
+}
+
+// evictIdle frees the partitions of abandoned sessions, which never expire by themselves.
+func (c *Cache) evictIdle(now time.Time) {
+	for id, s := range c.sessions {
+		if now.Sub(s.used) > c.evictAfter {
+			c.drop(id)
+		}
+	}
 }
 
 // newID returns a positive id that no session has.
