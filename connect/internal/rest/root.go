@@ -13,12 +13,8 @@ func (a *API) root() []rest.Route {
 			return map[string]string{"version": a.Version, "commit": a.Commit, "kafka_cluster_id": a.Worker.ClusterID()}, nil
 		}},
 		{Pattern: "GET /health", Handle: func(*http.Request) (any, error) {
-			waitingFor, starting := a.Worker.Health()
-			switch {
-			case starting:
+			if waitingFor, starting := a.Worker.Health(); starting {
 				return rest.Response{Status: http.StatusServiceUnavailable, Body: health{"starting", "Worker is still starting up: " + waitingFor}}, nil
-			case waitingFor != "":
-				return rest.Response{Status: http.StatusInternalServerError, Body: health{"unhealthy", waitingFor}}, nil
 			}
 			return health{"healthy", "Worker has completed startup and is ready to handle requests."}, nil
 		}},
