@@ -18,6 +18,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/checkpoint"
 	"github.com/weirstream/weir/broker/internal/commitlog/claim"
 	"github.com/weirstream/weir/broker/internal/commitlog/compaction"
+	"github.com/weirstream/weir/broker/internal/commitlog/groupcommit"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/scrub"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
@@ -94,7 +95,7 @@ type Dir struct {
 	scrubber       scrub.Scrubber
 
 	opening      chan struct{} // semaphore for the logs that are being opened
-	recoverySync groupSync
+	recoverySync *groupcommit.Queue[*Log]
 
 	mu     sync.Mutex
 	closed bool
@@ -125,7 +126,7 @@ func OpenDir(e env.Env, path string, o DirOptions) (*Dir, error) {
 	d := &Dir{
 		env: e, disk: disk, path: path, options: o, logger: o.Logger, faults: o.Faults, claim: c, epoch: c.Epoch,
 		recovery: c.Recovery, starts: c.Starts, watermarks: c.Watermarks, cleaned: c.Cleaned,
-		syncLock: env.NewTurn(), recoverySync: groupSync{lock: env.NewTurn()}, wake: make(chan struct{}, 1),
+		syncLock: env.NewTurn(), recoverySync: groupcommit.New[*Log](), wake: make(chan struct{}, 1),
 		cleanerChanged: make(chan struct{}, 1), opening: make(chan struct{}, maxConcurrentOpens),
 		logs: map[layout.TP]*Log{}, deleted: map[layout.TP]bool{},
 	}

@@ -3,7 +3,6 @@ package commitlog
 import (
 	"errors"
 	"path/filepath"
-	"sync"
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/internal/env"
@@ -15,44 +14,13 @@ import (
 // maxConcurrentOpens is how many logs are read in parallel while they are opened.
 const maxConcurrentOpens = 16
 
-// groupSync lets recovered logs share a sync. While one sync runs, further logs join the group for the next.
-type groupSync struct {
-	lock env.Turn // held by the group that is being synced
-	mu   sync.Mutex
-	next *group // nil when no log is waiting
-}
-
-type group struct {
-	logs []*Log
-	done chan struct{}
-	err  error // of the sync
-}
-
 // syncBeforeOpen syncs a recovered log, together with others that are being opened at the same time.
 func (d *Dir) syncBeforeOpen(l *Log) error {
-	s := &d.recoverySync
-	s.mu.Lock()
-	g, first := s.next, s.next == nil
-	if first {
-		g = &group{done: make(chan struct{})}
-		s.next = g
-	}
-	g.logs = append(g.logs, l)
-	s.mu.Unlock()
-	if first {
-		s.lock.Take()
-		s.mu.Lock()
-		s.next = nil
-		s.mu.Unlock()
-		g.err = d.sync(g.logs)
-		s.lock.Leave()
-		close(g.done)
-	}
-	<-g.done
+	err := d.recoverySync.Do(l, d.sync)
 	if l.synced.Load() == l.end.Load() && d.Err() == nil {
-		return nil // g.err may concern other logs of the group, which ran out of file descriptors
+		return nil // err may concern other logs of the group, which ran out of file descriptors
 	}
-	return g.err
+	return err
 }
 
 // saveManyEpochs saves the outdated leader epoch checkpoints of the logs whose recovery point is about to advance. One sync
