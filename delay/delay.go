@@ -1,10 +1,10 @@
-// Package delay makes records wait: a record that is sent with [After] or [Until] reaches its
-// topic when its time has come.
+// Package delay builds delayed records: a record wrapped by [After] or [Until] is delivered to its
+// topic when it is due.
 //
 //	client.Produce(ctx, delay.After(record, 5*time.Minute), nil)
 //
-// Any producer can send them, in a transaction too. They wait in topics such as delay-5min, and the delay
-// service, which runs in a broker or beside any Kafka, sends them on.
+// Any producer can send them, also in a transaction. They wait in topics such as delay-5min, called tiers, until the
+// delay service delivers them. The service runs in a Weir broker or alongside any Kafka cluster.
 package delay
 
 import (
@@ -19,27 +19,27 @@ import (
 	"github.com/weirstream/weir/internal/delayformat"
 )
 
-// After returns a record that reaches the topic of r when d has passed since it was written. Until then it
-// waits in another topic. r stays as it is; key, value and headers are shared.
+// After returns a record that is delivered to r's topic d after it was written. Until then it waits in a tier. r is not
+// modified; the result shares its key, value and header values.
 func After(r *kgo.Record, d time.Duration) *kgo.Record {
-	return wait(r, d, delayformat.HeaderMS, max(d, 0).Milliseconds())
+	return delayed(r, d, delayformat.HeaderMS, max(d, 0).Milliseconds())
 }
 
-// Until returns a record that reaches the topic of r at a time, or at once if that is past. r stays as it
-// is; key, value and headers are shared.
+// Until returns a record that is delivered to r's topic at the given time, or immediately if that time has passed. r is
+// not modified; the result shares its key, value and header values.
 func Until(r *kgo.Record, at time.Time) *kgo.Record {
-	return wait(r, time.Until(at), delayformat.HeaderUntil, at.UnixMilli())
+	return delayed(r, time.Until(at), delayformat.HeaderUntil, at.UnixMilli())
 }
 
-func wait(r *kgo.Record, d time.Duration, name string, value int64) *kgo.Record {
+func delayed(r *kgo.Record, d time.Duration, name string, value int64) *kgo.Record {
 	out := &kgo.Record{Topic: delayformat.TierFor(d), Partition: -1, Key: r.Key, Value: r.Value, Context: r.Context}
 	target := r.Topic
 	for _, h := range r.Headers {
-		ours := (&delayformat.Headers{}).Add(h.Key, h.Value)
+		isDelayHeader := (&delayformat.Headers{}).Add(h.Key, h.Value)
 		switch {
-		case h.Key == delayformat.HeaderTopic: // it waits already
+		case h.Key == delayformat.HeaderTopic: // r is already a delayed record
 			target = string(h.Value)
-		case !ours, h.Key == delayformat.HeaderID, h.Key == delayformat.HeaderPartition:
+		case !isDelayHeader, h.Key == delayformat.HeaderID, h.Key == delayformat.HeaderPartition:
 			out.Headers = append(out.Headers, h)
 		}
 	}
@@ -50,8 +50,8 @@ func wait(r *kgo.Record, d time.Duration, name string, value int64) *kgo.Record 
 	return out
 }
 
-// WithID returns a record that can be cancelled by its id while it waits. It replaces a record that waits
-// under the same id, whatever the key, partition or tier of that one. r stays as it is; key, value and headers are shared.
+// WithID returns a record that can be cancelled by id while it is pending. It replaces any pending record with the same
+// id, regardless of key, partition or tier. r is not modified; the result shares its key, value and header values.
 func WithID(r *kgo.Record, id string) *kgo.Record {
 	out := *r
 	out.Headers = append(slices.Clip(slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
@@ -60,9 +60,9 @@ func WithID(r *kgo.Record, id string) *kgo.Record {
 	return &out
 }
 
-// Cancel returns a record that, once it is sent, keeps the waiting record with an id from being sent on. One
-// that was sent on already stays where it is. Whoever has to know which it was asks the delay service, by
-// its REST API or with "weir delay cancel". To use the id again right away, call [CancelSync].
+// Cancel returns a record that, when produced, cancels the pending record with the given id. It has no effect on a record
+// that was already delivered. To find out which was the case, cancel through the REST API or with "weir delay cancel"
+// instead. To reuse the id right away, call [CancelSync].
 func Cancel(id string) *kgo.Record {
 	return &kgo.Record{
 		Topic: delayformat.Tiers()[0].Topic, Partition: -1, Key: []byte(id),
@@ -92,7 +92,7 @@ func CancelSync(ctx context.Context, client *kgo.Client, ids ...string) error {
 	}
 }
 
-// Due returns when a record that has arrived was due. It is not ok for one that did not wait.
+// Due returns the due time of a delivered record. ok is false if the record was not delayed.
 func Due(r *kgo.Record) (at time.Time, ok bool) {
 	for _, h := range slices.Backward(r.Headers) {
 		if h.Key == delayformat.HeaderDue {

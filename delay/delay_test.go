@@ -36,21 +36,21 @@ func ExampleCancelSync() {
 	_ = restart
 }
 
-// texts returns the headers of a record, and fails if a name comes twice.
-func texts(t *testing.T, r *kgo.Record) map[string]string {
+// headerMap returns the headers of a record, and fails the test if a name is repeated.
+func headerMap(t *testing.T, r *kgo.Record) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	for _, h := range r.Headers {
 		if _, twice := all[h.Key]; twice {
-			t.Errorf("%s comes twice", h.Key)
+			t.Errorf("%s is repeated", h.Key)
 		}
 		all[h.Key] = string(h.Value)
 	}
 	return all
 }
 
-// TestAgain delays a record that has waited before, and one that waits already.
-func TestAgain(t *testing.T) {
+// TestDelayingTwice delays a record that was delivered by the service, and one that already has delay headers.
+func TestDelayingTwice(t *testing.T) {
 	arrived := &kgo.Record{Topic: "orders", Partition: 3, Timestamp: time.UnixMilli(5), Headers: []kgo.RecordHeader{
 		{Key: "mine", Value: []byte("x")}, {Key: "delay.due", Value: []byte("77")}, {Key: "delay.late.ms", Value: []byte("1")}, {Key: "delay.origin", Value: []byte("y")},
 	}}
@@ -59,27 +59,27 @@ func TestAgain(t *testing.T) {
 	}
 	once := delay.After(arrived, -time.Second)
 	want := map[string]string{"mine": "x", "delay.target.topic": "orders", "delay.ms": "0"}
-	if got := texts(t, once); !maps.Equal(got, want) || once.Partition != -1 || !once.Timestamp.IsZero() {
+	if got := headerMap(t, once); !maps.Equal(got, want) || once.Partition != -1 || !once.Timestamp.IsZero() {
 		t.Errorf("got %v in partition %d at %s", got, once.Partition, once.Timestamp)
 	}
 	if len(arrived.Headers) != 4 || arrived.Topic != "orders" {
-		t.Error("the record itself has changed")
+		t.Error("the original record was modified")
 	}
 	at := time.Now().Add(3 * 24 * time.Hour)
 	twice := delay.Until(delay.WithID(delay.WithID(once, "a"), "b"), at)
 	want = map[string]string{"mine": "x", "delay.target.topic": "orders", "delay.until": fmt.Sprint(at.UnixMilli()), "delay.id": "b"}
-	if got := texts(t, twice); !maps.Equal(got, want) || twice.Topic != "delay-1d" {
+	if got := headerMap(t, twice); !maps.Equal(got, want) || twice.Topic != "delay-1d" {
 		t.Errorf("got %v in %s", got, twice.Topic)
 	}
 	if _, ok := delay.Due(twice); ok {
-		t.Error("a record that waits was due already")
+		t.Error("a pending record has a delay.due header")
 	}
 }
 
 func TestCancel(t *testing.T) {
 	r := delay.Cancel("order-7")
 	want := map[string]string{"delay.op": "cancel", "delay.id": "order-7"}
-	if got := texts(t, r); !maps.Equal(got, want) || r.Topic != "delay-1min" || string(r.Key) != "order-7" {
+	if got := headerMap(t, r); !maps.Equal(got, want) || r.Topic != "delay-1min" || string(r.Key) != "order-7" {
 		t.Errorf("got %v for %s in %s", got, r.Key, r.Topic)
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/weirstream/weir/internal/delaytopics"
 )
 
-// TestCommandsWhileNoServiceRuns count before anything is sent, though the records are overdue when one runs again.
+// TestCommandsWhileNoServiceRuns checks that commands written during downtime are applied before overdue records are sent.
 func TestCommandsWhileNoServiceRuns(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	dir := t.TempDir()
 	s, stop := b.serve(Config{Dir: dir})
 	var records, commands []*kgo.Record
@@ -25,7 +25,7 @@ func TestCommandsWhileNoServiceRuns(t *testing.T) {
 		records = append(records, delay.WithID(delay.After(&kgo.Record{Topic: "orders", Key: []byte("order " + id), Value: []byte(id)}, 10*time.Minute), id))
 		switch i % 4 {
 		case 0, 1:
-			commands = append(commands, delay.Cancel(id)) // its key is another one, and so is its partition
+			commands = append(commands, delay.Cancel(id)) // it has a different key, and so goes to a different partition
 		case 2:
 			commands = append(commands, &kgo.Record{Topic: "delay-1d", Value: []byte{}, Headers: []kgo.RecordHeader{
 				{Key: "delay.op", Value: []byte("move")}, {Key: "delay.id", Value: []byte(id)}, {Key: "delay.ms", Value: []byte("86400000")},
@@ -33,7 +33,7 @@ func TestCommandsWhileNoServiceRuns(t *testing.T) {
 		}
 	}
 	b.send(records...)
-	if status, text := callAPI(t, s, "GET", "/delay/messages/39", ""); status != 200 { // the others were taken, too, or are now
+	if status, text := callAPI(t, s, "GET", "/delay/messages/39", ""); status != 200 { // the query makes all owners ingest their records
 		t.Fatal(status, text)
 	}
 	stop()
@@ -56,9 +56,9 @@ func TestCommandsWhileNoServiceRuns(t *testing.T) {
 	stop()
 }
 
-// TestCommandsFromOtherPartitions count though fewer records are there: offsets of two partitions tell nothing about time.
+// TestCommandsFromOtherPartitions cancels from a lower offset than the record's: offsets of two partitions are not comparable.
 func TestCommandsFromOtherPartitions(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
@@ -78,22 +78,22 @@ func TestCommandsFromOtherPartitions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	callAPI(t, s, "GET", "/delay", "") // all timelines have read the cancel then, and passed it on
+	callAPI(t, s, "GET", "/delay", "") // afterwards all timelines have read and forwarded the cancel
 	if status, text := callAPI(t, s, "GET", "/delay/messages/9", ""); status != 404 {
 		t.Errorf("it still waits: %d %s", status, text)
 	}
 }
 
-// TestATierThatIsDeleted has records that were taken already. They arrive as if it were there.
-func TestATierThatIsDeleted(t *testing.T) {
-	b, dir := newBench(t), t.TempDir()
+// TestIngestedRecordsSurviveTierDeletion checks that records already in the index are still delivered.
+func TestIngestedRecordsSurviveTierDeletion(t *testing.T) {
+	b, dir := newFixture(t), t.TempDir()
 	s, stop := b.serve(Config{Dir: dir})
 	if err := delaytopics.Create(t.Context(), s.cl, []delayformat.Tier{{Topic: "delay-2s", Delay: 2 * time.Second, Target: "orders"}}, delaytopics.Form{Partitions: 1, Replicas: 1}); err != nil {
 		t.Fatal(err)
 	}
 	b.send(&kgo.Record{Topic: "delay-2s", Value: []byte("x"), Headers: []kgo.RecordHeader{{Key: "delay.id", Value: []byte("x")}}})
 	for status := 0; status != 200; {
-		status, _ = callAPI(t, s, "GET", "/delay/messages/x", "") // answers of a service that reads the new tier
+		status, _ = callAPI(t, s, "GET", "/delay/messages/x", "") // succeeds once the service reads the new tier
 	}
 	stop()
 	if resp, err := kadm.NewClient(b.cl).DeleteTopic(t.Context(), "delay-2s"); err != nil || resp.Err != nil {

@@ -17,7 +17,7 @@ import (
 
 // writer returns a function that writes a record for the topic orders to a partition of a tier. Each record has a later time
 // than the one before.
-func (b *bench) writer() func(tier string, partition int32, key, value string, headers ...string) {
+func (b *fixture) writer() func(tier string, partition int32, key, value string, headers ...string) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	if err != nil {
 		b.t.Fatal(err)
@@ -36,7 +36,7 @@ func (b *bench) writer() func(tier string, partition int32, key, value string, h
 }
 
 // expect waits for records with these values, in any order.
-func (b *bench) expect(want ...string) {
+func (b *fixture) expect(want ...string) {
 	b.t.Helper()
 	var got []string
 	for _, r := range b.arrivals(len(want)) {
@@ -48,9 +48,9 @@ func (b *bench) expect(want ...string) {
 	}
 }
 
-// TestOneIDInSeveralPartitions is delivered once: while the service runs, and after downtime.
+// TestOneIDInSeveralPartitions checks that an id is delivered once, both while the service runs and after downtime.
 func TestOneIDInSeveralPartitions(t *testing.T) {
-	b, dir := newBench(t), t.TempDir()
+	b, dir := newFixture(t), t.TempDir()
 	s, stop := b.serve(Config{Dir: dir})
 	write := b.writer()
 	for _, id := range []string{"at once", "past", "fired", "cancelled", "while down"} {
@@ -69,7 +69,7 @@ func TestOneIDInSeveralPartitions(t *testing.T) {
 	b.expect("used again")
 
 	stop()
-	for n := range int32(8) { // all are overdue, and their turn in the timeline is over
+	for n := range int32(8) { // all are overdue and sort before the last sent key
 		write("delay-1min", 3-n%4, "", fmt.Sprint("down ", n), "delay.id", "while down", "delay.until", "1")
 	}
 	s, _ = b.serve(Config{Dir: dir})
@@ -81,17 +81,17 @@ func TestOneIDInSeveralPartitions(t *testing.T) {
 	b.expect("last")
 }
 
-// TestAReplacementInAPartitionWithoutAnOwner counts. Meanwhile records with an id wait, and so do later ones with their key,
-// but no others.
+// TestAReplacementInAPartitionWithoutAnOwner checks that the replacement is applied. Until the owner returns, records with
+// an id wait, as do later records with their keys, but no others.
 func TestAReplacementInAPartitionWithoutAnOwner(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, stop := b.serve(Config{})
 	p, write := s.plan.Load(), b.writer()
 	stop()
 	own := func(n int32) func() {
 		o := owner.New(owner.Options{
 			Partition: n, Partitions: 2, Logs: p.logs[n], Commands: p.commands, Cluster: s.cluster, Engine: statestore.Memory(),
-			Clock: s.machine.Clock, Watch: &owner.Watch{}, FS: s.machine.FS, Chores: time.Minute, Counts: &owner.Counts{}, Log: s.log,
+			Clock: s.machine.Clock, StableClock: &owner.StableClock{}, FS: s.machine.FS, TrimInterval: time.Minute, Counts: &owner.Counts{}, Log: s.log,
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -123,9 +123,10 @@ func TestAReplacementInAPartitionWithoutAnOwner(t *testing.T) {
 	}
 }
 
-// TestTimesInTheWrongUnit are dead letters or refused. They replace and move nothing, and are not late.
+// TestTimesInTheWrongUnit checks that such times are dead-lettered or rejected, replace and move nothing, and do not count
+// as lateness.
 func TestTimesInTheWrongUnit(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	write, soon := b.writer(), time.Now().Add(time.Hour)
 	write("delay-1h", 0, "", "stays", "delay.id", "x")
@@ -135,8 +136,8 @@ func TestTimesInTheWrongUnit(t *testing.T) {
 	write("delay-1h", 0, "", "like nanoseconds", "delay.until", fmt.Sprint(soon.UnixNano()))
 	write("delay-1h", 0, "", "like a time", "delay.ms", fmt.Sprint(soon.UnixMilli()))
 	for _, r := range b.arrivals(5) {
-		if why := header(r, "dlq.error.message"); !strings.Contains(why, "looks "+string(r.Value)) {
-			t.Errorf("%s is in %s: %s", r.Value, r.Topic, why)
+		if reason := header(r, "dlq.error.message"); !strings.Contains(reason, "looks "+string(r.Value)) {
+			t.Errorf("%s is in %s: %s", r.Value, r.Topic, reason)
 		}
 	}
 	write("delay-1h", 0, "", "now", "delay.until", "1", "delay.topic", "elsewhere")
@@ -157,9 +158,9 @@ func TestTimesInTheWrongUnit(t *testing.T) {
 	}
 }
 
-// TestIDsKeepTheOrderOfAKey mixes records with and without an id that are due at once, and so overlap with the rounds.
+// TestIDsKeepTheOrderOfAKey mixes records with and without an id that are due immediately, and so overlap with the rounds.
 func TestIDsKeepTheOrderOfAKey(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.serve(Config{})
 	write := b.writer()
 	for _, due := range [][]string{{"delay.ms", "0"}, {"delay.until", "1"}, {"delay.until", "0"}} {

@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// plain is a record as any producer writes it.
+// plain builds a record without the helpers of package delay.
 func plain(topic, value string, headers ...string) *kgo.Record {
 	r := &kgo.Record{Topic: topic, Value: []byte(value)}
 	for i := 0; i < len(headers); i += 2 {
@@ -28,9 +28,9 @@ func plain(topic, value string, headers ...string) *kgo.Record {
 	return r
 }
 
-// TestBadInput sends what producers get wrong. What cannot be sent on is a dead letter, as it came, and what can is not held up.
+// TestBadInput checks that undeliverable records are dead-lettered unchanged, and do not hold up valid ones.
 func TestBadInput(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.serve(Config{})
 	if _, err := kadm.NewClient(b.cl).CreateTopic(t.Context(), 1, -1, map[string]*string{"max.message.bytes": new("2000")}, "small"); err != nil {
 		t.Fatal(err)
@@ -40,9 +40,9 @@ func TestBadInput(t *testing.T) {
 	for range 200 { // it does not compress well
 		large += rand.Text()
 	}
-	letters := map[string]string{ // the reason, by value
+	deadLetters := map[string]string{ // the reason, by value
 		"garbage": "want a whole number", "garbled time": "want milliseconds since 1970", "far": "a hundred years away",
-		"nowhere": "topic missing does not exist", "no such partition": "none with the number 9", "internal": "internal topic",
+		"nowhere": "topic missing does not exist", "no such partition": "partition 9 does not exist", "internal": "internal topic",
 		large: "MESSAGE_TOO_LARGE", "explode": "want schedule, cancel",
 		"long name": "not a valid topic name", "strange name": "not a valid topic name", "long id": "commands take at most",
 	}
@@ -64,7 +64,7 @@ func TestBadInput(t *testing.T) {
 		delay.After(plain("orders", "good"), time.Second),
 	)
 	arrived := map[string]bool{}
-	for _, r := range b.arrivals(len(letters) + 4) {
+	for _, r := range b.arrivals(len(deadLetters) + 4) {
 		value := string(r.Value)
 		if r.Topic == "orders" {
 			arrived[value] = true
@@ -73,22 +73,22 @@ func TestBadInput(t *testing.T) {
 			}
 			continue
 		}
-		if why := header(r, "dlq.error.message"); letters[value] == "" || !strings.Contains(why, letters[value]) {
-			t.Errorf("%.20s is a dead letter since %s", value, why)
+		if reason := header(r, "dlq.error.message"); deadLetters[value] == "" || !strings.Contains(reason, deadLetters[value]) {
+			t.Errorf("%.20s was dead-lettered with %s", value, reason)
 		}
 		if value != "explode" && value != "long id" && header(r, "delay.target.topic") == "" || header(r, "dlq.origin.topic") != "delay-5min" {
 			t.Errorf("%.20s has lost headers: %v", value, r.Headers)
 		}
-		delete(letters, value)
+		delete(deadLetters, value)
 	}
-	if len(letters) > 0 || !arrived["negative"] || !arrived["past"] || !arrived["before 1970"] || !arrived["good"] {
-		t.Errorf("missing are %v, arrived are %v", letters, arrived)
+	if len(deadLetters) > 0 || !arrived["negative"] || !arrived["past"] || !arrived["before 1970"] || !arrived["good"] {
+		t.Errorf("missing: %v, arrived: %v", deadLetters, arrived)
 	}
 }
 
-// TestATargetThatComesLate takes records as soon as it is there, though it was looked for before.
-func TestATargetThatComesLate(t *testing.T) {
-	b := newBench(t)
+// TestATargetCreatedLater checks that a missing target is not cached: it receives records as soon as it exists.
+func TestATargetCreatedLater(t *testing.T) {
+	b := newFixture(t)
 	b.serve(Config{})
 	b.send(delay.After(plain("kitchen", "early"), 0))
 	if r := b.arrivals(1)[0]; !strings.Contains(header(r, "dlq.error.message"), "kitchen does not exist") {
@@ -104,9 +104,9 @@ func TestATargetThatComesLate(t *testing.T) {
 	}
 }
 
-// TestTextOfAnyKindIsListed, as much as an answer holds.
-func TestTextOfAnyKindIsListed(t *testing.T) {
-	b := newBench(t)
+// TestEscapedTextFitsIntoAListResponse lists values that grow sixfold in JSON.
+func TestEscapedTextFitsIntoAListResponse(t *testing.T) {
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	var records []*kgo.Record
 	for range 200 {
@@ -120,7 +120,7 @@ func TestTextOfAnyKindIsListed(t *testing.T) {
 
 // TestCommands cancels, moves and fires by id, whatever partition the record is in.
 func TestCommands(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	hour := func(id string) *kgo.Record {
 		return delay.WithID(delay.After(&kgo.Record{Topic: "orders", Key: []byte("key of " + id), Value: []byte(id)}, time.Hour), id)
@@ -132,16 +132,16 @@ func TestCommands(t *testing.T) {
 		want               string
 	}{
 		{"DELETE", "/delay/messages/cancelled", "", 200, `{"result":"cancelled"}`},
-		{"DELETE", "/delay/messages/cancelled", "", 200, `{"result":"cancelled"}`}, // the answer may have been lost
+		{"DELETE", "/delay/messages/cancelled", "", 200, `{"result":"cancelled"}`}, // a retry after a lost response
 		{"POST", "/delay/messages/cancelled/fire", "", 409, `{"result":"cancelled"}`},
-		{"DELETE", "/delay/messages/nobody", "", 404, `{"result":"unknown"}`},
+		{"DELETE", "/delay/messages/absent", "", 404, `{"result":"unknown"}`},
 		{"DELETE", "/delay/messages/a%2Fb%20%C3%BC", "", 200, `{"result":"cancelled"}`},
 		{"PATCH", "/delay/messages/moved", `{"ms":300}`, 200, `{"result":"moved"}`},
 		{"PATCH", "/delay/messages/moved", `{"until":"x"}`, 400, "want"},
 		{"PATCH", "/delay/messages/moved", `{"until":17000000000000000}`, 400, "hundred years"},
 		{"POST", "/delay/messages/fired/fire", "", 200, `{"result":"fired"}`},
 		{"GET", "/delay/messages/stays", "", 200, `"key":"key of stays"`},
-		{"GET", "/delay/messages/nobody", "", 404, "no record waits"},
+		{"GET", "/delay/messages/absent", "", 404, "no record waits"},
 		{"GET", "/delay/messages/%2E%2E", "", 404, "no record waits under the id .."},
 		{"GET", "/delay/messages?limit=0", "", 400, "limit=0"},
 		{"GET", "/delay/messages?from=x", "", 400, "milliseconds"},
@@ -159,8 +159,8 @@ func TestCommands(t *testing.T) {
 	if both := string(got[0].Value) + string(got[1].Value); both != "firedmoved" && both != "movedfired" {
 		t.Errorf("%s and %s arrived", got[0].Value, got[1].Value)
 	}
-	if status, answer := callAPI(t, s, "DELETE", "/delay/messages/fired", ""); status != 409 || answer != `{"result":"sent"}` {
-		t.Errorf("the cancel of one that was sent: %d %s", status, answer)
+	if status, response := callAPI(t, s, "DELETE", "/delay/messages/fired", ""); status != 409 || response != `{"result":"sent"}` {
+		t.Errorf("cancel of a sent record: %d %s", status, response)
 	}
 	b.send(delay.Cancel("by record"))
 	for deadline := time.Now().Add(10 * time.Second); ; {
@@ -168,13 +168,13 @@ func TestCommands(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("a record with a cancel has no effect")
+			t.Fatal("the cancel record had no effect")
 		}
 	}
 }
 
-// TestOtherSites lets no page of somebody else's cancel records with its reader's browser.
-func TestOtherSites(t *testing.T) {
+// TestCrossOriginRequestsAreRejected checks that another site cannot change state through a user's browser.
+func TestCrossOriginRequestsAreRejected(t *testing.T) {
 	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": "127.0.0.1:1"}, Listen: ""})
 	if err != nil {
 		t.Fatal(err)
@@ -186,7 +186,7 @@ func TestOtherSites(t *testing.T) {
 	req.Header.Set("Origin", "https://elsewhere.example")
 	w := &recorder{header: http.Header{}}
 	if s.Handler().ServeHTTP(w, req); w.status != http.StatusForbidden {
-		t.Errorf("the answer is %d", w.status)
+		t.Errorf("got status %d", w.status)
 	}
 }
 
@@ -199,9 +199,9 @@ func (r *recorder) Header() http.Header         { return r.header }
 func (r *recorder) Write(b []byte) (int, error) { return len(b), nil }
 func (r *recorder) WriteHeader(status int)      { r.status = status }
 
-// TestCancelRacesFiring cancels records while they are sent. Each answer is true.
+// TestCancelRacesFiring cancels records while they are being sent, and checks that each response is accurate.
 func TestCancelRacesFiring(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	const n = 200
 	var records []*kgo.Record
@@ -241,7 +241,7 @@ func TestCancelRacesFiring(t *testing.T) {
 }
 
 func TestPause(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, stop := b.serve(Config{})
 	inOne := func(r *kgo.Record) *kgo.Record {
 		r.Key = []byte("one partition")
@@ -254,7 +254,7 @@ func TestPause(t *testing.T) {
 	}
 	b.send(delay.After(plain("orders", "x"), 0), inOne(plain("delay-1min", "was due earlier", "delay.until", "5", "delay.target.topic", "orders")))
 	stop()
-	s, _ = b.serve(Config{}) // it lasts
+	s, _ = b.serve(Config{}) // the pause survives a restart
 	if _, text := callAPI(t, s, "GET", "/delay", ""); !strings.Contains(text, `"paused":true`) || !strings.Contains(text, `"waiting":2,`) {
 		t.Fatal(text)
 	}
@@ -264,9 +264,9 @@ func TestPause(t *testing.T) {
 	b.arrivals(2)
 }
 
-// TestAFirstStartThatWasInterrupted before it had written which tiers there are.
-func TestAFirstStartThatWasInterrupted(t *testing.T) {
-	b := newBench(t)
+// TestAnInterruptedFirstStart starts with a tier list topic that exists but is still empty.
+func TestAnInterruptedFirstStart(t *testing.T) {
+	b := newFixture(t)
 	if _, err := kadm.NewClient(b.cl).CreateTopic(t.Context(), 1, -1, map[string]*string{"cleanup.policy": new("compact")}, "__delay_tiers"); err != nil {
 		t.Fatal(err)
 	}
@@ -275,9 +275,9 @@ func TestAFirstStartThatWasInterrupted(t *testing.T) {
 	b.arrivals(1)
 }
 
-// TestPartitionCounts uses a tier with more partitions than the others, which comes while the service runs.
+// TestPartitionCounts adds a tier with more partitions than the others while the service runs.
 func TestPartitionCounts(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.serve(Config{})
 	tier := delayformat.Tier{Topic: "delay-300ms", Delay: 300 * time.Millisecond, Target: "orders"}
 	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 7, Replicas: -1}); err != nil {
@@ -310,12 +310,12 @@ type shifted struct {
 
 func (c shifted) Now() time.Time { return c.Clock.Now().Add(c.by) }
 
-// TestAMonthOff lets a service come back after a month, without its index and with it.
-func TestAMonthOff(t *testing.T) {
+// TestRestartAfterAMonth restarts a service after a month of downtime, with and without its index.
+func TestRestartAfterAMonth(t *testing.T) {
 	t.Parallel()
 	for _, kept := range []bool{false, true} {
 		t.Run(fmt.Sprint(kept), func(t *testing.T) {
-			b := newBench(t)
+			b := newFixture(t)
 			dir := t.TempDir()
 			_, stop := b.serve(Config{Dir: dir})
 			b.send(delay.After(plain("orders", "soon"), 0), delay.After(plain("orders", "later"), 20*24*time.Hour), delay.After(plain("orders", "much later"), 40*24*time.Hour))

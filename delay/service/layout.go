@@ -50,7 +50,7 @@ func (s *Service) currentTiers(ctx context.Context) ([]delayformat.Tier, error) 
 	if err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) { // a deleted list has no new tiers
 		return s.tiers.list(), nil
 	}
-	var fresh tiers // a table stays failed after a fetch error, which must not stop records with an id for good
+	var fresh tiers // a table stays failed after a fetch error, which must not block records with an id permanently
 	table, err := kafka.OpenTable(ctx, s.cluster, delayformat.TierTopic, fresh.apply(s.log))
 	if err != nil {
 		return nil, err
@@ -83,8 +83,8 @@ const replanKey = "(replan)"
 func (s *Service) announce(ctx context.Context) {
 	s.cl.Produce(ctx, &kgo.Record{Topic: delayformat.TierTopic, Key: []byte(replanKey)}, func(_ *kgo.Record, err error) {
 		if err != nil && ctx.Err() == nil {
-			s.log.Warn("cannot tell the other services that the tiers have changed; records with a delay.id wait until they notice",
-				slog.Duration("within", lookEvery), slog.Any("error", err))
+			s.log.Warn("cannot notify the other instances that the tiers have changed; records with a delay.id wait until they notice",
+				slog.Duration("within", replanInterval), slog.Any("error", err))
 		}
 	})
 }

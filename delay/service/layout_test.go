@@ -20,17 +20,17 @@ import (
 )
 
 // resize sets the number of partitions of a tier.
-func (b *bench) resize(tier string, n int) {
+func (b *fixture) resize(tier string, n int) {
 	b.t.Helper()
 	if resp, err := kadm.NewClient(b.cl).UpdatePartitions(b.t.Context(), n, tier); err != nil || resp.Error() != nil {
 		b.t.Fatal(err, resp.Error())
 	}
 }
 
-// TestAReplacementInANewPartition counts at once: in a partition that has no owner yet, and in one whose owner does not read
-// that tier yet. With two services, the one that finds the change has to tell the other.
+// TestAReplacementInANewPartition checks that the replacement is applied immediately, both in a partition without an owner
+// and in one whose owner does not read that tier yet. With two instances, the one that finds the change notifies the other.
 func TestAReplacementInANewPartition(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.serve(Config{})
 	if testkit.Full() { // a rebalance takes a second
 		b.serve(Config{})
@@ -47,10 +47,10 @@ func TestAReplacementInANewPartition(t *testing.T) {
 	}
 }
 
-// TestTheOwnerOfANewPartitionSkipsEarlierRequests although it reads the command topic from its start. A request that follows the
-// new partition reaches it.
+// TestTheOwnerOfANewPartitionSkipsEarlierRequests checks that the owner, which reads the command topic from its start,
+// applies only the requests that were made after its partition was added.
 func TestTheOwnerOfANewPartitionSkipsEarlierRequests(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	callAPI(t, s, "DELETE", "/delay/messages/x", "")
 	b.resize("delay-1h", 5)
@@ -61,23 +61,23 @@ func TestTheOwnerOfANewPartitionSkipsEarlierRequests(t *testing.T) {
 	b.expect("new")
 }
 
-// TestCancelSyncIsOrdered with the records before and after it, which are in another tier and often in the same millisecond.
+// TestCancelSyncIsOrdered writes records before and after a cancel, to another tier and often in the same millisecond.
 func TestCancelSyncIsOrdered(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	const n = 100
 	for i := range n {
-		kept, gone := fmt.Sprint("kept ", i), fmt.Sprint("gone ", i)
-		b.send(plain("delay-1h", gone, "delay.id", gone))
-		if err := delay.CancelSync(t.Context(), b.cl, gone, kept); err != nil {
+		kept, deleted := fmt.Sprint("kept ", i), fmt.Sprint("gone ", i)
+		b.send(plain("delay-1h", deleted, "delay.id", deleted))
+		if err := delay.CancelSync(t.Context(), b.cl, deleted, kept); err != nil {
 			t.Fatal(err)
 		}
 		b.send(plain("delay-1h", kept, "delay.id", kept))
 	}
-	callAPI(t, s, "GET", "/delay", "") // all owners have read the cancels then, and passed them on
+	callAPI(t, s, "GET", "/delay", "") // afterwards all owners have read and forwarded the cancels
 	_, text := callAPI(t, s, "GET", "/delay/messages?limit=1000", "")
-	if kept, gone := strings.Count(text, `"id":"kept`), strings.Count(text, `"id":"gone`); kept != n || gone != 0 {
-		t.Errorf("%d of %d later records wait, and %d earlier ones", kept, n, gone)
+	if kept, deleted := strings.Count(text, `"id":"kept`), strings.Count(text, `"id":"gone`); kept != n || deleted != 0 {
+		t.Errorf("%d of %d later records wait, and %d earlier ones", kept, n, deleted)
 	}
 	closed, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...))
 	if err != nil {
@@ -89,18 +89,18 @@ func TestCancelSyncIsOrdered(t *testing.T) {
 	}
 }
 
-// TestAnOwnerRefusesARecreatedCommandTopic until it is given the number of the new one.
-func TestAnOwnerRefusesARecreatedCommandTopic(t *testing.T) {
-	b := newBench(t)
+// TestAnOwnerRejectsARecreatedCommandTopic checks that the owner fails until it is given the new topic's number.
+func TestAnOwnerRejectsARecreatedCommandTopic(t *testing.T) {
+	b := newFixture(t)
 	s, stop := b.serve(Config{})
 	p, adm := s.plan.Load(), kadm.NewClient(b.cl)
 	stop()
 	o := owner.New(owner.Options{
-		Partitions: 1, Logs: p.logs[0], Commands: p.commands, Cluster: s.cluster, Engine: statestore.Memory(), Chores: s.chores,
-		Clock: s.machine.Clock, Watch: &owner.Watch{}, FS: s.machine.FS, Counts: &owner.Counts{}, Log: slog.New(slog.DiscardHandler),
+		Partitions: 1, Logs: p.logs[0], Commands: p.commands, Cluster: s.cluster, Engine: statestore.Memory(), TrimInterval: s.trimInterval,
+		Clock: s.machine.Clock, StableClock: &owner.StableClock{}, FS: s.machine.FS, Counts: &owner.Counts{}, Log: slog.New(slog.DiscardHandler),
 	})
-	refuses := func(want string) {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+	expectError := func(want string) {
+		ctx, cancel := context.WithTimeout(t.Context(), responseTimeout)
 		defer cancel()
 		if err := o.Run(ctx); err == nil || !strings.Contains(err.Error(), want) {
 			t.Fatalf("got %v, want %q", err, want)
@@ -109,19 +109,19 @@ func TestAnOwnerRefusesARecreatedCommandTopic(t *testing.T) {
 	if _, err := adm.DeleteTopic(t.Context(), delayformat.CommandTopic); err != nil {
 		t.Fatal(err)
 	}
-	refuses("describe topic " + delayformat.CommandTopic)
+	expectError("describe topic " + delayformat.CommandTopic)
 	if _, err := adm.CreateTopic(t.Context(), 1, -1, nil, delayformat.CommandTopic); err != nil {
 		t.Fatal(err)
 	}
-	refuses(delayformat.CommandTopic + " was created again")
+	expectError(delayformat.CommandTopic + " was created again")
 	b.serve(Config{})
 	b.writer()("delay-1min", 0, "", "sent", "delay.id", "x", "delay.ms", "0")
 	b.expect("sent")
 }
 
-// TestVerifyReadsTheListOfTiers also if the service's own reader has failed, and so has missed a new tier.
+// TestVerifyReadsTheListOfTiers covers a service whose tier list reader has failed and missed a new tier.
 func TestVerifyReadsTheListOfTiers(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	layout := s.plan.Load().layout()
 	s.table.Close()

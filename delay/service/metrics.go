@@ -35,9 +35,9 @@ func (s *Service) samples() (out metric.Samples) {
 	c := &s.counts
 	out.Add("delay_overdue_seconds", overdue)
 	out.Add("delay_paused", paused)
-	out.Add("delay_received_total", float64(c.Taken.Load()))
+	out.Add("delay_received_total", float64(c.Ingested.Load()))
 	out.Add("delay_sent_total", float64(c.Sent.Load()))
-	out.Add("delay_dead_letters_total", float64(c.Letters.Load()))
+	out.Add("delay_dead_letters_total", float64(c.DeadLetters.Load()))
 	out.Add("delay_forward_tx_aborts_total", float64(c.Aborts.Load()))
 	out.Add("delay_clock_steps_total", float64(c.Jumps.Load()))
 	out.Add("delay_cancel_total", float64(c.Cancelled.Load()), "cancelled")

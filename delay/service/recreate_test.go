@@ -10,12 +10,12 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// TestADeletedCommandTopic is created again, and records with an id, which need it, are still sent once.
+// TestADeletedCommandTopic checks that the topic is recreated, and that records with an id are still sent once.
 func TestADeletedCommandTopic(t *testing.T) {
 	if !testkit.Full() {
 		t.Skip("waits for the metadata of clients to expire; runs with TEST_FULL=1")
 	}
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	write := b.writer()
 	write("delay-1h", 0, "", "old", "delay.id", "x")

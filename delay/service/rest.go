@@ -19,29 +19,29 @@ import (
 func (s *Service) routes() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, handle := range map[string]func(*http.Request) (any, error){
-		"GET /delay":                     s.tell,
+		"GET /delay":                     s.overview,
 		"GET /delay/messages":            s.list,
 		"GET /delay/messages/{id}":       s.show,
 		"DELETE /delay/messages/{id}":    func(r *http.Request) (any, error) { return s.change(r, owner.Command{Op: delayformat.Cancel}) },
 		"PATCH /delay/messages/{id}":     s.move,
 		"POST /delay/messages/{id}/fire": func(r *http.Request) (any, error) { return s.change(r, owner.Command{Op: delayformat.Fire}) },
-		"/delay/messages/{other...}":     misnamed,
-		"POST /delay/pause":              func(r *http.Request) (any, error) { return s.turn(r, timeline.Pause) },
-		"POST /delay/resume":             func(r *http.Request) (any, error) { return s.turn(r, timeline.Resume) },
+		"/delay/messages/{other...}":     invalidPath,
+		"POST /delay/pause":              func(r *http.Request) (any, error) { return s.setPaused(r, timeline.Pause) },
+		"POST /delay/resume":             func(r *http.Request) (any, error) { return s.setPaused(r, timeline.Resume) },
 	} {
 		rest.Style{MessageOnly: true}.Mount(mux, rest.Route{Pattern: pattern, Handle: handle})
 	}
 	return mux
 }
 
-// Overview is what GET /delay answers.
+// overview is the response to GET /delay.
 type overview struct {
 	Paused  bool    `json:"paused"`
 	Next    int64   `json:"next,omitempty"`    // when the next record is due, in milliseconds since 1970
 	Tiers   []tier  `json:"tiers"`             // from the shortest delay to the longest
-	Late    late    `json:"late.ms"`           // of what this service has sent
-	Missing []int32 `json:"missing,omitempty"` // partitions that no service works for at the moment
-	// Warnings name topics that look like tiers and headers that look like ours but are not, and say what to do.
+	Late    late    `json:"late.ms"`           // for the records that this instance has sent
+	Missing []int32 `json:"missing,omitempty"` // partitions that did not respond
+	// Warnings describe topics that only look like tiers and headers that only look like delay headers, with advice.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -56,17 +56,17 @@ type late struct {
 	P99 int64 `json:"p99"`
 }
 
-func (s *Service) tell(r *http.Request) (any, error) {
-	answers, missing, err := s.ask(r.Context(), owner.Command{Op: owner.Tell})
+func (s *Service) overview(r *http.Request) (any, error) {
+	responses, missing, err := s.broadcast(r.Context(), owner.Command{Op: owner.GetStatus})
 	if err != nil {
 		return nil, err
 	}
 	all := overview{Missing: missing, Late: late{s.counts.Late.Quantile(0.5), s.counts.Late.Quantile(0.99)}, Tiers: []tier{}}
-	all.Warnings, _ = s.strays(r.Context()) // the rest is worth an answer without them
+	all.Warnings, _ = s.unservedTopics(r.Context()) // the rest of the response is useful without them
 	for _, t := range s.tiers.list() {
 		all.Tiers = append(all.Tiers, tier{TierStatus: owner.TierStatus{Topic: t.Topic}, Delay: t.Delay.Milliseconds(), Target: t.Target})
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		fresh := slices.DeleteFunc(a.Warnings, func(w string) bool { return slices.Contains(all.Warnings, w) })
 		all.Warnings = append(all.Warnings, fresh...)
 		if a.Status == nil {
@@ -87,7 +87,7 @@ func (s *Service) tell(r *http.Request) (any, error) {
 	return all, nil
 }
 
-// messages is what lists answer.
+// messages is the response to a list request.
 type messages struct {
 	Messages []owner.Message `json:"messages"`
 	Missing  []int32         `json:"missing,omitempty"`
@@ -110,8 +110,8 @@ func (s *Service) list(r *http.Request) (any, error) {
 	}
 	if text := query.Get("limit"); text != "" {
 		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > longestList {
-			return nil, rest.Errorf(http.StatusBadRequest, "limit=%s: want a number from 1 to %d", text, longestList)
+		if err != nil || n < 1 || n > maxListLimit {
+			return nil, rest.Errorf(http.StatusBadRequest, "limit=%s: want a number from 1 to %d", text, maxListLimit)
 		}
 		f.Limit = n
 	}
@@ -122,41 +122,41 @@ func (s *Service) list(r *http.Request) (any, error) {
 	return found, nil
 }
 
-// misnamed answers requests whose path is wrong. 404 would say that no record waits under the id.
-func misnamed(r *http.Request) (any, error) {
-	return nil, rest.Errorf(http.StatusBadRequest, "%s %s makes no sense: an id stands behind /delay/messages/, with %%2F for each slash in it", r.Method, r.URL.Path)
+// invalidPath handles a malformed path. It returns 400, because 404 would mean that no record with the id is pending.
+func invalidPath(r *http.Request) (any, error) {
+	return nil, rest.Errorf(http.StatusBadRequest, "invalid request %s %s: /delay/messages/ must be followed by an id, with %%2F for each slash in it", r.Method, r.URL.Path)
 }
 
-// longestList bounds how many records are listed at once.
-const longestList = 10_000
+// maxListLimit bounds how many records one request lists.
+const maxListLimit = 10_000
 
-// messages lists records. Timelines look at some at a time, and those that have more may have earlier ones than the others show: they
-// are asked until there is no gap.
+// messages lists records. Each timeline returns one page at a time, and its next page may hold records that are due
+// before those from other timelines, so the query is repeated until the merged list has no gap.
 func (s *Service) messages(r *http.Request, c owner.Command, limit int) (messages, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.Context(), responseTimeout)
 	defer cancel()
 	all := messages{Messages: []owner.Message{}}
 	for {
-		answers, missing, err := s.ask(ctx, c)
+		responses, missing, err := s.broadcast(ctx, c)
 		if err != nil {
 			return all, err
 		}
 		all.Missing = missing
-		after, whole := map[int32]timeline.Key{}, int64(math.MaxInt64)
-		for _, a := range answers {
+		after, completeUpTo := map[int32]timeline.Key{}, int64(math.MaxInt64)
+		for _, a := range responses {
 			all.Messages = append(all.Messages, a.Messages...)
 			if after[a.Partition] = (timeline.Key{Due: math.MaxInt64}); a.Last != nil {
-				after[a.Partition], whole = *a.Last, min(whole, a.Last.Due)
+				after[a.Partition], completeUpTo = *a.Last, min(completeUpTo, a.Last.Due)
 			}
 		}
 		slices.SortStableFunc(all.Messages, func(a, b owner.Message) int { return cmp.Compare(a.Due, b.Due) })
-		n, _ := slices.BinarySearchFunc(all.Messages, whole, func(m owner.Message, last int64) int {
+		n, _ := slices.BinarySearchFunc(all.Messages, completeUpTo, func(m owner.Message, last int64) int {
 			if m.Due <= last {
 				return -1
 			}
 			return 1
 		})
-		if n >= limit || whole == math.MaxInt64 || len(missing) > 0 { // a timeline that does not answer now will not do so soon
+		if n >= limit || completeUpTo == math.MaxInt64 || len(missing) > 0 { // a timeline that did not respond is unlikely to respond to a retry
 			all.Messages = all.Messages[:min(n, limit)]
 			return all, nil
 		}
@@ -173,34 +173,34 @@ func (s *Service) show(r *http.Request) (any, error) {
 	case len(found.Messages) > 0:
 		return found.Messages[0], nil
 	case len(found.Missing) > 0:
-		return nil, unheard(found.Missing, "it may wait there")
+		return nil, errNoResponse(found.Missing, "the record may be pending there")
 	}
 	return nil, rest.Errorf(http.StatusNotFound, "no record waits under the id %s", id)
 }
 
-func unheard(missing []int32, so string) error {
+func errNoResponse(missing []int32, consequence string) error {
 	text := make([]string, len(missing))
 	for i, n := range missing {
 		text[i] = strconv.Itoa(int(n))
 	}
-	return rest.Errorf(http.StatusGatewayTimeout, "partition %s has not answered: perhaps no service works for it at the moment; %s", strings.Join(text, ", "), so)
+	return rest.Errorf(http.StatusGatewayTimeout, "partition %s did not respond: it may have no running service instance; %s", strings.Join(text, ", "), consequence)
 }
 
-// result is what became of a record, or of the service.
+// result is the response to a command.
 type result struct {
 	Result timeline.Result `json:"result"`
 }
 
-// change carries out a command for one record, and answers once all timelines have: its id does not tell in which one
-// it waits.
+// change runs a command for one record. It waits for all timelines, because the id does not determine which one holds
+// the record.
 func (s *Service) change(r *http.Request, c owner.Command) (any, error) {
 	c.ID = r.PathValue("id")
-	answers, missing, err := s.ask(r.Context(), c)
+	responses, missing, err := s.broadcast(r.Context(), c)
 	if err != nil {
 		return nil, err
 	}
 	best := timeline.Unknown
-	for _, a := range answers {
+	for _, a := range responses {
 		switch a.Result {
 		case timeline.Moved, timeline.Fired:
 			best = a.Result
@@ -212,22 +212,22 @@ func (s *Service) change(r *http.Request, c owner.Command) (any, error) {
 			if best == timeline.Unknown {
 				best = a.Result
 			}
-		case timeline.Waits, timeline.Replaced, timeline.Unknown:
+		case timeline.Pending, timeline.Replaced, timeline.Unknown:
 		}
 	}
 	switch {
-	case done(c.Op) == best:
+	case successResult(c.Op) == best:
 		return result{best}, nil
 	case len(missing) > 0:
-		return nil, unheard(missing, "the command stands, and is carried out when one does")
+		return nil, errNoResponse(missing, "the command is stored and will be applied when one runs")
 	case best == timeline.Unknown:
 		return rest.Response{Status: http.StatusNotFound, Body: result{best}}, nil
 	}
 	return rest.Response{Status: http.StatusConflict, Body: result{best}}, nil
 }
 
-// done is the answer to an operation that had its effect.
-func done(op delayformat.Op) timeline.Result {
+// successResult returns the result of an operation that took effect.
+func successResult(op delayformat.Op) timeline.Result {
 	switch op {
 	case delayformat.Cancel:
 		return timeline.Cancelled
@@ -238,15 +238,15 @@ func done(op delayformat.Op) timeline.Result {
 	}
 }
 
-// longestBody bounds what a request may send.
-const longestBody = 1 << 10
+// maxBodyBytes bounds a request body.
+const maxBodyBytes = 1 << 10
 
 func (s *Service) move(r *http.Request) (any, error) {
 	var to struct {
 		Until *int64 `json:"until"`
 		MS    *int64 `json:"ms"`
 	}
-	if err := rest.Read(r, longestBody, &to); err != nil || (to.Until == nil) == (to.MS == nil) {
+	if err := rest.Read(r, maxBodyBytes, &to); err != nil || (to.Until == nil) == (to.MS == nil) {
 		return nil, rest.Errorf(http.StatusBadRequest, `want {"until": MILLISECONDS SINCE 1970} or {"ms": MILLISECONDS FROM NOW}`)
 	}
 	now := s.machine.Clock.Now().UnixMilli()
@@ -266,14 +266,14 @@ func (s *Service) move(r *http.Request) (any, error) {
 	return s.change(r, owner.Command{Op: delayformat.Move, Due: max(until, 0)})
 }
 
-// turn pauses all timelines, or lets them go on.
-func (s *Service) turn(r *http.Request, op delayformat.Op) (any, error) {
-	_, missing, err := s.ask(r.Context(), owner.Command{Op: op})
+// setPaused pauses or resumes all timelines.
+func (s *Service) setPaused(r *http.Request, op delayformat.Op) (any, error) {
+	_, missing, err := s.broadcast(r.Context(), owner.Command{Op: op})
 	if err != nil {
 		return nil, err
 	}
 	if len(missing) > 0 {
-		return nil, unheard(missing, "the command stands, and is carried out when one does")
+		return nil, errNoResponse(missing, "the command is stored and will be applied when one runs")
 	}
 	return result{timeline.Result(op)}, nil
 }

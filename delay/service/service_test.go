@@ -19,14 +19,14 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// bench is a broker with topics, and services on it.
-type bench struct {
+// fixture is a broker with topics, on which tests run services.
+type fixture struct {
 	t       *testing.T
 	brokers []string
 	cl      *kgo.Client // also reads the target "orders"
 }
 
-func newBench(t *testing.T) *bench {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	t.Parallel()
 	brokers := testcluster.Start(t)
@@ -39,11 +39,11 @@ func newBench(t *testing.T) *bench {
 	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 2, -1, nil, "orders"); err != nil {
 		t.Fatal(err)
 	}
-	return &bench{t, brokers, cl}
+	return &fixture{t, brokers, cl}
 }
 
 // serve runs a service until stop is called, or the test ends.
-func (b *bench) serve(c Config) (s *Service, stop func()) {
+func (b *fixture) serve(c Config) (s *Service, stop func()) {
 	b.t.Helper()
 	c.Properties = map[string]string{"bootstrap.servers": strings.Join(b.brokers, ",")}
 	if c.Dir == "" {
@@ -61,7 +61,7 @@ func (b *bench) serve(c Config) (s *Service, stop func()) {
 }
 
 // run runs a service until stop is called, or the test ends.
-func (b *bench) run(s *Service) (stop func()) {
+func (b *fixture) run(s *Service) (stop func()) {
 	b.t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(b.t.Context()))
 	ended := make(chan error, 1)
@@ -83,7 +83,7 @@ func (b *bench) run(s *Service) (stop func()) {
 	return stop
 }
 
-func (b *bench) send(records ...*kgo.Record) {
+func (b *fixture) send(records ...*kgo.Record) {
 	b.t.Helper()
 	if err := b.cl.ProduceSync(b.t.Context(), records...).FirstErr(); err != nil {
 		b.t.Fatal(err)
@@ -91,7 +91,7 @@ func (b *bench) send(records ...*kgo.Record) {
 }
 
 // arrivals waits for n records.
-func (b *bench) arrivals(n int) []*kgo.Record {
+func (b *fixture) arrivals(n int) []*kgo.Record {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
 	defer cancel()
@@ -115,7 +115,7 @@ func header(r *kgo.Record, name string) string {
 	return ""
 }
 
-// callAPI sends a request and returns the answer.
+// callAPI sends a request and returns the response status and body.
 func callAPI(t *testing.T, s *Service, method, path, body string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, s.URL()+path, strings.NewReader(body))
@@ -135,19 +135,19 @@ func callAPI(t *testing.T, s *Service, method, path, body string) (int, string) 
 }
 
 func TestRecordsArriveWhenTheyAreDue(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.serve(Config{})
 	var later []*kgo.Record
 	for i := range 20 {
 		r := &kgo.Record{Topic: "orders", Key: fmt.Append(nil, i%5), Value: fmt.Append(nil, i), Headers: []kgo.RecordHeader{{Key: "mine", Value: []byte("x")}}}
 		later = append(later, delay.After(r, time.Duration(500-i*20)*time.Millisecond))
 	}
-	began := time.Now()
+	started := time.Now()
 	b.send(later...)
 	for i, r := range b.arrivals(20) {
 		due, ok := delay.Due(r)
 		late, err := strconv.Atoi(header(r, "delay.late.ms"))
-		if now := time.Now(); !ok || err != nil || due.After(now) || due.Before(began) || late < 0 || int64(late) > now.Sub(due).Milliseconds()+1 {
+		if now := time.Now(); !ok || err != nil || due.After(now) || due.Before(started) || late < 0 || int64(late) > now.Sub(due).Milliseconds()+1 {
 			t.Errorf("%s was due at %s, was sent %s ms later, and is there at %s", r.Value, due, header(r, "delay.late.ms"), now)
 		}
 		if header(r, "mine") != "x" || header(r, "delay.ms") != "" || !strings.HasPrefix(header(r, "delay.origin"), "delay-1min-") || len(r.Headers) != 4 {

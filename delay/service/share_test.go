@@ -19,9 +19,9 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// TestServicesShare runs two services, which have all timelines between them, and then one alone.
-func TestServicesShare(t *testing.T) {
-	b := newBench(t)
+// TestServicesSharePartitions runs two instances that split the timelines, and then stops one.
+func TestServicesSharePartitions(t *testing.T) {
+	b := newFixture(t)
 	one, stop := b.serve(Config{})
 	two, _ := b.serve(Config{})
 	for deadline := time.Now().Add(30 * time.Second); len(one.health.statuses()) != 2 || len(two.health.statuses()) != 2; time.Sleep(10 * time.Millisecond) {
@@ -44,9 +44,9 @@ func TestServicesShare(t *testing.T) {
 	}
 }
 
-// TestTwoOwners lets two owners believe that a timeline is theirs. The later one has it, and nothing arrives twice.
+// TestTwoOwners runs two owners for each timeline. The later one fences the earlier, and nothing is delivered twice.
 func TestTwoOwners(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	p := s.plan.Load()
 	if len(p.logs) != 4 {
@@ -66,7 +66,7 @@ func TestTwoOwners(t *testing.T) {
 	for n := range int32(4) {
 		other := owner.New(owner.Options{
 			Partition: n, Logs: p.logs[n], Commands: p.commands, Cluster: s.cluster, Engine: statestore.Memory(), Dir: "",
-			Clock: s.machine.Clock, Watch: &owner.Watch{}, FS: s.machine.FS, Chores: time.Minute, Counts: &owner.Counts{}, Log: s.log,
+			Clock: s.machine.Clock, StableClock: &owner.StableClock{}, FS: s.machine.FS, TrimInterval: time.Minute, Counts: &owner.Counts{}, Log: s.log,
 		})
 		others.Go(func() { _ = other.Run(ctx) }) // it is fenced, or was not needed
 	}
@@ -79,18 +79,18 @@ func TestTwoOwners(t *testing.T) {
 	}
 }
 
-// TestIndexIsDeleted deletes the index below a service that runs, and then a new one goes on.
+// TestIndexIsDeleted deletes the index of a running service, and then restarts the service.
 func TestIndexIsDeleted(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	dir := t.TempDir()
 	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.chores = 100 * time.Millisecond
+	s.trimInterval = 100 * time.Millisecond
 	stop := b.run(s)
 	b.send(delay.After(plain("orders", "a"), time.Second))
-	for os.RemoveAll(dir) != nil { // it is written to meanwhile
+	for os.RemoveAll(dir) != nil { // the service is still writing to it
 	}
 	b.arrivals(1)
 	b.send(delay.After(plain("orders", "b"), time.Second))
@@ -103,16 +103,16 @@ func TestIndexIsDeleted(t *testing.T) {
 	}
 }
 
-// hung is a connection to a broker that never answers DeleteRecords.
-type hung struct {
+// hungConn is a broker connection that never gets a response to DeleteRecords.
+type hungConn struct {
 	net.Conn
-	asked chan struct{}
+	requested chan struct{}
 }
 
-func (h hung) Write(b []byte) (int, error) {
+func (h hungConn) Write(b []byte) (int, error) {
 	if len(b) > 6 && binary.BigEndian.Uint16(b[4:]) == uint16(kmsg.DeleteRecords) {
 		select {
-		case h.asked <- struct{}{}:
+		case h.requested <- struct{}{}:
 		default:
 		}
 		return len(b), nil
@@ -120,37 +120,37 @@ func (h hung) Write(b []byte) (int, error) {
 	return h.Conn.Write(b)
 }
 
-// TestCutsHoldUpNoRecord though they wait for all replicas of a tier.
-func TestCutsHoldUpNoRecord(t *testing.T) {
-	b := newBench(t)
+// TestTrimmingDoesNotBlockDelivery makes DeleteRecords hang, as it does when a replica is stuck.
+func TestTrimmingDoesNotBlockDelivery(t *testing.T) {
+	b := newFixture(t)
 	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.chores = 50 * time.Millisecond
-	asked := make(chan struct{}, 1)
+	s.trimInterval = 50 * time.Millisecond
+	requested := make(chan struct{}, 1)
 	s.cluster.Options = append(s.cluster.Options, kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return hung{c, asked}, err
+		return hungConn{c, requested}, err
 	}))
 	b.run(s)
 	for i := range 2 {
 		b.send(delay.After(&kgo.Record{Topic: "orders", Key: []byte("of one partition"), Value: fmt.Append(nil, i)}, 0))
 		b.arrivals(1)
 		if i == 0 {
-			<-asked
+			<-requested
 		}
 	}
 }
 
-// TestTiersAreCutOff looks for records that were sent, which tiers have no use for.
-func TestTiersAreCutOff(t *testing.T) {
-	b := newBench(t)
+// TestTiersAreTrimmed checks that sent records are deleted from the tiers, and pending ones are not.
+func TestTiersAreTrimmed(t *testing.T) {
+	b := newFixture(t)
 	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.chores = 50 * time.Millisecond
+	s.trimInterval = 50 * time.Millisecond
 	b.run(s)
 	b.send(delay.After(plain("orders", "a"), 0), delay.After(plain("orders", "b"), 0), delay.After(plain("orders", "c"), time.Hour))
 	b.arrivals(2)
@@ -175,6 +175,6 @@ func TestTiersAreCutOff(t *testing.T) {
 		}
 	}
 	if held("delay-1h") != 1 {
-		t.Error("a record that waits is gone")
+		t.Error("a pending record was deleted")
 	}
 }

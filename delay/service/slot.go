@@ -14,58 +14,58 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// slot is a folder that one service has at a time. It holds the name by which the group knows whoever has it, so that a
-// service that was killed is replaced at once, and its indexes go on to be used.
+// slot is a directory that one instance locks at a time. It stores the instance's static group member id, so that an
+// instance that was killed is replaced immediately and its indexes are reused.
 type slot struct {
 	dir, id string
 	lock    io.Closer
 }
 
-// mostSlots is how many services of one Kafka a machine may run.
-const mostSlots = 100
+// maxSlots is how many instances for one cluster can share a directory.
+const maxSlots = 100
 
-// slot takes a folder that no other service has.
+// slot locks a directory that no other instance is using.
 func (s *Service) slot(ctx context.Context) (*slot, error) {
 	dir := s.config.Dir
 	if dir == "" {
 		var err error
-		if dir, err = folder(); err != nil {
+		if dir, err = defaultDir(); err != nil {
 			return nil, err
 		}
 	}
 	m, err := s.adm.BrokerMetadata(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("id of the cluster: %w", err)
+		return nil, fmt.Errorf("get the cluster id: %w", err)
 	}
-	for n := range mostSlots {
-		one := &slot{dir: filepath.Join(dir, "cluster-"+url.PathEscape(m.Cluster), strconv.Itoa(n))}
-		err := one.take(s.machine)
+	for n := range maxSlots {
+		sl := &slot{dir: filepath.Join(dir, "cluster-"+url.PathEscape(m.Cluster), strconv.Itoa(n))}
+		err := sl.acquire(s.machine)
 		if err == nil {
-			return one, nil
+			return sl, nil
 		}
 		if !errors.Is(err, env.ErrLocked) {
-			return nil, fmt.Errorf("folder of the indexes: %w; name another one", err)
+			return nil, fmt.Errorf("index directory: %w; specify another one", err)
 		}
 	}
-	return nil, fmt.Errorf("%d services have their indexes in %s already; name another folder", mostSlots, dir)
+	return nil, fmt.Errorf("%d instances already keep their indexes in %s; specify another directory", maxSlots, dir)
 }
 
-func (one *slot) take(m env.Env) (err error) {
-	if err := m.FS.MkdirAll(one.dir, 0o700); err != nil { // the indexes have what is in the records
+func (sl *slot) acquire(m env.Env) (err error) {
+	if err := m.FS.MkdirAll(sl.dir, 0o700); err != nil { // the indexes contain record payloads
 		return err
 	}
-	if one.lock, err = m.FS.Lock(filepath.Join(one.dir, "lock")); err != nil {
+	if sl.lock, err = m.FS.Lock(filepath.Join(sl.dir, "lock")); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, one.lock.Close())
+			err = errors.Join(err, sl.lock.Close())
 		}
 	}()
-	name := filepath.Join(one.dir, "id")
+	name := filepath.Join(sl.dir, "id")
 	text, err := env.ReadFile(m.FS, name)
 	if err == nil && len(text) == 2*idBytes {
-		one.id = string(text)
+		sl.id = string(text)
 		return nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -75,10 +75,10 @@ func (one *slot) take(m env.Env) (err error) {
 	if _, err := io.ReadFull(m.Rand, random); err != nil {
 		return err
 	}
-	one.id = hex.EncodeToString(random)
-	return env.WriteFileAtomic(m.FS, name, []byte(one.id))
+	sl.id = hex.EncodeToString(random)
+	return env.WriteFileAtomic(m.FS, name, []byte(sl.id))
 }
 
 const idBytes = 8
 
-func (one *slot) close() { _ = one.lock.Close() } // the end of the process would do, too
+func (sl *slot) close() { _ = sl.lock.Close() } // the lock is also released when the process exits

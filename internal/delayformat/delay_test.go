@@ -33,7 +33,7 @@ func TestTiers(t *testing.T) {
 	}
 }
 
-// headers are pairs of names and values.
+// headers builds Headers from pairs of names and values.
 func headers(pairs ...string) *Headers {
 	h := &Headers{}
 	for i := 0; i < len(pairs); i += 2 {
@@ -49,30 +49,30 @@ func TestRequests(t *testing.T) {
 		h    *Headers
 		want Request
 	}{
-		"nothing":             {headers(), Request{Schedule, "", written + 300_000, "late", -1}},
-		"a delay":             {headers(HeaderMS, "1500", HeaderTopic, "orders", HeaderPartition, "3"), Request{Schedule, "", written + 1500, "orders", 3}},
-		"a time wins":         {headers(HeaderUntil, "1700000000001", HeaderMS, "x"), Request{Schedule, "", 1_700_000_000_001, "late", -1}},
-		"the last one wins":   {headers(HeaderMS, "1", HeaderMS, "2"), Request{Schedule, "", written + 2, "late", -1}},
-		"a negative delay":    {headers(HeaderMS, "-5"), Request{Schedule, "", written, "late", -1}},
-		"the least delay":     {headers(HeaderMS, "-9223372036854775808"), Request{Schedule, "", written, "late", -1}},
-		"a past time":         {headers(HeaderUntil, "5"), Request{Schedule, "", 5, "late", -1}},
-		"a negative time":     {headers(HeaderUntil, "-9223372036854775808"), Request{Schedule, "", 0, "late", -1}},
-		"the year 2100":       {headers(HeaderUntil, "4102444800000"), Request{Schedule, "", 4102444800000, "late", -1}},
-		"a cancel":            {headers(HeaderOp, "cancel", HeaderID, "a"), Request{Cancel, "a", written, "", -1}},
-		"a move":              {headers(HeaderOp, "move", HeaderID, "a", HeaderMS, "7"), Request{Move, "a", written + 7, "", -1}},
-		"at once":             {headers(HeaderOp, "fire", HeaderID, "a"), Request{Fire, "a", written, "", -1}},
-		"those of an arrival": {headers(HeaderDue, "1", HeaderLate, "2", HeaderOrigin, "x"), Request{Schedule, "", written + 300_000, "late", -1}},
+		"nothing":           {headers(), Request{Schedule, "", written + 300_000, "late", -1}},
+		"a delay":           {headers(HeaderMS, "1500", HeaderTopic, "orders", HeaderPartition, "3"), Request{Schedule, "", written + 1500, "orders", 3}},
+		"a time wins":       {headers(HeaderUntil, "1700000000001", HeaderMS, "x"), Request{Schedule, "", 1_700_000_000_001, "late", -1}},
+		"the last one wins": {headers(HeaderMS, "1", HeaderMS, "2"), Request{Schedule, "", written + 2, "late", -1}},
+		"a negative delay":  {headers(HeaderMS, "-5"), Request{Schedule, "", written, "late", -1}},
+		"the minimum delay": {headers(HeaderMS, "-9223372036854775808"), Request{Schedule, "", written, "late", -1}},
+		"a past time":       {headers(HeaderUntil, "5"), Request{Schedule, "", 5, "late", -1}},
+		"a negative time":   {headers(HeaderUntil, "-9223372036854775808"), Request{Schedule, "", 0, "late", -1}},
+		"the year 2100":     {headers(HeaderUntil, "4102444800000"), Request{Schedule, "", 4102444800000, "late", -1}},
+		"a cancel":          {headers(HeaderOp, "cancel", HeaderID, "a"), Request{Cancel, "a", written, "", -1}},
+		"a move":            {headers(HeaderOp, "move", HeaderID, "a", HeaderMS, "7"), Request{Move, "a", written + 7, "", -1}},
+		"a fire":            {headers(HeaderOp, "fire", HeaderID, "a"), Request{Fire, "a", written, "", -1}},
+		"delivery headers":  {headers(HeaderDue, "1", HeaderLate, "2", HeaderOrigin, "x"), Request{Schedule, "", written + 300_000, "late", -1}},
 	} {
 		if got, err := c.h.Read(tier, written); got != c.want || err != nil {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
 	if (&Headers{}).Add("other", nil) {
-		t.Error("a header of somebody else is taken")
+		t.Error("an unrelated header was accepted")
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestInvalidHeaders(t *testing.T) {
 	tier := Tier{Topic: "delay-5min", Delay: 5 * time.Minute, Target: "late"}
 	for want, h := range map[string]*Headers{
 		`delay.ms="soon"`:            headers(HeaderMS, "soon"),
@@ -92,9 +92,9 @@ func TestMistakes(t *testing.T) {
 		}
 	}
 	if _, err := headers().Read(tier, -1); err == nil {
-		t.Error("a record without a time waits")
+		t.Error("a record without a timestamp was accepted")
 	}
 	if CheckTarget("") == nil {
-		t.Error("a topic without a name is a target")
+		t.Error("an empty topic name was accepted")
 	}
 }

@@ -7,83 +7,83 @@ import (
 	"strings"
 )
 
-// The headers of a record that is to wait. Their values are text.
+// The headers that a producer sets on a delayed record. Their values are text.
 const (
-	HeaderMS        = "delay.ms"               // how long it waits from the time that Kafka gives it
-	HeaderUntil     = "delay.until"            // when it is due, in milliseconds since 1970; wins over delay.ms
-	HeaderTopic     = "delay.target.topic"     // where it goes then
-	HeaderPartition = "delay.target.partition" // the partition there; without it the key decides
-	HeaderID        = "delay.id"               // the name by which it can be cancelled, moved or sent at once
-	HeaderOp        = "delay.op"               // schedule, or what to do with the record of that name: cancel, move, fire
+	HeaderMS        = "delay.ms"               // the delay in milliseconds, counted from the record's log append time
+	HeaderUntil     = "delay.until"            // the due time in milliseconds since 1970; overrides delay.ms
+	HeaderTopic     = "delay.target.topic"     // the topic to deliver the record to
+	HeaderPartition = "delay.target.partition" // the partition to deliver the record to; by default it is chosen by the key
+	HeaderID        = "delay.id"               // the id by which the record can be cancelled, moved or sent immediately
+	HeaderOp        = "delay.op"               // schedule (the default), or a command for the record with the same id: cancel, move or fire
 )
 
-// The headers that a record gets when it is sent on, in place of the others.
+// The headers that replace the ones above when a record is delivered.
 const (
-	HeaderOrigin = "delay.origin"  // where it waited: TOPIC-PARTITION-OFFSET
-	HeaderDue    = "delay.due"     // when it was due, in milliseconds since 1970
-	HeaderLate   = "delay.late.ms" // how much later it was sent
+	HeaderOrigin = "delay.origin"  // its position in the tier: TOPIC-PARTITION-OFFSET
+	HeaderDue    = "delay.due"     // its due time in milliseconds since 1970
+	HeaderLate   = "delay.late.ms" // how many milliseconds after its due time it was sent
 )
 
-// longestID bounds the id of a command, which has to fit into a record twice, as text.
-const longestID = 32 << 10
+// maxIDBytes bounds the id of a command, which must fit into a record twice, as text.
+const maxIDBytes = 32 << 10
 
-// Op is what a record of a tier asks for.
+// Op is the operation that a tier record requests.
 type Op string
 
 // The operations.
 const (
-	Schedule Op = "schedule" // wait, then go to the target
-	Cancel   Op = "cancel"   // the record with the same id is never sent
-	Move     Op = "move"     // it is due at another time
-	Fire     Op = "fire"     // it is due now
+	Schedule Op = "schedule" // deliver the record to its target when it is due
+	Cancel   Op = "cancel"   // never deliver the record with the same id
+	Move     Op = "move"     // change that record's due time
+	Fire     Op = "fire"     // deliver that record now
 )
 
-// Headers are those headers of a record that are the delay queue's. The zero value has none.
+// Headers holds the delay headers of a record. The zero value has none.
 type Headers struct {
-	ms, until, topic, partition, id, op text
+	ms, until, topic, partition, id, op headerValue
 }
 
-// text is the value of a header, and whether there is one.
-type text struct {
+// headerValue is an optional header value.
+type headerValue struct {
 	value []byte
 	set   bool
 }
 
-// Add notes a header if it is one of the delay queue's, and tells. Of two with one name the
-// later one counts. The value is kept until the headers are read.
+// Add stores a header if it is a delay header, and reports whether it is one. If a name is repeated, the last value wins.
+// The value is not copied.
 func (h *Headers) Add(name string, value []byte) bool {
 	switch name {
 	case HeaderMS:
-		h.ms = text{value, true}
+		h.ms = headerValue{value, true}
 	case HeaderUntil:
-		h.until = text{value, true}
+		h.until = headerValue{value, true}
 	case HeaderTopic:
-		h.topic = text{value, true}
+		h.topic = headerValue{value, true}
 	case HeaderPartition:
-		h.partition = text{value, true}
+		h.partition = headerValue{value, true}
 	case HeaderID:
-		h.id = text{value, true}
+		h.id = headerValue{value, true}
 	case HeaderOp:
-		h.op = text{value, true}
-	case HeaderOrigin, HeaderDue, HeaderLate: // of an earlier wait
+		h.op = headerValue{value, true}
+	case HeaderOrigin, HeaderDue, HeaderLate: // left from an earlier delivery
 	default:
 		return false
 	}
 	return true
 }
 
-// Request is what a record of a tier asks for, in full.
+// Request is the parsed form of a tier record's delay headers.
 type Request struct {
 	Op        Op
 	ID        string // "" for none
-	Due       int64  // in milliseconds since 1970; it may be past
+	Due       int64  // in milliseconds since 1970; may be in the past
 	Topic     string
-	Partition int32 // -1 for the one that the key decides
+	Partition int32 // -1 to partition by key
 }
 
-// Read returns what a record asks for that was written to a tier at a time, in milliseconds
-// since 1970. The answer depends on nothing else, so a record is due at the same time whenever
-// it is read. An error says what is wrong with the headers.
+// Read parses the headers of a record that was written to tier t at the given time, in milliseconds since 1970. The
+// result depends on nothing else, so a record has the same due time whenever it is read. The error describes invalid
+// headers.
 func (h *Headers) Read(t Tier, written int64) (Request, error) {
 	r := Request{Op: Schedule, ID: string(h.id.value), Partition: -1}
 	if h.op.set {
@@ -98,8 +98,8 @@ func (h *Headers) Read(t Tier, written int64) (Request, error) {
 		switch {
 		case r.ID == "":
 			return r, fmt.Errorf("%s=%s needs a %s", HeaderOp, r.Op, HeaderID)
-		case len(r.ID) > longestID:
-			return r, fmt.Errorf("%s has %d bytes; commands take at most %d", HeaderID, len(r.ID), longestID)
+		case len(r.ID) > maxIDBytes:
+			return r, fmt.Errorf("%s has %d bytes; commands take at most %d", HeaderID, len(r.ID), maxIDBytes)
 		}
 	default:
 		return r, fmt.Errorf("%s=%q: want schedule, cancel, move or fire", HeaderOp, h.op.value)
@@ -122,7 +122,7 @@ func (h *Headers) target(t Tier, r *Request) error {
 		r.Topic = string(h.topic.value)
 	}
 	if r.Topic == "" {
-		return fmt.Errorf("the record names no topic in %s, and %s sends to none by default; set one with: weir delay topics create %s --target TOPIC", HeaderTopic, t.Topic, t.Topic)
+		return fmt.Errorf("the record names no topic in %s, and %s has no default target; set one with: weir delay topics create %s --target TOPIC", HeaderTopic, t.Topic, t.Topic)
 	}
 	if err := CheckTarget(r.Topic); err != nil {
 		return fmt.Errorf("%s: %w", HeaderTopic, err)
@@ -137,8 +137,8 @@ func (h *Headers) target(t Tier, r *Request) error {
 	return nil
 }
 
-// due returns when a record is due. A time that is past is as good as now, so a producer need not
-// look whether its deadline has passed.
+// due returns a record's due time. A time in the past is valid and means now, so a producer does not need to check
+// whether its deadline has passed.
 func (h *Headers) due(t Tier, written int64) (int64, error) {
 	if h.until.set {
 		at, err := strconv.ParseInt(string(h.until.value), 10, 64)
@@ -151,7 +151,7 @@ func (h *Headers) due(t Tier, written int64) (int64, error) {
 		return max(at, 0), nil
 	}
 	if written < 0 {
-		return 0, errors.New("the record has no time from which it could wait; set " + HeaderUntil)
+		return 0, errors.New("the record has no timestamp to count the delay from; set " + HeaderUntil)
 	}
 	wait := t.Delay.Milliseconds()
 	if h.ms.set {
@@ -167,30 +167,29 @@ func (h *Headers) due(t Tier, written int64) (int64, error) {
 	return written + max(wait, 0), nil
 }
 
-// kept begins the name of a header that a record had before it was sent to a tier, and that the delay queue would take
-// for one of its own.
-const kept = "kept."
+// escapePrefix is prepended to the name of a record's own header that would otherwise be read as a delay header.
+const escapePrefix = "kept."
 
-// EscapeHeader returns the name under which a header of a record goes through the tiers untouched. One that has waited already has
-// some that would be lost, or would mean something else now.
+// EscapeHeader returns a name under which a header passes through the tiers unchanged. A record that was delayed before
+// has delay headers that would otherwise be dropped or interpreted again.
 func EscapeHeader(name string) string {
-	if ours(name) {
-		return kept + name
+	if needsEscape(name) {
+		return escapePrefix + name
 	}
 	return name
 }
 
-// UnescapeHeader is the other way round.
+// UnescapeHeader reverses [EscapeHeader].
 func UnescapeHeader(name string) string {
-	if rest, ok := strings.CutPrefix(name, kept); ok && ours(rest) {
+	if rest, ok := strings.CutPrefix(name, escapePrefix); ok && needsEscape(rest) {
 		return rest
 	}
 	return name
 }
 
-func ours(name string) bool {
-	for strings.HasPrefix(name, kept) {
-		name = name[len(kept):]
+func needsEscape(name string) bool {
+	for strings.HasPrefix(name, escapePrefix) {
+		name = name[len(escapePrefix):]
 	}
 	return (&Headers{}).Add(name, nil)
 }

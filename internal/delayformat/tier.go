@@ -1,5 +1,5 @@
-// Package delayformat is the language of the delay queue: the topics in which records wait, the
-// headers that say for how long and for which topic, and the time that follows from them.
+// Package delayformat defines the format of the delay queue: its topics, the headers that give a record's delay and
+// target, and how the due time is computed from them.
 package delayformat
 
 import (
@@ -11,22 +11,22 @@ import (
 	"github.com/weirstream/weir/internal/topicname"
 )
 
-// Tier is a topic in which records wait. Its delay is that of records that name none. Any
-// record may wait in any tier, but a topic can be cut off only before its oldest record that
-// still waits, so records of similar delays share one.
+// Tier is a topic in which delayed records wait. Delay is the default for records without a delay header. Any record may
+// be written to any tier, but a topic can be trimmed only up to its oldest pending record, so records with similar
+// delays should share a tier.
 type Tier struct {
 	Topic  string
 	Delay  time.Duration
-	Target string // where records go that name no topic, "" for nowhere
+	Target string // the default target topic, or "" for none
 }
 
-// day is what people call one; clocks may be changed in it.
+// day is always 24 hours, regardless of daylight saving time.
 const day = 24 * time.Hour
 
-// prefix begins the name of every tier.
+// prefix starts the name of every tier.
 const prefix = "delay-"
 
-// Tiers returns the tiers that there are by default, from the shortest delay to the longest.
+// Tiers returns the default tiers, from the shortest delay to the longest.
 func Tiers() []Tier {
 	var tiers []Tier
 	for _, d := range []time.Duration{time.Minute, 5 * time.Minute, 10 * time.Minute, time.Hour, 6 * time.Hour, day, 7 * day} {
@@ -50,20 +50,19 @@ func TierFor(d time.Duration) string {
 
 // unit is a unit of time in the name of a tier.
 type unit struct {
-	name string
-	is   time.Duration
+	name   string
+	length time.Duration
 }
 
 func units() []unit {
 	return []unit{{"d", day}, {"h", time.Hour}, {"min", time.Minute}, {"s", time.Second}, {"ms", time.Millisecond}}
 }
 
-// TierName returns the name of the tier of a delay, in the largest unit that it is a whole
-// number of: delay-90s, delay-5min, delay-1d.
+// TierName returns the tier name for a delay, using the largest unit that divides it: delay-90s, delay-5min, delay-1d.
 func TierName(d time.Duration) string {
 	for _, u := range units() {
-		if d >= u.is && d%u.is == 0 {
-			return prefix + strconv.FormatInt(int64(d/u.is), 10) + u.name
+		if d >= u.length && d%u.length == 0 {
+			return prefix + strconv.FormatInt(int64(d/u.length), 10) + u.name
 		}
 	}
 	return prefix + "0ms"
@@ -76,20 +75,20 @@ func ParseTier(topic string) (time.Duration, error) {
 	n, err := strconv.ParseInt(digits, 10, 64)
 	if ok && err == nil && n > 0 {
 		for _, u := range units() {
-			if u.name == text[len(digits):] && n <= int64(MaxDelay/u.is) {
-				return time.Duration(n) * u.is, nil
+			if u.name == text[len(digits):] && n <= int64(MaxDelay/u.length) {
+				return time.Duration(n) * u.length, nil
 			}
 		}
 	}
-	return 0, fmt.Errorf("%s is no name of a tier; want delay-, a whole number and ms, s, min, h or d, as in delay-90s", topic)
+	return 0, fmt.Errorf("%s is not a valid tier name; want delay-, a whole number and ms, s, min, h or d, as in delay-90s", topic)
 }
 
-// MaxDelay is the longest delay that makes sense. A longer one is a mistake, such as a time in
-// microseconds, and its record would wait for ever.
+// MaxDelay is the longest valid delay. A longer one is an error, such as a time in microseconds, and the record would
+// wait forever.
 const MaxDelay = 100 * 365 * day
 
-// CheckTarget refuses topics to which no record is sent on: those of Kafka and of the delay
-// service itself, for which a writer of a tier may have no rights.
+// CheckTarget rejects invalid topic names, and the internal topics of Kafka and of the delay service, which a producer
+// to a tier may not be authorized to write to.
 func CheckTarget(topic string) error {
 	if strings.HasPrefix(topic, "__") {
 		return fmt.Errorf("%s is an internal topic; records are not sent to it", topic)

@@ -1,15 +1,15 @@
 package delayformat
 
-// The topics that the delay service keeps for itself.
+// The internal topics of the delay service.
 const (
-	TierTopic     = "__delay_tiers"    // compacted: what each tier is
-	StateTopic    = "__delay_state"    // compacted: how far each timeline is, and its notes
-	CommandTopic  = "__delay_commands" // to all timelines
-	ResponseTopic = "__delay_answers"  // of all timelines
+	TierTopic     = "__delay_tiers"    // compacted: the settings of each tier
+	StateTopic    = "__delay_state"    // compacted: the progress and overrides of each timeline
+	CommandTopic  = "__delay_commands" // commands, read by all timelines
+	ResponseTopic = "__delay_answers"  // the timelines' responses to commands
 )
 
-// Group is the consumer group that the services of one Kafka are in.
+// Group is the consumer group that all delay service instances of a cluster join.
 const Group = "weir-delay"
 
-// Name is under which the delay service has its dead letters.
+// Name is the component name in the delay service's dead letters.
 const Name = "delay"

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// CheckTime refuses a time in milliseconds since 1970 that can only be in seconds: as milliseconds it lies between 12 January
-// 1970 and 1979, and as seconds after 2001. Smaller numbers, such as 0, are a way to say "now".
+// CheckTime rejects a timestamp that must have been given in seconds: read as milliseconds it is between 12 January 1970
+// and 1979, and read as seconds it is after 2001. Smaller numbers, such as 0, are accepted and mean "now".
 func CheckTime(name string, at int64) error {
 	if at < 1e9 || at >= 3e11 {
 		return nil
@@ -17,16 +17,16 @@ func CheckTime(name string, at int64) error {
 		name, at, time.Unix(at, 0).UTC().Format(time.RFC3339), at*1000)
 }
 
-// CheckDelay refuses a delay in milliseconds that can only be a time since 1970: it is longer than 50 years.
+// CheckDelay rejects a delay in milliseconds that must be a timestamp, because it is longer than 50 years.
 func CheckDelay(name string, ms int64) error {
-	if ms <= MaxDelay.Milliseconds()/2 || ms > MaxDelay.Milliseconds() { // the latter is refused anyway
+	if ms <= MaxDelay.Milliseconds()/2 || ms > MaxDelay.Milliseconds() { // the latter is rejected elsewhere
 		return nil
 	}
 	return fmt.Errorf("%s=%d is more than 50 years and looks like a time (%s); want a delay in milliseconds, or set %s instead",
 		name, ms, time.UnixMilli(ms).UTC().Format(time.RFC3339), strings.TrimSuffix(name, "ms")+"until")
 }
 
-// CheckUnits refuses a request, as [Headers.Read] returned it, whose time is in the wrong unit. It is not part of Read because
+// CheckUnits rejects a request from [Headers.Read] whose time is in the wrong unit. It is not part of Read because
 // the due time that Read returns orders the stored progress, and must stay the same in every version.
 func (h *Headers) CheckUnits(r Request) error {
 	switch {
@@ -52,7 +52,7 @@ func finerUnit(at int64) string {
 	return ""
 }
 
-// Unknown reports whether a header begins with "delay." in any case, but is not one of the delay queue's.
+// Unknown reports whether a header name starts with "delay.", ignoring case, but is not a delay header.
 func Unknown(name string) bool {
 	const prefix = "delay."
 	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) && !(&Headers{}).Add(name, nil)

@@ -1,4 +1,4 @@
-// Package delaytopics makes the topics of the delay queue, and keeps the list of its tiers.
+// Package delaytopics creates the topics of the delay queue and maintains the tier list.
 package delaytopics
 
 import (
@@ -17,20 +17,20 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// Form is how topics are made.
+// Options are the settings for new topics.
 type Form struct {
-	Partitions int32 // of tiers and targets
-	Replicas   int16 // -1 for as many as the brokers make by default
+	Partitions int32 // for tiers and targets
+	Replicas   int16 // -1 for the brokers' default replication factor
 }
 
-// value is a tier in the list of them.
+// value is the JSON value of a record in the tier list.
 type value struct {
 	DelayMS int64  `json:"delay.ms"`
 	Target  string `json:"delay.target.topic,omitempty"`
 }
 
-// Parse reads a record of the list of tiers; gone is one that is no tier any more.
-func Parse(r *kgo.Record) (t delayformat.Tier, gone bool, err error) {
+// Parse decodes a record of the tier list. deleted is true for a tombstone.
+func Parse(r *kgo.Record) (t delayformat.Tier, deleted bool, err error) {
 	if r.Value == nil {
 		return delayformat.Tier{Topic: string(r.Key)}, true, nil
 	}
@@ -41,12 +41,12 @@ func Parse(r *kgo.Record) (t delayformat.Tier, gone bool, err error) {
 	return delayformat.Tier{Topic: string(r.Key), Delay: time.Duration(v.DelayMS) * time.Millisecond, Target: v.Target}, false, nil
 }
 
-// headroom is how much smaller than elsewhere the largest record of a tier is: in its target, and more so among the
-// dead letters, it has more headers.
+// headroom is subtracted from the default max.message.bytes for tiers, because a record gains headers when it is
+// delivered, and even more when it is dead-lettered.
 const headroom = 38 << 10
 
-// forever keeps records whatever their age.
-func forever(more map[string]string) map[string]*string {
+// unlimitedRetention returns topic configs that never expire records, merged with more.
+func unlimitedRetention(more map[string]string) map[string]*string {
 	all := map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new("-1"), "retention.bytes": new("-1")}
 	for key, value := range more {
 		all[key] = &value
@@ -54,17 +54,17 @@ func forever(more map[string]string) map[string]*string {
 	return all
 }
 
-// tierConfig lets Kafka's own clock tell when a record was written, since those of producers may be wrong, and records
-// stay until the delay service has cut them off.
+// tierConfig uses log append time, because producers' clocks may be wrong, and keeps records until the delay service
+// deletes them.
 func tierConfig() map[string]*string {
-	return forever(map[string]string{"message.timestamp.type": "LogAppendTime", "max.message.bytes": strconv.Itoa(1<<20 + 12 - headroom)})
+	return unlimitedRetention(map[string]string{"message.timestamp.type": "LogAppendTime", "max.message.bytes": strconv.Itoa(1<<20 + 12 - headroom)})
 }
 
-// Create makes tiers and their targets, and the topics of the service. What is there already stays, but tiers are set to
-// keep their records, and get their new targets.
+// Create creates the tiers, their targets and the service's internal topics. Existing topics are kept, but an existing
+// tier is given the tier configs and its new target.
 func Create(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier, f Form) error {
 	adm := kadm.NewClient(cl)
-	if err := createOwn(ctx, cl, f); err != nil {
+	if err := createInternal(ctx, cl, f); err != nil {
 		return err
 	}
 	var records []*kgo.Record
@@ -77,8 +77,8 @@ func Create(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier, f For
 				return err
 			}
 		}
-		made, err := create(ctx, cl, t.Topic, f, tierConfig())
-		if err == nil && !made {
+		created, err := create(ctx, cl, t.Topic, f, tierConfig())
+		if err == nil && !created {
 			err = alter(ctx, adm, t.Topic, tierConfig())
 		}
 		if err != nil {
@@ -91,25 +91,25 @@ func Create(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier, f For
 		records = append(records, &kgo.Record{Topic: delayformat.TierTopic, Key: []byte(t.Topic), Value: text})
 	}
 	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		return fmt.Errorf("write the list of tiers: %w", err)
+		return fmt.Errorf("write the tier list: %w", err)
 	}
 	return nil
 }
 
 func checkTarget(t delayformat.Tier) error {
 	if t.Target == t.Topic {
-		return fmt.Errorf("%s cannot be its own target: its records would wait for ever", t.Topic)
+		return fmt.Errorf("%s cannot be its own target: its records would wait forever", t.Topic)
 	}
 	return delayformat.CheckTarget(t.Target)
 }
 
-// stateConfig has the topic compacted soon: each transaction writes to it, and an owner without an index reads all of it.
+// stateConfig makes compaction run early: every transaction writes to the topic, and an owner without an index reads all of it.
 func stateConfig() map[string]*string {
 	return map[string]*string{"cleanup.policy": new("compact"), "segment.bytes": new(strconv.Itoa(16 << 20)), "min.cleanable.dirty.ratio": new("0.1")}
 }
 
-// createOwn makes the topics that the service keeps for itself, and that of its dead letters.
-func createOwn(ctx context.Context, cl *kgo.Client, f Form) error {
+// createInternal creates the service's internal topics and its dead-letter topic.
+func createInternal(ctx context.Context, cl *kgo.Client, f Form) error {
 	const day = 24 * time.Hour
 	keep := func(d time.Duration) map[string]*string {
 		return map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new(strconv.FormatInt(d.Milliseconds(), 10))}
@@ -121,9 +121,9 @@ func createOwn(ctx context.Context, cl *kgo.Client, f Form) error {
 	}{
 		{delayformat.TierTopic, 1, map[string]*string{"cleanup.policy": new("compact")}},
 		{delayformat.StateTopic, f.Partitions, stateConfig()},
-		{delayformat.CommandTopic, 1, keep(32 * day)}, // longer than a service is off
+		{delayformat.CommandTopic, 1, keep(32 * day)}, // longer than any expected downtime
 		{delayformat.ResponseTopic, 1, keep(time.Hour)},
-		{dlqheaders.Topic(delayformat.Name), f.Partitions, forever(nil)},
+		{dlqheaders.Topic(delayformat.Name), f.Partitions, unlimitedRetention(nil)},
 	} {
 		if _, err := create(ctx, cl, t.name, Form{t.partitions, f.Replicas}, t.configs); err != nil {
 			return err
@@ -132,14 +132,14 @@ func createOwn(ctx context.Context, cl *kgo.Client, f Form) error {
 	return nil
 }
 
-// create makes a topic, and reports whether it was missing.
-func create(ctx context.Context, cl *kgo.Client, name string, f Form, configs map[string]*string) (made bool, err error) {
+// create creates a topic, and reports whether it was missing.
+func create(ctx context.Context, cl *kgo.Client, name string, f Form, configs map[string]*string) (created bool, err error) {
 	return kafka.EnsureTopic(ctx, cl, kafka.Topic{Name: name, Partitions: f.Partitions, Replicas: f.Replicas, Configs: configs})
 }
 
-// alter sets the configs that differ, so a topic that is set up already needs no right to alter it.
+// alter sets only the configs that differ, so a topic that is already configured needs no ALTER_CONFIGS ACL.
 func alter(ctx context.Context, adm *kadm.Client, name string, configs map[string]*string) error {
-	described, _ := adm.DescribeTopicConfigs(ctx, name) // without the right to this, all are set
+	described, _ := adm.DescribeTopicConfigs(ctx, name) // without the DESCRIBE_CONFIGS ACL, all configs are set
 	for _, topic := range described {
 		for _, c := range topic.Configs {
 			if want := configs[c.Key]; want != nil && *want == c.MaybeValue() && c.Source == kmsg.ConfigSourceDynamicTopicConfig {

@@ -20,22 +20,31 @@ const (
 	minDeferral, maxDeferral = 20, 5000
 )
 
-// barrier decides when a record with an id may be sent. A record that replaces or cancels it may be in any partition, whose
-// owner may be slow or dead. So an owner runs rounds: it writes a request to the command topic, and every owner responds there
-// after it has published the claims and commands of all that its tiers held by then. The topic has one partition, so the
-// owner has applied those by the time it reads the last response.
+// barrier decides when a record with an id may be sent. A replacement or cancel for the record may be in any partition,
+// and that partition's owner may be slow or dead.
 //
-// That holds only if the owners together read every partition of every tier. So a round also verifies that the layout of
-// this owner is still that of the cluster, and counts only the responses of owners with the same layout.
+// Invariant: a record with an id is sent only after this owner has applied the claims and commands of everything that
+// was readable in any tier when a round started. That round must have started after the record was ingested, and at most
+// validFor before its due time. Records without an id need no round.
 //
-// A completed round clears the records that were taken before it started and are due at most validFor after that.
-// Records without an id need no round.
+// In a round, the owner writes a request to the command topic. Every owner reads its tiers to their ends, publishes the
+// resulting claims and commands, and then responds in the same topic. The topic has one partition, so all of those
+// precede the last response. For example, partition 0 holds id x, and a newer x is still unread in partition 1. Owner 1
+// must read it and publish its claim before it responds, so owner 0 drops the old x before its round completes.
+//
+// This holds only if the owners together read every partition of every tier. So a round also verifies that this owner's
+// layout is still the cluster's, and counts only responses from owners with the same layout. The first round after a
+// start also holds back records without an id; see [startupBarrier].
+//
+// Two alternatives were rejected. Routing records by id would put each id in one partition, but producers choose the
+// partition, and moving records would break the order of each key. Waiting a fixed time for claims would make records
+// late, and would still deliver both records whenever an owner is down for longer than that.
 type barrier struct {
 	done    round  // the last one completed
 	pending *round // nil if none is in flight
 	started int64  // number of rounds
 
-	// moved has ids whose records were moved or fired since, with the first round that clears them.
+	// moved holds the ids that were moved or fired recently, with the number of the first round that clears them.
 	moved map[timeline.ID]int64
 
 	deferral deferral
@@ -43,12 +52,12 @@ type barrier struct {
 
 // round is one request to all owners.
 type round struct {
-	number  int64
-	start   int64            // in milliseconds since 1970
-	offset  int64            // of the request
-	taken   map[uint32]int64 // how far each log had been read
-	missing map[int32]bool   // partitions that have not responded
-	warned  bool
+	number   int64
+	start    int64            // in milliseconds since 1970
+	offset   int64            // of the request
+	ingested map[uint32]int64 // how far each log had been read
+	missing  map[int32]bool   // partitions that have not responded
+	warned   bool
 
 	verified bool // the layout was current after the start
 }
@@ -58,17 +67,17 @@ func newBarrier() barrier {
 }
 
 // begin starts a round whose request is at an offset.
-func (b *barrier) begin(now, offset int64, taken map[uint32]int64, partitions int32) {
+func (b *barrier) begin(now, offset int64, ingested map[uint32]int64, partitions int32) {
 	b.started++
-	b.pending = &round{number: b.started, start: now, offset: offset, taken: taken, missing: map[int32]bool{}}
+	b.pending = &round{number: b.started, start: now, offset: offset, ingested: ingested, missing: map[int32]bool{}}
 	for n := range partitions {
 		b.pending.missing[n] = true
 	}
 }
 
-// respond applies the response of an owner. One with another layout is ignored: one of the two owners is about to restart, and
-// the first round of its successor makes all respond again.
-func (b *barrier) respond(m *Met, layout uint64) {
+// handleAck applies an owner's response. A response with another layout is ignored: one of the two owners is about to
+// restart, and the first round of its successor makes all owners respond again.
+func (b *barrier) handleAck(m *RoundAck, layout uint64) {
 	if m == nil || b.pending == nil || m.Next <= b.pending.offset || m.Layout != 0 && m.Layout != layout {
 		return
 	}
@@ -76,7 +85,7 @@ func (b *barrier) respond(m *Met, layout uint64) {
 	b.complete()
 }
 
-// confirm notes that the layout was verified for the round in flight.
+// confirm records that the layout was verified for the round in flight.
 func (b *barrier) confirm() {
 	b.pending.verified = true
 	b.complete()
@@ -90,8 +99,8 @@ func (b *barrier) complete() {
 	}
 }
 
-// move notes a new due time, which rounds that have started must not clear: the command also moves an older record
-// with the same id whose replacement has not been claimed yet.
+// move records a new due time, which rounds that have already started must not clear: the command also moves an older
+// record with the same id whose replacement has not been claimed yet.
 func (b *barrier) move(id timeline.ID, now, due int64) {
 	if due <= now+validFor {
 		b.moved[id] = b.started + 1
@@ -100,7 +109,7 @@ func (b *barrier) move(id timeline.ID, now, due int64) {
 
 // cleared reports whether a record may be sent once it is due.
 func (b *barrier) cleared(k timeline.Key, id timeline.ID, when int64) bool {
-	return id == (timeline.ID{}) || k.Offset < b.done.taken[k.Log] && when <= b.done.start+validFor && b.moved[id] == 0
+	return id == (timeline.ID{}) || k.Offset < b.done.ingested[k.Log] && when <= b.done.start+validFor && b.moved[id] == 0
 }
 
 // age returns how long the round in flight has taken so far.
@@ -120,10 +129,10 @@ type deferral struct {
 	seed  maphash.Seed
 }
 
-// expire forgets the keys whose records have been sent. first is when the first record of the timeline is due, if one waits.
-func (d *deferral) expire(now, first int64, waits bool) {
+// expire drops the keys whose records have been sent. first is the timeline's next due time, valid if pending is set.
+func (d *deferral) expire(now, first int64, pending bool) {
 	if now >= d.until && len(d.keys) > 0 {
-		maps.DeleteFunc(d.keys, func(_ uint64, until int64) bool { return !waits || until < first })
+		maps.DeleteFunc(d.keys, func(_ uint64, until int64) bool { return !pending || until < first })
 	}
 }
 

@@ -13,15 +13,15 @@ func TestARoundClearsOnlyWhatPrecedesIt(t *testing.T) {
 	b.begin(1000, 7, map[uint32]int64{1: 5}, 2)
 	b.confirm()
 	b.move(moved, 1001, 1001)
-	b.respond(&Met{Partition: 0, Next: 8}, 1)
-	b.respond(&Met{Partition: 1, Next: 7}, 1) // to an earlier request
+	b.handleAck(&RoundAck{Partition: 0, Next: 8}, 1)
+	b.handleAck(&RoundAck{Partition: 1, Next: 7}, 1) // to an earlier request
 	if b.cleared(at(4), id, 1000) || !b.cleared(at(4), timeline.ID{}, 1000) {
 		t.Error("before all have responded, exactly the records without an id are cleared")
 	}
-	b.respond(&Met{Partition: 1, Next: 9}, 1)
+	b.handleAck(&RoundAck{Partition: 1, Next: 9}, 1)
 	for name, ok := range map[string]bool{
-		"taken before":    b.cleared(at(4), id, 1000+validFor),
-		"taken later":     !b.cleared(at(5), id, 1000),
+		"ingested before": b.cleared(at(4), id, 1000+validFor),
+		"ingested later":  !b.cleared(at(5), id, 1000),
 		"due much later":  !b.cleared(at(4), id, 1001+validFor),
 		"moved meanwhile": !b.cleared(at(3), moved, 1001),
 	} {
@@ -31,7 +31,7 @@ func TestARoundClearsOnlyWhatPrecedesIt(t *testing.T) {
 	}
 	b.begin(1002, 10, map[uint32]int64{1: 5}, 1)
 	b.confirm()
-	b.respond(&Met{Partition: 0, Next: 11}, 1)
+	b.handleAck(&RoundAck{Partition: 0, Next: 11}, 1)
 	if !b.cleared(at(3), moved, 1001) || len(b.moved) > 0 {
 		t.Error("the next round does not clear a moved record")
 	}
@@ -47,7 +47,7 @@ func TestARoundNeedsTheCurrentLayout(t *testing.T) {
 	} {
 		b := newBarrier()
 		b.begin(1000, 7, map[uint32]int64{1: 5}, 1)
-		b.respond(&Met{Next: 8, Layout: c.layout}, 1)
+		b.handleAck(&RoundAck{Next: 8, Layout: c.layout}, 1)
 		if c.verified {
 			b.confirm()
 		}
@@ -57,13 +57,13 @@ func TestARoundNeedsTheCurrentLayout(t *testing.T) {
 	}
 }
 
-func TestALateRequestSparesLaterRecords(t *testing.T) {
+func TestALateRequestSkipsLaterRecords(t *testing.T) {
 	t.Parallel()
-	if by := (Command{Before: 10}).in(0, 11).By; by == nil || by.Written != 10 {
+	if by := (Command{Before: 10}).forPartition(0, 11).By; by == nil || by.Written != 10 {
 		t.Errorf("a late request is bounded by %+v", by)
 	}
-	if (Command{Before: 10}).in(0, 10).By != nil || (Command{}).in(0, 11).By != nil {
-		t.Error("a request in time, or of an earlier version, depends on the broker's clock")
+	if (Command{Before: 10}).forPartition(0, 10).By != nil || (Command{}).forPartition(0, 11).By != nil {
+		t.Error("a timely request, or of an earlier version, depends on the broker's clock")
 	}
 }
 
@@ -92,14 +92,14 @@ func TestDeferralKeepsTheOrderOfAKey(t *testing.T) {
 
 func TestCommandsAreDeletedAnHourAfterARound(t *testing.T) {
 	t.Parallel()
-	o := waiting(t)
+	o := newOwnerWith(t)
 	o.barrier.done.offset = 5
 	first := o.obsoleteCommands(1)
 	o.barrier.done.offset = 9
 	if early, late := o.obsoleteCommands(commandRetention), o.obsoleteCommands(1+commandRetention); first != 0 || early != 0 || late != 5 {
 		t.Error(first, early, late)
 	}
-	s, err := o.tl.Obey(1, []timeline.Command{{Op: timeline.Pause}}, nil)
+	s, err := o.tl.Execute(1, []timeline.Command{{Op: timeline.Pause}}, nil)
 	if err != nil || o.tl.Apply(s, 1) != nil || o.obsoleteCommands(3*commandRetention) != 0 {
 		t.Error("the command to pause may be deleted", err)
 	}

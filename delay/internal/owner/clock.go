@@ -6,73 +6,73 @@ import (
 )
 
 const (
-	// maxStep is how far a clock may be set at once without a doubt.
+	// maxStep is the largest clock step that is accepted immediately.
 	maxStep = 10 * time.Second
-	// doubt is how long a time that was set is not believed. A clock that is wrong for a moment then sends nothing
-	// early, and one that is right after a sleep of the machine sends late by no more than that.
-	doubt = time.Minute
+	// jumpHoldoff is how long a larger step is ignored. A clock that is briefly wrong then sends nothing early, and a
+	// clock that correctly jumps after a suspend delays records by at most this long.
+	jumpHoldoff = time.Minute
 )
 
-// Watch tells the time to all owners of a process. It outlives them: one that begins anew would believe a clock that was set a
-// moment ago.
-type Watch struct {
+// StableClock filters wall clock jumps for all owners of a process. It outlives them, because a restarted owner with its
+// own filter would accept a jump that happened a moment ago.
+type StableClock struct {
 	mu    sync.Mutex
-	began time.Time
-	watch
+	start time.Time
+	jumpFilter
 }
 
-func (w *Watch) tell(at time.Time) (now int64, jumped time.Duration) {
+func (w *StableClock) read(at time.Time) (now int64, jumped time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.begun {
-		w.began = at
+	if !w.initialized {
+		w.start = at
 	}
-	return w.now(at, at.Sub(w.began))
+	return w.now(at, at.Sub(w.start))
 }
 
-// watch tells the time by a clock that may be set. It compares it with one that only runs, such as Go's monotonic clock.
-type watch struct {
-	begun  bool
-	ahead  time.Duration // of the clock that only runs
-	doubts bool
-	doubt  time.Duration // how far ahead the clock is since it was set
-	since  time.Duration // when that was, by the other one
+// jumpFilter detects wall clock jumps by comparing the wall clock with a monotonic clock.
+type jumpFilter struct {
+	initialized   bool
+	offset        time.Duration // accepted offset of the wall clock from the monotonic clock
+	suspect       bool
+	suspectOffset time.Duration // the offset since the suspect jump
+	since         time.Duration // monotonic time of that jump
 }
 
-// now returns the time in milliseconds since 1970. jumped is how far the clock was set, once for each time.
-func (w *watch) now(wall time.Time, ran time.Duration) (now int64, jumped time.Duration) {
-	ahead := time.Duration(wall.UnixNano()) - ran
-	step := ahead - w.ahead
+// now returns the time in milliseconds since 1970. jumped is the size of a jump, and is reported once for each jump.
+func (w *jumpFilter) now(wall time.Time, elapsed time.Duration) (now int64, jumped time.Duration) {
+	ahead := time.Duration(wall.UnixNano()) - elapsed
+	step := ahead - w.offset
 	switch {
-	case !w.begun || step.Abs() <= maxStep:
-		w.begun, w.ahead, w.doubts = true, ahead, false
-	case !w.doubts || (ahead-w.doubt).Abs() > maxStep:
-		w.doubts, w.doubt, w.since, jumped = true, ahead, ran, step
-	case ran-w.since >= doubt:
-		w.ahead, w.doubts = ahead, false
+	case !w.initialized || step.Abs() <= maxStep:
+		w.initialized, w.offset, w.suspect = true, ahead, false
+	case !w.suspect || (ahead-w.suspectOffset).Abs() > maxStep:
+		w.suspect, w.suspectOffset, w.since, jumped = true, ahead, elapsed, step
+	case elapsed-w.since >= jumpHoldoff:
+		w.offset, w.suspect = ahead, false
 	}
-	return (w.ahead + ran).Milliseconds(), jumped
+	return (w.offset + elapsed).Milliseconds(), jumped
 }
 
-// brake lets so many records pass a second.
-type brake struct {
-	rate int // 0 has no limit
-	left float64
-	at   int64
+// rateLimiter is a token bucket that limits the records per second.
+type rateLimiter struct {
+	rate   int // 0 for no limit
+	tokens float64
+	at     int64
 }
 
-// pass returns how many of n records may pass now, and after how many milliseconds to ask again if none may.
-func (b *brake) pass(now int64, n int) (allowed int, wait int64) {
+// allow returns how many of n records may be sent now. If none may, wait is the time until the next, in milliseconds.
+func (b *rateLimiter) allow(now int64, n int) (allowed int, wait int64) {
 	if b.rate <= 0 {
 		return n, 0
 	}
-	most := max(1, float64(b.rate)/10) // a tenth of a second at once
-	b.left = min(most, b.left+float64(max(0, now-b.at))*float64(b.rate)/1000)
+	burst := max(1, float64(b.rate)/10) // a tenth of a second's worth
+	b.tokens = min(burst, b.tokens+float64(max(0, now-b.at))*float64(b.rate)/1000)
 	b.at = now
-	if b.left < 1 {
-		return 0, 1 + int64((1-b.left)*1000/float64(b.rate))
+	if b.tokens < 1 {
+		return 0, 1 + int64((1-b.tokens)*1000/float64(b.rate))
 	}
-	return min(n, int(b.left)), 0
+	return min(n, int(b.tokens)), 0
 }
 
-func (b *brake) passed(n int) { b.left -= float64(n) }
+func (b *rateLimiter) consume(n int) { b.tokens -= float64(n) }

@@ -9,19 +9,19 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TestClockJumps sets the clock of a machine, and lets time pass.
+// TestClockJumps steps the wall clock and lets time pass.
 func TestClockJumps(t *testing.T) {
-	var w watch
-	wall, ran := time.UnixMilli(1_700_000_000_000), time.Duration(0)
-	pass := func(d time.Duration) { wall, ran = wall.Add(d), ran+d }
+	var w jumpFilter
+	wall, elapsed := time.UnixMilli(1_700_000_000_000), time.Duration(0)
+	pass := func(d time.Duration) { wall, elapsed = wall.Add(d), elapsed+d }
 	check := func(what string, ahead, jump time.Duration) {
 		t.Helper()
-		now, jumped := w.now(wall, ran)
+		now, jumped := w.now(wall, elapsed)
 		if want := wall.Add(ahead).UnixMilli(); now != want || jumped != jump {
 			t.Errorf("%s: it is %d ms off, and the clock jumped %s", what, now-want, jumped)
 		}
 	}
-	check("the first look", 0, 0)
+	check("the first reading", 0, 0)
 	pass(time.Hour)
 	check("an hour later", 0, 0)
 	wall = wall.Add(2 * time.Second)
@@ -29,37 +29,37 @@ func TestClockJumps(t *testing.T) {
 	wall = wall.Add(time.Hour)
 	check("set by an hour", -time.Hour, time.Hour)
 	pass(30 * time.Second)
-	check("still not believed", -time.Hour, 0)
+	check("still ignored", -time.Hour, 0)
 	wall = wall.Add(-time.Hour)
-	check("set back: it was a mistake", 0, 0)
+	check("corrected again", 0, 0)
 	wall = wall.Add(-time.Hour)
 	check("an hour back", time.Hour, -time.Hour)
-	pass(doubt)
-	check("believed after a while", 0, 0)
+	pass(jumpHoldoff)
+	check("accepted after a while", 0, 0)
 	wall = wall.Add(time.Hour)
 	check("the next jump", -time.Hour, time.Hour)
-	pass(doubt + time.Second)
-	check("believed, too", 0, 0)
+	pass(jumpHoldoff + time.Second)
+	check("accepted, too", 0, 0)
 	wall = wall.Add(time.Hour)
-	check("one that is set twice", -time.Hour, time.Hour)
-	pass(doubt - time.Second)
+	check("the first of two jumps", -time.Hour, time.Hour)
+	pass(jumpHoldoff - time.Second)
 	wall = wall.Add(time.Hour)
-	check("is doubted anew", -2*time.Hour, 2*time.Hour)
-	pass(doubt - time.Second)
+	check("the second restarts the holdoff", -2*time.Hour, 2*time.Hour)
+	pass(jumpHoldoff - time.Second)
 	check("for the whole time", -2*time.Hour, 0)
 	pass(time.Second)
-	check("and believed then", 0, 0)
+	check("and is then accepted", 0, 0)
 }
 
-// TestOwnersThatBeginAnew while a clock is in doubt do not believe it.
-func TestOwnersThatBeginAnew(t *testing.T) {
-	at, w := time.Now(), &Watch{}
-	w.tell(at)
-	w.ahead -= time.Hour // as if the clock had been set by an hour since
+// TestRestartedOwnersIgnoreAClockJump restarts owners during the holdoff.
+func TestRestartedOwnersIgnoreAClockJump(t *testing.T) {
+	at, w := time.Now(), &StableClock{}
+	w.read(at)
+	w.offset -= time.Hour // as if the clock had been set by an hour since
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 2 {
-		o := New(Options{Clock: env.RealClock(), Watch: w, Counts: &Counts{}, Log: slog.New(slog.DiscardHandler)})
+		o := New(Options{Clock: env.RealClock(), StableClock: w, Counts: &Counts{}, Log: slog.New(slog.DiscardHandler)})
 		for range 2 {
 			if ahead := time.Duration(o.now()-at.UnixMilli()) * time.Millisecond; ahead > -50*time.Minute {
 				t.Errorf("it is %s later than a moment ago", ahead+time.Hour)
@@ -72,23 +72,23 @@ func TestOwnersThatBeginAnew(t *testing.T) {
 	}
 }
 
-func TestBrake(t *testing.T) {
-	free := brake{}
-	if n, _ := free.pass(0, 5000); n != 5000 {
-		t.Errorf("%d pass without a limit", n)
+func TestRateLimiter(t *testing.T) {
+	free := rateLimiter{}
+	if n, _ := free.allow(0, 5000); n != 5000 {
+		t.Errorf("%d are allowed without a limit", n)
 	}
-	b, now, sent := brake{rate: 1000}, int64(1_000_000), 0
+	b, now, sent := rateLimiter{rate: 1000}, int64(1_000_000), 0
 	for end := now + 10_000; now < end; {
-		n, wait := b.pass(now, 5000)
+		n, wait := b.allow(now, 5000)
 		if n == 0 && wait < 1 {
-			t.Fatal("it neither lets pass nor waits")
+			t.Fatal("the limiter allows no record and returns no wait")
 		}
-		b.passed(n)
+		b.consume(n)
 		sent += n
 		now += wait
 	}
 	if sent < 9_000 || sent > 10_200 {
-		t.Errorf("%d records have passed in ten seconds", sent)
+		t.Errorf("%d records were allowed in ten seconds", sent)
 	}
 }
 

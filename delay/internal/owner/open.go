@@ -20,42 +20,42 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// transactionTimeout is how long a transaction of an owner that is lost may stay open.
+// transactionTimeout is how long the transaction of a crashed owner may stay open.
 const transactionTimeout = time.Minute
 
-// deliveryTimeout is how long everything waits for a target that does not answer.
+// deliveryTimeout is how long an unresponsive target may block the partition.
 const deliveryTimeout = 20 * time.Second
 
-// usualBatch is the largest batch before it is compressed, and largeBatch that of topics that got a record which is larger. Producers
-// may compress such records to what a tier takes.
-const usualBatch, largeBatch = 1<<20 + 12, 64 << 20
+// defaultBatchBytes bounds an uncompressed batch. largeBatchBytes applies instead to topics that were sent a larger
+// record, which can happen because a producer may compress such a record to fit into a tier.
+const defaultBatchBytes, largeBatchBytes = 1<<20 + 12, 64 << 20
 
-// warm is how long the connections of an owner stay open that are not used. Kafka closes them after ten minutes. With the 30
-// seconds of the client, a record that comes alone would wait for three new connections, one after another.
-const warm = 9 * time.Minute
+// connIdleTimeout is how long an owner's idle connections stay open. Kafka closes them after ten minutes. With the
+// client's default of 30 seconds, an isolated record would wait for three new connections, one after another.
+const connIdleTimeout = 9 * time.Minute
 
-// fetchWait is how long a fetch waits for records. The client may begin one as soon as it has the first of some new partitions, and
-// the others then wait for its end: their records, or the answers that an owner needs before it sends anything.
+// fetchWait is the maximum wait of a fetch. The client may start a fetch as soon as the first of several new partitions
+// is ready. The others then wait until it returns, which delays their records and the responses to the first round.
 const fetchWait = 500 * time.Millisecond
 
 // fetchBytes bounds a fetch, and with it the memory of an owner that has a backlog. The client decodes a whole response at once,
 // and a small record that takes 10 compressed bytes there takes 400 as a kgo.Record. A larger batch is still fetched whole.
 const fetchBytes = 256 << 10
 
-// open fences the owner before this one, and brings the timeline to where that one left it.
+// open fences the previous owner and restores the timeline to that owner's last commit.
 func (o *Owner) open(ctx context.Context) error {
-	o.orders = nil
-	large := maps.Clone(o.large) // the producers ask at any time
+	o.queue = nil
+	large := maps.Clone(o.large) // the producers may call batch at any time
 	batch := func(topic string) int32 {
 		if large[topic] {
-			return largeBatch
+			return largeBatchBytes
 		}
-		return usualBatch
+		return defaultBatchBytes
 	}
-	err := o.turns.open(func(n int) (*kafka.TxnProducer, error) {
+	err := o.producers.open(func(n int) (*kafka.TxnProducer, error) {
 		return kafka.OpenTxnProducer(ctx, o.Cluster, fmt.Sprintf("weir-delay-%d-%d", o.Partition, n), transactionTimeout,
 			kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytesFn(batch),
-			kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordDeliveryTimeout(deliveryTimeout), kgo.ConnIdleTimeout(warm))
+			kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordDeliveryTimeout(deliveryTimeout), kgo.ConnIdleTimeout(connIdleTimeout))
 	})
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (o *Owner) open(ctx context.Context) error {
 	if o.cl, err = o.Cluster.Client(context.WithoutCancel(ctx),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchMaxWait(fetchWait), kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxPartitionBytes(fetchBytes),
-		kgo.ConnIdleTimeout(warm)); err != nil {
+		kgo.ConnIdleTimeout(connIdleTimeout)); err != nil {
 		return err
 	}
 	o.adm = kadm.NewClient(o.cl)
@@ -74,11 +74,11 @@ func (o *Owner) open(ctx context.Context) error {
 	if err := o.openIndex(); err != nil {
 		return err
 	}
-	began := o.Clock.Now()
+	started := o.Clock.Now()
 	if err := o.catchUp(ctx); err != nil {
 		return err
 	}
-	o.Counts.Rebuild.Store(int64(o.Clock.Now().Sub(began)))
+	o.Counts.Rebuild.Store(int64(o.Clock.Now().Sub(started)))
 	from := map[string]map[int32]kgo.Offset{delayformat.CommandTopic: {0: kgo.NewOffset().At(o.tl.Next(o.Commands))}}
 	for _, l := range o.Logs {
 		from[l.Tier.Topic] = map[int32]kgo.Offset{o.Partition: kgo.NewOffset().At(o.tl.Next(l.Number))}
@@ -100,15 +100,14 @@ func (o *Owner) checkCommands(ctx context.Context) error {
 	return nil
 }
 
-// mostIndexes is how many folders are tried for an index.
-const mostIndexes = 8
+// maxIndexDirs is how many directories are tried for an index.
+const maxIndexDirs = 8
 
-// openIndex opens the index of the partition. One that another process has, such as an owner that does not know yet
-// that it is none any more, or that cannot be read, is left alone: the next folder is taken, and an index can be built
-// anywhere.
+// openIndex opens the partition's index. If the index is unreadable, or locked by another process such as an owner that
+// has not noticed yet that it was fenced, the next directory is tried. An index can be rebuilt anywhere.
 func (o *Owner) openIndex() error {
 	var failed error
-	for n := range mostIndexes {
+	for n := range maxIndexDirs {
 		dir := filepath.Join(o.Dir, strconv.Itoa(int(o.Partition)))
 		if n > 0 {
 			dir += "-" + strconv.Itoa(n)
@@ -122,19 +121,19 @@ func (o *Owner) openIndex() error {
 			err = errors.Join(err, db.Close())
 		}
 		if failed = err; !errors.Is(err, statestore.ErrInUse) {
-			o.Log.Warn("an index cannot be used; it is built anew elsewhere, and its folder can be deleted", slog.String("dir", dir), slog.Any("error", err))
+			o.Log.Warn("cannot open an index; rebuilding it elsewhere; its directory can be deleted", slog.String("dir", dir), slog.Any("error", err))
 		}
 	}
 	return fmt.Errorf("open the index of partition %d: %w", o.Partition, failed)
 }
 
-// catchUp learns what earlier owners have done.
+// catchUp brings the index up to date with the commits of earlier owners.
 func (o *Owner) catchUp(ctx context.Context) error {
-	err := o.learn(ctx)
-	if errors.Is(err, timeline.ErrUseless) {
-		o.Log.Info("the index is too old, and is built anew", slog.Int("partition", int(o.Partition)))
+	err := o.restoreState(ctx)
+	if errors.Is(err, timeline.ErrStaleIndex) {
+		o.Log.Info("rebuilding a stale index", slog.Int("partition", int(o.Partition)))
 		if err = o.tl.Wipe(); err == nil {
-			err = o.learn(ctx)
+			err = o.restoreState(ctx)
 		}
 	}
 	if err != nil {
@@ -144,7 +143,7 @@ func (o *Owner) catchUp(ctx context.Context) error {
 	for i, l := range o.Logs {
 		topics[i] = l.Tier.Topic
 	}
-	starts, err := listed(o.adm.ListStartOffsets(ctx, topics...))
+	starts, err := checkOffsets(o.adm.ListStartOffsets(ctx, topics...))
 	if err != nil {
 		return err
 	}
@@ -152,19 +151,19 @@ func (o *Owner) catchUp(ctx context.Context) error {
 	for _, l := range o.Logs {
 		start, _ := starts.Lookup(l.Tier.Topic, o.Partition)
 		o.starts[l.Number] = start.Offset
-		err := o.recall(ctx, l, start.Offset)
-		if err == nil && o.tl.Next(l.Number) < start.Offset { // somebody has deleted what nobody had read
-			err = o.tl.Recall(o.now(), nil, map[uint32]timeline.Log{l.Number: {Topic: l.Tier.Topic, Next: start.Offset}})
+		err := o.replay(ctx, l, start.Offset)
+		if err == nil && o.tl.Next(l.Number) < start.Offset { // unread records were deleted from the log
+			err = o.tl.Replay(o.now(), nil, map[uint32]timeline.Log{l.Number: {Topic: l.Tier.Topic, Next: start.Offset}})
 		}
 		if err != nil {
 			return err
 		}
 	}
-	// Logs that are no more have nothing to be recalled, and the commands have had their effect.
-	return o.tl.Recall(o.now(), nil, o.tl.Progress().Logs)
+	// Advance the remaining positions: deleted logs have nothing to replay, and the commands were already applied.
+	return o.tl.Replay(o.now(), nil, o.tl.Progress().Logs)
 }
 
-func listed(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+func checkOffsets(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	if err == nil {
 		err = offsets.Error()
 	}
@@ -174,9 +173,9 @@ func listed(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	return offsets, nil
 }
 
-// learn reads the timeline's own records that its index does not know.
-func (o *Owner) learn(ctx context.Context) error {
-	ends, err := listed(o.adm.ListEndOffsets(ctx, delayformat.StateTopic))
+// restoreState reads the state records that the index has not seen.
+func (o *Owner) restoreState(ctx context.Context) error {
+	ends, err := checkOffsets(o.adm.ListEndOffsets(ctx, delayformat.StateTopic))
 	if err != nil {
 		return err
 	}
@@ -184,49 +183,49 @@ func (o *Owner) learn(ctx context.Context) error {
 	if !ok {
 		return fmt.Errorf("topic %s has no partition %d", delayformat.StateTopic, o.Partition)
 	}
-	var some []timeline.Record
+	var batch []timeline.Record
 	var failed error
-	learn := func() {
-		if failed == nil && len(some) > 0 {
-			failed = o.tl.Learn(o.now(), some)
+	flush := func() {
+		if failed == nil && len(batch) > 0 {
+			failed = o.tl.Restore(o.now(), batch)
 		}
-		some = some[:0]
+		batch = batch[:0]
 	}
-	err = kafka.ReadPartition(ctx, o.Cluster, delayformat.StateTopic, o.Partition, o.tl.State(), end.Offset, func(r *kgo.Record) {
-		if some = append(some, timeline.Record{Key: r.Key, Value: r.Value}); len(some) == batchRecords {
-			learn()
+	err = kafka.ReadPartition(ctx, o.Cluster, delayformat.StateTopic, o.Partition, o.tl.StateOffset(), end.Offset, func(r *kgo.Record) {
+		if batch = append(batch, timeline.Record{Key: r.Key, Value: r.Value}); len(batch) == batchRecords {
+			flush()
 		}
 	}, kgo.FetchMaxBytes(fetchBytes))
-	if learn(); err != nil || failed != nil {
+	if flush(); err != nil || failed != nil {
 		return errors.Join(err, failed)
 	}
-	return o.tl.Settle(o.now(), end.Offset)
+	return o.tl.FinishRestore(o.now(), end.Offset)
 }
 
-// recall takes records of a log again that an earlier owner has taken.
-func (o *Owner) recall(ctx context.Context, l Log, start int64) error {
+// replay rereads the records of a log that an earlier owner ingested.
+func (o *Owner) replay(ctx context.Context, l Log, start int64) error {
 	from, to := max(o.tl.Next(l.Number), start), o.tl.Progress().Logs[l.Number].Next
-	var some []timeline.Entry
+	var batch []timeline.Entry
 	var failed error
-	recall := func(next int64) {
+	flush := func(next int64) {
 		if failed == nil {
-			failed = o.tl.Recall(o.now(), some, map[uint32]timeline.Log{l.Number: {Topic: l.Tier.Topic, Next: next}})
+			failed = o.tl.Replay(o.now(), batch, map[uint32]timeline.Log{l.Number: {Topic: l.Tier.Topic, Next: next}})
 		}
-		some = some[:0]
+		batch = batch[:0]
 	}
 	err := kafka.ReadPartition(ctx, o.Cluster, l.Tier.Topic, o.Partition, from, to, func(r *kgo.Record) {
 		if r.Offset >= to {
 			return
 		}
-		if e, op, _ := read(l, r); op == delayformat.Schedule {
-			some = append(some, e)
+		if e, op, _ := parseRecord(l, r); op == delayformat.Schedule {
+			batch = append(batch, e)
 		}
-		if len(some) == batchRecords {
-			recall(r.Offset + 1)
+		if len(batch) == batchRecords {
+			flush(r.Offset + 1)
 		}
 	}, kgo.FetchMaxBytes(fetchBytes))
-	if err == nil && len(some) > 0 {
-		recall(to)
+	if err == nil && len(batch) > 0 {
+		flush(to)
 	}
 	return errors.Join(err, failed)
 }

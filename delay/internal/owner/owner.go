@@ -1,8 +1,8 @@
-// Package owner works for one partition of all tiers: it reads what comes, sends what is due, and keeps
-// what the timeline says of it in Kafka, in the same transactions.
+// Package owner drives the timeline of one partition of all tiers. It reads new records, delivers those that are due,
+// and writes the timeline's state to Kafka in the same transactions.
 //
-// Whoever has the transactional ids of a partition owns it. A new owner fences the one before it, reads how far that
-// was, and goes on there.
+// The process that holds a partition's transactional ids owns the partition. A new owner fences the previous one, reads
+// its committed progress, and resumes from there.
 package owner
 
 import (
@@ -30,29 +30,29 @@ import (
 // Log is a topic of which a timeline reads a partition.
 type Log struct {
 	Tier   delayformat.Tier
-	Number uint32 // stands for the topic; another one with its name has another number
+	Number uint32 // identifies the topic; a recreated topic gets a new number
 }
 
-// Options are what an owner is made of.
+// Options configure an owner.
 type Options struct {
-	Partition  int32
-	Partitions int32              // how many there are, each with an owner
-	Logs       []Log              // of the tiers that have the partition
-	Tiers      []delayformat.Tier // all of the list, also those whose topics were deleted
-	Commands   uint32             // the number of the topic with the commands
-	Cluster    kafka.Cluster
-	Engine     statestore.Engine
-	Dir        string // of the indexes
-	Clock      env.Clock
-	Watch      *Watch // of all owners of the process
-	FS         env.FS
-	CatchUp    int           // records a second that may be sent late, 0 for any number
-	Chores     time.Duration // how often the logs are cut off
-	Counts     *Counts
-	Log        *slog.Logger
+	Partition    int32
+	Partitions   int32              // the total number; each has an owner
+	Logs         []Log              // the tiers that have this partition
+	Tiers        []delayformat.Tier // the whole tier list, including tiers whose topics were deleted
+	Commands     uint32             // the log number of the command topic
+	Cluster      kafka.Cluster
+	Engine       statestore.Engine
+	Dir          string // parent directory of the indexes
+	Clock        env.Clock
+	StableClock  *StableClock // shared by all owners of the process
+	FS           env.FS
+	CatchUp      int           // limit on overdue records per second, or 0 for none
+	TrimInterval time.Duration // how often the logs are trimmed and obsolete state is deleted
+	Counts       *Counts
+	Log          *slog.Logger
 
 	// Layout identifies the tiers and partitions that all owners read together. Verify returns an error unless the cluster has
-	// that layout now; nil is for one that cannot change.
+	// that layout now. It may be nil if the layout cannot change.
 	Layout uint64
 	Verify func(ctx context.Context, layout uint64) error
 }
@@ -63,66 +63,66 @@ type Owner struct {
 	tiers   map[uint32]delayformat.Tier
 	numbers map[string]uint32
 
-	turns   turns       // send
-	cl      *kgo.Client // reads
-	adm     *kadm.Client
-	targets targets
-	large   map[string]bool // topics that get large records
-	tl      *timeline.Timeline
-	orders  []order // commands that wait until all before them was read
-	meeting meeting
-	barrier barrier
-	stall   stall
-	unknown []string              // headers that were reported
-	starts  map[uint32]int64      // where the logs begin
-	cuts    chan map[uint32]int64 // tells where they begin after a cut, nil while none is under way
-	index   string                // the folder of the index in use, "" for one that has none
+	producers producerPair // for all writes
+	cl        *kgo.Client  // for fetches and admin requests
+	adm       *kadm.Client
+	targets   targets
+	large     map[string]bool // topics that get large records
+	tl        *timeline.Timeline
+	queue     []commandBatch // commands that wait until the records before them have been read
+	startup   startupBarrier
+	barrier   barrier
+	stall     stall
+	unknown   []string              // headers that were reported
+	starts    map[uint32]int64      // log start offsets
+	trimDone  chan map[uint32]int64 // receives the new start offsets after a trim; nil while none is running
+	index     string                // directory of the open index, or "" if it has none
 
 	verifying sync.WaitGroup
 	verified  chan struct{} // signalled once for each round
 
-	brake     brake
+	limiter   rateLimiter
 	endsRetry time.Time // see findEnds
 
-	trim struct{ offset, at int64 } // of the command topic: see obsoleteCommands
+	commandTrim struct{ offset, at int64 } // of the command topic: see obsoleteCommands
 
-	overdue struct{ since, until int64 } // records that were put off: since when the first of them is due, until when the last one waits
+	overdue struct{ since, until int64 } // deferred records: the earliest due time, and the latest time that one is deferred to
 
 	db     statestore.DB
 	status atomic.Pointer[Status]
 }
 
-// New returns an owner that does not work yet.
+// New returns an owner. Call [Owner.Run] to start it.
 func New(o Options) *Owner {
-	own := &Owner{Options: o, tiers: map[uint32]delayformat.Tier{}, large: map[string]bool{}, numbers: map[string]uint32{delayformat.CommandTopic: o.Commands}, brake: brake{rate: o.CatchUp}}
-	own.barrier = newBarrier()
-	own.targets = targets{clock: func() time.Time { return time.UnixMilli(own.now()) }, fails: map[string]time.Time{}}
+	owner := &Owner{Options: o, tiers: map[uint32]delayformat.Tier{}, large: map[string]bool{}, numbers: map[string]uint32{delayformat.CommandTopic: o.Commands}, limiter: rateLimiter{rate: o.CatchUp}}
+	owner.barrier = newBarrier()
+	owner.targets = targets{clock: func() time.Time { return time.UnixMilli(owner.now()) }, backoffs: map[string]time.Time{}}
 	for _, l := range o.Logs {
-		own.tiers[l.Number], own.numbers[l.Tier.Topic] = l.Tier, l.Number
+		owner.tiers[l.Number], owner.numbers[l.Tier.Topic] = l.Tier, l.Number
 	}
-	return own
+	return owner
 }
 
-// tier returns the tier of a log. The topic may have been deleted while records of it wait.
+// tier returns the tier of a log. Its topic may have been deleted while records from it are pending.
 func (o *Owner) tier(log uint32) delayformat.Tier {
 	if t, ok := o.tiers[log]; ok {
 		return t
 	}
-	gone := delayformat.Tier{Topic: o.tl.Progress().Logs[log].Topic}
-	if i := slices.IndexFunc(o.Tiers, func(t delayformat.Tier) bool { return t.Topic == gone.Topic }); i >= 0 {
+	deleted := delayformat.Tier{Topic: o.tl.Progress().Logs[log].Topic}
+	if i := slices.IndexFunc(o.Tiers, func(t delayformat.Tier) bool { return t.Topic == deleted.Topic }); i >= 0 {
 		return o.Tiers[i]
 	}
-	return gone
+	return deleted
 }
 
 const (
-	// grace is how long a transaction may go on when the owner is to stop.
+	// grace is how long a transaction may continue after the owner is asked to stop.
 	grace = 5 * time.Second
-	// idle is the longest time between two looks at the clock, which may have been set.
+	// idle is the longest the loop sleeps without reading the clock, which may have jumped.
 	idle = time.Minute
 )
 
-// Run works until ctx ends. An error may be one of the moment: another Run goes on where this one was.
+// Run runs the owner until ctx is done. After an error, which may be transient, Run can be called again to resume.
 func (o *Owner) Run(ctx context.Context) error {
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer o.verifying.Wait()
@@ -132,7 +132,7 @@ func (o *Owner) Run(ctx context.Context) error {
 	if err := o.open(ctx); err != nil {
 		return err
 	}
-	if err := o.meet(work); err != nil {
+	if err := o.beginStartup(work); err != nil {
 		return err
 	}
 	fetched, reading := make(chan kgo.Fetches), sync.WaitGroup{}
@@ -150,17 +150,17 @@ func (o *Owner) Run(ctx context.Context) error {
 	return o.loop(ctx, work, fetched)
 }
 
-// loop does one thing after another until ctx ends. What it does, work bounds.
+// loop handles events one at a time until ctx is done. The handlers run under work, which outlives ctx by grace.
 func (o *Owner) loop(ctx, work context.Context, fetched <-chan kgo.Fetches) error {
-	wake, chores := make(chan struct{}, 1), make(chan struct{}, 1)
+	wake, trimDue := make(chan struct{}, 1), make(chan struct{}, 1)
 	timer := o.Clock.AfterFunc(idle, func() { signal(wake) })
 	defer timer.Stop()
-	chore := o.Clock.AfterFunc(o.Chores, func() { signal(chores) })
-	defer chore.Stop()
-	cutting, stop := context.WithCancel(work)
+	trimTimer := o.Clock.AfterFunc(o.TrimInterval, func() { signal(trimDue) })
+	defer trimTimer.Stop()
+	trimCtx, stop := context.WithCancel(work)
 	defer func() {
-		if stop(); o.cuts != nil {
-			<-o.cuts
+		if stop(); o.trimDone != nil {
+			<-o.trimDone
 		}
 	}()
 	for ctx.Err() == nil {
@@ -168,30 +168,30 @@ func (o *Owner) loop(ctx, work context.Context, fetched <-chan kgo.Fetches) erro
 		if err != nil {
 			return err
 		}
-		if len(o.orders) > 0 {
+		if len(o.queue) > 0 {
 			wait = min(wait, endsBackoff)
 		}
 		if wait > 0 {
 			timer.Reset(wait)
 		} else {
-			signal(wake) // more is due, but what has come is taken in between
+			signal(wake) // more records are due, but new fetches get a chance first
 		}
 		select {
 		case <-ctx.Done():
 		case f := <-fetched:
-			err = o.take(work, f)
+			err = o.handleFetches(work, f)
 		case <-wake:
-			err = o.obey(work)
+			err = o.runCommands(work)
 		case <-o.verified:
 			o.barrier.confirm()
-		case <-chores:
-			if err = o.chores(work); err == nil && o.cuts == nil {
-				o.cut(cutting)
+		case <-trimDue:
+			if err = o.maintain(work); err == nil && o.trimDone == nil {
+				o.trimLogs(trimCtx)
 			}
-			chore.Reset(o.Chores)
-		case starts := <-o.cuts:
+			trimTimer.Reset(o.TrimInterval)
+		case starts := <-o.trimDone:
 			maps.Copy(o.starts, starts)
-			o.cuts = nil
+			o.trimDone = nil
 		}
 		if err != nil {
 			return err
@@ -209,49 +209,48 @@ func signal(c chan struct{}) {
 
 // now returns the time in milliseconds since 1970.
 func (o *Owner) now() int64 {
-	now, jumped := o.Watch.tell(o.Clock.Now())
+	now, jumped := o.StableClock.read(o.Clock.Now())
 	if jumped != 0 {
 		o.Counts.Jumps.Add(1)
-		o.Log.Warn("the clock was set; records are sent by the old time until the new one has stood for a while",
-			slog.Duration("by", jumped), slog.Duration("for", doubt))
+		o.Log.Warn("the system clock jumped; using the old time until the new one is stable",
+			slog.Duration("by", jumped), slog.Duration("for", jumpHoldoff))
 	}
 	return now
 }
 
 const (
-	// batchRecords and batchBytes bound what one transaction sends, and with it how late a record may be for
-	// the work on others.
+	// batchRecords and batchBytes bound what one transaction sends, and therefore how long it can delay other records.
 	batchRecords = 5000
 	batchBytes   = 4 << 20
-	// late is from when on a record is overdue, in milliseconds.
-	late = 1000
+	// overdueAfter is how late a record must be for the catch-up rate limit to apply, in milliseconds.
+	overdueAfter = 1000
 )
 
-// fire sends some of what is due, and returns after what time there is more to do.
+// fire sends one batch of due records, and returns how long to wait before the next call.
 func (o *Owner) fire(ctx context.Context) (time.Duration, error) {
 	now := o.now()
-	due, any, err := o.tl.Due()
-	o.publish(due, any)
-	o.barrier.deferral.expire(now, due, any)
+	due, pending, err := o.tl.NextDue()
+	o.publish(due, pending)
+	o.barrier.deferral.expire(now, due, pending)
 	switch {
 	case err != nil:
 		return 0, err
-	case !any || o.tl.Progress().Paused:
+	case !pending || o.tl.Progress().Paused:
 		return idle, nil
 	}
 	if wait, err := o.prepareRound(ctx, now, due); err != nil || due > now {
 		return time.Duration(min(idle.Milliseconds(), wait, max(due-o.now(), 0))) * time.Millisecond, err
 	}
-	if wait := o.meets(); wait > 0 {
+	if wait := o.startupWait(); wait > 0 {
 		return wait, nil
 	}
 	n := batchRecords
-	if now-due > late {
+	if now-due > overdueAfter {
 		var wait int64
-		if n, wait = o.brake.pass(now, n); n == 0 {
+		if n, wait = o.limiter.allow(now, n); n == 0 {
 			return time.Duration(wait) * time.Millisecond, nil
 		}
-		defer func() { o.brake.passed(n) }()
+		defer func() { o.limiter.consume(n) }()
 	}
 	s, err := o.next(ctx, now, due, n)
 	if s == nil || err != nil {
@@ -262,27 +261,27 @@ func (o *Owner) fire(ctx context.Context) (time.Duration, error) {
 	return 0, o.commit(ctx, s, nil)
 }
 
-// chores lets the timeline forget.
-func (o *Owner) chores(ctx context.Context) error {
+// maintain checks that the index still exists, and deletes obsolete timeline state.
+func (o *Owner) maintain(ctx context.Context) error {
 	if _, err := o.FS.Stat(o.index); o.index != "" && errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("somebody has deleted the index, and it is built anew: %w", err) // before it cannot write any more
+		return fmt.Errorf("the index directory was deleted; rebuilding the index: %w", err) // before it cannot write any more
 	}
-	if o.meets() > 0 {
-		return nil // what it has yet to read may be overdue
+	if o.startupWait() > 0 {
+		return nil // records that are still unread may be overdue
 	}
-	s, err := o.tl.Rest(o.now())
+	s, err := o.tl.Cleanup(o.now())
 	if err == nil && s != nil {
 		err = o.commit(ctx, s, nil)
 	}
 	return err
 }
 
-// cut deletes what nobody needs any more, beside the loop: all replicas of a tier have to do it, and one may hang. If it fails the logs
-// only stay longer than they need to.
-func (o *Owner) cut(ctx context.Context) {
+// trimLogs deletes finished records in the background, because DeleteRecords waits for all replicas and one may hang.
+// A failure only means that the records are retained longer.
+func (o *Owner) trimLogs(ctx context.Context) {
 	all, until := kadm.Offsets{}, map[uint32]int64{}
 	for _, l := range o.Logs {
-		if at := o.tl.Needed(l.Number); at > o.starts[l.Number] {
+		if at := o.tl.TrimOffset(l.Number); at > o.starts[l.Number] {
 			all.Add(kadm.Offset{Topic: l.Tier.Topic, Partition: o.Partition, At: at, LeaderEpoch: -1})
 			until[l.Number] = at
 		}
@@ -294,7 +293,7 @@ func (o *Owner) cut(ctx context.Context) {
 		return
 	}
 	done := make(chan map[uint32]int64, 1)
-	o.cuts = done
+	o.trimDone = done
 	go func() {
 		resp, err := o.adm.DeleteRecords(ctx, all)
 		if err == nil {
@@ -311,14 +310,14 @@ func (o *Owner) cut(ctx context.Context) {
 }
 
 func (o *Owner) close() {
-	o.turns.close()
+	o.producers.close()
 	if o.cl != nil {
 		o.cl.Close()
 	}
 	o.status.Store(nil)
 	if o.db != nil {
 		if err := o.db.Close(); err != nil {
-			o.Log.Warn("close the index", slog.Any("error", err))
+			o.Log.Warn("cannot close the index", slog.Any("error", err))
 		}
 	}
 	o.cl, o.db = nil, nil

@@ -7,10 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// errDamaged is a record in the index that this package has not written.
-var errDamaged = errors.New("a record in the index makes no sense")
+// errCorrupt reports a payload in the index that this package could not have written.
+var errCorrupt = errors.New("corrupt record in the index")
 
-// pack appends key, value and headers of a record, as they came.
+// pack appends the unmodified key, value and headers of a record.
 func pack(b []byte, r *kgo.Record) []byte {
 	b = packBytes(packBytes(b, r.Key), r.Value)
 	b = binary.AppendUvarint(b, uint64(len(r.Headers)))
@@ -22,7 +22,7 @@ func pack(b []byte, r *kgo.Record) []byte {
 	return b
 }
 
-// packBytes tells nil from empty: to Kafka they are different.
+// packBytes distinguishes nil from empty, as Kafka does.
 func packBytes(b, bytes []byte) []byte {
 	if bytes == nil {
 		return append(b, 0)
@@ -30,22 +30,22 @@ func packBytes(b, bytes []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(bytes))+1), bytes...)
 }
 
-// unpack sets key, value and headers of a record; they share the bytes.
+// unpack sets the key, value and headers of a record. They alias b.
 func unpack(b []byte, r *kgo.Record) error {
 	u := unpacker{rest: b}
 	r.Key, r.Value = u.bytes(), u.bytes()
 	n := u.number()
 	if n > uint64(len(u.rest)) {
-		return errDamaged
+		return errCorrupt
 	}
 	if n > 0 {
 		r.Headers = make([]kgo.RecordHeader, n)
 	}
 	for i := range r.Headers {
-		r.Headers[i] = kgo.RecordHeader{Key: string(u.take(u.number())), Value: u.bytes()}
+		r.Headers[i] = kgo.RecordHeader{Key: string(u.next(u.number())), Value: u.bytes()}
 	}
 	if u.bad || len(u.rest) > 0 {
-		return errDamaged
+		return errCorrupt
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (u *unpacker) number() uint64 {
 	return n
 }
 
-func (u *unpacker) take(n uint64) []byte {
+func (u *unpacker) next(n uint64) []byte {
 	if n > uint64(len(u.rest)) {
 		u.bad = true
 		return nil
@@ -77,7 +77,7 @@ func (u *unpacker) take(n uint64) []byte {
 
 func (u *unpacker) bytes() []byte {
 	if n := u.number(); n > 0 {
-		return u.take(n - 1)
+		return u.next(n - 1)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// kgoRecord has all that Kafka tells apart.
+// kgoRecord has nil, empty and repeated fields, which Kafka distinguishes.
 var kgoRecord = kgo.Record{Key: []byte{}, Headers: []kgo.RecordHeader{{Key: "a", Value: []byte("1")}, {Key: "", Value: nil}, {Key: "a", Value: []byte{}}}}
 
 func TestPayload(t *testing.T) {
@@ -19,7 +19,7 @@ func TestPayload(t *testing.T) {
 		}
 		for cut := range b {
 			if unpack(b[:cut], &kgo.Record{}) == nil {
-				t.Errorf("%d of %d bytes are a record", cut, len(b))
+				t.Errorf("a payload truncated to %d of %d bytes was accepted", cut, len(b))
 			}
 		}
 	}

@@ -13,55 +13,55 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// targets knows the topics that records go to. It asks before records are sent: a producer would find out too, but
-// only for a whole transaction, and after a while.
+// targets caches the metadata of target topics. It is checked before records are sent. The producer would detect a bad
+// target too, but only after a timeout, and it would fail the whole transaction.
 type targets struct {
-	cl    *kgo.Client
-	clock func() time.Time
-	known map[string]target
-	fails map[string]time.Time // until when nothing is sent to a topic that is offline, or did not answer in time
+	cl       *kgo.Client
+	clock    func() time.Time
+	known    map[string]target
+	backoffs map[string]time.Time // end of the backoff for each topic that is offline or timed out
 }
 
-// target is a topic as it was a while ago.
+// target is the cached metadata of a topic.
 type target struct {
 	partitions int32
 	offline    bool  // some partition has no leader
-	wrong      error // it cannot be written to, and it is no use to wait
+	invalid    error // a permanent error that makes the topic unwritable
 	at         time.Time
 }
 
-// trusted is how long a target is thought to be as it was.
-const trusted = 10 * time.Second
+// metadataMaxAge is how long a target's metadata is cached.
+const metadataMaxAge = 10 * time.Second
 
-// failed notes a topic that everything else would wait for.
-func (t *targets) failed(err error) {
+// recordFailure starts a backoff for a topic that timed out, so that it does not block the other topics.
+func (t *targets) recordFailure(err error) {
 	if s := (*kafka.SendError)(nil); errors.As(err, &s) && errors.Is(err, kgo.ErrRecordTimeout) {
-		t.fails[s.Topic] = t.clock().Add(failsFor)
+		t.backoffs[s.Topic] = t.clock().Add(timeoutBackoff)
 	}
 }
 
-// offlineFor is how long a topic is left alone that has no leader.
-const offlineFor = 5 * time.Second
+// offlineBackoff is how long nothing is sent to a topic with a leaderless partition.
+const offlineBackoff = 5 * time.Second
 
-// rests returns until when nothing is sent to a topic that is offline. Records that fall due meanwhile wait as long, and
-// so keep their order.
-func (t *targets) rests(topic string) int64 {
+// backoffUntil returns the end of an offline topic's backoff, and starts one if needed. Records that become due meanwhile
+// are deferred to the same time, and so keep their order.
+func (t *targets) backoffUntil(topic string) int64 {
 	now := t.clock()
-	if !t.fails[topic].After(now) {
-		t.fails[topic] = now.Add(offlineFor)
+	if !t.backoffs[topic].After(now) {
+		t.backoffs[topic] = now.Add(offlineBackoff)
 	}
-	return t.fails[topic].UnixMilli()
+	return t.backoffs[topic].UnixMilli()
 }
 
-// failsFor is how long a topic is left alone that did not take a record in time.
-const failsFor = 30 * time.Second
+// timeoutBackoff is how long nothing is sent to a topic after a delivery timeout.
+const timeoutBackoff = 30 * time.Second
 
-// look makes targets known. Those that were missing or offline are asked for each time.
-func (t *targets) look(ctx context.Context, topics map[string]int32) error {
+// refresh fetches missing or expired metadata. Topics that were unknown or offline are queried every time.
+func (t *targets) refresh(ctx context.Context, topics map[string]int32) error {
 	now := t.clock()
 	var names []string
 	for name, partition := range topics {
-		if k, ok := t.known[name]; !ok || k.wrong != nil || k.offline || partition >= k.partitions || now.Sub(k.at) > trusted {
+		if k, ok := t.known[name]; !ok || k.invalid != nil || k.offline || partition >= k.partitions || now.Sub(k.at) > metadataMaxAge {
 			names = append(names, name)
 		}
 	}
@@ -70,7 +70,7 @@ func (t *targets) look(ctx context.Context, topics map[string]int32) error {
 	}
 	found, err := kafka.DescribeTopics(ctx, t.cl, names)
 	if err != nil {
-		return fmt.Errorf("look for targets: %w", err)
+		return fmt.Errorf("describe target topics: %w", err)
 	}
 	var missing []string
 	for i := range found {
@@ -82,7 +82,7 @@ func (t *targets) look(ctx context.Context, topics map[string]int32) error {
 		}
 	}
 	if len(missing) > 0 {
-		for name := range kafka.ExistOnController(ctx, t.cl, missing) { // a broker does not know it yet
+		for name := range kafka.ExistOnController(ctx, t.cl, missing) { // the broker's metadata is behind
 			t.known[name] = target{offline: true, at: now}
 		}
 	}
@@ -93,11 +93,11 @@ func targetOf(d *kmsg.MetadataResponseTopic, now time.Time) target {
 	k := target{at: now}
 	switch err := kerr.ErrorForCode(d.ErrorCode); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		k.wrong = fmt.Errorf("topic %s does not exist: %w", *d.Topic, err)
+		k.invalid = fmt.Errorf("topic %s does not exist: %w", *d.Topic, err)
 	case err != nil && kerr.IsRetriable(err):
 		k.offline = true
 	case err != nil:
-		k.wrong = fmt.Errorf("topic %s: %w", *d.Topic, err)
+		k.invalid = fmt.Errorf("topic %s: %w", *d.Topic, err)
 	}
 	for _, p := range d.Partitions {
 		k.partitions++
@@ -106,14 +106,14 @@ func targetOf(d *kmsg.MetadataResponseTopic, now time.Time) target {
 	return k
 }
 
-// check returns why a record cannot go to a partition, -1 for any; offline tells that it may be possible later.
-func (t *targets) check(topic string, partition int32) (offline bool, wrong error) {
-	if t.clock().Before(t.fails[topic]) {
+// check reports whether a partition (-1 for any) is temporarily offline, or returns why it can never be written.
+func (t *targets) check(topic string, partition int32) (offline bool, invalid error) {
+	if t.clock().Before(t.backoffs[topic]) {
 		return true, nil
 	}
 	k := t.known[topic]
-	if k.wrong == nil && !k.offline && partition >= k.partitions {
-		return false, fmt.Errorf("topic %s has %d partitions, and none with the number %d", topic, k.partitions, partition)
+	if k.invalid == nil && !k.offline && partition >= k.partitions {
+		return false, fmt.Errorf("topic %s has %d partitions; partition %d does not exist", topic, k.partitions, partition)
 	}
-	return k.offline, k.wrong
+	return k.offline, k.invalid
 }

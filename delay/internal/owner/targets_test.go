@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestATargetThatABrokerDoesNotKnowYet is waited for, while one that nobody has created is wrong.
-func TestATargetThatABrokerDoesNotKnowYet(t *testing.T) {
+// TestANewTargetIsOfflineUntilTheBrokerKnowsIt also checks that a topic that was never created is a permanent error.
+func TestANewTargetIsOfflineUntilTheBrokerKnowsIt(t *testing.T) {
 	k, err := kfake.NewCluster(kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
@@ -23,16 +23,16 @@ func TestATargetThatABrokerDoesNotKnowYet(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	targets := targets{cl: cl, clock: time.Now, known: map[string]target{}, fails: map[string]time.Time{}}
+	targets := targets{cl: cl, clock: time.Now, known: map[string]target{}, backoffs: map[string]time.Time{}}
 	for _, wantOffline := range []bool{true, false} {
-		if err := targets.look(t.Context(), map[string]int32{"orders": -1, "nowhere": -1}); err != nil {
+		if err := targets.refresh(t.Context(), map[string]int32{"orders": -1, "nowhere": -1}); err != nil {
 			t.Fatal(err)
 		}
-		if offline, wrong := targets.check("orders", -1); offline != wantOffline || wrong != nil {
-			t.Errorf("orders: offline %t, want %t; %v", offline, wantOffline, wrong)
+		if offline, invalid := targets.check("orders", -1); offline != wantOffline || invalid != nil {
+			t.Errorf("orders: offline %t, want %t; %v", offline, wantOffline, invalid)
 		}
-		if offline, wrong := targets.check("nowhere", -1); offline || wrong == nil {
-			t.Errorf("nowhere: offline %t, %v", offline, wrong)
+		if offline, invalid := targets.check("nowhere", -1); offline || invalid == nil {
+			t.Errorf("nowhere: offline %t, %v", offline, invalid)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // maxUnknownHeaders bounds how many names an owner reports.
 const maxUnknownHeaders = 10
 
-// checkHeaders warns once of each header that looks like one of the delay service but is not. The record is still
+// checkHeaders warns once about each header that looks like a delay header but is not one. The record is still
 // delivered: the header may be the application's own.
 func (o *Owner) checkHeaders(r *kgo.Record) {
 	for _, h := range r.Headers {
@@ -31,7 +31,7 @@ func unknownHeader(name string) string {
 		name, delayformat.HeaderMS, delayformat.HeaderUntil, delayformat.HeaderTopic, delayformat.HeaderPartition, delayformat.HeaderID, delayformat.HeaderOp)
 }
 
-// warnings returns what users should know about the records that this owner has read.
+// warnings returns the user-facing warnings about the records that this owner has read.
 func (o *Owner) warnings() (all []string) {
 	for _, name := range o.unknown {
 		all = append(all, unknownHeader(name))

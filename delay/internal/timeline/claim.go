@@ -11,8 +11,8 @@ import (
 // Resolve is the command that applies the claim of another partition.
 const Resolve delayformat.Op = "claim"
 
-// Claim tells the other partitions that a record waits under an id. Producers partition in different ways, so an older
-// record with that id may wait in any of them.
+// Claim notifies the other partitions that a record with an id is pending. Producers use different partitioners, so an
+// older record with that id may be pending in any partition.
 //
 // A partition that receives a claim drops its own record if that is older. If its own is newer, it repeats its own claim,
 // because the sender may have seen that one before it had read its record. So the newest record is never dropped, and claims
@@ -51,8 +51,8 @@ func (s *Step) resolve(c *Command) error {
 	switch {
 	case r == nil || err != nil:
 		return err
-	case r.result != Waits:
-		if r.at <= c.By.Written { // the id is in use again, and its new partition answers for it
+	case r.result != Pending:
+		if r.at <= c.By.Written { // the id was reused, and the partition that now holds it reports its result
 			s.ids[c.ID] = nil
 		}
 		return nil
@@ -60,27 +60,27 @@ func (s *Step) resolve(c *Command) error {
 		s.Claims = append(s.Claims, Claim{c.ID, r.written})
 		return nil
 	}
-	e, err := s.waiting(r.key)
+	e, err := s.entry(r.key)
 	if e == nil || err != nil {
 		return err
 	}
-	s.leave(e)
+	s.remove(e)
 	s.ids[c.ID] = nil
-	return s.gone(e, Replaced)
+	return s.markDone(e, Replaced)
 }
 
-// Announce claims the ids of all waiting records, unless the progress says that this was done. It is needed after a version
-// without claims has owned the partition. commit must commit and apply each step.
+// Announce claims the ids of all pending records, unless the progress shows that this was done. It is needed after a
+// version without claims has owned the partition. commit must commit and apply each step.
 func (t *Timeline) Announce(now int64, commit func(*Step) error) error {
-	for from := []byte{idRows}; from != nil && !t.at.Said.Claimed; {
+	for from := []byte{idRows}; from != nil && !t.at.Committed.Claimed; {
 		s := t.begin(now)
 		var err error
 		if from, err = s.claimFrom(from); err != nil {
 			return err
 		}
 		s.Progress.Claimed = from == nil
-		if s.Silent() {
-			t.at.Said.Claimed = true // the next commit publishes it
+		if s.IsLocal() {
+			t.at.Committed.Claimed = true // the next commit publishes it
 		} else if err := commit(s); err != nil {
 			return err
 		}
@@ -89,9 +89,9 @@ func (t *Timeline) Announce(now int64, commit func(*Step) error) error {
 }
 
 // ForgetClaims makes the next [Timeline.Announce] claim all ids again.
-func (t *Timeline) ForgetClaims() { t.at.Said.Claimed = false }
+func (t *Timeline) ForgetClaims() { t.at.Committed.Claimed = false }
 
-// claimFrom claims some ids, and returns the row to continue with, or nil after the last.
+// claimFrom claims one batch of ids, and returns the row to continue from, or nil after the last batch.
 func (s *Step) claimFrom(from []byte) ([]byte, error) {
 	for p, err := range s.t.db.Range(from, []byte{idRows + 1}, statestore.Ascending) {
 		if err != nil {
@@ -99,12 +99,12 @@ func (s *Step) claimFrom(from []byte) ([]byte, error) {
 		}
 		r, err := parseID(p.Value)
 		if err != nil || len(p.Key) != 1+len(ID{}) {
-			return nil, errDamaged
+			return nil, errCorrupt
 		}
-		if len(s.Claims) == inOneStep {
+		if len(s.Claims) == maxStepRecords {
 			return idKey(ID(p.Key[1:])), nil
 		}
-		if r.result == Waits {
+		if r.result == Pending {
 			s.Claims = append(s.Claims, Claim{ID(p.Key[1:]), r.written})
 		}
 	}

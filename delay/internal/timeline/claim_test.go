@@ -27,20 +27,20 @@ func (p *partitions) commit(n int, s *Step) {
 	})
 }
 
-// take reads some records of a log. With old it acts as the version that had no claims.
-func (p *partitions) take(n int, log uint32, old bool) {
+// ingest reads some records from a log. If old is set, it acts like the version that had no claims.
+func (p *partitions) ingest(n int, log uint32, old bool) {
 	w := p.worlds[n]
 	from := w.tl.Next(log)
 	to := min(from+1+p.rng.Int64N(4), int64(len(w.logs[log])))
-	var some []Entry
+	var entries []Entry
 	for _, r := range w.logs[log][from:to] {
-		some = append(some, r.e)
+		entries = append(entries, r.e)
 	}
-	s, err := w.tl.Take(w.now, some, map[uint32]Log{log: {"", to}})
+	s, err := w.tl.Ingest(w.now, entries, map[uint32]Log{log: {"", to}})
 	w.must(err)
 	if old {
-		s.Claims, s.Progress.Claimed, s.matter = nil, false, true
-		s.next[askLog], s.Progress.Logs[askLog] = Log{"", int64(len(p.claims))}, Log{"", int64(len(p.claims))} // it skips them
+		s.Claims, s.Progress.Claimed, s.mustCommit = nil, false, true
+		s.next[commandLog], s.Progress.Logs[commandLog] = Log{"", int64(len(p.claims))}, Log{"", int64(len(p.claims))} // it skips them
 	}
 	p.commit(n, s)
 }
@@ -48,29 +48,29 @@ func (p *partitions) take(n int, log uint32, old bool) {
 // resolve applies the next batch of claims, if there is one.
 func (p *partitions) resolve(n int) {
 	w := p.worlds[n]
-	at := w.tl.Next(askLog)
+	at := w.tl.Next(commandLog)
 	if at == int64(len(p.claims)) {
 		return
 	}
-	s, err := w.tl.Obey(w.now, ParseClaims(p.claims[at].data, p.claims[at].from, int32(n)), map[uint32]Log{askLog: {"", at + 1}})
+	s, err := w.tl.Execute(w.now, ParseClaims(p.claims[at].data, p.claims[at].from, int32(n)), map[uint32]Log{commandLog: {"", at + 1}})
 	w.must(err)
 	p.commit(n, s)
 }
 
-// work does one thing that the owner of partition n does.
+// work performs one random action of the owner of partition n.
 func (p *partitions) work(n int) {
 	w := p.worlds[n]
 	w.must(w.tl.Announce(w.now, func(s *Step) error { p.commit(n, s); return nil }))
 	if p.rng.IntN(2) == 0 {
-		p.take(n, uint32(p.rng.IntN(len(w.logs))), false)
+		p.ingest(n, uint32(p.rng.IntN(len(w.logs))), false)
 	} else {
 		p.resolve(n)
 	}
 }
 
-func (p *partitions) settled() bool {
+func (p *partitions) converged() bool {
 	for _, w := range p.worlds {
-		if w.behind() || w.tl.Next(askLog) < int64(len(p.claims)) || !w.tl.Progress().Claimed {
+		if w.hasUnread() || w.tl.Next(commandLog) < int64(len(p.claims)) || !w.tl.Progress().Claimed {
 			return false
 		}
 	}
@@ -81,7 +81,7 @@ func (p *partitions) settled() bool {
 // are replaced by the version without claims. Once all claims are applied, exactly the newest record of each id waits.
 func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 	t.Parallel()
-	for seed := range seeds(*begin, *runs/8) {
+	for seed := range seeds(*firstSeed, *runs/8) {
 		p := &partitions{t: t, rng: rand.New(rand.NewPCG(seed, 2))}
 		p.worlds = []*world{newWorld(t, seed), newWorld(t, seed), newWorld(t, seed)}
 		newest, written := map[ID]int64{}, int64(1)
@@ -95,7 +95,7 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 				e := Entry{Key: key, Written: written, ID: ID{1 + byte(p.rng.IntN(12))}}
 				w.logs[log], newest[e.ID] = append(w.logs[log], &record{e: e}), written
 			case choice < 40:
-				p.take(n, log, true)
+				p.ingest(n, log, true)
 			case choice < 44:
 				w.disk = newDisk(t)
 				w.open()
@@ -103,7 +103,7 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 				p.work(n)
 			}
 		}
-		for !p.settled() {
+		for !p.converged() {
 			p.work(p.rng.IntN(len(p.worlds)))
 		}
 		for _, w := range p.worlds {
@@ -120,17 +120,17 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 	}
 }
 
-// TestAClockThatGoesBackLosesNoID has a replacement with an earlier time than its predecessor, whose claim has dropped a
-// record of another partition. The claim of that record must not drop the replacement.
+// TestAClockThatGoesBackLosesNoID writes a replacement with an earlier timestamp than its predecessor, whose claim has
+// dropped a record in another partition. The claim of that record must not drop the replacement.
 func TestAClockThatGoesBackLosesNoID(t *testing.T) {
 	t.Parallel()
 	w, id := newWorld(t, 1), ID{1}
 	for offset, written := range []int64{10, 8} {
-		s, err := w.tl.Take(1, []Entry{{Key: Key{Due: 100, Offset: int64(offset)}, Written: written, ID: id}}, nil)
+		s, err := w.tl.Ingest(1, []Entry{{Key: Key{Due: 100, Offset: int64(offset)}, Written: written, ID: id}}, nil)
 		w.must(err)
 		w.must(w.tl.Apply(s, 1))
 	}
-	s, err := w.tl.Obey(1, ParseClaims(AppendClaims(nil, []Claim{{id, 9}}), 1, 0), nil)
+	s, err := w.tl.Execute(1, ParseClaims(AppendClaims(nil, []Claim{{id, 9}}), 1, 0), nil)
 	w.must(err)
 	w.must(w.tl.Apply(s, 1))
 	if e, err := Find(w.disk, id); e == nil || e.Offset != 1 {
@@ -138,14 +138,14 @@ func TestAClockThatGoesBackLosesNoID(t *testing.T) {
 	}
 }
 
-// TestAnInvalidRecordIsSentOnce though its key says that it waits for decades.
+// TestAnInvalidRecordIsSentOnce uses a record whose key is due decades from now.
 func TestAnInvalidRecordIsSentOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
 	e := Entry{Key: Key{Due: 1 << 42}, Invalid: true}
 	w.logs[0] = []*record{{e: e}}
 	for committed := false; !committed; {
-		s, err := w.tl.Take(w.now, []Entry{e}, map[uint32]Log{0: {"", 1}})
+		s, err := w.tl.Ingest(w.now, []Entry{e}, map[uint32]Log{0: {"", 1}})
 		if err != nil || len(s.Send) != 1 {
 			t.Fatal(s, err)
 		}
@@ -154,6 +154,6 @@ func TestAnInvalidRecordIsSentOnce(t *testing.T) {
 	w.disk = newDisk(t)
 	w.open()
 	if n, _ := w.tl.Waiting(0); n != 0 {
-		t.Error("it waits in a rebuilt index")
+		t.Error("it is pending in a rebuilt index")
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// Fire returns the step that sends what is due, in order: so many records at most, and hardly more than so many
-// bytes. It is nil if nothing is due.
+// Fire returns a step that sends the due records in order, or nil if none is due. The step has at most the given number
+// of records, and exceeds the byte limit by at most one record.
 func (t *Timeline) Fire(now int64, records int, bytes int) (*Step, error) {
 	return t.FireWhile(now, records, bytes, func(Key, ID, int64) bool { return true })
 }
@@ -16,16 +16,16 @@ func (t *Timeline) Fire(now int64, records int, bytes int) (*Step, error) {
 // FireWhile is like Fire, but stops before the first record with an id that is not ready.
 func (t *Timeline) FireWhile(now int64, records int, bytes int, ready func(k Key, id ID, when int64) bool) (*Step, error) {
 	s := t.begin(now)
-	var room []byte // all rows, one after another: one allocation serves many
+	var buf []byte // holds the rows back to back, to save allocations
 	for p, err := range t.db.Range(entryKey(t.front), entryKey(Key{Due: now + 1}), statestore.Ascending) {
 		if err != nil {
 			return nil, err
 		}
-		if cap(room)-len(room) < len(p.Value) {
-			room = make([]byte, 0, max(64<<10, len(p.Value)))
+		if cap(buf)-len(buf) < len(p.Value) {
+			buf = make([]byte, 0, max(64<<10, len(p.Value)))
 		}
-		room = append(room, p.Value...)
-		row := room[len(room)-len(p.Value) : len(room) : len(room)]
+		buf = append(buf, p.Value...)
+		row := buf[len(buf)-len(p.Value) : len(buf) : len(buf)]
 		e, err := parseEntry(p.Key, row)
 		if err != nil {
 			return nil, err
@@ -50,48 +50,48 @@ func (t *Timeline) FireWhile(now int64, records int, bytes int, ready func(k Key
 	for i := range s.Send {
 		e := &s.Send[i]
 		s.tally(e.Key, -1, -int64(len(e.Data)))
-		s.remember(e.ID, Sent)
-		if e.noted {
-			if err := s.gone(e, Sent); err != nil {
+		s.recordResult(e.ID, Sent)
+		if e.overridden {
+			if err := s.markDone(e, Sent); err != nil {
 				return nil, err
 			}
 		}
 	}
-	// Those that were put off together come in the order in which they had been due.
+	// Records that were deferred to the same time are sent in the order of their due times before the deferral.
 	slices.SortStableFunc(s.Send, func(a, b Entry) int { return cmp.Compare(a.When(), b.When()) })
 	return s, s.expire()
 }
 
-// slack is how long a note may be needless before a step is made for it alone, in milliseconds.
-const slack = 60_000
+// cleanupLag is how long an override may be obsolete before a step is committed just to delete it, in milliseconds.
+const cleanupLag = 60_000
 
-// Rest returns the step that forgets what nobody needs to know any more, for timelines on which nothing is sent. It
-// is nil if there is nothing to forget.
-func (t *Timeline) Rest(now int64) (*Step, error) {
+// Cleanup returns a step that deletes obsolete overrides and expired ids, or nil if there are none. [Timeline.Fire] does
+// the same as it goes, so this is for timelines that have nothing to send.
+func (t *Timeline) Cleanup(now int64) (*Step, error) {
 	s := t.begin(now)
-	if due, ok, err := t.Due(); err != nil {
+	if due, ok, err := t.NextDue(); err != nil {
 		return nil, err
-	} else if until := before(now - slack); until.Compare(s.Progress.Sent) > 0 && (!ok || due > now-slack) {
-		s.Progress.Sent = until // nothing waits before it
+	} else if until := before(now - cleanupLag); until.Compare(s.Progress.Sent) > 0 && (!ok || due > now-cleanupLag) {
+		s.Progress.Sent = until // no pending record precedes it
 	}
-	if err := s.expire(); err != nil || s.Silent() && s.batch.Len() == 0 {
+	if err := s.expire(); err != nil || s.IsLocal() && s.batch.Len() == 0 {
 		return nil, err
 	}
 	return s, nil
 }
 
-// Park takes records back into the index that could not be sent with a step, until a time. They wait as if they had
-// been moved, but are still due when they were.
-func (s *Step) Park(e Entry, until int64) error { return s.put(e, until, e.When()) }
+// Defer puts a record that this step could not send back into the index until the given time. The record is scheduled
+// as if it had been moved, but [Entry.When] keeps returning its due time.
+func (s *Step) Defer(e Entry, until int64) error { return s.reschedule(e, until, e.When()) }
 
-// put makes a record wait until another time.
-func (s *Step) put(e Entry, until, asked int64) error {
-	first, err := s.firstKey(&e)
+// reschedule gives a record a new due time, and writes an override for it.
+func (s *Step) reschedule(e Entry, until, deferredFrom int64) error {
+	first, err := s.originalKey(&e)
 	if err != nil {
 		return err
 	}
-	s.notes[e.place()] = &Note{Log: e.Log, Offset: e.Offset, Due: first.Due, Until: until, Asked: asked}
-	e.Due, e.Asked, e.noted = until, asked, true
-	s.wait(&e)
+	s.overrides[e.pos()] = &Override{Log: e.Log, Offset: e.Offset, Due: first.Due, Until: until, DeferredFrom: deferredFrom}
+	e.Due, e.DeferredFrom, e.overridden = until, deferredFrom, true
+	s.insert(&e)
 	return nil
 }

@@ -7,17 +7,17 @@ import (
 	"math"
 )
 
-// Key is the place of a record in the order of sending.
+// Key is a record's position in the delivery order.
 type Key struct {
 	Due    int64  `json:"due"` // in milliseconds since 1970, not negative
 	Log    uint32 `json:"log"`
 	Offset int64  `json:"offset"`
 }
 
-// first is a key before that of any record.
-func first() Key { return Key{Due: -1, Log: math.MaxUint32, Offset: math.MaxInt64} }
+// minKey returns a key that sorts before the key of any record.
+func minKey() Key { return Key{Due: -1, Log: math.MaxUint32, Offset: math.MaxInt64} }
 
-// before returns a key behind those of records due before a time, and before all others.
+// before returns a key that sorts after all records due before the given time, and before all others.
 func before(due int64) Key { return Key{Due: due - 1, Log: math.MaxUint32, Offset: math.MaxInt64} }
 
 // Compare orders keys.
@@ -25,18 +25,18 @@ func (k Key) Compare(other Key) int {
 	return cmp.Or(cmp.Compare(k.Due, other.Due), cmp.Compare(k.Log, other.Log), cmp.Compare(k.Offset, other.Offset))
 }
 
-// place is where a record is, whenever it is due.
-type place struct {
+// recordPos identifies a record independently of its due time.
+type recordPos struct {
 	log    uint32
 	offset int64
 }
 
-func (k Key) place() place { return place{k.Log, k.Offset} }
+func (k Key) pos() recordPos { return recordPos{k.Log, k.Offset} }
 
-// ID stands for a delay.id. The zero value is none.
+// ID is the hash of a delay.id. The zero value means that the record has no id.
 type ID [16]byte
 
-// NewID returns what stands for a text.
+// NewID returns the ID for the value of a delay.id header.
 func NewID(text string) (id ID) {
 	if text != "" {
 		sum := sha256.Sum256([]byte(text))
@@ -45,14 +45,14 @@ func NewID(text string) (id ID) {
 	return id
 }
 
-// The kinds of rows, by their first byte.
+// The row kinds of the index. The kind is the first byte of a row's key.
 const (
-	countRows    = 'b' // log, bucket: how many records wait there
-	entryRows    = 'e' // key: a record that waits
-	forgetRows   = 'f' // time, id: an id that was remembered then
-	goneRows     = 'g' // first key of a record whose note says that it is gone
-	idRows       = 'i' // id: the record that has it
-	noteRows     = 'n' // log, offset: a note
+	countRows    = 'b' // log, bucket: the number of pending records in the bucket
+	entryRows    = 'e' // key: a pending record
+	expiryRows   = 'f' // time, id: an id whose result was recorded at that time
+	doneRows     = 'g' // original key of a record whose override has a final outcome
+	idRows       = 'i' // id: the record with that id, or its result
+	overrideRows = 'n' // log, offset: an override
 	positionRows = 'p'
 	lastRows     = positionRows
 )
@@ -76,44 +76,44 @@ func entryKey(k Key) []byte {
 
 func parseEntryKey(row []byte) (Key, error) {
 	if len(row) != 21 {
-		return Key{}, errDamaged
+		return Key{}, errCorrupt
 	}
 	return Key{
 		Due: int64(binary.BigEndian.Uint64(row[1:])), Log: binary.BigEndian.Uint32(row[9:]), Offset: int64(binary.BigEndian.Uint64(row[13:])),
 	}, nil
 }
 
-func placeRow(kind byte, log uint32, n int64) []byte {
+func offsetRow(kind byte, log uint32, n int64) []byte {
 	b := binary.BigEndian.AppendUint32([]byte{kind}, log)
 	return binary.BigEndian.AppendUint64(b, uint64(n))
 }
 
 func idKey(id ID) []byte { return append([]byte{idRows}, id[:]...) }
 
-func forgetKey(at int64, id ID) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{forgetRows}, uint64(at)), id[:]...)
+func expiryKey(at int64, id ID) []byte {
+	return append(binary.BigEndian.AppendUint64([]byte{expiryRows}, uint64(at)), id[:]...)
 }
 
-// Entry is a record that waits, or that is sent now.
+// Entry is a record that is pending or being sent.
 type Entry struct {
 	Key
-	Written int64 // when it was written to its log, in milliseconds since 1970
-	Asked   int64 // when it was due before it was put off, 0 if it was not
-	ID      ID
-	Data    []byte // the shell's own
-	Invalid bool   // of an arrival: it is a dead letter at once, whatever its key says
+	Written      int64 // log append time, in milliseconds since 1970
+	DeferredFrom int64 // its due time before it was deferred, or 0 if it was not deferred
+	ID           ID
+	Data         []byte // the payload, which is opaque to this package
+	Invalid      bool   // set on a newly read record that must be dead-lettered immediately, regardless of its key
 
-	noted bool // it has a note
+	overridden bool // an override exists for it
 }
 
-// When returns when the record is due for those who wait for it, however often it was put off.
-func (e *Entry) When() int64 { return cmp.Or(e.Asked, e.Due) }
+// When returns the due time that users see, which deferrals do not change.
+func (e *Entry) When() int64 { return cmp.Or(e.DeferredFrom, e.Due) }
 
 // Flags of an entry's row.
 const (
 	hasID = 1 << iota
-	hasNote
-	hasAsked
+	hasOverride
+	hasDeferredFrom
 )
 
 func (e *Entry) append(b []byte) []byte {
@@ -121,54 +121,54 @@ func (e *Entry) append(b []byte) []byte {
 	if e.ID != (ID{}) {
 		flags |= hasID
 	}
-	if e.noted {
-		flags |= hasNote
+	if e.overridden {
+		flags |= hasOverride
 	}
-	if e.Asked != 0 {
-		flags |= hasAsked
+	if e.DeferredFrom != 0 {
+		flags |= hasDeferredFrom
 	}
 	b = append(b, flags)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.Written))
 	if flags&hasID != 0 {
 		b = append(b, e.ID[:]...)
 	}
-	if flags&hasAsked != 0 {
-		b = binary.BigEndian.AppendUint64(b, uint64(e.Asked))
+	if flags&hasDeferredFrom != 0 {
+		b = binary.BigEndian.AppendUint64(b, uint64(e.DeferredFrom))
 	}
 	return append(b, e.Data...)
 }
 
-// parseEntry reads a row; the data is shared with it.
+// parseEntry decodes a row. The entry's Data aliases row.
 func parseEntry(key, row []byte) (e Entry, err error) {
 	if e.Key, err = parseEntryKey(key); err != nil || len(row) < 9 {
-		return e, errDamaged
+		return e, errCorrupt
 	}
-	e.noted = row[0]&hasNote != 0
+	e.overridden = row[0]&hasOverride != 0
 	e.Written = int64(binary.BigEndian.Uint64(row[1:]))
 	e.Data = row[9:]
 	if row[0]&hasID != 0 {
 		if len(e.Data) < len(e.ID) {
-			return e, errDamaged
+			return e, errCorrupt
 		}
 		copy(e.ID[:], e.Data)
 		e.Data = e.Data[len(e.ID):]
 	}
-	if row[0]&hasAsked != 0 {
+	if row[0]&hasDeferredFrom != 0 {
 		if len(e.Data) < 8 {
-			return e, errDamaged
+			return e, errCorrupt
 		}
-		e.Asked = int64(binary.BigEndian.Uint64(e.Data))
+		e.DeferredFrom = int64(binary.BigEndian.Uint64(e.Data))
 		e.Data = e.Data[8:]
 	}
 	return e, nil
 }
 
-// Result is what became of the record with an id.
+// Result is the status of a record with an id, or the outcome of a command.
 type Result string
 
-// The results. Commands are not answered with Waits and Replaced.
+// The results. A command never returns Pending or Replaced.
 const (
-	Waits     Result = ""
+	Pending   Result = ""
 	Sent      Result = "sent"
 	Cancelled Result = "cancelled"
 	Replaced  Result = "replaced" // by a record with the same id
@@ -177,11 +177,11 @@ const (
 	Unknown   Result = "unknown"
 )
 
-// idRow is what is known of an id: the record that waits under it, or what became of the last one.
+// idRow is the state of an id: the pending record that has it, or the result of the last such record.
 type idRow struct {
 	result  Result
-	key     Key   // of one that waits
-	written int64 // of one that waits
+	key     Key   // set while the record is pending
+	written int64 // set while the record is pending
 	at      int64 // when it was sent or cancelled
 }
 
@@ -197,7 +197,7 @@ func (r *idRow) append(b []byte) []byte {
 
 func parseID(row []byte) (*idRow, error) {
 	if len(row) < 9 {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	n := int64(binary.BigEndian.Uint64(row[1:]))
 	switch row[0] {

@@ -7,35 +7,35 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// Step is a change of a timeline. What it sends, the answers that it gives and its [Step.Records] belong into
-// one transaction.
+// Step is one change to a timeline. The records that it sends, its command results and its [Step.Records] must be
+// written in one transaction.
 type Step struct {
 	Send     []Entry  // in order
-	Answers  []Result // to commands, in their order
-	Arrived  bool     // what it sends was read just now, and has not waited
+	Results  []Result // one for each command, in order
+	Arrived  bool     // the records in Send were just read and have never been in the index
 	Claims   []Claim  // for the other partitions
 	Progress Progress
 
-	t      *Timeline
-	now    int64
-	next   map[uint32]Log
-	matter bool // others must know, whatever else is in the step
-	front  Key
-	batch  statestore.Batch
-	ids    map[ID]*idRow
-	added  map[place]*Entry // those with an id, which the database does not have yet
-	notes  map[place]*Note  // nil for one that is deleted
-	counts map[bucketPlace]count
+	t          *Timeline
+	now        int64
+	next       map[uint32]Log
+	mustCommit bool // forces a commit even if the step is otherwise local
+	front      Key
+	batch      statestore.Batch
+	ids        map[ID]*idRow
+	added      map[recordPos]*Entry    // new entries with an id, which are not in the database yet
+	overrides  map[recordPos]*Override // nil for a deleted override
+	counts     map[bucketID]count
 }
 
-// Silent tells whether nobody else needs to know of the step. It needs no transaction then.
-func (s *Step) Silent() bool {
-	return len(s.Send) == 0 && len(s.Claims) == 0 && len(s.notes) == 0 && !s.matter
+// IsLocal reports whether the step changes only the local index, and so needs no transaction.
+func (s *Step) IsLocal() bool {
+	return len(s.Send) == 0 && len(s.Claims) == 0 && len(s.overrides) == 0 && !s.mustCommit
 }
 
-// read notes up to where logs were read. The next commit tells of all that was read until then: what is sent
-// rests on it.
-func (s *Step) read(next map[uint32]Log) {
+// advance records how far the logs have been read. The next commit publishes every read position, including those of
+// earlier local steps, because the records that it sends depend on them.
+func (s *Step) advance(next map[uint32]Log) {
 	maps.Copy(s.next, next)
 	for log, l := range s.next {
 		if l.Next > s.Progress.Logs[log].Next {
@@ -44,10 +44,10 @@ func (s *Step) read(next map[uint32]Log) {
 	}
 }
 
-// remembered is how long it is known what became of an id, in milliseconds.
-const remembered = 24 * 60 * 60 * 1000
+// resultRetention is how long the result of an id is kept, in milliseconds.
+const resultRetention = 24 * 60 * 60 * 1000
 
-// id returns what is known of an id, nil for nothing.
+// id returns the state of an id, or nil if it is unknown.
 func (s *Step) id(id ID) (*idRow, error) {
 	if r, ok := s.ids[id]; ok || !s.t.filter.mayContain(id.hash()) {
 		return r, nil
@@ -59,29 +59,29 @@ func (s *Step) id(id ID) (*idRow, error) {
 	return parseID(row)
 }
 
-// remember notes what became of the record that has an id.
-func (s *Step) remember(id ID, r Result) {
+// recordResult stores the result of the record with an id.
+func (s *Step) recordResult(id ID, r Result) {
 	if id != (ID{}) {
 		s.ids[id] = &idRow{result: r, at: s.now}
 	}
 }
 
-// note returns the note of a record, nil for none.
-func (t *Timeline) note(at place) (*Note, error) {
-	row, ok, err := t.db.Get(nil, placeRow(noteRows, at.log, at.offset))
+// override returns the override of a record, or nil.
+func (t *Timeline) override(at recordPos) (*Override, error) {
+	row, ok, err := t.db.Get(nil, offsetRow(overrideRows, at.log, at.offset))
 	if !ok || err != nil {
 		return nil, err
 	}
-	return parseNote(at, row)
+	return parseOverride(at, row)
 }
 
-// wait puts an entry into the index.
-func (s *Step) wait(e *Entry) {
+// insert adds an entry to the index.
+func (s *Step) insert(e *Entry) {
 	s.batch.Put(entryKey(e.Key), e.append(nil))
 	s.tally(e.Key, 1, int64(len(e.Data)))
 	if e.ID != (ID{}) {
 		s.ids[e.ID] = &idRow{key: e.Key, written: e.Written}
-		s.added[e.place()] = e
+		s.added[e.pos()] = e
 	}
 	if e.Compare(s.front) < 0 {
 		s.front = e.Key
@@ -89,13 +89,13 @@ func (s *Step) wait(e *Entry) {
 }
 
 func (s *Step) tally(k Key, n, bytes int64) {
-	at := bucketPlace{k.Log, k.Offset / perBucket}
+	at := bucketID{k.Log, k.Offset / perBucket}
 	s.counts[at] = s.counts[at].plus(count{n, bytes})
 }
 
-// waiting returns the entry under a key, nil for none.
-func (s *Step) waiting(k Key) (*Entry, error) {
-	if e := s.added[k.place()]; e != nil {
+// entry returns the pending entry with a key, or nil.
+func (s *Step) entry(k Key) (*Entry, error) {
+	if e := s.added[k.pos()]; e != nil {
 		return e, nil
 	}
 	key := entryKey(k)
@@ -107,50 +107,50 @@ func (s *Step) waiting(k Key) (*Entry, error) {
 	return &e, err
 }
 
-// leave takes an entry out of the index.
-func (s *Step) leave(e *Entry) {
+// remove deletes an entry from the index.
+func (s *Step) remove(e *Entry) {
 	s.batch.Delete(entryKey(e.Key))
 	s.tally(e.Key, -1, -int64(len(e.Data)))
-	delete(s.added, e.place())
+	delete(s.added, e.pos())
 }
 
-// gone notes that a record does not wait any more, where the progress does not tell that already.
-func (s *Step) gone(e *Entry, r Result) error {
-	first, err := s.firstKey(e)
+// markDone records that an entry is no longer pending. It writes an override only if the progress does not imply that.
+func (s *Step) markDone(e *Entry, r Result) error {
+	first, err := s.originalKey(e)
 	switch {
 	case err != nil:
 		return err
 	case first.Compare(s.Progress.Sent) > 0:
-		s.notes[e.place()] = &Note{Log: e.Log, Offset: e.Offset, Due: first.Due, Gone: r}
-	case e.noted:
-		s.notes[e.place()] = nil
+		s.overrides[e.pos()] = &Override{Log: e.Log, Offset: e.Offset, Due: first.Due, Outcome: r}
+	case e.overridden:
+		s.overrides[e.pos()] = nil
 	}
 	return nil
 }
 
-// firstKey returns the key that an entry had before it was moved. The note may have been deleted in this step.
-func (s *Step) firstKey(e *Entry) (Key, error) {
-	if !e.noted {
+// originalKey returns an entry's key before it was rescheduled. Its override may have been deleted in this step.
+func (s *Step) originalKey(e *Entry) (Key, error) {
+	if !e.overridden {
 		return e.Key, nil
 	}
-	n, err := s.notes[e.place()], error(nil)
+	n, err := s.overrides[e.pos()], error(nil)
 	if n == nil {
-		n, err = s.t.note(e.place())
+		n, err = s.t.override(e.pos())
 	}
 	if n == nil || err != nil {
 		return e.Key, err
 	}
-	return n.first(), nil
+	return n.originalKey(), nil
 }
 
-// expire deletes the notes that the progress makes needless, and forgets old ids. It does some more than
-// new ones can come, so that neither pile up.
+// expire deletes the overrides that the progress has made obsolete, and expired ids. It deletes more than a step can
+// add, so that neither accumulates.
 func (s *Step) expire() error {
 	if s.Progress.Sent.Due < 0 {
 		return nil
 	}
-	left := 2*len(s.Send) + 1000
-	for p, err := range s.t.db.Range([]byte{goneRows}, keyRow(goneRows, s.Progress.Sent), statestore.Ascending) {
+	budget := 2*len(s.Send) + 1000
+	for p, err := range s.t.db.Range([]byte{doneRows}, keyRow(doneRows, s.Progress.Sent), statestore.Ascending) {
 		if err != nil {
 			return err
 		}
@@ -158,21 +158,21 @@ func (s *Step) expire() error {
 		if err != nil {
 			return err
 		}
-		if left--; left < 0 {
+		if budget--; budget < 0 {
 			break
 		}
-		s.notes[k.place()] = nil
+		s.overrides[k.pos()] = nil
 		s.batch.Delete(p.Key)
 	}
-	return s.forget(2*len(s.Send) + 1000)
+	return s.expireIDs(2*len(s.Send) + 1000)
 }
 
-func (s *Step) forget(left int) error {
-	if s.now < remembered {
+func (s *Step) expireIDs(budget int) error {
+	if s.now < resultRetention {
 		return nil
 	}
-	for p, err := range s.t.db.Range([]byte{forgetRows}, forgetKey(s.now-remembered, ID{}), statestore.Ascending) {
-		if err != nil || left == 0 {
+	for p, err := range s.t.db.Range([]byte{expiryRows}, expiryKey(s.now-resultRetention, ID{}), statestore.Ascending) {
+		if err != nil || budget == 0 {
 			return err
 		}
 		id := ID(p.Key[9:])
@@ -180,16 +180,16 @@ func (s *Step) forget(left int) error {
 		if err != nil {
 			return err
 		}
-		if r != nil && r.result != Waits && r.at <= s.now-remembered {
+		if r != nil && r.result != Pending && r.at <= s.now-resultRetention {
 			s.ids[id] = nil
 		}
 		s.batch.Delete(p.Key)
-		left--
+		budget--
 	}
 	return nil
 }
 
-// finish adds what was collected to the batch.
+// finish adds the collected changes to the batch.
 func (s *Step) finish() {
 	for id, r := range s.ids {
 		if r == nil {
@@ -197,23 +197,23 @@ func (s *Step) finish() {
 			continue
 		}
 		s.batch.Put(idKey(id), r.append(nil))
-		if r.result != Waits {
-			s.batch.Put(forgetKey(r.at, id), nil)
+		if r.result != Pending {
+			s.batch.Put(expiryKey(r.at, id), nil)
 		}
 	}
-	for at, n := range s.notes {
-		key := placeRow(noteRows, at.log, at.offset)
+	for at, n := range s.overrides {
+		key := offsetRow(overrideRows, at.log, at.offset)
 		if n == nil {
 			s.batch.Delete(key)
 			continue
 		}
 		s.batch.Put(key, n.row())
-		if n.Gone != Waits {
-			s.batch.Put(keyRow(goneRows, n.first()), nil)
+		if n.Outcome != Pending {
+			s.batch.Put(keyRow(doneRows, n.originalKey()), nil)
 		}
 	}
 	for at, c := range s.counts {
-		key := placeRow(countRows, at.log, at.bucket)
+		key := offsetRow(countRows, at.log, at.bucket)
 		if sum := s.t.tallyOf(at.log).of(at.bucket).plus(c); sum.n == 0 {
 			s.batch.Delete(key)
 		} else {
@@ -222,7 +222,7 @@ func (s *Step) finish() {
 	}
 }
 
-// inOrder sorts what is sent.
-func (s *Step) inOrder() {
+// sortSend sorts the records to send by key.
+func (s *Step) sortSend() {
 	slices.SortFunc(s.Send, func(a, b Entry) int { return a.Compare(b.Key) })
 }

@@ -1,21 +1,25 @@
-// Package timeline decides, for one partition of all tiers, which records wait, which are due and
-// what became of the others.
+// Package timeline is the state machine for one partition of all tiers. It tracks which records are pending, which are
+// due, and what happened to the rest. It does no network I/O; package owner drives it.
 //
-// A timeline reads the logs of its tiers in any order and sends records in the order of their keys:
-// by due time, then by log, then by offset. What others must know of it is small, whatever waits:
+// A timeline reads the logs of its tiers in any order, and sends records in [Key] order: by due time, then log, then
+// offset. Its durable state in Kafka is small, no matter how many records are pending:
 //
-//   - its progress: up to where each log was read, and the key of the last record sent;
-//   - a note for each record that this does not tell the truth about: one that was cancelled, replaced
-//     or moved.
+//   - the [Progress]: the read position in each log, and the key of the last record sent;
+//   - an [Override] for each record that was cancelled, replaced or rescheduled.
 //
-// A record with a note is what its note says. Any other one that was read has been sent if its key is
-// not behind that of the last record sent, and waits otherwise.
+// Invariant: for a record before its log's read position, the override gives its state. Without an override, it has been
+// sent if its key is at most Progress.Sent, and is pending otherwise. The local index holds the pending records in key
+// order with their payloads. It is only a cache: if it is lost or stale, it is rebuilt from the logs by this rule.
 //
-// Everything else is an index: what waits, in order and with all that it takes to send it. The index may
-// be lost or old, and is then brought up to date from the logs, the notes and the progress.
+// For example, offsets 0, 1 and 2 of a log are due at 30, 10 and 20, and offset 0 is cancelled. After offset 1 is sent,
+// the state is: read position 3, Sent = 10, and one override. A new owner rereads the log and finds that only offset 2
+// is pending. Once Sent passes 30, the rule itself excludes offset 0, so the override is deleted.
 //
-// A change is a [Step]. The shell sends what is in it, with the notes and the progress, in one
-// transaction, and applies the step when that is committed. A step that is never applied changes nothing.
+// A committed consumer offset would not be enough, because records are not sent in offset order. A changelog with an
+// entry for each pending record would work, but would add a write and a tombstone for every record.
+//
+// Every change is a [Step]. The owner writes the step's records, overrides and progress in one transaction, and applies
+// the step after the commit. A step that is never applied changes nothing.
 package timeline
 
 import (
@@ -27,38 +31,38 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// Timeline is the index of one partition. It is used by one goroutine; its database may be read by others.
+// Timeline is the index of one partition. It is not safe for concurrent use, but other goroutines may read its database.
 type Timeline struct {
 	db    statestore.DB
 	at    position
-	front Key // nothing waits before it
+	front Key // no pending record precedes it
 	logs  map[uint32]*tally
 
-	filter  idFilter
-	hasIDs  bool      // the index has had a row for an id since it was opened
-	learned *Progress // the last one among the records that were learned
+	filter   idFilter
+	hasIDs   bool      // the index has had a row for an id since it was opened
+	restored *Progress // the latest progress passed to Restore
 }
 
-// position is how far an index is. It is a row of the index itself.
+// position is the checkpoint of an index. It is stored as a row of the index itself.
 type position struct {
-	Said  Progress       `json:"said"`  // what was committed last
-	Next  map[uint32]Log `json:"next"`  // up to where each log was read, committed or not
-	State int64          `json:"state"` // up to where the timeline's own records were read
-	Time  int64          `json:"time"`  // of the last change
+	Committed Progress       `json:"said"`  // the last committed progress
+	Next      map[uint32]Log `json:"next"`  // the read position in each log, committed or not
+	State     int64          `json:"state"` // the read position in the state topic
+	Time      int64          `json:"time"`  // time of the last change
 }
 
-// Progress is how far a timeline is, for whoever goes on with it.
+// Progress is the committed position of a timeline, from which the next owner resumes.
 type Progress struct {
 	Seq    int64          `json:"seq"`  // counts the commits
-	Sent   Key            `json:"sent"` // the last record sent; see the package
+	Sent   Key            `json:"sent"` // the last record sent; see the package comment
 	Logs   map[uint32]Log `json:"logs"`
 	Paused bool           `json:"paused,omitempty"`
-	// Claimed is set once the ids of all waiting records have been claimed. A version without claims drops the field
-	// when it writes the progress, which tells its successor to claim them again.
+	// Claimed is set once the ids of all pending records have been claimed. A version without claims drops the field
+	// when it writes the progress, which makes its successor claim them again.
 	Claimed bool `json:"claimed,omitempty"`
 }
 
-// Log is how far a log was read.
+// Log is the read position in a log.
 type Log struct {
 	Topic string `json:"topic"`
 	Next  int64  `json:"next"`
@@ -67,14 +71,14 @@ type Log struct {
 // Open returns the timeline of an index, which may be empty.
 func Open(db statestore.DB) (*Timeline, error) {
 	t := &Timeline{db: db, logs: map[uint32]*tally{}}
-	t.at = position{Said: Progress{Sent: first(), Logs: map[uint32]Log{}}, Next: map[uint32]Log{}}
+	t.at = position{Committed: Progress{Sent: minKey(), Logs: map[uint32]Log{}}, Next: map[uint32]Log{}}
 	row, ok, err := db.Get(nil, positionKey())
 	if err != nil {
 		return nil, err
 	}
 	if ok {
 		if err := json.Unmarshal(row, &t.at); err != nil {
-			return nil, fmt.Errorf("position of the index: %w", err)
+			return nil, fmt.Errorf("decode the index position: %w", err)
 		}
 	}
 	for p, err := range db.Range([]byte{countRows}, []byte{countRows + 1}, statestore.Ascending) {
@@ -100,16 +104,16 @@ func (t *Timeline) tallyOf(log uint32) *tally {
 	return t.logs[log]
 }
 
-// Progress returns what was committed last.
-func (t *Timeline) Progress() Progress { return t.at.Said }
+// Progress returns the last committed progress.
+func (t *Timeline) Progress() Progress { return t.at.Committed }
 
-// Next returns the offset from which a log is to be read on.
+// Next returns the next offset to read from a log.
 func (t *Timeline) Next(log uint32) int64 { return t.at.Next[log].Next }
 
-// State returns the offset from which the timeline's own records are to be read on.
-func (t *Timeline) State() int64 { return t.at.State }
+// StateOffset returns the next offset to read from the state topic.
+func (t *Timeline) StateOffset() int64 { return t.at.State }
 
-// Waiting returns how many records of a log wait, and their bytes.
+// Waiting returns the number of pending records in a log, and their total size.
 func (t *Timeline) Waiting(log uint32) (records, bytes int64) {
 	if l := t.logs[log]; l != nil {
 		return l.all.n, l.all.bytes
@@ -117,9 +121,9 @@ func (t *Timeline) Waiting(log uint32) (records, bytes int64) {
 	return 0, 0
 }
 
-// Needed returns the offset before which nobody needs a log any more.
-func (t *Timeline) Needed(log uint32) int64 {
-	next := t.at.Said.Logs[log].Next
+// TrimOffset returns the offset before which a log can be deleted.
+func (t *Timeline) TrimOffset(log uint32) int64 {
+	next := t.at.Committed.Logs[log].Next
 	if l := t.logs[log]; l != nil {
 		if low, any := l.low(); any {
 			return min(low, next)
@@ -128,8 +132,8 @@ func (t *Timeline) Needed(log uint32) int64 {
 	return next
 }
 
-// Due returns when the next record is due; not ok if none waits.
-func (t *Timeline) Due() (due int64, ok bool, err error) {
+// NextDue returns the due time of the first pending record. ok is false if there is none.
+func (t *Timeline) NextDue() (due int64, ok bool, err error) {
 	for p, err := range t.db.Range(entryKey(t.front), []byte{entryRows + 1}, statestore.Ascending) {
 		if err != nil {
 			return 0, false, err
@@ -140,13 +144,13 @@ func (t *Timeline) Due() (due int64, ok bool, err error) {
 	return 0, false, nil
 }
 
-// Apply makes a step count that is committed, or that has nothing to commit. state is the offset behind the
-// timeline's own records, which follow from the step, or 0 if it wrote none.
+// Apply applies a step that was committed or is local. state is the offset after the step's state records, or 0 if it
+// wrote none.
 func (t *Timeline) Apply(s *Step, state int64) error {
 	at := t.at
 	at.Next, at.Time = s.next, s.now
 	if state > 0 {
-		at.Said, at.State = s.Progress, state
+		at.Committed, at.State = s.Progress, state
 	}
 	return t.apply(s, at)
 }
@@ -164,14 +168,14 @@ func (t *Timeline) apply(s *Step, at position) error {
 	if err := t.db.Apply(&s.batch, nil); err != nil {
 		return err
 	}
-	for place, c := range s.counts {
-		t.tallyOf(place.log).add(place.bucket, c)
+	for bucket, c := range s.counts {
+		t.tallyOf(bucket.log).add(bucket.bucket, c)
 	}
 	t.at, t.front, t.hasIDs = at, s.front, t.hasIDs || len(s.ids) > 0
 	return nil
 }
 
-// Wipe empties the index, so that it is built anew.
+// Wipe empties the index, so that it can be rebuilt.
 func (t *Timeline) Wipe() error {
 	var b statestore.Batch
 	b.DeleteRange([]byte{0}, []byte{lastRows + 1})
@@ -186,17 +190,17 @@ func (t *Timeline) Wipe() error {
 	return nil
 }
 
-// errDamaged is a row that no version of this package has written.
-var errDamaged = errors.New("a row of the index makes no sense")
+// errCorrupt reports a row that no version of this package could have written.
+var errCorrupt = errors.New("corrupt row in the index")
 
-// begin returns a step that changes nothing yet.
+// begin returns an empty step.
 func (t *Timeline) begin(now int64) *Step {
 	s := &Step{
-		t: t, now: now, front: t.front, Progress: t.at.Said, next: maps.Clone(t.at.Next),
-		ids: map[ID]*idRow{}, added: map[place]*Entry{}, notes: map[place]*Note{}, counts: map[bucketPlace]count{},
+		t: t, now: now, front: t.front, Progress: t.at.Committed, next: maps.Clone(t.at.Next),
+		ids: map[ID]*idRow{}, added: map[recordPos]*Entry{}, overrides: map[recordPos]*Override{}, counts: map[bucketID]count{},
 	}
 	s.Progress.Seq++
-	s.Progress.Logs = maps.Clone(t.at.Said.Logs)
-	s.read(nil)
+	s.Progress.Logs = maps.Clone(t.at.Committed.Logs)
+	s.advance(nil)
 	return s
 }

@@ -7,27 +7,27 @@ import (
 )
 
 var (
-	runs  = flag.Uint64("runs", 200, "how many random lives of a timeline are tried")
-	begin = flag.Uint64("seed", 1, "the first of them")
-	lines = flag.Int("lines", 60, "how much of a failed life is shown")
+	runs      = flag.Uint64("runs", 200, "number of random simulation runs")
+	firstSeed = flag.Uint64("seed", 1, "seed of the first run")
+	lines     = flag.Int("lines", 60, "number of trace lines to show for a failed run")
 )
 
-// TestLives lets a timeline live 400 steps of a random life, and holds each to the truth: records come late or due
-// at once, are replaced, cancelled and moved; the clock goes back; transactions are aborted, owners die and take
-// turns, disks forget what was written last or all of it. Each record arrives once, when it is due and in order, or is
-// cancelled for ever. Repeat one with -seed.
-func TestLives(t *testing.T) {
+// TestSimulation runs 400 random steps for each seed and checks each against a model. Records arrive late or already due,
+// and are replaced, cancelled and moved. The clock goes back, transactions abort, owners crash and alternate, and disks
+// lose their last writes or everything. Each record must be delivered once, in order and not early, or be cancelled
+// permanently. Use -seed to repeat a run.
+func TestSimulation(t *testing.T) {
 	const parts = 2
-	most := *runs
+	limit := *runs
 	if testing.Short() {
-		most /= 5
+		limit /= 5
 	}
 	for part := range uint64(parts) {
 		t.Run(fmt.Sprint(part), func(t *testing.T) {
 			t.Parallel()
-			for seed := range seeds(*begin+part*(most/parts), most/parts) {
+			for seed := range seeds(*firstSeed+part*(limit/parts), limit/parts) {
 				w := newWorld(t, seed)
-				w.note("seed %d", seed)
+				w.tracef("seed %d", seed)
 				for range 400 {
 					w.step()
 				}

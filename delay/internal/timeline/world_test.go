@@ -12,49 +12,49 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// world is a Kafka with one partition of three tiers, the owners of a timeline, and the truth about each record.
+// world simulates one partition of three tiers and the owners of its timeline, and holds the expected state of each record.
 type world struct {
 	t     testing.TB
 	seed  uint64
 	rng   *rand.Rand
 	trace []string
 
-	now     int64
-	written int64        // the time of the last record: the broker's clock, which stands still for nobody
-	logs    [3][]*record // by log
-	asks    []Command    // the log of commands
-	state   []kept       // the timeline's own records
-	end     int64        // of the state
+	now      int64
+	written  int64         // timestamp of the last record; the broker's clock strictly increases
+	logs     [3][]*record  // by log
+	commands []Command     // the command log
+	state    []stateRecord // the state topic
+	end      int64         // end offset of the state topic
 
-	disks []*disk // of owners that take turns
+	disks []*disk // one for each of the alternating owners
 	disk  *disk
 	tl    *Timeline
 
-	ids     map[ID]*record // that wait, by id
+	ids     map[ID]*record // pending records by id
 	results map[ID]map[Result]bool
 }
 
-const askLog = 3
+const commandLog = 3
 
-// record is one that was written to a tier.
+// record is the model of a record that was written to a tier.
 type record struct {
-	e       Entry
-	due     int64 // now
-	asked   int64 // before it was put off, 0 if it was not
-	taken   bool
-	waits   bool
-	arrived int
+	e            Entry
+	due          int64 // the current due time
+	deferredFrom int64 // the due time before it was deferred, or 0
+	ingested     bool
+	pending      bool
+	arrived      int
 }
 
 func (r *record) key() Key { return Key{r.due, r.e.Log, r.e.Offset} }
 
-// kept is a record of the state topic.
-type kept struct {
+// stateRecord is a record of the state topic.
+type stateRecord struct {
 	offset int64
 	Record
 }
 
-// disk is a database whose last changes a power cut may forget.
+// disk is a database that can lose its last writes in a simulated power failure.
 type disk struct {
 	statestore.DB
 	batches [][]statestore.Op
@@ -78,8 +78,8 @@ func (d *disk) Apply(b *statestore.Batch, positions map[string]int64) error {
 	return d.DB.Apply(b, positions)
 }
 
-// cut returns the disk as some earlier change left it.
-func (d *disk) cut(t testing.TB, lost int) *disk {
+// powerFail returns a copy of the disk without its last lost batches.
+func (d *disk) powerFail(t testing.TB, lost int) *disk {
 	t.Helper()
 	left := newDisk(t)
 	for _, ops := range d.batches[:max(0, len(d.batches)-lost)] {
@@ -101,7 +101,7 @@ func (d *disk) cut(t testing.TB, lost int) *disk {
 	return left
 }
 
-func (w *world) note(format string, args ...any) {
+func (w *world) tracef(format string, args ...any) {
 	w.trace = append(w.trace, fmt.Sprintf(format, args...))
 }
 
@@ -129,98 +129,98 @@ func newWorld(t testing.TB, seed uint64) *world {
 	return w
 }
 
-// open does what an owner does that begins.
+// open does what an owner does at startup.
 func (w *world) open() {
 	w.t.Helper()
 	var err error
 	w.tl, err = Open(w.disk)
 	w.must(err)
-	if err := w.learn(); errors.Is(err, ErrUseless) {
-		w.note("the index is of no use")
+	if err := w.restore(); errors.Is(err, ErrStaleIndex) {
+		w.tracef("the index is stale")
 		w.must(w.tl.Wipe())
-		w.must(w.learn())
+		w.must(w.restore())
 	} else {
 		w.must(err)
 	}
 	for log, l := range w.tl.Progress().Logs {
-		for log != askLog && w.tl.Next(log) < l.Next {
+		for log != commandLog && w.tl.Next(log) < l.Next {
 			from := w.tl.Next(log)
 			to := min(l.Next, from+1+w.rng.Int64N(20))
-			var some []Entry
+			var entries []Entry
 			for _, r := range w.logs[log][from:to] {
-				some = append(some, r.e)
+				entries = append(entries, r.e)
 			}
-			w.must(w.tl.Recall(w.now, some, map[uint32]Log{log: {"", to}}))
+			w.must(w.tl.Replay(w.now, entries, map[uint32]Log{log: {"", to}}))
 		}
 	}
-	if w.tl.Next(askLog) < w.tl.Progress().Logs[askLog].Next {
-		w.must(w.tl.Recall(w.now, nil, map[uint32]Log{askLog: w.tl.Progress().Logs[askLog]}))
+	if w.tl.Next(commandLog) < w.tl.Progress().Logs[commandLog].Next {
+		w.must(w.tl.Replay(w.now, nil, map[uint32]Log{commandLog: w.tl.Progress().Logs[commandLog]}))
 	}
-	w.forget()
+	w.syncModel()
 }
 
-// forget makes records new again that only another index has, and takes those that only this one has.
-func (w *world) forget() {
+// syncModel makes the model's set of ingested records match the read positions of the current index.
+func (w *world) syncModel() {
 	for log := range w.logs {
 		for _, r := range w.logs[log][w.tl.Next(uint32(log)):] {
-			if r.taken = false; r.waits && w.ids[r.e.ID] == r {
+			if r.ingested = false; r.pending && w.ids[r.e.ID] == r {
 				delete(w.ids, r.e.ID)
 			}
-			r.waits = false
+			r.pending = false
 		}
 	}
 	for log := range w.logs {
 		for _, r := range w.logs[log][:w.tl.Next(uint32(log))] {
-			w.taken(r)
+			w.markIngested(r)
 		}
 	}
 }
 
-func (w *world) learn() error {
-	var some []Record
+func (w *world) restore() error {
+	var entries []Record
 	for _, r := range w.state {
-		if r.offset >= w.tl.State() {
-			some = append(some, r.Record)
+		if r.offset >= w.tl.StateOffset() {
+			entries = append(entries, r.Record)
 		}
 	}
-	for len(some) > 0 {
-		n := 1 + w.rng.IntN(len(some))
-		if err := w.tl.Learn(w.now, some[:n]); err != nil {
+	for len(entries) > 0 {
+		n := 1 + w.rng.IntN(len(entries))
+		if err := w.tl.Restore(w.now, entries[:n]); err != nil {
 			return err
 		}
-		some = some[n:]
+		entries = entries[n:]
 	}
-	return w.tl.Settle(w.now, w.end)
+	return w.tl.FinishRestore(w.now, w.end)
 }
 
-// commit is what becomes of the transaction of a step: it may be aborted, and the owner may die before it knows. If the
-// step counts, it did what effects says.
+// commit simulates the transaction of a step. It may abort, and the owner may crash before it sees the outcome. effects
+// is called if the step takes effect.
 func (w *world) commit(s *Step, need bool, effects func()) bool {
 	w.t.Helper()
-	if !need && s.Silent() {
+	if !need && s.IsLocal() {
 		w.must(w.tl.Apply(s, 0))
 		effects()
 		return true
 	}
 	switch w.rng.IntN(12) {
 	case 0:
-		w.note("  aborted")
+		w.tracef("  aborted")
 		return false
 	case 1:
-		w.note("  aborted, and the owner dies")
+		w.tracef("  aborted, and the owner dies")
 		w.open()
 		return false
 	}
 	records, err := s.Records()
 	w.must(err)
 	for _, r := range records {
-		w.state = append(w.state, kept{w.end, r})
+		w.state = append(w.state, stateRecord{w.end, r})
 		w.end++
 	}
 	w.end++ // the marker
 	effects()
 	if w.rng.IntN(10) == 0 {
-		w.note("  committed, and the owner dies")
+		w.tracef("  committed, and the owner dies")
 		w.open()
 		return true
 	}
@@ -231,7 +231,7 @@ func (w *world) commit(s *Step, need bool, effects func()) bool {
 // compact leaves the last record of each key.
 func (w *world) compact() {
 	seen := map[string]bool{}
-	var left []kept
+	var left []stateRecord
 	for _, r := range slices.Backward(w.state) {
 		if !seen[string(r.Key)] {
 			seen[string(r.Key)] = true
@@ -249,54 +249,54 @@ func (w *world) write() {
 	r := &record{e: Entry{Key: Key{Log: log, Offset: int64(len(w.logs[log]))}, Written: w.written, Data: []byte{byte(w.rng.IntN(256))}}}
 	r.e.Due = w.now - 50 + w.rng.Int64N(400)
 	if w.rng.IntN(4) == 0 {
-		r.e.Due -= r.e.Due % 100 // many are due at once
+		r.e.Due -= r.e.Due % 100 // many records share a due time
 	}
 	if w.rng.IntN(3) == 0 {
 		r.e.ID = ID{1 + byte(w.rng.IntN(6))}
 	}
 	r.due = r.e.Due
 	w.logs[log] = append(w.logs[log], r)
-	w.note("%d: written %v id %d", w.now, r.e.Key, r.e.ID[0])
+	w.tracef("%d: written %v id %d", w.now, r.e.Key, r.e.ID[0])
 }
 
-// take reads some records of a log, or all.
-func (w *world) take(log uint32, most int64) {
+// ingest reads up to limit records from a log.
+func (w *world) ingest(log uint32, limit int64) {
 	w.t.Helper()
 	from := w.tl.Next(log)
-	to := min(from+most, int64(len(w.logs[log])))
-	var some []Entry
+	to := min(from+limit, int64(len(w.logs[log])))
+	var entries []Entry
 	for _, r := range w.logs[log][from:to] {
-		some = append(some, r.e)
+		entries = append(entries, r.e)
 	}
-	s, err := w.tl.Take(w.now, some, map[uint32]Log{log: {"", to}})
+	s, err := w.tl.Ingest(w.now, entries, map[uint32]Log{log: {"", to}})
 	w.must(err)
-	w.note("%d: take %d-%d of log %d, sends %d", w.now, from, to, log, len(s.Send))
+	w.tracef("%d: ingest %d-%d of log %d, sends %d", w.now, from, to, log, len(s.Send))
 	w.commit(s, false, func() {
 		for _, r := range w.logs[log][from:to] {
-			w.taken(r)
-			for i := range s.Send { // at once, before a later one takes its place
+			w.markIngested(r)
+			for i := range s.Send { // immediately, before a later record replaces it
 				if s.Send[i].Offset == r.e.Offset {
-					w.sent(s.Send[i : i+1])
+					w.checkSent(s.Send[i : i+1])
 				}
 			}
 		}
 	})
 }
 
-// taken is what a record's coming means.
-func (w *world) taken(r *record) {
-	if r.taken {
+// markIngested updates the model for a newly read record.
+func (w *world) markIngested(r *record) {
+	if r.ingested {
 		return
 	}
-	r.taken, r.waits = true, true
+	r.ingested, r.pending = true, true
 	if r.e.ID == (ID{}) {
 		return
 	}
 	if old := w.ids[r.e.ID]; old != nil && old.e.Written > r.e.Written {
-		r.waits = false
+		r.pending = false
 		return
 	} else if old != nil {
-		old.waits = false
+		old.pending = false
 	}
 	w.ids[r.e.ID] = r
 }
@@ -309,24 +309,24 @@ func (w *world) result(id ID, r Result) {
 	delete(w.ids, id)
 }
 
-// sent checks what arrives in the target.
-func (w *world) sent(some []Entry) {
+// checkSent checks the records that reach the target.
+func (w *world) checkSent(entries []Entry) {
 	w.t.Helper()
-	for i, e := range some {
+	for i, e := range entries {
 		r := w.logs[e.Log][e.Offset]
 		switch {
-		case !r.waits:
-			w.fail("%v is sent, and does not wait", e.Key)
+		case !r.pending:
+			w.fail("%v was sent but is not pending", e.Key)
 		case e.Due != r.due || e.Due > w.now:
 			w.fail("%v is sent at %d, due %d", e.Key, w.now, r.due)
-		case e.When() != cmp.Or(r.asked, r.due):
-			w.fail("%v is said to be due at %d, want %d", e.Key, e.When(), cmp.Or(r.asked, r.due))
-		case i > 0 && cmp.Or(cmp.Compare(some[i-1].When(), e.When()), some[i-1].Compare(e.Key)) >= 0:
-			w.fail("%v is sent before %v", some[i-1].Key, e.Key)
+		case e.When() != cmp.Or(r.deferredFrom, r.due):
+			w.fail("%v reports being due at %d, want %d", e.Key, e.When(), cmp.Or(r.deferredFrom, r.due))
+		case i > 0 && cmp.Or(cmp.Compare(entries[i-1].When(), e.When()), entries[i-1].Compare(e.Key)) >= 0:
+			w.fail("%v is sent before %v", entries[i-1].Key, e.Key)
 		case string(e.Data) != string(r.e.Data):
 			w.fail("%v has changed", e.Key)
 		}
-		r.waits = false
+		r.pending = false
 		r.arrived++
 		if e.ID != (ID{}) {
 			w.result(e.ID, Sent)
@@ -334,9 +334,9 @@ func (w *world) sent(some []Entry) {
 	}
 }
 
-func (w *world) fire(most int) bool {
+func (w *world) fire(limit int) bool {
 	w.t.Helper()
-	s, err := w.tl.Fire(w.now, most, 1000)
+	s, err := w.tl.Fire(w.now, limit, 1000)
 	w.must(err)
 	if s == nil {
 		return false
@@ -344,29 +344,29 @@ func (w *world) fire(most int) bool {
 	if first, got := w.first(), slices.MinFunc(s.Send, func(a, b Entry) int { return a.Compare(b.Key) }); first == nil || first.key() != got.Key {
 		w.fail("%v is sent first, want %v", got.Key, first)
 	}
-	var parked *Entry
+	var deferred *Entry
 	if w.rng.IntN(10) == 0 { // the target of the last one is offline
-		parked = &s.Send[len(s.Send)-1]
+		deferred = &s.Send[len(s.Send)-1]
 		s.Send = s.Send[:len(s.Send)-1]
-		w.must(s.Park(*parked, w.now+30))
+		w.must(s.Defer(*deferred, w.now+30))
 	}
-	w.note("%d: fire %d, the last one %v, parked %v", w.now, len(s.Send), s.Progress.Sent, parked)
+	w.tracef("%d: fire %d, the last one %v, deferred %v", w.now, len(s.Send), s.Progress.Sent, deferred)
 	w.commit(s, false, func() {
-		w.sent(s.Send)
-		if parked != nil {
-			r := w.logs[parked.Log][parked.Offset]
-			r.due, r.asked = w.now+30, cmp.Or(r.asked, r.due)
+		w.checkSent(s.Send)
+		if deferred != nil {
+			r := w.logs[deferred.Log][deferred.Offset]
+			r.due, r.deferredFrom = w.now+30, cmp.Or(r.deferredFrom, r.due)
 		}
 	})
 	return true
 }
 
-// first returns the record that is due first of those that were taken.
+// first returns the ingested pending record that is due first.
 func (w *world) first() *record {
 	var best *record
 	for _, log := range w.logs {
 		for _, r := range log {
-			if r.waits && r.e.Offset < w.tl.Next(r.e.Log) && (best == nil || r.key().Compare(best.key()) < 0) {
+			if r.pending && r.e.Offset < w.tl.Next(r.e.Log) && (best == nil || r.key().Compare(best.key()) < 0) {
 				best = r
 			}
 		}
@@ -374,8 +374,8 @@ func (w *world) first() *record {
 	return best
 }
 
-// obey takes everything, and then a command.
-func (w *world) obey() {
+// execute ingests all records and then runs a random command.
+func (w *world) execute() {
 	w.t.Helper()
 	c := Command{Op: []delayformat.Op{delayformat.Cancel, delayformat.Move, delayformat.Fire}[w.rng.IntN(3)], ID: ID{1 + byte(w.rng.IntN(6))}, Due: w.now - 50 + w.rng.Int64N(300)}
 	if w.rng.IntN(3) == 0 { // it was written a while ago
@@ -386,28 +386,28 @@ func (w *world) obey() {
 			c.By.Written = w.logs[log][at].e.Written
 		}
 	}
-	w.asks = append(w.asks, c)
-	for w.behind() {
+	w.commands = append(w.commands, c)
+	for w.hasUnread() {
 		for log := range w.logs {
-			w.take(uint32(log), 1<<30)
+			w.ingest(uint32(log), 1<<30)
 		}
 	}
-	for w.tl.Next(askLog) < int64(len(w.asks)) {
-		from := w.tl.Next(askLog)
-		s, err := w.tl.Obey(w.now, w.asks[from:], map[uint32]Log{askLog: {"", int64(len(w.asks))}})
+	for w.tl.Next(commandLog) < int64(len(w.commands)) {
+		from := w.tl.Next(commandLog)
+		s, err := w.tl.Execute(w.now, w.commands[from:], map[uint32]Log{commandLog: {"", int64(len(w.commands))}})
 		w.must(err)
-		w.note("%d: %v %d by %v: %v", w.now, c.Op, c.ID[0], c.By, s.Answers)
-		asked := slices.ContainsFunc(w.asks[from:], func(c Command) bool { return c.By == nil })
-		commands := slices.Clone(w.asks[from:])
-		w.commit(s, asked, func() {
+		w.tracef("%d: %v %d by %v: %v", w.now, c.Op, c.ID[0], c.By, s.Results)
+		needsResponse := slices.ContainsFunc(w.commands[from:], func(c Command) bool { return c.By == nil })
+		commands := slices.Clone(w.commands[from:])
+		w.commit(s, needsResponse, func() {
 			for i := range commands {
-				w.answered(&commands[i], s.Answers[i])
+				w.checkResult(&commands[i], s.Results[i])
 			}
 		})
 	}
 }
 
-func (w *world) behind() bool {
+func (w *world) hasUnread() bool {
 	for log := range w.logs {
 		if w.tl.Next(uint32(log)) < int64(len(w.logs[log])) {
 			return true
@@ -416,7 +416,7 @@ func (w *world) behind() bool {
 	return false
 }
 
-func (w *world) answered(c *Command, got Result) {
+func (w *world) checkResult(c *Command, got Result) {
 	w.t.Helper()
 	r := w.ids[c.ID]
 	if r != nil && c.By != nil {
@@ -426,27 +426,27 @@ func (w *world) answered(c *Command, got Result) {
 		}
 		if later {
 			if got != Unknown {
-				w.fail("the answer about a later record is %s", got)
+				w.fail("the result for a later record is %s", got)
 			}
 			return
 		}
 	}
 	if r == nil {
 		if got != Unknown && !w.results[c.ID][got] {
-			w.fail("%s %d: the answer is %s, which never happened", c.Op, c.ID[0], got)
+			w.fail("%s %d: the result is %s, which never happened", c.Op, c.ID[0], got)
 		}
 		return
 	}
 	switch want := map[delayformat.Op]Result{delayformat.Cancel: Cancelled, delayformat.Move: Moved, delayformat.Fire: Fired}[c.Op]; {
 	case got != want:
-		w.fail("%s %d: the answer is %s, want %s", c.Op, c.ID[0], got, want)
+		w.fail("%s %d: the result is %s, want %s", c.Op, c.ID[0], got, want)
 	case c.Op == delayformat.Cancel:
-		r.waits = false
+		r.pending = false
 		w.result(c.ID, Cancelled)
 	case c.Op == delayformat.Move:
-		r.due, r.asked = c.Due, 0
+		r.due, r.deferredFrom = c.Due, 0
 	default:
-		r.due, r.asked = w.now, 0
+		r.due, r.deferredFrom = w.now, 0
 	}
 }
 
@@ -456,60 +456,60 @@ func (w *world) step() {
 	case n < 35:
 		w.write()
 	case n < 55:
-		w.take(uint32(w.rng.IntN(len(w.logs))), 1+w.rng.Int64N(10))
+		w.ingest(uint32(w.rng.IntN(len(w.logs))), 1+w.rng.Int64N(10))
 	case n < 75:
 		w.fire(1 + w.rng.IntN(10))
 	case n < 83:
-		w.obey()
+		w.execute()
 	case n < 90:
 		w.now += w.rng.Int64N(100)
 	case n < 91:
-		w.now = max(0, w.now-w.rng.Int64N(200)) // somebody sets the clock
+		w.now = max(0, w.now-w.rng.Int64N(200)) // the clock is set back
 	case n < 93:
 		w.compact()
 	case n < 95:
-		w.rest()
+		w.cleanup()
 	case n < 97:
 		w.disk = w.disks[w.rng.IntN(len(w.disks))]
-		w.note("another owner, perhaps")
+		w.tracef("restart, possibly as another owner")
 		w.open()
 	case n < 99:
 		lost := w.rng.IntN(10)
 		for i, d := range w.disks {
 			if d == w.disk {
-				w.disks[i] = d.cut(w.t, lost)
+				w.disks[i] = d.powerFail(w.t, lost)
 				w.disk = w.disks[i]
 				break
 			}
 		}
-		w.note("a power cut, which forgets %d changes", lost)
+		w.tracef("power failure loses %d writes", lost)
 		w.open()
 	default:
 		i := w.rng.IntN(len(w.disks))
 		w.disks[i] = newDisk(w.t)
 		w.disk = w.disks[i]
-		w.note("the index is lost")
+		w.tracef("the index is lost")
 		w.open()
 	}
 }
 
-func (w *world) rest() {
+func (w *world) cleanup() {
 	w.t.Helper()
-	s, err := w.tl.Rest(w.now + w.rng.Int64N(2)*slack)
+	s, err := w.tl.Cleanup(w.now + w.rng.Int64N(2)*cleanupLag)
 	w.must(err)
 	if s != nil {
-		w.note("%d: rest until %v", w.now, s.Progress.Sent)
+		w.tracef("%d: cleanup up to %v", w.now, s.Progress.Sent)
 		w.commit(s, false, func() {})
 	}
 }
 
-// finish lets everything arrive, and looks for records that did not.
+// finish delivers all remaining records and checks that none was lost.
 func (w *world) finish() {
 	w.t.Helper()
 	w.now += 10_000
-	for w.behind() {
+	for w.hasUnread() {
 		for log := range w.logs {
-			w.take(uint32(log), 1<<30)
+			w.ingest(uint32(log), 1<<30)
 		}
 	}
 	for w.fire(1000) || w.first() != nil {
@@ -519,28 +519,28 @@ func (w *world) finish() {
 	}
 	for _, log := range w.logs {
 		for _, r := range log {
-			if r.waits || r.arrived > 1 || r.e.ID == (ID{}) && r.arrived != 1 {
+			if r.pending || r.arrived > 1 || r.e.ID == (ID{}) && r.arrived != 1 {
 				w.fail("%v has arrived %d times", r.e.Key, r.arrived)
 			}
 		}
 	}
 	for log := range uint32(len(w.logs)) {
 		if n, bytes := w.tl.Waiting(log); n != 0 || bytes != 0 {
-			w.fail("%d records with %d bytes still wait of log %d", n, bytes, log)
+			w.fail("%d records with %d bytes are still pending in log %d", n, bytes, log)
 		}
 	}
-	w.clean()
+	w.checkNoLeaks()
 }
 
-// clean looks for rows that nobody needs.
-func (w *world) clean() {
+// checkNoLeaks checks that no obsolete rows or overrides remain.
+func (w *world) checkNoLeaks() {
 	w.t.Helper()
-	w.now += 2 * remembered
+	w.now += 2 * resultRetention
 	for range 3 {
-		s, err := w.tl.Rest(w.now)
+		s, err := w.tl.Cleanup(w.now)
 		w.must(err)
 		for s != nil && !w.commit(s, false, func() {}) {
-			s, err = w.tl.Rest(w.now)
+			s, err = w.tl.Cleanup(w.now)
 			w.must(err)
 		}
 	}
@@ -555,7 +555,7 @@ func (w *world) clean() {
 	w.compact()
 	for _, r := range w.state {
 		if r.Value != nil && string(r.Key) != progressKey {
-			w.fail("a note is left: %s=%s", r.Key, r.Value)
+			w.fail("an override is left: %s=%s", r.Key, r.Value)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func TestCommands(t *testing.T) {
 		{line: "list -n 0", wantErr: "want at least 1", usage: true},
 		{line: "list --url " + server.URL + "/broken", wantErr: "answers 502"},
 		{line: "show --url " + server.URL + "/broken", wantErr: "answers 502"},
-		{line: "topics create delay-soon", wantErr: "is no name of a tier", usage: true},
+		{line: "topics create delay-soon", wantErr: "is not a valid tier name", usage: true},
 		{line: "topics create -b " + closed, wantErr: "no broker responds"},
 	} {
 		words := strings.Fields(c.line)

@@ -18,8 +18,8 @@ import (
 	"github.com/weirstream/weir/internal/delaytopics"
 )
 
-// TestAListThatFails says so: an empty one would mean that nothing waits.
-func TestAListThatFails(t *testing.T) {
+// TestAFailedListReturnsAnError guards against an empty list, which would mean that no record is pending.
+func TestAFailedListReturnsAnError(t *testing.T) {
 	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": "127.0.0.1:1"}})
 	if err != nil {
 		t.Fatal(err)
@@ -35,10 +35,9 @@ func TestAListThatFails(t *testing.T) {
 	}
 }
 
-// TestIDsThatAreNoText are found as well: other clients may have put bytes there. Those that do not fit into a path are a mistake of
-// the caller, and not records that do not wait.
-func TestIDsThatAreNoText(t *testing.T) {
-	b := newBench(t)
+// TestBinaryIDs checks that ids with arbitrary bytes are found, and that a malformed path gets 400 rather than 404.
+func TestBinaryIDs(t *testing.T) {
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	hour := func(id string) *kgo.Record { return delay.WithID(delay.After(plain("orders", "x"), time.Hour), id) }
 	b.send(hour("caf\xe9"), hour("\x00\xff\xfe"), hour("100%"), hour("by \xff"), hour("a//b"))
@@ -68,14 +67,14 @@ func TestIDsThatAreNoText(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("a record with a cancel has no effect")
+			t.Fatal("the cancel record had no effect")
 		}
 	}
 }
 
-// TestATierThatHasLostRecords answers: nobody waits for what is not there.
-func TestATierThatHasLostRecords(t *testing.T) {
-	b := newBench(t)
+// TestATierWithDeletedRecords checks that queries do not wait for offsets that no longer exist.
+func TestATierWithDeletedRecords(t *testing.T) {
+	b := newFixture(t)
 	adm := kadm.NewClient(b.cl)
 	if _, err := adm.CreateTopic(t.Context(), 1, -1, nil, "delay-4h"); err != nil {
 		t.Fatal(err)
@@ -96,9 +95,9 @@ func TestATierThatHasLostRecords(t *testing.T) {
 	}
 }
 
-// TestAKafkaWithoutTopicIDs has tiers all the same, and tells them apart.
+// TestAKafkaWithoutTopicIDs checks that tiers are distinguished by name.
 func TestAKafkaWithoutTopicIDs(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: t.TempDir(), Listen: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
@@ -115,9 +114,9 @@ func TestAKafkaWithoutTopicIDs(t *testing.T) {
 	}
 }
 
-// TestListsHaveNoGaps though a timeline shows and looks at some records at a time.
+// TestListsHaveNoGaps lists more records than a timeline scans or returns in one page.
 func TestListsHaveNoGaps(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	const n = 21_000
 	due := time.Now().Add(time.Hour)
@@ -129,7 +128,7 @@ func TestListsHaveNoGaps(t *testing.T) {
 	}
 	b.send(append(records, delay.Until(&kgo.Record{Topic: "rare", Key: []byte("one partition")}, due.Add(time.Hour)), delay.Until(&kgo.Record{Topic: "other", Key: []byte("b")}, due.Add(time.Hour)))...)
 	if status, text := callAPI(t, s, "GET", "/delay/messages?target=rare", ""); status != 200 || strings.Count(text, `"due"`) != 1 {
-		t.Errorf("%d: it waits behind others, and the list is %.100s", status, text)
+		t.Errorf("%d: want the one record after the first page, got %.100s", status, text)
 	}
 	status, text := callAPI(t, s, "GET", "/delay/messages?limit=1000", "")
 	if status != 200 || strings.Count(text, `"due"`) != 1000 || !strings.Contains(text, `"value":"999"`) {
@@ -140,9 +139,9 @@ func TestListsHaveNoGaps(t *testing.T) {
 	}
 }
 
-// TestRecordsThatCompressWell may be larger than what a topic takes otherwise.
+// TestRecordsThatCompressWell sends records that exceed a topic's size limit when uncompressed.
 func TestRecordsThatCompressWell(t *testing.T) {
-	b := newBench(t)
+	b := newFixture(t)
 	b.serve(Config{})
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.ProducerBatchMaxBytes(10<<20))
 	if err != nil {
@@ -154,7 +153,7 @@ func TestRecordsThatCompressWell(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := b.arrivals(1)[0]; len(r.Value) != 3<<20 || (r.Topic == "orders") != (target == "orders") {
-			t.Errorf("%d bytes for %s come to %s", len(r.Value), target, r.Topic)
+			t.Errorf("%d bytes for %s arrived in %s", len(r.Value), target, r.Topic)
 		}
 	}
 }

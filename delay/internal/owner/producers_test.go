@@ -14,24 +14,24 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// TestOwnersThatOpenAtTheSameTime has one owner open its producers between the two of another one, so that each has one of them.
-// Only one of the owners can send, and it finds out, too.
+// TestOwnersThatOpenAtTheSameTime interleaves two owners so that each holds one of the two producers. Only one owner can
+// send, and it is fenced on its next transaction.
 func TestOwnersThatOpenAtTheSameTime(t *testing.T) {
 	brokers := testcluster.Start(t)
 	cluster := kafka.Cluster{Brokers: brokers}
-	unit := func(n int) (*kafka.TxnProducer, error) {
-		return kafka.OpenTxnProducer(t.Context(), cluster, fmt.Sprintf("turns-%d", n), time.Minute)
+	openProducer := func(n int) (*kafka.TxnProducer, error) {
+		return kafka.OpenTxnProducer(t.Context(), cluster, fmt.Sprintf("pair-%d", n), time.Minute)
 	}
-	var slow, fast turns
+	var slow, fast producerPair
 	defer slow.close()
 	defer fast.close()
 	if err := slow.open(func(n int) (*kafka.TxnProducer, error) {
 		if n == 1 {
-			if err := fast.open(unit); err != nil {
+			if err := fast.open(openProducer); err != nil {
 				return nil, err
 			}
 		}
-		return unit(n)
+		return openProducer(n)
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -43,8 +43,8 @@ func TestOwnersThatOpenAtTheSameTime(t *testing.T) {
 	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, nil, "sent"); err != nil {
 		t.Fatal(err)
 	}
-	send := func(u *turns) error {
-		err := u.now.Send(t.Context(), []*kgo.Record{{Topic: "sent", Value: []byte("x")}}, false)
+	send := func(u *producerPair) error {
+		err := u.current.Send(t.Context(), []*kgo.Record{{Topic: "sent", Value: []byte("x")}}, false)
 		if err == nil {
 			err = u.commit(t.Context())
 		}
@@ -60,6 +60,6 @@ func TestOwnersThatOpenAtTheSameTime(t *testing.T) {
 		t.Errorf("the owner of the first producer does not send: %v", err)
 	}
 	if err := send(&fast); !fenced(err) {
-		t.Errorf("it goes on without the second one: %v", err)
+		t.Errorf("it continues without the second producer: %v", err)
 	}
 }

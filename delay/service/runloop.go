@@ -27,19 +27,19 @@ import (
 	"github.com/weirstream/weir/statestore/pebble"
 )
 
-// tiers are those of the list, as it is now.
+// tiers is the current tier list.
 type tiers struct {
 	mu      sync.Mutex
 	all     map[string]delayformat.Tier
 	changed chan struct{}
 }
 
-// apply returns what takes records of the list.
+// apply returns the callback for records of the tier list.
 func (t *tiers) apply(log *slog.Logger) func(*kgo.Record) {
 	return func(r *kgo.Record) {
-		tier, gone, err := delaytopics.Parse(r)
+		tier, deleted, err := delaytopics.Parse(r)
 		if err != nil {
-			log.Error("a tier is passed over", slog.Any("error", err))
+			log.Error("skipping an invalid tier", slog.Any("error", err))
 			return
 		}
 		t.mu.Lock()
@@ -47,7 +47,7 @@ func (t *tiers) apply(log *slog.Logger) func(*kgo.Record) {
 		if t.all == nil {
 			t.all = map[string]delayformat.Tier{}
 		}
-		if t.all[tier.Topic] = tier; gone {
+		if t.all[tier.Topic] = tier; deleted {
 			delete(t.all, tier.Topic)
 		}
 		t.notify()
@@ -70,14 +70,14 @@ func (t *tiers) list() []delayformat.Tier {
 	})
 }
 
-// defaultTarget is where records go by default that name no topic.
+// defaultTarget is the target topic of the default tiers.
 const defaultTarget = "delayed"
 
-// partitions is how many a tier has if the service makes it.
+// partitions is the partition count of the topics that the service creates.
 const partitions = 4
 
-// prepare makes the topics that are missing. Tiers are made only where there are none at all: who has chosen some wants no
-// others.
+// prepare creates the missing topics. It creates the default tiers only if there are no tiers at all, because an operator
+// who has created specific tiers does not want others.
 func (s *Service) prepare(ctx context.Context) error {
 	found, err := s.adm.ListTopicsWithInternal(ctx, delayformat.TierTopic)
 	if err != nil {
@@ -105,30 +105,30 @@ func (s *Service) prepare(ctx context.Context) error {
 	return delaytopics.Create(ctx, s.cl, missing, delaytopics.Form{Partitions: partitions, Replicas: -1})
 }
 
-// plan is which logs each timeline has.
+// plan lists the logs of each timeline.
 type plan struct {
 	commands uint32
 	logs     [][]owner.Log // by partition
 }
 
-// draw finds out what there is to do. Every tier has to be there to be looked at: a timeline that went on without one
-// would think that its records were sent.
-func (s *Service) draw(ctx context.Context) (*plan, error) {
+// buildPlan computes the current plan. It fails unless every existing tier can be described, because a timeline that
+// continued without a tier would treat that tier's records as sent.
+func (s *Service) buildPlan(ctx context.Context) (*plan, error) {
 	p, state, err := s.describe(ctx, s.tiers.list())
 	if errors.Is(err, errNoCommands) { // no record with an id is sent without it
 		if err = delaytopics.Create(ctx, s.cl, nil, delaytopics.Form{Partitions: partitions, Replicas: -1}); err == nil {
-			err = fmt.Errorf("%w and has been created again; repeat the commands that were not answered", errNoCommands)
+			err = fmt.Errorf("%w and has been created again; retry the commands that got no response", errNoCommands)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return p, s.grow(ctx, state, len(p.logs))
+	return p, s.growStateTopic(ctx, state, len(p.logs))
 }
 
 var errNoCommands = errors.New("topic " + delayformat.CommandTopic + " was deleted")
 
-// describe returns the plan for some tiers, and the state topic. It asks a broker: s.adm would answer from its cache.
+// describe returns the plan for the given tiers, and the state topic. It queries a broker, because s.adm caches metadata.
 func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan, *kmsg.MetadataResponseTopic, error) {
 	names := []string{delayformat.CommandTopic, delayformat.StateTopic}
 	for _, t := range list {
@@ -136,7 +136,7 @@ func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan,
 	}
 	topics, err := kafka.DescribeTopics(ctx, s.cl, names)
 	if err != nil {
-		return nil, nil, fmt.Errorf("look at the tiers: %w", err)
+		return nil, nil, fmt.Errorf("describe the tiers: %w", err)
 	}
 	found := map[string]*kmsg.MetadataResponseTopic{}
 	for i := range topics {
@@ -169,8 +169,8 @@ func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan,
 	return p, found[delayformat.StateTopic], nil
 }
 
-// grow gives each timeline a partition for what it keeps.
-func (s *Service) grow(ctx context.Context, state *kmsg.MetadataResponseTopic, n int) error {
+// growStateTopic ensures that the state topic has a partition for each timeline.
+func (s *Service) growStateTopic(ctx context.Context, state *kmsg.MetadataResponseTopic, n int) error {
 	if state == nil {
 		return fmt.Errorf("topic %s: %w", delayformat.StateTopic, kerr.UnknownTopicOrPartition)
 	}
@@ -188,55 +188,55 @@ func (s *Service) grow(ctx context.Context, state *kmsg.MetadataResponseTopic, n
 }
 
 const (
-	// lookEvery is how often the service looks for new partitions of tiers, unless a round or a request finds them first.
-	lookEvery = 30 * time.Second
-	// lookAgain is when it does after it has failed.
-	lookAgain = time.Second
+	// replanInterval is how often the service checks for new tier partitions, unless a round or a request finds them first.
+	replanInterval = 30 * time.Second
+	// replanBackoff is the delay after a failed check.
+	replanBackoff = time.Second
 )
 
 // indexMemory is the cache and the memtables of all indexes together. Records are read once and in order, so more cache gains little.
 const indexMemory = 32 << 20
 
-// steer runs this service's share of the timelines until ctx ends.
-func (s *Service) steer(ctx context.Context, dir string) {
+// runLoop runs the timelines that are assigned to this instance until ctx is done.
+func (s *Service) runLoop(ctx context.Context, dir string) {
 	engine := pebble.New(pebble.Options{CacheBytes: indexMemory, Logger: s.log})
-	crew := member.Membership{}
-	look := make(chan struct{}, 1)
-	timer := s.machine.Clock.AfterFunc(lookEvery, func() {
+	membership := member.Membership{}
+	tick := make(chan struct{}, 1)
+	timer := s.machine.Clock.AfterFunc(replanInterval, func() {
 		select {
-		case look <- struct{}{}:
+		case tick <- struct{}{}:
 		default:
 		}
 	})
 	defer timer.Stop()
 	defer s.stopAll()
-	var strays []string
-	lookForStrays := true // not whenever the list changes, since some of its records may be still to come
+	var unserved []string
+	checkUnserved := true // not on every change of the tier list, which may still be incomplete
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case crew = <-s.crews:
-			s.log.Info("services", slog.Int("together", len(crew.Workers)), slog.Int("generation", int(crew.Generation)))
+		case membership = <-s.memberships:
+			s.log.Info("delay group membership changed", slog.Int("together", len(membership.Workers)), slog.Int("generation", int(membership.Generation)))
 		case <-s.tiers.changed:
-		case <-look:
-			lookForStrays = true
+		case <-tick:
+			checkUnserved = true
 		}
-		p, err := s.draw(ctx)
+		p, err := s.buildPlan(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
-				s.log.Warn("the tiers cannot be looked at", slog.Any("error", err))
+				s.log.Warn("cannot describe the tiers; retrying", slog.Any("error", err))
 			}
-			timer.Reset(lookAgain)
+			timer.Reset(replanBackoff)
 			continue
 		}
-		timer.Reset(lookEvery)
+		timer.Reset(replanInterval)
 		s.setPlan(ctx, p)
-		s.reconcile(ctx, crew, p, dir, engine)
-		if lookForStrays {
-			strays, lookForStrays = s.warn(ctx, strays), false
+		s.reconcile(ctx, membership, p, dir, engine)
+		if checkUnserved {
+			unserved, checkUnserved = s.warnUnserved(ctx, unserved), false
 		}
-		if crew.Self != "" {
+		if membership.Self != "" {
 			select {
 			case <-s.ready:
 			default:
@@ -258,7 +258,7 @@ func (s *Service) setPlan(ctx context.Context, p *plan) {
 	s.plan.Store(p)
 }
 
-// job is a timeline at work.
+// job is a running owner.
 type job struct {
 	owner *owner.Owner
 	logs  []owner.Log
@@ -271,15 +271,15 @@ func (j *job) outdated(p *plan) bool {
 	return j.owner.Layout != p.layout() || !slices.Equal(j.logs, p.logs[j.owner.Partition])
 }
 
-// reconcile stops timelines that are others' now, or that have other logs, and starts those that are missing.
-func (s *Service) reconcile(ctx context.Context, crew member.Membership, p *plan, dir string, engine statestore.Engine) {
+// reconcile stops the owners that were reassigned or are outdated, and starts the missing ones.
+func (s *Service) reconcile(ctx context.Context, membership member.Membership, p *plan, dir string, engine statestore.Engine) {
 	var work []string
 	for n := range p.logs {
 		work = append(work, strconv.Itoa(n))
 	}
 	mine := map[int32]bool{}
-	for _, name := range rendezvous.Assign(crew.Self, crew.Workers, work) {
-		n, _ := strconv.ParseInt(name, 10, 32) // it was a number
+	for _, name := range rendezvous.Assign(membership.Self, membership.Workers, work) {
+		n, _ := strconv.ParseInt(name, 10, 32) // formatted from a number above
 		mine[int32(n)] = true
 	}
 	for n, j := range s.jobs {
@@ -305,13 +305,13 @@ func (s *Service) start(ctx context.Context, p *plan, n int32, dir string, engin
 	j := &job{logs: p.logs[n], stop: stop, done: make(chan struct{})}
 	j.owner = owner.New(owner.Options{
 		Partition: n, Partitions: int32(len(p.logs)), Logs: j.logs, Tiers: s.tiers.list(), Commands: p.commands, Cluster: s.cluster, Engine: engine, Dir: dir,
-		Clock: s.machine.Clock, Watch: &s.watch, FS: s.machine.FS, CatchUp: s.config.CatchUp, Chores: s.chores, Counts: &s.counts, Log: s.log,
+		Clock: s.machine.Clock, StableClock: &s.stableClock, FS: s.machine.FS, CatchUp: s.config.CatchUp, TrimInterval: s.trimInterval, Counts: &s.counts, Log: s.log,
 		Layout: p.layout(), Verify: s.verify,
 	})
-	s.health.join(n, j.owner)
+	s.health.add(n, j.owner)
 	go func() {
 		defer close(j.done)
-		defer s.health.leave(n)
+		defer s.health.remove(n)
 		s.supervise(ctx, n, j.owner)
 	}()
 	return j
@@ -324,15 +324,15 @@ const (
 	minFencedBackoff = time.Second
 )
 
-// supervise keeps an owner at work. Each run finds out by itself what the last one had committed.
+// supervise restarts an owner whenever it fails. Each run recovers what the previous one committed.
 func (s *Service) supervise(ctx context.Context, n int32, o *owner.Owner) {
 	for failures := 1; ; failures++ {
-		began := s.machine.Clock.Now()
+		started := s.machine.Clock.Now()
 		err := o.Run(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if s.machine.Clock.Now().Sub(began) > maxBackoff {
+		if s.machine.Clock.Now().Sub(started) > maxBackoff {
 			failures = 1
 		}
 		backoff := env.Backoff{Min: minBackoff, Max: maxBackoff}
@@ -340,8 +340,8 @@ func (s *Service) supervise(ctx context.Context, n int32, o *owner.Owner) {
 			backoff.Min = minFencedBackoff
 		}
 		wait := backoff.Delay(failures)
-		s.health.note(n, err, s.machine.Clock.Now())
-		s.log.Warn("a timeline begins again", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("in", wait))
+		s.health.recordError(n, err, s.machine.Clock.Now())
+		s.log.Warn("restarting delay partition", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("in", wait))
 		env.Sleep(ctx, s.machine.Clock, wait)
 	}
 }
@@ -356,7 +356,7 @@ func (s *Service) stopAll() {
 	clear(s.jobs)
 }
 
-// health knows the owners that run here, and those that fail.
+// health tracks the owners in this instance and their last errors.
 type health struct {
 	mu     sync.Mutex
 	owners map[int32]*owner.Owner
@@ -364,7 +364,7 @@ type health struct {
 	since  map[int32]time.Time
 }
 
-func (h *health) join(n int32, o *owner.Owner) {
+func (h *health) add(n int32, o *owner.Owner) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.owners == nil {
@@ -373,7 +373,7 @@ func (h *health) join(n int32, o *owner.Owner) {
 	h.owners[n] = o
 }
 
-func (h *health) leave(n int32) {
+func (h *health) remove(n int32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.owners, n)
@@ -381,26 +381,26 @@ func (h *health) leave(n int32) {
 	delete(h.since, n)
 }
 
-func (h *health) note(n int32, err error, at time.Time) {
+func (h *health) recordError(n int32, err error, at time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.errs[n], h.since[n] = err, at
 }
 
-// failed returns why timelines do not work, or nil.
+// failed returns the errors of the owners that are down, or nil.
 func (h *health) failed() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var all []error
 	for n, o := range h.owners {
 		if err := h.errs[n]; err != nil && o.Status() == nil {
-			all = append(all, fmt.Errorf("partition %d does not work since %s: %w", n, h.since[n].Format(time.RFC3339), err))
+			all = append(all, fmt.Errorf("partition %d has been down since %s: %w", n, h.since[n].Format(time.RFC3339), err))
 		}
 	}
 	return errors.Join(all...)
 }
 
-// statuses returns how the timelines are that run here.
+// statuses returns the status of each running owner.
 func (h *health) statuses() []*owner.Status {
 	h.mu.Lock()
 	defer h.mu.Unlock()

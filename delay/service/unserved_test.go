@@ -14,35 +14,35 @@ import (
 	"github.com/weirstream/weir/internal/delaytopics"
 )
 
-// notes keeps what is logged.
-type notes struct {
+// logBuffer captures log output.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (n *notes) Write(b []byte) (int, error) {
+func (n *logBuffer) Write(b []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.text.Write(b)
 }
 
-func (n *notes) count(text string) int {
+func (n *logBuffer) count(text string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return strings.Count(n.text.String(), text)
 }
 
-// TestATopicThatIsNoTierYet has the name of one, and a record waits in it. It is named until it is a tier.
-func TestATopicThatIsNoTierYet(t *testing.T) {
-	b := newBench(t)
+// TestAnUnservedTopicIsReported writes to a topic that is named like a tier. It is reported until it is registered.
+func TestAnUnservedTopicIsReported(t *testing.T) {
+	b := newFixture(t)
 	if _, err := kadm.NewClient(b.cl).CreateTopics(t.Context(), 1, -1, nil, "delay-4ms", "delay-5m", "delay-statistics"); err != nil {
 		t.Fatal(err)
 	}
 	b.send(plain("delay-4ms", "tea", "delay.target.topic", "orders"))
-	var log notes
+	var log logBuffer
 	s, _ := b.serve(Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
-	mend := "weir delay topics create delay-4ms -b " + b.brokers[0]
-	for _, want := range []string{mend, "delay-5m is no name of a tier"} {
+	advice := "weir delay topics create delay-4ms -b " + b.brokers[0]
+	for _, want := range []string{advice, "delay-5m is not a valid tier name"} {
 		if _, text := callAPI(t, s, "GET", "/delay", ""); !strings.Contains(text, want) || strings.Contains(text, "statistics") {
 			t.Errorf("want %q: %s", want, text)
 		}
@@ -57,7 +57,7 @@ func TestATopicThatIsNoTierYet(t *testing.T) {
 	if r := b.arrivals(1)[0]; string(r.Value) != "tea" {
 		t.Errorf("%s has arrived", r.Value)
 	}
-	if _, text := callAPI(t, s, "GET", "/delay", ""); strings.Contains(text, mend) || !strings.Contains(text, "delay-5m is") {
+	if _, text := callAPI(t, s, "GET", "/delay", ""); strings.Contains(text, advice) || !strings.Contains(text, "delay-5m is") {
 		t.Error(text)
 	}
 	if n := log.count("delay-5m is"); n != 1 {

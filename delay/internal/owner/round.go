@@ -14,32 +14,42 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// The request and the response of a round of the [barrier], among the commands.
+// The commands for the request and the response of a [barrier] round.
 const (
-	meet delayformat.Op = "meet" // have the others passed on all commands and claims of their tiers?
-	met  delayformat.Op = "met"  // one of them has
+	opRoundRequest delayformat.Op = "meet" // asks all owners to publish the commands and claims in their tiers
+	opRoundAck     delayformat.Op = "met"  // one owner has done so
 )
 
-// Met says that an owner has read what was written to its tiers before the commands up to an offset.
-type Met struct {
+// RoundAck confirms that an owner has read everything written to its tiers before the commands that precede offset Next.
+type RoundAck struct {
 	Partition int32  `json:"partition"`
 	Next      int64  `json:"next"`
 	Layout    uint64 `json:"layout,omitempty"` // see Options; 0 from earlier versions
 }
 
-// meeting keeps an owner that begins from sending what is overdue until its first round is complete. It may have been cancelled
-// or moved while nobody worked for the partition, by a record in a tier of any partition.
-type meeting struct {
-	ends  map[uint32]int64 // of the logs when it was asked
-	until time.Time        // when the owner waits no more
+// startupBarrier keeps a starting owner from sending anything until its first round is complete.
+//
+// Invariant: commands that were written during downtime are applied before overdue records are sent. For example, a
+// record is due at 10:00, the service stops at 9:00, a producer writes a cancel to another partition at 9:30, and the
+// service restarts at 11:00. The record is overdue and already in the index, but the cancel reaches this owner only
+// after the other partition's owner has read it and forwarded it to the command topic.
+//
+// The [barrier] alone would hold back that record, but would defer it and let later records overtake it after
+// stallTimeout. Holding the whole timeline keeps the backlog in due-time order while the owners catch up.
+//
+// Waiting without a limit was rejected, because one partition without an owner would stop all delivery. So the wait ends
+// startupTimeout after this owner last made progress on its own backlog. Records with an id still wait for the round.
+type startupBarrier struct {
+	ends  map[uint32]int64 // end offsets of the logs at startup
+	until time.Time        // when the owner stops waiting
 }
 
-// patience is how long an owner waits for the others, of which some may not run, from when it has read its own tiers.
-// After that it sends the records that have no id.
-const patience = 10 * time.Second
+// startupTimeout is how long an owner waits for the other owners after it has read its own tiers. Some of them may not
+// be running. After that it sends the records that have no id.
+const startupTimeout = 10 * time.Second
 
-// meet publishes the claims that an earlier version has left out, and starts the first round.
-func (o *Owner) meet(ctx context.Context) error {
+// beginStartup publishes the claims that an earlier version omitted, and starts the first round.
+func (o *Owner) beginStartup(ctx context.Context) error {
 	o.barrier, o.stall, o.verified = newBarrier(), stall{}, make(chan struct{}, 1)
 	if o.tl.Next(o.Commands) == 0 { // a new command topic: the others may not have read the claims in the old one
 		o.tl.ForgetClaims()
@@ -55,39 +65,39 @@ func (o *Owner) meet(ctx context.Context) error {
 		return err
 	}
 	ends[o.Commands] = o.barrier.pending.offset + 1
-	o.meeting = meeting{ends: ends, until: o.Clock.Now().Add(patience)}
+	o.startup = startupBarrier{ends: ends, until: o.Clock.Now().Add(startupTimeout)}
 	return nil
 }
 
-// startRound asks the owners of all partitions, this one too, unless a round is in flight.
+// startRound sends a request to the owners of all partitions, including this one, unless a round is in flight.
 func (o *Owner) startRound(ctx context.Context) error {
 	if o.barrier.pending != nil {
 		return nil
 	}
-	now, taken := o.now(), map[uint32]int64{}
+	now, ingested := o.now(), map[uint32]int64{}
 	for log := range o.tl.Progress().Logs { // includes deleted tiers
-		taken[log] = o.tl.Next(log)
+		ingested[log] = o.tl.Next(log)
 	}
 	for _, l := range o.Logs {
-		taken[l.Number] = o.tl.Next(l.Number)
+		ingested[l.Number] = o.tl.Next(l.Number)
 	}
-	request, err := Command{Op: meet, Stable: o.barrier.started > 0}.Record()
+	request, err := Command{Op: opRoundRequest, Stable: o.barrier.started > 0}.Record()
 	if err != nil {
 		return err
 	}
 	o.verifying.Go(func() { o.verify(ctx) })
-	if err := o.say(ctx, []*kgo.Record{request}); err != nil {
+	if err := o.produce(ctx, []*kgo.Record{request}); err != nil {
 		return err
 	}
-	o.barrier.begin(now, request.Offset, taken, max(o.Partitions, o.Partition+1))
+	o.barrier.begin(now, request.Offset, ingested, max(o.Partitions, o.Partition+1))
 	return nil
 }
 
-// verifyTimeout bounds one attempt to verify the layout, and verifyBackoff is the pause before the next.
+// verifyTimeout bounds one attempt to verify the layout, and verifyBackoff is the delay before the next.
 const verifyTimeout, verifyBackoff = 5 * time.Second, time.Second
 
-// verify signals o.verified once the layout is known to be current. It runs beside the loop, so that no other record waits for it.
-// If the layout has changed, it retries until the service stops this owner.
+// verify signals o.verified once the layout is known to be current. It runs concurrently with the loop, so that it holds
+// up no other record. If the layout has changed, it retries until the service stops this owner.
 func (o *Owner) verify(ctx context.Context) {
 	for attempt := 1; o.Verify != nil; attempt++ {
 		limited, cancel := context.WithTimeout(ctx, verifyTimeout)
@@ -106,19 +116,19 @@ func (o *Owner) verify(ctx context.Context) {
 	signal(o.verified)
 }
 
-// reads gives an owner more time that gets on with what was there when it began.
-func (m *meeting) reads(log uint32, from int64, now time.Time) {
+// extend restarts the timeout while the owner is still reading the backlog that existed at startup.
+func (m *startupBarrier) extend(log uint32, from int64, now time.Time) {
 	if from < m.ends[log] {
-		m.until = now.Add(patience)
+		m.until = now.Add(startupTimeout)
 	}
 }
 
-// meets returns how much longer nothing is sent.
-func (o *Owner) meets() time.Duration {
-	if wait := o.meeting.until.Sub(o.Clock.Now()); wait > 0 && o.barrier.done.number == 0 {
+// startupWait returns how much longer the startup barrier blocks delivery. It also warns about a stuck round.
+func (o *Owner) startupWait() time.Duration {
+	if wait := o.startup.until.Sub(o.Clock.Now()); wait > 0 && o.barrier.done.number == 0 {
 		return wait
 	}
-	if r := o.barrier.pending; o.barrier.age(o.now()) >= patience.Milliseconds() && !r.warned && len(r.missing) > 0 {
+	if r := o.barrier.pending; o.barrier.age(o.now()) >= startupTimeout.Milliseconds() && !r.warned && len(r.missing) > 0 {
 		r.warned = true
 		o.Log.Warn("partitions do not respond; records with a delay.id wait for them, because a replacement or cancel may be there",
 			slog.Int("partition", int(o.Partition)), slog.Any("silent", slices.Sorted(maps.Keys(r.missing))))
@@ -130,12 +140,12 @@ func (o *Owner) meets() time.Duration {
 // millisecond on average. More would slow down the round that they wait for.
 const scanLimit, scanRate = 100_000, 50
 
-// stall tracks records that are ready, but behind one that is not cleared.
+// stall tracks records that are ready but blocked by one that is not cleared.
 type stall struct {
 	nextLookahead, nextScan int64 // earliest times of the next scans
 
-	behind timeline.Key // the first ready record at the last scan
-	since  int64        // when that was first seen; 0 if there was none
+	blocked timeline.Key // the first ready record at the last scan
+	since   int64        // when that was first seen; 0 if there was none
 }
 
 // find returns the key of the first record due between two times that is cleared, or that is not, and how many precede it.
@@ -185,12 +195,12 @@ func (o *Owner) next(ctx context.Context, now, due int64, n int) (*timeline.Step
 	if now < st.nextScan {
 		return nil, nil
 	}
-	behind, ok, seen, err := o.find(due, now, true)
+	blocked, ok, seen, err := o.find(due, now, true)
 	switch {
 	case !ok:
 		st.since = 0
-	case st.since == 0 || behind != st.behind:
-		st.behind, st.since = behind, now
+	case st.since == 0 || blocked != st.blocked:
+		st.blocked, st.since = blocked, now
 	}
 	if ok && max(now-st.since, o.barrier.age(now)) >= stallTimeout {
 		return o.tl.Fire(now, n, batchBytes)
@@ -207,9 +217,9 @@ const commandRetention = 60 * 60 * 1000
 // fill it for a month. Every owner commits its position with its response, so none needs what precedes a completed round.
 // While the service is paused nothing is deleted: a new partition has to find that command.
 func (o *Owner) obsoleteCommands(now int64) (offset int64) {
-	if o.tl.Progress().Paused || o.trim.offset > 0 && now-o.trim.at < commandRetention {
+	if o.tl.Progress().Paused || o.commandTrim.offset > 0 && now-o.commandTrim.at < commandRetention {
 		return 0
 	}
-	offset, o.trim.offset, o.trim.at = o.trim.offset, o.barrier.done.offset, now
+	offset, o.commandTrim.offset, o.commandTrim.at = o.commandTrim.offset, o.barrier.done.offset, now
 	return offset
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// Find returns the record that waits under an id, nil for none. Others than the owner may call it.
+// Find returns the pending record with an id, or nil. It is safe to call from any goroutine.
 func Find(db statestore.Reader, id ID) (*Entry, error) {
 	row, ok, err := db.Get(nil, idKey(id))
 	if !ok || err != nil {
 		return nil, err
 	}
 	r, err := parseID(row)
-	if err != nil || r.result != Waits {
+	if err != nil || r.result != Pending {
 		return nil, err
 	}
 	key := entryKey(r.key)
@@ -25,8 +25,8 @@ func Find(db statestore.Reader, id ID) (*Entry, error) {
 	return &e, err
 }
 
-// Between walks the records from a key on that are due before a time, in order. Others than the owner may call it.
-// Their bytes are valid until the walk goes on.
+// Between iterates in order over the records from a key on that are due before to. It is safe to call from any
+// goroutine. An entry's Data is valid only until the next iteration.
 func Between(db statestore.Reader, from Key, to int64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		if from.Due >= to {

@@ -12,11 +12,11 @@ import (
 	"github.com/weirstream/weir/statestore/pebble"
 )
 
-var pending = flag.Int("pending", 100_000, "how many records wait in TestManyWait")
+var numPending = flag.Int("pending", 100_000, "number of pending records in TestManyPendingRecords")
 
-// TestManyWait lets many records wait, sends those of a second, and says what memory that takes. With -pending 10000000 it has
-// to be at most 150 MB.
-func TestManyWait(t *testing.T) {
+// TestManyPendingRecords ingests many records, sends the first minute's worth, and logs the memory use. With
+// -pending 10000000 that should be at most 150 MB.
+func TestManyPendingRecords(t *testing.T) {
 	db, err := pebble.New(pebble.Options{CacheBytes: 32 << 20}).Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -31,14 +31,14 @@ func TestManyWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	const month, start = 30 * 86_400_000, 1_700_000_000_000
-	began, data := time.Now(), make([]byte, 16)
-	for taken := 0; taken < *pending; {
-		some := make([]Entry, 0, 5000)
-		for len(some) < cap(some) {
-			some = append(some, Entry{Key: Key{Due: start + rand.Int64N(month), Log: 1, Offset: int64(taken)}, Written: start, Data: data})
-			taken++
+	started, data := time.Now(), make([]byte, 16)
+	for ingested := 0; ingested < *numPending; {
+		entries := make([]Entry, 0, 5000)
+		for len(entries) < cap(entries) {
+			entries = append(entries, Entry{Key: Key{Due: start + rand.Int64N(month), Log: 1, Offset: int64(ingested)}, Written: start, Data: data})
+			ingested++
 		}
-		s, err := tl.Take(start, some, map[uint32]Log{1: {Topic: "delay-7d", Next: int64(taken)}})
+		s, err := tl.Ingest(start, entries, map[uint32]Log{1: {Topic: "delay-7d", Next: int64(ingested)}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestManyWait(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	took, sent := time.Since(began), 0
+	elapsed, sent := time.Since(started), 0
 	for until := int64(start + 60_000); ; sent++ {
 		s, err := tl.Fire(until, 5000, 1<<20)
 		if err != nil {
@@ -59,22 +59,22 @@ func TestManyWait(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n, _ := tl.Waiting(1); n < int64(*pending)*9/10 {
-		t.Errorf("%d of %d records still wait after a minute of a month", n, *pending)
+	if n, _ := tl.Waiting(1); n < int64(*numPending)*9/10 {
+		t.Errorf("%d of %d records still wait after a minute of a month", n, *numPending)
 	}
 	text, err := os.ReadFile("/proc/self/status")
 	if err != nil {
-		t.Skip("this machine does not tell the memory of a process")
+		t.Skip("/proc/self/status is not available")
 	}
 	for line := range strings.Lines(string(text)) {
 		if strings.HasPrefix(line, "VmRSS") || strings.HasPrefix(line, "VmHWM") {
-			t.Logf("%d records wait, taken in %s: %s", *pending, took.Round(time.Millisecond), strings.TrimSpace(line))
+			t.Logf("%d pending records, ingested in %s: %s", *numPending, elapsed.Round(time.Millisecond), strings.TrimSpace(line))
 		}
 	}
 }
 
-// TestAllAtOnce has a million records due in the same millisecond. They leave in their order, some at a time.
-func TestAllAtOnce(t *testing.T) {
+// TestRecordsDueTogetherKeepTheirOrder makes up to a million records due in one millisecond, and sends them in batches.
+func TestRecordsDueTogetherKeepTheirOrder(t *testing.T) {
 	const due = 1_700_000_000_000
 	n := testkit.Size[int64](100_000, 200_000, 1_000_000)
 	db, err := pebble.New(pebble.Options{CacheBytes: 64 << 20}).Open(t.TempDir())
@@ -91,11 +91,11 @@ func TestAllAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	for at := int64(0); at < n; at += 50_000 {
-		some := make([]Entry, 50_000)
-		for i := range some {
-			some[i] = Entry{Key: Key{Due: due, Log: 1, Offset: at + int64(i)}}
+		entries := make([]Entry, 50_000)
+		for i := range entries {
+			entries[i] = Entry{Key: Key{Due: due, Log: 1, Offset: at + int64(i)}}
 		}
-		s, err := tl.Take(due-1, some, map[uint32]Log{1: {Topic: "delay-1min", Next: at + 50_000}})
+		s, err := tl.Ingest(due-1, entries, map[uint32]Log{1: {Topic: "delay-1min", Next: at + 50_000}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,7 +110,7 @@ func TestAllAtOnce(t *testing.T) {
 		}
 		for _, e := range s.Send {
 			if e.Offset != next {
-				t.Fatalf("%d comes in the place of %d", e.Offset, next)
+				t.Fatalf("got offset %d, want %d", e.Offset, next)
 			}
 			next++
 		}
