@@ -136,3 +136,22 @@ func TestVerifyReadsTheListOfTiers(t *testing.T) {
 		t.Errorf("after a tier was added: %v", err)
 	}
 }
+
+// TestACancelReachesANewPartition cancels a record in a tier partition whose owner is running but does not read that tier yet.
+func TestACancelReachesANewPartition(t *testing.T) {
+	b := newFixture(t)
+	s, _ := b.serve(Config{})
+	b.resize("delay-1h", 5)
+	b.writer()("delay-1h", 4, "", "owner 4 runs", "delay.id", "first", "delay.ms", "0")
+	b.writer()("delay-1min", 0, "", "replanned", "delay.id", "second", "delay.ms", "0")
+	b.expect("owner 4 runs", "replanned")
+	b.resize("delay-1d", 5)
+	write := b.writer()
+	write("delay-1d", 4, "", "cancelled", "delay.id", "x")
+	write("delay-1min", 0, "", "", "delay.id", "x", "delay.op", "cancel")
+	callAPI(t, s, "GET", "/delay", "") // afterwards the cancel has been forwarded
+	callAPI(t, s, "GET", "/delay", "") // afterwards it has been applied
+	if status, text := callAPI(t, s, "POST", "/delay/messages/x/fire", ""); status != 409 {
+		t.Errorf("the cancel was lost: %d %s", status, text)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -207,12 +208,28 @@ func (o *Owner) findEnds(ctx context.Context, commands *commandBatch) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
-	var err error
-	if commands.ends, err = o.ends(ctx, commands.stable); err != nil {
+	err := o.verifyBefore(ctx, commands)
+	if err == nil {
+		commands.ends, err = o.ends(ctx, commands.stable)
+	}
+	if err != nil {
 		o.endsRetry = o.Clock.Now().Add(endsBackoff)
 		o.Log.Warn("commands wait for a tier; retrying", slog.Int("partition", int(o.Partition)), slog.Any("error", err))
 	}
 	return err == nil
+}
+
+// verifyBefore returns an error if a batch changes a record by id and this owner's layout is outdated. The record may be in a
+// tier that the owner does not read yet, so the command would miss it. The service then replaces the owner, and the
+// successor reads the command again.
+func (o *Owner) verifyBefore(ctx context.Context, batch *commandBatch) error {
+	changesRecord := func(c Command) bool {
+		return c.Op == delayformat.Cancel || c.Op == delayformat.Move || c.Op == delayformat.Fire
+	}
+	if o.Verify == nil || !slices.ContainsFunc(batch.commands, changesRecord) {
+		return nil
+	}
+	return o.Verify(ctx, o.Layout)
 }
 
 // ends returns this partition's high watermark in each tier, or its last stable offset if stable is set. It queries no
