@@ -1,5 +1,5 @@
-// Package kafka is a Kafka as Weir's own programs see it: how to reach one, and what
-// they do there beside plain producing and consuming. Records are those of franz-go.
+// Package kafka holds the client code that Weir's components share, on top of franz-go: connection settings,
+// transactions, offset commits, topic creation and compacted-topic readers.
 package kafka
 
 import (
@@ -12,19 +12,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Cluster says how a Kafka is reached. Each client that a program makes is made of one.
+// Cluster holds the connection settings from which a program creates all its clients.
 type Cluster struct {
 	Brokers  []string
 	ClientID string
 	Logger   *slog.Logger
-	Options  []kgo.Opt // TLS, SASL and what else all clients share
+	Options  []kgo.Opt // options for all clients, such as TLS and SASL
 }
 
-// Client makes a client, which connects at its first request. ctx carries values and
-// ends the client.
+// Client creates a client, which connects on its first request. Canceling ctx stops the client.
 func (c Cluster) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	if len(c.Brokers) == 0 {
-		return nil, errors.New("no broker is named; set bootstrap.servers")
+		return nil, errors.New("no brokers are configured; set bootstrap.servers")
 	}
 	seeds := make([]string, len(c.Brokers))
 	for i, broker := range c.Brokers {
@@ -41,7 +40,7 @@ func (c Cluster) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	return cl, nil
 }
 
-// hostPort drops the name of a listener, as in PLAINTEXT://host:9092, which Java's clients accept and ignore.
+// hostPort strips a listener name, as in PLAINTEXT://host:9092, which Java clients accept and ignore.
 func hostPort(broker string) string {
 	if _, address, ok := strings.Cut(broker, "://"); ok {
 		broker = address
@@ -49,9 +48,8 @@ func hostPort(broker string) string {
 	return strings.TrimSpace(broker)
 }
 
-// FromProperties returns the cluster that Kafka's client properties describe:
-// bootstrap.servers, client.id, security.protocol, sasl.* and ssl.*. Other properties are
-// the business of others. read reads the files that they name.
+// FromProperties builds a Cluster from Kafka client properties: bootstrap.servers, client.id, security.protocol,
+// sasl.* and ssl.*. It ignores other properties. read loads the files that they name.
 func FromProperties(properties map[string]string, read func(name string) ([]byte, error)) (Cluster, error) {
 	p := props{properties, read}
 	c := Cluster{ClientID: p.get("client.id")}

@@ -44,7 +44,7 @@ func TestJAAS(t *testing.T) {
 	}
 }
 
-func TestPropertiesThatMakeNoSense(t *testing.T) {
+func TestInvalidProperties(t *testing.T) {
 	for text, want := range map[string]string{
 		"security.protocol=TLS":                                 "want one of PLAINTEXT",
 		"security.protocol=SASL_SSL":                            "sasl.mechanism",
@@ -83,14 +83,16 @@ func (a *authority) sign(name string) (*x509.Certificate, *ecdsa.PrivateKey) {
 		a.t.Fatal(err)
 	}
 	c := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		DNSNames: []string{name}, BasicConstraintsValid: true, IsCA: a.cert == nil, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour),
+		NotAfter: time.Now().Add(time.Hour),
+		DNSNames: []string{name}, BasicConstraintsValid: true, IsCA: a.cert == nil,
+		KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
 	}
-	by, with := a.cert, a.key
-	if by == nil {
-		by, with = c, key
+	parent, parentKey := a.cert, a.key
+	if parent == nil {
+		parent, parentKey = c, key
 	}
-	der, err := x509.CreateCertificate(rand.Reader, c, by, &key.PublicKey, with)
+	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, parentKey)
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -101,7 +103,7 @@ func (a *authority) sign(name string) (*x509.Certificate, *ecdsa.PrivateKey) {
 	return signed, key
 }
 
-// stores are the files that Java clients have, in each of their forms.
+// stores returns a trust store and a key store in each format that Java clients use.
 func stores(t *testing.T, ca, own *x509.Certificate, key *ecdsa.PrivateKey) map[string][]byte {
 	t.Helper()
 	raw, err := x509.MarshalPKCS8PrivateKey(key)
@@ -134,13 +136,15 @@ func stores(t *testing.T, ca, own *x509.Certificate, key *ecdsa.PrivateKey) map[
 			return s.SetTrustedCertificateEntry("ca", keystore.TrustedCertificateEntry{CreationTime: time.Now(), Certificate: certificate(ca)})
 		}),
 		"own.jks": jks(func(s *keystore.KeyStore) error {
-			return s.SetPrivateKeyEntry("own", keystore.PrivateKeyEntry{CreationTime: time.Now(), PrivateKey: raw, CertificateChain: []keystore.Certificate{certificate(own)}}, []byte("changeit"))
+			return s.SetPrivateKeyEntry("own", keystore.PrivateKeyEntry{
+				CreationTime: time.Now(), PrivateKey: raw, CertificateChain: []keystore.Certificate{certificate(own)},
+			}, []byte("changeit"))
 		}),
 	}
 }
 
-// TestStoresOfEveryForm shakes hands with a server that wants a certificate.
-func TestStoresOfEveryForm(t *testing.T) {
+// TestAllStoreFormats performs a handshake with a server that requires a client certificate.
+func TestAllStoreFormats(t *testing.T) {
 	a := &authority{t: t}
 	a.cert, a.key = a.sign("ca")
 	server, serverKey := a.sign("broker.example")
@@ -149,7 +153,8 @@ func TestStoresOfEveryForm(t *testing.T) {
 	trusted.AddCert(a.cert)
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	s.TLS = &tls.Config{
-		Certificates: []tls.Certificate{{Certificate: [][]byte{server.Raw}, PrivateKey: serverKey}}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: trusted,
+		Certificates: []tls.Certificate{{Certificate: [][]byte{server.Raw}, PrivateKey: serverKey}},
+		ClientAuth:   tls.RequireAndVerifyClientCert, ClientCAs: trusted,
 	}
 	s.StartTLS()
 	defer s.Close()
@@ -159,7 +164,7 @@ func TestStoresOfEveryForm(t *testing.T) {
 			"ssl.truststore.location": "trust." + form, "ssl.truststore.password": "changeit",
 			"ssl.keystore.location": "own." + form, "ssl.keystore.password": "changeit",
 		}
-		shake := func(name string) error {
+		handshake := func(name string) error {
 			c, err := props{values, func(name string) ([]byte, error) { return files[name], nil }}.tls()
 			if err != nil {
 				return err
@@ -171,48 +176,49 @@ func TestStoresOfEveryForm(t *testing.T) {
 			}
 			_, err = conn.Write([]byte("GET / HTTP/1.0\r\n\r\n"))
 			if err == nil {
-				_, err = conn.Read(make([]byte, 1)) // the server refuses a client after the handshake
+				_, err = conn.Read(make([]byte, 1)) // the server rejects a client only after the handshake
 			}
 			return errors.Join(err, conn.Close())
 		}
-		if err := shake("broker.example"); err != nil {
+		if err := handshake("broker.example"); err != nil {
 			t.Errorf("%s: %v", form, err)
 		}
-		if err := shake("other.example"); err == nil {
+		if err := handshake("other.example"); err == nil {
 			t.Errorf("%s: another name was trusted", form)
 		}
 		values["ssl.endpoint.identification.algorithm"] = ""
-		if err := shake("other.example"); err != nil {
+		if err := handshake("other.example"); err != nil {
 			t.Errorf("%s: a name that is not checked: %v", form, err)
 		}
 		values["ssl.truststore.password"], values["ssl.keystore.password"] = "wrong", "wrong"
-		if err := shake("broker.example"); form != "pem" && err == nil {
+		if err := handshake("broker.example"); form != "pem" && err == nil {
 			t.Errorf("%s: opened with a wrong password", form)
 		}
 	}
 }
 
-func TestTokensAreKeptForMostOfTheirLife(t *testing.T) {
-	asked := 0
+func TestTokensAreCached(t *testing.T) {
+	requests := 0
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked++
-		if id, secret, ok := r.BasicAuth(); !ok || id != "me" || secret != "secret" || r.FormValue("grant_type") != "client_credentials" || r.FormValue("scope") != "kafka" {
+		requests++
+		if id, secret, ok := r.BasicAuth(); !ok || id != "me" || secret != "secret" || r.FormValue("grant_type") != "client_credentials" ||
+			r.FormValue("scope") != "kafka" {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
 		_, _ = w.Write([]byte(`{"access_token":"abc","expires_in":3600}`))
 	}))
 	defer s.Close()
-	given := &tokens{endpoint: s.URL, id: "me", secret: "secret", scope: "kafka", client: s.Client()}
+	source := &tokenSource{endpoint: s.URL, id: "me", secret: "secret", scope: "kafka", client: s.Client()}
 	for range 3 {
-		if got, err := given.get(context.Background()); err != nil || got.Token != "abc" {
+		if got, err := source.get(context.Background()); err != nil || got.Token != "abc" {
 			t.Fatal(got, err)
 		}
 	}
-	if asked != 1 {
-		t.Errorf("asked %d times", asked)
+	if requests != 1 {
+		t.Errorf("%d token requests, want 1", requests)
 	}
-	wrong := &tokens{endpoint: s.URL, id: "me", secret: "wrong", client: s.Client()}
+	wrong := &tokenSource{endpoint: s.URL, id: "me", secret: "wrong", client: s.Client()}
 	if _, err := wrong.get(context.Background()); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Errorf("a wrong secret: %v", err)
 	}

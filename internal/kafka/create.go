@@ -29,7 +29,7 @@ func Exists(t *kmsg.MetadataResponseTopic) bool {
 	return t.ErrorCode == 0 || t.ErrorCode == kerr.LeaderNotAvailable.Code
 }
 
-// hasTopic reports whether a topic exists, as far as the client may know.
+// hasTopic reports whether a topic exists and the client is authorized to describe it.
 func hasTopic(ctx context.Context, cl *kgo.Client, name string) (bool, error) {
 	found, err := DescribeTopics(ctx, cl, []string{name})
 	if err != nil {
@@ -38,8 +38,8 @@ func hasTopic(ctx context.Context, cl *kgo.Client, name string) (bool, error) {
 	return len(found) == 1 && Exists(&found[0]), nil
 }
 
-// EnsureTopic creates a topic unless it exists, and reports whether it did. It asks first, because Kafka checks the right
-// to create a topic before it checks whether the topic exists.
+// EnsureTopic creates a topic unless it exists, and reports whether it did. It checks for the topic first, because
+// Kafka checks the Create ACL before it checks whether the topic exists.
 func EnsureTopic(ctx context.Context, cl *kgo.Client, t Topic) (created bool, err error) {
 	if exists, err := hasTopic(ctx, cl, t.Name); exists || err != nil {
 		return false, err
@@ -56,8 +56,8 @@ func EnsureTopic(ctx context.Context, cl *kgo.Client, t Topic) (created bool, er
 	return false, fmt.Errorf("create topic %s: %w", t.Name, err)
 }
 
-// awaitTopic waits a while until a broker knows a topic that the controller has. Asking also replaces what the client has
-// cached, which is that the topic is missing.
+// awaitTopic waits briefly for a new topic to appear in a broker's metadata. The request also refreshes the client's
+// cache, which still lists the topic as missing.
 func awaitTopic(ctx context.Context, cl *kgo.Client, name string) error {
 	const maxAttempts = 9 // about 2.5 seconds
 	backoff := env.Backoff{Min: 10 * time.Millisecond, Max: 2 * time.Second}
@@ -71,9 +71,9 @@ func awaitTopic(ctx context.Context, cl *kgo.Client, name string) error {
 	}
 }
 
-// MaxReplicas returns wanted, or the size of the cluster if that is less. Brokers that are down count too, so that a topic that
-// is created during an outage does not keep too few replicas for good. Brokers that have never registered, and fenced brokers before
-// Kafka 4.0, are not listed; for those, default.replication.factor tells how many there are at least.
+// MaxReplicas returns wanted, or the size of the cluster if that is smaller. Brokers that are down count too, so that a
+// topic created during an outage is not permanently left with too few replicas. Brokers that have never registered,
+// and fenced brokers before Kafka 4.0, are not listed; default.replication.factor gives a lower bound for that case.
 func MaxReplicas(ctx context.Context, cl *kgo.Client, wanted int16) (int16, error) {
 	if wanted <= 1 {
 		return wanted, nil
@@ -88,10 +88,10 @@ func MaxReplicas(ctx context.Context, cl *kgo.Client, wanted int16) (int16, erro
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
-	if resp, err := req.RequestWith(ctx, cl); err == nil { // not every Kafka has the request
+	if resp, err := req.RequestWith(ctx, cl); err == nil { // not all brokers support this request
 		size = max(size, len(resp.Brokers))
 	}
-	configs, _ := kadm.NewClient(cl).DescribeBrokerConfigs(ctx, live.Brokers[0].NodeID) // the client needs no right to this
+	configs, _ := kadm.NewClient(cl).DescribeBrokerConfigs(ctx, live.Brokers[0].NodeID) // optional: the client may lack the ACL
 	for _, broker := range configs {
 		for _, c := range broker.Configs {
 			if n, err := strconv.Atoi(c.MaybeValue()); c.Key == "default.replication.factor" && err == nil {

@@ -29,13 +29,13 @@ func oneBroker(t *testing.T) (*kfake.Cluster, *kgo.Client) {
 	return fake, cl
 }
 
-func TestATopicThatExistsNeedsNoRightToCreateIt(t *testing.T) {
+func TestExistingTopicNeedsNoCreateACL(t *testing.T) {
 	fake, cl := oneBroker(t)
 	if created, err := EnsureTopic(t.Context(), cl, Topic{Name: "new", Partitions: 1, Replicas: 1}); !created || err != nil {
 		t.Fatal(created, err)
 	}
 	if topics, err := kadm.NewClient(cl).ListTopics(t.Context(), "new"); err != nil || !topics.Has("new") {
-		t.Errorf("the client still takes the topic for missing: %v", err)
+		t.Errorf("the client still caches the topic as missing: %v", err)
 	}
 	fake.ControlKey(int16(kmsg.CreateTopics), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		fake.KeepControl()

@@ -10,31 +10,32 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-// DeadLetter returns the dead letter of a record for a topic: its bytes as they came, and behind its
-// own headers those of l, also in the words of another dialect. It seals l. Its time is that of
-// the failure, so that no retention deletes it for its age.
-func DeadLetter(l *dlqheaders.DeadLetter, topic string, r *kgo.Record, also dlqheaders.Dialect) *kgo.Record {
+// DeadLetter builds the dead letter of r for topic. It keeps the key and value, and appends the headers of l, also in
+// the given dialect, to the record's own. It seals l. The timestamp is the failure time, so that retention does not
+// delete the dead letter because of the original record's age.
+func DeadLetter(l *dlqheaders.DeadLetter, topic string, r *kgo.Record, dialect dlqheaders.Dialect) *kgo.Record {
 	var random [10]byte
 	_, _ = rand.Read(random[:]) // never fails
 	l.Seal(time.Now().UnixMilli(), random)
 	own := Headers(r)
 	l.Lineage(own)
 	return &kgo.Record{
-		Topic: topic, Partition: -1, Key: r.Key, Value: r.Value, Headers: RecordHeaders(l.Append(own, also)), Timestamp: time.UnixMilli(l.LastFailedAt),
+		Topic: topic, Partition: -1, Key: r.Key, Value: r.Value, Headers: RecordHeaders(l.Append(own, dialect)),
+		Timestamp: time.UnixMilli(l.LastFailedAt),
 	}
 }
 
-// DeadLetterWithin is [DeadLetter] for a topic or producer whose batches may have at most limit bytes. Where the letter would be larger,
-// the record's value is truncated; if that is not enough, its headers are dropped, and then its key is truncated.
-// [dlqheaders.DeadLetter.Truncated] names those parts, which keeps the letter from being replayed.
-func DeadLetterWithin(l *dlqheaders.DeadLetter, topic string, r *kgo.Record, also dlqheaders.Dialect, limit int) *kgo.Record {
-	out := DeadLetter(l, topic, r, also)
+// DeadLetterWithin is [DeadLetter] for a topic or producer that limits batches to limit bytes. If the dead letter is too
+// large, the value is truncated; if that is not enough, the headers are dropped, and then the key is truncated.
+// [dlqheaders.DeadLetter.Truncated] names those parts, which prevents a replay.
+func DeadLetterWithin(l *dlqheaders.DeadLetter, topic string, r *kgo.Record, dialect dlqheaders.Dialect, limit int) *kgo.Record {
+	out := DeadLetter(l, topic, r, dialect)
 	if Size(out) <= limit {
 		return out
 	}
 	own := Headers(r)
 	fits := func() bool {
-		out.Headers = RecordHeaders(l.Append(slices.Clip(own), also))
+		out.Headers = RecordHeaders(l.Append(slices.Clip(own), dialect))
 		return Size(out) <= limit
 	}
 	// truncate keeps the start of a part, by which people can recognize the record.
@@ -42,31 +43,31 @@ func DeadLetterWithin(l *dlqheaders.DeadLetter, topic string, r *kgo.Record, als
 		if len(*bytes) > 0 && !fits() {
 			l.Truncated = l.Truncated.With(part)
 			fits()
-			*bytes = (*bytes)[:min(max(len(*bytes)+limit-Size(out), 0), len(*bytes), keptOfTruncated)]
+			*bytes = (*bytes)[:min(max(len(*bytes)+limit-Size(out), 0), len(*bytes), maxTruncatedBytes)]
 		}
 	}
 	truncate(dlqheaders.Value, &out.Value)
 	if len(own) > 0 && !fits() {
 		own, l.Truncated = nil, l.Truncated.With(dlqheaders.Headers)
 	}
-	if !fits() && len(out.Key) <= shortKey { // the description is what takes the room
-		also, l.Error.Stack, l.Error.Message = dlqheaders.Weir, "", l.Error.Message[:min(len(l.Error.Message), shortKey)]
+	if !fits() && len(out.Key) <= shortKey { // the error description is what is too large
+		dialect, l.Error.Stack, l.Error.Message = dlqheaders.Weir, "", l.Error.Message[:min(len(l.Error.Message), shortKey)]
 	}
 	truncate(dlqheaders.Key, &out.Key)
 	if !fits() {
-		also, l.Error = dlqheaders.Weir, dlqheaders.Error{}
+		dialect, l.Error = dlqheaders.Weir, dlqheaders.Error{}
 		fits()
 	}
 	return out
 }
 
 const (
-	keptOfTruncated = 16 << 10
-	shortKey        = 128
+	maxTruncatedBytes = 16 << 10
+	shortKey          = 128
 )
 
-// OriginalRecord returns a record of a retry topic as it first came: with the place, the time and the headers
-// of its origin. One that names no origin is returned as it is.
+// OriginalRecord restores the original topic, partition, offset, timestamp and headers of a record from a retry topic.
+// A record without origin headers is returned unchanged.
 func OriginalRecord(r *kgo.Record) *kgo.Record {
 	headers := Headers(r)
 	l, _, _ := dlqheaders.Read(headers)
@@ -82,7 +83,7 @@ func OriginalRecord(r *kgo.Record) *kgo.Record {
 	return &first
 }
 
-// Headers returns the headers of a record as letters have them. The values are shared.
+// Headers converts a record's headers to dlqheaders.Header. The values are shared.
 func Headers(r *kgo.Record) []dlqheaders.Header {
 	headers := make([]dlqheaders.Header, len(r.Headers))
 	for i, h := range r.Headers {
@@ -91,7 +92,7 @@ func Headers(r *kgo.Record) []dlqheaders.Header {
 	return headers
 }
 
-// RecordHeaders is the other way round.
+// RecordHeaders is the inverse of [Headers].
 func RecordHeaders(headers []dlqheaders.Header) []kgo.RecordHeader {
 	out := make([]kgo.RecordHeader, len(headers))
 	for i, h := range headers {

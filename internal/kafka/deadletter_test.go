@@ -12,13 +12,15 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-func TestLettersFitTheirLimitAndNameWhatIsMissing(t *testing.T) {
+func TestDeadLettersFitLimitAndNameTruncatedParts(t *testing.T) {
 	t.Parallel()
 	random, data := rand.New(rand.NewPCG(1, 2)), bytes.Repeat([]byte("x"), 1<<17)
 	some := func() []byte { return data[:random.IntN(1<<random.IntN(18))] }
 	for range 3000 {
 		r := &kgo.Record{Key: some(), Value: some(), Headers: []kgo.RecordHeader{{Key: "own", Value: some()}}}
-		l := dlqheaders.DeadLetter{Origin: dlqheaders.Origin{Topic: "orders"}, Component: "copy", Error: dlqheaders.Error{Message: string(some())}}
+		l := dlqheaders.DeadLetter{
+			Origin: dlqheaders.Origin{Topic: "orders"}, Component: "copy", Error: dlqheaders.Error{Message: string(some())},
+		}
 		whole, limit := l, 512+len(some())
 		out := DeadLetterWithin(&l, "letters", r, dlqheaders.Connect, limit)
 		read, _, _ := dlqheaders.Read(Headers(out))
@@ -28,7 +30,7 @@ func TestLettersFitTheirLimitAndNameWhatIsMissing(t *testing.T) {
 			dlqheaders.Headers: out.Headers[0].Key == "own",
 		} {
 			if intact == strings.Contains(string(read.Truncated), string(part)) {
-				errs = append(errs, errors.New("the mark is wrong about the "+string(part)))
+				errs = append(errs, errors.New("Truncated is wrong about the "+string(part)))
 			}
 		}
 		if Size(out) > limit || read.Origin.Topic != "orders" {

@@ -6,10 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// IsFatal says that an answer stays the same however often a program asks: somebody has to change the
-// program, its rights or the cluster.
+// IsFatal reports whether err is permanent: retrying cannot succeed until the program, its ACLs or the cluster change.
 func IsFatal(err error) bool {
-	for _, final := range []*kerr.Error{
+	for _, permanent := range []*kerr.Error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 		kerr.TransactionalIDAuthorizationFailed, kerr.InvalidTransactionTimeout,
 		kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.UnsupportedVersion,
@@ -19,15 +18,14 @@ func IsFatal(err error) bool {
 		kerr.OffsetMetadataTooLarge, kerr.GroupMaxSizeReached, kerr.PolicyViolation,
 		kerr.UnsupportedForMessageFormat, kerr.InvalidConfig, kerr.InvalidReplicationFactor, kerr.InvalidPartitions,
 	} {
-		if errors.Is(err, final) {
+		if errors.Is(err, permanent) {
 			return true
 		}
 	}
 	return false
 }
 
-// IsRetriable says that a commit may succeed in a moment, with the generation that the member of the
-// group has by then.
+// IsRetriable reports whether a failed commit may succeed shortly, possibly in the member's next generation.
 func IsRetriable(err error) bool {
 	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || kerr.IsRetriable(err)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Fence ends whatever producers have these transactional ids: none of them can commit
-// anything from then on, and what they had open is aborted.
+// Fence fences all producers with these transactional IDs. They can no longer commit, and their open transactions are
+// aborted.
 func Fence(ctx context.Context, c Cluster, timeout time.Duration, ids ...string) error {
 	for _, id := range ids {
 		cl, err := c.Client(context.WithoutCancel(ctx), kgo.TransactionalID(id), kgo.TransactionTimeout(timeout))
@@ -28,9 +28,11 @@ func Fence(ctx context.Context, c Cluster, timeout time.Duration, ids ...string)
 	return nil
 }
 
-// WithTxnTimeout calls open with a transaction timeout, and returns that timeout. If the broker refuses it, open is called again with
-// the longest one that the broker allows.
-func WithTxnTimeout(ctx context.Context, c Cluster, id string, timeout time.Duration, open func(time.Duration) error) (time.Duration, error) {
+// WithTxnTimeout calls open with a transaction timeout, and returns the timeout used. If the broker rejects it, open is
+// called again with the broker's maximum.
+func WithTxnTimeout(
+	ctx context.Context, c Cluster, id string, timeout time.Duration, open func(time.Duration) error,
+) (time.Duration, error) {
 	err := open(timeout)
 	if !errors.Is(err, kerr.InvalidTransactionTimeout) {
 		return timeout, err
@@ -44,21 +46,21 @@ func WithTxnTimeout(ctx context.Context, c Cluster, id string, timeout time.Dura
 // MaxTxnTimeout returns the broker's transaction.max.timeout.ms, in whole seconds. It searches by initializing the
 // producer, which fences the id: reading the setting would need an ACL on the cluster.
 func MaxTxnTimeout(ctx context.Context, c Cluster, id string) (time.Duration, error) {
-	const usual = 15 * time.Minute
-	allowed, refused := time.Second, math.MaxInt32*time.Millisecond
-	for try := usual; refused-allowed > time.Second; {
-		switch err := Fence(ctx, c, try, id); {
+	const kafkaDefault = 15 * time.Minute
+	allowed, rejected := time.Second, math.MaxInt32*time.Millisecond
+	for candidate := kafkaDefault; rejected-allowed > time.Second; {
+		switch err := Fence(ctx, c, candidate, id); {
 		case errors.Is(err, kerr.InvalidTransactionTimeout):
-			refused = try
+			rejected = candidate
 		case err != nil:
 			return 0, err
 		default:
-			allowed = try
+			allowed = candidate
 		}
-		if try == usual && allowed == usual {
-			try += time.Second
+		if candidate == kafkaDefault && allowed == kafkaDefault {
+			candidate += time.Second
 		} else {
-			try = max(((allowed + refused) / 2).Truncate(time.Second), allowed+time.Second)
+			candidate = max(((allowed + rejected) / 2).Truncate(time.Second), allowed+time.Second)
 		}
 	}
 	return allowed, nil

@@ -15,7 +15,7 @@ type LogID struct {
 	Topic   string // empty if the broker has no topic ids
 }
 
-// TopicID writes the id of a topic as Kafka's tools print it, and the zero id as "".
+// TopicID formats a topic ID as Kafka's tools print it, and the zero ID as "".
 func TopicID(id [16]byte) string {
 	if id == [16]byte{} {
 		return ""
@@ -35,9 +35,9 @@ func ParseLogID(text string) LogID {
 	return LogID{Cluster: text[:at], Topic: text[at+1:]}
 }
 
-// LogIDs returns the ids of those topics that the broker knows now.
+// LogIDs returns the IDs of those topics that the broker currently knows.
 func LogIDs(ctx context.Context, cl *kgo.Client, topics []string) (map[string]LogID, error) {
-	resp, err := metadata(ctx, cl, append([]string{}, topics...)) // nil would ask for all
+	resp, err := metadata(ctx, cl, append([]string{}, topics...)) // nil would request all topics
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ func parseJAAS(text string) (map[string]string, error) {
 	if s.skipSpace(); s.rest == "" {
 		return options, nil
 	}
-	bad := errors.New(`sasl.jaas.config: want MODULE required username="..." password="...";`) // without the text: it has a password
+	bad := errors.New(`sasl.jaas.config: want MODULE required username="..." password="...";`) // omits the text, which contains a password
 	if module, flag := s.word("=;"), s.word("=;"); module == "" || flag == "" {
 		return nil, bad
 	}

@@ -8,14 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// logger hands the messages of a client on: its errors and warnings, the rest for
-// debugging.
+// logger adapts slog to kgo.Logger. Client errors and warnings are logged as warnings, and the rest at debug level.
 type logger struct {
 	log   *slog.Logger
 	debug bool
 }
 
-// newLogger makes a client write to log.
+// newLogger returns a kgo.Logger that writes to log.
 func newLogger(ctx context.Context, log *slog.Logger) kgo.Logger {
 	return logger{log, log.Enabled(ctx, slog.LevelDebug)}
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 )
 
-// tokens returns the source of the tokens that sasl.oauthbearer.token.endpoint.url issues for a client's id and secret. login
-// has the options of sasl.jaas.config, over which the properties of the same meaning win.
-func (p props) tokens(login map[string]string) (*tokens, error) {
+// tokenSource returns a source of the tokens that sasl.oauthbearer.token.endpoint.url issues for a client ID and secret.
+// login holds the options of sasl.jaas.config; equivalent properties take precedence over them.
+func (p props) tokenSource(login map[string]string) (*tokenSource, error) {
 	const prefix = "sasl.oauthbearer."
 	first := func(property, option string) string {
 		return cmp.Or(p.get(prefix+property), p.get(option), login[option], login[prefix+property])
 	}
-	t := &tokens{
+	t := &tokenSource{
 		endpoint: p.get(prefix + "token.endpoint.url"), scope: first("scope", "scope"),
 		id: first("client.credentials.client.id", "clientId"), secret: first("client.credentials.client.secret", "clientSecret"),
 		extensions: map[string]string{},
@@ -41,7 +41,7 @@ func (p props) tokens(login map[string]string) (*tokens, error) {
 			t.extensions[extension] = value
 		}
 	}
-	config, err := props{login, p.read}.tls() // as in Java, the endpoint does not use the stores that are for the brokers
+	config, err := props{login, p.read}.tls() // as in Java, the endpoint does not use the brokers' trust and key stores
 	if err != nil {
 		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
 	}
@@ -59,24 +59,24 @@ func (p props) loginTimeout(name string) time.Duration {
 	return 10 * time.Second
 }
 
-// tokens fetches a token and keeps it for most of its lifetime.
-type tokens struct {
+// tokenSource fetches a token and caches it for most of its lifetime.
+type tokenSource struct {
 	endpoint, id, secret, scope string
 	extensions                  map[string]string
 	client                      *http.Client
 
-	mu    sync.Mutex
-	token string
-	until time.Time
+	mu     sync.Mutex
+	token  string
+	expiry time.Time
 }
 
-// longestToken bounds the response of a token endpoint.
-const longestToken = 1 << 20
+// maxTokenResponse bounds the size of a token endpoint's response.
+const maxTokenResponse = 1 << 20
 
-func (t *tokens) get(ctx context.Context) (oauth.Auth, error) {
+func (t *tokenSource) get(ctx context.Context) (oauth.Auth, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.token == "" || !time.Now().Before(t.until) {
+	if t.token == "" || !time.Now().Before(t.expiry) {
 		if err := t.fetch(ctx); err != nil {
 			return oauth.Auth{}, fmt.Errorf("token endpoint: %w", err)
 		}
@@ -84,7 +84,7 @@ func (t *tokens) get(ctx context.Context) (oauth.Auth, error) {
 	return oauth.Auth{Token: t.token, Extensions: t.extensions}, nil
 }
 
-func (t *tokens) fetch(ctx context.Context) error {
+func (t *tokenSource) fetch(ctx context.Context) error {
 	form := url.Values{"grant_type": {"client_credentials"}}
 	if t.scope != "" {
 		form.Set("scope", t.scope)
@@ -105,11 +105,11 @@ func (t *tokens) fetch(ctx context.Context) error {
 		AccessToken string      `json:"access_token"`
 		ExpiresIn   json.Number `json:"expires_in"` // some servers quote it
 	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, longestToken)).Decode(&body)
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxTokenResponse)).Decode(&body)
 	if resp.StatusCode != http.StatusOK || err != nil || body.AccessToken == "" {
-		return fmt.Errorf("it answered %s without a token; check the client id and secret, and sasl.oauthbearer.header.urlencode", resp.Status)
+		return fmt.Errorf("response %s has no token; check the client id and secret, and sasl.oauthbearer.header.urlencode", resp.Status)
 	}
 	seconds, _ := body.ExpiresIn.Float64() // without it, the token is used once
-	t.token, t.until = body.AccessToken, time.Now().Add(time.Duration(seconds*0.8*float64(time.Second)))
+	t.token, t.expiry = body.AccessToken, time.Now().Add(time.Duration(seconds*0.8*float64(time.Second)))
 	return nil
 }

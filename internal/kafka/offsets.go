@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Offset is the next offset of a partition, with what its group notes beside it.
+// Offset is the next offset to read in a partition, with its commit metadata.
 type Offset struct {
 	Topic     string
 	Partition int32
@@ -18,31 +18,30 @@ type Offset struct {
 	Metadata  string
 }
 
-// CommitOffsets commits offsets of the group that cl is a member of. It returns the first
-// answer that is no success. A commit waits for a rebalance that runs, and goes out in the generation behind it, unless
-// the member does not hold the partitions any more.
-func CommitOffsets(ctx context.Context, cl *kgo.Client, offsets []Offset, holds CheckMember) error {
+// CommitOffsets commits offsets for the group that cl is a member of, and returns the first error. The commit waits for
+// a rebalance in progress and is sent in the new generation, unless check reports that the partitions were lost.
+func CommitOffsets(ctx context.Context, cl *kgo.Client, offsets []Offset, check CheckMember) error {
 	next := map[string]map[int32]kgo.EpochOffset{}
-	type place struct {
+	type topicPartition struct {
 		topic     string
 		partition int32
 	}
-	metadata := map[place]string{}
+	metadata := map[topicPartition]string{}
 	for _, o := range offsets {
 		if next[o.Topic] == nil {
 			next[o.Topic] = map[int32]kgo.EpochOffset{}
 		}
 		next[o.Topic][o.Partition] = kgo.EpochOffset{Epoch: -1, Offset: o.Next}
-		metadata[place{o.Topic, o.Partition}] = o.Metadata
+		metadata[topicPartition{o.Topic, o.Partition}] = o.Metadata
 	}
-	ctx = kgo.PreCommitFnContext(ctx, func(req *kmsg.OffsetCommitRequest) error { // which has the generation
-		if err := holds.ask(req.MemberID); err != nil {
+	ctx = kgo.PreCommitFnContext(ctx, func(req *kmsg.OffsetCommitRequest) error { // the generation is fixed by now
+		if err := check.run(req.MemberID); err != nil {
 			return err
 		}
 		for i := range req.Topics {
 			t := &req.Topics[i]
 			for j := range t.Partitions {
-				text := metadata[place{t.Topic, t.Partitions[j].Partition}]
+				text := metadata[topicPartition{t.Topic, t.Partitions[j].Partition}]
 				t.Partitions[j].Metadata = &text
 			}
 		}
@@ -64,7 +63,7 @@ func CommitOffsets(ctx context.Context, cl *kgo.Client, offsets []Offset, holds 
 	return failed
 }
 
-// CheckOffsets takes the results of a request that lists offsets, and adds the error of any partition.
+// CheckOffsets passes through the results of a ListOffsets call, and turns any partition's error into the returned error.
 func CheckOffsets(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	if err == nil {
 		err = offsets.Error()

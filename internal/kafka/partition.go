@@ -7,49 +7,47 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Partitions returns how many partitions a topic has now, or 0 if the broker does not tell. Like sending, it may create the topic.
-func (u *TxnProducer) Partitions(ctx context.Context, topic string) int32 {
+// Partitions returns a topic's current partition count, or 0 if it is unavailable. Like producing, it may auto-create the topic.
+func (p *TxnProducer) Partitions(ctx context.Context, topic string) int32 {
 	req, t := kmsg.NewPtrMetadataRequest(), kmsg.NewMetadataRequestTopic()
 	t.Topic = &topic
 	req.Topics = append(req.Topics, t)
-	req.AllowAutoTopicCreation, _ = u.cl.OptValue(kgo.AllowAutoTopicCreation).(bool)
-	resp, err := req.RequestWith(ctx, u.cl)
+	req.AllowAutoTopicCreation, _ = p.cl.OptValue(kgo.AllowAutoTopicCreation).(bool)
+	resp, err := req.RequestWith(ctx, p.cl)
 	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0 {
 		return 0
 	}
 	return int32(len(resp.Topics[0].Partitions))
 }
 
-// Partitioner sends a record to the partition that it names, and one that names none
-// (-1) where Kafka's own clients send it: by its key, or batch by batch.
-func Partitioner() kgo.Partitioner { return chosen{kgo.StickyKeyPartitioner(nil)} }
+// Partitioner returns a partitioner that honors a record's explicit partition. A record with partition -1 is assigned
+// as in Kafka's own clients: by key, or to a sticky partition per batch.
+func Partitioner() kgo.Partitioner { return explicitPartitioner{kgo.StickyKeyPartitioner(nil)} }
 
-type chosen struct{ kgo.Partitioner }
+type explicitPartitioner struct{ kgo.Partitioner }
 
 // ForTopic implements kgo.Partitioner.
-func (p chosen) ForTopic(topic string) kgo.TopicPartitioner {
-	return chosenOfTopic{p.Partitioner.ForTopic(topic)}
+func (p explicitPartitioner) ForTopic(topic string) kgo.TopicPartitioner {
+	return explicitTopicPartitioner{p.Partitioner.ForTopic(topic)}
 }
 
-type chosenOfTopic struct{ kgo.TopicPartitioner }
+type explicitTopicPartitioner struct{ kgo.TopicPartitioner }
 
 // RequiresConsistency implements kgo.TopicPartitioner.
-func (p chosenOfTopic) RequiresConsistency(r *kgo.Record) bool {
+func (p explicitTopicPartitioner) RequiresConsistency(r *kgo.Record) bool {
 	return r.Partition >= 0 || p.TopicPartitioner.RequiresConsistency(r)
 }
 
-// Partition implements kgo.TopicPartitioner. A partition that is not there makes the record
-// fail.
-func (p chosenOfTopic) Partition(r *kgo.Record, n int) int {
+// Partition implements kgo.TopicPartitioner. A record for a partition that does not exist fails.
+func (p explicitTopicPartitioner) Partition(r *kgo.Record, n int) int {
 	if r.Partition >= 0 {
 		return int(r.Partition)
 	}
 	return p.TopicPartitioner.Partition(r, n)
 }
 
-// OnNewBatch implements kgo.TopicPartitionerOnNewBatch: records without a key go to another
-// partition then.
-func (p chosenOfTopic) OnNewBatch() {
+// OnNewBatch implements kgo.TopicPartitionerOnNewBatch. It moves records without a key to another partition.
+func (p explicitTopicPartitioner) OnNewBatch() {
 	if next, ok := p.TopicPartitioner.(kgo.TopicPartitionerOnNewBatch); ok {
 		next.OnNewBatch()
 	}

@@ -60,19 +60,19 @@ func TestTrustStoresThatJavaReads(t *testing.T) {
 		"PEM with a BOM":         {"ssl.truststore.location": "bom.pem"},
 		"PEM on one line":        {"ssl.truststore.certificates": oneLine + oneLine},
 	} {
-		certs, err := props{values, func(name string) ([]byte, error) { return files[name], nil }}.trusted()
+		certs, err := props{values, func(name string) ([]byte, error) { return files[name], nil }}.trustedCerts()
 		if err != nil || len(certs) == 0 {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// inlineCertificate returns that of a server on one line.
+// inlineCertificate returns a server's certificate as PEM on one line.
 func inlineCertificate(s *httptest.Server) string {
 	return strings.ReplaceAll(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})), "\n", " ")
 }
 
-func TestTLSIsNoWeakerThanThePropertiesAsk(t *testing.T) {
+func TestTLSVersionsAndSuitesAreEnforced(t *testing.T) {
 	t.Parallel()
 	const suite = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384"
 	for _, c := range []struct {
@@ -124,7 +124,7 @@ func TestTokenRequests(t *testing.T) {
 	} {
 		values := map[string]string{"sasl.oauthbearer.token.endpoint.url": s.URL}
 		maps.Copy(values, more)
-		source, err := props{values: values}.tokens(login)
+		source, err := props{values: values}.tokenSource(login)
 		if err != nil {
 			t.Fatal(err)
 		}

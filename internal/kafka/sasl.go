@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// sasl reads who logs in, and how. Names and passwords stand in sasl.jaas.config, as
-// Java clients have them, or in sasl.username and sasl.password, as librdkafka does.
+// sasl returns the configured SASL mechanism. Credentials come from sasl.jaas.config, as in Java clients, or from
+// sasl.username and sasl.password, as in librdkafka.
 func (p props) sasl() (sasl.Mechanism, error) {
 	login, err := parseJAAS(p.get("sasl.jaas.config"))
 	if err != nil {
@@ -39,7 +39,7 @@ func (p props) sasl() (sasl.Mechanism, error) {
 	case "SCRAM-SHA-512":
 		return scram.Auth{User: user, Pass: password, IsToken: delegated}.AsSha512Mechanism(), nil
 	case "OAUTHBEARER":
-		t, err := p.tokens(login)
+		t, err := p.tokenSource(login)
 		if err != nil {
 			return nil, err
 		}

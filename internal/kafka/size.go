@@ -14,7 +14,7 @@ import (
 const (
 	// batchOverhead is the header of a record batch, with the length that precedes it in a request.
 	batchOverhead = 65
-	// requestOverhead is more than a produce request needs around one batch.
+	// requestOverhead is an upper bound on what a produce request adds to one batch.
 	requestOverhead = 1024
 )
 
@@ -29,18 +29,18 @@ func Size(r *kgo.Record) int {
 }
 
 // MaxRecordSize returns the [Size] of the largest record that the producer sends to a topic.
-func (u *TxnProducer) MaxRecordSize(topic string) int {
-	request, _ := u.cl.OptValue(kgo.BrokerMaxWriteBytes).(int32)
+func (p *TxnProducer) MaxRecordSize(topic string) int {
+	request, _ := p.cl.OptValue(kgo.BrokerMaxWriteBytes).(int32)
 	largest := request - requestOverhead
-	if batch, ok := u.cl.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32); ok {
+	if batch, ok := p.cl.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32); ok {
 		largest = min(largest, batch(topic))
 	}
 	return int(largest)
 }
 
 // CompressedSize estimates the [Size] of a record after the producer has compressed it.
-func (u *TxnProducer) CompressedSize(r *kgo.Record) int {
-	compressor, _ := u.cl.OptValue(kgo.WithCompressor).(kgo.Compressor)
+func (p *TxnProducer) CompressedSize(r *kgo.Record) int {
+	compressor, _ := p.cl.OptValue(kgo.WithCompressor).(kgo.Compressor)
 	if compressor == nil {
 		return Size(r)
 	}
@@ -56,7 +56,7 @@ func (u *TxnProducer) CompressedSize(r *kgo.Record) int {
 	return Size(r) - max(len(plain)-len(packed), 0)
 }
 
-// CheckTopic returns an error if no topic can have this name.
+// CheckTopic returns an error that wraps kerr.InvalidTopicException if name is not a valid topic name.
 func CheckTopic(name string) error {
 	if err := topicname.Check(name); err != nil {
 		return fmt.Errorf("%w: %w", kerr.InvalidTopicException, err)

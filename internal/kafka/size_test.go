@@ -40,7 +40,7 @@ func TestSizeAgreesWithTheProducer(t *testing.T) {
 	}
 }
 
-func TestNamesThatNoTopicCanHave(t *testing.T) {
+func TestInvalidTopicNames(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"", ".", "..", "a b", "ä", strings.Repeat("x", 250)} {
 		if err := CheckTopic(name); !errors.Is(err, kerr.InvalidTopicException) {

@@ -10,8 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Table reads a compacted topic from its start and keeps up with it. Only committed
-// records count.
+// Table reads a compacted topic from its start and then follows it. It sees only committed records.
 type Table struct {
 	topic string
 	cl    *kgo.Client
@@ -20,40 +19,40 @@ type Table struct {
 	stop  context.CancelFunc
 	done  chan struct{}
 
-	mu     sync.Mutex
-	next   map[int32]int64 // offset that is read next, by partition
-	moved  chan struct{}   // closed and replaced when next changes
-	failed error
+	mu       sync.Mutex
+	next     map[int32]int64 // next offset to read, by partition
+	advanced chan struct{}   // closed and replaced when next changes
+	failed   error
 }
 
-// OpenTable reads what is committed in a topic. It does not wait for open transactions: those
-// of a process that was lost stay for up to a minute. apply gets each record, in the order of
-// its partition and from one goroutine, until Close. ctx bounds the opening alone.
+// OpenTable reads the committed records of a topic. It does not wait for open transactions, because those of a crashed
+// process stay open for up to a minute. apply is called for each record, in partition order and from one goroutine,
+// until Close. ctx bounds only the initial read.
 func OpenTable(ctx context.Context, c Cluster, topic string, apply func(*kgo.Record)) (*Table, error) {
-	t, life, err := newTable(ctx, c, topic, apply)
+	t, lifetime, err := newTable(ctx, c, topic, apply)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.begin(ctx); err != nil {
+	if err := t.assignPartitions(ctx); err != nil {
 		t.stop()
 		t.cl.Close()
 		return nil, fmt.Errorf("topic %s: %w", topic, err)
 	}
-	go t.run(life)
+	go t.run(lifetime)
 	ends, err := t.adm.ListCommittedOffsets(ctx, topic)
-	if err := t.reachAll(ctx, ends, err); err != nil {
+	if err := t.awaitEnds(ctx, ends, err); err != nil {
 		t.Close()
 		return nil, err
 	}
 	return t, nil
 }
 
-// newTable returns a table that reads nothing yet, and the context of its life.
+// newTable returns a table that is not reading yet, and its lifetime context.
 func newTable(ctx context.Context, c Cluster, topic string, apply func(*kgo.Record), opts ...kgo.Opt) (*Table, context.Context, error) {
-	life, stop := context.WithCancel(context.WithoutCancel(ctx))
-	t := &Table{topic: topic, apply: apply, stop: stop, done: make(chan struct{}), next: map[int32]int64{}, moved: make(chan struct{})}
+	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
+	t := &Table{topic: topic, apply: apply, stop: stop, done: make(chan struct{}), next: map[int32]int64{}, advanced: make(chan struct{})}
 	var err error
-	t.cl, err = c.Client(life, append([]kgo.Opt{
+	t.cl, err = c.Client(lifetime, append([]kgo.Opt{
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(500 * time.Millisecond),
 	}, opts...)...)
@@ -62,11 +61,11 @@ func newTable(ctx context.Context, c Cluster, topic string, apply func(*kgo.Reco
 		return nil, nil, err
 	}
 	t.adm = kadm.NewClient(t.cl)
-	return t, life, nil
+	return t, lifetime, nil
 }
 
-// ReadPartition hands over what is committed in one partition between two offsets, in order and perhaps
-// some records behind them too. It returns when all calls of f have. An offset that the partition has lost counts as its first one.
+// ReadPartition calls f, in order, for the committed records of one partition between two offsets, and possibly for
+// some later ones. It returns after the last call of f. If from is out of range, it starts at the log start offset.
 func ReadPartition(
 	ctx context.Context, c Cluster, topic string, partition int32, from, to int64, f func(*kgo.Record), opts ...kgo.Opt,
 ) error {
@@ -74,21 +73,21 @@ func ReadPartition(
 		return nil
 	}
 	opts = append([]kgo.Opt{kgo.FetchMaxBytes(readAhead), kgo.FetchMaxPartitionBytes(readAhead)}, opts...)
-	t, life, err := newTable(ctx, c, topic, f, opts...)
+	t, lifetime, err := newTable(ctx, c, topic, f, opts...)
 	if err != nil {
 		return err
 	}
 	defer t.Close()
 	t.next[partition] = from
 	t.cl.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().At(from)}})
-	go t.run(life)
-	return t.reach(ctx, partition, to)
+	go t.run(lifetime)
+	return t.awaitOffset(ctx, partition, to)
 }
 
 // readAhead bounds the bytes that a reader of one partition has in memory.
 const readAhead = 4 << 20
 
-func (t *Table) begin(ctx context.Context) error {
+func (t *Table) assignPartitions(ctx context.Context) error {
 	starts, err := t.adm.ListStartOffsets(ctx, t.topic)
 	if err == nil {
 		err = starts.Error()
@@ -119,7 +118,7 @@ func (t *Table) run(ctx context.Context) {
 				}
 			}
 			if n := len(p.Records); n > 0 {
-				t.move(p.Partition, p.Records[n-1].Offset+1)
+				t.advance(p.Partition, p.Records[n-1].Offset+1)
 			}
 		})
 	}
@@ -130,36 +129,36 @@ func (t *Table) fail(err error) {
 	defer t.mu.Unlock()
 	if t.failed == nil {
 		t.failed = err
-		close(t.moved)
-		t.moved = make(chan struct{})
+		close(t.advanced)
+		t.advanced = make(chan struct{})
 	}
 }
 
-func (t *Table) move(partition int32, next int64) {
+func (t *Table) advance(partition int32, next int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if next > t.next[partition] {
 		t.next[partition] = next
-		close(t.moved)
-		t.moved = make(chan struct{})
+		close(t.advanced)
+		t.advanced = make(chan struct{})
 	}
 }
 
-// Refresh waits until everything is applied that was in the topic when it was called. That
-// includes transactions which had not ended: it waits for them.
+// Refresh waits until all records that were in the topic at the time of the call are applied. It also waits for
+// transactions that were open then.
 func (t *Table) Refresh(ctx context.Context) error {
 	ends, err := t.adm.ListEndOffsets(ctx, t.topic)
-	return t.reachAll(ctx, ends, err)
+	return t.awaitEnds(ctx, ends, err)
 }
 
-// AwaitCommitted waits until everything is applied that was committed when it was called.
+// AwaitCommitted waits until all records that were committed at the time of the call are applied.
 func (t *Table) AwaitCommitted(ctx context.Context) error {
 	ends, err := t.adm.ListCommittedOffsets(ctx, t.topic)
-	return t.reachAll(ctx, ends, err)
+	return t.awaitEnds(ctx, ends, err)
 }
 
-// reachAll waits until the partitions are read up to their ends.
-func (t *Table) reachAll(ctx context.Context, ends kadm.ListedOffsets, err error) error {
+// awaitEnds waits until all partitions are read up to the given end offsets.
+func (t *Table) awaitEnds(ctx context.Context, ends kadm.ListedOffsets, err error) error {
 	if err == nil {
 		err = ends.Error()
 	}
@@ -167,22 +166,22 @@ func (t *Table) reachAll(ctx context.Context, ends kadm.ListedOffsets, err error
 		return fmt.Errorf("end of %s: %w", t.topic, err)
 	}
 	for partition, end := range ends[t.topic] {
-		if err := t.reach(ctx, partition, end.Offset); err != nil {
+		if err := t.awaitOffset(ctx, partition, end.Offset); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// quiet is how long a partition may bring nothing before its tail is looked at.
-const quiet = time.Second
+// tailCheckInterval is how often a waiting reader checks for a tail without records.
+const tailCheckInterval = time.Second
 
-func (t *Table) reach(ctx context.Context, partition int32, end int64) error {
-	look := time.NewTicker(quiet)
-	defer look.Stop()
+func (t *Table) awaitOffset(ctx context.Context, partition int32, end int64) error {
+	ticker := time.NewTicker(tailCheckInterval)
+	defer ticker.Stop()
 	for {
 		t.mu.Lock()
-		next, moved, failed := t.next[partition], t.moved, t.failed
+		next, advanced, failed := t.next[partition], t.advanced, t.failed
 		t.mu.Unlock()
 		switch {
 		case failed != nil:
@@ -195,23 +194,23 @@ func (t *Table) reach(ctx context.Context, partition int32, end int64) error {
 			return fmt.Errorf("read %s-%d up to %d, at %d: %w", t.topic, partition, end, next, ctx.Err())
 		case <-t.done:
 			return fmt.Errorf("read %s: %w", t.topic, kgo.ErrClientClosed)
-		case <-moved:
-		case <-look.C:
-			if err := t.skip(ctx, partition, next); err != nil {
+		case <-advanced:
+		case <-ticker.C:
+			if err := t.skipEmptyTail(ctx, partition, next); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// skip passes over a tail without records.
-func (t *Table) skip(ctx context.Context, partition int32, next int64) error {
+// skipEmptyTail advances past a tail without records.
+func (t *Table) skipEmptyTail(ctx context.Context, partition int32, next int64) error {
 	after, err := SkipEmptyTail(ctx, t.cl, t.topic, partition, next)
-	t.move(partition, after)
+	t.advance(partition, after)
 	return err
 }
 
-// Close ends the reading.
+// Close stops reading and closes the client.
 func (t *Table) Close() {
 	t.stop()
 	<-t.done

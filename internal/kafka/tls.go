@@ -17,11 +17,11 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// tls reads whom to trust and who we are. Stores are PEM, PKCS12 or JKS; which, their
-// first bytes tell.
+// tls builds the TLS configuration from the trust store and key store. The store format (PEM, PKCS12 or JKS) is
+// detected from the content.
 func (p props) tls() (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
-	trusted, err := p.trusted()
+	trusted, err := p.trustedCerts()
 	if err != nil {
 		return nil, fmt.Errorf("ssl.truststore: %w", err)
 	}
@@ -31,7 +31,7 @@ func (p props) tls() (*tls.Config, error) {
 			c.RootCAs.AddCert(cert)
 		}
 	}
-	own, err := p.own()
+	own, err := p.keyPair()
 	if err != nil {
 		return nil, fmt.Errorf("ssl.keystore: %w", err)
 	}
@@ -39,13 +39,13 @@ func (p props) tls() (*tls.Config, error) {
 		c.Certificates = []tls.Certificate{*own}
 	}
 	if check, set := p.values["ssl.endpoint.identification.algorithm"]; set && strings.TrimSpace(check) == "" {
-		trustAnyName(c)
+		skipHostnameCheck(c)
 	}
 	p.limitVersions(c)
 	return c, p.limitSuites(c)
 }
 
-// limitVersions obeys ssl.enabled.protocols. Versions before 1.2 are never used.
+// limitVersions applies ssl.enabled.protocols. Versions before 1.2 are never used.
 func (p props) limitVersions(c *tls.Config) {
 	enabled := p.get("ssl.enabled.protocols")
 	switch v12, v13 := strings.Contains(enabled, "TLSv1.2"), strings.Contains(enabled, "TLSv1.3"); {
@@ -56,7 +56,7 @@ func (p props) limitVersions(c *tls.Config) {
 	}
 }
 
-// limitSuites obeys ssl.cipher.suites. Go does not let a client choose among the suites of TLS 1.3, so the one that the server
+// limitSuites applies ssl.cipher.suites. Go does not let a client choose among the suites of TLS 1.3, so the one that the server
 // chose is verified.
 func (p props) limitSuites(c *tls.Config) error {
 	names := strings.Fields(strings.ReplaceAll(p.get("ssl.cipher.suites"), ",", " "))
@@ -88,22 +88,21 @@ func (p props) limitSuites(c *tls.Config) error {
 	return nil
 }
 
-// trustAnyName checks who signed a certificate, but not the name in it: an empty
-// ssl.endpoint.identification.algorithm asks for that.
-func trustAnyName(c *tls.Config) {
+// skipHostnameCheck verifies the certificate chain but not the host name, as an empty
+// ssl.endpoint.identification.algorithm requires.
+func skipHostnameCheck(c *tls.Config) {
 	c.InsecureSkipVerify = true
 	c.VerifyConnection = func(s tls.ConnectionState) error {
-		between := x509.NewCertPool()
+		intermediates := x509.NewCertPool()
 		for _, cert := range s.PeerCertificates[1:] {
-			between.AddCert(cert)
+			intermediates.AddCert(cert)
 		}
-		_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: c.RootCAs, Intermediates: between})
+		_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: c.RootCAs, Intermediates: intermediates})
 		return err
 	}
 }
 
-// store returns the bytes of a store, which stand in one property or in the file that
-// another names.
+// store returns the content of a store, from the inline property or from the file that the location property names.
 func (p props) store(inline, location string) ([]byte, error) {
 	if text := p.get(inline); text != "" {
 		return inlinePEM(text), nil
@@ -125,7 +124,7 @@ func (p props) store(inline, location string) ([]byte, error) {
 	return raw, nil
 }
 
-// inlinePEM puts back the line breaks around the markers of PEM, which the continued lines of a properties file lose.
+// inlinePEM restores the line breaks around PEM markers, which continuation lines in a properties file lose.
 func inlinePEM(text string) []byte {
 	return regexp.MustCompile(`\s*(-----(?:BEGIN|END) [A-Z0-9 ]+-----)\s*`).ReplaceAll([]byte(text), []byte("\n$1\n"))
 }
@@ -133,7 +132,7 @@ func inlinePEM(text string) []byte {
 func isPEM(raw []byte) bool { return bytes.Contains(raw, []byte("-----BEGIN ")) }
 func isJKS(raw []byte) bool { return bytes.HasPrefix(raw, []byte{0xfe, 0xed, 0xfe, 0xed}) }
 
-func (p props) trusted() ([]*x509.Certificate, error) {
+func (p props) trustedCerts() ([]*x509.Certificate, error) {
 	raw, err := p.store("ssl.truststore.certificates", "ssl.truststore.location")
 	if raw == nil || err != nil {
 		return nil, err
@@ -153,21 +152,21 @@ func (p props) trusted() ([]*x509.Certificate, error) {
 			certs = append(certs, cert)
 		}
 	case isJKS(raw):
-		certs, err = trustedOfJKS(raw, password)
+		certs, err = jksTrustedCerts(raw, password)
 	default:
-		certs, err = trustedOfPKCS12(raw, password)
+		certs, err = pkcs12TrustedCerts(raw, password)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len(certs) == 0 {
-		return nil, errors.New("there is no certificate in it")
+		return nil, errors.New("the store contains no certificate")
 	}
 	return certs, nil
 }
 
-// trustedOfJKS also trusts the certificates of the store's own keys, as Java does.
-func trustedOfJKS(raw []byte, password string) (certs []*x509.Certificate, err error) {
+// jksTrustedCerts also trusts the certificates of the store's own keys, as Java does.
+func jksTrustedCerts(raw []byte, password string) (certs []*x509.Certificate, err error) {
 	store, err := openJKS(raw, password)
 	if err != nil {
 		return nil, err
@@ -188,8 +187,8 @@ func trustedOfJKS(raw []byte, password string) (certs []*x509.Certificate, err e
 	return certs, nil
 }
 
-// trustedOfPKCS12 also accepts a key store, since one file often serves as both.
-func trustedOfPKCS12(raw []byte, password string) ([]*x509.Certificate, error) {
+// pkcs12TrustedCerts also accepts a key store, since one file often serves as both.
+func pkcs12TrustedCerts(raw []byte, password string) ([]*x509.Certificate, error) {
 	certs, err := pkcs12.DecodeTrustStore(raw, password)
 	if err == nil {
 		return certs, nil
@@ -213,8 +212,8 @@ func openJKS(raw []byte, password string) (keystore.KeyStore, error) {
 	return store, err
 }
 
-// own returns the certificate and key that we show, nil for none.
-func (p props) own() (*tls.Certificate, error) {
+// keyPair returns the key store's certificate and private key, or nil if none is configured.
+func (p props) keyPair() (*tls.Certificate, error) {
 	raw, err := p.store("ssl.keystore.certificate.chain", "ssl.keystore.location")
 	if raw == nil || err != nil {
 		return nil, err
@@ -236,7 +235,7 @@ func (p props) own() (*tls.Certificate, error) {
 		cert, err := tls.X509KeyPair(raw, key)
 		return &cert, err
 	case isJKS(raw):
-		return ownOfJKS(raw, password, keyPassword)
+		return jksKeyPair(raw, password, keyPassword)
 	}
 	key, cert, chain, err := pkcs12.DecodeChain(raw, password)
 	if err != nil {
@@ -249,7 +248,7 @@ func (p props) own() (*tls.Certificate, error) {
 	return own, nil
 }
 
-func ownOfJKS(raw []byte, password, keyPassword string) (*tls.Certificate, error) {
+func jksKeyPair(raw []byte, password, keyPassword string) (*tls.Certificate, error) {
 	store, err := openJKS(raw, password)
 	if err != nil {
 		return nil, err
@@ -272,5 +271,5 @@ func ownOfJKS(raw []byte, password, keyPassword string) (*tls.Certificate, error
 		}
 		return own, nil
 	}
-	return nil, errors.New("there is no private key in it")
+	return nil, errors.New("the store contains no private key")
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeTopics asks for topics as they are now, nil being all of them, each with an error of its own. The admin client
-// would remember what was missing, and fail for all because of one that it may not see.
+// DescribeTopics returns fresh metadata for the named topics, or for all if names is nil, with an error code per topic.
+// The admin client would cache missing topics, and fail the whole call if one topic is not authorized.
 func DescribeTopics(ctx context.Context, cl *kgo.Client, names []string) ([]kmsg.MetadataResponseTopic, error) {
 	resp, err := metadata(ctx, cl, names)
 	if err != nil {
@@ -31,9 +31,9 @@ func metadata(ctx context.Context, cl *kgo.Client, names []string) (*kmsg.Metada
 	return req.RequestWith(ctx, cl)
 }
 
-// ExistOnController tells which topics exist, also those that a broker does not know yet: a busy Kafka may take many seconds to tell it.
-// The controller is asked by way of a creation that is only checked, and answers those who may create topics.
-// The result is nil if the controller does not answer.
+// ExistOnController returns the topics that exist, including those that a broker does not know yet: a busy cluster may
+// take many seconds to propagate metadata. It queries the controller with a validate-only CreateTopics request, which
+// needs the Create ACL. The result is nil if the controller does not respond.
 func ExistOnController(ctx context.Context, cl *kgo.Client, names []string) map[string]bool {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.ValidateOnly = true
@@ -42,7 +42,7 @@ func ExistOnController(ctx context.Context, cl *kgo.Client, names []string) map[
 		t.Topic, t.NumPartitions, t.ReplicationFactor = name, 1, 1
 		req.Topics = append(req.Topics, t)
 	}
-	there := map[string]bool{}
+	exists := map[string]bool{}
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return nil
@@ -52,8 +52,8 @@ func ExistOnController(ctx context.Context, cl *kgo.Client, names []string) map[
 			return nil
 		}
 		if t.ErrorCode == kerr.TopicAlreadyExists.Code {
-			there[t.Topic] = true
+			exists[t.Topic] = true
 		}
 	}
-	return there
+	return exists
 }

@@ -10,25 +10,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// A GroupTransactSession of franz-go commits what the member polled up to. Programs that commit other
-// offsets send from a client of its own, and put them into its transactions with what is here.
+// franz-go's GroupTransactSession commits the polled position. Programs that commit other offsets produce from a
+// separate client, and use this file to add the offsets to its transactions.
 
 const (
-	// namesLast is the last version of TxnOffsetCommit that names topics.
-	namesLast = 5
-	// implicitSince is the transaction.version at which a commit of offsets adds
-	// the group to the transaction (KIP-890).
+	// lastVersionByName is the last version of TxnOffsetCommit that identifies topics by name.
+	lastVersionByName = 5
+	// implicitSince is the transaction.version from which an offset commit adds the group to the transaction (KIP-890).
 	implicitSince = 2
 )
 
-// OffsetsByName is an option of producers whose transactions hold offsets.
+// OffsetsByName returns the client option that a producer needs to commit offsets in its transactions.
 func OffsetsByName() kgo.Opt {
 	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), namesLast)
+	versions.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), lastVersionByName)
 	return kgo.MaxVersions(versions)
 }
 
-// AddsGroupsImplicitly asks whether a commit of offsets adds its group to the transaction.
+// AddsGroupsImplicitly reports whether an offset commit adds its group to the transaction on this cluster.
 func AddsGroupsImplicitly(ctx context.Context, cl *kgo.Client) (bool, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "weir", "1"
@@ -44,33 +43,32 @@ func AddsGroupsImplicitly(ctx context.Context, cl *kgo.Client) (bool, error) {
 	return false, nil
 }
 
-// Member is the member of a group whose offsets a transaction holds.
+// Member is the group member whose offsets are committed in a transaction.
 type Member struct {
 	Group       string
 	Client      *kgo.Client
-	Instance    string // "" for none
-	Implicit    bool   // what AddsGroupsImplicitly says of the producer
+	Instance    string // group.instance.id, or ""
+	Implicit    bool   // the result of AddsGroupsImplicitly for the producer
 	CheckMember CheckMember
 }
 
-// CheckMember is asked once it is clear as which member, and in which generation, offsets are committed; an error keeps them
-// back. A member that was put out of its group and came back has a new generation, which is good for any
-// partition. So it has to know that it has not lost those of the offsets on the way. Nil keeps back nothing.
+// CheckMember is called once the member ID and generation of a commit are fixed; an error cancels the commit. A member
+// that was expelled and has rejoined has a new generation, which the broker accepts for any partition, so the member
+// itself must check that it has not lost the partitions in between. A nil CheckMember allows every commit.
 type CheckMember func(member string) error
 
-func (h CheckMember) ask(member string) error {
+func (h CheckMember) run(member string) error {
 	if h == nil {
 		return nil
 	}
 	return h(member)
 }
 
-// AddOffsets puts offsets into the open transaction of a producer, for as long as the member is one of its
-// group (KIP-447). The transaction needs a record too: otherwise the client thinks that it is empty, and
-// does not commit it.
+// AddOffsets adds offsets to a producer's open transaction, provided that the member is still in its group (KIP-447).
+// The transaction must also contain a record; otherwise the client considers it empty and does not commit it.
 func AddOffsets(ctx context.Context, producer *kgo.Client, id string, m *Member, offsets []Offset) error {
 	member, generation := m.Client.GroupMetadata()
-	if err := m.CheckMember.ask(member); err != nil {
+	if err := m.CheckMember.run(member); err != nil {
 		return err
 	}
 	pid, epoch, err := producer.ProducerID(ctx)

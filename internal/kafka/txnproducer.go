@@ -14,21 +14,21 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// TxnProducer sends records in transactions: from the first Send to Commit, all of them count or
-// none. A producer with the same id that comes later ends whatever an earlier one has open,
-// so what is read afterwards is the truth.
+// TxnProducer produces records in transactions: everything from the first Send to Commit is committed atomically.
+// Opening a producer with the same ID completes or aborts an earlier producer's open transaction, so a read after that
+// shows its final outcome.
 //
-// After any error but a [RejectedError] nobody knows how the transaction ended. The unit is
-// closed then, and a new one opened.
+// After any error other than a [RejectedError], the outcome of the transaction is unknown. The caller must close the
+// producer and open a new one.
 type TxnProducer struct {
 	id     string
 	cl     *kgo.Client
 	open   bool
-	member *Member // of whose group it has committed offsets
+	member *Member // set by the first AddOffsets
 }
 
-// OpenTxnProducer makes the producer of a transactional id, and waits until it has fenced the
-// earlier ones. The broker aborts a transaction that is older than timeout.
+// OpenTxnProducer creates the producer for a transactional ID, and waits until it has fenced its predecessors. The
+// broker aborts a transaction that is older than timeout.
 func OpenTxnProducer(ctx context.Context, c Cluster, id string, timeout time.Duration, opts ...kgo.Opt) (*TxnProducer, error) {
 	// The first retry is quick: Apache Kafka rejects the first records of a transaction (CONCURRENT_TRANSACTIONS) for the few
 	// milliseconds that it takes to complete the previous one.
@@ -46,21 +46,20 @@ func OpenTxnProducer(ctx context.Context, c Cluster, id string, timeout time.Dur
 }
 
 // InTransaction reports whether Send was called since the last commit or abort.
-func (u *TxnProducer) InTransaction() bool { return u.open }
+func (p *TxnProducer) InTransaction() bool { return p.open }
 
-// RejectedError is a failure of some records, by index, that the broker would refuse again. The
-// transaction has to be aborted.
+// RejectedError maps the indexes of permanently rejected records to their errors. The transaction must be aborted.
 type RejectedError map[int]error
 
-// Error names one of them.
+// Error reports the number of records and one of the errors.
 func (r RejectedError) Error() string {
 	for _, err := range r {
-		return fmt.Sprintf("%d records are refused: %v", len(r), err)
+		return fmt.Sprintf("%d records were rejected: %v", len(r), err)
 	}
-	return "no record is refused"
+	return "no record was rejected"
 }
 
-// SendError is a failure to send to a topic that may be over later.
+// SendError is a failure to produce to a topic that may be transient.
 type SendError struct {
 	Topic string
 	Err   error
@@ -69,21 +68,21 @@ type SendError struct {
 // Error names the topic.
 func (e *SendError) Error() string { return fmt.Sprintf("send to %s: %v", e.Topic, e.Err) }
 
-// Unwrap returns what went wrong.
+// Unwrap returns the underlying error.
 func (e *SendError) Unwrap() error { return e.Err }
 
-// Send sends records and waits for their answers. With alone, each is a request of its own,
-// which tells those that are refused from others in the same batch.
-func (u *TxnProducer) Send(ctx context.Context, records []*kgo.Record, alone bool) error {
-	if !u.open {
-		if err := u.cl.BeginTransaction(); err != nil {
+// Send produces records and waits for their acknowledgments. With oneByOne, each is sent in its own request, which
+// separates rejected records from others that would share their batch.
+func (p *TxnProducer) Send(ctx context.Context, records []*kgo.Record, oneByOne bool) error {
+	if !p.open {
+		if err := p.cl.BeginTransaction(); err != nil {
 			return fmt.Errorf("begin: %w", err)
 		}
-		u.open = true
+		p.open = true
 	}
 	var mu sync.Mutex
-	refused, failed := RejectedError{}, error(nil)
-	answer := func(r *kgo.Record, err error) { // one for all, which are many
+	rejected, failed := RejectedError{}, error(nil)
+	onAck := func(r *kgo.Record, err error) { // shared, to avoid a closure per record
 		if err == nil {
 			return
 		}
@@ -91,90 +90,89 @@ func (u *TxnProducer) Send(ctx context.Context, records []*kgo.Record, alone boo
 		defer mu.Unlock()
 		if IsRecordRejected(err) {
 			if errors.Is(err, kerr.MessageTooLarge) {
-				err = fmt.Errorf("%w; max.request.size of the producer and max.message.bytes of the topic bound it", err)
+				err = fmt.Errorf("%w; check the producer's max.request.size and the topic's max.message.bytes", err)
 			}
-			refused[slices.Index(records, r)] = fmt.Errorf("topic %s: %w", r.Topic, err)
+			rejected[slices.Index(records, r)] = fmt.Errorf("topic %s: %w", r.Topic, err)
 		} else if failed == nil {
 			failed = &SendError{r.Topic, err}
 		}
 	}
 	for _, r := range records {
-		u.cl.Produce(ctx, r, answer)
-		if alone {
-			if err := u.cl.Flush(ctx); err != nil {
+		p.cl.Produce(ctx, r, onAck)
+		if oneByOne {
+			if err := p.cl.Flush(ctx); err != nil {
 				return fmt.Errorf("flush: %w", err)
 			}
 		}
 	}
-	if err := u.cl.Flush(ctx); err != nil {
+	if err := p.cl.Flush(ctx); err != nil {
 		return fmt.Errorf("flush: %w", err)
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if len(refused) > 0 {
-		return refused
+	if len(rejected) > 0 {
+		return rejected
 	}
 	return failed
 }
 
-// IsRecordRejected says that a record gets this answer however often it is sent.
+// IsRecordRejected reports whether err means that the broker will always reject the record.
 func IsRecordRejected(err error) bool {
-	for _, final := range []*kerr.Error{
+	for _, permanent := range []*kerr.Error{
 		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.InvalidTopicException,
 		kerr.TopicAuthorizationFailed, kerr.PolicyViolation, kerr.UnsupportedForMessageFormat,
 	} {
-		if errors.Is(err, final) {
+		if errors.Is(err, permanent) {
 			return true
 		}
 	}
 	return false
 }
 
-// AddOffsets makes offsets of a group a part of the transaction, to which Send has sent something. member is
-// a client that is in the group. After an error the transaction can be aborted.
-func (u *TxnProducer) AddOffsets(ctx context.Context, group string, member *kgo.Client, offsets []Offset, holds CheckMember) error {
-	if u.member == nil {
-		implicit, err := AddsGroupsImplicitly(ctx, u.cl)
+// AddOffsets adds a group's offsets to the transaction, which must already contain a record. member is a client in that
+// group. After an error the transaction can be aborted.
+func (p *TxnProducer) AddOffsets(ctx context.Context, group string, member *kgo.Client, offsets []Offset, check CheckMember) error {
+	if p.member == nil {
+		implicit, err := AddsGroupsImplicitly(ctx, p.cl)
 		if err != nil {
-			return fmt.Errorf("versions of transactions: %w", err)
+			return fmt.Errorf("get transaction.version: %w", err)
 		}
-		u.member = &Member{Group: group, Client: member, Implicit: implicit}
+		p.member = &Member{Group: group, Client: member, Implicit: implicit}
 	}
-	u.member.CheckMember = holds
-	if err := AddOffsets(ctx, u.cl, u.id, u.member, offsets); err != nil {
+	p.member.CheckMember = check
+	if err := AddOffsets(ctx, p.cl, p.id, p.member, offsets); err != nil {
 		return fmt.Errorf("offsets of group %s: %w", group, err)
 	}
 	return nil
 }
 
-// Commit ends the transaction, if there is one. After an error it may have been committed
-// all the same.
-func (u *TxnProducer) Commit(ctx context.Context) error {
-	if !u.open {
+// Commit commits the open transaction, if any. After an error it may still have been committed.
+func (p *TxnProducer) Commit(ctx context.Context) error {
+	if !p.open {
 		return nil
 	}
-	if err := u.cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
+	if err := p.cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return fmt.Errorf("commit: %w", err)
 	}
-	u.open = false
+	p.open = false
 	return nil
 }
 
-// Abort takes everything back since the last commit.
-func (u *TxnProducer) Abort(ctx context.Context) error {
-	if !u.open {
+// Abort aborts the open transaction, if any.
+func (p *TxnProducer) Abort(ctx context.Context) error {
+	if !p.open {
 		return nil
 	}
-	err := u.cl.AbortBufferedRecords(ctx)
+	err := p.cl.AbortBufferedRecords(ctx)
 	if err == nil {
-		err = u.cl.EndTransaction(ctx, kgo.TryAbort)
+		err = p.cl.EndTransaction(ctx, kgo.TryAbort)
 	}
 	if err != nil {
 		return fmt.Errorf("abort: %w", err)
 	}
-	u.open = false
+	p.open = false
 	return nil
 }
 
-// Close ends the producer. What is not committed is aborted by the next one, or in time.
-func (u *TxnProducer) Close() { u.cl.Close() }
+// Close closes the producer. An open transaction is aborted by the next producer, or when it times out.
+func (p *TxnProducer) Close() { p.cl.Close() }
