@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// BenchmarkHandler handles records of 100 B with 10,000 keys, of a broker in the same process.
+// BenchmarkHandler handles 100-byte records with 10,000 keys from an in-process broker.
 func BenchmarkHandler(b *testing.B) {
 	brokers, end, err := testcluster.Broker(b.Context(), b.TempDir())
 	if err != nil {
@@ -35,7 +35,9 @@ func BenchmarkHandler(b *testing.B) {
 	if err := cl.Flush(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	c, err := New(Config{Brokers: brokers, Group: "group", Topics: []string{"in"}, Logger: slog.New(slog.DiscardHandler)}, func(context.Context, *Record, *Output) error { return nil })
+	c, err := New(Config{
+		Brokers: brokers, Group: "group", Topics: []string{"in"}, Logger: slog.New(slog.DiscardHandler),
+	}, func(context.Context, *Record, *Output) error { return nil })
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -16,17 +16,17 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// cluster is a broker and what tests do there.
+// cluster is a test broker with helper methods.
 type cluster struct {
 	*testing.T
 	brokers []string
 	cl      *kgo.Client
 	adm     *kadm.Client
-	logged  *lines
+	logged  *logBuffer
 }
 
-// patience is how long a test waits for anything.
-const patience = 30 * time.Second
+// testTimeout bounds every wait in a test.
+const testTimeout = 30 * time.Second
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
@@ -42,7 +42,7 @@ func newClusterWith(t *testing.T, properties map[string]string) *cluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(cl.Close)
-	return &cluster{T: t, brokers: brokers, cl: cl, adm: kadm.NewClient(cl), logged: &lines{}}
+	return &cluster{T: t, brokers: brokers, cl: cl, adm: kadm.NewClient(cl), logged: &logBuffer{}}
 }
 
 func (c *cluster) topic(partitions int32, names ...string) {
@@ -52,20 +52,22 @@ func (c *cluster) topic(partitions int32, names ...string) {
 	}
 }
 
-// fill writes n records to the topic in, with keys that come in turns and numbers for values.
+// fill produces n records to the topic "in", with round-robin keys and sequence numbers as values.
 func (c *cluster) fill(partitions int32, keys, n int) {
 	c.Helper()
 	records := make([]*kgo.Record, n)
 	for i := range records {
 		key := i % keys
-		records[i] = &kgo.Record{Topic: "in", Partition: int32(key) % partitions, Key: fmt.Appendf(nil, "k%d", key), Value: fmt.Appendf(nil, "%d", i)}
+		records[i] = &kgo.Record{
+			Topic: "in", Partition: int32(key) % partitions, Key: fmt.Appendf(nil, "k%d", key), Value: fmt.Appendf(nil, "%d", i),
+		}
 	}
 	if err := c.cl.ProduceSync(c.Context(), records...).FirstErr(); err != nil {
 		c.Fatal(err)
 	}
 }
 
-// config is that of a consumer of the topics.
+// config returns a consumer configuration for the topics.
 func (c *cluster) config(topics ...string) Config {
 	return Config{
 		Brokers: c.brokers, Group: "group", Topics: topics, Retries: []time.Duration{time.Millisecond, time.Millisecond},
@@ -73,7 +75,7 @@ func (c *cluster) config(topics ...string) Config {
 	}
 }
 
-// running is a consumer that runs.
+// running is a consumer that a test has started.
 type running struct {
 	*Consumer
 	c    *cluster
@@ -94,15 +96,15 @@ func (c *cluster) run(config Config, handle Handler) *running {
 	return r
 }
 
-// inside returns the session, once the consumer has one.
-func (r *running) inside() *session {
+// currentSession returns the session, or nil if the consumer has none yet.
+func (r *running) currentSession() *session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.session
 }
 
-// end stops the consumer, which has to succeed.
-func (r *running) end() {
+// shutdown stops the consumer and fails the test if Run returns an error.
+func (r *running) shutdown() {
 	r.c.Helper()
 	r.stop()
 	if err := r.wait(); err != nil {
@@ -115,27 +117,27 @@ func (r *running) wait() error {
 	select {
 	case err := <-r.done:
 		return err
-	case <-time.After(patience):
-		r.c.Fatalf("the consumer does not end\n%s", r.c.logged)
+	case <-time.After(testTimeout):
+		r.c.Fatalf("the consumer did not stop\n%s", r.c.logged)
 		return nil
 	}
 }
 
-// until waits until something holds.
-func (c *cluster) until(what string, holds func() bool) {
+// until waits until cond is true.
+func (c *cluster) until(what string, cond func() bool) {
 	c.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for late := time.After(patience); !holds(); {
+	for deadline := time.After(testTimeout); !cond(); {
 		select {
 		case <-tick.C:
-		case <-late:
-			c.Fatalf("not after %s: %s\n%s", patience, what, c.logged)
+		case <-deadline:
+			c.Fatalf("timed out after %s waiting until %s\n%s", testTimeout, what, c.logged)
 		}
 	}
 }
 
-// caughtUp waits until the group has committed all of a topic.
+// caughtUp waits until the group has no lag on the topics.
 func (c *cluster) caughtUp(topics ...string) {
 	c.Helper()
 	c.until("all is committed", func() bool {
@@ -162,10 +164,10 @@ func (c *cluster) caughtUp(topics ...string) {
 	})
 }
 
-// read returns what is committed in a topic.
+// read returns the committed records of a topic.
 func (c *cluster) read(topic string) []*kgo.Record {
 	c.Helper()
-	ctx, cancel := context.WithTimeout(c.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.Context(), testTimeout)
 	defer cancel()
 	ends, err := c.adm.ListCommittedOffsets(ctx, topic)
 	if err == nil {
@@ -174,7 +176,8 @@ func (c *cluster) read(topic string) []*kgo.Record {
 	if err != nil {
 		c.Fatal(err)
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	cl, err := kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.KeepControlRecords())
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -203,19 +206,19 @@ func (c *cluster) read(topic string) []*kgo.Record {
 	return all
 }
 
-// lines is a log.
-type lines struct {
+// logBuffer collects log output. It is safe for concurrent use.
+type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()

@@ -17,8 +17,8 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// commits commits from time to time.
-func (s *session) commits(ctx context.Context) {
+// commitLoop commits every CommitInterval, and earlier when the memory is full.
+func (s *session) commitLoop(ctx context.Context) {
 	tick := time.NewTicker(s.c.CommitInterval)
 	defer tick.Stop()
 	for {
@@ -26,7 +26,7 @@ func (s *session) commits(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-s.full:
+		case <-s.commitNow:
 		}
 		err := s.commit(ctx)
 		switch {
@@ -35,17 +35,17 @@ func (s *session) commits(ctx context.Context) {
 			s.fail(err)
 			return
 		case kafka.IsRetriable(err): // a rebalance
-			s.c.Logger.Debug("progress is committed later", slog.Any("error", err))
+			s.c.Logger.Debug("commit postponed", slog.Any("error", err))
 		default:
-			s.c.Logger.Warn("cannot commit for now", slog.Any("error", err))
+			s.c.Logger.Warn("commit failed; will retry", slog.Any("error", err))
 		}
 	}
 }
 
 // commit commits the progress of all partitions.
 func (s *session) commit(ctx context.Context) error {
-	s.committing.Lock()
-	defer s.committing.Unlock()
+	s.commitMu.Lock()
+	defer s.commitMu.Unlock()
 	for {
 		err := s.commitOnce(ctx)
 		if !errors.Is(err, kerr.OffsetMetadataTooLarge) {
@@ -57,16 +57,16 @@ func (s *session) commit(ctx context.Context) error {
 		if !shrunk {
 			return fmt.Errorf("%w; raise offset.metadata.max.bytes of the brokers to 4096", err)
 		}
-		s.c.Logger.Warn("commits keep the attempts of fewer records; raise offset.metadata.max.bytes of the brokers to 4096")
+		s.c.Logger.Warn("commits store the attempt counts of fewer records; raise offset.metadata.max.bytes of the brokers to 4096")
 	}
 }
 
 func (s *session) commitOnce(ctx context.Context) error {
 	if s.c.ExactlyOnce {
-		return s.transact(ctx)
+		return s.commitTransactional(ctx)
 	}
 	s.mu.Lock()
-	commits := s.flow.Progress(&flow.Load{})
+	commits := s.flow.Progress(&flow.TxnBatch{})
 	s.mu.Unlock()
 	return s.commitOffsets(ctx, commits)
 }
@@ -78,7 +78,7 @@ func (s *session) commitOffsets(ctx context.Context, commits []flow.Commit) erro
 	if err := s.topics.checkIDs(ctx, s.cl, commits); err != nil {
 		return err
 	}
-	if err := kafka.CommitOffsets(ctx, s.cl, offsets(commits), s.holds(commits)); err != nil {
+	if err := kafka.CommitOffsets(ctx, s.cl, offsets(commits), s.checkOwnership(commits)); err != nil {
 		return fmt.Errorf("commit: %w", err)
 	}
 	s.committed(commits)
@@ -88,16 +88,17 @@ func (s *session) commitOffsets(ctx context.Context, commits []flow.Commit) erro
 func (s *session) committed(commits []flow.Commit) {
 	s.mu.Lock()
 	s.flow.Committed(commits)
-	s.after()
+	s.unlockAndNotify()
 }
 
-// holds tells whether the member still has the partitions of some progress. Others may have gone on in those that it lost.
-func (s *session) holds(commits []flow.Commit) kafka.CheckMember {
+// checkOwnership returns a check that this member still owns the partitions of commits. Other members may have made
+// progress in a partition that it lost.
+func (s *session) checkOwnership(commits []flow.Commit) kafka.CheckMember {
 	return func(member string) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, c := range commits {
-			if c.Gone() || s.guard.Check(member) != nil { // the group would say so to the generation that had it
+			if c.Dropped() || s.guard.Check(member) != nil { // the error that the coordinator returns to the old generation
 				return fmt.Errorf("%s-%d was lost: %w", c.Topic, c.Partition, kerr.IllegalGeneration)
 			}
 		}
@@ -113,162 +114,163 @@ func offsets(commits []flow.Commit) []kafka.Offset {
 	return all
 }
 
-// exactly is the producer of transactions.
-type exactly struct {
-	id   string
-	unit *kafka.TxnProducer // nil before the first, and after one whose end is not known
-	// doubt is the progress in a transaction that may have been committed. What it led to is still in the flow.
-	doubt []flow.Commit
+// txnState holds the transactional producer of an ExactlyOnce consumer.
+type txnState struct {
+	id       string
+	producer *kafka.TxnProducer // nil before the first transaction, and after one with an unknown outcome
+	// inDoubt holds the commits of a transaction with an unknown outcome. Its outputs are still in the flow.
+	inDoubt []flow.Commit
 }
 
-func (e *exactly) close() {
-	if e.unit != nil {
-		e.unit.Close()
+func (e *txnState) close() {
+	if e.producer != nil {
+		e.producer.Close()
 	}
 }
 
 const (
-	// transactionTimeout is how long a transaction may take, and readers wait for one of a consumer that is gone.
+	// transactionTimeout bounds a transaction, and so how long a dead consumer can block read_committed readers.
 	transactionTimeout = time.Minute
-	// mostResults is how many records one transaction has, about.
-	mostResults = 10_000
-	// mostBytes is how large it is, about. A slow line takes it in time.
-	mostBytes = 4 << 20
-	// fewResults are sent one by one, to find the one that is refused.
-	fewResults = 200
+	// maxTxnRecords is the approximate number of records in one transaction.
+	maxTxnRecords = 10_000
+	// maxTxnBytes is the approximate size of a transaction, small enough to finish in time on a slow network.
+	maxTxnBytes = 4 << 20
+	// isolationRecords is the size of a transaction whose records are sent one by one, to find the rejected ones.
+	isolationRecords = 200
 )
 
-// transact commits progress and what it led to in transactions. Nobody reads one without the other, and a member that
-// was put out of the group cannot commit.
-func (s *session) transact(ctx context.Context) error {
-	for most := mostResults; ; {
-		if err := s.producer(ctx); err != nil {
+// commitTransactional commits offsets and outputs together, in as many transactions as needed. Neither is visible
+// without the other, and an expelled member cannot commit.
+func (s *session) commitTransactional(ctx context.Context) error {
+	for limit := maxTxnRecords; ; {
+		if err := s.ensureProducer(ctx); err != nil {
 			return err
 		}
 		s.mu.Lock()
-		load := flow.Load{Records: most, Bytes: mostBytes}
-		commits := s.flow.Progress(&load)
+		batch := flow.TxnBatch{MaxRecords: limit, BytesLeft: maxTxnBytes}
+		commits := s.flow.Progress(&batch)
 		s.mu.Unlock()
 		var records []*Record
-		var of []*flow.Item // whose they are
-		for _, it := range load.Items {
-			for _, r := range it.Past.Results {
-				// Without a context it would keep ctx, which may have ended when it is sent again.
-				r.Context = cmp.Or(r.Context, s.life) //nolint:fatcontext // nothing is nested
-				records, of = append(records, r), append(of, it)
+		var inputs []*flow.Item // the input of each record
+		for _, it := range batch.Items {
+			for _, r := range it.History.Outputs {
+				// Without its own context the record would keep ctx, which may be canceled by the time it is resent.
+				r.Context = cmp.Or(r.Context, s.lifetime) //nolint:fatcontext // nothing is nested
+				records, inputs = append(records, r), append(inputs, it)
 			}
 		}
-		if len(records) == 0 { // the group fences offsets alone just as well
+		if len(records) == 0 { // the coordinator also fences plain offset commits
 			return s.commitOffsets(ctx, commits)
 		}
-		err := s.transaction(ctx, commits, records, most == fewResults)
-		refused := kafka.RejectedError(nil)
+		err := s.runTransaction(ctx, commits, records, limit == isolationRecords)
+		rejected := kafka.RejectedError(nil)
 		switch {
 		case err == nil:
 			s.committed(commits)
-			if !load.More {
+			if !batch.More {
 				return nil
 			}
-			most = mostResults
-		case !errors.As(err, &refused):
+			limit = maxTxnRecords
+		case !errors.As(err, &rejected):
 			return err
-		case most == mostResults:
-			most = fewResults
+		case limit == maxTxnRecords:
+			limit = isolationRecords
 		default:
-			if err := s.replace(of, refused); err != nil {
+			if err := s.handleRejections(inputs, rejected); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// replace finds other ends for records that lead to something that is refused.
-func (s *session) replace(of []*flow.Item, refused kafka.RejectedError) error {
+// handleRejections applies handleRejected once to each input with a rejected output.
+func (s *session) handleRejections(inputs []*flow.Item, rejected kafka.RejectedError) error {
 	seen := map[*flow.Item]bool{}
-	for i, why := range refused {
-		if seen[of[i]] {
+	for i, cause := range rejected {
+		if seen[inputs[i]] {
 			continue
 		}
-		seen[of[i]] = true
-		if hopeless(of[i], why) {
-			return why
+		seen[inputs[i]] = true
+		if isFatalDelivery(inputs[i], cause) {
+			return cause
 		}
-		if _, err := s.refused(of[i], why); err != nil {
+		if _, err := s.handleRejected(inputs[i], cause); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// transaction sends records and commits progress. After an error nothing of it counts, unless the doubt says that it may.
-func (s *session) transaction(ctx context.Context, commits []flow.Commit, records []*Record, alone bool) error {
-	u := s.exactly.unit
-	err := u.Send(ctx, records, alone)
+// runTransaction sends records and commits offsets in one transaction. After an error nothing is committed, unless the
+// commits were stored in inDoubt.
+func (s *session) runTransaction(ctx context.Context, commits []flow.Commit, records []*Record, oneByOne bool) error {
+	producer := s.txn.producer
+	err := producer.Send(ctx, records, oneByOne)
 	if err == nil {
 		err = s.topics.checkIDs(ctx, s.cl, commits)
 	}
 	if err == nil {
-		err = u.AddOffsets(ctx, s.c.Group, s.cl, offsets(commits), s.holds(commits))
+		err = producer.AddOffsets(ctx, s.c.Group, s.cl, offsets(commits), s.checkOwnership(commits))
 	}
 	if err != nil {
-		if u.Abort(ctx) != nil {
-			s.renew()
+		if producer.Abort(ctx) != nil {
+			s.discardProducer()
 		}
 		return err
 	}
-	if err = u.Commit(ctx); err != nil {
-		s.exactly.doubt = commits
-		s.renew()
+	if err = producer.Commit(ctx); err != nil {
+		s.txn.inDoubt = commits
+		s.discardProducer()
 	}
 	return err
 }
 
-// renew gives up a producer that cannot know how its transaction ended. The next one ends it.
-func (s *session) renew() {
-	s.exactly.unit.Close()
-	s.exactly.unit = nil
+// discardProducer closes a producer whose transaction has an unknown outcome. Opening the next one completes it.
+func (s *session) discardProducer() {
+	s.txn.producer.Close()
+	s.txn.producer = nil
 }
 
-// producer opens the producer, if there is none, and finds out about the doubt.
-func (s *session) producer(ctx context.Context) error {
-	e := &s.exactly
-	if e.unit != nil {
+// ensureProducer opens the producer if there is none, and resolves a transaction that is in doubt.
+func (s *session) ensureProducer(ctx context.Context) error {
+	e := &s.txn
+	if e.producer != nil {
 		return nil
 	}
 	if e.id == "" {
 		e.id = s.c.Group + "-" + rand.Text()[:12]
 	}
-	unit, err := kafka.OpenTxnProducer(ctx, s.c.cluster(), e.id, transactionTimeout, kgo.ProducerBatchMaxBytesFn(s.topics.batch))
+	producer, err := kafka.OpenTxnProducer(ctx, s.c.cluster(), e.id, transactionTimeout, kgo.ProducerBatchMaxBytesFn(s.topics.maxBatchBytes))
 	if err != nil {
 		return err
 	}
-	if len(e.doubt) > 0 {
-		counts, err := s.counts(ctx, e.doubt)
+	if len(e.inDoubt) > 0 {
+		committed, err := s.wasCommitted(ctx, e.inDoubt)
 		if err != nil {
-			unit.Close()
+			producer.Close()
 			return err
 		}
-		if counts {
-			s.committed(e.doubt)
+		if committed {
+			s.committed(e.inDoubt)
 		}
-		e.doubt = nil
+		e.inDoubt = nil
 	}
-	e.unit = unit
+	e.producer = producer
 	return nil
 }
 
-// counts reports whether a transaction was committed, which is over by now: then the group has its offsets.
-func (s *session) counts(ctx context.Context, commits []flow.Commit) (bool, error) {
+// wasCommitted reports whether a completed transaction was committed, by comparing its offsets with the group's.
+func (s *session) wasCommitted(ctx context.Context, commits []flow.Commit) (bool, error) {
 	all, err := kadm.NewClient(s.cl).FetchOffsets(kadm.RequireStable(ctx), s.c.Group)
 	if err != nil {
 		return false, fmt.Errorf("offsets of the group: %w", err)
 	}
-	counts := false
+	committed := false
 	for _, c := range commits {
 		s.mu.Lock()
-		gone, repeats := c.Gone(), c.Repeats()
+		dropped, unchanged := c.Dropped(), c.Unchanged()
 		s.mu.Unlock()
-		if gone { // others commit there
+		if dropped { // another member commits this partition now
 			continue
 		}
 		o, ok := all.Lookup(c.Topic, c.Partition)
@@ -279,7 +281,7 @@ func (s *session) counts(ctx context.Context, commits []flow.Commit) (bool, erro
 		if !ok || o.At != c.Next || o.Metadata != c.Metadata {
 			return false, nil
 		}
-		counts = counts || !repeats // if nothing tells, results are sent again rather than lost
+		committed = committed || !unchanged // without proof, outputs are resent rather than lost
 	}
-	return counts, nil
+	return committed, nil
 }

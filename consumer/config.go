@@ -17,86 +17,85 @@ import (
 	"github.com/weirstream/weir/internal/topicname"
 )
 
-// ErrConfig means that a [Config] cannot work; the text names the field.
+// ErrConfig is returned for an invalid [Config]. The error message names the field.
 var ErrConfig = errors.New("bad consumer configuration")
 
-// Order says which records are handled one after another.
+// Order selects which records are handled sequentially.
 type Order int
 
-// The orders.
+// The supported orders.
 const (
-	// PerKey handles records with the same key in the order in which they were written. One that fails is
-	// tried again while those behind it wait; records with other keys, and those without one, go on.
+	// PerKey handles records with the same key in offset order. While a failed record is retried, later records with
+	// its key wait. Records with other keys, or without a key, continue.
 	PerKey Order = iota
 	// PerPartition handles one record of a partition at a time.
 	PerPartition
-	// Unordered handles records as they come. One that fails waits in the delay topics, and nothing waits for
-	// it. Where there are none it waits in memory.
+	// Unordered handles records in any order. A failed record waits in the delay topics, or in memory if there are
+	// none, and blocks no other record.
 	Unordered
 )
 
-// Config is what a consumer needs to know. Brokers, Group and Topics are required; the zero value of every
-// other field is a working default.
+// Config configures a consumer. Brokers, Group and Topics are required; the zero value of every other field is a
+// working default.
 type Config struct {
-	// Brokers are host:port addresses to start from.
+	// Brokers lists the host:port addresses of the bootstrap servers.
 	Brokers []string
 	// Group is the consumer group. Its members share the partitions, and each record goes to one of them.
 	Group string
-	// Topics are read by the group. They have to exist.
+	// Topics lists the topics to consume. They must exist.
 	Topics []string
 
-	// Order says which records are handled one after another. The zero value is PerKey.
+	// Order selects which records are handled sequentially. The default is PerKey.
 	Order Order
-	// Workers is how many handlers run at a time. 0 is 16.
+	// Workers is the number of handlers that run concurrently. The default is 16.
 	Workers int
-	// Retries are the waits before a record that failed is retried; there is one more attempt than waits. Nil is
-	// 1 s, 10 s and 1 min; an empty slice means one attempt. Attempts and waits survive restarts and rebalances.
+	// Retries lists the backoff before each retry of a failed record, so a record gets len(Retries)+1 attempts. Nil means
+	// 1 s, 10 s and 1 min; an empty slice means one attempt. Attempt counts and backoffs survive restarts and rebalances.
 	//
-	// A record that has used its attempts is a dead letter if a record that began after it has succeeded. Without that
-	// evidence at most 10 in a row are. Further ones are retried until some record succeeds, so that an outage does not
-	// empty a topic into the dead letters; see [Stats.Suspended].
+	// A record that has exhausted its attempts is dead-lettered if a record that started after it has succeeded. Without
+	// that evidence, at most 10 consecutive records are dead-lettered. Further ones are retried until some record
+	// succeeds, so that an outage does not drain a topic into the dead-letter topic; see [Stats.Suspended].
 	Retries []time.Duration
-	// HandlerTimeout ends the context of an attempt, middleware included, after this time. 0 disables it. The
+	// HandlerTimeout cancels the context of an attempt, middleware included, after this time. 0 disables it. The
 	// handler's result still decides: an error is a failed attempt, and nil is a success. A handler that ignores
 	// its context keeps its worker, and the records that must follow it wait until it returns.
 	HandlerTimeout time.Duration
 	// Middleware wraps the handler. The first one is the outermost.
 	Middleware []Middleware
-	// ExactlyOnce makes what handlers write to their Output, retries, dead letters and progress one transaction.
-	// Whoever reads them has to read only what is committed. What a handler does elsewhere may happen again.
+	// ExactlyOnce commits handler outputs, retries, dead letters and offsets in one transaction. Their readers must use
+	// isolation.level=read_committed. A handler's other side effects may still be repeated.
 	ExactlyOnce bool
-	// ResetToEnd starts partitions that the group never read at their end, not at their start.
+	// ResetToEnd starts partitions without a committed offset at their end instead of their start.
 	ResetToEnd bool
 
-	// MaxRecords is how many records that are not done are in memory at a time. 0 is 200,000.
+	// MaxRecords limits the number of unfinished records in memory. The default is 200,000.
 	MaxRecords int
-	// MaxBytes is how much memory they take, roughly, with the outputs that have not arrived. The client may have fetched
-	// as much again. 0 is 64 MiB.
+	// MaxBytes limits the approximate memory use of those records and of undelivered outputs. The client may prefetch
+	// the same amount in addition. The default is 64 MiB.
 	MaxBytes int
-	// CommitInterval is the time between commits of progress, and with ExactlyOnce how late outputs may be. 0 is
-	// 1 s, and 100 ms with ExactlyOnce.
+	// CommitInterval is the time between offset commits. With ExactlyOnce it is also how long outputs may be held back.
+	// The default is 1 s, or 100 ms with ExactlyOnce.
 	CommitInterval time.Duration
-	// SessionTimeout is how long the group waits for a member that is gone. 0 is 45 s.
+	// SessionTimeout is how long the group waits for an unresponsive member. The default is 45 s.
 	SessionTimeout time.Duration
-	// StopTimeout is how long handlers may take to finish when the consumer stops or gives a partition to another
-	// member. Then their contexts end, and their records come again. 0 is 30 s.
+	// StopTimeout is how long handlers may take to finish when the consumer stops or a partition is revoked. After that
+	// their contexts are canceled, and their records are redelivered. The default is 30 s.
 	StopTimeout time.Duration
 
-	// Logger is where the consumer tells of records that fail, handlers that hang and the like. Nil is
-	// slog.Default().
+	// Logger receives messages about failed records, stuck handlers and similar events. The default is slog.Default().
 	Logger *slog.Logger
-	// ClientProperties say how to reach a Kafka that asks for TLS or a login, as the client.properties of Kafka's
-	// own tools do: security.protocol, sasl.* and ssl.*. Others have no effect.
+	// ClientProperties configures TLS and authentication, like the client.properties file of Kafka's own tools:
+	// security.protocol, sasl.* and ssl.*. Other properties are ignored.
 	ClientProperties map[string]string
-	// ClientOptions are given to every client after the consumer's own options: TLS, SASL, a dialer. Those that
-	// change group or offsets break the consumer.
+	// ClientOptions are applied to every client after the consumer's own options, for example for TLS, SASL or a dialer.
+	// Options that change group or offset handling break the consumer.
 	ClientOptions []kgo.Opt
 }
 
-// withDefaults checks the configuration and fills what is zero.
+// withDefaults validates the configuration and fills in the defaults.
 func (c Config) withDefaults() (Config, error) {
-	bad := func(field, why string) (Config, error) {
-		return Config{}, fmt.Errorf("%w: %s %s", ErrConfig, field, why)
+	bad := func(field, reason string) (Config, error) {
+		return Config{}, fmt.Errorf("%w: %s %s", ErrConfig, field, reason)
 	}
 	switch {
 	case len(c.Brokers) == 0:
@@ -120,11 +119,11 @@ func (c Config) withDefaults() (Config, error) {
 			return bad("Group", "must be usable in topic names: "+err.Error())
 		}
 	}
-	reach, err := kafka.FromProperties(c.ClientProperties, func(name string) ([]byte, error) { return env.ReadFile(env.Real().FS, name) })
+	conn, err := kafka.FromProperties(c.ClientProperties, func(name string) ([]byte, error) { return env.ReadFile(env.Real().FS, name) })
 	if err != nil {
 		return bad("ClientProperties", err.Error())
 	}
-	c.ClientOptions = slices.Concat(reach.Options, c.ClientOptions)
+	c.ClientOptions = slices.Concat(conn.Options, c.ClientOptions)
 	c.Topics = slices.Compact(slices.Sorted(slices.Values(c.Topics)))
 	interval := time.Second
 	if c.ExactlyOnce {
@@ -140,12 +139,12 @@ func (c Config) withDefaults() (Config, error) {
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 45*time.Second)
 	c.StopTimeout = cmp.Or(c.StopTimeout, 30*time.Second)
 	if c.Logger == nil {
-		c.Logger = slog.Default() // warnings have to be seen by those who did not think of them
+		c.Logger = slog.Default() // warnings must be visible by default
 	}
 	return c, nil
 }
 
-// order is the order as the flow knows it.
+// order converts c.Order to a flow.Order.
 func (c Config) order() flow.Order {
 	switch c.Order {
 	case PerPartition:
@@ -157,7 +156,7 @@ func (c Config) order() flow.Order {
 	return flow.PerKey
 }
 
-// cluster is how a client of the consumer reaches Kafka.
+// cluster returns the connection settings for the consumer's clients.
 func (c Config) cluster() kafka.Cluster {
 	return kafka.Cluster{Brokers: c.Brokers, ClientID: c.Group, Logger: c.Logger, Options: c.ClientOptions}
 }

@@ -1,6 +1,6 @@
-// Package consumer handles the records of topics. It is for programs that consume and need no more: several
-// handlers at a time for each partition, in order where order counts, with retries, dead letters and
-// progress that is never ahead of the work.
+// Package consumer runs a handler for each record of a set of topics. It is for programs that only need to consume.
+// It runs several handlers per partition concurrently, preserves order where required, retries and dead-letters
+// failed records, and never commits an offset before its record is done.
 //
 //	err := consumer.Run(ctx, consumer.Config{
 //		Brokers: []string{"localhost:9092"},
@@ -20,20 +20,20 @@ import (
 	"sync"
 )
 
-// Handler handles one record. It is called from several goroutines at once, though never for two records
-// that have to keep their order.
+// Handler handles one record. It is called from several goroutines concurrently, but never for two records that must
+// stay in order.
 //
-// A nil error means that the record is done: the records sent to out count, and the record does not come
-// again, except at least once after a crash. With any other error, and after a panic, what was sent
-// to out is dropped, and the record is tried again as [Config.Retries] or [RetryAfter] says. After the last attempt,
-// or at once if the error is [Dead], it goes to the dead letters.
+// Returning nil marks the record as done: the records sent to out are produced, and the record is not redelivered,
+// except after a crash (delivery is at least once). After an error or a panic, the records sent to out are discarded,
+// and the record is retried according to [Config.Retries] or [RetryAfter]. It is dead-lettered after the last
+// attempt, or immediately if the error is marked with [Dead].
 //
-// ctx ends when the partition belongs to another member of the group, or when the time to stop is
-// over; a record that fails after that was not tried. It also ends at [Config.HandlerTimeout], and that attempt counts.
-// r is the handler's to keep and to change, but for the bytes that it shares with the next try; out is not.
+// ctx is canceled when the partition is lost to another member or [Config.StopTimeout] expires; a failure after that
+// does not count as an attempt. It is also canceled after [Config.HandlerTimeout], and that attempt counts. The
+// handler may keep and modify r, except for the bytes that it shares with the next attempt. It must not keep out.
 type Handler func(ctx context.Context, r *Record, out *Output) error
 
-// Run handles records until ctx ends. It is [New] and [Consumer.Run] in one.
+// Run handles records until ctx is done. It combines [New] and [Consumer.Run].
 func Run(ctx context.Context, config Config, handle Handler) error {
 	c, err := New(config, handle)
 	if err != nil {
@@ -50,10 +50,10 @@ type Consumer struct {
 	mu      sync.Mutex
 	ran     bool
 	paused  bool
-	session *session // nil before it runs
+	session *session // nil before Run
 }
 
-// New checks the configuration, and connects to nothing. An error is an [ErrConfig].
+// New validates the configuration and returns a consumer, without connecting. Any error wraps [ErrConfig].
 func New(config Config, handle Handler) (*Consumer, error) {
 	config, err := config.withDefaults()
 	if err != nil {
@@ -68,15 +68,15 @@ func New(config Config, handle Handler) (*Consumer, error) {
 	return &Consumer{config: config, handle: handle}, nil
 }
 
-// Run handles records until ctx ends; it is called once. At the end it lets the handlers that run finish, for
-// [Config.StopTimeout] at most, commits their progress and leaves the group. It returns an error
-// if it cannot go on without a change: a topic is missing, a right, or room for a dead letter. What it was
-// about is not committed, and comes again. While Kafka cannot be reached it tries again.
+// Run handles records until ctx is done. It may be called only once. On shutdown it waits up to [Config.StopTimeout]
+// for running handlers, commits their offsets and leaves the group. It returns an error if it cannot continue without
+// intervention: a topic or an ACL is missing, or a dead letter is too large for its topic. The affected records are
+// not committed and are redelivered. While Kafka is unreachable, Run keeps retrying.
 func (c *Consumer) Run(ctx context.Context) error {
 	c.mu.Lock()
 	if c.ran {
 		c.mu.Unlock()
-		return errors.New("the consumer ran before: make a new one")
+		return errors.New("the consumer has already run; create a new one")
 	}
 	c.ran = true
 	c.mu.Unlock()
@@ -90,7 +90,7 @@ func (c *Consumer) run(ctx context.Context) error {
 	topics, err := prepare(ctx, &c.config)
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // it was told to stop
+			return nil //nolint:nilerr // the caller stopped the consumer
 		}
 		return err
 	}
@@ -102,11 +102,11 @@ func (c *Consumer) run(ctx context.Context) error {
 	return s.run(ctx)
 }
 
-// Pause lets no more handlers begin until Resume is called. Those that run go on, and the consumer keeps
-// its partitions.
+// Pause stops new handlers from starting until Resume is called. Running handlers continue, and the consumer keeps its
+// partitions.
 func (c *Consumer) Pause() { c.pause(true) }
 
-// Resume ends a pause.
+// Resume lets handlers start again after Pause.
 func (c *Consumer) Resume() { c.pause(false) }
 
 func (c *Consumer) pause(paused bool) {
@@ -117,7 +117,7 @@ func (c *Consumer) pause(paused bool) {
 	}
 }
 
-// Stats returns how far the consumer is. Before it runs they are zero.
+// Stats returns the consumer's current statistics. They are zero before Run.
 func (c *Consumer) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()

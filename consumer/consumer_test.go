@@ -10,30 +10,30 @@ import (
 	"github.com/weirstream/weir/consumer/internal/flow"
 )
 
-// book notes what handlers did.
-type book struct {
+// recorder records handler calls.
+type recorder struct {
 	mu    sync.Mutex
 	count map[string]int      // by value
 	order map[string][]string // values by key
 }
 
-func newBook() *book { return &book{count: map[string]int{}, order: map[string][]string{}} }
+func newRecorder() *recorder { return &recorder{count: map[string]int{}, order: map[string][]string{}} }
 
-func (b *book) note(r *Record) {
+func (b *recorder) record(r *Record) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.count[string(r.Value)]++
 	b.order[string(r.Key)] = append(b.order[string(r.Key)], string(r.Value))
 }
 
-func (b *book) len() int {
+func (b *recorder) len() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.count)
 }
 
-// inOrder fails the test unless the values of each key grow.
-func (b *book) inOrder(t *testing.T) {
+// inOrder fails the test unless the values of each key increase.
+func (b *recorder) inOrder(t *testing.T) {
 	t.Helper()
 	for key, values := range b.order {
 		last := -1
@@ -51,44 +51,44 @@ func TestRunHandlesEachRecordOnceAndInOrder(t *testing.T) {
 	c := newCluster(t)
 	c.topic(4, "in")
 	c.fill(4, 50, 5000)
-	b := newBook()
+	b := newRecorder()
 	r := c.run(c.config("in"), func(_ context.Context, r *Record, _ *Output) error {
-		b.note(r)
+		b.record(r)
 		return nil
 	})
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if b.len() != 5000 {
 		t.Errorf("%d records were handled", b.len())
 	}
 	b.inOrder(t)
-	again := c.run(c.config("in"), func(_ context.Context, r *Record, _ *Output) error {
-		t.Errorf("%s comes again", r.Value)
+	second := c.run(c.config("in"), func(_ context.Context, r *Record, _ *Output) error {
+		t.Errorf("%s was redelivered", r.Value)
 		return nil
 	})
-	c.until("the second run has the partitions", func() bool { return again.Stats().Partitions == 8 })
-	again.end()
+	c.until("the second run has the partitions", func() bool { return second.Stats().Partitions == 8 })
+	second.shutdown()
 }
 
-// A fault of the flow is heard of. It leaves the lock to nobody, so whoever waited for that would wait for ever.
-func TestFaultsOfTheFlowAreLoud(t *testing.T) {
+// A panic in the flow must crash the worker. The lock is still held, so recovering would deadlock the consumer.
+func TestFlowPanicIsNotRecovered(t *testing.T) {
 	config, err := Config{Brokers: []string{"nowhere"}, Group: "group", Topics: []string{"in"}}.withDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := newSession(t.Context(), &config, nil, &topics{})
-	broken := &worker{items: []*flow.Item{{}}, end: 1} // of no partition
-	heard := make(chan any)
+	broken := &worker{items: []*flow.Item{{}}, end: 1} // an item without a partition
+	recovered := make(chan any)
 	go func() {
-		defer func() { heard <- recover() }()
-		s.serve(broken)
+		defer func() { recovered <- recover() }()
+		s.runWorker(broken)
 	}()
 	select {
-	case fault := <-heard:
-		if fault == nil {
-			t.Error("the worker went on")
+	case p := <-recovered:
+		if p == nil {
+			t.Error("the worker did not panic")
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("the worker hangs")
 	}
 }

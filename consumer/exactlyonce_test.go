@@ -13,17 +13,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Members come and go while records fail and lead to others: with ExactlyOnce each output counts once, and at least once
-// none is missing.
-func TestMembersComeAndGo(t *testing.T) {
+// Members join and leave while records fail and produce outputs. No output is missing, and with ExactlyOnce none is
+// duplicated.
+func TestOutputsSurviveRebalances(t *testing.T) {
 	t.Parallel()
-	for _, exactly := range []bool{false, true} {
-		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
+	for _, exactlyOnce := range []bool{false, true} {
+		t.Run(fmt.Sprintf("exactly=%t", exactlyOnce), func(t *testing.T) {
 			c := newCluster(t)
 			c.topic(6, "in", "out")
 			const n = 6000
 			config := c.config("in")
-			config.ExactlyOnce = exactly
+			config.ExactlyOnce = exactlyOnce
 			handle := func(ctx context.Context, r *Record, out *Output) error {
 				out.Send(&Record{Topic: "out", Key: r.Key, Value: r.Value})
 				if len(r.Value) > 2 && strings.HasSuffix(string(r.Value), "33") && Attempt(ctx) == 1 {
@@ -39,12 +39,12 @@ func TestMembersComeAndGo(t *testing.T) {
 				c.fill(6, 30, n/6)
 				fresh := c.run(config, handle)
 				c.until("the new member has partitions", func() bool { return fresh.Stats().Partitions > 0 })
-				members[i%2].end()
+				members[i%2].shutdown()
 				members[i%2] = fresh
 			}
 			c.caughtUp("in")
 			for _, m := range members {
-				m.end()
+				m.shutdown()
 			}
 			count := map[string]int{}
 			outs := c.read("out")
@@ -52,8 +52,8 @@ func TestMembersComeAndGo(t *testing.T) {
 				count[string(r.Value)]++
 			}
 			for i := range n / 6 {
-				if got := count[fmt.Sprint(i)]; got < 6 || exactly && got > 6 {
-					t.Fatalf("%d came %d times, want 6", i, got)
+				if got := count[fmt.Sprint(i)]; got < 6 || exactlyOnce && got > 6 {
+					t.Fatalf("%d was produced %d times, want 6", i, got)
 				}
 			}
 			t.Logf("%d outputs of %d records", len(outs), n)
@@ -61,7 +61,7 @@ func TestMembersComeAndGo(t *testing.T) {
 	}
 }
 
-// A transaction has to end in time, so much that is to be sent takes several.
+// A transaction must finish within its timeout, so large outputs are split across several.
 func TestLargeOutputsTakeSeveralTransactions(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in", "out")
@@ -70,11 +70,11 @@ func TestLargeOutputsTakeSeveralTransactions(t *testing.T) {
 	config := c.config("in")
 	config.ExactlyOnce, config.CommitInterval = true, time.Hour
 	r := c.run(config, func(_ context.Context, _ *Record, out *Output) error {
-		out.Send(&Record{Topic: "out", Value: noise(6000)})
+		out.Send(&Record{Topic: "out", Value: randomBytes(6000)})
 		return nil
 	})
 	c.until("all are handled", func() bool { return r.Stats().Handled == n })
-	r.end()
+	r.shutdown()
 	ends, err := c.adm.ListCommittedOffsets(t.Context(), "out")
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestLargeOutputsTakeSeveralTransactions(t *testing.T) {
 	}
 }
 
-// What waits for a transaction counts in MaxBytes, however small the records are that led to it.
+// Outputs that wait for a transaction count toward MaxBytes, however small their input records are.
 func TestOutputsCountInMemory(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in", "out")
@@ -94,28 +94,28 @@ func TestOutputsCountInMemory(t *testing.T) {
 	config := c.config("in")
 	config.ExactlyOnce, config.MaxBytes, config.ClientOptions = true, 1<<20, []kgo.Opt{kgo.WithHooks(g)}
 	r := c.run(config, func(_ context.Context, _ *Record, out *Output) error {
-		out.Send(&Record{Topic: "out", Value: noise(6000)})
+		out.Send(&Record{Topic: "out", Value: randomBytes(6000)})
 		return nil
 	})
 	<-g.held
-	s := r.inside()
-	c.until("records wait for room", func() bool {
+	s := r.currentSession()
+	c.until("records wait for memory", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.flow.Stopped()
+		return s.flow.Stalled()
 	})
 	if handled := r.Stats().Handled; handled > 1000 {
 		t.Errorf("the outputs of %d records are in memory", handled)
 	}
 	close(g.open)
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if outs := c.read("out"); len(outs) != n {
 		t.Errorf("%d outputs, want %d", len(outs), n)
 	}
 }
 
-func TestOutputsOfFailedTriesDoNotCount(t *testing.T) {
+func TestOutputsOfFailedAttemptsAreDiscarded(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in", "out")
 	c.fill(1, 10, 100)
@@ -132,7 +132,7 @@ func TestOutputsOfFailedTriesDoNotCount(t *testing.T) {
 		return nil
 	})
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if outs := c.read("out"); len(outs) != 100 {
 		t.Errorf("%d outputs, want 100", len(outs))
 	}
@@ -141,11 +141,11 @@ func TestOutputsOfFailedTriesDoNotCount(t *testing.T) {
 	}
 }
 
-// An output that no broker takes makes a dead letter of its record, and the others go on.
-func TestRefusedOutputs(t *testing.T) {
+// A rejected output dead-letters its input record, and the other records continue.
+func TestRejectedOutputs(t *testing.T) {
 	t.Parallel()
-	for _, exactly := range []bool{false, true} {
-		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
+	for _, exactlyOnce := range []bool{false, true} {
+		t.Run(fmt.Sprintf("exactly=%t", exactlyOnce), func(t *testing.T) {
 			c := newCluster(t)
 			c.topic(1, "in")
 			small := "2000"
@@ -154,37 +154,37 @@ func TestRefusedOutputs(t *testing.T) {
 			}
 			c.fill(1, 200, 200)
 			config := c.config("in")
-			config.ExactlyOnce = exactly
+			config.ExactlyOnce = exactlyOnce
 			r := c.run(config, func(_ context.Context, r *Record, out *Output) error {
 				value := r.Value
 				if string(value) == "77" {
-					value = noise(5000)
+					value = randomBytes(5000)
 				}
 				out.Send(&Record{Topic: "out", Key: r.Key, Value: value})
 				return nil
 			})
 			c.caughtUp("in")
-			r.end()
+			r.shutdown()
 			seen := map[string]int{}
 			for _, r := range c.read("out") {
 				seen[string(r.Value)]++
 			}
-			if len(seen) != 199 || exactly && seen["1"] != 1 {
+			if len(seen) != 199 || exactlyOnce && seen["1"] != 1 {
 				t.Errorf("%d outputs, want 199", len(seen))
 			}
-			letters := c.read("dlq.group")
-			if len(letters) != 1 || string(letters[0].Value) != "77" {
-				t.Fatalf("letters: %v", letters)
+			deadLetters := c.read("dlq.group")
+			if len(deadLetters) != 1 || string(deadLetters[0].Value) != "77" {
+				t.Fatalf("dead letters: %v", deadLetters)
 			}
-			if l := letterOf(t, letters[0]); !strings.Contains(l.Error.Message, "MESSAGE_TOO_LARGE") || l.Error.Code != 10 {
-				t.Errorf("the letter says %+v", l.Error)
+			if l := parseDeadLetter(t, deadLetters[0]); !strings.Contains(l.Error.Message, "MESSAGE_TOO_LARGE") || l.Error.Code != 10 {
+				t.Errorf("the dead letter has %+v", l.Error)
 			}
 		})
 	}
 }
 
-// A record of the largest size that a topic takes has a letter, too.
-func TestLettersOfLargeRecords(t *testing.T) {
+// A record of the topic's maximum size can still be dead-lettered.
+func TestLargeRecordsAreDeadLettered(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
 	large, err := kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.ProducerBatchMaxBytes(1_048_588))
@@ -192,20 +192,20 @@ func TestLettersOfLargeRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer large.Close()
-	value := noise(1_048_588 - 100)
+	value := randomBytes(1_048_588 - 100)
 	if err := large.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: value}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error { panic("too large for me") })
 	c.caughtUp("in")
-	r.end()
-	if letters := c.read("dlq.group"); len(letters) != 1 || !bytes.Equal(letters[0].Value, value) {
-		t.Errorf("%d letters", len(letters))
+	r.shutdown()
+	if deadLetters := c.read("dlq.group"); len(deadLetters) != 1 || !bytes.Equal(deadLetters[0].Value, value) {
+		t.Errorf("%d dead letters", len(deadLetters))
 	}
 }
 
-// noise is bytes that do not get fewer when they are compressed.
-func noise(n int) []byte {
+// randomBytes returns n incompressible bytes.
+func randomBytes(n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.Read(b)
 	return b
@@ -213,13 +213,13 @@ func noise(n int) []byte {
 
 func TestMissingOutputTopicEndsRun(t *testing.T) {
 	t.Parallel()
-	for _, exactly := range []bool{false, true} {
-		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
+	for _, exactlyOnce := range []bool{false, true} {
+		t.Run(fmt.Sprintf("exactly=%t", exactlyOnce), func(t *testing.T) {
 			c := newCluster(t)
 			c.topic(1, "in")
 			c.fill(1, 1, 1)
 			config := c.config("in")
-			config.ExactlyOnce = exactly
+			config.ExactlyOnce = exactlyOnce
 			r := c.run(config, func(_ context.Context, _ *Record, out *Output) error {
 				out.Send(&Record{Topic: "nowhere"})
 				return nil
@@ -234,8 +234,8 @@ func TestMissingOutputTopicEndsRun(t *testing.T) {
 	}
 }
 
-// A member that gives up a partition lets its handlers finish; one that takes too long is told, and what it was at
-// comes again elsewhere.
+// A member lets its handlers finish before it gives up a partition. A handler that takes too long is canceled, and its
+// record is redelivered to the next owner.
 func TestHandlersFinishBeforePartitionsMove(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
@@ -243,14 +243,14 @@ func TestHandlersFinishBeforePartitionsMove(t *testing.T) {
 	config := c.config("in")
 	config.StopTimeout = 300 * time.Millisecond
 	var once sync.Once
-	began, ended := make(chan bool), make(chan error, 1)
+	started, ended := make(chan bool), make(chan error, 1)
 	handle := func(ctx context.Context, r *Record, _ *Output) error {
 		stuck := false
 		if string(r.Value) == "1" {
 			once.Do(func() { stuck = true })
 		}
 		if stuck {
-			close(began)
+			close(started)
 			<-ctx.Done()
 			ended <- context.Cause(ctx)
 			return ctx.Err()
@@ -258,22 +258,22 @@ func TestHandlersFinishBeforePartitionsMove(t *testing.T) {
 		return nil
 	}
 	r := c.run(config, handle)
-	<-began
-	r.end()
+	<-started
+	r.shutdown()
 	if err := <-ended; err == nil {
-		t.Error("the handler was not told")
+		t.Error("the handler was not canceled")
 	}
-	b := newBook()
+	b := newRecorder()
 	r = c.run(config, func(ctx context.Context, r *Record, out *Output) error {
-		b.note(r)
+		b.record(r)
 		return handle(ctx, r, out)
 	})
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if b.count["0"] != 0 || b.count["1"] != 1 {
-		t.Errorf("again: %v", b.count)
+		t.Errorf("redelivered: %v", b.count)
 	}
-	if letters := c.read("dlq.group"); len(letters) != 0 {
-		t.Errorf("%d dead letters of a record that was not tried", len(letters))
+	if deadLetters := c.read("dlq.group"); len(deadLetters) != 0 {
+		t.Errorf("%d dead letters for a canceled attempt", len(deadLetters))
 	}
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// demo runs a broker that has some topics, and orders in the first.
-func demo(ctx context.Context, topics ...string) (brokers []string, end func()) {
+// demo starts a broker with the given topics, and produces orders to the first.
+func demo(ctx context.Context, topics ...string) (brokers []string, cleanup func()) {
 	dir, err := os.MkdirTemp("", "consumer")
 	if err != nil {
 		log.Fatal(err)
@@ -38,20 +38,23 @@ func demo(ctx context.Context, topics ...string) (brokers []string, end func()) 
 	if _, err := kadm.NewClient(client).CreateTopics(ctx, 1, 1, nil, topics...); err != nil {
 		log.Fatal(err)
 	}
-	orders := []*kgo.Record{kgo.KeySliceRecord([]byte("ann"), []byte("tea")), kgo.KeySliceRecord([]byte("ann"), nil), kgo.KeySliceRecord([]byte("ann"), []byte("salt"))}
+	orders := []*kgo.Record{
+		kgo.KeySliceRecord([]byte("ann"), []byte("tea")), kgo.KeySliceRecord([]byte("ann"), nil),
+		kgo.KeySliceRecord([]byte("ann"), []byte("salt")),
+	}
 	if err := client.ProduceSync(ctx, orders...).FirstErr(); err != nil {
 		log.Fatal(err)
 	}
 	return brokers, func() { _, _ = stop(), os.RemoveAll(dir) }
 }
 
-// A service that fails now and then: its records are tried again, one that makes no sense is not, and those of a
-// customer keep their order.
+// The handler calls an unreliable service. Failed records are retried, an invalid record is not, and each customer's
+// records stay in order.
 func ExampleRun() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	brokers, end := demo(ctx, "orders")
-	defer end()
+	brokers, cleanup := demo(ctx, "orders")
+	defer cleanup()
 
 	err := consumer.Run(ctx, consumer.Config{
 		Brokers: brokers,
@@ -66,7 +69,7 @@ func ExampleRun() {
 		case consumer.Attempt(ctx) == 1:
 			return errors.New("no connection")
 		}
-		fmt.Printf("%s gets %s at the %dnd try\n", r.Key, r.Value, consumer.Attempt(ctx))
+		fmt.Printf("%s gets %s at attempt %d\n", r.Key, r.Value, consumer.Attempt(ctx))
 		if string(r.Value) == "salt" {
 			stop()
 		}
@@ -74,17 +77,17 @@ func ExampleRun() {
 	})
 	fmt.Println("error:", err)
 	// Output:
-	// ann gets tea at the 2nd try
-	// ann gets salt at the 2nd try
+	// ann gets tea at attempt 2
+	// ann gets salt at attempt 2
 	// error: <nil>
 }
 
-// An invoice for each order, and a reminder a week later: all of them count with the progress of the group, once.
+// Each order produces an invoice, and a reminder a week later. Both are committed with the group's offsets, exactly once.
 func ExampleNew() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	brokers, end := demo(ctx, "orders", "invoices", "reminders", "delay-7d")
-	defer end()
+	brokers, cleanup := demo(ctx, "orders", "invoices", "reminders", "delay-7d")
+	defer cleanup()
 
 	c, err := consumer.New(consumer.Config{
 		Brokers: brokers, Group: "billing", Topics: []string{"orders"},
@@ -110,12 +113,12 @@ func ExampleNew() {
 	// orders: 3
 }
 
-// A service that limits requests says when to come back.
+// A rate-limited service specifies when to retry.
 func ExampleRetryAfter() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	brokers, end := demo(ctx, "orders")
-	defer end()
+	brokers, cleanup := demo(ctx, "orders")
+	defer cleanup()
 
 	config := consumer.Config{Brokers: brokers, Group: "shipping", Topics: []string{"orders"}, Logger: slog.New(slog.DiscardHandler)}
 	err := consumer.Run(ctx, config, func(ctx context.Context, r *consumer.Record, _ *consumer.Output) error {
@@ -135,12 +138,12 @@ func ExampleRetryAfter() {
 	// error: <nil>
 }
 
-// Middleware sees every attempt, and what the timeout does to it.
+// Middleware sees every attempt, including those that time out.
 func ExampleMiddleware() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	brokers, end := demo(ctx, "orders")
-	defer end()
+	brokers, cleanup := demo(ctx, "orders")
+	defer cleanup()
 
 	trace := func(next consumer.Handler) consumer.Handler {
 		return func(ctx context.Context, r *consumer.Record, out *consumer.Output) error {
@@ -174,7 +177,7 @@ func ExampleMiddleware() {
 	// error: <nil>
 }
 
-// The metrics go on a server of the program's own.
+// The metrics are mounted on the program's own HTTP server.
 func ExampleConsumer_Handler() {
 	c, err := consumer.New(consumer.Config{Brokers: []string{"localhost:9092"}, Group: "shipping", Topics: []string{"orders"}},
 		func(context.Context, *consumer.Record, *consumer.Output) error { return nil })

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// gate holds up the first record that is sent to the topic out.
+// gate blocks the first record that is produced to the topic "out".
 type gate struct {
 	once       sync.Once
 	held, open chan bool
@@ -33,7 +33,7 @@ func (g *gate) OnProduceRecordBuffered(r *kgo.Record) {
 	}
 }
 
-// expel puts the member out of the group.
+// expel removes the member from the group.
 func (c *cluster) expel() {
 	c.Helper()
 	if err := testcluster.Expel(c.Context(), c.cl, "group"); err != nil {
@@ -41,9 +41,9 @@ func (c *cluster) expel() {
 	}
 }
 
-// A member that is put out of the group while it sends comes back with a new generation. What it was sending does not
-// count, as the record was given out again.
-func TestMemberThatIsPutOutWhileItSends(t *testing.T) {
+// A member that is expelled while it produces rejoins with a new generation. Its pending outputs must not be committed,
+// because the record has been redelivered.
+func TestMemberExpelledWhileProducing(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in", "out")
 	c.fill(1, 1, 1)
@@ -63,21 +63,21 @@ func TestMemberThatIsPutOutWhileItSends(t *testing.T) {
 	<-handled // again, in the new generation
 	close(g.open)
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if outs := c.read("out"); len(outs) != 1 {
 		t.Errorf("%d outputs of one record", len(outs))
 	}
 }
 
-// A member that is put out of the group while it joins again is another one afterwards, and the client tells nobody that its
-// partitions were free meanwhile. Records that others handled there are not handled again.
-func TestMemberThatIsPutOutWhileItJoins(t *testing.T) {
+// A member that is expelled while it rejoins gets a new member ID, and the client does not report its partitions as
+// lost. Records that other members handled in the meantime must not be handled again.
+func TestMemberExpelledWhileRejoining(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in", "out")
 	c.fill(1, 5, 5)
 	var armed atomic.Bool
 	others := make(chan bool, 1)
-	goOn := func() {
+	proceed := func() {
 		c.expel()
 		done := kadm.Offsets{}
 		done.AddOffset("in", 0, 8, -1)
@@ -88,7 +88,7 @@ func TestMemberThatIsPutOutWhileItJoins(t *testing.T) {
 	}
 	config := c.config("in")
 	config.ExactlyOnce = true
-	config.ClientOptions = []kgo.Opt{kgo.HeartbeatInterval(20 * time.Millisecond), testcluster.BeforeJoin(&armed, goOn)}
+	config.ClientOptions = []kgo.Opt{kgo.HeartbeatInterval(20 * time.Millisecond), testcluster.BeforeJoin(&armed, proceed)}
 	r := c.run(config, func(_ context.Context, r *Record, out *Output) error {
 		out.Send(&Record{Topic: "out", Value: r.Value})
 		return nil
@@ -98,45 +98,45 @@ func TestMemberThatIsPutOutWhileItJoins(t *testing.T) {
 	c.fill(1, 3, 3)
 	c.until("records are in memory", func() bool { return r.Stats().InMemory == 3 })
 	armed.Store(true)
-	r.inside().cl.ForceRebalance()
+	r.currentSession().cl.ForceRebalance()
 	<-others
 	r.Resume()
 	c.fill(1, 1, 1)
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if outs := c.read("out"); len(outs) != 6 {
-		t.Errorf("%d outputs, want those of the 6 records that nobody else handled", len(outs))
+		t.Errorf("%d outputs, want those of the 6 records that no other member handled", len(outs))
 	}
 }
 
-// Progress without outputs does not go back either to where a partition was when it was lost.
-func TestProgressOfALostPartition(t *testing.T) {
+// A plain offset commit for a lost partition is rejected too, so it cannot move the group's offset backward.
+func TestLostPartitionIsNotCommitted(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
 	c.fill(1, 10, 10)
 	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error { return nil })
 	c.caughtUp("in")
-	s := r.inside()
-	parts := s.parts(map[string][]int32{"in": {0}})
-	s.drop(parts)
-	if err := s.commitOffsets(t.Context(), []flow.Commit{{Part: parts[0], Next: 3}}); !errors.Is(err, kerr.IllegalGeneration) {
+	s := r.currentSession()
+	partitions := s.partitions(map[string][]int32{"in": {0}})
+	s.drop(partitions)
+	if err := s.commitOffsets(t.Context(), []flow.Commit{{PartitionState: partitions[0], Next: 3}}); !errors.Is(err, kerr.IllegalGeneration) {
 		t.Errorf("the commit returns %v", err)
 	}
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 }
 
-// Leaving the group to join it anew is tried until the client ends.
-func TestJoiningAnewWithoutKafka(t *testing.T) {
+// A forced rejoin logs its failures and retries until its context is canceled.
+func TestForceRejoinLogsFailures(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
 	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error { return nil })
 	c.until("it has the partitions", func() bool { return r.Stats().Partitions == 2 })
-	ctx, over := context.WithCancel(t.Context())
-	over()
-	r.inside().forceRejoin(ctx, "nobody")
-	r.end()
-	if !strings.Contains(c.logged.String(), "cannot join the group anew") {
-		t.Errorf("nobody is told:\n%s", c.logged)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	r.currentSession().forceRejoin(ctx, "unknown-member")
+	r.shutdown()
+	if !strings.Contains(c.logged.String(), "cannot rejoin the group") {
+		t.Errorf("the failure is not logged:\n%s", c.logged)
 	}
 }

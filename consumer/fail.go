@@ -15,46 +15,46 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// verdict is what becomes of a record.
-type verdict struct {
+// disposition is what happens to a record after an attempt.
+type disposition struct {
 	outcome flow.Outcome
-	results []*Record
+	outputs []*Record
 
-	again bool // it is tried again here, in time
+	retry bool // retry from memory at due
 	due   time.Time
 }
 
-// judging limits what is logged about failures.
-type judging struct {
-	mu   sync.Mutex
-	told map[string]*telling
+// logLimiter rate-limits log messages about failures.
+type logLimiter struct {
+	mu      sync.Mutex
+	entries map[string]*logEntry
 }
 
-// telling is what was logged of failures of one kind.
-type telling struct {
-	at   time.Time
-	more int // since then
+// logEntry records when a kind of failure was last logged.
+type logEntry struct {
+	at         time.Time
+	suppressed int // failures not logged since then
 }
 
 const (
-	// tellAgain is the time between two lines in the log about failures of one kind.
-	tellAgain = 10 * time.Second
-	// mostTold bounds the kinds that are remembered.
-	mostTold = 1000
-	// shortWait is a wait that is not worth a way through other topics.
-	shortWait = time.Second
+	// failureLogInterval is the minimum time between two log messages about the same kind of failure.
+	failureLogInterval = 10 * time.Second
+	// maxLogKinds bounds the number of failure kinds that are tracked.
+	maxLogKinds = 1000
+	// minDelayedBackoff is the shortest backoff that is worth a round trip through the delay topics.
+	minDelayedBackoff = time.Second
 )
 
-// judge decides about a record whose attempt failed.
-func (s *session) judge(ctx context.Context, w *worker, it *flow.Item, err error) verdict {
+// handleFailure decides what happens to a record whose attempt failed.
+func (s *session) handleFailure(ctx context.Context, w *worker, it *flow.Item, err error) disposition {
 	now := time.Now()
-	if ctx.Err() != nil { // it was told to stop
-		return verdict{again: true, due: now}
+	if ctx.Err() != nil { // the handler was canceled, so the attempt does not count
+		return disposition{retry: true, due: now}
 	}
-	why, dead := failure(err)
-	attempt := flow.Attempt{Began: w.began, Dead: dead}
-	if asked := (*retryAfterError)(nil); errors.As(err, &asked) {
-		attempt.Asked, attempt.After = true, asked.wait
+	info, dead := describeFailure(err)
+	attempt := flow.Attempt{Started: w.started, Dead: dead}
+	if retryAfter := (*retryAfterError)(nil); errors.As(err, &retryAfter) {
+		attempt.HasBackoff, attempt.Backoff = true, retryAfter.wait
 	}
 	timedOut := errors.As(err, new(*timeoutError))
 
@@ -67,96 +67,96 @@ func (s *session) judge(ctx context.Context, w *worker, it *flow.Item, err error
 		s.timeouts++
 	}
 	if decision == flow.Suspend {
-		s.outage = why.Message
+		s.outageError = info.Message
 	}
 	s.mu.Unlock()
 
 	switch decision {
 	case flow.DeadLetter:
-		s.tell(slog.LevelWarn, "record failed and goes to the dead letters", it, &why, now)
-		return verdict{outcome: flow.Buried, results: []*Record{s.letter(it, why)}}
+		s.logFailure(slog.LevelWarn, "record failed; sending it to the dead-letter topic", it, &info, now)
+		return disposition{outcome: flow.DeadLettered, outputs: []*Record{s.deadLetter(it, info)}}
 	case flow.Suspend:
-		s.tell(slog.LevelWarn, s.c.outageAdvice(), it, &why, now)
+		s.logFailure(slog.LevelWarn, s.c.outageAdvice(), it, &info, now)
 	case flow.Retry:
-		s.tell(slog.LevelInfo, "record failed and is tried again", it, &why, now)
-		if wait := it.Past.Due.Sub(now); s.c.Order == Unordered && wait >= shortWait && s.topics.delays(wait) {
-			return verdict{outcome: flow.Retried, results: []*Record{retryOf(s.topics.retry, it, wait, success)}}
+		s.logFailure(slog.LevelInfo, "record failed; will retry", it, &info, now)
+		if wait := it.History.Due.Sub(now); s.c.Order == Unordered && wait >= minDelayedBackoff && s.topics.canDelay(wait) {
+			return disposition{outcome: flow.Retried, outputs: []*Record{retryRecord(s.topics.retry, it, wait, success)}}
 		}
 	}
-	return verdict{again: true, due: it.Past.Due}
+	return disposition{retry: true, due: it.History.Due}
 }
 
-// outageAdvice says why records are suspended, and how to go on.
+// outageAdvice explains why records are suspended and what to do about it.
 func (c Config) outageAdvice() string {
-	behind := "later records are still tried, as far as MaxRecords and MaxBytes allow"
+	others := "later records are still tried, as far as MaxRecords and MaxBytes allow"
 	switch c.Order {
 	case PerKey:
-		behind = "records with other keys are still tried, as far as MaxRecords and MaxBytes allow"
+		others = "records with other keys are still tried, as far as MaxRecords and MaxBytes allow"
 	case PerPartition:
-		behind = "with PerPartition no later record of their partitions can be tried"
+		others = "with PerPartition no later record of their partitions can be tried"
 	case Unordered:
 	}
 	return fmt.Sprintf("the consumer waits: %d records in a row became dead letters and no later one has succeeded, "+
-		"which looks like an outage; records that have used their attempts are retried until some record succeeds, and %s; "+
-		"if the records themselves are bad, fix the handler or return consumer.Dead for them", flow.MaxUnproven, behind)
+		"which looks like an outage; records that have exhausted their attempts are retried until some record succeeds, and %s; "+
+		"if the records themselves are bad, fix the handler or return consumer.Dead for them", flow.MaxUnproven, others)
 }
 
-// failure says what a handler's error tells, and whether trying again is no use.
-func failure(err error) (_ dlqheaders.Error, dead bool) {
+// describeFailure converts a handler's error for the dead-letter headers, and reports whether it is marked with Dead.
+func describeFailure(err error) (_ dlqheaders.Error, dead bool) {
 	root, dead := cause(err)
-	if asked := (*retryAfterError)(nil); !dead && errors.As(err, &asked) { // the class is that of the handler's own error
-		root = asked.error
+	if retryAfter := (*retryAfterError)(nil); !dead && errors.As(err, &retryAfter) { // use the class of the handler's own error
+		root = retryAfter.error
 	}
 	e := dlqheaders.Error{Class: dlqheaders.Class(root), Message: err.Error()}
 	if panicked := (*panicError)(nil); errors.As(err, &panicked) {
 		e.Stack = string(panicked.stack)
 	}
-	if answer := (*kerr.Error)(nil); errors.As(err, &answer) {
-		e.Code = int32(answer.Code)
+	if kafkaErr := (*kerr.Error)(nil); errors.As(err, &kafkaErr) {
+		e.Code = int32(kafkaErr.Code)
 	}
 	return e, dead
 }
 
-// letter returns the dead letter of a record.
-func (s *session) letter(it *flow.Item, why dlqheaders.Error) *Record {
+// deadLetter builds the dead letter for a record.
+func (s *session) deadLetter(it *flow.Item, info dlqheaders.Error) *Record {
 	l := dlqheaders.DeadLetter{
 		Origin: origin(it.Record), Component: s.c.Group, Stage: "HANDLER", Group: s.c.Group,
-		Error: why, Attempts: int32(it.Past.Failures), FirstFailedAt: it.Past.FirstFailed.UnixMilli(),
+		Error: info, Attempts: int32(it.History.Failures), FirstFailedAt: it.History.FirstFailed.UnixMilli(),
 	}
-	return kafka.DeadLetter(&l, s.topics.letters, withLineage(it), dlqheaders.Weir)
+	return kafka.DeadLetter(&l, s.topics.deadLetter, withLineage(it), dlqheaders.Weir)
 }
 
-// tell logs a failure: the first one of its kind, and then some that stand for all.
-func (s *session) tell(level slog.Level, message string, it *flow.Item, why *dlqheaders.Error, now time.Time) {
-	more, due := s.judging.tell(message+dlqheaders.Fingerprint(*why), now)
+// logFailure logs the first failure of each kind, and after that one per failureLogInterval with a count.
+func (s *session) logFailure(level slog.Level, message string, it *flow.Item, info *dlqheaders.Error, now time.Time) {
+	suppressed, due := s.failureLog.allow(message+dlqheaders.Fingerprint(*info), now)
 	if !due {
 		return
 	}
 	attrs := []slog.Attr{
-		slog.String("record", place(it.Record)), slog.Int("attempts", it.Past.Failures), slog.String("error", why.Message),
+		slog.String("record", recordPosition(it.Record)), slog.Int("attempts", it.History.Failures), slog.String("error", info.Message),
 	}
-	if more > 0 {
-		attrs = append(attrs, slog.Int("more", more))
+	if suppressed > 0 {
+		attrs = append(attrs, slog.Int("more", suppressed))
 	}
-	if why.Stack != "" {
-		attrs = append(attrs, slog.String("stack", why.Stack))
+	if info.Stack != "" {
+		attrs = append(attrs, slog.String("stack", info.Stack))
 	}
-	s.c.Logger.LogAttrs(s.life, level, message, attrs...) //nolint:sloglint // the messages are fixed
+	s.c.Logger.LogAttrs(s.lifetime, level, message, attrs...) //nolint:sloglint // the messages are fixed
 }
 
-// tell reports whether a failure should be logged, and how many of its kind were not since the last one.
-func (j *judging) tell(kind string, now time.Time) (more int, due bool) {
+// allow reports whether a failure should be logged, and how many of its kind were suppressed since the last message.
+func (j *logLimiter) allow(kind string, now time.Time) (suppressed int, due bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if t := j.told[kind]; t != nil && now.Sub(t.at) < tellAgain {
-		t.more++
+	if t := j.entries[kind]; t != nil && now.Sub(t.at) < failureLogInterval {
+		t.suppressed++
 		return 0, false
 	} else if t != nil {
-		more = t.more
+		suppressed = t.suppressed
 	}
-	if j.told == nil || len(j.told) >= mostTold {
-		j.told = map[string]*telling{}
+	if j.entries == nil || len(j.entries) >= maxLogKinds {
+		j.entries = map[string]*logEntry{}
 	}
-	j.told[kind] = &telling{at: now}
-	return more, true
+	j.entries[kind] = &logEntry{at: now}
+	return suppressed, true
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-// letterOf returns what a dead letter tells.
-func letterOf(t *testing.T, r *kgo.Record) dlqheaders.DeadLetter {
+// parseDeadLetter parses the headers of a dead letter.
+func parseDeadLetter(t *testing.T, r *kgo.Record) dlqheaders.DeadLetter {
 	t.Helper()
 	headers := make([]dlqheaders.Header, len(r.Headers))
 	for i, h := range r.Headers {
@@ -25,20 +25,21 @@ func letterOf(t *testing.T, r *kgo.Record) dlqheaders.DeadLetter {
 	}
 	l, _, ok := dlqheaders.Read(headers)
 	if !ok {
-		t.Fatalf("%s is no letter: %v", r.Value, r.Headers)
+		t.Fatalf("%s is not a dead letter: %v", r.Value, r.Headers)
 	}
 	return l
 }
 
-// forward sends what waits in the delay topics to where it should go, at once: the waits of tests are over.
-func (c *cluster) forward() {
+// startFakeDelayService forwards records from the delay topics to their destinations immediately, so tests need not wait.
+func (c *cluster) startFakeDelayService() {
 	c.Helper()
 	var names []string
 	for _, tier := range delayformat.Tiers() {
 		names = append(names, tier.Topic)
 	}
 	c.topic(2, names...)
-	cl, err := kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.ConsumerGroup(delayformat.Group), kgo.ConsumeTopics(names...), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.ConsumerGroup(delayformat.Group), kgo.ConsumeTopics(names...),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -58,7 +59,7 @@ func (c *cluster) forward() {
 				own := slices.DeleteFunc(slices.Clone(r.Headers), func(one kgo.RecordHeader) bool { return h.Add(one.Key, one.Value) })
 				to, err := h.Read(delayformat.Tier{}, r.Timestamp.UnixMilli())
 				if err != nil {
-					c.Errorf("the delay service would refuse a record: %v", err)
+					c.Errorf("the delay service would reject a record: %v", err)
 					return
 				}
 				own = append(own, kgo.RecordHeader{Key: delayformat.HeaderDue, Value: fmt.Append(nil, to.Due)})
@@ -72,61 +73,65 @@ func TestFailuresKeepTheOrderOfTheirKey(t *testing.T) {
 	c := newCluster(t)
 	c.topic(2, "in")
 	c.fill(2, 20, 2000)
-	b := newBook()
+	b := newRecorder()
 	var mu sync.Mutex
-	tries := map[string]int{}
+	attempts := map[string]int{}
 	r := c.run(c.config("in"), func(ctx context.Context, r *Record, _ *Output) error {
 		mu.Lock()
-		tries[string(r.Value)]++
-		try := tries[string(r.Value)]
+		attempts[string(r.Value)]++
+		attempt := attempts[string(r.Value)]
 		mu.Unlock()
-		if try != Attempt(ctx) {
-			t.Errorf("%s: attempt %d is said to be %d", r.Value, try, Attempt(ctx))
+		if attempt != Attempt(ctx) {
+			t.Errorf("%s: attempt %d is reported as %d", r.Value, attempt, Attempt(ctx))
 		}
 		switch {
 		case strings.HasSuffix(string(r.Value), "77"): // always
 			return fmt.Errorf("order %s: %w", r.Value, errFlaky)
-		case strings.HasSuffix(string(r.Value), "55") && try == 1:
+		case strings.HasSuffix(string(r.Value), "55") && attempt == 1:
 			return errFlaky
 		}
-		b.note(r)
+		b.record(r)
 		return nil
 	})
 	c.caughtUp("in")
 	stats := r.Stats()
-	r.end()
+	r.shutdown()
 	b.inOrder(t)
 	if b.len() != 1980 || stats.Dead != 20 {
 		t.Errorf("%d records are done and %d dead, want 1980 and 20", b.len(), stats.Dead)
 	}
-	letters := c.read("dlq.group")
-	if len(letters) != 20 {
-		t.Fatalf("%d letters, want 20", len(letters))
+	deadLetters := c.read("dlq.group")
+	if len(deadLetters) != 20 {
+		t.Fatalf("%d dead letters, want 20", len(deadLetters))
 	}
-	for _, r := range letters {
-		l := letterOf(t, r)
-		if l.Origin.Topic != "in" || l.Origin.Offset < 0 || l.Attempts != 3 || l.Group != "group" || l.Component != "group" || !strings.Contains(l.Error.Message, "not now") || l.FirstFailedAt == 0 {
-			t.Errorf("the letter says %+v", l)
+	for _, r := range deadLetters {
+		l := parseDeadLetter(t, r)
+		if l.Origin.Topic != "in" || l.Origin.Offset < 0 || l.Attempts != 3 || l.Group != "group" || l.Component != "group" ||
+			!strings.Contains(l.Error.Message, "not now") || l.FirstFailedAt == 0 {
+			t.Errorf("the dead letter has %+v", l)
 		}
 		if !strings.HasSuffix(string(r.Value), "77") || !strings.HasPrefix(string(r.Key), "k") {
-			t.Errorf("the letter is %s: %s", r.Key, r.Value)
+			t.Errorf("the dead letter is %s: %s", r.Key, r.Value)
 		}
 	}
 }
 
-func TestFailuresTakeTheDelayTopics(t *testing.T) {
+func TestRetriesUseDelayTopics(t *testing.T) {
 	t.Parallel()
-	for _, exactly := range []bool{false, true} {
-		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
+	for _, exactlyOnce := range []bool{false, true} {
+		t.Run(fmt.Sprintf("exactly=%t", exactlyOnce), func(t *testing.T) {
 			c := newCluster(t)
 			c.topic(2, "in")
-			c.forward()
-			first := &kgo.Record{Topic: "in", Partition: 1, Key: []byte("a"), Value: []byte("b"), Timestamp: time.UnixMilli(12345), Headers: []kgo.RecordHeader{{Key: "mine", Value: []byte("1")}}}
+			c.startFakeDelayService()
+			first := &kgo.Record{
+				Topic: "in", Partition: 1, Key: []byte("a"), Value: []byte("b"), Timestamp: time.UnixMilli(12345),
+				Headers: []kgo.RecordHeader{{Key: "mine", Value: []byte("1")}},
+			}
 			if err := c.cl.ProduceSync(t.Context(), first).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
 			config := c.config("in")
-			config.Order, config.ExactlyOnce = Unordered, exactly
+			config.Order, config.ExactlyOnce = Unordered, exactlyOnce
 			config.Retries = []time.Duration{time.Minute, time.Hour, 0, 48 * time.Hour}
 			var mu sync.Mutex
 			var attempts []int
@@ -134,7 +139,8 @@ func TestFailuresTakeTheDelayTopics(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				attempts = append(attempts, Attempt(ctx))
-				if r.Topic != "in" || r.Partition != 1 || r.Offset != first.Offset || !r.Timestamp.Equal(first.Timestamp) || string(r.Key) != "a" || string(r.Value) != "b" ||
+				if r.Topic != "in" || r.Partition != 1 || r.Offset != first.Offset || !r.Timestamp.Equal(first.Timestamp) ||
+					string(r.Key) != "a" || string(r.Value) != "b" ||
 					len(r.Headers) != 1 || r.Headers[0].Key != "mine" {
 					t.Errorf("attempt %d sees %+v", Attempt(ctx), r)
 				}
@@ -143,65 +149,67 @@ func TestFailuresTakeTheDelayTopics(t *testing.T) {
 			c.until("the record is dead", func() bool { return r.Stats().Dead == 1 })
 			c.caughtUp("in", "group.retry")
 			stats := r.Stats()
-			r.end()
+			r.shutdown()
 			if !slices.Equal(attempts, []int{1, 2, 3, 4, 5}) || stats.Retried != 3 {
-				t.Errorf("attempts %v, %d over the delay topics", attempts, stats.Retried)
+				t.Errorf("attempts %v, %d through the delay topics", attempts, stats.Retried)
 			}
-			letters := c.read("dlq.group")
-			if len(letters) != 1 {
-				t.Fatalf("%d letters", len(letters))
+			deadLetters := c.read("dlq.group")
+			if len(deadLetters) != 1 {
+				t.Fatalf("%d dead letters", len(deadLetters))
 			}
-			if l := letterOf(t, letters[0]); l.Attempts != 5 || l.Origin.Topic != "in" || l.Origin.Partition != 1 || l.Origin.Timestamp != 12345 || l.FirstFailedAt == 0 || l.FirstFailedAt > l.LastFailedAt {
-				t.Errorf("the letter says %+v", l)
+			if l := parseDeadLetter(t, deadLetters[0]); l.Attempts != 5 || l.Origin.Topic != "in" || l.Origin.Partition != 1 ||
+				l.Origin.Timestamp != 12345 || l.FirstFailedAt == 0 || l.FirstFailedAt > l.LastFailedAt {
+				t.Errorf("the dead letter has %+v", l)
 			}
 		})
 	}
 }
 
-// A retry that no delay topic takes waits in memory, and the consumer goes on.
-func TestRetriesThatAreRefused(t *testing.T) {
+// A retry that the delay topic rejects waits in memory, and the consumer continues.
+func TestRejectedRetriesWaitInMemory(t *testing.T) {
 	t.Parallel()
-	for _, exactly := range []bool{false, true} {
-		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
+	for _, exactlyOnce := range []bool{false, true} {
+		t.Run(fmt.Sprintf("exactly=%t", exactlyOnce), func(t *testing.T) {
 			c := newCluster(t)
 			c.topic(1, "in")
 			small := "2000"
-			if _, err := c.adm.CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": &small}, delayformat.TierFor(time.Second)); err != nil {
+			if _, err := c.adm.CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": &small},
+				delayformat.TierFor(time.Second)); err != nil {
 				t.Fatal(err)
 			}
-			c.forward()
+			c.startFakeDelayService()
 			config := c.config("in")
-			config.Order, config.ExactlyOnce, config.Retries = Unordered, exactly, []time.Duration{time.Second}
-			b := newBook()
+			config.Order, config.ExactlyOnce, config.Retries = Unordered, exactlyOnce, []time.Duration{time.Second}
+			b := newRecorder()
 			r := c.run(config, func(ctx context.Context, r *Record, _ *Output) error {
 				if len(r.Value) > 2000 && Attempt(ctx) == 1 {
 					return errFlaky
 				}
-				b.note(r)
+				b.record(r)
 				return nil
 			})
-			if err := c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: noise(5000)}).FirstErr(); err != nil {
+			if err := c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: randomBytes(5000)}).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-			c.until("the second try succeeds", func() bool { return b.len() == 1 })
+			c.until("the second attempt succeeds", func() bool { return b.len() == 1 })
 			c.fill(1, 100, 100)
-			c.until("the records behind it are handled", func() bool { return b.len() == 101 })
+			c.until("the later records are handled", func() bool { return b.len() == 101 })
 			c.caughtUp("in")
 			c.until("nothing is left in memory", func() bool { return r.Stats().InMemory == 0 })
 			if dead := r.Stats().Dead; dead != 0 {
 				t.Errorf("%d records are dead", dead)
 			}
-			r.end()
+			r.shutdown()
 			if !strings.Contains(c.logged.String(), "it waits in memory") {
-				t.Errorf("the retry was not refused:\n%s", c.logged)
+				t.Errorf("the retry was not rejected:\n%s", c.logged)
 			}
 		})
 	}
 }
 
-// A letter that is replayed comes to the group as the record that it was, with all its tries, and knows later how
-// often it came back.
-func TestReplayedLetters(t *testing.T) {
+// A replayed dead letter reaches the handler as the original record, with a fresh attempt count. If it fails again, the
+// new dead letter counts the replay.
+func TestReplayedDeadLetters(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
 	c.fill(1, 1, 1)
@@ -217,19 +225,19 @@ func TestReplayedLetters(t *testing.T) {
 	})
 	c.until("the record is dead", func() bool { return r.Stats().Dead == 1 })
 	c.caughtUp("in")
-	old := letterOf(t, c.read("dlq.group")[0])
-	back := dlqheaders.DeadLetter{Origin: old.Origin, Replays: old.Replays + 1, ReplayedFrom: old.ID}
-	if err := c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "group.retry", Key: []byte("k0"), Value: []byte("0"), Headers: withLetter(nil, &back)}).FirstErr(); err != nil {
+	old := parseDeadLetter(t, c.read("dlq.group")[0])
+	replayed := dlqheaders.DeadLetter{Origin: old.Origin, Replays: old.Replays + 1, ReplayedFrom: old.ID}
+	if err := c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "group.retry", Key: []byte("k0"), Value: []byte("0"), Headers: appendDLQHeaders(nil, &replayed)}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	c.until("it is dead again", func() bool { return r.Stats().Dead == 2 })
-	r.end()
+	r.shutdown()
 	if first, second := <-attempts, <-attempts; first != 1 || second != 1 {
 		t.Errorf("attempts %d and %d", first, second)
 	}
-	letters := c.read("dlq.group")
-	if l := letterOf(t, letters[len(letters)-1]); l.Replays != 1 || l.ReplayedFrom != old.ID || l.Attempts != 1 {
-		t.Errorf("the second letter says %+v", l)
+	deadLetters := c.read("dlq.group")
+	if l := parseDeadLetter(t, deadLetters[len(deadLetters)-1]); l.Replays != 1 || l.ReplayedFrom != old.ID || l.Attempts != 1 {
+		t.Errorf("the second dead letter has %+v", l)
 	}
 }
 
@@ -239,7 +247,7 @@ func TestPanicsAndExitsAreFailures(t *testing.T) {
 	c.fill(1, 300, 300)
 	config := c.config("in")
 	config.Workers = 2
-	b := newBook()
+	b := newRecorder()
 	r := c.run(config, func(ctx context.Context, r *Record, _ *Output) error {
 		switch {
 		case string(r.Value) == "10":
@@ -249,31 +257,31 @@ func TestPanicsAndExitsAreFailures(t *testing.T) {
 		case string(r.Value) == "30" && Attempt(ctx) == 1:
 			exit() // as FailNow does
 		}
-		b.note(r)
+		b.record(r)
 		return nil
 	})
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if b.len() != 298 {
 		t.Errorf("%d records are done, want 298", b.len())
 	}
-	letters := c.read("dlq.group")
-	if len(letters) != 2 {
-		t.Fatalf("%d letters, want 2", len(letters))
+	deadLetters := c.read("dlq.group")
+	if len(deadLetters) != 2 {
+		t.Fatalf("%d dead letters, want 2", len(deadLetters))
 	}
-	for _, r := range letters {
-		if l := letterOf(t, r); !strings.Contains(l.Error.Stack, "fail_test.go") || !strings.HasPrefix(l.Error.Message, "panic: ") {
-			t.Errorf("the letter says %+v", l.Error)
+	for _, r := range deadLetters {
+		if l := parseDeadLetter(t, r); !strings.Contains(l.Error.Stack, "fail_test.go") || !strings.HasPrefix(l.Error.Message, "panic: ") {
+			t.Errorf("the dead letter has %+v", l.Error)
 		}
 	}
 }
 
-// textError panics when it is read and nil.
+// textError panics if Error is called on a nil pointer.
 type textError struct{ text string }
 
 func (e *textError) Error() string { return e.text }
 
-// TestErrorsThatPanic when they are read are failures, as other panics are: a nil pointer in an error is easily returned.
+// A panic in an error's Error method is a failed attempt like any other panic. A typed nil error is an easy mistake.
 func TestErrorsThatPanic(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
@@ -287,20 +295,20 @@ func TestErrorsThatPanic(t *testing.T) {
 		return nil
 	})
 	c.caughtUp("in")
-	r.end()
-	if letters := c.read("dlq.group"); len(letters) != 1 || string(letters[0].Value) != "5" {
-		t.Errorf("letters %v, want one", letters)
+	r.shutdown()
+	if deadLetters := c.read("dlq.group"); len(deadLetters) != 1 || string(deadLetters[0].Value) != "5" {
+		t.Errorf("dead letters %v, want one", deadLetters)
 	}
 }
 
-// TestHandlersMayChangeTheirRecord, for example to send it on. The next try and the letter have it as it came.
+// A handler may modify its record, for example to forward it. The next attempt and the dead letter get the original.
 func TestHandlersMayChangeTheirRecord(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
 	c.fill(1, 10, 10)
 	r := c.run(c.config("in"), func(_ context.Context, r *Record, out *Output) error {
 		if r.Topic != "in" || len(r.Headers) > 0 || r.Key == nil {
-			t.Errorf("%s comes again from %s with key %q and headers %v", r.Value, r.Topic, r.Key, r.Headers)
+			t.Errorf("%s is redelivered from %s with key %q and headers %v", r.Value, r.Topic, r.Key, r.Headers)
 		}
 		five := string(r.Value) == "5"
 		r.Topic, r.Key, r.Value, r.Headers = "elsewhere", nil, []byte("changed"), append(r.Headers, kgo.RecordHeader{Key: "mine"})
@@ -310,10 +318,11 @@ func TestHandlersMayChangeTheirRecord(t *testing.T) {
 		return nil
 	})
 	c.caughtUp("in")
-	r.end()
-	letters := c.read("dlq.group")
-	if len(letters) != 1 || string(letters[0].Value) != "5" || letters[0].Key == nil || letterOf(t, letters[0]).Origin.Topic != "in" {
-		t.Errorf("letters %v, want the record as it came", letters)
+	r.shutdown()
+	deadLetters := c.read("dlq.group")
+	if len(deadLetters) != 1 || string(deadLetters[0].Value) != "5" || deadLetters[0].Key == nil ||
+		parseDeadLetter(t, deadLetters[0]).Origin.Topic != "in" {
+		t.Errorf("dead letters %v, want the original record", deadLetters)
 	}
 }
 
@@ -325,7 +334,7 @@ func TestDead(t *testing.T) {
 	if !errors.Is(err, errFlaky) {
 		t.Error("Dead hides its error")
 	}
-	if _, dead := failure(err); !dead {
+	if _, dead := describeFailure(err); !dead {
 		t.Error("a wrapped Dead is not dead")
 	}
 }

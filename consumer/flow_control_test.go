@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A handler that hangs holds back its partition after some records, and no other one.
+// A stuck handler eventually pauses its own partition, and no other.
 func TestStuckHandler(t *testing.T) {
 	c := newCluster(t)
 	c.topic(2, "in")
@@ -19,7 +19,7 @@ func TestStuckHandler(t *testing.T) {
 	release := make(chan bool)
 	var done [2]atomic.Int64
 	r := c.run(config, func(_ context.Context, r *Record, _ *Output) error {
-		if string(r.Value) == "0" { // of partition 0
+		if string(r.Value) == "0" { // in partition 0
 			<-release
 		}
 		done[r.Partition].Add(1)
@@ -32,14 +32,14 @@ func TestStuckHandler(t *testing.T) {
 	}
 	close(release)
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if done[0].Load() != 10_000 {
 		t.Errorf("%d records of the stuck partition are done", done[0].Load())
 	}
 }
 
-// Records that a worker took behind one that takes long go to others.
-func TestOthersTakeOver(t *testing.T) {
+// Records that are batched after a slow one go to other workers.
+func TestSlowWorkersBatchIsReassigned(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
 	c.fill(1, 20_000, 20_000)
@@ -57,7 +57,7 @@ func TestOthersTakeOver(t *testing.T) {
 	c.until("all others are done", func() bool { return done.Load() == 19_999 })
 	close(release)
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if done.Load() != 20_000 {
 		t.Errorf("%d records were handled", done.Load())
 	}
@@ -68,18 +68,18 @@ func TestPause(t *testing.T) {
 	c.topic(1, "in")
 	c.fill(1, 1000, 1000)
 	var done atomic.Int64
-	began := make(chan bool, 1000)
+	started := make(chan bool, 1000)
 	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error {
-		began <- true
+		started <- true
 		done.Add(1)
 		return nil
 	})
-	<-began
+	<-started
 	r.Pause()
 	c.until("records wait in memory or all are done", func() bool { s := r.Stats(); return s.InMemory > 0 || done.Load() == 1000 })
 	r.Resume()
 	c.until("all are done", func() bool { return done.Load() == 1000 })
-	r.end()
+	r.shutdown()
 
 	c.fill(1, 10, 10)
 	consumer, err := New(c.config("in"), func(context.Context, *Record, *Output) error { return errors.New("it is paused") })
@@ -96,14 +96,14 @@ func TestPause(t *testing.T) {
 		t.Error(err)
 	}
 	if s := consumer.Stats(); s.Handled != 0 {
-		t.Errorf("%d records were handled in a pause", s.Handled)
+		t.Errorf("%d records were handled while paused", s.Handled)
 	}
 	if err := consumer.Run(t.Context()); err == nil {
 		t.Error("a consumer runs twice")
 	}
 }
 
-func TestStatsTellTheBacklog(t *testing.T) {
+func TestStatsReportLag(t *testing.T) {
 	c := newCluster(t)
 	c.topic(3, "in")
 	c.fill(3, 30, 3000)
@@ -115,7 +115,7 @@ func TestStatsTellTheBacklog(t *testing.T) {
 	c.until("the lag is known", func() bool { return r.Stats().Lag == 3000 })
 	close(release)
 	c.until("there is no lag", func() bool { s := r.Stats(); return s.Lag == 0 && s.Handled == 3000 })
-	r.end()
+	r.shutdown()
 }
 
 func TestMissingTopic(t *testing.T) {
@@ -140,7 +140,7 @@ func TestDeletedTopic(t *testing.T) {
 	}
 }
 
-// Where nobody sends records on, they wait in memory, and the log says what to do.
+// Without delay topics or a delay service, failed records wait in memory, and the log explains what to do.
 func TestUnorderedWithoutDelayService(t *testing.T) {
 	t.Parallel()
 	for want, topics := range map[string][]string{"weir delay topics create": {"in"}, "weir delay run": {"in", "delay-1min"}} {
@@ -154,29 +154,29 @@ func withoutDelays(t *testing.T, want string, topics []string) {
 	c.fill(1, 10, 10)
 	config := c.config("in")
 	config.Order, config.Retries = Unordered, []time.Duration{time.Second}
-	b := newBook()
+	b := newRecorder()
 	r := c.run(config, func(ctx context.Context, r *Record, _ *Output) error {
 		if string(r.Value) == "3" && Attempt(ctx) == 1 {
 			return errFlaky
 		}
-		b.note(r)
+		b.record(r)
 		return nil
 	})
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	if b.len() != 10 {
 		t.Errorf("%d records are done", b.len())
 	}
 	if !strings.Contains(c.logged.String(), want) {
-		t.Errorf("nobody is told:\n%s", c.logged)
+		t.Errorf("the log has no advice:\n%s", c.logged)
 	}
 }
 
-func TestKafkaThatIsNotThere(t *testing.T) {
-	c := &cluster{T: t, brokers: []string{"127.0.0.1:1"}, logged: &lines{}}
+func TestUnreachableBrokers(t *testing.T) {
+	c := &cluster{T: t, brokers: []string{"127.0.0.1:1"}, logged: &logBuffer{}}
 	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error { return nil })
-	c.until("the log tells", func() bool { return strings.Contains(c.logged.String(), "cannot reach Kafka") })
-	r.end()
+	c.until("the failure is logged", func() bool { return strings.Contains(c.logged.String(), "cannot reach Kafka") })
+	r.shutdown()
 }
 
 func TestBadConfigurations(t *testing.T) {

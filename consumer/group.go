@@ -19,30 +19,30 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// errMoved is why the context of a handler ends.
-var errMoved = errors.New("the partition belongs to another member, or the consumer stops")
+// errMoved is the cancellation cause of a handler's context.
+var errMoved = errors.New("the partition belongs to another member, or the consumer is stopping")
 
-// owner is what the session has for a partition.
-type owner struct {
-	ctx context.Context //nolint:containedctx // of the handlers of the partition, while it is assigned
-	end context.CancelCauseFunc
+// assignment is the session's state for an assigned partition.
+type assignment struct {
+	ctx    context.Context //nolint:containedctx // the handlers' context, valid while the partition is assigned
+	cancel context.CancelCauseFunc
 }
 
-// ownerOf returns what the session has for a partition that was assigned.
-func ownerOf(p *flow.Part) *owner {
-	o, _ := p.Owner.(*owner)
+// assignmentOf returns the session's state for an assigned partition.
+func assignmentOf(p *flow.PartitionState) *assignment {
+	o, _ := p.Owner.(*assignment)
 	return o
 }
 
-// assigned adds partitions, before the client fetches them.
-func (s *session) assigned(ctx context.Context, cl *kgo.Client, assigned map[string][]int32) {
-	var stale []*flow.Part
+// onAssigned adds partitions before the client fetches them.
+func (s *session) onAssigned(ctx context.Context, cl *kgo.Client, assigned map[string][]int32) {
+	var stale []*flow.PartitionState
 	s.guard.Observe(cl, func() {
 		s.mu.Lock()
-		stale = s.flow.Parts()
+		stale = s.flow.Partitions()
 		s.mu.Unlock()
 		if len(stale) > 0 {
-			s.lose(stale)
+			s.dropLost(stale)
 		}
 	})
 	if len(stale) > 0 {
@@ -53,9 +53,9 @@ func (s *session) assigned(ctx context.Context, cl *kgo.Client, assigned map[str
 	defer s.mu.Unlock()
 	for topic, partitions := range assigned {
 		for _, partition := range partitions {
-			o := &owner{}
-			o.ctx, o.end = context.WithCancelCause(s.life) //nolint:fatcontext // each is of the session
-			s.flow.Assign(flow.Place{Topic: topic, Partition: partition}, o)
+			o := &assignment{}
+			o.ctx, o.cancel = context.WithCancelCause(s.lifetime) //nolint:fatcontext // each derives from the session's context
+			s.flow.Assign(flow.TopicPartition{Topic: topic, Partition: partition}, o)
 		}
 	}
 }
@@ -65,9 +65,9 @@ func (s *session) assigned(ctx context.Context, cl *kgo.Client, assigned map[str
 func (s *session) forceRejoin(ctx context.Context, member string) {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = s.c.Group
-	who := kmsg.NewLeaveGroupRequestMember()
-	who.MemberID = member
-	req.Members = append(req.Members, who)
+	leaving := kmsg.NewLeaveGroupRequestMember()
+	leaving.MemberID = member
+	req.Members = append(req.Members, leaving)
 	for {
 		resp, err := req.RequestWith(ctx, s.cl)
 		if err == nil {
@@ -76,15 +76,15 @@ func (s *session) forceRejoin(ctx context.Context, member string) {
 		if err == nil {
 			return
 		}
-		s.c.Logger.Warn("cannot join the group anew for now", slog.Any("error", err))
-		if !env.Sleep(ctx, env.RealClock(), askAgain) {
+		s.c.Logger.Warn("cannot rejoin the group; will retry", slog.Any("error", err))
+		if !env.Sleep(ctx, env.RealClock(), retryBackoff) {
 			return
 		}
 	}
 }
 
-// fetched notes what the group has committed of new partitions.
-func (s *session) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+// onOffsetsFetched restores the committed offsets and metadata of newly assigned partitions.
+func (s *session) onOffsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.advance(time.Now())
@@ -98,17 +98,17 @@ func (s *session) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFet
 				if p.Metadata != nil {
 					metadata = *p.Metadata
 				}
-				s.flow.Begin(flow.Place{Topic: t.Topic, Partition: p.Partition}, p.Offset, metadata)
+				s.flow.Restore(flow.TopicPartition{Topic: t.Topic, Partition: p.Partition}, p.Offset, metadata)
 			}
 		}
 	}
 	return nil
 }
 
-// begin says where partitions are read from. Nothing that waits to be tried again is passed over, even if the
-// topics of others are read from their ends.
-func (s *session) begin(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-	fresh := map[string][]int32{}
+// adjustOffsets chooses the start offsets of partitions without a commit. The retry topic is always read from its
+// start, even with ResetToEnd, so that no pending retry is skipped.
+func (s *session) adjustOffsets(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	uncommitted := map[string][]int32{}
 	for topic, partitions := range offsets {
 		for partition, from := range partitions {
 			switch {
@@ -116,33 +116,33 @@ func (s *session) begin(ctx context.Context, offsets map[string]map[int32]kgo.Of
 			case topic == s.topics.retry:
 				partitions[partition] = kgo.NewOffset().AtStart()
 			case s.c.ResetToEnd:
-				fresh[topic] = append(fresh[topic], partition)
+				uncommitted[topic] = append(uncommitted[topic], partition)
 			}
 		}
 	}
-	if len(fresh) == 0 {
+	if len(uncommitted) == 0 {
 		return offsets, nil
 	}
-	ends, err := s.ends(ctx, fresh)
+	ends, err := s.endOffsets(ctx, uncommitted)
 	if err != nil {
-		return nil, fmt.Errorf("ends of partitions: %w", err)
+		return nil, fmt.Errorf("list end offsets: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ends.Each(func(o kadm.ListedOffset) {
-		if slices.Contains(fresh[o.Topic], o.Partition) {
-			next := s.flow.Start(flow.Place{Topic: o.Topic, Partition: o.Partition}, o.Offset)
+		if slices.Contains(uncommitted[o.Topic], o.Partition) {
+			next := s.flow.InitOffset(flow.TopicPartition{Topic: o.Topic, Partition: o.Partition}, o.Offset)
 			offsets[o.Topic][o.Partition] = kgo.NewOffset().At(next)
 		}
 	})
 	return offsets, nil
 }
 
-// ends returns where partitions end, as soon as all of them tell. Brokers may not know yet of one that was just created.
-func (s *session) ends(ctx context.Context, of map[string][]int32) (kadm.ListedOffsets, error) {
-	for began := time.Now(); ; {
-		ends, err := kadm.NewClient(s.cl).ListCommittedOffsets(ctx, slices.Collect(maps.Keys(of))...)
-		for topic, partitions := range of {
+// endOffsets retries until it has the end offsets of all partitions. Brokers may not know a new partition yet.
+func (s *session) endOffsets(ctx context.Context, wanted map[string][]int32) (kadm.ListedOffsets, error) {
+	for start := time.Now(); ; {
+		ends, err := kadm.NewClient(s.cl).ListCommittedOffsets(ctx, slices.Collect(maps.Keys(wanted))...)
+		for topic, partitions := range wanted {
 			for _, partition := range partitions {
 				if o, ok := ends.Lookup(topic, partition); err == nil && !ok {
 					err = kerr.UnknownTopicOrPartition
@@ -151,118 +151,117 @@ func (s *session) ends(ctx context.Context, of map[string][]int32) (kadm.ListedO
 				}
 			}
 		}
-		if err == nil || kafka.IsFatal(err) && time.Since(began) > shown {
+		if err == nil || kafka.IsFatal(err) && time.Since(start) > propagationTimeout {
 			return ends, err
 		}
-		s.c.Logger.Debug("partitions do not tell their ends for now", slog.Any("error", err))
-		if !env.Sleep(ctx, env.RealClock(), look) {
+		s.c.Logger.Debug("cannot list end offsets; will retry", slog.Any("error", err))
+		if !env.Sleep(ctx, env.RealClock(), checkInterval) {
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// commitTries bounds how often a commit is tried on which a rebalance waits.
-const commitTries = 5
+// maxCommitAttempts bounds the attempts at a commit that blocks a rebalance.
+const maxCommitAttempts = 5
 
-// parts returns those partitions that the flow has.
-func (s *session) parts(of map[string][]int32) []*flow.Part {
+// partitions returns the states of those given partitions that are assigned.
+func (s *session) partitions(wanted map[string][]int32) []*flow.PartitionState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var parts []*flow.Part
-	for topic, partitions := range of {
+	var states []*flow.PartitionState
+	for topic, partitions := range wanted {
 		for _, partition := range partitions {
-			if p := s.flow.Part(flow.Place{Topic: topic, Partition: partition}); p != nil {
-				parts = append(parts, p)
+			if p := s.flow.Partition(flow.TopicPartition{Topic: topic, Partition: partition}); p != nil {
+				states = append(states, p)
 			}
 		}
 	}
-	return parts
+	return states
 }
 
-// revoked gives partitions to other members. The group waits for it: the handlers that run come to their end, and
-// their progress is committed.
-func (s *session) revoked(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
-	parts := s.parts(revoked)
-	if len(parts) == 0 {
+// onRevoked hands partitions over to other members. It blocks the rebalance until the running handlers have finished
+// and their offsets are committed.
+func (s *session) onRevoked(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
+	states := s.partitions(revoked)
+	if len(states) == 0 {
 		return
 	}
-	s.drain(parts)
+	s.drain(states)
 	err := s.commit(ctx)
-	for try := 1; err != nil && kafka.IsRetriable(err) && try < commitTries; try++ { // with the generation that the member has by then
-		env.Sleep(ctx, env.RealClock(), time.Duration(try)*look)
+	for attempt := 1; err != nil && kafka.IsRetriable(err) && attempt < maxCommitAttempts; attempt++ { // uses the latest generation
+		env.Sleep(ctx, env.RealClock(), time.Duration(attempt)*checkInterval)
 		err = s.commit(ctx)
 	}
 	if err != nil {
-		s.c.Logger.Warn("records of partitions that moved are not committed and come again", slog.Any("error", err))
+		s.c.Logger.Warn("cannot commit revoked partitions; their records will be redelivered", slog.Any("error", err))
 	}
-	s.drop(parts)
+	s.drop(states)
 }
 
-// lost forgets partitions that others may have already.
-func (s *session) lost(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
-	if parts := s.parts(lost); len(parts) > 0 {
-		s.lose(parts)
+// onLost drops partitions that other members may already own.
+func (s *session) onLost(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
+	if states := s.partitions(lost); len(states) > 0 {
+		s.dropLost(states)
 	}
 }
 
-func (s *session) lose(parts []*flow.Part) {
-	s.c.Logger.Warn("the group went on without this member; what it has not committed comes again", slog.Int("partitions", len(parts)))
-	s.drop(parts)
+func (s *session) dropLost(states []*flow.PartitionState) {
+	s.c.Logger.Warn("expelled from the group; uncommitted records will be redelivered", slog.Int("partitions", len(states)))
+	s.drop(states)
 }
 
-// lastWait is how long handlers have after their contexts ended.
-const lastWait = time.Second
+// cancelGrace is how long handlers get to return after their contexts are canceled.
+const cancelGrace = time.Second
 
-// drain lets nothing more of some partitions begin, and waits for what runs. Handlers that take too long are told to
-// stop by their contexts.
-func (s *session) drain(parts []*flow.Part) {
+// drain closes partitions and waits for their running handlers. It cancels the handlers that exceed StopTimeout.
+func (s *session) drain(states []*flow.PartitionState) {
 	s.mu.Lock()
-	for _, p := range parts {
+	for _, p := range states {
 		s.flow.Close(p, !s.paused)
 	}
 	s.mu.Unlock()
-	if s.quiet(parts, s.c.StopTimeout) {
+	if s.awaitIdle(states, s.c.StopTimeout) {
 		return
 	}
-	s.c.Logger.Warn("handlers do not finish in time; their records come again", slog.Duration("timeout", s.c.StopTimeout))
-	end(parts)
-	s.quiet(parts, lastWait)
+	s.c.Logger.Warn("handlers did not finish in time; their records will be redelivered", slog.Duration("timeout", s.c.StopTimeout))
+	cancelHandlers(states)
+	s.awaitIdle(states, cancelGrace)
 }
 
-func end(parts []*flow.Part) {
-	for _, p := range parts {
-		ownerOf(p).end(errMoved)
+func cancelHandlers(states []*flow.PartitionState) {
+	for _, p := range states {
+		assignmentOf(p).cancel(errMoved)
 	}
 }
 
-// quiet waits until nothing of some partitions runs or is on its way. It reports false after a time.
-func (s *session) quiet(parts []*flow.Part, most time.Duration) bool {
-	late := false
-	timer := time.AfterFunc(most, func() {
+// awaitIdle waits until the partitions have no running handlers or outputs in flight. It reports false on timeout.
+func (s *session) awaitIdle(states []*flow.PartitionState, timeout time.Duration) bool {
+	timedOut := false
+	timer := time.AfterFunc(timeout, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		late = true
-		s.calm.Broadcast()
+		timedOut = true
+		s.progress.Broadcast()
 	})
 	defer timer.Stop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.calming++
-	defer func() { s.calming-- }()
-	for _, p := range parts {
-		for p.Busy() && !late {
-			s.calm.Wait()
+	s.progressWaiters++
+	defer func() { s.progressWaiters-- }()
+	for _, p := range states {
+		for p.Busy() && !timedOut {
+			s.progress.Wait()
 		}
 	}
-	return !late
+	return !timedOut
 }
 
-// drop forgets partitions. Handlers that still run are told so, and what they return has no effect.
-func (s *session) drop(parts []*flow.Part) {
-	end(parts)
+// drop removes partitions. Handlers that are still running are canceled, and their results are ignored.
+func (s *session) drop(states []*flow.PartitionState) {
+	cancelHandlers(states)
 	s.mu.Lock()
-	for _, p := range parts {
+	for _, p := range states {
 		s.flow.Drop(p)
 	}
-	s.after()
+	s.unlockAndNotify()
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// Handler serves the numbers of [Consumer.Stats] as Prometheus metrics, at whatever path it is mounted. It works before and
-// after Run too, and never waits for a broker.
+// Handler serves [Consumer.Stats] as Prometheus metrics, at whatever path it is mounted. It also works before and after
+// Run, and never waits for a broker.
 func (c *Consumer) Handler() http.Handler {
 	return metric.Handler(metric.Consumer(), func(context.Context) (out metric.Samples) {
 		s, group := c.Stats(), c.config.Group

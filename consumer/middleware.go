@@ -8,11 +8,11 @@ import (
 )
 
 // Middleware wraps a handler, for example to trace, measure or filter records, or to classify errors. It is called once,
-// by [New]. The handler that it returns runs for every attempt, and the consumer acts on its result. A panic of next passes
-// through it.
+// by [New]. The handler that it returns runs for every attempt, and the consumer acts on its result. A panic in next
+// propagates through it.
 type Middleware func(next Handler) Handler
 
-// wrap puts the middleware and the timeout around a handler.
+// wrap applies the middleware and the timeout to a handler.
 func (c Config) wrap(handle Handler) (Handler, error) {
 	for i, middleware := range slices.Backward(c.Middleware) {
 		if middleware == nil {
@@ -28,8 +28,8 @@ func (c Config) wrap(handle Handler) (Handler, error) {
 	return handle, nil
 }
 
-// withTimeout limits the context of each attempt. It never abandons a handler: that one could still have its effect after
-// the retry, or after the next record of its key.
+// withTimeout sets a deadline on each attempt. It never abandons a handler, whose side effects could otherwise happen
+// after the retry, or after the next record with its key.
 func withTimeout(next Handler, timeout time.Duration) Handler {
 	return func(ctx context.Context, r *Record, out *Output) error {
 		deadline := time.Now().Add(timeout)

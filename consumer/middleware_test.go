@@ -25,10 +25,10 @@ func TestHandlerTimeout(t *testing.T) {
 		return ctx.Err()
 	})
 	c.caughtUp("in")
-	r.end()
-	l := letterOf(t, c.read("dlq.group")[0])
+	r.shutdown()
+	l := parseDeadLetter(t, c.read("dlq.group")[0])
 	if l.Attempts != 3 || !strings.Contains(l.Error.Message, "HandlerTimeout of 1ms") || r.Stats().Timeouts != 3 {
-		t.Errorf("the dead letter says %+v, and the stats %+v", l, r.Stats())
+		t.Errorf("the dead letter has %+v, and the stats %+v", l, r.Stats())
 	}
 	for _, want := range []string{`consumer_timeouts_total{group="group"} 3`, `consumer_dead_letters_total{group="group"} 1`} {
 		if text := scrape(t, r.Consumer, "/metrics"); !strings.Contains(text, want) {
@@ -43,19 +43,19 @@ func TestHandlerThatIgnoresItsTimeoutKeepsTheOrder(t *testing.T) {
 	c.fill(1, 2, 4)
 	config := c.config("in")
 	config.HandlerTimeout = time.Millisecond
-	b, release := newBook(), make(chan struct{})
+	b, release := newRecorder(), make(chan struct{})
 	r := c.run(config, func(_ context.Context, r *Record, _ *Output) error {
 		if r.Offset == 0 {
 			<-release
 		}
-		b.note(r)
+		b.record(r)
 		return nil
 	})
 	c.until("the log names the handler", func() bool { return strings.Contains(c.logged.String(), "in-0 at offset 0") })
-	c.until("only the other key went on", func() bool { return b.len() == 2 })
+	c.until("only the other key is handled", func() bool { return b.len() == 2 })
 	close(release)
 	c.caughtUp("in")
-	r.end()
+	r.shutdown()
 	b.inOrder(t)
 	if s := r.Stats(); s.Handled != 4 || s.Failures != 0 {
 		t.Errorf("%+v, want four successes", s)
@@ -65,7 +65,7 @@ func TestHandlerThatIgnoresItsTimeoutKeepsTheOrder(t *testing.T) {
 func TestRetryAfterReplacesTheWaitAndCounts(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
-	c.forward()
+	c.startFakeDelayService()
 	c.fill(1, 1, 1)
 	config := c.config("in")
 	config.Order, config.Retries = Unordered, []time.Duration{0, 0}
@@ -73,10 +73,10 @@ func TestRetryAfterReplacesTheWaitAndCounts(t *testing.T) {
 		return fmt.Errorf("send: %w", RetryAfter(errFlaky, time.Hour))
 	})
 	c.until("the record is dead", func() bool { return r.Stats().Dead == 1 })
-	r.end()
-	l := letterOf(t, c.read("dlq.group")[0])
+	r.shutdown()
+	l := parseDeadLetter(t, c.read("dlq.group")[0])
 	if l.Attempts != 3 || l.Error.Message != "send: not now" || strings.Contains(l.Error.Class, "consumer") || r.Stats().Retried != 2 {
-		t.Errorf("the dead letter says %+v, and the stats %+v", l, r.Stats())
+		t.Errorf("the dead letter has %+v, and the stats %+v", l, r.Stats())
 	}
 }
 
@@ -86,7 +86,7 @@ func TestRetryAfter(t *testing.T) {
 		t.Error("RetryAfter hides the failure")
 	}
 	for _, err := range []error{RetryAfter(Dead(errFlaky), time.Second), Dead(RetryAfter(errFlaky, time.Second))} {
-		if _, dead := failure(err); !dead {
+		if _, dead := describeFailure(err); !dead {
 			t.Errorf("%#v is not dead", err)
 		}
 	}

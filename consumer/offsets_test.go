@@ -20,8 +20,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// commitOf returns what the group has committed for a partition of the topic in.
-func (c *cluster) commitOf(partition int32) kadm.Offset {
+// committedOffset returns the group's commit for a partition of the topic "in".
+func (c *cluster) committedOffset(partition int32) kadm.Offset {
 	c.Helper()
 	offsets, err := c.adm.FetchOffsets(c.Context(), "group")
 	if err != nil {
@@ -31,7 +31,7 @@ func (c *cluster) commitOf(partition int32) kadm.Offset {
 	return o.Offset
 }
 
-// expectOutputs checks how many records the topic out has, once the markers of all transactions are written.
+// expectOutputs checks the number of records in the topic "out", once all transaction markers are written.
 func (c *cluster) expectOutputs(want int) {
 	c.Helper()
 	c.until("no transaction is open", func() bool {
@@ -60,8 +60,8 @@ func TestACommitBeyondTheEndOfItsPartition(t *testing.T) {
 			s := r.Stats()
 			return s.Retrying == 1 && (s.Handled == 19 || config.Order == PerPartition)
 		})
-		r.end()
-		commit := c.commitOf(0)
+		r.shutdown()
+		commit := c.committedOffset(0)
 		commit.Topic = "shorter"
 		c.topic(1, "shorter")
 		if err := c.adm.CommitAllOffsets(c.Context(), "group", kadm.OffsetsList{commit}.Offsets()); err != nil {
@@ -80,14 +80,14 @@ func TestACommitBeyondTheEndOfItsPartition(t *testing.T) {
 		c.until("the first are handled", func() bool { return r.Stats().Handled == 5 })
 		produce(20)
 		c.caughtUp("shorter")
-		r.end()
+		r.shutdown()
 		if s := r.Stats(); s.Handled != 25 || !strings.Contains(c.logged.String(), "earlier offset") {
 			c.Errorf("%d of 25 records are handled\n%s", s.Handled, c.logged)
 		}
 	})
 }
 
-// The progress in a deleted topic is not committed for a new topic of the same name.
+// Offsets of a deleted topic are not committed for a new topic with the same name.
 func TestATopicIsCreatedAgainWhileRecordsWait(t *testing.T) {
 	eachMode(t, func(c *cluster, config Config) {
 		config.Retries, config.CommitInterval = []time.Duration{time.Hour}, time.Hour
@@ -106,22 +106,22 @@ func TestATopicIsCreatedAgainWhileRecordsWait(t *testing.T) {
 		c.topic(1, "in")
 		r.stop()
 		_ = r.wait() // it may have noticed
-		if commit := c.commitOf(0); commit.At > 0 || commit.Metadata != "" {
+		if commit := c.committedOffset(0); commit.At > 0 || commit.Metadata != "" {
 			c.Errorf("the new topic has the commit %+v", commit)
 		}
 	})
 }
 
-// Attempts are kept as far as the brokers' offset.metadata.max.bytes allows. They never stop the consumer.
-func TestBrokersThatAllowLittleMetadata(t *testing.T) {
+// Attempt counts are stored as far as offset.metadata.max.bytes allows. Exceeding it never stops the consumer.
+func TestSmallOffsetMetadataLimit(t *testing.T) {
 	t.Parallel()
-	for _, exactly := range []bool{false, true} {
-		t.Run(fmt.Sprintf("exactly=%t", exactly), func(t *testing.T) {
+	for _, exactlyOnce := range []bool{false, true} {
+		t.Run(fmt.Sprintf("exactly=%t", exactlyOnce), func(t *testing.T) {
 			c := newClusterWith(t, map[string]string{"offset.metadata.max.bytes": "8"})
 			c.topic(1, "in", "out")
 			c.fill(1, 3, 3)
 			config := c.config("in")
-			config.Retries, config.ExactlyOnce = []time.Duration{time.Hour}, exactly
+			config.Retries, config.ExactlyOnce = []time.Duration{time.Hour}, exactlyOnce
 			r := c.run(config, func(_ context.Context, r *Record, out *Output) error {
 				if r.Offset == 2 {
 					return errFlaky
@@ -130,14 +130,14 @@ func TestBrokersThatAllowLittleMetadata(t *testing.T) {
 				return nil
 			})
 			c.until("the log names the limit", func() bool { return strings.Contains(c.logged.String(), "offset.metadata.max.bytes") })
-			c.until("the rest is committed", func() bool { return c.commitOf(0).At == 2 })
-			r.end()
+			c.until("the rest is committed", func() bool { return c.committedOffset(0).At == 2 })
+			r.shutdown()
 			c.expectOutputs(2)
 		})
 	}
 }
 
-// lossyConn loses the request that ends a transaction or its response, and then calls lost.
+// lossyConn drops an EndTxn request or its response, and then calls lost.
 type lossyConn struct {
 	net.Conn
 	armed   *atomic.Bool
@@ -164,14 +164,14 @@ func TestATransactionWithAnUnknownResult(t *testing.T) {
 			c := newCluster(t)
 			c.topic(2, "in", "out")
 			c.fill(2, 10, 10)
-			ctx, giveUp := context.WithCancel(t.Context())
-			defer giveUp()
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
 			var armed atomic.Bool
 			config := c.config("in")
 			config.ExactlyOnce, config.CommitInterval, config.Retries = true, time.Hour, []time.Duration{time.Hour}
 			config.ClientOptions = []kgo.Opt{kgo.Dialer(func(ctx context.Context, _, host string) (net.Conn, error) {
 				conn, err := env.RealNetwork().Dial(ctx, host)
-				return lossyConn{conn, &armed, arrives, giveUp}, err
+				return lossyConn{conn, &armed, arrives, cancel}, err
 			})}
 			r := c.run(config, func(_ context.Context, r *Record, out *Output) error {
 				if r.Offset == 0 { // so the transaction changes only the metadata
@@ -182,45 +182,45 @@ func TestATransactionWithAnUnknownResult(t *testing.T) {
 			})
 			c.until("all are handled", func() bool { s := r.Stats(); return s.Handled == 8 && s.Retrying == 2 })
 			armed.Store(true)
-			s := r.inside()
-			if err := s.commit(ctx); err == nil || len(s.exactly.doubt) != 2 {
-				t.Fatalf("the commit returns %v, and %d partitions are in doubt", err, len(s.exactly.doubt))
+			s := r.currentSession()
+			if err := s.commit(ctx); err == nil || len(s.txn.inDoubt) != 2 {
+				t.Fatalf("the commit returns %v, and %d partitions are in doubt", err, len(s.txn.inDoubt))
 			}
-			r.end()
+			r.shutdown()
 			c.expectOutputs(8)
 		})
 	}
 }
 
 // A transaction was committed only if the group has exactly its offsets and metadata, in all its partitions.
-func TestWhatProvesThatATransactionWasCommitted(t *testing.T) {
+func TestWasCommittedNeedsMatchingOffsets(t *testing.T) {
 	c := newCluster(t)
 	c.topic(2, "in")
 	c.fill(2, 10, 10)
 	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error { return nil })
 	c.caughtUp("in")
-	s := r.inside()
-	parts := s.parts(map[string][]int32{"in": {0, 1}})
-	same := flow.Commit{Part: parts[0], Next: 5}
-	s.committing.Lock()
+	s := r.currentSession()
+	partitions := s.partitions(map[string][]int32{"in": {0, 1}})
+	same := flow.Commit{PartitionState: partitions[0], Next: 5}
+	s.commitMu.Lock()
 	s.committed([]flow.Commit{same})
-	if committed, err := s.counts(t.Context(), []flow.Commit{same}); committed || err != nil {
+	if committed, err := s.wasCommitted(t.Context(), []flow.Commit{same}); committed || err != nil {
 		t.Errorf("a commit that repeats the last one: %t, %v", committed, err)
 	}
-	s.committed([]flow.Commit{{Part: parts[0], Next: 3}}) // as if the response about offset 5 had been lost
+	s.committed([]flow.Commit{{PartitionState: partitions[0], Next: 3}}) // as if the response about offset 5 had been lost
 	for i, other := range []flow.Commit{{Next: 5}, {Next: 6}, {Next: 4}, {Next: 5, Metadata: "weir:AQE"}} {
-		other.Part = parts[1]
+		other.PartitionState = partitions[1]
 		for _, commits := range [][]flow.Commit{{same, other}, {other, same}} {
-			if committed, err := s.counts(t.Context(), commits); err != nil || committed != (i == 0) {
+			if committed, err := s.wasCommitted(t.Context(), commits); err != nil || committed != (i == 0) {
 				t.Errorf("offset %d with %q: %t, %v", other.Next, other.Metadata, committed, err)
 			}
 		}
 	}
-	s.committing.Unlock()
-	r.end()
+	s.commitMu.Unlock()
+	r.shutdown()
 }
 
-// Tracing hooks want the handler's context in an output. With HandlerTimeout it has ended before the output is sent.
+// Tracing hooks need the handler's context in an output. With HandlerTimeout it is canceled before the output is sent.
 func TestAnOutputWithTheContextOfItsHandler(t *testing.T) {
 	eachMode(t, func(c *cluster, config Config) {
 		c.topic(1, "out")
@@ -231,39 +231,39 @@ func TestAnOutputWithTheContextOfItsHandler(t *testing.T) {
 			return nil
 		})
 		c.caughtUp("in")
-		r.end()
+		r.shutdown()
 		c.expectOutputs(1)
 	})
 }
 
-// Retries that take long, as they do while a service hangs, do not hold up a stop or a rebalance. The next owner continues them.
-func TestNoRetryBeginsWhileTheConsumerStops(t *testing.T) {
+// Slow retries, as when a service hangs, do not delay a shutdown or a rebalance. The next owner continues them.
+func TestNoRetryStartsDuringShutdown(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in")
 	c.fill(1, 20, 20)
 	config := c.config("in")
 	config.Workers, config.Retries = 1, []time.Duration{time.Hour, time.Hour}
-	began, goOn := make(chan bool, 20), make(chan bool)
+	started, proceed := make(chan bool, 20), make(chan bool)
 	r := c.run(config, func(ctx context.Context, _ *Record, _ *Output) error {
 		if Attempt(ctx) > 1 {
-			began <- true
-			<-goOn
+			started <- true
+			<-proceed
 		}
 		return errFlaky
 	})
 	c.until("all wait", func() bool { return r.Stats().Retrying == 20 })
-	s := r.inside()
-	s.lookAt(time.Now().Add(time.Hour))
-	<-began
+	s := r.currentSession()
+	s.checkWorkers(time.Now().Add(time.Hour))
+	<-started
 	r.stop()
 	c.until("it waits for the handler", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.calming > 0
+		return s.progressWaiters > 0
 	})
-	close(goOn)
-	r.end()
-	if len(began) > 0 {
-		t.Errorf("%d retries began during the stop", len(began))
+	close(proceed)
+	r.shutdown()
+	if len(started) > 0 {
+		t.Errorf("%d retries started during shutdown", len(started))
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/consumer/internal/flow"
 )
 
-// eachMode runs a test for every order. Transactions take turns.
+// eachMode runs a test for every order, half of the runs with ExactlyOnce.
 func eachMode(t *testing.T, test func(*cluster, Config)) {
 	t.Parallel()
 	for i, order := range []Order{PerKey, PerPartition, Unordered, PerKey} {
@@ -42,15 +42,15 @@ func TestAMinorityOfBadRecordsBecomesDeadLetters(t *testing.T) {
 			return nil
 		})
 		c.caughtUp("in")
-		r.end()
+		r.shutdown()
 		if s := r.Stats(); s.Dead != 120 || s.Handled != 280 {
 			c.Errorf("%+v, want 120 dead letters and 280 successes", s)
 		}
 	})
 }
 
-// Neither the successes before an outage nor a restart in it allow more than ten dead letters. No new record is needed to
-// find its end.
+// An outage causes at most ten dead letters, despite earlier successes and restarts. Its end is detected without new
+// records.
 func TestOutage(t *testing.T) {
 	eachMode(t, func(c *cluster, config Config) {
 		config.Retries = []time.Duration{}
@@ -75,7 +75,7 @@ func TestOutage(t *testing.T) {
 			if why := r.Stats().Waiting; !strings.Contains(why, "looks like an outage") || !strings.Contains(why, "connection refused") {
 				c.Errorf("it waits because %q", why)
 			}
-			r.end()
+			r.shutdown()
 			r = c.run(config, handle)
 		}
 		c.until("the consumer waits again", func() bool { return r.Stats().Suspended == suspended })
@@ -84,9 +84,9 @@ func TestOutage(t *testing.T) {
 		if s := r.Stats(); s.Suspended != 0 || s.Waiting != "" {
 			c.Errorf("after the outage: %+v", s)
 		}
-		r.end()
-		if letters := c.read("dlq.group"); len(letters) != 10 {
-			c.Errorf("%d dead letters, want 10", len(letters))
+		r.shutdown()
+		if deadLetters := c.read("dlq.group"); len(deadLetters) != 10 {
+			c.Errorf("%d dead letters, want 10", len(deadLetters))
 		}
 		if !strings.Contains(c.logged.String(), "the consumer waits") {
 			c.Errorf("the log does not say why:\n%s", c.logged)
@@ -94,7 +94,7 @@ func TestOutage(t *testing.T) {
 	})
 }
 
-// A long run of bad records ends with the first success. Where the order allows none, the advice of the log works.
+// The first success ends a long run of bad records. If the order prevents any success, the logged advice works.
 func TestManyBadRecordsInARow(t *testing.T) {
 	eachMode(t, func(c *cluster, config Config) {
 		config.Retries = []time.Duration{}
@@ -123,7 +123,7 @@ func TestManyBadRecordsInARow(t *testing.T) {
 			giveUp.Store(true)
 		}
 		c.caughtUp("in")
-		r.end()
+		r.shutdown()
 		if s := r.Stats(); s.Dead != 30 || s.Handled != 1 {
 			c.Errorf("%+v, want 30 dead letters and one success", s)
 		}
@@ -141,13 +141,13 @@ func TestRetriesCarryTheirEvidence(t *testing.T) {
 	}{{"bad records", true, false, 30}, {"outage", false, false, 10}, {"released", true, true, 10}} {
 		config, now := Config{Order: Unordered, MaxRecords: 100, MaxBytes: 1 << 20}, time.UnixMilli(1e12)
 		s := newSession(t.Context(), &config, nil, &topics{})
-		p := s.flow.Assign(flow.Place{Topic: "group.retry"}, nil)
+		p := s.flow.Assign(flow.TopicPartition{Topic: "group.retry"}, nil)
 		success := flow.Tick(1)
 		for i := range 30 {
-			past := &flow.Past{Failures: 1, First: flow.Tick(10 + 2*i)}
-			r := retryOf("group.retry", &flow.Item{Record: &Record{Topic: "in"}, Past: past}, time.Second, success)
+			history := &flow.History{Failures: 1, First: flow.Tick(10 + 2*i)}
+			r := retryRecord("group.retry", &flow.Item{Record: &Record{Topic: "in"}, History: history}, time.Second, success)
 			if test.successes {
-				success = past.First + 1
+				success = history.First + 1
 			}
 			r.Headers = slices.DeleteFunc(r.Headers, func(h kgo.RecordHeader) bool { return test.released && h.Key == evidenceHeader })
 			r.Offset = int64(i)
@@ -160,7 +160,7 @@ func TestRetriesCarryTheirEvidence(t *testing.T) {
 			if len(items[0].Record.Headers) > 0 {
 				t.Fatalf("the handler sees %v", items[0].Record.Headers)
 			}
-			if s.flow.Fail(items[0], flow.Attempt{Began: tick}, now) == flow.DeadLetter {
+			if s.flow.Fail(items[0], flow.Attempt{Started: tick}, now) == flow.DeadLetter {
 				dead++
 			}
 		}
@@ -170,7 +170,7 @@ func TestRetriesCarryTheirEvidence(t *testing.T) {
 	}
 }
 
-// Of many records that fail at once, each continues with its next attempt, and only when that is due.
+// When many records fail together, each continues with its next attempt after a restart, and only when that is due.
 func TestAttemptsAndWaitsSurviveRestarts(t *testing.T) {
 	eachMode(t, func(c *cluster, config Config) {
 		config.Retries = []time.Duration{0, time.Hour}
@@ -193,12 +193,12 @@ func TestAttemptsAndWaitsSurviveRestarts(t *testing.T) {
 				s := r.Stats()
 				return s.Retrying == failing && (run > 0 || s.Failures == int64(2*failing))
 			})
-			r.inside().lookAt(time.Now().Add(59 * time.Minute))
+			r.currentSession().checkWorkers(time.Now().Add(59 * time.Minute))
 			if run == 2 {
-				r.inside().lookAt(time.Now().Add(62 * time.Minute))
+				r.currentSession().checkWorkers(time.Now().Add(62 * time.Minute))
 				c.until("all had their third attempt", func() bool { return r.Stats().Failures >= int64(failing) })
 			}
-			r.end()
+			r.shutdown()
 			if s := r.Stats(); run == 1 && s.Failures > 0 {
 				c.Fatalf("%d records did not wait", s.Failures)
 			}
@@ -211,14 +211,14 @@ func TestAttemptsAndWaitsSurviveRestarts(t *testing.T) {
 	})
 }
 
-// A member that is killed has committed the attempts, also those of a replayed dead letter in the retry topic.
+// Attempt counts are committed periodically, so they survive a kill. That includes replayed dead letters in the retry topic.
 func TestAttemptsAreCommittedWhileTheConsumerRuns(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in", "group.retry")
-	past := &flow.Past{Failures: 1, Replays: 2, ReplayedFrom: "x"}
-	back := retryOf("", &flow.Item{Record: &Record{Topic: "in", Offset: 7}, Past: past}, 0, 0)
-	back.Topic, back.Partition = "group.retry", 0
-	if err := c.cl.ProduceSync(t.Context(), back).FirstErr(); err != nil {
+	history := &flow.History{Failures: 1, Replays: 2, ReplayedFrom: "x"}
+	replayed := retryRecord("", &flow.Item{Record: &Record{Topic: "in", Offset: 7}, History: history}, 0, 0)
+	replayed.Topic, replayed.Partition = "group.retry", 0
+	if err := c.cl.ProduceSync(t.Context(), replayed).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	config := c.config("in")
@@ -232,14 +232,14 @@ func TestAttemptsAreCommittedWhileTheConsumerRuns(t *testing.T) {
 		o, _ := offsets.Lookup("group.retry", 0)
 		return o.Metadata != ""
 	})
-	r.end()
+	r.shutdown()
 	r = c.run(config, handle)
 	c.until("the record waits", func() bool { return r.Stats().Retrying == 1 })
-	r.inside().lookAt(time.Now().Add(2 * time.Hour))
+	r.currentSession().checkWorkers(time.Now().Add(2 * time.Hour))
 	c.caughtUp("group.retry")
-	r.end()
-	if l := letterOf(t, c.read("dlq.group")[0]); l.Attempts != 3 || l.Replays != 2 || l.Error.Message != "in-7 fails at attempt 3" {
-		t.Errorf("the dead letter says %+v", l)
+	r.shutdown()
+	if l := parseDeadLetter(t, c.read("dlq.group")[0]); l.Attempts != 3 || l.Replays != 2 || l.Error.Message != "in-7 fails at attempt 3" {
+		t.Errorf("the dead letter has %+v", l)
 	}
 }
 
@@ -260,11 +260,11 @@ func TestAttemptsSurviveARebalance(t *testing.T) {
 	c.until("all wait", func() bool { return first.Stats().Retrying == 8 })
 	second := c.run(config, handle)
 	c.until("both have partitions", func() bool { return second.Stats().Partitions == 4 })
-	first.end()
+	first.shutdown()
 	c.until("all have moved", func() bool { return second.Stats().Retrying == 8 })
-	second.inside().lookAt(time.Now().Add(2 * time.Hour))
+	second.currentSession().checkWorkers(time.Now().Add(2 * time.Hour))
 	c.caughtUp("in")
-	second.end()
+	second.shutdown()
 	if s := second.Stats(); s.Failures != 0 || s.Handled != 8 {
 		t.Errorf("the second member has %+v", s)
 	}

@@ -12,27 +12,27 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// read polls until ctx ends. No partition moves between a poll that brings something and
-// AllowRebalance, so records never come of a partition that is gone.
-func (s *session) read(ctx context.Context) {
+// pollLoop polls until ctx is done. Rebalances are blocked between a non-empty poll and AllowRebalance, so records of
+// a revoked partition are never added.
+func (s *session) pollLoop(ctx context.Context) {
 	for {
-		s.settleDown(ctx)
-		room := s.steer()
-		if room == 0 {
-			poke(s.full)
+		s.awaitFreeMemory(ctx)
+		capacity := s.applyFetchPlan()
+		if capacity == 0 {
+			notify(s.commitNow)
 			select {
 			case <-ctx.Done():
 				return
-			case <-s.room:
+			case <-s.pollWake:
 			}
 			continue
 		}
-		fetches := s.cl.PollRecords(ctx, room)
+		fetches := s.cl.PollRecords(ctx, capacity)
 		if ctx.Err() != nil {
 			return
 		}
 		for _, e := range fetches.Errors() {
-			if err := s.unread(e); err != nil {
+			if err := s.checkFetchError(e); err != nil {
 				s.fail(err)
 				return
 			}
@@ -42,16 +42,16 @@ func (s *session) read(ctx context.Context) {
 	}
 }
 
-// settleDown gives quick handlers a moment to get through most of what is in memory. A pause makes the client drop what it has
-// fetched, so only partitions that are slow should pause.
-func (s *session) settleDown(ctx context.Context) {
+// awaitFreeMemory briefly lets fast handlers work through the buffered records. Pausing a partition makes the client
+// discard what it has prefetched, so only slow partitions should be paused.
+func (s *session) awaitFreeMemory(ctx context.Context) {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for range int(look / time.Millisecond) {
+	for range int(checkInterval / time.Millisecond) {
 		s.mu.Lock()
-		calm := s.flow.Calm()
+		free := s.flow.MostlyFree()
 		s.mu.Unlock()
-		if calm {
+		if free {
 			return
 		}
 		select {
@@ -62,17 +62,19 @@ func (s *session) settleDown(ctx context.Context) {
 	}
 }
 
-// unread returns an error of a fetch that ends the run. The client tries again by itself.
-func (s *session) unread(e kgo.FetchError) error {
+// checkFetchError returns an error if a fetch error is fatal. It logs the others, which the client retries.
+func (s *session) checkFetchError(e kgo.FetchError) error {
 	switch kafka.ClassifyPoll(e.Err) {
 	case kafka.PollDataLoss:
-		s.c.Logger.Warn("records are gone before they were read", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Any("error", e.Err))
+		s.c.Logger.Warn("data loss: records were removed before they were read", slog.String("topic", e.Topic),
+			slog.Int("partition", int(e.Partition)), slog.Any("error", e.Err))
 	case kafka.PollUnknownTopic:
 		return fmt.Errorf("topic %s was deleted: %w", e.Topic, e.Err)
 	case kafka.PollFatal:
 		return fmt.Errorf("read %s: %w", e.Topic, e.Err)
 	default:
-		s.c.Logger.Warn("cannot read for now", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)), slog.Any("error", e.Err))
+		s.c.Logger.Warn("fetch failed; will retry", slog.String("topic", e.Topic), slog.Int("partition", int(e.Partition)),
+			slog.Any("error", e.Err))
 	}
 	return nil
 }
@@ -80,14 +82,14 @@ func (s *session) unread(e kgo.FetchError) error {
 func (s *session) add(fetches kgo.Fetches) {
 	s.mu.Lock()
 	fetches.EachPartition(func(from kgo.FetchTopicPartition) {
-		at := flow.Place{Topic: from.Topic, Partition: from.Partition}
-		if p := s.flow.Part(at); p != nil {
-			s.flow.SetEnd(at, from.LastStableOffset)
+		tp := flow.TopicPartition{Topic: from.Topic, Partition: from.Partition}
+		if p := s.flow.Partition(tp); p != nil {
+			s.flow.SetEnd(tp, from.LastStableOffset)
 			if s.flow.Add(p, from.Records) {
 				s.c.Logger.Warn("a partition is read from an earlier offset than expected; it has lost records, or its commit was beyond its end",
-					slog.String("record", place(from.Records[0])))
+					slog.String("record", recordPosition(from.Records[0])))
 			}
 		}
 	})
-	s.after()
+	s.unlockAndNotify()
 }

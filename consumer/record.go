@@ -8,35 +8,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Record is a record of franz-go, so all that works on those works here.
+// Record is franz-go's record type, so it works with any code written for franz-go.
 //
-// One that is tried again over the delay topics has the topic, partition, offset, time and headers with which
-// it first came.
+// A record that is retried through the delay topics keeps its original topic, partition, offset, timestamp and
+// headers.
 type Record = kgo.Record
 
-// Output takes the records that a handler writes. They are sent when the handler has returned nil, and the
-// record that it handled is done when they have arrived. It is not for use by several goroutines at once.
+// Output collects the records that a handler produces. They are sent after the handler returns nil, and the input
+// record is done once they are acknowledged. An Output is not safe for concurrent use.
 type Output struct{ records []*Record }
 
-// Send adds a record. Its topic has to exist; its partition follows from its key, or is any. The record is the
-// caller's again, its bytes are not.
+// Send adds a record. Its topic must exist. Its partition is chosen by key, or arbitrarily if it has no key. Send makes
+// a shallow copy: the caller may reuse r, but must not modify the bytes that it refers to.
 func (o *Output) Send(r *Record) {
-	own := *r
-	if own.Context != nil { // it is sent after the handler has returned, and the client refuses a record whose context has ended
-		own.Context = context.WithoutCancel(own.Context)
+	clone := *r
+	if clone.Context != nil { // it is sent after the handler returns, and the client rejects a record with a canceled context
+		clone.Context = context.WithoutCancel(clone.Context)
 	}
-	o.records = append(o.records, &own)
+	o.records = append(o.records, &clone)
 }
 
-// take returns what was sent, and begins anew.
+// take returns the collected records and resets the output.
 func (o *Output) take() []*Record {
 	records := o.records
 	o.records = nil
 	return records
 }
 
-// Dead marks an error as not retriable: the record goes to the dead-letter topic at once,
-// also during an outage.
+// Dead marks an error as not retriable: the record goes to the dead-letter topic immediately, even during an outage.
 // Dead(nil) is nil.
 func Dead(err error) error {
 	if err == nil {
@@ -50,9 +49,9 @@ type deadError struct{ error }
 // Unwrap returns the error that was marked.
 func (e *deadError) Unwrap() error { return e.error }
 
-// RetryAfter marks an error whose record is retried after wait, in place of the wait that [Config.Retries] has for this
-// attempt. The attempt counts like any other, so after the last one the record is a dead letter. The result is an error
-// even if err is nil. [Dead] takes precedence.
+// RetryAfter marks an error so that the record is retried after wait, instead of the backoff in [Config.Retries]. The
+// attempt counts like any other, so the record is still dead-lettered after the last one. The result is an error even
+// if err is nil. [Dead] takes precedence.
 func RetryAfter(err error, wait time.Duration) error {
 	if err == nil {
 		err = errors.New("the handler asked for a retry")
@@ -78,8 +77,8 @@ func cause(err error) (_ error, dead bool) {
 
 type attemptKey struct{}
 
-// Attempt returns which try of its record a handler is called for, by the context that it was given: 1 for the
-// first. The count continues after a restart or a rebalance.
+// Attempt returns the number of the current attempt, starting at 1, from a handler's context. The count continues
+// after a restart or a rebalance.
 func Attempt(ctx context.Context) int {
 	if n, ok := ctx.Value(attemptKey{}).(int); ok {
 		return n

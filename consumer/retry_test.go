@@ -12,26 +12,31 @@ import (
 	"github.com/weirstream/weir/internal/delayformat"
 )
 
-// TestRetriesOfRecordsThatHaveWaited keep the headers that a record has from the delay queue, or that its producer gave it by
-// mistake: they say nothing of the way that a retry takes.
-func TestRetriesOfRecordsThatHaveWaited(t *testing.T) {
+// A retry preserves delay headers that the record already had, from an earlier delay or from its producer. They must
+// not affect how the retry is routed.
+func TestRetriesPreserveDelayHeaders(t *testing.T) {
 	first := &Record{Topic: "in", Partition: 1, Offset: 7, Timestamp: time.UnixMilli(5), Value: []byte("v")}
-	for _, name := range []string{"mine", delayformat.HeaderDue, delayformat.HeaderLate, delayformat.HeaderOrigin, delayformat.HeaderID, delayformat.HeaderTopic, delayformat.HeaderPartition, delayformat.HeaderOp, delayformat.EscapeHeader(delayformat.HeaderDue)} {
+	for _, name := range []string{
+		"mine", delayformat.HeaderDue, delayformat.HeaderLate, delayformat.HeaderOrigin, delayformat.HeaderID, delayformat.HeaderTopic,
+		delayformat.HeaderPartition, delayformat.HeaderOp, delayformat.EscapeHeader(delayformat.HeaderDue),
+	} {
 		first.Headers = append(first.Headers, kgo.RecordHeader{Key: name, Value: []byte("1")})
 	}
-	now := first
-	for try := 1; try < 4; try++ {
-		sent := retryOf("group.retry", &flow.Item{Record: now, Past: &flow.Past{Failures: try, FirstFailed: time.UnixMilli(9)}}, time.Minute, 0)
+	current := first
+	for attempt := 1; attempt < 4; attempt++ {
+		sent := retryRecord("group.retry", &flow.Item{
+			Record: current, History: &flow.History{Failures: attempt, FirstFailed: time.UnixMilli(9)},
+		}, time.Minute, 0)
 		var h delayformat.Headers
-		back := &Record{Topic: "group.retry", Value: sent.Value} // as the delay service sends it on
-		back.Headers = slices.DeleteFunc(slices.Clone(sent.Headers), func(one kgo.RecordHeader) bool { return h.Add(one.Key, one.Value) })
-		back.Headers = append(back.Headers, kgo.RecordHeader{Key: delayformat.HeaderDue, Value: []byte("60000")})
+		redelivered := &Record{Topic: "group.retry", Value: sent.Value} // as the delay service forwards it
+		redelivered.Headers = slices.DeleteFunc(slices.Clone(sent.Headers), func(one kgo.RecordHeader) bool { return h.Add(one.Key, one.Value) })
+		redelivered.Headers = append(redelivered.Headers, kgo.RecordHeader{Key: delayformat.HeaderDue, Value: []byte("60000")})
 		if want, err := h.Read(delayformat.Tier{}, 0); err != nil || want.Topic != "group.retry" || want.ID != "" || want.Partition != -1 {
 			t.Fatalf("the delay service is asked for %+v, %v", want, err)
 		}
-		var past *flow.Past
-		if now, past = unwrap(back); past == nil || past.Failures != try || !reflect.DeepEqual(now.Headers, first.Headers) {
-			t.Fatalf("after try %d it has the headers %v", try, now.Headers)
+		var history *flow.History
+		if current, history = unwrap(redelivered); history == nil || history.Failures != attempt || !reflect.DeepEqual(current.Headers, first.Headers) {
+			t.Fatalf("after attempt %d it has the headers %v", attempt, current.Headers)
 		}
 	}
 }

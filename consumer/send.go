@@ -17,88 +17,88 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// parcel is what a record leads to, on its way at least once: outputs, the copy that is tried again, or the dead
-// letter.
-type parcel struct {
-	s      *session
-	item   *flow.Item
-	left   atomic.Int32 // records without an answer, and one for the sender itself
-	failed atomic.Pointer[error]
+// delivery tracks the in-flight outputs of one record in at-least-once mode: the handler's outputs, the retry copy or
+// the dead letter.
+type delivery struct {
+	s       *session
+	item    *flow.Item
+	pending atomic.Int32 // unacknowledged records, plus one for the sender
+	failed  atomic.Pointer[error]
 }
 
-// send sends what a record leads to. It is on its way until the caller, too, has called arrived.
-func (s *session) send(it *flow.Item) *parcel {
-	p := &parcel{s: s, item: it}
-	results := it.Past.Results
+// send produces the outputs of a record. The delivery does not complete until the caller has also called ack.
+func (s *session) send(it *flow.Item) *delivery {
+	d := &delivery{s: s, item: it}
+	outputs := it.History.Outputs
 	s.mu.Lock()
-	if it.Part().Gone() { // whoever has it now sends it
-		results = nil
+	if it.Partition().Dropped() { // the new owner sends them
+		outputs = nil
 	}
 	s.mu.Unlock()
-	p.left.Store(int32(len(results)) + 1)
-	for _, r := range results {
-		s.cl.Produce(s.life, r, p.arrived)
+	d.pending.Store(int32(len(outputs)) + 1)
+	for _, r := range outputs {
+		s.cl.Produce(s.lifetime, r, d.ack)
 	}
-	return p
+	return d
 }
 
-// arrived takes an answer. The client calls it from one goroutine, which must not wait.
-func (p *parcel) arrived(r *Record, err error) {
+// ack is the produce callback. The client calls it from a single goroutine, so it must not block.
+func (d *delivery) ack(r *Record, err error) {
 	if err != nil {
 		err = fmt.Errorf("send to %s: %w", r.Topic, err)
-		p.failed.CompareAndSwap(nil, &err)
+		d.failed.CompareAndSwap(nil, &err)
 	}
-	if p.left.Add(-1) > 0 {
+	if d.pending.Add(-1) > 0 {
 		return
 	}
-	if err := p.failed.Load(); err != nil {
-		go p.s.undelivered(p.item, *err)
+	if err := d.failed.Load(); err != nil {
+		go d.s.resend(d.item, *err)
 		return
 	}
-	p.s.settle(p.item)
+	d.s.markDelivered(d.item)
 }
 
-func (s *session) settle(it *flow.Item) {
+func (s *session) markDelivered(it *flow.Item) {
 	s.mu.Lock()
-	s.flow.Settle(it)
-	s.after()
+	s.flow.Delivered(it)
+	s.unlockAndNotify()
 }
 
-// sending has a client that sends records one by one.
-type sending struct {
-	mu    sync.Mutex
-	alone *kgo.Client
+// resender holds a client that sends records one at a time.
+type resender struct {
+	mu     sync.Mutex
+	client *kgo.Client
 }
 
-func (s *sending) close() {
+func (s *resender) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.alone != nil {
-		s.alone.Close()
+	if s.client != nil {
+		s.client.Close()
 	}
 }
 
-// undelivered deals with records that were not taken. A broker refuses a batch whole, so only a record that is sent alone
-// tells whether it is the one. Those that were taken may come twice then, and later than others of their key.
-func (s *session) undelivered(it *flow.Item, err error) {
+// resend retries a failed delivery. A broker rejects a batch as a whole, so each record is sent separately to find the
+// offending one. Outputs that had been accepted may then be duplicated, after later outputs with the same key.
+func (s *session) resend(it *flow.Item, err error) {
 	backoff := env.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
 	for attempt := 1; ; attempt++ {
 		switch {
-		case s.life.Err() != nil:
+		case s.lifetime.Err() != nil:
 			return
-		case hopeless(it, err):
-			s.giveUp(it, err)
+		case isFatalDelivery(it, err):
+			s.abort(it, err)
 			return
 		}
-		err = s.sendAlone(it.Past.Results)
+		err = s.sendOneByOne(it.History.Outputs)
 		if err == nil {
-			s.settle(it)
+			s.markDelivered(it)
 			return
 		}
-		if kafka.IsRecordRejected(err) && !hopeless(it, err) || it.Past.Outcome == flow.Retried && final(err) {
-			waits, failed := s.refused(it, err)
+		if kafka.IsRecordRejected(err) && !isFatalDelivery(it, err) || it.History.Outcome == flow.Retried && kafka.IsFatal(err) {
+			waits, failed := s.handleRejected(it, err)
 			if failed != nil {
-				s.giveUp(it, failed)
+				s.abort(it, failed)
 				return
 			}
 			if waits {
@@ -106,78 +106,80 @@ func (s *session) undelivered(it *flow.Item, err error) {
 			}
 			continue
 		}
-		s.c.Logger.Warn("cannot send for now", slog.Any("error", err))
-		if !backoff.Wait(s.life, env.RealClock(), attempt) {
+		s.c.Logger.Warn("produce failed; will retry", slog.Any("error", err))
+		if !backoff.Wait(s.lifetime, env.RealClock(), attempt) {
 			return
 		}
 	}
 }
 
-// giveUp ends the run for a record that stays undone.
-func (s *session) giveUp(it *flow.Item, err error) {
+// abort fails the run and leaves the record unfinished.
+func (s *session) abort(it *flow.Item, err error) {
 	s.fail(err)
 	s.mu.Lock()
 	s.flow.Wait(it, time.Now().Add(time.Hour))
-	s.after()
+	s.unlockAndNotify()
 }
 
-// hopeless says that the error of a delivery has nothing to do with the record: a topic or a right is missing. A record that
-// cannot get to the delay topics is tried again from memory.
-func hopeless(it *flow.Item, err error) bool {
-	return it.Past.Outcome != flow.Retried && final(err) && (!kafka.IsRecordRejected(err) || errors.Is(err, kerr.TopicAuthorizationFailed))
+// isFatalDelivery reports whether a delivery error is permanent and unrelated to the record, such as a missing topic or
+// ACL. It is false for a retry copy, because the record can be retried from memory instead.
+func isFatalDelivery(it *flow.Item, err error) bool {
+	return it.History.Outcome != flow.Retried && kafka.IsFatal(err) &&
+		(!kafka.IsRecordRejected(err) || errors.Is(err, kerr.TopicAuthorizationFailed))
 }
 
-func (s *session) sendAlone(records []*Record) error {
-	s.sending.mu.Lock()
-	defer s.sending.mu.Unlock()
-	if s.sending.alone == nil {
-		cl, err := s.c.cluster().Client(s.life, kgo.MaxBufferedRecords(1), kgo.ProducerBatchMaxBytesFn(s.topics.batch))
+func (s *session) sendOneByOne(records []*Record) error {
+	s.resender.mu.Lock()
+	defer s.resender.mu.Unlock()
+	if s.resender.client == nil {
+		cl, err := s.c.cluster().Client(s.lifetime, kgo.MaxBufferedRecords(1), kgo.ProducerBatchMaxBytesFn(s.topics.maxBatchBytes))
 		if err != nil {
 			return err
 		}
-		s.sending.alone = cl
+		s.resender.client = cl
 	}
 	for _, r := range records {
-		if err := s.sending.alone.ProduceSync(s.life, r).FirstErr(); err != nil {
+		if err := s.resender.client.ProduceSync(s.lifetime, r).FirstErr(); err != nil {
 			return fmt.Errorf("send to %s: %w", r.Topic, err)
 		}
 	}
 	return nil
 }
 
-// refused decides about a record that was handled and leads to something that no broker takes. waits says that it is
-// tried again from memory; else its results are others.
-func (s *session) refused(it *flow.Item, err error) (waits bool, _ error) {
-	past := it.Past
-	switch past.Outcome {
+// handleRejected handles a record whose outputs the broker permanently rejects. If waits is true, the record will be
+// retried from memory. Otherwise its outputs have been replaced and must be sent again.
+func (s *session) handleRejected(it *flow.Item, err error) (waits bool, _ error) {
+	history := it.History
+	switch history.Outcome {
 	case flow.Retried:
-		s.c.Logger.Warn("a record cannot wait in the delay topics; it waits in memory", slog.String("record", place(it.Record)), slog.Any("error", err))
-		past.Results = nil
+		s.c.Logger.Warn("a record cannot wait in the delay topics; it waits in memory", slog.String("record", recordPosition(it.Record)),
+			slog.Any("error", err))
+		history.Outputs = nil
 		s.mu.Lock()
-		s.flow.Wait(it, past.Due)
-		s.after()
+		s.flow.Wait(it, history.Due)
+		s.unlockAndNotify()
 		return true, nil
-	case flow.Buried:
-		letter := past.Results[0]
-		short := slices.DeleteFunc(slices.Clone(letter.Headers), func(h kgo.RecordHeader) bool { return h.Key == "dlq.error.stack" })
-		if len(short) == len(letter.Headers) {
-			return false, fmt.Errorf("there is no room for the dead letter of %s; raise max.message.bytes of the topic: %w", place(it.Record), err)
+	case flow.DeadLettered:
+		deadLetter := history.Outputs[0]
+		short := slices.DeleteFunc(slices.Clone(deadLetter.Headers), func(h kgo.RecordHeader) bool { return h.Key == "dlq.error.stack" })
+		if len(short) == len(deadLetter.Headers) {
+			return false, fmt.Errorf("the dead letter of %s is too large; raise max.message.bytes of the topic: %w", recordPosition(it.Record), err)
 		}
-		letter.Headers = short
+		deadLetter.Headers = short
 		return false, nil
 	case flow.Handled:
 	}
-	why, _ := failure(err)
-	why.Message = "an output was refused: " + why.Message
-	s.mu.Lock() // a commit reads them
-	if past.Failures++; past.FirstFailed.IsZero() {
-		past.FirstFailed = time.Now()
+	info, _ := describeFailure(err)
+	info.Message = "an output was rejected: " + info.Message
+	s.mu.Lock() // commits read these fields
+	if history.Failures++; history.FirstFailed.IsZero() {
+		history.FirstFailed = time.Now()
 	}
 	s.mu.Unlock()
-	s.tell(slog.LevelWarn, "an output was refused; its record goes to the dead letters", it, &why, time.Now())
-	past.Outcome, past.Results = flow.Buried, []*Record{s.letter(it, why)}
+	s.logFailure(slog.LevelWarn, "an output was rejected; dead-lettering its record", it, &info, time.Now())
+	history.Outcome, history.Outputs = flow.DeadLettered, []*Record{s.deadLetter(it, info)}
 	s.mu.Lock()
-	s.count(flow.Buried)
+	s.countOutcome(flow.DeadLettered)
 	s.mu.Unlock()
 	return false, nil
 }

@@ -15,84 +15,86 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// session is a run of a consumer: a reader that polls, workers that handle, a committer, and a
-// watcher of them all around one [flow.Flow], which decides.
+// session is one run of a consumer. A poll loop, the workers, a commit loop and a watchdog share one [flow.Flow], which
+// makes the decisions.
 //
-// At least once, the member of the group sends outputs itself, and progress passes a record when they
-// have arrived. With ExactlyOnce they wait in the flow until a transaction takes them and the progress.
+// In at-least-once mode, the group client produces the outputs, and a record can be committed once they are
+// acknowledged. With ExactlyOnce, outputs stay in the flow until a transaction commits them along with the offsets.
 type session struct {
 	c      *Config
 	handle Handler
 	topics *topics
 
-	life context.Context //nolint:containedctx // of all clients and handlers; a run lasts longer than the context of Run
-	kill context.CancelFunc
-	halt context.CancelCauseFunc // ends the reading for an error
+	lifetime    context.Context //nolint:containedctx // for all clients and handlers; outlives Run's context
+	cancel      context.CancelFunc
+	stopPolling context.CancelCauseFunc // stops the poll loop with an error
 
-	cl    *kgo.Client // the member of the group
-	guard kafka.MemberGuard
-	room  chan struct{} // the reader may look again whether there is room
-	full  chan struct{} // the committer should not wait
+	cl        *kgo.Client // the group member
+	guard     kafka.MemberGuard
+	pollWake  chan struct{} // wakes the poll loop to check for capacity
+	commitNow chan struct{} // triggers an early commit
 
-	mu      sync.Mutex
-	flow    *flow.Flow
-	work    sync.Cond // there may be something to take, or the end has come
-	calm    sync.Cond // something ended
-	idle    int       // workers that wait
-	calming int       // goroutines that wait for calm
-	paused  bool
-	stopped bool
-	workers []*worker
-	retried int64
-	buried  int64
-	pace    flow.Pace
-	longest time.Duration // that a handler has been at its record
+	mu              sync.Mutex
+	flow            *flow.Flow
+	work            sync.Cond // signaled when there may be work, or on shutdown
+	progress        sync.Cond // broadcast when the flow changes
+	idle            int       // number of workers waiting on work
+	progressWaiters int       // number of goroutines waiting on progress
+	paused          bool
+	stopped         bool
+	workers         []*worker
+	retried         int64
+	deadLettered    int64
+	rates           flow.Rates
+	longest         time.Duration // longest time that a running handler has spent on its record
 
 	failures, timeouts int64
-	outage             string       // the error of the record that was suspended last
+	outageError        string       // error of the most recently suspended record
 	clock              atomic.Int64 // the latest tick of the flow, for workers to read without the lock
 
-	steering   sync.Mutex // orders what the client is told about paused partitions
-	committing sync.Mutex
-	exactly    exactly
-	sending    sending
-	judging    judging
+	fetchPlanMu sync.Mutex // serializes pause and resume calls to the client
+	commitMu    sync.Mutex
+	txn         txnState
+	resender    resender
+	failureLog  logLimiter
 }
 
 func newSession(ctx context.Context, c *Config, handle Handler, t *topics) *session {
 	s := &session{
-		c: c, handle: handle, topics: t, room: make(chan struct{}, 1), full: make(chan struct{}, 1),
-		flow: flow.New(flow.Options{Order: c.order(), Records: c.MaxRecords, Bytes: c.MaxBytes, Hold: c.ExactlyOnce, Retries: c.Retries}),
+		c: c, handle: handle, topics: t, pollWake: make(chan struct{}, 1), commitNow: make(chan struct{}, 1),
+		flow: flow.New(flow.Options{
+			Order: c.order(), MaxRecords: c.MaxRecords, MaxBytes: c.MaxBytes, Transactional: c.ExactlyOnce, Retries: c.Retries,
+		}),
 	}
-	s.life, s.kill = context.WithCancel(context.WithoutCancel(ctx))
-	s.work.L, s.calm.L = &s.mu, &s.mu
+	s.lifetime, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	s.work.L, s.progress.L = &s.mu, &s.mu
 	return s
 }
 
-func (s *session) run(ctx context.Context) error { //nolint:contextcheck // what has begun outlives the context that says when to stop
-	defer s.kill()
+func (s *session) run(ctx context.Context) error { //nolint:contextcheck // work in progress outlives ctx
+	defer s.cancel()
 	reading, halt := context.WithCancelCause(ctx)
 	defer halt(nil)
-	s.halt = halt
+	s.stopPolling = halt
 	if err := s.join(); err != nil {
 		return err
 	}
-	beside, rest := context.WithCancel(s.life)
-	defer rest()
+	background, stopBackground := context.WithCancel(s.lifetime)
+	defer stopBackground()
 	for range s.c.Workers {
-		s.workers = append(s.workers, &worker{most: 1})
+		s.workers = append(s.workers, &worker{batchSize: 1})
 	}
 	for _, w := range s.workers {
-		go s.serve(w)
+		go s.runWorker(w)
 	}
-	var side sync.WaitGroup
-	side.Go(func() { s.commits(beside) })
-	side.Go(func() { s.watch(beside) })
-	side.Go(func() { s.measure(beside) })
-	s.read(reading)
+	var loops sync.WaitGroup
+	loops.Go(func() { s.commitLoop(background) })
+	loops.Go(func() { s.watchLoop(background) })
+	loops.Go(func() { s.lagLoop(background) })
+	s.pollLoop(reading)
 	s.finish() //nolint:contextcheck // see run
-	rest()
-	side.Wait()
+	stopBackground()
+	loops.Wait()
 	s.leave() //nolint:contextcheck // see run
 	if err := context.Cause(reading); !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 		return err
@@ -101,69 +103,69 @@ func (s *session) run(ctx context.Context) error { //nolint:contextcheck // what
 }
 
 // fail ends the run with an error.
-func (s *session) fail(err error) { s.halt(&fatalError{err}) }
+func (s *session) fail(err error) { s.stopPolling(&fatalError{err}) }
 
-// fatalError tells an error that ends the run from the end of the context that was given to it.
+// fatalError distinguishes an error that ends the run from the cancellation of Run's context.
 type fatalError struct{ error }
 
-// fetchWait is how long a fetch waits for records, and so how long one of a resumed partition may wait for
-// a fetch that began without it.
+// fetchWait is how long a fetch waits for records. It also bounds how long a resumed partition waits for a fetch that
+// started without it.
 const fetchWait = 500 * time.Millisecond
 
-// join makes the member, which joins the group in the background.
+// join creates the group client, which joins in the background.
 func (s *session) join() error {
 	start := kgo.NewOffset().AtStart()
 	if s.c.ResetToEnd {
 		start = kgo.NewOffset().AtEnd()
 	}
-	cl, err := s.c.cluster().Client(s.life,
+	cl, err := s.c.cluster().Client(s.lifetime,
 		kgo.ConsumerGroup(s.c.Group), kgo.ConsumeTopics(append([]string{s.topics.retry}, s.c.Topics...)...),
 		kgo.ConsumeStartOffset(start), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(fetchWait), kgo.FetchMaxBytes(int32(min(max(s.c.MaxBytes, 1<<20), 50<<20))),
 		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.SessionTimeout(s.c.SessionTimeout), kgo.RebalanceTimeout(max(time.Minute, 2*s.c.StopTimeout)),
-		kgo.OnPartitionsAssigned(s.assigned), kgo.OnPartitionsRevoked(s.revoked), kgo.OnPartitionsLost(s.lost),
-		kgo.OnOffsetsFetched(s.fetched), kgo.AdjustFetchOffsetsFn(s.begin), kgo.ProducerBatchMaxBytesFn(s.topics.batch))
+		kgo.OnPartitionsAssigned(s.onAssigned), kgo.OnPartitionsRevoked(s.onRevoked), kgo.OnPartitionsLost(s.onLost),
+		kgo.OnOffsetsFetched(s.onOffsetsFetched), kgo.AdjustFetchOffsetsFn(s.adjustOffsets), kgo.ProducerBatchMaxBytesFn(s.topics.maxBatchBytes))
 	s.cl = cl
 	return err
 }
 
-// finish lets what runs come to its end, and commits it.
+// finish waits for the running handlers and commits their offsets.
 func (s *session) finish() {
 	s.mu.Lock()
-	parts := s.flow.Parts()
+	partitions := s.flow.Partitions()
 	s.mu.Unlock()
-	s.drain(parts)
-	ctx, cancel := context.WithTimeout(s.life, stopWait)
+	s.drain(partitions)
+	ctx, cancel := context.WithTimeout(s.lifetime, shutdownTimeout)
 	defer cancel()
 	if err := s.commit(ctx); err != nil {
-		s.c.Logger.Warn("the last records are not committed and come again", slog.Any("error", err))
+		s.c.Logger.Warn("final commit failed; uncommitted records will be redelivered", slog.Any("error", err))
 	}
 	s.mu.Lock()
 	s.stopped = true
 	s.work.Broadcast()
 	s.mu.Unlock()
-	s.drop(parts)
+	s.drop(partitions)
 }
 
-// stopWait bounds the last words with Kafka. A rebalance may wait for members that stop as well.
-const stopWait = 5 * time.Second
+// shutdownTimeout bounds the final commit and leaving the group. A rebalance may be waiting for other stopping members.
+const shutdownTimeout = 5 * time.Second
 
-// leave takes the member out of the group.
+// leave leaves the group and closes the clients.
 func (s *session) leave() {
-	ctx, cancel := context.WithTimeout(s.life, stopWait)
+	ctx, cancel := context.WithTimeout(s.lifetime, shutdownTimeout)
 	defer cancel()
 	s.cl.AllowRebalance()
 	if err := s.cl.LeaveGroupContext(ctx); err != nil {
 		s.c.Logger.Debug("left in the middle of a rebalance", slog.Any("error", err))
 	}
-	s.exactly.close()
-	s.sending.close()
-	s.kill()
+	s.txn.close()
+	s.resender.close()
+	s.cancel()
 	s.cl.CloseAllowingRebalance()
 }
 
-// pause keeps handlers from beginning, or lets them.
+// pause stops or resumes the starting of handlers.
 func (s *session) pause(paused bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,38 +173,38 @@ func (s *session) pause(paused bool) {
 	s.work.Broadcast()
 }
 
-// advance moves the clock on, under the lock. Attempts that begin from now on are later than all before.
+// advance advances the clock, so that attempts that start from now on sort after all earlier ones. The caller must hold s.mu.
 func (s *session) advance(now time.Time) flow.Tick {
 	tick := s.flow.Advance(now)
 	s.clock.Store(int64(tick))
 	return tick
 }
 
-// after ends a change of the flow: it unlocks it and tells those whom the change concerns.
-func (s *session) after() {
-	stirred, stopped := s.flow.Stirred(), s.flow.Stopped()
+// unlockAndNotify releases s.mu after a change to the flow, and wakes the goroutines that the change affects.
+func (s *session) unlockAndNotify() {
+	planChanged, stopped := s.flow.FetchPlanChanged(), s.flow.Stalled()
 	if s.idle > 0 && s.flow.Ready() {
 		s.work.Signal()
 	}
-	if s.calming > 0 {
-		s.calm.Broadcast()
+	if s.progressWaiters > 0 {
+		s.progress.Broadcast()
 	}
 	s.mu.Unlock()
 	if stopped {
-		poke(s.full)
+		notify(s.commitNow)
 	}
-	if stirred {
-		s.steer()
-		poke(s.room)
+	if planChanged {
+		s.applyFetchPlan()
+		notify(s.pollWake)
 	}
 }
 
-// steer tells the client which partitions to fetch, and returns how many records there is room for.
-func (s *session) steer() int {
-	s.steering.Lock()
-	defer s.steering.Unlock()
+// applyFetchPlan pauses and resumes partitions in the client, and returns how many records may be fetched.
+func (s *session) applyFetchPlan() int {
+	s.fetchPlanMu.Lock()
+	defer s.fetchPlanMu.Unlock()
 	s.mu.Lock()
-	pause, resume, room := s.flow.Steer()
+	pause, resume, capacity := s.flow.PlanFetch()
 	s.mu.Unlock()
 	if len(pause) > 0 {
 		s.cl.PauseFetchPartitions(byTopic(pause))
@@ -210,28 +212,25 @@ func (s *session) steer() int {
 	if len(resume) > 0 {
 		s.cl.ResumeFetchPartitions(byTopic(resume))
 	}
-	return room
+	return capacity
 }
 
-func byTopic(places []flow.Place) map[string][]int32 {
+func byTopic(partitions []flow.TopicPartition) map[string][]int32 {
 	by := map[string][]int32{}
-	for _, p := range places {
+	for _, p := range partitions {
 		by[p.Topic] = append(by[p.Topic], p.Partition)
 	}
 	return by
 }
 
-// poke lets whoever waits on a channel look again.
-func poke(c chan<- struct{}) {
+// notify signals c without blocking.
+func notify(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// final says whether an error of Kafka ends the run.
-func final(err error) bool { return kafka.IsFatal(err) }
-
-func place(r *Record) string {
+func recordPosition(r *Record) string {
 	return fmt.Sprintf("%s-%d at offset %d", r.Topic, r.Partition, r.Offset)
 }

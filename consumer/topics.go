@@ -21,26 +21,26 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// topics are those that a consumer needs beside the ones it is told to read.
+// topics describes the auxiliary topics of a consumer, and the IDs of the topics that it reads.
 type topics struct {
-	retry   string          // what this group tries again, and nobody else reads
-	letters string          // what it gave up
-	waiting map[string]bool // the delay topics that there are
-	served  atomic.Bool     // a delay service runs
-	largest int32           // batch that retry and letters take
+	retry           string          // the group's private retry topic
+	deadLetter      string          // the group's dead-letter topic
+	delayTopics     map[string]bool // the delay topics that exist
+	delayServiceUp  atomic.Bool     // a delay service is running
+	groupBatchBytes int32           // groupBatchBytes batch that the retry and dead-letter topics accept
 
-	ids   map[string][16]byte // at the start; zero on brokers that have none
-	since time.Time           // when they were read
+	ids   map[string][16]byte // topic IDs at startup; zero if the brokers have none
+	since time.Time           // when ids was read
 }
 
-// delays reports whether a record can wait in a topic, and somebody sends it on.
-func (t *topics) delays(wait time.Duration) bool {
-	return t.waiting[delayformat.TierFor(wait)] && t.served.Load()
+// canDelay reports whether the delay topic for wait exists and a delay service is running.
+func (t *topics) canDelay(wait time.Duration) bool {
+	return t.delayTopics[delayformat.TierFor(wait)] && t.delayServiceUp.Load()
 }
 
-// look asks whether a delay service runs. A consumer that may not know believes it.
-func (t *topics) look(ctx context.Context, c *Config, adm *kadm.Client) {
-	if len(t.waiting) == 0 {
+// checkDelayService checks whether a delay service is running. If that cannot be determined, it assumes so.
+func (t *topics) checkDelayService(ctx context.Context, c *Config, adm *kadm.Client) {
+	if len(t.delayTopics) == 0 {
 		return
 	}
 	groups, err := adm.DescribeGroups(ctx, delayformat.Group)
@@ -48,17 +48,17 @@ func (t *topics) look(ctx context.Context, c *Config, adm *kadm.Client) {
 		return
 	}
 	g := groups[delayformat.Group]
-	runs := err != nil || g.Err != nil && !errors.Is(g.Err, kerr.GroupIDNotFound) || len(g.Members) > 0
-	if t.served.Swap(runs) && !runs {
-		c.Logger.Warn("no delay service runs: until one does, records that failed wait in memory; start one with: weir delay run")
+	running := err != nil || g.Err != nil && !errors.Is(g.Err, kerr.GroupIDNotFound) || len(g.Members) > 0
+	if t.delayServiceUp.Swap(running) && !running {
+		c.Logger.Warn("no delay service is running, so failed records wait in memory; start one with: weir delay run")
 	}
 }
 
-// idTimeout bounds how long a commit waits for the ids of its topics.
+// idTimeout bounds how long a commit waits for its topic IDs.
 const idTimeout = 2 * time.Second
 
 // checkIDs returns an error if the topic of a commit was deleted and created again. Transactions and older brokers commit by
-// name, so the next run would skip records of the new topic. Without an answer the commit goes on, and has its own errors.
+// name, so the next run would skip records of the new topic. If the lookup fails, the commit proceeds anyway.
 func (t *topics) checkIDs(ctx context.Context, cl *kgo.Client, commits []flow.Commit) error {
 	var names []string
 	for _, c := range commits {
@@ -72,71 +72,72 @@ func (t *topics) checkIDs(ctx context.Context, cl *kgo.Client, commits []flow.Co
 	ctx, cancel := context.WithTimeout(ctx, idTimeout)
 	defer cancel()
 	found, _ := kafka.DescribeTopics(ctx, cl, names)
-	for _, now := range found {
-		if now.Topic != nil && now.TopicID != [16]byte{} && now.TopicID != t.ids[*now.Topic] {
-			if time.Since(t.since) < shown { // this broker may still show the topic from before the start
-				return fmt.Errorf("topic %s has two ids on the brokers: %w", *now.Topic, kerr.InconsistentTopicID)
+	for _, topic := range found {
+		if topic.Topic != nil && topic.TopicID != [16]byte{} && topic.TopicID != t.ids[*topic.Topic] {
+			if time.Since(t.since) < propagationTimeout { // this broker may still have metadata from before the start
+				return fmt.Errorf("topic %s has two ids on the brokers: %w", *topic.Topic, kerr.InconsistentTopicID)
 			}
-			return fmt.Errorf("topic %s was deleted and created again; restart the consumer to read the new one: %w", *now.Topic, kerr.UnknownTopicID)
+			return fmt.Errorf("topic %s was deleted and created again; restart the consumer to read the new one: %w", *topic.Topic,
+				kerr.UnknownTopicID)
 		}
 	}
 	return nil
 }
 
-// usualBatch is the largest batch that topics take by default, with a little room.
-const usualBatch = 1_000_012
+// defaultBatchBytes is slightly below the largest batch that topics accept by default.
+const defaultBatchBytes = 1_000_012
 
-// batch bounds the batches for a topic. Letters and retries are larger than what they are about.
-func (t *topics) batch(topic string) int32 {
-	if topic == t.retry || topic == t.letters {
-		return t.largest
+// maxBatchBytes returns the batch size limit for a topic. Dead letters and retries are larger than the original records.
+func (t *topics) maxBatchBytes(topic string) int32 {
+	if topic == t.retry || topic == t.deadLetter {
+		return t.groupBatchBytes
 	}
-	return usualBatch
+	return defaultBatchBytes
 }
 
-// errMissing is a topic that somebody has to create.
+// errMissing means that the user has to create a topic.
 var errMissing = errors.New("topic does not exist")
 
-// errFresh is a topic that was created, and that brokers may not know yet.
-var errFresh = errors.New("topic was created just now")
+// errJustCreated means that a topic was created and brokers may not know it yet.
+var errJustCreated = errors.New("topic was created just now")
 
-// shown is how long a missing topic is waited for: brokers do not all learn at once of one that was just created. One that the
-// controller has is waited for as long as that takes.
-const shown = 5 * time.Second
+// propagationTimeout is how long to wait for a missing topic, because new metadata takes time to reach all brokers. If
+// the controller confirms that the topic exists, the wait is unlimited.
+const propagationTimeout = 5 * time.Second
 
-// askAgain is the wait before Kafka is asked again that could not be reached.
-const askAgain = time.Second
+// retryBackoff is the backoff while Kafka is unreachable.
+const retryBackoff = time.Second
 
-// prepare looks for all topics, and creates those of the group. It waits for a Kafka that cannot be reached.
+// prepare checks that all topics exist and creates the group's own. It retries while Kafka is unreachable.
 func prepare(ctx context.Context, c *Config) (*topics, error) {
 	cl, err := c.cluster().Client(context.WithoutCancel(ctx), kgo.RetryTimeout(5*time.Second))
 	if err != nil {
 		return nil, err
 	}
 	defer cl.Close()
-	p := &preparation{c: c, cl: cl, adm: kadm.NewClient(cl), ids: map[string][16]byte{}}
-	var missing time.Time // since when a topic is
+	p := &topicSetup{c: c, cl: cl, adm: kadm.NewClient(cl), ids: map[string][16]byte{}}
+	var missing time.Time // when a topic was first found missing
 	for {
 		t, err := p.run(ctx)
-		wait := askAgain
+		wait := retryBackoff
 		switch {
-		case err == nil, ctx.Err() != nil, final(err):
+		case err == nil, ctx.Err() != nil, kafka.IsFatal(err):
 			return t, err
 		case errors.Is(err, errMissing):
 			if missing.IsZero() {
 				missing = time.Now()
 			}
-			if wait = askAgain / 20; time.Since(missing) > shown {
-				if there := kafka.ExistOnController(ctx, cl, c.Topics); slices.ContainsFunc(c.Topics, func(t string) bool { return !there[t] }) {
+			if wait = retryBackoff / 20; time.Since(missing) > propagationTimeout {
+				if existing := kafka.ExistOnController(ctx, cl, c.Topics); slices.ContainsFunc(c.Topics, func(t string) bool { return !existing[t] }) {
 					return nil, err
 				}
 				c.Logger.Warn("topics exist, but a broker does not know them yet", slog.Any("topics", c.Topics))
-				wait = askAgain
+				wait = retryBackoff
 			}
-		case errors.Is(err, errFresh):
-			wait = askAgain / 20
+		case errors.Is(err, errJustCreated):
+			wait = retryBackoff / 20
 		default:
-			c.Logger.Warn("cannot reach Kafka for now", slog.Any("brokers", c.Brokers), slog.Any("error", err))
+			c.Logger.Warn("cannot reach Kafka; will retry", slog.Any("brokers", c.Brokers), slog.Any("error", err))
 		}
 		if !env.Sleep(ctx, env.RealClock(), wait) {
 			return nil, ctx.Err()
@@ -144,20 +145,20 @@ func prepare(ctx context.Context, c *Config) (*topics, error) {
 	}
 }
 
-type preparation struct {
+type topicSetup struct {
 	c   *Config
 	cl  *kgo.Client
 	adm *kadm.Client
 	ids map[string][16]byte
 }
 
-// list returns how many partitions topics have, of those that there are.
-func (p *preparation) list(ctx context.Context, names []string) (map[string]int, error) {
+// partitionCounts returns the partition counts of those named topics that exist.
+func (p *topicSetup) partitionCounts(ctx context.Context, names []string) (map[string]int, error) {
 	found, err := kafka.DescribeTopics(ctx, p.cl, names)
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
-	there := map[string]int{}
+	existing := map[string]int{}
 	for _, t := range found {
 		err := kerr.ErrorForCode(t.ErrorCode)
 		switch {
@@ -165,117 +166,118 @@ func (p *preparation) list(ctx context.Context, names []string) (map[string]int,
 		case err != nil && t.Topic != nil && slices.Contains(p.c.Topics, *t.Topic):
 			return nil, fmt.Errorf("topic %s: %w", *t.Topic, err)
 		case t.Topic != nil:
-			there[*t.Topic], p.ids[*t.Topic] = len(t.Partitions), t.TopicID
+			existing[*t.Topic], p.ids[*t.Topic] = len(t.Partitions), t.TopicID
 		}
 	}
-	return there, nil
+	return existing, nil
 }
 
-func (p *preparation) run(ctx context.Context) (*topics, error) {
-	t := &topics{retry: dlqheaders.RetryTopic(p.c.Group), letters: dlqheaders.Topic(p.c.Group), waiting: map[string]bool{}, ids: p.ids}
+func (p *topicSetup) run(ctx context.Context) (*topics, error) {
+	t := &topics{retry: dlqheaders.RetryTopic(p.c.Group), deadLetter: dlqheaders.Topic(p.c.Group), delayTopics: map[string]bool{}, ids: p.ids}
 	t.since = time.Now()
-	names := append([]string{t.retry, t.letters}, p.c.Topics...)
+	names := append([]string{t.retry, t.deadLetter}, p.c.Topics...)
 	for _, tier := range delayformat.Tiers() {
 		names = append(names, tier.Topic)
 	}
-	there, err := p.list(ctx, names)
+	existing, err := p.partitionCounts(ctx, names)
 	if err != nil {
 		return nil, err
 	}
 	partitions := 1
 	for _, topic := range p.c.Topics {
-		if there[topic] == 0 {
+		if existing[topic] == 0 {
 			return nil, fmt.Errorf("%w: %s; create it first, for example with: weir topic create %s", errMissing, topic, topic)
 		}
-		partitions = max(partitions, there[topic])
+		partitions = max(partitions, existing[topic])
 	}
-	if there[t.retry] == 0 || there[t.letters] == 0 {
-		return nil, p.found(ctx, t, there, partitions)
+	if existing[t.retry] == 0 || existing[t.deadLetter] == 0 {
+		return nil, p.createGroupTopics(ctx, t, existing, partitions)
 	}
-	p.tiers(ctx, t, there)
-	t.largest = p.takes(ctx, t)
+	p.findDelayTopics(ctx, t, existing)
+	t.groupBatchBytes = p.groupBatchLimit(ctx, t)
 	return t, nil
 }
 
-// found creates the topics of the group, and returns errFresh.
-func (p *preparation) found(ctx context.Context, t *topics, there map[string]int, partitions int) error {
-	keeps, takes := p.limits(ctx)
-	for topic, retention := range map[string]string{t.retry: keeps, t.letters: "-1"} {
-		if there[topic] > 0 {
+// createGroupTopics creates the retry and dead-letter topics, and returns errJustCreated.
+func (p *topicSetup) createGroupTopics(ctx context.Context, t *topics, existing map[string]int, partitions int) error {
+	retentionMs, maxBytes := p.limits(ctx)
+	for topic, retention := range map[string]string{t.retry: retentionMs, t.deadLetter: "-1"} {
+		if existing[topic] > 0 {
 			continue
 		}
-		configs := map[string]*string{"retention.ms": &retention, "max.message.bytes": new(strconv.Itoa(takes))}
+		configs := map[string]*string{"retention.ms": &retention, "max.message.bytes": new(strconv.Itoa(maxBytes))}
 		if err := p.create(ctx, topic, int32(partitions), configs); err != nil {
 			return err
 		}
 	}
-	return errFresh
+	return errJustCreated
 }
 
-// tiers looks for the delay topics, if records should wait in them, and tells if one is missing.
-func (p *preparation) tiers(ctx context.Context, t *topics, there map[string]int) {
+// findDelayTopics records which delay topics exist, if the order uses them, and warns if a needed one is missing.
+func (p *topicSetup) findDelayTopics(ctx context.Context, t *topics, existing map[string]int) {
 	if p.c.Order != Unordered {
 		return
 	}
 	for _, tier := range delayformat.Tiers() { // RetryAfter may ask for any of them
-		if there[tier.Topic] > 0 {
-			t.waiting[tier.Topic] = true
+		if existing[tier.Topic] > 0 {
+			t.delayTopics[tier.Topic] = true
 		}
 	}
 	missing := ""
 	for _, wait := range p.c.Retries {
-		if tier := delayformat.TierFor(wait); wait >= shortWait && !t.waiting[tier] {
+		if tier := delayformat.TierFor(wait); wait >= minDelayedBackoff && !t.delayTopics[tier] {
 			missing = tier
 		}
 	}
 	if missing != "" {
-		p.c.Logger.Warn("there is no delay topic for some waits: records that failed wait in memory; to change that, run: weir delay topics create", slog.String("missing", missing))
+		p.c.Logger.Warn("delay topics are missing, so failed records wait in memory; run: weir delay topics create",
+			slog.String("missing", missing))
 	}
-	t.served.Store(true)
-	t.look(ctx, p.c, p.adm)
+	t.delayServiceUp.Store(true)
+	t.checkDelayService(ctx, p.c, p.adm)
 }
 
-// headroom is how much larger a letter may be than its record.
+// headroom is how much larger a dead letter may be than its record.
 const headroom = 64 << 10
 
-// limits returns how long the topics that are read keep records, in milliseconds, and the largest one that they
-// take. What waits for another try is kept as long, and letters for ever.
-func (p *preparation) limits(ctx context.Context) (keeps string, takes int) {
+// limits returns retention.ms for the retry topic and max.message.bytes for both group topics. They are derived from
+// the largest values among the input topics. Dead letters are kept forever.
+func (p *topicSetup) limits(ctx context.Context) (retentionMs string, maxBytes int) {
 	const week = 7 * 24 * time.Hour
 	longest, largest := week.Milliseconds(), int64(1<<20)
 	configs, err := p.adm.DescribeTopicConfigs(ctx, p.c.Topics...)
 	if err != nil {
-		p.c.Logger.Debug("topics do not tell their limits", slog.Any("error", err))
+		p.c.Logger.Debug("cannot describe topic configs", slog.Any("error", err))
 	}
 	for _, config := range configs {
-		if ms, ok := number(config, "retention.ms"); ok && longest >= 0 && (ms < 0 || ms > longest) {
+		if ms, ok := intConfig(config, "retention.ms"); ok && longest >= 0 && (ms < 0 || ms > longest) {
 			longest = ms
 		}
-		if bytes, ok := number(config, "max.message.bytes"); ok {
+		if bytes, ok := intConfig(config, "max.message.bytes"); ok {
 			largest = max(largest, bytes)
 		}
 	}
 	return strconv.FormatInt(longest, 10), int(largest) + headroom
 }
 
-// takes returns the largest batch that both topics of the group take.
-func (p *preparation) takes(ctx context.Context, t *topics) int32 {
-	configs, err := p.adm.DescribeTopicConfigs(ctx, t.retry, t.letters)
+// groupBatchLimit returns the largest batch that both group topics accept.
+func (p *topicSetup) groupBatchLimit(ctx context.Context, t *topics) int32 {
+	configs, err := p.adm.DescribeTopicConfigs(ctx, t.retry, t.deadLetter)
 	if err != nil || len(configs) == 0 {
-		return usualBatch
+		return defaultBatchBytes
 	}
-	least := int64(1 << 30)
+	limit := int64(1 << 30)
 	for _, config := range configs {
-		if bytes, ok := number(config, "max.message.bytes"); ok {
-			least = min(least, bytes)
+		if bytes, ok := intConfig(config, "max.message.bytes"); ok {
+			limit = min(limit, bytes)
 		} else {
-			least = min(least, usualBatch)
+			limit = min(limit, defaultBatchBytes)
 		}
 	}
-	return int32(max(least, 1<<10))
+	return int32(max(limit, 1<<10))
 }
 
-func number(config kadm.ResourceConfig, key string) (int64, bool) {
+func intConfig(config kadm.ResourceConfig, key string) (int64, bool) {
 	i := slices.IndexFunc(config.Configs, func(c kadm.Config) bool { return c.Key == key })
 	if config.Err != nil || i < 0 || config.Configs[i].Value == nil {
 		return 0, false
@@ -284,12 +286,12 @@ func number(config kadm.ResourceConfig, key string) (int64, bool) {
 	return n, err == nil
 }
 
-func (p *preparation) create(ctx context.Context, topic string, partitions int32, configs map[string]*string) error {
+func (p *topicSetup) create(ctx context.Context, topic string, partitions int32, configs map[string]*string) error {
 	created, err := kafka.EnsureTopic(ctx, p.cl, kafka.Topic{Name: topic, Partitions: partitions, Replicas: -1, Configs: configs})
 	if created {
 		p.c.Logger.Info("created a topic", slog.String("topic", topic), slog.Int("partitions", int(partitions)))
 	}
-	if err != nil && final(err) {
+	if err != nil && kafka.IsFatal(err) {
 		return fmt.Errorf("the group needs topic %s (%d partitions), which an authorized user can create: %w", topic, partitions, err)
 	}
 	return err

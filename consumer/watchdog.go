@@ -11,83 +11,83 @@ import (
 )
 
 const (
-	// look is the time between two looks at the workers, and how exact the waits of records in memory are.
-	look = 100 * time.Millisecond
-	// hangs is how long a handler is at one record before it is told of. The next time is after twice as long.
-	hangs = time.Minute
-	// ask is the time between two looks at how much there is to read.
-	ask = 5 * time.Second
+	// checkInterval is the time between checks of the workers, and the resolution of in-memory backoffs.
+	checkInterval = 100 * time.Millisecond
+	// stuckThreshold is how long a handler runs before it is logged as stuck. Each further warning takes twice as long.
+	stuckThreshold = time.Minute
+	// lagInterval is the time between refreshes of the end offsets.
+	lagInterval = 5 * time.Second
 )
 
-// watch looks after the workers.
-func (s *session) watch(ctx context.Context) {
-	tick := time.NewTicker(look)
+// watchLoop periodically wakes due retries and checks for slow workers.
+func (s *session) watchLoop(ctx context.Context) {
+	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			s.lookAt(now)
+			s.checkWorkers(now)
 		}
 	}
 }
 
-func (s *session) lookAt(now time.Time) {
+func (s *session) checkWorkers(now time.Time) {
 	s.mu.Lock()
 	s.flow.Wake(now)
 	s.longest = 0
 	for _, w := range s.workers {
 		if w.from == w.end {
-			w.told = 0
+			w.warnedAfter = 0
 			continue
 		}
-		if at := w.at.Load(); at != w.seen || w.run != w.last {
-			w.seen, w.last, w.since, w.told = at, w.run, now, 0
+		if cursor := w.cursor.Load(); cursor != w.seenCursor || w.batches != w.seenBatches {
+			w.seenCursor, w.seenBatches, w.since, w.warnedAfter = cursor, w.batches, now, 0
 			continue
 		}
-		s.relieve(w)
+		s.reclaimBatch(w)
 		took := now.Sub(w.since)
 		s.longest = max(s.longest, took)
-		if took >= max(s.c.overdue(), 2*w.told) {
-			w.told = took
-			s.c.Logger.Warn("a handler does not come back; records that must follow it wait until it does",
-				slog.String("record", place(w.items[w.from].Record)), slog.Duration("for", took.Round(time.Second)))
+		if took >= max(s.c.stuckAfter(), 2*w.warnedAfter) {
+			w.warnedAfter = took
+			s.c.Logger.Warn("handler is stuck; records ordered after it wait until it returns",
+				slog.String("record", recordPosition(w.items[w.from].Record)), slog.Duration("for", took.Round(time.Second)))
 		}
 	}
-	s.after()
+	s.unlockAndNotify()
 }
 
-// overdue is how long a handler works on one record before the log names it.
-func (c Config) overdue() time.Duration {
+// stuckAfter returns how long a handler may run before it is logged as stuck.
+func (c Config) stuckAfter() time.Duration {
 	if c.HandlerTimeout > 0 {
-		return c.HandlerTimeout + lastWait
+		return c.HandlerTimeout + cancelGrace
 	}
-	return hangs
+	return stuckThreshold
 }
 
-// relieve gives what a worker took and did not begin to others, as it takes long with one record. What it has done
-// before that is reported.
-func (s *session) relieve(w *worker) {
-	at := w.at.Load()
-	if at == 0 || at >= closed || !w.at.CompareAndSwap(at, closed) {
+// reclaimBatch returns the unstarted records of a slow worker to the flow, so that other workers can take them. It
+// also reports the records that the worker has finished.
+func (s *session) reclaimBatch(w *worker) {
+	cursor := w.cursor.Load()
+	if cursor == 0 || cursor >= cursorClosed || !w.cursor.CompareAndSwap(cursor, cursorClosed) {
 		return
 	}
-	current := int(at) - 1
-	if current >= w.end { // it is about to report
+	current := int(cursor) - 1
+	if current >= w.end { // the worker is about to report
 		return
 	}
 	if current > w.from {
 		s.flow.Succeeded(w.taken)
 	}
 	s.flow.Finish(w.items[w.from:current])
-	s.flow.Return(w.items[at:w.end])
-	w.from, w.end, w.seen = current, int(at), closed
+	s.flow.Return(w.items[cursor:w.end])
+	w.from, w.end, w.seenCursor = current, int(cursor), cursorClosed
 }
 
-// measure asks how much there is to read, and whether records can wait elsewhere.
-func (s *session) measure(ctx context.Context) {
-	tick := time.NewTicker(ask)
+// lagLoop periodically refreshes the end offsets and rates, and checks for a delay service.
+func (s *session) lagLoop(ctx context.Context) {
+	tick := time.NewTicker(lagInterval)
 	defer tick.Stop()
 	adm := kadm.NewClient(s.cl)
 	for {
@@ -96,17 +96,17 @@ func (s *session) measure(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			s.c.Logger.Debug("cannot tell how much there is to read", slog.Any("error", err))
+			s.c.Logger.Debug("cannot list end offsets to compute the lag", slog.Any("error", err))
 		}
-		s.topics.look(ctx, s.c, adm)
+		s.topics.checkDelayService(ctx, s.c, adm)
 		s.mu.Lock()
 		ends.Each(func(o kadm.ListedOffset) {
 			if o.Err == nil {
-				s.flow.SetEnd(flow.Place{Topic: o.Topic, Partition: o.Partition}, o.Offset)
+				s.flow.SetEnd(flow.TopicPartition{Topic: o.Topic, Partition: o.Partition}, o.Offset)
 			}
 		})
-		arrived, handled := s.flow.Moved()
-		s.pace.Note(time.Now(), arrived, handled)
+		arrived, handled := s.flow.Totals()
+		s.rates.Update(time.Now(), arrived, handled)
 		s.mu.Unlock()
 		select {
 		case <-ctx.Done():
@@ -116,31 +116,31 @@ func (s *session) measure(ctx context.Context) {
 	}
 }
 
-// Stats is how far a consumer is. Numbers are those of its own partitions, so those of the group are the sums over its
-// members.
+// Stats describes a consumer's progress. The numbers cover only this member's partitions; sum them over all members
+// for the group.
 type Stats struct {
-	Partitions int   // that it has
+	Partitions int   // assigned partitions
 	Lag        int64 // offsets from the first record that is not done to the ends of the partitions
-	Handled    int64 // records that went well
+	Handled    int64 // records handled successfully
 	Retried    int64 // records that failed and were sent to the delay topics
 	Dead       int64 // records that became dead letters
 	Failures   int64 // attempts that failed
-	Timeouts   int64 // of those, the ones that exceeded Config.HandlerTimeout
+	Timeouts   int64 // failed attempts that exceeded Config.HandlerTimeout
 
 	// Retrying is how many records in memory have failed and are not done.
 	Retrying int
-	// Suspended is how many of them have used their attempts and wait for the end of what looks like an outage.
+	// Suspended is how many of those have exhausted their attempts and are waiting for a suspected outage to end.
 	Suspended int
-	// Waiting says why they wait and how to go on, with the last error. It is empty while Suspended is 0.
+	// Waiting explains why they are suspended and what to do, with the last error. It is empty while Suspended is 0.
 	Waiting string
 
-	Arriving float64 // records a second that are written to the partitions, about
-	Handling float64 // records a second that are handled, about
-	// CaughtUp is when the backlog will be gone at these rates. It is zero while it grows, and without a backlog.
+	Arriving float64 // approximate records per second produced to the partitions
+	Handling float64 // approximate records per second handled
+	// CaughtUp estimates when the lag will reach zero at these rates. It is zero if there is no lag or the lag is growing.
 	CaughtUp time.Time
 
 	InMemory int           // records that were read and are not done
-	Longest  time.Duration // that a handler has been at one record; it counts from a tenth of a second on
+	Longest  time.Duration // longest time that a running handler has spent on its record, at a resolution of 100 ms
 }
 
 func (s *session) stats() Stats {
@@ -151,12 +151,13 @@ func (s *session) stats() Stats {
 	retrying, suspended := s.flow.Failing()
 	waiting := ""
 	if suspended > 0 {
-		waiting = s.c.outageAdvice() + "; last error: " + s.outage
+		waiting = s.c.outageAdvice() + "; last error: " + s.outageError
 	}
 	return Stats{
 		Failures: s.failures, Timeouts: s.timeouts, Retrying: retrying, Suspended: suspended, Waiting: waiting,
-		Partitions: len(s.flow.Parts()), Lag: lag, Handled: s.flow.Handled() - s.retried - s.buried, Retried: s.retried, Dead: s.buried,
-		Arriving: s.pace.Arriving, Handling: s.pace.Handling, CaughtUp: s.pace.CaughtUp(now, lag),
+		Partitions: len(s.flow.Partitions()), Lag: lag, Handled: s.flow.Handled() - s.retried - s.deadLettered, Retried: s.retried,
+		Dead:     s.deadLettered,
+		Arriving: s.rates.Arriving, Handling: s.rates.Handling, CaughtUp: s.rates.CaughtUp(now, lag),
 		InMemory: s.flow.Records(), Longest: s.longest,
 	}
 }

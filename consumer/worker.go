@@ -12,84 +12,84 @@ import (
 	"github.com/weirstream/weir/consumer/internal/flow"
 )
 
-// worker handles records, a few at a time: to take one and to report it costs more than a quick handler. If one
-// of them takes long, the watcher gives those behind it to others.
+// worker handles records in small batches, because taking and reporting a record costs more than a fast handler. If
+// one record is slow, the watchdog returns the rest of the batch to the other workers.
 type worker struct {
 	items     []*flow.Item // changed only by the worker, under the lock
-	from, end int          // of the items, those that are not reported; under the lock
-	at        atomic.Int32 // how many it has begun
-	most      int          // that it takes
+	from, end int          // range of unreported items; guarded by session.mu
+	cursor    atomic.Int32 // number of items started
+	batchSize int          // adapts to the handler's speed
 	out       Output
 
-	taken     flow.Tick // when it took the items; under the lock
-	began     flow.Tick // of its current attempt
-	succeeded flow.Tick // when its last successful attempt began
+	taken     flow.Tick // when the batch was taken; guarded by session.mu
+	started   flow.Tick // start of the current attempt
+	succeeded flow.Tick // start of the last successful attempt
 
-	seen  int32     // at, when the watcher looked last
-	run   uint64    // counts what it took
-	last  uint64    // run, when the watcher looked last
-	since time.Time // it is at the same record
-	told  time.Duration
+	seenCursor  int32     // cursor at the watchdog's last check
+	batches     uint64    // number of batches taken
+	seenBatches uint64    // batches at the watchdog's last check
+	since       time.Time // when the watchdog first saw the current record
+	warnedAfter time.Duration
 }
 
-// closed is more than any worker takes: it begins nothing more.
-const closed = math.MaxInt32 / 2
+// cursorClosed is a cursor beyond any batch. It stops the worker from starting more items.
+const cursorClosed = math.MaxInt32 / 2
 
-// The work that a worker takes at once is about as long as this.
+// A worker sizes its batches to take about targetBatchTime, up to maxBatchSize records.
 const (
-	turn     = 200 * time.Microsecond
-	mostWork = 1024
+	targetBatchTime = 200 * time.Microsecond
+	maxBatchSize    = 1024
 )
 
-// serve handles records until the session stops.
-func (s *session) serve(w *worker) {
+// runWorker handles records until the session stops.
+func (s *session) runWorker(w *worker) {
 	returned := false
 	defer func() {
 		if returned {
 			return
 		}
-		if fault := recover(); fault != nil { // ours, not of the handler, and the lock may be held: nothing can go on
-			panic(fault)
+		if p := recover(); p != nil { // a bug in the consumer, not the handler; the lock may be held, so crash
+			panic(p)
 		}
-		s.exited(w)
+		s.handleGoexit(w)
 	}()
-	for s.take(w) {
-		began := time.Now()
-		s.handleAll(w)
-		switch took := time.Since(began); {
-		case took > 2*turn:
-			w.most = max(1, w.most/4)
-		case took < turn && len(w.items) == w.most:
-			w.most = min(mostWork, 2*w.most)
+	for s.nextBatch(w) {
+		start := time.Now()
+		s.handleBatch(w)
+		switch took := time.Since(start); {
+		case took > 2*targetBatchTime:
+			w.batchSize = max(1, w.batchSize/4)
+		case took < targetBatchTime && len(w.items) == w.batchSize:
+			w.batchSize = min(maxBatchSize, 2*w.batchSize)
 		}
 	}
 	returned = true
 }
 
-// take reports what the worker has done, and waits for more. It returns false at the end. Both are one visit to the
-// flow, as quick handlers keep it busy.
-func (s *session) take(w *worker) bool {
+// nextBatch reports the worker's finished records and waits for more. It returns false on shutdown. Both steps share
+// one lock acquisition, because fast handlers contend for the lock.
+func (s *session) nextBatch(w *worker) bool {
 	s.mu.Lock()
 	s.flow.Succeeded(w.succeeded)
 	s.flow.Finish(w.items[w.from:w.end])
 	w.items, w.from, w.end = w.items[:0], 0, 0
-	for told := false; !s.stopped; told = !told {
+	for notified := false; !s.stopped; notified = !notified {
 		if !s.paused {
-			w.items = s.flow.Take(w.items, w.most)
+			w.items = s.flow.Take(w.items, w.batchSize)
 		}
 		switch {
 		case len(w.items) > 0:
 			w.taken = s.advance(time.Now())
-			if w.items[0].Part().Topic == s.topics.retry {
+			if w.items[0].Partition().Topic == s.topics.retry {
 				s.unwrapAll(w.items, w.taken)
 			}
 			w.end = len(w.items)
-			w.run++
-			w.at.Store(0)
-			s.after() // each wakes the next one, while there is work
+			w.batches++
+			w.cursor.Store(0)
+			s.unlockAndNotify() // each worker wakes the next while there is work
 			return true
-		case !told: // others hear of what is done before the worker sleeps
-			s.after()
+		case !notified: // announce the finished records before sleeping
+			s.unlockAndNotify()
 			s.mu.Lock()
 		default:
 			s.idle++
@@ -101,18 +101,18 @@ func (s *session) take(w *worker) bool {
 	return false
 }
 
-// handleAll handles what the worker took.
-func (s *session) handleAll(w *worker) {
-	ctx := ownerOf(w.items[0].Part()).ctx
+// handleBatch handles the worker's current batch.
+func (s *session) handleBatch(w *worker) {
+	ctx := assignmentOf(w.items[0].Partition()).ctx
 	for {
-		i := int(w.at.Add(1)) - 1
+		i := int(w.cursor.Add(1)) - 1
 		if i >= len(w.items) {
 			break
 		}
-		w.began = flow.Tick(s.clock.Load())
+		w.started = flow.Tick(s.clock.Load())
 		err := s.call(ctx, w.items[i], &w.out)
 		if err == nil {
-			w.succeeded = w.began
+			w.succeeded = w.started
 		}
 		if (err != nil || len(w.out.records) > 0) && !s.report(ctx, w, i, err) {
 			return
@@ -120,9 +120,9 @@ func (s *session) handleAll(w *worker) {
 	}
 }
 
-// call calls the handler. A panic is an error of the record.
+// call calls the handler, and converts a panic into an error.
 func (s *session) call(ctx context.Context, it *flow.Item, out *Output) (err error) {
-	came, returned := *it.Record, false
+	original, returned := *it.Record, false
 	defer func() {
 		if !returned {
 			if p := recover(); p != nil {
@@ -130,26 +130,26 @@ func (s *session) call(ctx context.Context, it *flow.Item, out *Output) (err err
 			}
 		}
 		if !returned || err != nil || len(out.records) > 0 {
-			s.restore(it, came)
+			s.restore(it, original)
 		}
 	}()
-	if it.Past != nil && it.Past.Failures > 0 {
-		ctx = context.WithValue(ctx, attemptKey{}, it.Past.Failures+1)
+	if it.History != nil && it.History.Failures > 0 {
+		ctx = context.WithValue(ctx, attemptKey{}, it.History.Failures+1)
 	}
 	err = s.handle(ctx, it.Record, out)
 	if err != nil {
-		_ = err.Error() // a nil pointer that was returned as an error may panic, and does it here
+		_ = err.Error() // a typed nil error may panic; trigger that here, where it is recovered
 	}
 	returned = true
 	return err
 }
 
-// restore gives an item its record as it came: it may be handled again, or become a dead letter, and the handler may have
-// changed the one that it got.
-func (s *session) restore(it *flow.Item, came Record) {
-	s.mu.Lock() // the watcher names the records of handlers that hang
+// restore resets an item to its original record. The handler may have modified its copy, and the record may still be
+// retried or dead-lettered.
+func (s *session) restore(it *flow.Item, original Record) {
+	s.mu.Lock() // the watchdog reads the records of stuck handlers
 	defer s.mu.Unlock()
-	it.Record = &came
+	it.Record = &original
 }
 
 type panicError struct {
@@ -157,91 +157,91 @@ type panicError struct {
 	stack []byte
 }
 
-// Error returns what the handler panicked with.
+// Error formats the panic value.
 func (p *panicError) Error() string { return fmt.Sprintf("panic: %v", p.value) }
 
-// Unwrap returns it if it is an error.
+// Unwrap returns the panic value if it is an error.
 func (p *panicError) Unwrap() error {
 	err, _ := p.value.(error)
 	return err
 }
 
-var errExited = errors.New("the handler ended its goroutine; it has to return (in a test, Fatal and FailNow may be called only by the test itself)")
+var errExited = errors.New("the handler called runtime.Goexit; it must return (only the test goroutine may call Fatal or FailNow)")
 
-// exited deals with a handler that called runtime.Goexit, as FailNow of a test does. Its record failed, and another
-// goroutine takes the place of this one.
-func (s *session) exited(w *worker) {
-	if i := int(w.at.Load()) - 1; i >= 0 && i < closed {
-		s.exitedAt(w, i)
+// handleGoexit recovers from a handler that called runtime.Goexit, as testing's FailNow does. The attempt fails, and a
+// new goroutine replaces this one.
+func (s *session) handleGoexit(w *worker) {
+	if i := int(w.cursor.Load()) - 1; i >= 0 && i < cursorClosed {
+		s.reportGoexit(w, i)
 	} else {
 		s.mu.Lock()
 		i = w.end - 1
 		s.mu.Unlock()
-		s.exitedAt(w, i)
+		s.reportGoexit(w, i)
 	}
-	go s.serve(w)
+	go s.runWorker(w)
 }
 
-func (s *session) exitedAt(w *worker, i int) {
-	if !s.report(ownerOf(w.items[i].Part()).ctx, w, i, errExited) {
+func (s *session) reportGoexit(w *worker, i int) {
+	if !s.report(assignmentOf(w.items[i].Partition()).ctx, w, i, errExited) {
 		return
 	}
 	s.mu.Lock()
 	s.flow.Return(w.items[w.from:w.end])
 	w.from = w.end
-	s.after()
+	s.unlockAndNotify()
 }
 
-// report tells the flow of a record that failed or that leads to something, and returns false if the worker has to
-// leave the rest to others.
+// report passes a record that failed or has outputs to the flow. It returns false if the worker must abandon the rest
+// of its batch.
 func (s *session) report(ctx context.Context, w *worker, i int, err error) bool {
-	it, results := w.items[i], w.out.take()
-	v := verdict{results: results}
+	it, outputs := w.items[i], w.out.take()
+	v := disposition{outputs: outputs}
 	if err != nil {
-		v = s.judge(ctx, w, it, err)
+		v = s.handleFailure(ctx, w, it, err)
 	}
-	if v.again {
+	if v.retry {
 		s.mu.Lock()
 		s.flow.Finish(w.items[w.from:i])
 		s.flow.Wait(it, v.due)
 		s.flow.Return(w.items[i+1 : w.end])
 		w.from = w.end
-		s.after()
+		s.unlockAndNotify()
 		return false
 	}
-	if it.Past == nil {
-		it.Past = &flow.Past{}
+	if it.History == nil {
+		it.History = &flow.History{}
 	}
-	it.Past.Outcome, it.Past.Results = v.outcome, v.results
+	it.History.Outcome, it.History.Outputs = v.outcome, v.outputs
 	if s.c.ExactlyOnce {
 		s.mu.Lock()
 		s.flow.Succeeded(w.succeeded)
 		s.flow.Finish(w.items[w.from : i+1])
 		w.from = i + 1
-		s.count(v.outcome)
-		s.after()
+		s.countOutcome(v.outcome)
+		s.unlockAndNotify()
 		return true
 	}
-	// Outputs are on their way before the next record of the key begins, so they keep the order.
+	// Outputs are produced before the next record with the key starts, which keeps them in order.
 	p := s.send(it)
 	s.mu.Lock()
 	s.flow.Succeeded(w.succeeded)
 	s.flow.Finish(w.items[w.from:i])
 	s.flow.Sent(it)
 	w.from = i + 1
-	s.count(v.outcome)
-	s.after()
-	p.arrived(nil, nil)
+	s.countOutcome(v.outcome)
+	s.unlockAndNotify()
+	p.ack(nil, nil)
 	return true
 }
 
-// count counts an outcome, under the lock.
-func (s *session) count(o flow.Outcome) {
+// countOutcome updates the statistics. The caller must hold s.mu.
+func (s *session) countOutcome(o flow.Outcome) {
 	switch o {
 	case flow.Retried:
 		s.retried++
-	case flow.Buried:
-		s.buried++
+	case flow.DeadLettered:
+		s.deadLettered++
 	case flow.Handled:
 	}
 }

@@ -2,11 +2,11 @@ package flow
 
 import "math/bits"
 
-// bitString holds numbers in the Elias gamma code, in which the small ones take one or three bits. Varints would take
-// eight, and failed and successful records can alternate thousands of times in the 4 KiB of a commit's metadata.
+// bitString holds numbers in Elias gamma code, in which small numbers take one or three bits. A varint would take
+// eight, and failed and successful records can alternate thousands of times within the 4 KiB of commit metadata.
 type bitString []bool
 
-// uintBits is the length of a number's code.
+// uintBits returns the encoded length of n in bits.
 func uintBits(n uint64) int { return 2*bits.Len64(n+1) - 1 }
 
 // put appends the lowest width bits of n, highest first.

@@ -6,204 +6,223 @@ import (
 	"strings"
 )
 
-// Commit is the progress of a partition.
+// Commit is the offset and metadata to commit for a partition.
 type Commit struct {
-	*Part
-	Next     int64   // all before it is done
-	Metadata string  // says what is done behind it, and what has failed
-	items    []*Item // that are held until it is committed
+	*PartitionState
+	Next     int64   // all earlier offsets are done
+	Metadata string  // lists the later offsets that are done or have failed
+	items    []*Item // released once the commit succeeds
 }
 
-// Repeats reports whether the commit says the same as the last one, as it can when only records from before a rewind are held.
-func (c Commit) Repeats() bool { return c.Next == c.committed && c.Metadata == c.metadata }
+// Unchanged reports whether the commit equals the previous one. That can happen when it covers only records that were
+// fetched before a rewind.
+func (c Commit) Unchanged() bool { return c.Next == c.committed && c.Metadata == c.metadata }
 
-// Load is what a commit takes along with Hold.
-type Load struct {
-	Records, Bytes int     // at most: how many records that lead to something, and about how much that is
-	Items          []*Item // these records, each partition's in the order of their offsets
-	More           bool    // there was no room for all
+// TxnBatch collects the records whose outputs are sent with a commit in transactional mode.
+type TxnBatch struct {
+	MaxRecords, BytesLeft int     // limits on the number of records with outputs and, roughly, on the size of the outputs
+	Items                 []*Item // in offset order within each partition
+	More                  bool    // some records did not fit
 }
 
-// takes adds a record, if there is room.
-func (l *Load) takes(it *Item) bool {
-	if len(l.Items) >= l.Records || l.Bytes <= 0 {
+// add adds a record if it fits, and reports whether it did.
+func (l *TxnBatch) add(it *Item) bool {
+	if len(l.Items) >= l.MaxRecords || l.BytesLeft <= 0 {
 		l.More = true
 		return false
 	}
 	l.Items = append(l.Items, it)
-	l.Bytes -= it.Past.size
+	l.BytesLeft -= it.History.size
 	return true
 }
 
-// Progress returns what can be committed, and loads what it leads to.
-func (f *Flow) Progress(load *Load) (commits []Commit) {
-	for _, p := range f.parts {
-		a := account{f: f, p: p, load: load, next: p.next, stale: p.stale}
-		if c := a.commit(); c.Next >= 0 && (c.Next != p.committed || c.Metadata != p.metadata || len(c.items) > 0) {
+// Progress returns the commits that are due, and adds the records whose outputs belong to them to batch.
+//
+// The invariant is that a commit covers only records that are done, and that in transactional mode it covers a record
+// if and only if the record's outputs are in this transaction or an earlier one. Records finish out of order, so the
+// offset that may be committed is that of the first record that is not done, not the highest one that is. The next
+// owner starts there, and loses nothing.
+//
+// For example, offsets 10 to 14 are fetched, 11 fails and waits a minute for its retry, and the others succeed. The
+// commit is 11. On its own, that would make the next owner handle 12 to 14 again, and a transaction could not include
+// their outputs without risking duplicates. So once the offset has stayed at 11 from one commit to the next, the
+// metadata also lists the span [12, 15) as done, and the next owner skips it. When 11 succeeds, the commit is 15.
+//
+// The metadata has space for maxSpans spans. In at-least-once mode the rest are left out, which at worst repeats work.
+// In transactional mode a committed span must stay listed until the offset passes it, or its outputs would be produced
+// twice. Finished records that would need a further span therefore keep their outputs in memory until there is space.
+//
+// Two alternatives were rejected. Committing the polled position, as auto-commit does, loses record 11 in a crash.
+// Waiting for each polled batch to finish before polling again needs no metadata, but lets one slow record stop every
+// other key in the batch's partitions.
+func (f *Flow) Progress(batch *TxnBatch) (commits []Commit) {
+	for _, p := range f.partitions {
+		b := commitBuilder{f: f, p: p, batch: batch, next: p.next, stale: p.stale}
+		if c := b.build(); c.Next >= 0 && (c.Next != p.committed || c.Metadata != p.metadata || len(c.items) > 0) {
 			commits = append(commits, c)
 		}
 	}
 	return commits
 }
 
-// account goes through the records of a partition and finds what can be committed.
-type account struct {
+// commitBuilder walks a partition's window to compute its commit.
+type commitBuilder struct {
 	f     *Flow
-	p     *Part
-	load  *Load
+	p     *PartitionState
+	batch *TxnBatch
 	items []*Item
 
-	next   int64
-	spans  []span // behind it
-	room   int    // for more spans
-	stale  int    // of the partition's, those that are not visited yet
-	front  bool   // all before is done
-	joined bool   // the record before is done
-	beyond bool   // what is done behind a gap counts
+	next         int64
+	spans        []span // finished ranges after next
+	spansLeft    int    // how many more spans fit
+	stale        int    // records from before a rewind that have not been visited yet
+	contiguous   bool   // all records so far are included
+	prevIncluded bool   // the previous record is included
+	afterGaps    bool   // include finished records after a gap
 }
 
-// commit finds the progress. Usually the first record that is not done is on its way, and the rest of the story
-// can wait. If it was the same one at the last commit, what is done behind it is committed too: others would do it again, and with
-// Hold nobody would see its results.
-func (a *account) commit() Commit {
-	p := a.p
+// build computes the commit. Usually the first unfinished record is about to finish, so later records can wait for the
+// next commit. If the offset has not moved since the last commit, finished records after it are included too.
+// Otherwise the next owner would repeat them, and in transactional mode their outputs would stay invisible.
+func (b *commitBuilder) build() Commit {
+	p := b.p
 	first := p.window.first()
 	stuck := first != nil && first.state < done && p.next == p.committed
-	a.beyond = p.stale == 0 && (stuck || p.gaps || p.closed())
-	if a.f.o.Hold || a.beyond {
-		a.front, a.joined = true, true
-		a.room = mostSpans - len(p.before)
-		if a.f.o.Hold && p.gaps {
-			a.room -= p.kept()
+	b.afterGaps = p.stale == 0 && (stuck || p.hasSpans || p.closed())
+	if b.f.o.Transactional || b.afterGaps {
+		b.contiguous, b.prevIncluded = true, true
+		b.spansLeft = maxSpans - len(p.skipSpans)
+		if b.f.o.Transactional && p.hasSpans {
+			b.spansLeft -= p.committedSpans()
 		}
-		p.window.each(a.visit)
-		for _, s := range p.before {
-			if n := len(a.spans); n > 0 && a.spans[n-1].to == s.from {
-				a.spans[n-1].to = s.to
+		p.window.each(b.visit)
+		for _, s := range p.skipSpans {
+			if n := len(b.spans); n > 0 && b.spans[n-1].to == s.from {
+				b.spans[n-1].to = s.to
 			} else {
-				a.spans = append(a.spans, s)
+				b.spans = append(b.spans, s)
 			}
 		}
 	}
-	m := metadata{spans: a.spans, unproven: len(a.f.guard.unproven), halved: a.f.halved}
+	m := metadata{spans: b.spans, unproven: len(b.f.guard.unproven), halvings: b.f.halvings}
 	if p.stale == 0 {
-		m.failures = a.f.failures(p, a.next)
+		m.failures = b.f.failures(p, b.next)
 	}
-	return Commit{Part: p, Next: a.next, Metadata: m.encode(a.next), items: a.items}
+	return Commit{PartitionState: p, Next: b.next, Metadata: m.encode(b.next), items: b.items}
 }
 
-// kept counts the spans of what was committed behind gaps. They have to stay in the metadata.
-func (p *Part) kept() (n int) {
-	joined := false
+// committedSpans counts the spans that were already committed after gaps. They must stay in the metadata.
+func (p *PartitionState) committedSpans() (n int) {
+	inSpan := false
 	p.window.each(func(it *Item) bool {
-		if it.state == passed && !joined {
+		if it.state == released && !inSpan {
 			n++
 		}
-		joined = it.state == passed
+		inSpan = it.state == released
 		return true
 	})
 	return n
 }
 
-// visit looks at the next record, and tells whether to go on.
-func (a *account) visit(it *Item) bool {
-	counts := false
+// visit processes the next item and reports whether to continue.
+func (b *commitBuilder) visit(it *Item) bool {
+	included := false
 	switch it.state {
-	case passed:
-		counts = a.f.o.Hold || a.joined || a.room > 0
-		if !a.f.o.Hold && !a.joined {
-			a.room--
+	case released:
+		included = b.f.o.Transactional || b.prevIncluded || b.spansLeft > 0
+		if !b.f.o.Transactional && !b.prevIncluded {
+			b.spansLeft--
 		}
 	case done:
-		counts = a.take(it)
+		included = b.include(it)
 	case blocked, ready, picked, taken, sent, waiting:
 	}
 	switch {
-	case !counts:
-		a.front = false
-	case a.stale > 0:
-		a.stale--
-	case a.front:
-		a.next = it.Offset + 1
-	case a.joined:
-		a.spans[len(a.spans)-1].to = it.Offset + 1
+	case !included:
+		b.contiguous = false
+	case b.stale > 0:
+		b.stale--
+	case b.contiguous:
+		b.next = it.Offset + 1
+	case b.prevIncluded:
+		b.spans[len(b.spans)-1].to = it.Offset + 1
 	default:
-		a.spans = append(a.spans, span{it.Offset, it.Offset + 1})
+		b.spans = append(b.spans, span{it.Offset, it.Offset + 1})
 	}
-	a.joined = counts
-	return a.front || a.beyond
+	b.prevIncluded = included
+	return b.contiguous || b.afterGaps
 }
 
-// take takes a record that is held, if there is room for it.
-func (a *account) take(it *Item) bool {
-	if !a.front && (!a.beyond || !a.joined && a.room <= 0) {
+// include adds a finished record to the transaction if it fits, and reports whether it did.
+func (b *commitBuilder) include(it *Item) bool {
+	if !b.contiguous && (!b.afterGaps || !b.prevIncluded && b.spansLeft <= 0) {
 		return false
 	}
-	if it.Past != nil && len(it.Past.Results) > 0 && !a.load.takes(it) {
+	if it.History != nil && len(it.History.Outputs) > 0 && !b.batch.add(it) {
 		return false
 	}
-	if !a.joined {
-		a.room--
+	if !b.prevIncluded {
+		b.spansLeft--
 	}
-	a.items = append(a.items, it)
+	b.items = append(b.items, it)
 	return true
 }
 
-// Committed notes that progress is safe.
+// Committed records that commits have succeeded, and releases their items.
 func (f *Flow) Committed(commits []Commit) {
 	for _, c := range commits {
-		p := c.Part
-		if p.gone {
+		p := c.PartitionState
+		if p.dropped {
 			continue
 		}
-		p.committed, p.metadata, p.gaps = c.Next, c.Metadata, strings.HasPrefix(c.Metadata, mark)
+		p.committed, p.metadata, p.hasSpans = c.Next, c.Metadata, strings.HasPrefix(c.Metadata, spansPrefix)
 		for _, it := range c.items {
-			f.unload(it)
+			f.releaseRecord(it)
 		}
-		f.pass(p)
+		f.advanceOffset(p)
 	}
 }
 
-// Close lets no more records of a partition begin, but for those that came before one that did: what
-// is done behind a gap is done again by whoever has the partition next. With finish unset none begins.
-func (f *Flow) Close(p *Part, finish bool) {
+// Close stops a partition's records from starting. If finish is set, records before the highest started offset may
+// still start, which closes gaps after which the next owner might repeat finished records.
+func (f *Flow) Close(p *PartitionState, finish bool) {
 	if p == nil {
 		return
 	}
-	p.until = p.top
+	p.maxAllowed = p.maxTaken
 	if !finish {
-		p.until = -1
+		p.maxAllowed = -1
 	}
 	all := p.ready
 	p.ready = queue{}
 	for it := all.pop(math.MaxInt64); it != nil; it = all.pop(math.MaxInt64) {
-		f.push(it)
+		f.markReady(it)
 	}
 }
 
-// closed reports whether no more records begin, but for some that were seen before.
-func (p *Part) closed() bool { return p.until < math.MaxInt64 }
+// closed reports whether Close was called.
+func (p *PartitionState) closed() bool { return p.maxAllowed < math.MaxInt64 }
 
-// Busy reports whether something of a partition runs or is on its way, or is yet to begin.
-func (p *Part) Busy() bool { return p.taken+p.sent > 0 || p.ready.head != nil }
+// Busy reports whether the partition has records that are ready, running or waiting for their outputs to be delivered.
+func (p *PartitionState) Busy() bool { return p.taken+p.sent > 0 || p.ready.head != nil }
 
-// Drop forgets a partition. Whatever is reported of its records afterwards has no effect.
-func (f *Flow) Drop(p *Part) {
-	if p == nil || p.gone {
+// Drop removes a partition. Later reports about its records have no effect.
+func (f *Flow) Drop(p *PartitionState) {
+	if p == nil || p.dropped {
 		return
 	}
-	p.gone = true
-	p.ready, p.unseen, p.alone = queue{}, unseen{}, nil
-	delete(f.parts, p.Place)
-	f.probes.items = slices.DeleteFunc(f.probes.items, func(it *Item) bool { return it.part == p })
+	p.dropped = true
+	p.ready, p.fetched, p.exclusive = queue{}, fetchBuffer{}, nil
+	delete(f.partitions, p.TopicPartition)
+	f.probes.items = slices.DeleteFunc(f.probes.items, func(it *Item) bool { return it.partition == p })
 	f.records -= p.records
 	f.bytes -= p.bytes
-	f.outputs -= p.outputs
-	if p.stopped {
-		f.stopped--
+	f.outputBytes -= p.outputBytes
+	if p.stalled {
+		f.stalled--
 	}
-	if p.paused { // the client goes on with that when the partition comes back
-		f.resume = append(f.resume, p.Place)
+	if p.paused { // the client would keep it paused when it is assigned again
+		f.resume = append(f.resume, p.TopicPartition)
 	}
-	f.stirred = true
+	f.planChanged = true
 }

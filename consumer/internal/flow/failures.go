@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// failure describes the records in a range of offsets, all of which have failed and are not done. Failures are part of the
-// commit's metadata, so the next owner of the partition continues their attempts and waits.
+// failure describes a range of offsets whose records have all failed and are not done. Failures are stored in the
+// commit metadata, so the partition's next owner continues their attempt counts and backoffs.
 type failure struct {
 	span
 	attempts   int
@@ -14,33 +14,33 @@ type failure struct {
 	due, first int64 // Unix milliseconds of the next attempt and of the first failure
 }
 
-// failures lists the failed records of a partition from an offset on.
-func (f *Flow) failures(p *Part, next int64) []failure {
+// failures lists the failed records of a partition, starting at offset next.
+func (f *Flow) failures(p *PartitionState, next int64) []failure {
 	var all []failure
-	if left, adjacent := p.failing, false; left > 0 {
+	if remaining, adjacent := p.failing, false; remaining > 0 {
 		p.window.each(func(it *Item) bool {
 			if it.failed {
-				left--
+				remaining--
 			}
 			if !it.failed || it.Offset < next {
 				adjacent = false
-				return left > 0
+				return remaining > 0
 			}
-			one := failure{
-				span: span{it.Offset, it.Offset + 1}, attempts: it.Past.Failures, proven: it.Past.Proven || f.guard.proves(it.Past.First),
-				due: millis(it.Past.Due.Add(time.Millisecond - 1)), first: millis(it.Past.FirstFailed),
+			entry := failure{
+				span: span{it.Offset, it.Offset + 1}, attempts: it.History.Failures, proven: it.History.Proven || f.guard.proves(it.History.First),
+				due: millis(it.History.Due.Add(time.Millisecond - 1)), first: millis(it.History.FirstFailed),
 			}
 			if adjacent { // compaction may have left offsets without records between them
-				one.from = all[len(all)-1].to
+				entry.from = all[len(all)-1].to
 			}
-			all, adjacent = append(all, one), true
-			return left > 0
+			all, adjacent = append(all, entry), true
+			return remaining > 0
 		})
 	}
-	for _, one := range p.inherited {
-		if one.from = max(one.from, next); one.from < one.to {
-			one.proven = one.proven || f.guard.proves(p.began)
-			all = append(all, one)
+	for _, entry := range p.inherited {
+		if entry.from = max(entry.from, next); entry.from < entry.to {
+			entry.proven = entry.proven || f.guard.proves(p.restoredAt)
+			all = append(all, entry)
 		}
 	}
 	return all
@@ -48,28 +48,28 @@ func (f *Flow) failures(p *Part, next int64) []failure {
 
 func millis(t time.Time) int64 { return max(t.UnixMilli(), 0) }
 
-// inherits returns what the previous owner knew about the record at an offset, or nil. Offsets must be passed in order.
-func (p *Part) inherits(offset int64) *Past {
+// inheritedHistory returns the previous owner's retry state for an offset, or nil. Offsets must be passed in order.
+func (p *PartitionState) inheritedHistory(offset int64) *History {
 	for len(p.inherited) > 0 && offset >= p.inherited[0].to {
 		p.inherited = p.inherited[1:]
 	}
 	if len(p.inherited) == 0 || offset < p.inherited[0].from {
 		return nil
 	}
-	one := &p.inherited[0]
-	one.from = offset + 1
-	return &Past{
-		Failures: one.attempts, FirstFailed: time.UnixMilli(one.first), Due: time.UnixMilli(one.due),
-		First: p.began, Proven: one.proven, Inherited: true,
+	entry := &p.inherited[0]
+	entry.from = offset + 1
+	return &History{
+		Failures: entry.attempts, FirstFailed: time.UnixMilli(entry.first), Due: time.UnixMilli(entry.due),
+		First: p.restoredAt, Proven: entry.proven, Inherited: true,
 	}
 }
 
-// encodeFailures writes the count of unproven dead letters and the failures in at most room bits. It writes which offsets
-// have failed, and then their attempts and times by groups of neighbours.
+// encodeFailures encodes the number of unproven dead letters and the failures in at most maxBits bits. It writes the
+// failed offsets first, and then the attempt counts and times, once for each group of neighboring records.
 //
-// The offsets are exact, so that no record waits or loses an attempt for another's failure; those that do not fit are
-// left out, and start again at their first attempt. The groups grow until they fit.
-func encodeFailures(unproven int, all []failure, room int) bitString {
+// The offsets are exact, so that no record waits or loses an attempt because another one failed. Records that do not
+// fit are left out and restart at their first attempt. Groups are merged until they fit.
+func encodeFailures(unproven int, all []failure, maxBits int) bitString {
 	var runs bitString
 	count, end := 0, int64(0)
 	for i := 0; i < len(all); {
@@ -79,9 +79,9 @@ func encodeFailures(unproven int, all []failure, room int) bitString {
 		}
 		gap, length := uint64(all[i].from-end), uint64(all[j-1].to-all[i].from-1)
 		if count > 0 {
-			gap-- // runs do not touch
+			gap-- // runs are never adjacent
 		}
-		if len(runs)+uintBits(gap)+uintBits(length) > room*3/4 {
+		if len(runs)+uintBits(gap)+uintBits(length) > maxBits*3/4 {
 			all = all[:i]
 			break
 		}
@@ -99,7 +99,7 @@ func encodeFailures(unproven int, all []failure, room int) bitString {
 		} else {
 			all, tolerance = groupPairs(all), maxTolerance
 		}
-		if groups, fits := encodeGroups(all, room-len(b)); fits {
+		if groups, fits := encodeGroups(all, maxBits-len(b)); fits {
 			return append(b, groups...)
 		}
 		if len(all) <= 1 {
@@ -108,28 +108,28 @@ func encodeFailures(unproven int, all []failure, room int) bitString {
 	}
 }
 
-// maxTolerance is how many milliseconds apart, about, the waits of one group may end.
+// maxTolerance is roughly the largest difference between the due times within one group, in milliseconds.
 const maxTolerance = 1 << 16
 
-// groupSimilar merges neighbours that differ only by a little in time. No wait gets shorter. It reuses all.
+// groupSimilar merges neighbors that differ only slightly in their times. No backoff gets shorter. It overwrites all.
 func groupSimilar(all []failure, tolerance int64) []failure {
 	groups := all[:0]
 	var earliest int64
-	for _, one := range all {
+	for _, entry := range all {
 		if n := len(groups); n > 0 {
 			g := &groups[n-1]
-			if g.attempts == one.attempts && g.proven == one.proven && max(g.due, one.due)-min(earliest, one.due) <= tolerance {
-				g.to, g.due, g.first, earliest = one.to, max(g.due, one.due), min(g.first, one.first), min(earliest, one.due)
+			if g.attempts == entry.attempts && g.proven == entry.proven && max(g.due, entry.due)-min(earliest, entry.due) <= tolerance {
+				g.to, g.due, g.first, earliest = entry.to, max(g.due, entry.due), min(g.first, entry.first), min(earliest, entry.due)
 				continue
 			}
 		}
-		groups, earliest = append(groups, one), one.due
+		groups, earliest = append(groups, entry), entry.due
 	}
 	return groups
 }
 
-// groupPairs merges neighbours whatever they are. A record may be retried earlier and more often then, but it never becomes
-// a dead letter too early. It reuses all.
+// groupPairs merges neighbors pairwise, however much they differ. A record may then be retried earlier and more often,
+// but it is never dead-lettered too early. It overwrites all.
 func groupPairs(all []failure) []failure {
 	groups := all[:0]
 	for i := 0; i < len(all); i += 2 {
@@ -142,7 +142,7 @@ func groupPairs(all []failure) []failure {
 	return groups
 }
 
-func encodeGroups(groups []failure, room int) (b bitString, fits bool) {
+func encodeGroups(groups []failure, maxBits int) (b bitString, fits bool) {
 	var last failure
 	b.putUint(uint64(len(groups)))
 	for _, g := range groups {
@@ -151,14 +151,14 @@ func encodeGroups(groups []failure, room int) (b bitString, fits bool) {
 		b = append(b, g.proven)
 		b.putInt(g.due - last.due)
 		b.putInt(g.first - last.first)
-		if last = g; len(b) > room {
+		if last = g; len(b) > maxBits {
 			break
 		}
 	}
-	return b, len(b) <= room
+	return b, len(b) <= maxBits
 }
 
-// decodeFailures reads what encodeFailures wrote. Anything else has no failures.
+// decodeFailures decodes the output of encodeFailures. Invalid input yields no failures.
 func decodeFailures(b bitString) (unproven int, all []failure) {
 	r := bitReader{rest: b}
 	unproven = int(min(r.uint(), MaxUnproven))
@@ -177,9 +177,9 @@ func decodeFailures(b bitString) (unproven int, all []failure) {
 		g.first += r.int()
 		r.bad = r.bad || g.attempts < 1 || g.attempts > math.MaxInt32
 		for len(runs) > 0 && runs[0].from < g.to {
-			one := g
-			one.span = span{runs[0].from, min(runs[0].to, g.to)}
-			all = append(all, one)
+			entry := g
+			entry.span = span{runs[0].from, min(runs[0].to, g.to)}
+			all = append(all, entry)
 			if runs[0].to > g.to {
 				runs[0].from = g.to
 			} else {

@@ -2,33 +2,33 @@ package flow
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
-// unseen are records as they were read. A record is looked at when a worker needs one, not before:
-// quick handlers then work on a few at a time, which stay in the caches of the processor.
-type unseen struct {
-	fetched [][]*kgo.Record // none is empty
-	at      int             // first of the first
+// fetchBuffer holds fetched records that have not been examined yet. A record is examined only when a worker needs
+// one, so that fast handlers work on a few records at a time, which stay in the CPU caches.
+type fetchBuffer struct {
+	batches [][]*kgo.Record // none is empty
+	index   int             // index of the next record in the first batch
 }
 
-func (u *unseen) push(records []*kgo.Record) { u.fetched = append(u.fetched, records) }
+func (u *fetchBuffer) push(records []*kgo.Record) { u.batches = append(u.batches, records) }
 
-func (u *unseen) len() int {
-	n := -u.at
-	for _, records := range u.fetched {
+func (u *fetchBuffer) len() int {
+	n := -u.index
+	for _, records := range u.batches {
 		n += len(records)
 	}
 	return n
 }
 
-// pop returns the next record, nil for none.
-func (u *unseen) pop() *kgo.Record {
-	if len(u.fetched) == 0 {
+// pop returns the next record, or nil.
+func (u *fetchBuffer) pop() *kgo.Record {
+	if len(u.batches) == 0 {
 		return nil
 	}
-	first := u.fetched[0]
-	r := first[u.at]
-	if u.at++; u.at == len(first) {
-		u.fetched[0] = nil // for the garbage collector
-		u.fetched, u.at = u.fetched[1:], 0
+	first := u.batches[0]
+	r := first[u.index]
+	if u.index++; u.index == len(first) {
+		u.batches[0] = nil // for the garbage collector
+		u.batches, u.index = u.batches[1:], 0
 	}
 	return r
 }

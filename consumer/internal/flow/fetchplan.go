@@ -1,58 +1,57 @@
 package flow
 
-// Steer returns the partitions whose fetching has to pause or to go on, compared with the last
-// call, and how many records may be fetched now.
+// PlanFetch returns the partitions to pause and to resume since the last call, and how many records may be fetched now.
 //
-// A partition pauses when it holds as much as is still free. So one that is stuck takes a half of
-// the memory at most, two take a third each, and the others always have the rest to themselves. It
-// goes on when half of that is done, as each pause makes the client drop what it has fetched. A fetch
-// may bring one partition alone, so it gets no more than half of what is free.
-func (f *Flow) Steer() (pause, resume []Place, room int) {
+// A partition is paused when it uses as much memory as is still free. One stuck partition therefore takes at most half
+// of the memory, two take a third each, and the rest is left to the others. A partition resumes only when half of its
+// records are done, because each pause makes the client discard what it has prefetched. A fetch may return records of
+// a single partition, so it is limited to half of the free memory.
+func (f *Flow) PlanFetch() (pause, resume []TopicPartition, capacity int) {
 	resume, f.resume = f.resume, nil
-	records, bytes := f.o.Records-f.records, f.o.Bytes-f.bytes
-	open := len(f.parts) == 0
-	for _, p := range f.parts {
+	records, bytes := f.o.MaxRecords-f.records, f.o.MaxBytes-f.bytes
+	open := len(f.partitions) == 0
+	for _, p := range f.partitions {
 		switch {
-		case p.paused && p.low():
+		case p.paused && p.canResume():
 			p.paused = false
-			resume = append(resume, p.Place)
+			resume = append(resume, p.TopicPartition)
 		case !p.paused && p.records > 0 && (p.records >= records || p.bytes >= bytes):
 			p.paused, p.lowRecords, p.lowBytes = true, p.records/2, p.bytes/2
-			pause = append(pause, p.Place)
+			pause = append(pause, p.TopicPartition)
 		}
 		open = open || !p.paused
 	}
-	f.stirred = false
+	f.planChanged = false
 	if open && records > 0 && bytes > 0 {
-		room = max(1, min(records, bytes/f.average())/2)
+		capacity = max(1, min(records, bytes/f.averageSize())/2)
 	}
-	f.starved = room == 0
-	return pause, resume, room
+	f.noCapacity = capacity == 0
+	return pause, resume, capacity
 }
 
-// Calm reports whether three quarters of the memory are free.
-func (f *Flow) Calm() bool { return f.records <= f.o.Records/4 && f.bytes <= f.o.Bytes/4 }
+// MostlyFree reports whether at least three quarters of the memory are free.
+func (f *Flow) MostlyFree() bool { return f.records <= f.o.MaxRecords/4 && f.bytes <= f.o.MaxBytes/4 }
 
-// average is the size of a record, as far as those in memory tell.
-func (f *Flow) average() int {
+// averageSize estimates the size of a record from those in memory.
+func (f *Flow) averageSize() int {
 	if f.records == 0 {
 		return overhead
 	}
 	return max(overhead, f.bytes/f.records)
 }
 
-// low reports whether a partition has done half of what it had when it paused.
-func (p *Part) low() bool { return p.records <= p.lowRecords && p.bytes <= p.lowBytes }
+// canResume reports whether a partition has finished half of what it held when it was paused.
+func (p *PartitionState) canResume() bool { return p.records <= p.lowRecords && p.bytes <= p.lowBytes }
 
-// eased looks whether a partition that got on changes what Steer says.
-func (f *Flow) eased(p *Part) {
-	if p.paused && p.low() || f.starved && !p.paused && f.records < f.o.Records && f.bytes < f.o.Bytes {
-		f.stirred = true
+// checkResume checks whether a partition's progress changes the fetch plan or ends its stall.
+func (f *Flow) checkResume(p *PartitionState) {
+	if p.paused && p.canResume() || f.noCapacity && !p.paused && f.records < f.o.MaxRecords && f.bytes < f.o.MaxBytes {
+		f.planChanged = true
 	}
-	if p.stopped && !f.scarce(p.outputs) {
-		f.goOn(p)
+	if p.stalled && !f.outputsFull(p.outputBytes) {
+		f.unstall(p)
 	}
 }
 
-// Stirred reports whether Steer has something new to say.
-func (f *Flow) Stirred() bool { return f.stirred }
+// FetchPlanChanged reports whether PlanFetch would return something new.
+func (f *Flow) FetchPlanChanged() bool { return f.planChanged }

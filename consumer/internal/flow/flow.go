@@ -1,12 +1,11 @@
-// Package flow decides which of a consumer's records may be handled now, how far its progress
-// may be committed, and what may be fetched. The shell around it reads, runs and commits.
+// Package flow is the consumer's state machine. It decides which records may be handled now, which offsets may be
+// committed, and which partitions may be fetched. It does no I/O: package consumer polls, runs handlers and commits.
 //
-// Records are looked at when a worker needs some. A worker that is the only one in a partition takes
-// them as they come. As soon as another joins it, their keys count: a record is blocked while an
-// earlier one of its key is not handled, then it is ready. Records that are ready do not depend on one
-// another, so any worker may take any of them. A record that was handled lets the next one of its key
-// go. Its outputs may still be on their way then; only when they are safe the record is done. Progress
-// goes up to the first record of a partition that is not done.
+// Fetched records are examined only when a worker asks for work. A worker that has a partition to itself takes its
+// records in offset order. Once a second worker joins, records are linked by key: a record is blocked until the
+// previous record with its key has been handled, and is then ready. Ready records are independent, so any worker may
+// take any of them. A handled record unblocks the next record with its key, but it is done only when its outputs have
+// been delivered. The committed offset advances up to the partition's first record that is not done.
 package flow
 
 import (
@@ -18,82 +17,82 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Order says which records of a partition wait for one another.
+// Order selects which records of a partition are handled sequentially.
 type Order int
 
-// The orders.
+// The supported orders.
 const (
-	PerKey       Order = iota // those with the same key; those without a key do not wait
-	PerPartition              // each for the one before it
+	PerKey       Order = iota // records with the same key; records without a key do not wait
+	PerPartition              // all records
 	Unordered                 // none
 )
 
-// Options are fixed for a flow.
+// Options configures a Flow.
 type Options struct {
-	Order   Order
-	Records int // that are not done, at most
-	Bytes   int // in memory at most
-	// Hold keeps records until their progress is committed: what they lead to is sent with that.
-	Hold bool
-	// Retries are the waits between the attempts of a record.
+	Order      Order
+	MaxRecords int // limit on records that are not done
+	MaxBytes   int // limit on memory use
+	// Transactional keeps records in memory until their offsets are committed, because their outputs are sent with the commit.
+	Transactional bool
+	// Retries lists the backoffs between the attempts of a record.
 	Retries []time.Duration
 }
 
-// Flow is what a consumer has in memory.
+// Flow tracks the records that a consumer has in memory. It is not safe for concurrent use.
 type Flow struct {
-	o       Options
-	seed    maphash.Seed
-	parts   map[Place]*Part
-	turns   turns // partitions that may have something to take
-	waits   waits
-	guard   guard
-	probes  probes
-	free    *block
-	records int
-	bytes   int
-	outputs int // of the bytes, those of outputs
-	stopped int // partitions that have more to take once there is room for outputs
-	halved  int // how often the room for failures in the metadata was halved
+	o           Options
+	seed        maphash.Seed
+	partitions  map[TopicPartition]*PartitionState
+	runnable    partitionQueue // partitions that may have records to take
+	retries     retryHeap
+	guard       outageGuard
+	probes      probes
+	free        *block
+	records     int
+	bytes       int
+	outputBytes int // the part of bytes that outputs use
+	stalled     int // number of partitions that wait for memory for outputs
+	halvings    int // how many times the space for failures in the metadata was halved
 
-	stirred bool    // Steer would tell something new
-	starved bool    // it said that there is no room
-	resume  []Place // partitions that were given up while they were paused
+	planChanged bool             // PlanFetch would return something new
+	noCapacity  bool             // the last PlanFetch found no capacity
+	resume      []TopicPartition // partitions that were dropped while paused
 
 	arrived, handled int64
 }
 
 // New returns an empty flow.
 func New(o Options) *Flow {
-	return &Flow{o: o, seed: maphash.MakeSeed(), parts: map[Place]*Part{}}
+	return &Flow{o: o, seed: maphash.MakeSeed(), partitions: map[TopicPartition]*PartitionState{}}
 }
 
-// Assign adds a partition. owner is the caller's. Its progress is known once it has records, or a
-// call of Begin.
-func (f *Flow) Assign(at Place, owner any) *Part {
-	p := &Part{Place: at, Owner: owner, until: math.MaxInt64, top: -1, next: -1, committed: -1, end: -1}
-	f.Drop(f.parts[at])
-	f.parts[at] = p
+// Assign adds a partition and attaches the caller's owner value to it. The partition's position is unknown until it
+// gets records or Restore is called.
+func (f *Flow) Assign(tp TopicPartition, owner any) *PartitionState {
+	p := &PartitionState{TopicPartition: tp, Owner: owner, maxAllowed: math.MaxInt64, maxTaken: -1, next: -1, committed: -1, end: -1}
+	f.Drop(f.partitions[tp])
+	f.partitions[tp] = p
 	return p
 }
 
-// Part returns a partition, nil for one that is not assigned.
-func (f *Flow) Part(at Place) *Part { return f.parts[at] }
+// Partition returns the state of a partition, or nil if it is not assigned.
+func (f *Flow) Partition(tp TopicPartition) *PartitionState { return f.partitions[tp] }
 
-// Begin notes the committed offset of a partition, from which it is read, and its metadata.
-func (f *Flow) Begin(at Place, next int64, metadata string) {
-	if p := f.parts[at]; p != nil && p.next < 0 {
+// Restore sets a partition's committed offset, at which fetching starts, and loads the commit's metadata.
+func (f *Flow) Restore(tp TopicPartition, next int64, metadata string) {
+	if p := f.partitions[tp]; p != nil && p.next < 0 {
 		p.next, p.committed, p.metadata = next, next, metadata
 		m := decode(next, metadata)
-		p.before, p.inherited, p.began = m.spans, m.failures, f.guard.clock
-		p.gaps = len(p.before) > 0
+		p.skipSpans, p.inherited, p.restoredAt = m.spans, m.failures, f.guard.clock
+		p.hasSpans = len(p.skipSpans) > 0
 		f.guard.inherit(m.unproven)
 	}
 }
 
-// Start notes where a partition begins of which nothing is committed, and returns it: a place that is noted stays.
-// The next commit writes it, even if no record came.
-func (f *Flow) Start(at Place, next int64) int64 {
-	p := f.parts[at]
+// InitOffset sets the start offset of a partition without a committed offset, unless one is already set, and returns
+// the offset in effect. The next commit writes it, even if no record has arrived.
+func (f *Flow) InitOffset(tp TopicPartition, next int64) int64 {
+	p := f.partitions[tp]
 	if p == nil {
 		return next
 	}
@@ -104,15 +103,15 @@ func (f *Flow) Start(at Place, next int64) int64 {
 }
 
 const (
-	// overhead is about what a record takes in memory beside its bytes.
+	// overhead is the approximate memory use of a record, excluding its key, value and headers.
 	overhead = 256
-	// rest is what it takes when it is done and one before it is not.
-	rest = 96
+	// doneOverhead is the memory use of a record that is done while an earlier one is not.
+	doneOverhead = 96
 )
 
-// Add takes records that were read from a partition, in their order. It reports whether they begin at an earlier offset
-// than expected, because the partition has lost records.
-func (f *Flow) Add(p *Part, records []*kgo.Record) (rewound bool) {
+// Add appends fetched records, in offset order, to a partition. It reports whether they start at an earlier offset
+// than expected, which means that the log was truncated.
+func (f *Flow) Add(p *PartitionState, records []*kgo.Record) (rewound bool) {
 	if len(records) == 0 {
 		return false
 	}
@@ -127,13 +126,13 @@ func (f *Flow) Add(p *Part, records []*kgo.Record) (rewound bool) {
 	for _, r := range records {
 		bytes += sizeOf(r)
 	}
-	f.count(p, len(records), bytes)
-	p.unseen.push(records)
-	f.turns.push(p)
+	f.addUsage(p, len(records), bytes)
+	p.fetched.push(records)
+	f.runnable.push(p)
 	return rewound
 }
 
-// sizeOf is what a record takes in memory, about.
+// sizeOf returns the approximate memory use of a record.
 func sizeOf(r *kgo.Record) int {
 	size := overhead + len(r.Key) + len(r.Value)
 	for i := range r.Headers {
@@ -142,76 +141,76 @@ func sizeOf(r *kgo.Record) int {
 	return min(size, math.MaxInt32)
 }
 
-// count notes that a partition holds more, or less.
-func (f *Flow) count(p *Part, records, bytes int) {
+// addUsage adjusts the record and byte counts of a partition and of the flow. The deltas may be negative.
+func (f *Flow) addUsage(p *PartitionState, records, bytes int) {
 	p.records += records
 	f.records += records
 	p.bytes += bytes
 	f.bytes += bytes
 }
 
-// look looks at unseen records until a worker may take one, and returns it, nil if there is none. It may
-// follow one that the same worker takes. For a worker that is alone, keys do not matter.
-func (f *Flow) look(p *Part, alone bool) *Item {
+// nextFetched moves fetched records into the window until it finds one that a worker may take, and returns it, or
+// nil. The record may depend on one that the same worker is taking. Keys are ignored if the worker is exclusive.
+func (f *Flow) nextFetched(p *PartitionState, exclusive bool) *Item {
 	for !p.closed() {
-		r := p.unseen.pop()
+		r := p.fetched.pop()
 		if r == nil {
 			break
 		}
 		it := p.window.append(f)
-		*it = Item{Record: r, Offset: r.Offset, part: p, size: int32(sizeOf(r))}
+		*it = Item{Record: r, Offset: r.Offset, partition: p, size: int32(sizeOf(r))}
 		if len(p.inherited) > 0 {
-			it.Past = p.inherits(r.Offset)
+			it.History = p.inheritedHistory(r.Offset)
 		}
 		switch {
 		case p.skips(r.Offset):
-			f.unload(it)
-			f.pass(p)
+			f.releaseRecord(it)
+			f.advanceOffset(p)
 			continue
-		case r.Attrs.IsControl(): // the end of a transaction: there is nothing to handle
-			f.done(it)
+		case r.Attrs.IsControl(): // a transaction marker needs no handler
+			f.markDone(it)
 			continue
-		case it.Past != nil:
-			p.open++
+		case it.History != nil:
+			p.unhandled++
 			f.link(it)
-			f.Wait(it, it.Past.Due)
+			f.Wait(it, it.History.Due)
 			continue
 		}
-		if p.open++; alone || f.link(it) {
+		if p.unhandled++; exclusive || f.link(it) {
 			return it
 		}
 	}
 	return nil
 }
 
-// link puts a record behind the last one of its key that is not handled. It reports whether a worker
-// may take it now: with that one, or as there is none.
+// link chains a record after the last unhandled record with its key. It reports whether a worker may take it now,
+// either because there is no such record or because the same worker is taking that one too.
 func (f *Flow) link(it *Item) bool {
 	if it.key = f.key(it.Record); it.key == 0 {
 		return true
 	}
-	before := it.part.lasts.put(it)
-	if before == nil {
+	prev := it.partition.lastByKey.put(it)
+	if prev == nil {
 		return true
 	}
-	before.after, it.follows = it, true
-	return before.state == picked
+	prev.successor, it.hasPredecessor = it, true
+	return prev.state == picked
 }
 
-// share links what a worker took when it was alone in a partition, before others join it or one of the
-// records has to wait.
-func (f *Flow) share(p *Part) {
-	if p.alone == nil {
+// endExclusive links the records that a worker took while it had the partition to itself. It must be called before
+// another worker joins or one of the records has to wait.
+func (f *Flow) endExclusive(p *PartitionState) {
+	if p.exclusive == nil {
 		return
 	}
-	for _, it := range p.alone[len(p.alone)-p.open:] { // it handles them in their order
+	for _, it := range p.exclusive[len(p.exclusive)-p.unhandled:] { // the worker handles them in order, so these are the unhandled ones
 		f.link(it)
 	}
-	p.alone = nil
+	p.exclusive = nil
 }
 
-// key returns what the records have in common that wait for one another, 0 for nothing. Two keys
-// that share a number wait for no reason, and do no harm.
+// key returns the hash shared by records that must be handled sequentially, or 0 if r is independent. A hash
+// collision only causes needless waiting.
 func (f *Flow) key(r *kgo.Record) uint64 {
 	switch {
 	case f.o.Order == PerPartition:
@@ -222,188 +221,187 @@ func (f *Flow) key(r *kgo.Record) uint64 {
 	return max(maphash.Bytes(f.seed, r.Key), 1)
 }
 
-// mayBegin reports whether a worker may still get an item. A partition that is closed leaves its retries to the next owner.
-func (it *Item) mayBegin() bool {
-	p := it.part
-	return !p.gone && it.Offset <= p.until && (!it.failed || !p.closed())
+// canStart reports whether an item may still go to a worker. A closed partition leaves its retries to the next owner.
+func (it *Item) canStart() bool {
+	p := it.partition
+	return !p.dropped && it.Offset <= p.maxAllowed && (!it.failed || !p.closed())
 }
 
-// push makes an item ready.
-func (f *Flow) push(it *Item) {
-	p := it.part
+// markReady queues an item for the workers, if it can start.
+func (f *Flow) markReady(it *Item) {
+	p := it.partition
 	it.state = blocked
-	if !it.mayBegin() {
+	if !it.canStart() {
 		return
 	}
 	it.state = ready
 	p.ready.push(it)
-	f.turns.push(p)
+	f.runnable.push(p)
 }
 
-// Take appends up to most records to buf, all of one partition, and returns it. One worker handles
-// them in this order: some may wait for others before them. The returned items stay as they are until the
-// worker has reported them. Partitions take turns.
-func (f *Flow) Take(buf []*Item, most int) []*Item {
+// Take appends up to limit records of one partition to buf and returns it. One worker must handle them in that order,
+// because later ones may depend on earlier ones. The items do not change until the worker has reported them.
+// Partitions are served round-robin.
+func (f *Flow) Take(buf []*Item, limit int) []*Item {
 	from := len(buf)
-	if f.scarce(f.outputs) { // nobody knows what more they lead to
-		most = 1
+	if f.outputsFull(f.outputBytes) { // the size of the next outputs is unknown
+		limit = 1
 	}
-	if f.guard.failure > f.guard.success { // a batch would be returned at its first failure, and begin after the records behind it
-		most = 1
+	if f.guard.failure > f.guard.success { // a batch would be returned at its first failure, and restart after later records
+		limit = 1
 	}
 	for len(buf) == from {
-		p := f.turns.pop()
+		p := f.runnable.pop()
 		if p == nil {
 			break
 		}
-		buf = f.pick(p, buf, from+most)
+		buf = f.pick(p, buf, from+limit)
 		for _, it := range buf[from:] {
 			it.state = taken
-			p.top = max(p.top, it.Offset)
+			p.maxTaken = max(p.maxTaken, it.Offset)
 		}
 		p.taken += len(buf) - from
 		switch {
-		case !p.more():
+		case !p.hasWork():
 		case len(buf) == from:
-			f.stop(p)
+			f.stall(p)
 		default:
-			f.turns.push(p)
+			f.runnable.push(p)
 		}
 	}
 	return buf
 }
 
-// pick appends records of a partition that one worker may handle, until buf has most.
-func (f *Flow) pick(p *Part, buf []*Item, most int) []*Item {
-	from, alone := len(buf), p.open == 0 && len(p.inherited) == 0
-	if !alone {
-		f.share(p)
+// pick appends records of a partition that one worker may handle, until buf has limit items.
+func (f *Flow) pick(p *PartitionState, buf []*Item, limit int) []*Item {
+	from, exclusive := len(buf), p.unhandled == 0 && len(p.inherited) == 0
+	if !exclusive {
+		f.endExclusive(p)
 	}
-	last, full := p.until, f.scarce(p.outputs)
-	if full { // what is done waits for all before it, so these go on
-		last = min(last, p.top)
+	last, full := p.maxAllowed, f.outputsFull(p.outputBytes)
+	if full { // finished records may be waiting for earlier ones, so those can still start
+		last = min(last, p.maxTaken)
 	}
-	for len(buf) < most {
+	for len(buf) < limit {
 		it := p.ready.pop(last)
 		if it == nil && !full {
-			it = f.look(p, alone)
+			it = f.nextFetched(p, exclusive)
 		}
 		if it == nil {
 			break
 		}
-		for it != nil && len(buf) < most && it.Offset <= last && it.state != waiting { // with those of its key
+		for it != nil && len(buf) < limit && it.Offset <= last && it.state != waiting { // include the successors with the same key
 			it.state = picked
 			buf = append(buf, it)
-			it = it.after
+			it = it.successor
 		}
 	}
-	if alone {
-		p.alone = buf[from:]
+	if exclusive {
+		p.exclusive = buf[from:]
 	}
 	return buf
 }
 
-// Ready reports whether there is something to take.
-func (f *Flow) Ready() bool { return f.turns.head != nil }
+// Ready reports whether there may be records to take.
+func (f *Flow) Ready() bool { return f.runnable.head != nil }
 
-// Return takes records back that nobody began to handle.
+// Return takes back records that the worker has not started.
 func (f *Flow) Return(items []*Item) {
 	if len(items) > 0 {
-		f.share(items[0].part)
+		f.endExclusive(items[0].partition)
 	}
-	for _, it := range slices.Backward(items) { // as each goes to the front
-		it.part.taken--
+	for _, it := range slices.Backward(items) { // backward, because each goes to the front
+		it.partition.taken--
 		it.state = blocked
-		if !it.follows && it.mayBegin() {
+		if !it.hasPredecessor && it.canStart() {
 			it.state = ready
-			it.part.ready.unshift(it)
-			f.turns.push(it.part)
+			it.partition.ready.unshift(it)
+			f.runnable.push(it.partition)
 		}
 	}
 }
 
-// Finish notes that records were handled and that nothing of theirs is on its way. With Hold, what
-// they lead to stands in their Past.
+// Finish marks records as handled, with no outputs in flight. In transactional mode, their outputs are in their
+// History.
 func (f *Flow) Finish(items []*Item) {
 	for _, it := range items {
-		it.part.taken--
+		it.partition.taken--
 		f.handled++
-		if it.part.gone {
+		if it.partition.dropped {
 			continue
 		}
-		f.release(it)
-		f.weigh(it)
-		f.done(it)
+		f.releaseKey(it)
+		f.addOutputs(it)
+		f.markDone(it)
 	}
 }
 
-// Sent notes that a record was handled and that what it leads to is on its way. The next one of
-// its key may go.
+// Sent marks a record as handled, with its outputs in flight. It unblocks the next record with the same key.
 func (f *Flow) Sent(it *Item) {
-	it.part.taken--
-	it.part.sent++
+	it.partition.taken--
+	it.partition.sent++
 	f.handled++
-	if !it.part.gone {
-		f.release(it)
-		f.weigh(it)
+	if !it.partition.dropped {
+		f.releaseKey(it)
+		f.addOutputs(it)
 		it.state = sent
 	}
 }
 
-// Settle notes that what a record leads to has arrived.
-func (f *Flow) Settle(it *Item) {
-	it.part.sent--
-	if !it.part.gone {
-		f.done(it)
+// Delivered marks the outputs of a record as acknowledged.
+func (f *Flow) Delivered(it *Item) {
+	it.partition.sent--
+	if !it.partition.dropped {
+		f.markDone(it)
 	}
 }
 
-// release lets the next record of a key go.
-func (f *Flow) release(it *Item) {
-	it.part.open--
+// releaseKey unblocks the next record with the same key.
+func (f *Flow) releaseKey(it *Item) {
+	it.partition.unhandled--
 	it.suspend(false)
 	if it.key == 0 {
 		return
 	}
-	next := it.after
+	next := it.successor
 	if next == nil {
-		it.part.lasts.remove(it)
+		it.partition.lastByKey.remove(it)
 		return
 	}
-	it.after, next.follows = nil, false
+	it.successor, next.hasPredecessor = nil, false
 	if next.state == blocked {
-		f.push(next)
+		f.markReady(next)
 	}
 }
 
-func (f *Flow) done(it *Item) {
+func (f *Flow) markDone(it *Item) {
 	it.state = done
-	if !f.o.Hold {
-		f.unload(it)
-		f.pass(it.part)
+	if !f.o.Transactional {
+		f.releaseRecord(it)
+		f.advanceOffset(it.partition)
 	}
 }
 
-// unload forgets what a record held.
-func (f *Flow) unload(it *Item) {
-	f.lighten(it)
-	f.count(it.part, -1, rest-int(it.size))
+// releaseRecord frees the record and outputs of an item.
+func (f *Flow) releaseRecord(it *Item) {
+	f.removeOutputs(it)
+	f.addUsage(it.partition, -1, doneOverhead-int(it.size))
 	if it.failed {
-		it.part.failing--
+		it.partition.failing--
 	}
-	it.state, it.Record, it.Past, it.failed = passed, nil, nil, false
+	it.state, it.Record, it.History, it.failed = released, nil, nil, false
 }
 
-// pass moves the progress of a partition on.
-func (f *Flow) pass(p *Part) {
-	for it := p.window.first(); it != nil && it.state == passed; it = p.window.first() {
+// advanceOffset moves a partition's position past the released items at the start of its window.
+func (f *Flow) advanceOffset(p *PartitionState) {
+	for it := p.window.first(); it != nil && it.state == released; it = p.window.first() {
 		if p.stale > 0 {
 			p.stale--
 		} else {
 			p.next = it.Offset + 1
 		}
-		f.count(p, 0, -rest)
+		f.addUsage(p, 0, -doneOverhead)
 		p.window.shift(f)
 	}
-	f.eased(p)
+	f.checkResume(p)
 }

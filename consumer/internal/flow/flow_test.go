@@ -13,33 +13,33 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// world is a few partitions that do not change, workers that take their time and fail, a client that
-// fetches where it may, and a group that takes partitions away and gives them back.
-type world struct {
+// simulation models a few fixed partitions, workers that are slow and fail, a client that follows the fetch plan, and
+// a group that revokes and reassigns partitions.
+type simulation struct {
 	t     *testing.T
 	r     *rand.Rand
 	o     Options
 	f     *Flow
 	now   time.Time
-	logs  []*log
+	logs  []*simPartition
 	runs  []*run
-	spare [][]*Item // of runs that ended
+	spare [][]*Item // buffers of finished runs
 	sent  []*Item
-	chaos bool // things fail, and partitions move
+	chaos bool // inject failures and rebalances
 	trace []string
 }
 
-type log struct {
-	at        Place
-	keys      []int // -1 is no key, -2 the end of a transaction
+type simPartition struct {
+	at        TopicPartition
+	keys      []int // -1 is no key, -2 a transaction marker
 	read      int   // next offset
 	committed int
-	handled   []int        // how often, by offset
-	live      map[int]bool // offsets handled since the partition came, or before
-	safe      map[int]bool // offsets that the commits tell to be done
+	handled   []int        // handler calls by offset
+	live      map[int]bool // offsets handled in this assignment, or committed before it
+	safe      map[int]bool // offsets that the commits mark as done
 	metadata  string
-	outputs   []int // offsets whose results were committed
-	part      *Part
+	outputs   []int // offsets whose outputs were committed
+	state     *PartitionState
 	paused    bool
 }
 
@@ -48,16 +48,16 @@ type run struct {
 	at    int
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
+func newSimulation(t *testing.T, seed uint64) *simulation {
 	r := rand.New(rand.NewPCG(seed, 1))
-	w := &world{t: t, r: r, now: time.UnixMilli(0), chaos: true}
-	w.o = Options{Order: Order(r.IntN(3)), Records: 4 + r.IntN(40), Bytes: 1 << 20, Hold: r.IntN(2) == 0}
+	w := &simulation{t: t, r: r, now: time.UnixMilli(0), chaos: true}
+	w.o = Options{Order: Order(r.IntN(3)), MaxRecords: 4 + r.IntN(40), MaxBytes: 1 << 20, Transactional: r.IntN(2) == 0}
 	if r.IntN(3) == 0 {
-		w.o.Bytes = 4 * overhead
+		w.o.MaxBytes = 4 * overhead
 	}
 	w.f = New(w.o)
 	for p := range 1 + r.IntN(4) {
-		l := &log{at: Place{"t", int32(p)}, live: map[int]bool{}, safe: map[int]bool{}}
+		l := &simPartition{at: TopicPartition{"t", int32(p)}, live: map[int]bool{}, safe: map[int]bool{}}
 		for range r.IntN(60) {
 			l.keys = append(l.keys, r.IntN(6)-2)
 		}
@@ -68,24 +68,24 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-func (w *world) say(format string, args ...any) {
+func (w *simulation) tracef(format string, args ...any) {
 	w.trace = append(w.trace, fmt.Sprintf(format, args...))
 }
 
-func (w *world) fail(format string, args ...any) {
+func (w *simulation) fail(format string, args ...any) {
 	w.t.Helper()
 	w.t.Fatalf("%+v\n%s\n%v", w.o, fmt.Sprintf(format, args...), w.trace[max(0, len(w.trace)-60):])
 }
 
-func (w *world) assign(l *log) {
-	l.part = w.f.Assign(l.at, l)
+func (w *simulation) assign(l *simPartition) {
+	l.state = w.f.Assign(l.at, l)
 	l.read = l.committed
 	l.live = maps.Clone(l.safe)
-	w.f.Begin(l.at, int64(l.committed), l.metadata)
-	w.say("assign %d from %d", l.at.Partition, l.committed)
+	w.f.Restore(l.at, int64(l.committed), l.metadata)
+	w.tracef("assign %d from %d", l.at.Partition, l.committed)
 }
 
-func (w *world) step() {
+func (w *simulation) step() {
 	switch w.r.IntN(12) {
 	case 0, 1:
 		w.fetch()
@@ -96,7 +96,7 @@ func (w *world) step() {
 	case 8:
 		if n := len(w.sent); n > 0 {
 			i := w.r.IntN(n)
-			w.f.Settle(w.sent[i])
+			w.f.Delivered(w.sent[i])
 			w.sent = slices.Delete(w.sent, i, i+1)
 		}
 	case 9:
@@ -106,12 +106,12 @@ func (w *world) step() {
 		w.commit(!w.chaos || w.r.IntN(3) > 0)
 	case 11:
 		if w.chaos && w.r.IntN(4) == 0 {
-			w.move(w.logs[w.r.IntN(len(w.logs))])
+			w.reassign(w.logs[w.r.IntN(len(w.logs))])
 		}
 	}
 }
 
-func (w *world) take() {
+func (w *simulation) take() {
 	var buf []*Item
 	if n := len(w.spare); n > 0 {
 		buf, w.spare = w.spare[n-1], w.spare[:n-1]
@@ -121,8 +121,8 @@ func (w *world) take() {
 	}
 }
 
-func (w *world) fetch() {
-	pause, resume, room := w.f.Steer()
+func (w *simulation) fetch() {
+	pause, resume, capacity := w.f.PlanFetch()
 	for _, l := range w.logs {
 		if slices.Contains(resume, l.at) {
 			l.paused = false
@@ -131,12 +131,12 @@ func (w *world) fetch() {
 			l.paused = true
 		}
 	}
-	if w.f.records+room > max(w.o.Records, 1) {
-		w.fail("room for %d where %d of %d are used", room, w.f.records, w.o.Records)
+	if w.f.records+capacity > max(w.o.MaxRecords, 1) {
+		w.fail("capacity for %d where %d of %d are used", capacity, w.f.records, w.o.MaxRecords)
 	}
 	l := w.logs[w.r.IntN(len(w.logs))]
 	var records []*kgo.Record
-	for ; room > 0 && !l.paused && l.part != nil && l.read < len(l.keys); room-- {
+	for ; capacity > 0 && !l.paused && l.state != nil && l.read < len(l.keys); capacity-- {
 		r, key := &kgo.Record{Offset: int64(l.read)}, l.keys[l.read]
 		if key == -2 {
 			r.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Control: true})
@@ -145,29 +145,29 @@ func (w *world) fetch() {
 			r.Key = []byte{byte(key)}
 		}
 		records = append(records, r)
-		w.say("read %d/%d key %d", l.at.Partition, l.read, key)
+		w.tracef("read %d/%d key %d", l.at.Partition, l.read, key)
 		l.read++
 	}
-	w.f.Add(l.part, records)
+	w.f.Add(l.state, records)
 }
 
 // work handles the next record of a run.
-func (w *world) work() {
+func (w *simulation) work() {
 	if len(w.runs) == 0 {
 		return
 	}
 	i := w.r.IntN(len(w.runs))
 	run := w.runs[i]
 	it := run.items[run.at]
-	l := it.part.Owner.(*log)
-	if it.part == l.part {
-		w.mayRun(l, int(it.Offset))
+	l := it.partition.Owner.(*simPartition)
+	if it.partition == l.state {
+		w.checkOrder(l, int(it.Offset))
 	}
 	run.at++
 	ends := run.at == len(run.items)
 	failed := w.chaos && w.r.IntN(8) == 0
 	if failed {
-		w.say("fail %d/%d", l.at.Partition, it.Offset)
+		w.tracef("fail %d/%d", l.at.Partition, it.Offset)
 		w.f.Wait(it, w.now.Add(time.Duration(w.r.IntN(3))*time.Second))
 	} else {
 		w.handled(l, it)
@@ -182,16 +182,16 @@ func (w *world) work() {
 	}
 }
 
-func (w *world) handled(l *log, it *Item) {
-	w.say("handle %d/%d", l.at.Partition, it.Offset)
-	if it.part == l.part {
+func (w *simulation) handled(l *simPartition, it *Item) {
+	w.tracef("handle %d/%d", l.at.Partition, it.Offset)
+	if it.partition == l.state {
 		l.handled[it.Offset]++
 		l.live[int(it.Offset)] = true
 	}
-	if w.o.Hold || w.r.IntN(2) == 0 {
-		it.Past = &Past{Results: []*kgo.Record{it.Record}}
+	if w.o.Transactional || w.r.IntN(2) == 0 {
+		it.History = &History{Outputs: []*kgo.Record{it.Record}}
 	}
-	if !w.o.Hold && w.r.IntN(2) == 0 {
+	if !w.o.Transactional && w.r.IntN(2) == 0 {
 		w.f.Sent(it)
 		w.sent = append(w.sent, it)
 	} else {
@@ -199,24 +199,24 @@ func (w *world) handled(l *log, it *Item) {
 	}
 }
 
-// mayRun holds a record that begins to the order.
-func (w *world) mayRun(l *log, offset int) {
+// checkOrder fails the test if starting a record violates the order.
+func (w *simulation) checkOrder(l *simPartition, offset int) {
 	if l.live[offset] {
 		w.fail("%d/%d is handled again", l.at.Partition, offset)
 	}
 	for before := l.committed; before < offset; before++ {
 		waits := w.o.Order == PerPartition || w.o.Order == PerKey && l.keys[offset] >= 0 && l.keys[before] == l.keys[offset]
 		if waits && !l.live[before] {
-			w.fail("%d/%d begins before %d is handled", l.at.Partition, offset, before)
+			w.fail("%d/%d starts before %d is handled", l.at.Partition, offset, before)
 		}
 	}
 }
 
-func (w *world) commit(succeeds bool) {
-	load := Load{Records: 1 + w.r.IntN(20), Bytes: 1 + w.r.IntN(20*overhead)}
-	commits := w.f.Progress(&load)
-	results := load.Items
-	tell := func(c Commit) map[int]bool {
+func (w *simulation) commit(succeeds bool) {
+	batch := TxnBatch{MaxRecords: 1 + w.r.IntN(20), BytesLeft: 1 + w.r.IntN(20*overhead)}
+	commits := w.f.Progress(&batch)
+	outputs := batch.Items
+	doneOffsets := func(c Commit) map[int]bool {
 		safe := map[int]bool{}
 		for _, s := range append([]span{{0, c.Next}}, decode(c.Next, c.Metadata).spans...) {
 			for offset := s.from; offset < s.to; offset++ {
@@ -226,78 +226,78 @@ func (w *world) commit(succeeds bool) {
 		return safe
 	}
 	for _, c := range commits {
-		l := c.Owner.(*log)
-		safe := tell(c)
+		l := c.Owner.(*simPartition)
+		safe := doneOffsets(c)
 		for offset := range safe {
 			if !l.live[offset] {
 				w.fail("%d/%d is committed and not handled", l.at.Partition, offset)
 			}
 		}
 		for offset := range l.safe {
-			if w.o.Hold && !safe[offset] {
+			if w.o.Transactional && !safe[offset] {
 				w.fail("%d/%d was committed and is forgotten", l.at.Partition, offset)
 			}
 		}
 	}
-	w.say("commit %v: %v", len(commits), succeeds)
+	w.tracef("commit %v: %v", len(commits), succeeds)
 	if !succeeds {
-		w.refuse(results)
+		w.reject(outputs)
 		return
 	}
 	for _, c := range commits {
-		l := c.Owner.(*log)
-		l.committed, l.metadata, l.safe = int(c.Next), c.Metadata, tell(c)
+		l := c.Owner.(*simPartition)
+		l.committed, l.metadata, l.safe = int(c.Next), c.Metadata, doneOffsets(c)
 	}
-	for _, it := range results {
-		l := it.part.Owner.(*log)
+	for _, it := range outputs {
+		l := it.partition.Owner.(*simPartition)
 		l.outputs = append(l.outputs, int(it.Offset))
 	}
 	w.f.Committed(commits)
 }
 
-// refuse puts off some records whose results nobody takes, as the consumer does with retries. Only records without
-// order have those.
-func (w *world) refuse(results []*Item) {
+// reject postpones some records whose outputs the broker rejects, as the consumer does for retries. Only unordered
+// records are retried through topics.
+func (w *simulation) reject(outputs []*Item) {
 	if w.o.Order != Unordered {
 		return
 	}
-	for _, it := range results {
+	for _, it := range outputs {
 		if w.r.IntN(4) > 0 {
 			continue
 		}
-		w.say("refuse %d/%d", it.part.Partition, it.Offset)
-		it.Past.Results = nil
-		delete(it.part.Owner.(*log).live, int(it.Offset))
+		w.tracef("reject %d/%d", it.partition.Partition, it.Offset)
+		it.History.Outputs = nil
+		delete(it.partition.Owner.(*simPartition).live, int(it.Offset))
 		w.f.Wait(it, w.now.Add(time.Duration(w.r.IntN(3))*time.Second))
 	}
 }
 
-// move takes a partition away, at times at once, and gives it back.
-func (w *world) move(l *log) {
+// reassign revokes a partition, sometimes without draining it, and assigns it again.
+func (w *simulation) reassign(l *simPartition) {
 	if w.r.IntN(2) == 0 {
-		w.f.Close(l.part, w.r.IntN(3) > 0)
+		w.f.Close(l.state, w.r.IntN(3) > 0)
 		for range 200 {
-			if !l.part.Busy() {
+			if !l.state.Busy() {
 				break
 			}
-			w.step2()
+			w.stepWithoutChaos()
 		}
 		w.commit(true)
 	}
-	w.say("drop %d", l.at.Partition)
-	w.f.Drop(l.part)
+	w.tracef("drop %d", l.at.Partition)
+	w.f.Drop(l.state)
 	w.assign(l)
 }
 
-// step2 is a step in which no partition moves.
-func (w *world) step2() {
+// stepWithoutChaos runs a step without failures or rebalances.
+func (w *simulation) stepWithoutChaos() {
 	chaos := w.chaos
 	w.chaos = false
 	w.step()
 	w.chaos = chaos
 }
 
-func (w *world) finished() bool {
+func (w *simulation) finished() bool {
 	for _, l := range w.logs {
 		if l.committed < len(l.keys) {
 			return false
@@ -306,13 +306,13 @@ func (w *world) finished() bool {
 	return true
 }
 
-// TestFlow holds random worlds to the promises: records of a key begin one after another; what is committed
-// is handled; in the end all is; and what a held record leads to counts once.
+// TestFlow checks the invariants in random simulations: records with the same key run sequentially, only handled
+// records are committed, every record is eventually handled, and transactional outputs are committed exactly once.
 func TestFlow(t *testing.T) {
 	runs := testkit.Size(500, 1000, 5000)
 	for seed := range uint64(runs) {
-		w := newWorld(t, seed)
-		w.say("seed %d", seed)
+		w := newSimulation(t, seed)
+		w.tracef("seed %d", seed)
 		for range 300 {
 			w.step()
 		}
@@ -322,23 +322,24 @@ func TestFlow(t *testing.T) {
 				w.fail("stuck: %d records, %d runs, %d sent", w.f.records, len(w.runs), len(w.sent))
 			}
 		}
-		if w.f.records != 0 || w.f.bytes != 0 || w.f.outputs != 0 {
-			w.fail("%d records of %d bytes are left, and %d bytes of outputs", w.f.records, w.f.bytes, w.f.outputs)
+		if w.f.records != 0 || w.f.bytes != 0 || w.f.outputBytes != 0 {
+			w.fail("%d records of %d bytes are left, and %d bytes of outputs", w.f.records, w.f.bytes, w.f.outputBytes)
 		}
 		for _, l := range w.logs {
 			for offset, key := range l.keys {
 				if key != -2 && l.handled[offset] == 0 {
 					w.fail("%d/%d is lost", l.at.Partition, offset)
 				}
-				if n := len(slices.DeleteFunc(slices.Clone(l.outputs), func(o int) bool { return o != offset })); w.o.Hold && key != -2 && n != 1 {
-					w.fail("%d/%d counts %d times", l.at.Partition, offset, n)
+				if n := len(slices.DeleteFunc(slices.Clone(l.outputs), func(o int) bool { return o != offset })); w.o.Transactional &&
+					key != -2 && n != 1 {
+					w.fail("%d/%d was committed %d times", l.at.Partition, offset, n)
 				}
 			}
 		}
 	}
 }
 
-// keyless returns records without keys, from an offset on.
+// keyless returns n records without keys, starting at offset from.
 func keyless(from int64, n int) []*kgo.Record {
 	records := make([]*kgo.Record, n)
 	for i := range records {
@@ -347,29 +348,29 @@ func keyless(from int64, n int) []*kgo.Record {
 	return records
 }
 
-// TestStuckPartition: a partition whose first record never ends leaves room for the others, and so do several.
+// Partitions whose first record never finishes leave memory for the others.
 func TestStuckPartition(t *testing.T) {
-	f := New(Options{Records: 100, Bytes: 1 << 30})
-	place := func(p int) Place { return Place{"t", int32(p)} }
+	f := New(Options{MaxRecords: 100, MaxBytes: 1 << 30})
+	tp := func(p int) TopicPartition { return TopicPartition{"t", int32(p)} }
 	for p := range 6 {
-		f.Assign(place(p), nil)
+		f.Assign(tp(p), nil)
 	}
 	next := make([]int64, 6)
-	paused := map[Place]bool{}
+	paused := map[TopicPartition]bool{}
 	fetch := func(p int) int {
-		pause, resume, room := f.Steer()
+		pause, resume, capacity := f.PlanFetch()
 		for _, at := range pause {
 			paused[at] = true
 		}
 		for _, at := range resume {
 			delete(paused, at)
 		}
-		if paused[place(p)] {
+		if paused[tp(p)] {
 			return 0
 		}
-		f.Add(f.Part(place(p)), keyless(next[p], room))
-		next[p] += int64(room)
-		return room
+		f.Add(f.Partition(tp(p)), keyless(next[p], capacity))
+		next[p] += int64(capacity)
+		return capacity
 	}
 	var stuck []*Item
 	for p := range 5 {
@@ -380,7 +381,7 @@ func TestStuckPartition(t *testing.T) {
 	}
 	for range 100 {
 		if fetch(5) == 0 {
-			t.Fatalf("five stuck partitions leave no room for the sixth: %d of 100 records are used", f.records)
+			t.Fatalf("five stuck partitions leave no capacity for the sixth: %d of 100 records are used", f.records)
 		}
 		f.Finish(f.Take(nil, 1<<10))
 	}
@@ -388,30 +389,30 @@ func TestStuckPartition(t *testing.T) {
 	if f.records != 0 {
 		t.Errorf("%d records are left", f.records)
 	}
-	if !f.Stirred() {
-		t.Error("nobody is told that the partitions go on")
+	if !f.FetchPlanChanged() {
+		t.Error("the fetch plan did not change")
 	}
-	if _, resume, _ := f.Steer(); len(resume) != 5 {
-		t.Errorf("%d partitions go on, want 5", len(resume))
+	if _, resume, _ := f.PlanFetch(); len(resume) != 5 {
+		t.Errorf("%d partitions resume, want 5", len(resume))
 	}
 }
 
-// TestNothingToHandle: the ends of transactions make room without being handled, and the reader hears of it.
-func TestNothingToHandle(t *testing.T) {
-	f := New(Options{Records: 4, Bytes: 1 << 30})
-	p := f.Assign(Place{}, nil)
+// Transaction markers free their memory without being handled, and the fetch plan changes.
+func TestControlRecordsFreeMemory(t *testing.T) {
+	f := New(Options{MaxRecords: 4, MaxBytes: 1 << 30})
+	p := f.Assign(TopicPartition{}, nil)
 	records := keyless(0, 4)
 	for _, r := range records {
 		r.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{Control: true})
 	}
 	f.Add(p, records)
-	if _, _, room := f.Steer(); room != 0 {
-		t.Fatalf("there is room for %d more", room)
+	if _, _, capacity := f.PlanFetch(); capacity != 0 {
+		t.Fatalf("there is capacity for %d more", capacity)
 	}
-	if items := f.Take(nil, 1); len(items) != 0 || !f.Stirred() || f.Records() != 0 {
-		t.Errorf("%d records are taken, %d are in memory, and the reader hears: %v", len(items), f.Records(), f.Stirred())
+	if items := f.Take(nil, 1); len(items) != 0 || !f.FetchPlanChanged() || f.Records() != 0 {
+		t.Errorf("%d records are taken, %d are in memory, and the fetch plan changed: %v", len(items), f.Records(), f.FetchPlanChanged())
 	}
-	if commits := f.Progress(&Load{}); len(commits) != 1 || commits[0].Next != 4 {
+	if commits := f.Progress(&TxnBatch{}); len(commits) != 1 || commits[0].Next != 4 {
 		t.Errorf("%v", commits)
 	}
 }
@@ -419,8 +420,8 @@ func TestNothingToHandle(t *testing.T) {
 func BenchmarkFlow(b *testing.B) {
 	for name, order := range map[string]Order{"keys": PerKey, "partition": PerPartition, "unordered": Unordered} {
 		b.Run(name, func(b *testing.B) {
-			f := New(Options{Order: order, Records: 1 << 20, Bytes: 1 << 30})
-			p := f.Assign(Place{}, nil)
+			f := New(Options{Order: order, MaxRecords: 1 << 20, MaxBytes: 1 << 30})
+			p := f.Assign(TopicPartition{}, nil)
 			records := keyless(0, 4096)
 			for i, r := range records {
 				r.Key = fmt.Appendf(nil, "key-%d", i)
@@ -437,11 +438,11 @@ func BenchmarkFlow(b *testing.B) {
 	}
 }
 
-// TestManyGaps: metadata has no room for all that is done behind gaps. The rest waits, and nothing counts twice.
+// If the metadata cannot list all finished spans, the rest wait, and no output is committed twice.
 func TestManyGaps(t *testing.T) {
-	f := New(Options{Order: Unordered, Records: 1 << 20, Bytes: 1 << 30, Hold: true})
-	p := f.Assign(Place{}, nil)
-	const n = 4 * mostSpans
+	f := New(Options{Order: Unordered, MaxRecords: 1 << 20, MaxBytes: 1 << 30, Transactional: true})
+	p := f.Assign(TopicPartition{}, nil)
+	const n = 4 * maxSpans
 	for i := range n {
 		f.Add(p, keyless(int64(i*1000), 1))
 	}
@@ -449,31 +450,31 @@ func TestManyGaps(t *testing.T) {
 	count := map[int64]int{}
 	finish := func(from int) {
 		for i := from; i < n; i += 2 {
-			items[i].Past = &Past{Results: []*kgo.Record{items[i].Record}}
+			items[i].History = &History{Outputs: []*kgo.Record{items[i].Record}}
 			f.Finish(items[i : i+1])
 		}
 		for range 100 {
-			load := Load{Records: 50, Bytes: 1 << 20}
-			commits := f.Progress(&load)
+			batch := TxnBatch{MaxRecords: 50, BytesLeft: 1 << 20}
+			commits := f.Progress(&batch)
 			for _, c := range commits {
 				if len(c.Metadata) > 4096 {
 					t.Fatalf("%d bytes of metadata", len(c.Metadata))
 				}
 			}
-			for _, it := range load.Items {
+			for _, it := range batch.Items {
 				count[it.Offset]++
 			}
 			f.Committed(commits)
 		}
 	}
 	finish(1)
-	if len(count) != mostSpans {
-		t.Errorf("%d results are committed behind gaps, want %d", len(count), mostSpans)
+	if len(count) != maxSpans {
+		t.Errorf("%d outputs are committed after gaps, want %d", len(count), maxSpans)
 	}
 	finish(0)
 	for i := range n {
 		if count[int64(i*1000)] != 1 {
-			t.Fatalf("%d counts %d times", i, count[int64(i*1000)])
+			t.Fatalf("%d was committed %d times", i, count[int64(i*1000)])
 		}
 	}
 	if f.records != 0 || f.bytes != 0 {
@@ -482,7 +483,9 @@ func TestManyGaps(t *testing.T) {
 }
 
 func TestForeignMetadata(t *testing.T) {
-	for _, text := range []string{"", "some-member", mark, mark + "?", mark + "gA", mark + "AQ", mark + "/////////////////w"} {
+	for _, text := range []string{
+		"", "some-member", spansPrefix, spansPrefix + "?", spansPrefix + "gA", spansPrefix + "AQ", spansPrefix + "/////////////////w",
+	} {
 		if spans := decode(5, text).spans; len(spans) > 0 {
 			t.Errorf("%q: %v", text, spans)
 		}

@@ -27,14 +27,14 @@ type outageModel struct {
 	workers int
 	down    bool
 
-	begun   int // counts the attempts, and so orders them
-	success int // the latest one that succeeded
-	letters []*modelRecord
+	started     int // number of attempts started; also orders them
+	success     int // number of the latest successful attempt
+	deadLetters []*modelRecord
 }
 
 type modelRecord struct {
 	key       byte
-	bad, dead bool // it always fails; with Dead
+	bad, dead bool // bad always fails; dead fails with a non-retriable error
 	first     int
 	failures  int
 	due       time.Time
@@ -47,13 +47,13 @@ type modelAttempt struct {
 	tick     Tick
 	number   int
 	fails    bool
-	inOutage bool // the guard had to assume one when it began
+	inOutage bool // the guard had to assume an outage when the attempt started
 }
 
 func newOutageModel(t *testing.T, seed uint64) *outageModel {
 	r := rand.New(rand.NewPCG(seed, 2))
 	m := &outageModel{t: t, seed: seed, r: r, now: time.UnixMilli(1e12), commits: map[int32]Commit{}, workers: 1 + r.IntN(20)}
-	m.o = Options{Order: Order(r.IntN(3)), Records: 1 << 20, Bytes: 1 << 30, Hold: r.IntN(2) == 0}
+	m.o = Options{Order: Order(r.IntN(3)), MaxRecords: 1 << 20, MaxBytes: 1 << 30, Transactional: r.IntN(2) == 0}
 	for range r.IntN(4) {
 		m.o.Retries = append(m.o.Retries, time.Duration(r.IntN(3))*time.Second)
 	}
@@ -69,8 +69,8 @@ func newOutageModel(t *testing.T, seed uint64) *outageModel {
 	return m
 }
 
-func (m *outageModel) require(holds bool, format string, args ...any) {
-	if !holds {
+func (m *outageModel) require(ok bool, format string, args ...any) {
+	if !ok {
 		m.t.Fatalf("seed %d, %+v: %s", m.seed, m.o, fmt.Sprintf(format, args...))
 	}
 }
@@ -80,10 +80,10 @@ func (m *outageModel) start() {
 	m.now = m.now.Add(time.Millisecond)
 	m.f.Advance(m.now)
 	for i, records := range m.topics {
-		p := m.f.Assign(Place{"t", int32(i)}, nil)
+		p := m.f.Assign(TopicPartition{"t", int32(i)}, nil)
 		c, ok := m.commits[int32(i)]
 		if ok {
-			m.f.Begin(p.Place, c.Next, c.Metadata)
+			m.f.Restore(p.TopicPartition, c.Next, c.Metadata)
 		}
 		for offset := c.Next; offset < int64(len(records)); offset++ {
 			m.f.Add(p, []*kgo.Record{{Offset: offset, Key: []byte{records[offset].key}}})
@@ -92,27 +92,27 @@ func (m *outageModel) start() {
 }
 
 func (m *outageModel) restart() {
-	for _, p := range m.f.Parts() {
+	for _, p := range m.f.Partitions() {
 		m.f.Close(p, false)
 	}
 	for len(m.running) > 0 {
-		m.end()
+		m.finishAttempt()
 	}
 	m.commit()
 	m.start()
 }
 
 func (m *outageModel) commit() {
-	commits := m.f.Progress(&Load{Records: 1 << 20, Bytes: 1 << 30})
+	commits := m.f.Progress(&TxnBatch{MaxRecords: 1 << 20, BytesLeft: 1 << 30})
 	for _, c := range commits {
 		m.commits[c.Partition] = c
 	}
 	m.f.Committed(commits)
 }
 
-// unproven counts the dead letters after which no attempt has begun and succeeded.
+// unproven counts the dead letters after which no attempt has started and succeeded.
 func (m *outageModel) unproven() (n int) {
-	for _, r := range m.letters {
+	for _, r := range m.deadLetters {
 		if r.first > m.success {
 			n++
 		}
@@ -127,7 +127,7 @@ func (m *outageModel) blocked(records []*modelRecord, offset int) bool {
 	})
 }
 
-func (m *outageModel) begin() bool {
+func (m *outageModel) startAttempt() bool {
 	if len(m.running) == m.workers {
 		return false
 	}
@@ -136,24 +136,24 @@ func (m *outageModel) begin() bool {
 		return false
 	}
 	it := items[0]
-	r, failures := m.topics[it.part.Partition][it.Offset], 0
-	if it.Past != nil {
-		failures = it.Past.Failures
+	r, failures := m.topics[it.partition.Partition][it.Offset], 0
+	if it.History != nil {
+		failures = it.History.Failures
 	}
-	m.require(!r.done && !m.blocked(m.topics[it.part.Partition], int(it.Offset)), "offset %d begins out of order, or again", it.Offset)
+	m.require(!r.done && !m.blocked(m.topics[it.partition.Partition], int(it.Offset)), "offset %d starts out of order, or again", it.Offset)
 	m.require(failures == r.failures, "offset %d has failed %d times, not %d", it.Offset, r.failures, failures)
 	m.require(!m.now.Before(r.due), "offset %d is retried %s early", it.Offset, r.due.Sub(m.now))
-	if m.begun++; r.first == 0 {
-		r.first = m.begun
+	if m.started++; r.first == 0 {
+		r.first = m.started
 	}
 	m.running = append(m.running, modelAttempt{
-		item: it, record: r, tick: m.f.Advance(m.now), number: m.begun, fails: r.bad || m.down,
+		item: it, record: r, tick: m.f.Advance(m.now), number: m.started, fails: r.bad || m.down,
 		inOutage: m.unproven() == MaxUnproven && r.first > m.success,
 	})
 	return true
 }
 
-func (m *outageModel) end() {
+func (m *outageModel) finishAttempt() {
 	i := m.r.IntN(len(m.running))
 	a := m.running[i]
 	m.running = slices.Delete(m.running, i, i+1)
@@ -164,9 +164,9 @@ func (m *outageModel) end() {
 		m.f.Finish([]*Item{a.item})
 		return
 	}
-	attempt := Attempt{Began: a.tick, Dead: r.dead}
+	attempt := Attempt{Started: a.tick, Dead: r.dead}
 	if m.r.IntN(10) == 0 {
-		attempt.Asked, attempt.After = true, time.Duration(1+m.r.IntN(3))*time.Second
+		attempt.HasBackoff, attempt.Backoff = true, time.Duration(1+m.r.IntN(3))*time.Second
 	}
 	decision := m.f.Fail(a.item, attempt, m.now)
 	r.failures++
@@ -176,12 +176,12 @@ func (m *outageModel) end() {
 		r.done = true
 		m.f.Finish([]*Item{a.item})
 		return
-	case attempt.Asked:
-		r.due = m.now.Add(attempt.After)
+	case attempt.HasBackoff:
+		r.due = m.now.Add(attempt.Backoff)
 	case r.failures <= len(m.o.Retries):
 		r.due = m.now.Add(m.o.Retries[r.failures-1])
 	}
-	m.f.Wait(a.item, a.item.Past.Due)
+	m.f.Wait(a.item, a.item.History.Due)
 }
 
 func (m *outageModel) check(a modelAttempt, decision Decision) {
@@ -195,15 +195,15 @@ func (m *outageModel) check(a modelAttempt, decision Decision) {
 	case !proven && full:
 		m.require(decision == Suspend, "the 11th record without evidence leads to %d", decision)
 	case a.inOutage && !full:
-		m.require(decision == Retry, "an attempt that began before the outage ended leads to %d", decision)
+		m.require(decision == Retry, "an attempt that started before the outage ended leads to %d", decision)
 	case decision == DeadLetter:
-		m.letters = append(m.letters, r)
-	default: // the outage began and ended during the attempt
-		m.require(decision == Retry && m.success > 0 && len(m.letters) >= MaxUnproven, "a bad record leads to %d", decision)
+		m.deadLetters = append(m.deadLetters, r)
+	default: // the outage started and ended during the attempt
+		m.require(decision == Retry && m.success > 0 && len(m.deadLetters) >= MaxUnproven, "a bad record leads to %d", decision)
 	}
 }
 
-func (m *outageModel) pass(d time.Duration) {
+func (m *outageModel) advanceTime(d time.Duration) {
 	m.now = m.now.Add(d)
 	m.f.Wake(m.now)
 }
@@ -211,13 +211,13 @@ func (m *outageModel) pass(d time.Duration) {
 func (m *outageModel) step() {
 	switch n := m.r.IntN(100); {
 	case n < 45:
-		m.begin()
+		m.startAttempt()
 	case n < 80:
 		if len(m.running) > 0 {
-			m.end()
+			m.finishAttempt()
 		}
 	case n < 93:
-		m.pass(500 * time.Millisecond)
+		m.advanceTime(500 * time.Millisecond)
 	case n < 96:
 		m.commit()
 	case n < 98:
@@ -227,7 +227,7 @@ func (m *outageModel) step() {
 	}
 }
 
-// settled reports whether all that is left must wait: bad records without evidence, and those that the order puts behind them.
+// settled reports whether all remaining records must wait: unproven bad records, and the records that they block.
 func (m *outageModel) settled() bool {
 	for _, records := range m.topics {
 		for offset, r := range records {
@@ -250,29 +250,29 @@ func TestGuardAgainstAModel(t *testing.T) {
 		m.down = false
 		for rounds := 0; len(m.running) > 0 || !m.settled(); rounds++ {
 			m.require(rounds < 2000, "records wait although the outage is over")
-			m.pass(time.Second)
-			for m.begin() {
+			m.advanceTime(time.Second)
+			for m.startAttempt() {
 			}
 			for len(m.running) > 0 {
-				m.end()
+				m.finishAttempt()
 			}
 		}
 	}
 }
 
-// A service that is down gets each suspended record about once a minute, and all of them at once when it is back.
+// During an outage each suspended record is retried about once a minute. After it, all are retried immediately.
 func TestSuspendedRecordsAreProbedInTurn(t *testing.T) {
 	t.Parallel()
-	f, now := New(Options{Order: Unordered, Records: 1 << 20, Bytes: 1 << 30}), time.UnixMilli(1e12)
-	f.Add(f.Assign(Place{}, nil), keyless(0, 600+MaxUnproven))
+	f, now := New(Options{Order: Unordered, MaxRecords: 1 << 20, MaxBytes: 1 << 30}), time.UnixMilli(1e12)
+	f.Add(f.Assign(TopicPartition{}, nil), keyless(0, 600+MaxUnproven))
 	attempts := map[int64]int{}
 	failAll := func() (n int) {
 		for items := f.Take(nil, 1); len(items) > 0; items = f.Take(nil, 1) {
 			attempts[items[0].Offset]++
-			if n++; f.Fail(items[0], Attempt{Began: f.Advance(now)}, now) == DeadLetter {
+			if n++; f.Fail(items[0], Attempt{Started: f.Advance(now)}, now) == DeadLetter {
 				f.Finish(items)
 			} else {
-				f.Wait(items[0], items[0].Past.Due)
+				f.Wait(items[0], items[0].History.Due)
 			}
 		}
 		return n
@@ -302,8 +302,8 @@ func TestSuspendedRecordsAreProbedInTurn(t *testing.T) {
 
 func TestProbesDoNotStarveNewRecords(t *testing.T) {
 	t.Parallel()
-	f, now := New(Options{Order: Unordered, Records: 100, Bytes: 1 << 20}), time.UnixMilli(1e12)
-	f.Add(f.Assign(Place{}, nil), keyless(0, 30))
+	f, now := New(Options{Order: Unordered, MaxRecords: 100, MaxBytes: 1 << 20}), time.UnixMilli(1e12)
+	f.Add(f.Assign(TopicPartition{}, nil), keyless(0, 30))
 	for offset := range int64(30) { // one worker, whose attempts take a minute
 		it := f.Take(nil, 1)[0]
 		if it.Offset != offset {
@@ -311,10 +311,10 @@ func TestProbesDoNotStarveNewRecords(t *testing.T) {
 		}
 		now = now.Add(time.Minute)
 		f.Wake(now)
-		if f.Fail(it, Attempt{Began: f.Advance(now)}, now) == DeadLetter {
+		if f.Fail(it, Attempt{Started: f.Advance(now)}, now) == DeadLetter {
 			f.Finish([]*Item{it})
 		} else {
-			f.Wait(it, it.Past.Due)
+			f.Wait(it, it.History.Due)
 		}
 	}
 }

@@ -7,66 +7,66 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Outcome says what a record led to.
+// Outcome is the result of processing a record.
 type Outcome int8
 
 // The outcomes.
 const (
-	Handled Outcome = iota
-	Retried         // a copy of it comes later
-	Buried          // it is a dead letter
+	Handled      Outcome = iota
+	Retried              // a copy is redelivered through the delay topics
+	DeadLettered         // it goes to the dead-letter topic
 )
 
-// Past is what is known of a record that failed or that leads to something.
-type Past struct {
-	Failures     int       // tries that failed
-	FirstFailed  time.Time // the first of them
-	Replays      int32     // how often it came back from the dead letters
+// History holds the retry state and pending outputs of a record.
+type History struct {
+	Failures     int       // number of failed attempts
+	FirstFailed  time.Time // time of the first failure
+	Replays      int32     // how many times it was replayed from the dead-letter topic
 	ReplayedFrom string
 
-	Due       time.Time // of the next attempt
-	First     Tick      // when the first attempt began
-	Proven    bool      // before its current attempt, one that began after First had succeeded
-	Inherited bool      // this comes from a commit, and the record has not been taken since
+	Due       time.Time // time of the next attempt
+	First     Tick      // start of the first attempt
+	Proven    bool      // an attempt that started after First had succeeded before the current attempt
+	Inherited bool      // restored from a commit, and the record has not been taken since
 
 	Outcome Outcome
-	Results []*kgo.Record // what it leads to, to be sent
-	size    int           // of the results, as it was counted
+	Outputs []*kgo.Record // records to produce
+	size    int           // bytes of Outputs that are counted in the memory use
 }
 
-// wait is a record that is tried again at a time.
-type wait struct {
+// retryEntry schedules the retry of a record.
+type retryEntry struct {
 	due  time.Time
 	item *Item
 }
 
-// waits has the next one first.
-type waits []wait
+// retryHeap is a min-heap of retries by due time.
+type retryHeap []retryEntry
 
-func (w *waits) push(x wait) { heap.Push(w, x) }
-func (w *waits) pop() *Item {
+func (w *retryHeap) push(x retryEntry) { heap.Push(w, x) }
+func (w *retryHeap) pop() *Item {
 	it := (*w)[0].item
 	heap.Pop(w)
 	return it
 }
 
 // Len implements heap.Interface, as do the methods below.
-func (w *waits) Len() int           { return len(*w) }
-func (w *waits) Less(i, j int) bool { return (*w)[i].due.Before((*w)[j].due) }
-func (w *waits) Swap(i, j int)      { (*w)[i], (*w)[j] = (*w)[j], (*w)[i] }
+func (w *retryHeap) Len() int           { return len(*w) }
+func (w *retryHeap) Less(i, j int) bool { return (*w)[i].due.Before((*w)[j].due) }
+func (w *retryHeap) Swap(i, j int)      { (*w)[i], (*w)[j] = (*w)[j], (*w)[i] }
 
 // Push implements heap.Interface.
-func (w *waits) Push(x any) {
-	if one, ok := x.(wait); ok {
+func (w *retryHeap) Push(x any) {
+	if one, ok := x.(retryEntry); ok {
 		*w = append(*w, one)
 	}
 }
 
 // Pop implements heap.Interface.
-func (w *waits) Pop() any {
+func (w *retryHeap) Pop() any {
 	last := len(*w) - 1
 	x := (*w)[last]
-	(*w)[last] = wait{}
+	(*w)[last] = retryEntry{}
 	*w = (*w)[:last]
 	return x
 }

@@ -1,66 +1,66 @@
 package flow
 
-// lasts finds the last record of each key that is not handled. Each record with a key is put in and
-// taken out once, for which Go's map takes several times as long. Empty places end a search, so a
-// removal closes the gap that it leaves.
-type lasts struct {
-	places []last // a power of two, half of them empty at least
-	used   int
+// lastByKey maps each key hash to its last unhandled record. Every keyed record is inserted and removed once, for which
+// a Go map takes several times as long. It is a hash table with linear probing. An empty slot ends a search, so remove
+// shifts later entries back into the gap.
+type lastByKey struct {
+	slots []slot // the length is a power of two, and at least half are empty
+	used  int
 }
 
-type last struct {
+type slot struct {
 	key  uint64
 	item *Item
 }
 
-// at returns the place of a key, or the empty one where it belongs.
-func (l *lasts) at(key uint64) int {
-	mask := len(l.places) - 1
+// find returns the index of the slot that holds key, or of the empty slot where it belongs.
+func (l *lastByKey) find(key uint64) int {
+	mask := len(l.slots) - 1
 	i := int(key) & mask
-	for l.places[i].item != nil && l.places[i].key != key {
+	for l.slots[i].item != nil && l.slots[i].key != key {
 		i = (i + 1) & mask
 	}
 	return i
 }
 
-// put makes it the last one of its key, and returns the one before, nil for none.
-func (l *lasts) put(it *Item) *Item {
-	if 2*(l.used+1) > len(l.places) {
+// put makes an item the last one for its key, and returns the previous one, or nil.
+func (l *lastByKey) put(it *Item) *Item {
+	if 2*(l.used+1) > len(l.slots) {
 		l.grow()
 	}
-	p := &l.places[l.at(it.key)]
-	before := p.item
-	if before == nil {
+	p := &l.slots[l.find(it.key)]
+	prev := p.item
+	if prev == nil {
 		l.used++
 	}
-	*p = last{it.key, it}
-	return before
+	*p = slot{it.key, it}
+	return prev
 }
 
-func (l *lasts) grow() {
-	old := l.places
-	l.places = make([]last, max(64, 2*len(old)))
+func (l *lastByKey) grow() {
+	old := l.slots
+	l.slots = make([]slot, max(64, 2*len(old)))
 	for _, p := range old {
 		if p.item != nil {
-			l.places[l.at(p.key)] = p
+			l.slots[l.find(p.key)] = p
 		}
 	}
 }
 
-// remove takes a key out whose last record is it.
-func (l *lasts) remove(it *Item) {
-	mask := len(l.places) - 1
-	gap := l.at(it.key)
-	if l.places[gap].item != it {
+// remove deletes an item's key if the item is the last one for that key.
+func (l *lastByKey) remove(it *Item) {
+	mask := len(l.slots) - 1
+	gap := l.find(it.key)
+	if l.slots[gap].item != it {
 		return
 	}
 	l.used--
-	for i := (gap + 1) & mask; l.places[i].item != nil; i = (i + 1) & mask {
-		home := int(l.places[i].key) & mask
-		if (i-home)&mask >= (i-gap)&mask { // a search for it would end at the gap
-			l.places[gap] = l.places[i]
+	for i := (gap + 1) & mask; l.slots[i].item != nil; i = (i + 1) & mask {
+		home := int(l.slots[i].key) & mask
+		if (i-home)&mask >= (i-gap)&mask { // a search for this entry would stop at the gap
+			l.slots[gap] = l.slots[i]
 			gap = i
 		}
 	}
-	l.places[gap] = last{}
+	l.slots[gap] = slot{}
 }

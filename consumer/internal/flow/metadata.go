@@ -6,53 +6,54 @@ import (
 	"strings"
 )
 
-// span is offsets that are done while an earlier one is not. They stand in the metadata of the committed offset, so
-// whoever reads the partition next passes over them.
+// span is a half-open range of offsets. The commit metadata lists the spans that are done while an earlier offset is
+// not, so that the partition's next owner skips them.
 type span struct{ from, to int64 }
 
-// metadata is what a commit says beside its offset.
+// metadata is the state that is committed along with an offset.
 //
-// The text is a mark and, in base64, pairs of varints: how many offsets are still to do, and how many after them are done.
-// Version 21819a6 knows only these spans, and ignores all of a text that has anything else, so it would handle finished
-// records again. The rest is therefore written as empty spans far beyond the end of the partition, which have no effect
-// there: one of about extensionGap, and then one for every chunkBits bits.
+// The text is a prefix followed by base64-encoded pairs of varints: the number of unfinished offsets, and the number
+// of finished offsets after them. Version 21819a6 understands only these spans. It ignores the whole text if it
+// contains anything else, and would then handle finished records again. The other fields are therefore encoded as
+// empty spans far beyond the end of the partition, which have no effect in that version: one at a distance of about
+// extensionGap, and then one for every chunkBits bits.
 type metadata struct {
 	spans    []span
 	failures []failure
-	unproven int // dead letters in a row without evidence
-	halved   int // how often the room for failures is halved
+	unproven int // consecutive dead letters without evidence
+	halvings int // how many times the space for failures is halved
 }
 
 const (
-	// mark begins metadata that has spans.
-	mark = "weir:"
-	// newMark begins metadata that has none. Version 21819a6 ignores it.
-	newMark = "weir2:"
-	// mostSpans keeps the metadata below the 4 KiB that brokers allow.
-	mostSpans = 300
+	// spansPrefix starts metadata that has spans.
+	spansPrefix = "weir:"
+	// noSpansPrefix starts metadata that has no spans. Version 21819a6 ignores it.
+	noSpansPrefix = "weir2:"
+	// maxSpans keeps the metadata below the brokers' default limit of 4 KiB.
+	maxSpans = 300
 	// maxRaw is how many bytes fit into 4 KiB as base64, with some slack.
 	maxRaw = 3000
 
 	extensionGap = 1 << 39
 	chunkBits    = 40
-	chunkSize    = 7 // bytes of an empty span, at most
-	// maxSharedChunks leaves version 21819a6, which counts chunks as spans and keeps them, room for spans of its own.
+	chunkSize    = 7 // maximum size of an empty span in bytes
+	// maxSharedChunks leaves space for the spans of version 21819a6, which counts chunks as spans and preserves them.
 	maxSharedChunks = 250
-	// maxHalved leaves no chunk.
-	maxHalved = 9
+	// maxHalvings is the number of halvings after which no chunk is left.
+	maxHalvings = 9
 )
 
-// ShrinkMetadata halves the room for failures in commits, for brokers that allow less than 4 KiB. It reports false if there
-// was none left.
+// ShrinkMetadata halves the space for failures in commits, for brokers that allow less than 4 KiB. It reports false if
+// no space was left.
 func (f *Flow) ShrinkMetadata() bool {
-	if f.halved == maxHalved {
+	if f.halvings == maxHalvings {
 		return false
 	}
-	f.halved++
+	f.halvings++
 	return true
 }
 
-// encode returns the text for a commit of the offset next. It may change m.failures.
+// encode returns the metadata text for a commit of offset next. It may modify m.failures.
 func (m metadata) encode(next int64) string {
 	var raw []byte
 	put := func(open, done uint64) { raw = binary.AppendUvarint(binary.AppendUvarint(raw, open), done) }
@@ -60,17 +61,17 @@ func (m metadata) encode(next int64) string {
 		put(uint64(s.from-next), uint64(s.to-s.from))
 		next = s.to
 	}
-	prefix, chunks := newMark, (maxRaw-len(raw))/chunkSize-1
+	prefix, chunks := noSpansPrefix, (maxRaw-len(raw))/chunkSize-1
 	if len(m.spans) > 0 {
-		prefix, chunks = mark, min(chunks, maxSharedChunks)
+		prefix, chunks = spansPrefix, min(chunks, maxSharedChunks)
 	}
 	if len(m.failures) > 0 || m.unproven > 0 {
-		r := bitReader{rest: encodeFailures(m.unproven, m.failures, (chunks>>m.halved)*chunkBits)}
+		r := bitReader{rest: encodeFailures(m.unproven, m.failures, (chunks>>m.halvings)*chunkBits)}
 		if len(r.rest) > 0 {
 			put(extensionGap, 0)
 		}
 		for len(r.rest) > 0 {
-			put(r.get(chunkBits)+1, 0) // 21819a6 would merge spans that touch
+			put(r.get(chunkBits)+1, 0) // 21819a6 would merge adjacent spans
 		}
 	}
 	if len(raw) == 0 {
@@ -79,11 +80,11 @@ func (m metadata) encode(next int64) string {
 	return prefix + base64.RawStdEncoding.EncodeToString(raw)
 }
 
-// decode reads the text of a commit of the offset next. The metadata of other programs is empty.
+// decode parses the metadata text of a commit of offset next. Text written by other programs yields empty metadata.
 func decode(next int64, text string) (m metadata) {
 	prefix, text, _ := strings.Cut(text, ":")
 	raw, err := base64.RawStdEncoding.DecodeString(text)
-	if prefix += ":"; prefix != mark && prefix != newMark || err != nil {
+	if prefix += ":"; prefix != spansPrefix && prefix != noSpansPrefix || err != nil {
 		return metadata{}
 	}
 	var extension bitString
@@ -97,7 +98,7 @@ func decode(next int64, text string) (m metadata) {
 		switch {
 		case extended:
 			extension.put(open-1, chunkBits)
-		case done == 0 && open >= extensionGap/2: // the gap shrinks while 21819a6 has the partition
+		case done == 0 && open >= extensionGap/2: // the gap shrinks while 21819a6 owns the partition
 			extended = true
 		default:
 			s := span{next + int64(open), next + int64(open) + int64(done)}
@@ -108,14 +109,14 @@ func decode(next int64, text string) (m metadata) {
 	return m
 }
 
-// skips reports whether an offset that is read was done before the partition came.
-func (p *Part) skips(offset int64) bool {
-	for len(p.before) > 0 && offset >= p.before[0].to {
-		p.before = p.before[1:]
+// skips reports whether a previous owner already finished a fetched offset. Offsets must be passed in order.
+func (p *PartitionState) skips(offset int64) bool {
+	for len(p.skipSpans) > 0 && offset >= p.skipSpans[0].to {
+		p.skipSpans = p.skipSpans[1:]
 	}
-	if len(p.before) == 0 || offset < p.before[0].from {
+	if len(p.skipSpans) == 0 || offset < p.skipSpans[0].from {
 		return false
 	}
-	p.before[0].from = offset + 1
+	p.skipSpans[0].from = offset + 1
 	return true
 }

@@ -33,7 +33,7 @@ func releasedDecode(next int64, metadata string) (spans []span) {
 	return spans
 }
 
-// releasedEncode is how it writes them.
+// releasedEncode is how version 21819a6 writes metadata.
 func releasedEncode(next int64, spans []span) string {
 	var raw []byte
 	for _, s := range spans {
@@ -45,13 +45,13 @@ func releasedEncode(next int64, spans []span) string {
 
 func TestReleasedMetadataIsRead(t *testing.T) {
 	t.Parallel()
-	want := metadata{spans: []span{{5, 5}, {6, 9}, {10, 300}}} // it writes an empty span when it has just read the end of one
+	want := metadata{spans: []span{{5, 5}, {6, 9}, {10, 300}}} // that version writes an empty span when it has just read the end of one
 	if got := decode(5, "weir:AAABAwGiAg"); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
-// randomMetadata has up to n failed records from next on, and finished ones between them.
+// randomMetadata returns metadata with up to n failed records starting at next, and finished records between them.
 func randomMetadata(r *rand.Rand, next int64, n int) (m metadata) {
 	percent, jitter, attempts := []int{100, 30, 2}[r.IntN(3)], int64(1)<<r.IntN(30), 1+r.IntN(3)
 	m.unproven = r.IntN(MaxUnproven + 1)
@@ -64,7 +64,7 @@ func randomMetadata(r *rand.Rand, next int64, n int) (m metadata) {
 			})
 		case last >= 0 && m.spans[last].to == offset:
 			m.spans[last].to++
-		case len(m.spans) < mostSpans:
+		case len(m.spans) < maxSpans:
 			m.spans = append(m.spans, span{offset, offset + 1})
 		}
 	}
@@ -98,10 +98,10 @@ func TestMetadataFitsAndErrsOnTheSafeSide(t *testing.T) {
 
 		released := releasedDecode(next, text)
 		finished := slices.DeleteFunc(slices.Clone(released), func(s span) bool { return s.from == s.to })
-		if !slices.Equal(finished, want.spans) || len(released)-len(finished) >= mostSpans {
+		if !slices.Equal(finished, want.spans) || len(released)-len(finished) >= maxSpans {
 			t.Fatalf("seed %d: 21819a6 reads %d spans, of which %d are finished; want %d", seed, len(released), len(finished), len(want.spans))
 		}
-		if len(finished) > 0 { // it passes the first span, commits, and gives the partition back
+		if len(finished) > 0 { // the old version passes the first span, commits, and loses the partition
 			back := decode(released[0].to, releasedEncode(released[0].to, released[1:]))
 			if !slices.Equal(back.spans, want.spans[1:]) || !slices.Equal(back.failures, got.failures) {
 				t.Fatalf("seed %d: a commit of 21819a6 changes the metadata", seed)
@@ -123,13 +123,13 @@ func TestDamagedFailuresAreIgnored(t *testing.T) {
 	}
 }
 
-// A finished record that the commit had no room for is handled again. The failed one behind it keeps both its wait and its place.
-func TestInheritedWaitBehindARecordOfItsKey(t *testing.T) {
+// A finished record that did not fit in the commit is handled again. The failed record after it keeps its backoff and its order.
+func TestInheritedBackoffKeepsKeyOrder(t *testing.T) {
 	t.Parallel()
 	for _, dueFirst := range []bool{false, true} {
-		f, due := New(Options{Order: PerPartition, Records: 100, Bytes: 1 << 20}), time.UnixMilli(5000)
-		p := f.Assign(Place{}, nil)
-		f.Begin(Place{}, 0, metadata{failures: []failure{{span: span{1, 2}, attempts: 2, due: 5000}}}.encode(0))
+		f, due := New(Options{Order: PerPartition, MaxRecords: 100, MaxBytes: 1 << 20}), time.UnixMilli(5000)
+		p := f.Assign(TopicPartition{}, nil)
+		f.Restore(TopicPartition{}, 0, metadata{failures: []failure{{span: span{1, 2}, attempts: 2, due: 5000}}}.encode(0))
 		f.Add(p, keyless(0, 3))
 		first := f.Take(nil, 10)
 		if dueFirst {
@@ -138,34 +138,34 @@ func TestInheritedWaitBehindARecordOfItsKey(t *testing.T) {
 			f.Finish(first)
 		}
 		if early := f.Take(nil, 10); len(first) != 1 || len(early) != 0 {
-			t.Fatalf("%d records begin, and then %d", len(first), len(early))
+			t.Fatalf("%d records start, and then %d", len(first), len(early))
 		}
 		if dueFirst {
 			f.Finish(first)
 		} else {
 			f.Wake(due)
 		}
-		if rest := f.Take(nil, 10); len(rest) != 2 || rest[0].Past.Failures != 2 || rest[1].Past != nil {
-			t.Errorf("then %v begin", rest)
+		if rest := f.Take(nil, 10); len(rest) != 2 || rest[0].History.Failures != 2 || rest[1].History != nil {
+			t.Errorf("the remaining records are %v", rest)
 		}
 	}
 }
 
 func TestSuccessesWriteNoMetadata(t *testing.T) {
 	t.Parallel()
-	f, now := New(Options{Records: 100, Bytes: 1 << 20, Retries: []time.Duration{0}}), time.UnixMilli(1e12)
-	f.Add(f.Assign(Place{}, nil), keyless(0, 1))
+	f, now := New(Options{MaxRecords: 100, MaxBytes: 1 << 20, Retries: []time.Duration{0}}), time.UnixMilli(1e12)
+	f.Add(f.Assign(TopicPartition{}, nil), keyless(0, 1))
 	it := f.Take(nil, 1)[0]
-	f.Fail(it, Attempt{Began: f.Advance(now)}, now)
+	f.Fail(it, Attempt{Started: f.Advance(now)}, now)
 	f.Wait(it, now)
-	f.Committed(f.Progress(&Load{}))
-	if again := f.Progress(&Load{}); len(again) > 0 {
+	f.Committed(f.Progress(&TxnBatch{}))
+	if again := f.Progress(&TxnBatch{}); len(again) > 0 {
 		t.Errorf("a record that waits is committed again: %v", again)
 	}
 	f.Wake(now)
 	f.Finish(f.Take(nil, 1))
 	f.Succeeded(f.Advance(now))
-	if commits := f.Progress(&Load{}); len(commits) != 1 || commits[0].Metadata != "" {
+	if commits := f.Progress(&TxnBatch{}); len(commits) != 1 || commits[0].Metadata != "" {
 		t.Errorf("the commit after a success is %v", commits)
 	}
 }

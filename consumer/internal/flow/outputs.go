@@ -1,57 +1,58 @@
 package flow
 
-// What records lead to takes memory until it has arrived, and with Hold until it is committed. A small record may
-// lead to much, so it is not enough then that no more is read: no more may begin. Those before one that began go on,
-// as outputs may wait for them.
+// Outputs use memory until they are delivered or, in transactional mode, committed. A small record can produce large
+// outputs, so pausing the fetch is not enough: handlers must stop starting too. Records before the highest started
+// offset can still start, because pending outputs may be waiting for them.
 
-// scarce reports whether outputs take as much as is still free. As with records, one partition that is stuck leaves room
-// for the others. A few have room in any case: else a memory full of records would let one go at a time.
-func (f *Flow) scarce(outputs int) bool {
-	return outputs > 0 && outputs >= f.o.Bytes-f.bytes && f.outputs >= f.o.Bytes/8
+// outputsFull reports whether the given output bytes have reached the free memory. As with records, this makes a stuck
+// partition leave memory for the others. Outputs may always use an eighth of the limit; otherwise, with the memory
+// full of records, only one record could run at a time.
+func (f *Flow) outputsFull(outputs int) bool {
+	return outputs > 0 && outputs >= f.o.MaxBytes-f.bytes && f.outputBytes >= f.o.MaxBytes/8
 }
 
-// stop notes that a partition waits for room. It has outputs then, and goes on when some of them are gone.
-func (f *Flow) stop(p *Part) {
-	if !p.stopped {
-		p.stopped = true
-		f.stopped++
+// stall marks a partition as waiting for memory. It has pending outputs, and resumes when some of them are released.
+func (f *Flow) stall(p *PartitionState) {
+	if !p.stalled {
+		p.stalled = true
+		f.stalled++
 	}
 }
 
-func (f *Flow) goOn(p *Part) {
-	p.stopped = false
-	f.stopped--
-	if p.more() {
-		f.turns.push(p)
+func (f *Flow) unstall(p *PartitionState) {
+	p.stalled = false
+	f.stalled--
+	if p.hasWork() {
+		f.runnable.push(p)
 	}
 }
 
-// Stopped reports whether records wait for room: with Hold, for a commit.
-func (f *Flow) Stopped() bool { return f.stopped > 0 }
+// Stalled reports whether records are waiting for memory for outputs. In transactional mode, a commit frees it.
+func (f *Flow) Stalled() bool { return f.stalled > 0 }
 
-// weigh counts what a record leads to.
-func (f *Flow) weigh(it *Item) {
-	if it.Past == nil {
+// addOutputs adds the outputs of a record to the memory use.
+func (f *Flow) addOutputs(it *Item) {
+	if it.History == nil {
 		return
 	}
 	size := 0
-	for _, r := range it.Past.Results {
+	for _, r := range it.History.Outputs {
 		size += sizeOf(r)
 	}
-	f.put(it, size)
+	f.setOutputBytes(it, size)
 }
 
-// lighten counts it no more.
-func (f *Flow) lighten(it *Item) {
-	if it.Past != nil {
-		f.put(it, 0)
+// removeOutputs subtracts the outputs of a record from the memory use.
+func (f *Flow) removeOutputs(it *Item) {
+	if it.History != nil {
+		f.setOutputBytes(it, 0)
 	}
 }
 
-func (f *Flow) put(it *Item, size int) {
-	more := size - it.Past.size
-	it.Past.size = size
-	it.part.outputs += more
-	f.outputs += more
-	f.count(it.part, 0, more)
+func (f *Flow) setOutputBytes(it *Item, size int) {
+	delta := size - it.History.size
+	it.History.size = size
+	it.partition.outputBytes += delta
+	f.outputBytes += delta
+	f.addUsage(it.partition, 0, delta)
 }

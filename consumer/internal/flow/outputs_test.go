@@ -6,88 +6,88 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestLargeOutputs: small records that lead to much stop when the memory is full, go on with each commit, and are
-// all done in the end. No commit has more than it may.
+// Small records with large outputs stall when the memory is full, resume after each commit, and all finish eventually.
+// No commit exceeds its size limit.
 func TestLargeOutputs(t *testing.T) {
-	const n, output, room = 2000, 6000, 1 << 20
-	f := New(Options{Records: n, Bytes: room, Hold: true})
-	p := f.Assign(Place{}, nil)
+	const n, output, maxBytes = 2000, 6000, 1 << 20
+	f := New(Options{MaxRecords: n, MaxBytes: maxBytes, Transactional: true})
+	p := f.Assign(TopicPartition{}, nil)
 	f.Add(p, keyless(0, n))
 	handled, commits := 0, 0
 	for p.next < n {
 		for items := f.Take(nil, 64); len(items) > 0; items = f.Take(nil, 64) {
 			for _, it := range items {
-				it.Past = &Past{Results: []*kgo.Record{{Value: make([]byte, output)}}}
+				it.History = &History{Outputs: []*kgo.Record{{Value: make([]byte, output)}}}
 			}
 			f.Finish(items)
 			handled += len(items)
 		}
-		if f.bytes > room+64*(output+overhead) {
+		if f.bytes > maxBytes+64*(output+overhead) {
 			t.Fatalf("%d bytes are in memory", f.bytes)
 		}
-		if handled < n && !f.Stopped() {
-			t.Fatalf("nobody hears that records wait for room, after %d", handled)
+		if handled < n && !f.Stalled() {
+			t.Fatalf("no stall is reported after %d records", handled)
 		}
-		load := Load{Records: n, Bytes: room / 4}
-		f.Committed(f.Progress(&load))
-		if size := len(load.Items) * output; size == 0 || size > room/4+output {
+		batch := TxnBatch{MaxRecords: n, BytesLeft: maxBytes / 4}
+		f.Committed(f.Progress(&batch))
+		if size := len(batch.Items) * output; size == 0 || size > maxBytes/4+output {
 			t.Fatalf("a commit has %d bytes", size)
 		}
 		commits++
 	}
-	if f.records != 0 || f.bytes != 0 || f.outputs != 0 || commits < n*output/(room/4) {
-		t.Errorf("%d records of %d bytes, and %d of outputs, are left after %d commits", f.records, f.bytes, f.outputs, commits)
+	if f.records != 0 || f.bytes != 0 || f.outputBytes != 0 || commits < n*output/(maxBytes/4) {
+		t.Errorf("%d records of %d bytes, and %d of outputs, are left after %d commits", f.records, f.bytes, f.outputBytes, commits)
 	}
 }
 
-// TestGapWithoutRoom: a record that comes back while the memory is full of what is behind it is handled all the same.
-func TestGapWithoutRoom(t *testing.T) {
-	f := New(Options{Order: Unordered, Records: 100, Bytes: 100 * overhead, Hold: true})
-	p := f.Assign(Place{}, nil)
+// A returned record is still handled when the outputs of later records fill the memory.
+func TestReturnedRecordRunsWhenMemoryIsFull(t *testing.T) {
+	f := New(Options{Order: Unordered, MaxRecords: 100, MaxBytes: 100 * overhead, Transactional: true})
+	p := f.Assign(TopicPartition{}, nil)
 	f.Add(p, keyless(0, 10))
 	items := f.Take(nil, 2)
-	items[1].Past = &Past{Results: []*kgo.Record{{Value: make([]byte, 200*overhead)}}}
+	items[1].History = &History{Outputs: []*kgo.Record{{Value: make([]byte, 200*overhead)}}}
 	f.Finish(items[1:])
 	if more := f.Take(nil, 10); len(more) > 0 {
-		t.Fatalf("%d more begin", len(more))
+		t.Fatalf("%d more start", len(more))
 	}
 	f.Return(items[:1])
 	again := f.Take(nil, 10)
 	if len(again) != 1 || again[0].Offset != 0 {
-		t.Fatalf("%d records begin, want the one that came back", len(again))
+		t.Fatalf("%d records start, want only the returned one", len(again))
 	}
 	f.Finish(again)
-	f.Committed(f.Progress(&Load{Records: 10, Bytes: 1}))
+	f.Committed(f.Progress(&TxnBatch{MaxRecords: 10, BytesLeft: 1}))
 	if rest := f.Take(nil, 10); len(rest) != 8 || p.next != 2 {
-		t.Errorf("%d records begin behind %d", len(rest), p.next)
+		t.Errorf("%d records start after offset %d", len(rest), p.next)
 	}
 }
 
-// TestOutputsOfAStuckPartition: outputs that do not arrive stop their partition, and leave room for another.
+// Undelivered outputs stall their own partition and leave memory for another.
 func TestOutputsOfAStuckPartition(t *testing.T) {
-	const room = 100 * overhead
-	f := New(Options{Records: 1000, Bytes: room})
-	stuck, other := f.Assign(Place{Partition: 0}, nil), f.Assign(Place{Partition: 1}, nil)
-	handle := func(p *Part, settled bool) (n int) {
+	const maxBytes = 100 * overhead
+	f := New(Options{MaxRecords: 1000, MaxBytes: maxBytes})
+	stuck, other := f.Assign(TopicPartition{Partition: 0}, nil), f.Assign(TopicPartition{Partition: 1}, nil)
+	handle := func(p *PartitionState, delivered bool) (n int) {
 		f.Add(p, keyless(0, 20))
 		for items := f.Take(nil, 1); len(items) > 0; items = f.Take(nil, 1) {
-			items[0].Past = &Past{Results: []*kgo.Record{{Value: make([]byte, 10*overhead)}}}
+			items[0].History = &History{Outputs: []*kgo.Record{{Value: make([]byte, 10*overhead)}}}
 			f.Sent(items[0])
-			if settled {
-				f.Settle(items[0])
+			if delivered {
+				f.Delivered(items[0])
 			}
 			n++
 		}
 		return n
 	}
-	if n := handle(stuck, false); n < 2 || n > 5 || f.bytes > room {
-		t.Errorf("%d records of the stuck partition begin, and take %d of %d bytes", n, f.bytes, room)
+	if n := handle(stuck, false); n < 2 || n > 5 || f.bytes > maxBytes {
+		t.Errorf("%d records of the stuck partition start, and take %d of %d bytes", n, f.bytes, maxBytes)
 	}
 	if n := handle(other, true); n != 20 {
-		t.Errorf("%d records of the other one begin", n)
+		t.Errorf("%d records of the other partition start", n)
 	}
 	f.Drop(stuck)
-	if f.Stopped() || f.outputs != 0 {
-		t.Errorf("%d partitions wait for %d bytes of outputs", f.stopped, f.outputs)
+	if f.Stalled() || f.outputBytes != 0 {
+		t.Errorf("%d partitions wait for %d bytes of outputs", f.stalled, f.outputBytes)
 	}
 }

@@ -2,101 +2,101 @@ package flow
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
-// Place names a partition.
-type Place struct {
+// TopicPartition identifies a partition.
+type TopicPartition struct {
 	Topic     string
 	Partition int32
 }
 
-// Part is a partition that the consumer has, and its records from the first that is not done: the window,
-// and behind it those that are unseen.
-type Part struct {
-	Place
+// PartitionState is an assigned partition and its records, starting at the first that is not done. The window holds
+// the records that have been examined, and fetched holds the later ones.
+type PartitionState struct {
+	TopicPartition
 	Owner any
 
-	unseen unseen
-	window window
-	lasts  lasts
-	ready  queue
-	turn   *Part // the partition behind this one in the turns
-	queued bool  // it is in the turns
+	fetched      fetchBuffer
+	window       window
+	lastByKey    lastByKey
+	ready        queue
+	nextRunnable *PartitionState // next in Flow.runnable
+	queued       bool            // the partition is in Flow.runnable
 
 	records, bytes int
-	outputs        int  // of the bytes
-	stopped        bool // it has more to take once there is room for outputs
+	outputBytes    int  // the part of bytes that outputs use
+	stalled        bool // waiting for memory for outputs
 	taken, sent    int
-	open           int     // in the window and not handled
-	alone          []*Item // what a worker took when nothing else was open; not linked by key
+	unhandled      int     // number of unhandled records in the window
+	exclusive      []*Item // the batch of a worker that has the partition to itself; not linked by key
 
-	failing, suspended int       // records with these flags
-	inherited          []failure // from the previous owner, as far as they are not read
-	began              Tick      // when the partition came
+	failing, suspended int       // number of items with the failed and suspended flags
+	inherited          []failure // the previous owner's failures that have not been read yet
+	restoredAt         Tick      // when the committed state was restored
 
-	next      int64  // offset up to which all is done; -1 is unknown
-	read      int64  // offset after the last record that was read
-	stale     int    // how many of the first records were read before the partition was rewound
-	committed int64  // what was committed last
-	metadata  string // with it
-	before    []span // what was done before the partition came, as far as it is not read
-	gaps      bool   // what was committed last tells what is done behind next
-	end       int64  // of the partition, as far as is known; -1 is unknown
-	top       int64  // highest offset that was taken
-	until     int64  // highest offset that may be taken
+	next       int64  // all earlier offsets are done; -1 if unknown
+	read       int64  // offset after the last fetched record
+	stale      int    // number of leading records that were fetched before a rewind
+	committed  int64  // last committed offset
+	metadata   string // last committed metadata
+	skipSpans  []span // spans that a previous owner finished and that have not been read yet
+	hasSpans   bool   // the last commit lists finished spans after its offset
+	end        int64  // last known end offset; -1 if unknown
+	maxTaken   int64  // highest offset that was taken
+	maxAllowed int64  // highest offset that may be taken
 
 	paused               bool
-	lowRecords, lowBytes int // where it is resumed
-	gone                 bool
+	lowRecords, lowBytes int // the thresholds at which fetching resumes
+	dropped              bool
 }
 
-// rewind forgets what is known about offsets, as other records may have them now. Those in memory are still handled, but
-// they are no longer progress.
-func (p *Part) rewind(offset int64) {
-	p.next, p.end, p.before, p.inherited = offset, -1, nil, nil
-	p.stale = p.unseen.len()
+// rewind discards all offset state, because the offsets may now belong to different records. Records already in memory
+// are still handled, but they no longer advance the position.
+func (p *PartitionState) rewind(offset int64) {
+	p.next, p.end, p.skipSpans, p.inherited = offset, -1, nil, nil
+	p.stale = p.fetched.len()
 	p.window.each(func(*Item) bool {
 		p.stale++
 		return true
 	})
 }
 
-// Item is one record on its way.
+// Item tracks one record from fetch to commit.
 type Item struct {
-	Record *kgo.Record // as the handler gets it; nil once the record is done
-	Past   *Past       // nil while there is nothing to tell
-	Offset int64       // where it was read
+	Record  *kgo.Record // as passed to the handler; nil once released
+	History *History    // nil until the record fails or has outputs
+	Offset  int64       // offset in the fetched partition
 
-	part    *Part
-	after   *Item // the next one of its key
-	next    *Item // in the queue of what is ready
-	key     uint64
-	size    int32
-	state   state
-	follows bool // one of its key that is not handled yet
+	partition      *PartitionState
+	successor      *Item // next record with the same key
+	next           *Item // next in the ready queue
+	key            uint64
+	size           int32
+	state          state
+	hasPredecessor bool // an earlier record with the same key is still unhandled
 
-	failed    bool // it has waited here after a failure; the commits describe it by its Past
-	suspended bool // it has used its attempts, and waits for the end of an outage
+	failed    bool // it has waited in memory after a failure, so commits include its History
+	suspended bool // it has exhausted its attempts and waits for an outage to end
 }
 
-// Part returns the partition of an item.
-func (it *Item) Part() *Part { return it.part }
+// Partition returns the item's partition.
+func (it *Item) Partition() *PartitionState { return it.partition }
 
-// Gone reports whether the partition belongs to the consumer no more.
-func (p *Part) Gone() bool { return p.gone }
+// Dropped reports whether the partition is no longer assigned to this consumer.
+func (p *PartitionState) Dropped() bool { return p.dropped }
 
 type state int8
 
 const (
-	blocked state = iota // by an earlier record of its key, or nothing more of its partition begins
-	ready                // for a worker
-	picked               // for the worker that is about to take it
-	taken                // by a worker
-	sent                 // handled, and what it leads to is on its way
-	waiting              // for another try
-	done                 // with Hold it is not committed
-	passed               // nothing of it is left to do
+	blocked  state = iota // by an earlier record with its key, or because the partition is closed
+	ready                 // available to workers
+	picked                // in the batch that Take is building
+	taken                 // held by a worker
+	sent                  // handled, with outputs in flight
+	waiting               // waiting for a retry
+	done                  // finished but, in transactional mode, not yet committed
+	released              // finished and freed
 )
 
-// queue holds what is ready in a partition.
+// queue is a linked list of a partition's ready items.
 type queue struct{ head, tail *Item }
 
 func (q *queue) push(it *Item) {
@@ -115,73 +115,75 @@ func (q *queue) unshift(it *Item) {
 	q.head = it
 }
 
-// pop removes the first one up to an offset, nil for none.
+// pop removes and returns the first item whose offset is at most last, or nil.
 func (q *queue) pop(last int64) *Item {
-	var before *Item
+	var prev *Item
 	it := q.head
 	for it != nil && it.Offset > last {
-		before, it = it, it.next
+		prev, it = it, it.next
 	}
 	switch {
 	case it == nil:
 		return nil
-	case before == nil:
+	case prev == nil:
 		q.head = it.next
 	default:
-		before.next = it.next
+		prev.next = it.next
 	}
 	if q.tail == it {
-		q.tail = before
+		q.tail = prev
 	}
 	it.next = nil
 	return it
 }
 
-// turns are the partitions that may have something to take.
-type turns struct{ head, tail *Part }
+// partitionQueue is a round-robin queue of the partitions that may have records to take.
+type partitionQueue struct{ head, tail *PartitionState }
 
-func (t *turns) push(p *Part) {
+func (t *partitionQueue) push(p *PartitionState) {
 	if p.queued {
 		return
 	}
-	p.queued, p.turn = true, nil
+	p.queued, p.nextRunnable = true, nil
 	if t.head == nil {
 		t.head = p
 	} else {
-		t.tail.turn = p
+		t.tail.nextRunnable = p
 	}
 	t.tail = p
 }
 
-// pop returns the next partition that still may have something, nil for none.
-func (t *turns) pop() *Part {
+// pop returns the next partition that may still have records, or nil.
+func (t *partitionQueue) pop() *PartitionState {
 	for t.head != nil {
 		p := t.head
-		t.head, p.turn, p.queued = p.turn, nil, false
-		if p.more() {
+		t.head, p.nextRunnable, p.queued = p.nextRunnable, nil, false
+		if p.hasWork() {
 			return p
 		}
 	}
 	return nil
 }
 
-// more reports whether there may be something to take.
-func (p *Part) more() bool { return p.ready.head != nil || !p.closed() && len(p.unseen.fetched) > 0 }
+// hasWork reports whether the partition may have records to take.
+func (p *PartitionState) hasWork() bool {
+	return p.ready.head != nil || !p.closed() && len(p.fetched.batches) > 0
+}
 
 // blockSize is how many records are allocated at once.
 const blockSize = 128
 
-// block is a piece of a window. Blocks are used again: a consumer would allocate as much for them as
-// for the records.
+// block is a chunk of a window. Blocks are reused; otherwise a consumer would allocate as much for them as for the
+// records themselves.
 type block struct {
 	items [blockSize]Item
 	next  *block
 }
 
-// window is the records of a partition in the order of their offsets.
+// window holds a partition's items in offset order.
 type window struct {
 	head, tail *block
-	from, to   int // first record in head, and behind the last one in tail
+	from, to   int // index of the first item in head, and one past the last item in tail
 }
 
 func (w *window) append(f *Flow) *Item {
@@ -203,7 +205,7 @@ func (w *window) append(f *Flow) *Item {
 	return &w.tail.items[w.to-1]
 }
 
-// first returns the first record, nil for none.
+// first returns the first item, or nil.
 func (w *window) first() *Item {
 	if w.head == nil || w.head == w.tail && w.from == w.to {
 		return nil
@@ -223,7 +225,7 @@ func (w *window) shift(f *Flow) {
 	b.next, f.free = f.free, b
 }
 
-// each calls visit for records from the first on, until it returns false.
+// each calls visit for each item in order, until visit returns false.
 func (w *window) each(visit func(*Item) bool) {
 	for b, i := w.head, w.from; b != nil; b, i = b.next, 0 {
 		end := blockSize

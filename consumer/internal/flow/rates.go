@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// SetEnd notes where a partition ends.
-func (f *Flow) SetEnd(at Place, end int64) {
-	p := f.parts[at]
+// SetEnd records the end offset of a partition.
+func (f *Flow) SetEnd(at TopicPartition, end int64) {
+	p := f.partitions[at]
 	if p == nil || end <= p.end {
 		return
 	}
@@ -17,9 +17,9 @@ func (f *Flow) SetEnd(at Place, end int64) {
 	p.end = end
 }
 
-// Moved returns how many records have been written to the partitions since they were assigned, as far as is known, and how
+// Totals returns how many records are known to have been produced to the partitions since they were assigned, and how
 // many were handled.
-func (f *Flow) Moved() (arrived, handled int64) { return f.arrived, f.handled }
+func (f *Flow) Totals() (arrived, handled int64) { return f.arrived, f.handled }
 
 // Handled returns how many records were handled.
 func (f *Flow) Handled() int64 { return f.handled }
@@ -27,19 +27,19 @@ func (f *Flow) Handled() int64 { return f.handled }
 // Records returns how many records are in memory.
 func (f *Flow) Records() int { return f.records }
 
-// Parts returns the partitions that are assigned.
-func (f *Flow) Parts() []*Part {
-	parts := make([]*Part, 0, len(f.parts))
-	for _, p := range f.parts {
-		parts = append(parts, p)
+// Partitions returns the assigned partitions.
+func (f *Flow) Partitions() []*PartitionState {
+	partitions := make([]*PartitionState, 0, len(f.partitions))
+	for _, p := range f.partitions {
+		partitions = append(partitions, p)
 	}
-	return parts
+	return partitions
 }
 
-// Lag returns how much there is to do, in offsets.
+// Lag returns the total lag of the assigned partitions, in offsets.
 func (f *Flow) Lag() int64 {
 	var lag int64
-	for _, p := range f.parts {
+	for _, p := range f.partitions {
 		if p.next >= 0 {
 			lag += max(0, p.end-p.next)
 		}
@@ -47,37 +47,37 @@ func (f *Flow) Lag() int64 {
 	return lag
 }
 
-// Pace is how fast records come and go.
-type Pace struct {
-	Arriving, Handling float64 // records a second, as a mean in which the last half minute counts most
+// Rates tracks how fast records arrive and are handled.
+type Rates struct {
+	Arriving, Handling float64 // records per second, as an exponential moving average over rateWindow
 
 	at               time.Time
 	arrived, handled int64
 }
 
-const memory = 30 * time.Second
+const rateWindow = 30 * time.Second
 
-// Note takes the counts of a time.
-func (p *Pace) Note(now time.Time, arrived, handled int64) {
-	passed := now.Sub(p.at).Seconds()
-	if passed <= 0 {
+// Update adds a sample of the totals.
+func (p *Rates) Update(now time.Time, arrived, handled int64) {
+	elapsed := now.Sub(p.at).Seconds()
+	if elapsed <= 0 {
 		return
 	}
 	if first := p.at.IsZero(); !first {
-		weight := 1 - math.Exp(-passed/memory.Seconds())
+		weight := 1 - math.Exp(-elapsed/rateWindow.Seconds())
 		if p.Arriving == 0 && p.Handling == 0 {
 			weight = 1
 		}
-		p.Arriving += weight * (float64(arrived-p.arrived)/passed - p.Arriving)
-		p.Handling += weight * (float64(handled-p.handled)/passed - p.Handling)
+		p.Arriving += weight * (float64(arrived-p.arrived)/elapsed - p.Arriving)
+		p.Handling += weight * (float64(handled-p.handled)/elapsed - p.Handling)
 	}
 	p.at, p.arrived, p.handled = now, arrived, handled
 }
 
-// CaughtUp returns when a backlog will be gone, and the zero time for never or for none.
-func (p *Pace) CaughtUp(now time.Time, lag int64) time.Time {
+// CaughtUp estimates when the lag will reach zero. It returns the zero time if there is no lag or it is not shrinking.
+func (p *Rates) CaughtUp(now time.Time, lag int64) time.Time {
 	gain := p.Handling - p.Arriving
-	if float64(lag) < p.Handling { // it is what is on its way at any time
+	if float64(lag) < p.Handling { // a lag this small is just the records in flight
 		gain = p.Handling
 	}
 	if lag == 0 || gain <= 0 {

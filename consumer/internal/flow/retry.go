@@ -5,46 +5,46 @@ import (
 	"time"
 )
 
-// Attempt describes a call of the handler that failed.
+// Attempt describes a failed handler call.
 type Attempt struct {
-	Began Tick
-	Dead  bool          // another attempt is useless
-	Asked bool          // the handler chose the wait before the next attempt,
-	After time.Duration // which is this
+	Started    Tick
+	Dead       bool          // the error is not retriable
+	HasBackoff bool          // the handler chose the backoff
+	Backoff    time.Duration // that backoff
 }
 
-// Fail counts a failed attempt and decides about the record. Unless it is a dead letter, the caller passes it to Wait with
-// its Past.Due, or sends it to a delay topic.
+// Fail counts a failed attempt and decides what happens to the record. Unless the decision is DeadLetter, the caller
+// passes the record to Wait with its History.Due, or sends it to a delay topic.
 func (f *Flow) Fail(it *Item, a Attempt, now time.Time) Decision {
-	if it.Past == nil {
-		it.Past = &Past{}
+	if it.History == nil {
+		it.History = &History{}
 	}
-	past, g := it.Past, &f.guard
-	if past.Failures++; past.Failures == 1 {
-		past.FirstFailed, past.First = now, a.Began
+	history, g := it.History, &f.guard
+	if history.Failures++; history.Failures == 1 {
+		history.FirstFailed, history.First = now, a.Started
 	}
-	past.Results = nil
+	history.Outputs = nil
 	decision, wait := Retry, time.Duration(0)
 	switch {
 	case a.Dead:
 		decision = DeadLetter
-	case past.Failures <= len(f.o.Retries):
-		wait = f.o.Retries[past.Failures-1]
+	case history.Failures <= len(f.o.Retries):
+		wait = f.o.Retries[history.Failures-1]
 	default:
-		decision = g.exhausted(past, a.Began)
+		decision = g.exhausted(history, a.Started)
 	}
 	if decision != DeadLetter {
-		g.failure = max(g.failure, a.Began)
+		g.failure = max(g.failure, a.Started)
 	}
-	past.Proven = past.Proven || g.proves(past.First)
+	history.Proven = history.Proven || g.proves(history.First)
 	it.suspend(decision == Suspend)
 	switch {
-	case decision == Suspend && a.After < probeInterval:
-		past.Due = time.Time{}
-	case a.Asked:
-		past.Due = now.Add(a.After)
+	case decision == Suspend && a.Backoff < probeInterval:
+		history.Due = time.Time{}
+	case a.HasBackoff:
+		history.Due = now.Add(a.Backoff)
 	default:
-		past.Due = now.Add(wait)
+		history.Due = now.Add(wait)
 	}
 	return decision
 }
@@ -52,76 +52,76 @@ func (f *Flow) Fail(it *Item, a Attempt, now time.Time) Decision {
 func (it *Item) suspend(suspended bool) {
 	switch {
 	case suspended && !it.suspended:
-		it.part.suspended++
+		it.partition.suspended++
 	case !suspended && it.suspended:
-		it.part.suspended--
+		it.partition.suspended--
 	}
 	it.suspended = suspended
 }
 
 // Failing returns how many records in memory have failed and are not done, and how many of them are suspended.
 func (f *Flow) Failing() (failing, suspended int) {
-	for _, p := range f.parts {
+	for _, p := range f.partitions {
 		failing += p.failing
 		suspended += p.suspended
 	}
 	return failing, suspended
 }
 
-// Wait postpones a record that failed until a time. Later records of its key wait too, unless it was
-// handled before. A suspended record without a time waits for evidence, or for its turn as a probe.
+// Wait postpones a failed record until due. Later records with its key wait too, unless it had already been handled.
+// A suspended record with a zero due time waits for evidence, or for its turn as a probe.
 func (f *Flow) Wait(it *Item, due time.Time) {
-	f.share(it.part)
+	f.endExclusive(it.partition)
 	switch it.state {
 	case taken:
-		it.part.taken--
+		it.partition.taken--
 	case sent:
-		it.part.sent--
-		it.part.open++
-	case done: // with Hold, and what it leads to was refused
-		it.part.open++
-	case blocked, ready, picked, waiting, passed:
+		it.partition.sent--
+		it.partition.unhandled++
+	case done: // transactional mode, and its outputs were rejected
+		it.partition.unhandled++
+	case blocked, ready, picked, waiting, released:
 	}
 	it.state = waiting
-	if it.part.gone {
+	if it.partition.dropped {
 		return
 	}
-	if !it.failed && it.Past != nil && it.Past.Failures > 0 {
+	if !it.failed && it.History != nil && it.History.Failures > 0 {
 		it.failed = true
-		it.part.failing++
+		it.partition.failing++
 	}
-	f.lighten(it)
-	f.eased(it.part)
+	f.removeOutputs(it)
+	f.checkResume(it.partition)
 	if !it.suspended || !due.IsZero() {
-		f.waits.push(wait{due, it})
+		f.retries.push(retryEntry{due, it})
 		return
 	}
 	f.probes.items = append(f.probes.items, it)
-	if f.guard.proves(it.Past.First) { // the evidence came after Fail
+	if f.guard.proves(it.History.First) { // the evidence arrived after Fail
 		f.probes.checked = 0
 	}
 }
 
-// Wake makes records ready whose time has come.
+// Wake makes the records that are due ready.
 func (f *Flow) Wake(now time.Time) {
-	for len(f.waits) > 0 && !f.waits[0].due.After(now) {
-		f.wake(f.waits.pop())
+	for len(f.retries) > 0 && !f.retries[0].due.After(now) {
+		f.wake(f.retries.pop())
 	}
 	f.probe(now)
 }
 
 func (f *Flow) wake(it *Item) {
-	if it.part.gone {
+	if it.partition.dropped {
 		return
 	}
-	if it.failed && f.guard.proves(it.Past.First) {
-		it.Past.Proven = true
+	if it.failed && f.guard.proves(it.History.First) {
+		it.History.Proven = true
 	}
-	if it.follows { // it was restored behind a record of its key that is handled again
+	if it.hasPredecessor { // it was restored after a record with its key that is being handled again
 		it.state = blocked
 		return
 	}
-	f.push(it)
+	f.markReady(it)
 }
 
 const (
@@ -131,14 +131,14 @@ const (
 	probeRounds = 60
 )
 
-// probes are the suspended records. They are retried in turn, because no new record may come to show that an outage is over.
+// probes holds the suspended records. They are retried in turn, because no new record may arrive to show that an outage is over.
 type probes struct {
 	items   []*Item
 	checked Tick      // the success for which they were last checked
-	next    time.Time // of the next round
+	next    time.Time // time of the next round
 }
 
-// probe retries all suspended records for which there is evidence now, and some of the others.
+// probe retries all suspended records that are now proven bad, and some of the others.
 func (f *Flow) probe(now time.Time) {
 	p := &f.probes
 	if len(p.items) == 0 {
@@ -148,7 +148,7 @@ func (f *Flow) probe(now time.Time) {
 	if p.checked != f.guard.success {
 		p.checked = f.guard.success
 		p.items = slices.DeleteFunc(p.items, func(it *Item) bool {
-			proven := f.guard.proves(it.Past.First)
+			proven := f.guard.proves(it.History.First)
 			if proven {
 				f.wake(it)
 			}

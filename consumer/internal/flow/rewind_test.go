@@ -5,17 +5,20 @@ import (
 	"time"
 )
 
-// A partition loses records that are in memory. They are still handled, and no commit takes their offsets for those of the new ones.
+// The log is truncated while its records are in memory. They are still handled, and no commit confuses their offsets
+// with those of the new records.
 func TestRewindWithRecordsInMemory(t *testing.T) {
 	t.Parallel()
-	for _, hold := range []bool{false, true} {
-		f, now := New(Options{Order: Unordered, Records: 100, Bytes: 1 << 20, Hold: hold, Retries: []time.Duration{time.Second}}), time.UnixMilli(1e12)
-		p := f.Assign(Place{}, nil)
+	for _, transactional := range []bool{false, true} {
+		f, now := New(Options{
+			Order: Unordered, MaxRecords: 100, MaxBytes: 1 << 20, Transactional: transactional, Retries: []time.Duration{time.Second},
+		}), time.UnixMilli(1e12)
+		p := f.Assign(TopicPartition{}, nil)
 		expect := func(next int64, hasMetadata bool) {
 			t.Helper()
-			f.Committed(f.Progress(&Load{Records: 100, Bytes: 1 << 20}))
+			f.Committed(f.Progress(&TxnBatch{MaxRecords: 100, BytesLeft: 1 << 20}))
 			if p.committed != next || (p.metadata != "") != hasMetadata {
-				t.Fatalf("Hold %t: offset %d is committed with %q, want %d", hold, p.committed, p.metadata, next)
+				t.Fatalf("Transactional %t: offset %d is committed with %q, want %d", transactional, p.committed, p.metadata, next)
 			}
 		}
 		finish := func(n int) {
@@ -27,8 +30,8 @@ func TestRewindWithRecordsInMemory(t *testing.T) {
 			t.Fatal("records in order rewind the partition")
 		}
 		failed := f.Take(nil, 1)[0]
-		f.Fail(failed, Attempt{Began: f.Advance(now)}, now)
-		f.Wait(failed, failed.Past.Due)
+		f.Fail(failed, Attempt{Started: f.Advance(now)}, now)
+		f.Wait(failed, failed.History.Due)
 		finish(3)
 		expect(10, true)
 		if !f.Add(p, keyless(2, 4)) {
@@ -41,7 +44,7 @@ func TestRewindWithRecordsInMemory(t *testing.T) {
 		finish(4)
 		expect(6, false)
 		if f.Records() != 0 || f.Handled() != 14 {
-			t.Errorf("Hold %t: %d records are handled and %d are left", hold, f.Handled(), f.Records())
+			t.Errorf("Transactional %t: %d records are handled and %d are left", transactional, f.Handled(), f.Records())
 		}
 	}
 }
