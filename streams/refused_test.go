@@ -275,7 +275,7 @@ func testRefusedInVain(w *refusing) {
 		most = max(most, e.Attempts)
 		return streams.Retry
 	}).Run(w.t.Context())
-	if w.wantRefused(err); most != 4 || !strings.Contains(err.Error(), "given up after 4 attempts") {
+	if w.wantRefused(err); most != 4 || !strings.Contains(err.Error(), "gave up after 4 attempts") {
 		w.t.Errorf("after %d attempts: %v", most, err)
 	}
 }

@@ -205,7 +205,7 @@ func TestResultIsNotDelayedForEver(t *testing.T) {
 	for i := 0; i < 20 && err == nil; i++ {
 		err = d.AdvanceWallClock(time.Minute)
 	}
-	if err == nil || !strings.Contains(err.Error(), "given up after") {
+	if err == nil || !strings.Contains(err.Error(), "gave up after") {
 		t.Errorf("got %v", err)
 	}
 }

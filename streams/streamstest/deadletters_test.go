@@ -138,7 +138,7 @@ func TestRetriesWaitForTheClock(t *testing.T) {
 			break
 		}
 	}
-	if err == nil || !strings.Contains(err.Error(), "given up after 11 attempts") {
+	if err == nil || !strings.Contains(err.Error(), "gave up after 11 attempts") {
 		t.Errorf("ended with %v", err)
 	}
 }

@@ -1,10 +1,8 @@
-// Package assign decides who of a group runs which task, and who keeps a copy of
-// its state.
+// Package assign is the task assignor: it decides which group member runs each task and which members keep standbys.
 //
-// A task runs where its state is. When the balance wants it elsewhere, it stays
-// until that member has caught up with it by a warm-up, which is a copy that is
-// on its way to take over; a standby is one that waits for a member to die. The
-// result depends on nothing but the arguments, in whatever order they come.
+// A task runs where its state is. If balance calls for moving it, it stays until the target member has caught up through
+// a warm-up, which is a standby that is meant to take over. An ordinary standby takes over only if a member fails. The
+// result depends only on the arguments, regardless of their order.
 package assign
 
 import (
@@ -15,68 +13,67 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// TaskID names a task.
+// TaskID identifies a task.
 type TaskID = processor.TaskID
 
-// Task is one task to give away.
+// Task is a task to assign.
 type Task struct {
 	ID       TaskID
 	Stateful bool  // has changelogs
-	End      int64 // what the ends of its changelogs add up to; 0 if that is not known
+	End      int64 // sum of its changelog end offsets; 0 if unknown
 }
 
-// Latest is how far the state of a task is where it runs.
+// Latest is the offset sum that a member reports for a task that it is running.
 const Latest int64 = math.MaxInt64
 
-// Member is one worker of a group as the assignment sees it.
+// Member is one worker in the group.
 type Member struct {
 	ID         string
 	Process    string           // workers of one process share its state directory
-	Owned      []TaskID         // what it runs now
-	Generation int32            // of the group when it got that; a newer claim wins
-	Following  []TaskID         // what it keeps copies of
-	State      map[TaskID]int64 // what its process has state of: what the positions in the changelogs add up to, or Latest
+	Owned      []TaskID         // its current active tasks
+	Generation int32            // group generation in which it got them; the newer claim wins
+	Following  []TaskID         // its current standbys and warm-ups
+	State      map[TaskID]int64 // its process's changelog offset sum per task, or Latest
 }
 
-// Options are the wishes of an application.
+// Options configures the assignor.
 type Options struct {
-	Standbys      int   // copies of every task with state, each in a process of its own
-	AcceptableLag int64 // offsets that a copy may lack and take over nonetheless
-	Warmups       int   // at most, of the whole group at a time
+	Standbys      int   // standbys per stateful task, each in a different process
+	AcceptableLag int64 // maximum lag, in offsets, at which a member counts as caught up
+	Warmups       int   // maximum concurrent warm-ups in the group
 }
 
-// Share is what one member gets.
-type Share struct {
+// MemberTasks holds the tasks assigned to one member.
+type MemberTasks struct {
 	Active  []TaskID
 	Standby []TaskID
 	Warmup  []TaskID // to run once they have caught up
 }
 
-// Assign gives every task to one member. Members get equally many, to within one,
-// of those with state and of all; as many as that allows stay where they are, and
-// the rest go where their state is most complete. A task whose new member lacks
-// too much of its state is run by one that has it, until the warm-up is done.
-func Assign(tasks []Task, members []Member, o Options) map[string]Share {
-	shares := make(map[string]Share, len(members))
+// Assign assigns every task to one member. Members get equal numbers, to within one, both of stateful tasks and of all
+// tasks. Within that limit tasks stay where they are, and the rest go where their state is most complete. If a task's new
+// member lags too far, a caught-up member runs it until the warm-up finishes.
+func Assign(tasks []Task, members []Member, o Options) map[string]MemberTasks {
+	result := make(map[string]MemberTasks, len(members))
 	a := newAssignment(tasks, members, o)
-	if len(a.seats) == 0 {
-		return shares
+	if len(a.candidates) == 0 {
+		return result
 	}
-	a.stateful()
-	a.stateless()
-	a.standbys()
-	for _, s := range a.seats {
+	a.assignStateful()
+	a.assignStateless()
+	a.assignStandbys()
+	for _, s := range a.candidates {
 		for _, list := range [][]TaskID{s.Active, s.Standby, s.Warmup} {
 			slices.SortFunc(list, compare)
 		}
-		shares[s.id] = s.Share
+		result[s.id] = s.MemberTasks
 	}
-	return shares
+	return result
 }
 
-// seat is a member while tasks are handed out.
-type seat struct {
-	Share
+// candidate is a member's state during an assignment.
+type candidate struct {
+	MemberTasks
 	id, process string
 	owned       map[TaskID]bool
 	following   map[TaskID]bool
@@ -85,18 +82,18 @@ type seat struct {
 }
 
 type assignment struct {
-	o     Options
-	tasks []Task  // sorted
-	seats []*seat // sorted by id
-	base  int     // tasks that every member gets
-	extra int     // members that may get one more
+	o          Options
+	tasks      []Task       // sorted
+	candidates []*candidate // sorted by id
+	base       int          // tasks that every member gets
+	extra      int          // members that may get one more
 }
 
 func newAssignment(tasks []Task, members []Member, o Options) *assignment {
 	a := &assignment{o: o, tasks: slices.SortedFunc(slices.Values(tasks), func(x, y Task) int { return compare(x.ID, y.ID) })}
 	a.tasks = slices.CompactFunc(a.tasks, func(x, y Task) bool { return x.ID == y.ID })
 	members = slices.SortedFunc(slices.Values(members), func(x, y Member) int { return cmp.Compare(x.ID, y.ID) })
-	holder := holders(members)
+	owner := currentOwners(members)
 	state := map[string]map[TaskID]int64{}
 	for _, m := range members {
 		of := state[m.Process]
@@ -107,62 +104,61 @@ func newAssignment(tasks []Task, members []Member, o Options) *assignment {
 		for id, at := range m.State {
 			of[id] = max(of[id], at)
 		}
-		s := &seat{
+		s := &candidate{
 			id: m.ID, process: m.Process, state: of, perSub: map[int]int{},
 			owned: map[TaskID]bool{}, following: map[TaskID]bool{},
 		}
 		for _, id := range m.Owned {
-			s.owned[id] = holder[id] == m.ID
+			s.owned[id] = owner[id] == m.ID
 		}
 		for _, id := range m.Following {
 			s.following[id] = true
 		}
-		a.seats = append(a.seats, s)
+		a.candidates = append(a.candidates, s)
 	}
 	return a
 }
 
-// holders returns who has each task now: of several that say so, the one of the
-// latest generation.
-func holders(members []Member) map[TaskID]string {
-	holder, generation := map[TaskID]string{}, map[TaskID]int32{}
+// currentOwners returns the current owner of each task. If several members claim a task, the latest generation wins.
+func currentOwners(members []Member) map[TaskID]string {
+	owner, generation := map[TaskID]string{}, map[TaskID]int32{}
 	for _, m := range members {
 		for _, id := range m.Owned {
-			if _, claimed := holder[id]; !claimed || m.Generation > generation[id] {
-				holder[id], generation[id] = m.ID, m.Generation
+			if _, claimed := owner[id]; !claimed || m.Generation > generation[id] {
+				owner[id], generation[id] = m.ID, m.Generation
 			}
 		}
 	}
-	return holder
+	return owner
 }
 
-// lag is how much of the state of a task a member lacks.
-func (s *seat) lag(t *Task) int64 { return max(0, t.End-s.state[t.ID]) }
+// lag returns how many offsets of a task's state the member is missing.
+func (s *candidate) lag(t *Task) int64 { return max(0, t.End-s.state[t.ID]) }
 
-// ready says that a member can run a task without a long restore.
-func (a *assignment) ready(s *seat, t *Task) bool {
+// ready reports whether a member can run a task without a long restore.
+func (a *assignment) ready(s *candidate, t *Task) bool {
 	return !t.Stateful || s.lag(t) <= a.o.AcceptableLag
 }
 
 func (a *assignment) anyReady(t *Task) bool {
-	return slices.ContainsFunc(a.seats, func(s *seat) bool { return a.ready(s, t) })
+	return slices.ContainsFunc(a.candidates, func(s *candidate) bool { return a.ready(s, t) })
 }
 
-// share sets how many tasks a member may get of n.
-func (a *assignment) share(n int) {
-	a.base, a.extra = n/len(a.seats), n%len(a.seats)
-	for _, s := range a.seats {
+// setQuota sets how many of n tasks each member may get.
+func (a *assignment) setQuota(n int) {
+	a.base, a.extra = n/len(a.candidates), n%len(a.candidates)
+	for _, s := range a.candidates {
 		if len(s.Active) > a.base && a.extra > 0 {
 			a.extra--
 		}
 	}
 }
 
-func (a *assignment) room(s *seat) bool {
+func (a *assignment) hasCapacity(s *candidate) bool {
 	return len(s.Active) < a.base || len(s.Active) == a.base && a.extra > 0
 }
 
-func (a *assignment) give(s *seat, id TaskID) {
+func (a *assignment) give(s *candidate, id TaskID) {
 	if len(s.Active) == a.base {
 		a.extra--
 	}
@@ -170,11 +166,11 @@ func (a *assignment) give(s *seat, id TaskID) {
 	s.perSub[id.Subtopology]++
 }
 
-// keep lets members keep of the tasks what they have, the largest first to get
-// one more, and returns the rest. Nobody keeps what another one is readier for.
+// keep lets members keep their current tasks, within the quota, and returns the rest. The members with the most tasks get
+// the extra slots first. A member that is not caught up does not keep a task if another member is.
 func (a *assignment) keep(tasks []Task) (rest []Task) {
 	given := map[TaskID]bool{}
-	owned := func(s *seat) (mine []*Task) {
+	owned := func(s *candidate) (mine []*Task) {
 		for i := range tasks {
 			if t := &tasks[i]; s.owned[t.ID] && (a.ready(s, t) || !a.anyReady(t)) {
 				mine = append(mine, t)
@@ -182,10 +178,10 @@ func (a *assignment) keep(tasks []Task) (rest []Task) {
 		}
 		return mine
 	}
-	order := slices.SortedStableFunc(slices.Values(a.seats), func(x, y *seat) int { return len(owned(y)) - len(owned(x)) })
+	order := slices.SortedStableFunc(slices.Values(a.candidates), func(x, y *candidate) int { return len(owned(y)) - len(owned(x)) })
 	for _, s := range order {
 		for _, t := range owned(s) {
-			if a.room(s) {
+			if a.hasCapacity(s) {
 				a.give(s, t.ID)
 				given[t.ID] = true
 			}
@@ -194,16 +190,15 @@ func (a *assignment) keep(tasks []Task) (rest []Task) {
 	return slices.DeleteFunc(slices.Clone(tasks), func(t Task) bool { return given[t.ID] })
 }
 
-// place hands out tasks among the members that fit, and returns the rest. How
-// much state they lack comes first, then who has fewer tasks, then fewer of the
-// same sub-topology.
-func (a *assignment) place(tasks []Task, fits func(*seat, *Task) bool) (rest []Task) {
+// place assigns tasks to eligible members and returns the rest. It prefers the smallest lag, then an existing standby, then
+// the fewest tasks, then the fewest tasks of the same sub-topology.
+func (a *assignment) place(tasks []Task, eligible func(*candidate, *Task) bool) (rest []Task) {
 	for i := range tasks {
 		t := &tasks[i]
-		s := best(a.seats, func(s *seat) bool { return fits(s, t) }, func(x, y *seat) int {
+		s := best(a.candidates, func(s *candidate) bool { return eligible(s, t) }, func(x, y *candidate) int {
 			return cmp.Or(
-				cmp.Compare(a.lack(x, t), a.lack(y, t)),
-				first(x.following[t.ID], y.following[t.ID]),
+				cmp.Compare(a.effectiveLag(x, t), a.effectiveLag(y, t)),
+				trueFirst(x.following[t.ID], y.following[t.ID]),
 				cmp.Compare(len(x.Active), len(y.Active)),
 				cmp.Compare(x.perSub[t.ID.Subtopology], y.perSub[t.ID.Subtopology]))
 		})
@@ -216,26 +211,26 @@ func (a *assignment) place(tasks []Task, fits func(*seat, *Task) bool) (rest []T
 	return rest
 }
 
-// lack is the lag of a member as far as it matters.
-func (a *assignment) lack(s *seat, t *Task) int64 {
+// effectiveLag returns a member's lag, or 0 if that is acceptable.
+func (a *assignment) effectiveLag(s *candidate, t *Task) int64 {
 	if a.ready(s, t) {
 		return 0
 	}
 	return s.lag(t)
 }
 
-// stateful gives away the tasks that have state: first as the balance wants it,
-// and then those whose members are not ready to members that are.
-func (a *assignment) stateful() {
+// assignStateful assigns the stateful tasks. It first computes a balanced assignment, then moves each task whose member is
+// not caught up to one that is.
+func (a *assignment) assignStateful() {
 	tasks := slices.DeleteFunc(slices.Clone(a.tasks), func(t Task) bool { return !t.Stateful })
-	a.share(len(tasks))
+	a.setQuota(len(tasks))
 	rest := a.keep(tasks)
-	rest = a.place(rest, func(s *seat, t *Task) bool { return a.room(s) && a.ready(s, t) })
-	rest = a.place(rest, func(s *seat, t *Task) bool { return a.room(s) && s.state[t.ID] > 0 })
-	a.place(rest, func(s *seat, _ *Task) bool { return a.room(s) })
+	rest = a.place(rest, func(s *candidate, t *Task) bool { return a.hasCapacity(s) && a.ready(s, t) })
+	rest = a.place(rest, func(s *candidate, t *Task) bool { return a.hasCapacity(s) && s.state[t.ID] > 0 })
+	a.place(rest, func(s *candidate, _ *Task) bool { return a.hasCapacity(s) })
 	type move struct {
 		t  *Task
-		to *seat
+		to *candidate
 	}
 	var moves []move
 	for i := range tasks {
@@ -245,7 +240,7 @@ func (a *assignment) stateful() {
 			moves = append(moves, move{t, to})
 		}
 	}
-	// What is nearly there goes on, instead of beginning with another one.
+	// Prefer the warm-ups that are closest to finishing over starting new ones.
 	slices.SortStableFunc(moves, func(x, y move) int { return cmp.Compare(x.to.lag(x.t), y.to.lag(y.t)) })
 	for i, m := range moves {
 		m.to.drop(m.t.ID)
@@ -254,83 +249,82 @@ func (a *assignment) stateful() {
 		}
 	}
 	for _, m := range moves {
-		s := best(a.seats, func(s *seat) bool { return a.ready(s, m.t) }, func(x, y *seat) int {
+		s := best(a.candidates, func(s *candidate) bool { return a.ready(s, m.t) }, func(x, y *candidate) int {
 			return cmp.Or(
-				first(x.owned[m.t.ID], y.owned[m.t.ID]),
+				trueFirst(x.owned[m.t.ID], y.owned[m.t.ID]),
 				cmp.Compare(len(x.Active), len(y.Active)),
-				first(x.following[m.t.ID], y.following[m.t.ID]))
+				trueFirst(x.following[m.t.ID], y.following[m.t.ID]))
 		})
 		a.give(s, m.t.ID)
 	}
 }
 
-func (a *assignment) active(id TaskID) *seat {
-	return a.seats[slices.IndexFunc(a.seats, func(s *seat) bool { return slices.Contains(s.Active, id) })]
+func (a *assignment) active(id TaskID) *candidate {
+	return a.candidates[slices.IndexFunc(a.candidates, func(s *candidate) bool { return slices.Contains(s.Active, id) })]
 }
 
-func (s *seat) drop(id TaskID) {
+func (s *candidate) drop(id TaskID) {
 	s.Active = slices.DeleteFunc(s.Active, func(x TaskID) bool { return x == id })
 	s.perSub[id.Subtopology]--
 }
 
-// stateless gives away the tasks that have no state, by count.
-func (a *assignment) stateless() {
+// assignStateless assigns the stateless tasks, balancing by count.
+func (a *assignment) assignStateless() {
 	tasks := slices.DeleteFunc(slices.Clone(a.tasks), func(t Task) bool { return t.Stateful })
-	a.share(len(a.tasks))
+	a.setQuota(len(a.tasks))
 	rest := a.keep(tasks)
-	rest = a.place(rest, func(s *seat, _ *Task) bool { return a.room(s) })
-	a.place(rest, func(*seat, *Task) bool { return true })
+	rest = a.place(rest, func(s *candidate, _ *Task) bool { return a.hasCapacity(s) })
+	a.place(rest, func(*candidate, *Task) bool { return true })
 }
 
-// standbys lets members keep copies: those that have them first, then those with
-// the most state, then those with the least to do. A process has one copy of a task.
-func (a *assignment) standbys() {
+// assignStandbys assigns standbys. It prefers members that already have them, then the smallest lag, then the fewest
+// tasks. A process has at most one instance of a task.
+func (a *assignment) assignStandbys() {
 	tasks := slices.DeleteFunc(slices.Clone(a.tasks), func(t Task) bool { return !t.Stateful })
-	quota := (len(tasks)*a.o.Standbys + len(a.seats) - 1) / len(a.seats)
-	copies := map[TaskID]int{}
-	fill := func(fits func(*seat, *Task) bool) {
+	quota := (len(tasks)*a.o.Standbys + len(a.candidates) - 1) / len(a.candidates)
+	instances := map[TaskID]int{}
+	fill := func(eligible func(*candidate, *Task) bool) {
 		for i := range tasks {
 			t := &tasks[i]
-			for copies[t.ID] < a.o.Standbys {
-				s := best(a.seats, func(s *seat) bool { return a.free(s, t.ID) && fits(s, t) }, func(x, y *seat) int {
+			for instances[t.ID] < a.o.Standbys {
+				s := best(a.candidates, func(s *candidate) bool { return a.processLacks(s, t.ID) && eligible(s, t) }, func(x, y *candidate) int {
 					return cmp.Or(
-						first(len(x.Standby) < quota, len(y.Standby) < quota),
-						cmp.Compare(a.lack(x, t), a.lack(y, t)),
+						trueFirst(len(x.Standby) < quota, len(y.Standby) < quota),
+						cmp.Compare(a.effectiveLag(x, t), a.effectiveLag(y, t)),
 						cmp.Compare(len(x.Standby)+len(x.Active), len(y.Standby)+len(y.Active)))
 				})
 				if s == nil {
 					break
 				}
 				s.Standby = append(s.Standby, t.ID)
-				copies[t.ID]++
+				instances[t.ID]++
 			}
 		}
 	}
-	fill(func(s *seat, t *Task) bool { return s.following[t.ID] && len(s.Standby) < quota })
-	fill(func(*seat, *Task) bool { return true })
+	fill(func(s *candidate, t *Task) bool { return s.following[t.ID] && len(s.Standby) < quota })
+	fill(func(*candidate, *Task) bool { return true })
 }
 
-// free says that the process of a member has no copy of a task yet.
-func (a *assignment) free(s *seat, id TaskID) bool {
-	return !slices.ContainsFunc(a.seats, func(x *seat) bool {
+// processLacks reports whether the member's process has no active, standby or warm-up instance of a task yet.
+func (a *assignment) processLacks(s *candidate, id TaskID) bool {
+	return !slices.ContainsFunc(a.candidates, func(x *candidate) bool {
 		return x.process == s.process &&
 			(slices.Contains(x.Active, id) || slices.Contains(x.Standby, id) || slices.Contains(x.Warmup, id))
 	})
 }
 
-// best returns the first of the seats that fit of which none compares less, nil
-// if none fits.
-func best(seats []*seat, fits func(*seat) bool, compare func(x, y *seat) int) (found *seat) {
-	for _, s := range seats {
-		if fits(s) && (found == nil || compare(s, found) < 0) {
+// best returns the first minimal candidate among those that are eligible, or nil if there is none.
+func best(candidates []*candidate, eligible func(*candidate) bool, compare func(x, y *candidate) int) (found *candidate) {
+	for _, s := range candidates {
+		if eligible(s) && (found == nil || compare(s, found) < 0) {
 			found = s
 		}
 	}
 	return found
 }
 
-// first orders what is so before what is not.
-func first(x, y bool) int {
+// trueFirst orders true before false.
+func trueFirst(x, y bool) int {
 	switch {
 	case x == y:
 		return 0

@@ -63,7 +63,7 @@ func drawOptions(t *rapid.T) Options {
 	}
 }
 
-// state is what the process of a member has of a task.
+// state returns a task's offset sum in a member's process.
 func state(members []Member, m *Member, task TaskID) (at int64) {
 	for i := range members {
 		if members[i].Process == m.Process {
@@ -77,8 +77,8 @@ func ready(o Options, members []Member, m *Member, t *Task) bool {
 	return !t.Stateful || t.End-state(members, m, t.ID) <= o.AcceptableLag
 }
 
-// check holds a plan to the rules that every plan keeps.
-func check(t *rapid.T, tasks []Task, members []Member, o Options, plan map[string]Share) {
+// check verifies the invariants of every plan.
+func check(t *rapid.T, tasks []Task, members []Member, o Options, plan map[string]MemberTasks) {
 	runs, warming := map[TaskID]*Member{}, 0
 	for i := range members {
 		m := &members[i]
@@ -103,15 +103,15 @@ func check(t *rapid.T, tasks []Task, members []Member, o Options, plan map[strin
 		if anyReady && !ready(o, members, runs[task.ID], task) {
 			t.Fatalf("%s runs on %s, which lacks its state", task.ID, runs[task.ID].ID)
 		}
-		copies, standbys, warmups := map[string]int{runs[task.ID].Process: 1}, 0, 0
+		instances, standbys, warmups := map[string]int{runs[task.ID].Process: 1}, 0, 0
 		for j := range members {
 			m := &members[j]
 			if slices.Contains(plan[m.ID].Standby, task.ID) {
-				copies[m.Process]++
+				instances[m.Process]++
 				standbys++
 			}
 			if slices.Contains(plan[m.ID].Warmup, task.ID) {
-				copies[m.Process]++
+				instances[m.Process]++
 				warmups++
 				if ready(o, members, m, task) {
 					t.Fatalf("%s warms up %s, which it is ready for", m.ID, task.ID)
@@ -122,14 +122,14 @@ func check(t *rapid.T, tasks []Task, members []Member, o Options, plan map[strin
 		if !task.Stateful {
 			want = 0
 		}
-		if standbys != want || warmups > 1 || slices.Contains(slices.Collect(maps.Values(copies)), 2) {
-			t.Fatalf("%s has %d standbys of %d, %d warm-ups, copies %v", task.ID, standbys, want, warmups, copies)
+		if standbys != want || warmups > 1 || slices.Contains(slices.Collect(maps.Values(instances)), 2) {
+			t.Fatalf("%s has %d standbys of %d, %d warm-ups, copies %v", task.ID, standbys, want, warmups, instances)
 		}
 	}
 }
 
-// spread is the least and the most that members run.
-func spread(plan map[string]Share, count func(s Share) int) int {
+// spread returns the difference between the largest and smallest count among the members.
+func spread(plan map[string]MemberTasks, count func(s MemberTasks) int) int {
 	var sizes []int
 	for s := range maps.Values(plan) {
 		sizes = append(sizes, count(s))
@@ -137,16 +137,16 @@ func spread(plan map[string]Share, count func(s Share) int) int {
 	return slices.Max(sizes) - slices.Min(sizes)
 }
 
-func all(s Share) int { return len(s.Active) }
+func all(s MemberTasks) int { return len(s.Active) }
 
-// follow makes the members what the plan made of them, with their copies done.
-func follow(members []Member, plan map[string]Share, generation int32) []Member {
+// applyPlan returns the members as they are after the plan, with their standbys and warm-ups caught up.
+func applyPlan(members []Member, plan map[string]MemberTasks, generation int32) []Member {
 	members = slices.Clone(members)
 	for i := range members {
 		m := &members[i]
-		share := plan[m.ID]
-		m.Owned, m.Generation, m.State = share.Active, generation, maps.Clone(m.State)
-		m.Following = slices.Concat(share.Standby, share.Warmup)
+		assigned := plan[m.ID]
+		m.Owned, m.Generation, m.State = assigned.Active, generation, maps.Clone(m.State)
+		m.Following = slices.Concat(assigned.Standby, assigned.Warmup)
 		for _, task := range slices.Concat(m.Owned, m.Following) {
 			m.State[task] = Latest
 		}
@@ -154,7 +154,7 @@ func follow(members []Member, plan map[string]Share, generation int32) []Member 
 	return members
 }
 
-func TestPlansKeepTheRules(t *testing.T) {
+func TestPlansKeepTheInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tasks := drawTasks(t)
 		members := drawMembers(t, tasks)
@@ -163,12 +163,12 @@ func TestPlansKeepTheRules(t *testing.T) {
 		check(t, tasks, members, o, plan)
 		shuffled := rapid.Permutation(members).Draw(t, "order")
 		if diff := cmp.Diff(plan, Assign(rapid.Permutation(tasks).Draw(t, "tasks"), shuffled, o)); diff != "" {
-			t.Fatalf("the order of the arguments counts: %s", diff)
+			t.Fatalf("the result depends on argument order: %s", diff)
 		}
 	})
 }
 
-func TestWarmupsLeadToABalanceThatStays(t *testing.T) {
+func TestWarmupsConvergeToAStableBalance(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tasks := drawTasks(t)
 		members := drawMembers(t, tasks)
@@ -176,11 +176,11 @@ func TestWarmupsLeadToABalanceThatStays(t *testing.T) {
 		o.Warmups = max(1, o.Warmups)
 		plan := Assign(tasks, members, o)
 		for generation := range int32(len(tasks) + 2) {
-			members = follow(members, plan, 7+generation)
+			members = applyPlan(members, plan, 7+generation)
 			plan = Assign(tasks, members, o)
 			check(t, tasks, members, o, plan)
 		}
-		stateful := func(s Share) (n int) {
+		stateful := func(s MemberTasks) (n int) {
 			for _, task := range tasks {
 				if task.Stateful && slices.Contains(s.Active, task.ID) {
 					n++
@@ -199,7 +199,7 @@ func TestWarmupsLeadToABalanceThatStays(t *testing.T) {
 	})
 }
 
-func TestTasksMoveOnlyForWhoComesOrLeaves(t *testing.T) {
+func TestTasksMoveOnlyForJoiningOrLeavingMembers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tasks := drawTasks(t)
 		for i := range tasks {
@@ -211,7 +211,7 @@ func TestTasksMoveOnlyForWhoComesOrLeaves(t *testing.T) {
 		}
 		o := Options{AcceptableLag: 10_000, Warmups: 2}
 		plan := Assign(tasks, members, o)
-		members = follow(members, plan, 7)
+		members = applyPlan(members, plan, 7)
 		gone := rapid.IntRange(0, len(members)-1).Draw(t, "gone")
 		rest := slices.Delete(slices.Clone(members), gone, gone+1)
 		after := Assign(tasks, rest, o)
@@ -243,19 +243,19 @@ func TestTasksMoveOnlyForWhoComesOrLeaves(t *testing.T) {
 
 func TestTasksRunWhereTheirStateIs(t *testing.T) {
 	four := []Task{{id(0, 0), true, end}, {id(0, 1), true, end}, {id(0, 2), true, end}, {id(0, 3), true, end}}
-	loose := []Task{{ID: id(0, 0)}, {ID: id(0, 1)}}
-	run := func(ids ...TaskID) Share { return Share{Active: ids} }
+	stateless := []Task{{ID: id(0, 0)}, {ID: id(0, 1)}}
+	run := func(ids ...TaskID) MemberTasks { return MemberTasks{Active: ids} }
 	for name, test := range map[string]struct {
 		tasks   []Task
 		members []Member
 		o       Options
-		want    map[string]Share
+		want    map[string]MemberTasks
 	}{
-		"nobody has state": {
+		"no member has state": {
 			four,
 			[]Member{{ID: "a", Process: "p"}, {ID: "b", Process: "q"}},
 			Options{},
-			map[string]Share{"a": run(id(0, 0), id(0, 2)), "b": run(id(0, 1), id(0, 3))},
+			map[string]MemberTasks{"a": run(id(0, 0), id(0, 2)), "b": run(id(0, 1), id(0, 3))},
 		},
 		"the most complete state": {
 			four,
@@ -264,7 +264,7 @@ func TestTasksRunWhereTheirStateIs(t *testing.T) {
 				{ID: "b", Process: "q", State: map[TaskID]int64{id(0, 0): end, id(0, 2): 6}},
 			},
 			Options{},
-			map[string]Share{"a": run(id(0, 2), id(0, 3)), "b": run(id(0, 0), id(0, 1))},
+			map[string]MemberTasks{"a": run(id(0, 2), id(0, 3)), "b": run(id(0, 0), id(0, 1))},
 		},
 		"a new member warms up": {
 			four,
@@ -273,7 +273,7 @@ func TestTasksRunWhereTheirStateIs(t *testing.T) {
 				{ID: "b", Process: "q", State: map[TaskID]int64{id(0, 3): 5}},
 			},
 			Options{Warmups: 1},
-			map[string]Share{"a": run(ids(four)...), "b": {Warmup: []TaskID{id(0, 3)}}},
+			map[string]MemberTasks{"a": run(ids(four)...), "b": {Warmup: []TaskID{id(0, 3)}}},
 		},
 		"a standby takes over": {
 			four[:2],
@@ -282,7 +282,7 @@ func TestTasksRunWhereTheirStateIs(t *testing.T) {
 				{ID: "c", Process: "r", Following: []TaskID{id(0, 0)}, State: map[TaskID]int64{id(0, 0): end - 3}},
 			},
 			Options{Standbys: 1, AcceptableLag: 10},
-			map[string]Share{
+			map[string]MemberTasks{
 				"b": {Active: []TaskID{id(0, 1)}, Standby: []TaskID{id(0, 0)}},
 				"c": {Active: []TaskID{id(0, 0)}, Standby: []TaskID{id(0, 1)}},
 			},
@@ -294,18 +294,18 @@ func TestTasksRunWhereTheirStateIs(t *testing.T) {
 				{ID: "b", Process: "p", Following: []TaskID{id(0, 0)}},
 			},
 			Options{},
-			map[string]Share{"a": {}, "b": run(id(0, 0))},
+			map[string]MemberTasks{"a": {}, "b": run(id(0, 0))},
 		},
-		"the latest generation is believed": {
-			loose,
+		"the latest generation wins": {
+			stateless,
 			[]Member{
 				{ID: "a", Owned: []TaskID{id(0, 0)}, Generation: 3},
 				{ID: "b", Owned: []TaskID{id(0, 0)}, Generation: 4},
 			},
 			Options{Standbys: 1},
-			map[string]Share{"a": run(id(0, 1)), "b": run(id(0, 0))},
+			map[string]MemberTasks{"a": run(id(0, 1)), "b": run(id(0, 0))},
 		},
-		"nobody": {loose, nil, Options{}, map[string]Share{}},
+		"no members": {stateless, nil, Options{}, map[string]MemberTasks{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if diff := cmp.Diff(test.want, Assign(test.tasks, test.members, test.o), cmpopts.EquateEmpty()); diff != "" {

@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// Partition names a partition of a topic.
+// Partition identifies a partition of a topic.
 type Partition struct {
 	Topic     string
 	Partition int32
 }
 
-// Report is what a member tells the leader of its group. Task ids are those of the member's own topology.
+// Report is a member's subscription, as sent to the group leader. Task IDs refer to the member's own topology.
 type Report struct {
 	ID, Process string
 	Started     int64            // when the process started, in Unix milliseconds
@@ -21,21 +21,21 @@ type Report struct {
 	Topics      []string         // its subscription, sorted
 	Partitions  map[string]int32 // the partition counts that it has checked against its topology
 	Owned       []Partition
-	Generation  int32 // of the group when it got those; a newer claim wins
+	Generation  int32 // group generation in which it got them; the newer claim wins
 	Following   []TaskID
 	State       map[TaskID]int64
 }
 
-// Cluster is what the leader knows about topics.
+// Cluster is the group leader's view of the topics.
 type Cluster struct {
-	Partitions map[string]int32 // as the leader's client has them, which may be ahead of the reports or behind
-	// Ends returns the end offsets of changelogs, without those that it cannot find.
+	Partitions map[string]int32 // from the leader's metadata, which may be newer or older than the reports
+	// Ends returns the end offsets of changelogs, omitting those that it cannot find.
 	Ends func(changelogs []Partition) map[Partition]int64
 	// Unread reports whether a topic may have records that the group has not committed.
 	Unread func(topic string, partitions int32) bool
 }
 
-// Assignment is what one member gets. Task ids are those of the member's own topology.
+// Assignment is one member's assignment. Task IDs refer to the member's own topology.
 type Assignment struct {
 	Partitions      []Partition
 	Standby, Warmup []TaskID
@@ -43,17 +43,17 @@ type Assignment struct {
 
 // Result is the outcome of a rebalance.
 type Result struct {
-	Members  map[string]Assignment
-	News     []string // topics that some members do not know, or know with too few partitions
-	Moving   bool     // some tasks have no member until their former owners have given them up and joined again
-	Draining bool     // a replaced version finishes a repartition topic: another rebalance has to follow
+	Members     map[string]Assignment
+	StaleTopics []string // topics that some members do not know, or know with too few partitions
+	Moving      bool     // some tasks are unassigned until their former owners have revoked them and rejoined
+	Draining    bool     // an outgoing version is draining a repartition topic, so another rebalance must follow
 }
 
 // Balance assigns the partitions of a group whose members may run different versions of the application. It uses
 // their reports only, so the version of the leader does not matter. A member gets all partitions of a task of its own
 // topology or none of them, and never while another member has one of them or writes the same changelog partition.
 func Balance(reports []Report, cluster Cluster, o Options) Result {
-	b := &balance{cluster: cluster, owner: map[Partition]*Report{}, news: map[string]bool{}}
+	b := &balance{cluster: cluster, owner: map[Partition]*Report{}, staleTopics: map[string]bool{}}
 	b.result.Members = map[string]Assignment{}
 	if len(reports) == 0 {
 		return b.result
@@ -79,20 +79,20 @@ func Balance(reports []Report, cluster Cluster, o Options) Result {
 	for _, c := range b.classes() {
 		b.assign(c, o)
 	}
-	b.findNews()
+	b.findStaleTopics()
 	return b.result
 }
 
 // balance is one call of Balance. Within it, the sub-topology of a task id is an index into pools.
 type balance struct {
-	cluster Cluster
-	reports []*Report // sorted by id
-	owner   map[Partition]*Report
-	writer  map[Partition]*Report // of changelog partitions
-	pools   []*pool
-	ends    map[Partition]int64
-	news    map[string]bool
-	result  Result
+	cluster     Cluster
+	reports     []*Report // sorted by id
+	owner       map[Partition]*Report
+	writer      map[Partition]*Report // of changelog partitions
+	pools       []*pool
+	ends        map[Partition]int64
+	staleTopics map[string]bool
+	result      Result
 }
 
 // known returns how many partitions of a topic a member knows.
@@ -103,7 +103,7 @@ func (b *balance) known(r *Report, topic string) int32 {
 	return b.cluster.Partitions[topic]
 }
 
-// count returns how many partitions of a topic are assigned: the most that a member of the pool knows.
+// count returns how many partitions of a topic are assigned: the highest count known to a member of the pool.
 func (b *balance) count(p *pool, topic string) (n int32) {
 	for _, r := range p.members {
 		n = max(n, b.known(r, topic))
@@ -142,7 +142,7 @@ func (b *balance) findWriters() {
 	}
 }
 
-// readEnds asks for the ends of all changelogs at once, unless there is nobody to choose between.
+// readEnds fetches all changelog end offsets in one call, unless there is only one member.
 func (b *balance) readEnds() {
 	var changelogs []Partition
 	for _, p := range b.pools {
@@ -162,7 +162,7 @@ func (p *pool) changelogs(partition int32) (tps []Partition) {
 	return tps
 }
 
-// class is the tasks that the same members can run. Unless a deploy is under way, there is one class.
+// class is a set of tasks that the same members can run. There is only one, except during a rolling deploy.
 type class struct {
 	members []*Report
 	tasks   []Task
@@ -213,7 +213,7 @@ func (b *balance) member(r *Report, c *class) Member {
 	return m
 }
 
-// local returns the ids that a member has for tasks.
+// local translates task IDs into those of the member's own topology.
 func (b *balance) local(r *Report, tasks ...TaskID) (ids []TaskID) {
 	for _, t := range tasks {
 		for _, sub := range b.pools[t.Subtopology].ids[r.ID] {
@@ -228,10 +228,10 @@ func (b *balance) assign(c *class, o Options) {
 	for i, r := range c.members {
 		members[i] = b.member(r, c)
 	}
-	shares := Assign(c.tasks, members, o)
+	result := Assign(c.tasks, members, o)
 	for _, r := range c.members {
-		share, a := shares[r.ID], b.result.Members[r.ID]
-		for _, id := range share.Active {
+		assigned, a := result[r.ID], b.result.Members[r.ID]
+		for _, id := range assigned.Active {
 			if b.taken(r, c.sources[id], b.pools[id.Subtopology].changelogs(id.Partition)) {
 				b.result.Moving = true
 				continue
@@ -239,7 +239,7 @@ func (b *balance) assign(c *class, o Options) {
 			a.Partitions = append(a.Partitions, c.sources[id]...)
 		}
 		if r.Layout != nil { // otherwise its task ids are a guess
-			a.Standby, a.Warmup = append(a.Standby, b.local(r, share.Standby...)...), append(a.Warmup, b.local(r, share.Warmup...)...)
+			a.Standby, a.Warmup = append(a.Standby, b.local(r, assigned.Standby...)...), append(a.Warmup, b.local(r, assigned.Warmup...)...)
 		}
 		b.result.Members[r.ID] = a
 	}
@@ -252,21 +252,21 @@ func (b *balance) taken(r *Report, sources, changelogs []Partition) bool {
 		slices.ContainsFunc(changelogs, func(tp Partition) bool { return other(b.writer[tp]) })
 }
 
-// findNews lists the topics that members should look up again.
-func (b *balance) findNews() {
-	most, subscribers := map[string]int32{}, map[string]int{}
+// findStaleTopics lists the topics whose metadata the members should refresh.
+func (b *balance) findStaleTopics() {
+	maxKnown, subscribers := map[string]int32{}, map[string]int{}
 	for _, r := range b.reports {
 		for _, topic := range r.Topics {
-			most[topic] = max(most[topic], b.known(r, topic), b.cluster.Partitions[topic])
+			maxKnown[topic] = max(maxKnown[topic], b.known(r, topic), b.cluster.Partitions[topic])
 			subscribers[topic]++
 		}
 	}
 	for _, r := range b.reports {
 		for _, topic := range r.Topics {
-			if b.known(r, topic) < most[topic] || subscribers[topic] < len(b.reports) {
-				b.news[topic] = true
+			if b.known(r, topic) < maxKnown[topic] || subscribers[topic] < len(b.reports) {
+				b.staleTopics[topic] = true
 			}
 		}
 	}
-	b.result.News = slices.Sorted(maps.Keys(b.news))
+	b.result.StaleTopics = slices.Sorted(maps.Keys(b.staleTopics))
 }

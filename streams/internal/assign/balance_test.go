@@ -59,7 +59,7 @@ func (s *simulation) round() Result {
 			if id.Subtopology >= len(m.Layout) || slices.ContainsFunc(m.Owned, func(tp Partition) bool {
 				return tp.Partition == id.Partition && slices.Contains(m.Layout[id.Subtopology].Sources, tp.Topic)
 			}) {
-				s.t.Fatalf("member %s runs task %s or does not have it, and is to keep a copy", m.ID, id)
+				s.t.Fatalf("member %s runs task %s or does not have it, but was assigned its standby", m.ID, id)
 			}
 		}
 	}
@@ -199,7 +199,7 @@ func TestPartitionIsAssignedOnceAMemberHasCheckedIt(t *testing.T) {
 	s := &simulation{t: t, counts: map[string]int32{"in": 1}}
 	s.start(0, layout, false)
 	s.counts["in"] = 3
-	if result := s.round(); len(result.Members["0"].Partitions) != 1 || !slices.Equal(result.News, []string{"in"}) {
+	if result := s.round(); len(result.Members["0"].Partitions) != 1 || !slices.Equal(result.StaleTopics, []string{"in"}) {
 		t.Errorf("only the leader's client knows: %+v", result)
 	}
 	s.start(1, layout, false)

@@ -12,7 +12,7 @@ import (
 type Subtopology struct {
 	ID         int      `json:"id"`
 	Sources    []string `json:"sources,omitempty"`    // read by name, repartition topics included
-	Patterns   []string `json:"patterns,omitempty"`   // expressions
+	Patterns   []string `json:"patterns,omitempty"`   // regular expressions
 	Matched    []string `json:"matched,omitempty"`    // topics that the member knows to match them
 	Changelogs []string `json:"changelogs,omitempty"` // topics
 	Writes     []string `json:"writes,omitempty"`     // repartition topics
@@ -33,7 +33,7 @@ func (s *Subtopology) conflicts(other *Subtopology) bool {
 type pool struct {
 	Subtopology
 	members []*Report
-	ids     map[string][]int // by member: its own numbers for the sub-topology; several only beside members without a layout
+	ids     map[string][]int // each member's own IDs for the sub-topology; several only in a group with legacy members
 }
 
 func (p *pool) add(r *Report, ids ...int) {
@@ -49,7 +49,7 @@ func (p *pool) running() bool {
 	})
 }
 
-// version is the members that report the same layout.
+// version is the set of members that report the same layout.
 type version struct {
 	pools     []*pool
 	processes map[string]bool
@@ -64,8 +64,8 @@ func (v *version) writers(topic string) []*pool {
 	return slices.DeleteFunc(slices.Clone(v.pools), func(p *pool) bool { return !slices.Contains(p.Writes, topic) })
 }
 
-// versions groups the members by layout, the preferred version first: the one with the most instances, so that at
-// least half of them work, and of two equally large ones the newer.
+// versions groups the members by layout, with the preferred version first. That is the one with the most instances, so
+// that at least half of them have work. In a tie the newer version wins.
 func (b *balance) versions() []*version {
 	pools, byKey := map[string]*pool{}, map[string]*version{}
 	var all []*version
@@ -78,7 +78,7 @@ func (b *balance) versions() []*version {
 				p = &pool{Subtopology: s, ids: map[string][]int{}}
 				pools[s.key()] = p
 			}
-			b.agree(p, s.Matched)
+			b.intersectMatched(p, s.Matched)
 			p.add(r, s.ID)
 			own, keys = append(own, p), append(keys, s.key())
 		}
@@ -96,15 +96,15 @@ func (b *balance) versions() []*version {
 	return all
 }
 
-// agree keeps the matched topics that one more member knows too. A topic of a pattern counts once all members of the
-// pool have checked that it fits.
-func (b *balance) agree(p *pool, matched []string) {
+// intersectMatched reduces the pool's matched topics to those that another member also knows. A topic that matches a
+// pattern is assigned only after all members of the pool have validated it.
+func (b *balance) intersectMatched(p *pool, matched []string) {
 	var both []string
 	for _, topic := range sorted(slices.Concat(p.Matched, matched)) {
 		if slices.Contains(p.Matched, topic) && slices.Contains(matched, topic) {
 			both = append(both, topic)
 		} else {
-			b.news[topic] = true
+			b.staleTopics[topic] = true
 		}
 	}
 	p.Matched = both
@@ -163,8 +163,8 @@ func (v *version) replaced(preferred []*pool) map[*pool]bool {
 	return replaced
 }
 
-// drains reports whether a replaced pool keeps running for now, because it has not finished a repartition topic that
-// the preferred version does not read. A pool that moves new input into such a topic would never finish.
+// drains reports whether a replaced pool keeps running for now, because it has not drained a repartition topic that the
+// preferred version does not read. A pool that writes new input to such a topic would never finish, so it does not.
 func (b *balance) drains(p *pool, own, preferred *version) bool {
 	retired := func(topic string) bool { return len(own.writers(topic)) > 0 && !preferred.reads(topic) }
 	input := slices.ContainsFunc(p.topics(), func(topic string) bool { return !retired(topic) })
@@ -177,9 +177,9 @@ func (b *balance) drains(p *pool, own, preferred *version) bool {
 	})
 }
 
-// chooseLegacy is choose for a group with members that report no layout. These run whatever they are given, even the
-// assignment of the member that they replace in a rollback, so only their tasks are assigned, to any member that has
-// the same ones.
+// chooseLegacy is like choose, for a group with legacy members, which report no layout. They run whatever they are given,
+// even the assignment of the member that they replace in a rollback. So only their tasks are assigned, to any member that
+// has the same tasks.
 func (b *balance) chooseLegacy() []*pool {
 	bySubscription := map[string][]*Report{}
 	for _, r := range b.reports {
@@ -230,7 +230,7 @@ func (b *balance) infer(legacy []*Report) [][]string {
 // legacyPool returns the pool of a set of topics that members without a layout read.
 func (b *balance) legacyPool(topics []string, legacy []*Report) *pool {
 	p := &pool{Subtopology: Subtopology{Sources: topics}, ids: map[string][]int{}}
-	var guess []int // the numbers that the members without a layout probably use, to find their state
+	var guess []int // the IDs that the legacy members probably use, to find their state
 	for _, r := range b.reports {
 		subs := covering(r.Layout, topics, legacy[0].Topics)
 		if len(subs) == 0 {

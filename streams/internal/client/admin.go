@@ -17,13 +17,13 @@ import (
 
 // offsets implements runtime.Offsets.
 type offsets struct {
-	adm       *kadm.Client
-	group     string
-	committed bool // only what is committed is read
+	adm           *kadm.Client
+	group         string
+	readCommitted bool // isolation level read_committed
 }
 
-// Committed implements runtime.Offsets. An offset in a transaction that has not
-// ended is an ErrRetry: it may be the next one, or never.
+// Committed implements runtime.Offsets. It returns an ErrRetry if an offset is part of an open transaction, since that
+// may still commit or abort.
 func (r *offsets) Committed(ctx context.Context, tps []runtime.TP) (map[runtime.TP]runtime.Offset, error) {
 	all, err := r.adm.FetchOffsets(kadm.RequireStable(ctx), r.group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
@@ -46,29 +46,29 @@ func (r *offsets) Committed(ctx context.Context, tps []runtime.TP) (map[runtime.
 
 // Starts implements runtime.Offsets.
 func (r *offsets) Starts(ctx context.Context, tps []runtime.TP) (map[runtime.TP]int64, error) {
-	return listed(ctx, tps, r.adm.ListStartOffsets)
+	return listOffsets(ctx, tps, r.adm.ListStartOffsets)
 }
 
 // Ends implements runtime.Offsets.
 func (r *offsets) Ends(ctx context.Context, tps []runtime.TP) (map[runtime.TP]int64, error) {
-	return listed(ctx, tps, r.adm.ListEndOffsets)
+	return listOffsets(ctx, tps, r.adm.ListEndOffsets)
 }
 
 // Readable implements runtime.Offsets.
 func (r *offsets) Readable(ctx context.Context, tps []runtime.TP) (map[runtime.TP]int64, error) {
-	if r.committed {
-		return listed(ctx, tps, r.adm.ListCommittedOffsets)
+	if r.readCommitted {
+		return listOffsets(ctx, tps, r.adm.ListCommittedOffsets)
 	}
 	return r.Ends(ctx, tps)
 }
 
-func listed(ctx context.Context, tps []runtime.TP, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (map[runtime.TP]int64, error) {
+func listOffsets(ctx context.Context, tps []runtime.TP, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (map[runtime.TP]int64, error) {
 	offsets := map[runtime.TP]int64{}
 	if len(tps) == 0 {
 		return offsets, nil
 	}
 	var topics []string
-	for topic := range group(tps) {
+	for topic := range byTopic(tps) {
 		topics = append(topics, topic)
 	}
 	all, err := list(ctx, topics...)
@@ -77,7 +77,7 @@ func listed(ctx context.Context, tps []runtime.TP, list func(context.Context, ..
 	}
 	for _, tp := range tps {
 		o, ok := all.Lookup(tp.Topic, tp.Partition)
-		if !ok { // as far as this broker has heard: the topic may be new
+		if !ok { // the topic may be too new for this broker's metadata
 			unknown, _ := all.Lookup(tp.Topic, -1)
 			o.Err = cmp.Or(unknown.Err, error(kerr.UnknownTopicOrPartition))
 		}
@@ -89,8 +89,8 @@ func listed(ctx context.Context, tps []runtime.TP, list func(context.Context, ..
 	return offsets, nil
 }
 
-// classifyLookup is classify for a request about offsets. A broker that does not know a topic may only be behind;
-// [runtime.Setup.Renew] finds out whether the topic was deleted.
+// classifyLookup is like classify, for offset requests. An unknown topic is retriable, since the broker's metadata may be
+// stale; [runtime.Setup.Renew] determines whether the topic was deleted.
 func classifyLookup(err error) error {
 	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) {
 		return fmt.Errorf("%w: %w", runtime.ErrRetry, err)
@@ -104,8 +104,7 @@ type Admin struct {
 	cl *kgo.Client
 }
 
-// NewAdmin makes a client for the topics and the group of an application. It
-// connects at its first request.
+// NewAdmin creates a client for an application's topics and group. It connects on the first request.
 func NewAdmin(ctx context.Context, c kafka.Cluster, group string) (*Admin, error) {
 	cl, err := c.Client(context.WithoutCancel(ctx))
 	if err != nil {
@@ -129,7 +128,7 @@ func (a *Admin) AllTopics(ctx context.Context) (map[string]runtime.Topic, error)
 	return topics, a.describe(ctx, nil, topics)
 }
 
-// describe fills in the topics that exist of those named, nil being all.
+// describe adds the named topics that exist to topics. nil names means all topics.
 func (a *Admin) describe(ctx context.Context, names []string, topics map[string]runtime.Topic) error {
 	found, err := kafka.DescribeTopics(ctx, a.cl, names)
 	if err != nil {

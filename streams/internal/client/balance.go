@@ -23,28 +23,28 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// balancer is the group protocol of streams: cooperative, and by task. Its metadata is the consumer protocol's, so
-// that tools can read it. The user data of a subscription has the member's layout and state, and that of an assignment
-// the copies to keep and the fingerprint of the layout that it was made for.
+// balancer is the streams assignor: a cooperative group protocol that assigns whole tasks. It uses the consumer protocol's
+// metadata format, so that standard tools can read it. The subscription user data holds the member's layout and state. The
+// assignment user data holds the standbys and the fingerprint of the layout that the assignment was computed for.
 //
-// A static member that restarts is handed the assignment of its predecessor without a rebalance (KIP-345, KIP-814).
-// The fingerprint shows whether that assignment still applies.
+// A static member that restarts receives its predecessor's assignment without a rebalance (KIP-345, KIP-814). The
+// fingerprint shows whether that assignment still applies.
 type balancer struct {
-	layout  *runtime.Layout
-	process string
-	version string
-	started int64 // Unix milliseconds
-	wishes  assign.Options
-	worker  runtime.Rebalancer
-	ends    func(tps []runtime.TP) (map[runtime.TP]int64, error)
-	unread  func(topic string, partitions int32) bool
-	noticed func()
-	rejoin  func()
-	log     *slog.Logger
-	stale   atomic.Bool // the last assignment was rejected, and the next one is on its way
+	layout        *runtime.Layout
+	process       string
+	version       string
+	started       int64 // Unix milliseconds
+	options       assign.Options
+	worker        runtime.Rebalancer
+	ends          func(tps []runtime.TP) (map[runtime.TP]int64, error)
+	unread        func(topic string, partitions int32) bool
+	topicsChanged func()
+	rejoin        func()
+	log           *slog.Logger
+	stale         atomic.Bool // the last assignment was rejected, and a new one is pending
 
-	// Touched by the group's goroutine only.
-	joined      bool   // an assignment has come
+	// Accessed only by the group's goroutine.
+	joined      bool   // an assignment has been received
 	fingerprint string // of the last subscription
 }
 
@@ -56,8 +56,7 @@ type legacyBalancer struct{ *balancer }
 // ProtocolName implements kgo.GroupBalancer.
 func (legacyBalancer) ProtocolName() string { return "streams" }
 
-// userData is what a member tells the leader. Members of other releases may leave fields out or add some. Tasks are
-// written as 0_1.
+// userData is the subscription user data. Members of other releases may omit or add fields. Task IDs are written as 0_1.
 type userData struct {
 	Process     string           `json:"process"`
 	State       map[string]int64 `json:"state,omitempty"`
@@ -68,15 +67,15 @@ type userData struct {
 	Version     string           `json:"version,omitempty"` // see Options.Version
 }
 
-// topologyData names each topic several times. It is compressed, because Kafka stores the subscriptions of all members
-// in one record, and no rebalance ends if that is larger than the 1 MB that its offsets topic takes by default.
+// topologyData repeats each topic name several times, so it is compressed. Kafka stores all members' subscriptions in one
+// record, and a rebalance never completes if that exceeds the offsets topic's default limit of 1 MB.
 type topologyData struct {
 	Layout     []assign.Subtopology `json:"layout,omitempty"`
 	Partitions map[string]int32     `json:"partitions,omitempty"`
 }
 
-// maxTopology bounds the bytes of an unpacked topologyData.
-const maxTopology = 16 << 20
+// maxTopologyBytes limits the size of an unpacked topologyData.
+const maxTopologyBytes = 16 << 20
 
 // dictionary lets the compression refer to the names in the subscription, which the leader has anyway.
 func dictionary(topics []string) []byte { return []byte(strings.Join(topics, `","`)) }
@@ -90,20 +89,20 @@ func (t topologyData) pack(topics []string) []byte {
 	return packed.Bytes()
 }
 
-// unpack returns the zero value for what it cannot read.
+// unpack decompresses a topologyData. It returns the zero value for invalid input.
 func unpack(packed []byte, topics []string) (t topologyData) {
 	r := flate.NewReaderDict(bytes.NewReader(packed), dictionary(topics))
-	if json.NewDecoder(io.LimitReader(r, maxTopology)).Decode(&t) != nil {
+	if json.NewDecoder(io.LimitReader(r, maxTopologyBytes)).Decode(&t) != nil {
 		return topologyData{}
 	}
 	return t
 }
 
-// shareData is what the leader tells a member beside its partitions.
-type shareData struct {
+// assignmentData is the assignment user data.
+type assignmentData struct {
 	Standby     []string `json:"standby,omitempty"`
 	Warmup      []string `json:"warmup,omitempty"`
-	Topics      []string `json:"topics,omitempty"`      // that members should look up again
+	Topics      []string `json:"topics,omitempty"`      // topics whose metadata the members should refresh
 	Moving      bool     `json:"moving,omitempty"`      // another rebalance has to follow
 	Fingerprint string   `json:"fingerprint,omitempty"` // as the member sent it
 }
@@ -128,16 +127,17 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 	slices.SortFunc(meta.OwnedPartitions, func(x, y kmsg.ConsumerMemberMetadataOwnedPartition) int {
 		return cmp.Compare(x.Topic, y.Topic)
 	})
-	state, following := b.worker.Holds()
+	state, following := b.worker.LocalState()
 	topology := topologyData{Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions()}
 	data := userData{
-		Process: b.process, State: map[string]int64{}, Following: names(following), Started: b.started, Topology: topology.pack(topics),
+		Process: b.process, State: map[string]int64{}, Following: formatTaskIDs(following), Started: b.started, Topology: topology.pack(topics),
 		Version: b.version,
 	}
 	for id, at := range state {
 		data.State[id.String()] = at
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%+v %v %+v", topology.Layout, topology.Partitions, b.wishes))
+	// %+v prints field names, so renaming a field of assign.Subtopology or assign.Options changes the fingerprint.
+	sum := sha256.Sum256(fmt.Appendf(nil, "%+v %v %+v", topology.Layout, topology.Partitions, b.options))
 	b.fingerprint = hex.EncodeToString(sum[:12])
 	data.Fingerprint = b.fingerprint
 	if text, err := json.Marshal(data); err == nil {
@@ -146,56 +146,55 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 	return meta.AppendTo(nil)
 }
 
-// ParseSyncAssignment implements kgo.GroupBalancer. It hands the copies to the
-// worker; the partitions come when the client says so.
+// ParseSyncAssignment implements kgo.GroupBalancer. It passes the task assignment to the worker. The partitions follow
+// through the client's rebalance callbacks.
 func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, error) {
-	given, err := kgo.ParseConsumerSyncAssignment(assignment)
+	assigned, err := kgo.ParseConsumerSyncAssignment(assignment)
 	if err != nil {
 		return nil, err
 	}
-	var data shareData
+	var data assignmentData
 	if text := userDataOf(assignment); len(text) > 0 {
 		if err := json.Unmarshal(text, &data); err != nil {
-			b.log.Warn("the user data of the assignment cannot be read", slog.Any("error", err))
+			b.log.Warn("cannot parse the assignment user data", slog.Any("error", err))
 		}
 	}
 	if len(data.Topics) > 0 {
-		b.noticed()
+		b.topicsChanged()
 	}
 	first := !b.joined
 	b.joined = true
 	stale := data.Fingerprint != b.fingerprint
 	var refused []runtime.TP
 	if data.Fingerprint == "" {
-		// From a leader of an older release, or for a predecessor of one. Whole tasks can run until the last such member
-		// is replaced, which is a rebalance. Asking for one helps at most once, as that leader would answer the same.
-		given, refused = b.complete(given)
+		// The assignment is from a leader, or for a predecessor, of an older release. Complete tasks can run until the last
+		// such member is replaced, which triggers a rebalance. Rejoining helps at most once, as that leader would respond the same.
+		assigned, refused = b.splitComplete(assigned)
 		stale = first && len(refused) > 0
-		data.Standby, data.Warmup = nil, nil // the ids may be those of another topology
+		data.Standby, data.Warmup = nil, nil // the IDs may belong to another topology
 	}
 	b.stale.Store(stale)
-	// A member that gives up tasks joins again to have them handed on. If it was killed before it could, its
-	// successor has to.
-	// The successor of an older release cannot rely on a change of protocol either: a coordinator that has loaded the
-	// group from its log knows only the protocol in use.
+	// A member that revokes tasks rejoins so that they are reassigned. If it was killed before it could, its successor must.
+	// The successor of an older release cannot rely on a protocol change to trigger the rebalance either, because a
+	// coordinator that loaded the group from its log knows only the protocol in use.
 	if stale || first && (data.Moving || data.Fingerprint == "") {
 		b.rejoin()
 	}
 	switch {
 	case stale:
-		b.log.Info("the assignment was made for another topology or partition count; joining the group again")
-		given, data = map[string][]int32{}, shareData{}
+		b.log.Info("the assignment was made for another topology or partition count; rejoining the group")
+		assigned, data = map[string][]int32{}, assignmentData{}
 	case len(refused) > 0:
 		b.log.Warn("the group's leader runs an older release and another topology; some partitions are not read until it is replaced",
-			slog.Any("partitions", group(refused)))
+			slog.Any("partitions", byTopic(refused)))
 	}
-	b.worker.Ordered(b.tasks(list(given)), b.copies(data.Standby), b.copies(data.Warmup))
-	return given, nil
+	b.worker.SetAssignment(b.tasks(flatten(assigned)), b.standbyTasks(data.Standby), b.standbyTasks(data.Warmup))
+	return assigned, nil
 }
 
-// complete separates the partitions that make up whole tasks from the rest.
-func (b *balancer) complete(given map[string][]int32) (whole map[string][]int32, refused []runtime.TP) {
-	all, counts := list(given), b.worker.Partitions()
+// splitComplete separates the partitions that form complete tasks from the rest.
+func (b *balancer) splitComplete(assigned map[string][]int32) (whole map[string][]int32, refused []runtime.TP) {
+	all, counts := flatten(assigned), b.worker.Partitions()
 	var kept []runtime.TP
 	for _, tp := range all {
 		if id, ok := b.layout.Task(tp); ok && len(b.layout.Missing(id, all, counts)) == 0 {
@@ -204,15 +203,15 @@ func (b *balancer) complete(given map[string][]int32) (whole map[string][]int32,
 			refused = append(refused, tp)
 		}
 	}
-	return group(kept), refused
+	return byTopic(kept), refused
 }
 
-// copies returns the named tasks that have changelogs.
-func (b *balancer) copies(names []string) []runtime.TaskID {
-	return slices.DeleteFunc(parsed(names), func(id runtime.TaskID) bool { return len(b.layout.Changelogs(id)) == 0 })
+// standbyTasks returns the named tasks that have changelogs.
+func (b *balancer) standbyTasks(names []string) []runtime.TaskID {
+	return slices.DeleteFunc(parseTaskIDs(names), func(id runtime.TaskID) bool { return len(b.layout.Changelogs(id)) == 0 })
 }
 
-// tasks returns the tasks that read partitions, each once.
+// tasks returns the distinct tasks that read the partitions.
 func (b *balancer) tasks(tps []runtime.TP) (ids []runtime.TaskID) {
 	for _, tp := range tps {
 		if id, ok := b.layout.Task(tp); ok && !slices.Contains(ids, id) {
@@ -231,7 +230,7 @@ func (b *balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.G
 	return c, c.MemberTopics(), nil
 }
 
-// drainInterval is the time between rebalances while a replaced version finishes a repartition topic.
+// drainInterval is the time between rebalances while an outgoing version drains a repartition topic.
 const drainInterval = 2 * time.Second
 
 // Balance implements kgo.ConsumerBalancerBalance.
@@ -239,18 +238,18 @@ func (b *balancer) Balance(c *kgo.ConsumerBalancer, topics map[string]int32) kgo
 	var reports []assign.Report
 	p := plan{fingerprints: map[string]string{}}
 	c.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
-		r, fingerprint := report(m.MemberID, meta)
+		r, fingerprint := parseSubscription(m.MemberID, meta)
 		reports = append(reports, r)
 		p.members, p.fingerprints[r.ID] = append(p.members, r.ID), fingerprint
 	})
-	p.Result = assign.Balance(reports, assign.Cluster{Partitions: topics, Ends: b.changelogEnds, Unread: b.unread}, b.wishes)
+	p.Result = assign.Balance(reports, assign.Cluster{Partitions: topics, Ends: b.changelogEnds, Unread: b.unread}, b.options)
 	if p.Draining {
 		time.AfterFunc(drainInterval, b.rejoin)
 	}
 	return p
 }
 
-// changelogEnds returns where changelogs end. Without them, tasks stay where they are.
+// changelogEnds returns the changelog end offsets. If they are unavailable, tasks stay where they are.
 func (b *balancer) changelogEnds(changelogs []assign.Partition) map[assign.Partition]int64 {
 	tps := make([]runtime.TP, len(changelogs))
 	for i, tp := range changelogs {
@@ -258,7 +257,7 @@ func (b *balancer) changelogEnds(changelogs []assign.Partition) map[assign.Parti
 	}
 	found, err := b.ends(tps)
 	if err != nil {
-		b.log.Warn("tasks are assigned without knowing where changelogs end", slog.Any("error", err))
+		b.log.Warn("assigning tasks without changelog end offsets", slog.Any("error", err))
 		return nil
 	}
 	ends := make(map[assign.Partition]int64, len(found))
@@ -268,8 +267,8 @@ func (b *balancer) changelogEnds(changelogs []assign.Partition) map[assign.Parti
 	return ends
 }
 
-// report reads the subscription of a member.
-func report(member string, meta *kmsg.ConsumerMemberMetadata) (r assign.Report, fingerprint string) {
+// parseSubscription parses a member's subscription.
+func parseSubscription(member string, meta *kmsg.ConsumerMemberMetadata) (r assign.Report, fingerprint string) {
 	r = assign.Report{ID: member, Process: member, Topics: meta.Topics, Generation: meta.Generation, State: map[runtime.TaskID]int64{}}
 	for _, t := range meta.OwnedPartitions {
 		for _, p := range t.Partitions {
@@ -280,7 +279,7 @@ func report(member string, meta *kmsg.ConsumerMemberMetadata) (r assign.Report, 
 	if json.Unmarshal(meta.UserData, &data) != nil || data.Process == "" {
 		return r, ""
 	}
-	r.Process, r.Following, r.Started = data.Process, parsed(data.Following), data.Started
+	r.Process, r.Following, r.Started = data.Process, parseTaskIDs(data.Following), data.Started
 	topology := unpack(data.Topology, meta.Topics)
 	r.Layout, r.Partitions = topology.Layout, topology.Partitions
 	for name, at := range data.State {
@@ -291,7 +290,7 @@ func report(member string, meta *kmsg.ConsumerMemberMetadata) (r assign.Report, 
 	return r, data.Fingerprint
 }
 
-// plan is the result of a rebalance on its way to the members.
+// plan is the result of a rebalance, ready to be sent to the members.
 type plan struct {
 	assign.Result
 	members      []string
@@ -311,7 +310,7 @@ func (p plan) IntoSyncAssignment() (all []kmsg.SyncGroupRequestGroupAssignment) 
 			last := &body.Topics[len(body.Topics)-1]
 			last.Partitions = append(last.Partitions, tp.Partition)
 		}
-		data := shareData{names(a.Standby), names(a.Warmup), p.News, p.Moving || p.Draining, p.fingerprints[member]}
+		data := assignmentData{formatTaskIDs(a.Standby), formatTaskIDs(a.Warmup), p.StaleTopics, p.Moving || p.Draining, p.fingerprints[member]}
 		if text, err := json.Marshal(data); err == nil {
 			body.UserData = text
 		}
@@ -320,8 +319,8 @@ func (p plan) IntoSyncAssignment() (all []kmsg.SyncGroupRequestGroupAssignment) 
 	return all
 }
 
-// userDataOf returns the user data of an assignment of the consumer protocol, nil
-// if there is none: version, topics with their partitions, and then user data.
+// userDataOf returns the user data of a consumer protocol assignment, or nil if there is none. The encoding is the version,
+// the topics with their partitions, and then the user data.
 func userDataOf(assignment []byte) []byte {
 	rest := assignment
 	ok := true
@@ -349,15 +348,15 @@ func userDataOf(assignment []byte) []byte {
 	return nil
 }
 
-func names(ids []runtime.TaskID) (all []string) {
+func formatTaskIDs(ids []runtime.TaskID) (all []string) {
 	for _, id := range ids {
 		all = append(all, id.String())
 	}
 	return all
 }
 
-// parsed returns the tasks that are named, without what is no name of a task.
-func parsed(names []string) (ids []runtime.TaskID) {
+// parseTaskIDs parses task IDs, skipping invalid ones.
+func parseTaskIDs(names []string) (ids []runtime.TaskID) {
 	for _, name := range names {
 		if id, ok := runtime.ParseTaskID(name); ok {
 			ids = append(ids, id)

@@ -19,17 +19,17 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// counted is a worker that knows partition counts.
-type counted struct {
-	nobody
+// countsRebalancer is a Rebalancer with fixed partition counts.
+type countsRebalancer struct {
+	stubRebalancer
 	counts map[string]int32
 }
 
-func (c *counted) Partitions() map[string]int32 { return c.counts }
+func (c *countsRebalancer) Partitions() map[string]int32 { return c.counts }
 
 func TestAssignmentIsVerified(t *testing.T) {
 	t.Parallel()
-	given := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{
+	assigned := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{
 		{Topic: "a", Partitions: []int32{0, 1, 2}}, {Topic: "b", Partitions: []int32{0}}, {Topic: "removed", Partitions: []int32{0}},
 	}}
 	for name, tc := range map[string]struct {
@@ -40,23 +40,23 @@ func TestAssignmentIsVerified(t *testing.T) {
 		"for another layout":    {data: `{"fingerprint":"other"}`, want: map[string][]int32{}, rejoins: 2},
 		"from an older release": {data: `{"standby":["7_0"]}`, want: map[string][]int32{"a": {0, 2}, "b": {0}}, rejoins: 1},
 	} {
-		rejoins, worker := 0, &counted{counts: map[string]int32{"a": 3, "b": 2}}
+		rejoins, worker := 0, &countsRebalancer{counts: map[string]int32{"a": 3, "b": 2}}
 		b := &balancer{layout: layout(t), worker: worker, rejoin: func() { rejoins++ }, log: slog.New(slog.DiscardHandler)}
-		given.UserData = []byte(tc.data)
+		assigned.UserData = []byte(tc.data)
 		for _, want := range []map[string][]int32{{}, tc.want} {
 			b.JoinGroupMetadata([]string{"a", "b"}, nil, 1)
-			got, err := b.ParseSyncAssignment(given.AppendTo(nil))
+			got, err := b.ParseSyncAssignment(assigned.AppendTo(nil))
 			if diff := cmp.Diff(want, got); diff != "" || err != nil || len(worker.standby) > 0 {
-				t.Errorf("%s: %v, copies %v: %s", name, err, worker.standby, diff)
+				t.Errorf("%s: %v, standbys %v: %s", name, err, worker.standby, diff)
 			}
 		}
 		if rejoins != tc.rejoins {
-			t.Errorf("%s: joined %d times again", name, rejoins)
+			t.Errorf("%s: rejoined %d times", name, rejoins)
 		}
 	}
 }
 
-func TestLastingErrorsNameARemedy(t *testing.T) {
+func TestFatalErrorsIncludeAdvice(t *testing.T) {
 	t.Parallel()
 	for cause, remedy := range map[error]string{
 		&tls.CertificateVerificationError{Err: errors.New("expired")}: "ssl.*",
@@ -69,7 +69,7 @@ func TestLastingErrorsNameARemedy(t *testing.T) {
 	} {
 		err := classify(fmt.Errorf("request: %w", cause))
 		if errors.Is(err, runtime.ErrRetry) || !errors.Is(err, cause) || !strings.Contains(err.Error(), remedy) {
-			t.Errorf("got %v, want a final error with %q", err, remedy)
+			t.Errorf("got %v, want a fatal error with %q", err, remedy)
 		}
 	}
 	if err := classifyLookup(kerr.TopicAuthorizationFailed); errors.Is(err, runtime.ErrRetry) {
@@ -77,22 +77,22 @@ func TestLastingErrorsNameARemedy(t *testing.T) {
 	}
 }
 
-func TestSuccessorOfAnOlderReleaseJoinsAgainOnce(t *testing.T) {
+func TestSuccessorOfAnOlderReleaseRejoinsOnce(t *testing.T) {
 	t.Parallel()
-	given := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "a", Partitions: []int32{0}}}}
+	assigned := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "a", Partitions: []int32{0}}}}
 	rejoins := 0
-	b := &balancer{layout: layout(t), worker: &nobody{}, rejoin: func() { rejoins++ }, log: slog.New(slog.DiscardHandler)}
+	b := &balancer{layout: layout(t), worker: &stubRebalancer{}, rejoin: func() { rejoins++ }, log: slog.New(slog.DiscardHandler)}
 	for range 2 {
 		b.JoinGroupMetadata([]string{"a", "b"}, nil, 1)
-		if got, err := b.ParseSyncAssignment(given.AppendTo(nil)); err != nil || len(got["a"]) != 1 || rejoins != 1 {
-			t.Errorf("got %v, %v after joining %d times again", got, err, rejoins)
+		if got, err := b.ParseSyncAssignment(assigned.AppendTo(nil)); err != nil || len(got["a"]) != 1 || rejoins != 1 {
+			t.Errorf("got %v, %v after rejoining %d times", got, err, rejoins)
 		}
 	}
 }
 
 func TestLayoutAddsLittleToASubscription(t *testing.T) {
 	t.Parallel()
-	g, worker := graph.NewBuilder(), &counted{counts: map[string]int32{}}
+	g, worker := graph.NewBuilder(), &countsRebalancer{counts: map[string]int32{}}
 	var topics []string
 	for i := range 200 {
 		topic := fmt.Sprintf("shop.production.%x.events", sha256.Sum224([]byte{byte(i)}))
@@ -106,7 +106,7 @@ func TestLayoutAddsLittleToASubscription(t *testing.T) {
 	if size, names := len(meta.UserData), len(strings.Join(topics, "")); size > names/4 {
 		t.Errorf("%d bytes of user data beside %d of topic names", size, names)
 	}
-	r, _ := report("m", &meta)
+	r, _ := parseSubscription("m", &meta)
 	if diff := cmp.Diff(b.layout.Subtopologies(topics), r.Layout, cmpopts.EquateEmpty()) + cmp.Diff(worker.counts, r.Partitions); diff != "" {
 		t.Error(diff)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// embedded returns the address of a broker of the test's own, or of the one to test on.
-func embedded(t *testing.T) []string {
+// testBrokers returns WEIR_TEST_BROKERS if it is set, and otherwise starts a broker for the test.
+func testBrokers(t *testing.T) []string {
 	t.Helper()
 	if brokers := os.Getenv("WEIR_TEST_BROKERS"); brokers != "" {
 		return strings.Split(brokers, ",")
@@ -26,14 +26,13 @@ func embedded(t *testing.T) []string {
 	return testcluster.Start(t)
 }
 
-// TestNothingMovesBehindAnEmptyPollOnBroker: a second member wants partitions of the first
-// one, which keeps them until it polls again, also if its last poll did not wait and
-// found nothing.
-func TestNothingMovesBehindAnEmptyPollOnBroker(t *testing.T) {
+// When a second member joins, the first keeps its partitions until it polls again, even if its last poll was non-blocking
+// and empty.
+func TestNoPartitionMovesAfterAnEmptyPollOnBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	o := options(t)
-	o.Brokers, o.Group = embedded(t), fmt.Sprintf("weir-test-poll-%d", time.Now().UnixNano())
+	o.Brokers, o.Group = testBrokers(t), fmt.Sprintf("weir-test-poll-%d", time.Now().UnixNano())
 	cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...), kgo.UnknownTopicRetries(-1))
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +44,7 @@ func TestNothingMovesBehindAnEmptyPollOnBroker(t *testing.T) {
 	dial := func(name string, extra ...kgo.Opt) (*member, *Worker) {
 		t.Helper()
 		m := &member{
-			shared: make(chan struct{}, 99), revoked: make(chan struct{}, 99),
+			gotAssignment: make(chan struct{}, 99), revoked: make(chan struct{}, 99),
 			assigned: make(chan []runtime.TP, 99), resume: make(chan struct{}),
 		}
 		close(m.resume)
@@ -62,7 +61,7 @@ func TestNothingMovesBehindAnEmptyPollOnBroker(t *testing.T) {
 	select {
 	case <-one.assigned:
 	case <-ctx.Done():
-		t.Fatal("the first member gets nothing")
+		t.Fatal("the first member got no assignment")
 	}
 	if got, err := first.Poll(ctx, 0, 1); err != nil || len(got) != 0 {
 		t.Fatalf("polled %v, %v", got, err)
@@ -73,7 +72,7 @@ func TestNothingMovesBehindAnEmptyPollOnBroker(t *testing.T) {
 	case <-one.revoked:
 		t.Error("partitions moved between two polls")
 	case <-ctx.Done():
-		t.Fatal("the second member wants nothing")
+		t.Fatal("the second member triggered no rebalance")
 	}
 	for len(one.revoked) == 0 && ctx.Err() == nil && !t.Failed() {
 		if _, err := first.Poll(ctx, 50*time.Millisecond, 1); err != nil {
@@ -87,22 +86,22 @@ func TestNothingMovesBehindAnEmptyPollOnBroker(t *testing.T) {
 	}
 }
 
-// A topic that a broker has not heard of yet is no reason to end.
+// A topic that is missing from a broker's metadata is a retriable error.
 func TestOffsetsOfATopicThatIsNew(t *testing.T) {
 	tp := runtime.TP{Topic: "new"}
 	for _, all := range []kadm.ListedOffsets{{}, {"new": {-1: {Topic: "new", Partition: -1, Err: kerr.LeaderNotAvailable}}}} {
-		_, err := listed(t.Context(), []runtime.TP{tp}, func(context.Context, ...string) (kadm.ListedOffsets, error) { return all, nil })
+		_, err := listOffsets(t.Context(), []runtime.TP{tp}, func(context.Context, ...string) (kadm.ListedOffsets, error) { return all, nil })
 		if !errors.Is(err, runtime.ErrRetry) {
 			t.Errorf("got %v", err)
 		}
 	}
 }
 
-// TestNoTransactionStaysOpenOnBroker stops a worker that has given its transaction up. Whoever reads what is committed would wait for it.
+// Closing a worker after Abort must not leave its transaction open, which would block read_committed consumers.
 func TestNoTransactionStaysOpenOnBroker(t *testing.T) {
 	o := options(t)
-	o.Brokers, o.TransactionalID, o.TransactionTimeout = embedded(t), "one", time.Minute
-	w, err := Dial(t.Context(), o, &nobody{})
+	o.Brokers, o.TransactionalID, o.TransactionTimeout = testBrokers(t), "one", time.Minute
+	w, err := Dial(t.Context(), o, &stubRebalancer{})
 	if err != nil {
 		t.Fatal(err)
 	}

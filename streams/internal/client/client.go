@@ -1,9 +1,8 @@
-// Package client is a Kafka as the streams runtime sees it, over franz-go: a
-// [Worker] is one group member and producer, an [Admin] manages topics.
+// Package client implements the streams runtime's Kafka interfaces with franz-go. A [Worker] is one group member and
+// producer, and an [Admin] manages topics.
 //
-// Without a transactional id nothing begins, a commit waits for every record that
-// was sent and then commits the offsets, and an abort drops what is not sent. With
-// one, records and offsets are a transaction, and only what is committed is read.
+// Without a transactional ID, Begin does nothing, Commit waits for all sent records and then commits the offsets, and Abort
+// drops unsent records. With one, records and offsets form a transaction, and consumers use read_committed.
 package client
 
 import (
@@ -24,62 +23,60 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// Options is what a worker's client needs. All fields but Instance are required.
+// Options configures a worker's client. All fields except Instance are required.
 type Options struct {
 	kafka.Cluster
 	Group          string
-	Instance       string // name under which the member comes back after a restart; empty for none
-	Process        string // of the worker, shared by workers with one state directory
+	Instance       string // group.instance.id for static membership; may be empty
+	Process        string // process ID, shared by the workers of one state directory
 	Layout         *runtime.Layout
 	Version        string   // of the topology, for [Uses]
-	Topics         []string // to read, at first
-	Noticed        func()   // a topic may have appeared, grown or been deleted; called from any goroutine, does not wait
+	Topics         []string // initial subscription
+	Noticed        func()   // called from any goroutine when a topic may have been created, grown or deleted; must not block
 	Assign         assign.Options
-	Changelogs     []string // topics whose acknowledged offsets count
-	ResetToEnd     bool     // after a loss of records on the broker, go on near the last one instead of at the start
+	Changelogs     []string // topics whose acknowledged offsets are tracked
+	ResetToEnd     bool     // after data loss on the broker, resume near the last record instead of at the start
 	SessionTimeout time.Duration
 
-	TransactionalID    string // of the worker, the same after a restart; empty for at least once
+	TransactionalID    string // stable across restarts; empty for at-least-once
 	TransactionTimeout time.Duration
 }
 
 // Worker is a [runtime.Log].
 type Worker struct {
 	*offsets
-	o        Options
-	cl       *kgo.Client // the group member
-	kill     context.CancelFunc
-	log      *slog.Logger
-	member   membership
-	polled   polled
-	ids      topicIDs
-	probes   probeSlots
-	tracked  map[string]bool
-	sender   *sender // over cl; with transactions over another client, nil before Begin
-	open     bool    // a transaction has begun
-	left     bool    // one is open whose producer was given up, and no other has begun
-	strict   int     // commits for which the outbox stays strict
-	refused  refusals
-	implicit bool          // offsets need not be announced to the transaction
-	restore  *restorer     // nil while nothing restores
-	dialled  chan struct{} // closed once cl and offsets are there: the group begins before
+	o           Options
+	cl          *kgo.Client // the group member
+	kill        context.CancelFunc
+	log         *slog.Logger
+	member      membership
+	polled      pollBuffer
+	ids         topicIDs
+	probes      probeSlots
+	tracked     map[string]bool
+	sender      *sender // uses cl, or with transactions a separate client; then nil before Begin
+	inTxn       bool    // a transaction has begun
+	orphanedTxn bool    // a discarded producer left a transaction open, and no new producer has fenced it
+	strictLeft  int     // number of commits for which the outbox stays strict
+	refused     refusals
+	implicit    bool          // AddOffsetsToTxn is not needed
+	restore     *restorer     // nil while nothing is being restored
+	dialed      chan struct{} // closed once cl and offsets are set; the group may start before that
 }
 
-// rebalanceTimeout is how long a member may take to give up its tasks, the
-// commit included; as in the Java client.
+// rebalanceTimeout is how long a member may take to revoke its tasks, including the commit. It matches the Java client.
 const rebalanceTimeout = 5 * time.Minute
 
-// fetchWait bounds how long a partition that is resumed waits for a fetch that
-// began without it; as in the Java client.
+// fetchWait limits how long a resumed partition waits for a fetch that started without it. It matches the Java client.
 const fetchWait = 500 * time.Millisecond
 
-// Dial makes the client and lets it join the group in the background. ctx
-// carries values only: Close and Kill end the client.
+// Dial creates the client, which joins the group in the background. Only the values of ctx are used; Close and Kill stop
+// the client.
 func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error) {
 	ctx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	w := &Worker{
 		o: o, kill: kill, log: o.Logger, member: membership{worker: r, held: map[runtime.TP]bool{}},
-		tracked: map[string]bool{}, dialled: make(chan struct{}), ids: topicIDs{read: map[runtime.TP][16]byte{}},
+		tracked: map[string]bool{}, dialed: make(chan struct{}), ids: topicIDs{read: map[runtime.TP][16]byte{}},
 		probes: make(probeSlots, maxProbes),
 	}
 	for _, topic := range o.Changelogs {
@@ -91,16 +88,16 @@ func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error)
 		return nil, err
 	}
 	w.cl = cl
-	w.offsets = &offsets{adm: kadm.NewClient(cl), group: o.Group, committed: w.transactional()}
-	close(w.dialled)
-	w.polled.committed = w.transactional()
+	w.offsets = &offsets{adm: kadm.NewClient(cl), group: o.Group, readCommitted: w.transactional()}
+	close(w.dialed)
+	w.polled.readCommitted = w.transactional()
 	if !w.transactional() {
 		w.sender = newSender(cl, w.tracked, &w.refused)
 	}
 	return w, nil
 }
 
-// options are those of the group member.
+// options returns the kgo options of the group member.
 func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 	o := &w.o
 	reset := kgo.NewOffset().AtStart()
@@ -109,8 +106,8 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 	}
 	b := &balancer{
 		version: o.Version,
-		layout:  o.Layout, process: o.Process, started: time.Now().UnixMilli(), wishes: o.Assign, worker: r,
-		ends: w.ends, unread: w.unread, noticed: o.Noticed, rejoin: w.rejoin, log: o.Logger,
+		layout:  o.Layout, process: o.Process, started: time.Now().UnixMilli(), options: o.Assign, worker: r,
+		ends: w.ends, unread: w.unread, topicsChanged: o.Noticed, rejoin: w.rejoin, log: o.Logger,
 	}
 	w.member.stale = b.stale.Load
 	opts := []kgo.Opt{
@@ -121,7 +118,7 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 		kgo.RebalanceTimeout(rebalanceTimeout),
 		kgo.BlockRebalanceOnPoll(),
 		kgo.DisableAutoCommit(),
-		kgo.ConsumeStartOffset(kgo.NewOffset().At(0)), // a partition without a position ignores Seek
+		kgo.ConsumeStartOffset(kgo.NewOffset().At(0)), // Seek has no effect on a partition without a position
 		kgo.ConsumeResetOffset(reset),
 		kgo.FetchMaxWait(fetchWait),
 		kgo.KeepControlRecords(),
@@ -139,8 +136,8 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 	return opts
 }
 
-// Commit implements runtime.Log. Where nothing was sent, the offsets alone are
-// as good as a transaction: the group fences them just as well.
+// Commit implements runtime.Log. If nothing was sent, a plain offset commit replaces the transaction, since the group
+// coordinator fences it just as well.
 func (w *Worker) Commit(ctx context.Context, offsets []runtime.Offset) error {
 	err := w.commit(ctx, offsets)
 	if err == nil {
@@ -150,8 +147,8 @@ func (w *Worker) Commit(ctx context.Context, offsets []runtime.Offset) error {
 }
 
 func (w *Worker) commit(ctx context.Context, offsets []runtime.Offset) error {
-	if w.open {
-		return w.timedOut(w.commitTxn(offsets)) //nolint:contextcheck // an answer that nobody awaits is not known: only Kill ends it
+	if w.inTxn {
+		return w.timedOut(w.commitTxn(offsets)) //nolint:contextcheck // canceling would leave the outcome unknown, so only Kill does
 	}
 	if !w.transactional() {
 		if err := w.sender.flush(ctx); err != nil {
@@ -166,7 +163,7 @@ func (w *Worker) commitOffsets(ctx context.Context, offsets []runtime.Offset) er
 	if len(offsets) == 0 {
 		return nil
 	}
-	return w.persist(ctx, offsets, func() error { return w.commitOnce(ctx, offsets) })
+	return w.commitWithRetry(ctx, offsets, func() error { return w.commitOnce(ctx, offsets) })
 }
 
 func (w *Worker) commitOnce(ctx context.Context, offsets []runtime.Offset) error {
@@ -181,8 +178,8 @@ func toKafka(offsets []runtime.Offset) []kafka.Offset {
 	return next
 }
 
-// leaveWait is how long Close waits for a rebalance to end. One may wait for
-// members that stop as well; those who come back take their places over.
+// leaveWait is how long Close waits for a rebalance to finish. The rebalance may be waiting for other members that are
+// also stopping; as static members, they resume their membership when they restart.
 const leaveWait = time.Second
 
 // Close implements runtime.Log.
@@ -191,7 +188,7 @@ func (w *Worker) Close(ctx context.Context, leave bool) error {
 	defer cancel()
 	w.closeRestore()
 	if w.transactional() {
-		w.retire(ctx)
+		w.closeProducer(ctx)
 	}
 	w.cl.AllowRebalance()
 	member, _ := w.cl.GroupMetadata()
@@ -211,7 +208,7 @@ func (w *Worker) Close(ctx context.Context, leave bool) error {
 	return nil
 }
 
-// leave takes a static member out of its group, which the client does not do.
+// leave removes a static member from its group, which franz-go does not do.
 func (w *Worker) leave(ctx context.Context, member string) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveWait)
 	defer cancel()
@@ -239,26 +236,26 @@ func (w *Worker) Subscribe(topics []string) {
 // Rejoin implements runtime.Log.
 func (w *Worker) Rejoin() { w.cl.ForceRebalance() }
 
-// rejoin is Rejoin for the group, which begins before the client is there.
+// rejoin is Rejoin for the balancer, which may run before Dial has finished.
 func (w *Worker) rejoin() {
-	<-w.dialled
+	<-w.dialed
 	w.Rejoin()
 }
 
-// endsWait bounds how long the leader of the group waits for the ends of changelogs.
+// endsWait limits how long the group leader waits for changelog end offsets.
 const endsWait = 5 * time.Second
 
-// ends asks for the ends of changelogs while the group waits.
+// ends lists changelog end offsets during a rebalance.
 func (w *Worker) ends(tps []runtime.TP) (map[runtime.TP]int64, error) {
-	<-w.dialled
+	<-w.dialed
 	ctx, cancel := context.WithTimeout(w.cl.Context(), endsWait)
 	defer cancel()
 	return w.Ends(ctx, tps)
 }
 
-// unread reports whether a topic may have records that the group has not committed. It asks while the group waits.
+// unread reports whether a topic may have records that the group has not committed. It is called during a rebalance.
 func (w *Worker) unread(topic string, partitions int32) bool {
-	<-w.dialled
+	<-w.dialed
 	ctx, cancel := context.WithTimeout(w.cl.Context(), endsWait)
 	defer cancel()
 	tps := make([]runtime.TP, partitions)
@@ -275,7 +272,7 @@ func (w *Worker) unread(topic string, partitions int32) bool {
 // Kill implements runtime.Log.
 func (w *Worker) Kill() { w.kill() }
 
-func list(tps map[string][]int32) []runtime.TP {
+func flatten(tps map[string][]int32) []runtime.TP {
 	var all []runtime.TP
 	for topic, partitions := range tps {
 		for _, p := range partitions {
@@ -285,7 +282,7 @@ func list(tps map[string][]int32) []runtime.TP {
 	return all
 }
 
-func group(tps []runtime.TP) map[string][]int32 {
+func byTopic(tps []runtime.TP) map[string][]int32 {
 	by := map[string][]int32{}
 	for _, tp := range tps {
 		by[tp.Topic] = append(by[tp.Topic], tp.Partition)

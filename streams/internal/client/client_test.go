@@ -22,7 +22,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-func TestErrorsThatAreFinal(t *testing.T) {
+func TestErrorClassification(t *testing.T) {
 	for _, test := range []struct {
 		err   error
 		retry bool
@@ -50,7 +50,7 @@ func TestErrorsThatAreFinal(t *testing.T) {
 		t.Error("nil became an error")
 	}
 	if !errors.Is(classify(kerr.FencedInstanceID), ErrFenced) {
-		t.Error("a copy of a state directory has no name")
+		t.Error("FENCED_INSTANCE_ID is not an ErrFenced")
 	}
 }
 
@@ -61,7 +61,7 @@ func TestPartitionerFollowsSend(t *testing.T) {
 		r := w.slab.record(&o)
 		r.Partition, r.Offset = o.Partition, 0
 		if o.Partition < 0 {
-			r.Partition, r.Offset = -1, int64(w.spread(&o))
+			r.Partition, r.Offset = -1, int64(w.partitionHash(&o))
 		}
 		return part(r, 5)
 	}
@@ -75,11 +75,11 @@ func TestPartitionerFollowsSend(t *testing.T) {
 		t.Errorf("partition key went to %d", got)
 	}
 	seen := map[int]int{}
-	for range 5 * run {
+	for range 5 * stickyRecords {
 		seen[pick(runtime.Outgoing{Partition: -1})]++
 	}
 	for p := range 5 {
-		if seen[p] < run-1 || seen[p] > run+1 {
+		if seen[p] < stickyRecords-1 || seen[p] > stickyRecords+1 {
 			t.Errorf("records without a key: %v", seen)
 		}
 	}
@@ -123,8 +123,8 @@ func TestConvertKeepsPositionsOfMarkers(t *testing.T) {
 		{Partition: 2, HighWatermark: 3},
 		{Partition: 3, Err: errors.New("boom")},
 	}}}}}
-	var p polled
-	for range 2 { // the memory of the first poll serves the second
+	var p pollBuffer
+	for range 2 { // the second poll reuses the first one's memory
 		got := p.convert(fetches)
 		if len(got) != 2 || got[0].Next != 8 || got[0].End != 9 || got[1].Next != -1 || got[1].End != 3 {
 			t.Fatalf("converted to %+v", got)
@@ -135,14 +135,14 @@ func TestConvertKeepsPositionsOfMarkers(t *testing.T) {
 	}
 }
 
-func TestLossComesBeforeWhatFollows(t *testing.T) {
+func TestDataLossIsReportedBeforeLaterRecords(t *testing.T) {
 	fetches := kgo.Fetches{
 		{Topics: []kgo.FetchTopic{{Topic: "t", Partitions: []kgo.FetchPartition{{Partition: 1, HighWatermark: 6, Records: []*kgo.Record{{Offset: 5}}}}}}},
 		{Topics: []kgo.FetchTopic{{Topic: "t", Partitions: []kgo.FetchPartition{
 			{Partition: 1, Err: &kgo.ErrDataLoss{Topic: "t", Partition: 1, ConsumedTo: 9, ResetTo: 5}},
 		}}}},
 	}
-	var p polled
+	var p pollBuffer
 	got := p.convert(fetches)
 	if len(got) != 2 || got[0].Next != 5 || got[0].End != 5 || got[0].Partition != 1 || got[1].Next != 6 {
 		t.Errorf("converted to %+v", got)
@@ -172,15 +172,15 @@ func balance(t *testing.T, g kgo.GroupMemberBalancer, topics map[string]int32) [
 }
 
 func TestBalancerAssignsWholeTasks(t *testing.T) {
-	one := &balancer{layout: layout(t), process: "p1", worker: &nobody{}}
-	two := &balancer{layout: layout(t), process: "p2", worker: &nobody{}}
+	one := &balancer{layout: layout(t), process: "p1", worker: &stubRebalancer{}}
+	two := &balancer{layout: layout(t), process: "p2", worker: &stubRebalancer{}}
 	owned := map[string][]int32{"a": {0, 1}, "b": {0, 1}}
 	members := []kmsg.JoinGroupResponseMember{
 		{MemberID: "m1", ProtocolMetadata: one.JoinGroupMetadata([]string{"a", "b"}, nil, 3)},
 		{MemberID: "m2", ProtocolMetadata: two.JoinGroupMetadata([]string{"a", "b"}, owned, 3)},
 	}
 	if !bytes.Equal(members[1].ProtocolMetadata, two.JoinGroupMetadata([]string{"a", "b"}, owned, 3)) {
-		t.Error("the same member says different things")
+		t.Error("the subscription is not deterministic")
 	}
 	b, topics, err := one.MemberBalancer(members)
 	if err != nil {
@@ -205,12 +205,12 @@ func TestBalancerAssignsWholeTasks(t *testing.T) {
 		t.Error(diff)
 	}
 	if _, _, err := one.MemberBalancer([]kmsg.JoinGroupResponseMember{{ProtocolMetadata: []byte{9}}}); err == nil {
-		t.Error("balanced a member that makes no sense")
+		t.Error("balanced a member with invalid metadata")
 	}
 }
 
-// stateful is a layout of tasks that count.
-func stateful(t *testing.T) *runtime.Layout {
+// statefulLayout returns a layout whose tasks have a logged store.
+func statefulLayout(t *testing.T) *runtime.Layout {
 	t.Helper()
 	b := graph.NewBuilder()
 	for _, err := range []error{
@@ -224,7 +224,7 @@ func stateful(t *testing.T) *runtime.Layout {
 	return runtime.NewLayout("app", b.Build())
 }
 
-func TestBalancerTellsOfCopies(t *testing.T) {
+func TestBalancerAssignsStandbysAndWarmups(t *testing.T) {
 	zero, one := runtime.TaskID{}, runtime.TaskID{Partition: 1}
 	for name, test := range map[string]struct {
 		end             int64
@@ -232,20 +232,20 @@ func TestBalancerTellsOfCopies(t *testing.T) {
 		standby, warmup []runtime.TaskID
 		moves           bool
 	}{
-		"state is far away":           {end: 10_001, standby: []runtime.TaskID{zero}, warmup: []runtime.TaskID{one}},
-		"state is small":              {end: 10_000, standby: []runtime.TaskID{zero}, moves: true},
-		"nobody knows where logs end": {err: kerr.NotLeaderForPartition, standby: []runtime.TaskID{zero}, moves: true},
+		"large lag":               {end: 10_001, standby: []runtime.TaskID{zero}, warmup: []runtime.TaskID{one}},
+		"acceptable lag":          {end: 10_000, standby: []runtime.TaskID{zero}, moves: true},
+		"end offsets unavailable": {err: kerr.NotLeaderForPartition, standby: []runtime.TaskID{zero}, moves: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			old := &nobody{state: map[runtime.TaskID]int64{zero: assign.Latest, one: assign.Latest}}
-			fresh := &nobody{}
-			var asked []runtime.TP
-			of := func(process string, n *nobody) *balancer {
+			old := &stubRebalancer{state: map[runtime.TaskID]int64{zero: assign.Latest, one: assign.Latest}}
+			fresh := &stubRebalancer{}
+			var requested []runtime.TP
+			of := func(process string, n *stubRebalancer) *balancer {
 				return &balancer{
-					layout: stateful(t), process: process, worker: n, rejoin: func() {}, log: slog.New(slog.DiscardHandler),
-					wishes: assign.Options{Standbys: 1, AcceptableLag: 10_000, Warmups: 2},
+					layout: statefulLayout(t), process: process, worker: n, rejoin: func() {}, log: slog.New(slog.DiscardHandler),
+					options: assign.Options{Standbys: 1, AcceptableLag: 10_000, Warmups: 2},
 					ends: func(tps []runtime.TP) (map[runtime.TP]int64, error) {
-						asked = tps
+						requested = tps
 						return map[runtime.TP]int64{tps[0]: test.end, tps[1]: test.end}, test.err
 					},
 				}
@@ -266,7 +266,7 @@ func TestBalancerTellsOfCopies(t *testing.T) {
 				}
 			}
 			log := "app-counts-changelog"
-			if diff := cmp.Diff([]runtime.TP{{Topic: log}, {Topic: log, Partition: 1}}, asked); diff != "" {
+			if diff := cmp.Diff([]runtime.TP{{Topic: log}, {Topic: log, Partition: 1}}, requested); diff != "" {
 				t.Error(diff)
 			}
 			if diff := cmp.Diff(test.standby, fresh.standby); diff != "" {
@@ -286,19 +286,19 @@ func TestBalancerTellsOfCopies(t *testing.T) {
 	}
 }
 
-func TestCopiesThatMakeNoSense(t *testing.T) {
-	n := &nobody{}
-	b := &balancer{rejoin: func() {}, layout: stateful(t), worker: n, log: slog.New(slog.DiscardHandler)}
-	given := kmsg.NewConsumerMemberAssignment()
+func TestInvalidUserDataIsIgnored(t *testing.T) {
+	n := &stubRebalancer{}
+	b := &balancer{rejoin: func() {}, layout: statefulLayout(t), worker: n, log: slog.New(slog.DiscardHandler)}
+	assigned := kmsg.NewConsumerMemberAssignment()
 	for _, data := range []string{"", "{", `{"standby":["x"],"new":1}`} {
-		given.UserData = []byte(data)
-		if _, err := b.ParseSyncAssignment(given.AppendTo(nil)); err != nil || len(n.standby) > 0 {
+		assigned.UserData = []byte(data)
+		if _, err := b.ParseSyncAssignment(assigned.AppendTo(nil)); err != nil || len(n.standby) > 0 {
 			t.Errorf("%s: %v, %v", data, n.standby, err)
 		}
 	}
-	given.Topics = []kmsg.ConsumerMemberAssignmentTopic{{Topic: "a", Partitions: []int32{1, 2}}}
-	given.UserData = []byte("all of it")
-	whole := given.AppendTo(nil)
+	assigned.Topics = []kmsg.ConsumerMemberAssignmentTopic{{Topic: "a", Partitions: []int32{1, 2}}}
+	assigned.UserData = []byte("all of it")
+	whole := assigned.AppendTo(nil)
 	if got := string(userDataOf(whole)); got != "all of it" {
 		t.Errorf("user data is %q", got)
 	}
@@ -308,36 +308,36 @@ func TestCopiesThatMakeNoSense(t *testing.T) {
 		}
 	}
 	if _, err := b.ParseSyncAssignment([]byte{1}); err == nil {
-		t.Error("half an assignment makes sense")
+		t.Error("parsed a truncated assignment")
 	}
 	meta := kmsg.NewConsumerMemberMetadata()
 	meta.UserData = []byte(`{"process":"p","state":{"0_1":5,"x":7}}`)
-	m, _ := report("m", &meta)
+	m, _ := parseSubscription("m", &meta)
 	if diff := cmp.Diff(map[runtime.TaskID]int64{{Partition: 1}: 5}, m.State); diff != "" || m.Process != "p" {
 		t.Error(m.Process, diff)
 	}
 }
 
-// TestTopicsOfPatternsCountOnceAllKnow: until then those who do not are told.
-func TestTopicsOfPatternsCountOnceAllKnow(t *testing.T) {
+// A topic that matches a pattern is assigned once all members know it. Until then, they are notified to refresh.
+func TestPatternTopicIsAssignedOnceAllMembersKnowIt(t *testing.T) {
 	graphs := graph.NewBuilder()
 	for _, err := range []error{graphs.AddSource("s", "a"), graphs.AddPattern("p", graph.NewPattern(regexp.MustCompile("x.*")))} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	told := 0
-	b := &balancer{layout: runtime.NewLayout("app", graphs.Build()), process: "p", worker: &nobody{}, noticed: func() { told++ }}
+	notified := 0
+	b := &balancer{layout: runtime.NewLayout("app", graphs.Build()), process: "p", worker: &stubRebalancer{}, topicsChanged: func() { notified++ }}
 	for _, tc := range []struct {
 		mine, theirs []string
 		want         []string
-		told         int
+		notified     int
 	}{
 		{[]string{"a", "x1"}, []string{"a", "x1"}, []string{"a", "x1"}, 0},
 		{[]string{"a", "x1", "x2"}, []string{"a", "x1"}, []string{"a", "x1"}, 2},
 		{[]string{"x1"}, []string{"a"}, []string{"a"}, 2},
 	} {
-		told = 0
+		notified = 0
 		g, topics, err := b.MemberBalancer([]kmsg.JoinGroupResponseMember{
 			{MemberID: "m1", ProtocolMetadata: b.JoinGroupMetadata(tc.mine, nil, 1)},
 			{MemberID: "m2", ProtocolMetadata: b.JoinGroupMetadata(tc.theirs, nil, 1)},
@@ -352,23 +352,23 @@ func TestTopicsOfPatternsCountOnceAllKnow(t *testing.T) {
 		var got []string
 		for _, a := range balance(t, g, counts) {
 			b.JoinGroupMetadata(map[string][]string{"m1": tc.mine, "m2": tc.theirs}[a.MemberID], nil, 1)
-			given, err := b.ParseSyncAssignment(a.MemberAssignment)
+			assigned, err := b.ParseSyncAssignment(a.MemberAssignment)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got = slices.AppendSeq(got, maps.Keys(given))
+			got = slices.AppendSeq(got, maps.Keys(assigned))
 		}
 		slices.Sort(got)
-		if diff := cmp.Diff(tc.want, got); diff != "" || told != tc.told {
-			t.Errorf("%v and %v: %d told; %s", tc.mine, tc.theirs, told, diff)
+		if diff := cmp.Diff(tc.want, got); diff != "" || notified != tc.notified {
+			t.Errorf("%v and %v: %d notified; %s", tc.mine, tc.theirs, notified, diff)
 		}
 	}
 }
 
-// TestMoveTakesTwoRounds: the second comes because the former owner joins again, or,
-// if it was killed before, because it comes back and reads that tasks move.
+// The second rebalance happens because the former owner rejoins, or, if it was killed first, because it restarts and
+// sees that tasks are moving.
 func TestMoveTakesTwoRounds(t *testing.T) {
-	b := &balancer{layout: layout(t), process: "p", worker: &nobody{}, joined: true}
+	b := &balancer{layout: layout(t), process: "p", worker: &stubRebalancer{}, joined: true}
 	owned := map[string][]int32{"a": {0, 1}, "b": {0, 1}}
 	members := []kmsg.JoinGroupResponseMember{
 		{MemberID: "m1", ProtocolMetadata: b.JoinGroupMetadata([]string{"a", "b"}, owned, 3)},
@@ -387,32 +387,32 @@ func TestMoveTakesTwoRounds(t *testing.T) {
 			t.Errorf("%s gets %v before it was revoked", a.MemberID, plan)
 		}
 		rejoined := 0
-		restarted := &balancer{layout: layout(t), worker: &nobody{}, fingerprint: b.fingerprint, rejoin: func() { rejoined++ }}
+		restarted := &balancer{layout: layout(t), worker: &stubRebalancer{}, fingerprint: b.fingerprint, rejoin: func() { rejoined++ }}
 		for range 2 {
 			if _, err := restarted.ParseSyncAssignment(a.MemberAssignment); err != nil || rejoined != 1 {
-				t.Errorf("%s comes back in the middle of a move and joins %d times again: %v", a.MemberID, rejoined, err)
+				t.Errorf("%s restarted in the middle of a move and rejoined %d times: %v", a.MemberID, rejoined, err)
 			}
 		}
 	}
 }
 
-// nobody is a rebalancer that has some state, and remembers what it is to follow.
-type nobody struct {
+// stubRebalancer is a Rebalancer with fixed state that records its task assignment.
+type stubRebalancer struct {
 	state                   map[runtime.TaskID]int64
 	active, standby, warmup []runtime.TaskID
 }
 
-func (*nobody) Assigned(context.Context, []runtime.TP) {}
-func (*nobody) Revoked(context.Context, []runtime.TP)  {}
-func (*nobody) Lost(context.Context, []runtime.TP)     {}
+func (*stubRebalancer) Assigned(context.Context, []runtime.TP) {}
+func (*stubRebalancer) Revoked(context.Context, []runtime.TP)  {}
+func (*stubRebalancer) Lost(context.Context, []runtime.TP)     {}
 
-func (*nobody) Partitions() map[string]int32 { return nil }
+func (*stubRebalancer) Partitions() map[string]int32 { return nil }
 
-func (n *nobody) Holds() (state map[runtime.TaskID]int64, following []runtime.TaskID) {
+func (n *stubRebalancer) LocalState() (state map[runtime.TaskID]int64, following []runtime.TaskID) {
 	return n.state, n.standby
 }
 
-func (n *nobody) Ordered(active, standby, warmup []runtime.TaskID) {
+func (n *stubRebalancer) SetAssignment(active, standby, warmup []runtime.TaskID) {
 	n.active, n.standby, n.warmup = active, standby, warmup
 }
 
@@ -425,7 +425,7 @@ func options(t *testing.T) Options {
 }
 
 func TestWorkerWithoutABroker(t *testing.T) {
-	w, err := Dial(t.Context(), options(t), &nobody{})
+	w, err := Dial(t.Context(), options(t), &stubRebalancer{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -448,30 +448,30 @@ func TestWorkerWithoutABroker(t *testing.T) {
 	}
 	w.Kill()
 	if err := w.Commit(t.Context(), nil); err == nil {
-		t.Error("committed a record that nobody took")
+		t.Error("committed a record that no broker acknowledged")
 	}
 	if err := w.Send(&runtime.Outgoing{Topic: "log"}); err == nil {
 		t.Error("sent after a failure")
 	}
 	if _, err := w.Committed(t.Context(), []runtime.TP{tp}); err == nil {
-		t.Error("read commits of no broker")
+		t.Error("fetched committed offsets without a broker")
 	}
 	if _, err := w.Ends(t.Context(), []runtime.TP{tp}); err == nil {
-		t.Error("read ends of no broker")
+		t.Error("listed end offsets without a broker")
 	}
 	if got, err := w.Starts(t.Context(), nil); err != nil || len(got) != 0 {
-		t.Errorf("starts of nothing: %v, %v", got, err)
+		t.Errorf("start offsets of no partitions: %v, %v", got, err)
 	}
 	_ = w.Close(t.Context(), true)
 }
 
-func TestOptionsThatMakeNoClient(t *testing.T) {
+func TestInvalidClientOptions(t *testing.T) {
 	o := options(t)
 	o.Options = []kgo.Opt{kgo.ClientID("x"), kgo.FetchMaxBytes(-1), kgo.MaxConcurrentFetches(-1), kgo.BrokerMaxReadBytes(-1)}
-	if _, err := Dial(t.Context(), o, &nobody{}); err == nil {
-		t.Error("dialled with options that make no sense")
+	if _, err := Dial(t.Context(), o, &stubRebalancer{}); err == nil {
+		t.Error("dialed with invalid options")
 	}
 	if _, err := NewAdmin(t.Context(), o.Cluster, "g"); err == nil {
-		t.Error("made an admin with options that make no sense")
+		t.Error("created an admin with invalid options")
 	}
 }

@@ -50,13 +50,13 @@ func (w *Worker) Probe(ctx context.Context, tp runtime.TP, from int64) (next, en
 	return max(from, end), end, nil
 }
 
-// The timestamps that ask for the ends of a partition.
+// ListOffsets timestamps that select a partition's end and start offsets.
 const (
 	latestOffset   = -1
 	earliestOffset = -2
 )
 
-// listOffset asks about one partition, at the worker's isolation level. The admin client would ask every broker about
+// listOffset lists one partition's offset at the worker's isolation level. The admin client would query every broker for
 // all partitions of the topic.
 func (w *Worker) listOffset(ctx context.Context, tp runtime.TP, timestamp int64) (int64, error) {
 	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
@@ -72,23 +72,23 @@ func (w *Worker) listOffset(ctx context.Context, tp runtime.TP, timestamp int64)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return 0, classifyLookup(kerr.UnknownTopicOrPartition)
 	}
-	answer := resp.Topics[0].Partitions[0]
-	return answer.Offset, classifyLookup(kerr.ErrorForCode(answer.ErrorCode))
+	partition := resp.Topics[0].Partitions[0]
+	return partition.Offset, classifyLookup(kerr.ErrorForCode(partition.ErrorCode))
 }
 
 // A probe fetches up to 1 MB if the partition has records. Under a backlog, hundreds of partitions wait for their turn
 // in the client's fetches, and probing them all would read the backlog twice.
 const (
-	maxProbes     = 8               // at a time
-	probeCooldown = time.Second     // for which a probe that found records keeps its slot
-	probeSlotWait = 2 * time.Second // after which a probe gives up waiting for one
+	maxProbes     = 8               // concurrent probes
+	probeCooldown = time.Second     // how long a probe that found records keeps its slot
+	probeSlotWait = 2 * time.Second // how long a probe waits for a slot
 )
 
 // probeSlots limits the fetches of probes. Its capacity is maxProbes.
 type probeSlots chan struct{}
 
-// run returns the offset that fetch gets to from next. Without a slot it returns next, so that the task waits on and
-// asks again.
+// run calls fetch and returns the offset that it reached. If no slot is free it returns next, so that the task keeps
+// waiting and probes again.
 func (s probeSlots) run(ctx context.Context, next int64, fetch func() (int64, error)) (int64, error) {
 	select {
 	case s <- struct{}{}:
@@ -107,10 +107,10 @@ func (s probeSlots) run(ctx context.Context, next int64, fetch func() (int64, er
 }
 
 // Pause implements runtime.Log.
-func (w *Worker) Pause(tps []runtime.TP) { w.cl.PauseFetchPartitions(group(tps)) }
+func (w *Worker) Pause(tps []runtime.TP) { w.cl.PauseFetchPartitions(byTopic(tps)) }
 
 // Resume implements runtime.Log.
-func (w *Worker) Resume(tps []runtime.TP) { w.cl.ResumeFetchPartitions(group(tps)) }
+func (w *Worker) Resume(tps []runtime.TP) { w.cl.ResumeFetchPartitions(byTopic(tps)) }
 
 // Seek implements runtime.Log.
 func (w *Worker) Seek(to map[runtime.TP]int64) {
@@ -125,14 +125,14 @@ func (w *Worker) Seek(to map[runtime.TP]int64) {
 	w.cl.SetOffsets(offsets)
 }
 
-// poll polls once. The client keeps rebalances away only behind a poll that returns
-// something, be it that its context had ended.
+// poll polls once. franz-go blocks rebalances only after a poll that returns something, so an empty poll is followed by
+// one with a canceled context, which returns an error fetch.
 func poll(ctx context.Context, cl *kgo.Client, wait time.Duration, limit int) kgo.Fetches {
 	var fetches kgo.Fetches
 	ctx, cancel := context.WithTimeout(ctx, max(wait, 0))
 	defer cancel()
 	if wait <= 0 {
-		fetches = cl.PollRecords(nil, limit) //nolint:staticcheck,contextcheck // nil is how this call is told not to wait
+		fetches = cl.PollRecords(nil, limit) //nolint:staticcheck,contextcheck // a nil context makes the call non-blocking
 	} else {
 		fetches = cl.PollRecords(ctx, limit)
 	}
@@ -143,16 +143,15 @@ func poll(ctx context.Context, cl *kgo.Client, wait time.Duration, limit int) kg
 	return fetches
 }
 
-// check returns the first error that matters. What the client tries again by
-// itself is only logged.
+// check returns the first fatal fetch error. Errors that the client retries by itself are only logged.
 func (w *Worker) check(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
 		switch kafka.ClassifyPoll(e.Err) {
 		case kafka.PollInterrupted:
 		case kafka.PollDataLoss:
-			w.log.Warn("records are gone before they were read", slog.Any("error", e.Err))
+			w.log.Warn("records were lost on the broker before they were read", slog.Any("error", e.Err))
 		case kafka.PollUnknownTopic:
-			w.o.Noticed() // the app finds out whether the topic was deleted or the broker is behind
+			w.o.Noticed() // the app checks whether the topic was deleted or the metadata is stale
 		default:
 			err := classify(e.Err)
 			if !errors.Is(err, runtime.ErrRetry) {
@@ -164,20 +163,20 @@ func (w *Worker) check(fetches kgo.Fetches) error {
 	return nil
 }
 
-// polled holds what the last poll brought, in memory that the next one reuses.
-type polled struct {
-	committed bool // only what is committed is read
-	messages  []runtime.Message
-	fetched   []runtime.Fetched
+// pollBuffer holds the result of the last poll. The next poll reuses its memory.
+type pollBuffer struct {
+	readCommitted bool // isolation level read_committed
+	messages      []runtime.Message
+	fetched       []runtime.Fetched
 }
 
-func (p *polled) convert(fetches kgo.Fetches) []runtime.Fetched {
+func (p *pollBuffer) convert(fetches kgo.Fetches) []runtime.Fetched {
 	clear(p.messages)
 	p.messages, p.fetched = p.messages[:0], p.fetched[:0]
 	if n := fetches.NumRecords(); cap(p.messages) < n {
 		p.messages = make([]runtime.Message, 0, n+n/2)
 	}
-	for _, e := range fetches.Errors() { // first: what follows in the partition may be here too
+	for _, e := range fetches.Errors() { // data loss first: the same poll may hold the records that follow it
 		if lost := (*kgo.ErrDataLoss)(nil); errors.As(e.Err, &lost) {
 			p.fetched = append(p.fetched, runtime.Fetched{TP: runtime.TP{Topic: lost.Topic, Partition: lost.Partition}, Next: lost.ResetTo, End: lost.ResetTo})
 		}
@@ -194,16 +193,16 @@ func (p *polled) convert(fetches kgo.Fetches) []runtime.Fetched {
 	return p.fetched
 }
 
-// end is the end of what can be read for now.
-func (p *polled) end(from *kgo.FetchPartition) int64 {
-	if p.committed {
+// end returns the offset up to which the partition is currently readable.
+func (p *pollBuffer) end(from *kgo.FetchPartition) int64 {
+	if p.readCommitted {
 		return from.LastStableOffset
 	}
 	return from.HighWatermark
 }
 
-// add appends the records of a partition. Markers only move its position.
-func (p *polled) add(topic string, from *kgo.FetchPartition) {
+// add appends a partition's records. Transaction markers only advance the position.
+func (p *pollBuffer) add(topic string, from *kgo.FetchPartition) {
 	f := runtime.Fetched{
 		TP: runtime.TP{Topic: topic, Partition: from.Partition}, Next: -1, End: p.end(from),
 	}

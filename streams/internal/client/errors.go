@@ -12,10 +12,10 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// ErrFenced means that another process runs under the same instance name.
-var ErrFenced = errors.New("another process joined the group under the same name: is the state directory a copy")
+// ErrFenced means that another process is using the same group instance ID.
+var ErrFenced = errors.New("another process joined the group with the same instance ID: check whether the state directory is a copy")
 
-// classify says which errors are final; every other one becomes an ErrRetry.
+// classify returns fatal errors as they are, with advice if there is any, and wraps all others in ErrRetry.
 func classify(err error) error {
 	if err == nil || errors.Is(err, runtime.ErrRetry) {
 		return err

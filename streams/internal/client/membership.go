@@ -17,13 +17,13 @@ import (
 // membership passes the group's rebalance callbacks on to the worker.
 type membership struct {
 	worker runtime.Rebalancer
-	held   map[runtime.TP]bool // touched by the callbacks of the group only, of which one runs at a time
+	held   map[runtime.TP]bool // accessed only by the group's callbacks, which run one at a time
 	guard  kafka.MemberGuard
 	stale  func() bool // reports whether the balancer rejected the last assignment
 }
 
-// renew restarts the worker's tasks from the committed offsets if the member was expelled while it rejoined.
-func (m *membership) renew(ctx context.Context, cl *kgo.Client) {
+// restartIfExpelled restarts the worker's tasks from the committed offsets if the member was expelled while it rejoined.
+func (m *membership) restartIfExpelled(ctx context.Context, cl *kgo.Client) {
 	held := slices.Collect(maps.Keys(m.held))
 	if len(held) == 0 {
 		m.guard.Observe(cl, func() {})
@@ -33,31 +33,31 @@ func (m *membership) renew(ctx context.Context, cl *kgo.Client) {
 }
 
 func (m *membership) assigned(ctx context.Context, cl *kgo.Client, tps map[string][]int32) {
-	m.renew(ctx, cl)
+	m.restartIfExpelled(ctx, cl)
 	if m.stale() {
 		return // an empty assignment would make the worker ready
 	}
-	for _, tp := range list(tps) {
+	for _, tp := range flatten(tps) {
 		m.held[tp] = true
 	}
-	m.worker.Assigned(ctx, list(tps))
+	m.worker.Assigned(ctx, flatten(tps))
 }
 
 func (m *membership) revoked(ctx context.Context, cl *kgo.Client, tps map[string][]int32) {
-	m.renew(ctx, cl)
-	for _, tp := range list(tps) {
+	m.restartIfExpelled(ctx, cl)
+	for _, tp := range flatten(tps) {
 		delete(m.held, tp)
 	}
-	m.worker.Revoked(ctx, list(tps))
+	m.worker.Revoked(ctx, flatten(tps))
 }
 
 func (m *membership) lost(ctx context.Context, _ *kgo.Client, tps map[string][]int32) {
 	clear(m.held)
-	m.worker.Lost(ctx, list(tps))
+	m.worker.Lost(ctx, flatten(tps))
 }
 
-// Uses reports whether a member of the group may use an internal topic, and returns its [Options.Version]. A member
-// whose subscription does not say may use any topic: it is of an older release, or the group is rebalancing.
+// Uses reports whether a group member may be using an internal topic, and returns its [Options.Version]. A member without
+// a layout in its subscription may be using any topic: it runs an older release, or the group is rebalancing.
 func Uses(m kadm.DescribedGroupMember, topic string) (version string, uses bool) {
 	var data userData
 	meta, ok := m.Join.AsConsumer()

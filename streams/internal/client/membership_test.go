@@ -14,26 +14,28 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// witness notes what its group does with it.
-type witness struct {
-	nobody
-	told chan string
+// recordingRebalancer records the rebalance callbacks that it receives.
+type recordingRebalancer struct {
+	stubRebalancer
+	calls chan string
 }
 
-func (w *witness) Assigned(_ context.Context, tps []runtime.TP) {
-	w.told <- fmt.Sprint("assigned ", len(tps))
+func (w *recordingRebalancer) Assigned(_ context.Context, tps []runtime.TP) {
+	w.calls <- fmt.Sprint("assigned ", len(tps))
 }
 
-func (w *witness) Revoked(_ context.Context, tps []runtime.TP) {
-	w.told <- fmt.Sprint("revoked ", len(tps))
+func (w *recordingRebalancer) Revoked(_ context.Context, tps []runtime.TP) {
+	w.calls <- fmt.Sprint("revoked ", len(tps))
 }
 
-func (w *witness) Lost(_ context.Context, tps []runtime.TP) { w.told <- fmt.Sprint("lost ", len(tps)) }
+func (w *recordingRebalancer) Lost(_ context.Context, tps []runtime.TP) {
+	w.calls <- fmt.Sprint("lost ", len(tps))
+}
 
-// TestMemberThatIsPutOutWhileItJoinsOnBroker: others may have had its partitions until it is back. It commits nothing that it did
-// as the member that it was, and begins anew where the group is.
-func TestMemberThatIsPutOutWhileItJoinsOnBroker(t *testing.T) {
-	brokers := embedded(t)
+// Other members may have owned an expelled member's partitions in the meantime. It must not commit work from its old
+// membership, and restarts from the group's committed offsets.
+func TestMemberExpelledWhileRejoiningOnBroker(t *testing.T) {
+	brokers := testBrokers(t)
 	for _, id := range []string{"", "one"} {
 		t.Run("transactional id "+id, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -49,22 +51,22 @@ func TestMemberThatIsPutOutWhileItJoinsOnBroker(t *testing.T) {
 			if _, err := adm.CreateTopics(ctx, 1, 1, nil, "a", "b", "out"); err != nil {
 				t.Fatal(err)
 			}
-			topics, err := adm.ListTopics(ctx, "a", "b") // other tests may have made them
+			topics, err := adm.ListTopics(ctx, "a", "b") // other tests may have created them
 			if err != nil {
 				t.Fatal(err)
 			}
 			all := fmt.Sprint(" ", len(topics["a"].Partitions)+len(topics["b"].Partitions))
 			var armed atomic.Bool
-			joins, goOn := make(chan bool), make(chan bool)
-			putOut := func() {
+			joins, proceed := make(chan bool), make(chan bool)
+			expel := func() {
 				joins <- true
-				<-goOn
+				<-proceed
 				if err := testcluster.Expel(ctx, cl, o.Group); err != nil {
 					t.Error(err)
 				}
 			}
-			o.Options = []kgo.Opt{testcluster.BeforeJoin(&armed, putOut)}
-			m := &witness{told: make(chan string, 99)}
+			o.Options = []kgo.Opt{testcluster.BeforeJoin(&armed, expel)}
+			m := &recordingRebalancer{calls: make(chan string, 99)}
 			w, err := Dial(ctx, o, m)
 			if err != nil {
 				t.Fatal(err)
@@ -79,12 +81,12 @@ func TestMemberThatIsPutOutWhileItJoinsOnBroker(t *testing.T) {
 				t.Helper()
 				for ctx.Err() == nil {
 					select {
-					case got := <-m.told:
+					case got := <-m.calls:
 						if got == want {
 							return
 						}
 						if got != "revoked 0" && got != "assigned 0" {
-							t.Fatalf("it is told: %s; want: %s", got, want)
+							t.Fatalf("got callback %q, want %q", got, want)
 						}
 					default:
 						poll()
@@ -105,19 +107,19 @@ func TestMemberThatIsPutOutWhileItJoinsOnBroker(t *testing.T) {
 				default:
 				}
 			}
-			close(goOn) // from here to the next poll nobody is told anything
+			close(proceed) // no callback runs between here and the next poll
 			for tick := time.NewTicker(10 * time.Millisecond); ; <-tick.C {
 				if now, _ := w.cl.GroupMetadata(); now != member && now != "" {
 					break
 				} else if ctx.Err() != nil {
-					t.Fatal("the member does not come back")
+					t.Fatal("the member did not rejoin")
 				}
 			}
 			if err := w.Send(&runtime.Outgoing{Topic: "out", Value: []byte("v")}); err != nil {
 				t.Fatal(err)
 			}
 			if err := w.Commit(ctx, []runtime.Offset{{TP: runtime.TP{Topic: "a"}, Offset: 0}}); err == nil {
-				t.Error("it commits what it did as another member")
+				t.Error("committed work from the previous membership")
 			}
 			until("lost" + all)
 			until("assigned" + all)

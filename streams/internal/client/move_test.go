@@ -14,12 +14,12 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// member tells of its shares and of what it has to give up.
+// member signals its assignments and revocations on channels.
 type member struct {
-	nobody
-	shared, revoked chan struct{}
-	assigned        chan []runtime.TP
-	resume          chan struct{} // closed when Revoked may return
+	stubRebalancer
+	gotAssignment, revoked chan struct{}
+	assigned               chan []runtime.TP
+	resume                 chan struct{} // closed when Revoked may return
 }
 
 func (m *member) Assigned(_ context.Context, tps []runtime.TP) { m.assigned <- tps }
@@ -31,10 +31,10 @@ func (m *member) Revoked(_ context.Context, tps []runtime.TP) {
 	}
 }
 
-func (m *member) Ordered(_, _, _ []runtime.TaskID) { m.shared <- struct{}{} }
+func (m *member) SetAssignment(_, _, _ []runtime.TaskID) { m.gotAssignment <- struct{}{} }
 
-// TestKillInAMoveOnBroker: one member gives tasks up to another, and both are killed before
-// the tasks are handed on. All must run once they are back.
+// One member revokes tasks for another, and both are killed before the tasks are reassigned. All tasks must run after
+// they restart.
 func TestKillInAMoveOnBroker(t *testing.T) {
 	brokers := os.Getenv("WEIR_TEST_BROKERS")
 	if brokers == "" {
@@ -59,7 +59,7 @@ func TestKillInAMoveOnBroker(t *testing.T) {
 	dial := func(instance string) (*member, *Worker) {
 		t.Helper()
 		m := &member{
-			shared: make(chan struct{}, 9), revoked: make(chan struct{}, 9),
+			gotAssignment: make(chan struct{}, 9), revoked: make(chan struct{}, 9),
 			assigned: make(chan []runtime.TP, 9), resume: make(chan struct{}),
 		}
 		o := o
@@ -79,10 +79,10 @@ func TestKillInAMoveOnBroker(t *testing.T) {
 		}
 	}
 	one, first := dial("one")
-	await("the first member gets its share", one.shared)
+	await("the first member gets its assignment", one.gotAssignment)
 	two, second := dial("two")
-	await("the second member gets its share", two.shared)
-	await("the first member gives tasks up", one.revoked)
+	await("the second member gets its assignment", two.gotAssignment)
+	await("the first member revokes tasks", one.revoked)
 	for _, w := range []*Worker{first, second} {
 		w.Kill()
 	}

@@ -11,18 +11,18 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// The timeout of a transaction runs from the first record that reaches a broker, and a commit cannot interrupt
-// the work on a record, a punctuation or a flush. So records wait in an outbox until the commit: however long that
-// work takes, the transaction is open only while they are written.
+// A transaction's timeout starts when its first record reaches a broker, and a commit cannot interrupt the processing of a
+// record, a punctuation or a flush. So records wait in an outbox until the commit. However long the processing takes, the
+// transaction is open only while its records are being written.
 //
-// A worker that produces quickly would lose the overlap of processing and writing, so its records leave early.
-// If such a transaction times out, the outbox becomes strict, and nothing leaves early for many commits.
+// Always holding records would stop a fast worker from overlapping processing with writing, so bursts are sent early. If
+// such a transaction times out, the outbox becomes strict and sends nothing early for the next strictCommits commits.
 const (
-	burstRecords   = 256 // this many records within burstTime leave early
+	burstRecords   = 256 // this many records within burstTime are sent early
 	burstTime      = 25 * time.Millisecond
-	burstBytes     = 4 << 20                // and so do this many bytes
-	idleHold       = 200 * time.Millisecond // records leave after this time if the worker has nothing to do
-	recordOverhead = 192                    // bytes that a held record takes beside its key, value and headers
+	burstBytes     = 4 << 20                // as are this many bytes
+	idleHold       = 200 * time.Millisecond // an idle worker sends its records after this time
+	recordOverhead = 192                    // memory per held record, besides its key, value and headers
 	strictCommits  = 6000                   // 10 minutes at the default commit interval
 )
 
@@ -34,7 +34,7 @@ type outbox struct {
 	bytes   int
 	started time.Time // when the first record was added
 	burst   time.Time // when the count of burstRecords started
-	opened  time.Time // when the first record left; zero before
+	opened  time.Time // when the first record was sent; zero until then
 	waits   ackWaits  // measured only if strict
 }
 
@@ -50,7 +50,7 @@ func (b *outbox) begin(strict bool, now time.Time) {
 	b.waits.reset()
 }
 
-// add holds a record, and reports whether all that are held should leave now.
+// add holds a record, and reports whether all held records should be sent now.
 func (b *outbox) add(r heldRecord, size int) bool {
 	b.records = append(b.records, r)
 	b.bytes += size + recordOverhead
@@ -67,7 +67,7 @@ func (b *outbox) add(r heldRecord, size int) bool {
 	return b.burst.Sub(last) < burstTime
 }
 
-// empty forgets the records, and the memory of an unusual number of them.
+// empty discards the records, and frees the slice if it has grown unusually large.
 func (b *outbox) empty() {
 	clear(b.records)
 	b.records, b.bytes = b.records[:0], 0
@@ -85,7 +85,7 @@ func (s *sender) produce(r *kgo.Record, size int, done func(*kgo.Record, error))
 	if s.outbox.add(heldRecord{r, done}, size) {
 		s.release()
 	}
-	return s.cl.Context().Err() // Kill ends a long flush, although nothing waits for a broker
+	return s.cl.Context().Err() // lets Kill interrupt a long flush that never blocks on a broker
 }
 
 // release sends what the outbox holds, which opens the transaction on the brokers.
@@ -98,7 +98,7 @@ func (s *sender) release() {
 	if b.opened.IsZero() {
 		b.opened = now
 		if n := s.ended.Load(); n > 0 {
-			s.expedite(n, firstRefresh)
+			s.expedite(n, minRefresh)
 		}
 	}
 	b.holding = b.strict
@@ -107,7 +107,7 @@ func (s *sender) release() {
 		done := h.done
 		if b.strict {
 			done = func(r *kgo.Record, err error) {
-				b.waits.answered(time.Now())
+				b.waits.acked(time.Now())
 				h.done(r, err)
 			}
 		}
@@ -116,16 +116,16 @@ func (s *sender) release() {
 	b.empty()
 }
 
-// The waits between the refreshes of expedite.
+// The range of intervals between metadata refreshes in expedite.
 const (
-	firstRefresh = 200 * time.Millisecond
-	lastRefresh  = 2 * time.Second
+	minRefresh = 200 * time.Millisecond
+	maxRefresh = 2 * time.Second
 )
 
-// expedite refreshes the client's metadata a few times while records of the transaction after the nth are on their way.
-// Apache Kafka refuses them while it still completes the transaction before (CONCURRENT_TRANSACTIONS, KIP-890), and the
-// client retries only after its next refresh, which may be 5 s away: half the default timeout. A lower MetadataMinAge
-// would also use up the retries for a topic that was just created.
+// expedite refreshes the client's metadata a few times while records of transaction n+1 are in flight. Apache Kafka
+// rejects them while it is still completing the previous transaction (CONCURRENT_TRANSACTIONS, KIP-890), and the client
+// retries only after its next refresh. That may be 5 s away, half the default timeout. Lowering MetadataMinAge instead
+// would also use up the retries for a newly created topic.
 func (s *sender) expedite(n int64, wait time.Duration) {
 	time.AfterFunc(wait, func() {
 		if s.ended.Load() != n {
@@ -134,13 +134,13 @@ func (s *sender) expedite(n int64, wait time.Duration) {
 		if s.cl.BufferedProduceRecords() > 0 {
 			s.cl.ForceMetadataRefresh()
 		}
-		if 2*wait <= lastRefresh {
+		if 2*wait <= maxRefresh {
 			s.expedite(n, 2*wait)
 		}
 	})
 }
 
-// ackWaits measures the longest wait for an answer of the brokers, which tells an outage from too much work.
+// ackWaits measures the longest wait for a broker response, to distinguish an outage from an oversized transaction.
 type ackWaits struct {
 	mu      sync.Mutex
 	since   time.Time
@@ -160,8 +160,8 @@ func (a *ackWaits) start(now time.Time) {
 	a.since = now
 }
 
-// answered ends a wait and begins the next one. It returns the longest so far.
-func (a *ackWaits) answered(now time.Time) time.Duration {
+// acked ends a wait and starts the next one. It returns the longest wait so far.
+func (a *ackWaits) acked(now time.Time) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.since.IsZero() {
@@ -170,46 +170,46 @@ func (a *ackWaits) answered(now time.Time) time.Duration {
 	return a.longest
 }
 
-// Held implements runtime.Log.
-func (w *Worker) Held() int {
-	if !w.open {
+// BufferedBytes implements runtime.Log.
+func (w *Worker) BufferedBytes() int {
+	if !w.inTxn {
 		return 0
 	}
 	return w.sender.outbox.bytes
 }
 
-// releaseIdle lets records leave that would wait through a long commit interval for nothing.
+// releaseIdle sends records that would otherwise wait needlessly through a long commit interval.
 func (w *Worker) releaseIdle() {
-	if w.open && !w.sender.outbox.strict && time.Since(w.sender.outbox.started) >= idleHold {
+	if w.inTxn && !w.sender.outbox.strict && time.Since(w.sender.outbox.started) >= idleHold {
 		w.sender.release()
 	}
 }
 
-// countCommit counts a transaction towards the end of strictness, unless strictness may have saved it.
+// countCommit counts a commit toward leaving strict mode. A transaction that may have needed strict mode resets the count.
 func (w *Worker) countCommit() {
-	if w.strict > 0 && time.Since(w.sender.outbox.started) < w.o.TransactionTimeout/2 {
-		w.strict--
-	} else if w.strict > 0 {
-		w.strict = strictCommits
+	if w.strictLeft > 0 && time.Since(w.sender.outbox.started) < w.o.TransactionTimeout/2 {
+		w.strictLeft--
+	} else if w.strictLeft > 0 {
+		w.strictLeft = strictCommits
 	}
 }
 
 // timedOut turns the failure of a transaction that was open for too long into a [*runtime.TimeoutError].
 // The brokers do not report a timeout: they abort the transaction and fence its producer.
 func (w *Worker) timedOut(err error) error {
-	if !w.open || !errors.Is(err, runtime.ErrRetry) {
+	if !w.inTxn || !errors.Is(err, runtime.ErrRetry) {
 		return err
 	}
 	b, now := &w.sender.outbox, time.Now()
 	if b.opened.IsZero() || now.Sub(b.opened) < w.o.TransactionTimeout {
 		return err
 	}
-	w.strict = strictCommits
+	w.strictLeft = strictCommits
 	timeout := &runtime.TimeoutError{Open: now.Sub(b.opened), Timeout: w.o.TransactionTimeout, Cause: err}
 	for _, fenced := range []error{kerr.InvalidProducerEpoch, kerr.ProducerFenced, kerr.InvalidTxnState, kerr.TransactionAbortable} {
 		if errors.Is(err, fenced) {
 			timeout.Cause = nil
-			timeout.Responsive = b.strict && b.waits.answered(now) < w.o.TransactionTimeout/4
+			timeout.Responsive = b.strict && b.waits.acked(now) < w.o.TransactionTimeout/4
 		}
 	}
 	return timeout

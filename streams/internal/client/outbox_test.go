@@ -42,29 +42,29 @@ func TestOnlyBurstsLeaveTheOutboxEarly(t *testing.T) {
 				}
 			}
 			if left != c.want {
-				t.Errorf("%s: left after %d records, want %d", name, left, c.want)
+				t.Errorf("%s: sent after %d records, want %d", name, left, c.want)
 			}
 		})
 	}
 }
 
-func TestOutageIsNotTakenForTooMuchWork(t *testing.T) {
+func TestOutageIsNotMistakenForAnOversizedTransaction(t *testing.T) {
 	t.Parallel()
 	for gap, want := range map[time.Duration]bool{time.Second: true, 6 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {
-			w := &Worker{o: Options{TransactionTimeout: 10 * time.Second}, open: true, sender: &sender{}}
+			w := &Worker{o: Options{TransactionTimeout: 10 * time.Second}, inTxn: true, sender: &sender{}}
 			w.sender.outbox.begin(true, time.Now())
 			w.sender.release()
 			fenced := classify(kerr.InvalidProducerEpoch)
 			if timeout := (*runtime.TimeoutError)(nil); errors.As(w.timedOut(fenced), &timeout) {
-				t.Errorf("a young transaction: %v", timeout)
+				t.Errorf("before the timeout: %v", timeout)
 			}
 			for range 12 * time.Second / gap {
 				time.Sleep(gap)
-				w.sender.outbox.waits.answered(time.Now())
+				w.sender.outbox.waits.acked(time.Now())
 			}
 			if timeout := (*runtime.TimeoutError)(nil); !errors.As(w.timedOut(fenced), &timeout) || timeout.Responsive != want {
-				t.Errorf("answers every %s: %+v", gap, timeout)
+				t.Errorf("responses every %s: %+v", gap, timeout)
 			}
 		})
 	}
@@ -105,7 +105,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// transactionalWorker returns a worker on a broker that looks for timeouts often, and has the topic "out".
+// transactionalWorker returns a worker on a broker that checks transaction timeouts often and has the topic "out".
 func transactionalWorker(t *testing.T, timeout time.Duration) (*Worker, *kadm.Client) {
 	t.Helper()
 	o := options(t)
@@ -117,7 +117,7 @@ func transactionalWorker(t *testing.T, timeout time.Duration) (*Worker, *kadm.Cl
 	adm := kadm.NewClient(cl)
 	_, err = adm.CreateTopics(t.Context(), 1, 1, nil, "out", "a", "b")
 	check(t, err)
-	w, err := Dial(t.Context(), o, &nobody{})
+	w, err := Dial(t.Context(), o, &stubRebalancer{})
 	check(t, err)
 	t.Cleanup(func() { check(t, w.Close(context.WithoutCancel(t.Context()), false)) })
 	check(t, w.Begin(t.Context()))
@@ -149,11 +149,11 @@ func TestTimeoutIsNamedAndNotRepeatedOnBroker(t *testing.T) {
 	check(t, w.Abort(ctx))
 	check(t, w.Begin(ctx))
 	send(2 * burstRecords)
-	if held := w.Held(); held != 2*burstRecords*(1+recordOverhead) {
+	if held := w.BufferedBytes(); held != 2*burstRecords*(1+recordOverhead) {
 		t.Errorf("%d bytes are held", held)
 	}
 	check(t, w.Commit(ctx, nil))
-	if ends, err := w.Ends(ctx, []runtime.TP{out}); err != nil || ends[out] < 2+2*burstRecords || w.Held() != 0 {
+	if ends, err := w.Ends(ctx, []runtime.TP{out}); err != nil || ends[out] < 2+2*burstRecords || w.BufferedBytes() != 0 {
 		t.Errorf("ends %v, %v", ends, err)
 	}
 }
@@ -180,7 +180,7 @@ func TestProbeOnBroker(t *testing.T) {
 	want("deleted records", 0, 2, 2)
 }
 
-func TestRecordsGoOneByOneUntilTheRefusedUnitIsRepeated(t *testing.T) {
+func TestRecordsAreSentIndividuallyUntilTheFailedCycleIsRedone(t *testing.T) {
 	t.Parallel()
 	f := refusals{sent: 5}
 	f.add("out")

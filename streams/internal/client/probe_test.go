@@ -11,9 +11,9 @@ import (
 func TestProbesDoNotReadABacklogTwice(t *testing.T) {
 	t.Parallel()
 	const partitions = 200
-	for name, tc := range map[string]struct{ past, most, least int64 }{
-		"records":     {past: 0, least: maxProbes, most: 3 * maxProbes},
-		"empty tails": {past: 1, least: partitions, most: partitions},
+	for name, tc := range map[string]struct{ past, maxFetches, minFetches int64 }{
+		"records":     {past: 0, minFetches: maxProbes, maxFetches: 3 * maxProbes},
+		"empty tails": {past: 1, minFetches: partitions, maxFetches: partitions},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			slots := make(probeSlots, maxProbes)
@@ -33,7 +33,7 @@ func TestProbesDoNotReadABacklogTwice(t *testing.T) {
 			}
 			all.Wait()
 			time.Sleep(2 * probeCooldown)
-			if n := fetches.Load(); n < tc.least || n > tc.most || len(slots) > 0 {
+			if n := fetches.Load(); n < tc.minFetches || n > tc.maxFetches || len(slots) > 0 {
 				t.Errorf("%s: %d fetches, %d slots still taken", name, n, len(slots))
 			}
 		})

@@ -13,38 +13,37 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// sender sends records over one client, and knows what became of them.
+// sender produces records through one client and tracks their outcome.
 type sender struct {
 	cl       *kgo.Client
-	tracked  map[string]bool // topics whose acknowledged offsets count
+	tracked  map[string]bool // topics whose acknowledged offsets are tracked
 	failure  atomic.Pointer[error]
 	wrote    atomic.Bool  // a record was acknowledged since the transaction began
-	ended    atomic.Int64 // transactions
+	ended    atomic.Int64 // number of completed transactions
 	acks     map[runtime.TP]*ack
 	slab     slab
 	rotation uint32
-	refused  *refusals // outlive the sender
+	refused  *refusals // outlives the sender
 	outbox   outbox
-	largest  int // bytes of a record that a batch may have
+	maxBytes int // size limit of a batch, and so of a record
 }
 
 func newSender(cl *kgo.Client, tracked map[string]bool, refused *refusals) *sender {
 	s := &sender{cl: cl, tracked: tracked, acks: map[runtime.TP]*ack{}, refused: refused}
-	if most, ok := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32); ok {
-		s.largest = int(most)
+	if limit, ok := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32); ok {
+		s.maxBytes = int(limit)
 	}
 	return s
 }
 
-// ack follows what is acknowledged of one partition of a changelog.
+// ack tracks the last acknowledged offset of one changelog partition.
 type ack struct {
-	last atomic.Int64 // offset; -1 for none since the last look
+	last atomic.Int64 // -1 if there was no acknowledgment since it was last read
 	done func(*kgo.Record, error)
 }
 
-// run is how many records without a key go to one partition before the next one
-// has its turn: enough for a batch.
-const run = 128
+// stickyRecords is how many consecutive keyless records go to the same partition, enough to fill a batch.
+const stickyRecords = 128
 
 // Send implements runtime.Collector.
 func (w *Worker) Send(o *runtime.Outgoing) error { return w.send(o, false) }
@@ -52,8 +51,8 @@ func (w *Worker) Send(o *runtime.Outgoing) error { return w.send(o, false) }
 // SendSync implements task.SyncCollector.
 func (w *Worker) SendSync(o *runtime.Outgoing) error { return w.send(o, true) }
 
-// framing is more than a batch of one record needs besides key and value.
-const framing = 256
+// batchOverhead is an upper bound on the size of a single-record batch, excluding key and value.
+const batchOverhead = 256
 
 // Limits implements task.SyncCollector.
 func (w *Worker) Limits(topic string) (size int, refused bool) {
@@ -61,12 +60,12 @@ func (w *Worker) Limits(topic string) (size int, refused bool) {
 	if w.sender != nil {
 		cl = w.sender.cl
 	}
-	most, _ := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32)
-	return int(most) - framing - len(topic), w.refused.has(topic)
+	limit, _ := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32)
+	return int(limit) - batchOverhead - len(topic), w.refused.has(topic)
 }
 
 func (w *Worker) send(o *runtime.Outgoing, wait bool) error {
-	s, err := w.sending()
+	s, err := w.activeSender()
 	if err == nil {
 		err = s.failed()
 	}
@@ -82,15 +81,15 @@ func (w *Worker) send(o *runtime.Outgoing, wait bool) error {
 
 func (s *sender) send(o *runtime.Outgoing, wait bool) error {
 	n := size(o)
-	if s.largest > 0 && n > s.largest {
-		refused, _ := asRefusal(o.Topic, fmt.Errorf("%w: %d bytes where a batch has at most %d", kerr.MessageTooLarge, n, s.largest))
+	if s.maxBytes > 0 && n > s.maxBytes {
+		refused, _ := asRefusal(o.Topic, fmt.Errorf("%w: %d bytes exceed the batch limit of %d", kerr.MessageTooLarge, n, s.maxBytes))
 		return refused
 	}
 	r := s.slab.record(o)
 	r.Partition = o.Partition
 	if o.Partition < 0 {
 		r.Partition = -1
-		r.Offset = int64(s.spread(o))
+		r.Offset = int64(s.partitionHash(o))
 		if o.Choose != nil {
 			r.Context = context.WithValue(s.cl.Context(), choiceKey{}, &choice{f: o.Choose})
 		}
@@ -100,12 +99,12 @@ func (s *sender) send(o *runtime.Outgoing, wait bool) error {
 		done = s.ack(runtime.TP{Topic: o.Topic, Partition: o.Partition}).done
 	}
 	if wait || s.refused.has(o.Topic) {
-		return s.alone(s.cl.Context(), r, done)
+		return s.sendAlone(s.cl.Context(), r, done)
 	}
 	return s.produce(r, n, done)
 }
 
-// size returns the bytes of a record without what frames it.
+// size returns the size of a record's key, value and headers.
 func size(o *runtime.Outgoing) int {
 	n := len(o.Key) + len(o.Value)
 	for i := range o.Headers {
@@ -114,8 +113,8 @@ func size(o *runtime.Outgoing) int {
 	return n
 }
 
-// spread returns the number whose remainder is the partition of a record.
-func (s *sender) spread(o *runtime.Outgoing) uint32 {
+// partitionHash returns the number that, modulo the partition count, gives a record's partition.
+func (s *sender) partitionHash(o *runtime.Outgoing) uint32 {
 	switch {
 	case o.PartitionKey != nil:
 		return runtime.Hash(o.PartitionKey)
@@ -123,13 +122,12 @@ func (s *sender) spread(o *runtime.Outgoing) uint32 {
 		return runtime.Hash(o.Key)
 	default:
 		s.rotation++
-		return s.rotation / run
+		return s.rotation / stickyRecords
 	}
 }
 
-// partitioner reads what send decided: the partition, or a number to divide,
-// which waits in the offset that the broker has yet to assign, unless the user
-// chooses.
+// partitioner applies what send chose: an explicit partition, the user's partitioner, or else the hash. send stores the
+// hash in the record's Offset field, which is unused until the broker assigns it.
 func partitioner(string) func(*kgo.Record, int) int {
 	return func(r *kgo.Record, n int) int {
 		if r.Partition >= 0 {
@@ -144,10 +142,10 @@ func partitioner(string) func(*kgo.Record, int) int {
 	}
 }
 
-// choice is the choice of a partition by the user, on its way with a record.
+// choice carries the user's partitioner along with a record.
 type choice struct {
 	f   func(partitions int32) int32
-	err error // why there is none, for whoever sees the record fail
+	err error // why the partitioner failed; reported when the record fails
 }
 
 type choiceKey struct{}
@@ -160,7 +158,7 @@ func chosen(r *kgo.Record) *choice {
 	return c
 }
 
-// choose returns the partition, and a negative number for none.
+// choose calls the user's partitioner. It returns a negative number if that chose no partition or failed.
 func (c *choice) choose(topic string, n int) (partition int) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -191,7 +189,7 @@ func (s *sender) ack(tp runtime.TP) *ack {
 	return a
 }
 
-// done notes the first failure. The client calls it from one goroutine.
+// done records the first failure. The client calls it from one goroutine.
 func (s *sender) done(r *kgo.Record, err error) {
 	if err == nil {
 		if !s.wrote.Load() {
@@ -203,7 +201,7 @@ func (s *sender) done(r *kgo.Record, err error) {
 		err = c.err // the record would fail again
 	} else if _, ok := asRefusal(r.Topic, err); ok {
 		s.refused.add(r.Topic)
-		err = fmt.Errorf("%w: a record to %s was refused, which one shows when they go one by one: %w", runtime.ErrRewind, r.Topic, err)
+		err = fmt.Errorf("%w: a record to %s was rejected; resending records individually to find it: %w", runtime.ErrRewind, r.Topic, err)
 	} else {
 		err = classify(fmt.Errorf("send to %s: %w", r.Topic, err))
 	}
@@ -226,7 +224,7 @@ func (s *sender) flush(ctx context.Context) error {
 	return s.failed()
 }
 
-// drop forgets what is not sent yet, waits for the rest, and forgets failures.
+// drop discards unsent records, waits for those in flight, and clears any failure.
 func (s *sender) drop(ctx context.Context) error {
 	s.outbox.empty()
 	err := s.cl.AbortBufferedRecords(ctx)
@@ -253,8 +251,7 @@ func (w *Worker) Acked(tp runtime.TP) (int64, bool) {
 	return last, last >= 0
 }
 
-// slab makes records and copies of bytes in blocks, so that sending allocates
-// once for many records.
+// slab allocates records and byte copies in blocks, so that one allocation serves many records.
 type slab struct {
 	records []kgo.Record
 	bytes   []byte
@@ -265,7 +262,7 @@ const (
 	slabBytes   = 32 << 10
 )
 
-// record copies what is to be sent.
+// record returns a copy of an outgoing record.
 func (s *slab) record(o *runtime.Outgoing) *kgo.Record {
 	if len(s.records) == 0 {
 		s.records = make([]kgo.Record, slabRecords)

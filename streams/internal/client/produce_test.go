@@ -8,18 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestUsersChoosePartitions: a choice that is none is left to the key, and one
-// that cannot be is the failure of the record, which nobody tries again.
+// If the user's partitioner chooses no partition, the key decides. An invalid choice fails the record without a retry.
 func TestUsersChoosePartitions(t *testing.T) {
 	for name, tc := range map[string]struct {
 		choose func(n int32) int32
 		want   int
 		fails  string
 	}{
-		"the last":       {choose: func(n int32) int32 { return n - 1 }, want: 5},
-		"left to key":    {choose: func(int32) int32 { return -1 }, want: 4},
-		"too many":       {choose: func(n int32) int32 { return n }, want: -1, fails: "choose a partition of t: 6 is chosen, there are 6"},
-		"nothing at all": {choose: func(int32) int32 { panic("no idea") }, want: -1, fails: "panic: no idea"},
+		"the last":    {choose: func(n int32) int32 { return n - 1 }, want: 5},
+		"left to key": {choose: func(int32) int32 { return -1 }, want: 4},
+		"too many":    {choose: func(n int32) int32 { return n }, want: -1, fails: "choose a partition of t: 6 is chosen, there are 6"},
+		"panic":       {choose: func(int32) int32 { panic("no idea") }, want: -1, fails: "panic: no idea"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := &choice{f: tc.choose}

@@ -14,22 +14,22 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// Brokers delete a group's offsets with their topic, but most commits name the topic without its id. A worker that
-// still has records of a deleted topic would commit their offsets to a new topic of that name, and the next start would
-// skip as many of the new records. So the ids are compared before a commit.
+// Brokers delete a group's offsets together with their topic, but most commits identify the topic by name only. A worker
+// that still holds records of a deleted topic would commit their offsets to a new topic with the same name, and the next
+// start would skip that many new records. So topic IDs are compared before a commit.
 const (
-	idInterval = 100 * time.Millisecond // for which an answer counts
-	idWait     = 250 * time.Millisecond // after which a commit goes on without one: the broker that was asked may be away
+	idInterval = 100 * time.Millisecond // how long a check stays valid
+	idWait     = 250 * time.Millisecond // after this, a commit proceeds unchecked, since the queried broker may be down
 )
 
-// topicIDs follows which topics the positions of a worker belong to.
+// topicIDs tracks the topic IDs that a worker's positions belong to.
 type topicIDs struct {
 	read    map[runtime.TP][16]byte // of the records that were fetched since the last seek
 	checked time.Time
-	answer  chan []kmsg.MetadataResponseTopic // nil unless a request is on its way
+	resp    chan []kmsg.MetadataResponseTopic // nil unless a request is in flight
 }
 
-// fetched notes the ids of what a poll brought.
+// fetched records the topic IDs of a poll's records.
 func (t *topicIDs) fetched(fetches kgo.Fetches) {
 	for _, f := range fetches {
 		for _, topic := range f.Topics {
@@ -42,8 +42,8 @@ func (t *topicIDs) fetched(fetches kgo.Fetches) {
 	}
 }
 
-// check returns an error if offsets belong to a topic that is gone or was created again. The error is retriable, as the
-// broker may be behind; [runtime.Setup.Renew] finds out. The request runs until ctx ends.
+// check returns an error if offsets belong to a topic that was deleted or recreated. The error is retriable, since the
+// broker's metadata may be stale; [runtime.Setup.Renew] decides. The request runs until ctx is done.
 func (t *topicIDs) check(ctx context.Context, cl *kgo.Client, offsets []runtime.Offset) error {
 	if time.Since(t.checked) < idInterval {
 		return nil
@@ -59,10 +59,10 @@ func (t *topicIDs) check(ctx context.Context, cl *kgo.Client, offsets []runtime.
 			was, ok := t.read[o.TP]
 			switch {
 			case !ok || now.Topic == nil || *now.Topic != o.Topic:
-			case now.ErrorCode == kerr.UnknownTopicOrPartition.Code: // it may be a new one when the commit arrives
+			case now.ErrorCode == kerr.UnknownTopicOrPartition.Code: // it may have been recreated by the time the commit arrives
 				return fmt.Errorf("topic %s: %w", o.Topic, kerr.UnknownTopicOrPartition)
 			case now.TopicID != [16]byte{} && now.TopicID != was:
-				return fmt.Errorf("topic %s was deleted and created again since its records were read: %w", o.Topic, kerr.UnknownTopicID)
+				return fmt.Errorf("topic %s was deleted and recreated since its records were read: %w", o.Topic, kerr.UnknownTopicID)
 			}
 		}
 	}
@@ -70,21 +70,21 @@ func (t *topicIDs) check(ctx context.Context, cl *kgo.Client, offsets []runtime.
 	return nil
 }
 
-// describe returns nothing if the answer is late, or an earlier one still is. The request is not canceled then, since
-// that would close a connection that the group uses too.
+// describe returns nil if the response is late or an earlier request is still pending. It does not cancel a late request,
+// since that would close a connection that the group also uses.
 func (t *topicIDs) describe(ctx context.Context, cl *kgo.Client, names []string) []kmsg.MetadataResponseTopic {
-	if len(names) == 0 || t.answer != nil && len(t.answer) == 0 {
+	if len(names) == 0 || t.resp != nil && len(t.resp) == 0 {
 		return nil
 	}
-	answer := make(chan []kmsg.MetadataResponseTopic, 1)
-	t.answer = answer
+	resp := make(chan []kmsg.MetadataResponseTopic, 1)
+	t.resp = resp
 	go func() {
-		topics, _ := kafka.DescribeTopics(ctx, cl, names) // the commit reports what is wrong with the brokers
-		answer <- topics
+		topics, _ := kafka.DescribeTopics(ctx, cl, names) // the commit reports any broker error
+		resp <- topics
 	}()
 	select {
-	case topics := <-answer:
-		t.answer = nil
+	case topics := <-resp:
+		t.resp = nil
 		return topics
 	case <-time.After(idWait):
 		return nil

@@ -30,7 +30,7 @@ func TestOffsetsOfADeletedTopicAreNotCommittedToItsSuccessor(t *testing.T) {
 			_, err = adm.CreateTopics(ctx, 1, 1, nil, "a", "b", "out")
 			check(t, err)
 			check(t, cl.ProduceSync(ctx, &kgo.Record{Topic: "a"}).FirstErr())
-			w, err := Dial(ctx, o, &nobody{})
+			w, err := Dial(ctx, o, &stubRebalancer{})
 			check(t, err)
 			defer func() { check(t, w.Close(ctx, false)) }()
 			for fetched := []runtime.Fetched(nil); len(fetched) == 0; {
@@ -56,7 +56,7 @@ func TestOffsetsOfADeletedTopicAreNotCommittedToItsSuccessor(t *testing.T) {
 				t.Errorf("committed: %v, %v", got, err)
 			}
 			w.Seek(map[runtime.TP]int64{tp: 0})
-			check(t, w.ids.check(ctx, w.cl, offsets)) // the position is one of the new topic
+			check(t, w.ids.check(ctx, w.cl, offsets)) // the position now belongs to the new topic
 		})
 	}
 }

@@ -13,14 +13,12 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// refusals are the topics of which the broker has refused records.
-// A batch is refused whole, and the client gives up what waits behind it:
-// only a record that is sent alone tells whether it is the one. So the unit is
-// made again, with the records to these topics one by one. That is slow, so it
-// may take several commits.
+// refusals tracks the topics for which the broker has rejected records. The broker rejects a whole batch, and the client
+// then fails the records queued after it, so only sending records individually shows which one is at fault. The commit
+// cycle is therefore repeated with synchronous sends to these topics. That is slow, so it may span several commits.
 type refusals struct {
 	sent   int // records since the last commit or abort
-	repeat int // records of the refused unit that are not committed yet
+	repeat int // records of the failed commit cycle that are not committed yet
 
 	mu     sync.Mutex
 	topics map[string]bool
@@ -41,7 +39,7 @@ func (f *refusals) has(topic string) bool {
 	return f.topics[topic]
 }
 
-// aborted notes how many records are made again, if some were refused.
+// aborted records how many records will be resent, if any were rejected.
 func (f *refusals) aborted() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -51,7 +49,7 @@ func (f *refusals) aborted() {
 	f.sent = 0
 }
 
-// committed forgets the topics once as many records are committed as the refused unit had.
+// committed clears the topics once as many records are committed as the failed commit cycle had.
 func (f *refusals) committed() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -61,49 +59,49 @@ func (f *refusals) committed() {
 	}
 }
 
-// refusal is an answer that a record gets again however often it is sent.
+// refusal is a broker error that every retry of the record would get again. Its type name appears in dead letters.
 type refusal struct {
 	error
 	code int16
 }
 
-// KafkaCode returns the error code of the protocol.
+// KafkaCode returns the Kafka error code.
 func (r refusal) KafkaCode() int16 { return r.code }
 
-// Unwrap returns the answer.
+// Unwrap returns the broker's error.
 func (r refusal) Unwrap() error { return r.error }
 
-// asRefusal wraps the refusal of a record; any other error is not ok.
+// asRefusal wraps err in runtime.ErrRefused if it permanently rejects a record, and reports whether it does.
 func asRefusal(topic string, err error) (refused error, ok bool) {
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		topic = "topic " + topic + ", which does not exist; create it"
 	}
-	for _, final := range []*kerr.Error{
+	for _, fatal := range []*kerr.Error{
 		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.InvalidTopicException,
 		kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed, kerr.PolicyViolation, kerr.UnsupportedForMessageFormat,
 	} {
-		if errors.Is(err, final) {
-			return fmt.Errorf("%w by %s: %w", runtime.ErrRefused, topic, refusal{err, final.Code}), true
+		if errors.Is(err, fatal) {
+			return fmt.Errorf("%w by %s: %w", runtime.ErrRefused, topic, refusal{err, fatal.Code}), true
 		}
 	}
 	return nil, false
 }
 
-// alone sends a record by itself and waits for its answer.
-func (s *sender) alone(ctx context.Context, r *kgo.Record, done func(*kgo.Record, error)) error {
+// sendAlone sends a record in its own batch and waits for the response.
+func (s *sender) sendAlone(ctx context.Context, r *kgo.Record, done func(*kgo.Record, error)) error {
 	if err := s.flush(ctx); err != nil {
 		return err
 	}
-	answer := make(chan error, 1)
+	resp := make(chan error, 1)
 	s.cl.Produce(ctx, r, func(r *kgo.Record, err error) {
 		refused, ok := asRefusal(r.Topic, err)
 		if !ok {
 			done(r, err)
 		}
-		answer <- refused
+		resp <- refused
 	})
-	refused := <-answer
-	s.outbox.waits.answered(time.Now())
+	refused := <-resp
+	s.outbox.waits.acked(time.Now())
 	if refused != nil {
 		return refused
 	}

@@ -46,8 +46,7 @@ func TestMissingTopicSaysWhatToDo(t *testing.T) {
 	}
 }
 
-// A record of a batch that was refused makes the unit be made again, with its
-// topic's records one by one.
+// A rejected batch causes a rewind, after which its topic's records are sent individually.
 func TestRefusedBatchNamesNoRecord(t *testing.T) {
 	s := &sender{refused: &refusals{}}
 	s.done(&kgo.Record{Topic: "out"}, fmt.Errorf("batch: %w", kerr.MessageTooLarge))
@@ -76,13 +75,13 @@ func offline(t *testing.T, opts ...kgo.Opt) *sender {
 	return newSender(cl, nil, &refusals{})
 }
 
-func TestLargerThanABatchIsRefusedAtOnce(t *testing.T) {
+func TestRecordLargerThanABatchIsRejectedImmediately(t *testing.T) {
 	s := offline(t, kgo.ProducerBatchMaxBytes(2000))
 	err := s.send(&runtime.Outgoing{Topic: "out", Partition: 0, Key: make([]byte, 500), Headers: []runtime.Header{{Key: "h", Value: make([]byte, 1500)}}}, false)
 	if !errors.Is(err, runtime.ErrRefused) || !errors.Is(err, kerr.MessageTooLarge) || !strings.Contains(err.Error(), "2001 bytes") {
 		t.Errorf("got %v", err)
 	}
 	if err := s.failed(); err != nil {
-		t.Errorf("the unit fails with %v", err)
+		t.Errorf("the commit would fail with %v", err)
 	}
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// remedyFor returns what the user can do about an error that no retry fixes; empty for any other.
+// remedyFor returns advice for an error that retries cannot fix, or "" for any other error.
 func remedyFor(err error) string {
 	if untrusted := (*tls.CertificateVerificationError)(nil); errors.As(err, &untrusted) {
 		return "renew the broker's certificate, or trust it with the ssl.* keys of ClientProperties"
 	}
-	var answer *kerr.Error
-	if !errors.As(err, &answer) {
+	var kafkaErr *kerr.Error
+	if !errors.As(err, &kafkaErr) {
 		return ""
 	}
-	switch answer.Code {
+	switch kafkaErr.Code {
 	case kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicID.Code:
 		return "the topic does not exist or was deleted: create it unless it is an internal one, and start the application again"
 	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.TransactionalIDAuthorizationFailed.Code:

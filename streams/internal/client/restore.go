@@ -11,19 +11,18 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// restorer reads changelogs, with a client of its own that is in no group.
+// restorer reads changelogs with a separate client that is not in a group.
 type restorer struct {
 	cl     *kgo.Client
-	polled polled
+	polled pollBuffer
 	tails  tails
 }
 
-// newRestorer makes the client of a restorer, whose id is that of o with a
-// suffix.
+// newRestorer creates a restorer. Its client ID is that of o with suffix appended.
 func newRestorer(ctx context.Context, o *Options, suffix string) (*restorer, error) {
 	opts := []kgo.Opt{
 		kgo.KeepControlRecords(),
-		kgo.FetchMaxWait(fetchWait), // a restore that begins waits for the fetch of copies that have nothing new
+		kgo.FetchMaxWait(fetchWait), // a new restore has to wait for the in-flight fetch of idle standbys
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 	}
 	if o.TransactionalID != "" {
@@ -36,8 +35,8 @@ func newRestorer(ctx context.Context, o *Options, suffix string) (*restorer, err
 		return nil, err
 	}
 	r, committed := &restorer{cl: cl}, o.TransactionalID != ""
-	r.polled.committed, r.tails.of = committed, map[runtime.TP]*tail{}
-	r.tails.ask = func(ctx context.Context, tp runtime.TP, next int64) (past, end int64, err error) {
+	r.polled.readCommitted, r.tails.byTP = committed, map[runtime.TP]*tail{}
+	r.tails.probe = func(ctx context.Context, tp runtime.TP, next int64) (past, end int64, err error) {
 		return kafka.Tail(ctx, cl, tp.Topic, tp.Partition, next, committed)
 	}
 	return r, nil
@@ -62,12 +61,12 @@ func (r *restorer) poll(ctx context.Context, wait time.Duration, limit int) ([]r
 			return nil, classify(fmt.Errorf("read %s-%d: %w", e.Topic, e.Partition, e.Err))
 		}
 	}
-	return r.tails.follow(r.cl.Context(), r.polled.convert(fetches)), nil //nolint:contextcheck // a question outlasts the poll
+	return r.tails.follow(r.cl.Context(), r.polled.convert(fetches)), nil //nolint:contextcheck // a probe outlives the poll
 }
 
 func (r *restorer) close() {
 	r.cl.Close()
-	r.tails.asking.Wait()
+	r.tails.probing.Wait()
 }
 
 // Restore implements runtime.Log.
@@ -82,8 +81,8 @@ func (w *Worker) Restore(from map[runtime.TP]int64) error {
 	return nil
 }
 
-// Restored implements runtime.Log.
-func (w *Worker) Restored(ctx context.Context, wait time.Duration, limit int) ([]runtime.Fetched, error) {
+// PollRestore implements runtime.Log.
+func (w *Worker) PollRestore(ctx context.Context, wait time.Duration, limit int) ([]runtime.Fetched, error) {
 	if w.restore == nil {
 		return nil, nil
 	}
@@ -96,13 +95,13 @@ func (w *Worker) EndRestore(tps []runtime.TP) {
 		return
 	}
 	for _, tp := range tps {
-		delete(w.restore.tails.of, tp)
+		delete(w.restore.tails.byTP, tp)
 	}
-	if len(w.restore.tails.of) == 0 {
+	if len(w.restore.tails.byTP) == 0 {
 		w.closeRestore()
 		return
 	}
-	w.restore.cl.RemoveConsumePartitions(group(tps))
+	w.restore.cl.RemoveConsumePartitions(byTopic(tps))
 }
 
 func (w *Worker) closeRestore() {

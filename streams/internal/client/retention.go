@@ -14,11 +14,11 @@ func (a *Admin) Configs(ctx context.Context, topic string) (map[string]string, e
 		return nil, classify(fmt.Errorf("configuration of topic %s: %w", topic, err))
 	}
 	configs := map[string]string{}
-	for _, of := range all {
-		if of.Err != nil {
-			return nil, classify(fmt.Errorf("configuration of topic %s: %w", topic, of.Err))
+	for _, resource := range all {
+		if resource.Err != nil {
+			return nil, classify(fmt.Errorf("configuration of topic %s: %w", topic, resource.Err))
 		}
-		for _, c := range of.Configs {
+		for _, c := range resource.Configs {
 			configs[c.Key] = c.MaybeValue()
 		}
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-func TestOnlyTheBrokerEndsATailWithoutRecords(t *testing.T) {
+func TestOnlyAProbeAdvancesPastAnEmptyTail(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		tp, asked := runtime.TP{Topic: "log"}, 0
-		past, err := int64(0), errors.New("away")
-		tails := &tails{of: map[runtime.TP]*tail{}, ask: func(_ context.Context, _ runtime.TP, next int64) (int64, int64, error) {
-			asked++
+		tp, probes := runtime.TP{Topic: "log"}, 0
+		past, err := int64(0), errors.New("unavailable")
+		tails := &tails{byTP: map[runtime.TP]*tail{}, probe: func(_ context.Context, _ runtime.TP, next int64) (int64, int64, error) {
+			probes++
 			return max(next, past), 9, err
 		}}
 		reached := func(after time.Duration) (next int64) {
@@ -38,12 +38,12 @@ func TestOnlyTheBrokerEndsATailWithoutRecords(t *testing.T) {
 			t.Errorf("went to %d past records", next)
 		}
 		past = 9
-		if next := reached(2 * lastTailWait); next != 9 {
+		if next := reached(2 * maxTailWait); next != 9 {
 			t.Errorf("went to %d, want the end", next)
 		}
-		asked = 0
-		if reached(time.Minute); asked > 2 {
-			t.Errorf("asked %d times about a partition at its end", asked)
+		probes = 0
+		if reached(time.Minute); probes > 2 {
+			t.Errorf("sent %d probes for a partition at its end", probes)
 		}
 	})
 }

@@ -20,10 +20,10 @@ type TopicReader struct {
 	r     *restorer // nil before Begin
 }
 
-// NewTopicReader returns a reader with the brokers, id, guarantee and logger of
-// o, which asks for offsets through a. It connects when it begins.
+// NewTopicReader returns a reader that uses the brokers, client ID, processing guarantee and logger of o, and lists
+// offsets through a. It connects in Begin.
 func NewTopicReader(o Options, a *Admin) *TopicReader {
-	return &TopicReader{offsets: &offsets{adm: a.adm, group: a.group, committed: o.TransactionalID != ""}, admin: a, o: o}
+	return &TopicReader{offsets: &offsets{adm: a.adm, group: a.group, readCommitted: o.TransactionalID != ""}, admin: a, o: o}
 }
 
 // Topics implements runtime.TopicReader.
@@ -31,7 +31,7 @@ func (t *TopicReader) Topics(ctx context.Context, names []string) (map[string]ru
 	return t.admin.Topics(ctx, names)
 }
 
-// Begin implements runtime.TopicReader: it starts anew each time.
+// Begin implements runtime.TopicReader. Each call creates a new client.
 func (t *TopicReader) Begin(ctx context.Context, from map[runtime.TP]int64) error {
 	t.Close()
 	var err error
@@ -45,13 +45,13 @@ func (t *TopicReader) Begin(ctx context.Context, from map[runtime.TP]int64) erro
 // Poll implements runtime.TopicReader.
 func (t *TopicReader) Poll(ctx context.Context, wait time.Duration, limit int) ([]runtime.Fetched, error) {
 	fetched, err := t.r.poll(ctx, wait, limit)
-	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) { // it may be created again
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) { // it may be recreated
 		err = fmt.Errorf("%w: %w", runtime.ErrRetry, err)
 	}
 	return fetched, err
 }
 
-// Close ends the connections.
+// Close closes the connections.
 func (t *TopicReader) Close() {
 	if t.r != nil {
 		t.r.close()

@@ -13,17 +13,15 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// With transactions, a worker sends over a client of its own beside that of the
-// group member: a producer that was fenced, or that cannot know how its last
-// transaction ended, can only be replaced. The broker ends whatever is open
-// under a transactional id before it lets the next producer have it, so the
-// replacement is the abort, and what is committed after it is the truth.
+// With transactions, a worker produces through a separate client from the group member's. A producer that was fenced, or
+// that does not know how its last transaction ended, can only be replaced. The broker completes any open transaction of a
+// transactional ID before it initializes the next producer. So replacing the producer is the abort, and the committed
+// offsets read afterwards are final.
 
-// transactional says that the worker sends in transactions.
+// transactional reports whether the worker uses transactions.
 func (w *Worker) transactional() bool { return w.o.TransactionalID != "" }
 
-// newProducer makes the client of a transactional producer, and waits until it
-// has its id: from then on nothing of an earlier one can be committed.
+// newProducer creates a transactional producer and waits for its producer ID. From then on, earlier producers are fenced.
 func (w *Worker) newProducer(ctx context.Context) (*sender, error) {
 	opts := []kgo.Opt{
 		kafka.OffsetsByName(),
@@ -46,37 +44,36 @@ func (w *Worker) newProducer(ctx context.Context) (*sender, error) {
 	return newSender(cl, w.tracked, &w.refused), nil
 }
 
-// Begin implements runtime.Log. With transactions it makes the producer, if
-// there is none; the transaction itself begins with the first record.
+// Begin implements runtime.Log. With transactions it creates the producer if there is none. The transaction itself begins
+// with the first record.
 func (w *Worker) Begin(ctx context.Context) error {
 	if w.sender != nil {
 		return nil
 	}
 	s, err := w.newProducer(ctx)
 	w.sender = s
-	w.left = w.left && err != nil
+	w.orphanedTxn = w.orphanedTxn && err != nil
 	return err
 }
 
-// sending returns the sender, in a transaction if there are any.
-func (w *Worker) sending() (*sender, error) {
-	if !w.transactional() || w.open {
+// activeSender returns the sender, first beginning a transaction if one is needed.
+func (w *Worker) activeSender() (*sender, error) {
+	if !w.transactional() || w.inTxn {
 		return w.sender, nil
 	}
 	if w.sender == nil {
-		return nil, fmt.Errorf("%w: nothing has begun", runtime.ErrRetry)
+		return nil, fmt.Errorf("%w: the transactional producer is not initialized", runtime.ErrRetry)
 	}
 	if err := w.sender.cl.BeginTransaction(); err != nil {
 		return nil, classify(fmt.Errorf("begin: %w", err))
 	}
-	w.open = true
+	w.inTxn = true
 	w.sender.wrote.Store(false)
-	w.sender.outbox.begin(w.strict > 0, time.Now())
+	w.sender.outbox.begin(w.strictLeft > 0, time.Now())
 	return w.sender, nil
 }
 
-// commitTxn commits the open transaction. After an error only the end of the
-// producer tells how it ended.
+// commitTxn commits the open transaction. After an error, the outcome is known only once the producer is replaced.
 func (w *Worker) commitTxn(offsets []runtime.Offset) error {
 	ctx := w.cl.Context()
 	if err := w.sender.flush(ctx); err != nil {
@@ -86,7 +83,7 @@ func (w *Worker) commitTxn(offsets []runtime.Offset) error {
 		return w.commitEmpty(ctx, offsets)
 	}
 	if len(offsets) > 0 {
-		err := w.persist(ctx, offsets, func() error { return w.addOffsets(ctx, offsets) })
+		err := w.commitWithRetry(ctx, offsets, func() error { return w.addOffsets(ctx, offsets) })
 		if err != nil {
 			return fmt.Errorf("offsets: %w", err)
 		}
@@ -96,20 +93,19 @@ func (w *Worker) commitTxn(offsets []runtime.Offset) error {
 	}
 	w.countCommit()
 	w.sender.ended.Add(1)
-	w.open = false
+	w.inTxn = false
 	return nil
 }
 
-// commitEmpty commits offsets where every record of the transaction was refused. The
-// client knows of no partition in it, so its EndTransaction would abort offsets that we
-// had added, or leave them open. They go to the group by themselves, once nothing is open
-// any more that the broker may have begun for the refused records.
+// commitEmpty commits offsets when every record of the transaction was rejected. The client then knows of no partition in
+// the transaction, so EndTransaction would abort any added offsets or leave them pending. Instead, commitEmpty aborts
+// whatever the broker began for the rejected records and commits the offsets directly.
 func (w *Worker) commitEmpty(ctx context.Context, offsets []runtime.Offset) error {
 	if err := w.sender.cl.EndTransaction(ctx, kgo.TryAbort); err != nil {
 		return classify(fmt.Errorf("end without records: %w", err))
 	}
 	w.sender.ended.Add(1)
-	w.open = false
+	w.inTxn = false
 	return w.commitOffsets(ctx, offsets)
 }
 
@@ -119,38 +115,36 @@ func (w *Worker) addOffsets(ctx context.Context, offsets []runtime.Offset) error
 	return kafka.AddOffsets(ctx, w.sender.cl, w.o.TransactionalID, &m, toKafka(offsets))
 }
 
-// commitTries bounds how often a commit that a rebalance came between is tried
-// again with the member's new generation. The member still has its partitions
-// then: none moves between two polls.
-const commitTries = 5
+// maxCommitAttempts limits how often a commit that raced with a rebalance is attempted with the member's new generation.
+// The member still owns its partitions then, since none moves between two polls.
+const maxCommitAttempts = 5
 
-// persist commits offsets with f, and tries again what may succeed in a moment.
-func (w *Worker) persist(ctx context.Context, offsets []runtime.Offset, f func() error) error {
-	for try := 1; ; try++ {
+// commitWithRetry commits offsets with f, retrying transient errors.
+func (w *Worker) commitWithRetry(ctx context.Context, offsets []runtime.Offset, f func() error) error {
+	for attempt := 1; ; attempt++ {
 		err := w.ids.check(w.cl.Context(), w.cl, offsets) //nolint:contextcheck // the request may outlive the call
 		if err == nil {
 			err = f()
 		} else {
 			w.o.Noticed()
 		}
-		if err == nil || try == commitTries || !kafka.IsRetriable(err) {
-			return classifyLookup(err) // the coordinator may not know a new partition yet, and a topic of a pattern may go
+		if err == nil || attempt == maxCommitAttempts || !kafka.IsRetriable(err) {
+			return classifyLookup(err) // the coordinator may not know a new partition yet, or a pattern's topic was deleted
 		}
-		w.ids.checked = time.Time{} // a topic that was unknown may be a new one by the next attempt
-		if !env.Sleep(ctx, env.RealClock(), time.Duration(try)*50*time.Millisecond) {
+		w.ids.checked = time.Time{} // an unknown topic may have been recreated by the next attempt
+		if !env.Sleep(ctx, env.RealClock(), time.Duration(attempt)*50*time.Millisecond) {
 			return ctx.Err()
 		}
 	}
 }
 
-// Abort implements runtime.Log. With transactions it gives the producer up,
-// and Begin makes another.
+// Abort implements runtime.Log. With transactions it discards the producer, and Begin creates a new one.
 func (w *Worker) Abort(ctx context.Context) error {
 	w.refused.aborted()
 	if !w.transactional() {
 		return w.sender.drop(ctx)
 	}
-	w.left = w.left || w.open
+	w.orphanedTxn = w.orphanedTxn || w.inTxn
 	w.discard()
 	return nil
 }
@@ -159,23 +153,23 @@ func (w *Worker) discard() {
 	if w.sender != nil {
 		w.sender.cl.Close()
 	}
-	w.sender, w.open = nil, false
+	w.sender, w.inTxn = nil, false
 }
 
-// retire ends the producer for good. What it has open would keep readers of
-// its topics waiting until it times out.
-func (w *Worker) retire(ctx context.Context) {
+// closeProducer closes the producer permanently. It first aborts any open transaction, which would block read_committed
+// consumers until it timed out.
+func (w *Worker) closeProducer(ctx context.Context) {
 	var err error
 	switch {
-	case w.left:
+	case w.orphanedTxn:
 		err = kafka.Fence(ctx, w.o.Cluster, w.o.TransactionTimeout, w.o.TransactionalID)
-	case w.open:
+	case w.inTxn:
 		if err = w.sender.drop(ctx); err == nil {
 			err = w.sender.cl.EndTransaction(ctx, kgo.TryAbort)
 		}
 	}
 	if err != nil {
-		w.log.Debug("the last transaction is left to its timeout", slog.Any("error", err))
+		w.log.Debug("could not abort the last transaction; it will time out", slog.Any("error", err))
 	}
 	w.discard()
 }

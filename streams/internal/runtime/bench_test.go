@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// endlessLog has the same records of "in" for every poll, under new offsets.
+// endlessLog returns the same records of "in" from every poll, with new offsets.
 type endlessLog struct {
 	*fakeLog
 	messages []Message
@@ -20,9 +20,9 @@ type endlessLog struct {
 
 func (l *endlessLog) Poll(ctx context.Context, _ time.Duration, _ int) ([]Fetched, error) {
 	in := TP{Topic: "in"}
-	if _, assigned := l.mine[in]; !assigned {
+	if _, assigned := l.assigned[in]; !assigned {
 		l.r.Assigned(ctx, []TP{in, {Topic: "in2"}})
-		l.mine[in] = 0
+		l.assigned[in] = 0
 	}
 	if l.paused[in] {
 		return nil, nil
@@ -34,7 +34,7 @@ func (l *endlessLog) Poll(ctx context.Context, _ time.Duration, _ int) ([]Fetche
 	return []Fetched{{TP: in, Messages: l.messages, Next: l.next, End: l.next}}, nil
 }
 
-// BenchmarkWorker measures the loop of a worker for one record of a count, without a broker.
+// BenchmarkWorker measures the worker loop's cost per record for a count, without a broker.
 func BenchmarkWorker(b *testing.B) {
 	ctx, stop := context.WithCancel(b.Context())
 	defer stop()

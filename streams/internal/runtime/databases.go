@@ -12,9 +12,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
-// openTask opens databases and stores. A store whose rows do not fit the cluster is
-// emptied, to be restored. A database that is damaged is wiped, unless it has a store
-// that no changelog could bring back.
+// openTask opens a task's databases and stores. A store that does not match the cluster is emptied so that it is
+// restored. A corrupt database is wiped, unless it holds a store that has no changelog.
 func (w *Worker) openTask(s *slot, b bounds) error {
 	for wiped := false; ; wiped = true {
 		err := w.tryOpen(s, b)
@@ -25,10 +24,11 @@ func (w *Worker) openTask(s *slot, b bounds) error {
 		if wiped || !errors.Is(err, statestore.ErrChanged) && !errors.Is(err, statestore.ErrCorrupt) {
 			return err
 		}
-		if store := irreplaceable(&w.o.Program.Graph().Subtopologies[s.id.Subtopology]); store != "" {
-			return fmt.Errorf("nothing is deleted, as store %s has no changelog to come back from; App.CleanUp begins without its content: %w", store, err)
+		if store := unloggedStore(&w.o.Program.Graph().Subtopologies[s.id.Subtopology]); store != "" {
+			return fmt.Errorf("state was not wiped because store %s has no changelog to restore from; "+
+				"call App.CleanUp to start without its content: %w", store, err)
 		}
-		w.log.Warn("state is wiped and restored from its changelogs", slog.String("task", s.id.String()), slog.Any("error", err))
+		w.log.Warn("wiping state and restoring it from its changelogs", slog.String("task", s.id.String()), slog.Any("error", err))
 		if err := w.o.Databases.Wipe(s.id); err != nil {
 			return fmt.Errorf("wipe: %w", err)
 		}
@@ -36,8 +36,8 @@ func (w *Worker) openTask(s *slot, b bounds) error {
 	}
 }
 
-// irreplaceable names a persistent store without a changelog, if there is one.
-func irreplaceable(sub *graph.Subtopology) string {
+// unloggedStore returns the name of a persistent store without a changelog, or "".
+func unloggedStore(sub *graph.Subtopology) string {
 	for i := range sub.Stores {
 		if s := &sub.Stores[i]; s.Persistent && !s.Logged {
 			return s.Name
@@ -60,8 +60,8 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 			return err
 		}
 	}
-	// The memory of a promoted standby has rows too.
-	if err := errors.Join(w.fit(s, s.disk, true, b), w.fit(s, s.memory, false, b)); err != nil {
+	// A promoted standby's in-memory database has rows too.
+	if err := errors.Join(w.reconcile(s, s.disk, true, b), w.reconcile(s, s.memory, false, b)); err != nil {
 		return err
 	}
 	topics := make([]string, 0, len(s.tps))
@@ -72,33 +72,33 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 		ApplicationID: w.o.ApplicationID, Sources: topics, Disk: s.disk, Memory: s.memory,
 		TopicIDs: w.o.Setup.TopicIDs, Globals: w.o.Globals, Collector: w.kafka, Now: time.Now, Logger: w.log,
 		ChangelogConfig: w.o.Setup.changelogConfig,
-		ErrorPolicy:     w.o.ErrorPolicy, Trials: s.trials, Counters: w.o.Counters, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
+		ErrorPolicy:     w.o.ErrorPolicy, Trials: s.history, Counters: w.o.Counters, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
 	})
 	return err
 }
 
-// emitInterval is how often operators look for results that became due, as in
-// Kafka Streams: a look walks a store.
+// emitInterval is how often operators check for results that became due. As in Kafka Streams it is throttled, because
+// each check scans a store.
 const emitInterval = time.Second
 
-// fit empties the stores in one database of a task that do not fit the cluster.
-func (w *Worker) fit(s *slot, db statestore.DB, persistent bool, b bounds) error {
+// reconcile empties the stores in one of a task's databases that do not match the cluster.
+func (w *Worker) reconcile(s *slot, db statestore.DB, persistent bool, b bounds) error {
 	if db == nil {
 		return nil
 	}
 	c := &task.Cluster{
 		ApplicationID: w.o.ApplicationID, Partition: s.id.Partition, TopicIDs: w.o.Setup.TopicIDs,
 		Starts: b.starts, Ends: b.ends, Sources: map[string]task.Source{}, Inputs: map[string]string{},
-		OnDoubt: func(store, why string) {
+		OnSuspect: func(store, reason string) {
 			w.log.Warn("a store without a changelog keeps its rows, and may count records twice; "+
 				"if the application was to start over, stop it, reset it and call App.CleanUp",
-				slog.String("task", s.id.String()), slog.String("store", store), slog.String("reason", why))
+				slog.String("task", s.id.String()), slog.String("store", store), slog.String("reason", reason))
 		},
 	}
 	for _, topic := range w.o.Setup.Topics {
-		// A topic that another task reads by pattern may be created again at any time, and says nothing about this one.
-		lasting := w.o.Setup.Layout.Named(topic) || slices.Contains(s.tps, TP{Topic: topic, Partition: s.id.Partition})
-		if persistent && lasting && !slices.Contains(w.o.Setup.Repartitions, topic) {
+		// A topic that another task reads by pattern may be recreated at any time, which does not affect this task.
+		stable := w.o.Setup.Layout.Named(topic) || slices.Contains(s.tps, TP{Topic: topic, Partition: s.id.Partition})
+		if persistent && stable && !slices.Contains(w.o.Setup.Repartitions, topic) {
 			c.Inputs[topic] = w.o.Setup.known[topic].ID
 		}
 	}
@@ -106,7 +106,7 @@ func (w *Worker) fit(s *slot, db statestore.DB, persistent bool, b bounds) error
 		next := b.starts[tp]
 		if o, ok := b.committed[tp]; ok && o.Offset >= 0 {
 			next = o.Offset
-		} else if w.latest(tp, s.id) {
+		} else if w.startsAtEnd(tp, s.id) {
 			next = b.readable[tp]
 		}
 		c.Sources[tp.Topic] = task.Source{Start: b.starts[tp], Next: next}
@@ -114,10 +114,10 @@ func (w *Worker) fit(s *slot, db statestore.DB, persistent bool, b bounds) error
 	stores := slices.DeleteFunc(slices.Clone(w.o.Program.Graph().Subtopologies[s.id.Subtopology].Stores), func(store graph.Store) bool {
 		return store.Persistent != persistent
 	})
-	dropped, err := task.Fit(db, stores, c)
-	for store, why := range dropped {
-		w.log.Warn("local rows of a store are deleted; it is restored if it has a changelog",
-			slog.String("task", s.id.String()), slog.String("store", store), slog.String("reason", why))
+	dropped, err := task.Reconcile(db, stores, c)
+	for store, reason := range dropped {
+		w.log.Warn("deleted the local rows of a store; it will be restored if it has a changelog",
+			slog.String("task", s.id.String()), slog.String("store", store), slog.String("reason", reason))
 	}
 	return err
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// TestEachFailureCostsOneQuestion lets a run of records fail, before or after an effect, with a random decision for each.
-// The handler is asked once about each, there is one rewind for each at most, and no rewind waits.
-func TestEachFailureCostsOneQuestion(t *testing.T) {
+// A series of records fails, before or after a side effect, with a random decision for each. The handler is called once
+// per record, each causes at most one rewind, and no rewind has a backoff.
+func TestHandlerIsCalledOncePerFailure(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) { failInARow(t, seed) })
@@ -41,12 +41,12 @@ func failInARow(t *testing.T, seed uint64) {
 	must(t, errors.Join(b.AddSource("source", "in", "app.retry"), b.AddProcessor("count", "source"),
 		b.AddStore(graph.Store{Name: "counts", Timestamped: true, Logged: true, Cached: true, Persistent: true}),
 		b.Connect("count", "counts")))
-	asked, starts := make([]int, n), 0
-	var begun, ended time.Time
+	calls, starts := make([]int, n), 0
+	var started, ended time.Time
 	prog := &tasktest.Counter{Topology: b.Build(), Init: func(processor.Host) error { starts++; return nil }}
 	prog.Hook = func(h processor.Host, m *Message) error {
-		if begun.IsZero() {
-			begun = time.Now()
+		if started.IsZero() {
+			started = time.Now()
 		}
 		if m.Offset == n {
 			ended = time.Now()
@@ -55,37 +55,37 @@ func failInARow(t *testing.T, seed uint64) {
 		if string(m.Value) == "true" {
 			h.Remember("effect", m.Offset)
 		}
-		if decisions[m.Offset] == task.Retry && asked[m.Offset] > 0 {
+		if decisions[m.Offset] == task.Retry && calls[m.Offset] > 0 {
 			return nil
 		}
 		return errors.New("the other system is down")
 	}
-	tr := NewTrial(t, prog, exactlyOnce)
-	tr.o.CommitInterval = 30 * time.Second
-	tr.o.ErrorPolicy = task.ErrorPolicy{Retries: 1, Backoff: time.Millisecond, DeadLetters: "dlq.app", Delay: time.Minute}
-	tr.o.OnError = func(e task.ErrorEvent) task.Decision {
-		asked[e.Offset]++
+	sim := NewSimulation(t, prog, exactlyOnce)
+	sim.o.CommitInterval = 30 * time.Second
+	sim.o.ErrorPolicy = task.ErrorPolicy{Retries: 1, Backoff: time.Millisecond, DeadLetters: "dlq.app", Delay: time.Minute}
+	sim.o.OnError = func(e task.ErrorEvent) task.Decision {
+		calls[e.Offset]++
 		return decisions[e.Offset]
 	}
-	tr.Play(0, append(batch, Message{Topic: "in", Key: []byte("last")}))
-	for offset, times := range asked {
+	sim.Play(0, append(batch, Message{Topic: "in", Key: []byte("last")}))
+	for offset, times := range calls {
 		if times != 1 {
-			t.Errorf("seed %d: asked %d times about offset %d", seed, times, offset)
+			t.Errorf("seed %d: handler called %d times for offset %d", seed, times, offset)
 		}
 	}
-	if starts-1 > total[task.Retry]+total[task.Delay] || ended.IsZero() || ended.Sub(begun) > 3*n*pollWait {
-		t.Errorf("seed %d: %d rewinds in %v for %v", seed, starts-1, ended.Sub(begun), total)
+	if starts-1 > total[task.Retry]+total[task.Delay] || ended.IsZero() || ended.Sub(started) > 3*n*pollWait {
+		t.Errorf("seed %d: %d rewinds in %v for %v", seed, starts-1, ended.Sub(started), total)
 	}
-	delayed, dead := len(tr.Read(delayformat.TierFor(time.Minute))), len(tr.Read("dlq.app"))
+	delayed, dead := len(sim.Read(delayformat.TierFor(time.Minute))), len(sim.Read("dlq.app"))
 	right := func(got, want int) bool { return got == want || !exactlyOnce && want < got && got <= 2*want }
 	if !right(delayed, total[task.Delay]) || !right(dead, total[task.DeadLetter]) {
 		t.Errorf("seed %d: %d delayed and %d dead letters for %v", seed, delayed, dead, total)
 	}
 }
 
-// The fake brokers accept records of any size, and answer at once.
+// The fake brokers accept records of any size and respond immediately.
 
-func (l *vaultLog) SendSync(o *Outgoing) error { return l.Send(o) }
-func (l *vaultLog) Limits(string) (int, bool)  { return math.MaxInt, false }
-func (l *fakeLog) SendSync(o *Outgoing) error  { return l.Send(o) }
-func (l *fakeLog) Limits(string) (int, bool)   { return math.MaxInt, false }
+func (l *txnLog) SendSync(o *Outgoing) error  { return l.Send(o) }
+func (l *txnLog) Limits(string) (int, bool)   { return math.MaxInt, false }
+func (l *fakeLog) SendSync(o *Outgoing) error { return l.Send(o) }
+func (l *fakeLog) Limits(string) (int, bool)  { return math.MaxInt, false }

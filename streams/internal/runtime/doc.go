@@ -1,27 +1,27 @@
-// Package runtime runs the tasks of a topology on a Kafka: it reads their partitions,
-// commits, restores stores and shares tasks among workers.
+// Package runtime runs a topology's tasks against Kafka: it consumes their partitions, commits, restores stores and
+// distributes tasks among workers.
 //
-// A [Worker] drives the tasks that its group gives it ([task.Task]), with a Kafka client
-// of its own behind [Log].
+// A [Worker] is the equivalent of a Kafka Streams thread. It drives the tasks ([task.Task]) that its group assigns to it,
+// and has its own Kafka client behind the [Log] interface.
 //
-// The order of a commit is the law of this package. Stores flush (cached
-// changes go on, all changes go to the changelogs), then the log commits (what
-// was sent is acknowledged, then the offsets), then the changes and the
-// changelog positions reach the database of the task. A crash between two steps
-// leaves the database behind its changelog, which the next start replays. At least
-// once, it may leave the committed offset behind the outputs too, which are then
-// made again; exactly once, the log's commit is a transaction over outputs,
-// changelogs and offsets, so a crash has either all of them or none. Nothing of a
-// unit is in a database before it is committed, so no crash makes one unusable.
+// The central invariant is the order of a commit:
 //
-// No commit falls into the work on a record or into a flush, and either may be slow. So tasks take short
-// turns (process.go), a slow flush or a timeout makes the next commits smaller (pace.go), and the log
-// opens a transaction as late as it can.
+//  1. Stores flush: cached changes are forwarded downstream, and all changes are sent to the changelogs.
+//  2. The Log commits: it waits until all records are acknowledged, then commits the offsets.
+//  3. The changes and the changelog positions are written to the task's database.
 //
-// A worker keeps copies of tasks that run elsewhere too: a slot that reads the
-// changelogs into a database of the same kind, and never processes. When the group
-// assigns the task here, the copy becomes the task, and its position is where the
-// restore goes on.
+// A crash between two steps leaves the database behind its changelog, and the next start replays the difference. Under
+// at-least-once it may also leave the committed offsets behind the output, which is then produced again. Under
+// exactly-once, step 2 is one transaction over output, changelogs and offsets. The alternative, writing to the database
+// during processing, would force a wipe and a full restore after every crash. Here a database never holds uncommitted
+// data, so no crash makes it unusable.
+//
+// A worker cannot commit while it processes a record or flushes, and either may be slow. So tasks run in short time
+// slices (process.go), a slow flush or a timeout shrinks the next commits (limiter.go), and the Log opens a transaction as
+// late as it can.
+//
+// A worker also runs standby tasks, which read changelogs into the same kind of database and never process records. When
+// the group assigns the active task to this worker, the standby is promoted and the restore resumes from its position.
 package runtime
 
 import (
@@ -29,9 +29,9 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// The words of a [Log], so that it needs no other room.
+// Aliases for the types in the [Log] interface, so that an implementation needs to import only this package.
 type (
-	// TaskID names a task.
+	// TaskID identifies a task.
 	TaskID = processor.TaskID
 	// Message is a polled record.
 	Message = processor.Message
@@ -41,11 +41,11 @@ type (
 	Header = processor.Header
 	// TP is one partition of a topic.
 	TP = task.TP
-	// Offset is where the reading of a partition goes on.
+	// Offset is the position at which consumption of a partition resumes.
 	Offset = task.Offset
 )
 
-// The errors of a [Log]; they come wrapped.
+// Errors that a [Log] returns, wrapped.
 var (
 	// ErrRetry is [task.ErrRetry].
 	ErrRetry = task.ErrRetry

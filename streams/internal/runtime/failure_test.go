@@ -13,10 +13,9 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// TestRetryLeavesOthersAlone has one partition wait while another goes on, a commit
-// falls in and a rebalance passes.
-func TestRetryLeavesOthersAlone(t *testing.T) {
-	inBubble(t, func(b *bench) {
+// One partition waits for a retry while another makes progress, a commit happens and a rebalance completes.
+func TestRetryDoesNotBlockOtherTasks(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		var works atomic.Bool
 		b.o.ErrorPolicy = task.ErrorPolicy{OnError: func(task.ErrorEvent) task.Decision { return task.Retry }, Retries: 1000, Backoff: 10 * time.Second}
 		b.prog.Hook = func(_ processor.Host, m *Message) error {
@@ -41,23 +40,22 @@ func TestRetryLeavesOthersAlone(t *testing.T) {
 		if n := b.cluster.last()["other"]; n != "300" {
 			t.Errorf("counted %s of the other partition", n)
 		}
-		b.log.revoke(b.t.Context(), false, TP{Topic: "in", Partition: 1}, TP{Topic: "in2", Partition: 1}) // returns when the poll takes it
+		b.log.revoke(b.t.Context(), false, TP{Topic: "in", Partition: 1}, TP{Topic: "in2", Partition: 1}) // returns once a poll has received it
 		synctest.Wait()
 		works.Store(true)
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		if n := b.committed(); n != 6 {
-			t.Errorf("committed %d after the next try", n)
+			t.Errorf("committed %d after the retry", n)
 		}
 		b.end()
 	})
 }
 
-// TestFailureCommitsWhatIsWhole ends a worker for a record that did nothing, or
-// something, before it failed.
-func TestFailureCommitsWhatIsWhole(t *testing.T) {
+// A record stops the worker. Earlier work is committed only if the record had no side effects before it failed.
+func TestFailureCommitsOnlyConsistentWork(t *testing.T) {
 	for acts, want := range map[bool]int64{false: 4, true: 0} {
-		inBubble(t, func(b *bench) {
+		inBubble(t, func(b *fixture) {
 			b.prog.Hook = func(h processor.Host, m *Message) error {
 				if m.Offset != 4 {
 					return nil
@@ -85,7 +83,7 @@ func TestFailureCommitsWhatIsWhole(t *testing.T) {
 // Workers that stop because another one failed leave the group too.
 func TestFailureElsewhereLeavesTheGroup(t *testing.T) {
 	for _, fails := range []bool{true, false} {
-		inBubble(t, func(b *bench) {
+		inBubble(t, func(b *fixture) {
 			ctx, stop := context.WithCancelCause(b.t.Context())
 			b.w = NewWorker(b.o)
 			done := make(chan error, 1)
@@ -104,25 +102,25 @@ func TestFailureElsewhereLeavesTheGroup(t *testing.T) {
 	}
 }
 
-func TestPrepareMakesTheDeadLetterTopic(t *testing.T) {
-	inBubble(t, func(b *bench) {
-		a := &admin{cluster: b.cluster, names: map[string]Topic{"in": {Name: "in", Partitions: 2}, "in2": {Name: "in2", Partitions: 3}}}
-		prepare := func(letters string) error {
-			_, err := Prepare(b.t.Context(), a, "app", b.prog.Topology, SetupOptions{DeadLetters: letters})
+func TestPrepareCreatesTheDeadLetterTopic(t *testing.T) {
+	inBubble(t, func(b *fixture) {
+		a := &fakeAdmin{cluster: b.cluster, names: map[string]Topic{"in": {Name: "in", Partitions: 2}, "in2": {Name: "in2", Partitions: 3}}}
+		prepare := func(deadLetterTopic string) error {
+			_, err := Prepare(b.t.Context(), a, "app", b.prog.Topology, SetupOptions{DeadLetters: deadLetterTopic})
 			return err
 		}
 		must(t, prepare(""))
 		must(t, prepare("dlq.app"))
-		if made := a.names["dlq.app"]; made.Partitions != 3 || made.Config["cleanup.policy"] != "delete" {
-			t.Errorf("made %+v", made)
+		if topic := a.names["dlq.app"]; topic.Partitions != 3 || topic.Config["cleanup.policy"] != "delete" {
+			t.Errorf("created %+v", topic)
 		}
 		a.names["old"] = Topic{Name: "old", Partitions: 1}
 		must(t, prepare("old"))
 		if n := a.names["old"].Partitions; n != 1 {
-			t.Errorf("one that existed has %d partitions", n)
+			t.Errorf("the existing topic has %d partitions", n)
 		}
 		if err := prepare("in2"); err == nil || !strings.Contains(err.Error(), "in2") {
-			t.Errorf("letters that come back as records: %v", err)
+			t.Errorf("dead-letter topic that is also a source: %v", err)
 		}
 	})
 }

@@ -18,7 +18,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// cluster is a Kafka in memory: topics of records, one group.
+// cluster is an in-memory Kafka with one consumer group.
 type cluster struct {
 	mu        sync.Mutex
 	topics    map[TP][]Message
@@ -98,7 +98,7 @@ type fakeLog struct {
 	*cluster
 	r          Rebalancer
 	wake       chan func() // a rebalance to run during the next poll
-	mine       map[TP]int64
+	assigned   map[TP]int64
 	paused     map[TP]bool
 	restoring  map[TP]int64
 	sent       []Message
@@ -109,14 +109,14 @@ type fakeLog struct {
 	left       bool
 	rejoins    int
 	restoreErr error
-	stuck      bool // nothing of changelogs arrives
+	stuck      bool // changelog polls return nothing
 	killed     chan struct{}
-	reads      []string // it reads
+	reads      []string // subscribed topics
 }
 
 func newFakeLog(c *cluster, r Rebalancer) *fakeLog {
 	return &fakeLog{
-		cluster: c, r: r, wake: make(chan func()), mine: map[TP]int64{}, paused: map[TP]bool{},
+		cluster: c, r: r, wake: make(chan func()), assigned: map[TP]int64{}, paused: map[TP]bool{},
 		restoring: map[TP]int64{}, acks: map[TP]int64{}, killed: make(chan struct{}),
 	}
 }
@@ -125,7 +125,7 @@ func (l *fakeLog) assign(ctx context.Context, tps ...TP) {
 	l.wake <- func() {
 		committed, _ := l.Committed(ctx, tps)
 		for _, tp := range tps {
-			l.mine[tp] = max(0, committed[tp].Offset)
+			l.assigned[tp] = max(0, committed[tp].Offset)
 		}
 		l.r.Assigned(ctx, tps)
 	}
@@ -139,7 +139,7 @@ func (l *fakeLog) revoke(ctx context.Context, lost bool, tps ...TP) {
 			l.r.Revoked(ctx, tps)
 		}
 		for _, tp := range tps {
-			delete(l.mine, tp)
+			delete(l.assigned, tp)
 			delete(l.paused, tp)
 		}
 	}
@@ -156,7 +156,7 @@ func (l *fakeLog) Send(o *Outgoing) error {
 }
 
 func (l *fakeLog) Poll(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error) {
-	got := l.read(l.mine, l.paused, limit)
+	got := l.read(l.assigned, l.paused, limit)
 	if len(got) == 0 && wait > 0 {
 		timer := time.NewTimer(wait)
 		defer timer.Stop()
@@ -198,7 +198,7 @@ func (c *cluster) Probe(ctx context.Context, tp TP, from int64) (next, end int64
 	return from, ends[tp], err
 }
 
-func (*fakeLog) Held() int { return 0 }
+func (*fakeLog) BufferedBytes() int { return 0 }
 
 func (l *fakeLog) Pause(tps []TP) {
 	for _, tp := range tps {
@@ -212,7 +212,7 @@ func (l *fakeLog) Resume(tps []TP) {
 	}
 }
 
-func (l *fakeLog) Seek(to map[TP]int64) { maps.Copy(l.mine, to) }
+func (l *fakeLog) Seek(to map[TP]int64) { maps.Copy(l.assigned, to) }
 
 func (l *fakeLog) Begin(context.Context) error { return nil }
 
@@ -253,7 +253,7 @@ func (l *fakeLog) Restore(from map[TP]int64) error {
 	return nil
 }
 
-func (l *fakeLog) Restored(_ context.Context, wait time.Duration, limit int) ([]Fetched, error) {
+func (l *fakeLog) PollRestore(_ context.Context, wait time.Duration, limit int) ([]Fetched, error) {
 	if err := l.restoreErr; err != nil {
 		l.restoreErr = nil
 		return nil, err
@@ -286,18 +286,17 @@ func (l *fakeLog) Rejoin() { l.rejoins++ }
 
 func (l *fakeLog) Kill() { close(l.killed) }
 
-// databases keeps databases of tasks open behind the backs of those who close
-// them, as a disk would.
+// databases keeps task databases alive after they are closed, as a disk would.
 type databases struct {
 	mu    sync.Mutex
 	dbs   map[TaskID]statestore.DB
-	inUse int // times that the next opens find them in use
+	inUse int // number of upcoming opens that fail with ErrInUse
 	wiped int
 }
 
-type stayingDB struct{ statestore.DB }
+type persistentDB struct{ statestore.DB }
 
-func (stayingDB) Close() error { return nil }
+func (persistentDB) Close() error { return nil }
 
 func (d *databases) Open(id TaskID) (statestore.DB, error) {
 	d.mu.Lock()
@@ -316,7 +315,7 @@ func (d *databases) Open(id TaskID) (statestore.DB, error) {
 		}
 		d.dbs[id] = db
 	}
-	return stayingDB{d.dbs[id]}, nil
+	return persistentDB{d.dbs[id]}, nil
 }
 
 func (d *databases) Wipe(id TaskID) error {

@@ -26,27 +26,26 @@ type TopicReader interface {
 }
 
 const (
-	globalRecords = 8192            // that one step reads
-	globalCheck   = 2 * time.Second // between two checks for new partitions and topic ids
-	globalMissing = time.Minute     // that a deleted topic has to be created again
+	globalPollRecords    = 8192            // maximum records per step
+	globalCheckInterval  = 2 * time.Second // interval between checks for new partitions and topic IDs
+	globalMissingTimeout = time.Minute     // how long to wait for a deleted topic to be recreated
 )
 
-// errGlobalsChanged says that a topic is not the one whose reading began.
+// errGlobalsChanged means that a topic was recreated or gained partitions since reading began.
 var errGlobalsChanged = errors.New("the topic of a global table has changed")
 
 // globalReader keeps global tables current.
 type globalReader struct {
-	tables  *task.GlobalTables
-	kafka   TopicReader
-	log     *slog.Logger
-	names   []string
-	topics  map[string]Topic // as they were when the reading began
-	missing time.Time        // since when the brokers say that one does not exist
+	tables       *task.GlobalTables
+	kafka        TopicReader
+	log          *slog.Logger
+	names        []string
+	topics       map[string]Topic // as they were when the reading began
+	missingSince time.Time        // when the brokers first reported a topic as missing
 }
 
-// ReadGlobals reads the topics of global tables into them until ctx ends. Once it has
-// all that could be read when it began, it calls ready. It follows topics that get more
-// partitions or are created again.
+// ReadGlobals keeps the global tables up to date until ctx is done. It calls ready once it has read everything that was
+// readable when it started. It handles topics that gain partitions or are recreated.
 func ReadGlobals(ctx context.Context, t *task.GlobalTables, kafka TopicReader, setup *Setup, log *slog.Logger, ready func()) error {
 	r := &globalReader{tables: t, kafka: kafka, log: log, topics: map[string]Topic{}}
 	for _, tp := range setup.Globals {
@@ -54,21 +53,21 @@ func ReadGlobals(ctx context.Context, t *task.GlobalTables, kafka TopicReader, s
 	}
 	r.names = slices.Sorted(maps.Keys(r.topics))
 	for failures := 0; ; failures++ {
-		begun := time.Now()
+		started := time.Now()
 		err := r.read(ctx, ready)
 		switch {
 		case ctx.Err() != nil:
-			return nil //nolint:nilerr // it was told to end
+			return nil //nolint:nilerr // cancellation is a normal stop
 		case errors.Is(err, errGlobalsChanged):
 			failures = -1
 			continue
 		case !errors.Is(err, ErrRetry):
 			return fmt.Errorf("global tables: %w", err)
-		case time.Since(begun) > time.Minute: // it worked in between
+		case time.Since(started) > time.Minute: // the last attempt made progress
 			failures = 0
 		}
-		log.Warn("reading of global tables starts again", slog.Any("error", err))
-		env.Sleep(ctx, env.RealClock(), min(backoff(failures), globalCheck))
+		log.Warn("restarting global table reader", slog.Any("error", err))
+		env.Sleep(ctx, env.RealClock(), min(backoff(failures), globalCheckInterval))
 	}
 }
 
@@ -77,9 +76,9 @@ func (r *globalReader) read(ctx context.Context, ready func()) error {
 	if err != nil {
 		return err
 	}
-	for told, checked := false, time.Now(); ctx.Err() == nil; {
-		if len(behind) == 0 && !told {
-			told = true
+	for notified, checked := false, time.Now(); ctx.Err() == nil; {
+		if len(behind) == 0 && !notified {
+			notified = true
 			if err := r.tables.CaughtUp(); err != nil {
 				return err
 			}
@@ -88,7 +87,7 @@ func (r *globalReader) read(ctx context.Context, ready func()) error {
 		if err := r.step(ctx, behind); err != nil {
 			return err
 		}
-		if time.Since(checked) >= globalCheck {
+		if time.Since(checked) >= globalCheckInterval {
 			if err := r.recheck(ctx); err != nil {
 				return err
 			}
@@ -98,10 +97,9 @@ func (r *globalReader) read(ctx context.Context, ready func()) error {
 	return nil
 }
 
-// step applies what one poll brings, and removes the partitions from behind that have
-// reached their end.
+// step applies the records of one poll, and removes partitions that have reached their end offset from behind.
 func (r *globalReader) step(ctx context.Context, behind map[TP]int64) error {
-	fetched, err := r.kafka.Poll(ctx, pollWait, globalRecords)
+	fetched, err := r.kafka.Poll(ctx, pollWait, globalPollRecords)
 	if err != nil {
 		return err
 	}
@@ -120,10 +118,10 @@ func (r *globalReader) step(ctx context.Context, behind map[TP]int64) error {
 	return nil
 }
 
-// recheck compares the topics while they are read. A broker that does not answer must not
-// hold up the records of the others, and is asked again soon.
+// recheck checks for topic changes during reading. An unresponsive broker must not block records from the others, so a
+// timeout is ignored until the next check.
 func (r *globalReader) recheck(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, globalCheck)
+	ctx, cancel := context.WithTimeout(ctx, globalCheckInterval)
 	defer cancel()
 	now, err := r.kafka.Topics(ctx, r.names)
 	switch {
@@ -135,15 +133,15 @@ func (r *globalReader) recheck(ctx context.Context) error {
 	return fmt.Errorf("describe topics: %w", err)
 }
 
-// compare returns errGlobalsChanged if a topic has another id or more partitions. Fewer
-// partitions are the answer of a broker that lags.
+// compare returns errGlobalsChanged if a topic has a different ID or more partitions. Fewer partitions only indicate a
+// broker with stale metadata.
 func (r *globalReader) compare(now map[string]Topic) (err error) {
 	for _, name := range r.names {
 		if _, ok := now[name]; !ok {
-			return r.lacks(name)
+			return r.missingTopicError(name)
 		}
 	}
-	r.missing = time.Time{}
+	r.missingSince = time.Time{}
 	for name, t := range now {
 		if was := r.topics[name]; t.ID != was.ID || t.Partitions > was.Partitions {
 			r.log.Info("the topic of a global table has changed", slog.String("topic", name),
@@ -154,22 +152,22 @@ func (r *globalReader) compare(now map[string]Topic) (err error) {
 	return err
 }
 
-// lacks returns the error for a topic that does not exist: at first one to retry.
-func (r *globalReader) lacks(topic string) error {
-	if r.missing.IsZero() {
-		r.missing = time.Now()
+// missingTopicError returns the error for a topic that does not exist. It is retriable until globalMissingTimeout passes.
+func (r *globalReader) missingTopicError(topic string) error {
+	if r.missingSince.IsZero() {
+		r.missingSince = time.Now()
 	}
-	if time.Since(r.missing) < globalMissing {
+	if time.Since(r.missingSince) < globalMissingTimeout {
 		return fmt.Errorf("%w: topic %s does not exist; its table keeps the rows that it has", ErrRetry, topic)
 	}
 	return fmt.Errorf("%w: %s was deleted: create it again, or remove its global table from the topology", graph.ErrNoTopic, topic)
 }
 
-// begin starts the reading, and returns the ends of the partitions that have not reached them.
+// begin starts reading, and returns the end offsets of the partitions that are not caught up.
 func (r *globalReader) begin(ctx context.Context) (behind map[TP]int64, err error) {
 	now, err := r.kafka.Topics(ctx, r.names)
 	if err != nil {
-		r.missing = time.Time{}
+		r.missingSince = time.Time{}
 		return nil, fmt.Errorf("describe topics: %w", err)
 	}
 	if err := r.compare(now); err != nil && !errors.Is(err, errGlobalsChanged) {
@@ -185,26 +183,26 @@ func (r *globalReader) begin(ctx context.Context) (behind map[TP]int64, err erro
 	}
 	starts, err := r.kafka.Starts(ctx, tps)
 	if err != nil {
-		return nil, fmt.Errorf("read starts: %w", err)
+		return nil, fmt.Errorf("list start offsets: %w", err)
 	}
 	ends, err := r.kafka.Ends(ctx, tps)
 	if err == nil {
 		behind, err = r.kafka.Readable(ctx, tps)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read ends: %w", err)
+		return nil, fmt.Errorf("list end offsets: %w", err)
 	}
-	next, dropped, err := r.tables.Fit(ids, starts, ends)
+	next, dropped, err := r.tables.Reconcile(ids, starts, ends)
 	if err != nil {
 		return nil, err
 	}
 	for _, topic := range dropped {
-		r.log.Warn("local rows of a global table are deleted: its topic was created again, was truncated, or is no longer read",
+		r.log.Warn("deleted the local rows of a global table: its topic was recreated, was truncated, or is no longer read",
 			slog.String("topic", topic))
 	}
 	maps.DeleteFunc(behind, func(tp TP, end int64) bool { return next[tp] >= end })
 	if len(behind) > 0 {
-		r.log.Info("global tables are read", slog.Int("partitions", len(behind)))
+		r.log.Info("loading global tables", slog.Int("partitions", len(behind)))
 	}
 	return behind, r.kafka.Begin(ctx, next)
 }

@@ -16,9 +16,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
-// topicOf is a TopicReader of one topic in memory; each call of Poll returns
-// one record, and ends the context after the last.
-type topicOf struct {
+// fakeTopicReader is a TopicReader for one in-memory topic. Each Poll returns one record; after the last, it calls done.
+type fakeTopicReader struct {
 	Offsets
 	log   map[TP][]Message
 	from  map[TP]int64
@@ -27,18 +26,18 @@ type topicOf struct {
 	done  context.CancelFunc
 	began []map[TP]int64
 	id    string
-	idle  func() // in place of done
+	idle  func() // if set, called instead of done
 	gone  bool
 }
 
-func (f *topicOf) Topics(context.Context, []string) (map[string]Topic, error) {
+func (f *fakeTopicReader) Topics(context.Context, []string) (map[string]Topic, error) {
 	if f.gone {
 		return nil, nil
 	}
 	return map[string]Topic{"g": {ID: f.id, Partitions: int32(max(1, len(f.log)))}}, nil
 }
 
-func (f *topicOf) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
+func (f *fakeTopicReader) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
 	at := map[TP]int64{}
 	for _, tp := range tps {
 		at[tp] = f.first
@@ -46,7 +45,7 @@ func (f *topicOf) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
 	return at, nil
 }
 
-func (f *topicOf) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
+func (f *fakeTopicReader) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
 	at := map[TP]int64{}
 	for _, tp := range tps {
 		at[tp] = int64(len(f.log[tp]))
@@ -54,20 +53,20 @@ func (f *topicOf) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
 	return at, nil
 }
 
-func (f *topicOf) Readable(ctx context.Context, tps []TP) (map[TP]int64, error) {
+func (f *fakeTopicReader) Readable(ctx context.Context, tps []TP) (map[TP]int64, error) {
 	return f.Ends(ctx, tps)
 }
 
-func (f *topicOf) Begin(_ context.Context, from map[TP]int64) error {
+func (f *fakeTopicReader) Begin(_ context.Context, from map[TP]int64) error {
 	f.from = maps.Clone(from)
 	f.began = append(f.began, from)
 	return nil
 }
 
-func (f *topicOf) Poll(context.Context, time.Duration, int) ([]Fetched, error) {
+func (f *fakeTopicReader) Poll(context.Context, time.Duration, int) ([]Fetched, error) {
 	if f.fails > 0 {
 		f.fails--
-		return nil, fmt.Errorf("away: %w", ErrRetry)
+		return nil, fmt.Errorf("unavailable: %w", ErrRetry)
 	}
 	for tp, at := range f.from {
 		if at < int64(len(f.log[tp])) {
@@ -102,8 +101,8 @@ func rowsOfGlobal(t *testing.T, tables *task.GlobalTables, keys ...string) map[s
 	return got
 }
 
-// TestGlobalTablesFollowTheirTopic: all of it is there before ready, a restart
-// goes on where the last one stopped, a topic made anew starts over.
+// The table is fully loaded before ready is called, a restart resumes where the last run stopped, and a recreated topic
+// is read from scratch.
 func TestGlobalTablesFollowTheirTopic(t *testing.T) {
 	b := graph.NewBuilder()
 	if err := b.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}); err != nil {
@@ -126,7 +125,7 @@ func TestGlobalTablesFollowTheirTopic(t *testing.T) {
 		return m
 	}
 	setup := &Setup{Globals: []TP{p0, p1}, TopicIDs: map[string]string{"g": "one"}}
-	f := &topicOf{id: "one", fails: 1, log: map[TP][]Message{
+	f := &fakeTopicReader{id: "one", fails: 1, log: map[TP][]Message{
 		p0: {row("a", "1", 1), row("a", "2", 2), row("", "x", 3)},
 		p1: {row("b", "1", 1), row("c", "1", 1), row("b", "", 4)},
 	}}
@@ -190,16 +189,15 @@ func TestGlobalTablesThatFail(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	f := &topicOf{done: func() {}}
+	f := &fakeTopicReader{done: func() {}}
 	setup := &Setup{Globals: []TP{{Topic: "g", Partition: 0}}, TopicIDs: map[string]string{}}
 	if err := ReadGlobals(t.Context(), tables, f, setup, slog.New(slog.DiscardHandler), func() {}); !errors.Is(err, statestore.ErrClosed) {
 		t.Errorf("error %v, want %v", err, statestore.ErrClosed)
 	}
 }
 
-// TestGlobalTablesOfKilledStarts: a table that begins anew counts as not read, in all
-// of its partitions.
-func TestGlobalTablesOfKilledStarts(t *testing.T) {
+// Starts that are killed partway through loading must not leave any partition of the table unread.
+func TestGlobalTablesSurviveInterruptedLoads(t *testing.T) {
 	b := graph.NewBuilder()
 	must(t, b.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
 	db, err := statestore.Memory().Open("")
@@ -208,12 +206,12 @@ func TestGlobalTablesOfKilledStarts(t *testing.T) {
 	p0, p1 := TP{Topic: "g", Partition: 0}, TP{Topic: "g", Partition: 1}
 	setup := &Setup{Globals: []TP{p0, p1}}
 	ctx, cancel := context.WithCancel(t.Context())
-	f := &topicOf{done: cancel, log: map[TP][]Message{
+	f := &fakeTopicReader{done: cancel, log: map[TP][]Message{
 		p0: {{Topic: "g", Key: []byte("a"), Value: []byte("1")}},
 		p1: {{Topic: "g", Key: []byte("b"), Value: []byte("2")}},
 	}}
 	for _, tp := range []TP{p1, p0} { // each start is killed when it has read one partition
-		_, _, err := tables.Fit(nil, map[TP]int64{p0: 0, p1: 0}, map[TP]int64{p0: 1, p1: 1})
+		_, _, err := tables.Reconcile(nil, map[TP]int64{p0: 0, p1: 0}, map[TP]int64{p0: 1, p1: 1})
 		must(t, err)
 		must(t, tables.Apply(tp, f.log[tp], 1))
 	}

@@ -24,7 +24,7 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 		tables := task.NewGlobalTables(b.Build(), NewGlobalDB(db))
 		p0, p1 := TP{Topic: "g", Partition: 0}, TP{Topic: "g", Partition: 1}
 		row := func(key string) []Message { return []Message{{Key: []byte(key), Value: []byte("v")}} }
-		f := &topicOf{id: "one", log: map[TP][]Message{p0: row("a")}}
+		f := &fakeTopicReader{id: "one", log: map[TP][]Message{p0: row("a")}}
 		has := func(want map[string]string) {
 			if diff := cmp.Diff(want, rowsOfGlobal(t, tables, "a", "b", "c")); diff != "" {
 				t.Error(diff)
@@ -47,7 +47,7 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 		f.idle = func() {
 			steps[0]()
 			steps = steps[1:]
-			time.Sleep(globalCheck)
+			time.Sleep(globalCheckInterval)
 		}
 		err = ReadGlobals(t.Context(), tables, f, &Setup{Globals: []TP{p0}}, slog.New(slog.DiscardHandler), func() {})
 		if !errors.Is(err, graph.ErrNoTopic) || len(steps) > 0 {
@@ -58,14 +58,14 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 
 func TestTasksWaitWhileAGlobalTableIsReadAgain(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		g, tp := graph.NewBuilder(), TP{Topic: "g"}
 		must(t, g.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
 		db, err := statestore.Memory().Open("")
 		must(t, err)
 		tables := task.NewGlobalTables(g.Build(), NewGlobalDB(db))
 		load := func(id, key string) {
-			_, _, err := tables.Fit(map[string]string{"g": id}, map[TP]int64{tp: 0}, map[TP]int64{tp: 1})
+			_, _, err := tables.Reconcile(map[string]string{"g": id}, map[TP]int64{tp: 0}, map[TP]int64{tp: 1})
 			must(t, errors.Join(err, tables.Apply(tp, []Message{{Key: []byte(key), Value: []byte("v")}}, 1)))
 		}
 		check := func(key string, committed bool) {

@@ -8,9 +8,8 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// globalDB is the database of the global tables, and a task.Reloader. During a reload workers
-// take no new records. Lookups that cannot wait, of a record in progress or of a flush, get
-// the rows from before it.
+// globalDB is the database of the global tables, and a task.Reloader. During a reload, workers start no new records.
+// Lookups that cannot wait, from a record in progress or from a flush, read a snapshot taken before the reload.
 type globalDB struct {
 	statestore.DB
 	phase atomic.Uint64 // odd during a reload
@@ -19,7 +18,7 @@ type globalDB struct {
 	before statestore.Snapshot // nil outside of a reload
 }
 
-// NewGlobalDB returns the database for [task.NewGlobalTables]. It closes db.
+// NewGlobalDB wraps db for [task.NewGlobalTables]. Closing the result closes db.
 func NewGlobalDB(db statestore.DB) statestore.DB { return &globalDB{DB: db} }
 
 // Get implements statestore.Reader. It takes a lock only around a reload.

@@ -16,13 +16,13 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// trial is a topology, what it reads, and what counts of what it writes.
-type trial struct {
-	build   func(b *streams.Builder)
-	batches [][]runtime.Message
-	settled int  // so many batches may meet failures
-	rows    bool // the last value of each key counts, else every record
-	exact   bool // holds exactly once only
+// joinCase is a topology, its input, and how its output is compared.
+type joinCase struct {
+	build         func(b *streams.Builder)
+	batches       [][]runtime.Message
+	faultyBatches int  // number of batches during which failures are injected
+	rows          bool // compare the last value per key, instead of every record
+	exact         bool // holds only under exactly-once
 }
 
 func message(topic, key, value string, at int64) runtime.Message {
@@ -33,8 +33,8 @@ func message(topic, key, value string, at int64) runtime.Message {
 	return m
 }
 
-// closing are batches that move time past every window, while nothing fails.
-func closing() (batches [][]runtime.Message) {
+// closingBatches returns batches that advance stream time past every window. No failures are injected during them.
+func closingBatches() (batches [][]runtime.Message) {
 	for i := range int64(3) {
 		batches = append(batches, []runtime.Message{
 			message("l", "end", fmt.Sprint("end", i), 10_000*(i+1)), message("r", "end", fmt.Sprint("End", i), 10_000*(i+1)),
@@ -43,8 +43,8 @@ func closing() (batches [][]runtime.Message) {
 	return batches
 }
 
-// pairs are two streams that meet now and then.
-func pairs() (batches [][]runtime.Message) {
+// streamBatches returns two streams whose records sometimes match.
+func streamBatches() (batches [][]runtime.Message) {
 	for i := range int64(12) {
 		var batch []runtime.Message
 		for j := range int64(3) {
@@ -56,11 +56,11 @@ func pairs() (batches [][]runtime.Message) {
 		}
 		batches = append(batches, batch)
 	}
-	return append(batches, closing()...)
+	return append(batches, closingBatches()...)
 }
 
-// pointers are two tables, one of which points to rows of the other.
-func pointers() (batches [][]runtime.Message) {
+// tableBatches returns two tables, one of which has foreign keys into the other.
+func tableBatches() (batches [][]runtime.Message) {
 	for i := range int64(14) {
 		at := 100 * i
 		batch := []runtime.Message{
@@ -75,8 +75,8 @@ func pointers() (batches [][]runtime.Message) {
 	return batches
 }
 
-// last is the key that a row points to.
-func last(_, v string) (string, bool) { return v[len(v)-1:], true }
+// foreignKey returns the key that a row refers to.
+func foreignKey(_, v string) (string, bool) { return v[len(v)-1:], true }
 
 func orNone(s *string) string {
 	if s == nil {
@@ -85,54 +85,53 @@ func orNone(s *string) string {
 	return *s
 }
 
-func trials() map[string]trial {
+func joinCases() map[string]joinCase {
 	str := serde.String()
 	const ms = time.Millisecond
 	join := func(_ string, l, r *string) string { return orNone(l) + "+" + orNone(r) }
 	left := func(_, l string, r *string) string { return l + "+" + orNone(r) }
-	return map[string]trial{
-		"foreign key": {batches: pointers(), settled: 12, rows: true, build: func(b *streams.Builder) {
+	return map[string]joinCase{
+		"foreign key": {batches: tableBatches(), faultyBatches: 12, rows: true, build: func(b *streams.Builder) {
 			l, r := streams.TableFrom(b, "l", str, str), streams.TableFrom(b, "r", str, str)
-			streams.LeftJoinForeign(l, r, last, left, streams.Named("j"), streams.Store("j")).ToStream().To("out", str, str)
+			streams.LeftJoinForeign(l, r, foreignKey, left, streams.Named("j"), streams.Store("j")).ToStream().To("out", str, str)
 		}},
-		// At least once a restored store may be ahead of the records that are repeated
-		// by more than a short grace, and have forgotten whom they met.
-		"streams": {batches: pairs(), settled: 12, exact: true, build: func(b *streams.Builder) {
+		// Under at-least-once, a restored store may be ahead of the reprocessed records by more than a short grace period,
+		// and may have expired the records that they matched.
+		"streams": {batches: streamBatches(), faultyBatches: 12, exact: true, build: func(b *streams.Builder) {
 			l, r := streams.From(b, "l", str, str), streams.From(b, "r", str, str)
 			streams.OuterJoin(l, r, join, streams.Within(20*ms).Grace(200*ms)).To("out", str, str)
 		}},
-		"streams with a long grace": {batches: pairs(), settled: 12, build: func(b *streams.Builder) {
+		"streams with a long grace": {batches: streamBatches(), faultyBatches: 12, build: func(b *streams.Builder) {
 			l, r := streams.From(b, "l", str, str), streams.From(b, "r", str, str)
 			streams.OuterJoin(l, r, join, streams.Within(20*ms).Grace(5*time.Second)).To("out", str, str)
 		}},
-		"late rows": {batches: pairs(), settled: 12, build: func(b *streams.Builder) {
+		"late rows": {batches: streamBatches(), faultyBatches: 12, build: func(b *streams.Builder) {
 			rows := streams.TableFrom(b, "r", str, str, streams.Store("r"), streams.Versioned(time.Minute))
 			streams.LeftJoinTable(streams.From(b, "l", str, str), rows, left, streams.Grace(50*ms)).To("out", str, str)
 		}},
 	}
 }
 
-// play runs a trial with one failure, or many, and returns what counts. At least
-// once a record may come twice.
-func (tr *trial) play(t *testing.T, exactlyOnce bool, plant func(*runtime.Trial)) (results []string, run *runtime.Trial) {
+// play runs a case with injected failures and returns the results to compare. Under at-least-once it removes duplicates.
+func (tc *joinCase) play(t *testing.T, exactlyOnce bool, inject func(*runtime.Simulation)) (results []string, run *runtime.Simulation) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := streams.NewBuilder()
-		tr.build(b)
+		tc.build(b)
 		topo, err := b.Build()
 		if err != nil {
 			t.Fatal(err)
 		}
-		run = runtime.NewTrial(t, topo, exactlyOnce)
-		plant(run)
-		run.Play(tr.settled, tr.batches...)
+		run = runtime.NewSimulation(t, topo, exactlyOnce)
+		inject(run)
+		run.Play(tc.faultyBatches, tc.batches...)
 		byKey := map[string]string{}
 		for _, m := range run.Read("out") {
 			text := fmt.Sprintf("%s=%s@%d", m.Key, m.Value, m.Timestamp)
 			results = append(results, text)
 			byKey[string(m.Key)] = text
 		}
-		if tr.rows {
+		if tc.rows {
 			results = slices.Collect(maps.Values(byKey))
 		}
 		slices.Sort(results)
@@ -143,25 +142,25 @@ func (tr *trial) play(t *testing.T, exactlyOnce bool, plant func(*runtime.Trial)
 	return results, run
 }
 
-// TestJoinsWhateverFails fails steps of a run one by one, before and after their
-// effect, for now or for good: the results are those of the undisturbed run.
-func TestJoinsWhateverFails(t *testing.T) {
+// Fails one step per run, transiently or by a crash, before and after the step takes effect. The results must equal those
+// of a run without failures.
+func TestJoinsSurviveAnySingleFailure(t *testing.T) {
 	t.Parallel()
 	seeds, each := testkit.Size[uint64](2, 3, 15), testkit.Size(1, 1, 4)
-	for name, tr := range trials() {
+	for name, tc := range joinCases() {
 		for _, exactlyOnce := range []bool{false, true} {
-			if tr.exact && !exactlyOnce {
+			if tc.exact && !exactlyOnce {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s, exactly once %v", name, exactlyOnce), func(t *testing.T) {
 				t.Parallel()
-				want, run := tr.play(t, exactlyOnce, func(*runtime.Trial) {})
+				want, run := tc.play(t, exactlyOnce, func(*runtime.Simulation) {})
 				if len(want) < 5 || run.Starts() != 1 {
 					t.Fatalf("undisturbed, %d starts: %v", run.Starts(), want)
 				}
-				for _, step := range runtime.Only(run.Steps(), each) {
+				for _, step := range runtime.SampleSteps(run.Steps(), each) {
 					for _, crash := range []bool{false, true} {
-						got, again := tr.play(t, exactlyOnce, func(r *runtime.Trial) { r.FailAt(step, crash) })
+						got, again := tc.play(t, exactlyOnce, func(r *runtime.Simulation) { r.FailAt(step, crash) })
 						if diff := cmp.Diff(want, got); diff != "" {
 							t.Fatalf("step %d, %s, crash %v: %s", step, run.Steps()[step], crash, diff)
 						}
@@ -172,14 +171,14 @@ func TestJoinsWhateverFails(t *testing.T) {
 				}
 				starts := 0
 				for seed := range seeds {
-					got, again := tr.play(t, exactlyOnce, func(r *runtime.Trial) { r.FailOften(seed) })
+					got, again := tc.play(t, exactlyOnce, func(r *runtime.Simulation) { r.FailOften(seed) })
 					if diff := cmp.Diff(want, got); diff != "" {
 						t.Fatalf("seed %d: %s", seed, diff)
 					}
 					starts += again.Starts()
 				}
 				if starts < 2*int(seeds) {
-					t.Errorf("%d starts: the failures show nothing", starts)
+					t.Errorf("%d starts: too few failures were injected", starts)
 				}
 			})
 		}

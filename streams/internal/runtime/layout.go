@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-// Layout tells which partitions belong to which task. It is never changed.
+// Layout maps partitions to tasks. It is immutable.
 type Layout struct {
 	graph      *graph.Topology
 	app        string
@@ -17,7 +17,7 @@ type Layout struct {
 	changelogs [][]string     // topics, by sub-topology
 }
 
-// Work is one task and what it reads.
+// TaskSpec is a task and its source partitions.
 type Work struct {
 	ID         TaskID
 	Partitions []TP
@@ -58,8 +58,8 @@ func (l *Layout) Task(tp TP) (TaskID, bool) {
 	return TaskID{Subtopology: sub, Partition: tp.Partition}, ok
 }
 
-// Missing returns the topics that a task reads by name and whose partition is not among those assigned, given the
-// partition counts. A topic with too few partitions has no part in the task.
+// Missing returns the topics that a task reads by name but whose partition is not in assigned. partitions holds the
+// partition counts; a topic that lacks the task's partition number is not one of its sources.
 func (l *Layout) Missing(id TaskID, assigned []TP, partitions map[string]int32) (topics []string) {
 	for topic, sub := range l.topics {
 		tp := TP{Topic: topic, Partition: id.Partition}
@@ -117,8 +117,7 @@ func (l *Layout) repartition(name string) bool {
 	})
 }
 
-// Changelogs returns the changelog partitions of a task; none of one that does not
-// exist.
+// Changelogs returns a task's changelog partitions, or nil if the task does not exist.
 func (l *Layout) Changelogs(id TaskID) []TP {
 	if id.Subtopology < 0 || id.Subtopology >= len(l.changelogs) {
 		return nil
@@ -130,9 +129,8 @@ func (l *Layout) Changelogs(id TaskID) []TP {
 	return tps
 }
 
-// Work returns all tasks, sorted, given the partition counts of the topics that
-// they read.
-func (l *Layout) Work(partitions map[string]int32) []Work {
+// Tasks returns all tasks, sorted, given the partition counts of the source topics.
+func (l *Layout) Tasks(partitions map[string]int32) []Work {
 	byID := map[TaskID]*Work{}
 	for _, topic := range slices.Sorted(maps.Keys(partitions)) {
 		for p := range partitions[topic] {

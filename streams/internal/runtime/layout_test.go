@@ -12,7 +12,7 @@ func taskID(sub int, partition int32) TaskID { return TaskID{Subtopology: sub, P
 
 func TestLayoutKeepsCopartitionedPartitionsTogether(t *testing.T) {
 	l := NewLayout("app", tasktest.NewCounter(t).Topology)
-	got := l.Work(map[string]int32{"in": 2, "in2": 3})
+	got := l.Tasks(map[string]int32{"in": 2, "in2": 3})
 	want := []Work{
 		{taskID(0, 0), []TP{{Topic: "in", Partition: 0}, {Topic: "in2", Partition: 0}}},
 		{taskID(0, 1), []TP{{Topic: "in", Partition: 1}, {Topic: "in2", Partition: 1}}},
@@ -25,6 +25,6 @@ func TestLayoutKeepsCopartitionedPartitionsTogether(t *testing.T) {
 		t.Error("a foreign topic has a task")
 	}
 	if !l.Named("in2") || l.Named("other") {
-		t.Error("names are taken for others")
+		t.Error("Named returned the wrong result")
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-// open opens the tasks whose time has come, all with the same few requests.
+// open opens all tasks that are due, batching their offset requests.
 func (w *Worker) open(ctx context.Context) error {
 	var due []*slot
 	var sources, changelogs []TP
 	for _, s := range w.order {
-		if s.state == opening && !time.Now().Before(s.retryAt) && w.complete(s) {
+		if s.state == opening && !time.Now().Before(s.retryAt) && w.hasAllSources(s) {
 			due = append(due, s)
 			sources = append(sources, s.tps...)
 			changelogs = append(changelogs, w.o.Setup.Layout.Changelogs(s.id)...)
@@ -27,7 +27,7 @@ func (w *Worker) open(ctx context.Context) error {
 		return nil
 	}
 	b, err := w.bounds(ctx, sources, changelogs)
-	if errors.Is(err, ErrRetry) { // those that run already can go on
+	if errors.Is(err, ErrRetry) { // tasks that are already running can continue
 		wait := backoff(w.failures)
 		w.failures++
 		w.log.Warn("tasks cannot open yet", slog.Any("error", err), slog.Duration("wait", wait))
@@ -47,33 +47,33 @@ func (w *Worker) open(ctx context.Context) error {
 	return nil
 }
 
-// complete reports whether a task has all its sources. One that does not waits for the next assignment: a join would
-// miss its other side.
-func (w *Worker) complete(s *slot) bool {
+// hasAllSources reports whether all of a task's sources are assigned. If not, the task waits for the next assignment,
+// because a join would miss its other side.
+func (w *Worker) hasAllSources(s *slot) bool {
 	missing := w.o.Setup.Layout.Missing(s.id, s.tps, w.o.Setup.Partitions)
 	if s.standby || len(missing) == 0 {
 		s.incomplete = false
 		return true
 	}
 	if !s.incomplete {
-		w.log.Warn("task waits for the rest of its sources", slog.String("task", s.id.String()), slog.Any("topics", missing))
+		w.log.Warn("task is waiting for the rest of its sources", slog.String("task", s.id.String()), slog.Any("topics", missing))
 	}
 	s.incomplete, s.retryAt = true, time.Now().Add(pollWait)
 	return false
 }
 
-// bounds are what a task needs to know to open.
+// bounds holds the offsets that are needed to open a task.
 type bounds struct {
 	committed    map[TP]Offset
 	starts, ends map[TP]int64
 	readable     map[TP]int64 // of sources
 }
 
-// bounds asks after the unit began, which is when no earlier unit of this worker
-// can be committed any more, and for commits before ends: the records of a unit
-// are written before its offsets count, so the ends cover what they led to.
+// bounds fetches the offsets. It does so after Begin, when no earlier commit cycle of this worker can still commit. It
+// fetches committed offsets before end offsets: records are written before their offsets are committed, so the end
+// offsets then cover all committed output.
 func (w *Worker) bounds(ctx context.Context, sources, changelogs []TP) (b bounds, err error) {
-	if len(sources) > 0 && !w.begun { // not for copies alone
+	if len(sources) > 0 && !w.inCycle { // standbys alone need no transaction
 		if err := w.begin(ctx); err != nil {
 			return b, fmt.Errorf("begin: %w", err)
 		}
@@ -85,41 +85,41 @@ func (w *Worker) bounds(ctx context.Context, sources, changelogs []TP) (b bounds
 	}
 	if len(sources) > 0 {
 		if b.committed, err = w.kafka.Committed(ctx, sources); err != nil {
-			return b, fmt.Errorf("read commits: %w", err)
+			return b, fmt.Errorf("fetch committed offsets: %w", err)
 		}
 		if b.readable, err = w.kafka.Readable(ctx, sources); err != nil {
-			return b, fmt.Errorf("read ends: %w", err)
+			return b, fmt.Errorf("list end offsets: %w", err)
 		}
 	}
 	all := append(slices.Clone(sources), changelogs...)
 	if b.starts, err = w.kafka.Starts(ctx, all); err != nil {
-		return b, fmt.Errorf("read starts: %w", err)
+		return b, fmt.Errorf("list start offsets: %w", err)
 	}
 	if b.ends, err = w.kafka.Ends(ctx, all); err != nil {
-		return b, fmt.Errorf("read ends: %w", err)
+		return b, fmt.Errorf("list end offsets: %w", err)
 	}
 	return b, nil
 }
 
-// openTries is how often a database that somebody else has open is tried again.
-const openTries = 10
+// maxOpenAttempts is how many times opening a database is retried while it is in use elsewhere.
+const maxOpenAttempts = 10
 
 func (w *Worker) openSlot(s *slot, b bounds) error {
 	s.opened = time.Now()
 	err := w.openTask(s, b)
-	if errors.Is(err, statestore.ErrInUse) && s.tries < openTries {
-		s.retryAt = time.Now().Add(backoff(s.tries))
-		s.tries++
+	if errors.Is(err, statestore.ErrInUse) && s.openAttempts < maxOpenAttempts {
+		s.retryAt = time.Now().Add(backoff(s.openAttempts))
+		s.openAttempts++
 		w.log.Info("state is still open elsewhere", slog.String("task", s.id.String()), slog.Any("error", err))
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("open task %s: %w", s.id, err)
 	}
-	s.tries = 0
-	w.o.Holdings.Set(s.id, s.task.Held(false))
+	s.openAttempts = 0
+	w.o.Holdings.Set(s.id, s.task.OffsetSum(false))
 	if s.standby {
-		return w.beginFollow(s, b)
+		return w.startStandby(s, b)
 	}
 	s.starts = map[TP]Offset{}
 	for _, tp := range s.tps {
@@ -130,7 +130,7 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 		}
 		if !known {
 			c = Offset{TP: tp, Offset: b.starts[tp], Metadata: c.Metadata}
-			if w.latest(tp, s.id) && (b.committed[tp].Offset >= 0 || !w.o.Setup.Added[tp]) {
+			if w.startsAtEnd(tp, s.id) && (b.committed[tp].Offset >= 0 || !w.o.Setup.Added[tp]) {
 				c.Offset = b.readable[tp]
 			}
 		}
@@ -141,9 +141,9 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 	return w.beginRestore(s, b)
 }
 
-// latest reports whether a partition without a commit is read from its end. What the
-// application itself wrote, to a repartition topic, is never passed over.
-func (w *Worker) latest(tp TP, id TaskID) bool {
+// startsAtEnd reports whether a partition without a committed offset is read from its end. That never applies to
+// repartition topics, since the application's own records must not be skipped.
+func (w *Worker) startsAtEnd(tp TP, id TaskID) bool {
 	if slices.Contains(w.o.Setup.Repartitions, tp.Topic) {
 		return false
 	}

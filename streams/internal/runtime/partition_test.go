@@ -2,7 +2,7 @@ package runtime
 
 import "testing"
 
-func TestPartitionIsThatOfKafka(t *testing.T) {
+func TestPartitionMatchesKafka(t *testing.T) {
 	// From Kafka's own murmur2 test.
 	for key, want := range map[string]int32{
 		"21": -973932308, "foobar": -790332482, "a-little-bit-long-string": -985981536,

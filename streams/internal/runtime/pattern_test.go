@@ -14,8 +14,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 )
 
-// newMatcher is the program of counts on what a pattern matches.
-func newMatcher(t *testing.T) *tasktest.Counter {
+// newPatternCounter returns a program that counts the records of topics that match a pattern.
+func newPatternCounter(t *testing.T) *tasktest.Counter {
 	t.Helper()
 	b := graph.NewBuilder()
 	must(t, b.AddPattern("source", graph.NewPattern(regexp.MustCompile("in.*|dlq.*|app.*|sys"))))
@@ -27,8 +27,8 @@ func newMatcher(t *testing.T) *tasktest.Counter {
 }
 
 func TestLayoutOfPatterns(t *testing.T) {
-	l := NewLayout("app", newMatcher(t).Topology)
-	got := l.Work(map[string]int32{"other": 1, "in2": 2, "in": 1, "foreign": 3})
+	l := NewLayout("app", newPatternCounter(t).Topology)
+	got := l.Tasks(map[string]int32{"other": 1, "in2": 2, "in": 1, "foreign": 3})
 	want := []Work{
 		{taskID(0, 0), []TP{{Topic: "in", Partition: 0}, {Topic: "in2", Partition: 0}}},
 		{taskID(0, 1), []TP{{Topic: "in2", Partition: 1}}},
@@ -38,13 +38,13 @@ func TestLayoutOfPatterns(t *testing.T) {
 		t.Error(diff)
 	}
 	if l.Named("in") || !l.Named("other") {
-		t.Error("names are taken for others")
+		t.Error("Named returned the wrong result")
 	}
 }
 
 func TestPrepareFindsWhatPatternsMatch(t *testing.T) {
-	g := newMatcher(t).Topology
-	a := &admin{cluster: newCluster(), names: map[string]Topic{
+	g := newPatternCounter(t).Topology
+	a := &fakeAdmin{cluster: newCluster(), names: map[string]Topic{
 		"other": {Name: "other", Partitions: 1}, "dlq.app": {Name: "dlq.app", Partitions: 9}, "sys": {Name: "sys", Partitions: 9, Internal: true},
 	}}
 	o := SetupOptions{DeadLetters: "dlq.app"}
@@ -57,8 +57,8 @@ func TestPrepareFindsWhatPatternsMatch(t *testing.T) {
 	}
 	empty, err := Prepare(t.Context(), a, "app", g, o)
 	prepared(empty, err, 1, "other")
-	if _, made := a.names[changelogTopic]; made {
-		t.Error("a changelog of no task was made")
+	if _, topic := a.names[changelogTopic]; topic {
+		t.Error("a changelog was created although there is no task")
 	}
 	a.names["in1"] = Topic{Name: "in1", Partitions: 3}
 	first, err := empty.Renew(t.Context(), a, "app", g, o)
@@ -67,7 +67,7 @@ func TestPrepareFindsWhatPatternsMatch(t *testing.T) {
 		t.Errorf("the changelog is %+v, its id %v", a.names[changelogTopic], first.TopicIDs)
 	}
 	if same, err := first.Renew(t.Context(), a, "app", g, o); same != first || err != nil {
-		t.Errorf("without news: %v, %v", same, err)
+		t.Errorf("without changes: %v, %v", same, err)
 	}
 	delete(a.names, "in1")
 	a.names["in2"] = Topic{Name: "in2", Partitions: 3}
@@ -88,11 +88,10 @@ func TestPrepareFindsWhatPatternsMatch(t *testing.T) {
 	}
 }
 
-// TestTopicsComeAndGo: the task of a pattern gets one more partition and loses one,
-// and goes on with what it has, from its last commit.
-func TestTopicsComeAndGo(t *testing.T) {
-	inBubble(t, func(b *bench) {
-		b.prog.Topology = newMatcher(t).Topology
+// A task with a pattern source gains a partition and loses one, and each time continues from its last commit.
+func TestPatternTopicsAreAddedAndRemoved(t *testing.T) {
+	inBubble(t, func(b *fixture) {
+		b.prog.Topology = newPatternCounter(t).Topology
 		b.o.Setup = &Setup{Layout: NewLayout("app", b.prog.Topology), Topics: []string{"in", "other"}}
 		b.start() // with "in" and "in2"
 		b.w.Adopt(&Setup{Layout: b.o.Setup.Layout, Topics: []string{"in", "in2", "in3", "other"}})
@@ -129,9 +128,9 @@ func TestTopicsComeAndGo(t *testing.T) {
 	})
 }
 
-// TestWorkerWithoutTopicsIsReady: no assignment comes before a pattern matches.
+// No assignment arrives until a pattern matches a topic.
 func TestWorkerWithoutTopicsIsReady(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		changes := 0
 		b.o.OnChange = func() { changes++ }
 		ctx, stop := context.WithCancel(b.t.Context())
@@ -149,20 +148,20 @@ func TestWorkerWithoutTopicsIsReady(t *testing.T) {
 	})
 }
 
-// TestSourcesBeginWhereTheySay: what the application wrote itself is never passed over.
-func TestSourcesBeginWhereTheySay(t *testing.T) {
+// Each source follows its reset policy, but records in repartition topics are never skipped.
+func TestSourcesFollowTheirResetPolicy(t *testing.T) {
 	for name, tc := range map[string]struct {
 		reset graph.Reset
 		toEnd bool
 		want  map[string]string
 	}{
-		"the application's": {want: map[string]string{"k0": "1", "own": "1"}},
-		"its end":           {toEnd: true, want: map[string]string{"own": "1"}},
-		"latest":            {reset: graph.Latest, want: map[string]string{"own": "1"}},
-		"earliest":          {reset: graph.Earliest, toEnd: true, want: map[string]string{"k0": "1", "own": "1"}},
+		"default":    {want: map[string]string{"k0": "1", "own": "1"}},
+		"ResetToEnd": {toEnd: true, want: map[string]string{"own": "1"}},
+		"latest":     {reset: graph.Latest, want: map[string]string{"own": "1"}},
+		"earliest":   {reset: graph.Earliest, toEnd: true, want: map[string]string{"k0": "1", "own": "1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(b *bench) {
+			inBubble(t, func(b *fixture) {
 				nodes := b.prog.Topology.Subtopologies[0].Nodes
 				nodes[slices.IndexFunc(nodes, func(n graph.Node) bool { return n.Kind == graph.Source })].Reset = tc.reset
 				b.o.ResetToEnd = tc.toEnd

@@ -8,26 +8,26 @@ import (
 )
 
 const (
-	// turn bounds the processing between two polls.
-	turn = 200 * time.Millisecond
-	// minTurn is how long tasks may process although a commit is due, so that fast ones do not commit single records.
-	minTurn = 10 * time.Millisecond
-	// slice is how many records a task processes before the next one has its turn.
-	slice = 256
+	// maxProcessTime limits the processing time between two polls.
+	maxProcessTime = 200 * time.Millisecond
+	// minProcessTime is how long tasks may run although a commit is due, so that fast tasks do not commit single records.
+	minProcessTime = 10 * time.Millisecond
+	// recordsPerTurn is how many records a task processes before the next task runs.
+	recordsPerTurn = 256
 )
 
-// alarm tells that a time has passed, at the cost of reading a flag. Reading the clock for each record would slow
-// down fast tasks, and reading it for every few would be late when records become slow. It may ring early,
-// if it is set again at the moment at which it was due.
+// alarm signals that a deadline has passed, at the cost of reading a flag. Reading the clock for every record would slow
+// down fast tasks, and reading it every few records would be too late when records become slow. It may fire early if it
+// is reset at the moment it was due.
 type alarm struct {
 	timer *time.Timer
-	rung  atomic.Bool
+	fired atomic.Bool
 }
 
 func (a *alarm) set(d time.Duration) {
 	a.stop()
 	if a.timer == nil {
-		a.timer = time.AfterFunc(d, func() { a.rung.Store(true) })
+		a.timer = time.AfterFunc(d, func() { a.fired.Store(true) })
 	} else {
 		a.timer.Reset(d)
 	}
@@ -37,16 +37,16 @@ func (a *alarm) stop() {
 	if a.timer != nil {
 		a.timer.Stop()
 	}
-	a.rung.Store(false)
+	a.fired.Store(false)
 }
 
-// process gives the tasks their turns, and commits when that is due, until nothing is left or it is time to poll.
+// process runs the tasks round-robin and commits when due, until no records are left or it is time to poll.
 func (w *Worker) process(ctx context.Context) error {
 	defer w.alarm.stop()
 	now := time.Now()
-	until := now.Add(turn)
+	until := now.Add(maxProcessTime)
 	for w.busy = true; w.busy && ctx.Err() == nil && now.Before(until); now = time.Now() {
-		w.alarm.set(max(minTurn, min(until.Sub(now), w.lastCommit.Add(w.o.CommitInterval).Sub(now))))
+		w.alarm.set(max(minProcessTime, min(until.Sub(now), w.lastCommit.Add(w.o.CommitInterval).Sub(now))))
 		if err := w.round(); err != nil {
 			return err
 		}
@@ -57,8 +57,8 @@ func (w *Worker) process(ctx context.Context) error {
 	return nil
 }
 
-// round gives every task one turn. It ends early when the alarm rings, the commit is full or a task asks for it,
-// and the next round starts with the task whose turn it was.
+// round gives every task one turn. It ends early when the alarm fires, the commit is full or a task requests a commit.
+// The next round continues with the following task.
 func (w *Worker) round() error {
 	w.busy = false
 	cached := w.cachedBytes()
@@ -69,15 +69,15 @@ func (w *Worker) round() error {
 		if s.state != running {
 			continue
 		}
-		others, steps := cached-s.task.PendingBytes(), w.pace.steps
+		others, steps := cached-s.task.PendingBytes(), w.limiter.steps
 		more, err := w.runTask(s, others)
 		if err != nil {
 			return err
 		}
 		w.busy = w.busy || more
 		cached = others + s.task.PendingBytes()
-		spent := w.pace.steps > steps && (w.alarm.rung.Load() || w.pace.full(cached))
-		if spent || s.task.CommitRequested() && s.task.Touched() {
+		spent := w.limiter.steps > steps && (w.alarm.fired.Load() || w.limiter.full(cached))
+		if spent || s.task.CommitRequested() && s.task.NeedsCommit() {
 			w.busy = true
 			return nil
 		}
@@ -86,24 +86,24 @@ func (w *Worker) round() error {
 	return nil
 }
 
-// runTask processes a slice of records, and reports whether there may be more. others is what the other tasks
-// have in their caches.
+// runTask processes one turn's records, and reports whether there may be more. others is the cached bytes of all other
+// tasks.
 func (w *Worker) runTask(s *slot, others int) (more bool, err error) {
-	room := unlimited
+	capacity := unlimited
 	switch {
 	case w.o.CacheBytes <= 1:
-		room = 1
-	case w.pace.maxBytes < w.o.CacheBytes:
-		room = w.pace.maxBytes - others
+		capacity = 1
+	case w.limiter.maxBytes < w.o.CacheBytes:
+		capacity = w.limiter.maxBytes - others
 	}
-	for range min(slice, max(1, w.pace.maxSteps-w.pace.steps)) {
+	for range min(recordsPerTurn, max(1, w.limiter.maxSteps-w.limiter.steps)) {
 		if more, err = s.task.ProcessNext(); more || err != nil {
-			w.pace.steps++
+			w.limiter.steps++
 		}
 		if !more || err != nil {
 			return false, err
 		}
-		if w.alarm.rung.Load() || s.task.CommitRequested() || room != unlimited && s.task.PendingBytes() >= room {
+		if w.alarm.fired.Load() || s.task.CommitRequested() || capacity != unlimited && s.task.PendingBytes() >= capacity {
 			break
 		}
 	}
@@ -112,7 +112,7 @@ func (w *Worker) runTask(s *slot, others int) (more bool, err error) {
 
 // punctuate runs the wall-clock punctuations that are due, task by task, until it is time to poll.
 func (w *Worker) punctuate(ctx context.Context) error {
-	begun := time.Now()
+	started := time.Now()
 	for range w.order {
 		w.nextPunctuation %= len(w.order)
 		s := w.order[w.nextPunctuation]
@@ -123,11 +123,11 @@ func (w *Worker) punctuate(ctx context.Context) error {
 		if at, ok := s.task.NextPunctuation(); !ok || at.After(time.Now()) {
 			continue
 		}
-		w.pace.steps++
+		w.limiter.steps++
 		if err := s.task.Punctuate(); err != nil {
 			return fmt.Errorf("task %s: punctuate: %w", s.id, err)
 		}
-		if w.pace.full(w.cachedBytes()) || time.Since(begun) >= turn {
+		if w.limiter.full(w.cachedBytes()) || time.Since(started) >= maxProcessTime {
 			return w.commitIfDue(ctx)
 		}
 	}
@@ -135,7 +135,7 @@ func (w *Worker) punctuate(ctx context.Context) error {
 	return w.commitIfDue(ctx)
 }
 
-// cachedBytes returns the memory of the changes that wait for a commit.
+// cachedBytes returns the memory used by uncommitted store changes.
 func (w *Worker) cachedBytes() (bytes int) {
 	for _, s := range w.order {
 		if s.state == running {

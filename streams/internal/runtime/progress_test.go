@@ -8,9 +8,9 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// A stop that cuts a commit short is graceful nonetheless: nothing is repeated.
+// A stop that interrupts a commit is still graceful: nothing is reprocessed.
 func TestStopInACommit(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.prog.Hook = func(_ processor.Host, m *Message) error {
 			if m.Offset == 29 {
 				b.log.commitErr = context.Canceled
@@ -28,11 +28,10 @@ func TestStopInACommit(t *testing.T) {
 	})
 }
 
-// A partition that lost what was committed of it is read from where one without a
-// commit begins.
+// A partition whose committed offset is out of range is read as if it had no committed offset.
 func TestCommitsBeyondTheLog(t *testing.T) {
 	for toEnd, want := range map[bool]int64{false: 4, true: 1} {
-		inBubble(t, func(b *bench) {
+		inBubble(t, func(b *fixture) {
 			b.o.ResetToEnd = toEnd
 			b.cluster.committed[TP{Topic: "in", Partition: 0}] = Offset{TP: TP{Topic: "in", Partition: 0}, Offset: 10}
 			b.feed(3)
@@ -50,17 +49,16 @@ func TestCommitsBeyondTheLog(t *testing.T) {
 	}
 }
 
-// A partition that loses its last records while it is read gives their offsets to
-// others, which have to be read too.
-func TestPartitionIsCutWhileItIsRead(t *testing.T) {
-	inBubble(t, func(b *bench) {
+// If a partition is truncated while it is read, the offsets are reused by new records, which must be processed too.
+func TestPartitionIsTruncatedWhileItIsRead(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.feed(3)
 		b.start()
 		b.settle()
 		in := TP{Topic: "in", Partition: 0}
 		b.locked(func() {
-			must(t, b.w.take([]Fetched{{TP: in, Next: 1, End: 1}}))
-			b.log.mine[in] = 1
+			must(t, b.w.enqueue([]Fetched{{TP: in, Next: 1, End: 1}}))
+			b.log.assigned[in] = 1
 		})
 		b.settle()
 		if tasks, _ := b.w.Status(); tasks[0].Processed != 5 {

@@ -19,7 +19,7 @@ func (w *Worker) Assigned(ctx context.Context, tps []TP) {
 	for _, tp := range tps {
 		id, ok := w.o.Setup.Layout.Task(tp)
 		if !ok {
-			w.log.Warn("an assigned partition is ignored: no task reads it", slog.Any("partition", tp))
+			w.log.Warn("ignoring an assigned partition that no task reads", slog.Any("partition", tp))
 			continue
 		}
 		s := w.slots[id]
@@ -30,7 +30,7 @@ func (w *Worker) Assigned(ctx context.Context, tps []TP) {
 		} else if s.standby {
 			w.promote(s)
 		} else if s.task != nil {
-			w.settle(ctx) // it gets another partition, and starts again with all of them
+			w.commitOrReset(ctx) // the task gains a partition, so it restarts with all of them
 			w.closeDirty(s)
 			w.kafka.Pause(s.tps)
 		}
@@ -46,9 +46,8 @@ func (w *Worker) Assigned(ctx context.Context, tps []TP) {
 	w.o.OnChange()
 }
 
-// Revoked implements Rebalancer: it commits what the tasks did and closes them. A
-// task that keeps partitions, as the topic of others is gone, starts again with
-// those, provided that they are all it needs.
+// Revoked implements Rebalancer. It commits the tasks' work and closes them. If a task loses only some partitions, because
+// their topic was deleted, it restarts with the rest, provided that they are all it needs.
 func (w *Worker) Revoked(ctx context.Context, tps []TP) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -56,7 +55,7 @@ func (w *Worker) Revoked(ctx context.Context, tps []TP) {
 	if len(gone) == 0 {
 		return
 	}
-	w.settle(ctx)
+	w.commitOrReset(ctx)
 	for _, s := range gone {
 		if kept := slices.DeleteFunc(slices.Clone(s.tps), func(tp TP) bool { return slices.Contains(tps, tp) }); len(kept) > 0 {
 			w.closeDirty(s)
@@ -67,15 +66,14 @@ func (w *Worker) Revoked(ctx context.Context, tps []TP) {
 		}
 		w.log.Info("task revoked", slog.String("task", s.id.String()))
 		if err := w.remove(s); err != nil {
-			w.log.Warn("task did not close", slog.String("task", s.id.String()), slog.Any("error", err))
+			w.log.Warn("failed to close task", slog.String("task", s.id.String()), slog.Any("error", err))
 		}
 	}
-	w.orders.again() // to keep copies
+	w.assignment.markPending() // revoked tasks may become standbys
 	w.o.OnChange()
 }
 
-// Lost implements Rebalancer: somebody else may work on the tasks already, so
-// nothing is committed.
+// Lost implements Rebalancer. Another member may already be running the tasks, so nothing is committed.
 func (w *Worker) Lost(ctx context.Context, tps []TP) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -91,29 +89,28 @@ func (w *Worker) Lost(ctx context.Context, tps []TP) {
 	for _, s := range lost {
 		w.log.Warn("task lost", slog.String("task", s.id.String()))
 		if err := w.remove(s); err != nil {
-			w.log.Warn("task did not close", slog.String("task", s.id.String()), slog.Any("error", err))
+			w.log.Warn("failed to close task", slog.String("task", s.id.String()), slog.Any("error", err))
 		}
 	}
-	w.orders.again()
+	w.assignment.markPending()
 	w.o.OnChange()
 }
 
-// add gives a task or a copy its turn.
+// add adds an active or standby task to the worker.
 func (w *Worker) add(s *slot) {
-	s.trials = task.Trials{}
+	s.history = task.Trials{}
 	w.slots[s.id] = s
 	w.order = append(w.order, s)
 	slices.SortFunc(w.order, func(a, b *slot) int { return compareTasks(a.id, b.id) })
 }
 
-// settle commits before tasks close. If that fails, all of them start again:
-// they were part of the same commit.
-func (w *Worker) settle(ctx context.Context) {
+// commitOrReset commits before tasks close. If that fails, all tasks restart, since they were part of the same commit.
+func (w *Worker) commitOrReset(ctx context.Context) {
 	err := w.commit(ctx)
 	if err == nil {
 		return
 	}
-	w.log.Warn("tasks move without a commit and are repeated", slog.Any("error", err))
+	w.log.Warn("commit failed during a rebalance; uncommitted records will be reprocessed", slog.Any("error", err))
 	if err := w.reset(ctx, 0); err != nil {
 		w.fatal = err
 	}

@@ -30,7 +30,7 @@ func (s *Setup) Changed(ctx context.Context, admin Admin) (bool, error) {
 	return false, nil
 }
 
-// Stateful returns the topics that those of the tasks read which have stores, as all joins do.
+// Stateful returns the source topics of those given tasks that have stores, which includes all joins.
 func (s *Setup) Stateful(tasks []TaskID) (topics []string) {
 	for _, topic := range s.Topics {
 		id, ok := s.Layout.Task(TP{Topic: topic})
@@ -44,15 +44,15 @@ func (s *Setup) Stateful(tasks []TaskID) (topics []string) {
 
 func recreated(was, is Topic) bool { return was.ID != "" && is.ID != "" && was.ID != is.ID }
 
-// Renew is [Prepare] for a running application. It returns s if the topics are as they were, and another setup if a
-// source has grown or patterns match other topics. Topics that no longer fit are the error that a start gives, and a
-// deleted topic is an [ErrDeleted], unless only a pattern read it.
+// Renew is [Prepare] for a running application. It returns s if the topics are unchanged, and a new setup if a source has
+// grown or patterns match different topics. Incompatible topics cause the same error as at startup. A deleted topic causes
+// an [ErrDeleted], unless it was only read through a pattern.
 func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*Setup, error) {
 	if err := s.checkDeleted(ctx, admin); err != nil {
 		return nil, err
 	}
 	next, err := prepare(ctx, monotonic{admin, s}, app, g, o)
-	if errors.Is(err, graph.ErrNoTopic) { // no topic matches a pattern, or this broker is behind
+	if errors.Is(err, graph.ErrNoTopic) { // no topic matches a pattern, or this broker's metadata is stale
 		next, err = Prepare(ctx, monotonic{admin, s}, app, g, o)
 	}
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Top
 	for _, name := range slices.Concat(s.Changelogs, s.Repartitions) {
 		if was, is := s.known[name].Partitions, next.known[name].Partitions; was > 0 && is > was {
 			return nil, fmt.Errorf("%w: internal topic %s grew from %d to %d partitions while the application was running, "+
-				"so keys no longer meet their state: reset the application (weir streams reset), or start it again to accept that",
+				"so keys no longer map to their state: reset the application (weir streams reset), or start it again to accept that",
 				ErrPartitions, name, was, is)
 		}
 	}
@@ -72,7 +72,7 @@ func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Top
 	for topic, n := range next.Partitions {
 		if id, _ := next.Layout.Task(TP{Topic: topic}); s.Partitions[topic] > 0 && n > s.Partitions[topic] &&
 			len(g.Subtopologies[id.Subtopology].Stores) > 0 {
-			o.Log.Warn("a source has more partitions, so keys may no longer meet their rows in the stores of its tasks; "+
+			o.Log.Warn("a source has more partitions, so keys may no longer map to their rows in the stores of its tasks; "+
 				"to start over, stop the application, reset it and call App.CleanUp", slog.String("topic", topic))
 		}
 		for p := s.Partitions[topic]; p < n; p++ {
@@ -87,11 +87,11 @@ func (s *Setup) required(topic string) bool {
 	return s.Layout.Named(topic) || slices.Contains(s.Changelogs, topic)
 }
 
-// checkDeleted returns an error if a required topic is gone or has another id. One answer proves nothing, as the broker
-// may be behind: every answer has to say so for a while, and the controller must not contradict them.
+// checkDeleted returns an error if a required topic is missing or has a different ID. A single response may come from a
+// broker with stale metadata, so all responses must agree for metadataTimeout, and the controller must not contradict them.
 func (s *Setup) checkDeleted(ctx context.Context, admin Admin) error {
 	suspects := slices.DeleteFunc(slices.Sorted(maps.Keys(s.known)), func(name string) bool { return !s.required(name) })
-	for late := time.Now().Add(shown); len(suspects) > 0; {
+	for deadline := time.Now().Add(metadataTimeout); len(suspects) > 0; {
 		now, err := admin.Topics(ctx, suspects)
 		if err != nil {
 			return fmt.Errorf("describe topics: %w", err)
@@ -103,10 +103,10 @@ func (s *Setup) checkDeleted(ctx context.Context, admin Admin) error {
 		if len(suspects) == 0 {
 			break
 		}
-		if time.Now().After(late) {
+		if time.Now().After(deadline) {
 			return s.confirmDeleted(ctx, admin, suspects, now)
 		}
-		if !env.Sleep(ctx, env.RealClock(), shown/10) {
+		if !env.Sleep(ctx, env.RealClock(), metadataTimeout/10) {
 			return ctx.Err()
 		}
 	}
@@ -118,7 +118,7 @@ func (s *Setup) confirmDeleted(ctx context.Context, admin Admin, suspects []stri
 	var errs []error
 	for _, name := range suspects {
 		if _, again := now[name]; again {
-			errs = append(errs, fmt.Errorf("%w: %s, which was then created again: %s", ErrDeleted, name, s.remedy(name)))
+			errs = append(errs, fmt.Errorf("%w: %s, which was then recreated: %s", ErrDeleted, name, s.remedy(name)))
 		} else if exists != nil && !exists[name] {
 			errs = append(errs, fmt.Errorf("%w: %s: %s", ErrDeleted, name, s.remedy(name)))
 		}
@@ -133,16 +133,16 @@ func (s *Setup) remedy(topic string) string {
 	const reset = "reset the application (weir streams reset) to compute the results again from the sources"
 	switch {
 	case slices.Contains(s.Changelogs, topic):
-		return "start the application again to go on with an empty store, or " + reset
+		return "start the application again to continue with an empty store, or " + reset
 	case slices.Contains(s.Repartitions, topic):
-		return "start the application again to go on without the records that were unread, or " + reset
+		return "start the application again to continue without the records that were unread, or " + reset
 	default:
 		return "make sure that this source topic exists, and start the application again"
 	}
 }
 
-// monotonic is an Admin that never shows less than a setup already knows, whichever broker answers. A lagging broker
-// can then neither take partitions away nor cause an internal topic to be created again.
+// monotonic is an Admin that never reports fewer topics or partitions than a setup already knows, whichever broker
+// responds. Stale metadata can then neither remove partitions nor cause an internal topic to be recreated.
 type monotonic struct {
 	Admin
 	setup *Setup
@@ -180,13 +180,13 @@ func (m monotonic) correct(topics map[string]Topic, names []string) {
 		case m.setup.required(name):
 			topics[name] = was
 		default:
-			delete(topics, name) // of a pattern: its readers let go of it first, and the next Renew finds it as a new topic
+			delete(topics, name) // matched by a pattern: its tasks release it first, and the next Renew finds it as a new topic
 		}
 	}
 }
 
 // findAdded finds the partitions that were added while the application was stopped, if any source is read from its end.
-// A task commits its start offsets, so they are the partitions without a commit after an unbroken run of those with one.
+// Tasks commit their start offsets, so these are the uncommitted partitions that follow a contiguous range of committed ones.
 func (s *Setup) findAdded(ctx context.Context, admin Admin, g *graph.Topology, o SetupOptions) error {
 	if !o.ResetToEnd && !slices.ContainsFunc(g.Subtopologies, func(sub graph.Subtopology) bool {
 		return slices.ContainsFunc(sub.Nodes, func(n graph.Node) bool { return n.Reset == graph.Latest })

@@ -10,46 +10,46 @@ import (
 	"time"
 )
 
-// leaderless is a cluster whose controller does not answer.
-type leaderless struct{ *admin }
+// leaderless is a cluster whose controller does not respond.
+type leaderless struct{ *fakeAdmin }
 
 func (leaderless) Created(context.Context, []string) map[string]bool { return nil }
 
 func TestRenew(t *testing.T) {
 	t.Parallel()
-	resize := func(a *admin, n int32, names ...string) {
+	resize := func(a *fakeAdmin, n int32, names ...string) {
 		for _, name := range names {
 			a.names[name] = Topic{Name: name, ID: a.names[name].ID, Partitions: n}
 		}
 	}
 	for name, tc := range map[string]struct {
-		change     func(a *admin)
+		change     func(a *fakeAdmin)
 		leaderless bool
 		unseen     bool // by Changed
 		want       error
 		remedy     string
 	}{
-		"nothing":                       {change: func(*admin) {}, unseen: true},
-		"a broker shows too few":        {change: func(a *admin) { resize(a, 1, "in2") }, unseen: true},
-		"a broker is behind":            {change: func(a *admin) { a.appears["in"] = time.Now().Add(time.Second) }},
-		"a broker stays behind":         {change: func(a *admin) { a.appears["in"] = time.Now().Add(time.Hour) }, want: ErrRetry},
-		"no controller":                 {change: func(a *admin) { delete(a.names, "in") }, leaderless: true, want: ErrRetry},
-		"no broker":                     {change: func(a *admin) { a.failing = ErrRetry }, unseen: true, want: ErrRetry},
-		"a source outgrows a changelog": {change: func(a *admin) { resize(a, 4, "in") }, want: ErrPartitions, remedy: "reset"},
+		"nothing":                       {change: func(*fakeAdmin) {}, unseen: true},
+		"a broker shows too few":        {change: func(a *fakeAdmin) { resize(a, 1, "in2") }, unseen: true},
+		"a broker is behind":            {change: func(a *fakeAdmin) { a.appears["in"] = time.Now().Add(time.Second) }},
+		"a broker stays behind":         {change: func(a *fakeAdmin) { a.appears["in"] = time.Now().Add(time.Hour) }, want: ErrRetry},
+		"no controller":                 {change: func(a *fakeAdmin) { delete(a.names, "in") }, leaderless: true, want: ErrRetry},
+		"no broker":                     {change: func(a *fakeAdmin) { a.failing = ErrRetry }, unseen: true, want: ErrRetry},
+		"a source outgrows a changelog": {change: func(a *fakeAdmin) { resize(a, 4, "in") }, want: ErrPartitions, remedy: "reset"},
 		"both grow": {
-			change: func(a *admin) { resize(a, 4, "in", "in2", changelogTopic) }, want: ErrPartitions, remedy: "start it again",
+			change: func(a *fakeAdmin) { resize(a, 4, "in", "in2", changelogTopic) }, want: ErrPartitions, remedy: "start it again",
 		},
-		"a source is deleted":    {change: func(a *admin) { delete(a.names, "in") }, want: ErrDeleted, remedy: "source topic exists"},
-		"a changelog is deleted": {change: func(a *admin) { delete(a.names, changelogTopic) }, want: ErrDeleted, remedy: "empty store"},
+		"a source is deleted":    {change: func(a *fakeAdmin) { delete(a.names, "in") }, want: ErrDeleted, remedy: "source topic exists"},
+		"a changelog is deleted": {change: func(a *fakeAdmin) { delete(a.names, changelogTopic) }, want: ErrDeleted, remedy: "empty store"},
 		"a source is created again": {
-			change: func(a *admin) { a.names["in"] = Topic{Name: "in", ID: "other", Partitions: 3} }, want: ErrDeleted, remedy: "created again",
+			change: func(a *fakeAdmin) { a.names["in"] = Topic{Name: "in", ID: "other", Partitions: 3} }, want: ErrDeleted, remedy: "recreated",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, func(b *bench) {
+			inBubble(t, func(b *fixture) {
 				ctx, g := b.t.Context(), b.prog.Topology
-				a := &admin{cluster: b.cluster, appears: map[string]time.Time{}, names: map[string]Topic{
+				a := &fakeAdmin{cluster: b.cluster, appears: map[string]time.Time{}, names: map[string]Topic{
 					"in": {Name: "in", ID: "1", Partitions: 3}, "in2": {Name: "in2", ID: "2", Partitions: 3},
 				}}
 				s, err := Prepare(ctx, a, "app", g, SetupOptions{})
@@ -80,10 +80,10 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-func TestTopicOfAPatternThatIsCreatedAgainIsLetGoFirst(t *testing.T) {
+func TestRecreatedPatternTopicIsReleasedFirst(t *testing.T) {
 	t.Parallel()
-	g := newMatcher(t).Topology
-	a := &admin{cluster: newCluster(), names: map[string]Topic{"other": {Partitions: 1}, "in1": {ID: "1", Partitions: 1}}}
+	g := newPatternCounter(t).Topology
+	a := &fakeAdmin{cluster: newCluster(), names: map[string]Topic{"other": {Partitions: 1}, "in1": {ID: "1", Partitions: 1}}}
 	s, err := Prepare(t.Context(), a, "app", g, SetupOptions{})
 	must(t, err)
 	a.names["in1"] = Topic{ID: "2", Partitions: 1}
@@ -97,8 +97,8 @@ func TestTopicOfAPatternThatIsCreatedAgainIsLetGoFirst(t *testing.T) {
 
 func TestPartitionsAddedDuringAStop(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(b *bench) {
-		a := &admin{cluster: b.cluster, names: map[string]Topic{"in": {Partitions: 3}, "in2": {Partitions: 3}}}
+	inBubble(t, func(b *fixture) {
+		a := &fakeAdmin{cluster: b.cluster, names: map[string]Topic{"in": {Partitions: 3}, "in2": {Partitions: 3}}}
 		for _, tp := range []TP{{Topic: "in"}, {Topic: "in", Partition: 1}, {Topic: "in2", Partition: 1}} {
 			b.cluster.committed[tp] = Offset{TP: tp}
 		}
@@ -111,7 +111,7 @@ func TestPartitionsAddedDuringAStop(t *testing.T) {
 
 func TestTaskWaitsForAllItsSources(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.o.Setup.Partitions = map[string]int32{"in": 1, "in2": 1}
 		second := TP{Topic: "in2"}
 		b.start()
@@ -130,11 +130,11 @@ func TestTaskWaitsForAllItsSources(t *testing.T) {
 
 func TestGrowthUnderAStoreWithoutAChangelogIsLogged(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		var log strings.Builder
 		g, o := b.prog.Topology, SetupOptions{Log: slog.New(slog.NewTextHandler(&log, nil))}
 		g.Subtopologies[0].Stores[0].Logged = false
-		a := &admin{cluster: b.cluster, names: map[string]Topic{"in": {Name: "in", Partitions: 3}, "in2": {Name: "in2", Partitions: 3}}}
+		a := &fakeAdmin{cluster: b.cluster, names: map[string]Topic{"in": {Name: "in", Partitions: 3}, "in2": {Name: "in2", Partitions: 3}}}
 		s, err := Prepare(b.t.Context(), a, "app", g, o)
 		must(b.t, err)
 		a.names["in"] = Topic{Name: "in", Partitions: 4}

@@ -11,20 +11,20 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// restore is one changelog that a task reads before it runs.
+// restore tracks a task's progress in reading one changelog.
 type restore struct {
 	store           string
 	from, next, end int64
 	records         int64
 	logged          time.Time
-	watched         bool // a standby only waits for it to grow, because its store has rows that were not logged
+	watchOnly       bool // the store has unlogged rows, so a standby only watches for the changelog to grow
 }
 
-// RestoreStep says what happens to a restore.
+// RestoreStep is the kind of a [RestoreEvent].
 type RestoreStep int
 
-// The steps. A restore that is suspended ended before it was done: its task goes
-// elsewhere, or starts again.
+// The restore steps. RestoreSuspended means that a restore stopped before it finished, because its task is moving to
+// another worker or restarting.
 const (
 	RestoreStart RestoreStep = iota
 	RestoreBatch
@@ -48,17 +48,17 @@ func (s RestoreStep) String() string {
 	}
 }
 
-// RestoreEvent is a step of the restore of one store from one changelog.
+// RestoreEvent reports the progress of restoring one store from its changelog.
 type RestoreEvent struct {
 	Step            RestoreStep
 	Task            TaskID
 	Store           string
 	Changelog       TP
-	From, Next, End int64 // offsets: where it began, where it goes on, where it is done
-	Records         int64 // of the batch; of the whole restore at its end and when it is suspended
+	From, Next, End int64 // starting offset, next offset, and the offset at which the restore is complete
+	Records         int64 // in this batch; for RestoreEnd and RestoreSuspended, in the whole restore
 }
 
-func (w *Worker) restoreStep(step RestoreStep, s *slot, tp TP, r *restore, records int64) {
+func (w *Worker) notifyRestore(step RestoreStep, s *slot, tp TP, r *restore, records int64) {
 	if w.o.OnRestore != nil {
 		w.o.OnRestore(RestoreEvent{
 			Step: step, Task: s.id, Store: r.store, Changelog: tp, From: r.from, Next: r.next, End: r.end, Records: records,
@@ -66,14 +66,14 @@ func (w *Worker) restoreStep(step RestoreStep, s *slot, tp TP, r *restore, recor
 	}
 }
 
-// suspend tells of the restores of a task that closes.
+// suspend reports the restores of a closing task as suspended.
 func (w *Worker) suspend(s *slot) {
 	for tp, r := range s.restores {
-		w.restoreStep(RestoreSuspended, s, tp, r, r.records)
+		w.notifyRestore(RestoreSuspended, s, tp, r, r.records)
 	}
 }
 
-// beginRestore starts to read what the stores of a task lack.
+// beginRestore starts reading the changelog records that a task's stores are missing.
 func (w *Worker) beginRestore(s *slot, b bounds) error {
 	from := map[TP]int64{}
 	s.restores = map[TP]*restore{}
@@ -92,14 +92,14 @@ func (w *Worker) beginRestore(s *slot, b bounds) error {
 		from[c.TP] = next
 		r := &restore{store: c.Store, from: next, next: next, end: end, logged: time.Now()}
 		s.restores[c.TP] = r
-		w.restoreStep(RestoreStart, s, c.TP, r, 0)
+		w.notifyRestore(RestoreStart, s, c.TP, r, 0)
 		records += end - next
 	}
 	if len(from) == 0 {
 		return w.launch(s)
 	}
 	s.state = restoring
-	w.log.Info("task restores", slog.String("task", s.id.String()), slog.Int("changelogs", len(from)), slog.Int64("records", records))
+	w.log.Info("restoring task", slog.String("task", s.id.String()), slog.Int("changelogs", len(from)), slog.Int64("records", records))
 	w.o.OnChange()
 	if err := w.kafka.Restore(from); err != nil {
 		return fmt.Errorf("restore task %s: %w", s.id, err)
@@ -107,8 +107,8 @@ func (w *Worker) beginRestore(s *slot, b bounds) error {
 	return nil
 }
 
-// warnOfLateTable is called for a store that has never had a row. If it is the table of a topic
-// that the application has read before, it lacks the rows of those records.
+// warnOfLateTable is called for a store with an empty changelog. If the store is the table of a topic that the application
+// has already consumed, it is missing the rows for those records.
 func (w *Worker) warnOfLateTable(s *slot, store string, b bounds) {
 	sub := &w.o.Program.Graph().Subtopologies[s.id.Subtopology]
 	desc, _ := sub.Store(store)
@@ -126,8 +126,8 @@ func (w *Worker) warnOfLateTable(s *slot, store string, b bounds) {
 	}
 }
 
-// restore reads changelogs for the tasks that restore and for copies, and starts
-// the tasks that are done. It waits for records only if no task has other work.
+// restore reads changelogs for restoring tasks and standbys, and starts the tasks that are fully restored. It blocks for
+// records only if no task has other work.
 func (w *Worker) restore(ctx context.Context) error {
 	byTP := map[TP]*slot{}
 	behind := false
@@ -147,27 +147,27 @@ func (w *Worker) restore(ctx context.Context) error {
 			wait = time.Millisecond
 		}
 	}
-	fetched, err := w.kafka.Restored(ctx, wait, w.o.PollRecords)
+	fetched, err := w.kafka.PollRestore(ctx, wait, w.o.PollRecords)
 	if err != nil {
-		w.reopenCopies()
+		w.reopenStandbys()
 		return fmt.Errorf("restore: %w", err)
 	}
 	for i := range fetched {
 		if s := byTP[fetched[i].TP]; s != nil {
-			if err := w.restored(s, &fetched[i]); err != nil {
+			if err := w.applyRestored(s, &fetched[i]); err != nil {
 				return err
 			}
 		}
 	}
-	if err := w.unload(); err != nil {
+	if err := w.limitRestoreMemory(); err != nil {
 		return err
 	}
-	w.warmed()
+	w.checkWarmups()
 	return w.launchRestored()
 }
 
-// launchRestored lets the tasks run that lack nothing any more. After the last one
-// goes the memory that commits do not need.
+// launchRestored starts the tasks that are fully restored. After the last one it frees the scratch batch, which is larger
+// than commits need.
 func (w *Worker) launchRestored() error {
 	launched, left := false, false
 	for _, s := range w.order {
@@ -189,11 +189,10 @@ func (w *Worker) launchRestored() error {
 	return nil
 }
 
-// unload lets the tasks with the most restored changes apply them, until what all
-// of them keep is within bounds.
-func (w *Worker) unload() error {
+// limitRestoreMemory checkpoints the tasks with the most restored data in memory, until the total is within RestoreBytes.
+func (w *Worker) limitRestoreMemory() error {
 	for {
-		most, bytes, sum := (*slot)(nil), 0, 0
+		largest, bytes, sum := (*slot)(nil), 0, 0
 		for _, s := range w.order {
 			if s.state != restoring && s.state != following {
 				continue
@@ -201,20 +200,20 @@ func (w *Worker) unload() error {
 			n := s.task.PendingBytes()
 			sum += n
 			if n > bytes {
-				most, bytes = s, n
+				largest, bytes = s, n
 			}
 		}
 		if sum <= w.o.RestoreBytes {
 			return nil
 		}
-		if err := most.task.Load(); err != nil {
+		if err := largest.task.Load(); err != nil {
 			return err
 		}
 	}
 }
 
-// reopenCopies lets copies start again after a failure, as tasks do.
-func (w *Worker) reopenCopies() {
+// reopenStandbys restarts the standbys after a failure, as reset does for active tasks.
+func (w *Worker) reopenStandbys() {
 	for _, s := range w.order {
 		if s.standby {
 			w.closeDirty(s)
@@ -223,9 +222,9 @@ func (w *Worker) reopenCopies() {
 	}
 }
 
-func (w *Worker) restored(s *slot, f *Fetched) error {
+func (w *Worker) applyRestored(s *slot, f *Fetched) error {
 	if s.standby {
-		return w.followed(s, f)
+		return w.updateStandby(s, f)
 	}
 	r := s.restores[f.TP]
 	if r == nil {
@@ -237,42 +236,42 @@ func (w *Worker) restored(s *slot, f *Fetched) error {
 	s.restored += int64(len(f.Messages))
 	r.records += int64(len(f.Messages))
 	r.next = max(r.next, f.Next)
-	w.o.Holdings.Set(s.id, s.task.Held(false))
-	w.restoreStep(RestoreBatch, s, f.TP, r, int64(len(f.Messages)))
+	w.o.Holdings.Set(s.id, s.task.OffsetSum(false))
+	w.notifyRestore(RestoreBatch, s, f.TP, r, int64(len(f.Messages)))
 	if r.next < r.end {
-		w.progress(s, f.Topic, r)
+		w.logProgress(s, f.Topic, r)
 		return nil
 	}
 	w.kafka.EndRestore([]TP{f.TP})
 	delete(s.restores, f.TP)
-	w.restoreStep(RestoreEnd, s, f.TP, r, r.records)
+	w.notifyRestore(RestoreEnd, s, f.TP, r, r.records)
 	w.log.Info("changelog restored", slog.String("task", s.id.String()), slog.String("topic", f.Topic), slog.Int64("records", r.records))
 	return nil
 }
 
-// progress logs now and then how far the reading of a changelog is that is behind.
-func (w *Worker) progress(s *slot, topic string, r *restore) {
+// logProgress periodically logs the progress of an unfinished restore.
+func (w *Worker) logProgress(s *slot, topic string, r *restore) {
 	if r.next < r.end && time.Since(r.logged) >= 10*time.Second {
 		r.logged = time.Now()
-		w.log.Info("restore goes on", slog.String("task", s.id.String()), slog.String("topic", topic),
+		w.log.Info("restore in progress", slog.String("task", s.id.String()), slog.String("topic", topic),
 			slog.Int64("done", r.next-r.from), slog.Int64("left", r.end-r.next))
 	}
 }
 
-// TaskStatus is one task of a worker, as people see it.
+// TaskStatus describes one of a worker's tasks.
 type TaskStatus struct {
 	ID         TaskID
 	Worker     int
-	Standby    bool   // a copy of the state, or one that is to take over
-	State      string // opening, restoring, running; opening, following of a copy
+	Standby    bool   // a standby or warm-up task
+	State      string // opening, restoring or running; for a standby, opening or following
 	Partitions []TP
 	Processed  int64 // messages since the task opened
 	Dropped    int64 // records since the task opened
-	Restored   int64 // records of its changelogs that were read since the task was assigned
-	Unrestored int64 // offsets of its changelogs that are still to be read
+	Restored   int64 // changelog records read since the task was assigned
+	Unrestored int64 // changelog offsets left to read
 }
 
-// unrestored returns how many offsets of its changelogs a task has to read.
+// unrestored returns how many changelog offsets a task still has to read.
 func (s *slot) unrestored() (left int64) {
 	for r := range maps.Values(s.restores) {
 		left += r.end - r.next

@@ -14,47 +14,44 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-// ErrPartitions means that an internal topic exists with a partition count that
-// does not fit the topology.
+// ErrPartitions means that an internal topic exists with a partition count that does not match the topology.
 var ErrPartitions = errors.New("partition count does not fit")
 
-// SetupOptions says how to create internal topics.
+// SetupOptions configures how internal topics are created.
 type SetupOptions struct {
 	Replication int16             // -1 is the default of the cluster
-	Repartition map[string]string // topic configuration over the defaults
+	Repartition map[string]string // overrides the default topic config
 	Changelog   map[string]string
 	DeadLetters string // topic; empty for none
 	ResetToEnd  bool
 	Log         *slog.Logger
 }
 
-// Setup is an application on its cluster.
+// Setup describes an application's topics and tasks on a cluster.
 type Setup struct {
 	Layout       *Layout
-	Topics       []string // that tasks read, sorted
+	Topics       []string // source topics, sorted
 	Work         []Work
 	Changelogs   []string          // topics
 	Repartitions []string          // topics
-	Globals      []TP              // what every instance reads whole
+	Globals      []TP              // global table partitions, which every instance reads
 	TopicIDs     map[string]string // of the changelogs and global tables, where the broker has ids
 	Partitions   map[string]int32  // of Topics
-	Added        map[TP]bool       // partitions that appeared after the application began to read: never read from their end
+	Added        map[TP]bool       // partitions added after the application first ran; never read from their end
 
-	known map[string]Topic // Topics and Changelogs as the cluster showed them
+	known map[string]Topic // metadata of Topics and Changelogs
 
-	changelogConfig map[string]string // over that of each store
+	changelogConfig map[string]string // overrides each store's topic config
 }
 
-// shown is how long a source topic is waited for: the brokers of a cluster do not
-// learn of one that was just created at the same moment. One that the controller has is
-// waited for as long as that takes.
-const shown = 5 * time.Second
+// metadataTimeout is how long to wait for a source topic to appear, since brokers learn of a new topic at different
+// times. If the controller knows the topic, there is no limit.
+const metadataTimeout = 5 * time.Second
 
-// Prepare checks the source topics and creates the internal topics that are
-// missing. It returns when the cluster shows all of them. Topics that exist are
-// used as they are, if their partition counts fit.
+// Prepare checks the source topics and creates missing internal topics. It returns once all of them appear in the
+// cluster metadata. Existing topics are used unchanged if their partition counts match.
 func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*Setup, error) {
-	late := time.Now().Add(shown)
+	deadline := time.Now().Add(metadataTimeout)
 	backoff := env.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for attempt := 1; ; attempt++ {
 		s, err := prepare(ctx, admin, app, g, o)
@@ -64,7 +61,7 @@ func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 		if !errors.Is(err, graph.ErrNoTopic) {
 			return s, err
 		}
-		if time.Now().After(late) {
+		if time.Now().After(deadline) {
 			if !created(ctx, admin, g) {
 				return nil, err
 			}
@@ -76,8 +73,8 @@ func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 	}
 }
 
-// created tells whether all topics exist that are read. With patterns it cannot tell, since
-// it may be a topic that none matches which is missing.
+// created reports whether the controller knows all source topics. It returns false if the topology has patterns, since
+// the problem may be a pattern that matches no topic.
 func created(ctx context.Context, admin Admin, g *graph.Topology) bool {
 	if g.Patterned() {
 		return false
@@ -86,8 +83,8 @@ func created(ctx context.Context, admin Admin, g *graph.Topology) bool {
 	for _, table := range g.Globals() {
 		names = append(names, table.Topic)
 	}
-	there := admin.Created(ctx, names)
-	return !slices.ContainsFunc(names, func(name string) bool { return !there[name] })
+	existing := admin.Created(ctx, names)
+	return !slices.ContainsFunc(names, func(name string) bool { return !existing[name] })
 }
 
 func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*Setup, error) {
@@ -105,36 +102,36 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 	if err != nil {
 		return nil, err
 	}
-	wanted := append(internal(plan.Repartitions, o.Repartition), internal(plan.Changelogs, o.Changelog)...)
-	there, err := ensure(ctx, admin, wanted, o.Replication)
+	wanted := append(internalTopics(plan.Repartitions, o.Repartition), internalTopics(plan.Changelogs, o.Changelog)...)
+	existing, err := ensureTopics(ctx, admin, wanted, o.Replication)
 	if err != nil {
 		return nil, err
 	}
 	s := &Setup{Layout: NewLayout(app, g), TopicIDs: map[string]string{}, Added: map[TP]bool{}, known: map[string]Topic{}}
-	maps.Copy(s.known, there)
+	maps.Copy(s.known, existing)
 	counts := map[string]int32{}
 	for _, name := range bound.Sources() {
 		counts[name], s.known[name] = sources[name].Partitions, sources[name]
 	}
 	for _, t := range plan.Repartitions {
-		counts[t.Name] = there[t.Name].Partitions
+		counts[t.Name] = existing[t.Name].Partitions
 		s.Repartitions = append(s.Repartitions, t.Name)
 	}
 	for _, t := range plan.Changelogs {
 		s.Changelogs = append(s.Changelogs, t.Name)
-		if id := there[t.Name].ID; id != "" {
+		if id := existing[t.Name].ID; id != "" {
 			s.TopicIDs[t.Name] = id
 		}
 	}
 	s.Topics, s.Partitions = slices.Sorted(maps.Keys(counts)), counts
-	s.Work, s.changelogConfig = s.Layout.Work(counts), o.Changelog
-	if err := deadLetters(ctx, admin, counts, o); err != nil {
+	s.Work, s.changelogConfig = s.Layout.Tasks(counts), o.Changelog
+	if err := ensureDeadLetterTopic(ctx, admin, counts, o); err != nil {
 		return nil, err
 	}
 	return s, s.globals(ctx, admin, g)
 }
 
-// bind finds the source topics, and what patterns match on the cluster.
+// bind looks up the source topics and resolves patterns against the cluster's topics.
 func bind(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*graph.Topology, map[string]Topic, error) {
 	if !g.Patterned() {
 		topics, err := admin.Topics(ctx, g.Sources())
@@ -157,27 +154,27 @@ func bind(ctx context.Context, admin Admin, app string, g *graph.Topology, o Set
 	return bound, topics, err
 }
 
-// deadLetters creates the dead-letter topic if it is missing. One that exists is
-// used as it is, but not if its letters would come back as records.
-func deadLetters(ctx context.Context, admin Admin, sources map[string]int32, o SetupOptions) error {
+// ensureDeadLetterTopic creates the dead-letter topic if it is missing. An existing topic is used unchanged. It is an error
+// if the topology reads that topic.
+func ensureDeadLetterTopic(ctx context.Context, admin Admin, sources map[string]int32, o SetupOptions) error {
 	if o.DeadLetters == "" {
 		return nil
 	}
 	if _, read := sources[o.DeadLetters]; read {
-		return fmt.Errorf("the topology reads %s, where its dead letters go", o.DeadLetters)
+		return fmt.Errorf("the topology reads %s, which is its own dead-letter topic", o.DeadLetters)
 	}
-	there, err := admin.Topics(ctx, []string{o.DeadLetters})
+	existing, err := admin.Topics(ctx, []string{o.DeadLetters})
 	if err != nil {
 		return fmt.Errorf("describe dead-letter topic: %w", err)
 	}
-	if len(there) > 0 {
+	if len(existing) > 0 {
 		return nil
 	}
-	most := int32(1)
+	partitions := int32(1)
 	for _, n := range sources {
-		most = max(most, n)
+		partitions = max(partitions, n)
 	}
-	_, err = ensure(ctx, admin, []Topic{{Name: o.DeadLetters, Partitions: most, Config: map[string]string{"cleanup.policy": "delete"}}}, o.Replication)
+	_, err = ensureTopics(ctx, admin, []Topic{{Name: o.DeadLetters, Partitions: partitions, Config: map[string]string{"cleanup.policy": "delete"}}}, o.Replication)
 	return err
 }
 
@@ -190,12 +187,12 @@ func (s *Setup) globals(ctx context.Context, admin Admin, g *graph.Topology) err
 	if len(names) == 0 {
 		return nil
 	}
-	there, err := admin.Topics(ctx, names)
+	existing, err := admin.Topics(ctx, names)
 	if err != nil {
 		return fmt.Errorf("describe topics of global tables: %w", err)
 	}
 	for _, name := range names {
-		t, ok := there[name]
+		t, ok := existing[name]
 		if !ok {
 			return fmt.Errorf("%w: %s", graph.ErrNoTopic, name)
 		}
@@ -207,7 +204,7 @@ func (s *Setup) globals(ctx context.Context, admin Admin, g *graph.Topology) err
 	return nil
 }
 
-func internal(topics []graph.InternalTopic, overrides map[string]string) []Topic {
+func internalTopics(topics []graph.InternalTopic, overrides map[string]string) []Topic {
 	wanted := make([]Topic, 0, len(topics))
 	for _, t := range topics {
 		if t.Partitions == 0 {
@@ -220,8 +217,8 @@ func internal(topics []graph.InternalTopic, overrides map[string]string) []Topic
 	return wanted
 }
 
-// ensure creates what is missing and waits until the cluster shows it.
-func ensure(ctx context.Context, admin Admin, wanted []Topic, replication int16) (map[string]Topic, error) {
+// ensureTopics creates missing topics and waits until they appear in the cluster metadata.
+func ensureTopics(ctx context.Context, admin Admin, wanted []Topic, replication int16) (map[string]Topic, error) {
 	if len(wanted) == 0 {
 		return nil, nil
 	}
@@ -231,13 +228,13 @@ func ensure(ctx context.Context, admin Admin, wanted []Topic, replication int16)
 	}
 	backoff := env.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	for attempt := 1; ; attempt++ {
-		there, err := admin.Topics(ctx, names)
+		existing, err := admin.Topics(ctx, names)
 		if err != nil {
 			return nil, fmt.Errorf("describe internal topics: %w", err)
 		}
-		missing, err := compare(wanted, there)
+		missing, err := compare(wanted, existing)
 		if err != nil || len(missing) == 0 {
-			return there, err
+			return existing, err
 		}
 		if err := admin.Create(ctx, missing, replication); err != nil {
 			return nil, fmt.Errorf("create internal topics: %w", err)
@@ -248,10 +245,10 @@ func ensure(ctx context.Context, admin Admin, wanted []Topic, replication int16)
 	}
 }
 
-func compare(wanted []Topic, there map[string]Topic) (missing []Topic, err error) {
+func compare(wanted []Topic, existing map[string]Topic) (missing []Topic, err error) {
 	var bad []string
 	for _, t := range wanted {
-		switch is, ok := there[t.Name]; {
+		switch is, ok := existing[t.Name]; {
 		case !ok:
 			missing = append(missing, t)
 		case is.Partitions != t.Partitions:

@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// admin is a cluster whose topics can be made.
-type admin struct {
+// fakeAdmin is an Admin for an in-memory cluster.
+type fakeAdmin struct {
 	*cluster
 	names   map[string]Topic
 	rf      int16
-	hidden  int // describes that do not show new topics yet
+	hidden  int // number of Topics calls that do not show new topics yet
 	appears map[string]time.Time
 	failing error
 }
 
-func (a *admin) Topics(_ context.Context, names []string) (map[string]Topic, error) {
+func (a *fakeAdmin) Topics(_ context.Context, names []string) (map[string]Topic, error) {
 	found := map[string]Topic{}
 	for _, n := range names {
 		if t, ok := a.names[n]; ok && !time.Now().Before(a.appears[n]) && (a.hidden == 0 || !strings.HasPrefix(n, "app-")) {
@@ -34,19 +34,19 @@ func (a *admin) Topics(_ context.Context, names []string) (map[string]Topic, err
 	return found, a.failing
 }
 
-func (a *admin) AllTopics(context.Context) (map[string]Topic, error) {
+func (a *fakeAdmin) AllTopics(context.Context) (map[string]Topic, error) {
 	return maps.Clone(a.names), a.failing
 }
 
-func (a *admin) Created(_ context.Context, names []string) map[string]bool {
-	there := map[string]bool{}
+func (a *fakeAdmin) Created(_ context.Context, names []string) map[string]bool {
+	existing := map[string]bool{}
 	for _, n := range names {
-		_, there[n] = a.names[n]
+		_, existing[n] = a.names[n]
 	}
-	return there
+	return existing
 }
 
-func (a *admin) Consumed(context.Context) (map[TP]bool, error) {
+func (a *fakeAdmin) Consumed(context.Context) (map[TP]bool, error) {
 	found := map[TP]bool{}
 	for tp := range a.committed {
 		found[tp] = true
@@ -54,7 +54,7 @@ func (a *admin) Consumed(context.Context) (map[TP]bool, error) {
 	return found, nil
 }
 
-func (a *admin) Create(_ context.Context, topics []Topic, rf int16) error {
+func (a *fakeAdmin) Create(_ context.Context, topics []Topic, rf int16) error {
 	a.rf = rf
 	for _, t := range topics {
 		t.ID = "id-" + t.Name
@@ -63,33 +63,33 @@ func (a *admin) Create(_ context.Context, topics []Topic, rf int16) error {
 	return nil
 }
 
-func (a *admin) DeleteRecords(context.Context, map[TP]int64) error { return nil }
-func (a *admin) Close()                                            {}
+func (a *fakeAdmin) DeleteRecords(context.Context, map[TP]int64) error { return nil }
+func (a *fakeAdmin) Close()                                            {}
 
 func TestPrepare(t *testing.T) {
-	inBubble(t, func(b *bench) {
-		a := &admin{cluster: b.cluster, names: map[string]Topic{"in": {Name: "in", Partitions: 2}}, hidden: 3}
+	inBubble(t, func(b *fixture) {
+		a := &fakeAdmin{cluster: b.cluster, names: map[string]Topic{"in": {Name: "in", Partitions: 2}}, hidden: 3}
 		_, err := Prepare(b.t.Context(), a, "app", b.prog.Topology, SetupOptions{})
 		if err == nil || !strings.Contains(err.Error(), "in2") {
 			t.Errorf("a missing topic gave %v", err)
 		}
 		a.names["in2"] = Topic{Name: "in2", Partitions: 3}
-		a.appears = map[string]time.Time{"in2": time.Now().Add(10 * shown)} // brokers may learn late
+		a.appears = map[string]time.Time{"in2": time.Now().Add(10 * metadataTimeout)} // brokers may learn late
 		s, err := Prepare(b.t.Context(), a, "app", b.prog.Topology, SetupOptions{
 			Replication: 2, Changelog: map[string]string{"retention.ms": "-1"}, Log: slog.New(slog.DiscardHandler),
 		})
 		must(t, err)
-		made := a.names[changelogTopic]
-		if made.Partitions != 3 || a.rf != 2 || made.Config["retention.ms"] != "-1" || made.Config["cleanup.policy"] != "compact" {
-			t.Errorf("made %+v with %d replicas", made, a.rf)
+		topic := a.names[changelogTopic]
+		if topic.Partitions != 3 || a.rf != 2 || topic.Config["retention.ms"] != "-1" || topic.Config["cleanup.policy"] != "compact" {
+			t.Errorf("created %+v with %d replicas", topic, a.rf)
 		}
 		if len(s.Work) != 3 || !slices.Equal(s.Changelogs, []string{changelogTopic}) || s.TopicIDs[changelogTopic] != "id-"+changelogTopic {
 			t.Errorf("setup %+v", s)
 		}
-		made.Partitions = 4
-		a.names[changelogTopic] = made
+		topic.Partitions = 4
+		a.names[changelogTopic] = topic
 		if _, err := Prepare(b.t.Context(), a, "app", b.prog.Topology, SetupOptions{}); !errors.Is(err, ErrPartitions) {
-			t.Errorf("a misfit gave %v", err)
+			t.Errorf("a wrong partition count gave %v", err)
 		}
 		a.failing = errors.New("boom")
 		if _, err := Prepare(b.t.Context(), a, "app", b.prog.Topology, SetupOptions{}); !errors.Is(err, a.failing) {

@@ -12,14 +12,14 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
-// state is how far a task of a worker is.
+// state is the lifecycle state of a worker's task.
 type state int
 
 const (
-	opening   state = iota // to open at retryAt
-	restoring              // reads its changelogs
+	opening   state = iota // will be opened at retryAt
+	restoring              // reading its changelogs before it runs
 	running
-	following // reads its changelogs for as long as it is a copy
+	following // a standby, continuously reading its changelogs
 )
 
 // String returns the name of the state.
@@ -38,34 +38,34 @@ func (s state) String() string {
 	}
 }
 
-// slot is a task that the worker was given, or a copy of one.
+// slot is a worker's state for one active or standby task.
 type slot struct {
-	id      TaskID
-	standby bool      // a copy
-	warmup  bool      // a copy that is to take over
-	asked   time.Time // when the warm-up told that it can
-	fresh   bool      // a copy read what is not in its database
+	id              TaskID
+	standby         bool
+	warmup          bool      // a standby that is meant to take over
+	lastProbe       time.Time // when the warm-up last triggered a probing rebalance
+	needsCheckpoint bool      // the standby has restored data that is not checkpointed yet
 
-	tps     []TP // what was assigned of it
-	state   state
-	retryAt time.Time
-	tries   int
-	opened  time.Time
+	tps          []TP // assigned partitions
+	state        state
+	retryAt      time.Time
+	openAttempts int
+	opened       time.Time
 
 	incomplete bool // some of its sources are not assigned
 
 	task     *task.Task // nil while opening
 	disk     statestore.DB
 	memory   statestore.DB
-	starts   map[TP]Offset // where its partitions go on
+	starts   map[TP]Offset // offsets at which its partitions resume
 	restores map[TP]*restore
 	restored int64 // records
-	trials   task.Trials
+	history  task.Trials
 	paused   map[TP]bool
 	stalls   map[TP]*stall
 }
 
-// launch lets a restored task run.
+// launch starts a restored task.
 func (w *Worker) launch(s *slot) error {
 	if err := s.task.Load(); err != nil {
 		return err
@@ -78,18 +78,18 @@ func (w *Worker) launch(s *slot) error {
 	for tp, from := range s.starts {
 		to[tp] = from.Offset
 		s.paused[tp] = false
-		if len(s.tps) > 1 && time.Since(s.opened) > firstProbe {
-			s.task.SetEnd(tp, -1, -1) // the end from before a long restore is out of date
+		if len(s.tps) > 1 && time.Since(s.opened) > firstProbeDelay {
+			s.task.SetEnd(tp, -1, -1) // the end offset from before a long restore is stale
 		}
 	}
 	for _, c := range s.task.Changelogs() {
-		w.kafka.Acked(c.TP) // of another life of the task
+		w.kafka.Acked(c.TP) // discard acks from the task's previous run
 	}
 	w.kafka.Resume(s.tps)
-	w.kafka.Seek(to) // last, as it is what makes a fetch that waits without them begin again
+	w.kafka.Seek(to) // last, because it restarts an in-flight fetch that lacks these partitions
 	s.state = running
 	w.o.Holdings.Set(s.id, assign.Latest)
-	w.log.Info("task runs", slog.String("task", s.id.String()))
+	w.log.Info("task is running", slog.String("task", s.id.String()))
 	w.o.OnChange()
 	return nil
 }
@@ -97,7 +97,7 @@ func (w *Worker) launch(s *slot) error {
 // closeDirty closes a task without a commit.
 func (w *Worker) closeDirty(s *slot) {
 	if err := w.closeSlot(s); err != nil {
-		w.log.Warn("task did not close", slog.String("task", s.id.String()), slog.Any("error", err))
+		w.log.Warn("failed to close task", slog.String("task", s.id.String()), slog.Any("error", err))
 	}
 }
 
@@ -108,11 +108,11 @@ func (w *Worker) closeSlot(s *slot) error {
 		w.suspend(s)
 		w.kafka.EndRestore(slices.Collect(maps.Keys(s.restores)))
 	case following:
-		errs = append(errs, w.endFollow(s, Migrated))
+		errs = append(errs, w.stopStandby(s, Migrated))
 	case opening, running:
 	}
 	if s.task != nil {
-		w.o.Holdings.Set(s.id, s.task.Held(true))
+		w.o.Holdings.Set(s.id, s.task.OffsetSum(true))
 		errs = append(errs, s.task.Close())
 	}
 	for _, db := range []statestore.DB{s.disk, s.memory} {
@@ -125,7 +125,7 @@ func (w *Worker) closeSlot(s *slot) error {
 	return errors.Join(errs...)
 }
 
-// remove closes a task that goes elsewhere or ends.
+// remove closes a task and removes it from the worker.
 func (w *Worker) remove(s *slot) error {
 	err := w.closeSlot(s)
 	w.release(s.tps)
@@ -134,7 +134,7 @@ func (w *Worker) remove(s *slot) error {
 	return err
 }
 
-// release forgets partitions.
+// release removes the worker's state for partitions.
 func (w *Worker) release(tps []TP) {
 	for _, tp := range tps {
 		delete(w.byTP, tp)

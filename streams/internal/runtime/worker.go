@@ -20,22 +20,21 @@ import (
 
 // Databases opens the databases of tasks. It may be used from any goroutine.
 type Databases interface {
-	// Open opens the database of a task, made if missing. One that is still open
-	// elsewhere is statestore.ErrInUse.
+	// Open opens a task's database, creating it if necessary. It returns statestore.ErrInUse if it is open elsewhere.
 	Open(id TaskID) (statestore.DB, error)
-	// Wipe deletes the database of a task, which is closed.
+	// Wipe deletes a task's database, which must be closed.
 	Wipe(id TaskID) error
 }
 
-// WorkerOptions is what a worker needs. All fields but OnRestore, OnStandby, Counters
-// and those of the policy are required.
+// WorkerOptions configures a worker. All fields are required except OnRestore, OnStandby, Counters, the ErrorPolicy and
+// those marked as optional.
 type WorkerOptions struct {
 	Index         int // of the worker in its process
 	ApplicationID string
 	Program       task.Program
 	Setup         *Setup
 	Databases     Databases
-	Holdings      *Holdings          // of the process
+	Holdings      *Holdings          // shared by the process
 	Globals       *task.GlobalTables // nil if the topology has none
 	Dial          func(ctx context.Context, r Rebalancer, topics []string) (Log, error)
 	BeforeOpen    func(ctx context.Context) error                 // called before active tasks open; an error keeps them closed; may be nil
@@ -43,68 +42,67 @@ type WorkerOptions struct {
 
 	CommitInterval     time.Duration
 	TransactionTimeout time.Duration // 0 without transactions
-	CacheBytes         int           // pending changes of all tasks that make the worker commit early
-	RestoreBytes       int           // restored changes of all tasks that wait in memory
-	Buffered           int           // messages of a partition that may wait before its fetching pauses
-	PollRecords        int           // messages that one poll may bring
+	CacheBytes         int           // total pending changes that trigger an early commit
+	RestoreBytes       int           // limit on restored data that is not checkpointed yet
+	Buffered           int           // queued messages per partition at which fetching pauses
+	PollRecords        int           // maximum messages per poll
 	StopTimeout        time.Duration // how long the last commit may take
-	ResetToEnd         bool          // where a partition without a commit starts: at its end, else at its start
-	Leave              bool          // leave the group at the stop, instead of keeping the place for a restart
+	ResetToEnd         bool          // start partitions without a committed offset at their end instead of their start
+	Leave              bool          // leave the group on stop, instead of keeping the static membership for a restart
 
-	AcceptableLag   int64         // offsets that a warm-up may lack when it takes over
-	ProbingInterval time.Duration // between two attempts of a warm-up to take over
+	AcceptableLag   int64         // maximum lag, in offsets, at which a warm-up may take over
+	ProbingInterval time.Duration // interval between probing rebalances
 
 	task.ErrorPolicy
-	OnRestore func(e RestoreEvent) // nil for nobody; called from the worker, must not call back
-	OnStandby func(e StandbyEvent) // the same
+	OnRestore func(e RestoreEvent) // may be nil; called from the worker, and must not call back into it
+	OnStandby func(e StandbyEvent) // like OnRestore
 	Counters  task.Counters
-	OnChange  func() // the state of the worker or of a task changed; called from the worker, must not call back
+	OnChange  func() // called from the worker when its state or a task's changes; must not call back into it
 	Logger    *slog.Logger
 }
 
-// Worker drives the tasks that its group gives it, on the goroutine of Run.
+// Worker drives the tasks that its group assigns to it, on the goroutine that calls Run.
 type Worker struct {
 	o   WorkerOptions
 	log *slog.Logger
 
-	orders orders
-	setup  atomic.Pointer[Setup] // the last one adopted, for callers that cannot wait for mu
+	assignment taskAssignment
+	setup      atomic.Pointer[Setup] // the last one adopted, for callers that cannot wait for mu
 
-	// mu is held by whoever works on the tasks: Run, but not while it polls; a
-	// rebalance; a query.
+	// mu guards the tasks. It is held by Run except while it polls, by rebalance callbacks and by queries.
 	mu         sync.Mutex
-	kafka      Log // nil before Run dialled
+	kafka      Log // nil until Run has dialed
 	slots      map[TaskID]*slot
 	byTP       map[TP]*slot
-	order      []*slot // by task, for a fair and repeatable turn
+	order      []*slot // sorted by task ID, for fair and repeatable scheduling
 	joined     bool
-	begun      bool // the unit that the next commit ends; no task opens before
+	inCycle    bool // a commit cycle is open; active tasks open only then
 	lastCommit time.Time
-	batch      statestore.Batch // of one apply after another
-	busy       bool             // tasks have more to process than the last turn did
-	failures   int              // in a row
+	batch      statestore.Batch // scratch batch shared by all tasks
+	busy       bool             // tasks had records left after the last round
+	failures   int              // consecutive failures
 	purge      map[TP]int64
-	fatal      error // of a rebalance, for Run to return
+	fatal      error // set by a rebalance callback, returned by Run
 
-	pace            pace
+	limiter         commitLimiter
 	alarm           alarm
 	nextTask        int // index in order of the task whose turn is next
 	nextPunctuation int // the same for punctuations
 }
 
-// NewWorker returns a worker that does nothing yet.
+// NewWorker returns a worker. Call Run to start it.
 func NewWorker(o WorkerOptions) *Worker {
 	return &Worker{
-		o: o, pace: newPace(&o), log: o.Logger.With(slog.Int("worker", o.Index)),
+		o: o, limiter: newCommitLimiter(&o), log: o.Logger.With(slog.Int("worker", o.Index)),
 		slots: map[TaskID]*slot{}, byTP: map[TP]*slot{}, purge: map[TP]int64{},
 	}
 }
 
-// pollWait bounds a poll, so that a quiet worker looks at its clocks.
+// pollWait limits how long a poll blocks, so that an idle worker checks its timers.
 const pollWait = 100 * time.Millisecond
 
-// Run joins the group and works until ctx ends, then commits and closes its
-// tasks. It returns nil after a graceful stop.
+// Run joins the group and processes until ctx is done, then commits and closes its tasks. It returns nil after a
+// graceful stop.
 func (w *Worker) Run(ctx context.Context) error {
 	kafka, err := w.dial(ctx)
 	if err != nil {
@@ -119,7 +117,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		}
 	}
 	if failed := (*task.FailureError)(nil); ctx.Err() != nil && errors.Is(err, ctx.Err()) && !errors.As(err, &failed) {
-		err = nil // the end came while it waited for the broker, perhaps in a commit: the last one makes up for it
+		err = nil // canceled while waiting for the broker, perhaps in a commit; the final commit covers that
 	}
 	if ctx.Err() != nil && errors.Is(err, errSlowFlush) { // nothing is lost: the next start repeats it
 		err = w.rewind(ctx, err)
@@ -127,7 +125,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	return w.stop(ctx, err)
 }
 
-// dial connects. A rebalance that comes meanwhile waits.
+// dial creates the Kafka client. Rebalance callbacks block until it returns.
 func (w *Worker) dial(ctx context.Context) (Log, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -137,14 +135,14 @@ func (w *Worker) dial(ctx context.Context) (Log, error) {
 		return nil, err
 	}
 	w.kafka, w.lastCommit = kafka, time.Now()
-	if len(w.o.Setup.Topics) == 0 { // then no assignment comes
+	if len(w.o.Setup.Topics) == 0 { // no assignment will arrive
 		w.joined = true
 		w.o.OnChange()
 	}
 	return kafka, nil
 }
 
-// Adopt lets the worker go on with the topics that there are by now.
+// Adopt switches the worker to a new setup and subscribes to its topics.
 func (w *Worker) Adopt(s *Setup) {
 	w.mu.Lock()
 	w.o.Setup = s
@@ -156,38 +154,37 @@ func (w *Worker) Adopt(s *Setup) {
 	}
 }
 
-// killAfter ends everything that waits for the broker once the time to stop is
-// over.
+// killAfter kills the client StopTimeout after ctx is done, which fails every call that is still blocked on the broker.
 func (w *Worker) killAfter(ctx context.Context, kafka Log) (stop func()) {
-	var late *time.Timer
+	var timer *time.Timer
 	var mu sync.Mutex
 	undo := context.AfterFunc(ctx, func() {
 		mu.Lock()
 		defer mu.Unlock()
-		late = time.AfterFunc(w.o.StopTimeout, kafka.Kill)
+		timer = time.AfterFunc(w.o.StopTimeout, kafka.Kill)
 	})
 	return func() {
 		undo()
 		mu.Lock()
 		defer mu.Unlock()
-		if late != nil {
-			late.Stop()
+		if timer != nil {
+			timer.Stop()
 		}
 	}
 }
 
 // step polls once and does everything that is due.
 func (w *Worker) step(ctx context.Context) error {
-	fetched, err := w.kafka.Poll(ctx, w.wait(), w.o.PollRecords)
+	fetched, err := w.kafka.Poll(ctx, w.pollTimeout(), w.o.PollRecords)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := cmp.Or(w.fatal, err); err != nil || ctx.Err() != nil {
 		return err
 	}
-	if err := w.take(fetched); err != nil {
+	if err := w.enqueue(fetched); err != nil {
 		return err
 	}
-	w.obey()
+	w.applyAssignment()
 	if err := w.open(ctx); err != nil {
 		return err
 	}
@@ -209,8 +206,8 @@ func (w *Worker) step(ctx context.Context) error {
 	return nil
 }
 
-// wait returns how long the next poll may wait.
-func (w *Worker) wait() time.Duration {
+// pollTimeout returns how long the next poll may block.
+func (w *Worker) pollTimeout() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.o.Globals.Reloading() {
@@ -238,7 +235,7 @@ func (w *Worker) wait() time.Duration {
 			if at, ok := s.task.RetryAt(); ok {
 				wait = min(wait, at.Sub(now))
 			}
-			if s.task.Touched() {
+			if s.task.NeedsCommit() {
 				wait = min(wait, w.lastCommit.Add(w.o.CommitInterval).Sub(now))
 			}
 		}
@@ -246,9 +243,9 @@ func (w *Worker) wait() time.Duration {
 	return max(wait, 0)
 }
 
-// take hands what was fetched to the tasks. What belongs to a task that does
-// not run is dropped: it seeks when it starts.
-func (w *Worker) take(fetched []Fetched) error {
+// enqueue passes fetched records to their tasks. Records for a task that is not running are dropped, since the task
+// seeks when it starts.
+func (w *Worker) enqueue(fetched []Fetched) error {
 	for i := range fetched {
 		f := &fetched[i]
 		s := w.byTP[f.TP]
@@ -265,8 +262,7 @@ func (w *Worker) take(fetched []Fetched) error {
 	return nil
 }
 
-// throttle pauses the fetching of partitions that have too much waiting, and
-// resumes it once they are half empty.
+// throttle pauses partitions whose queues are full, and resumes them once they are half empty.
 func (w *Worker) throttle() {
 	var pause, resume []TP
 	for _, s := range w.order {
@@ -292,35 +288,34 @@ func (w *Worker) throttle() {
 	}
 }
 
-// maxHeld is how many bytes of records may wait for a commit.
-const maxHeld = 16 << 20
+// maxBufferedBytes is the size of buffered output records that triggers a commit.
+const maxBufferedBytes = 16 << 20
 
-// commitIfDue commits when the interval is over, the cache or the commit is full, or an
-// operator asks for it.
+// commitIfDue commits when the interval has passed, the cache or the commit is full, or an operator has requested it.
 func (w *Worker) commitIfDue(ctx context.Context) error {
 	bytes := w.cachedBytes()
-	due := time.Since(w.lastCommit) >= w.o.CommitInterval || bytes >= w.o.CacheBytes || w.pace.full(bytes) || w.kafka.Held() >= maxHeld
+	due := time.Since(w.lastCommit) >= w.o.CommitInterval || bytes >= w.o.CacheBytes || w.limiter.full(bytes) || w.kafka.BufferedBytes() >= maxBufferedBytes
 	if !due && !slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.CommitRequested() }) {
 		return nil
 	}
-	if err := w.applyCopies(); err != nil {
+	if err := w.checkpointStandbys(); err != nil {
 		return err
 	}
 	return w.commit(ctx)
 }
 
-// commit commits every task that did something, as one unit: see the package
-// comment for the order. After an error nothing of it counts.
+// commit commits all tasks that made progress, together. See the package comment for the order. After an error, none of
+// the work counts as committed.
 func (w *Worker) commit(ctx context.Context) error {
 	w.lastCommit = time.Now()
 	var tasks []*slot
 	for _, s := range w.order {
-		if s.state == running && s.task.Touched() {
+		if s.state == running && s.task.NeedsCommit() {
 			tasks = append(tasks, s)
 		}
 	}
 	if len(tasks) == 0 {
-		w.pace.steps = 0
+		w.limiter.steps = 0
 		return nil
 	}
 	bytes := w.cachedBytes()
@@ -340,7 +335,7 @@ func (w *Worker) commit(ctx context.Context) error {
 			return err
 		}
 	}
-	w.pace.committed(bytes, flushed, time.Since(w.lastCommit))
+	w.limiter.committed(bytes, flushed, time.Since(w.lastCommit))
 	w.failures = 0
 	w.lastCommit = time.Now()
 	for _, o := range offsets {
@@ -362,24 +357,24 @@ func (w *Worker) beforeCommit(ctx context.Context, tasks []*slot) error {
 	return w.o.BeforeCommit(ctx, ids)
 }
 
-// flush flushes the stores of tasks and returns their offsets. Exactly once, a flush that is too slow is
-// abandoned; at least once that would count its records twice.
+// flush flushes the tasks' stores and returns their offsets. Under exactly-once, a flush that is too slow is abandoned.
+// Under at-least-once it is not, because that would count its records twice.
 func (w *Worker) flush(tasks []*slot) (offsets []Offset, err error) {
 	var abandon func() error
-	if w.o.TransactionTimeout > 0 && w.pace.mayAbandon() {
-		w.alarm.set(w.pace.slowFlush)
+	if w.o.TransactionTimeout > 0 && w.limiter.mayAbandon() {
+		w.alarm.set(w.limiter.slowFlush)
 		defer w.alarm.stop()
 		abandon = func() error {
-			if !w.alarm.rung.Load() || time.Since(w.lastCommit) < w.pace.slowFlush {
+			if !w.alarm.fired.Load() || time.Since(w.lastCommit) < w.limiter.slowFlush {
 				return nil
 			}
-			w.pace.abandoned()
+			w.limiter.abandoned()
 			return errSlowFlush
 		}
 	}
 	for _, s := range tasks {
 		if err := s.task.FlushUnless(abandon); errors.Is(err, errSlowFlush) {
-			return nil, errSlowFlush // it is about all tasks, not the store at which it struck
+			return nil, errSlowFlush // unwrapped, since it concerns all tasks and not just this store
 		} else if err != nil {
 			return nil, err
 		}
@@ -388,10 +383,10 @@ func (w *Worker) flush(tasks []*slot) (offsets []Offset, err error) {
 	return offsets, nil
 }
 
-// begin opens the next unit.
+// begin starts the next commit cycle.
 func (w *Worker) begin(ctx context.Context) error {
 	err := w.kafka.Begin(ctx)
-	w.begun = err == nil
+	w.inCycle = err == nil
 	return err
 }
 
@@ -410,33 +405,31 @@ func backoff(failures int) time.Duration {
 	return env.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}.Delay(failures + 1)
 }
 
-// rewind drops what was not committed and lets every task start again from its
-// last commit, after a while.
+// rewind discards uncommitted work and restarts every task from its last commit, after a backoff.
 func (w *Worker) rewind(ctx context.Context, cause error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if timeout := (*TimeoutError)(nil); errors.As(cause, &timeout) {
-		if err := w.pace.timedOut(timeout); err != nil {
+		if err := w.limiter.timedOut(timeout); err != nil {
 			return err
 		}
 	}
 	var wait time.Duration
 	if errors.Is(cause, task.ErrRewind) {
-		w.log.Info("tasks start again from their last commit", slog.Any("error", cause))
+		w.log.Info("rewinding: tasks start again from their last commit", slog.Any("error", cause))
 	} else {
 		wait = backoff(w.failures)
 		w.failures++
-		w.log.Warn("tasks start again from their last commit", slog.Any("error", cause), slog.Duration("wait", wait))
+		w.log.Warn("rewinding: tasks start again from their last commit", slog.Any("error", cause), slog.Duration("wait", wait))
 	}
 	err := w.reset(ctx, wait)
 	w.o.OnChange()
 	return err
 }
 
-// reset closes every task without a commit, to be opened again after a while:
-// they share the unit that is aborted. It waits until nothing that they sent is on
-// its way: what arrives later would be in a changelog behind the back of the next
-// restore.
+// reset closes every active task without committing, since they share the aborted commit cycle, and reopens them after
+// wait. It blocks until none of their records is in flight. A record that arrived later would be in a changelog without
+// the next restore having seen it.
 func (w *Worker) reset(ctx context.Context, wait time.Duration) error {
 	for _, s := range w.order {
 		if s.standby {
@@ -446,24 +439,24 @@ func (w *Worker) reset(ctx context.Context, wait time.Duration) error {
 		s.retryAt = time.Now().Add(wait)
 		w.kafka.Pause(s.tps)
 	}
-	w.busy, w.begun, w.pace.steps = false, false, 0
+	w.busy, w.inCycle, w.limiter.steps = false, false, 0
 	if err := w.kafka.Abort(ctx); err != nil {
 		return fmt.Errorf("abort: %w", err)
 	}
 	return nil
 }
 
-// stop closes everything: with a last commit if what was done is whole. If it ends
-// for a failure, its own or that of another worker, it leaves the group.
+// stop closes everything, after a final commit if the work so far is consistent. If the worker stops because of a failure,
+// its own or another worker's, it leaves the group.
 func (w *Worker) stop(ctx context.Context, err error) error {
 	leave := w.o.Leave || err != nil || ctx.Err() != nil && !errors.Is(context.Cause(ctx), ctx.Err())
-	whole := (*task.FailureError)(nil)
+	failure := (*task.FailureError)(nil)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.o.StopTimeout)
 	defer cancel()
 	w.mu.Lock()
-	if err == nil || errors.As(err, &whole) && whole.Whole {
+	if err == nil || errors.As(err, &failure) && failure.Committable {
 		if failed := w.commit(ctx); errors.Is(failed, errSlowFlush) {
-			w.log.Warn("last commit is left to the next start", slog.Any("error", failed))
+			w.log.Warn("skipping the last commit; its records are reprocessed at the next start", slog.Any("error", failed))
 		} else if failed != nil {
 			w.log.Warn("last commit failed", slog.Any("error", failed))
 			err = errors.Join(err, failed)
@@ -480,15 +473,14 @@ func (w *Worker) stop(ctx context.Context, err error) error {
 	return nil
 }
 
-// Purgeable returns up to where repartition topics may be deleted: what was committed
-// and is not known to be deleted.
+// Purgeable returns the committed repartition topic offsets below which records have not been purged yet.
 func (w *Worker) Purgeable() map[TP]int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return maps.Clone(w.purge)
 }
 
-// Purged tells up to where repartition topics were deleted.
+// Purged records the offsets below which repartition topics were purged.
 func (w *Worker) Purged(before map[TP]int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -498,11 +490,11 @@ func (w *Worker) Purged(before map[TP]int64) {
 	})
 }
 
-// Query calls f for every running task of the worker that has the store, while
-// nothing is processed. What f reads includes what is not committed yet. If
-// another task with the store does not run yet, the error is a [*NotReadyError].
-// A stale query asks copies too, which show what is committed, some time later;
-// otherwise they are such an error, of the least weight.
+// Query calls f for each of the worker's running tasks that has the store, while processing is paused. f sees uncommitted
+// writes. If another task with the store is not running yet, Query returns a [*NotReadyError].
+//
+// A stale query also reads standbys, which show committed data with some lag. Without stale, a standby causes a
+// NotReadyError too, but one for an active task takes precedence.
 func (w *Worker) Query(store string, stale bool, f func(id TaskID, s processor.Stores) error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -526,16 +518,15 @@ func (w *Worker) Query(store string, stale bool, f func(id TaskID, s processor.S
 	return cmp.Or(missing, standby)
 }
 
-// NotReadyError says that a task cannot be asked yet, or that only a copy of its
-// state is here.
+// NotReadyError means that a task cannot be queried yet, or that this instance has only its standby.
 type NotReadyError struct {
 	Task    TaskID
-	Standby bool   // it runs elsewhere
+	Standby bool   // the active task runs elsewhere
 	State   string // opening, restoring, following
-	Left    int64  // offsets of its changelogs that are still to be read
+	Left    int64  // changelog offsets left to read
 }
 
-// Error tells the task, what it does and how far it is.
+// Error describes the task, its state and its remaining lag.
 func (e *NotReadyError) Error() string {
 	if e.Standby {
 		return fmt.Sprintf("task %s is a standby here, %d offsets behind", e.Task, e.Left)

@@ -18,8 +18,8 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// bench is a worker on a cluster in memory, in a bubble.
-type bench struct {
+// fixture is a worker on an in-memory cluster, in a synctest bubble.
+type fixture struct {
 	t       *testing.T
 	cluster *cluster
 	disk    *databases
@@ -34,10 +34,10 @@ type bench struct {
 const changelogTopic = "app-counts-changelog"
 
 // inBubble runs test with a worker that is not yet started.
-func inBubble(t *testing.T, test func(b *bench)) {
+func inBubble(t *testing.T, test func(b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bench{t: t, cluster: newCluster(), disk: &databases{}, prog: tasktest.NewCounter(t)}
+		b := &fixture{t: t, cluster: newCluster(), disk: &databases{}, prog: tasktest.NewCounter(t)}
 		b.o = WorkerOptions{
 			ApplicationID: "app", Program: b.prog, Databases: b.disk, Holdings: NewHoldings(),
 			Setup:          &Setup{Layout: NewLayout("app", b.prog.Topology), Topics: []string{"in", "in2"}, Repartitions: []string{"in2"}},
@@ -54,7 +54,7 @@ func inBubble(t *testing.T, test func(b *bench)) {
 }
 
 // start runs the worker with the two partitions of task 0_0.
-func (b *bench) start() {
+func (b *fixture) start() {
 	b.t.Helper()
 	b.launch()
 	b.log.assign(b.t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
@@ -62,56 +62,56 @@ func (b *bench) start() {
 }
 
 // launch runs the worker without partitions.
-func (b *bench) launch() {
+func (b *fixture) launch() {
 	ctx, stop := context.WithCancel(b.t.Context())
 	b.stop, b.done, b.w = stop, make(chan error, 1), NewWorker(b.o)
 	go func() { b.done <- b.w.Run(ctx) }()
 	synctest.Wait()
 }
 
-func (b *bench) end() {
+func (b *fixture) end() {
 	b.t.Helper()
 	b.stop()
 	must(b.t, <-b.done)
 }
 
 // settle lets the worker poll.
-func (b *bench) settle() {
+func (b *fixture) settle() {
 	time.Sleep(2 * pollWait)
 	synctest.Wait()
 }
 
-func (b *bench) feed(n int) {
+func (b *fixture) feed(n int) {
 	for i := range n {
 		b.cluster.add(TP{Topic: "in", Partition: 0}, fmt.Sprintf("k%d", i%3), "v", int64(i))
 	}
 }
 
-func (b *bench) committed() int64 {
+func (b *fixture) committed() int64 {
 	b.cluster.mu.Lock()
 	defer b.cluster.mu.Unlock()
 	return b.cluster.committed[TP{Topic: "in", Partition: 0}].Offset
 }
 
 // locked runs f while the worker does nothing.
-func (b *bench) locked(f func()) {
+func (b *fixture) locked(f func()) {
 	b.w.mu.Lock()
 	defer b.w.mu.Unlock()
 	f()
 }
 
-func (b *bench) aborts() (n int) {
+func (b *fixture) aborts() (n int) {
 	b.locked(func() { n = b.log.aborts })
 	return n
 }
 
-func (b *bench) paused() bool {
+func (b *fixture) paused() bool {
 	b.w.mu.Lock()
 	defer b.w.mu.Unlock()
 	return b.w.slots[TaskID{}].paused[TP{Topic: "in", Partition: 0}]
 }
 
-func (b *bench) wantCounts(want ...string) {
+func (b *fixture) wantCounts(want ...string) {
 	b.t.Helper()
 	got := map[string]string{}
 	for i, n := range want {
@@ -123,7 +123,7 @@ func (b *bench) wantCounts(want ...string) {
 }
 
 func TestWorkerCommitsAtItsInterval(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.feed(300)
 		b.start()
 		time.Sleep(900 * time.Millisecond)
@@ -150,8 +150,8 @@ func TestWorkerCommitsAtItsInterval(t *testing.T) {
 	})
 }
 
-func TestWorkerCommitsOnStopAndGoesOn(t *testing.T) {
-	inBubble(t, func(b *bench) {
+func TestWorkerCommitsOnStopAndResumes(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.o.Leave = true
 		b.feed(30)
 		b.start()
@@ -167,7 +167,7 @@ func TestWorkerCommitsOnStopAndGoesOn(t *testing.T) {
 }
 
 func TestWorkerCommitsEarlyWhenTheCacheIsFull(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.o.CacheBytes, b.o.CommitInterval = 1, time.Hour
 		b.feed(5)
 		b.start()
@@ -179,7 +179,7 @@ func TestWorkerCommitsEarlyWhenTheCacheIsFull(t *testing.T) {
 }
 
 func TestWorkerCommitsWhenAskedTo(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.o.CommitInterval = time.Hour
 		b.prog.Hook = func(h processor.Host, m *Message) error {
 			if m.Offset == 3 {
@@ -196,14 +196,14 @@ func TestWorkerCommitsWhenAskedTo(t *testing.T) {
 	})
 }
 
-func TestCrashBeforeTheOffsetsRepeats(t *testing.T) {
-	inBubble(t, func(b *bench) {
+func TestCrashBeforeTheOffsetCommitReprocesses(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.feed(30)
 		b.start()
-		b.locked(func() { b.log.commitErr = errors.New("power cut") }) // after the changelog, before the offsets
+		b.locked(func() { b.log.commitErr = errors.New("power cut") }) // after the changelog write, before the offset commit
 		b.stop()
 		if err := <-b.done; err == nil {
-			t.Fatal("a commit that failed was no error")
+			t.Fatal("a failed commit returned no error")
 		}
 		if n := b.committed(); n != 0 {
 			t.Errorf("committed %d", n)
@@ -217,8 +217,8 @@ func TestCrashBeforeTheOffsetsRepeats(t *testing.T) {
 	})
 }
 
-func TestFailedCommitIsTriedAgain(t *testing.T) {
-	inBubble(t, func(b *bench) {
+func TestFailedCommitIsRetried(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.feed(30)
 		b.start()
 		b.locked(func() { b.log.sendErr = fmt.Errorf("%w: leader gone", ErrRetry) }) // the first flush fails
@@ -232,15 +232,15 @@ func TestFailedCommitIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestFinalFailureEndsTheWorker(t *testing.T) {
+func TestFatalErrorStopsTheWorker(t *testing.T) {
 	boom := errors.New("boom")
-	for name, breaks := range map[string]func(b *bench){
-		"send":    func(b *bench) { b.log.sendErr = boom },
-		"commit":  func(b *bench) { b.log.commitErr = boom },
-		"process": func(b *bench) { b.prog.Hook = func(processor.Host, *Message) error { return boom } },
+	for name, breaks := range map[string]func(b *fixture){
+		"send":    func(b *fixture) { b.log.sendErr = boom },
+		"commit":  func(b *fixture) { b.log.commitErr = boom },
+		"process": func(b *fixture) { b.prog.Hook = func(processor.Host, *Message) error { return boom } },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(b *bench) {
+			inBubble(t, func(b *fixture) {
 				b.start()
 				b.locked(func() { breaks(b) })
 				b.feed(3)
@@ -248,7 +248,7 @@ func TestFinalFailureEndsTheWorker(t *testing.T) {
 					t.Errorf("ended with %v", err)
 				}
 				if b.committed() > 0 {
-					t.Error("offsets were committed all the same")
+					t.Error("offsets were committed despite the failure")
 				}
 				b.stop()
 			})
@@ -258,13 +258,13 @@ func TestFinalFailureEndsTheWorker(t *testing.T) {
 
 func TestDialAndStartFailures(t *testing.T) {
 	boom := errors.New("boom")
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.o.Dial = func(context.Context, Rebalancer, []string) (Log, error) { return nil, boom }
 		if err := NewWorker(b.o).Run(b.t.Context()); !errors.Is(err, boom) {
 			t.Errorf("ended with %v", err)
 		}
 	})
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.prog.Init = func(processor.Host) error { return boom }
 		b.start()
 		if err := <-b.done; !errors.Is(err, boom) {
@@ -272,7 +272,7 @@ func TestDialAndStartFailures(t *testing.T) {
 		}
 		b.stop()
 	})
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.start()
 		b.log.assign(b.t.Context(), TP{Topic: "foreign", Partition: 0})
 		b.feed(3)
@@ -283,7 +283,7 @@ func TestDialAndStartFailures(t *testing.T) {
 }
 
 func TestRevokedTaskIsCommittedAndClosed(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.o.CommitInterval = time.Hour
 		b.feed(30)
 		b.start()
@@ -303,8 +303,8 @@ func TestRevokedTaskIsCommittedAndClosed(t *testing.T) {
 	})
 }
 
-func TestRevokeWithoutACommitRepeats(t *testing.T) {
-	inBubble(t, func(b *bench) {
+func TestRevokeWithAFailedCommitAborts(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.o.CommitInterval = time.Hour
 		b.feed(30)
 		b.start()
@@ -319,7 +319,7 @@ func TestRevokeWithoutACommitRepeats(t *testing.T) {
 }
 
 func TestLostTaskCommitsNothing(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.o.CommitInterval = time.Hour
 		b.feed(30)
 		b.start()
@@ -333,7 +333,7 @@ func TestLostTaskCommitsNothing(t *testing.T) {
 }
 
 func TestRestoreComesBeforeProcessing(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		for i := range 250 {
 			b.cluster.add(TP{Topic: changelogTopic, Partition: 0}, "k0", string([]byte{0, 0, 0, 0, 0, 0, 0, byte(i)}), 1)
 		}
@@ -344,18 +344,18 @@ func TestRestoreComesBeforeProcessing(t *testing.T) {
 		b.wantCounts("250")
 		b.end()
 		if len(b.log.restoring) != 0 {
-			t.Error("the restore goes on")
+			t.Error("the restore was not ended")
 		}
 	})
 }
 
-func TestStateThatDoesNotFitIsWiped(t *testing.T) {
+func TestMismatchedStateIsWiped(t *testing.T) {
 	for name, breaks := range map[string]func(c *cluster){
-		"changelog is shorter": func(c *cluster) { c.topics[TP{Topic: changelogTopic, Partition: 0}] = nil },
-		"changelog was cut":    func(c *cluster) { c.starts[TP{Topic: changelogTopic, Partition: 0}] = 100 },
+		"changelog is shorter":         func(c *cluster) { c.topics[TP{Topic: changelogTopic, Partition: 0}] = nil },
+		"changelog start has advanced": func(c *cluster) { c.starts[TP{Topic: changelogTopic, Partition: 0}] = 100 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(b *bench) {
+			inBubble(t, func(b *fixture) {
 				b.feed(30)
 				b.start()
 				b.end()
@@ -380,9 +380,9 @@ func rowsOnDisk(t *testing.T, db statestore.DB, id byte) (rows int) {
 	return rows
 }
 
-// A store without a changelog would be lost for good.
-func TestStateThatCannotComeBackIsKept(t *testing.T) {
-	inBubble(t, func(b *bench) {
+// A store without a changelog would be lost permanently.
+func TestUnrestorableStateIsKept(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.prog.Topology.Subtopologies[0].Stores = append(b.prog.Topology.Subtopologies[0].Stores, graph.Store{Name: "only here", Persistent: true})
 		b.feed(30)
 		b.start()
@@ -401,12 +401,12 @@ func TestStateThatCannotComeBackIsKept(t *testing.T) {
 }
 
 func TestStateInUseIsWaitedFor(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.disk.inUse = 3
 		b.feed(3)
 		b.start()
 		synctest.Wait()
-		err := b.w.Query("counts", false, func(TaskID, processor.Stores) error { return errors.New("asked") })
+		err := b.w.Query("counts", false, func(TaskID, processor.Stores) error { return errors.New("unexpected call") })
 		if early := (*NotReadyError)(nil); !errors.As(err, &early) || early.State != "opening" || early.Task != (TaskID{}) {
 			t.Errorf("query of a store that is not open: %v", err)
 		} else if err.Error() != "task 0_0 is opening, 0 offsets to restore" {
@@ -428,7 +428,7 @@ func TestStateInUseIsWaitedFor(t *testing.T) {
 }
 
 func TestPartitionsWithoutACommitStartWhereTheyShould(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.o.ResetToEnd = true
 		b.feed(30)
 		b.start()
@@ -443,12 +443,12 @@ func TestPartitionsWithoutACommitStartWhereTheyShould(t *testing.T) {
 }
 
 func TestFullQueuesPause(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.start()
 		// The other partition has a record that never comes, so this one waits.
 		b.locked(func() { b.w.slots[TaskID{}].task.SetEnd(TP{Topic: "in2", Partition: 0}, -1, 5) })
 		b.feed(50)
-		time.Sleep(firstProbe - pollWait)
+		time.Sleep(firstProbeDelay - pollWait)
 		synctest.Wait()
 		if !b.paused() {
 			t.Error("a full queue still fetches")
@@ -463,7 +463,7 @@ func TestFullQueuesPause(t *testing.T) {
 }
 
 func TestQueryAndPurge(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.feed(3)
 		b.cluster.add(TP{Topic: "in2", Partition: 0}, "k9", "v", 9)
 		b.start()
@@ -485,7 +485,7 @@ func TestQueryAndPurge(t *testing.T) {
 			_, err := s.Store("counts")
 			return err
 		}))
-		must(t, b.w.Query("other", false, func(TaskID, processor.Stores) error { return errors.New("asked") }))
+		must(t, b.w.Query("other", false, func(TaskID, processor.Stores) error { return errors.New("unexpected call") }))
 		boom := errors.New("boom")
 		if err := b.w.Query("counts", false, func(TaskID, processor.Stores) error { return boom }); !errors.Is(err, boom) {
 			t.Errorf("got %v", err)
@@ -498,7 +498,7 @@ func TestQueryAndPurge(t *testing.T) {
 }
 
 func TestWallClockPunctuationOfAWorker(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		fired := 0
 		b.prog.Init = func(h processor.Host) error {
 			h.Schedule(30*time.Millisecond, processor.WallClock, func(int64) error { fired++; return nil })
@@ -515,16 +515,16 @@ func TestWallClockPunctuationOfAWorker(t *testing.T) {
 }
 
 func TestStopThatTakesTooLongIsKilled(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		b.prog.Hook = func(processor.Host, *Message) error { <-b.log.killed; return errors.New("killed") }
 		b.feed(1)
 		b.start()
-		begun := time.Now()
+		started := time.Now()
 		b.stop()
 		if err := <-b.done; err == nil {
 			t.Error("no error")
 		}
-		if d := time.Since(begun); d != b.o.StopTimeout {
+		if d := time.Since(started); d != b.o.StopTimeout {
 			t.Errorf("ended after %v", d)
 		}
 	})

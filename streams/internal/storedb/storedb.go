@@ -12,13 +12,13 @@ import (
 
 // The keys under which statestore keeps a store. Released versions wrote them, so they do not change.
 const (
-	registryPrefix = "\xffs" // and the name: the id, then the layout
-	markPrefix     = "\xfft" // and the id: the time of the store
-	idLen          = 4       // the id begins the key of each row
+	registryPrefix = "\xffs" // + name: the store's ID, then its layout
+	markPrefix     = "\xfft" // + ID: the store's stream time
+	idLen          = 4       // each row's key starts with the store's ID
 )
 
-// after returns the first key after all that have a prefix, which is not all 0xff.
-func after(prefix []byte) []byte {
+// prefixEnd returns the first key after all keys with the given prefix, which must not be all 0xff.
+func prefixEnd(prefix []byte) []byte {
 	end := bytes.Clone(prefix)
 	for end[len(end)-1] == 0xff {
 		end = end[:len(end)-1]
@@ -31,7 +31,7 @@ func after(prefix []byte) []byte {
 func Stores(r statestore.Reader) ([]string, error) {
 	var names []string
 	from := []byte(registryPrefix)
-	for p, err := range r.Range(from, after(from), statestore.Ascending) {
+	for p, err := range r.Range(from, prefixEnd(from), statestore.Ascending) {
 		if err != nil {
 			return nil, err
 		}
@@ -59,9 +59,8 @@ func Drop(db statestore.DB, name string, positions map[string]int64) error {
 // copyBytes is how much of a store [Copy] holds in memory.
 const copyBytes = 4 << 20
 
-// Copy copies a store that is not open to a DB that does not have it, of the same
-// engine or another. The store and the positions appear there together, with the
-// last row. After a failure, repeat it before any store is opened in that DB.
+// Copy copies a closed store to a DB that does not have it, which may use a different engine. The store and the positions
+// appear there atomically, with the last row. After a failure, retry it before opening any store in that DB.
 func Copy(to statestore.DB, from statestore.Reader, name string, positions map[string]int64) error {
 	entry, ok, err := registered(from, name)
 	if err != nil {
@@ -76,9 +75,9 @@ func Copy(to statestore.DB, from statestore.Reader, name string, positions map[s
 	}
 	var b statestore.Batch
 	var key []byte
-	clearStore(&b, id) // what an interrupted copy has left
+	clearStore(&b, id) // leftovers of an interrupted copy
 	old := entry[:idLen]
-	for p, err := range from.Range(old, after(old), statestore.Ascending) {
+	for p, err := range from.Range(old, prefixEnd(old), statestore.Ascending) {
 		if err == nil && b.Size() >= copyBytes {
 			err = to.Load(&b, nil)
 			b.Reset()
@@ -131,12 +130,12 @@ func unusedID(r statestore.Reader, name string) ([]byte, error) {
 
 // clearStore deletes the rows and the time of the store with an id.
 func clearStore(b *statestore.Batch, id []byte) {
-	b.DeleteRange(id, after(id))
+	b.DeleteRange(id, prefixEnd(id))
 	b.Delete(append([]byte(markPrefix), id...))
 }
 
-// Relog hands up to limit rows of a logged store to its changelog. It begins at from, nil at
-// first, and returns where to continue, or nil after the last row.
+// Relog sends up to limit rows of a logged store to its changelog, starting at from, which is nil on the first call. It
+// returns where to continue, or nil after the last row.
 func Relog(s statestore.Store, from []byte, limit int) (next []byte, err error) {
 	r, ok := s.(interface {
 		Relog(from []byte, limit int) ([]byte, error)

@@ -18,7 +18,7 @@ func (printedLog) Log(_ string, key, value []byte, at int64) error {
 	return nil
 }
 
-// dbWith returns a DB with a store that has restored records of key, value and time; no value is a deletion.
+// dbWith returns a DB with one store that has restored the given records. An empty value is a tombstone.
 func dbWith(spec statestore.Spec, records ...statestore.Row[string, string]) (statestore.DB, statestore.Store) {
 	db, err := statestore.Memory().Open("")
 	if err != nil {
@@ -85,7 +85,7 @@ func ExampleRelog() {
 	// [] <nil>
 }
 
-func TestCopyAndRelogRefuseWhatTheyCannotDo(t *testing.T) {
+func TestCopyAndRelogRejectInvalidStores(t *testing.T) {
 	t.Parallel()
 	db, s := dbWith(statestore.Spec{Name: "prices"})
 	for _, name := range []string{"prices", "missing"} {

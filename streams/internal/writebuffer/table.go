@@ -7,33 +7,33 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// table is a hash table of rows. It has no pointers but to a few large pieces of memory, so
-// that millions of rows are nothing to the garbage collector. The zero value is empty.
+// table is a hash table of rows. Its only pointers are to a few large chunks, so millions of rows cost the garbage
+// collector almost nothing. The zero value is an empty table.
 type table struct {
 	seed   maphash.Seed
-	slots  []slot // a power of two, a quarter free
+	slots  []slot // length is a power of two; at least a quarter is free
 	chunks [][]byte
 	count  int
 }
 
-// slot is half of a key's hash, and above it the place of the row; 0 is free.
+// slot holds 32 bits of a key's hash in its low half and the row's location in its high half. 0 means free.
 type slot uint64
 
 const (
-	chunkBits  = 16
-	chunkSize  = 1 << chunkBits
-	mostChunks = 1<<(32-chunkBits) - 1
-	rowHead    = 2 * binary.MaxVarintLen64
+	chunkBits    = 16
+	chunkSize    = 1 << chunkBits
+	maxChunks    = 1<<(32-chunkBits) - 1
+	maxRowHeader = 2 * binary.MaxVarintLen64
 )
 
-// place is the number of a chunk, and where in it a row begins. Chunks count from 1.
-func place(chunk, at int) slot { return slot(chunk+1)<<(32+chunkBits) | slot(at)<<32 }
+// makeSlot encodes a row's location: its chunk number, counting from 1, and its offset in the chunk.
+func makeSlot(chunk, at int) slot { return slot(chunk+1)<<(32+chunkBits) | slot(at)<<32 }
 
-func (s slot) place() (chunk, at int) {
+func (s slot) location() (chunk, at int) {
 	return int(s>>(32+chunkBits)) - 1, int(s>>32) & (chunkSize - 1)
 }
 
-// bytes returns the memory that the table takes.
+// bytes returns the table's memory usage.
 func (t *table) bytes() int64 {
 	n := int64(len(t.slots)) * 8
 	for _, c := range t.chunks {
@@ -42,10 +42,10 @@ func (t *table) bytes() int64 {
 	return n
 }
 
-// takes tells whether the rows of a batch find room: not those of a deleted range, nor
-// more than places have numbers for.
-func (t *table) takes(b *statestore.Batch) bool {
-	if len(t.chunks)+2*(b.Size()+rowHead*b.Len())/chunkSize+1 > mostChunks { // a chunk and the next are full by half at least
+// accepts reports whether the table can hold a batch. It cannot hold range deletions, or more chunks than a slot can
+// address.
+func (t *table) accepts(b *statestore.Batch) bool {
+	if len(t.chunks)+2*(b.Size()+maxRowHeader*b.Len())/chunkSize+1 > maxChunks { // two consecutive chunks are on average at least half full
 		return false
 	}
 	for op := range b.Ops() {
@@ -56,24 +56,23 @@ func (t *table) takes(b *statestore.Batch) bool {
 	return true
 }
 
-// find returns the slot of a key, or the free one where it belongs, and the state and
-// value of its row.
+// find returns the index of a key's slot, or of the free slot where it belongs, and the row's value and state.
 func (t *table) find(hash uint32, key []byte) (i int, value []byte, live, found bool) {
 	mask := len(t.slots) - 1
 	for i = int(hash) & mask; t.slots[i] != 0; i = (i + 1) & mask {
 		if uint32(t.slots[i]) != hash {
 			continue
 		}
-		chunk, at := t.slots[i].place()
-		if k, value, live := row(t.chunks[chunk][at:]); string(k) == string(key) {
+		chunk, at := t.slots[i].location()
+		if k, value, live := decodeRow(t.chunks[chunk][at:]); string(k) == string(key) {
 			return i, value, live, true
 		}
 	}
 	return i, nil, false, false
 }
 
-// row reads what set has written.
-func row(b []byte) (key, value []byte, live bool) {
+// decodeRow decodes a row that add wrote.
+func decodeRow(b []byte) (key, value []byte, live bool) {
 	k, n := binary.Uvarint(b)
 	v, m := binary.Uvarint(b[n:])
 	b = b[n+m:]
@@ -91,7 +90,7 @@ func (t *table) get(dst, key []byte) (value []byte, live, found bool) {
 	return append(dst, value...), live, found
 }
 
-// set puts a row, or says that it is deleted.
+// set stores a row, or a tombstone if live is false.
 func (t *table) set(key, value []byte, live bool) {
 	if t.count*4 >= len(t.slots)*3 {
 		t.grow()
@@ -108,9 +107,9 @@ func (t *table) set(key, value []byte, live bool) {
 	t.slots[i] = t.add(key, value, live) | slot(hash)
 }
 
-// add writes a row behind the others, in a chunk of its own if it is large.
+// add appends a row to the last chunk, or to a new one if it does not fit.
 func (t *table) add(key, value []byte, live bool) slot {
-	size := rowHead + len(key) + len(value)
+	size := maxRowHeader + len(key) + len(value)
 	last := len(t.chunks) - 1
 	if last < 0 || cap(t.chunks[last])-len(t.chunks[last]) < size {
 		t.chunks = append(t.chunks, make([]byte, 0, max(chunkSize, size)))
@@ -124,7 +123,7 @@ func (t *table) add(key, value []byte, live bool) slot {
 	}
 	c = binary.AppendUvarint(binary.AppendUvarint(c, uint64(len(key))), state)
 	t.chunks[last] = append(append(c, key...), value...)
-	return place(last, at)
+	return makeSlot(last, at)
 }
 
 func (t *table) grow() {
@@ -146,12 +145,12 @@ func (t *table) grow() {
 	}
 }
 
-// each shows every row.
+// each calls f for every row.
 func (t *table) each(f func(key, value []byte, live bool)) {
 	for _, s := range t.slots {
 		if s != 0 {
-			chunk, at := s.place()
-			f(row(t.chunks[chunk][at:]))
+			chunk, at := s.location()
+			f(decodeRow(t.chunks[chunk][at:]))
 		}
 	}
 }

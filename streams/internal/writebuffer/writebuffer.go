@@ -1,8 +1,8 @@
-// Package writebuffer keeps what tasks commit in memory until it is much: sorted tables of
-// many rows cost a database a fraction of what the same rows cost one commit at a time.
+// Package writebuffer buffers committed task state in memory and writes it in bulk. Loading a large sorted table costs a
+// database a fraction of what writing the same rows commit by commit does.
 //
-// What is gathered dies with the process, and the changelogs bring it back. So it is for
-// databases whose stores all have one.
+// Buffered data is lost if the process dies, and is then restored from the changelogs. So the buffer is only for
+// databases whose stores all have a changelog.
 package writebuffer
 
 import (
@@ -15,11 +15,10 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// mostChanges is how many changes all databases of a pool gather at most: what a process
-// that is killed has to read back, in about a second.
-const mostChanges = 1 << 20
+// maxChanges limits the changes buffered across a pool, so that a killed process can restore them in about a second.
+const maxChanges = 1 << 20
 
-// Pool is the memory that databases share for what they gather.
+// Pool is the buffer memory that several databases share.
 type Pool struct {
 	limit   int64
 	open    atomic.Int64
@@ -27,35 +26,33 @@ type Pool struct {
 	changes atomic.Int64
 }
 
-// over tells whether there is too much, and a database has its share of that.
+// over reports whether the pool exceeds a limit and a database with this usage holds at least its fair share.
 func (p *Pool) over(bytes, changes int64) bool {
 	return p.bytes.Load() > p.limit && bytes >= p.limit/p.open.Load() ||
-		p.changes.Load() > mostChanges && changes >= mostChanges/p.open.Load()
+		p.changes.Load() > maxChanges && changes >= maxChanges/p.open.Load()
 }
 
-// NewPool returns a pool of so many bytes. The databases of one whose limit is below 1
-// gather nothing.
+// NewPool returns a pool of limit bytes. A limit below 1 disables buffering.
 func NewPool(limit int) *Pool { return &Pool{limit: int64(limit)} }
 
-// Gather returns a database that gathers changes for another one, and closes it.
+// Wrap returns a database that buffers writes to another. Closing it closes the underlying database.
 func (p *Pool) Gather(to statestore.DB) statestore.DB {
 	p.open.Add(1)
 	return &db{DB: to, pool: p, positions: map[string]int64{}}
 }
 
-// db is a database with rows that it has not written yet. Only reads of single rows look
-// at those; a walk has them written first.
+// db is a database with a write buffer. Only point reads consult the buffer; a scan flushes it first.
 type db struct {
 	statestore.DB
 	pool *Pool
 
 	mu        sync.RWMutex
 	rows      table
-	bytes     int64 // of the pool's
-	changes   int64 // of the pool's
+	bytes     int64 // its share of pool.bytes
+	changes   int64 // its share of pool.changes
 	positions map[string]int64
-	walked    bool // since the last apply
-	many      bool // a commit had more than few changes
+	scanned   bool // since the last apply
+	buffering bool // a commit had more than smallCommit changes
 	closed    bool
 }
 
@@ -73,7 +70,7 @@ func (d *db) Get(dst, key []byte) (value []byte, ok bool, err error) {
 // Range implements statestore.Reader.
 func (d *db) Range(from, to []byte, order statestore.Order) iter.Seq2[statestore.Pair, error] {
 	return func(yield func(statestore.Pair, error) bool) {
-		if err := d.write(); err != nil {
+		if err := d.flushForScan(); err != nil {
 			yield(statestore.Pair{}, err)
 			return
 		}
@@ -81,34 +78,34 @@ func (d *db) Range(from, to []byte, order statestore.Order) iter.Seq2[statestore
 	}
 }
 
-// few is how many changes the commits have that are written at once, for as long as none has
-// more: they cost little, and a process that is killed has less to read back.
-const few = 64
+// smallCommit is the number of changes up to which commits are written through, until a larger one occurs. Such commits
+// are cheap, and a killed process then has less to restore.
+const smallCommit = 64
 
-// Apply implements statestore.DB. Where walks come between applies, to gather would be
-// work for nothing.
+// Apply implements statestore.DB. It writes through if there was a scan since the last Apply, because the next scan would
+// flush the buffer anyway.
 func (d *db) Apply(b *statestore.Batch, positions map[string]int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	walked := d.walked
-	d.walked = false
+	scanned := d.scanned
+	d.scanned = false
 	if d.closed {
 		return statestore.ErrClosed
 	}
-	if walked || d.pool.limit < 1 || !d.many && b.Len() <= few || !d.rows.takes(b) {
-		if err := d.save(); err != nil {
+	if scanned || d.pool.limit < 1 || !d.buffering && b.Len() <= smallCommit || !d.rows.accepts(b) {
+		if err := d.flush(); err != nil {
 			return err
 		}
 		return d.DB.Apply(b, positions)
 	}
-	d.many = true
+	d.buffering = true
 	for op := range b.Ops() {
 		d.rows.set(op.Key, op.Value, op.Kind == statestore.OpPut)
 	}
 	maps.Copy(d.positions, positions)
-	d.count(d.changes + int64(b.Len()))
+	d.account(d.changes + int64(b.Len()))
 	if d.pool.over(d.bytes, d.changes) {
-		return d.save()
+		return d.flush()
 	}
 	return nil
 }
@@ -120,18 +117,18 @@ func (d *db) Load(b *statestore.Batch, positions map[string]int64) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.save(); err != nil {
+	if err := d.flush(); err != nil {
 		return err
 	}
 	return d.DB.Load(b, positions)
 }
 
-// largeLoad is from how many bytes on a load needs no company.
+// largeLoad is the size from which a load bypasses the buffer.
 const largeLoad = 1 << 20
 
 // Position implements statestore.DB.
 func (d *db) Position() (map[string]int64, error) {
-	if err := d.write(); err != nil {
+	if err := d.flushForScan(); err != nil {
 		return nil, err
 	}
 	return d.DB.Position()
@@ -139,7 +136,7 @@ func (d *db) Position() (map[string]int64, error) {
 
 // Snapshot implements statestore.DB.
 func (d *db) Snapshot() (statestore.Snapshot, error) {
-	if err := d.write(); err != nil {
+	if err := d.flushForScan(); err != nil {
 		return nil, err
 	}
 	return d.DB.Snapshot()
@@ -152,23 +149,23 @@ func (d *db) Close() error {
 	if d.closed {
 		return nil
 	}
-	err := errors.Join(d.save(), d.DB.Close())
+	err := errors.Join(d.flush(), d.DB.Close())
 	d.closed, d.rows = true, table{}
-	d.count(0)
+	d.account(0)
 	d.pool.open.Add(-1)
 	return err
 }
 
-// write has the database hold everything that was applied, for somebody who walks it.
-func (d *db) write() error {
+// flushForScan flushes the buffer, so that a scan sees everything that was applied.
+func (d *db) flushForScan() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.walked = true
-	return d.save()
+	d.scanned = true
+	return d.flush()
 }
 
-// save writes what was gathered. What cannot be written stays. The caller holds mu.
-func (d *db) save() error {
+// flush writes the buffer to the database. On failure the buffer is kept. The caller holds mu.
+func (d *db) flush() error {
 	if d.rows.count == 0 && len(d.positions) == 0 {
 		return nil
 	}
@@ -185,13 +182,12 @@ func (d *db) save() error {
 	}
 	d.rows = table{}
 	clear(d.positions)
-	d.count(0)
+	d.account(0)
 	return nil
 }
 
-// count tells the pool what the rows take, and how many changes there were. The caller
-// holds mu.
-func (d *db) count(changes int64) {
+// account updates the pool with the buffer's memory usage and number of changes. The caller holds mu.
+func (d *db) account(changes int64) {
 	bytes := d.rows.bytes()
 	d.pool.bytes.Add(bytes - d.bytes)
 	d.pool.changes.Add(changes - d.changes)

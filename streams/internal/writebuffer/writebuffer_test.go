@@ -20,7 +20,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// engine gathers for another one.
+// engine wraps another engine's databases in write buffers.
 type engine struct {
 	statestore.Engine
 	pool *Pool
@@ -34,12 +34,12 @@ func (e engine) Open(dir string) (statestore.DB, error) {
 	return e.pool.Gather(db), nil
 }
 
-// TestAGatheringDatabaseIsOneLikeOthers: with room for everything, and for a little.
-func TestAGatheringDatabaseIsOneLikeOthers(t *testing.T) {
+// A buffered database passes the engine test suite, with a large buffer and with a small one.
+func TestBufferedDatabasePassesTheEngineSuite(t *testing.T) {
 	for _, limit := range []int{1 << 30, 1 << 17} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
 			if testing.Short() && limit > 1<<20 {
-				t.Skip("the database behind it has the same tests")
+				t.Skip("the underlying database has the same tests")
 			}
 			storetest.Run(t, storetest.Suite{
 				Engine:  func(*testing.T) statestore.Engine { return engine{pebble.New(pebble.Options{}), NewPool(limit)} },
@@ -50,20 +50,20 @@ func TestAGatheringDatabaseIsOneLikeOthers(t *testing.T) {
 	}
 }
 
-// counted is a database that counts its writes, and fails if told to.
-type counted struct {
+// countingDB is a database that counts its writes, and fails them if err is set.
+type countingDB struct {
 	statestore.DB
 	applies, loads int
 	rows           int
 	err            error
 }
 
-func (c *counted) Apply(b *statestore.Batch, positions map[string]int64) error {
+func (c *countingDB) Apply(b *statestore.Batch, positions map[string]int64) error {
 	c.applies++
 	return errors.Join(c.err, c.DB.Apply(b, positions))
 }
 
-func (c *counted) Load(b *statestore.Batch, positions map[string]int64) error {
+func (c *countingDB) Load(b *statestore.Batch, positions map[string]int64) error {
 	if c.err != nil {
 		return c.err
 	}
@@ -72,15 +72,15 @@ func (c *counted) Load(b *statestore.Batch, positions map[string]int64) error {
 	return c.DB.Load(b, positions)
 }
 
-func pool(t *testing.T, limit, databases int) (*Pool, []*counted, []statestore.DB) {
+func pool(t *testing.T, limit, databases int) (*Pool, []*countingDB, []statestore.DB) {
 	t.Helper()
 	p := NewPool(limit)
-	var inner []*counted
+	var inner []*countingDB
 	var outer []statestore.DB
 	for range databases {
 		m, err := statestore.Memory().Open("")
 		must(t, err)
-		c := &counted{DB: m}
+		c := &countingDB{DB: m}
 		inner, outer = append(inner, c), append(outer, p.Gather(c))
 	}
 	return p, inner, outer
@@ -102,8 +102,8 @@ func TestCommitsAreWrittenTogether(t *testing.T) {
 		for _, db := range dbs {
 			put(t, db, int(at)*500, int(at)*500+500, at)
 		}
-		if most := p.limit + p.limit/8; p.bytes.Load() > most {
-			t.Fatalf("%d bytes are gathered, at most %d", p.bytes.Load(), most)
+		if maxBytes := p.limit + p.limit/8; p.bytes.Load() > maxBytes {
+			t.Fatalf("%d bytes are buffered, at most %d", p.bytes.Load(), maxBytes)
 		}
 	}
 	for i, c := range inner {
@@ -121,8 +121,7 @@ func TestCommitsAreWrittenTogether(t *testing.T) {
 	}
 }
 
-// TestFewRowsThatChangeOftenAreWrittenToo: else a process that is killed would read back the
-// changes of days.
+// Otherwise a killed process would have to restore days of changes.
 func TestFewRowsThatChangeOftenAreWrittenToo(t *testing.T) {
 	if testing.Short() {
 		t.Skip("five million changes by one goroutine")
@@ -140,17 +139,17 @@ func TestFewRowsThatChangeOftenAreWrittenToo(t *testing.T) {
 	}
 }
 
-// TestSmallCommitsAreWrittenAtOnce, until one is large: then they are gathered, and overtake nothing.
-func TestSmallCommitsAreWrittenAtOnce(t *testing.T) {
+// After the first large commit, small ones are buffered too, so that they do not overtake it.
+func TestSmallCommitsAreWrittenThrough(t *testing.T) {
 	_, inner, dbs := pool(t, 1<<20, 1)
-	put(t, dbs[0], 0, few, 1)
+	put(t, dbs[0], 0, smallCommit, 1)
 	if inner[0].applies != 1 {
 		t.Errorf("%d applies", inner[0].applies)
 	}
-	put(t, dbs[0], 0, few+1, 2)
+	put(t, dbs[0], 0, smallCommit+1, 2)
 	put(t, dbs[0], 0, 1, 3)
 	if inner[0].applies != 1 || inner[0].loads != 0 {
-		t.Errorf("%d applies and %d loads where changes are gathered", inner[0].applies, inner[0].loads)
+		t.Errorf("%d applies and %d loads where changes are buffered", inner[0].applies, inner[0].loads)
 	}
 	for key, want := range map[string]string{"key-0": "value-3", "key-1": "value-2"} {
 		if v, ok, err := dbs[0].Get(nil, []byte(key)); string(v) != want || !ok || err != nil {
@@ -159,7 +158,7 @@ func TestSmallCommitsAreWrittenAtOnce(t *testing.T) {
 	}
 }
 
-func TestWhereWalksComeBetweenAppliesNothingIsGathered(t *testing.T) {
+func TestScansBetweenAppliesDisableBuffering(t *testing.T) {
 	_, inner, dbs := pool(t, 1<<20, 1)
 	for at := range int64(10) {
 		put(t, dbs[0], 0, 1000, at)
@@ -180,8 +179,8 @@ func TestWhereWalksComeBetweenAppliesNothingIsGathered(t *testing.T) {
 	}
 }
 
-// TestWhatCannotBeWrittenStays: a full disk passes.
-func TestWhatCannotBeWrittenStays(t *testing.T) {
+// A full disk is a transient error, so the buffer must survive it.
+func TestBufferIsKeptAfterAFailedWrite(t *testing.T) {
 	_, inner, dbs := pool(t, 1<<20, 1)
 	db, full := dbs[0], errors.New("disk full")
 	put(t, db, 0, 1000, 1)
@@ -189,7 +188,7 @@ func TestWhatCannotBeWrittenStays(t *testing.T) {
 	large := new(statestore.Batch)
 	large.Put([]byte("large"), make([]byte, largeLoad))
 	for what, err := range map[string]error{
-		"load": db.Load(large, nil), "position": second(db.Position()), "snapshot": second(db.Snapshot()), "apply after a walk": db.Apply(large, nil),
+		"load": db.Load(large, nil), "position": second(db.Position()), "snapshot": second(db.Snapshot()), "apply after a scan": db.Apply(large, nil),
 	} {
 		if !errors.Is(err, full) {
 			t.Errorf("%s: %v", what, err)
@@ -211,8 +210,7 @@ func TestWhatCannotBeWrittenStays(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// TestRowsOfEverySize: rows that are larger than a piece of the table's memory, and that change
-// their size.
+// Covers rows that are larger than a chunk, and rows that change size.
 func TestRowsOfEverySize(t *testing.T) {
 	var rows table
 	want := map[string][]byte{}

@@ -11,28 +11,28 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// A changelog can refuse a row for its size or its timestamp. At the flush that is too late: the store has the row, many records
-// may have gone into it, and operators may have passed it on. So a change that might be refused is sent at once, before the
-// store makes it. If it is refused, the write fails like any other step of the record, the error handler is asked, and the store
-// keeps the row that the changelog has.
+// A changelog topic can reject a row because of its size or timestamp. Finding that out at flush time is too late: the
+// store already has the row, many records may have contributed to it, and operators may have forwarded it. So a change
+// that might be rejected is sent synchronously, before the store applies it. If it is rejected, the write fails like any
+// other processing step, the error handler is called, and the store keeps the row that the changelog has.
 //
-// Changes that might be refused are those beyond the usual limits. If a topic has narrower ones, a flush fails and the task goes
-// back to its last commit. From then on it tries every change that is beyond what the topic has been seen to accept.
+// A change is at risk if it exceeds the default limits. If a topic has tighter limits, a flush fails and the task rewinds
+// to its last commit. From then on the task checks every change that exceeds what the topic has accepted so far.
 
 // SyncCollector is a [Collector] that can find out whether the broker accepts a record.
 type SyncCollector interface {
-	// SendSync is Send, but waits for the answer of the broker.
+	// SendSync is like Send, but waits for the broker's response.
 	SendSync(o *processor.Outgoing) error
-	// Limits returns the size of key and value up to which the client sends a record, and reports whether the topic has
-	// refused a record lately.
+	// Limits returns the maximum combined key and value size that the client sends, and reports whether the topic
+	// recently rejected a record.
 	Limits(topic string) (size int, refused bool)
 }
 
-// usualTimeAhead is how far in the future Kafka accepts timestamps by default (message.timestamp.after.max.ms), less a margin.
-const usualTimeAhead = 55 * time.Minute
+// defaultTimeAhead is how far in the future Kafka accepts timestamps by default (message.timestamp.after.max.ms), less a margin.
+const defaultTimeAhead = 55 * time.Minute
 
-// timeStep is how far from an accepted timestamp others are taken to be accepted too.
-const timeStep = time.Minute
+// timeTolerance is the distance from an accepted timestamp within which other timestamps are assumed to be accepted.
+const timeTolerance = time.Minute
 
 // changelog sends the changes of one store.
 type changelog struct {
@@ -40,72 +40,72 @@ type changelog struct {
 	s *storeState
 
 	sync             SyncCollector // nil if nothing is checked
-	size             int           // up to which changes are expected to be accepted
-	earliest, latest int64         // and the timestamps
-	strict           bool          // the topic has refused a record: only what it was seen to accept is expected
-	suspects         bool          // there are rows that are always checked
-	wallClock        bool          // the topic has refused stream time
+	maxSize          int           // largest change that is expected to be accepted
+	earliest, latest int64         // range of timestamps that are expected to be accepted
+	strict           bool          // the topic rejected a record, so only sizes and timestamps that it accepted before are trusted
+	hasFailedRows    bool          // some rows failed in an earlier flush and are always checked
+	wallClock        bool          // the topic rejected stream time as a timestamp
 }
 
 func newChangelog(t *Task, s *storeState) *changelog {
 	c := &changelog{t: t, s: s, earliest: math.MinInt64, latest: -1}
 	if t.sync != nil && s.desc.Logged {
 		c.sync = t.sync
-		if c.size, c.strict = t.sync.Limits(s.topic); c.strict {
-			c.size, c.earliest = 0, math.MaxInt64
+		if c.maxSize, c.strict = t.sync.Limits(s.topic); c.strict {
+			c.maxSize, c.earliest = 0, math.MaxInt64
 		}
-		c.suspects = t.o.Trials[named(s.topic)] != nil
+		c.hasFailedRows = t.o.Trials[namedKey(s.topic)] != nil
 	}
 	return c
 }
 
-// Writing announces a change: see the observer of package statestore.
+// Writing is called before a store applies a change. See the observer interface in package statestore.
 func (c *changelog) Writing(size int, timestamp int64) (origin uint64, check bool) {
 	if c.s.desc.Cached {
 		origin = c.t.Origin()
 	}
-	return origin, c.sync != nil && (c.suspects || !c.expects(size, timestamp))
+	return origin, c.sync != nil && (c.hasFailedRows || !c.withinLimits(size, timestamp))
 }
 
-// Flushing notes the origin of the row that is flushed.
+// Flushing records the origin of the row being flushed.
 func (c *changelog) Flushing(origin uint64) { c.t.flushing = origin }
 
-// expects reports whether a change is expected to be accepted.
-func (c *changelog) expects(size int, timestamp int64) bool {
+// withinLimits reports whether a change is expected to be accepted.
+func (c *changelog) withinLimits(size int, timestamp int64) bool {
 	if timestamp > c.latest && !c.strict {
-		c.latest = max(c.latest, c.t.Now().Add(usualTimeAhead).UnixMilli())
+		c.latest = max(c.latest, c.t.Now().Add(defaultTimeAhead).UnixMilli())
 	}
-	return size <= c.size && (timestamp < 0 || c.earliest <= timestamp && timestamp <= c.latest)
+	return size <= c.maxSize && (timestamp < 0 || c.earliest <= timestamp && timestamp <= c.latest)
 }
 
-// Check logs a change at once, unless it is expected to be accepted.
+// Check sends a change synchronously, unless it is expected to be accepted.
 func (c *changelog) Check(key, value []byte, timestamp int64) error {
 	size := len(key) + len(value)
-	if c.expects(size, timestamp) && c.t.o.Trials[c.row(key)] == nil {
+	if c.withinLimits(size, timestamp) && c.t.o.Trials[c.rowKey(key)] == nil {
 		return nil
 	}
 	err := c.send(c.sync.SendSync, key, value, timestamp)
 	switch {
 	case err == nil:
-		c.t.acted++
-		if c.size = max(c.size, size); timestamp >= 0 {
-			c.earliest, c.latest = min(c.earliest, timestamp-timeStep.Milliseconds()), max(c.latest, timestamp+timeStep.Milliseconds())
+		c.t.effects++
+		if c.maxSize = max(c.maxSize, size); timestamp >= 0 {
+			c.earliest, c.latest = min(c.earliest, timestamp-timeTolerance.Milliseconds()), max(c.latest, timestamp+timeTolerance.Milliseconds())
 		}
 		return nil
 	case !refusedForContent(err):
 		return c.t.fail(fmt.Errorf("send to %s: %w", c.s.topic, err))
 	}
-	// A record with a bad time has moved stream time, and one that merges sessions has deleted the old ones.
+	// A record with a bad timestamp has already advanced stream time, and one that merges sessions has deleted the old ones.
 	undo := kafkaCode(err) == codeInvalidTimestamp || c.s.desc.Kind == graph.Session
 	return &processor.Error{Operator: c.operator(), Stage: processor.Produce, Err: &changeError{c.explain(key, size, timestamp, err), undo}}
 }
 
-// Log implements statestore.Changelog. A store without its changelog is nobody's to decide about.
+// Log implements statestore.Changelog. Its errors bypass the error handler, since a store must not diverge from its changelog.
 func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
 	if c.s.relog != nil {
 		delete(c.s.relog.deleted, string(key))
 	}
-	c.t.acted++
+	c.t.effects++
 	err := c.send(c.t.o.Collector.Send, key, value, timestamp)
 	switch {
 	case err == nil:
@@ -114,17 +114,17 @@ func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
 		return c.t.fail(fmt.Errorf("send to %s: %w", c.s.topic, err))
 	}
 	err = c.explain(key, len(key)+len(value), timestamp, err)
-	if c.sync == nil || c.suspects && c.t.o.Trials[c.row(key)] != nil {
+	if c.sync == nil || c.hasFailedRows && c.t.o.Trials[c.rowKey(key)] != nil {
 		return c.t.fail(err)
 	}
-	c.t.trial(named(c.s.topic))
-	c.t.trial(c.row(key))
+	c.t.retryStateFor(namedKey(c.s.topic))
+	c.t.retryStateFor(c.rowKey(key))
 	return c.t.fail(fmt.Errorf("%w: the changes of the row are checked one by one: %w", ErrRewind, err))
 }
 
-// send sends a change. One without a time of its own gets stream time, or the wall clock if there is none or it is refused.
+// send sends a change. A change without a timestamp gets stream time, or wall-clock time if stream time is unset or rejected.
 func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte, timestamp int64) error {
-	c.t.touched = true
+	c.t.dirty = true
 	o := processor.Outgoing{Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
 	if timestamp >= 0 {
 		return send(&o)
@@ -139,8 +139,8 @@ func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte
 	return send(&o)
 }
 
-// row is the place of a row that a flush could not log.
-func (c *changelog) row(key []byte) place { return named(c.s.topic + " " + string(key)) }
+// rowKey returns the failure key of a row that a flush could not write to the changelog.
+func (c *changelog) rowKey(key []byte) failureKey { return namedKey(c.s.topic + " " + string(key)) }
 
 // operator returns the first node that uses the store.
 func (c *changelog) operator() string {
@@ -161,19 +161,19 @@ func (c *changelog) explain(key []byte, size int, timestamp int64, err error) er
 		advice = "check that timestamps are in milliseconds, or raise message.timestamp.after.max.ms or .before.max.ms of the topic"
 	}
 	return fmt.Errorf("store %s cannot log key %s (%d bytes, timestamp %d) to %s: %w; %s; Config.OnError can skip the record",
-		c.s.desc.Name, showKey(key), size, timestamp, c.s.topic, err, advice)
+		c.s.desc.Name, formatKey(key), size, timestamp, c.s.topic, err, advice)
 }
 
-// changeError is a change that a store did not make because its changelog refused it.
+// changeError reports a change that a store did not apply because its changelog rejected it.
 type changeError struct {
 	error
-	undo bool // the other effects of the record must not stay either
+	undo bool // the record's other side effects must be rolled back too
 }
 
-// Unwrap returns the refusal.
+// Unwrap returns the broker's error.
 func (e *changeError) Unwrap() error { return e.error }
 
-// The error codes of Kafka that are about what a record contains.
+// Kafka error codes that concern a record's content.
 const (
 	codeMessageTooLarge    = 10
 	codeRecordListTooLarge = 18
@@ -181,7 +181,7 @@ const (
 	codeInvalidRecord      = 87
 )
 
-// kafkaCode returns the error code of a refusal, 0 for another error.
+// kafkaCode returns the Kafka error code of err, or 0 if it has none.
 func kafkaCode(err error) int16 {
 	if err == nil {
 		return 0
@@ -197,7 +197,7 @@ func tooLarge(err error) bool {
 	return errors.Is(err, ErrRefused) && (code == codeMessageTooLarge || code == codeRecordListTooLarge)
 }
 
-// refusedForContent reports whether a record is refused for what it is, and not because its topic takes nothing.
+// refusedForContent reports whether a record was rejected for its content, rather than because the topic rejects all writes.
 func refusedForContent(err error) bool {
 	code := kafkaCode(err)
 	return tooLarge(err) || errors.Is(err, ErrRefused) && (code == codeInvalidTimestamp || code == codeInvalidRecord)

@@ -9,24 +9,24 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// answering is a collector that gives every answer at once.
-type answering struct{ *picky }
+// syncStub is a SyncCollector that responds immediately.
+type syncStub struct{ *refusingCollector }
 
-func (a answering) SendSync(o *processor.Outgoing) error { return a.Send(o) }
-func (a answering) Limits(string) (int, bool)            { return 1 << 20, false }
+func (a syncStub) SendSync(o *processor.Outgoing) error { return a.Send(o) }
+func (a syncStub) Limits(string) (int, bool)            { return 1 << 20, false }
 
 // A row may be refused although larger ones are accepted, since limits apply after compression.
 func TestRowThatAFlushCannotLogIsCheckedAfterARewind(t *testing.T) {
 	t.Parallel()
-	var asked []string
-	r, out := newFailing(t, func(e ErrorEvent) Decision {
-		asked = append(asked, fmt.Sprintf("%s at %d", e.Message.Key, e.Offset))
+	var handled []string
+	r, out := newFailureFixture(t, func(e ErrorEvent) Decision {
+		handled = append(handled, fmt.Sprintf("%s at %d", e.Message.Key, e.Offset))
 		return Continue
 	})
 	out.refuse = func(o *processor.Outgoing) bool {
 		return strings.HasSuffix(o.Topic, "-changelog") && string(o.Key) == "b"
 	}
-	r.o.Collector = answering{out}
+	r.o.Collector = syncStub{out}
 	flush := func() error {
 		must(t, r.Close())
 		r.open(t)
@@ -40,18 +40,18 @@ func TestRowThatAFlushCannotLogIsCheckedAfterARewind(t *testing.T) {
 		t.Fatalf("first flush: %v", err)
 	}
 	must(t, flush())
-	if fmt.Sprint(asked) != "[b at 1]" || len(out.sent) != 2 || string(out.sent[1].Key) != "a" {
-		t.Errorf("asked about %v, sent %v", asked, out.sent)
+	if fmt.Sprint(handled) != "[b at 1]" || len(out.sent) != 2 || string(out.sent[1].Key) != "a" {
+		t.Errorf("handler called for %v, sent %v", handled, out.sent)
 	}
 	must(t, r.Applied(nil))
 	if len(r.o.Trials) != 0 {
-		t.Errorf("%d trials are left", len(r.o.Trials))
+		t.Errorf("%d retry states are left", len(r.o.Trials))
 	}
 }
 
-func TestFailuresBoundTheirMemoryByACommit(t *testing.T) {
+func TestManyFailuresRequestACommit(t *testing.T) {
 	t.Parallel()
-	r, _ := newFailing(t, func(ErrorEvent) Decision { return Continue })
+	r, _ := newFailureFixture(t, func(ErrorEvent) Decision { return Continue })
 	for i := range int64(maxFailures) {
 		if r.CommitRequested() {
 			t.Fatalf("a commit after %d failures", i)

@@ -8,11 +8,10 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Flush is the first step of a commit: stores hand their changes to the
-// changelogs and, if they are cached, to the operators after them, upstream
-// first and until none has changes left.
+// Flush is the first step of a commit. Each store sends its changes to its changelog and, if it is cached, forwards
+// them downstream. Stores are flushed upstream first, repeatedly, until none is dirty.
 func (t *Task) Flush() error {
-	t.asked = false
+	t.commitRequested = false
 	for dirty := true; dirty; {
 		dirty = false
 		for _, s := range t.stores {
@@ -25,14 +24,14 @@ func (t *Task) Flush() error {
 			}
 		}
 	}
-	if t.broken != nil {
-		return fmt.Errorf("task %s: %w", t.id, t.broken)
+	if t.fatalErr != nil {
+		return fmt.Errorf("task %s: %w", t.id, t.fatalErr)
 	}
 	return nil
 }
 
-// FlushUnless is Flush, but it asks stop before each record that it sends, and fails with its error. A nil stop
-// is never asked.
+// FlushUnless is like Flush, but calls stop before sending each record and fails if stop returns an error. stop may
+// be nil.
 func (t *Task) FlushUnless(stop func() error) error {
 	if stop != nil {
 		plain := t.o.Collector
@@ -55,9 +54,9 @@ func (s stoppable) Send(o *processor.Outgoing) error {
 	return s.Collector.Send(o)
 }
 
-// Touched reports whether anything happened since the last commit.
-func (t *Task) Touched() bool {
-	if t.touched {
+// NeedsCommit reports whether the task has made any progress since the last commit.
+func (t *Task) NeedsCommit() bool {
+	if t.dirty {
 		return true
 	}
 	for _, q := range t.queues {
@@ -68,11 +67,11 @@ func (t *Task) Touched() bool {
 	return false
 }
 
-// Offsets returns what to commit: for every partition that moved since the last
-// commit, the offset of the first message that was not processed, with the time
-// of the partition and what operators remember, as Kafka Streams writes it. If none moved it is all of them:
-// what punctuations sent must not be committed by a worker that lost the task,
-// and only a commit of offsets asks the group.
+// Offsets returns the offsets to commit. For each partition that advanced since the last commit, it returns the offset
+// of the first unprocessed message, with the partition time and processor metadata in Kafka Streams' format.
+//
+// If no partition advanced, it returns all of them. A worker that has lost the task must not commit punctuation output,
+// and the group coordinator checks membership only when offsets are committed.
 func (t *Task) Offsets() []Offset {
 	var moved, still []Offset
 	for _, q := range t.queues {
@@ -93,10 +92,9 @@ func (t *Task) Offsets() []Offset {
 	return still
 }
 
-// Applied is the last step of a commit, once the log has it: flushed changes
-// and changelog positions reach the databases. acked holds, by changelog topic,
-// the offset of the last record of this task that was acknowledged; topics
-// without a new one are missing.
+// Applied is the last step of a commit, called after the brokers have acknowledged it. It writes the flushed changes
+// and changelog positions to the databases. acked maps each changelog topic to the offset of this task's last
+// acknowledged record, and omits topics without new records.
 func (t *Task) Applied(acked map[string]int64) error {
 	for _, s := range t.stores {
 		if last, ok := acked[s.topic]; ok && s.desc.Logged {
@@ -111,9 +109,9 @@ func (t *Task) Applied(acked map[string]int64) error {
 			q.committed = p
 		}
 	}
-	t.touched = false
+	t.dirty = false
 	t.warnOfExpiry()
-	t.committed()
+	t.recordCommit()
 	return nil
 }
 
@@ -155,8 +153,7 @@ func (t *Task) applyTo(db statestore.DB, persistent bool, into func(statestore.D
 	return nil
 }
 
-// PendingBytes returns the memory that changes of the stores take until they
-// are applied.
+// PendingBytes returns the memory used by store changes that have not been applied yet.
 func (t *Task) PendingBytes() int {
 	total := 0
 	for _, s := range t.stores {

@@ -12,14 +12,14 @@ import (
 
 var errNoDeadLetters = errors.New("there is no dead-letter topic")
 
-// deadLetter sends what failed to the dead-letter topic, as a part of the unit: the dead letter counts when the progress
-// past the record does. It has the record that was read or the result that was emitted, or else what was to be sent, if
-// anything. Its time is that of the failure, so that no retention deletes it for its age. If it cannot be sent the task fails.
+// deadLetter sends the failed record to the dead-letter topic, so that it is committed together with the offset after
+// the record. The dead letter holds the input record or the emitted result, or else the outgoing record, if any. Its
+// timestamp is the failure time, so that retention does not delete it early. If it cannot be sent, the task fails.
 func (t *Task) deadLetter(f *failure) error {
 	if t.o.DeadLetters == "" {
 		return errNoDeadLetters
 	}
-	d := deadRecord{letter: t.letter(f)}
+	d := deadRecord{meta: t.newDeadLetter(f)}
 	var own []processor.Header
 	switch {
 	case f.Message != nil:
@@ -30,9 +30,9 @@ func (t *Task) deadLetter(f *failure) error {
 	for _, h := range own {
 		d.headers = append(d.headers, dlqheaders.Header(h))
 	}
-	d.letter.Lineage(d.headers)
-	if before := f.trial.before; before != nil {
-		d.letter.Replays, d.letter.ReplayedFrom = before.Replays, before.ReplayedFrom
+	d.meta.Lineage(d.headers)
+	if before := f.state.previous; before != nil {
+		d.meta.Replays, d.meta.ReplayedFrom = before.Replays, before.ReplayedFrom
 	}
 	if f.Result && f.Topic != "" { // a replay must not send a result to an input topic
 		if f.sent != nil {
@@ -41,11 +41,11 @@ func (t *Task) deadLetter(f *failure) error {
 			d.truncated(dlqheaders.Value)
 		}
 	}
-	t.touched = true
+	t.dirty = true
 	for {
 		err := t.sendDeadLetter(&processor.Outgoing{
-			Topic: t.o.DeadLetters, Partition: processor.AnyPartition, Timestamp: d.letter.LastFailedAt,
-			Key: d.key, Value: d.value, Headers: write(&d.letter, d.headers),
+			Topic: t.o.DeadLetters, Partition: processor.AnyPartition, Timestamp: d.meta.LastFailedAt,
+			Key: d.key, Value: d.value, Headers: encodeHeaders(&d.meta, d.headers),
 		})
 		if err == nil {
 			return nil
@@ -56,40 +56,40 @@ func (t *Task) deadLetter(f *failure) error {
 	}
 }
 
-// sendDeadLetter waits for the answer to a dead letter that is larger than those before it. A refusal that showed only at the
-// commit would cost a rewind, and at least once the stores would count records twice.
+// sendDeadLetter sends a dead letter, synchronously if it is the largest so far. A rejection that surfaced only at
+// commit time would force a rewind, and under at-least-once the stores would count records twice.
 func (t *Task) sendDeadLetter(o *processor.Outgoing) error {
 	size := len(o.Key) + len(o.Value)
 	for _, h := range o.Headers {
 		size += len(h.Key) + len(h.Value)
 	}
-	if t.sync == nil || size <= t.largestLetter {
+	if t.sync == nil || size <= t.largestDeadLetter {
 		return t.o.Collector.Send(o)
 	}
 	err := t.sync.SendSync(o)
 	if err == nil {
-		t.largestLetter = size
+		t.largestDeadLetter = size
 	}
 	return err
 }
 
 // deadRecord is a dead letter before it is encoded.
 type deadRecord struct {
-	letter     dlqheaders.DeadLetter
+	meta       dlqheaders.DeadLetter
 	key, value []byte
 	headers    []dlqheaders.Header
 }
 
-// How much of a part stays when it is truncated: at first, and at last.
+// The lengths to which a part is truncated: on the first attempt, and as a last resort.
 const (
 	longPart  = 16 << 10
 	shortPart = 128
 )
 
-// shrink gives up the least valuable part of a dead letter that is too large, and reports whether there was one. The limit
-// of the topic is not known, and applies after compression, so only an attempt shows what fits.
+// shrink drops or truncates the least valuable part of an oversized dead letter, and reports whether anything was left to
+// shrink. The topic's limit is unknown and applies after compression, so only an attempt shows what fits.
 func (d *deadRecord) shrink() bool {
-	e := &d.letter.Error
+	e := &d.meta.Error
 	switch {
 	case e.Stack != "":
 		e.Stack = ""
@@ -114,10 +114,10 @@ func (d *deadRecord) shrink() bool {
 }
 
 func (d *deadRecord) truncated(part dlqheaders.Parts) {
-	d.letter.Truncated = d.letter.Truncated.With(part)
+	d.meta.Truncated = d.meta.Truncated.With(part)
 }
 
-func write(l *dlqheaders.DeadLetter, own []dlqheaders.Header) []processor.Header {
+func encodeHeaders(l *dlqheaders.DeadLetter, own []dlqheaders.Header) []processor.Header {
 	all := l.Append(slices.Clip(own), dlqheaders.Streams)
 	headers := make([]processor.Header, len(all))
 	for i, h := range all {
@@ -126,8 +126,8 @@ func write(l *dlqheaders.DeadLetter, own []dlqheaders.Header) []processor.Header
 	return headers
 }
 
-// letter says what is known of a failure.
-func (t *Task) letter(f *failure) dlqheaders.DeadLetter {
+// newDeadLetter returns the dead-letter metadata for a failure.
+func (t *Task) newDeadLetter(f *failure) dlqheaders.DeadLetter {
 	e, o := &f.ErrorEvent, f.sent
 	l := dlqheaders.DeadLetter{
 		Origin: dlqheaders.UnknownOrigin(), Component: t.o.ApplicationID, Task: t.id.String(),
@@ -138,9 +138,9 @@ func (t *Task) letter(f *failure) dlqheaders.DeadLetter {
 	switch {
 	case e.Result && e.Topic != "":
 		l.Origin = dlqheaders.Origin{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Timestamp: e.Message.Timestamp}
-	case e.read():
+	case e.isInput():
 		l.Origin = t.origin(e.Message)
-		if t.returns(e.Topic) {
+		if t.redeliverable(e.Topic) {
 			l.Group = t.o.ApplicationID
 		}
 	case o != nil:
@@ -153,10 +153,10 @@ func (t *Task) letter(f *failure) dlqheaders.DeadLetter {
 	return l
 }
 
-// came returns the time that a message had when it came.
-func (t *Task) came(m *processor.Message) int64 {
+// originalTimestamp returns the timestamp that a message had before timestamp extraction.
+func (t *Task) originalTimestamp(m *processor.Message) int64 {
 	if q := t.queue(TP{m.Topic, m.Partition}); q != nil && q.stamped {
-		return q.came
+		return q.originalTime
 	}
 	return m.Timestamp
 }

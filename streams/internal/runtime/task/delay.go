@@ -12,23 +12,23 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// A record that fails can come again later without its task waiting for it: a copy goes through the delay topics to the
-// retry topic of the application, into the partition of the same number, so that it meets the state of its key. There it
-// enters the topology where it did before, through the source that reads both topics. That is why the user declares the
-// retry topic: only the source knows how to read the record. A table has no such source, and must not: an old row
-// would replace a newer one.
+// A failed record can be retried later without blocking its task. A copy goes through the delay topics to the
+// application's retry topic, into the partition with the same number, so that it reaches the task with its key's state.
+// It re-enters the topology through the original source, which reads both topics. The user has to declare the retry
+// topic because only the source knows how to deserialize the record. A table must not have such a source, since an old
+// row would replace a newer one.
 
-// returns reports whether records of a topic can come again.
-func (t *Task) returns(topic string) bool {
+// redeliverable reports whether the source of a topic also reads the retry topic.
+func (t *Task) redeliverable(topic string) bool {
 	node, ok := t.sub.Source(topic)
 	return ok && slices.Contains(node.Topics, dlqheaders.RetryTopic(t.o.ApplicationID))
 }
 
-// postpone sends a message that failed to the delay topics, as a part of the unit.
-func (t *Task) postpone(m *processor.Message, tr *trial) error {
-	l := dlqheaders.DeadLetter{Origin: t.origin(m), Attempts: int32(tr.failures), FirstFailedAt: tr.first.UnixMilli()}
-	if tr.before != nil {
-		l.Replays, l.ReplayedFrom = tr.before.Replays, tr.before.ReplayedFrom
+// sendDelayed sends a failed message to the delay topics, as part of the next commit.
+func (t *Task) sendDelayed(m *processor.Message, rs *retryState) error {
+	l := dlqheaders.DeadLetter{Origin: t.origin(m), Attempts: int32(rs.failures), FirstFailedAt: rs.first.UnixMilli()}
+	if rs.previous != nil {
+		l.Replays, l.ReplayedFrom = rs.previous.Replays, rs.previous.ReplayedFrom
 	}
 	headers := slices.Clone(m.Headers)
 	for i, h := range headers {
@@ -44,33 +44,33 @@ func (t *Task) postpone(m *processor.Message, tr *trial) error {
 	out := processor.Outgoing{
 		Topic: delayformat.TierFor(t.o.Delay), Partition: processor.AnyPartition, Key: m.Key, Value: m.Value, Timestamp: t.Now().UnixMilli(), Headers: headers,
 	}
-	t.touched = true
+	t.dirty = true
 	if err := t.o.Collector.Send(&out); err != nil {
-		return t.fail(fmt.Errorf("delay over %s: %w", out.Topic, err))
+		return t.fail(fmt.Errorf("send to delay topic %s: %w", out.Topic, err))
 	}
 	return nil
 }
 
-// origin is where a message was read when it first came.
+// origin returns where a message was first read, before any redelivery.
 func (t *Task) origin(m *processor.Message) dlqheaders.Origin {
-	if tr := t.o.Trials[placeOf(m)]; tr != nil && tr.before != nil {
-		return tr.before.Origin
+	if rs := t.o.Trials[messageKey(m)]; rs != nil && rs.previous != nil {
+		return rs.previous.Origin
 	}
-	return dlqheaders.Origin{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: t.came(m)}
+	return dlqheaders.Origin{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: t.originalTimestamp(m)}
 }
 
-// back makes a message of the retry topic what it was when it first came. Its tries go on.
-func (t *Task) back(m *processor.Message) {
+// unwrapRetry restores a message from the retry topic to its original form, and carries over its attempt count.
+func (t *Task) unwrapRetry(m *processor.Message) {
 	headers := make([]dlqheaders.Header, 0, len(m.Headers))
 	for _, h := range m.Headers {
 		headers = append(headers, dlqheaders.Header(h))
 	}
-	for n := len(headers); n > 0 && delayformat.EscapeHeader(headers[n-1].Key) != headers[n-1].Key; n-- { // of the way here
+	for n := len(headers); n > 0 && delayformat.EscapeHeader(headers[n-1].Key) != headers[n-1].Key; n-- { // added by the delay service
 		headers = headers[:n-1]
 	}
 	l, _, ok := dlqheaders.Read(headers)
 	if !ok {
-		return // somebody else wrote it
+		return // written by another producer
 	}
 	m.Headers = nil
 	for _, h := range dlqheaders.Original(headers) {
@@ -82,12 +82,12 @@ func (t *Task) back(m *processor.Message) {
 	if l.Origin.Timestamp >= 0 {
 		m.Timestamp = l.Origin.Timestamp
 	}
-	if t.o.Trials[placeOf(m)] == nil {
-		tr := &trial{failures: int(max(l.Attempts, 0)), first: t.Now(), before: &l}
+	if t.o.Trials[messageKey(m)] == nil {
+		rs := &retryState{failures: int(max(l.Attempts, 0)), first: t.Now(), previous: &l}
 		if l.FirstFailedAt > 0 {
-			tr.first = time.UnixMilli(l.FirstFailedAt)
+			rs.first = time.UnixMilli(l.FirstFailedAt)
 		}
-		t.o.Trials[placeOf(m)] = tr
+		t.o.Trials[messageKey(m)] = rs
 	}
 }
 
@@ -95,10 +95,10 @@ func (t *Task) back(m *processor.Message) {
 func (t *Task) delayable(e *ErrorEvent) error {
 	switch {
 	case e.Message == nil:
-		return errors.New("only a record that was read can come again: " +
-			"let OnError give another answer than Delay if Message is nil or Result is true")
-	case !t.returns(e.Topic):
-		return fmt.Errorf("records of %s cannot come again: their source has to read %s too", e.Topic, t.retry)
+		return errors.New("only an input record can be delayed: " +
+			"OnError must not return Delay if Message is nil or Result is true")
+	case !t.redeliverable(e.Topic):
+		return fmt.Errorf("records of %s cannot be delayed: their source has to read %s too", e.Topic, t.retryTopic)
 	default:
 		return nil
 	}

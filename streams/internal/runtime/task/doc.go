@@ -1,9 +1,8 @@
-// Package task runs one task of a topology: it chooses the next record by time, hands
-// it to the operators, and commits what came of it.
+// Package task runs one task of a topology: it picks the next record by timestamp, passes it to the operators, and
+// commits the results.
 //
-// A [Task] has neither goroutine nor clock, and knows of no Kafka: its driver hands it
-// messages and asks it to process, flush and apply. A worker of the runtime is one such
-// driver, a test driver is another.
+// A [Task] has no goroutine, clock or Kafka client of its own. Its driver, either a runtime worker or a test driver,
+// enqueues messages and calls it to process, flush and apply.
 package task
 
 import (
@@ -13,8 +12,7 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Program is what a task runs: a topology with its functions. It may be used
-// from any goroutine.
+// Program is a topology together with its operator functions. It is safe for concurrent use.
 type Program interface {
 	// Graph returns the topology as a value.
 	Graph() *graph.Topology
@@ -28,31 +26,28 @@ type TP struct {
 	Partition int32
 }
 
-// Offset is where the reading of a partition goes on.
+// Offset is the position at which consumption of a partition resumes.
 type Offset struct {
 	TP
 	Offset   int64  // of the next record; -1 if nothing is committed
-	Metadata string // the time of the partition, see [Task.Offsets]
+	Metadata string // partition time and processor metadata; see [Task.Offsets]
 }
 
-// Collector takes the records that leave a task.
+// Collector receives a task's output records.
 type Collector interface {
-	// Send hands over one record; it copies what it keeps. It may block while
-	// too many records are on their way. An [ErrRefused] is about this record
-	// alone: it is not sent, and the unit goes on. Any other error, of this record
-	// or of an earlier one, makes the next commit fail; it is an [ErrRetry] if
-	// making the records again can help. So it is for records that were refused
-	// after Send: when they are made again each is known by itself.
+	// Send queues one record and copies whatever it retains. It may block while too many records are in flight.
+	//
+	// An [ErrRefused] concerns this record only: it is not sent, and the next commit is unaffected. Any other error, from
+	// this record or an earlier one, fails the next commit. That error is an [ErrRetry] if reprocessing can help. This
+	// includes records that were rejected after Send returned, because on reprocessing each is reported individually.
 	Send(o *processor.Outgoing) error
 }
 
-// The errors that decide what happens to a worker; they come wrapped.
+// Errors that determine how a worker recovers. They are returned wrapped.
 var (
-	// ErrRetry means that a commit or a request failed for now: the worker drops
-	// what was not committed, goes back to the committed offsets and tries again
-	// after a while.
+	// ErrRetry means that a commit or request failed transiently. The worker discards uncommitted work, rewinds to the
+	// committed offsets and retries after a backoff.
 	ErrRetry = errors.New("temporary failure")
-	// ErrStale means that the database of a task does not belong to the
-	// changelogs that exist: it is wiped and restored.
+	// ErrStale means that a task's database does not match the current changelog topics. It is wiped and restored.
 	ErrStale = errors.New("state does not belong to its changelog")
 )

@@ -19,14 +19,14 @@ const (
 	Misses
 )
 
-// Series names a counter.
+// Series identifies a counter.
 type Series struct {
 	Measure Measure
 	Of      string // the task or the operator
 	Reason  string
 }
 
-// Counter counts. Add returns the new count.
+// Counter is a metric counter. Add returns the new count.
 type Counter interface{ Add(n int64) int64 }
 
 // Counters returns the counter of a series. All tasks of an app share them.
@@ -41,7 +41,7 @@ func (c *localCounter) Add(n int64) int64 {
 	return int64(*c)
 }
 
-// MaxSeries bounds the counters that are kept apart: a processor may make up a reason for each record.
+// MaxSeries limits the number of distinct counters, since a processor may use a different reason for every record.
 const MaxSeries = 10_000
 
 func (t *Task) counter(s Series) Counter {
@@ -58,13 +58,13 @@ func (t *Task) counter(s Series) Counter {
 	return c
 }
 
-// startCounting gets the counters that every record and every commit use.
-func (t *Task) startCounting() {
+// initCounters looks up the counters that every record and every commit use.
+func (t *Task) initCounters() {
 	t.counters = map[Series]Counter{}
 	t.done, t.commits = t.counter(Series{Measure: Processed, Of: t.id.String()}), t.counter(Series{Measure: Commits, Of: t.id.String()})
 }
 
-// The reasons for drops that the error handler decides.
+// Drop reasons that result from an error handler's decision.
 const (
 	skippedByHandler = "error"
 	deadLettered     = "dead_letter"
@@ -82,14 +82,14 @@ func (t *Task) Drop(reason string) { t.DropAt("", reason, "") }
 // DropAt counts a record that an operator drops, and logs the first of each kind.
 func (t *Task) DropAt(operator, reason, advice string) {
 	if t.countDrop(operator, reason) {
-		WarnOfDrop(t.log, Example(operator, reason, advice, t.subject()))
+		WarnOfDrop(t.log, Example(operator, reason, advice, t.currentRecord()))
 	}
 	if t.o.OnDrop != nil {
 		t.o.OnDrop(t.id, reason)
 	}
 }
 
-// WarnOfDrop logs the first drop of a kind.
+// WarnOfDrop logs the first drop for an operator and reason.
 func WarnOfDrop(log *slog.Logger, example []any) {
 	log.Warn("record dropped; more of this kind are only counted", example...)
 }
@@ -100,15 +100,15 @@ func (t *Task) MissAt(operator, reason, advice string, usual bool) {
 		return
 	}
 	const msg = "join found no match; more of this kind are only counted"
-	if attrs := Example(operator, reason, advice, t.subject()); usual {
+	if attrs := Example(operator, reason, advice, t.currentRecord()); usual {
 		t.log.Info(msg, attrs...)
 	} else {
 		t.log.Warn(msg, attrs...)
 	}
 }
 
-// subject returns the record that the operators are working on, nil for none.
-func (t *Task) subject() *processor.Message {
+// currentRecord returns the record that the operators are processing, or nil.
+func (t *Task) currentRecord() *processor.Message {
 	if m, _, ok := t.result(); ok {
 		return m
 	}
@@ -130,12 +130,12 @@ func example(m *processor.Message) []any {
 	}
 	return []any{
 		slog.String("topic", m.Topic), slog.Int("partition", int(m.Partition)), slog.Int64("offset", m.Offset),
-		slog.String("key", showKey(m.Key)), slog.Int64("timestamp", m.Timestamp),
+		slog.String("key", formatKey(m.Key)), slog.Int64("timestamp", m.Timestamp),
 	}
 }
 
-// showKey returns the start of a key as printable text.
-func showKey(key []byte) string {
+// formatKey returns a prefix of the key as printable text.
+func formatKey(key []byte) string {
 	if key == nil {
 		return "null"
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-// changelogRetention returns for how many milliseconds the changelog of a store keeps a
-// record, by the record's timestamp; 0 is for ever.
+// changelogRetention returns how many milliseconds a store's changelog retains a record, measured from the record's
+// timestamp. 0 means forever.
 func changelogRetention(s *graph.Store, overrides map[string]string) int64 {
 	config := s.Changelog("").Config
 	maps.Copy(config, overrides)
@@ -22,8 +22,8 @@ func changelogRetention(s *graph.Store, overrides map[string]string) int64 {
 	return max(ms, 0)
 }
 
-// warnOfExpiry warns, once for each store, if the task works on records so old that the
-// brokers delete what it writes to a changelog: they go by the clock, the store by stream time.
+// warnOfExpiry warns, once per store, if the task processes records so old that the brokers will delete its changelog
+// writes. Brokers expire data by wall-clock time, stores by stream time.
 func (t *Task) warnOfExpiry() {
 	for _, s := range t.stores {
 		if s.retention == 0 || t.time < 0 || s.store.Writes() == 0 || t.Now().UnixMilli()-t.time <= s.retention {

@@ -12,7 +12,7 @@ func TestRecordsOlderThanTheChangelogAreWarnedOfOnce(t *testing.T) {
 	t.Parallel()
 	for retention, want := range map[string]int{"1000": 1, "9000": 0, "-1": 0} {
 		var log bytes.Buffer
-		r := newRig(t, func(r *rig) {
+		r := newFixture(t, func(r *fixture) {
 			r.o.Logger, r.o.Now = slog.New(slog.NewTextHandler(&log, nil)), func() time.Time { return time.UnixMilli(5000) }
 			r.o.ChangelogConfig = map[string]string{"cleanup.policy": "compact,delete", "retention.ms": retention}
 		})

@@ -13,27 +13,26 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// ErrRefused means that the broker takes a record neither now nor later. Nothing
-// else of the unit is touched by it.
+// ErrRefused means that the broker permanently rejects a record. Other records in the same commit are unaffected.
 var ErrRefused = errors.New("record refused")
 
-// ErrRewind is an [ErrRetry] that a single record causes. Brokers and network are well, so the worker goes back to its last
-// commit without a backoff.
+// ErrRewind is an [ErrRetry] caused by a single record. The brokers and network are healthy, so the worker rewinds to its
+// last commit without a backoff.
 var ErrRewind = fmt.Errorf("%w of a record", ErrRetry)
 
-// Decision is the answer of an [ErrorHandler].
+// Decision is what an [ErrorHandler] returns.
 type Decision int
 
 // The decisions.
 const (
 	Fail       Decision = iota // stop the application, or the worker's tasks
-	Continue                   // drop the record and go on
-	Retry                      // try the record again after a while
-	DeadLetter                 // write the record to the dead-letter topic and go on
-	Delay                      // let the record come again later and go on
+	Continue                   // drop the record and continue
+	Retry                      // retry the record after a backoff
+	DeadLetter                 // write the record to the dead-letter topic and continue
+	Delay                      // redeliver the record later and continue
 )
 
-// label returns the decision as metrics name it. One that is unknown fails.
+// label returns the decision's metric label. An unknown decision counts as Fail.
 func (d Decision) label() string {
 	switch d {
 	case Continue:
@@ -49,38 +48,37 @@ func (d Decision) label() string {
 	}
 }
 
-// ErrorEvent is a record that failed.
+// ErrorEvent describes a failed record.
 type ErrorEvent struct {
 	Task      processor.TaskID
-	Topic     string // empty if there is no record to name, as in a punctuation
+	Topic     string // empty if there is no input record, as in a punctuation
 	Partition int32
 	Offset    int64
-	// Message is the record as it was read, except that its time is the extracted
-	// one; nil if there is none. It is valid during the call.
+	// Message is the input record, with its extracted timestamp, or nil if there is none. It is valid only during the call.
 	Message *processor.Message
-	// Result reports that Message is not a record that was read, but a result that an operator emitted later: from a cache,
-	// a suppression, a window that closed, a join that waited, or a punctuation. Key and value are encoded as in the
-	// operator's store, the key without its window. Topic, Partition and Offset are those of the record that last changed
-	// the result, or where that is not known, of the one that released it.
+	// Result reports that Message is not an input record but a result that an operator emitted later: from a cache, a
+	// suppression, a closed window, a delayed join or a punctuation. Its key and value are encoded as in the operator's
+	// store, the key without its window. Topic, Partition and Offset identify the record that last changed the result or,
+	// if that is unknown, the record that caused it to be emitted.
 	Result bool
 	// Err has the operator, the stage and the cause.
 	Err *processor.Error
-	// Attempts is how often the record was tried, this time included.
+	// Attempts is the number of attempts for the record, including this one.
 	Attempts int
-	// FirstFailed is when it failed for the first time.
+	// FirstFailed is the time of the record's first failure.
 	FirstFailed time.Time
 }
 
-// place names the record.
-func (e *ErrorEvent) place() string {
+// location describes where the record was read, for messages.
+func (e *ErrorEvent) location() string {
 	if e.Topic == "" {
 		return "outside of a record"
 	}
 	return fmt.Sprintf("%s-%d at offset %d", e.Topic, e.Partition, e.Offset)
 }
 
-// read reports whether the event is about a record that was read.
-func (e *ErrorEvent) read() bool { return e.Message != nil && !e.Result }
+// isInput reports whether the event concerns an input record.
+func (e *ErrorEvent) isInput() bool { return e.Message != nil && !e.Result }
 
 func (e *ErrorEvent) attrs() []any {
 	attrs := []any{slog.String("operator", e.Err.Operator), slog.String("stage", e.Err.Stage.String()), slog.Int("attempts", e.Attempts)}
@@ -91,65 +89,64 @@ func (e *ErrorEvent) attrs() []any {
 // sent. It is called from the goroutine that drives the task.
 type ErrorHandler func(e ErrorEvent) Decision
 
-// ErrorPolicy is what happens to records that fail.
+// ErrorPolicy configures how failed records are handled.
 type ErrorPolicy struct {
-	OnError     ErrorHandler  // nil fails
-	Retries     int           // how often a record is tried again at most; then Retry is Fail
-	Backoff     time.Duration // before the first try; it doubles with each, up to 64 times as much
+	OnError     ErrorHandler  // nil means Fail
+	Retries     int           // maximum retries per record; after that, Retry is treated as Fail
+	Backoff     time.Duration // before the first retry; doubles with each retry, up to 64 times this value
 	DeadLetters string        // topic; empty makes DeadLetter fail
-	Delay       time.Duration // after which a record comes again
+	Delay       time.Duration // how long Delay postpones a record
 }
 
-// FailureError is an error that a handler let end the task.
+// FailureError is a record failure that stops the task, as decided by the error handler.
 type FailureError struct {
 	error
-	Whole bool // what the task did before the record is whole, and nothing of the record is done
+	Committable bool // the failed record had no side effects, so the work before it can still be committed
 }
 
 // Unwrap returns the error.
 func (f *FailureError) Unwrap() error { return f.error }
 
-// failure is a failure while it is handled.
+// failure is a record failure that is being handled.
 type failure struct {
 	ErrorEvent
-	trial *trial
-	err   error               // Err, with what was wrapped around it
-	sent  *processor.Outgoing // that the broker refused; nil for another failure
-	acted bool                // there are effects that another attempt would repeat
-	undo  bool                // and they must not stay, even if the task goes on
+	state      *retryState
+	err        error               // Err, including any wrapping
+	sent       *processor.Outgoing // the record that the broker rejected; nil for other failures
+	hasEffects bool                // the record had side effects that a retry would repeat
+	undo       bool                // those side effects must be rolled back, even if the task continues
 }
 
-// failed describes a failure. If an operator is emitting a result that it had held back, the failure is that result's;
-// otherwise it is that of m, which may be nil.
-func (t *Task) failed(m *processor.Message, cause *processor.Error, err error) *failure {
+// newFailure describes a failure. If an operator is emitting a buffered result, the failure is attributed to that result.
+// Otherwise it is attributed to m, which may be nil.
+func (t *Task) newFailure(m *processor.Message, cause *processor.Error, err error) *failure {
 	f := &failure{ErrorEvent: ErrorEvent{Task: t.id, Err: cause}, err: err}
-	at := named("")
+	at := namedKey("")
 	if result, name, ok := t.result(); ok {
-		m, at, f.Result = result, named(name), true
+		m, at, f.Result = result, namedKey(name), true
 		withName := *cause
 		withName.Err = fmt.Errorf("%s: %w", name, cause.Err)
 		f.Err, f.err = &withName, fmt.Errorf("%s: %w", name, err)
 	} else if m != nil {
-		at = placeOf(m)
+		at = messageKey(m)
 	}
 	f.Message, f.Partition, f.Offset = m, -1, -1
 	if m != nil {
 		f.Topic, f.Partition, f.Offset = m.Topic, m.Partition, m.Offset
 	}
-	f.trial = t.trial(at)
+	f.state = t.retryStateFor(at)
 	return f
 }
 
-// handled asks the handler about the failure of a message, nil for none, and does
-// as it says. It returns true if the message has to stay for another attempt, and an
-// error if the task cannot go on. acted says whether the message did anything
-// before it failed.
-func (t *Task) handled(m *processor.Message, err error, acted bool) (again bool, _ error) {
-	if decided := (*FailureError)(nil); errors.As(cmp.Or(t.broken, err), &decided) {
+// handleError passes the failure of m, which may be nil, to the error handler and applies its decision. It returns true
+// if the message must stay queued for a retry, and an error if the task cannot continue. acted indicates whether the
+// message had side effects before it failed.
+func (t *Task) handleError(m *processor.Message, err error, acted bool) (again bool, _ error) {
+	if decided := (*FailureError)(nil); errors.As(cmp.Or(t.fatalErr, err), &decided) {
 		return false, decided
 	}
-	if t.broken != nil {
-		return false, fmt.Errorf("task %s: %w", t.id, t.broken)
+	if t.fatalErr != nil {
+		return false, fmt.Errorf("task %s: %w", t.id, t.fatalErr)
 	}
 	if err == nil {
 		return false, nil
@@ -158,27 +155,27 @@ func (t *Task) handled(m *processor.Message, err error, acted bool) (again bool,
 	if !errors.As(err, &cause) {
 		return false, fmt.Errorf("task %s: %w", t.id, err)
 	}
-	f := t.failed(m, cause, err)
+	f := t.newFailure(m, cause, err)
 	if refused := (*changeError)(nil); errors.As(err, &refused) {
-		f.undo = refused.undo && f.read()
+		f.undo = refused.undo && f.isInput()
 	}
-	f.acted = acted || f.undo
-	return t.decide(f)
+	f.hasEffects = acted || f.undo
+	return t.applyDecision(f)
 }
 
-// decide does what the handler says about a failure. An error of it is final for the task.
-func (t *Task) decide(f *failure) (again bool, _ error) {
+// applyDecision carries out the error handler's decision for a failure. An error from it stops the task.
+func (t *Task) applyDecision(f *failure) (again bool, _ error) {
 	decision := t.decision(f)
 	var err error
 	switch {
 	case (decision == Retry || decision == Delay && f.Result) && f.Attempts > t.o.Retries:
-		err = fmt.Errorf("given up after %d attempts", f.Attempts)
+		err = fmt.Errorf("gave up after %d attempts", f.Attempts)
 	case decision == Retry:
 		return t.retryAfter(f, t.o.Backoff<<min(f.Attempts-1, 6))
 	case decision == Delay && f.Result: // no source could read it back
 		return t.retryAfter(f, t.o.Delay)
 	case decision == Continue, decision == DeadLetter, decision == Delay:
-		if err = t.goOn(f, decision); err == nil || errors.Is(err, ErrRetry) {
+		if err = t.continuePast(f, decision); err == nil || errors.Is(err, ErrRetry) {
 			return false, err
 		}
 	}
@@ -190,21 +187,21 @@ func (t *Task) decide(f *failure) (again bool, _ error) {
 		attrs = append(attrs, slog.String("stack", string(f.Err.Stack)))
 	}
 	t.log.Error("record failed", attrs...)
-	return false, &FailureError{fmt.Errorf("task %s: %s: %w", t.id, f.place(), f.err), !f.acted && t.broken == nil}
+	return false, &FailureError{fmt.Errorf("task %s: %s: %w", t.id, f.location(), f.err), !f.hasEffects && t.fatalErr == nil}
 }
 
-// decision returns the decision about a failure: the one that a rewind has undone, if there is one, or else a new one.
+// decision returns the decision for a failure. It reuses one made before a rewind, and otherwise calls the handler.
 func (t *Task) decision(f *failure) Decision {
-	tr := f.trial
-	decision, known := tr.recall(t, f.Err)
+	rs := f.state
+	decision, known := rs.previousDecision(t, f.Err)
 	if !known {
-		tr.failures++
+		rs.failures++
 	}
-	f.Attempts, f.FirstFailed = tr.failures, tr.first
+	f.Attempts, f.FirstFailed = rs.failures, rs.first
 	if known {
 		return decision
 	}
-	decision, panicked := t.ask(f.ErrorEvent, f.err)
+	decision, panicked := t.callHandler(f.ErrorEvent, f.err)
 	if panicked != nil {
 		f.err = errors.Join(f.err, panicked)
 	}
@@ -214,85 +211,85 @@ func (t *Task) decision(f *failure) Decision {
 		t.log.Warn("record dropped", f.attrs()...)
 		t.countDrop(f.Err.Operator, skippedByHandler)
 	case decision == DeadLetter:
-		t.log.Warn("record goes to the dead letters", append(f.attrs(), slog.String("letters", t.o.DeadLetters))...)
+		t.log.Warn("sending record to the dead-letter topic", append(f.attrs(), slog.String("letters", t.o.DeadLetters))...)
 		t.countDrop(f.Err.Operator, deadLettered)
 	case decision == Delay && !f.Result:
-		t.log.Warn("record comes again later", append(f.attrs(), slog.Duration("wait", t.o.Delay))...)
+		t.log.Warn("delaying record for a later retry", append(f.attrs(), slog.Duration("wait", t.o.Delay))...)
 	default:
 		return decision
 	}
-	tr.answers = append(tr.answers, answer{f.Err.Operator, f.Err.Stage, decision, t})
+	rs.decisions = append(rs.decisions, pastDecision{f.Err.Operator, f.Err.Stage, decision, t})
 	return decision
 }
 
-// retryAfter lets the task stand still until the next attempt.
+// retryAfter pauses the task until the next attempt.
 func (t *Task) retryAfter(f *failure, wait time.Duration) (again bool, _ error) {
-	f.trial.due = t.Now().Add(wait)
-	t.retryAt = f.trial.due
-	t.log.Warn("record is tried again", append(f.attrs(), slog.Duration("wait", wait))...)
-	if !f.acted {
+	f.state.due = t.Now().Add(wait)
+	t.retryAt = f.state.due
+	t.log.Warn("retrying record", append(f.attrs(), slog.Duration("wait", wait))...)
+	if !f.hasEffects {
 		return true, nil
 	}
 	if t.current != nil {
-		t.trial(placeOf(t.current)).apart = true
+		t.retryStateFor(messageKey(t.current)).commitFirst = true
 	}
 	return false, t.rewind(f)
 }
 
 func (t *Task) rewind(f *failure) error {
-	return fmt.Errorf("%w: task %s: %s: %w", ErrRewind, t.id, f.place(), f.err)
+	return fmt.Errorf("%w: task %s: %s: %w", ErrRewind, t.id, f.location(), f.err)
 }
 
-// goOn carries out a decision to go on without what failed. If the message has effects that must not stay, such as those that
-// a delayed one would have twice, the task first goes back to its last commit, and [Task.skipped] does the rest.
-func (t *Task) goOn(f *failure, decision Decision) error {
+// continuePast carries out a decision to continue past the failed record. If the record's side effects must be rolled back,
+// for example because a delayed record would repeat them, the task rewinds first and [Task.applySkip] finishes the job.
+func (t *Task) continuePast(f *failure, decision Decision) error {
 	if decision == Delay {
 		if err := t.delayable(&f.ErrorEvent); err != nil {
 			return err
 		}
 	}
-	if f.undo || decision == Delay && f.acted {
-		f.trial.skip = &skip{decision, f.ErrorEvent}
-		f.trial.skip.event.Message = nil
+	if f.undo || decision == Delay && f.hasEffects {
+		f.state.skip = &skip{decision, f.ErrorEvent}
+		f.state.skip.event.Message = nil
 		return t.rewind(f)
 	}
 	switch decision {
 	case DeadLetter:
 		return t.deadLetter(f)
 	case Delay:
-		return t.postpone(f.Message, f.trial)
+		return t.sendDelayed(f.Message, f.state)
 	default:
 		return nil
 	}
 }
 
-// skipped takes the head of a queue away unprocessed, if that was decided before the task went back to its last commit.
-func (t *Task) skipped(q *queue) (bool, error) {
+// applySkip removes the head of a queue without processing it, if that was decided before the task rewound.
+func (t *Task) applySkip(q *queue) (bool, error) {
 	if len(t.o.Trials) == 0 {
 		return false, nil
 	}
 	m := q.first()
-	tr := t.o.Trials[placeOf(m)]
-	if tr == nil || tr.skip == nil {
+	rs := t.o.Trials[messageKey(m)]
+	if rs == nil || rs.skip == nil {
 		return false, nil
 	}
-	f := &failure{ErrorEvent: tr.skip.event, trial: tr}
+	f := &failure{ErrorEvent: rs.skip.event, state: rs}
 	f.Message = m
-	if err := t.goOn(f, tr.skip.decision); err != nil {
-		err = fmt.Errorf("task %s: %s: %w; %w", t.id, f.place(), err, f.Err)
+	if err := t.continuePast(f, rs.skip.decision); err != nil {
+		err = fmt.Errorf("task %s: %s: %w; %w", t.id, f.location(), err, f.Err)
 		if errors.Is(err, ErrRetry) {
 			return false, err
 		}
 		return false, &FailureError{err, false}
 	}
-	t.touched = true
-	t.passed(m)
+	t.dirty = true
+	t.markDone(m)
 	q.pop()
 	return true, nil
 }
 
-// ask calls the handler. One that panics has decided to fail.
-func (t *Task) ask(e ErrorEvent, err error) (d Decision, panicked error) {
+// callHandler calls the error handler. A panic in the handler counts as Fail.
+func (t *Task) callHandler(e ErrorEvent, err error) (d Decision, panicked error) {
 	if t.o.OnError == nil || errors.Is(err, processor.ErrStop) {
 		return Fail, nil
 	}
@@ -304,30 +301,30 @@ func (t *Task) ask(e ErrorEvent, err error) (d Decision, panicked error) {
 	return t.o.OnError(e), nil
 }
 
-// Handle implements processor.Host: an error in a punctuation, or while a buffered result is emitted,
-// does not belong to a message. A retry repeats all work since the last commit.
+// Handle implements processor.Host. It handles errors that belong to no input message: those of a punctuation, or of
+// emitting a buffered result. A retry repeats all work since the last commit.
 func (t *Task) Handle(err error) error {
 	if err == nil {
 		return nil
 	}
 	cause := (*processor.Error)(nil)
 	panicked := errors.As(err, &cause) && cause.Stack != nil
-	if _, err = t.handled(nil, err, true); t.o.OnError == nil && !panicked {
-		return err // nobody has decided, so a processor upstream may still deal with it
+	if _, err = t.handleError(nil, err, true); t.o.OnError == nil && !panicked {
+		return err // there is no handler, so an upstream processor may still handle the error
 	}
 	return t.fail(err)
 }
 
-// refused asks the handler about a record that the broker refuses. It returns
-// nil if the rest of the message's work goes on.
-func (t *Task) refused(o *processor.Outgoing, err error) error {
+// handleRefused passes a record that the broker rejected to the error handler. It returns nil if processing of the
+// current message continues.
+func (t *Task) handleRefused(o *processor.Outgoing, err error) error {
 	cause := &processor.Error{Operator: t.sink(o.Topic), Stage: processor.Produce, Err: err}
-	f := t.failed(t.current, cause, cause)
-	f.sent, f.acted = o, true
+	f := t.newFailure(t.current, cause, cause)
+	f.sent, f.hasEffects = o, true
 	if f.Result {
 		f.Message.Key, f.Message.Value, f.Message.Headers = o.Key, o.Value, o.Headers
 	}
-	_, err = t.decide(f)
+	_, err = t.applyDecision(f)
 	return t.fail(err)
 }
 
@@ -342,9 +339,9 @@ func (t *Task) sink(topic string) string {
 	return topic
 }
 
-// acts counts what the task did that another try would do again.
-func (t *Task) acts() uint64 {
-	n := t.acted
+// sideEffects returns the number of operations so far that a retry would repeat.
+func (t *Task) sideEffects() uint64 {
+	n := t.effects
 	for _, s := range t.stores {
 		n += s.store.Writes()
 	}

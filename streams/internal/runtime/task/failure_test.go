@@ -15,8 +15,8 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// picky is a collector that refuses what it is told to.
-type picky struct {
+// refusingCollector is a collector that rejects the records that match refuse.
+type refusingCollector struct {
 	sent   []processor.Outgoing
 	refuse func(*processor.Outgoing) bool
 }
@@ -26,7 +26,7 @@ type tooLargeError struct{}
 func (tooLargeError) Error() string    { return "too large" }
 func (tooLargeError) KafkaCode() int16 { return 10 }
 
-func (p *picky) Send(o *processor.Outgoing) error {
+func (p *refusingCollector) Send(o *processor.Outgoing) error {
 	if p.refuse != nil && p.refuse(o) {
 		return fmt.Errorf("%w: %w", ErrRefused, tooLargeError{})
 	}
@@ -36,7 +36,7 @@ func (p *picky) Send(o *processor.Outgoing) error {
 	return nil
 }
 
-func (p *picky) letters() (sent []processor.Outgoing) {
+func (p *refusingCollector) deadLetters() (sent []processor.Outgoing) {
 	for _, o := range p.sent {
 		if o.Topic == "dlq.app" {
 			sent = append(sent, o)
@@ -45,12 +45,12 @@ func (p *picky) letters() (sent []processor.Outgoing) {
 	return sent
 }
 
-// newFailing is a task whose messages fail as their value says: "bad" does, "panic"
-// panics, "late" fails after it sent, "large" sends what is refused.
-func newFailing(t *testing.T, decide ErrorHandler) (*rig, *picky) {
+// newFailureFixture returns a task whose messages fail according to their value: "bad" fails, "late" fails after sending a
+// record, "large" sends a record that is rejected, and "stop" returns processor.ErrStop.
+func newFailureFixture(t *testing.T, decide ErrorHandler) (*fixture, *refusingCollector) {
 	t.Helper()
-	out := &picky{refuse: func(o *processor.Outgoing) bool { return string(o.Value) == "huge" }}
-	r := newRig(t, func(r *rig) {
+	out := &refusingCollector{refuse: func(o *processor.Outgoing) bool { return string(o.Value) == "huge" }}
+	r := newFixture(t, func(r *fixture) {
 		r.o.Collector = out
 		r.o.Trials = Trials{}
 		r.o.ErrorPolicy = ErrorPolicy{OnError: decide, Retries: 3, Backoff: 100 * time.Millisecond, DeadLetters: "dlq.app"}
@@ -71,7 +71,7 @@ func newFailing(t *testing.T, decide ErrorHandler) (*rig, *picky) {
 	return r, out
 }
 
-// bad is the message at offset 7.
+// bad returns a message at offset 7.
 func bad(value string) *processor.Message {
 	return &processor.Message{
 		Topic: "in", Offset: 7, Key: []byte{0xff, 0}, Value: []byte(value), Timestamp: 5,
@@ -82,11 +82,11 @@ func bad(value string) *processor.Message {
 // TestDecisions is the table of what each decision does with each failure.
 func TestDecisions(t *testing.T) {
 	const (
-		goesOn  = "goes on"
-		waits   = "waits"
-		rewinds = "rewinds"
-		fails   = "fails, whole"
-		torn    = "fails"
+		continues  = "continues"
+		waits      = "waits"
+		rewinds    = "rewinds"
+		fails      = "fails cleanly"
+		failsDirty = "fails"
 	)
 	for _, test := range []struct {
 		value    string
@@ -96,54 +96,54 @@ func TestDecisions(t *testing.T) {
 		letters  int
 	}{
 		{"bad", 5, Fail, fails, 0},
-		{"bad", 5, Continue, goesOn, 0},
-		{"bad", 5, DeadLetter, goesOn, 1},
+		{"bad", 5, Continue, continues, 0},
+		{"bad", 5, DeadLetter, continues, 1},
 		{"bad", 5, Retry, waits, 0},
 		{"bad", 5, Decision(9), fails, 0},
-		{"late", 5, Fail, torn, 0},
-		{"late", 5, Continue, goesOn, 0},
-		{"late", 5, DeadLetter, goesOn, 1},
+		{"late", 5, Fail, failsDirty, 0},
+		{"late", 5, Continue, continues, 0},
+		{"late", 5, DeadLetter, continues, 1},
 		{"late", 5, Retry, rewinds, 0},
-		{"large", 5, Fail, torn, 0},
-		{"large", 5, Continue, goesOn, 0},
-		{"large", 5, DeadLetter, goesOn, 1},
+		{"large", 5, Fail, failsDirty, 0},
+		{"large", 5, Continue, continues, 0},
+		{"large", 5, DeadLetter, continues, 1},
 		{"large", 5, Retry, rewinds, 0},
 		{"time", -1, Fail, fails, 0},
-		{"time", -1, Continue, goesOn, 0},
-		{"time", -1, DeadLetter, goesOn, 1},
+		{"time", -1, Continue, continues, 0},
+		{"time", -1, DeadLetter, continues, 1},
 		{"time", -1, Retry, waits, 0},
 		{"stop", 5, DeadLetter, fails, 0},
 	} {
 		t.Run(fmt.Sprintf("%s %d", test.value, test.decision), func(t *testing.T) {
-			r, out := newFailing(t, func(ErrorEvent) Decision { return test.decision })
+			r, out := newFailureFixture(t, func(ErrorEvent) Decision { return test.decision })
 			m := bad(test.value)
 			m.Timestamp = test.at
 			must(t, r.Enqueue(m))
 			r.put(t, "in", 8, "next", 6)
 			_, err := r.ProcessNext()
-			got := goesOn
-			whole := (*FailureError)(nil)
+			got := continues
+			failed := (*FailureError)(nil)
 			_, retries := r.RetryAt()
 			switch {
 			case errors.Is(err, ErrRetry):
 				got = rewinds
-			case errors.As(err, &whole) && whole.Whole:
+			case errors.As(err, &failed) && failed.Committable:
 				got = fails
 			case err != nil:
-				got = torn
+				got = failsDirty
 			case retries:
 				got = waits
 			}
-			if got != test.want || len(out.letters()) != test.letters {
-				t.Errorf("%s with %d letters, want %s: %v", got, len(out.letters()), test.want, err)
+			if got != test.want || len(out.deadLetters()) != test.letters {
+				t.Errorf("%s with %d dead letters, want %s: %v", got, len(out.deadLetters()), test.want, err)
 			}
 			if err != nil && got != rewinds && (!strings.Contains(err.Error(), "task 0_0: in-0 at offset 7: ")) {
 				t.Errorf("the error does not name the record: %v", err)
 			}
-			if o := r.Offsets(); got != goesOn && o[0].Offset != 7 {
-				t.Errorf("commits %v past what failed", o)
+			if o := r.Offsets(); got != continues && o[0].Offset != 7 {
+				t.Errorf("commits %v past the failed record", o)
 			}
-			if got == goesOn {
+			if got == continues {
 				r.drain(t)
 				if o := r.Offsets(); o[0].Offset != 9 || r.Dropped() != min(1, r.Dropped()) {
 					t.Errorf("offsets %v, dropped %d", o, r.Dropped())
@@ -153,7 +153,7 @@ func TestDecisions(t *testing.T) {
 	}
 }
 
-func TestLetterTellsWhatFailed(t *testing.T) {
+func TestDeadLetterDescribesTheFailure(t *testing.T) {
 	for value, want := range map[string]dlqheaders.DeadLetter{
 		"bad": {
 			Stage: "process", Operator: "count", Attempts: 1,
@@ -164,15 +164,15 @@ func TestLetterTellsWhatFailed(t *testing.T) {
 			Error: dlqheaders.Error{Class: "task.tooLargeError", Message: "sink: produce: record refused: too large", Code: 10},
 		},
 	} {
-		r, out := newFailing(t, func(ErrorEvent) Decision { return DeadLetter })
+		r, out := newFailureFixture(t, func(ErrorEvent) Decision { return DeadLetter })
 		must(t, r.Enqueue(bad(value)))
 		r.now = time.UnixMilli(90_000)
 		r.drain(t)
-		letters := out.letters()
+		letters := out.deadLetters()
 		if len(letters) != 1 || string(letters[0].Key) != "\xff\x00" || string(letters[0].Value) != value || letters[0].Timestamp != 90_000 {
-			t.Fatalf("%s: letters %v", value, letters)
+			t.Fatalf("%s: dead letters %v", value, letters)
 		}
-		l, own := tasktest.Letter(t, letters[0].Headers)
+		l, own := tasktest.DeadLetter(t, letters[0].Headers)
 		if diff := cmp.Diff([]dlqheaders.Header{{Key: "trace", Value: []byte{1, 0}}, {Key: "trace"}}, own); diff != "" {
 			t.Error(diff)
 		}
@@ -186,31 +186,31 @@ func TestLetterTellsWhatFailed(t *testing.T) {
 			t.Errorf("%s: %s", value, diff)
 		}
 		if !slices.ContainsFunc(letters[0].Headers, func(h processor.Header) bool { return h.Key == "__streams.errors.topic" && string(h.Value) == "in" }) {
-			t.Error("the names of Kafka Streams are missing")
+			t.Error("the Kafka Streams headers are missing")
 		}
 	}
 }
 
 func TestReplaysAreCounted(t *testing.T) {
-	r, out := newFailing(t, func(ErrorEvent) Decision { return DeadLetter })
+	r, out := newFailureFixture(t, func(ErrorEvent) Decision { return DeadLetter })
 	m := bad("bad")
 	m.Headers = append(m.Headers, processor.Header{Key: "dlq.replays", Value: []byte("2")}, processor.Header{Key: "dlq.replayed.from", Value: []byte("x")})
 	must(t, r.Enqueue(m))
 	r.drain(t)
-	if l, _ := tasktest.Letter(t, out.letters()[0].Headers); l.Replays != 2 || l.ReplayedFrom != "x" {
+	if l, _ := tasktest.DeadLetter(t, out.deadLetters()[0].Headers); l.Replays != 2 || l.ReplayedFrom != "x" {
 		t.Errorf("replayed %d times from %s", l.Replays, l.ReplayedFrom)
 	}
 }
 
-// A dead letter that cannot be written ends the task, whatever else fails.
-func TestLostLetterIsAFailure(t *testing.T) {
-	for name, change := range map[string]func(*rig, *picky){
-		"refused": func(_ *rig, out *picky) {
+// If a dead letter cannot be written, the task fails and reports both errors.
+func TestUnwritableDeadLetterFailsTheTask(t *testing.T) {
+	for name, change := range map[string]func(*fixture, *refusingCollector){
+		"refused": func(_ *fixture, out *refusingCollector) {
 			out.refuse = func(o *processor.Outgoing) bool { return o.Topic == "dlq.app" }
 		},
-		"no name": func(r *rig, _ *picky) { r.Task.o.DeadLetters = "" },
+		"no name": func(r *fixture, _ *refusingCollector) { r.Task.o.DeadLetters = "" },
 	} {
-		r, out := newFailing(t, func(ErrorEvent) Decision { return DeadLetter })
+		r, out := newFailureFixture(t, func(ErrorEvent) Decision { return DeadLetter })
 		change(r, out)
 		must(t, r.Enqueue(bad("bad")))
 		_, err := r.ProcessNext()
@@ -218,7 +218,7 @@ func TestLostLetterIsAFailure(t *testing.T) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	r, out := newFailing(t, func(ErrorEvent) Decision { return DeadLetter })
+	r, out := newFailureFixture(t, func(ErrorEvent) Decision { return DeadLetter })
 	r.prog.Hook = func(processor.Host, *processor.Message) error {
 		return &processor.Error{Operator: "count", Stage: processor.Process, Err: errors.New("panic: boom"), Stack: []byte("goroutine 1 [running]:\nmain.f()\n")}
 	}
@@ -227,13 +227,13 @@ func TestLostLetterIsAFailure(t *testing.T) {
 	}
 	must(t, r.Enqueue(bad("bad")))
 	r.drain(t)
-	if n := len(out.letters()); n != 1 {
-		t.Errorf("%d letters where one fits without its stack", n)
+	if n := len(out.deadLetters()); n != 1 {
+		t.Errorf("%d dead letters, want one without its stack", n)
 	}
 }
 
 func TestHandlerThatPanicsFails(t *testing.T) {
-	r, _ := newFailing(t, func(ErrorEvent) Decision { panic("oops") })
+	r, _ := newFailureFixture(t, func(ErrorEvent) Decision { panic("oops") })
 	must(t, r.Enqueue(bad("bad")))
 	_, err := r.ProcessNext()
 	if err == nil || !strings.Contains(err.Error(), "oops") || !strings.Contains(err.Error(), "bad value") || !strings.Contains(err.Error(), "failure_test.go") {
@@ -241,30 +241,30 @@ func TestHandlerThatPanicsFails(t *testing.T) {
 	}
 }
 
-// TestRetriesBackOffAndEnd tries a record again until it may not be tried more.
-func TestRetriesBackOffAndEnd(t *testing.T) {
+// A record is retried with exponential backoff until it runs out of retries.
+func TestRetriesBackOffAndGiveUp(t *testing.T) {
 	var events []ErrorEvent
-	r, _ := newFailing(t, func(e ErrorEvent) Decision { events = append(events, e); return Retry })
+	r, _ := newFailureFixture(t, func(e ErrorEvent) Decision { events = append(events, e); return Retry })
 	must(t, r.Enqueue(bad("bad")))
 	r.put(t, "in", 8, "next", 6)
 	r.put(t, "in2", 0, "beside", 9)
-	begun := r.now
+	start := r.now
 	var waits []time.Duration
 	for {
 		more, err := r.ProcessNext()
 		if err != nil {
-			if !strings.Contains(err.Error(), "given up after 4 attempts") || errors.Is(err, ErrRetry) {
+			if !strings.Contains(err.Error(), "gave up after 4 attempts") || errors.Is(err, ErrRetry) {
 				t.Errorf("ended with %v", err)
 			}
 			break
 		}
 		at, ok := r.RetryAt()
 		if more || !ok {
-			t.Fatal("a record overtook the one that waits")
+			t.Fatal("a record overtook the one awaiting a retry")
 		}
-		waits = append(waits, at.Sub(begun))
+		waits = append(waits, at.Sub(start))
 		if more, err := r.ProcessNext(); more || err != nil || len(events) != len(waits) {
-			t.Fatalf("tried before its time: %v", err)
+			t.Fatalf("retried too early: %v", err)
 		}
 		r.now = at
 	}
@@ -273,7 +273,7 @@ func TestRetriesBackOffAndEnd(t *testing.T) {
 		t.Error(diff)
 	}
 	for i, e := range events {
-		if e.Attempts != i+1 || !e.FirstFailed.Equal(begun) || e.Offset != 7 || string(e.Message.Value) != "bad" {
+		if e.Attempts != i+1 || !e.FirstFailed.Equal(start) || e.Offset != 7 || string(e.Message.Value) != "bad" {
 			t.Errorf("event %d: %+v", i, e)
 		}
 	}
@@ -282,11 +282,11 @@ func TestRetriesBackOffAndEnd(t *testing.T) {
 	}
 }
 
-// A record that acted before it failed is tried again at the start of a unit, by
-// the next life of the task, which knows of the tries before.
-func TestRetryAfterEffectsStartsAUnit(t *testing.T) {
+// A record that had side effects before it failed is retried right after a commit. The recreated task keeps its attempt
+// count.
+func TestRetryAfterSideEffectsCommitsFirst(t *testing.T) {
 	attempts := 0
-	r, out := newFailing(t, func(e ErrorEvent) Decision { attempts = e.Attempts; return Retry })
+	r, out := newFailureFixture(t, func(e ErrorEvent) Decision { attempts = e.Attempts; return Retry })
 	r.put(t, "in", 6, "before", 4)
 	must(t, r.Enqueue(bad("late")))
 	more, err := r.ProcessNext()
@@ -305,7 +305,7 @@ func TestRetryAfterEffectsStartsAUnit(t *testing.T) {
 		t.Fatal(err)
 	}
 	if more, err = r.ProcessNext(); more || err != nil || !r.CommitRequested() {
-		t.Fatalf("no commit before the next try: %v", err)
+		t.Fatalf("no commit before the next attempt: %v", err)
 	}
 	must(t, r.Flush())
 	must(t, r.Applied(nil))
@@ -315,9 +315,9 @@ func TestRetryAfterEffectsStartsAUnit(t *testing.T) {
 	}
 }
 
-// A refused changelog record leaves a store without its truth: nobody is asked.
+// A rejected changelog record would leave the store ahead of its changelog, so the error handler is not called.
 func TestRefusedChangelogFails(t *testing.T) {
-	r, out := newFailing(t, func(ErrorEvent) Decision { t.Error("asked"); return Continue })
+	r, out := newFailureFixture(t, func(ErrorEvent) Decision { t.Error("the handler was called"); return Continue })
 	out.refuse = func(o *processor.Outgoing) bool { return strings.HasSuffix(o.Topic, "-changelog") }
 	r.put(t, "in", 0, "a", 1)
 	r.drain(t)
@@ -326,20 +326,20 @@ func TestRefusedChangelogFails(t *testing.T) {
 	}
 }
 
-// TestFailuresOutsideOfARecord are those of punctuations and of flushes.
+// Failures in punctuations and flushes have no input record.
 func TestFailuresOutsideOfARecord(t *testing.T) {
 	for _, test := range []struct {
 		decision Decision
 		want     string
-	}{{Fail, "fails"}, {Continue, "goes on"}, {DeadLetter, "goes on"}, {Retry, "rewinds"}} {
+	}{{Fail, "fails"}, {Continue, "continues"}, {DeadLetter, "continues"}, {Retry, "rewinds"}} {
 		var events []ErrorEvent
-		r, out := newFailing(t, func(e ErrorEvent) Decision { events = append(events, e); return test.decision })
+		r, out := newFailureFixture(t, func(e ErrorEvent) Decision { events = append(events, e); return test.decision })
 		r.Schedule(time.Millisecond, processor.WallClock, func(int64) error {
 			return &processor.Error{Operator: "tick", Stage: processor.Process, Err: errors.New("boom")}
 		})
 		r.now = r.now.Add(time.Second)
 		err := r.Punctuate()
-		got := "goes on"
+		got := "continues"
 		if errors.Is(err, ErrRetry) {
 			got = "rewinds"
 		} else if err != nil {
@@ -351,46 +351,46 @@ func TestFailuresOutsideOfARecord(t *testing.T) {
 		if got == "fails" && !strings.Contains(err.Error(), "outside of a record: tick: process: boom") {
 			t.Error(err)
 		}
-		if letters := out.letters(); test.decision == DeadLetter {
-			if l, _ := tasktest.Letter(t, letters[0].Headers); letters[0].Key != nil || l.Origin != dlqheaders.UnknownOrigin() || l.Operator != "tick" {
-				t.Errorf("letter %+v", l)
+		if letters := out.deadLetters(); test.decision == DeadLetter {
+			if l, _ := tasktest.DeadLetter(t, letters[0].Headers); letters[0].Key != nil || l.Origin != dlqheaders.UnknownOrigin() || l.Operator != "tick" {
+				t.Errorf("dead letter %+v", l)
 			}
 		}
 	}
-	if r, _ := newFailing(t, nil); r.Handle(nil) != nil {
-		t.Error("nothing failed")
+	if r, _ := newFailureFixture(t, nil); r.Handle(nil) != nil {
+		t.Error("Handle(nil) returned an error")
 	}
 }
 
-// TestRefusedAtFlush has no record that was read: the letter is what was to be sent.
+// A flush has no input record, so the dead letter holds the outgoing record.
 func TestRefusedAtFlush(t *testing.T) {
-	r, out := newFailing(t, func(ErrorEvent) Decision { return DeadLetter })
+	r, out := newFailureFixture(t, func(ErrorEvent) Decision { return DeadLetter })
 	out.refuse = func(o *processor.Outgoing) bool { return o.Topic == "out" }
 	r.put(t, "in", 0, "a", 1)
 	r.drain(t)
 	must(t, r.Flush())
-	letters := out.letters()
+	letters := out.deadLetters()
 	if len(letters) != 1 || string(letters[0].Key) != "a" || string(letters[0].Value) != "1" {
-		t.Fatalf("letters %v", letters)
+		t.Fatalf("dead letters %v", letters)
 	}
-	if l, _ := tasktest.Letter(t, letters[0].Headers); l.Origin.Topic != "out" || l.Origin.Offset != -1 || l.Origin.Timestamp != 1 || l.Stage != "produce" {
-		t.Errorf("letter %+v", l)
+	if l, _ := tasktest.DeadLetter(t, letters[0].Headers); l.Origin.Topic != "out" || l.Origin.Offset != -1 || l.Origin.Timestamp != 1 || l.Stage != "produce" {
+		t.Errorf("dead letter %+v", l)
 	}
 }
 
 // A refused result is complete, so its dead letter can be replayed to the output topic; it lacks only its input.
 func TestRefusedResultLacksOnlyItsInput(t *testing.T) {
-	r, out := newFailing(t, func(ErrorEvent) Decision { return DeadLetter })
+	r, out := newFailureFixture(t, func(ErrorEvent) Decision { return DeadLetter })
 	out.refuse = func(o *processor.Outgoing) bool { return o.Topic == "out" }
 	r.put(t, "in", 0, "a", 1)
 	r.drain(t)
 	r.TrackResults(func() (*processor.Message, string, uint64) { return &processor.Message{}, "result", 0 })
 	must(t, r.Flush())
-	letters := out.letters()
+	letters := out.deadLetters()
 	if len(letters) != 1 || string(letters[0].Key) != "a" || string(letters[0].Value) != "1" {
-		t.Fatalf("letters %v", letters)
+		t.Fatalf("dead letters %v", letters)
 	}
-	if l, _ := tasktest.Letter(t, letters[0].Headers); l.Origin.Topic != "in" || l.Origin.Offset != 0 || l.Truncated != "input" {
-		t.Errorf("letter %+v", l)
+	if l, _ := tasktest.DeadLetter(t, letters[0].Headers); l.Origin.Topic != "in" || l.Origin.Offset != 0 || l.Truncated != "input" {
+		t.Errorf("dead letter %+v", l)
 	}
 }

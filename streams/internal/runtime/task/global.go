@@ -13,13 +13,11 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// GlobalTables keeps the rows of all global tables of an app in one database. One
-// goroutine changes them, any reads. The topics are their changelogs, so a database
-// only spares reading them again.
+// GlobalTables stores the rows of all of an app's global tables in one database. One goroutine writes and any may read.
+// The source topics serve as changelogs, so the database only avoids rereading them.
 //
-// Rows and positions are both kept by topic, so the name of a store does not matter. A
-// row is under 01, the topic, 00, and the key as in the topic; its value is the time in
-// eight bytes, then that of the topic. A position is under /topic/partition/id.
+// Rows and positions are keyed by topic, so store names do not matter. A row's key is 0x01, the topic, 0x00 and the
+// record key. Its value is an eight-byte timestamp followed by the record value. A position's key is /topic/partition/id.
 type GlobalTables struct {
 	db     statestore.DB
 	topics map[string]string // by store
@@ -27,11 +25,11 @@ type GlobalTables struct {
 	batch  statestore.Batch
 	reload Reloader // db, or nil if it is not one
 
-	// OnNullKey is told of each record that is left out for lack of a key; nil for nobody.
+	// OnNullKey, if set, is called for each record that is skipped because it has no key.
 	OnNullKey func(m *processor.Message)
 }
 
-// Reloader is a database of global tables that keeps lookups from seeing a table while it is read again.
+// Reloader is a global table database that blocks lookups while a table is being reloaded.
 type Reloader interface {
 	BeginReload() error
 	EndReload() error
@@ -42,7 +40,7 @@ type Reloader interface {
 // wait. It may be called from any goroutine, on nil too.
 func (t *GlobalTables) Reloading() bool { return t != nil && t.reload != nil && t.reload.Reloading() }
 
-// CaughtUp says that the tables have all that their topics had at the last [GlobalTables.Fit].
+// CaughtUp signals that the tables have reached the end offsets given to the last [GlobalTables.Reconcile].
 func (t *GlobalTables) CaughtUp() error {
 	if !t.Reloading() {
 		return nil
@@ -50,8 +48,7 @@ func (t *GlobalTables) CaughtUp() error {
 	return t.reload.EndReload()
 }
 
-// NewGlobalTables returns the global tables of a topology. The database stays
-// the caller's.
+// NewGlobalTables returns the global tables of a topology. The caller retains ownership of db.
 func NewGlobalTables(g *graph.Topology, db statestore.DB) *GlobalTables {
 	t := &GlobalTables{db: db, topics: map[string]string{}, ids: map[string]string{}}
 	t.reload, _ = db.(Reloader)
@@ -61,8 +58,8 @@ func NewGlobalTables(g *graph.Topology, db statestore.DB) *GlobalTables {
 	return t
 }
 
-// Rows returns the rows of a table, for one goroutine. It may be called from
-// any, on nil too.
+// Rows returns a reader of a table's rows, for use by one goroutine. Rows itself may be called from any goroutine, and
+// on a nil receiver.
 func (t *GlobalTables) Rows(store string) (processor.GlobalRows, error) {
 	if t == nil || t.topics[store] == "" {
 		return nil, fmt.Errorf("no global table has the store %s", store)
@@ -77,8 +74,8 @@ func (t *GlobalTables) position(tp TP) string {
 	return "/" + tp.Topic + "/" + strconv.Itoa(int(tp.Partition)) + "/" + t.ids[tp.Topic]
 }
 
-// Apply puts records of one partition into their table. A record without a key
-// is left out. next is the offset after them, to go on from.
+// Apply writes records from one partition to their table, skipping records without a key. next is the offset at which
+// to resume.
 func (t *GlobalTables) Apply(tp TP, records []processor.Message, next int64) error {
 	t.batch.Reset()
 	key := rowPrefix(tp.Topic)
@@ -124,11 +121,10 @@ func (r *globalRows) Get(dst, key []byte) (value []byte, at int64, ok bool, err 
 	return append(dst, r.row[8:]...), int64(binary.BigEndian.Uint64(r.row)), true, nil
 }
 
-// Fit returns where the reading of each partition continues, given the ids of the
-// topics and the bounds of all their partitions. A topic with a position that does not
-// lie in one of these loses its rows and all its positions in one step, and is returned
-// in dropped: it was created again, was truncated, or is no longer read.
-func (t *GlobalTables) Fit(ids map[string]string, starts, ends map[TP]int64) (next map[TP]int64, dropped []string, err error) {
+// Reconcile returns the offset at which to resume each partition, given the topic IDs and the offset ranges of all
+// partitions. If a stored position falls outside these ranges, its topic was recreated, was truncated or is no longer
+// read. That topic's rows and positions are deleted atomically, and it is returned in dropped.
+func (t *GlobalTables) Reconcile(ids map[string]string, starts, ends map[TP]int64) (next map[TP]int64, dropped []string, err error) {
 	p, err := ReadPositions(t.db)
 	if err != nil {
 		return nil, nil, err
@@ -136,17 +132,17 @@ func (t *GlobalTables) Fit(ids map[string]string, starts, ends map[TP]int64) (ne
 	for topic := range t.ids {
 		t.ids[topic] = ids[topic]
 	}
-	fits := map[string]bool{}
+	valid := map[string]bool{}
 	for tp, start := range starts {
 		for _, key := range []string{t.position(tp), t.position(tp)[1:]} {
-			fits[key] = p[key] >= start && p[key] <= ends[tp]
+			valid[key] = p[key] >= start && p[key] <= ends[tp]
 		}
 	}
-	if err := t.upgrade(p, fits, starts); err != nil {
+	if err := t.upgrade(p, valid, starts); err != nil {
 		return nil, nil, err
 	}
 	for key := range p {
-		if !fits[key] && !slices.Contains(dropped, topicOf(key)) {
+		if !valid[key] && !slices.Contains(dropped, topicOf(key)) {
 			dropped = append(dropped, topicOf(key))
 		}
 	}
@@ -183,52 +179,52 @@ func topicOf(position string) string {
 	return topic
 }
 
-// Earlier releases keep a row under the name of its store, 00 and the key, and a position
-// under topic/partition/id. Names of stores lie in this range.
-const formerFrom, formerTo = "\x02", "\xff"
+// Earlier releases key a row by store name, 0x00 and record key, and a position by topic/partition/id. Store names sort
+// within this range.
+const legacyFrom, legacyTo = "\x02", "\xff"
 
-// upgrade removes what an earlier release wrote. Nothing ties its rows to its positions,
-// so the topics are read again, as that release does after a rollback. Its rows are kept
-// to begin with only where the topic has lost records, and nothing puts them in doubt.
-func (t *GlobalTables) upgrade(p Positions, fits map[string]bool, starts map[TP]int64) error {
-	former, trusted := Positions{}, true
+// upgrade removes data in the legacy layout. Nothing ties legacy rows to their positions, so the topics are reread, as
+// the earlier release also does after a rollback. Legacy rows are carried over only if the topic has since lost records
+// and all legacy positions are valid.
+func (t *GlobalTables) upgrade(p Positions, valid map[string]bool, starts map[TP]int64) error {
+	legacy, trusted := Positions{}, true
 	for key := range p {
-		trusted = trusted && fits[key] && key[0] != '/'
+		trusted = trusted && valid[key] && key[0] != '/'
 		if key[0] != '/' {
-			former[key] = none
+			legacy[key] = none
 			delete(p, key)
 		}
 	}
-	if len(former) == 0 {
+	if len(legacy) == 0 {
 		return nil
 	}
 	if trusted {
-		if err := t.adopt(starts); err != nil {
+		if err := t.migrateRows(starts); err != nil {
 			return err
 		}
 	}
 	t.batch.Reset()
-	t.batch.DeleteRange([]byte(formerFrom), []byte(formerTo))
+	t.batch.DeleteRange([]byte(legacyFrom), []byte(legacyTo))
 	for tp, start := range starts {
 		if trusted { // rows are never without a position
-			former[t.position(tp)] = start
+			legacy[t.position(tp)] = start
 		}
 	}
-	return t.db.Apply(&t.batch, former)
+	return t.db.Apply(&t.batch, legacy)
 }
 
-// adoptBytes is how much adopt holds in memory.
-const adoptBytes = 4 << 20
+// migrateBatchBytes limits how much migrateRows holds in memory.
+const migrateBatchBytes = 4 << 20
 
-// adopt copies the rows of an earlier release for the topics that do not begin at 0.
-func (t *GlobalTables) adopt(starts map[TP]int64) error {
-	cut := map[string]bool{}
+// migrateRows copies the legacy rows of topics whose log start offset is above 0.
+func (t *GlobalTables) migrateRows(starts map[TP]int64) error {
+	truncated := map[string]bool{}
 	for tp, start := range starts {
-		cut[tp.Topic] = cut[tp.Topic] || start > 0
+		truncated[tp.Topic] = truncated[tp.Topic] || start > 0
 	}
 	t.batch.Reset()
-	for row, err := range t.db.Range([]byte(formerFrom), []byte(formerTo), statestore.Ascending) {
-		if err == nil && t.batch.Size() >= adoptBytes {
+	for row, err := range t.db.Range([]byte(legacyFrom), []byte(legacyTo), statestore.Ascending) {
+		if err == nil && t.batch.Size() >= migrateBatchBytes {
 			err = t.db.Apply(&t.batch, nil)
 			t.batch.Reset()
 		}
@@ -236,9 +232,9 @@ func (t *GlobalTables) adopt(starts map[TP]int64) error {
 			return err
 		}
 		store, key, _ := bytes.Cut(row.Key, []byte{0})
-		// A generated name may have been that of another table.
+		// A generated store name may have belonged to another table.
 		certain := len(t.topics) == 1 || !bytes.Contains(store, []byte("STATE-STORE-"))
-		if topic := t.topics[string(store)]; cut[topic] && certain {
+		if topic := t.topics[string(store)]; truncated[topic] && certain {
 			t.batch.Put(append(rowPrefix(topic), key...), row.Value)
 		}
 	}

@@ -45,7 +45,7 @@ func TestGlobalTablesHaveTheRowsOfTheirTopics(t *testing.T) {
 			starts[TP{topics[topic], 0}], ends[TP{topics[topic], 0}], ids[topics[topic]] = 0, 1, id
 		}
 		tables := globalsOf(t, db, wanted...)
-		next, _, err := tables.Fit(ids, starts, ends)
+		next, _, err := tables.Reconcile(ids, starts, ends)
 		must(t, err)
 		for tp, at := range next {
 			if at == 0 {
@@ -88,7 +88,7 @@ func TestGlobalTablesOfEarlierReleases(t *testing.T) {
 		b.Put([]byte(c.store+"\x00k"), []byte("12345678v"))
 		must(t, db.Apply(&b, c.positions))
 		tables, tp := globalsOf(t, db, graph.Global{Topic: "a", Store: "x"}), TP{"a", 0}
-		next, _, err := tables.Fit(map[string]string{"a": "1"}, map[TP]int64{tp: c.start}, map[TP]int64{tp: 5})
+		next, _, err := tables.Reconcile(map[string]string{"a": "1"}, map[TP]int64{tp: c.start}, map[TP]int64{tp: 5})
 		must(t, err)
 		if got := globalRow(t, tables, "x", "k"); got != c.want || next[tp] != c.start {
 			t.Errorf("%s: row %q, read from %d", name, got, next[tp])

@@ -31,11 +31,11 @@ func (t *Task) Global(store string) (processor.GlobalRows, error) { return t.o.G
 
 // Send implements processor.Host.
 func (t *Task) Send(o processor.Outgoing) error {
-	t.touched = true
-	t.acted++
+	t.dirty = true
+	t.effects++
 	err := t.o.Collector.Send(&o)
 	if errors.Is(err, ErrRefused) {
-		return t.refused(&o, err)
+		return t.handleRefused(&o, err)
 	}
 	return t.fail(err)
 }
@@ -51,7 +51,7 @@ func (t *Task) EmitInterval() time.Duration { return t.o.EmitInterval }
 
 // Remember implements processor.Host.
 func (t *Task) Remember(name string, n int64) {
-	t.acted++
+	t.effects++
 	t.marks[name] = n
 }
 
@@ -70,20 +70,19 @@ func (t *Task) Meta() (topic string, partition int32, offset int64, ok bool) {
 }
 
 // RequestCommit implements processor.Host.
-func (t *Task) RequestCommit() { t.asked = true }
+func (t *Task) RequestCommit() { t.commitRequested = true }
 
 // CommitRequested reports whether an operator asked for a commit since the last
 // one.
-func (t *Task) CommitRequested() bool { return t.asked }
+func (t *Task) CommitRequested() bool { return t.commitRequested }
 
 // Logger implements processor.Host.
 func (t *Task) Logger() *slog.Logger { return t.log }
 
-// fail remembers an error that is not of user code, so that no handler is asked
-// about it.
+// fail records an error that does not come from user code, so that it bypasses the error handler.
 func (t *Task) fail(err error) error {
-	if err != nil && t.broken == nil {
-		t.broken = err
+	if err != nil && t.fatalErr == nil {
+		t.fatalErr = err
 	}
 	return err
 }

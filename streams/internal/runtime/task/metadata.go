@@ -7,18 +7,17 @@ import (
 	"slices"
 )
 
-// Metadata is what stands beside a committed offset.
+// Metadata is the metadata that is committed with an offset.
 type Metadata struct {
-	Time  int64            // largest timestamp processed of the partition, -1 for none
-	Marks map[string]int64 // what operators remember
+	Time  int64            // partition time: the largest timestamp processed, or -1
+	Marks map[string]int64 // processor metadata
 }
 
-// metadataVersion is that of Kafka Streams whose metadata holds both.
+// metadataVersion is the Kafka Streams metadata version that holds both fields.
 const metadataVersion = 2
 
-// encode returns the metadata as Kafka Streams writes it: base64 of the version,
-// the time and, if there are any, the number of marks and each of them, sorted
-// here by name, as length, name and value.
+// encode returns the metadata in Kafka Streams' format. That is the base64 encoding of the version, the time and, if
+// there are marks, their count followed by each mark's name length, name and value. Marks are sorted by name.
 func (m Metadata) encode() string {
 	b := binary.BigEndian.AppendUint64([]byte{metadataVersion}, uint64(m.Time))
 	if len(m.Marks) > 0 {
@@ -31,8 +30,8 @@ func (m Metadata) encode() string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// DecodeMetadata reads what we or Kafka Streams wrote. Of anything else nothing
-// is known: a time of -1, and no marks.
+// DecodeMetadata parses metadata written by Weir or Kafka Streams. For any other input it returns a time of -1 and no
+// marks.
 func DecodeMetadata(text string) Metadata {
 	m := Metadata{Time: -1, Marks: map[string]int64{}}
 	b, err := base64.StdEncoding.DecodeString(text)
@@ -43,7 +42,7 @@ func DecodeMetadata(text string) Metadata {
 	if b = b[9:]; len(b) < 4 {
 		return m
 	}
-	b = b[4:] // the count: the marks end with the bytes
+	b = b[4:] // skip the count and read marks until the input ends
 	for len(b) >= 4 {
 		n := int64(binary.BigEndian.Uint32(b))
 		if b = b[4:]; int64(len(b)) < n+8 {

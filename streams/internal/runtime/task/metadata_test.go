@@ -6,9 +6,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestCommitMetadataIsThatOfKafkaStreams: the texts were written by its
-// TopicPartitionMetadata.
-func TestCommitMetadataIsThatOfKafkaStreams(t *testing.T) {
+// The expected strings were written by Kafka Streams' TopicPartitionMetadata.
+func TestCommitMetadataMatchesKafkaStreams(t *testing.T) {
 	for want, m := range map[string]Metadata{
 		"Av//////////":                         {Time: -1},
 		"AgAAAAAAAAAA":                         {},
@@ -31,23 +30,22 @@ func TestCommitMetadataIsThatOfKafkaStreams(t *testing.T) {
 	}
 }
 
-func TestCommitMetadataOfOthersTellsNothing(t *testing.T) {
+func TestUnknownCommitMetadataIsIgnored(t *testing.T) {
 	for _, bad := range []string{"", "!", "AA==", "AwAAAU1hVXTg"} {
 		if diff := cmp.Diff(Metadata{-1, map[string]int64{}}, DecodeMetadata(bad)); diff != "" {
 			t.Errorf("%q: %s", bad, diff)
 		}
 	}
-	for _, cut := range []string{"AgAAAAAAAABkAAAAAQAAAA==", "AgAAAAAAAABkAAAAAQAAAAJzdAAA"} {
-		if diff := cmp.Diff(Metadata{100, map[string]int64{}}, DecodeMetadata(cut)); diff != "" {
-			t.Errorf("%q: %s", cut, diff)
+	for _, truncated := range []string{"AgAAAAAAAABkAAAAAQAAAA==", "AgAAAAAAAABkAAAAAQAAAAJzdAAA"} {
+		if diff := cmp.Diff(Metadata{100, map[string]int64{}}, DecodeMetadata(truncated)); diff != "" {
+			t.Errorf("%q: %s", truncated, diff)
 		}
 	}
 }
 
-// TestTaskRemembersAcrossPartitions: marks are part of every commit, and of
-// several that were committed apart the largest counts.
-func TestTaskRemembersAcrossPartitions(t *testing.T) {
-	r := newRig(t, nil)
+// Marks are part of every commit. If partitions were committed with different values, the largest wins.
+func TestMarksAreMergedAcrossPartitions(t *testing.T) {
+	r := newFixture(t, nil)
 	r.Resume(Offset{TP: TP{"in", 0}, Offset: 5, Metadata: Metadata{Time: 7, Marks: map[string]int64{"a": 3, "b": 1}}.encode()}, true)
 	r.Resume(Offset{TP: TP{"in2", 0}, Offset: 5, Metadata: Metadata{Time: 9, Marks: map[string]int64{"a": 2, "c": 4}}.encode()}, true)
 	for name, want := range map[string]int64{"a": 3, "b": 1, "c": 4} {
@@ -56,6 +54,6 @@ func TestTaskRemembersAcrossPartitions(t *testing.T) {
 		}
 	}
 	if _, ok := r.Remembered("d"); ok {
-		t.Error("remembers what nobody said")
+		t.Error("found a mark that was never set")
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// An origin names an input record in one number, so that every cached row can have one at no cost: the index of the record's
-// queue plus one, and below it the offset. 0 is none. Origins are never stored.
+// An origin identifies an input record in a single integer, so that every cached row can carry one cheaply. The high bits
+// hold the record's queue index plus one, the low bits its offset. 0 means none. Origins are never persisted.
 const offsetBits = 48
 
-// Origin returns the origin of what the operators are doing: of the row that is flushed, or else the record that is processed,
-// or else the last one that was.
+// Origin returns the origin of the current work: the row being flushed, or else the record being processed, or else the
+// last processed record.
 func (t *Task) Origin() uint64 {
 	if t.flushing != 0 {
 		return t.flushing
@@ -27,13 +27,13 @@ func (t *Task) Origin() uint64 {
 	return uint64(i+1)<<offsetBits | uint64(offset)
 }
 
-// TrackResults takes the function that describes the result that an operator is emitting, if it had held that back: its bytes,
-// a name that is the same at each attempt, and its origin if the operator knows that.
+// TrackResults registers a function that describes the buffered result that an operator is emitting, if any. f returns the
+// encoded result, a name that is stable across attempts, and the origin if the operator knows it.
 func (t *Task) TrackResults(f func() (m *processor.Message, name string, origin uint64)) {
 	t.emitting = f
 }
 
-// result returns the result that is being emitted, in the place of its origin.
+// result returns the result being emitted, with the topic, partition and offset of its origin.
 func (t *Task) result() (m *processor.Message, name string, ok bool) {
 	if t.emitting == nil {
 		return nil, "", false

@@ -10,19 +10,19 @@ import (
 // schedule is one punctuation. Times are in milliseconds.
 type schedule struct {
 	due, every int64
-	seq        int // when it took its place, for schedules due at the same time
+	seq        int // breaks ties between schedules that are due at the same time
 	call       func(now int64) error
 	cancelled  bool
 }
 
-// agenda is the schedules of one clock, the next one first.
-type agenda []*schedule
+// scheduleHeap holds the schedules of one clock, earliest first.
+type scheduleHeap []*schedule
 
 // Len implements heap.Interface.
-func (a *agenda) Len() int { return len(*a) }
+func (a *scheduleHeap) Len() int { return len(*a) }
 
 // Less implements heap.Interface.
-func (a *agenda) Less(i, j int) bool {
+func (a *scheduleHeap) Less(i, j int) bool {
 	x, y := (*a)[i], (*a)[j]
 	if x.due != y.due {
 		return x.due < y.due
@@ -31,17 +31,17 @@ func (a *agenda) Less(i, j int) bool {
 }
 
 // Swap implements heap.Interface.
-func (a *agenda) Swap(i, j int) { (*a)[i], (*a)[j] = (*a)[j], (*a)[i] }
+func (a *scheduleHeap) Swap(i, j int) { (*a)[i], (*a)[j] = (*a)[j], (*a)[i] }
 
 // Push implements heap.Interface.
-func (a *agenda) Push(x any) {
+func (a *scheduleHeap) Push(x any) {
 	if s, ok := x.(*schedule); ok {
 		*a = append(*a, s)
 	}
 }
 
 // Pop implements heap.Interface.
-func (a *agenda) Pop() any {
+func (a *scheduleHeap) Pop() any {
 	last := len(*a) - 1
 	s := (*a)[last]
 	(*a)[last] = nil
@@ -49,10 +49,9 @@ func (a *agenda) Pop() any {
 	return s
 }
 
-// run calls everything that is due, each once however many intervals were
-// missed: a schedule keeps its phase. It reports whether anything was called. next
-// gives the places: a schedule goes behind those that are due with its next turn already.
-func (a *agenda) run(now int64, next func() int) (bool, error) {
+// run calls each due schedule once, however many intervals it missed, and preserves its phase. It reports whether it
+// called any. next supplies sequence numbers, so a rescheduled entry runs after those already due at the same time.
+func (a *scheduleHeap) run(now int64, next func() int) (bool, error) {
 	called := false
 	for len(*a) > 0 && (*a)[0].due <= now {
 		s := (*a)[0]
@@ -71,10 +70,10 @@ func (a *agenda) run(now int64, next func() int) (bool, error) {
 	return called, nil
 }
 
-// Schedule implements processor.Host. An interval below a millisecond is one.
+// Schedule implements processor.Host. Intervals below one millisecond are rounded up.
 func (t *Task) Schedule(every time.Duration, kind processor.PunctuationType, f func(now int64) error) (cancel func()) {
-	t.acted++
-	s := &schedule{every: max(1, every.Milliseconds()), seq: t.place(), call: func(now int64) error { return t.Handle(f(now)) }}
+	t.effects++
+	s := &schedule{every: max(1, every.Milliseconds()), seq: t.nextSeq(), call: func(now int64) error { return t.Handle(f(now)) }}
 	if kind == processor.WallClock {
 		s.due = t.Now().UnixMilli() + s.every
 		heap.Push(&t.wall, s)
@@ -84,10 +83,10 @@ func (t *Task) Schedule(every time.Duration, kind processor.PunctuationType, f f
 	return func() { s.cancelled = true }
 }
 
-// place returns the next place for a schedule.
-func (t *Task) place() int {
-	t.places++
-	return t.places
+// nextSeq returns the next schedule sequence number.
+func (t *Task) nextSeq() int {
+	t.scheduleSeq++
+	return t.scheduleSeq
 }
 
 // Punctuate calls the wall-clock punctuations that are due.
@@ -95,8 +94,8 @@ func (t *Task) Punctuate() error {
 	if len(t.wall) == 0 {
 		return nil
 	}
-	called, err := t.wall.run(t.Now().UnixMilli(), t.place)
-	t.touched = t.touched || called
+	called, err := t.wall.run(t.Now().UnixMilli(), t.nextSeq)
+	t.dirty = t.dirty || called
 	return err
 }
 

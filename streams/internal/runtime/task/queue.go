@@ -2,24 +2,24 @@ package task
 
 import "github.com/weirstream/weir/streams/processor"
 
-// queue holds the messages of one source partition that wait for their turn.
+// queue buffers the unprocessed messages of one source partition.
 type queue struct {
-	tp        TP
-	ring      []processor.Message // length is a power of two
-	head, len int
-	stamped   bool  // the head has the time that its source extracts
-	came      int64 // what it had before
-	next      int64 // offset after the last message that came; -1 before any
-	end       int64 // end of the partition when it was last seen; -1 if never
-	committed int64 // offset of the last commit; -1 without one
-	time      int64 // largest timestamp processed; -1 before any
+	tp           TP
+	ring         []processor.Message // length is a power of two
+	head, len    int
+	stamped      bool  // the head's timestamp has been extracted
+	originalTime int64 // the head's timestamp before extraction
+	next         int64 // offset after the last message received; -1 before any
+	end          int64 // end of the partition when it was last seen; -1 if never
+	committed    int64 // offset of the last commit; -1 without one
+	time         int64 // largest timestamp processed; -1 before any
 }
 
 func newQueue(tp TP) *queue {
 	return &queue{tp: tp, next: -1, end: -1, committed: -1, time: -1}
 }
 
-// push adds a message. One below the position came twice and is dropped.
+// push appends a message. A message below the next offset is a duplicate and is dropped.
 func (q *queue) push(m *processor.Message) bool {
 	if m.Offset < q.next {
 		return false
@@ -43,7 +43,7 @@ func (q *queue) grow() {
 // first returns the head; the queue must not be empty.
 func (q *queue) first() *processor.Message { return &q.ring[q.head] }
 
-// pop forgets the head.
+// pop removes the head.
 func (q *queue) pop() {
 	q.ring[q.head] = processor.Message{}
 	q.head = (q.head + 1) & (len(q.ring) - 1)
@@ -51,7 +51,7 @@ func (q *queue) pop() {
 	q.stamped = false
 }
 
-// position is the offset to commit: that of the head, else what comes next.
+// position returns the offset to commit: the head's offset, or the next offset if the queue is empty.
 func (q *queue) position() int64 {
 	if q.len > 0 {
 		return q.first().Offset
@@ -59,6 +59,6 @@ func (q *queue) position() int64 {
 	return q.next
 }
 
-// drained says that the queue is empty and the broker has no more, as far as is
-// known. Nothing is known before the end was seen.
+// drained reports whether the queue is empty and has reached the last known end offset. It returns false until an end
+// offset is known.
 func (q *queue) drained() bool { return q.len == 0 && q.end >= 0 && q.next >= q.end }

@@ -7,14 +7,13 @@ import (
 	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
-// relog brings a changelog up to date with a store that was written while its logging
-// was off. It runs before the task processes a record, in steps, so that commits come
-// in between.
+// relog backfills the changelog of a store that was written while its logging was disabled. It runs before the task
+// processes any record, in small steps so that commits can happen in between.
 type relog struct {
-	deleted  map[string]struct{} // keys of the changelog that were not found in the store yet
+	deleted  map[string]struct{} // changelog keys that have not been found in the store yet
 	next     []byte              // row at which to continue
 	rowsDone bool
-	done     bool // the next commit ends it
+	done     bool // the next commit completes the backfill
 }
 
 // relogStep is how many records one step sends.
@@ -26,7 +25,7 @@ func (t *Task) relogNext() (bool, error) {
 		if s.relog == nil || s.relog.done {
 			continue
 		}
-		t.touched = true
+		t.dirty = true
 		if err := t.relogStore(s); err != nil {
 			return false, fmt.Errorf("task %s: write store %s to its changelog: %w", t.id, s.desc.Name, err)
 		}
@@ -56,8 +55,7 @@ func (t *Task) relogStore(s *storeState) (err error) {
 	return nil
 }
 
-// describeUnlogged adds to the positions of a commit what is known of rows that no
-// changelog has.
+// describeUnlogged adds the markers and source offsets for unlogged rows to the positions of a commit.
 func (t *Task) describeUnlogged(positions map[string]int64) {
 	unlogged := false
 	for _, s := range t.stores {

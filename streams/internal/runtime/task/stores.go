@@ -18,12 +18,12 @@ type storeState struct {
 	desc     graph.Store
 	store    statestore.Store
 	topic    string // its changelog
-	key      string // of its position in the database
+	key      string // position key in the database
 	position int64  // offset of the next changelog record to restore; -1 for none
-	saved    int64  // position as the database has it
+	saved    int64  // position last checkpointed in the database
 	relog    *relog // nil unless the store has rows that its changelog lacks
 
-	retention int64 // of its changelog, in milliseconds; 0 if there is none to warn of
+	retention int64 // changelog retention in milliseconds; 0 if no warning is needed
 }
 
 // Changelog is one changelog that a task restores a store from.
@@ -46,7 +46,7 @@ func (t *Task) openStores() error {
 		if db == nil {
 			return fmt.Errorf("no database for store %s", desc.Name)
 		}
-		err := s.find(db)
+		err := s.loadPosition(db)
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (t *Task) openStores() error {
 	return nil
 }
 
-// spec says what a store of the topology is to the state store.
+// spec converts a topology store to a statestore.Spec.
 func spec(desc *graph.Store) statestore.Spec {
 	kind := statestore.KindKeyValue
 	switch desc.Kind {
@@ -78,7 +78,7 @@ func spec(desc *graph.Store) statestore.Spec {
 	}
 }
 
-// PositionKey is under which a database keeps the position of a changelog.
+// PositionKey returns the database key for a changelog's position.
 func PositionKey(topic string, ids map[string]string) string {
 	if id := ids[topic]; id != "" {
 		return topic + "@" + id
@@ -86,13 +86,13 @@ func PositionKey(topic string, ids map[string]string) string {
 	return topic
 }
 
-// Held returns what the positions in the changelogs add up to: of all stores, or of
-// what outlives the task.
-func (t *Task) Held(lasting bool) (sum int64) {
+// OffsetSum returns the sum of the task's changelog positions. If durable is set, it counts only positions that are
+// checkpointed on disk.
+func (t *Task) OffsetSum(durable bool) (sum int64) {
 	for _, s := range t.stores {
 		switch {
 		case !s.desc.Logged:
-		case !lasting:
+		case !durable:
 			sum += max(0, s.position)
 		case s.desc.Persistent:
 			sum += max(0, s.saved)
@@ -101,9 +101,9 @@ func (t *Task) Held(lasting bool) (sum int64) {
 	return sum
 }
 
-// find sets the position of a store from the database that has its rows. A position in
-// another topic of the same name means that [Fit] was not called.
-func (s *storeState) find(db statestore.DB) error {
+// loadPosition reads the store's changelog position from its database. A position in a topic with the same name but a
+// different ID means that [Reconcile] was not called.
+func (s *storeState) loadPosition(db statestore.DB) error {
 	if !s.desc.Logged {
 		return nil
 	}
@@ -117,13 +117,12 @@ func (s *storeState) find(db statestore.DB) error {
 	if at, ok := p[s.key]; ok {
 		s.position, s.saved = at, at
 	} else if len(p.changelogKeys(s.topic)) > 0 {
-		return fmt.Errorf("%w: %s was created again", ErrStale, s.topic)
+		return fmt.Errorf("%w: %s was recreated", ErrStale, s.topic)
 	}
 	return nil
 }
 
-// Changelogs returns the changelogs of the logged stores and where to go on
-// with them.
+// Changelogs returns the changelogs of the logged stores, with the offsets to restore from.
 func (t *Task) Changelogs() []Changelog {
 	var logs []Changelog
 	for _, s := range t.stores {
@@ -131,7 +130,7 @@ func (t *Task) Changelogs() []Changelog {
 			continue
 		}
 		c := Changelog{Store: s.desc.Name, TP: TP{s.topic, t.id.Partition}, Position: s.position}
-		if s.relog != nil { // it needs the keys that the changelog has
+		if s.relog != nil { // the backfill needs every key in the changelog
 			c.Position, c.Unlogged = -1, true
 		}
 		logs = append(logs, c)
@@ -139,9 +138,8 @@ func (t *Task) Changelogs() []Changelog {
 	return logs
 }
 
-// Restore puts records of a changelog into its store. next is the offset after
-// them, markers included. [Task.Load] moves what came so far into the
-// database, now and then so that a crash does not start it all over, and at the end.
+// Restore writes changelog records to their store. next is the offset after them, including transaction markers. Call
+// [Task.Load] at the end to checkpoint the restored data, and periodically so that a crash does not lose all progress.
 func (t *Task) Restore(topic string, records []processor.Message, next int64) error {
 	i := slices.IndexFunc(t.stores, func(s *storeState) bool { return s.topic == topic && s.desc.Logged })
 	if i < 0 {
@@ -164,7 +162,7 @@ func (t *Task) Restore(topic string, records []processor.Message, next int64) er
 	return nil
 }
 
-// Load applies what was restored since the last time.
+// Load writes the data restored since the last call to the databases.
 func (t *Task) Load() error { return t.apply(statestore.DB.Load) }
 
 func (t *Task) closeStores() error {
@@ -211,7 +209,7 @@ func flushOrder(sub *graph.Subtopology) []graph.Store {
 	})
 }
 
-// watchedDB tells the task of errors, which no error handler may wave through.
+// watchedDB reports database errors to the task, so that an error handler cannot skip them.
 type watchedDB struct {
 	statestore.DB
 	t *Task

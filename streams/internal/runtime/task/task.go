@@ -15,73 +15,72 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Options is what a task needs from outside. Only ApplicationID, Collector
-// and, if the sub-topology has stores, the databases are required.
+// Options holds a task's dependencies. Only ApplicationID, Collector and, if the sub-topology has stores, the databases
+// are required.
 type Options struct {
 	ApplicationID string
-	Sources       []string          // topics that have a partition of the task's number; nil is all that the sub-topology reads
-	Disk          statestore.DB     // of the persistent stores; stays the caller's
-	Memory        statestore.DB     // of the others; stays the caller's
-	TopicIDs      map[string]string // of the changelogs, to tell a topic that was deleted and made again; nil leaves that out
+	Sources       []string          // source topics that have this task's partition; nil means all of the sub-topology's
+	Disk          statestore.DB     // for persistent stores; owned by the caller
+	Memory        statestore.DB     // for in-memory stores; owned by the caller
+	TopicIDs      map[string]string // changelog topic IDs, to detect recreated topics; nil disables the check
 	Globals       *GlobalTables     // nil if the topology has none
 	Collector     Collector
-	Now           func() time.Time // the wall clock; nil is one that stands at the epoch
+	Now           func() time.Time // wall clock; nil is fixed at the Unix epoch
 	Logger        *slog.Logger     // nil discards
 	ErrorPolicy                    // nil OnError fails
-	Trials        Trials           // what an earlier life of the task left; nil is none
+	Trials        Trials           // carried over from before a rewind; may be nil
 	Counters      Counters         // nil counts for the task alone
 	OnDrop        func(id processor.TaskID, reason string)
 	EmitInterval  time.Duration     // see [processor.Host]
-	Batch         *statestore.Batch // lent for what the task applies; nil is one of its own
+	Batch         *statestore.Batch // scratch batch for applying changes; nil allocates one
 	Wait          bool              // do not choose a record while another partition has data that was not fetched yet
 
-	ChangelogConfig map[string]string // over that of each store
+	ChangelogConfig map[string]string // overrides each store's topic config
 }
 
 // Task is one instance of a sub-topology: operators, queues and stores. It
 // implements [processor.Host]. All methods are for the one goroutine that
 // drives it.
 //
-// The driver's order is [New], [Task.Restore] for what [Task.Changelogs]
-// names, [Task.Start], then any number of [Task.Enqueue] and [Task.ProcessNext],
-// with commits in between: [Task.Flush], [Task.Offsets] to the broker,
-// [Task.Applied]. After an error the task is closed and made anew.
+// The driver calls [New], then [Task.Restore] for each of [Task.Changelogs], then [Task.Start], and then [Task.Enqueue]
+// and [Task.ProcessNext] repeatedly. To commit, it calls [Task.Flush], commits [Task.Offsets] to the broker, and calls
+// [Task.Applied]. After an error it closes the task and creates a new one.
 type Task struct {
-	id      processor.TaskID
-	o       Options
-	sub     *graph.Subtopology
-	program Program
-	log     *slog.Logger
-	retry   string // the topic in which messages come again
+	id         processor.TaskID
+	o          Options
+	sub        *graph.Subtopology
+	program    Program
+	log        *slog.Logger
+	retryTopic string // the application's retry topic
 
-	operators processor.Task // nil before Start
-	queues    []*queue       // by topic
-	current   *processor.Message
-	time      int64 // stream time
-	processed int64
-	dropped   int64
-	touched   bool             // something happened since the last commit
-	asked     bool             // an operator asked for a commit
-	marks     map[string]int64 // what operators remember
-	acted     uint64           // times that operators sent, remembered or scheduled
+	operators       processor.Task // nil before Start
+	queues          []*queue       // by topic
+	current         *processor.Message
+	time            int64 // stream time
+	processed       int64
+	dropped         int64
+	dirty           bool             // something happened since the last commit
+	commitRequested bool             // an operator requested a commit
+	marks           map[string]int64 // processor metadata, committed with the offsets
+	effects         uint64           // number of sends, metadata updates and new schedules
 
-	retryAt  time.Time // until which the task stands still; zero if it does not
-	failures int       // since the last commit
-	last     place     // of the message that was done last
-	flushing uint64    // origin of the row that is flushed; 0 for none
+	retryAt  time.Time  // the task is paused until then; zero if it is not paused
+	failures int        // since the last commit
+	last     failureKey // position of the last completed message
+	flushing uint64     // origin of the row that is flushed; 0 for none
 	emitting func() (m *processor.Message, name string, origin uint64)
 
-	sync          SyncCollector // the collector; nil if it is not one
-	largestLetter int           // bytes of the largest dead letter that was accepted
+	sync              SyncCollector // the collector; nil if it is not one
+	largestDeadLetter int           // bytes of the largest dead letter that was accepted
 
 	counters      map[Series]Counter
 	done, commits Counter
 
-	stores []*storeState // upstream first
-	broken error         // first error of a database or the collector: never the user's to handle
-	stream agenda
-	wall   agenda
-	places int
+	stores      []*storeState // upstream first
+	fatalErr    error         // first database or collector error; never passed to the user's handler
+	stream      scheduleHeap
+	wall        scheduleHeap
+	scheduleSeq int
 
 	relogging bool // a store may have rows that its changelog lacks
 }
@@ -92,7 +91,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 	if id.Subtopology < 0 || id.Subtopology >= len(g.Subtopologies) {
 		return nil, fmt.Errorf("no sub-topology %d", id.Subtopology)
 	}
-	t := &Task{id: id, o: o, sub: &g.Subtopologies[id.Subtopology], program: p, time: -1, marks: map[string]int64{}, retry: dlqheaders.RetryTopic(o.ApplicationID)}
+	t := &Task{id: id, o: o, sub: &g.Subtopologies[id.Subtopology], program: p, time: -1, marks: map[string]int64{}, retryTopic: dlqheaders.RetryTopic(o.ApplicationID)}
 	if t.o.Now == nil {
 		t.o.Now = func() time.Time { return time.UnixMilli(0) }
 	}
@@ -107,7 +106,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 	}
 	t.log = t.o.Logger.With(slog.String("task", id.String()))
 	t.retryAt = t.o.Trials.due()
-	t.startCounting()
+	t.initCounters()
 	t.sync, _ = o.Collector.(SyncCollector)
 	topics := o.Sources
 	if topics == nil {
@@ -122,8 +121,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 	return t, nil
 }
 
-// Start instantiates the operators, which reads restored stores, so it comes
-// after every Restore.
+// Start instantiates the operators. They read the restored stores, so it must follow the last Restore.
 func (t *Task) Start() error {
 	operators, err := t.program.NewTask(t.id.Subtopology, t)
 	if err != nil {
@@ -133,25 +131,23 @@ func (t *Task) Start() error {
 	return nil
 }
 
-// Enqueue adds a message behind those of its partition. The task keeps the
-// slices of m until it is processed. A message before the position of the
-// partition is dropped: it was here before.
+// Enqueue appends a message to its partition's queue. The task retains m's slices until the message is processed. A
+// message below the partition's position is a duplicate and is dropped.
 func (t *Task) Enqueue(m *processor.Message) error {
 	q := t.source(TP{m.Topic, m.Partition})
 	if q == nil {
 		return fmt.Errorf("task %s does not read %s-%d", t.id, m.Topic, m.Partition)
 	}
-	if m.Topic == t.retry && m.Offset >= q.next {
-		t.back(m)
+	if m.Topic == t.retryTopic && m.Offset >= q.next {
+		t.unwrapRetry(m)
 	}
 	q.push(m)
 	return nil
 }
 
-// SetEnd tells where a partition ends on the broker, and from where on messages
-// may still come: next is the offset after everything that was fetched, markers
-// and gaps included, and -1 if that is not known. A partition that ends before what
-// came was cut there: its offsets come again, with other messages.
+// SetEnd records a partition's end offset and fetch position. next is the offset after everything fetched, including
+// markers and gaps, or -1 if unknown. An end offset below the received messages means that the log was truncated, and
+// those offsets will be delivered again with different messages.
 func (t *Task) SetEnd(tp TP, next, end int64) {
 	q := t.queue(tp)
 	if q == nil {
@@ -163,9 +159,8 @@ func (t *Task) SetEnd(tp TP, next, end int64) {
 	}
 }
 
-// Resume sets where a partition goes on after a start: its committed offset and
-// the time that was committed with it. One that is not committed counts as
-// progress to commit.
+// Resume sets a partition's starting offset and the partition time committed with it. A starting offset that is not
+// committed counts as progress to commit.
 func (t *Task) Resume(from Offset, committed bool) {
 	q := t.source(from.TP)
 	if q == nil || from.Offset < 0 {
@@ -184,10 +179,9 @@ func (t *Task) Resume(from Offset, committed bool) {
 	}
 }
 
-// ProcessNext runs the queued message with the smallest time, and the
-// stream-time punctuations that it makes due. It returns false if there is
-// nothing to run now. A message that fails stays where it is, for another try or
-// for the next task to find.
+// ProcessNext processes the queued message with the smallest timestamp, then any stream-time punctuations that became
+// due. It returns false if there is nothing to process now. A failed message stays queued, to be retried by this task or
+// its replacement.
 func (t *Task) ProcessNext() (bool, error) {
 	if t.relogging {
 		if more, err := t.relogNext(); more || err != nil {
@@ -202,39 +196,39 @@ func (t *Task) processNext() (bool, error) {
 		return false, nil
 	}
 	q, err := t.choose()
-	if errors.Is(err, errAgain) {
+	if errors.Is(err, errRetryPending) {
 		return false, nil
 	}
 	if q == nil || err != nil {
 		return false, err
 	}
 	m := q.first()
-	if t.apart(m) {
-		t.asked = true
+	if t.needsCommitBefore(m) {
+		t.commitRequested = true
 		return false, nil
 	}
-	if gone, err := t.skipped(q); gone || err != nil {
+	if gone, err := t.applySkip(q); gone || err != nil {
 		return gone, err
 	}
 	t.time = max(t.time, m.Timestamp)
 	q.time = max(q.time, m.Timestamp)
 	t.current = m
-	before := t.acts()
+	before := t.sideEffects()
 	err = t.operators.Process(m)
 	again := false
-	if err != nil || t.broken != nil {
-		again, err = t.handled(m, err, t.acts() != before)
+	if err != nil || t.fatalErr != nil {
+		again, err = t.handleError(m, err, t.sideEffects() != before)
 	}
 	t.current = nil
 	if again || err != nil {
 		return false, err
 	}
-	t.touched = true
-	t.passed(m)
+	t.dirty = true
+	t.markDone(m)
 	q.pop()
 	t.processed++
 	if len(t.stream) > 0 {
-		_, err = t.stream.run(t.time, t.place)
+		_, err = t.stream.run(t.time, t.nextSeq)
 	}
 	return true, err
 }
@@ -243,7 +237,7 @@ func (t *Task) processNext() (bool, error) {
 func (t *Task) choose() (*queue, error) {
 	var best *queue
 	for _, q := range t.queues {
-		if err := t.stamp(q); err != nil {
+		if err := t.extractTimestamp(q); err != nil {
 			return nil, err
 		}
 		if q.len == 0 {
@@ -259,32 +253,32 @@ func (t *Task) choose() (*queue, error) {
 	return best, nil
 }
 
-// errAgain says that a message whose time cannot be told waits for another try.
-var errAgain = errors.New("tried again")
+// errRetryPending means that timestamp extraction failed and the message is waiting for a retry.
+var errRetryPending = errors.New("retry pending")
 
-// stamp gives the head of a queue the time of its source, and drops heads
-// whose time cannot be told if the source or the handler says so.
-func (t *Task) stamp(q *queue) error {
+// extractTimestamp applies the source's timestamp extractor to the head of a queue. If extraction fails, it drops the
+// head when the source or the error handler decides so.
+func (t *Task) extractTimestamp(q *queue) error {
 	for q.len > 0 && !q.stamped {
 		m := q.first()
 		t.current = m
 		at, err := t.operators.Timestamp(m, q.time)
 		t.current = nil
 		if err == nil {
-			q.came, m.Timestamp, q.stamped = m.Timestamp, at, true
+			q.originalTime, m.Timestamp, q.stamped = m.Timestamp, at, true
 			return nil
 		}
 		again := false
 		if !errors.Is(err, processor.ErrSkip) {
-			if again, err = t.handled(m, err, false); err != nil {
+			if again, err = t.handleError(m, err, false); err != nil {
 				return err
 			}
 		}
 		if again {
-			return errAgain
+			return errRetryPending
 		}
-		t.touched = true
-		t.passed(m)
+		t.dirty = true
+		t.markDone(m)
 		q.pop()
 	}
 	return nil
@@ -299,8 +293,7 @@ func (t *Task) queue(tp TP) *queue {
 	return nil
 }
 
-// source is queue, of a topic that a pattern brings in too if the task is to read
-// all that its sub-topology does.
+// source is like queue, but if Options.Sources is nil it also creates a queue for a topic that matches a source pattern.
 func (t *Task) source(tp TP) *queue {
 	q := t.queue(tp)
 	if q != nil || t.o.Sources != nil || tp.Partition != t.id.Partition {
@@ -314,15 +307,14 @@ func (t *Task) source(tp TP) *queue {
 	return q
 }
 
-// Waiting reports whether a partition is empty here although the broker has
-// more of it, or may have.
+// Waiting reports whether some partition's queue is empty although the broker has, or may have, more records.
 func (t *Task) Waiting() bool {
 	return slices.ContainsFunc(t.queues, func(q *queue) bool { return q.len == 0 && !q.drained() })
 }
 
-// Lacks reports whether [Task.Waiting] holds for a partition. It also returns the offset that comes next, and the
-// end of the partition, -1 if that is not known.
-func (t *Task) Lacks(tp TP) (next, end int64, lacks bool) {
+// AwaitsFetch reports whether [Task.Waiting] holds for a partition. It also returns the next offset and the partition's
+// end offset, or -1 if that is unknown.
+func (t *Task) AwaitsFetch(tp TP) (next, end int64, waiting bool) {
 	q := t.queue(tp)
 	if q == nil {
 		return -1, -1, false
@@ -330,7 +322,7 @@ func (t *Task) Lacks(tp TP) (next, end int64, lacks bool) {
 	return q.next, q.end, q.len == 0 && !q.drained()
 }
 
-// Buffered returns how many messages of a partition wait.
+// Buffered returns the number of queued messages for a partition.
 func (t *Task) Buffered(tp TP) int {
 	if q := t.queue(tp); q != nil {
 		return q.len
@@ -338,7 +330,7 @@ func (t *Task) Buffered(tp TP) int {
 	return 0
 }
 
-// Partitions returns what the task reads, by topic.
+// Partitions returns the task's source partitions, sorted by topic.
 func (t *Task) Partitions() []TP {
 	tps := make([]TP, len(t.queues))
 	for i, q := range t.queues {
@@ -354,8 +346,7 @@ func (t *Task) Processed() int64 { return t.processed }
 // the error handler.
 func (t *Task) Dropped() int64 { return t.dropped }
 
-// Close closes operators and stores. What was not applied is forgotten; the
-// databases stay open.
+// Close closes the operators and stores and discards unapplied changes. The databases stay open.
 func (t *Task) Close() error {
 	var err error
 	if t.operators != nil {

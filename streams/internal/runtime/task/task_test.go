@@ -20,13 +20,13 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// collected is a collector that keeps what it gets.
-type collected struct {
+// recordingCollector is a collector that records what it receives.
+type recordingCollector struct {
 	out []string
 	err error
 }
 
-func (c *collected) Send(o *processor.Outgoing) error {
+func (c *recordingCollector) Send(o *processor.Outgoing) error {
 	if c.err != nil {
 		return c.err
 	}
@@ -45,18 +45,18 @@ func memory(t *testing.T) statestore.DB {
 	return db
 }
 
-type rig struct {
+type fixture struct {
 	*Task
-	out  *collected
+	out  *recordingCollector
 	db   statestore.DB
 	o    Options
 	prog *tasktest.Counter
 	now  time.Time
 }
 
-func newRig(t *testing.T, change func(*rig)) *rig {
+func newFixture(t *testing.T, change func(*fixture)) *fixture {
 	t.Helper()
-	r := &rig{out: &collected{}, db: memory(t), prog: tasktest.NewCounter(t), now: time.UnixMilli(1000)}
+	r := &fixture{out: &recordingCollector{}, db: memory(t), prog: tasktest.NewCounter(t), now: time.UnixMilli(1000)}
 	r.o = Options{ApplicationID: "app", Disk: r.db, Collector: r.out, Now: func() time.Time { return r.now }}
 	if change != nil {
 		change(r)
@@ -65,7 +65,7 @@ func newRig(t *testing.T, change func(*rig)) *rig {
 	return r
 }
 
-func (r *rig) open(t *testing.T) {
+func (r *fixture) open(t *testing.T) {
 	t.Helper()
 	task, err := New(r.prog, processor.TaskID{}, r.o)
 	must(t, err)
@@ -73,12 +73,12 @@ func (r *rig) open(t *testing.T) {
 	r.Task = task
 }
 
-func (r *rig) put(t *testing.T, topic string, offset int64, key string, at int64) {
+func (r *fixture) put(t *testing.T, topic string, offset int64, key string, at int64) {
 	t.Helper()
 	must(t, r.Enqueue(&processor.Message{Topic: topic, Offset: offset, Key: []byte(key), Value: []byte("v"), Timestamp: at}))
 }
 
-func (r *rig) drain(t *testing.T) {
+func (r *fixture) drain(t *testing.T) {
 	t.Helper()
 	for {
 		more, err := r.ProcessNext()
@@ -89,9 +89,9 @@ func (r *rig) drain(t *testing.T) {
 	}
 }
 
-func TestTaskTakesTheSmallestTimeOverPartitions(t *testing.T) {
+func TestTaskPicksTheSmallestTimestamp(t *testing.T) {
 	var order []string
-	r := newRig(t, func(r *rig) {
+	r := newFixture(t, func(r *fixture) {
 		r.prog.Hook = func(h processor.Host, m *processor.Message) error {
 			topic, _, offset, ok := h.Meta()
 			if !ok || topic != m.Topic || offset != m.Offset {
@@ -120,7 +120,7 @@ func TestTaskTakesTheSmallestTimeOverPartitions(t *testing.T) {
 }
 
 func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
-	r := newRig(t, func(r *rig) { r.o.Wait = true })
+	r := newFixture(t, func(r *fixture) { r.o.Wait = true })
 	in, in2 := TP{"in", 0}, TP{"in2", 0}
 	step := func(want bool) {
 		t.Helper()
@@ -130,7 +130,7 @@ func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
 	}
 	r.put(t, "in", 0, "a", 1)
 	r.SetEnd(in, 1, 1)
-	step(false) // nothing is known of in2
+	step(false) // the end offset of in2 is unknown
 	r.SetEnd(in2, 0, 1)
 	step(false) // in2 has a record that was not fetched
 	r.put(t, "in2", 0, "b", 0)
@@ -144,28 +144,28 @@ func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
 	step(true)
 }
 
-func TestTaskDropsWhatItHadBefore(t *testing.T) {
-	r := newRig(t, nil)
+func TestTaskDropsDuplicates(t *testing.T) {
+	r := newFixture(t, nil)
 	r.Resume(Offset{TP: TP{"in", 0}, Offset: 5, Metadata: Metadata{Time: 77}.encode()}, true)
 	if r.StreamTime() != 77 {
 		t.Errorf("stream time %d", r.StreamTime())
 	}
-	if r.Touched() {
+	if r.NeedsCommit() {
 		t.Error("a committed offset is no progress")
 	}
 	r.put(t, "in", 4, "a", 1)
 	r.put(t, "in", 5, "a", 1)
 	r.put(t, "in", 5, "a", 1)
 	if n := r.Buffered(TP{"in", 0}); n != 1 {
-		t.Errorf("%d messages wait", n)
+		t.Errorf("%d messages are queued", n)
 	}
 	if err := r.Enqueue(&processor.Message{Topic: "other"}); err == nil {
-		t.Error("a foreign message came in")
+		t.Error("accepted a message from an unknown topic")
 	}
 }
 
-func TestCommitLaw(t *testing.T) {
-	r := newRig(t, nil)
+func TestDatabaseIsNeverAheadOfTheCommit(t *testing.T) {
+	r := newFixture(t, nil)
 	changelog := "app-counts-changelog"
 	r.put(t, "in", 0, "a", 10)
 	r.put(t, "in", 1, "a", 11)
@@ -193,7 +193,7 @@ func TestCommitLaw(t *testing.T) {
 	if diff := cmp.Diff(map[string]int64{changelog: 42}, positions); diff != "" {
 		t.Error(diff)
 	}
-	if r.Touched() || r.PendingBytes() != 0 {
+	if r.NeedsCommit() || r.PendingBytes() != 0 {
 		t.Error("something is left after the commit")
 	}
 	must(t, r.Close())
@@ -203,8 +203,8 @@ func TestCommitLaw(t *testing.T) {
 	}
 }
 
-func TestUncommittedChangesAreForgotten(t *testing.T) {
-	r := newRig(t, nil)
+func TestUncommittedChangesAreDiscarded(t *testing.T) {
+	r := newFixture(t, nil)
 	r.put(t, "in", 0, "a", 10)
 	r.drain(t)
 	must(t, r.Flush())
@@ -218,8 +218,8 @@ func TestUncommittedChangesAreForgotten(t *testing.T) {
 	}
 }
 
-func TestRestoreGoesOnWhereTheDatabaseIs(t *testing.T) {
-	r := newRig(t, nil)
+func TestRestoreResumesFromTheCheckpoint(t *testing.T) {
+	r := newFixture(t, nil)
 	topic := "app-counts-changelog"
 	eight := func(n byte) []byte { return []byte{0, 0, 0, 0, 0, 0, 0, n} }
 	must(t, r.Restore(topic, []processor.Message{
@@ -227,12 +227,12 @@ func TestRestoreGoesOnWhereTheDatabaseIs(t *testing.T) {
 		{Offset: 1, Key: []byte("b"), Value: eight(1), Timestamp: 5},
 		{Offset: 3, Key: []byte("b"), Timestamp: 6},
 	}, 5))
-	if held := r.Held(true); held != 0 {
-		t.Errorf("%d offsets are held before they are in the database", held)
+	if held := r.OffsetSum(true); held != 0 {
+		t.Errorf("offset sum is %d before Load", held)
 	}
 	must(t, r.Load())
-	if held := r.Held(true); held != 5 {
-		t.Errorf("%d offsets are held", held)
+	if held := r.OffsetSum(true); held != 5 {
+		t.Errorf("offset sum is %d", held)
 	}
 	if logs := r.Changelogs(); logs[0].Position != 5 {
 		t.Errorf("position %d", logs[0].Position)
@@ -251,7 +251,7 @@ func TestRestoreGoesOnWhereTheDatabaseIs(t *testing.T) {
 }
 
 func TestStateOfAnotherChangelogIsStale(t *testing.T) {
-	r := newRig(t, func(r *rig) { r.o.TopicIDs = map[string]string{"app-counts-changelog": "one"} })
+	r := newFixture(t, func(r *fixture) { r.o.TopicIDs = map[string]string{"app-counts-changelog": "one"} })
 	r.put(t, "in", 0, "a", 10)
 	r.drain(t)
 	must(t, r.Flush())
@@ -267,10 +267,10 @@ func TestStateOfAnotherChangelogIsStale(t *testing.T) {
 
 func TestProduceFailureIsNeverHandled(t *testing.T) {
 	boom := errors.New("boom")
-	asked := 0
-	r := newRig(t, func(r *rig) {
+	handled := 0
+	r := newFixture(t, func(r *fixture) {
 		r.prog.Hook = func(h processor.Host, _ *processor.Message) error { return h.Send(processor.Outgoing{Topic: "out"}) }
-		r.o.OnError = func(ErrorEvent) Decision { asked++; return Continue }
+		r.o.OnError = func(ErrorEvent) Decision { handled++; return Continue }
 	})
 	r.out.err = boom
 	r.put(t, "in", 0, "a", 1)
@@ -280,8 +280,8 @@ func TestProduceFailureIsNeverHandled(t *testing.T) {
 	if err := r.Flush(); !errors.Is(err, boom) {
 		t.Errorf("flush after a lost record: %v", err)
 	}
-	if asked != 0 {
-		t.Error("the user's handler was asked about the broker")
+	if handled != 0 {
+		t.Error("the user's handler was called for a broker error")
 	}
 }
 
@@ -300,7 +300,7 @@ func TestErrorHandlerDecides(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var events []ErrorEvent
-			r := newRig(t, func(r *rig) {
+			r := newFixture(t, func(r *fixture) {
 				r.o.OnError = func(e ErrorEvent) Decision { events = append(events, e); return test.decision }
 				r.prog.Hook = func(_ processor.Host, m *processor.Message) error {
 					if string(m.Value) == "bad" {
@@ -316,7 +316,7 @@ func TestErrorHandlerDecides(t *testing.T) {
 				t.Fatalf("got %v", err)
 			}
 			if len(events) != 1 || events[0].Offset != 3 || events[0].Topic != "in" || events[0].Err.Stage != test.stage {
-				t.Errorf("asked about %+v", events)
+				t.Errorf("handler called with %+v", events)
 			}
 			if !test.fails {
 				r.drain(t)
@@ -328,14 +328,14 @@ func TestErrorHandlerDecides(t *testing.T) {
 	}
 }
 
-func TestFailuresWithoutAName(t *testing.T) {
+func TestSetupErrors(t *testing.T) {
 	if _, err := New(tasktest.NewCounter(t), processor.TaskID{Subtopology: 7}, Options{}); err == nil {
-		t.Error("opened a task of no sub-topology")
+		t.Error("opened a task of an unknown sub-topology")
 	}
 	if _, err := New(tasktest.NewCounter(t), processor.TaskID{}, Options{}); err == nil {
 		t.Error("opened a store without a database")
 	}
-	r := newRig(t, nil)
+	r := newFixture(t, nil)
 	if _, err := r.Store("none"); err == nil {
 		t.Error("found a store that does not exist")
 	}
@@ -348,7 +348,7 @@ func TestFailuresWithoutAName(t *testing.T) {
 
 func TestStreamTimePunctuation(t *testing.T) {
 	var fired []int64
-	r := newRig(t, func(r *rig) {
+	r := newFixture(t, func(r *fixture) {
 		r.prog.Init = func(h processor.Host) error {
 			h.Schedule(10*time.Millisecond, processor.StreamTime, func(now int64) error {
 				fired = append(fired, now)
@@ -371,7 +371,7 @@ func TestWallClockPunctuation(t *testing.T) {
 	var fired []int64
 	var cancel func()
 	boom := errors.New("boom")
-	r := newRig(t, func(r *rig) {
+	r := newFixture(t, func(r *fixture) {
 		r.prog.Init = func(h processor.Host) error {
 			cancel = h.Schedule(100*time.Millisecond, processor.WallClock, func(now int64) error {
 				fired = append(fired, now)
@@ -394,8 +394,8 @@ func TestWallClockPunctuation(t *testing.T) {
 	if next, ok := r.NextPunctuation(); !ok || next.UnixMilli() != 1500 {
 		t.Errorf("next at %v", next.UnixMilli())
 	}
-	if !r.Touched() {
-		t.Error("a punctuation is something to commit")
+	if !r.NeedsCommit() {
+		t.Error("a punctuation must require a commit")
 	}
 	r.now = time.UnixMilli(2000)
 	if err := r.Punctuate(); !errors.Is(err, boom) {
@@ -410,13 +410,13 @@ func TestWallClockPunctuation(t *testing.T) {
 }
 
 func TestRequestCommit(t *testing.T) {
-	r := newRig(t, func(r *rig) {
+	r := newFixture(t, func(r *fixture) {
 		r.prog.Hook = func(h processor.Host, _ *processor.Message) error { h.RequestCommit(); h.Drop("late"); return nil }
 	})
 	r.put(t, "in", 0, "a", 1)
 	r.drain(t)
 	if !r.CommitRequested() || r.Dropped() != 1 || r.Processed() != 1 {
-		t.Error("the request or the drop was not noted")
+		t.Error("the request or the drop was not recorded")
 	}
 	must(t, r.Flush())
 	if r.CommitRequested() {

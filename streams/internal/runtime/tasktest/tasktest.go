@@ -1,4 +1,4 @@
-// Package tasktest is a small topology for the tests of those that drive tasks.
+// Package tasktest provides a small topology for testing code that drives tasks.
 package tasktest
 
 import (
@@ -120,8 +120,8 @@ func (Number) Decode(b []byte) (int64, error) {
 	return int64(binary.BigEndian.Uint64(b)), nil
 }
 
-// Letter finds the letter among the headers of a record, and the record's own.
-func Letter(t *testing.T, headers []processor.Header) (dlqheaders.DeadLetter, []dlqheaders.Header) {
+// DeadLetter parses the dead-letter metadata from a record's headers, and also returns the original headers.
+func DeadLetter(t *testing.T, headers []processor.Header) (dlqheaders.DeadLetter, []dlqheaders.Header) {
 	t.Helper()
 	all := make([]dlqheaders.Header, len(headers))
 	for i, h := range headers {

@@ -12,20 +12,19 @@ import (
 	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
-// Tidy takes those stores out of a database that a changed topology does not keep there.
+// Cleaner removes stores from a database that no longer holds them after a topology change.
 type Tidy struct {
 	ApplicationID string
 	Topology      *graph.Topology
-	Now           time.Time // tells one move from another
+	Now           time.Time // used as a unique token for moves
 	Log           *slog.Logger
 	// With calls f with the database of the same partition of another sub-topology.
 	With func(subtopology int, f func(statestore.DB) error) error
 }
 
-// Run tidies the database of a sub-topology, or with -1 one that no task uses. Rows
-// that a changelog can restore are deleted. Others move to the task that has their store
-// now, or stay. It returns how many stores are left, and how many of them have rows that
-// no changelog has.
+// Run cleans the database of a sub-topology, or an unused database if subtopology is -1. It deletes rows that can be
+// restored from a changelog. Other rows move to the task that now owns their store, or stay. It returns the number of
+// remaining stores, and how many of those have unlogged rows.
 func (t *Tidy) Run(db statestore.DB, subtopology int) (left, unlogged int, err error) {
 	p, err := ReadPositions(db)
 	if err != nil {
@@ -36,7 +35,7 @@ func (t *Tidy) Run(db statestore.DB, subtopology int) (left, unlogged int, err e
 		return 0, 0, err
 	}
 	for _, name := range names {
-		stays, err := t.store(db, p, subtopology, name)
+		stays, err := t.cleanStore(db, p, subtopology, name)
 		if err == nil && !stays {
 			err = p.drop(db, t.ApplicationID, name)
 		}
@@ -53,7 +52,7 @@ func (t *Tidy) Run(db statestore.DB, subtopology int) (left, unlogged int, err e
 	return left, unlogged, nil
 }
 
-func (t *Tidy) store(db statestore.DB, p Positions, here int, name string) (stays bool, err error) {
+func (t *Tidy) cleanStore(db statestore.DB, p Positions, here int, name string) (stays bool, err error) {
 	owner, logged := t.owner(name)
 	store := slog.String("store", name)
 	switch {
@@ -62,7 +61,7 @@ func (t *Tidy) store(db statestore.DB, p Positions, here int, name string) (stay
 	case owner >= 0 && owner == here:
 		return true, nil
 	case p.restorable(t.ApplicationID, name) && (owner < 0 || logged):
-		t.Log.Info("local rows are deleted: the store is no longer kept here, and its changelog has them", store)
+		t.Log.Info("deleting local rows: the store is no longer kept here, and its changelog has them", store)
 		return false, nil
 	case owner >= 0 && !p.has(spareKey+name):
 		moved := false
@@ -89,8 +88,8 @@ func (t *Tidy) owner(name string) (subtopology int, logged bool) {
 	return -1, false
 }
 
-// move copies a store with its positions, and reports whether the other database has these
-// rows now. A store that is there already is another copy, unless a move was interrupted at its end.
+// move copies a store with its positions, and reports whether the target database now has these rows. If the target
+// already has the store, that is a different copy, unless an earlier move was interrupted just before it finished.
 func (t *Tidy) move(to, from statestore.DB, p Positions, name string) (moved bool, err error) {
 	names, err := storedb.Stores(to)
 	if err != nil {
@@ -104,12 +103,12 @@ func (t *Tidy) move(to, from statestore.DB, p Positions, name string) (moved boo
 		}
 		return false, from.Apply(&statestore.Batch{}, Positions{spareKey + name: 1})
 	}
-	t.Log.Info("a store without a changelog moves to another task or engine", slog.String("store", name))
+	t.Log.Info("moving a store without a changelog to another task or engine", slog.String("store", name))
 	p[key] = t.Now.UnixNano()
 	if err := from.Apply(&statestore.Batch{}, Positions{key: p[key]}); err != nil {
 		return false, err
 	}
-	own := p.of(t.ApplicationID, name)
+	own := p.forStore(t.ApplicationID, name)
 	own[unloggedKey+name] = 1
 	for key, at := range p {
 		if strings.HasPrefix(key, sourceKey) || strings.HasPrefix(key, inputKey) {

@@ -19,20 +19,19 @@ import (
 
 const poison, flaky = 2, 4 // offsets modulo 5
 
-// newFlaky is an application that some messages fail in: poison ones always, flaky
-// ones twice, and those only after they were sent on.
-func newFlaky(t *testing.T, v *vault) *promise {
+// newFlaky returns an application in which poison messages always fail, and flaky ones fail twice after being forwarded.
+func newFlaky(t *testing.T, v *txnCluster) *countingApp {
 	t.Helper()
-	p := newPromise(t, v)
+	p := newCountingApp(t, v)
 	prog := tasktest.NewCounter(t)
-	tries := map[string]int{}
+	attempts := map[string]int{}
 	prog.Hook = func(h processor.Host, m *Message) error {
 		if m.Offset%5 == poison {
 			return errors.New("poison")
 		}
 		err := h.Send(Outgoing{Topic: "each", Partition: m.Partition, Key: m.Key, Value: strconv.AppendInt(nil, m.Offset, 10)})
-		if place := fmt.Sprint(m.Partition, m.Offset); err == nil && m.Offset%5 == flaky && tries[place] < 2 {
-			tries[place]++
+		if key := fmt.Sprint(m.Partition, m.Offset); err == nil && m.Offset%5 == flaky && attempts[key] < 2 {
+			attempts[key]++
 			err = errors.New("not now")
 		}
 		return err
@@ -47,9 +46,8 @@ func newFlaky(t *testing.T, v *vault) *promise {
 	return p
 }
 
-// checkLetters wants every poison message in the dead letters once, in order, and
-// every other one to have been sent on once.
-func (p *promise) checkLetters(what string) {
+// checkDeadLetters verifies that every poison message was dead-lettered once, in order, and every other one forwarded once.
+func (p *countingApp) checkDeadLetters(what string) {
 	p.t.Helper()
 	var wantSent, wantDead []int64
 	for i := range int64(rounds * perRound) {
@@ -60,19 +58,19 @@ func (p *promise) checkLetters(what string) {
 		}
 	}
 	dead := map[int32][]int64{}
-	for _, m := range p.vault.read(TP{Topic: "dlq.app", Partition: 0}, 0, 1<<30).Messages {
-		l, _ := tasktest.Letter(p.t, m.Headers)
+	for _, m := range p.cluster.read(TP{Topic: "dlq.app", Partition: 0}, 0, 1<<30).Messages {
+		l, _ := tasktest.DeadLetter(p.t, m.Headers)
 		dead[l.Origin.Partition] = append(dead[l.Origin.Partition], l.Origin.Offset)
 	}
 	for part := range int32(2) {
 		var sent []int64
-		for _, m := range p.vault.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages {
+		for _, m := range p.cluster.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages {
 			n, err := strconv.ParseInt(string(m.Value), 10, 64)
 			must(p.t, err)
 			sent = append(sent, n)
 		}
 		if diff := cmp.Diff(wantSent, sent); diff != "" {
-			p.t.Fatalf("%s: sent on of %d: %s", what, part, diff)
+			p.t.Fatalf("%s: forwarded from partition %d: %s", what, part, diff)
 		}
 		if diff := cmp.Diff(wantDead, dead[part]); diff != "" {
 			p.t.Fatalf("%s: dead letters of %d: %s", what, part, diff)
@@ -81,16 +79,16 @@ func (p *promise) checkLetters(what string) {
 	}
 }
 
-// TestNoLetterIsLostOrTwice fails steps of a run once (in the full size every third), for now or for
-// good, while messages are retried and given up.
-func TestNoLetterIsLostOrTwice(t *testing.T) {
+// Fails one step per run (every third, at full size), transiently or by a crash, while messages are retried and
+// dead-lettered.
+func TestDeadLettersAreExactlyOnce(t *testing.T) {
 	t.Parallel()
 	each := testkit.Size(25, 15, 3)
 	var steps []string
 	synctest.Test(t, func(t *testing.T) {
-		p := newFlaky(t, newVault())
+		p := newFlaky(t, newTxnCluster())
 		p.drive()
-		p.checkLetters("undisturbed")
+		p.checkDeadLetters("undisturbed")
 		steps = p.Steps()
 	})
 	for _, i := range every(each, steps) {
@@ -98,10 +96,10 @@ func TestNoLetterIsLostOrTwice(t *testing.T) {
 			return
 		}
 		synctest.Test(t, func(t *testing.T) {
-			p := newFlaky(t, newVault())
+			p := newFlaky(t, newTxnCluster())
 			p.FailAt(i, i%2 == 0)
 			p.drive()
-			p.checkLetters(fmt.Sprintf("step %d, %s", i, steps[i]))
+			p.checkDeadLetters(fmt.Sprintf("step %d, %s", i, steps[i]))
 		})
 	}
 	if !slices.Contains(steps, "ended") {
@@ -109,12 +107,12 @@ func TestNoLetterIsLostOrTwice(t *testing.T) {
 	}
 }
 
-// TestNoLetterIsLostOrTwiceWithManyFailures fails one step of sixty, in many runs.
-func TestNoLetterIsLostOrTwiceWithManyFailures(t *testing.T) {
+// Fails one step in sixty, over many runs.
+func TestDeadLettersAreExactlyOnceWithManyFailures(t *testing.T) {
 	t.Parallel()
 	seeds := testkit.Size(20, 20, 60)
-	runs, _ := often(t, uint64(seeds), newFlaky, (*promise).checkLetters)
+	runs, _ := runSeeds(t, uint64(seeds), newFlaky, (*countingApp).checkDeadLetters)
 	if runs < seeds+seeds/4 { // about 2.3 starts a seed are usual
-		t.Errorf("%d starts: the failures show nothing", runs)
+		t.Errorf("%d starts: too few failures were injected", runs)
 	}
 }

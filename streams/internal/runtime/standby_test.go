@@ -15,8 +15,8 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// changes writes counts of k0 to the changelog of task 0_0, as its owner elsewhere does.
-func (b *bench) changes(counts ...int64) {
+// writeChangelog writes counts for k0 to the changelog of task 0_0, as the active task on another worker would.
+func (b *fixture) writeChangelog(counts ...int64) {
 	for _, n := range counts {
 		value, err := tasktest.Number{}.Append(nil, n)
 		must(b.t, err)
@@ -24,13 +24,13 @@ func (b *bench) changes(counts ...int64) {
 	}
 }
 
-// follows lets the worker keep copies.
-func (b *bench) follows(standby, warmup []TaskID) {
-	b.w.Ordered(nil, standby, warmup)
+// setStandbys assigns standby and warm-up tasks to the worker.
+func (b *fixture) setStandbys(standby, warmup []TaskID) {
+	b.w.SetAssignment(nil, standby, warmup)
 	b.settle()
 }
 
-func (b *bench) status() TaskStatus {
+func (b *fixture) status() TaskStatus {
 	b.t.Helper()
 	tasks, _ := b.w.Status()
 	if len(tasks) != 1 {
@@ -39,8 +39,8 @@ func (b *bench) status() TaskStatus {
 	return tasks[0]
 }
 
-// count asks the worker for the count of k0.
-func (b *bench) count(stale bool) (n int64, err error) {
+// count queries the worker for the count of k0.
+func (b *fixture) count(stale bool) (n int64, err error) {
 	err = b.w.Query("counts", stale, func(_ TaskID, s processor.Stores) error {
 		raw, err := s.Store("counts")
 		must(b.t, err)
@@ -52,10 +52,10 @@ func (b *bench) count(stale bool) (n int64, err error) {
 	return n, err
 }
 
-func copies() []TaskID { return []TaskID{{}} }
+func firstTask() []TaskID { return []TaskID{{}} }
 
 // idle starts the worker without a task.
-func (b *bench) idle() {
+func (b *fixture) idle() {
 	b.t.Helper()
 	b.start()
 	b.log.revoke(b.t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
@@ -65,23 +65,23 @@ func (b *bench) idle() {
 func TestStandbyTakesOverWithoutARestore(t *testing.T) {
 	for _, persistent := range []bool{true, false} {
 		t.Run(fmt.Sprintf("persistent=%v", persistent), func(t *testing.T) {
-			inBubble(t, func(b *bench) {
+			inBubble(t, func(b *fixture) {
 				b.prog.Topology.Subtopologies[0].Stores[0].Persistent = persistent
 				var events []RestoreEvent
 				b.o.OnRestore = func(e RestoreEvent) { events = append(events, e) }
 				b.idle()
-				b.changes(1, 2, 3)
-				b.follows(copies(), nil)
+				b.writeChangelog(1, 2, 3)
+				b.setStandbys(firstTask(), nil)
 				if s := b.status(); !s.Standby || s.State != "following" || s.Restored != 3 || s.Unrestored != 0 || len(s.Partitions) > 0 {
 					t.Errorf("status %+v", s)
 				}
-				if state, mine := b.w.Holds(); state[TaskID{}] != 3 || len(mine) != 1 {
-					t.Errorf("holds %v, %v", state, mine)
+				if state, assigned := b.w.LocalState(); state[TaskID{}] != 3 || len(assigned) != 1 {
+					t.Errorf("local state %v, %v", state, assigned)
 				}
-				b.changes(4)
+				b.writeChangelog(4)
 				b.settle()
 				b.feed(1)
-				b.w.Ordered(copies(), nil, nil)
+				b.w.SetAssignment(firstTask(), nil, nil)
 				b.settle() // it stays until it is assigned
 				if s := b.status(); !s.Standby {
 					t.Errorf("status %+v", s)
@@ -96,14 +96,14 @@ func TestStandbyTakesOverWithoutARestore(t *testing.T) {
 						t.Errorf("restored: %+v", events)
 					}
 				})
-				if state, _ := b.w.Holds(); state[TaskID{}] != assign.Latest {
-					t.Errorf("holds %v", state)
+				if state, _ := b.w.LocalState(); state[TaskID{}] != assign.Latest {
+					t.Errorf("local state %v", state)
 				}
 				b.wantCounts("5")
 				b.end()
-				state, _ := b.w.Holds()
+				state, _ := b.w.LocalState()
 				if want := map[bool]int64{true: 5}[persistent]; state[TaskID{}] != want {
-					t.Errorf("after the end it holds %v", state)
+					t.Errorf("local state after the stop: %v", state)
 				}
 			})
 		})
@@ -113,11 +113,11 @@ func TestStandbyTakesOverWithoutARestore(t *testing.T) {
 func TestTaskThatMovesAwayStaysAsStandby(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("lost=%v", lost), func(t *testing.T) {
-			inBubble(t, func(b *bench) {
+			inBubble(t, func(b *fixture) {
 				b.feed(3)
 				b.start()
 				time.Sleep(2 * time.Second)
-				b.w.Ordered(nil, copies(), nil)
+				b.w.SetAssignment(nil, firstTask(), nil)
 				b.settle()
 				if s := b.status(); s.Standby {
 					t.Errorf("status %+v", s)
@@ -130,12 +130,12 @@ func TestTaskThatMovesAwayStaysAsStandby(t *testing.T) {
 				if _, ready := b.w.Status(); ready == lost {
 					t.Errorf("ready is %v", ready)
 				}
-				b.changes(9)
+				b.writeChangelog(9)
 				b.settle()
 				if n, err := b.count(true); n != 9 || err != nil {
 					t.Errorf("k0 is %d, %v", n, err)
 				}
-				b.follows(nil, nil)
+				b.setStandbys(nil, nil)
 				if tasks, _ := b.w.Status(); len(tasks) > 0 {
 					t.Errorf("still %+v", tasks)
 				}
@@ -150,59 +150,59 @@ func TestTaskThatMovesAwayStaysAsStandby(t *testing.T) {
 	}
 }
 
-func TestWarmupAsksForItsTaskOnceItHasCaughtUp(t *testing.T) {
-	inBubble(t, func(b *bench) {
+func TestWarmupTriggersARebalanceOnceCaughtUp(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.o.AcceptableLag, b.o.ProbingInterval, b.o.PollRecords = 1, time.Minute, 2
 		b.idle()
-		b.changes(1, 2, 3, 4, 5)
-		b.follows(nil, copies())
-		asked := func() (n int) {
+		b.writeChangelog(1, 2, 3, 4, 5)
+		b.setStandbys(nil, firstTask())
+		rejoins := func() (n int) {
 			b.locked(func() { n = b.log.rejoins })
 			return n
 		}
-		if asked() != 1 {
-			t.Errorf("asked %d times", asked())
+		if rejoins() != 1 {
+			t.Errorf("rejoined %d times", rejoins())
 		}
 		time.Sleep(50 * time.Second)
-		if asked() != 1 {
-			t.Errorf("asked again after 50 s")
+		if rejoins() != 1 {
+			t.Errorf("rejoined again after 50 s")
 		}
 		time.Sleep(20 * time.Second)
-		if asked() != 2 {
-			t.Errorf("asked %d times after 70 s", asked())
+		if rejoins() != 2 {
+			t.Errorf("rejoined %d times after 70 s", rejoins())
 		}
-		b.follows(copies(), nil) // what is a standby waits
+		b.setStandbys(firstTask(), nil) // a plain standby never triggers a rebalance
 		time.Sleep(2 * time.Minute)
-		if asked() != 2 {
-			t.Error("a standby asked")
+		if rejoins() != 2 {
+			t.Error("a standby triggered a rebalance")
 		}
 		b.end()
 	})
 }
 
-func TestStandbyStartsAgainAfterAFailure(t *testing.T) {
-	inBubble(t, func(b *bench) {
+func TestStandbyRestartsAfterAFailure(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.idle()
-		b.changes(1)
-		b.follows(copies(), nil)
+		b.writeChangelog(1)
+		b.setStandbys(firstTask(), nil)
 		b.locked(func() { b.log.restoreErr = fmt.Errorf("%w: leader gone", ErrRetry) })
-		b.changes(2)
+		b.writeChangelog(2)
 		time.Sleep(5 * time.Second)
 		if s := b.status(); s.State != "following" || s.Restored != 2 {
 			t.Errorf("status %+v", s)
 		}
 		b.locked(func() { b.log.restoreErr = errors.New("boom") })
 		if err := <-b.done; err == nil {
-			t.Error("a final failure was none")
+			t.Error("a fatal error did not stop the worker")
 		}
 	})
 }
 
-func TestStandbyIsAskedByStaleQueriesOnly(t *testing.T) {
-	inBubble(t, func(b *bench) {
+func TestStandbyServesOnlyStaleQueries(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		b.idle()
-		b.changes(7)
-		b.follows(copies(), nil)
+		b.writeChangelog(7)
+		b.setStandbys(firstTask(), nil)
 		early := (*NotReadyError)(nil)
 		if _, err := b.count(false); !errors.As(err, &early) || !early.Standby || early.Error() == "" {
 			t.Errorf("got %v", err)
@@ -211,8 +211,8 @@ func TestStandbyIsAskedByStaleQueriesOnly(t *testing.T) {
 			t.Errorf("k0 is %d, %v", n, err)
 		}
 		b.disk.inUse = 100
-		b.follows(nil, nil)
-		b.follows(copies(), nil)
+		b.setStandbys(nil, nil)
+		b.setStandbys(firstTask(), nil)
 		if _, err := b.count(true); !errors.As(err, &early) || early.Standby {
 			t.Errorf("before it is open: %v", err)
 		}
@@ -220,16 +220,15 @@ func TestStandbyIsAskedByStaleQueriesOnly(t *testing.T) {
 	})
 }
 
-// TestRestoresReachTheDatabaseOnTheirWay looks how far the database is when each
-// batch came.
-func TestRestoresReachTheDatabaseOnTheirWay(t *testing.T) {
-	for most, want := range map[int][]int64{1: {0, 7, 14}, 1 << 20: {0, 0, 0}} {
-		inBubble(t, func(b *bench) {
+// Checks the database's position as each batch is restored.
+func TestRestoresAreCheckpointedIncrementally(t *testing.T) {
+	for maxBytes, want := range map[int][]int64{1: {0, 7, 14}, 1 << 20: {0, 0, 0}} {
+		inBubble(t, func(b *fixture) {
 			for i := range 20 {
 				b.cluster.add(TP{Topic: changelogTopic, Partition: 0}, fmt.Sprintf("k%d", i), "\x00\x00\x00\x00\x00\x00\x00\x01", 0)
 			}
 			var at []int64
-			b.o.PollRecords, b.o.RestoreBytes = 7, most
+			b.o.PollRecords, b.o.RestoreBytes = 7, maxBytes
 			b.o.OnRestore = func(e RestoreEvent) {
 				if e.Step == RestoreBatch {
 					positions, err := b.disk.dbs[TaskID{}].Position()
@@ -241,7 +240,7 @@ func TestRestoresReachTheDatabaseOnTheirWay(t *testing.T) {
 			b.settle()
 			b.end()
 			if !slices.Equal(at, want) {
-				t.Errorf("with %d bytes: %v, want %v", most, at, want)
+				t.Errorf("with %d bytes: %v, want %v", maxBytes, at, want)
 			}
 			positions, err := b.disk.dbs[TaskID{}].Position()
 			must(t, err)
@@ -252,14 +251,14 @@ func TestRestoresReachTheDatabaseOnTheirWay(t *testing.T) {
 	}
 }
 
-func TestRestoresAreTold(t *testing.T) {
-	inBubble(t, func(b *bench) {
-		var told []string
+func TestRestoreEvents(t *testing.T) {
+	inBubble(t, func(b *fixture) {
+		var events []string
 		b.o.OnRestore = func(e RestoreEvent) {
-			told = append(told, fmt.Sprintf("%s %s %s %d..%d..%d %d", e.Step, e.Task, e.Store, e.From, e.Next, e.End, e.Records))
+			events = append(events, fmt.Sprintf("%s %s %s %d..%d..%d %d", e.Step, e.Task, e.Store, e.From, e.Next, e.End, e.Records))
 		}
 		b.o.PollRecords = 2
-		b.changes(1, 2, 3)
+		b.writeChangelog(1, 2, 3)
 		b.start()
 		b.settle()
 		b.log.revoke(t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
@@ -268,16 +267,16 @@ func TestRestoresAreTold(t *testing.T) {
 			want := []string{
 				"start 0_0 counts 0..0..3 0", "batch 0_0 counts 0..2..3 2", "batch 0_0 counts 0..3..3 1", "end 0_0 counts 0..3..3 3",
 			}
-			if diff := cmp.Diff(want, told); diff != "" {
+			if diff := cmp.Diff(want, events); diff != "" {
 				t.Error(diff)
 			}
-			told, b.log.stuck = nil, true
+			events, b.log.stuck = nil, true
 		})
-		b.changes(4)
+		b.writeChangelog(4)
 		b.log.assign(t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
 		b.settle()
 		b.end()
-		if diff := cmp.Diff([]string{"start 0_0 counts 3..3..4 0", "suspended 0_0 counts 3..3..4 0"}, told); diff != "" {
+		if diff := cmp.Diff([]string{"start 0_0 counts 3..3..4 0", "suspended 0_0 counts 3..3..4 0"}, events); diff != "" {
 			t.Error(diff)
 		}
 		if RestoreStep(9).String() != "unknown" {
@@ -286,15 +285,15 @@ func TestRestoresAreTold(t *testing.T) {
 	})
 }
 
-func TestCopiesAreTold(t *testing.T) {
-	inBubble(t, func(b *bench) {
-		var told []string
+func TestStandbyEvents(t *testing.T) {
+	inBubble(t, func(b *fixture) {
+		var events []string
 		b.o.OnStandby = func(e StandbyEvent) {
-			why := ""
+			reason := ""
 			if e.Step == StandbySuspended {
-				why = " " + e.Reason.String()
+				reason = " " + e.Reason.String()
 			}
-			told = append(told, fmt.Sprintf("%s%s %s %s %s %d..%d..%d %d", e.Step, why, e.Task, e.Store, e.Changelog.Topic, e.From, e.Next, e.End, e.Records))
+			events = append(events, fmt.Sprintf("%s%s %s %s %s %d..%d..%d %d", e.Step, reason, e.Task, e.Store, e.Changelog.Topic, e.From, e.Next, e.End, e.Records))
 		}
 		wants := func(want ...string) {
 			t.Helper()
@@ -302,37 +301,37 @@ func TestCopiesAreTold(t *testing.T) {
 				for i := range want {
 					want[i] = fmt.Sprintf(want[i], "0_0 counts "+changelogTopic)
 				}
-				if diff := cmp.Diff(want, told); diff != "" {
+				if diff := cmp.Diff(want, events); diff != "" {
 					t.Error(diff)
 				}
-				told = nil
+				events = nil
 			})
 		}
 		b.o.PollRecords = 2
 		b.idle()
-		b.changes(1, 2, 3)
-		b.follows(copies(), nil)
+		b.writeChangelog(1, 2, 3)
+		b.setStandbys(firstTask(), nil)
 		wants("start %s 0..0..3 0", "batch %s 0..2..3 2", "batch %s 0..3..3 1")
 		b.locked(func() { b.log.restoreErr = fmt.Errorf("%w: leader gone", ErrRetry) })
-		b.changes(4)
+		b.writeChangelog(4)
 		time.Sleep(5 * time.Second)
 		wants("suspended migrated %s 0..3..3 3", "start %s 3..3..4 0", "batch %s 3..4..4 1")
-		b.w.Ordered(copies(), nil, nil)
+		b.w.SetAssignment(firstTask(), nil, nil)
 		b.log.assign(t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
 		b.settle()
 		wants("suspended promoted %s 3..4..4 1")
 		b.log.revoke(t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
-		b.follows(copies(), nil)
-		b.follows(nil, nil)
+		b.setStandbys(firstTask(), nil)
+		b.setStandbys(nil, nil)
 		wants("start %s 4..4..4 0", "suspended migrated %s 4..4..4 0")
 		b.end()
 		if StandbyStep(9).String() != "unknown" || SuspendReason(9).String() != "unknown" {
-			t.Error("what is unknown has a name")
+			t.Error("an unknown value has a name")
 		}
 	})
 }
 
-func TestHoldingsAreReadFromTheDatabases(t *testing.T) {
+func TestOffsetSumsAreReadFromTheDatabases(t *testing.T) {
 	prog := tasktest.NewCounter(t)
 	setup := &Setup{Layout: NewLayout("app", prog.Topology), TopicIDs: map[string]string{changelogTopic: "id"}}
 	h := NewHoldings()
@@ -343,12 +342,12 @@ func TestHoldingsAreReadFromTheDatabases(t *testing.T) {
 		t.Error(diff)
 	}
 	if len(setup.Layout.Changelogs(TaskID{Subtopology: -1})) > 0 {
-		t.Error("a task that cannot be has changelogs")
+		t.Error("an invalid task has changelogs")
 	}
 }
 
 func TestStandbyDoesNotMixAChangelogWithRowsThatWereNotLogged(t *testing.T) {
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		store := &b.prog.Topology.Subtopologies[0].Stores[0]
 		store.Logged = false
 		b.feed(3)
@@ -356,9 +355,9 @@ func TestStandbyDoesNotMixAChangelogWithRowsThatWereNotLogged(t *testing.T) {
 		b.end()
 		store.Logged = true
 		b.launch()
-		b.follows(copies(), nil)
-		b.changes(7, 8)
-		time.Sleep(time.Second) // simulated; the copy opens again
+		b.setStandbys(firstTask(), nil)
+		b.writeChangelog(7, 8)
+		time.Sleep(time.Second) // simulated time; the standby reopens
 		if n, err := b.count(true); n != 8 || err != nil {
 			t.Errorf("the count is %d: %v", n, err)
 		}
@@ -371,11 +370,11 @@ func TestStandbyDoesNotMixAChangelogWithRowsThatWereNotLogged(t *testing.T) {
 	})
 }
 
-func TestStandbyOfAnEmptyChangelogKeepsItsCopy(t *testing.T) {
-	inBubble(t, func(b *bench) {
+func TestStandbyOfAnEmptyChangelogKeepsItsState(t *testing.T) {
+	inBubble(t, func(b *fixture) {
 		for range 2 {
 			b.launch()
-			b.follows(copies(), nil)
+			b.setStandbys(firstTask(), nil)
 			b.locked(func() {
 				if logs := b.w.order[0].task.Changelogs(); logs[0].Unlogged {
 					t.Errorf("its store counts as not logged: %+v", logs)

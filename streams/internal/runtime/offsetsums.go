@@ -9,18 +9,17 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
-// Holdings knows how far the state of each task in one state directory is: what
-// its positions in the changelogs add up to, or assign.Latest where it runs. It
-// may be used from any goroutine.
+// OffsetSums tracks how current each task's state is in one state directory: the sum of its changelog positions, or
+// assign.Latest if the task is running. It is safe for concurrent use.
 type Holdings struct {
 	mu sync.Mutex
 	at map[TaskID]int64
 }
 
-// NewHoldings returns holdings without any state.
+// NewOffsetSums returns an empty OffsetSums.
 func NewHoldings() *Holdings { return &Holdings{at: map[TaskID]int64{}} }
 
-// Set notes how far the state of a task is; 0 is none.
+// Set sets a task's offset sum. 0 means that it has no state.
 func (h *Holdings) Set(id TaskID, at int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -30,15 +29,14 @@ func (h *Holdings) Set(id TaskID, at int64) {
 	}
 }
 
-// State returns a copy of what is known.
+// State returns a copy of all offset sums.
 func (h *Holdings) State() map[TaskID]int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return maps.Clone(h.at)
 }
 
-// Note sets how far a task is from the positions of its database. Only those in the
-// changelogs that it has now count.
+// SetFromPositions sets a task's offset sum from its database's positions. Only positions in its current changelogs count.
 func (h *Holdings) Note(id TaskID, positions task.Positions, setup *Setup) {
 	at := int64(0)
 	for _, tp := range setup.Layout.Changelogs(id) {
@@ -47,7 +45,7 @@ func (h *Holdings) Note(id TaskID, positions task.Positions, setup *Setup) {
 	h.Set(id, at)
 }
 
-// ParseTaskID reads what TaskID.String returns, and nothing else.
+// ParseTaskID parses exactly the format that TaskID.String returns.
 func ParseTaskID(text string) (id TaskID, ok bool) {
 	sub, partition, _ := strings.Cut(text, "_")
 	s, err1 := strconv.Atoi(sub)

@@ -19,45 +19,44 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// vault is a Kafka in memory with transactions: rows of open units hold readers
-// back, rows of aborted ones are never read, a marker ends each unit in every
-// partition.
-type vault struct {
-	mu         sync.Mutex
-	topics     map[TP][]row
-	committed  map[TP]Offset
-	units      []*unit
-	epoch      int // of the producer that may write
-	generation int // of the group
-	faults     *faults
-	reread     int  // rows that were read from changelogs
-	plain      bool // at least once: there are no units
+// txnCluster is an in-memory Kafka with transactions. Records of open transactions block readers, records of aborted ones
+// are skipped, and a marker ends a transaction in each of its partitions.
+type txnCluster struct {
+	mu              sync.Mutex
+	topics          map[TP][]row
+	committed       map[TP]Offset
+	txns            []*fakeTxn
+	epoch           int // of the producer that may write
+	generation      int // of the group
+	faults          *faults
+	restoredRecords int  // records read from changelogs
+	atLeastOnce     bool // there are no transactions
 }
 
 type row struct {
 	Message
-	unit   *unit // nil for none
+	txn    *fakeTxn // nil for none
 	marker bool
 }
 
-// unit is one transaction.
-type unit struct {
+// fakeTxn is one transaction.
+type fakeTxn struct {
 	ended, aborted bool
 	parts          map[TP]bool
 	offsets        []Offset
 }
 
-func newVault() *vault {
-	return &vault{topics: map[TP][]row{}, committed: map[TP]Offset{}, faults: &faults{at: -1}}
+func newTxnCluster() *txnCluster {
+	return &txnCluster{topics: map[TP][]row{}, committed: map[TP]Offset{}, faults: &faults{at: -1}}
 }
 
-func (v *vault) append(tp TP, m Message, u *unit, marker bool) int64 {
+func (v *txnCluster) append(tp TP, m Message, u *fakeTxn, marker bool) int64 {
 	m.Topic, m.Partition, m.Offset = tp.Topic, tp.Partition, int64(len(v.topics[tp]))
 	v.topics[tp] = append(v.topics[tp], row{m, u, marker})
 	return m.Offset
 }
 
-func (v *vault) feed(n int) {
+func (v *txnCluster) feed(n int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for range n {
@@ -69,8 +68,8 @@ func (v *vault) feed(n int) {
 	}
 }
 
-// end ends a unit: its offsets count, and its markers are written.
-func (v *vault) end(u *unit, aborted bool) {
+// end ends a transaction: it writes the markers and, unless aborted, commits the offsets.
+func (v *txnCluster) end(u *fakeTxn, aborted bool) {
 	if u.ended {
 		return
 	}
@@ -85,28 +84,28 @@ func (v *vault) end(u *unit, aborted bool) {
 	}
 }
 
-// read returns what a reader of committed records sees from an offset on.
-func (v *vault) read(tp TP, from int64, limit int) (f Fetched) {
+// read returns what a read_committed consumer sees from an offset on.
+func (v *txnCluster) read(tp TP, from int64, limit int) (f Fetched) {
 	f = Fetched{TP: tp, Next: -1}
 	rows := v.topics[tp]
 	f.End = int64(len(rows))
-	if i := slices.IndexFunc(rows, func(r row) bool { return r.unit != nil && !r.unit.ended }); i >= 0 {
+	if i := slices.IndexFunc(rows, func(r row) bool { return r.txn != nil && !r.txn.ended }); i >= 0 {
 		f.End = int64(i)
 	}
 	for at := from; at < f.End && len(f.Messages) < limit; at++ {
 		f.Next = at + 1
-		if r := rows[at]; !r.marker && (r.unit == nil || !r.unit.aborted) {
+		if r := rows[at]; !r.marker && (r.txn == nil || !r.txn.aborted) {
 			f.Messages = append(f.Messages, r.Message)
 		}
 	}
 	return f
 }
 
-// errCrash ends a process: nothing that it does later has an effect.
+// errCrash simulates a process crash: nothing that the process does afterwards has an effect.
 var errCrash = errors.New("power cut")
 
-// faults fails the steps of a run: the one with a certain number, or some at
-// random. A step is a request or an apply, before or after its effect.
+// faults injects failures into a run, either at one numbered step or at random. A step is a request or a database write,
+// before or after it takes effect.
 type faults struct {
 	mu    sync.Mutex
 	seen  []string
@@ -116,7 +115,7 @@ type faults struct {
 	dead  bool
 }
 
-// step fails if it is its turn.
+// step records a step and returns its injected failure, if any.
 func (f *faults) step(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -134,14 +133,14 @@ func (f *faults) step(name string) error {
 	case len(f.seen)-1 != f.at:
 		return nil
 	}
-	if crash || name == "apply" || name == "applied" { // a database has no failures that pass
+	if crash || name == "apply" || name == "applied" { // database failures are never transient
 		f.dead = true
 		return errCrash
 	}
-	return fmt.Errorf("%w: planted at %s", ErrRetry, name)
+	return fmt.Errorf("%w: injected at %s", ErrRetry, name)
 }
 
-// heal ends all failures, or those of the process that died.
+// heal clears the crashed state and, if all is set, stops injecting failures.
 func (f *faults) heal(all bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -150,19 +149,19 @@ func (f *faults) heal(all bool) {
 	}
 }
 
-// vaultLog is the Log of one worker on a vault.
-type vaultLog struct {
-	*vault
-	epoch, generation int
-	mine, restoring   map[TP]int64
-	paused            map[TP]bool
-	acks              map[TP]int64
-	unit              *unit
-	failed            error // of a send
-	join              func()
+// txnLog is one worker's Log on a txnCluster.
+type txnLog struct {
+	*txnCluster
+	epoch, generation   int
+	assigned, restoring map[TP]int64
+	paused              map[TP]bool
+	acks                map[TP]int64
+	txn                 *fakeTxn
+	failed              error // of a send
+	join                func()
 }
 
-func (l *vaultLog) do(before, after string, f func()) error {
+func (l *txnLog) do(before, after string, f func()) error {
 	if err := l.faults.step(before); err != nil {
 		return err
 	}
@@ -175,37 +174,37 @@ func (l *vaultLog) do(before, after string, f func()) error {
 	return l.faults.step(after)
 }
 
-func (l *vaultLog) Begin(context.Context) error {
-	if l.epoch > 0 || l.plain {
+func (l *txnLog) Begin(context.Context) error {
+	if l.epoch > 0 || l.atLeastOnce {
 		return l.faults.step("begin")
 	}
 	return l.do("init", "inited", func() {
-		l.vault.epoch++
-		l.epoch = l.vault.epoch
-		for _, u := range l.units {
+		l.txnCluster.epoch++
+		l.epoch = l.txnCluster.epoch
+		for _, u := range l.txns {
 			l.end(u, true)
 		}
 	})
 }
 
-func (l *vaultLog) Send(o *Outgoing) error {
+func (l *txnLog) Send(o *Outgoing) error {
 	err := l.do("send", "sent", func() {
 		tp := TP{Topic: o.Topic, Partition: max(0, o.Partition)}
 		m := Message{Key: slices.Clone(o.Key), Value: slices.Clone(o.Value), Timestamp: o.Timestamp, Headers: o.Headers}
-		if l.plain {
+		if l.atLeastOnce {
 			l.acks[tp] = l.append(tp, m, nil, false)
 			return
 		}
-		if l.epoch != l.vault.epoch {
+		if l.epoch != l.txnCluster.epoch {
 			l.failed = fmt.Errorf("%w: fenced", ErrRetry)
 			return
 		}
-		if l.unit == nil {
-			l.unit = &unit{parts: map[TP]bool{}}
-			l.units = append(l.units, l.unit)
+		if l.txn == nil {
+			l.txn = &fakeTxn{parts: map[TP]bool{}}
+			l.txns = append(l.txns, l.txn)
 		}
-		l.unit.parts[tp] = true
-		l.acks[tp] = l.append(tp, m, l.unit, false)
+		l.txn.parts[tp] = true
+		l.acks[tp] = l.append(tp, m, l.txn, false)
 	})
 	if err == nil {
 		err = l.failed
@@ -213,37 +212,37 @@ func (l *vaultLog) Send(o *Outgoing) error {
 	return err
 }
 
-func (l *vaultLog) Commit(_ context.Context, offsets []Offset) error {
+func (l *txnLog) Commit(_ context.Context, offsets []Offset) error {
 	if err := cmpErr(l.faults.step("flush"), l.failed); err != nil {
 		return err
 	}
 	var refused error
 	err := l.do("offsets", "added", func() {
 		switch {
-		case l.generation != l.vault.generation:
+		case l.generation != l.txnCluster.generation:
 			refused = fmt.Errorf("%w: illegal generation", ErrRetry)
-		case l.unit != nil && l.epoch != l.vault.epoch:
+		case l.txn != nil && l.epoch != l.txnCluster.epoch:
 			refused = fmt.Errorf("%w: fenced", ErrRetry)
-		case l.unit != nil:
-			l.unit.offsets = append(l.unit.offsets, offsets...)
+		case l.txn != nil:
+			l.txn.offsets = append(l.txn.offsets, offsets...)
 		default:
 			for _, o := range offsets {
 				l.committed[o.TP] = o
 			}
 		}
 	})
-	if err = cmpErr(err, refused); err != nil || l.unit == nil {
+	if err = cmpErr(err, refused); err != nil || l.txn == nil {
 		return err
 	}
 	err = l.do("end", "ended", func() {
-		if l.epoch != l.vault.epoch {
+		if l.epoch != l.txnCluster.epoch {
 			refused = fmt.Errorf("%w: fenced", ErrRetry)
 			return
 		}
-		l.end(l.unit, false)
+		l.end(l.txn, false)
 	})
 	if err = cmpErr(err, refused); err == nil {
-		l.unit = nil
+		l.txn = nil
 	}
 	return err
 }
@@ -257,13 +256,13 @@ func cmpErr(errs ...error) error {
 	return nil
 }
 
-func (l *vaultLog) Abort(context.Context) error {
-	l.epoch, l.unit, l.failed = 0, nil, nil // the next Begin aborts what is open
+func (l *txnLog) Abort(context.Context) error {
+	l.epoch, l.txn, l.failed = 0, nil, nil // the next Begin aborts what is open
 	clear(l.acks)
 	return nil
 }
 
-func (l *vaultLog) Committed(_ context.Context, tps []TP) (found map[TP]Offset, err error) {
+func (l *txnLog) Committed(_ context.Context, tps []TP) (found map[TP]Offset, err error) {
 	found = map[TP]Offset{}
 	unstable := false
 	err = l.do("committed", "", func() {
@@ -274,7 +273,7 @@ func (l *vaultLog) Committed(_ context.Context, tps []TP) (found map[TP]Offset, 
 			}
 			found[tp] = o
 		}
-		for _, u := range l.units {
+		for _, u := range l.txns {
 			unstable = unstable || !u.ended && slices.ContainsFunc(u.offsets, func(o Offset) bool { return slices.Contains(tps, o.TP) })
 		}
 	})
@@ -284,7 +283,7 @@ func (l *vaultLog) Committed(_ context.Context, tps []TP) (found map[TP]Offset, 
 	return found, err
 }
 
-func (l *vaultLog) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
+func (l *txnLog) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
 	found := map[TP]int64{}
 	for _, tp := range tps {
 		found[tp] = 0
@@ -292,7 +291,7 @@ func (l *vaultLog) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
 	return found, l.faults.step("starts")
 }
 
-func (l *vaultLog) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
+func (l *txnLog) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
 	found := map[TP]int64{}
 	return found, l.do("ends", "", func() {
 		for _, tp := range tps {
@@ -301,7 +300,7 @@ func (l *vaultLog) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
 	})
 }
 
-func (l *vaultLog) Readable(_ context.Context, tps []TP) (map[TP]int64, error) {
+func (l *txnLog) Readable(_ context.Context, tps []TP) (map[TP]int64, error) {
 	found := map[TP]int64{}
 	return found, l.do("readable", "", func() {
 		for _, tp := range tps {
@@ -310,15 +309,15 @@ func (l *vaultLog) Readable(_ context.Context, tps []TP) (map[TP]int64, error) {
 	})
 }
 
-func (l *vaultLog) Poll(ctx context.Context, wait time.Duration, limit int) (got []Fetched, err error) {
+func (l *txnLog) Poll(ctx context.Context, wait time.Duration, limit int) (got []Fetched, err error) {
 	if l.join != nil {
 		l.join()
 		l.join = nil
 	}
 	err = l.do("poll", "", func() {
-		for tp, at := range l.mine {
+		for tp, at := range l.assigned {
 			if f := l.read(tp, at, limit); !l.paused[tp] && f.Next >= 0 {
-				l.mine[tp] = f.Next
+				l.assigned[tp] = f.Next
 				got = append(got, f)
 			}
 		}
@@ -332,37 +331,37 @@ func (l *vaultLog) Poll(ctx context.Context, wait time.Duration, limit int) (got
 	return got, err
 }
 
-func (l *vaultLog) Pause(tps []TP) {
+func (l *txnLog) Pause(tps []TP) {
 	for _, tp := range tps {
 		l.paused[tp] = true
 	}
 }
 
-func (l *vaultLog) Resume(tps []TP) {
+func (l *txnLog) Resume(tps []TP) {
 	for _, tp := range tps {
 		delete(l.paused, tp)
 	}
 }
 
-func (l *vaultLog) Seek(to map[TP]int64) { maps.Copy(l.mine, to) }
+func (l *txnLog) Seek(to map[TP]int64) { maps.Copy(l.assigned, to) }
 
-func (l *vaultLog) Acked(tp TP) (int64, bool) {
+func (l *txnLog) Acked(tp TP) (int64, bool) {
 	last, ok := l.acks[tp]
 	delete(l.acks, tp)
 	return last, ok
 }
 
-func (l *vaultLog) Restore(from map[TP]int64) error {
+func (l *txnLog) Restore(from map[TP]int64) error {
 	maps.Copy(l.restoring, from)
 	return l.faults.step("restore")
 }
 
-func (l *vaultLog) Restored(_ context.Context, wait time.Duration, limit int) (got []Fetched, err error) {
+func (l *txnLog) PollRestore(_ context.Context, wait time.Duration, limit int) (got []Fetched, err error) {
 	err = l.do("restored", "", func() {
 		for tp, at := range l.restoring {
 			if f := l.read(tp, at, limit); f.Next >= 0 {
 				l.restoring[tp] = f.Next
-				l.reread += len(f.Messages)
+				l.restoredRecords += len(f.Messages)
 				got = append(got, f)
 			}
 		}
@@ -373,19 +372,19 @@ func (l *vaultLog) Restored(_ context.Context, wait time.Duration, limit int) (g
 	return got, err
 }
 
-func (l *vaultLog) EndRestore(tps []TP) {
+func (l *txnLog) EndRestore(tps []TP) {
 	for _, tp := range tps {
 		delete(l.restoring, tp)
 	}
 }
 
-func (l *vaultLog) Close(context.Context, bool) error { return nil }
-func (*vaultLog) Subscribe([]string)                  {}
+func (l *txnLog) Close(context.Context, bool) error { return nil }
+func (*txnLog) Subscribe([]string)                  {}
 
-func (l *vaultLog) Rejoin() {}
-func (l *vaultLog) Kill()   {}
+func (l *txnLog) Rejoin() {}
+func (l *txnLog) Kill()   {}
 
-// faultyDatabases are databases whose applies are steps that fail.
+// faultyDatabases opens databases whose writes are subject to injected failures.
 type faultyDatabases struct {
 	databases
 	faults *faults
@@ -401,7 +400,7 @@ func (d *faultyDatabases) Open(id TaskID) (statestore.DB, error) {
 	return faultyDB{db, d.faults}, err
 }
 
-// Apply tells a process that died nothing.
+// Apply writes the batch unless a failure is injected or the process has crashed.
 func (d faultyDB) Apply(b *statestore.Batch, positions map[string]int64) error {
 	return d.into(d.DB.Apply, b, positions)
 }
@@ -421,42 +420,42 @@ func (d faultyDB) into(apply func(*statestore.Batch, map[string]int64) error, b 
 	return d.faults.step("applied")
 }
 
-// promise is an application with two tasks in one worker, which sends every
-// message on and counts it, and is started again whenever it ends with an error.
-type promise struct{ *Trial }
+// countingApp is an application with two tasks in one worker. It forwards and counts every message, and is restarted
+// whenever it stops with an error.
+type countingApp struct{ *Simulation }
 
-func newPromise(t *testing.T, v *vault) *promise {
+func newCountingApp(t *testing.T, v *txnCluster) *countingApp {
 	t.Helper()
 	prog := tasktest.NewCounter(t)
 	prog.Hook = func(h processor.Host, m *Message) error {
 		return h.Send(Outgoing{Topic: "each", Partition: m.Partition, Key: m.Key, Value: strconv.AppendInt(nil, m.Offset, 10)})
 	}
-	return &promise{newTrial(t, prog, v, TP{Topic: "in", Partition: 0}, TP{Topic: "in", Partition: 1})}
+	return &countingApp{newSimulation(t, prog, v, TP{Topic: "in", Partition: 0}, TP{Topic: "in", Partition: 1})}
 }
 
 const rounds, perRound = 8, 5
 
-// drive feeds in rounds, lets everything settle and stops.
-func (p *promise) drive() {
+// drive produces input in rounds, waits until all of it is processed, and stops.
+func (p *countingApp) drive() {
 	p.play(rounds, rounds+1, func(i int) {
 		if i < rounds {
-			p.vault.feed(perRound)
+			p.cluster.feed(perRound)
 		}
 	})
 }
 
-// check wants every message to have had its effects once, in order.
-func (p *promise) check(what string) {
+// check verifies that every message took effect exactly once, in order.
+func (p *countingApp) check(what string) {
 	p.t.Helper()
-	v := p.vault
+	v := p.cluster
 	for part := range int32(2) {
 		for i, m := range v.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages {
 			if string(m.Value) != strconv.Itoa(i) {
-				p.t.Fatalf("%s: message %d of partition %d was sent on as %s", what, i, part, m.Value)
+				p.t.Fatalf("%s: message %d of partition %d was forwarded as %s", what, i, part, m.Value)
 			}
 		}
 		if n := len(v.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages); n != rounds*perRound {
-			p.t.Fatalf("%s: %d messages of partition %d were sent on, want %d", what, n, part, rounds*perRound)
+			p.t.Fatalf("%s: %d messages of partition %d were forwarded, want %d", what, n, part, rounds*perRound)
 		}
 		p.checkCounts(what, part)
 	}
@@ -480,11 +479,10 @@ func (p *promise) check(what string) {
 	}
 }
 
-// checkCounts wants the database of a task to hold what its changelog leads to,
-// and a position behind it.
-func (p *promise) checkCounts(what string, part int32) {
+// checkCounts verifies that a task's database matches its changelog, and that its position is after the last record.
+func (p *countingApp) checkCounts(what string, part int32) {
 	p.t.Helper()
-	changelog := p.vault.read(TP{Topic: changelogTopic, Partition: part}, 0, 1<<30)
+	changelog := p.cluster.read(TP{Topic: changelogTopic, Partition: part}, 0, 1<<30)
 	want := map[string]string{}
 	for _, m := range changelog.Messages {
 		want[string(m.Key)] = string(m.Value)
@@ -513,28 +511,27 @@ type nolog struct{}
 
 func (nolog) Log(string, []byte, []byte, int64) error { return nil }
 
-// TestExactlyOnceWhateverFails fails steps of a run once (in the full size every single one), for now or
-// for good, before and after their effect.
-func TestExactlyOnceWhateverFails(t *testing.T) {
+// Fails one step per run (every step, at full size), transiently or by a crash, before and after the step takes effect.
+func TestExactlyOnceSurvivesAnySingleFailure(t *testing.T) {
 	t.Parallel()
 	each := testkit.Size(9, 5, 1)
 	var steps []string
 	synctest.Test(t, func(t *testing.T) {
-		p := newPromise(t, newVault())
+		p := newCountingApp(t, newTxnCluster())
 		p.drive()
 		p.check("undisturbed")
-		if steps = p.vault.faults.seen; p.ran != 1 || p.vault.reread != 0 {
-			t.Errorf("ran %d times and restored %d records undisturbed", p.ran, p.vault.reread)
+		if steps = p.cluster.faults.seen; p.starts != 1 || p.cluster.restoredRecords != 0 {
+			t.Errorf("ran %d times and restored %d records undisturbed", p.starts, p.cluster.restoredRecords)
 		}
 	})
 	for _, i := range every(each, steps) {
 		for _, crash := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				p := newPromise(t, newVault())
+				p := newCountingApp(t, newTxnCluster())
 				p.FailAt(i, crash)
 				p.drive()
 				p.check(fmt.Sprintf("step %d, %s, crash %v", i, steps[i], crash))
-				if !slices.Contains(p.vault.faults.seen, "init") || len(p.vault.faults.seen) <= i {
+				if !slices.Contains(p.cluster.faults.seen, "init") || len(p.cluster.faults.seen) <= i {
 					t.Error("the failure was not reached")
 				}
 			})
@@ -550,23 +547,22 @@ func TestExactlyOnceWhateverFails(t *testing.T) {
 	}
 }
 
-// TestExactlyOnceWithManyFailures fails one step of sixty, in many runs.
+// Fails one step in sixty, over many runs.
 func TestExactlyOnceWithManyFailures(t *testing.T) {
 	t.Parallel()
 	seeds := testkit.Size(180, 270, 900) // few runs restore records, and which ones do depends on backoff jitter
-	runs, restored := often(t, uint64(seeds), newPromise, (*promise).check)
+	runs, restored := runSeeds(t, uint64(seeds), newCountingApp, (*countingApp).check)
 	if runs < 3*seeds || restored < seeds/9 {
-		t.Errorf("%d starts and %d restored records: the failures show nothing", runs, restored)
+		t.Errorf("%d starts and %d restored records: too few failures were injected", runs, restored)
 	}
 	t.Logf("%d runs, %d starts, %d records restored", seeds, runs, restored)
 }
 
-// TestAZombieCommitsNothing moves the partitions to another worker behind the
-// back of the one that has them.
+// The partitions move to another worker without the current owner noticing.
 func TestAZombieCommitsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := newVault()
-		zombie, heir := newPromise(t, v), newPromise(t, v)
+		v := newTxnCluster()
+		zombie, successor := newCountingApp(t, v), newCountingApp(t, v)
 		ctx, stop := context.WithCancel(t.Context())
 		var both sync.WaitGroup
 		both.Go(func() { zombie.run(ctx) })
@@ -577,13 +573,13 @@ func TestAZombieCommitsNothing(t *testing.T) {
 				v.mu.Lock()
 				v.generation++
 				v.mu.Unlock()
-				both.Go(func() { heir.run(ctx) })
+				both.Go(func() { successor.run(ctx) })
 			}
 		}
 		time.Sleep(10 * time.Second)
 		stop()
 		both.Wait()
-		heir.check("after the move")
+		successor.check("after the move")
 		if v.epoch < 4 {
 			t.Errorf("the zombie tried nothing: epoch %d", v.epoch)
 		}

@@ -12,15 +12,15 @@ import (
 	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
-// The positions of a task's database say what its rows are. Those of changelogs are
-// under [PositionKey]; the others have a slash, which no topic has, so that earlier
-// releases ignore them. A position cannot be deleted: a negative one is none.
+// A task's database stores named positions that describe its rows, like Kafka Streams' checkpoint file. Changelog
+// positions are stored under [PositionKey]. The other keys contain a slash, which no topic name does, so earlier releases
+// ignore them. A position cannot be deleted; a negative value means that it is unset.
 const (
-	unloggedKey  = "unlogged/"  // and a store: it has rows that its changelog lacks
-	sourceKey    = "source/"    // and a topic: the offset up to which such rows reflect it
-	inputKey     = "input/"     // and a topic with its id: the application read it when such rows were written
-	moveKey      = "move/"      // and a store: a number that both copies have after a move
-	spareKey     = "spare/"     // and a store: another copy of it was in use, so this one must not move
+	unloggedKey  = "unlogged/"  // + store: the store has rows that its changelog lacks
+	sourceKey    = "source/"    // + topic: the source offset up to which unlogged rows are current
+	inputKey     = "input/"     // + topic and ID: the application was reading this topic when unlogged rows were written
+	moveKey      = "move/"      // + store: a token that both copies share after a move
+	spareKey     = "spare/"     // + store: another copy was in use, so this one must not be moved
 	recreatedKey = "recreated/" // a standby found that all changelogs were created again
 	none         = -1
 )
@@ -43,7 +43,7 @@ func (p Positions) has(key string) bool {
 	return ok
 }
 
-// changelogKeys returns the keys of a topic, whatever its id was.
+// changelogKeys returns the position keys of a topic, for any topic ID.
 func (p Positions) changelogKeys(topic string) []string {
 	var keys []string
 	for key := range p {
@@ -54,8 +54,8 @@ func (p Positions) changelogKeys(topic string) []string {
 	return keys
 }
 
-// of returns the positions that describe the rows of one store.
-func (p Positions) of(app, store string) Positions {
+// forStore returns the positions that describe the rows of one store.
+func (p Positions) forStore(app, store string) Positions {
 	own := Positions{}
 	for _, key := range append(p.changelogKeys(graph.ChangelogTopic(app, store)), unloggedKey+store, moveKey+store, spareKey+store) {
 		if at, ok := p[key]; ok {
@@ -72,7 +72,7 @@ func (p Positions) restorable(app, store string) bool {
 
 // drop deletes the rows of a store together with its positions.
 func (p Positions) drop(db statestore.DB, app, store string) error {
-	own := p.of(app, store)
+	own := p.forStore(app, store)
 	for key := range own {
 		own[key] = none
 		delete(p, key)
@@ -83,10 +83,10 @@ func (p Positions) drop(db statestore.DB, app, store string) error {
 	return nil
 }
 
-// Source is where the reading of a source partition continues.
+// Source holds the log start offset of a source partition and the offset at which consumption resumes.
 type Source struct{ Start, Next int64 }
 
-// Cluster is what the brokers have of one task.
+// Cluster is the broker-side state of one task.
 type Cluster struct {
 	ApplicationID string
 	Partition     int32
@@ -95,16 +95,16 @@ type Cluster struct {
 	Sources       map[string]Source // by topic; empty for a standby
 	Inputs        map[string]string // ids of the source topics of the whole application, without repartition topics
 
-	// OnDoubt is told of a store without a changelog that keeps its rows although they may not fit; nil for nobody.
-	OnDoubt func(store, why string)
+	// OnSuspect, if set, is called for an unlogged store whose rows are kept although they may be out of date.
+	OnSuspect func(store, why string)
 }
 
-// Fit deletes those stores from the database of a task whose rows do not belong to what
-// the cluster has, so that they are restored. It is given the stores that the task keeps
-// in this database, returns the reasons by store, and comes before [New].
+// Reconcile deletes the stores in a task's database whose rows do not match the cluster's state, so that they are
+// restored. stores lists the stores that the task keeps in this database. It returns the reason for each deleted store,
+// and must be called before [New].
 //
-// Rows that no changelog has are the only copy, and one sign is not enough to delete them.
-func Fit(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string]string, err error) {
+// Unlogged rows are the only copy of their data, so a single sign of a reset is not enough to delete them.
+func Reconcile(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string]string, err error) {
 	p, err := ReadPositions(db)
 	if err != nil {
 		return nil, err
@@ -113,14 +113,14 @@ func Fit(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string
 	if err != nil {
 		return nil, err
 	}
-	dropped, notes := map[string]string{}, Positions{}
-	c.forgetStale(stores, p, notes)
-	reset, doubt := c.wasReset(stores, p, notes)
+	dropped, updates := map[string]string{}, Positions{}
+	c.forgetStale(stores, p, updates)
+	reset, warning := c.wasReset(stores, p, updates)
 	for _, name := range present {
 		if reset {
 			dropped[name] = "the application was reset"
-		} else if doubt != "" && c.OnDoubt != nil && !p.restorable(c.ApplicationID, name) {
-			c.OnDoubt(name, doubt)
+		} else if warning != "" && c.OnSuspect != nil && !p.restorable(c.ApplicationID, name) {
+			c.OnSuspect(name, warning)
 		}
 	}
 	for i := range stores {
@@ -128,7 +128,7 @@ func Fit(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string
 		if !s.Logged || dropped[s.Name] != "" {
 			continue
 		}
-		why, err := c.misfit(db, s, p, slices.Contains(present, s.Name))
+		why, err := c.mismatch(db, s, p, slices.Contains(present, s.Name))
 		if err != nil {
 			return nil, err
 		}
@@ -136,12 +136,12 @@ func Fit(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[string
 			dropped[s.Name] = why
 		}
 	}
-	return dropped, c.apply(db, stores, p, notes, present, dropped)
+	return dropped, c.apply(db, stores, p, updates, present, dropped)
 }
 
-// forgetStale removes the position of a store whose logging is on again, if the changelog no
-// longer has it. A changelog that was not in use may well have been deleted.
-func (c *Cluster) forgetStale(stores []graph.Store, p, notes Positions) {
+// forgetStale removes the position of a store whose logging was re-enabled, if the changelog no longer contains that
+// position. An unused changelog may well have been deleted.
+func (c *Cluster) forgetStale(stores []graph.Store, p, updates Positions) {
 	for i := range stores {
 		s := &stores[i]
 		if !s.Logged || !p.has(unloggedKey+s.Name) {
@@ -150,7 +150,7 @@ func (c *Cluster) forgetStale(stores []graph.Store, p, notes Positions) {
 		tp := TP{graph.ChangelogTopic(c.ApplicationID, s.Name), c.Partition}
 		for _, key := range p.changelogKeys(tp.Topic) {
 			if key != PositionKey(tp.Topic, c.TopicIDs) || p[key] > c.Ends[tp] {
-				notes[key] = none
+				updates[key] = none
 				delete(p, key)
 			}
 		}
@@ -158,7 +158,7 @@ func (c *Cluster) forgetStale(stores []graph.Store, p, notes Positions) {
 }
 
 // apply deletes stores, and marks those whose changelog will not have all of their rows.
-func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, notes Positions, present []string, dropped map[string]string) error {
+func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, updates Positions, present []string, dropped map[string]string) error {
 	// Logged stores go last: after a crash in between, their positions still show a reset.
 	logs := func(name string) int { return len(p.changelogKeys(graph.ChangelogTopic(c.ApplicationID, name))) }
 	for _, name := range slices.SortedFunc(maps.Keys(dropped), func(a, b string) int { return logs(a) - logs(b) }) {
@@ -170,25 +170,25 @@ func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, notes Positio
 		s := &stores[i]
 		kept := slices.Contains(present, s.Name) && dropped[s.Name] == ""
 		if s.Persistent && !p.has(unloggedKey+s.Name) && (!s.Logged || kept && !p.restorable(c.ApplicationID, s.Name)) {
-			notes[unloggedKey+s.Name] = 1
+			updates[unloggedKey+s.Name] = 1
 		}
 	}
-	if len(notes) == 0 {
+	if len(updates) == 0 {
 		return nil
 	}
-	return db.Apply(&statestore.Batch{}, notes)
+	return db.Apply(&statestore.Batch{}, updates)
 }
 
-// misfit returns why the rows of a logged store cannot be used, or "".
-func (c *Cluster) misfit(db statestore.DB, s *graph.Store, p Positions, present bool) (string, error) {
+// mismatch returns why the rows of a logged store cannot be used, or "".
+func (c *Cluster) mismatch(db statestore.DB, s *graph.Store, p Positions, present bool) (string, error) {
 	topic := graph.ChangelogTopic(c.ApplicationID, s.Name)
 	start, end := c.Starts[TP{topic, c.Partition}], c.Ends[TP{topic, c.Partition}]
 	at, known := p[PositionKey(topic, c.TopicIDs)]
 	switch {
 	case present && p.has(unloggedKey+s.Name):
-		return c.misfitUnlogged(db, s, p, max(at, start), end)
+		return c.mismatchUnlogged(db, s, p, max(at, start), end)
 	case c.recreated(topic, p):
-		return "its changelog was deleted and created again, or is that of another cluster", nil
+		return "its changelog was deleted and recreated, or belongs to another cluster", nil
 	case at > end, known && at < start && !expires(s): // a store with a retention does not need what has expired
 		return fmt.Sprintf("its changelog has offsets %d to %d, and its rows are at %d", start, end, at), nil
 	case !present:
@@ -196,32 +196,32 @@ func (c *Cluster) misfit(db statestore.DB, s *graph.Store, p Positions, present 
 	case !known && c.superseded(p, start, end):
 		return writtenElsewhere, nil
 	}
-	return changed(db, s)
+	return layoutChange(db, s)
 }
 
-const writtenElsewhere = "its changelog was written elsewhere, and its rows are not from there"
+const writtenElsewhere = "its changelog was written elsewhere, and its rows were not restored from it"
 
-// misfitUnlogged is misfit for a store with rows from a time without a changelog.
-func (c *Cluster) misfitUnlogged(db statestore.DB, s *graph.Store, p Positions, at, end int64) (string, error) {
+// mismatchUnlogged is like mismatch, for a store with rows that were written while logging was disabled.
+func (c *Cluster) mismatchUnlogged(db statestore.DB, s *graph.Store, p Positions, at, end int64) (string, error) {
 	if c.superseded(p, at, end) {
 		return writtenElsewhere, nil
 	}
-	how, err := changed(db, s)
+	how, err := layoutChange(db, s)
 	if how != "" { // not an ErrChanged, which would have the database wiped
-		err = fmt.Errorf("%s: its rows are in no changelog yet; deploy the changelog first and this change after it, "+
+		err = fmt.Errorf("%s: its rows are not in a changelog yet; deploy the changelog first and this change after it, "+
 			"or call App.CleanUp to start without them", how)
 	}
 	return "", err
 }
 
-// superseded reports whether rows that were written without a changelog give way to
-// a changelog that ends at end. One offset after a position may be a transaction marker.
+// superseded reports whether unlogged rows are superseded by a changelog that ends at end. The one offset after a
+// position may be a transaction marker, so it does not count.
 func (c *Cluster) superseded(p Positions, at, end int64) bool {
 	return end > at+min(at, 1) && !c.current(p)
 }
 
-// changed returns how the layout of a store differs from that on disk, or "".
-func changed(db statestore.DB, s *graph.Store) (string, error) {
+// layoutChange describes how a store's layout differs from the one on disk, or returns "".
+func layoutChange(db statestore.DB, s *graph.Store) (string, error) {
 	wanted := spec(s)
 	wanted.Logged = false
 	opened, err := statestore.Open(db, wanted, nil)
@@ -236,7 +236,7 @@ func changed(db statestore.DB, s *graph.Store) (string, error) {
 
 func expires(s *graph.Store) bool { return s.Kind == graph.Window || s.Kind == graph.Session }
 
-// recreated reports whether the database has a position in another topic of this name.
+// recreated reports whether the database has a position in a topic with this name but a different ID.
 func (c *Cluster) recreated(topic string, p Positions) bool {
 	keys := p.changelogKeys(topic)
 	return len(keys) > 0 && !slices.Contains(keys, PositionKey(topic, c.TopicIDs))
@@ -255,49 +255,48 @@ func (c *Cluster) current(p Positions) bool {
 	return known
 }
 
-// wasReset reports whether the application started over after the rows were written, so
-// that stores without a changelog would count their input twice. That takes changelogs that
-// were created again, and offsets that went back in the same input. Less than that is a
-// doubt: offsets expire, topics are created again, and clusters are replaced. A standby does
-// not know the offsets, and leaves a note for the active task.
-func (c *Cluster) wasReset(stores []graph.Store, p, notes Positions) (reset bool, doubt string) {
+// wasReset reports whether the application was reset after the rows were written, in which case unlogged stores would
+// count their input twice. That requires both recreated changelogs and rewound offsets in the same input topics. Weaker
+// evidence only yields a warning, because offsets expire, topics are recreated and clusters are replaced. A standby does
+// not know the offsets, so it leaves a marker for the active task.
+func (c *Cluster) wasReset(stores []graph.Store, p, updates Positions) (reset bool, warning string) {
 	recreated, same := c.compareChangelogs(stores, p)
 	recreated = recreated && !same || p.has(recreatedKey)
-	if topic := c.replacedInput(p, notes); topic != "" {
-		notes[recreatedKey] = none
-		return false, "topic " + topic + " was created again, or is that of another cluster"
+	if topic := c.replacedInput(p, updates); topic != "" {
+		updates[recreatedKey] = none
+		return false, "topic " + topic + " was recreated, or belongs to another cluster"
 	}
 	if len(c.Sources) == 0 {
 		if recreated {
-			notes[recreatedKey] = 1
+			updates[recreatedKey] = 1
 		}
 		return false, ""
 	}
 	if p.has(recreatedKey) {
-		notes[recreatedKey] = none
+		updates[recreatedKey] = none
 	}
-	switch again := c.readsAgain(p, recreated); {
+	switch again := c.willReprocess(p, recreated); {
 	case recreated && again:
 		return true, ""
 	case again:
 		return false, "its input is read again: the offsets were reset or have expired"
 	case recreated:
-		return false, "the changelogs of its task were created again"
+		return false, "the changelogs of its task were recreated"
 	}
 	return false, ""
 }
 
-// replacedInput notes the ids of the input topics, and returns one that had another id.
-func (c *Cluster) replacedInput(p, notes Positions) (replaced string) {
+// replacedInput records the input topic IDs, and returns a topic whose ID has changed, if any.
+func (c *Cluster) replacedInput(p, updates Positions) (replaced string) {
 	for key := range p {
 		was, ok := strings.CutPrefix(key, inputKey)
 		if topic, _, _ := strings.Cut(was, "@"); ok && c.Inputs[topic] != "" && was != PositionKey(topic, c.Inputs) {
-			replaced, notes[key] = topic, none
+			replaced, updates[key] = topic, none
 		}
 	}
 	for topic, id := range c.Inputs {
 		if key := inputKey + PositionKey(topic, c.Inputs); id != "" && !p.has(key) {
-			notes[key] = 1
+			updates[key] = 1
 		}
 	}
 	return replaced
@@ -314,9 +313,9 @@ func (c *Cluster) compareChangelogs(stores []graph.Store, p Positions) (recreate
 	return recreated, same
 }
 
-// readsAgain reports whether the rows reflect records that will be read again. Earlier releases
-// kept no offsets: after new changelogs, a start from the beginning of all sources says so.
-func (c *Cluster) readsAgain(p Positions, recreated bool) bool {
+// willReprocess reports whether the rows reflect records that will be consumed again. Earlier releases stored no offsets;
+// for them the evidence is recreated changelogs plus every source starting from the beginning.
+func (c *Cluster) willReprocess(p Positions, recreated bool) bool {
 	fromStart, known := true, false
 	for topic, s := range c.Sources {
 		if p[sourceKey+topic] > s.Next {

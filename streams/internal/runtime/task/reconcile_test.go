@@ -27,16 +27,16 @@ func storedDB(t *testing.T, positions Positions, stores ...string) statestore.DB
 }
 
 // Store l has a changelog with id 1 and offsets 3 to 10; store u has none.
-func TestRowsThatDoNotFitAreDropped(t *testing.T) {
+func TestMismatchedStoresAreDropped(t *testing.T) {
 	t.Parallel()
 	const same, other, in = "app-l-changelog@1", "app-l-changelog@2", sourceKey + "in"
 	const standby = -1
 	for name, c := range map[string]struct {
 		positions Positions
-		committed []int64 // of one opening after another
+		committed []int64 // one for each time the task is opened
 		want      string
 	}{
-		"fits":                               {Positions{same: 5, in: 7}, []int64{9}, ""},
+		"matches":                            {Positions{same: 5, in: 7}, []int64{9}, ""},
 		"ahead of the changelog":             {Positions{same: 11, in: 7}, []int64{7}, "l"},
 		"behind its start":                   {Positions{same: 2, in: 7}, []int64{7}, "l"},
 		"offsets alone were reset":           {Positions{same: 5, in: 7}, []int64{0}, ""},
@@ -67,13 +67,13 @@ func TestRowsThatDoNotFitAreDropped(t *testing.T) {
 			if committed != standby {
 				cluster.Sources = map[string]Source{"in": {Next: committed}}
 			}
-			dropped, err := Fit(db, []graph.Store{{Name: "l", Persistent: true, Logged: true}, {Name: "u", Persistent: true}}, cluster)
+			dropped, err := Reconcile(db, []graph.Store{{Name: "l", Persistent: true, Logged: true}, {Name: "u", Persistent: true}}, cluster)
 			must(t, err)
 			maps.Copy(all, dropped)
 		}
 		left, err := ReadPositions(db)
 		must(t, err)
-		if got := strings.Join(slices.Sorted(maps.Keys(all)), " "); got != c.want || all["l"] != "" && len(left.of("app", "l")) > 0 {
+		if got := strings.Join(slices.Sorted(maps.Keys(all)), " "); got != c.want || all["l"] != "" && len(left.forStore("app", "l")) > 0 {
 			t.Errorf("%s: dropped %q, want %q; positions %v", name, got, c.want, left)
 		}
 	}
@@ -82,10 +82,10 @@ func TestRowsThatDoNotFitAreDropped(t *testing.T) {
 // Offsets that have expired look the same as a reset.
 func TestOffsetsAloneDeleteNoRows(t *testing.T) {
 	t.Parallel()
-	db, doubts := storedDB(t, Positions{unloggedKey + "u": 1, sourceKey + "in": 7}, "u"), 0
-	c := &Cluster{Sources: map[string]Source{"in": {}}, OnDoubt: func(string, string) { doubts++ }}
-	if dropped, err := Fit(db, []graph.Store{{Name: "u", Persistent: true}}, c); len(dropped) > 0 || doubts != 1 || err != nil {
-		t.Errorf("dropped %v with %d doubts: %v", dropped, doubts, err)
+	db, warnings := storedDB(t, Positions{unloggedKey + "u": 1, sourceKey + "in": 7}, "u"), 0
+	c := &Cluster{Sources: map[string]Source{"in": {}}, OnSuspect: func(string, string) { warnings++ }}
+	if dropped, err := Reconcile(db, []graph.Store{{Name: "u", Persistent: true}}, c); len(dropped) > 0 || warnings != 1 || err != nil {
+		t.Errorf("dropped %v with %d warnings: %v", dropped, warnings, err)
 	}
 }
 
@@ -93,11 +93,11 @@ func TestNewLayoutDoesNotDeleteRowsThatAreNotLoggedYet(t *testing.T) {
 	t.Parallel()
 	db := storedDB(t, Positions{unloggedKey + "u": 1}, "u")
 	stores := []graph.Store{{Name: "u", Persistent: true, Logged: true, Timestamped: true}}
-	if _, err := Fit(db, stores, &Cluster{}); err == nil || errors.Is(err, statestore.ErrChanged) {
+	if _, err := Reconcile(db, stores, &Cluster{}); err == nil || errors.Is(err, statestore.ErrChanged) {
 		t.Errorf("both changes at once: %v", err)
 	}
 	stores[0].Timestamped = false
-	if dropped, err := Fit(db, stores, &Cluster{}); len(dropped) > 0 || err != nil {
+	if dropped, err := Reconcile(db, stores, &Cluster{}); len(dropped) > 0 || err != nil {
 		t.Errorf("the changelog first: dropped %v: %v", dropped, err)
 	}
 }
@@ -105,38 +105,38 @@ func TestNewLayoutDoesNotDeleteRowsThatAreNotLoggedYet(t *testing.T) {
 func TestUnusedRowsStayUnlessAChangelogHasThem(t *testing.T) {
 	t.Parallel()
 	db := storedDB(t, Positions{"app-l-changelog@1": 5, unloggedKey + "u": 1}, "l", "u")
-	tidy := Tidy{ApplicationID: "app", Topology: graph.NewBuilder().Build(), Log: slog.New(slog.DiscardHandler)}
+	cleaner := Tidy{ApplicationID: "app", Topology: graph.NewBuilder().Build(), Log: slog.New(slog.DiscardHandler)}
 	for year := range 2 {
-		tidy.Now = time.Unix(1, 0).AddDate(year, 0, 0)
-		if left, unlogged, err := tidy.Run(db, 0); err != nil || left != 1 || unlogged != 1 {
+		cleaner.Now = time.Unix(1, 0).AddDate(year, 0, 0)
+		if left, unlogged, err := cleaner.Run(db, 0); err != nil || left != 1 || unlogged != 1 {
 			t.Errorf("start %d leaves %d stores, %d without a changelog: %v", year, left, unlogged, err)
 		}
 	}
 }
 
-func TestMoveTellsItsOwnCopyFromAnother(t *testing.T) {
+func TestMoveDistinguishesItsOwnCopy(t *testing.T) {
 	t.Parallel()
-	tidy, from, to := Tidy{Now: time.Unix(1, 0), Log: slog.New(slog.DiscardHandler)}, storedDB(t, nil, "u"), memory(t)
+	cleaner, from, to := Tidy{Now: time.Unix(1, 0), Log: slog.New(slog.DiscardHandler)}, storedDB(t, nil, "u"), memory(t)
 	for i, to := range []statestore.DB{to, to, storedDB(t, nil, "u")} { // the second time after a crash
 		p, err := ReadPositions(from)
 		must(t, err)
-		if moved, err := tidy.move(to, from, p, "u"); err != nil || moved != (i < 2) {
+		if moved, err := cleaner.move(to, from, p, "u"); err != nil || moved != (i < 2) {
 			t.Errorf("move %d: %t, %v", i, moved, err)
 		}
 	}
 	// At the next change, the copy that was not in use must not take the place of the other.
-	tidy.Topology = &graph.Topology{Subtopologies: []graph.Subtopology{{Stores: []graph.Store{{Name: "u", Persistent: true}}}}}
-	tidy.With = func(int, func(statestore.DB) error) error { return errors.New("it moves") }
-	if left, _, err := tidy.Run(from, -1); left != 1 || err != nil {
+	cleaner.Topology = &graph.Topology{Subtopologies: []graph.Subtopology{{Stores: []graph.Store{{Name: "u", Persistent: true}}}}}
+	cleaner.With = func(int, func(statestore.DB) error) error { return errors.New("unexpected move") }
+	if left, _, err := cleaner.Run(from, -1); left != 1 || err != nil {
 		t.Errorf("%d stores are left: %v", left, err)
 	}
 }
 
-// The changelog has a and b; without it b was deleted and a changed.
+// The changelog has a and b. While logging was disabled, b was deleted and a was changed.
 func TestRowsWrittenWithoutAChangelogAreLogged(t *testing.T) {
 	t.Parallel()
 	const topic = "app-counts-changelog"
-	r := newRig(t, func(*rig) {})
+	r := newFixture(t, func(*fixture) {})
 	must(t, r.Restore(topic, []processor.Message{{Offset: 1, Key: []byte("a"), Value: []byte{7: 7}}}, 2))
 	must(t, r.Load())
 	must(t, r.Close())

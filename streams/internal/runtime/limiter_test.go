@@ -14,21 +14,21 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-func (l *vaultLog) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
+func (l *txnLog) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
 	ends, err := l.Readable(ctx, []TP{tp})
 	return from, ends[tp], err
 }
 
-func (*vaultLog) Held() int { return 0 }
+func (*txnLog) BufferedBytes() int { return 0 }
 
 const txnTimeout = 10 * time.Second
 
 // timedLog has transactions that time out. They open with their first record, and after a timeout with the commit.
 type timedLog struct {
 	*fakeLog
-	downstream func() time.Duration // of the step before each record to "out"
-	write      time.Duration        // of each record, at the commit
-	outage     atomic.Int32         // commits that find no broker
+	downstream func() time.Duration // processing time before each record to "out"
+	write      time.Duration        // time per record during the commit
+	outage     atomic.Int32         // number of commits during which the brokers are unavailable
 	timeouts   atomic.Int32
 	opened     time.Time
 	commits    []time.Time
@@ -49,12 +49,12 @@ func (l *timedLog) Commit(ctx context.Context, offsets []Offset) error {
 		l.opened = time.Now()
 	}
 	time.Sleep(time.Duration(len(l.sent)) * l.write)
-	away := l.outage.Add(-1) >= 0
-	if away {
+	unavailable := l.outage.Add(-1) >= 0
+	if unavailable {
 		time.Sleep(time.Minute)
 	}
 	if open := time.Since(l.opened); open >= txnTimeout {
-		return &TimeoutError{Open: open, Timeout: txnTimeout, Responsive: l.timeouts.Add(1) > 1 && !away}
+		return &TimeoutError{Open: open, Timeout: txnTimeout, Responsive: l.timeouts.Add(1) > 1 && !unavailable}
 	}
 	l.opened, l.commits = time.Time{}, append(l.commits, time.Now())
 	return l.fakeLog.Commit(ctx, offsets)
@@ -66,7 +66,7 @@ func (l *timedLog) Abort(ctx context.Context) error {
 }
 
 // timed prepares an exactly-once worker with the default times, and a backlog of distinct keys for each task.
-func (b *bench) timed(tasks int32, records int) *timedLog {
+func (b *fixture) timed(tasks int32, records int) *timedLog {
 	l := &timedLog{}
 	b.o.CommitInterval, b.o.TransactionTimeout, b.o.StopTimeout = 100*time.Millisecond, txnTimeout, 30*time.Second
 	b.o.Buffered, b.o.PollRecords = 1000, 1000
@@ -83,7 +83,7 @@ func (b *bench) timed(tasks int32, records int) *timedLog {
 	return l
 }
 
-func (b *bench) startTasks(tasks int32) {
+func (b *fixture) startTasks(tasks int32) {
 	ctx, stop := context.WithCancel(b.t.Context())
 	b.stop, b.done, b.w = stop, make(chan error, 1), NewWorker(b.o)
 	go func() { b.done <- b.w.Run(ctx) }()
@@ -96,7 +96,7 @@ func (b *bench) startTasks(tasks int32) {
 }
 
 // progress returns the committed records of the slowest task and of all.
-func (b *bench) progress(tasks int32) (least, sum int64) {
+func (b *fixture) progress(tasks int32) (least, sum int64) {
 	b.cluster.mu.Lock()
 	defer b.cluster.mu.Unlock()
 	least = unlimited
@@ -107,7 +107,7 @@ func (b *bench) progress(tasks int32) (least, sum int64) {
 	return least, sum
 }
 
-func (b *bench) wantEachOnce(keys int) {
+func (b *fixture) wantEachOnce(keys int) {
 	b.t.Helper()
 	results, last := b.cluster.topics[TP{Topic: "out"}], b.cluster.last()
 	if len(results) != keys || len(last) != keys {
@@ -133,23 +133,23 @@ func TestSlowWorkIsCommitted(t *testing.T) {
 	for name, c := range map[string]struct {
 		tasks    int32
 		records  int
-		slow     func(b *bench, l *timedLog)
+		slow     func(b *fixture, l *timedLog)
 		early    int64 // records of each task that are committed after 25 s
 		timeouts int32
 	}{
-		"many tasks":           {12, 50, func(b *bench, _ *timedLog) { b.prog.Hook = takes(step) }, 12, 0},
-		"most of the timeout":  {3, 5, func(b *bench, _ *timedLog) { b.prog.Hook = takes(6 * time.Second) }, 1, 0},
-		"behind the cache":     {1, 600, func(_ *bench, l *timedLog) { l.downstream = func() time.Duration { return step } }, 120, 0},
-		"most of it, cached":   {2, 5, func(_ *bench, l *timedLog) { l.downstream = func() time.Duration { return 6 * time.Second } }, 0, 0},
-		"too much for a write": {2, 200, func(_ *bench, l *timedLog) { l.write = step / 4 }, 0, 1},
-		"long outage":          {1, 3, func(_ *bench, l *timedLog) { l.outage.Store(5) }, 0, 5},
-		"suddenly slow": {2, 400, func(b *bench, _ *timedLog) {
+		"many tasks":              {12, 50, func(b *fixture, _ *timedLog) { b.prog.Hook = takes(step) }, 12, 0},
+		"most of the timeout":     {3, 5, func(b *fixture, _ *timedLog) { b.prog.Hook = takes(6 * time.Second) }, 1, 0},
+		"downstream of the cache": {1, 600, func(_ *fixture, l *timedLog) { l.downstream = func() time.Duration { return step } }, 120, 0},
+		"most of it, cached":      {2, 5, func(_ *fixture, l *timedLog) { l.downstream = func() time.Duration { return 6 * time.Second } }, 0, 0},
+		"too much for a write":    {2, 200, func(_ *fixture, l *timedLog) { l.write = step / 4 }, 0, 1},
+		"long outage":             {1, 3, func(_ *fixture, l *timedLog) { l.outage.Store(5) }, 0, 5},
+		"suddenly slow": {2, 400, func(b *fixture, _ *timedLog) {
 			b.prog.Hook = func(_ processor.Host, m *Message) error {
 				time.Sleep(time.Duration(m.Offset/390) * 4 * time.Second)
 				return nil
 			}
 		}, 390, 0},
-		"one result is many": {1, 40, func(_ *bench, l *timedLog) {
+		"one result is many": {1, 40, func(_ *fixture, l *timedLog) {
 			l.downstream = func() time.Duration {
 				if string(l.sent[len(l.sent)-1].Key) == "0-30" {
 					return time.Minute
@@ -157,7 +157,7 @@ func TestSlowWorkIsCommitted(t *testing.T) {
 				return 0
 			}
 		}, 0, 1},
-		"punctuations": {12, 20, func(b *bench, _ *timedLog) {
+		"punctuations": {12, 20, func(b *fixture, _ *timedLog) {
 			b.prog.Hook = takes(step)
 			b.prog.Init = func(h processor.Host) error {
 				h.Schedule(time.Second, processor.WallClock, func(int64) error {
@@ -170,7 +170,7 @@ func TestSlowWorkIsCommitted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inBubble(t, func(b *bench) {
+			inBubble(t, func(b *fixture) {
 				l := b.timed(c.tasks, c.records)
 				c.slow(b, l)
 				b.startTasks(c.tasks)
@@ -195,7 +195,7 @@ func TestSlowWorkIsCommitted(t *testing.T) {
 
 func TestRecordThatDoesNotFitNamesTheTimeout(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		l := b.timed(1, 3)
 		l.write = 6 * time.Second // twice: the result and the changelog
 		b.startTasks(1)
@@ -214,14 +214,14 @@ func TestRecordThatDoesNotFitNamesTheTimeout(t *testing.T) {
 func TestStopDoesNotWaitForASlowFlush(t *testing.T) {
 	t.Parallel()
 	for _, interval := range []time.Duration{time.Millisecond, 5 * time.Second} { // during a commit, and before one
-		inBubble(t, func(b *bench) {
+		inBubble(t, func(b *fixture) {
 			b.timed(1, 600).downstream = func() time.Duration { return 100 * time.Millisecond }
 			b.o.CommitInterval = interval
 			b.startTasks(1)
 			time.Sleep(time.Second)
-			begun := time.Now()
+			started := time.Now()
 			b.end()
-			if took := time.Since(begun); took > txnTimeout {
+			if took := time.Since(started); took > txnTimeout {
 				t.Errorf("the stop took %s", took)
 			}
 			b.wantEachOnce(int(b.committed()))
@@ -231,16 +231,16 @@ func TestStopDoesNotWaitForASlowFlush(t *testing.T) {
 
 func TestSlowRecordsAtLeastOnce(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(b *bench) {
+	inBubble(t, func(b *fixture) {
 		l := b.timed(12, 50)
 		b.o.CommitInterval, b.o.TransactionTimeout = time.Second, 0
 		b.prog.Hook = takes(300 * time.Millisecond)
 		b.startTasks(12)
 		time.Sleep(13 * time.Second)
-		begun := time.Now()
+		started := time.Now()
 		b.log.revoke(t.Context(), false, TP{Topic: "in"}, TP{Topic: "in2"})
 		b.end()
-		if took := time.Since(begun); took > time.Second || len(l.commits) < 10 {
+		if took := time.Since(started); took > time.Second || len(l.commits) < 10 {
 			t.Errorf("%d commits; rebalance and stop took %s", len(l.commits), took)
 		}
 	})
@@ -248,7 +248,7 @@ func TestSlowRecordsAtLeastOnce(t *testing.T) {
 
 func TestLimitsGrowBack(t *testing.T) {
 	t.Parallel()
-	p := newPace(&WorkerOptions{TransactionTimeout: txnTimeout})
+	p := newCommitLimiter(&WorkerOptions{TransactionTimeout: txnTimeout})
 	p.steps = 1 << 20
 	p.committed(10<<20, time.Second, time.Second)
 	if p.full(1 << 40) {
@@ -265,17 +265,17 @@ func TestLimitsGrowBack(t *testing.T) {
 	}
 }
 
-// distantLog is a broker that may be away for fetches of "in2" and for questions, and whose "in2" may have a tail
+// unavailableLog simulates a broker that may be unavailable for fetches of "in2" and for probes. "in2" may end in offsets
 // without records.
-type distantLog struct {
+type unavailableLog struct {
 	*fakeLog
-	away atomic.Bool
-	hang bool // questions get no answer while it is away, instead of an error
-	tail int64
+	unavailable atomic.Bool
+	hang        bool // while unavailable, probes hang instead of failing
+	tail        int64
 }
 
-func (l *distantLog) Poll(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error) {
-	l.paused[TP{Topic: "in2"}] = l.away.Load()
+func (l *unavailableLog) Poll(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error) {
+	l.paused[TP{Topic: "in2"}] = l.unavailable.Load()
 	got, err := l.fakeLog.Poll(ctx, wait, limit)
 	for i := range got {
 		if got[i].TP == (TP{Topic: "in2"}) {
@@ -285,12 +285,12 @@ func (l *distantLog) Poll(ctx context.Context, wait time.Duration, limit int) ([
 	return got, err
 }
 
-func (l *distantLog) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
+func (l *unavailableLog) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
 	switch {
-	case l.away.Load() && l.hang:
+	case l.unavailable.Load() && l.hang:
 		<-ctx.Done()
 		return 0, 0, ctx.Err()
-	case l.away.Load():
+	case l.unavailable.Load():
 		return 0, 0, fmt.Errorf("%w: connection refused", ErrRetry)
 	}
 	if next, end, err = l.fakeLog.Probe(ctx, tp, from); next >= end {
@@ -313,9 +313,9 @@ func (s *syncText) Write(p []byte) (int, error) {
 func TestTaskWaitsForRecordsThatTheBrokerHas(t *testing.T) {
 	t.Parallel()
 	for _, hang := range []bool{false, true} {
-		inBubble(t, func(b *bench) {
-			l, logged := &distantLog{hang: hang, tail: 4}, &syncText{}
-			l.away.Store(true)
+		inBubble(t, func(b *fixture) {
+			l, logged := &unavailableLog{hang: hang, tail: 4}, &syncText{}
+			l.unavailable.Store(true)
 			b.o.Logger = slog.New(slog.NewTextHandler(logged, nil))
 			b.o.Dial = func(_ context.Context, r Rebalancer, _ []string) (Log, error) {
 				b.log = newFakeLog(b.cluster, r)
@@ -332,7 +332,7 @@ func TestTaskWaitsForRecordsThatTheBrokerHas(t *testing.T) {
 			b.cluster.add(TP{Topic: "in", Partition: 1}, "other task", "v", 3)
 			b.startTasks(2)
 			time.Sleep(3 * time.Minute)
-			l.away.Store(false)
+			l.unavailable.Store(false)
 			time.Sleep(probeTimeout + 2*maxProbeWait)
 			b.end()
 			if got := strings.Join(order, ", "); got != "other task, row, event" {
@@ -341,17 +341,17 @@ func TestTaskWaitsForRecordsThatTheBrokerHas(t *testing.T) {
 			if at := b.cluster.committed[TP{Topic: "in2"}].Offset; at != 5 {
 				t.Errorf("committed %d, before the end of the empty tail", at)
 			}
-			if text := logged.text.String(); strings.Count(text, "task waits") != 3 || !strings.Contains(text, "the broker cannot be asked") {
+			if text := logged.text.String(); strings.Count(text, "task is waiting") != 3 || !strings.Contains(text, "cannot query the broker") {
 				t.Errorf("logged %s", text)
 			}
 		})
 	}
 }
 
-func TestEndsAreAskedAgainAfterALongRestore(t *testing.T) {
+func TestEndOffsetsAreRefreshedAfterALongRestore(t *testing.T) {
 	t.Parallel()
-	inBubble(t, func(b *bench) {
-		l := &distantLog{}
+	inBubble(t, func(b *fixture) {
+		l := &unavailableLog{}
 		b.o.Dial = func(_ context.Context, r Rebalancer, _ []string) (Log, error) {
 			b.log = newFakeLog(b.cluster, r)
 			l.fakeLog = b.log
@@ -368,12 +368,12 @@ func TestEndsAreAskedAgainAfterALongRestore(t *testing.T) {
 				time.Sleep(time.Minute)
 				b.cluster.add(TP{Topic: "in2"}, "row", "v", 1)
 				b.cluster.add(TP{Topic: "in"}, "event", "v", 2)
-				l.away.Store(true)
+				l.unavailable.Store(true)
 			}
 		}
 		b.startTasks(1)
 		time.Sleep(time.Minute + time.Second)
-		l.away.Store(false)
+		l.unavailable.Store(false)
 		time.Sleep(time.Second)
 		b.end()
 		if got := strings.Join(order, ", "); got != "row, event" {

@@ -1,0 +1,98 @@
+package runtime
+
+import (
+	"context"
+	"log/slog"
+	"time"
+)
+
+// A task with several sources processes records in timestamp order, so it waits while one of its partitions has
+// unfetched records. No timeout can prove that there are none, because the broker may be unavailable. But after
+// compaction or deletion there may be no record just below the end offset, and a fetch does not report that. So the
+// worker probes stalled partitions in the background.
+const (
+	firstProbeDelay  = 500 * time.Millisecond // delay before a stalled partition is first probed
+	maxProbeWait     = 5 * time.Second        // maximum interval between probes
+	probeTimeout     = 15 * time.Second       // after this, a probe is retried
+	firstReportDelay = 10 * time.Second       // delay before a stall is first logged
+	reportInterval   = time.Minute
+)
+
+// stall tracks a partition that has stopped advancing before its end offset.
+type stall struct {
+	next     int64
+	since    time.Time
+	probeAt  time.Time
+	reportAt time.Time
+	result   chan probeResult // nil unless a probe is in flight
+	reason   string
+}
+
+type probeResult struct {
+	next, end int64
+	err       error
+}
+
+// awaitSources monitors the partitions that tasks are waiting for.
+func (w *Worker) awaitSources(ctx context.Context) {
+	now := time.Now()
+	for _, s := range w.order {
+		if s.state != running {
+			continue
+		}
+		for _, tp := range s.tps {
+			next, end, waiting := s.task.AwaitsFetch(tp)
+			if !waiting || len(s.tps) == 1 && w.busy { // with a single source, a probe only advances the offset to commit
+				delete(s.stalls, tp)
+				continue
+			}
+			st := s.stalls[tp]
+			if st == nil || st.next != next {
+				st = &stall{next: next, since: now, probeAt: now.Add(firstProbeDelay), reportAt: now.Add(firstReportDelay)}
+				if end < 0 {
+					st.probeAt = now
+				}
+				s.stalls[tp] = st
+			}
+			w.probe(ctx, s, tp, st, now)
+			if len(s.tps) > 1 && !now.Before(st.reportAt) {
+				st.reportAt = now.Add(reportInterval)
+				w.log.Warn("task is waiting for records from a source to preserve timestamp order", slog.String("task", s.id.String()),
+					slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("offset", next),
+					slog.Int64("end", end), slog.Duration("waited", now.Sub(st.since)), slog.String("reason", st.reason))
+			}
+		}
+	}
+}
+
+// probe handles the result of a stalled partition's probe, or starts a probe if one is due.
+func (w *Worker) probe(ctx context.Context, s *slot, tp TP, st *stall, now time.Time) {
+	select {
+	case a := <-st.result:
+		st.result, st.probeAt = nil, now.Add(min(max(firstProbeDelay, now.Sub(st.since)), maxProbeWait))
+		switch {
+		case a.err != nil:
+			st.reason = "cannot query the broker: " + a.err.Error()
+		case a.next < a.end:
+			st.reason = "the broker has records that have not been fetched"
+		default:
+			s.task.SetEnd(tp, a.next, a.end)
+			delete(s.stalls, tp)
+		}
+	default:
+		if st.result != nil || now.Before(st.probeAt) {
+			return
+		}
+		result, kafka, from := make(chan probeResult, 1), w.kafka, st.next
+		st.result = result
+		if st.reason == "" {
+			st.reason = "the broker is not responding"
+		}
+		go func() {
+			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+			defer cancel()
+			next, end, err := kafka.Probe(ctx, tp, from)
+			result <- probeResult{next, end, err}
+		}()
+	}
+}

@@ -1,0 +1,152 @@
+package task
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// FailureHistory holds a task's failures that no commit covers yet. It survives a rewind to the last commit, so that
+// attempts keep counting and the error handler is not called twice for the same failure.
+type Trials map[failureKey]*retryState
+
+// failureKey identifies what failed: a message by its partition and offset, anything else by a name.
+type failureKey struct {
+	TP
+	offset int64
+	name   string
+}
+
+func messageKey(m *processor.Message) failureKey {
+	return failureKey{TP: TP{m.Topic, m.Partition}, offset: m.Offset}
+}
+
+// namedKey returns the key of a failure that is not tied to a message. Punctuation failures use the empty name.
+func namedKey(name string) failureKey {
+	return failureKey{TP: TP{Partition: -1}, offset: -1, name: name}
+}
+
+// retryState is the failure history of one failureKey.
+type retryState struct {
+	failures    int
+	first       time.Time              // time of the first failure
+	due         time.Time              // time of the next attempt
+	commitFirst bool                   // it had side effects before it failed, so it is retried right after a commit
+	decisions   []pastDecision         // earlier decisions that let the task continue
+	skip        *skip                  // if set, the message is not processed again
+	previous    *dlqheaders.DeadLetter // metadata carried by a redelivered message; nil on first delivery
+	covered     map[TP]int64           // for a named key: the offsets that must be committed before the entry is removed
+}
+
+// pastDecision is an earlier decision of the error handler to continue.
+type pastDecision struct {
+	operator string
+	stage    processor.Stage
+	decision Decision
+	usedBy   *Task
+}
+
+// skip is a decision about a message whose effects had to be undone. It is carried out when the message is read again.
+type skip struct {
+	decision Decision
+	event    ErrorEvent // without its Message
+}
+
+// maxFailures is the number of failures after which a task requests a commit, which bounds the size of its FailureHistory.
+const maxFailures = 4096
+
+// retryStateFor returns the retry state of a key, creating it if necessary.
+func (t *Task) retryStateFor(at failureKey) *retryState {
+	rs := t.o.Trials[at]
+	if rs == nil {
+		rs = &retryState{first: t.Now()}
+		t.o.Trials[at] = rs
+	}
+	if at.Topic == "" {
+		rs.covered = map[TP]int64{}
+		for _, q := range t.queues {
+			rs.covered[q.tp] = q.position()
+		}
+		if m := t.current; m != nil {
+			rs.covered[TP{m.Topic, m.Partition}] = m.Offset + 1
+		}
+	}
+	if t.failures++; t.failures >= maxFailures {
+		t.commitRequested = true
+	}
+	return rs
+}
+
+// previousDecision returns the decision that was made for the same failure before the task rewound.
+func (rs *retryState) previousDecision(t *Task, cause *processor.Error) (Decision, bool) {
+	i := slices.IndexFunc(rs.decisions, func(a pastDecision) bool {
+		return a.usedBy != t && a.operator == cause.Operator && a.stage == cause.Stage
+	})
+	if i < 0 {
+		return Fail, false
+	}
+	rs.decisions[i].usedBy = t
+	return rs.decisions[i].decision, true
+}
+
+// markDone records that the task has finished with a message. If the message caused a rewind, it requests a commit, so
+// that the next failure does not rewind past it.
+func (t *Task) markDone(m *processor.Message) {
+	t.last.Topic, t.last.offset = m.Topic, m.Offset
+	t.done.Add(1)
+	if len(t.o.Trials) == 0 {
+		return
+	}
+	if rs := t.o.Trials[messageKey(m)]; rs != nil && (rs.commitFirst || rs.skip != nil) {
+		t.commitRequested = true
+	}
+}
+
+// recordCommit counts a commit and removes the failure history that it covers.
+func (t *Task) recordCommit() {
+	t.commits.Add(1)
+	t.failures = 0
+	behind := func(tp TP, offset int64) bool {
+		q := t.queue(tp)
+		return q != nil && q.committed < offset
+	}
+	maps.DeleteFunc(t.o.Trials, func(at failureKey, rs *retryState) bool {
+		for tp, offset := range rs.covered {
+			if behind(tp, offset) {
+				return false
+			}
+		}
+		return !behind(at.TP, at.offset+1) && !rs.due.After(t.Now())
+	})
+}
+
+// due returns the time of the latest scheduled retry.
+func (h Trials) due() (at time.Time) {
+	for _, rs := range h {
+		if rs.due.After(at) {
+			at = rs.due
+		}
+	}
+	return at
+}
+
+// RetryAt returns the time of the pending retry, or false if there is none. The task is paused until then, to preserve
+// record order.
+func (t *Task) RetryAt() (time.Time, bool) {
+	if !t.retryAt.IsZero() && !t.retryAt.After(t.Now()) {
+		t.retryAt = time.Time{} // avoids reading the clock for later records
+	}
+	return t.retryAt, !t.retryAt.IsZero()
+}
+
+// needsCommitBefore reports whether the task must commit before it retries m.
+func (t *Task) needsCommitBefore(m *processor.Message) bool {
+	if len(t.o.Trials) == 0 || !t.NeedsCommit() {
+		return false
+	}
+	rs := t.o.Trials[messageKey(m)]
+	return rs != nil && rs.commitFirst
+}
