@@ -227,7 +227,8 @@ func TestReplayedDeadLetters(t *testing.T) {
 	c.caughtUp("in")
 	old := parseDeadLetter(t, c.read("dlq.group")[0])
 	replayed := dlqheaders.DeadLetter{Origin: old.Origin, Replays: old.Replays + 1, ReplayedFrom: old.ID}
-	if err := c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "group.retry", Key: []byte("k0"), Value: []byte("0"), Headers: appendDLQHeaders(nil, &replayed)}).FirstErr(); err != nil {
+	replay := &kgo.Record{Topic: "group.retry", Key: []byte("k0"), Value: []byte("0"), Headers: appendDLQHeaders(nil, &replayed)}
+	if err := c.cl.ProduceSync(t.Context(), replay).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	c.until("it is dead again", func() bool { return r.Stats().Dead == 2 })

@@ -35,7 +35,8 @@ func TestRetriesPreserveDelayHeaders(t *testing.T) {
 			t.Fatalf("the delay service is asked for %+v, %v", want, err)
 		}
 		var history *flow.History
-		if current, history = unwrap(redelivered); history == nil || history.Failures != attempt || !reflect.DeepEqual(current.Headers, first.Headers) {
+		if current, history = unwrap(redelivered); history == nil || history.Failures != attempt ||
+			!reflect.DeepEqual(current.Headers, first.Headers) {
 			t.Fatalf("after attempt %d it has the headers %v", attempt, current.Headers)
 		}
 	}

@@ -26,7 +26,8 @@ func (p props) sasl() (sasl.Mechanism, error) {
 	switch mechanism {
 	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
 		if login["username"] == "" {
-			return nil, fmt.Errorf(`sasl.mechanism=%s needs a name and a password; set sasl.jaas.config=... required username="..." password="...";`, mechanism)
+			return nil, fmt.Errorf(`sasl.mechanism=%s needs a name and a password; `+
+				`set sasl.jaas.config=... required username="..." password="...";`, mechanism)
 		}
 	}
 	user, password := login["username"], login["password"]
