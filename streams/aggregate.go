@@ -6,10 +6,9 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Aggregate folds the records of each key into a value of another type: initial
-// makes the one before the first record, add returns it with one more record.
-// add may change and return the aggregate that it gets. Records with a null key
-// or value are dropped. Options: those of [Grouped.Count].
+// Aggregate folds the records of each key into a value of another type. initial returns the starting aggregate, and add
+// returns the aggregate updated with one record; add may modify and return its argument. Records with a null key or
+// value are dropped. Options: those of [Grouped.Count].
 //
 //	in                --(a,x)----(b,y)----(a,z)---->
 //	Aggregate (list)  --a:[x]----b:[y]----a:[x z]-->
@@ -26,8 +25,8 @@ func AggregateWindow[K, V, A any](t *TimeWindowed[K, V], initial func() A, add f
 	return windowed(t, aggregator(initial, add, value), opts)
 }
 
-func aggregator[K, V, A any](initial func() A, add func(K, V, A) A, value serde.Serde[A]) folder[K, V, A] {
-	return folder[K, V, A]{
+func aggregator[K, V, A any](initial func() A, add func(K, V, A) A, value serde.Serde[A]) aggregateSpec[K, V, A] {
+	return aggregateSpec[K, V, A]{
 		prefix: "KSTREAM-AGGREGATE", nilFunc: initial == nil || add == nil,
 		value: func(o *build.Options) (serde.Serde[A], error) { return build.PickSerde(o.Value, value) },
 		fold:  op.Aggregator(initial, add),

@@ -8,34 +8,33 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// folder is what differs between aggregations: how a record changes the
-// aggregate, and how the aggregate is stored.
-type folder[K, V, A any] struct {
-	prefix  string // of generated names: the operator's, and with STATE-STORE its store's
-	nilFunc bool   // the caller left out a function
+// aggregateSpec describes an aggregation: how a record updates the aggregate, and how the aggregate is serialized.
+type aggregateSpec[K, V, A any] struct {
+	prefix  string // prefix of the generated operator name and, with STATE-STORE, of the store name
+	nilFunc bool   // the caller passed a nil function
 	value   func(*build.Options) (serde.Serde[A], error)
 	fold    op.Fold[K, V, A]
 }
 
-// fixed returns the serde of an aggregate that the operator itself decides.
-func fixed[A any](s serde.Serde[A]) func(*build.Options) (serde.Serde[A], error) {
+// defaultSerde returns a function that picks the ValueSerde option if it is set, and s otherwise.
+func defaultSerde[A any](s serde.Serde[A]) func(*build.Options) (serde.Serde[A], error) {
 	return func(o *build.Options) (serde.Serde[A], error) { return build.PickSerde(o.Value, s) }
 }
 
-// kind is where plain, windowed and session aggregations part: the store, the
-// keys of its rows, and what opens it. R are its rows.
-type kind[K, KR, A, R any] struct {
+// storeKind holds what differs between plain, windowed and session aggregations: the store, its key serde, and the
+// functions that open it. R is the type of the opened store.
+type storeKind[K, KR, A, R any] struct {
 	allowed build.Setting
-	closes  build.Closes // zero if it makes no windows
+	closes  build.Closes // zero unless the aggregation is windowed
 	store   func(st *build.Step, name string) graph.Store
 	key     func(serde.Serde[K]) serde.Serde[KR]
 	rows    func(*op.Env, op.State[K, A], op.Next[KR, op.Change[A]]) (R, error)
 	view    func(*op.Env, op.State[K, A]) (op.Lookup[KR, A], error)
 }
 
-// aggregate adds an aggregation behind g, whose processor work makes. Kafka
-// Streams' order of numbering is store, operator, repartition.
-func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f folder[K, V, A], k kind[K, KR, A, R], work func(*op.Env, string, R) op.Next[K, V], opts []Option) *Table[KR, A] {
+// aggregate adds an aggregation downstream of g; newProcessor creates its processor. Names are generated in Kafka
+// Streams' order: store, operator, repartition topic.
+func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k storeKind[K, KR, A, R], newProcessor func(*op.Env, string, R) op.Next[K, V], opts []Option) *Table[KR, A] {
 	b, o := g.s.b, collect(opts)
 	store, given := b.StoreName(f.prefix, o)
 	st := b.Next(f.prefix, o, build.Named|build.ForState|k.allowed)
@@ -65,38 +64,37 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f folder[K, V, A], k kind[K
 		if err != nil {
 			return nil, err
 		}
-		return work(a.Env, st.Name, rows), nil
+		return newProcessor(a.Env, st.Name, rows), nil
 	})
 	return k.table(b, o, out, state)
 }
 
-// table is the handle on what an aggregation makes.
-func (k kind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *flow[KR, op.Change[A]], state *op.State[K, A]) *Table[KR, A] {
+// table returns the result table of an aggregation.
+func (k storeKind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *flow[KR, op.Change[A]], state *op.State[K, A]) *Table[KR, A] {
 	if k.closes.End != nil {
 		b.Closes[out.Name] = k.closes
 	}
-	rows := kept(state.Store, &state.Old, func(a *assembly) (op.Lookup[KR, A], error) { return k.view(a.Env, *state) })
+	rows := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[KR, A], error) { return k.view(a.Env, *state) })
 	rows.versioned, rows.history = o.Has(build.Versioned), o.History
 	return &Table[KR, A]{b: b, out: out, key: k.key(state.Key), value: state.Value, view: rows}
 }
 
-// partitioned returns the stream of g with all records of a key in one task. The
-// repartition topic that this may take is named after the grouping, or else the
-// store.
+// partitioned returns the stream of g partitioned by key. If that needs a repartition topic, the topic is named after
+// the grouping, or after the store if the grouping has no name.
 func (g *Grouped[K, V]) partitioned(st *build.Step, store string) *Stream[K, V] {
 	switch {
 	case !g.s.rekeyed:
 		return g.s
 	case g.name != "":
-		return reroute(st, g.s, g.name)
+		return repartition(st, g.s, g.name)
 	default:
-		return reroute(st, g.s, store)
+		return repartition(st, g.s, store)
 	}
 }
 
 // plainKind keeps a row for each key.
-func plainKind[K, A any]() kind[K, K, A, *op.Rows[K, A]] {
-	return kind[K, K, A, *op.Rows[K, A]]{
+func plainKind[K, A any]() storeKind[K, K, A, *op.Rows[K, A]] {
+	return storeKind[K, K, A, *op.Rows[K, A]]{
 		allowed: build.Versioned,
 		store:   func(st *build.Step, name string) graph.Store { return st.Options.KeyValue(name) },
 		key:     func(key serde.Serde[K]) serde.Serde[K] { return key },
@@ -106,23 +104,23 @@ func plainKind[K, A any]() kind[K, K, A, *op.Rows[K, A]] {
 }
 
 // plain aggregates all records of a key.
-func plain[K, V, A any](g *Grouped[K, V], f folder[K, V, A], opts []Option) *Table[K, A] {
+func plain[K, V, A any](g *Grouped[K, V], f aggregateSpec[K, V, A], opts []Option) *Table[K, A] {
 	if g.failed() {
 		return &Table[K, A]{}
 	}
-	work := func(e *op.Env, name string, rows *op.Rows[K, A]) op.Next[K, V] {
+	newProcessor := func(e *op.Env, name string, rows *op.Rows[K, A]) op.Next[K, V] {
 		return op.Aggregate(e, name, rows, f.fold)
 	}
-	return aggregate(g, f, plainKind[K, A](), work, opts)
+	return aggregate(g, f, plainKind[K, A](), newProcessor, opts)
 }
 
 // windowed aggregates the records of a key in each window.
-func windowed[K, V, A any](t *TimeWindowed[K, V], f folder[K, V, A], opts []Option) *Table[Windowed[K], A] {
+func windowed[K, V, A any](t *TimeWindowed[K, V], f aggregateSpec[K, V, A], opts []Option) *Table[Windowed[K], A] {
 	if t.failed() {
 		return &Table[Windowed[K], A]{}
 	}
-	work := func(e *op.Env, name string, rows *op.WindowRows[K, A]) op.Next[K, V] {
+	newProcessor := func(e *op.Env, name string, rows *op.WindowRows[K, A]) op.Next[K, V] {
 		return window.Fold(t.w, e, name, rows, f.fold)
 	}
-	return aggregate(t.g, f, windowKind[K, A](t.w, t.emit), work, opts)
+	return aggregate(t.g, f, windowKind[K, A](t.w, t.emit), newProcessor, opts)
 }

@@ -1,124 +1,95 @@
 package streams
 
 import (
+	"context"
 	"fmt"
+	"net/http"
 
 	"github.com/weirstream/weir/streams/internal/app"
-	"github.com/weirstream/weir/streams/internal/runtime"
-	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/processor"
 )
 
-// What runs a topology.
-type (
-	// App runs a topology on a Kafka cluster. Its methods may be called from any
-	// goroutine; Run is called once.
-	App = app.App
-	// Config is what an [App] needs to know. ApplicationID and Brokers are
-	// required; the zero value of every other field is a working default.
-	Config = app.Config
-	// Guarantee says how often a record takes effect.
-	Guarantee = app.Guarantee
-	// State is how far an app is.
-	State = app.State
-	// TaskStatus is one task of an app.
-	TaskStatus = runtime.TaskStatus
-	// NotReadyError says that a task cannot be asked yet: it opens or restores.
-	// It tells which one, and how much is left.
-	NotReadyError = runtime.NotReadyError
-	// Stale is an app whose queries read standbys too, see [App.Stale].
-	Stale = app.Stale
-	// RestoreEvent is a step of the restore of one store from one changelog.
-	RestoreEvent = runtime.RestoreEvent
-	// RestoreStep says what happens to a restore.
-	RestoreStep = runtime.RestoreStep
-	// StandbyEvent is a step of the copy of one store that follows one changelog.
-	StandbyEvent = runtime.StandbyEvent
-	// StandbyStep says what happens to a copy of a store.
-	StandbyStep = runtime.StandbyStep
-	// SuspendReason says why a copy ended.
-	SuspendReason = runtime.SuspendReason
-	// TopicPartition names one partition.
-	TopicPartition = task.TP
-	// ErrorEvent is one record that failed: its task, its place, the record itself,
-	// and the operator, stage and cause.
-	ErrorEvent = task.ErrorEvent
-	// Decision is what an error handler answers.
-	Decision = task.Decision
-	// ErrorHandler decides about a failed record. It is called from the
-	// goroutine of the task.
-	ErrorHandler = task.ErrorHandler
-)
+// App runs a topology on a Kafka cluster, like KafkaStreams in Java. Its methods are safe for concurrent use. Run may be
+// called only once.
+type App app.App
 
-// The guarantees.
-const (
-	// AtLeastOnce never loses a record; after a failure, records since the last
-	// commit take effect again.
-	AtLeastOnce = app.AtLeastOnce
-	// ExactlyOnceV2 makes outputs, state and offsets one transaction of each
-	// worker, and reads only what is committed. Whoever reads the outputs has to
-	// read only what is committed too. It needs brokers of Kafka 2.5 or later.
-	ExactlyOnceV2 = app.ExactlyOnceV2
-)
-
-// The states of an app. Rebalancing and Running alternate.
-const (
-	Created     = app.Created
-	Rebalancing = app.Rebalancing // joins its group, opens or restores tasks
-	Running     = app.Running     // every task that the app was given runs
-	Stopping    = app.Stopping
-	Stopped     = app.Stopped
-	Failed      = app.Failed
-)
-
-// The answers of an error handler.
-const (
-	Fail       = task.Fail       // stop the app with the error
-	Continue   = task.Continue   // log and drop the record
-	Retry      = task.Retry      // try the record again after a while
-	DeadLetter = task.DeadLetter // write the record to the dead-letter topic and go on
-	// Delay lets the record come again after [Config.ErrorDelay] and goes on. Records behind it overtake it. It comes
-	// through the delay topics to the topic that is named after the application, with ".retry" behind it, and keeps its
-	// time. The source that reads the record has to read that topic too, see [FromTopics]; otherwise the answer is
-	// the same as Fail.
-	Delay = task.Delay
-)
-
-// The steps of a restore.
-const (
-	RestoreStart     = runtime.RestoreStart
-	RestoreBatch     = runtime.RestoreBatch
-	RestoreEnd       = runtime.RestoreEnd
-	RestoreSuspended = runtime.RestoreSuspended // it ended before it was done
-)
-
-// The steps of a copy (KIP-988).
-const (
-	StandbyStart     = runtime.StandbyStart
-	StandbyBatch     = runtime.StandbyBatch
-	StandbySuspended = runtime.StandbySuspended // it ended, for a [SuspendReason]
-)
-
-// The reasons why a copy ended.
-const (
-	Migrated = runtime.Migrated // it closed: the copy goes elsewhere, or the app ends
-	Promoted = runtime.Promoted // it became the task itself
-)
-
-// The errors of an app; they come wrapped.
+// Errors of an app. They are returned wrapped; test for them with errors.Is.
 var (
-	// ErrConfig means that a [Config] cannot work; the text names the field.
+	// ErrConfig means that a [Config] is invalid. The message names the field.
 	ErrConfig = app.ErrConfig
-	// ErrInUse means that another app has the state directory open.
+	// ErrInUse means that another app has locked the state directory.
 	ErrInUse = app.ErrInUse
-	// ErrNotRunning means that a question about tasks or offsets came before the
-	// app knew its topics.
+	// ErrNotRunning means that offsets were requested before the app had loaded its topics, or after it began to stop.
 	ErrNotRunning = app.ErrNotRunning
 )
 
-// NewApp checks the configuration. It does not connect and touches no file.
+// NewApp validates the configuration and returns an app. It does not connect to the brokers or touch the state directory.
 func NewApp(topology *Topology, cfg Config) (*App, error) {
 	if topology == nil {
 		return nil, fmt.Errorf("%w: the topology is nil", ErrConfig)
 	}
-	return app.New(topology, cfg)
+	a, err := app.New(topology, app.Config(cfg))
+	return (*App)(a), err
+}
+
+// impl returns the implementation of a. App is a defined type because go doc does not show the methods of an alias.
+func (a *App) impl() *app.App { return (*app.App)(a) }
+
+// Run creates the internal topics, joins the consumer group and processes records until ctx is canceled. It then commits,
+// closes the tasks and returns nil.
+//
+// Run returns an error if a source topic is missing, an internal topic does not fit the topology, the topology is
+// incompatible with existing data, the state directory is in use, or a record fails. Once started, it tolerates broker
+// outages of any length.
+func (a *App) Run(ctx context.Context) error { return a.impl().Run(ctx) }
+
+// State returns the current state of the app.
+func (a *App) State() State { return a.impl().State() }
+
+// Ready returns a channel that is closed when the app first enters [Running].
+func (a *App) Ready() <-chan struct{} { return a.impl().Ready() }
+
+// Tasks returns the tasks that are currently assigned to this instance.
+func (a *App) Tasks() []TaskStatus { return a.impl().Tasks() }
+
+// Drained reports whether all instances of the application together have committed every source and repartition partition
+// up to its end offset. Caches are flushed at commits, so all results are in the output topics once it returns true.
+//
+// Drained queries the brokers, so rebalances do not affect it. It returns false until the app has loaded its topics, and
+// while the brokers cannot report the offsets.
+func (a *App) Drained(ctx context.Context) (bool, error) { return a.impl().Drained(ctx) }
+
+// Lag returns the consumer lag, the end offset minus the committed offset, of each partition that the application reads.
+func (a *App) Lag(ctx context.Context) (map[TopicPartition]int64, error) { return a.impl().Lag(ctx) }
+
+// Handler serves the app's metrics in the Prometheus text format, at whatever path it is mounted. It also works before and
+// after Run. A scrape waits at most 250 ms for busy workers and for the brokers, and then reports the last known task
+// status and lag.
+func (a *App) Handler() http.Handler { return a.impl().Handler() }
+
+// CleanUp deletes the application's local state, which the next run restores from the changelogs. State without a
+// changelog is lost; the process ID is kept. If any app is running on the state directory, CleanUp does nothing and
+// returns [ErrInUse].
+func (a *App) CleanUp() error { return a.impl().CleanUp() }
+
+// Query calls f sequentially for every running task of this instance that has the store. Each call pauses its task between
+// two records, so f should open the store with [StoreRef.Open], read, and return quickly. Uncommitted changes are visible.
+// An error from f ends the query. Package query builds typed key and range lookups on this method.
+//
+// If another task with the store is not running yet, or the instance has only standby tasks for it, Query returns a
+// [*NotReadyError] after it has visited the running tasks.
+func (a *App) Query(store string, f func(id processor.TaskID, s processor.Stores) error) error {
+	return a.impl().Query(store, f)
+}
+
+// Stale returns a view of the app for package query that also reads standby tasks. They hold only committed state, and
+// lag behind the active tasks.
+func (a *App) Stale() Stale { return Stale(a.impl().Stale()) }
+
+// Stale is a view of an app whose queries include standby tasks; see [App.Stale].
+type Stale app.Stale
+
+// Query is like [App.Query], but also visits standby tasks.
+func (s Stale) Query(store string, f func(id processor.TaskID, s processor.Stores) error) error {
+	return app.Stale(s).Query(store, f)
 }

@@ -2,16 +2,15 @@ package streams
 
 import "github.com/weirstream/weir/streams/internal/build"
 
-// Builder collects the operators of one topology. It is used from one goroutine
-// and spent once built.
+// Builder collects the operators of one topology, like Kafka Streams' StreamsBuilder. It is not safe for concurrent use
+// and cannot be reused after Build.
 type Builder struct{ inner *build.Builder }
 
 // BuilderOption configures a builder.
 type BuilderOption func(*Builder)
 
-// RequireNames makes Build refuse generated names of stores and repartition
-// topics. Generated names count operators, so adding one operator renames what
-// stands behind it and orphans its state.
+// RequireNames makes Build reject generated names for stores and repartition topics. Generated names contain an operator
+// index, so adding an operator renames all later stores and topics and orphans their state.
 func RequireNames() BuilderOption { return func(b *Builder) { b.inner.RequireNames = true } }
 
 // NewBuilder returns an empty builder.
@@ -23,8 +22,7 @@ func NewBuilder(opts ...BuilderOption) *Builder {
 	return b
 }
 
-// Build checks the topology. The error joins one [*TopologyError] for each
-// mistake, in the order of the calls.
+// Build validates and returns the topology. The error joins one [*TopologyError] for each problem, in call order.
 func (b *Builder) Build() (*Topology, error) {
 	g, sources, err := b.inner.Finish()
 	if err != nil {

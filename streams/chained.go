@@ -8,8 +8,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// The chained spelling: methods of the same names and meanings as the functions
-// that bring in new types.
+// Generic methods allow call chaining. Each is equivalent to the function that its comment names.
 
 // Map is the function [Map].
 func (s *Stream[K, V]) Map[K2, V2 any](f func(key K, value V) (K2, V2), opts ...Option) *Stream[K2, V2] {

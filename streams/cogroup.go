@@ -13,37 +13,36 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Cogrouped is several grouped streams on their way into one aggregate.
+// Cogrouped is a set of grouped streams that are aggregated into one table (CogroupedKStream in Kafka Streams).
 type Cogrouped[K, A any] struct {
-	b       *build.Builder // nil after a mistake
+	b       *build.Builder // nil after an error
 	members []member[K, A]
 }
 
 // member is one stream of a cogroup.
 type member[K, A any] struct {
 	nilFunc bool
-	// enter returns the node that feeds the member, in the tasks of its keys, and
-	// lets work put its records into rows.
-	enter func(st *build.Step, store string, work func(a *assembly) (*cogroupWork[K, A], error)) (parent string, key serde.Serde[K])
+	// attach repartitions the member if necessary and connects it to the aggregation that newProcessor opens. It returns
+	// the parent node and the key serde.
+	attach func(st *build.Step, store string, newProcessor func(a *assembly) (*cogroupProcessor[K, A], error)) (parent string, key serde.Serde[K])
 }
 
-// cogroupWork is a member in a task: one of the three kinds of rows.
-type cogroupWork[K, A any] struct {
+// cogroupProcessor is the per-task state of a member. Exactly one of plain, windowed and sessions is set.
+type cogroupProcessor[K, A any] struct {
 	e        *op.Env
 	operator string
 	initial  func() A
 
 	plain    *op.Rows[K, A]
 	windowed *op.WindowRows[K, A]
-	windows  Windows
+	windows  window.Windows
 	sessions *op.SessionRows[K, A]
-	session  SessionWindows
+	session  window.SessionWindows
 	join     op.Join[K, A]
 }
 
-// Cogroup starts to aggregate several streams into one row for each key: add
-// returns the aggregate with one more record of g. The other streams follow by
-// [CogroupWith].
+// Cogroup starts an aggregation of several streams into one row per key. add returns the aggregate updated with one
+// record of g. Add the other streams with [CogroupWith].
 //
 //	one            --(a,x)--------(b,y)------------->
 //	two            --------(a,1)---------(a,2)------>
@@ -55,7 +54,7 @@ func Cogroup[K, V, A any](g *Grouped[K, V], add func(key K, value V, aggregate A
 	return CogroupWith(&Cogrouped[K, A]{b: g.s.b}, g, add)
 }
 
-// CogroupWith adds another stream, with the same keys and any values.
+// CogroupWith adds a stream to a cogroup. It must have the same key type and may have any value type.
 func CogroupWith[K, V, A any](c *Cogrouped[K, A], g *Grouped[K, V], add func(key K, value V, aggregate A) A) *Cogrouped[K, A] {
 	if c.failed() || g.failed() {
 		return &Cogrouped[K, A]{}
@@ -64,13 +63,13 @@ func CogroupWith[K, V, A any](c *Cogrouped[K, A], g *Grouped[K, V], add func(key
 		return &Cogrouped[K, A]{}
 	}
 	m := member[K, A]{nilFunc: add == nil}
-	m.enter = func(st *build.Step, store string, work func(a *assembly) (*cogroupWork[K, A], error)) (string, serde.Serde[K]) {
+	m.attach = func(st *build.Step, store string, newProcessor func(a *assembly) (*cogroupProcessor[K, A], error)) (string, serde.Serde[K]) {
 		in := g.partitioned(st, store)
 		if in.failed() {
 			return "", nil
 		}
 		in.out.Then(func(a *assembly) (op.Next[K, V], error) {
-			w, err := work(a)
+			w, err := newProcessor(a)
 			if err != nil {
 				return nil, err
 			}
@@ -81,7 +80,7 @@ func CogroupWith[K, V, A any](c *Cogrouped[K, A], g *Grouped[K, V], add func(key
 	return &Cogrouped[K, A]{b: c.b, members: append(slices.Clip(c.members), m)}
 }
 
-func fold[K, V, A any](w *cogroupWork[K, A], f op.Fold[K, V, A]) op.Next[K, V] {
+func fold[K, V, A any](w *cogroupProcessor[K, A], f op.Fold[K, V, A]) op.Next[K, V] {
 	switch {
 	case w.windowed != nil:
 		return window.Fold(w.windows, w.e, w.operator, w.windowed, f)
@@ -94,66 +93,64 @@ func fold[K, V, A any](w *cogroupWork[K, A], f op.Fold[K, V, A]) op.Next[K, V] {
 
 func (c *Cogrouped[K, A]) failed() bool { return c == nil || c.b == nil }
 
-// Aggregate folds the records of all streams of each key into one value; initial
-// makes the one before the first record. Options: those of [Grouped.Count].
+// Aggregate folds the records of all streams into one value per key; initial returns the starting aggregate. Options:
+// those of [Grouped.Count].
 func (c *Cogrouped[K, A]) Aggregate(initial func() A, value serde.Serde[A], opts ...Option) *Table[K, A] {
-	return cogroup(c, initial, value, plainKind[K, A](), func(rows *op.Rows[K, A]) *cogroupWork[K, A] {
-		return &cogroupWork[K, A]{plain: rows}
+	return cogroup(c, initial, value, plainKind[K, A](), func(rows *op.Rows[K, A]) *cogroupProcessor[K, A] {
+		return &cogroupProcessor[K, A]{plain: rows}
 	}, opts)
 }
 
-// CogroupedWindows are cogrouped streams cut into windows.
+// CogroupedWindows is a cogroup with time windows.
 type CogroupedWindows[K, A any] struct {
 	c *Cogrouped[K, A]
-	w Windows
+	w window.Windows
 }
 
-// WindowedBy cuts the streams into windows of record time.
+// WindowedBy groups the records of the streams into windows by timestamp.
 func (c *Cogrouped[K, A]) WindowedBy(w Windows) *CogroupedWindows[K, A] {
-	if c.failed() || c.b.Wrong("WindowedBy of a cogroup", window.Check(w)) {
+	if c.failed() || c.b.Wrong("WindowedBy of a cogroup", window.Check(window.Windows(w))) {
 		return &CogroupedWindows[K, A]{}
 	}
-	return &CogroupedWindows[K, A]{c: c, w: w}
+	return &CogroupedWindows[K, A]{c: c, w: window.Windows(w)}
 }
 
 // Aggregate is [Cogrouped.Aggregate] for each key and window. Options: those of
 // [TimeWindowed.Count].
 func (t *CogroupedWindows[K, A]) Aggregate(initial func() A, value serde.Serde[A], opts ...Option) *Table[Windowed[K], A] {
-	return cogroup(t.c, initial, value, windowKind[K, A](t.w, OnWindowUpdate), func(rows *op.WindowRows[K, A]) *cogroupWork[K, A] {
-		return &cogroupWork[K, A]{windowed: rows, windows: t.w}
+	return cogroup(t.c, initial, value, windowKind[K, A](t.w, OnWindowUpdate), func(rows *op.WindowRows[K, A]) *cogroupProcessor[K, A] {
+		return &cogroupProcessor[K, A]{windowed: rows, windows: t.w}
 	}, opts)
 }
 
-// CogroupedSessions are cogrouped streams cut into sessions.
+// CogroupedSessions is a cogroup with session windows.
 type CogroupedSessions[K, A any] struct {
 	c *Cogrouped[K, A]
-	w SessionWindows
+	w window.SessionWindows
 }
 
-// WindowedBySession cuts the records of each key, of all streams together, into
-// sessions.
+// WindowedBySession groups the records of each key, across all streams, into sessions.
 func (c *Cogrouped[K, A]) WindowedBySession(w SessionWindows) *CogroupedSessions[K, A] {
-	if c.failed() || c.b.Wrong("WindowedBySession of a cogroup", window.CheckSessions(w)) {
+	if c.failed() || c.b.Wrong("WindowedBySession of a cogroup", window.CheckSessions(window.SessionWindows(w))) {
 		return &CogroupedSessions[K, A]{}
 	}
-	return &CogroupedSessions[K, A]{c: c, w: w}
+	return &CogroupedSessions[K, A]{c: c, w: window.SessionWindows(w)}
 }
 
-// Aggregate is [Cogrouped.Aggregate] for each key and session; merge is that of
-// [AggregateSession]. Options: those of [TimeWindowed.Count].
+// Aggregate is [Cogrouped.Aggregate] for each key and session; see [AggregateSession] for merge. Options: those of
+// [TimeWindowed.Count].
 func (t *CogroupedSessions[K, A]) Aggregate(initial func() A, merge func(key K, a, b A) A, value serde.Serde[A], opts ...Option) *Table[Windowed[K], A] {
 	if merge == nil {
 		initial = nil
 	}
-	return cogroup(t.c, initial, value, sessionKind[K, A](t.w, OnWindowUpdate), func(rows *op.SessionRows[K, A]) *cogroupWork[K, A] {
-		return &cogroupWork[K, A]{sessions: rows, session: t.w, join: op.MergeJoin(initial, merge)}
+	return cogroup(t.c, initial, value, sessionKind[K, A](t.w, OnWindowUpdate), func(rows *op.SessionRows[K, A]) *cogroupProcessor[K, A] {
+		return &cogroupProcessor[K, A]{sessions: rows, session: t.w, join: op.MergeJoin(initial, merge)}
 	}, opts)
 }
 
-// cogroup adds an aggregation of several streams. Kafka Streams' order of
-// numbering is store, repartitions, an operator for each stream, and one that
-// merges them.
-func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.Serde[A], k kind[K, KR, A, R], use func(R) *cogroupWork[K, A], opts []Option) *Table[KR, A] {
+// cogroup adds an aggregation of several streams. Names are generated in Kafka Streams' order: store, repartition
+// topics, one operator per stream, and the merge operator.
+func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.Serde[A], k storeKind[K, KR, A, R], use func(R) *cogroupProcessor[K, A], opts []Option) *Table[KR, A] {
 	if c.failed() {
 		return &Table[KR, A]{}
 	}
@@ -161,9 +158,9 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 	store, given := b.StoreName("COGROUPKSTREAM-AGGREGATE", o)
 	out := &flow[KR, op.Change[A]]{}
 	state := &op.State[K, A]{Store: store}
-	names := make([]string, len(c.members)) // of the operators, known once all repartitions are
-	work := func(i int) func(a *assembly) (*cogroupWork[K, A], error) {
-		return func(a *assembly) (*cogroupWork[K, A], error) {
+	names := make([]string, len(c.members)) // operator names, generated after all repartition topics
+	newProcessor := func(i int) func(a *assembly) (*cogroupProcessor[K, A], error) {
+		return func(a *assembly) (*cogroupProcessor[K, A], error) {
 			rows, err := wiring.Once(a, store, func() (rows R, err error) {
 				next, err := out.Build(a)
 				if err != nil {
@@ -189,7 +186,7 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 	for i, m := range c.members {
 		st.Need(!m.nilFunc, "the function is nil")
 		var key serde.Serde[K]
-		if parents[i], key = m.enter(st, store, work(i)); i == 0 {
+		if parents[i], key = m.attach(st, store, newProcessor(i)); i == 0 {
 			state.Key = key
 		}
 	}

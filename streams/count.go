@@ -15,9 +15,8 @@ func (g *Grouped[K, V]) Count(opts ...Option) *Table[K, int64] {
 	return plain(g, counter[K, V](), opts)
 }
 
-// Count counts the records of each key in each window. Records with a null key
-// are dropped, and so are, window by window, those that come after the grace.
-// The time of a row is that of its latest record. Options: those of
+// Count counts the records of each key in each window. Records with a null key are dropped, and a record is not counted
+// in windows whose grace period has ended. A row has the timestamp of its latest record. Options: those of
 // [Grouped.Count] and [Retention].
 //
 //	in                  --(a,x)@1------(a,y)@8------(a,z)@12------>
@@ -26,6 +25,6 @@ func (t *TimeWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
 	return windowed(t, counter[K, V](), opts)
 }
 
-func counter[K, V any]() folder[K, V, int64] {
-	return folder[K, V, int64]{prefix: "KSTREAM-AGGREGATE", value: fixed(serde.Int64()), fold: op.Count[K, V]}
+func counter[K, V any]() aggregateSpec[K, V, int64] {
+	return aggregateSpec[K, V, int64]{prefix: "KSTREAM-AGGREGATE", value: defaultSerde(serde.Int64()), fold: op.Count[K, V]}
 }

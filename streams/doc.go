@@ -1,23 +1,21 @@
-// Package streams turns topics into other topics: a typed, embeddable stream
-// processor for any Kafka.
+// Package streams is a typed, embeddable stream processing library, modeled on Kafka Streams. It works with any
+// Kafka-compatible cluster.
 //
-// A [Builder] collects operators; [Builder.Build] checks them and returns a
-// [Topology], which an app runs and which streamstest pushes records through
-// without a broker. An operator is a method of its stream where the stream
-// already fixes the types of the result (Filter, Merge, To) and a function that
-// takes the stream first where it brings in a new type ([MapValues], [GroupBy],
-// [Aggregate]). Names and semantics are those of Kafka Streams where the meaning
-// is the same, the generated names of operators, stores and internal topics
-// included.
+// A [Builder] collects operators, and [Builder.Build] validates them and returns a [Topology]. An [App] runs the
+// topology; package streamstest tests it without a broker. An operator is a method if the stream determines its result
+// type (Filter, Merge, To), and a function that takes the stream as its first argument if it introduces a new type
+// ([MapValues], [GroupBy], [Aggregate]). Names and semantics follow Kafka Streams, including the generated names of
+// operators, stores and internal topics.
 //
-// Nothing here returns an error before Build: a mistake is kept with the name
-// of its operator and the line of its caller, and what follows on the handle
-// that failed does nothing.
+// Operators do not return errors. The builder records each error with the operator name and the caller's line, and Build
+// returns them all. Operators applied to the result of a failed operator do nothing.
+//
+// In the operators' diagrams, (k,v)@t is a record with timestamp t, k:v is a table update, "k gone" is a deletion, and ~
+// is null.
 //
 // # Nulls
 //
-// A record with a null key or value reaches the lambdas of a stream as the zero
-// value and stays null through Filter, Peek, Merge, Split and To. A null value
-// on a table deletes. Aggregations drop records without a key; those without
-// windows also drop records without a value.
+// A null key or value is passed to user functions as the zero value, and stays null through Filter, Peek, Merge, Split
+// and To. In a table, a null value is a tombstone: it deletes the row. Aggregations drop records with a null key;
+// non-windowed aggregations also drop records with a null value.
 package streams

@@ -2,21 +2,20 @@ package streams
 
 import "github.com/weirstream/weir/streams/internal/window"
 
-// EmitStrategy says when the rows of windows go on.
+// EmitStrategy determines when a windowed aggregation emits results: [OnWindowUpdate] or [OnWindowClose].
 type EmitStrategy = window.EmitStrategy
 
-// The strategies.
+// Emit strategies.
 const (
-	// OnWindowUpdate lets every change of a row go on.
+	// OnWindowUpdate emits every update of a window.
 	OnWindowUpdate = window.OnWindowUpdate
-	// OnWindowClose lets each row go on once, after its window has closed: when
-	// stream time has passed its end and grace. An app looks for closed windows at most
-	// once a second, and sends their rows by time and then by key. They are never cached.
+	// OnWindowClose emits one final result per window, after stream time has passed the window end plus the grace period.
+	// An app checks for closed windows at most once a second and emits them ordered by time, then key. The results are
+	// never cached.
 	OnWindowClose = window.OnWindowClose
 )
 
-// EmitStrategy says when the rows of the windows go on. The default is
-// [OnWindowUpdate].
+// EmitStrategy sets when window results are emitted. The default is [OnWindowUpdate].
 //
 //	in                           --(a,x)@1--(a,y)@8--(a,z)@12-->
 //	Count, Tumbling 10, onClose  -------------------a[0,10):2@8->
@@ -27,8 +26,7 @@ func (t *TimeWindowed[K, V]) EmitStrategy(e EmitStrategy) *TimeWindowed[K, V] {
 	return &TimeWindowed[K, V]{g: t.g, w: t.w, emit: e}
 }
 
-// EmitStrategy says when the rows of the sessions go on. The default is
-// [OnWindowUpdate].
+// EmitStrategy sets when session results are emitted. The default is [OnWindowUpdate].
 //
 //	in                         --(a,x)@1--(a,y)@8--(b,z)@19---->
 //	Count, Sessions 5, onClose -----------a[1,1]:1--a[8,8]:1-->

@@ -19,7 +19,7 @@ func (s *Stream[K, V]) FilterNot(drop func(key K, value V) bool, opts ...Option)
 }
 
 func filter[K, V any](s *Stream[K, V], test func(K, V) bool, want bool, opts []Option) *Stream[K, V] {
-	return add(s, same(s, "KSTREAM-FILTER", test == nil, opts),
+	return add(s, sameTypeSpec(s, "KSTREAM-FILTER", test == nil, opts),
 		func(e *op.Env, name string, next op.Next[K, V]) op.Next[K, V] {
 			return op.Filter(e, name, test, want, next)
 		})

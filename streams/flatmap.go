@@ -6,8 +6,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// FlatMap replaces each record by any number of others, which carry its
-// timestamp and headers. The keys count as changed. Options: [Named].
+// FlatMap replaces each record with zero or more records, which inherit its timestamp and headers. It marks the stream
+// for repartitioning. Options: [Named].
 //
 //	in       --(a,xy)----------(b,z)-->
 //	FlatMap  --(x,a)--(y,a)----(z,b)-->

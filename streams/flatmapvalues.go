@@ -6,8 +6,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// FlatMapValues replaces each record by any number of others with the same key,
-// timestamp and headers. Options: [Named].
+// FlatMapValues replaces each record with zero or more records that have the same key, timestamp and headers. Options:
+// [Named].
 //
 //	in             --(a,"x y")--------(b,"z")-->
 //	FlatMapValues  --(a,x)--(a,y)-----(b,z)---->   (words)

@@ -20,10 +20,9 @@ func From[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Se
 	return FromTopics(b, []string{topic}, key, value, opts...)
 }
 
-// FromTopics reads several topics as one stream: a task reads the partition of its
-// number in each. Records of one partition keep their order, those of several
-// interleave by time. Reading the same topics twice shares their source node.
-// Options: those of [From].
+// FromTopics reads several topics as one stream. A task reads the same partition number of each topic. Records of one
+// partition keep their order; records of different partitions are interleaved by timestamp. Reading the same topics
+// twice shares their source node. Options: those of [From].
 //
 //	topic a     --a1-----a2-->
 //	topic b     -----b1------>
@@ -31,33 +30,31 @@ func From[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Se
 func FromTopics[K, V any](b *Builder, topics []string, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Stream[K, V] {
 	s := b.inner.Next("KSTREAM-SOURCE", collect(opts), build.Named|build.TimestampFrom|build.ResetTo)
 	s.Need(key != nil && value != nil, "a serde is nil")
-	return read(s, s.Source(topics, s.Name, false), key, value)
+	return sourceStream(s, s.Source(topics, s.Name, false), key, value)
 }
 
-// FromPattern reads every topic whose whole name matches an expression as one
-// stream, as [FromTopics] does: those that exist when the app starts, and those that
-// appear while it runs, which it notices within [Config.MetadataMaxAge] or from
-// another instance. Topics that are deleted are read no more.
+// FromPattern is like [FromTopics] for all topics whose entire name matches a regular expression. A topic that is created
+// while the app runs is discovered within [Config.MetadataMaxAge], or sooner through another instance. Deleted topics
+// are no longer read.
 //
 //	topic a1          --x-------z-->
-//	topic a2          -----y------->   (made later)
+//	topic a2          -----y------->   (created later)
 //	FromPattern a\d+  --x--y----z-->
 //
-// What brokers call internal, and what the app makes for itself, its dead letters
-// too, never match. A topic may have one source only: if it matches two patterns, or
-// another source names it, Build fails, or the app once the topic appears. The same
-// pattern twice shares its source node. Options: those of [From].
+// The brokers' internal topics never match, nor do the app's internal topics and dead-letter topic. A topic can have only
+// one source: if it matches two patterns or another source names it, Build fails, or the app fails when the topic
+// appears. Using the same pattern twice shares its source node. Options: those of [From].
 func FromPattern[K, V any](b *Builder, topics *regexp.Regexp, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Stream[K, V] {
 	s := b.inner.Next("KSTREAM-SOURCE", collect(opts), build.Named|build.TimestampFrom|build.ResetTo)
 	s.Need(key != nil && value != nil, "a serde is nil")
 	s.Need(topics != nil, "the pattern is nil")
-	return read(s, s.Matching(topics), key, value)
+	return sourceStream(s, s.Matching(topics), key, value)
 }
 
-// read lets a source decode for a new stream.
-func read[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K], value serde.Serde[V]) *Stream[K, V] {
+// sourceStream returns a stream of the deserialized records of src.
+func sourceStream[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K], value serde.Serde[V]) *Stream[K, V] {
 	if s.Bad {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: src.Name}
 	wiring.Feed(src, out, key, value)
@@ -70,11 +67,9 @@ func read[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K], value
 //	topic      --(k,1)--(l,5)--(k,2)--(k,~)-->
 //	TableFrom  --k:1----l:5----k:2----k gone-->
 //
-// The table has a store, and a changelog, only if [Store] names it or another
-// operator reads its rows; without one it forwards changes without knowing the
-// old value. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
-// [NoChangelog], [TopicConfig], [TimestampFrom], [WallClockTime], [OnInvalidTime],
-// [ResetTo].
+// The table has a store and a changelog only if [Store] is given or another operator looks up its rows. Otherwise it
+// forwards changes without their old values. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
+// [NoChangelog], [TopicConfig], [TimestampFrom], [WallClockTime], [OnInvalidTime], [ResetTo].
 func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Table[K, V] {
 	o := collect(opts)
 	generated := ""
@@ -101,31 +96,31 @@ func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value ser
 	return tableOf(s, in, &op.State[K, V]{Operator: s.Name, Store: o.Store, Key: key, Value: value}, generated)
 }
 
-// tableOf makes a table of the latest value of each key of a flow. Without a
-// store it gets one, under the generated name, when somebody has to read it.
+// tableOf returns a table of the latest value of each key of in. If state has no store, one is added under the generated
+// name when a downstream operator needs lookups.
 func tableOf[K, V any](s *build.Step, in *flow[K, V], state *op.State[K, V], generated string) *Table[K, V] {
 	out := &flow[K, op.Change[V]]{Name: s.Name}
 	wiring.Pass(in, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, V], error) {
 		return op.Table(a.Env, *state, next)
 	})
-	keep := func(reader *build.Step) []string {
+	materialize := func(reader *build.Step) []string {
 		if state.Store == "" {
-			reader.Need(!s.Builder.RequireNames, "%w: of the store of table %s; give one with Store", build.ErrUnnamed, s.Name)
+			reader.Need(!s.Builder.RequireNames, "%w: the store of table %s needs a name; set one with Store", build.ErrUnnamed, s.Name)
 			state.Store = generated
 			s.KeepIn(generated)
 		}
 		return []string{state.Store}
 	}
 	return &Table[K, V]{b: s.Builder, out: out, key: state.Key, value: state.Value, view: view[K, V]{
-		keep:      keep,
-		open:      func(a *assembly) (op.Lookup[K, V], error) { return op.OpenRows(a.Env, *state) },
-		versioned: s.Options.Has(build.Versioned),
-		history:   s.Options.History,
-		tell: func(reader *build.Step, force bool) bool {
+		materialize: materialize,
+		open:        func(a *assembly) (op.Lookup[K, V], error) { return op.OpenRows(a.Env, *state) },
+		versioned:   s.Options.Has(build.Versioned),
+		history:     s.Options.History,
+		sendOldValues: func(reader *build.Step, force bool) bool {
 			if state.Store == "" && !force {
 				return false
 			}
-			keep(reader)
+			materialize(reader)
 			state.Old = true
 			return true
 		},

@@ -6,18 +6,17 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Grouped is a stream on its way to an aggregation: all records of one key meet
-// in one task. Using it twice with a name shares the repartition topic; without
-// a name each aggregation has its own.
+// Grouped is a stream that is grouped by key for aggregation (KGroupedStream in Kafka Streams). Aggregations of a named
+// grouping share one repartition topic; without a name, each aggregation has its own.
 type Grouped[K, V any] struct {
 	s    *Stream[K, V]
-	name string // of the repartition topic, "" to name it after the store
+	name string // base name of the repartition topic; empty means the store name
 }
 
 func (g *Grouped[K, V]) failed() bool { return g == nil || g.s.failed() }
 
-// GroupBy groups by a new key, which goes through a repartition topic:
-// "<application>-<name>-repartition". Options: [Named], [ValueSerde].
+// GroupBy groups records by a new key. They pass through the repartition topic "<application>-<name>-repartition".
+// Options: [Named], [ValueSerde].
 //
 //	in       --(a,x)--(b,x)--(c,y)-->
 //	GroupBy  --(x:x)--(x:x)--(y:y)-->   (the value)
@@ -41,9 +40,8 @@ func GroupBy[K, V, K2 any](s *Stream[K, V], f func(key K, value V) K2, key serde
 	return group(check, out)
 }
 
-// GroupByKey groups by the key that the records have. Only if an operator
-// before may have changed it do they go through a repartition topic. Options:
-// [Named], [KeySerde], [ValueSerde].
+// GroupByKey groups records by their current key. They are repartitioned only if an upstream operator may have changed
+// the key. Options: [Named], [KeySerde], [ValueSerde].
 //
 //	in          --(a,1)--(b,2)--(a,3)-->
 //	GroupByKey  --(a:1)--(b:2)--(a:3)-->
@@ -55,13 +53,13 @@ func GroupByKey[K, V any](s *Stream[K, V], opts ...Option) *Grouped[K, V] {
 	check := &build.Step{Builder: s.b, Name: "GroupByKey of " + s.out.Name, Options: o}
 	check.Check(o.Only(build.Named | build.KeySerde | build.ValueSerde))
 	var err error
-	again := *s
-	again.key, err = build.PickSerde(o.Key, s.key)
+	keyed := *s
+	keyed.key, err = build.PickSerde(o.Key, s.key)
 	check.Check(err)
-	return group(check, &again)
+	return group(check, &keyed)
 }
 
-// group finishes a grouping: s is grouped by its key.
+// group validates the grouping options and returns s grouped by its key.
 func group[K, V any](check *build.Step, s *Stream[K, V]) *Grouped[K, V] {
 	o := check.Options
 	if o.Has(build.Named) {

@@ -9,23 +9,22 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// GroupedTable is a table on its way to an aggregation: all rows of a group meet
-// in one task. Using it twice with a name shares the repartition topic.
+// GroupedTable is a table that is regrouped for aggregation (KGroupedTable in Kafka Streams). Aggregations of a named
+// grouping share one repartition topic.
 type GroupedTable[K, V any] struct {
-	b     *build.Builder
-	out   *flow[K, op.Swap[V]] // nil after a mistake
-	key   serde.Serde[K]
-	value serde.Serde[V]
-	name  string               // of the repartition topic, "" to name it after the store
-	moved *flow[K, op.Swap[V]] // behind the topic of that name
+	b             *build.Builder
+	out           *flow[K, op.Swap[V]] // nil after an error
+	key           serde.Serde[K]
+	value         serde.Serde[V]
+	name          string               // base name of the repartition topic; empty means the store name
+	repartitioned *flow[K, op.Swap[V]] // output of the named repartition topic, once it has been added
 }
 
 func (g *GroupedTable[K, V]) failed() bool { return g == nil || g.out == nil }
 
-// GroupTableBy groups the rows of a table by a new key, with a new value. They go
-// through a repartition topic, which says what leaves a group and what enters
-// one, in one message if the row stays in its group (KIP-904). The rows of t are
-// kept in a store. Options: [Named].
+// GroupTableBy maps each row of a table to a new key and value and groups by the new key. Updates pass through a
+// repartition topic as a subtraction from the old group and an addition to the new one, in a single record if the group
+// is unchanged (KIP-904). t is materialized. Options: [Named].
 //
 //	table         --a:x------b:x------a:y------------->
 //	GroupTableBy  --x:+(a)---x:+(b)---x:-(a)--y:+(a)-->   (value, key)
@@ -38,7 +37,7 @@ func GroupTableBy[K, V, K2, V2 any](t *Table[K, V], f func(key K, value V) (K2, 
 	st.Need(key != nil && value != nil, "a serde is nil")
 	st.AddProcessor(t.out.Name)
 	if !st.Bad {
-		t.view.tell(st, true)
+		t.view.sendOldValues(st, true)
 	}
 	if st.Bad {
 		return &GroupedTable[K2, V2]{}
@@ -50,24 +49,24 @@ func GroupTableBy[K, V, K2, V2 any](t *Table[K, V], f func(key K, value V) (K2, 
 	return &GroupedTable[K2, V2]{b: t.b, out: out, key: key, value: value, name: st.Options.Name}
 }
 
-// regroup is what differs between aggregations of a grouped table.
-type regroup[K, V, A any] struct {
+// tableAggregateSpec describes an aggregation of a grouped table.
+type tableAggregateSpec[K, V, A any] struct {
 	prefix  string
 	nilFunc bool
 	value   serde.Serde[A]
-	how     op.Regrouped[K, V, A]
+	funcs   op.Regrouped[K, V, A]
 }
 
-// aggregateTable adds an aggregation behind g. Kafka Streams' order of numbering
-// is store, sink, source, operator.
-func aggregateTable[K, V, A any](g *GroupedTable[K, V], r regroup[K, V, A], opts []Option) *Table[K, A] {
+// aggregateTable adds an aggregation downstream of g. Names are generated in Kafka Streams' order: store, sink, source,
+// operator.
+func aggregateTable[K, V, A any](g *GroupedTable[K, V], r tableAggregateSpec[K, V, A], opts []Option) *Table[K, A] {
 	if g.failed() {
 		return &Table[K, A]{}
 	}
 	b, o := g.b, collect(opts)
 	store, given := o.Store, o.Has(build.Store)
 	if !given {
-		store = b.Generate("KTABLE-AGGREGATE-STATE-STORE") // of reductions too
+		store = b.Generate("KTABLE-AGGREGATE-STATE-STORE") // Reduce uses this prefix too
 	}
 	sink, src := b.Generate("KSTREAM-SINK"), b.Generate("KSTREAM-SOURCE")
 	st := b.Next(r.prefix, o, build.Named|build.ForTable)
@@ -76,13 +75,13 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], r regroup[K, V, A], opts
 	}
 	st.Need(!r.nilFunc, "the function is nil")
 	if b.RequireNames && !given {
-		st.Check(fmt.Errorf("%w: of the store; give one with Store", build.ErrUnnamed))
+		st.Check(fmt.Errorf("%w: the store needs a name; set one with Store", build.ErrUnnamed))
 	}
 	value, err := build.PickSerde(o.Value, r.value)
 	st.Check(err)
-	in := g.moved
+	in := g.repartitioned
 	if in == nil {
-		in = g.reroute(st, sink, src, store, given)
+		in = g.repartition(st, sink, src, store, given)
 	}
 	if st.Bad {
 		return &Table[K, A]{}
@@ -95,26 +94,25 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], r regroup[K, V, A], opts
 	out := &flow[K, op.Change[A]]{Name: st.Name}
 	state := &op.State[K, A]{Operator: st.Name, Store: store, Key: g.key, Value: value}
 	wiring.Pass(in, out, func(a *assembly, next op.Next[K, op.Change[A]]) (op.Next[K, op.Swap[V]], error) {
-		return op.AggregateSwaps(a.Env, *state, r.how, next)
+		return op.AggregateSwaps(a.Env, *state, r.funcs, next)
 	})
-	return &Table[K, A]{b: b, out: out, key: g.key, value: value, view: stored(st, state, view[K, A]{})}
+	return &Table[K, A]{b: b, out: out, key: g.key, value: value, view: storeViewOr(st, state, view[K, A]{})}
 }
 
-// reroute puts the repartition topic of a grouping behind it, which is named
-// after the store if the grouping has no name.
-func (g *GroupedTable[K, V]) reroute(st *build.Step, sink, src, store string, given bool) *flow[K, op.Swap[V]] {
+// repartition adds the repartition topic of the grouping. It is named after the store if the grouping has no name.
+func (g *GroupedTable[K, V]) repartition(st *build.Step, sink, src, store string, given bool) *flow[K, op.Swap[V]] {
 	topic := store + "-repartition"
 	if g.name != "" {
 		topic = g.name + "-repartition"
 	}
 	if st.Builder.RequireNames && !given && g.name == "" {
-		st.Check(fmt.Errorf("%w: of the repartition topic; give one with Named", build.ErrUnnamed))
+		st.Check(fmt.Errorf("%w: the repartition topic needs a name; set one with Named", build.ErrUnnamed))
 	}
 	in := build.Through(st, g.out, build.Hop[K, op.Swap[V]]{
 		Topic: topic, Sink: sink, Source: src, Parents: []string{g.out.Name}, Key: g.key, Value: op.SwapSerde(g.value),
 	})
 	if g.name != "" {
-		g.moved = in
+		g.repartitioned = in
 	}
 	return in
 }

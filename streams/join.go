@@ -11,30 +11,26 @@ import (
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
-// Join joins each record of left with each of right that has the same key and
-// is close in time, as w says. A result has the later of the two times. Keys
-// that were changed go through a repartition topic first; the topics of both
-// sides need equally many partitions. Records with a null key or value are
-// dropped.
+// Join is a windowed inner join of two streams. It joins each left record with every right record that has the same key
+// and a timestamp within w. A result has the later of the two timestamps. A stream whose key was changed is
+// repartitioned first; both sides must have the same number of partitions. Records with a null key or value are dropped.
 //
-// Both sides keep their records in a window store, for the length of the
-// windows plus grace. A stream that is joined with itself keeps them once.
+// Each side keeps its records in a window store for the window size plus the grace period. A self-join uses one store.
 //
 //	left          --(a,1)@1-------------------(a,2)@20-->
 //	right         -----------(a,x)@5---------------------->
 //	Join, 10 ms   -----------(a,1x)@5-------------------->
 //
-// Options: [Named], [Store] as the base of the names of the stores, [InMemory],
-// [NoChangelog], [TopicConfig], [KeySerde], [ValueSerde] of left, [OtherSerde]
-// of right. Store with the generated name of one of the stores, as an earlier
-// version of the program had it, keeps that store and the others of its join.
+// Options: [Named], [Store] (the base name of the stores), [InMemory], [NoChangelog], [TopicConfig], [KeySerde],
+// [ValueSerde] (left values), [OtherSerde] (right values). To keep the stores of an earlier version of the program, pass
+// the generated name of any one of them to Store.
 func Join[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key K, left L, right R) O, w JoinWindows, opts ...Option) *Stream[K, O] {
 	return joinStreams(left, right, joiner[K, L, R, O]{both: join, nilFunc: join == nil}, w, opts)
 }
 
-// LeftJoin is [Join] with a result for left records without a match too: join gets
-// nil for the right one. Such a result comes with the first record, of either side,
-// by whose time the window and its grace are over; for a null key it comes at once.
+// LeftJoin is like [Join], but also emits unmatched left records, for which join receives a nil right value. Such a result
+// is emitted when a record on either side advances stream time past the window end plus the grace period. A left record
+// with a null key is emitted immediately.
 //
 //	left              --(a,1)@1-------------------(a,2)@20---->
 //	right             -----------(a,x)@5----------------------->
@@ -47,7 +43,7 @@ func LeftJoin[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func
 	}, w, opts)
 }
 
-// OuterJoin is [LeftJoin] for both sides.
+// OuterJoin is like [LeftJoin], but emits the unmatched records of both sides.
 //
 //	left              --(a,1)@1-----------------------(c,1)@30---------->
 //	right             -----------(a,x)@5---(b,y)@6---------------------->
@@ -61,7 +57,7 @@ func OuterJoin[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join fun
 	}, w, opts)
 }
 
-// joiner is a function of the user, and which sides are outer.
+// joiner holds the user's join function, adapted for matches and for each outer side.
 type joiner[K, L, R, O any] struct {
 	nilFunc bool
 	both    func(K, L, R) O
@@ -69,12 +65,12 @@ type joiner[K, L, R, O any] struct {
 	right   func(K, R) O // nil if the right side is not outer
 }
 
-// joined is a join of streams while it is added.
-type joined[K, L, R, O any] struct {
+// streamJoin is a stream-stream join under construction.
+type streamJoin[K, L, R, O any] struct {
 	*build.Step
 	joiner[K, L, R, O]
 
-	windows JoinWindows
+	windows window.JoinWindows
 	l       *Stream[K, L]
 	r       *Stream[K, R]
 	self    bool
@@ -84,26 +80,26 @@ type joined[K, L, R, O any] struct {
 
 func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f joiner[K, L, R, O], w JoinWindows, opts []Option) *Stream[K, O] {
 	if left.failed() || right.failed() {
-		return broken[K, O]()
+		return failedStream[K, O]()
 	}
-	j := &joined[K, L, R, O]{joiner: f, windows: w, Step: left.b.Between("Join", left.out.Name, right.out.Name, collect(opts))}
+	j := &streamJoin[K, L, R, O]{joiner: f, windows: window.JoinWindows(w), Step: left.b.Between("Join", left.out.Name, right.out.Name, collect(opts))}
 	j.Check(j.Options.Only(build.Named | build.Store | build.InMemory | build.NoChangelog | build.TopicConfig | build.KeySerde | build.ValueSerde | build.OtherSerde))
 	j.Need(left.b == right.b, "the streams belong to different builders")
 	j.Need(!f.nilFunc, "the function is nil")
-	j.Check(window.CheckJoin(w))
+	j.Check(window.CheckJoin(j.windows))
 	same, ok := any(right).(*Stream[K, L])
 	j.self = ok && f.left == nil && f.right == nil && same.out == left.out
 	l, r := *left, *right
 	j.l, j.r = &l, &r
-	j.serdes()
-	j.meet()
+	j.resolveSerdes()
+	j.copartition()
 	if j.Bad {
-		return broken[K, O]()
+		return failedStream[K, O]()
 	}
-	j.names()
-	j.nodes()
+	j.assignNames()
+	j.addNodes()
 	if j.Bad {
-		return broken[K, O]()
+		return failedStream[K, O]()
 	}
 	out := &flow[K, O]{Name: j.merge}
 	if j.self {
@@ -114,8 +110,8 @@ func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f join
 	return &Stream[K, O]{b: j.Builder, out: out, key: j.op.Key}
 }
 
-// serdes finds out how to write what the stores keep.
-func (j *joined[K, L, R, O]) serdes() {
+// resolveSerdes picks the serdes of the join stores.
+func (j *streamJoin[K, L, R, O]) resolveSerdes() {
 	var err error
 	known := j.l.key
 	if known == nil {
@@ -130,25 +126,25 @@ func (j *joined[K, L, R, O]) serdes() {
 	j.Check(err)
 }
 
-// meet brings records of one key into one task.
-func (j *joined[K, L, R, O]) meet() {
+// copartition repartitions each side whose key was changed.
+func (j *streamJoin[K, L, R, O]) copartition() {
 	if j.Bad {
 		return
 	}
 	rekeyed := j.r.rekeyed
 	if j.l.rekeyed {
-		j.l = reroute(j.Step, j.l, j.Suffixed("-left", j.l.out.Name))
+		j.l = repartition(j.Step, j.l, j.Suffixed("-left", j.l.out.Name))
 	}
 	switch {
 	case rekeyed && j.self:
-		j.Builder.Index += 3 // Kafka Streams counts the topic twice, and has it once
+		j.Builder.Index += 3 // Kafka Streams generates names for two topics, but creates only one
 	case rekeyed:
-		j.r = reroute(j.Step, j.r, j.Suffixed("-right", j.r.out.Name))
+		j.r = repartition(j.Step, j.r, j.Suffixed("-right", j.r.out.Name))
 	}
 }
 
-// names gives the operators and stores their names.
-func (j *joined[K, L, R, O]) names() {
+// assignNames names the operators and stores.
+func (j *streamJoin[K, L, R, O]) assignNames() {
 	b := j.Builder
 	this, other, shared := "JOINTHIS", "JOINOTHER", "-left-shared-join"
 	thisSuffix, otherSuffix := "-this-join", "-other-join"
@@ -162,15 +158,15 @@ func (j *joined[K, L, R, O]) names() {
 	lj, rj := b.Generate("KSTREAM-"+this), b.Generate("KSTREAM-"+other)
 	j.merge = j.Suffixed("-merge", b.Generate("KSTREAM-MERGE"))
 	if b.RequireNames {
-		j.Need(j.Options.Has(build.Store), "%w: of the stores; give one with Store", build.ErrUnnamed)
+		j.Need(j.Options.Has(build.Store), "%w: the join stores need a name; set one with Store", build.ErrUnnamed)
 	}
 	left := joins.Side[K, L]{Window: j.Suffixed("-this-windowed", lw), Join: j.Suffixed(thisSuffix, lj), Store: lj, Value: j.l.value}
 	right := joins.Side[K, R]{Window: j.Suffixed("-other-windowed", rw), Join: j.Suffixed(otherSuffix, rj), Store: rj, Value: j.r.value}
-	waiting := "KSTREAM-OUTERSHARED" + lj[len("KSTREAM-"+this):]
+	unmatched := "KSTREAM-OUTERSHARED" + lj[len("KSTREAM-"+this):]
 	if j.Options.Has(build.Store) {
-		left.Store, right.Store, waiting = j.Options.Store+thisSuffix, j.Options.Store+otherSuffix, j.Options.Store+shared
+		left.Store, right.Store, unmatched = j.Options.Store+thisSuffix, j.Options.Store+otherSuffix, j.Options.Store+shared
 	}
-	stores := [3]string{left.Store + "-store", right.Store + "-store", waiting + "-store"}
+	stores := [3]string{left.Store + "-store", right.Store + "-store", unmatched + "-store"}
 	j.FormerJoinStores(&stores, this, other)
 	left.Store, right.Store = stores[0], stores[1]
 	j.op = &joins.Streams[K, L, R, O]{
@@ -183,21 +179,21 @@ func (j *joined[K, L, R, O]) names() {
 	}
 }
 
-// side describes the store of the records of one side.
-func (j *joined[K, L, R, O]) side(name string) graph.Store {
+// sideStore describes the window store of one side.
+func (j *streamJoin[K, L, R, O]) sideStore(name string) graph.Store {
 	s := j.Options.KeyValue(name)
 	window.JoinStore(j.windows, &s)
 	return s
 }
 
-// nodes adds the operators and stores to the graph.
-func (j *joined[K, L, R, O]) nodes() {
+// addNodes adds the operators and stores to the graph.
+func (j *streamJoin[K, L, R, O]) addNodes() {
 	g, left, right := j.Builder.Graph, &j.op.Left, &j.op.Right
 	if j.self {
 		left.Join = j.merge
 		j.AddNode(left.Window, j.l.out.Name)
 		j.AddNode(j.merge, left.Window)
-		j.Keep(j.side(left.Store), left.Window, j.merge)
+		j.Keep(j.sideStore(left.Store), left.Window, j.merge)
 		return
 	}
 	j.AddNode(left.Window, j.l.out.Name)
@@ -205,12 +201,12 @@ func (j *joined[K, L, R, O]) nodes() {
 	j.AddNode(left.Join, left.Window)
 	j.AddNode(right.Join, right.Window)
 	j.AddNode(j.merge, left.Join, right.Join)
-	j.Keep(j.side(left.Store), left.Window, right.Join)
-	j.Keep(j.side(right.Store), right.Window, left.Join)
+	j.Keep(j.sideStore(left.Store), left.Window, right.Join)
+	j.Keep(j.sideStore(right.Store), right.Window, left.Join)
 	if j.op.Waiting != "" {
-		waiting := j.Options.KeyValue(j.op.Waiting)
-		waiting.Timestamped, waiting.Cached = false, false
-		j.Keep(waiting, left.Join, right.Join)
+		unmatched := j.Options.KeyValue(j.op.Waiting)
+		unmatched.Timestamped, unmatched.Cached = false, false
+		j.Keep(unmatched, left.Join, right.Join)
 	}
 	if j.Bad {
 		return
@@ -224,13 +220,13 @@ func (j *joined[K, L, R, O]) nodes() {
 	g.Copartition(j.At(), left.Window, right.Window)
 }
 
-// sides is what a join of streams is in a task.
+// sides holds the two inputs of a stream-stream join in one task.
 type sides[K, L, R any] struct {
 	left  op.Next[K, L]
 	right op.Next[K, R]
 }
 
-func (j *joined[K, L, R, O]) build(out *flow[K, O]) {
+func (j *streamJoin[K, L, R, O]) build(out *flow[K, O]) {
 	open := func(a *assembly) (sides[K, L, R], error) {
 		return wiring.Once(a, j, func() (s sides[K, L, R], err error) {
 			next, err := out.Build(a)
@@ -250,7 +246,7 @@ func (j *joined[K, L, R, O]) build(out *flow[K, O]) {
 	})
 }
 
-func (j *joined[K, L, R, O]) buildSelf(out *flow[K, O]) {
+func (j *streamJoin[K, L, R, O]) buildSelf(out *flow[K, O]) {
 	both, ok := any(j.both).(func(K, L, L) O)
 	if !ok {
 		panic(fmt.Sprintf("a stream of %T is joined with itself by %T", *new(L), j.both))

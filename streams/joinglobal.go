@@ -11,19 +11,18 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// GlobalTable is a handle on a table that every instance of the application has
-// whole, whatever the partitions of its topic.
+// GlobalTable is a table that is fully replicated to every application instance (GlobalKTable in Kafka Streams).
 type GlobalTable[K, V any] struct {
 	b     *build.Builder
-	store string // "" after a mistake
+	store string // empty after an error
 	topic string
 	key   serde.Serde[K]
 	value serde.Serde[V]
 }
 
-// GlobalTableFrom reads a topic as a global table. All of it is read before the
-// first task runs; then it follows the topic, beside the tasks and without
-// regard to their time. The topic is its changelog. Options: [Named], [Store].
+// GlobalTableFrom reads a topic as a global table. The table is loaded completely before the first task starts. After
+// that it is updated in the background, independently of the tasks' stream time. The topic serves as its changelog.
+// Options: [Named], [Store].
 //
 //	topic            --(k,1)--(l,5)--(k,2)--(k,~)-->
 //	GlobalTableFrom  --k:1----l:5----k:2----k gone-->
@@ -53,10 +52,9 @@ func GlobalTableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], val
 
 func (g *GlobalTable[K, V]) failed() bool { return g == nil || g.store == "" }
 
-// JoinGlobal joins each record with a row of a global table, as the table is at
-// that moment: the one whose key rowKey returns, false for none. A record
-// without a row is dropped. Nothing goes through a repartition topic, and
-// partition counts do not matter. Options: [Named].
+// JoinGlobal joins each record with the current row of a global table. rowKey returns the key to look up, or false if
+// there is none. A record without a matching row is dropped. The stream is not repartitioned, and partition counts need
+// not match. Options: [Named].
 //
 //	s                        --(1,x)-----------(2,x)-->
 //	g                        ---------(x,9)----------->
@@ -65,8 +63,7 @@ func JoinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], ro
 	return joinGlobal(s, g, rowKey, rowJoiner[K, V, VG, O]{nilFunc: join == nil, both: join}, opts)
 }
 
-// LeftJoinGlobal is [JoinGlobal] and shows records without a row as well, with
-// a nil row.
+// LeftJoinGlobal is like [JoinGlobal], but also emits records without a matching row, for which join receives nil.
 //
 //	s                            --(1,x)---------(2,x)-->
 //	g                            ---------(x,9)--------->
@@ -77,24 +74,24 @@ func LeftJoinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG]
 
 func joinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], rowKey func(K, V) (KG, bool), f rowJoiner[K, V, VG, O], opts []Option) *Stream[K, O] {
 	if s.failed() || g.failed() {
-		return broken[K, O]()
+		return failedStream[K, O]()
 	}
 	st := s.b.Next("KSTREAM-LEFTJOIN", collect(opts), build.Named)
 	st.Need(s.b == g.b, "stream and table belong to different builders")
 	st.Need(!f.nilFunc && rowKey != nil, "the function is nil")
 	st.AddProcessor(s.out.Name)
 	if st.Bad {
-		return broken[K, O]()
+		return failedStream[K, O]()
 	}
-	if f.alone != nil {
+	if f.unmatched != nil {
 		s.b.Graph.TakeNullKeys(st.Name)
 	}
 	join := joins.Table[K, V, KG, VG, O]{
-		Operator: st.Name, Both: f.both, Alone: f.alone,
+		Operator: st.Name, Both: f.both, Alone: f.unmatched,
 		Key: func(r *processor.Record[K, V]) (KG, bool) { return rowKey(r.Key, r.Value) },
 	}
 	rows := func(a *assembly) (op.Lookup[KG, VG], error) {
 		return op.OpenGlobalRows(a.Env, g.store, g.topic, g.key, g.value)
 	}
-	return lookUp(s, join, view[KG, VG]{open: rows}, s.rekeyed, func(_ *op.Env, next op.Next[K, V]) (op.Next[K, V], error) { return next, nil })
+	return addLookupJoin(s, join, view[KG, VG]{open: rows}, s.rekeyed, func(_ *op.Env, next op.Next[K, V]) (op.Next[K, V], error) { return next, nil })
 }

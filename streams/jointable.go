@@ -6,24 +6,23 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// JoinTable joins each record with the row that its key has in a table at that
-// moment; a record without a row is dropped. Changes of the table send nothing.
-// The result keeps the time of the record. Keys that were changed go through a
-// repartition topic first; the topics of both sides need equally many
-// partitions. Records with a null key or value are dropped.
+// JoinTable is a stream-table inner join. It joins each record with the current row for its key, and drops the record if
+// there is none. Table updates produce no output. A result keeps the record's timestamp. A stream whose key was changed
+// is repartitioned first; both sides must have the same number of partitions. Records with a null key or value are
+// dropped.
 //
 //	s          --(a,1)-----------(a,2)--(b,3)-->
 //	t          ---------(a,x)------------------>
 //	JoinTable  ------------------(a,2x)-------->
 //
-// Options: [Named], [Grace] with a versioned table, and [KeySerde] and [ValueSerde]
-// for the repartition topic and for what waits.
+// Options: [Named], [Grace] (with a versioned table), and [KeySerde] and [ValueSerde] (for the repartition topic and the
+// grace buffer).
 func JoinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], join func(key K, value V, row VT) O, opts ...Option) *Stream[K, O] {
 	return joinTable(s, t, rowJoiner[K, V, VT, O]{prefix: "KSTREAM-JOIN", nilFunc: join == nil, both: join}, opts)
 }
 
-// LeftJoinTable is [JoinTable] with a result for records without a row too, also
-// those with a null key: join gets a nil row.
+// LeftJoinTable is like [JoinTable], but also emits records that have no matching row or a null key. join receives a nil
+// row for them.
 //
 //	s              --(a,1)-----------(a,2)---(b,3)-->
 //	t              ---------(a,x)------------------->
@@ -32,25 +31,25 @@ func LeftJoinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], join func(
 	return joinTable(s, t, leftRows(join), opts)
 }
 
-// rowJoiner is a function of the user, and what it is called for.
+// rowJoiner holds the user's join function, adapted for records with and without a matching row.
 type rowJoiner[K, V, VT, O any] struct {
-	prefix  string // of generated names
-	nilFunc bool
-	both    func(K, V, VT) O
-	alone   func(K, V) O // nil if records without a row are dropped
+	prefix    string // prefix of generated names
+	nilFunc   bool
+	both      func(K, V, VT) O
+	unmatched func(K, V) O // nil if records without a row are dropped
 }
 
 func leftRows[K, V, VT, O any](join func(K, V, *VT) O) rowJoiner[K, V, VT, O] {
 	return rowJoiner[K, V, VT, O]{
 		prefix: "KSTREAM-LEFTJOIN", nilFunc: join == nil,
-		both:  func(k K, v V, row VT) O { return join(k, v, &row) },
-		alone: func(k K, v V) O { return join(k, v, nil) },
+		both:      func(k K, v V, row VT) O { return join(k, v, &row) },
+		unmatched: func(k K, v V) O { return join(k, v, nil) },
 	}
 }
 
 func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K, V, VT, O], opts []Option) *Stream[K, O] {
 	if s.failed() || t.failed() {
-		return broken[K, O]()
+		return failedStream[K, O]()
 	}
 	st := s.b.Between("JoinTable", s.out.Name, t.out.Name, collect(opts))
 	st.Check(st.Options.Only(build.Named | build.KeySerde | build.ValueSerde | build.Grace))
@@ -59,40 +58,39 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 	st.Delays(t.view.versioned, t.view.history)
 	in := s
 	if s.rekeyed || st.Options.Has(build.Grace) {
-		in = s.encoded(st)
+		in = s.withSerdes(st)
 	}
 	if s.rekeyed {
-		in = reroute(st, in, st.Suffixed("", s.out.Name))
+		in = repartition(st, in, st.Suffixed("", s.out.Name))
 	}
 	if st.Bad {
-		return broken[K, O]()
+		return failedStream[K, O]()
 	}
 	where := st.At()
 	st.Name = st.Suffixed("", s.b.Generate(f.prefix))
 	st.AddProcessor(in.out.Name)
-	for _, store := range t.view.keep(st) {
+	for _, store := range t.view.materialize(st) {
 		st.Connect(store)
 	}
-	wait := op.Delay[K, V]{Operator: st.Name, Store: st.Buffer(), Key: in.key, Value: in.value, Grace: st.Options.Grace.Milliseconds()}
+	buffer := op.Delay[K, V]{Operator: st.Name, Store: st.Buffer(), Key: in.key, Value: in.value, Grace: st.Options.Grace.Milliseconds()}
 	if st.Bad {
-		return broken[K, O]()
+		return failedStream[K, O]()
 	}
 	s.b.Graph.Copartition(where, in.out.Name, t.out.Name)
-	if f.alone != nil {
+	if f.unmatched != nil {
 		s.b.Graph.TakeNullKeys(st.Name)
 	}
-	join := joins.Table[K, V, K, VT, O]{Operator: st.Name, Key: joins.SameKey[K, V], Both: f.both, Alone: f.alone}
-	return lookUp(in, join, t.view, false, func(e *op.Env, next op.Next[K, V]) (op.Next[K, V], error) {
-		if wait.Store == "" {
+	join := joins.Table[K, V, K, VT, O]{Operator: st.Name, Key: joins.SameKey[K, V], Both: f.both, Alone: f.unmatched}
+	return addLookupJoin(in, join, t.view, false, func(e *op.Env, next op.Next[K, V]) (op.Next[K, V], error) {
+		if buffer.Store == "" {
 			return next, nil
 		}
-		return wait.Open(e, next)
+		return buffer.Open(e, next)
 	})
 }
 
-// lookUp puts a join with the rows of a table behind s; wait may put something in
-// front of it.
-func lookUp[K, V, KT, VT, O any](s *Stream[K, V], join joins.Table[K, V, KT, VT, O], v view[KT, VT], rekeyed bool, wait func(*op.Env, op.Next[K, V]) (op.Next[K, V], error)) *Stream[K, O] {
+// addLookupJoin adds a table lookup join downstream of s. withBuffer may insert a grace buffer before it.
+func addLookupJoin[K, V, KT, VT, O any](s *Stream[K, V], join joins.Table[K, V, KT, VT, O], v view[KT, VT], rekeyed bool, withBuffer func(*op.Env, op.Next[K, V]) (op.Next[K, V], error)) *Stream[K, O] {
 	out := &flow[K, O]{Name: join.Operator}
 	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
 		next, err := out.Build(a)
@@ -105,7 +103,7 @@ func lookUp[K, V, KT, VT, O any](s *Stream[K, V], join joins.Table[K, V, KT, VT,
 		}
 		join := join
 		join.Rows = rows
-		return wait(a.Env, join.Open(a.Env, next))
+		return withBuffer(a.Env, join.Open(a.Env, next))
 	})
 	return &Stream[K, O]{b: s.b, out: out, key: s.key, rekeyed: rekeyed}
 }

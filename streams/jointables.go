@@ -9,10 +9,9 @@ import (
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
-// JoinTables joins the rows of two tables that have the same key. The time of a
-// result is the later one of its rows. Both topics need the same number of
-// partitions. With [Store] the results are kept, to be read and queried. Options:
-// those of [Table.Filter].
+// JoinTables is an inner join of two tables by primary key. A result has the later timestamp of its two rows. Both topics
+// must have the same number of partitions. [Store] materializes the result so that it can be queried. Options: those of
+// [Table.Filter].
 //
 //	left        --a:1-----------------a:2-----a gone-->
 //	right       ---------a:x--b:y--------------------->
@@ -21,40 +20,38 @@ func JoinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], f func(k
 	return joinTables(left, right, joins.Kind{}, f == nil, func(key K, l L, _ bool, r R, _ bool) VR { return f(key, l, r) }, opts)
 }
 
-// LeftJoinTables is [JoinTables] with a result for every row of the left table;
-// without a partner, f gets nil for it.
+// LeftJoinTables is like [JoinTables], but has a result for every left row. f receives nil if no right row matches.
 //
 //	left            --a:1-----------------a:2-----a gone-->
 //	right           ---------a:x--b:y---------------------->
 //	LeftJoinTables  --a:1~---a:1x---------a:2x----a gone-->
 func LeftJoinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], f func(key K, left L, right *R) VR, opts ...Option) *Table[K, VR] {
 	return joinTables(left, right, joins.Kind{Left: true}, f == nil, func(key K, l L, _ bool, r R, hasRight bool) VR {
-		return f(key, l, present(r, hasRight))
+		return f(key, l, pointerIf(r, hasRight))
 	}, opts)
 }
 
-// OuterJoinTables is [JoinTables] with a result for every row of both tables; f
-// gets nil for the one that is missing, never for both.
+// OuterJoinTables is like [JoinTables], but has a result for every row of either table. f receives nil for the missing
+// side, never for both.
 //
 //	left             --a:1-----------------a:2-----a gone-->
 //	right            ---------a:x--b:y---------------------->
 //	OuterJoinTables  --a:1~---a:1x-b:~y----a:2x----a:~x---->
 func OuterJoinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], f func(key K, left *L, right *R) VR, opts ...Option) *Table[K, VR] {
 	return joinTables(left, right, joins.Kind{Left: true, Right: true}, f == nil, func(key K, l L, hasLeft bool, r R, hasRight bool) VR {
-		return f(key, present(l, hasLeft), present(r, hasRight))
+		return f(key, pointerIf(l, hasLeft), pointerIf(r, hasRight))
 	}, opts)
 }
 
-// present returns a pointer to a row that is there, else nil.
-func present[V any](v V, ok bool) *V {
+// pointerIf returns a pointer to v if ok is true, and nil otherwise.
+func pointerIf[V any](v V, ok bool) *V {
 	if !ok {
 		return nil
 	}
 	return &v
 }
 
-// joinTables adds a join. Kafka Streams' order of numbering is the merge of the
-// results, the left side, the right side.
+// joinTables adds a table-table join. Names are generated in Kafka Streams' order: merge, left side, right side.
 func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joins.Kind, nilFunc bool, f joins.Joiner[K, L, R, VR], opts []Option) *Table[K, VR] {
 	if left.failed() || right.failed() {
 		return &Table[K, VR]{}
@@ -70,7 +67,7 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	if b != right.b {
 		st.Check(errors.New("the tables belong to different builders"))
 	}
-	state := materialised[K, VR](st, left.key, nil, 0)
+	state := optionalState[K, VR](st, left.key, nil, 0)
 	if !st.Bad {
 		this.AddProcessor(left.out.Name)
 		other.AddProcessor(right.out.Name)
@@ -81,23 +78,23 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 		return &Table[K, VR]{}
 	}
 	if kind.Left {
-		left.view.tell(st, true)
+		left.view.sendOldValues(st, true)
 	}
 	if kind.Right {
-		right.view.tell(st, true)
+		right.view.sendOldValues(st, true)
 	}
-	this.ConnectAll(right.view.keep(st))
-	other.ConnectAll(left.view.keep(st))
+	this.ConnectAll(right.view.materialize(st))
+	other.ConnectAll(left.view.materialize(st))
 	st.KeepIn(state.Store)
 	b.Graph.Copartition(st.At(), st.Name)
 	if st.Bad || this.Bad || other.Bad {
 		return &Table[K, VR]{}
 	}
 	j := tableJoin[K, L, R, VR]{left: left, right: right, kind: kind, f: f, state: state, this: this.Name, other: other.Name}
-	return &Table[K, VR]{b: b, out: j.wire(), key: left.key, value: state.Value, view: stored(st, state, j.view())}
+	return &Table[K, VR]{b: b, out: j.wire(), key: left.key, value: state.Value, view: storeViewOr(st, state, j.view())}
 }
 
-// tableJoin is a join on its way into the topology.
+// tableJoin is a table-table join under construction.
 type tableJoin[K, L, R, VR any] struct {
 	left        *Table[K, L]
 	right       *Table[K, R]
@@ -107,7 +104,7 @@ type tableJoin[K, L, R, VR any] struct {
 	this, other string // the nodes of the two sides
 }
 
-// wire connects both sides, by way of the merge of their results.
+// wire connects both sides to the node that merges their results.
 func (j tableJoin[K, L, R, VR]) wire() *flow[K, op.Change[VR]] {
 	out := &flow[K, op.Change[VR]]{Name: j.state.Operator}
 	merge := &flow[K, op.Change[VR]]{Name: j.state.Operator}
@@ -134,12 +131,12 @@ func (j tableJoin[K, L, R, VR]) wire() *flow[K, op.Change[VR]] {
 	return out
 }
 
-// view is that of a join whose results are not kept: it joins what it reads. For
-// old results both sides have to tell their old values.
+// view returns the view of a join that is not materialized: each lookup reads both tables and joins the rows. It can
+// send old values only if both sides do.
 func (j tableJoin[K, L, R, VR]) view() view[K, VR] {
 	return view[K, VR]{
-		keep: func(reader *build.Step) []string {
-			return append(j.left.view.keep(reader), j.right.view.keep(reader)...)
+		materialize: func(reader *build.Step) []string {
+			return append(j.left.view.materialize(reader), j.right.view.materialize(reader)...)
 		},
 		open: func(a *assembly) (op.Lookup[K, VR], error) {
 			left, err := j.left.view.open(a)
@@ -152,8 +149,8 @@ func (j tableJoin[K, L, R, VR]) view() view[K, VR] {
 			}
 			return joins.Joined(j.kind, left, right, j.f), nil
 		},
-		tell: func(reader *build.Step, _ bool) bool {
-			j.state.Old = j.left.view.tell(reader, true) && j.right.view.tell(reader, true)
+		sendOldValues: func(reader *build.Step, _ bool) bool {
+			j.state.Old = j.left.view.sendOldValues(reader, true) && j.right.view.sendOldValues(reader, true)
 			return j.state.Old
 		},
 	}

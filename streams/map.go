@@ -2,8 +2,8 @@ package streams
 
 import "github.com/weirstream/weir/streams/internal/op"
 
-// Map replaces key and value of each record. The keys count as changed: the
-// next aggregation goes through a repartition topic. Options: [Named].
+// Map replaces the key and value of each record. It marks the stream for repartitioning, which the next aggregation or
+// join performs. Options: [Named].
 //
 //	in   --(a,1)--(b,2)-->
 //	Map  --(1,a)--(2,b)-->

@@ -7,17 +7,16 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// Merge joins two streams of the same types into one. Records of one input keep
-// their order; those of two inputs interleave by time within a task. A stream that
-// is merged with itself gives each record twice. The serdes of s count for what
-// follows. Options: [Named].
+// Merge combines two streams of the same type. Records of one input keep their order; within a task, records of the two
+// inputs are interleaved by timestamp. Merging a stream with itself emits each record twice. The result uses the serdes
+// of s. Options: [Named].
 //
 //	s      --a-----b----->
 //	other  -----1-----2-->
 //	Merge  --a--1--b--2-->
 func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] {
 	if s.failed() || other.failed() {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	st := s.b.Next("KSTREAM-MERGE", collect(opts), build.Named)
 	if s.b != other.b {
@@ -25,7 +24,7 @@ func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] 
 	}
 	st.AddProcessor(s.out.Name, other.out.Name)
 	if st.Bad {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: st.Name}
 	through := func(a *assembly) (op.Next[K, V], error) { return out.Build(a) }

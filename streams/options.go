@@ -12,16 +12,15 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Forever is a grace or a retention without end.
+// Forever is an unlimited grace period or retention.
 const Forever = window.Forever
 
-// Option configures one operator. An option that does not apply to its operator
-// is an error of Build.
+// Option configures one operator. Build returns an error if an option does not apply to its operator.
 type Option interface {
 	apply(o *build.Options)
 }
 
-// option is an [Option] as package build knows it.
+// option implements [Option] by setting a field of build.Options.
 type option struct {
 	bit build.Setting
 	do  func(*build.Options)
@@ -42,21 +41,20 @@ func collect(opts []Option) *build.Options {
 	return o
 }
 
-// Named gives an operator its name: in the description, in errors and, for
-// GroupBy, GroupByKey and Repartition, in the name of the repartition topic.
+// Named sets the operator name that appears in [Topology.Describe] and in errors. For GroupBy, GroupByKey and Repartition
+// it also names the repartition topic.
 func Named(name string) Option { return option{build.Named, func(o *build.Options) { o.Name = name }} }
 
-// Store gives the store of an aggregation or a table its name, and with it the
-// changelog topic. A name that an earlier version of the program generated keeps the
-// topics of that version; [ErrIncompatibleTopology] prints it.
+// Store names the state store of an aggregation or table, and thus its changelog topic (Materialized.as in Kafka
+// Streams). To keep the topics of an earlier version of the program, pass the name that it generated; the
+// [ErrIncompatibleTopology] error shows that name.
 func Store(name string) Option {
 	return option{build.Store, func(o *build.Options) { o.Store, o.Stores = name, append(o.Stores, name) }}
 }
 
-// KeySerde says how to encode the keys of a stream where the operator needs
-// them as bytes. The default is the serde that the stream was read or grouped
-// with; where there is none, the serde named after the type for string, []byte,
-// int32, int64 and float64, and JSON for any other type.
+// KeySerde sets the key serde for an operator that has to serialize keys. The default is the serde that the stream was
+// read or grouped with. If there is none, string, []byte, int32, int64 and float64 use the matching serde of package
+// serde, and all other types use JSON.
 func KeySerde[K any](s serde.Serde[K]) Option {
 	return option{build.KeySerde, func(o *build.Options) { o.Key = s }}
 }
@@ -71,117 +69,106 @@ func OtherSerde[V any](s serde.Serde[V]) Option {
 	return option{build.OtherSerde, func(o *build.Options) { o.Other = s }}
 }
 
-// Retention keeps the rows of a windowed store for longer than size plus grace,
-// counted in stream time.
+// Retention sets how long, in stream time, a windowed store keeps its rows. The default and minimum is the window size
+// plus the grace period.
 func Retention(d time.Duration) Option {
 	return option{build.Retention, func(o *build.Options) { o.Retention = d }}
 }
 
-// NoCache lets every change of a store go on at once. Without it changes are
-// held back, and merged by key, until the next commit.
+// NoCache disables the record cache of a store, so that every update is forwarded immediately. By default, updates are
+// deduplicated by key and forwarded at the next commit.
 func NoCache() Option { return option{build.NoCache, func(*build.Options) {}} }
 
 // InMemory keeps a store in memory; its changelog still restores it.
 func InMemory() Option { return option{build.InMemory, func(*build.Options) {}} }
 
-// NoChangelog keeps a store without a changelog topic: its content is lost when
-// the task moves or the disk is.
+// NoChangelog disables the changelog topic of a store. Its contents are lost if the task migrates or the disk fails.
 func NoChangelog() Option { return option{build.NoChangelog, func(*build.Options) {}} }
 
-// TopicConfig overrides configuration of the changelog topic of a store, under
-// the keys of Kafka.
+// TopicConfig overrides Kafka topic configs for the changelog topic of a store.
 func TopicConfig(config map[string]string) Option {
 	config = maps.Clone(config)
 	return option{build.TopicConfig, func(o *build.Options) { o.TopicConfig = config }}
 }
 
-// Versioned lets the store of a table keep the versions of each row for a while,
-// so that a stream can be joined with the row of its time (KIP-889). Rows may be
-// that late; later ones are dropped. Joins and aggregations of such a table drop
-// what is not the latest row of its key (KIP-914). The table is not cached.
+// Versioned gives a table a versioned store, which retains old versions of each row for history. A stream record is then
+// joined with the version that was valid at its timestamp (KIP-889). Updates that are more than history late are
+// dropped. Joins and aggregations of the table ignore out-of-order updates (KIP-914). The table is not cached.
 func Versioned(history time.Duration) Option {
 	return option{build.Versioned, func(o *build.Options) { o.History = history }}
 }
 
-// Grace lets a stream wait for late rows of the versioned table that it is joined
-// with. A record is held until stream time is d past its own, and then joined with
-// the row that its key had at its own time; one that arrives later than that is
-// joined at once. Held records go on in the order of time, key and arrival, and
-// survive a restart by a changelog.
+// Grace sets the grace period of a join between a stream and a versioned table, to allow for late table updates. A record
+// is buffered until stream time reaches its timestamp plus d, and is then joined with the version that was valid at its
+// timestamp. A record that arrives later than that is joined immediately. Buffered records are emitted ordered by
+// timestamp, key and arrival. The buffer has a changelog, so it survives a restart.
 func Grace(d time.Duration) Option {
 	return option{build.Grace, func(o *build.Options) { o.Grace = d }}
 }
 
-// Label is what [Stream.Print] begins each line with.
+// Label sets the prefix of each line that [Stream.Print] writes.
 func Label(label string) Option {
 	return option{build.Label, func(o *build.Options) { o.Label = label }}
 }
 
-// Partitions fixes the partition count of a repartition topic. Without it there
-// are as many as the largest source upstream has.
+// Partitions sets the partition count of a repartition topic. The default is the largest partition count among the
+// upstream sources.
 func Partitions(n int32) Option {
 	return option{build.Partitions, func(o *build.Options) { o.Partitions = n }}
 }
 
-// TimestampFrom takes the time of a source's records, in milliseconds since the
-// epoch, from f instead of their timestamp field. [OnInvalidTime] decides about
-// records for which f returns a negative time or an error.
+// TimestampFrom sets the timestamp extractor of a source. f returns a record's time in milliseconds since the epoch. If it
+// returns a negative time or an error, the [OnInvalidTime] policy applies.
 func TimestampFrom(f func(m *processor.Message) (int64, error)) Option {
 	return option{build.TimestampFrom, func(o *build.Options) { o.Times.From = f }}
 }
 
-// WallClockTime gives the records of a source the time at which a task begins to
-// process them, instead of their timestamp.
+// WallClockTime replaces the timestamp of each source record with the wall-clock time at which its processing starts.
 func WallClockTime() Option {
 	return option{build.TimestampFrom, func(o *build.Options) { o.Times.Wall = true }}
 }
 
-// InvalidTime says what becomes of a record whose time is negative or cannot be
-// told.
+// InvalidTime is the policy for records whose timestamp is negative or cannot be extracted.
 type InvalidTime = wiring.InvalidTime
 
-// What can become of a record without a time.
+// Policies for invalid timestamps.
 const (
-	// FailOnInvalid makes it an error of the record. It is the default.
+	// FailOnInvalid fails the record. It is the default.
 	FailOnInvalid = wiring.FailOnInvalid
-	// LogAndSkip drops it.
+	// LogAndSkip drops the record.
 	LogAndSkip = wiring.LogAndSkip
-	// UsePartitionTime gives it the largest time that a record of its partition had
-	// before; the first record of a partition fails.
+	// UsePartitionTime uses the highest timestamp seen so far in the record's partition. If there is none, the record fails.
 	UsePartitionTime = wiring.UsePartitionTime
 )
 
-// OnInvalidTime says what a source does with records that have no time.
-func OnInvalidTime(what InvalidTime) Option {
-	return option{build.TimestampFrom, func(o *build.Options) { o.Times.Invalid = what }}
+// OnInvalidTime sets what a source does with records that have an invalid timestamp.
+func OnInvalidTime(policy InvalidTime) Option {
+	return option{build.TimestampFrom, func(o *build.Options) { o.Times.Invalid = policy }}
 }
 
-// OffsetReset is where the reading of a partition begins.
+// OffsetReset is the position at which a source starts reading a partition that has no committed offset.
 type OffsetReset = graph.Reset
 
-// The places to begin at.
+// Offset reset policies.
 const (
 	Earliest = graph.Earliest
 	Latest   = graph.Latest
 )
 
-// ResetTo says where a source begins to read a partition that has no commit, instead
-// of [Config.ResetToEnd] (auto.offset.reset of Kafka Streams' Consumed).
+// ResetTo sets the offset reset policy (auto.offset.reset) of one source. It overrides [Config.ResetToEnd].
 func ResetTo(where OffsetReset) Option {
 	return option{build.ResetTo, func(o *build.Options) { o.Reset = where }}
 }
 
-// PartitionBy lets f choose the partition of each written record, out of the
-// partitions that the topic has. Where f returns a negative number, and without this
-// option, a record goes where the Java client would put its key, which joins and
-// tables that read the topic count on. f may be called from any goroutine.
+// PartitionBy sets a custom partitioner; f receives the topic's partition count. If f returns a negative number, and by
+// default, the record is partitioned by key as in the Java client, which joins and tables that read the topic rely on. f
+// may be called from any goroutine.
 func PartitionBy[K, V any](f func(key K, value V, partitions int32) int32) Option {
 	return option{build.PartitionBy, func(o *build.Options) { o.Partition = f }}
 }
 
-// PartitionForeignBy tells a foreign-key join in which partition of the right table
-// a key is. It is needed only where the topic of that table is not partitioned as the
-// Java client does it.
+// PartitionForeignBy sets the partitioner that a foreign-key join uses to locate a key of the right table. It is needed
+// only if that table's topic is not partitioned as in the Java client.
 func PartitionForeignBy[K any](f func(key K, partitions int32) int32) Option {
 	return option{build.PartitionBy, func(o *build.Options) { o.Partition = f }}
 }

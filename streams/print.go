@@ -7,15 +7,14 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// Print writes each record to w as a line "[label]: key, value" and ends the
-// stream. The label is the name of the operator before, unless [Label] says
-// otherwise. Tasks write from different goroutines, each line with one Write; an
-// error of w is one of the record. Options: [Named], [Label].
+// Print writes each record to w as a line "[label]: key, value". It is a terminal operation. The label defaults to the
+// name of the upstream operator. Tasks write concurrently, with one Write call per line; a write error fails the record.
+// Options: [Named], [Label].
 //
 //	in     --(a,1)--(b,~)-->
 //	Print  ([in]: a, 1  [in]: b, null)
 func (s *Stream[K, V]) Print(w io.Writer, opts ...Option) {
-	sp := same(s, "KSTREAM-PRINTER", w == nil, opts)
+	sp := sameTypeSpec(s, "KSTREAM-PRINTER", w == nil, opts)
 	sp.allowed = build.Label
 	label := collect(opts).Label
 	if label == "" && !s.failed() {

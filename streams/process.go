@@ -5,10 +5,9 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// Process hands each record to a processor of the user, which forwards what it
-// likes. supplier makes one processor for each task. The keys count as changed.
-// Options: [Named] and any number of [StoreRef], [WindowStoreRef] and
-// [SessionStoreRef].
+// Process passes each record to a custom [Processor], which may forward any number of records. supplier creates one
+// processor per task. The stream is marked for repartitioning. Options: [Named] and any number of [StoreRef],
+// [WindowStoreRef] and [SessionStoreRef].
 //
 //	in       --a--b--c-->
 //	Process  --?--?--?-->
@@ -22,9 +21,8 @@ func Process[KI, VI, KO, VO any](s *Stream[KI, VI], supplier func() Processor[KI
 	return out
 }
 
-// ProcessValues is [Process] for processors that cannot change the key: they
-// forward values, under the key of the record that they process. So no
-// repartition topic follows.
+// ProcessValues is like [Process] for processors that cannot change the key. They forward values under the key of the
+// current record, so the stream is not marked for repartitioning.
 //
 //	in             --(a,1)--(b,2)-->
 //	ProcessValues  --(a,?)--(b,?)-->
@@ -40,21 +38,21 @@ func ProcessValues[K, V, V2 any](s *Stream[K, V], supplier func() FixedProcessor
 	return out
 }
 
-// process puts code of the user behind s.
+// process adds a custom processor downstream of s.
 func process[KI, VI, KO, VO any](s *Stream[KI, VI], prefix string, nilFunc bool, opts []Option, open func(a *assembly, st *build.Step, next op.Next[KO, VO]) op.Next[KI, VI]) *Stream[KO, VO] {
 	if s.failed() {
-		return broken[KO, VO]()
+		return failedStream[KO, VO]()
 	}
 	o := collect(opts)
 	st := s.b.Next(prefix, o, build.Named|build.StoreRef)
 	if o.Has(build.Named) {
-		s.b.Index-- // of all operators, only these take no number when they are named
+		s.b.Index-- // as in Kafka Streams, a named processor does not consume an index
 	}
 	st.Need(!nilFunc, "the supplier is nil")
 	st.AddProcessor(s.out.Name)
 	st.UseRefs()
 	if st.Bad {
-		return broken[KO, VO]()
+		return failedStream[KO, VO]()
 	}
 	out := &flow[KO, VO]{Name: st.Name}
 	s.out.Then(func(a *assembly) (op.Next[KI, VI], error) {

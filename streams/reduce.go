@@ -5,9 +5,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Reduce combines the records of each key, two by two; the first one is the
-// aggregate itself. Records with a null key or value are dropped. Options: those
-// of [Grouped.Count]; [ValueSerde] decides how the store encodes.
+// Reduce combines the values of each key; the first value is the initial aggregate. Records with a null key or value are
+// dropped. Options: those of [Grouped.Count]; [ValueSerde] sets the store's value serde.
 //
 //	in            --(a,1)--(b,5)--(a,2)-->
 //	Reduce (sum)  --a:1----b:5----a:3---->
@@ -30,8 +29,8 @@ func (t *TimeWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts ...
 	return windowed(t, reducer[K](combine, t.g.s.value), opts)
 }
 
-func reducer[K, V any](combine func(V, V) V, value serde.Serde[V]) folder[K, V, V] {
-	return folder[K, V, V]{
-		prefix: "KSTREAM-REDUCE", nilFunc: combine == nil, value: fixed(value), fold: op.Reduce[K](combine),
+func reducer[K, V any](combine func(V, V) V, value serde.Serde[V]) aggregateSpec[K, V, V] {
+	return aggregateSpec[K, V, V]{
+		prefix: "KSTREAM-REDUCE", nilFunc: combine == nil, value: defaultSerde(value), fold: op.Reduce[K](combine),
 	}
 }

@@ -7,18 +7,16 @@ import (
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
-// Repartition sends the stream through an internal topic, so that all records
-// of a key meet in one task, whatever operators changed the keys before. Records
-// without a key are dropped, unless a left or outer join downstream makes
-// something of them. Options: [Named], [Partitions], [PartitionBy], [KeySerde],
-// [ValueSerde].
+// Repartition sends the stream through an internal topic, so that all records with the same key reach the same task.
+// Records with a null key are dropped unless a downstream left or outer join needs them. Options: [Named], [Partitions],
+// [PartitionBy], [KeySerde], [ValueSerde].
 //
 //	in           --(a,1)--(b,2)--(a,3)-->
 //	topic        --(a,1)--(b,2)--(a,3)-->
 //	Repartition  --(a,1)--(b,2)--(a,3)-->
 func (s *Stream[K, V]) Repartition(opts ...Option) *Stream[K, V] {
 	if s.failed() {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	o := collect(opts)
 	st := &build.Step{Builder: s.b, Options: o, Name: o.Name}
@@ -29,7 +27,7 @@ func (s *Stream[K, V]) Repartition(opts ...Option) *Stream[K, V] {
 	}
 	st.Check(o.Only(build.Named | build.Partitions | build.PartitionBy | build.KeySerde | build.ValueSerde))
 	st.Need(!o.Has(build.Partitions) || o.Partitions > 0, "a topic needs at least one partition")
-	return reroute(st, s.encoded(st), st.Name)
+	return repartition(st, s.withSerdes(st), st.Name)
 }
 
 // shared is a repartition topic that other operators on the same stream use too.
@@ -38,19 +36,19 @@ type shared[K, V any] struct {
 	out  *Stream[K, V]
 }
 
-// reroute puts a repartition topic behind s, unless it is there.
-func reroute[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream[K, V] {
+// repartition adds a repartition topic downstream of s, or reuses the one with the same name.
+func repartition[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream[K, V] {
 	b, r := s.b, s.b.Route(base)
 	if old, ok := b.Repartitions[r.Topic].(shared[K, V]); ok && old.from == s.out {
 		return old.out
 	}
-	at := build.Place[K, V](st)
+	partitioner := build.Place[K, V](st)
 	if st.Reroute(r, base, s.out.Name); st.Bad {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
 		topic := graph.RepartitionTopic(a.Env.ApplicationID(), r.Topic)
-		write := op.SinkAt(a.Env, r.Sink, topic, s.key, s.value, at)
+		write := op.SinkAt(a.Env, r.Sink, topic, s.key, s.value, partitioner)
 		if b.Graph.NullKeysCount(r.Filter) {
 			return write, nil
 		}

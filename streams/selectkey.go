@@ -2,8 +2,8 @@ package streams
 
 import "github.com/weirstream/weir/streams/internal/op"
 
-// SelectKey gives each record a new key. Nothing moves yet: the next
-// aggregation goes through a repartition topic. Options: [Named].
+// SelectKey gives each record a new key. It marks the stream for repartitioning, which the next aggregation or join
+// performs. Options: [Named].
 //
 //	in         --(a,1)--(b,2)-->
 //	SelectKey  --(1,1)--(2,2)-->   (the value)

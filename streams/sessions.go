@@ -10,51 +10,53 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// SessionWindows says when a session ends. Grace lets a session take late
-// records until stream time has passed its end, the gap and that; [Forever]
-// never closes a session.
-type SessionWindows = window.SessionWindows
+// SessionWindows defines session windows by an inactivity gap and a grace period. Create one with [Sessions].
+type SessionWindows window.SessionWindows
 
-// Sessions returns sessions that end after a gap without records; records just
-// the gap apart are in one. They have no grace.
+// Grace returns w with a grace period: a session accepts late records until stream time passes its end plus the gap plus
+// d. With [Forever], sessions never close.
+func (w SessionWindows) Grace(d time.Duration) SessionWindows {
+	return SessionWindows(window.SessionWindows(w).Grace(d))
+}
+
+// Sessions returns session windows with the given inactivity gap and no grace period. Records that are exactly gap apart
+// belong to the same session.
 //
 //	time         0....5....10...15...20...25
 //	records      a  a  a                a
 //	Sessions 10  [0,     6]           [19,19]
-func Sessions(gap time.Duration) SessionWindows { return window.Sessions(gap) }
+func Sessions(gap time.Duration) SessionWindows { return SessionWindows(window.Sessions(gap)) }
 
-// SessionWindowed is a grouped stream cut into sessions.
+// SessionWindowed is a grouped stream with session windows.
 type SessionWindowed[K, V any] struct {
 	g    *Grouped[K, V]
-	w    SessionWindows
+	w    window.SessionWindows
 	emit EmitStrategy
 }
 
-// WindowedBySession cuts the records of each key into sessions. What is
-// aggregated from here on is one row for each key and session, whose time is the
-// end of the session. A record that prolongs or joins sessions deletes their
-// rows and makes one of them all.
+// WindowedBySession groups the records of each key into sessions. Aggregations then produce one row per key and session,
+// with the session end as its timestamp. A record that extends or merges sessions deletes their rows and creates one for
+// the merged session.
 //
 //	in                 --(a,x)@1---(a,y)@8----------------(a,z)@30----->
 //	Count, Sessions 10 --a[1,1]:1--a[1,1] gone--a[1,8]:2--a[30,30]:1-->
 func (g *Grouped[K, V]) WindowedBySession(w SessionWindows) *SessionWindowed[K, V] {
-	if g.failed() || g.s.b.Wrong("WindowedBySession of "+g.s.out.Name, window.CheckSessions(w)) {
+	if g.failed() || g.s.b.Wrong("WindowedBySession of "+g.s.out.Name, window.CheckSessions(window.SessionWindows(w))) {
 		return &SessionWindowed[K, V]{}
 	}
-	return &SessionWindowed[K, V]{g: g, w: w}
+	return &SessionWindowed[K, V]{g: g, w: window.SessionWindows(w)}
 }
 
 func (t *SessionWindowed[K, V]) failed() bool { return t == nil || t.g.failed() }
 
-// Count counts the records of each key in each session. Records with a null key
-// are dropped, and so are those that come after the grace. Options: those of
-// [TimeWindowed.Count].
+// Count counts the records of each key in each session. Records with a null key are dropped, as are records that arrive
+// after the grace period. Options: those of [TimeWindowed.Count].
 func (t *SessionWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
 	return sessions(t, counter[K, V](), op.SumJoin[K], opts)
 }
 
-// Reduce combines the records of each key in each session, and what two sessions
-// have made when they join. Options: those of [TimeWindowed.Count].
+// Reduce combines the values of each key in each session. combine also merges the aggregates of merged sessions.
+// Options: those of [TimeWindowed.Count].
 func (t *SessionWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts ...Option) *Table[Windowed[K], V] {
 	if t.failed() {
 		return &Table[Windowed[K], V]{}
@@ -62,9 +64,8 @@ func (t *SessionWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts 
 	return sessions(t, reducer[K](combine, t.g.s.value), op.ReduceJoin[K](combine), opts)
 }
 
-// AggregateSession is [Aggregate] for each key and session. For each record initial
-// begins an aggregate, merge puts into it those of the sessions that the record
-// prolongs or joins, and add puts in the record. Options: those of
+// AggregateSession is [Aggregate] for each key and session. For each record, initial creates an aggregate, merge folds in
+// the aggregates of the sessions that the record extends or merges, and add folds in the record. Options: those of
 // [TimeWindowed.Count].
 //
 //	in                --(a,x)@1-----(a,y)@8------------------>
@@ -76,19 +77,19 @@ func AggregateSession[K, V, A any](t *SessionWindowed[K, V], initial func() A, a
 }
 
 // sessions aggregates the records of a key in each session.
-func sessions[K, V, A any](t *SessionWindowed[K, V], f folder[K, V, A], join op.Join[K, A], opts []Option) *Table[Windowed[K], A] {
+func sessions[K, V, A any](t *SessionWindowed[K, V], f aggregateSpec[K, V, A], join op.Join[K, A], opts []Option) *Table[Windowed[K], A] {
 	if t.failed() {
 		return &Table[Windowed[K], A]{}
 	}
-	work := func(e *op.Env, name string, rows *op.SessionRows[K, A]) op.Next[K, V] {
+	newProcessor := func(e *op.Env, name string, rows *op.SessionRows[K, A]) op.Next[K, V] {
 		return op.Session(e, name, rows, window.OfSessions(t.w), f.fold, join)
 	}
-	return aggregate(t.g, f, sessionKind[K, A](t.w, t.emit), work, opts)
+	return aggregate(t.g, f, sessionKind[K, A](t.w, t.emit), newProcessor, opts)
 }
 
 // sessionKind keeps a row for each key and session.
-func sessionKind[K, A any](w SessionWindows, emit EmitStrategy) kind[K, Windowed[K], A, *op.SessionRows[K, A]] {
-	return kind[K, Windowed[K], A, *op.SessionRows[K, A]]{
+func sessionKind[K, A any](w window.SessionWindows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.SessionRows[K, A]] {
+	return storeKind[K, Windowed[K], A, *op.SessionRows[K, A]]{
 		allowed: build.Retention,
 		closes:  build.Closes{After: window.Millis(window.Sum(window.OpenFor(w), time.Millisecond)), End: op.EndOfWindow[K]},
 		store: func(st *build.Step, name string) graph.Store {

@@ -6,11 +6,10 @@ import (
 	"github.com/weirstream/weir/streams/internal/window"
 )
 
-// Sliding returns windows that hold what lies at most diff apart, both ends
-// included: one ends at each record, and one starts right after it if there are
-// later records to hold. They have no grace. Records with a null value are
-// dropped.
+// Sliding returns sliding windows (KIP-450) whose records are at most diff apart; both bounds are inclusive. One window
+// ends at each record, and another starts just after it if later records fall into that window. There is no grace
+// period. Records with a null value are dropped.
 //
 //	in                 --(a,x)@10---(a,y)@15---------------->
 //	Count, Sliding 10  --a[0,10]:1--a[11,21]:1--a[5,15]:2-->
-func Sliding(diff time.Duration) Windows { return window.Sliding(diff) }
+func Sliding(diff time.Duration) Windows { return Windows(window.Sliding(diff)) }

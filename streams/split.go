@@ -21,9 +21,8 @@ type branch[K, V any] struct {
 	out  *flow[K, V]
 }
 
-// Split sends each record to the first branch that takes it; a record that none
-// takes is dropped. Options: [Named], whose name is the prefix of the names of
-// the branches.
+// Split sends each record to the first branch whose predicate matches, and drops it if none does. Options: [Named], which
+// sets the prefix of the branch names.
 //
 //	in                --1--2--3--4-->
 //	Branch (even)     -----2-----4-->
@@ -37,7 +36,7 @@ func (s *Stream[K, V]) Split(opts ...Option) *Branches[K, V] {
 	st := s.b.Next("KSTREAM-BRANCH", collect(opts), build.Named)
 	st.AddProcessor(s.out.Name)
 	if st.Bad {
-		b.s = broken[K, V]()
+		b.s = failedStream[K, V]()
 		return b
 	}
 	b.name = st.Name
@@ -55,23 +54,23 @@ func (s *Stream[K, V]) Split(opts ...Option) *Branches[K, V] {
 	return b
 }
 
-// Branch returns the stream of the records that take, and no branch before,
-// takes. Options: [Named], which is appended to the name of the split.
-func (b *Branches[K, V]) Branch(take func(key K, value V) bool, opts ...Option) *Stream[K, V] {
-	return b.add(take, take == nil, strconv.Itoa(len(b.cases)+1), opts)
+// Branch returns the stream of records that satisfy predicate and match no earlier branch. Options: [Named], which is
+// appended to the name of the split.
+func (b *Branches[K, V]) Branch(predicate func(key K, value V) bool, opts ...Option) *Stream[K, V] {
+	return b.add(predicate, predicate == nil, strconv.Itoa(len(b.cases)+1), opts)
 }
 
-// Default returns the stream of the records that no branch takes. It comes
-// last. Options: [Named], which is appended to the name of the split.
+// Default returns the stream of records that match no branch. It must be called last. Options: [Named], which is appended
+// to the name of the split.
 func (b *Branches[K, V]) Default(opts ...Option) *Stream[K, V] {
 	out := b.add(nil, false, "0", opts)
 	b.last = true
 	return out
 }
 
-func (b *Branches[K, V]) add(take func(K, V) bool, nilFunc bool, suffix string, opts []Option) *Stream[K, V] {
+func (b *Branches[K, V]) add(predicate func(K, V) bool, nilFunc bool, suffix string, opts []Option) *Stream[K, V] {
 	if b.s.failed() {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	st := b.s.b.Next("KSTREAM-BRANCH", collect(opts), build.Named)
 	if st.Options.Has(build.Named) {
@@ -84,9 +83,9 @@ func (b *Branches[K, V]) add(take func(K, V) bool, nilFunc bool, suffix string, 
 	}
 	st.AddProcessor(b.name)
 	if st.Bad {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: st.Name}
-	b.cases = append(b.cases, branch[K, V]{take, out})
+	b.cases = append(b.cases, branch[K, V]{predicate, out})
 	return &Stream[K, V]{b: b.s.b, out: out, key: b.s.key, value: b.s.value, rekeyed: b.s.rekeyed}
 }

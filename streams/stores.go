@@ -15,16 +15,16 @@ import (
 
 // The typed stores, as a [Processor] uses them.
 type (
-	// KV is a typed key-value store.
+	// KV is a typed key-value store. See [statestore.KeyValue] for its methods.
 	KV[K, V any] = statestore.KeyValue[K, V]
-	// WindowStore is a typed window store.
+	// WindowStore is a typed window store. See [statestore.Window] for its methods.
 	WindowStore[K, V any] = statestore.Window[K, V]
-	// SessionStore is a typed session store.
+	// SessionStore is a typed session store. See [statestore.Session] for its methods.
 	SessionStore[K, V any] = statestore.Session[K, V]
 )
 
-// StoreRef is a store of a topology, before it is opened. Given to [Process] as
-// an option, it connects the processor to the store.
+// StoreRef refers to a key-value store of a topology. Pass it to [Process] as an option to connect the processor to the
+// store.
 type StoreRef[K, V any] struct{ ref[K, V] }
 
 // WindowStoreRef is a [StoreRef] of a window store.
@@ -33,7 +33,7 @@ type WindowStoreRef[K, V any] struct{ ref[K, V] }
 // SessionStoreRef is a [StoreRef] of a session store.
 type SessionStoreRef[K, V any] struct{ ref[K, V] }
 
-// ref is what references of all kinds of stores have in common.
+// ref holds the fields common to all store references.
 type ref[K, V any] struct {
 	b     *build.Builder
 	name  string
@@ -50,31 +50,29 @@ func (r ref[K, V]) apply(o *build.Options) {
 // Name returns the name of the store.
 func (r ref[K, V]) Name() string { return r.name }
 
-// Open returns the store of a task. A processor calls it in Init.
+// Open returns the task's instance of the store. Call it in the processor's Init.
 func (r StoreRef[K, V]) Open(ctx processor.Stores) (KV[K, V], error) {
 	return op.OpenKeyValue(ctx, r.name, r.key, r.value)
 }
 
-// Open returns the store of a task. A processor calls it in Init.
+// Open returns the task's instance of the store. Call it in the processor's Init.
 func (r WindowStoreRef[K, V]) Open(ctx processor.Stores) (WindowStore[K, V], error) {
 	return op.OpenWindow(ctx, r.name, r.key, r.value)
 }
 
-// Open returns the store of a task. A processor calls it in Init.
+// Open returns the task's instance of the store. Call it in the processor's Init.
 func (r SessionStoreRef[K, V]) Open(ctx processor.Stores) (SessionStore[K, V], error) {
 	return op.OpenSession(ctx, r.name, r.key, r.value)
 }
 
-// NewStore declares a key-value store for processors. Tasks have one each, with
-// the rows of their partition; processors that share a store share tasks.
-// Options: [NoCache], [InMemory], [NoChangelog], [TopicConfig].
+// NewStore declares a key-value store for processors. Each task has its own instance, with the rows of its partition.
+// Processors that share a store run in the same tasks. Options: [NoCache], [InMemory], [NoChangelog], [TopicConfig].
 func NewStore[K, V any](b *Builder, name string, key serde.Serde[K], value serde.Serde[V], opts ...Option) StoreRef[K, V] {
 	return StoreRef[K, V]{newRef(b.inner, name, key, value, opts, 0, func(*build.Step, *graph.Store) {})}
 }
 
-// NewWindowStore declares a window store for processors: a row for each key and
-// window start. A row expires when a start that is later by size, or by [Retention],
-// is written. Options: those of [NewStore] and [Retention].
+// NewWindowStore declares a window store for processors, with one row per key and window start. A row expires when a row
+// is written whose window starts size (or [Retention]) later. Options: those of [NewStore] and [Retention].
 func NewWindowStore[K, V any](b *Builder, name string, size time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) WindowStoreRef[K, V] {
 	return WindowStoreRef[K, V]{newRef(b.inner, name, key, value, opts, build.Retention, func(st *build.Step, s *graph.Store) {
 		st.Check(window.Check(window.Aligned(size, size)))
@@ -82,9 +80,8 @@ func NewWindowStore[K, V any](b *Builder, name string, size time.Duration, key s
 	})}
 }
 
-// NewSessionStore declares a session store for processors: a row for each key, start
-// and end. A row expires when an end that is later by the retention is written.
-// Options: those of [NewStore].
+// NewSessionStore declares a session store for processors, with one row per key and session. A row expires when a session
+// is written that ends retention later. Options: those of [NewStore].
 func NewSessionStore[K, V any](b *Builder, name string, retention time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) SessionStoreRef[K, V] {
 	return SessionStoreRef[K, V]{newRef(b.inner, name, key, value, opts, 0, func(st *build.Step, s *graph.Store) {
 		st.Need(retention > 0, "the retention %v is not positive", retention)
@@ -99,7 +96,7 @@ func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value s
 	st.Check(o.Only(build.NoCache | build.InMemory | build.NoChangelog | build.TopicConfig | allowed))
 	st.Need(key != nil && value != nil, "a serde is nil")
 	if b.Built {
-		st.Check(errors.New("the topology is built already"))
+		st.Check(errors.New("the topology is already built"))
 	}
 	desc := o.KeyValue(name)
 	desc.Timestamped = false

@@ -7,66 +7,66 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// The contracts of user code, under the names that topologies use.
+// Aliases for the Processor API and for windowed keys.
 type (
-	// Record is one record inside a topology.
+	// Record is a typed record. See [processor.Record] for its fields.
 	Record[K, V any] = processor.Record[K, V]
-	// Header is one record header.
+	// Header is a record header. See [processor.Header] for its fields.
 	Header = processor.Header
-	// Message is one record in bytes, as polled.
+	// Message is a serialized record, as consumed. See [processor.Message] for its fields.
 	Message = processor.Message
-	// Processor is an operator written by the user; see [Process].
+	// Processor is a custom operator for [Process]. See [processor.Processor] for its methods.
 	Processor[KI, VI, KO, VO any] = processor.Processor[KI, VI, KO, VO]
-	// Context is what a [Processor] sees of its task.
+	// Context gives a [Processor] access to its task. See [processor.Context] for its methods.
 	Context[K, V any] = processor.Context[K, V]
-	// FixedProcessor is a [Processor] that cannot change keys; see [ProcessValues].
+	// FixedProcessor is a fixed-key processor for [ProcessValues]. See [processor.FixedProcessor] for its methods.
 	FixedProcessor[K, V, V2 any] = processor.FixedProcessor[K, V, V2]
-	// FixedContext is what a [FixedProcessor] sees of its task.
+	// FixedContext gives a [FixedProcessor] access to its task. See [processor.FixedContext] for its methods.
 	FixedContext[V any] = processor.FixedContext[V]
-	// Windowed is a key in a window [Start, End), in milliseconds.
+	// Windowed is a key together with its window. See [serde.Windowed] for its fields.
 	Windowed[K any] = serde.Windowed[K]
 )
 
-// Stream is a handle on an unbounded flow of records. It is a value of the
-// topology: any number of operators may read it, each gets every record.
+// Stream is an unbounded sequence of records (KStream in Kafka Streams). Any number of operators may read a stream, and
+// each receives every record.
 type Stream[K, V any] struct {
 	b       *build.Builder
-	out     *flow[K, V]    // nil after a mistake
+	out     *flow[K, V]    // nil after an error
 	key     serde.Serde[K] // nil if not known
 	value   serde.Serde[V]
 	rekeyed bool // keys changed since the last partitioning
 }
 
-// failed reports whether an earlier operator of the handle is broken.
+// failed reports whether an upstream operator could not be added.
 func (s *Stream[K, V]) failed() bool { return s == nil || s.out == nil }
 
-// broken returns the handle of an operator that could not be added.
-func broken[K, V any]() *Stream[K, V] { return &Stream[K, V]{} }
+// failedStream returns the result of an operator that could not be added.
+func failedStream[K, V any]() *Stream[K, V] { return &Stream[K, V]{} }
 
-// maker instantiates an operator of a task in front of what comes after it.
-type maker[K, V, K2, V2 any] func(e *op.Env, name string, next op.Next[K2, V2]) op.Next[K, V]
+// operatorFactory creates a task's instance of an operator, which forwards to next.
+type operatorFactory[K, V, K2, V2 any] func(e *op.Env, name string, next op.Next[K2, V2]) op.Next[K, V]
 
-// spec is what the operators without state have to say about themselves.
+// spec describes a stateless operator.
 type spec[K2, V2 any] struct {
 	prefix  string
 	opts    []Option
-	nilFunc bool          // the caller gave no function
-	allowed build.Setting // beside a name
+	nilFunc bool          // the caller passed a nil function
+	allowed build.Setting // options allowed in addition to Named
 	key     serde.Serde[K2]
 	value   serde.Serde[V2]
 	rekeyed bool
 }
 
-// add puts an operator without state behind s.
-func add[K, V, K2, V2 any](s *Stream[K, V], sp spec[K2, V2], mk maker[K, V, K2, V2]) *Stream[K2, V2] {
+// add adds a stateless operator downstream of s.
+func add[K, V, K2, V2 any](s *Stream[K, V], sp spec[K2, V2], mk operatorFactory[K, V, K2, V2]) *Stream[K2, V2] {
 	if s.failed() {
-		return broken[K2, V2]()
+		return failedStream[K2, V2]()
 	}
 	st := s.b.Next(sp.prefix, collect(sp.opts), build.Named|sp.allowed)
 	st.Need(!sp.nilFunc, "the function is nil")
 	st.AddProcessor(s.out.Name)
 	if st.Bad {
-		return broken[K2, V2]()
+		return failedStream[K2, V2]()
 	}
 	out := &flow[K2, V2]{Name: st.Name}
 	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
@@ -79,8 +79,8 @@ func add[K, V, K2, V2 any](s *Stream[K, V], sp spec[K2, V2], mk maker[K, V, K2, 
 	return &Stream[K2, V2]{b: s.b, out: out, key: sp.key, value: sp.value, rekeyed: sp.rekeyed}
 }
 
-// same is the spec of an operator that keeps the types of s.
-func same[K, V any](s *Stream[K, V], prefix string, nilFunc bool, opts []Option) spec[K, V] {
+// sameTypeSpec returns the spec of an operator that preserves the types and serdes of s.
+func sameTypeSpec[K, V any](s *Stream[K, V], prefix string, nilFunc bool, opts []Option) spec[K, V] {
 	if s.failed() {
 		return spec[K, V]{}
 	}
@@ -89,10 +89,10 @@ func same[K, V any](s *Stream[K, V], prefix string, nilFunc bool, opts []Option)
 	}
 }
 
-// The clocks that a processor can schedule on.
+// Punctuation types.
 const (
-	// StreamTime moves with the timestamps of the records of the task.
+	// StreamTime advances with the timestamps of the task's records.
 	StreamTime = processor.StreamTime
-	// WallClock moves with the clock of the machine.
+	// WallClock advances with the system clock.
 	WallClock = processor.WallClock
 )

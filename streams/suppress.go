@@ -11,40 +11,49 @@ import (
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
-// Buffer is the room for rows that wait in [Table.Suppress]. [Unbounded], [MaxRecords]
-// and [MaxBytes] make one; its methods MaxRecords and MaxBytes add a second bound, as
-// in MaxRecords(1000).MaxBytes(1<<20). When it is full the oldest rows go on early
-// (EmitEarlyWhenFull), or the app ends with [ErrBufferFull] (ShutDownWhenFull).
-type Buffer = window.Buffer
+// Buffer configures the buffer of [Table.Suppress] (BufferConfig in Kafka Streams). Create one with [Unbounded],
+// [MaxRecords] or [MaxBytes]. Bounds can be combined, as in MaxRecords(1000).MaxBytes(1<<20).
+type Buffer window.Buffer
 
-// Unbounded returns a buffer that takes whatever comes.
-func Unbounded() Buffer { return window.Unbounded() }
+// Unbounded returns a buffer with no size limit.
+func Unbounded() Buffer { return Buffer(window.Unbounded()) }
 
-// MaxRecords returns a buffer for n rows, which lets the oldest go on early when
-// it is full.
-func MaxRecords(n int64) Buffer { return window.MaxRecords(n) }
+// MaxRecords returns a buffer of at most n rows, which emits the oldest rows early when it is full.
+func MaxRecords(n int64) Buffer { return Buffer(window.MaxRecords(n)) }
 
-// MaxBytes returns a buffer for n bytes of keys, values and headers, which lets
-// the oldest row go on early when it is full.
-func MaxBytes(n int64) Buffer { return window.MaxBytes(n) }
+// MaxBytes returns a buffer of at most n bytes of keys, values and headers, which emits the oldest rows early when it is
+// full.
+func MaxBytes(n int64) Buffer { return Buffer(window.MaxBytes(n)) }
 
-// ErrBufferFull means that a buffer that must not emit early has no room.
+// MaxRecords returns b limited to n rows.
+func (b Buffer) MaxRecords(n int64) Buffer { return Buffer(window.Buffer(b).MaxRecords(n)) }
+
+// MaxBytes returns b limited to n bytes of keys, values and headers.
+func (b Buffer) MaxBytes(n int64) Buffer { return Buffer(window.Buffer(b).MaxBytes(n)) }
+
+// EmitEarlyWhenFull returns a buffer like b that emits its oldest rows early when it is full.
+func (b Buffer) EmitEarlyWhenFull() Buffer { return Buffer(window.Buffer(b).EmitEarlyWhenFull()) }
+
+// ShutDownWhenFull returns a buffer like b that never emits early. When it is full, the app stops with [ErrBufferFull].
+func (b Buffer) ShutDownWhenFull() Buffer { return Buffer(window.Buffer(b).ShutDownWhenFull()) }
+
+// ErrBufferFull means that a suppression buffer is full and is not allowed to emit early.
 var ErrBufferFull = op.ErrBufferFull
 
-// Suppressed says which changes of a table are held back, and for how long.
+// Suppressed configures [Table.Suppress]. Create one with [UntilTimeLimit] or [UntilWindowCloses].
 type Suppressed = window.Suppressed
 
-// UntilTimeLimit holds each change back for some stream time, counted from the
-// first one of its key.
-func UntilTimeLimit(wait time.Duration, b Buffer) Suppressed { return window.UntilTimeLimit(wait, b) }
+// UntilTimeLimit suppresses the updates of a key for wait in stream time, counted from the key's first buffered update.
+func UntilTimeLimit(wait time.Duration, b Buffer) Suppressed {
+	return window.UntilTimeLimit(wait, window.Buffer(b))
+}
 
-// UntilWindowCloses holds the rows of windows back until they cannot change any
-// more. The buffer must be unbounded or shut down when it is full.
-func UntilWindowCloses(b Buffer) Suppressed { return window.UntilWindowCloses(b) }
+// UntilWindowCloses suppresses the updates of a window until it closes, so that only the final result is emitted. The
+// buffer must be unbounded or use [Buffer.ShutDownWhenFull].
+func UntilWindowCloses(b Buffer) Suppressed { return window.UntilWindowCloses(window.Buffer(b)) }
 
-// Suppress holds changes of the table back, and lets only the last one of a key
-// go on. The rows of the table are kept, and what waits has a changelog. Options:
-// [Named], [Store], [NoChangelog], [TopicConfig].
+// Suppress buffers table updates and emits only the latest one for each key. t is materialized, and the buffer has a
+// changelog. Options: [Named], [Store], [NoChangelog], [TopicConfig].
 //
 //	table                     --a[0,10):1@1--a[0,10):2@8--a[10,20):1@12-->
 //	Suppress (until closed)   ----------------------------a[0,10):2@8---->
@@ -56,7 +65,7 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	st := b.Next("KTABLE-SUPPRESS", o, build.Named|build.Store|build.NoChangelog|build.TopicConfig)
 	store := o.Name + "-store"
 	if o.Has(build.Named) {
-		b.Index-- // a named suppression takes no number
+		b.Index-- // a named suppression does not consume an index
 	} else {
 		store = b.Generate("KTABLE-SUPPRESS-STATE-STORE")
 		st.NeedStoreName(o.Has(build.Store))
@@ -78,14 +87,14 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 		return &Table[K, V]{}
 	}
 	b.Graph.KeepKeys(st.Name)
-	t.view.tell(st, true) // while a row waits, readers get the one that it replaces
+	t.view.sendOldValues(st, true) // while an update is buffered, lookups return its old value
 	out := &flow[K, op.Change[V]]{Name: st.Name}
 	state := op.State[K, V]{Operator: st.Name, Store: store, Key: key, Value: value}
 	wiring.Pass(t.out, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, op.Change[V]], error) {
 		return op.Suppress(a.Env, state, by, next)
 	})
 	rows := view[K, V]{
-		keep: func(reader *build.Step) []string { return append(t.view.keep(reader), store) },
+		materialize: func(reader *build.Step) []string { return append(t.view.materialize(reader), store) },
 		open: func(a *assembly) (op.Lookup[K, V], error) {
 			parent, err := t.view.open(a)
 			if err != nil {
@@ -93,12 +102,12 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 			}
 			return op.SuppressRows(a.Env, state, parent)
 		},
-		tell: t.view.tell,
+		sendOldValues: t.view.sendOldValues,
 	}
 	return &Table[K, V]{b: b, out: out, key: key, value: value, view: rows}
 }
 
-// suppression checks what the user wants behind an operator.
+// suppression validates s for the output of the given operator.
 func suppression[K any](b *build.Builder, operator string, s Suppressed) (op.Suppression[K], error) {
 	by, final, err := window.Suppression[K](s)
 	if err != nil || !final {
@@ -106,10 +115,10 @@ func suppression[K any](b *build.Builder, operator string, s Suppressed) (op.Sup
 	}
 	c, ok := b.Closing(operator)
 	if !ok {
-		return by, errors.New("only windows close: there is no windowed aggregation before")
+		return by, errors.New("UntilWindowCloses needs an upstream windowed aggregation")
 	}
 	if by.Time, ok = c.End.(func(K, int64) int64); !ok {
-		return by, errors.New("the keys are no longer those of the windows")
+		return by, errors.New("the keys were changed after the windowed aggregation")
 	}
 	by.Wait = c.After
 	return by, nil

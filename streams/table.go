@@ -9,10 +9,10 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Table is a handle on the latest value of each key, and on its changes.
+// Table holds the latest value of each key and emits its updates (KTable in Kafka Streams).
 type Table[K, V any] struct {
 	b     *build.Builder
-	out   *flow[K, op.Change[V]] // nil after a mistake
+	out   *flow[K, op.Change[V]] // nil after an error
 	key   serde.Serde[K]         // nil if not known
 	value serde.Serde[V]
 	view  view[K, V]
@@ -20,43 +20,40 @@ type Table[K, V any] struct {
 
 // view is how other operators read the rows of a table.
 type view[K, V any] struct {
-	// keep makes sure that the rows are stored, and returns the stores that a
-	// reader is to be connected to.
-	keep func(reader *build.Step) []string
-	open func(a *assembly) (op.Lookup[K, V], error)
-	// tell asks the changes to carry the old values. With force the rows are kept
-	// if that takes it. It reports whether the changes do.
-	tell      func(reader *build.Step, force bool) bool
-	versioned bool // open answers as of a time, and changes can be late
-	history   time.Duration
+	// materialize ensures that the rows are stored, and returns the stores that the reader must be connected to.
+	materialize func(reader *build.Step) []string
+	open        func(a *assembly) (op.Lookup[K, V], error)
+	// sendOldValues requests that changes include their old values, and reports whether they will. With force, the table is
+	// materialized if necessary.
+	sendOldValues func(reader *build.Step, force bool) bool
+	versioned     bool // lookups are by timestamp, and changes can be out of order
+	history       time.Duration
 }
 
-// kept is the view of a table whose rows are always stored. old is set if the
-// changes are to carry the old values.
-func kept[K, V any](store string, old *bool, open func(*assembly) (op.Lookup[K, V], error)) view[K, V] {
+// materializedView returns the view of a table that always has a store. It sets *old when old values are requested.
+func materializedView[K, V any](store string, old *bool, open func(*assembly) (op.Lookup[K, V], error)) view[K, V] {
 	return view[K, V]{
-		keep: func(*build.Step) []string { return []string{store} },
-		open: open,
-		tell: func(*build.Step, bool) bool { *old = true; return true },
+		materialize:   func(*build.Step) []string { return []string{store} },
+		open:          open,
+		sendOldValues: func(*build.Step, bool) bool { *old = true; return true },
 	}
 }
 
 func (t *Table[K, V]) failed() bool { return t == nil || t.out == nil }
 
-// ToStream returns the changes of the table as records: the new value of a key,
-// or a null value for a row that is gone. The keys of a windowed table are
-// [Windowed]. Options: [Named].
+// ToStream returns the table's changelog stream: a record with the new value for each update, and a tombstone (null
+// value) for each deletion. The keys of a windowed table are [Windowed]. Options: [Named].
 //
 //	table     --a:1----b:5----a:2----a gone-->
 //	ToStream  --(a,1)--(b,5)--(a,2)--(a,~)--->
 func (t *Table[K, V]) ToStream(opts ...Option) *Stream[K, V] {
 	if t.failed() {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	st := t.b.Next("KTABLE-TOSTREAM", collect(opts), build.Named)
 	st.AddProcessor(t.out.Name)
 	if st.Bad {
-		return broken[K, V]()
+		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: st.Name}
 	wiring.Pass(t.out, out, func(a *assembly, next op.Next[K, V]) (op.Next[K, op.Change[V]], error) {
@@ -65,8 +62,8 @@ func (t *Table[K, V]) ToStream(opts ...Option) *Stream[K, V] {
 	return &Stream[K, V]{b: t.b, out: out, key: t.key, value: t.value}
 }
 
-// ToStreamBy is [Table.ToStream] with another key for each record. The keys count
-// as changed. Options: [Named], of the first of its two operators.
+// ToStreamBy is [Table.ToStream] followed by [SelectKey]. It marks the stream for repartitioning. Options: [Named], which
+// names the first of the two operators.
 //
 //	table       --a:1----b:5----a:2-->
 //	ToStreamBy  --(1,1)--(5,5)--(2,2)-->   (the value)

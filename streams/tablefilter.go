@@ -5,12 +5,10 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// Filter keeps the rows for which keep is true; a row that no longer passes is
-// deleted. With [Store] the rows are kept, to be read and queried. Where no old
-// values are known, because neither the filter nor the table keeps rows and nothing
-// downstream needs them, every change that does not pass is sent as a deletion, also
-// if the row never passed. Options: [Named], [Store], [Versioned], [NoCache],
-// [InMemory], [NoChangelog], [TopicConfig], [ValueSerde].
+// Filter keeps the rows for which keep is true, and deletes a row that no longer matches. [Store] materializes the result
+// so that it can be queried. If old values are unknown, because neither table is materialized and no downstream operator
+// needs them, every non-matching update is forwarded as a tombstone, even if the row never matched. Options: [Named],
+// [Store], [Versioned], [NoCache], [InMemory], [NoChangelog], [TopicConfig], [ValueSerde].
 //
 //	table   --a:1----a:2----b:4----a:3----->
 //	Filter  ---------a:2----b:4----a gone-->   (even)
@@ -31,8 +29,8 @@ func filterTable[K, V any](t *Table[K, V], test func(K, V) bool, want bool, opts
 	if t.failed() {
 		return &Table[K, V]{}
 	}
-	return derive(t, derived[K, V, V]{
-		prefix: "KTABLE-FILTER", opts: opts, nilFunc: test == nil, value: t.value, quiet: true,
+	return derive(t, derivedSpec[K, V, V]{
+		prefix: "KTABLE-FILTER", opts: opts, nilFunc: test == nil, value: t.value, skipRedundant: true,
 		each: func(st *build.Step, a *assembly) op.Each[K, V, V] { return op.Keep(a.Env, st.Name, test, want) },
 	})
 }

@@ -11,7 +11,7 @@ import (
 //	table           --a:1-----b:2-----a gone-->
 //	MapTableValues  --a:10----b:20----a gone-->   (times ten)
 func MapTableValues[K, V, V2 any](t *Table[K, V], f func(key K, value V) V2, opts ...Option) *Table[K, V2] {
-	return derive(t, derived[K, V, V2]{
+	return derive(t, derivedSpec[K, V, V2]{
 		prefix: "KTABLE-MAPVALUES", opts: opts, nilFunc: f == nil,
 		each: func(st *build.Step, a *assembly) op.Each[K, V, V2] { return op.Replace(a.Env, st.Name, f) },
 	})

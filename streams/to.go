@@ -7,10 +7,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// To writes the stream to a topic, which must exist. Null keys and values
-// are written as null. A record goes to the partition of its key, as the Java
-// client would choose; a windowed key goes where its plain key goes. Options:
-// [Named], [PartitionBy].
+// To writes the stream to a topic, which must exist. Null keys and values are written as null. Records are partitioned by
+// key as in the Java client; a windowed key is partitioned by its inner key. Options: [Named], [PartitionBy].
 //
 //	in     --a--b--c-->
 //	topic  --a--b--c-->
@@ -21,7 +19,7 @@ func (s *Stream[K, V]) To(topic string, key serde.Serde[K], value serde.Serde[V]
 	st := s.b.Next("KSTREAM-SINK", collect(opts), build.Named|build.PartitionBy)
 	st.Need(key != nil && value != nil, "a serde is nil")
 	st.Check(graph.Legal(topic))
-	at := build.Place[K, V](st)
+	partitioner := build.Place[K, V](st)
 	if !st.Bad {
 		st.Check(s.b.Graph.AddSink(st.Name, topic, s.out.Name))
 	}
@@ -29,6 +27,6 @@ func (s *Stream[K, V]) To(topic string, key serde.Serde[K], value serde.Serde[V]
 		return
 	}
 	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
-		return op.SinkAt(a.Env, st.Name, topic, key, value, at), nil
+		return op.SinkAt(a.Env, st.Name, topic, key, value, partitioner), nil
 	})
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Topology is a checked set of operators, ready to run. It is never changed, so
-// any number of tasks, on any goroutines, may be made of it.
+// Topology is a validated graph of operators, ready to run. It is immutable and safe for concurrent use.
 type Topology struct {
 	graph   *graph.Topology
 	sources map[string]*wiring.Source // by node
@@ -19,12 +18,11 @@ type Topology struct {
 // the application id in the names of internal topics.
 func (t *Topology) Describe() string { return t.graph.Describe() }
 
-// Graph returns the topology as a value, for the runtime.
+// Graph returns the topology's graph. It is meant for the runtime.
 func (t *Topology) Graph() *graph.Topology { return t.graph }
 
-// NewTask instantiates the operators of a sub-topology. The processors of the
-// user are initialised before it returns; if one fails, those before it are
-// closed again.
+// NewTask instantiates the operators of a sub-topology and initializes its custom processors. If one fails to initialize,
+// those that were already initialized are closed.
 func (t *Topology) NewTask(sub int, h processor.Host) (processor.Task, error) {
 	if sub < 0 || sub >= len(t.graph.Subtopologies) {
 		return nil, fmt.Errorf("no sub-topology %d", sub)
@@ -32,7 +30,7 @@ func (t *Topology) NewTask(sub int, h processor.Host) (processor.Task, error) {
 	return wiring.NewTask(&t.graph.Subtopologies[sub], t.sources, h)
 }
 
-// What a topology is made of; see package wiring.
+// Short names for the building blocks in package wiring.
 type (
 	flow[K, V any] = wiring.Flow[K, V]
 	assembly       = wiring.Assembly

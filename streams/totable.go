@@ -5,10 +5,9 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// ToTable makes a table of the stream: each record replaces the row of its key, a
-// null value deletes it, a record without a key is dropped. Keys that were changed
-// go through a repartition topic first. It has a store when [TableFrom] would have
-// one. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
+// ToTable converts the stream to a table: each record replaces the row of its key, a null value deletes the row, and a
+// record with a null key is dropped. A stream whose key was changed is repartitioned first. The table is materialized
+// under the same conditions as in [TableFrom]. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
 // [NoChangelog], [TopicConfig], [KeySerde], [ValueSerde].
 //
 //	in       --(k,1)--(l,5)--(k,2)--(k,~)-->
@@ -24,9 +23,9 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 		name = s.b.Generate("KSTREAM-TOTABLE-STATE-STORE")
 		st.Check(o.Only(build.Named | build.KeySerde | build.ValueSerde))
 	}
-	in := s.encoded(st)
+	in := s.withSerdes(st)
 	if in.rekeyed {
-		in = reroute(st, in, st.Name)
+		in = repartition(st, in, st.Name)
 	}
 	if st.Bad {
 		return &Table[K, V]{}
@@ -39,9 +38,8 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 	return tableOf(st, in.out, &op.State[K, V]{Operator: st.Name, Store: o.Store, Key: in.key, Value: in.value}, name)
 }
 
-// encoded returns the stream with serdes: those of the options, else those that
-// are known, else those that fit the types.
-func (s *Stream[K, V]) encoded(st *build.Step) *Stream[K, V] {
+// withSerdes returns a copy of s with both serdes set: from the options, else from s, else the default for the type.
+func (s *Stream[K, V]) withSerdes(st *build.Step) *Stream[K, V] {
 	in := *s
 	var err error
 	in.key, err = build.PickSerde(st.Options.Key, s.key)

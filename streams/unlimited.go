@@ -6,9 +6,9 @@ import (
 	"github.com/weirstream/weir/streams/internal/window"
 )
 
-// Unlimited returns one window that begins at a time and never ends; what is
-// earlier is in none. Nothing is late, and no row expires.
+// Unlimited returns a single window that begins at start and never ends. Earlier records are dropped. No record is late,
+// and no row expires.
 //
 //	in                  --(a,x)@1--(a,y)@8--(a,z)@99--->
 //	Count, Unlimited 5  -----------a[5,∞):1--a[5,∞):2-->
-func Unlimited(start time.Time) Windows { return window.Unlimited(start) }
+func Unlimited(start time.Time) Windows { return Windows(window.Unlimited(start)) }

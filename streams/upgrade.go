@@ -8,18 +8,18 @@ import (
 	"github.com/weirstream/weir/streams/internal/upgrade"
 )
 
-// ErrIncompatibleTopology means that a topology would give wrong results from the data
-// that an earlier version of the application left: a store with records or a
-// repartition topic with unread records has another generated name, or a name has
-// another kind of store or window size. It comes wrapped in an [*UpgradeError].
+// ErrIncompatibleTopology means that a topology would compute wrong results from the data of an earlier version of the
+// application. Either the generated name of a non-empty store or of a repartition topic with unread records has changed,
+// or a store's kind or window size has. It is wrapped in an [*UpgradeError].
 var ErrIncompatibleTopology = topology.ErrIncompatible
 
 type (
-	// UpgradeError is the error of [App.Run] and [Topology.CheckUpgrade] for a topology
-	// that is refused. Its text gives the ways to go on, and Changes has the details.
+	// UpgradeError is returned by [App.Run] and [Topology.CheckUpgrade] for an incompatible topology. Error lists the
+	// ways to proceed. Changes has the details, and ApplicationID is empty if only snapshots were compared. Unwrap returns
+	// [ErrIncompatibleTopology].
 	UpgradeError = topology.Error
-	// TopologyChange is one reason for an [UpgradeError]. It has a Description, the Fix
-	// that keeps the data, the ID for [Config.AcceptChanges], and the Effect of accepting it.
+	// TopologyChange is one reason for an [UpgradeError]. It has a Description, the Fix that preserves the data, the ID for
+	// [Config.AcceptChanges], and the Effect of accepting it.
 	TopologyChange = topology.Change
 )
 
@@ -28,10 +28,9 @@ type (
 // with the topology.
 func (t *Topology) Snapshot() []byte { return upgrade.Snapshot(t.graph).Encode() }
 
-// CheckUpgrade returns the [*UpgradeError] that an app with this topology would get if
-// all topics of the deployed version had data. snapshot is the [Topology.Snapshot] of
-// that version, or the output of "weir streams describe -o json", which also has the
-// stores of earlier versions. accept is [Config.AcceptChanges].
+// CheckUpgrade returns the [*UpgradeError] that an app with this topology would get if all topics of the deployed version
+// had data. snapshot is that version's [Topology.Snapshot], or the output of "weir streams describe -o json", which also
+// includes the stores of earlier versions. accept corresponds to [Config.AcceptChanges].
 func (t *Topology) CheckUpgrade(snapshot []byte, accept ...string) error {
 	deployed, err := topology.Decode(snapshot)
 	if err != nil {

@@ -10,35 +10,37 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Windows says how time is cut: [Tumbling], [Hopping], [Sliding] or [Unlimited].
-// Grace lets a window take late records until stream time reaches its end plus
-// that; [Forever] never closes a window: no record is late, and no row expires.
-type Windows = window.Windows
+// Windows defines time windows. Create one with [Tumbling], [Hopping], [Sliding] or [Unlimited].
+type Windows window.Windows
 
-// Tumbling returns windows that follow one another without gap or overlap, and
-// without grace.
+// Grace returns w with a grace period: a window accepts late records until stream time reaches its end plus d. With
+// [Forever], windows never close: no record is late, and no row expires.
+func (w Windows) Grace(d time.Duration) Windows { return Windows(window.Windows(w).Grace(d)) }
+
+// Size returns the length of a window, or [Forever] for [Unlimited].
+func (w Windows) Size() time.Duration { return window.Windows(w).Size() }
+
+// Tumbling returns fixed-size, non-overlapping windows with no grace period.
 //
 //	time      0.........10........20........30
 //	Tumbling  [0,10)    [10,20)   [20,30)
-func Tumbling(size time.Duration) Windows { return window.Aligned(size, size) }
+func Tumbling(size time.Duration) Windows { return Windows(window.Aligned(size, size)) }
 
-// Hopping returns windows that overlap: a new one starts every advance. They
-// have no grace.
+// Hopping returns fixed-size, overlapping windows with no grace period. A new window starts every advance.
 //
 //	time     0....5....10...15...20
 //	Hopping  [0,10)    [10,20)
 //	              [5,15)
-func Hopping(size, advance time.Duration) Windows { return window.Aligned(size, advance) }
+func Hopping(size, advance time.Duration) Windows { return Windows(window.Aligned(size, advance)) }
 
-// TimeWindowed is a grouped stream cut into windows.
+// TimeWindowed is a grouped stream with time windows.
 type TimeWindowed[K, V any] struct {
 	g    *Grouped[K, V]
-	w    Windows
+	w    window.Windows
 	emit EmitStrategy
 }
 
-// WindowedBy cuts the stream into windows of record time. What is aggregated
-// from here on is one row for each key and window.
+// WindowedBy groups records into windows by timestamp. Aggregations then produce one row per key and window.
 //
 //	in                       --(a,1)@1--(a,2)@8--(a,3)@12-->
 //	WindowedBy(Tumbling 10)  [0,10): 1 2          [10,20): 3
@@ -46,17 +48,17 @@ func (g *Grouped[K, V]) WindowedBy(w Windows) *TimeWindowed[K, V] {
 	if g.failed() {
 		return &TimeWindowed[K, V]{}
 	}
-	if g.s.b.Wrong("WindowedBy of "+g.s.out.Name, window.Check(w)) {
+	if g.s.b.Wrong("WindowedBy of "+g.s.out.Name, window.Check(window.Windows(w))) {
 		return &TimeWindowed[K, V]{}
 	}
-	return &TimeWindowed[K, V]{g: g, w: w}
+	return &TimeWindowed[K, V]{g: g, w: window.Windows(w)}
 }
 
 func (t *TimeWindowed[K, V]) failed() bool { return t == nil || t.g.failed() }
 
 // windowKind keeps a row for each key and window.
-func windowKind[K, A any](w Windows, emit EmitStrategy) kind[K, Windowed[K], A, *op.WindowRows[K, A]] {
-	return kind[K, Windowed[K], A, *op.WindowRows[K, A]]{
+func windowKind[K, A any](w window.Windows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.WindowRows[K, A]] {
+	return storeKind[K, Windowed[K], A, *op.WindowRows[K, A]]{
 		allowed: build.Retention,
 		closes:  build.Closes{After: window.Millis(window.OpenAfterEnd(w)), End: op.EndOfWindow[K]},
 		store: func(st *build.Step, name string) graph.Store {

@@ -10,9 +10,8 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// Partitioner puts records where goka's emitters and processors put them by default:
-// by the FNV-1a hash of the key, as sarama takes it modulo the partitions. Give it to
-// a client whose topics a goka application joins with its own.
+// Partitioner returns goka's default partitioner: the FNV-1a hash of the key modulo the partition count, as in sarama. Use
+// it in a client whose topics must be co-partitioned with those of a goka application.
 func Partitioner() kgo.Partitioner {
 	return kgo.StickyKeyPartitioner(kgo.SaramaCompatHasher(func(key []byte) uint32 {
 		h := fnv.New32a()
@@ -21,14 +20,13 @@ func Partitioner() kgo.Partitioner {
 	}))
 }
 
-// Murmur2 is a hasher for goka.WithHasher, goka.WithEmitterHasher and goka.WithViewHasher:
-// with it goka puts keys where Kafka's own clients and Weir's streams put them, and its
-// tables are co-partitioned with theirs.
+// Murmur2 returns a hasher for goka.WithHasher, goka.WithEmitterHasher and goka.WithViewHasher. With it, goka partitions
+// keys as the Java client and Weir's streams do, so their tables are co-partitioned.
 func Murmur2() func() hash.Hash32 {
 	return func() hash.Hash32 { return new(murmur2) }
 }
 
-// murmur2 collects the key: the hash starts from its length.
+// murmur2 buffers the key, because the hash is seeded with the key length.
 type murmur2 struct{ key []byte }
 
 // Write implements hash.Hash32.
@@ -37,7 +35,7 @@ func (m *murmur2) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Sum32 implements hash.Hash32. The sign bit is off, as in Kafka's default partitioner.
+// Sum32 implements hash.Hash32. The sign bit is cleared, as in Kafka's default partitioner.
 func (m *murmur2) Sum32() uint32 { return runtime.Hash(m.key) }
 
 // Sum implements hash.Hash32.

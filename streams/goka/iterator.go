@@ -15,8 +15,8 @@ type iterator struct {
 	from, to []byte
 	next     func() (statestore.Pair, error, bool)
 	stop     func()
-	now      statestore.Pair
-	peeked   bool // now is ahead of the caller, who has yet to call Next
+	current  statestore.Pair
+	peeked   bool // Seek has loaded current, and the next call of Next must not advance
 	err      error
 }
 
@@ -38,13 +38,13 @@ func (it *iterator) start(from []byte) {
 func (it *iterator) Next() bool {
 	if it.peeked {
 		it.peeked = false
-		return it.now.Key != nil
+		return it.current.Key != nil
 	}
 	return it.advance()
 }
 
 func (it *iterator) advance() bool {
-	it.now = statestore.Pair{}
+	it.current = statestore.Pair{}
 	if it.err != nil {
 		return false
 	}
@@ -54,7 +54,7 @@ func (it *iterator) advance() bool {
 		return false
 	}
 	if ok {
-		it.now = pair
+		it.current = pair
 	}
 	return ok
 }
@@ -63,15 +63,15 @@ func (it *iterator) advance() bool {
 func (it *iterator) Err() error { return it.err }
 
 // Key implements storage.Iterator.
-func (it *iterator) Key() []byte { return bytes.TrimPrefix(it.now.Key, []byte(rowPrefix)) }
+func (it *iterator) Key() []byte { return bytes.TrimPrefix(it.current.Key, []byte(rowPrefix)) }
 
 // Value implements storage.Iterator.
-func (it *iterator) Value() ([]byte, error) { return it.now.Value, it.err }
+func (it *iterator) Value() ([]byte, error) { return it.current.Value, it.err }
 
 // Release implements storage.Iterator.
 func (it *iterator) Release() {
 	it.stop()
-	it.now, it.peeked = statestore.Pair{}, false
+	it.current, it.peeked = statestore.Pair{}, false
 	if it.err == nil {
 		it.err = errReleased
 		if err := it.view.Close(); err != nil {
@@ -80,7 +80,7 @@ func (it *iterator) Release() {
 	}
 }
 
-// errReleased is what an iterator says after its release.
+// errReleased is the error of an iterator after Release.
 var errReleased = errors.New("the iterator was released")
 
 // Seek implements storage.Iterator.
@@ -98,7 +98,7 @@ func (it *iterator) Seek(key []byte) bool {
 	return it.peeked
 }
 
-// prefixEnd is the smallest key after all that begin with a prefix; nil where there is none.
+// prefixEnd returns the smallest key greater than all keys with the prefix, or nil if there is none.
 func prefixEnd(prefix []byte) []byte {
 	end := slices.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {

@@ -13,10 +13,9 @@ import (
 // gokaOffset is the key under which goka's own storage keeps the offset, as a decimal.
 const gokaOffset = "__offset"
 
-// Migrate copies a table partition that goka kept with its default storage, the folder
-// "<path>/<topic>.<partition>", into another storage, with its offset, and returns how
-// many rows that were. The folder is only read; no application may have it open. The
-// target is to be empty: rows that only it has stay.
+// Migrate copies a table partition and its offset from goka's default storage, the directory "<path>/<topic>.<partition>",
+// to another storage, and returns the number of rows. The directory is not modified, and no application may have it open.
+// The target should be empty, because its existing rows are not deleted.
 func Migrate(dir string, to storage.Storage) (rows int, err error) {
 	db, err := leveldb.OpenFile(dir, &opt.Options{ReadOnly: true, ErrorIfMissing: true})
 	if err != nil {
@@ -43,7 +42,7 @@ func Migrate(dir string, to storage.Storage) (rows int, err error) {
 		return rows, fmt.Errorf("read goka's table %s: %w", dir, err)
 	}
 	if !known {
-		return rows, nil // goka reads the whole topic then
+		return rows, nil // without an offset, goka reads the whole topic
 	}
 	return rows, errors.Join(to.SetOffset(offset), to.MarkRecovered())
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Serde makes a serde of a goka codec, for values of the one type T that the codec
-// decodes to. A value of another type is an error.
+// Serde adapts a goka codec to a serde. The codec must decode to T; any other type is an error.
 func Serde[T any](c upstream.Codec) serde.Serde[T] { return fromCodec[T]{c} }
 
 type fromCodec[T any] struct{ codec upstream.Codec }
@@ -36,8 +35,8 @@ func (s fromCodec[T]) Decode(_ string, b []byte) (v T, err error) {
 	return v, nil
 }
 
-// Codec makes a goka codec of a serde. Topic is what the serde is told, as with a
-// schema of its own for each topic. Encode takes values of type T alone.
+// Codec adapts a serde to a goka codec. topic is passed to the serde, which may use it to select a schema. Encode accepts
+// only values of type T.
 func Codec[T any](s serde.Serde[T], topic string) upstream.Codec { return fromSerde[T]{s, topic} }
 
 type fromSerde[T any] struct {

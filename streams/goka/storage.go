@@ -12,46 +12,46 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// Builder is a storage.Builder over a state engine of Weir: a table partition is a
-// database of its own in a folder of dir, as with goka's own builder. The offset is
-// applied together with rows, so that a crash leaves a table that is older but whole.
+// Builder returns a storage.Builder backed by a Weir state engine. As with goka's default builder, each table partition is
+// a separate database in a subdirectory of dir. The offset is written atomically with the rows, so a crash leaves a table
+// that may be out of date but is consistent.
 func Builder(engine statestore.Engine, dir string) storage.Builder {
 	return func(topic string, partition int32) (storage.Storage, error) {
-		at := filepath.Join(dir, topic+"."+strconv.Itoa(int(partition)))
-		db, err := engine.Open(at)
+		path := filepath.Join(dir, topic+"."+strconv.Itoa(int(partition)))
+		db, err := engine.Open(path)
 		if err != nil {
 			return nil, fmt.Errorf("goka table %s, partition %d: %w", topic, partition, err)
 		}
 		s := &table{db: db}
 		positions, err := db.Position()
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("goka table %s: %w", at, err), db.Close())
+			return nil, errors.Join(fmt.Errorf("goka table %s: %w", path, err), db.Close())
 		}
-		s.offset, s.known = positions[offsetName]
+		s.offset, s.hasOffset = positions[offsetName]
 		return s, nil
 	}
 }
 
-// rowPrefix stands before the keys of rows: the database has rows of its own too.
+// rowPrefix separates table rows from the database's own keys.
 const rowPrefix = "k"
 
 func rowKey[K string | []byte](key K) []byte { return append([]byte(rowPrefix), key...) }
 
-// offsetName is under what the database keeps the offset of the table.
+// offsetName is the name of the database position that holds the table's offset.
 const offsetName = "goka"
 
 // table implements storage.Storage. Reads may come from any goroutine.
 type table struct {
 	db statestore.DB
 
-	mu     sync.Mutex // of writes
-	batch  statestore.Batch
-	offset int64
-	known  bool // there is an offset
-	ahead  bool // the offset is not in the database yet
+	mu        sync.Mutex // serializes writes
+	batch     statestore.Batch
+	offset    int64
+	hasOffset bool // offset is valid
+	dirty     bool // the offset is not in the database yet
 }
 
-// errNil is a write of nothing, which goka's own storages refuse too.
+// errNil is returned for a nil value, which goka's own storages reject too.
 var errNil = errors.New("a nil value cannot be stored: delete the key")
 
 // Open implements storage.Storage.
@@ -100,13 +100,13 @@ func (t *table) write(change func(*statestore.Batch)) error {
 // apply writes the batch and the offset. The caller holds the mutex.
 func (t *table) apply() error {
 	var positions map[string]int64
-	if t.ahead {
+	if t.dirty {
 		positions = map[string]int64{offsetName: t.offset}
 	}
 	if err := t.db.Apply(&t.batch, positions); err != nil {
 		return err
 	}
-	t.ahead = false
+	t.dirty = false
 	return nil
 }
 
@@ -114,7 +114,7 @@ func (t *table) apply() error {
 func (t *table) GetOffset(def int64) (int64, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.known {
+	if !t.hasOffset {
 		return def, nil
 	}
 	return t.offset, nil
@@ -125,7 +125,7 @@ func (t *table) GetOffset(def int64) (int64, error) {
 func (t *table) SetOffset(offset int64) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.offset, t.known, t.ahead = offset, true, true
+	t.offset, t.hasOffset, t.dirty = offset, true, true
 	return nil
 }
 
@@ -133,7 +133,7 @@ func (t *table) SetOffset(offset int64) error {
 func (t *table) MarkRecovered() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.ahead {
+	if !t.dirty {
 		return nil
 	}
 	t.batch.Reset()
@@ -143,8 +143,8 @@ func (t *table) MarkRecovered() error {
 // Iterator implements storage.Storage.
 func (t *table) Iterator() (storage.Iterator, error) { return t.IteratorWithRange(nil, nil) }
 
-// IteratorWithRange implements storage.Storage. Without a limit it walks the keys that
-// begin with start, as goka's own storages do.
+// IteratorWithRange implements storage.Storage. With an empty limit it iterates over the keys that have the prefix start,
+// as goka's own storages do.
 func (t *table) IteratorWithRange(start, limit []byte) (storage.Iterator, error) {
 	from := rowKey(start)
 	if len(limit) == 0 {

@@ -5,22 +5,21 @@ import (
 	"fmt"
 )
 
-// ErrStop is wrapped by an error after which the application cannot go on: no
-// error handler is asked about it.
-var ErrStop = errors.New("cannot go on")
+// ErrStop marks a fatal error. An error that wraps it stops the application without calling the error handler.
+var ErrStop = errors.New("cannot continue")
 
-// Stage says what a task was doing when it failed.
+// Stage identifies what a task was doing when a record failed.
 type Stage int
 
-// The stages of a record's way through a task.
+// Processing stages.
 const (
-	// Deserialize is reading the bytes, or the time, of a polled message.
+	// Deserialize is decoding a consumed message or extracting its timestamp.
 	Deserialize Stage = iota
-	// Process is the work of an operator, lambdas and stores included.
+	// Process is running an operator, including user functions and store access.
 	Process
-	// Serialize is writing the bytes of a record that leaves.
+	// Serialize is encoding an output record.
 	Serialize
-	// Produce is sending it: the broker refuses the record.
+	// Produce is sending an output record, which the broker rejected.
 	Produce
 )
 
@@ -45,7 +44,7 @@ type Error struct {
 	Operator string // name of the node in the topology
 	Stage    Stage
 	Err      error
-	Stack    []byte // where it panicked; nil if it did not
+	Stack    []byte // stack trace of a panic; nil otherwise
 }
 
 // Error returns the operator, the stage and the cause on one line.

@@ -1,10 +1,8 @@
-// Package processor is the contract between user code, the operators of the
-// DSL and the runtime that drives them.
+// Package processor is the Processor API: the interfaces between user code, the DSL operators and the runtime.
 //
-// Data runs one way: the runtime hands a [Message] (polled bytes) to a [Task],
-// the task turns it into typed [Record] values that flow through its operators,
-// and what leaves goes back to the runtime as [Outgoing] bytes through the
-// task's [Host]. One goroutine drives a task, so nothing here locks.
+// The runtime passes each consumed [Message] to a [Task]. The task deserializes it into a typed [Record], runs it through
+// its operators, and returns serialized [Outgoing] records to the runtime through its [Host]. Each task runs on a single
+// goroutine, so nothing in this package needs locking.
 package processor
 
 import (
@@ -16,7 +14,7 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// TaskID names one task: a sub-topology and the partition it works on.
+// TaskID identifies a task by its sub-topology and partition.
 type TaskID struct {
 	Subtopology int
 	Partition   int32
@@ -33,11 +31,10 @@ type Header struct {
 	Value []byte
 }
 
-// Record is one record on its way through the operators of a task.
+// Record is a typed record that flows through the operators of a task.
 //
-// A null key or value on the wire sets NullKey or NullValue and leaves the zero
-// value in the field, so a lambda always gets a value. Headers are shared by
-// every operator that the record passes: copy the slice before changing it.
+// For a null key or value, NullKey or NullValue is set and the field holds the zero value. Headers is shared by all
+// operators that see the record: copy the slice before changing it.
 type Record[K, V any] struct {
 	Key       K
 	Value     V
@@ -47,15 +44,14 @@ type Record[K, V any] struct {
 	Headers   []Header
 }
 
-// Message is one polled record in bytes. Its slices belong to the runtime and
-// are valid only during the call that they are handed to. A nil key or value
-// is null, an empty one is not.
+// Message is a consumed record in serialized form. Its slices belong to the runtime and are valid only during the call
+// that receives them. A nil key or value is null; an empty one is not.
 type Message struct {
 	Topic      string
 	Partition  int32
 	Offset     int64
 	Key, Value []byte
-	Timestamp  int64 // milliseconds since the epoch, as the extractor of the source decided
+	Timestamp  int64 // milliseconds since the epoch, from the source's timestamp extractor
 	Headers    []Header
 }
 
@@ -63,27 +59,26 @@ type Message struct {
 // one, else of Key, and round robin for a record without a key.
 const AnyPartition int32 = -1
 
-// Outgoing is one record in bytes on its way to a topic. Its slices are valid
-// only during [Host.Send], which copies what it keeps.
+// Outgoing is a serialized record to be produced. Its slices are valid only during [Host.Send], which copies them as needed.
 type Outgoing struct {
 	Topic        string
 	Partition    int32                        // AnyPartition, or a partition number
-	Choose       func(partitions int32) int32 // nil, or chooses for AnyPartition; a negative answer leaves it to the key
-	PartitionKey []byte                       // nil: the key decides
+	Choose       func(partitions int32) int32 // optional partitioner for AnyPartition; a negative result selects the default
+	PartitionKey []byte                       // hashed instead of Key if not nil
 	Key, Value   []byte
 	Timestamp    int64 // milliseconds since the epoch
 	Headers      []Header
 }
 
-// PunctuationType says which clock a schedule follows.
+// PunctuationType selects the clock of a scheduled punctuation.
 type PunctuationType int
 
-// The two clocks of a schedule.
+// Punctuation types.
 const (
-	// StreamTime moves with the timestamps of the records of the task. Missed
-	// intervals are skipped, and the first record fires the first punctuation.
+	// StreamTime advances with the timestamps of the task's records. The first record triggers the first punctuation, and
+	// missed intervals are skipped.
 	StreamTime PunctuationType = iota
-	// WallClock moves with the clock of the runtime.
+	// WallClock advances with the runtime's clock.
 	WallClock
 )
 
@@ -99,47 +94,41 @@ func (p PunctuationType) String() string {
 	}
 }
 
-// Host is what a running task gives its operators. All its methods are called
-// from the goroutine that drives the task.
+// Host is the interface that a running task provides to its operators. Its methods are called only from the task's
+// goroutine.
 type Host interface {
 	// ApplicationID returns the prefix of the application's internal topics.
 	ApplicationID() string
 	// TaskID returns the id of the task.
 	TaskID() TaskID
-	// Store returns the open store of that name; it is an error to ask for a
-	// store that the sub-topology does not have.
+	// Store returns the named store, or an error if the sub-topology does not have it.
 	Store(name string) (statestore.Store, error)
-	// Global returns the rows of a global table, for this task alone.
+	// Global returns a reader of a global table, for use by this task only.
 	Global(store string) (GlobalRows, error)
-	// Send hands one record to the producer. It does not wait for the broker;
-	// the error of an earlier record may come back here or at the next commit.
+	// Send passes a record to the producer without waiting for the broker. The error of an earlier record may be returned
+	// here or by the next commit.
 	Send(o Outgoing) error
-	// Handle asks the application's error handler about an error that is of no
-	// message, such as one in the flush of a store. It returns nil if the work goes
-	// on without what failed.
+	// Handle calls the application's error handler for an error that belongs to no input message, such as one during a store
+	// flush. It returns nil if processing should skip the failed work and continue.
 	Handle(err error) error
 	// StreamTime returns the largest timestamp that the task has processed, in
 	// milliseconds, and -1 before the first.
 	StreamTime() int64
 	// Now returns the time of the wall clock.
 	Now() time.Time
-	// EmitInterval returns how long, by the wall clock, an operator waits before
-	// it looks again for results that the passing of stream time made due.
+	// EmitInterval returns the wall-clock interval at which operators check for results that have become due in stream time.
 	EmitInterval() time.Duration
-	// Remember makes a number part of every commit from now on, under a name that
-	// is unique in the task.
+	// Remember includes n in all future commits, under a name that must be unique within the task.
 	Remember(name string, n int64)
-	// Remembered returns the number of a name, as of the last commit when the task
-	// has just started. Of a task whose partitions were committed apart it is the
-	// largest.
+	// Remembered returns the value stored by Remember; after a task starts, that is the last committed value. If the task's
+	// partitions were committed with different values, it returns the largest.
 	Remembered(name string) (n int64, ok bool)
-	// Meta tells which message is being processed. It is not ok outside the
-	// processing of a message, in a punctuation for example.
+	// Meta returns the position of the message being processed. ok is false if there is none, for example in a punctuation.
 	Meta() (topic string, partition int32, offset int64, ok bool)
-	// Schedule calls f every so often, on the goroutine of the task, until
-	// cancel is called or the task closes; now is in milliseconds.
+	// Schedule calls f periodically on the task's goroutine until cancel is called or the task closes. now is in
+	// milliseconds.
 	Schedule(every time.Duration, t PunctuationType, f func(now int64) error) (cancel func())
-	// RequestCommit asks for a commit as soon as the current record is done.
+	// RequestCommit requests a commit after the current record.
 	RequestCommit()
 	// Drop counts one record that an operator dropped.
 	Drop(reason string)
@@ -147,40 +136,37 @@ type Host interface {
 	Logger() *slog.Logger
 }
 
-// GlobalRows are the rows of a global table as its topic has them. They change
-// while a task reads them: each read sees the latest.
+// GlobalRows reads the serialized rows of a global table. The table is updated concurrently, and each read sees the
+// latest value.
 type GlobalRows interface {
-	// Get appends the value of a key to dst and returns its time in
-	// milliseconds.
+	// Get appends the value of key to dst and returns it with its timestamp in milliseconds.
 	Get(dst, key []byte) (value []byte, at int64, ok bool, err error)
 }
 
 // Task is one instance of a sub-topology.
 type Task interface {
-	// Timestamp returns the time of m in milliseconds, as its source says.
-	// partitionTime is the largest one of its partition that was processed, and -1
-	// before the first. ErrSkip says that m has no time and is to be left out.
+	// Timestamp extracts the timestamp of m in milliseconds. partitionTime is the highest timestamp processed in m's
+	// partition, or -1 if there is none. ErrSkip means that m has no valid timestamp and must be skipped.
 	Timestamp(m *Message, partitionTime int64) (int64, error)
-	// Process runs m through the operators, whole, before it returns. The
-	// timestamp of m is the one that Timestamp returned. An error, be it of a
-	// serde, a lambda (a panic becomes one) or a store, is an [*Error].
+	// Process runs m through all operators before it returns. m.Timestamp is the value that Timestamp returned. Any error
+	// from a serde, a user function (including a panic) or a store is returned as an [*Error].
 	Process(m *Message) error
 	// Close closes the processors. The stores belong to the runtime.
 	Close() error
 }
 
-// Processor is an operator written by the user. Each task has its own, made by
-// the supplier given to the DSL, and calls it from one goroutine.
+// Processor is a custom operator. Each task creates its own instance with the supplier that was passed to the DSL, and
+// calls it from one goroutine.
 type Processor[KI, VI, KO, VO any] interface {
 	// Init is called once, before the first record.
 	Init(ctx Context[KO, VO]) error
-	// Process handles one record and forwards any number through the context.
+	// Process handles one record and may forward any number of records through the context.
 	Process(r Record[KI, VI]) error
 	// Close is called once, after the last record.
 	Close() error
 }
 
-// Stores finds a store by name. [Context] and [Host] are Stores.
+// Stores looks up stores by name. [Context] and [Host] implement it.
 type Stores interface {
 	// Store returns the open store of that name, or an error if the operator
 	// was not connected to it.
@@ -189,19 +175,17 @@ type Stores interface {
 	ApplicationID() string
 }
 
-// RowTransformer makes the value of each row of a table. Each task has its own
-// and calls it from one goroutine.
+// RowTransformer computes the new value of each table row. Each task has its own instance and calls it from one goroutine.
 type RowTransformer[K, V, V2 any] interface {
 	// Init is called once, before the first row.
 	Init(ctx RowContext) error
-	// Transform returns the value of a key, and whether it has one; with ok false
-	// the row that it is made from is gone.
+	// Transform returns the new value for key, and whether there is one. ok is false if the input row was deleted.
 	Transform(key K, value V, ok bool) (V2, bool, error)
 	// Close is called once, after the last row.
 	Close() error
 }
 
-// RowContext is what a [RowTransformer] sees of its task: it can forward nothing.
+// RowContext gives a [RowTransformer] access to its task. It cannot forward records.
 type RowContext interface {
 	Stores
 	// TaskID returns the id of the task.
@@ -213,12 +197,10 @@ type RowContext interface {
 	Logger() *slog.Logger
 }
 
-// Context is what a [Processor] sees of its task. It is used from the goroutine
-// that calls the processor, and from the functions that it schedules.
+// Context gives a [Processor] access to its task. Use it only from the processor's methods and punctuations.
 type Context[K, V any] interface {
 	TaskContext
-	// Forward hands r to every operator downstream and returns when they are
-	// done with it.
+	// Forward passes r to all downstream operators and returns when they have processed it.
 	Forward(r Record[K, V]) error
 }
 
@@ -227,50 +209,45 @@ type Context[K, V any] interface {
 type FixedProcessor[K, V, V2 any] interface {
 	// Init is called once, before the first record.
 	Init(ctx FixedContext[V2]) error
-	// Process handles one record and forwards any number through the context.
+	// Process handles one record and may forward any number of values through the context.
 	Process(r Record[K, V]) error
 	// Close is called once, after the last record.
 	Close() error
 }
 
-// ErrSkip means that a message is to be left out, by decision of its source,
-// which has counted and logged it.
-var ErrSkip = errors.New("the message is left out")
+// ErrSkip means that a source has decided to skip a message, and has already counted and logged it.
+var ErrSkip = errors.New("message skipped")
 
-// ErrNoKey means that a [FixedProcessor] forwarded a value while it processed no
-// record whose key the value could have.
+// ErrNoKey means that a [FixedProcessor] forwarded a value outside of Process, where there is no current key.
 var ErrNoKey = errors.New("a value is forwarded outside of Process, without a key")
 
-// FixedContext is what a [FixedProcessor] sees of its task. What it forwards has
-// the key of the record that Process was called with; from elsewhere, a
-// punctuation for example, that is [ErrNoKey].
+// FixedContext gives a [FixedProcessor] access to its task. Forwarded values get the key of the record being processed.
+// Forwarding outside of Process, for example from a punctuation, returns [ErrNoKey].
 type FixedContext[V any] interface {
 	TaskContext
-	// Forward hands a value to every operator downstream, with the time and the
-	// headers of the record.
+	// Forward passes a value to all downstream operators, with the timestamp and headers of the current record.
 	Forward(value V) error
-	// ForwardNull is Forward of a null value.
+	// ForwardNull forwards a null value.
 	ForwardNull() error
-	// ForwardAt is Forward with another time, in milliseconds, and other headers.
+	// ForwardAt is like Forward with the given timestamp, in milliseconds, and headers.
 	ForwardAt(value V, timestamp int64, headers []Header) error
 }
 
-// TaskContext is what code of the user sees of its task.
+// TaskContext holds the methods common to [Context] and [FixedContext].
 type TaskContext interface {
 	Stores
 	// TaskID returns the id of the task.
 	TaskID() TaskID
-	// Schedule calls f every so often until cancel is called; now is in
-	// milliseconds.
+	// Schedule registers a punctuation: it calls f periodically until cancel is called. now is in milliseconds.
 	Schedule(every time.Duration, t PunctuationType, f func(now int64) error) (cancel func())
-	// Commit asks for a commit as soon as the current record is done.
+	// Commit requests a commit after the current record.
 	Commit()
 	// StreamTime returns the largest timestamp that the task has processed, in
 	// milliseconds, and -1 before the first.
 	StreamTime() int64
 	// Now returns the time of the wall clock.
 	Now() time.Time
-	// Meta tells which message is being processed; not ok in a punctuation.
+	// Meta returns the position of the message being processed. ok is false in a punctuation.
 	Meta() (topic string, partition int32, offset int64, ok bool)
 	// Drop counts one record as dropped.
 	Drop(reason string)

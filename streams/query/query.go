@@ -1,11 +1,10 @@
-// Package query reads the stores of a running app from outside its tasks: typed,
-// from any goroutine, changes that are not committed yet included.
+// Package query provides interactive queries: typed reads of a running app's state stores, from any goroutine. Results
+// include uncommitted changes.
 //
-// It sees the tasks that run in this process, and copies of others if the app is
-// that of App.Stale: they show what was committed a moment ago. Each is read between two records,
-// and waits for the reader: rows are collected first and returned then, so a
-// reader may take its time. What belongs to a task that is not ready is an error,
-// not a gap: see [KeyValue.Get].
+// A query sees the active tasks of this instance. Through App.Stale it also sees standby tasks, which hold recently
+// committed state. Each task is read between two records and is paused during the read; rows are collected before they
+// are returned, so a slow caller does not block it. If a task is not ready, the query returns an error instead of
+// incomplete results; see [KeyValue.Get].
 package query
 
 import (
@@ -17,42 +16,41 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// App is what has stores: a streams.App, its Stale, or the driver of streamstest.
+// App is a source of queryable stores: a streams.App, a streams.Stale, or a streamstest.Driver.
 type App interface {
-	// Query calls f for every task here that runs and has the store. If others
-	// have it that do not run yet, it ends with an error that says so.
+	// Query calls f for every running local task that has the store. It returns an error if another task with the store is
+	// not running yet.
 	Query(store string, f func(id processor.TaskID, s processor.Stores) error) error
 }
 
-// ErrNoStore means that no task in this process has the store: it has another
-// name, or its tasks run elsewhere.
-var ErrNoStore = errors.New("no task here has the store")
+// ErrNoStore means that no task in this instance has the store: the name is wrong, or its tasks run on other instances.
+var ErrNoStore = errors.New("no local task has the store")
 
-// Row is a row of a store. Start and End are those of a window, a session, or
-// the time from and up to which a version is valid; all in milliseconds.
+// Row is a row of a store. Start and End are the bounds of a window or session, or the validity interval of a version, in
+// milliseconds. See [statestore.Row] for its fields.
 type Row[K, V any] = statestore.Row[K, V]
 
-// store is a store of an app under a typed front S.
+// store identifies a store of an app. S is its typed interface.
 type store[K, V, S any] struct {
 	app   App
 	name  string
 	key   serde.Serde[K]
 	value serde.Serde[V]
-	front func(s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (S, error)
+	open  func(s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (S, error)
 }
 
 var errFound = errors.New("found")
 
-// each reads the store of one task after another until read is done.
+// each calls read with each task's store until read reports done.
 func (q *store[K, V, S]) each(read func(s S) (done bool, err error)) error {
 	seen := false
 	err := q.app.Query(q.name, func(_ processor.TaskID, s processor.Stores) error {
 		seen = true
-		front, err := q.front(s, q.name, q.key, q.value)
+		typed, err := q.open(s, q.name, q.key, q.value)
 		if err != nil {
 			return err
 		}
-		done, err := read(front)
+		done, err := read(typed)
 		if err == nil && done {
 			err = errFound
 		}

@@ -11,8 +11,7 @@ type KeyValue[K, V any] struct {
 	store[K, V, statestore.KeyValue[K, V]]
 }
 
-// NewKeyValue returns a reader of a key-value store: that of a table, a plain
-// aggregation or a processor.
+// NewKeyValue returns a reader for the key-value store of a table, a non-windowed aggregation or a processor.
 func NewKeyValue[K, V any](app App, name string, key serde.Serde[K], value serde.Serde[V]) *KeyValue[K, V] {
 	return &KeyValue[K, V]{store[K, V, statestore.KeyValue[K, V]]{app, name, key, value, op.OpenKeyValue[K, V]}}
 }
@@ -26,13 +25,12 @@ func (q *KeyValue[K, V]) Get(key K) (row Row[K, V], ok bool, err error) {
 	})
 }
 
-// Range returns the rows of the keys from one to another, both included, by the
-// bytes of their keys within each task.
+// Range returns the rows with keys in [from, to]. The rows of each task are ordered by serialized key.
 func (q *KeyValue[K, V]) Range(from, to K, order statestore.Order) ([]Row[K, V], error) {
 	return q.all(func(s statestore.KeyValue[K, V]) walk[K, V] { return walk[K, V](s.Range(from, to, order)) })
 }
 
-// Prefix returns the rows whose keys, as bytes, start with a prefix.
+// Prefix returns the rows whose serialized key starts with prefix.
 func (q *KeyValue[K, V]) Prefix(prefix []byte, order statestore.Order) ([]Row[K, V], error) {
 	return q.all(func(s statestore.KeyValue[K, V]) walk[K, V] { return walk[K, V](s.Prefix(prefix, order)) })
 }
@@ -47,12 +45,12 @@ type Window[K, V any] struct {
 	store[K, V, statestore.Window[K, V]]
 }
 
-// NewWindow returns a reader of a window store, that of a windowed aggregation.
+// NewWindow returns a reader for the window store of a windowed aggregation.
 func NewWindow[K, V any](app App, name string, key serde.Serde[K], value serde.Serde[V]) *Window[K, V] {
 	return &Window[K, V]{store[K, V, statestore.Window[K, V]]{app, name, key, value, op.OpenWindow[K, V]}}
 }
 
-// Get returns the row of a key in the window that starts at a time.
+// Get returns the row of key in the window that begins at start.
 func (q *Window[K, V]) Get(key K, start int64) (row Row[K, V], ok bool, err error) {
 	return q.one(func(s statestore.Window[K, V]) (row Row[K, V], ok bool, err error) {
 		for r, err := range s.Fetch(key, start, start, statestore.Ascending) {
@@ -62,13 +60,12 @@ func (q *Window[K, V]) Get(key K, start int64) (row Row[K, V], ok bool, err erro
 	})
 }
 
-// Fetch returns the rows of a key in windows that start from one time to another,
-// both included, by start.
+// Fetch returns the rows of key in windows whose start is in [from, to], ordered by start.
 func (q *Window[K, V]) Fetch(key K, from, to int64, order statestore.Order) ([]Row[K, V], error) {
 	return q.all(func(s statestore.Window[K, V]) walk[K, V] { return walk[K, V](s.Fetch(key, from, to, order)) })
 }
 
-// FetchAll is Fetch of all keys. Rows of one key come by start; keys may mix.
+// FetchAll is like Fetch for all keys. The rows of one key are ordered by start; keys may be interleaved.
 func (q *Window[K, V]) FetchAll(from, to int64, order statestore.Order) ([]Row[K, V], error) {
 	return q.all(func(s statestore.Window[K, V]) walk[K, V] { return walk[K, V](s.FetchAll(from, to, order)) })
 }
@@ -99,7 +96,7 @@ func (q *Session[K, V]) Fetch(key K, earliestEnd, latestStart int64, order state
 	})
 }
 
-// All returns all sessions. Those of one key come by end; keys may mix.
+// All returns all sessions. The sessions of one key are ordered by end; keys may be interleaved.
 func (q *Session[K, V]) All(order statestore.Order) ([]Row[K, V], error) {
 	return q.all(func(s statestore.Session[K, V]) walk[K, V] { return walk[K, V](s.All(order)) })
 }
@@ -109,8 +106,7 @@ type Versioned[K, V any] struct {
 	store[K, V, statestore.Versioned[K, V]]
 }
 
-// NewVersioned returns a reader of a versioned store, that of a table with
-// streams.Versioned.
+// NewVersioned returns a reader for the store of a table with the streams.Versioned option.
 func NewVersioned[K, V any](app App, name string, key serde.Serde[K], value serde.Serde[V]) *Versioned[K, V] {
 	return &Versioned[K, V]{store[K, V, statestore.Versioned[K, V]]{app, name, key, value, op.OpenVersioned[K, V]}}
 }
@@ -120,13 +116,12 @@ func (q *Versioned[K, V]) Get(key K) (row Row[K, V], ok bool, err error) {
 	return q.one(func(s statestore.Versioned[K, V]) (Row[K, V], bool, error) { return s.Get(key) })
 }
 
-// AsOf returns the version of a key that was valid at a time.
+// AsOf returns the version of key that was valid at the given timestamp.
 func (q *Versioned[K, V]) AsOf(key K, at int64) (row Row[K, V], ok bool, err error) {
 	return q.one(func(s statestore.Versioned[K, V]) (Row[K, V], bool, error) { return s.GetAsOf(key, at) })
 }
 
-// Versions returns the versions of a key that were valid at some moment from one
-// time to another, both included, by time.
+// Versions returns the versions of key that were valid at any time in [from, to], ordered by timestamp.
 func (q *Versioned[K, V]) Versions(key K, from, to int64, order statestore.Order) ([]Row[K, V], error) {
 	return q.all(func(s statestore.Versioned[K, V]) walk[K, V] { return walk[K, V](s.Versions(key, from, to, order)) })
 }

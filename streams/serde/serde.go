@@ -1,8 +1,7 @@
-// Package serde turns typed keys and values into the bytes of records and back.
+// Package serde provides serializers and deserializers for record keys and values.
 //
-// The bytes are those of Kafka's own serializers (big endian numbers, UTF-8
-// text, windowed keys as Kafka Streams writes them), so other clients read them.
-// Every serde is a value without state and may be used from any goroutine.
+// The encodings match Kafka's own serializers (big-endian numbers, UTF-8 text, Kafka Streams' windowed keys), so other
+// clients can read them. All serdes are stateless and safe for concurrent use.
 package serde
 
 import (
@@ -13,22 +12,19 @@ import (
 	"math"
 )
 
-// ErrLength is wrapped by the error of Decode when bytes are too few or too many
-// for the type.
+// ErrLength is wrapped by the error that Decode returns if the input has the wrong length for the type.
 var ErrLength = errors.New("wrong length")
 
-// Serde encodes and decodes values of one type. A null is the caller's matter:
-// neither method sees one.
+// Serde encodes and decodes values of one type. The caller handles nulls; neither method receives one.
 type Serde[T any] interface {
-	// Append writes v behind dst, as append does, and returns the longer slice.
-	// The topic is the one that the bytes are for.
+	// Append appends the encoding of v to dst and returns the extended slice. topic is the destination topic.
 	Append(dst []byte, topic string, v T) ([]byte, error)
 	// Decode reads what Append wrote. b belongs to the caller and is valid only
 	// during the call: the result shares no memory with it.
 	Decode(topic string, b []byte) (T, error)
 }
 
-// String returns the serde of text. Bytes that are not UTF-8 pass unchanged.
+// String returns a serde for strings. Invalid UTF-8 passes through unchanged.
 func String() Serde[string] { return stringSerde{} }
 
 type stringSerde struct{}
@@ -39,7 +35,7 @@ func (stringSerde) Append(dst []byte, _ string, v string) ([]byte, error) {
 
 func (stringSerde) Decode(_ string, b []byte) (string, error) { return string(b), nil }
 
-// Bytes returns the serde of bytes as they are. Decode makes a copy.
+// Bytes returns a serde for raw bytes. Decode returns a copy.
 func Bytes() Serde[[]byte] { return bytesSerde{} }
 
 type bytesSerde struct{}
@@ -52,7 +48,7 @@ func (bytesSerde) Decode(_ string, b []byte) ([]byte, error) {
 	return append(make([]byte, 0, len(b)), b...), nil
 }
 
-// Int32 returns the serde of 4 bytes, big endian.
+// Int32 returns a serde that encodes an int32 as 4 big-endian bytes.
 func Int32() Serde[int32] { return int32Serde{} }
 
 type int32Serde struct{}
@@ -68,7 +64,7 @@ func (int32Serde) Decode(_ string, b []byte) (int32, error) {
 	return int32(binary.BigEndian.Uint32(b)), nil
 }
 
-// Int64 returns the serde of 8 bytes, big endian.
+// Int64 returns a serde that encodes an int64 as 8 big-endian bytes.
 func Int64() Serde[int64] { return int64Serde{} }
 
 type int64Serde struct{}
@@ -84,7 +80,7 @@ func (int64Serde) Decode(_ string, b []byte) (int64, error) {
 	return int64(binary.BigEndian.Uint64(b)), nil
 }
 
-// Float64 returns the serde of IEEE 754 bits in 8 bytes, big endian.
+// Float64 returns a serde that encodes a float64 as 8 big-endian bytes in IEEE 754 format.
 func Float64() Serde[float64] { return float64Serde{} }
 
 type float64Serde struct{}
@@ -100,7 +96,7 @@ func (float64Serde) Decode(_ string, b []byte) (float64, error) {
 	return math.Float64frombits(binary.BigEndian.Uint64(b)), nil
 }
 
-// JSON returns the serde of T as encoding/json writes and reads it.
+// JSON returns a serde that encodes T with encoding/json.
 func JSON[T any]() Serde[T] { return jsonSerde[T]{} }
 
 type jsonSerde[T any] struct{}

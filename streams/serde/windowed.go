@@ -7,23 +7,21 @@ import (
 	"time"
 )
 
-// Windowed is a key in a window of time, in milliseconds since the epoch. The
-// end of a time window is the first moment after it, that of a session its last
-// record.
+// Windowed is a key together with its window. Start and End are in milliseconds since the epoch. End is exclusive for a
+// time window; for a session it is the timestamp of the last record.
 type Windowed[K any] struct {
 	Key        K
 	Start, End int64
 }
 
-// timeTail and sessionTail are what windowed keys have behind the plain key.
+// Sizes of the suffix that follows the inner key in a windowed key.
 const (
 	timeTail    = 8
 	sessionTail = 16
 )
 
-// TimeWindowed returns the serde of keys in time windows of one size: the plain
-// key, then the start in 8 bytes. The end is not written, Decode adds size to
-// the start. A size without end makes every window end at the end of time.
+// TimeWindowed returns a serde for keys in time windows of the given size. The encoding is the inner key followed by the
+// 8-byte window start; Decode computes the end from size. If size is math.MaxInt64, so is every end.
 func TimeWindowed[K any](inner Serde[K], size time.Duration) Serde[Windowed[K]] {
 	if size == math.MaxInt64 {
 		return timeWindowed[K]{inner: inner, size: math.MaxInt64}
@@ -63,12 +61,11 @@ func (s timeWindowed[K]) Decode(topic string, b []byte) (w Windowed[K], err erro
 	return w, nil
 }
 
-// PartitionKey returns the plain key within an encoded one: it alone decides
-// the partition of a record.
-func (timeWindowed[K]) PartitionKey(encoded []byte) []byte { return cut(encoded, timeTail) }
+// PartitionKey returns the inner key of an encoded key. Only the inner key determines the partition.
+func (timeWindowed[K]) PartitionKey(encoded []byte) []byte { return trimSuffix(encoded, timeTail) }
 
-// SessionWindowed returns the serde of keys in sessions: the plain key, then
-// the end, then the start, in 8 bytes each.
+// SessionWindowed returns a serde for keys in session windows. The encoding is the inner key, the 8-byte end, and the
+// 8-byte start.
 func SessionWindowed[K any](inner Serde[K]) Serde[Windowed[K]] {
 	return sessionWindowed[K]{inner: inner}
 }
@@ -92,7 +89,7 @@ func (s sessionWindowed[K]) Decode(topic string, b []byte) (w Windowed[K], err e
 	end := int64(binary.BigEndian.Uint64(b[n:]))
 	start := int64(binary.BigEndian.Uint64(b[n+8:]))
 	if start < 0 || end < start {
-		return w, fmt.Errorf("session key: no session from %d to %d", start, end)
+		return w, fmt.Errorf("session key: invalid session bounds %d to %d", start, end)
 	}
 	if w.Key, err = s.inner.Decode(topic, b[:n]); err != nil {
 		return w, err
@@ -101,8 +98,10 @@ func (s sessionWindowed[K]) Decode(topic string, b []byte) (w Windowed[K], err e
 	return w, nil
 }
 
-// PartitionKey returns the plain key within an encoded one.
-func (sessionWindowed[K]) PartitionKey(encoded []byte) []byte { return cut(encoded, sessionTail) }
+// PartitionKey returns the inner key of an encoded key.
+func (sessionWindowed[K]) PartitionKey(encoded []byte) []byte {
+	return trimSuffix(encoded, sessionTail)
+}
 
-// cut returns b without its last n bytes.
-func cut(b []byte, n int) []byte { return b[:max(0, len(b)-n)] }
+// trimSuffix returns b without its last n bytes.
+func trimSuffix(b []byte, n int) []byte { return b[:max(0, len(b)-n)] }

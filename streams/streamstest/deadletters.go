@@ -5,12 +5,24 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Letter says why a record is a dead letter.
+// Letter is the failure metadata in the headers of a dead letter. Its fields are:
+//
+//   - ID: a version 7 UUID.
+//   - Origin: the Topic, Partition, Offset and Timestamp of the original record.
+//   - Component, Task, Operator, Stage: the application and where in it the record failed.
+//   - Error: the Class, Message, Stack and Kafka error Code of the cause.
+//   - Fingerprint: equal for failures of the same kind.
+//   - Attempts, FirstFailedAt, LastFailedAt: the attempt count and failure times, in milliseconds since the epoch.
+//   - Replays, ReplayedFrom: how often the record was replayed, and the ID of the dead letter it was last replayed from.
+//   - Truncated: the parts of the record that are missing from the dead letter.
+//   - Group, SchemaID: not set by streams.
+//
+// The methods Append, Lineage, Looping and Seal serve the code that writes dead letters; tests do not need them.
 type Letter = dlqheaders.DeadLetter
 
-// DeadLetter is a record that was given up.
+// DeadLetter is a record that was written to the dead-letter topic.
 type DeadLetter struct {
-	Record processor.Message // as the task read it, in the place that Letter.Origin tells
+	Record processor.Message // the original record, with the position from Letter.Origin
 	Letter Letter
 }
 
@@ -20,18 +32,18 @@ func (d *Driver) DeadLetters() []DeadLetter {
 	var letters []DeadLetter
 	rest := d.sent[:0:0]
 	for _, m := range d.sent {
-		if m.Topic != d.letters() {
+		if m.Topic != d.deadLetterTopic() {
 			rest = append(rest, m)
 			continue
 		}
-		letters = append(letters, open(m))
+		letters = append(letters, parseDeadLetter(m))
 	}
 	d.sent = rest
 	return letters
 }
 
-// open tells a letter from the record in it.
-func open(m processor.Message) DeadLetter {
+// parseDeadLetter separates the failure metadata from the original record.
+func parseDeadLetter(m processor.Message) DeadLetter {
 	headers := make([]dlqheaders.Header, len(m.Headers))
 	for i, h := range m.Headers {
 		headers[i] = dlqheaders.Header(h)

@@ -1,11 +1,8 @@
-// Package streamstest pushes records through a topology by hand, without broker,
-// clock or goroutine.
+// Package streamstest tests a topology synchronously, without a broker, like Kafka Streams' TopologyTestDriver.
 //
-// A [Driver] runs one task for each sub-topology, on one partition. Each record
-// that is piped in is processed whole before Pipe returns: repartition topics
-// loop back inside, caches are flushed and everything is committed after every
-// record, so that a test sees each step. Stream time moves with the records, the
-// wall clock only with [Driver.AdvanceWallClock].
+// A [Driver] runs one task per sub-topology, on a single partition. Each piped record is fully processed before Pipe
+// returns: repartition topics are fed back internally, and caches are flushed and committed after every record, so a test
+// sees every update. Stream time advances with the records; the wall clock advances only with [Driver.AdvanceWallClock].
 package streamstest
 
 import (
@@ -24,55 +21,52 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Driver runs a topology. It is used from one goroutine. After an error from
-// piping or from moving the clock it is broken: every call that follows returns
-// that error.
+// Driver runs a topology. It is not safe for concurrent use. Once processing a record or advancing the clock has failed,
+// all later calls return that error.
 type Driver struct {
-	app        string
-	now        time.Time
-	partitions int32 // of user topics that are written
-	topology   *streams.Topology
-	onError    task.ErrorHandler
-	parts      []*part
-	readers    map[string]*part               // by topic, under the name that messages carry
-	private    map[string][]processor.Message // internal topics: all that went there
-	global     *task.GlobalTables             // nil if there are none
-	globals    map[string]bool                // topics of global tables
-	rows       statestore.DB                  // of the global tables
-	offsets    map[string]int64               // of the next record of each source topic
-	loop       []processor.Message            // records on their way to a source
-	sent       []processor.Message            // records in user topics that were not drained
-	dropped    map[string]int
-	err        error
+	app           string
+	now           time.Time
+	partitions    int32 // partition count of output topics
+	topology      *streams.Topology
+	onError       task.ErrorHandler
+	subtopologies []*subtopology
+	readers       map[string]*subtopology        // by full topic name
+	internal      map[string][]processor.Message // all records written to each internal topic
+	global        *task.GlobalTables             // nil if there are none
+	globals       map[string]bool                // topics of global tables
+	globalDB      statestore.DB                  // holds the global tables
+	offsets       map[string]int64               // next offset of each source topic
+	pending       []processor.Message            // records waiting to be delivered to a source
+	sent          []processor.Message            // records in user topics that were not drained
+	dropped       map[string]int
+	err           error
 }
 
-// part is one sub-topology: its task and where the stores live.
-type part struct {
+// subtopology holds the task and the state database of one sub-topology.
+type subtopology struct {
 	sub  *graph.Subtopology
 	task *task.Task
 	db   statestore.DB
 
 	trials  task.Trials
-	offsets []task.Offset       // of the last commit
-	waiting []processor.Message // enqueued since
+	offsets []task.Offset       // last committed offsets
+	waiting []processor.Message // records enqueued since the last commit
 }
 
 // Option configures a driver.
 type Option func(*Driver)
 
-// ApplicationID sets the prefix of internal topics; it is "test" without.
+// ApplicationID sets the prefix of internal topics. The default is "test".
 func ApplicationID(id string) Option { return func(d *Driver) { d.app = id } }
 
-// StartAt sets the wall clock, which starts at the epoch without.
+// StartAt sets the initial wall-clock time. The default is the Unix epoch.
 func StartAt(t time.Time) Option { return func(d *Driver) { d.now = t } }
 
-// OutputPartitions sets how many partitions the topics that the topology writes
-// have for those who choose one; one without. Drain tells what was chosen, and
-// partition 0 where nobody chooses.
+// OutputPartitions sets the partition count that custom partitioners see for output topics. The default is 1. Drain
+// reports the chosen partition, or 0 if there is no custom partitioner.
 func OutputPartitions(n int32) Option { return func(d *Driver) { d.partitions = n } }
 
-// SkipErrors shows the errors of operators and serdes to seen, drops their
-// records and goes on.
+// SkipErrors passes operator and serde errors to seen, drops the failed records and continues.
 func SkipErrors(seen func(*processor.Error)) Option {
 	return OnError(func(e streams.ErrorEvent) streams.Decision {
 		seen(e.Err)
@@ -80,17 +74,15 @@ func SkipErrors(seen func(*processor.Error)) Option {
 	})
 }
 
-// OnError sets the error handler, as in streams.Config. A record that is to be
-// tried again waits for the wall clock: 100 ms after its first failure, twice as
-// long after each other one, ten times at most. Dead letters are read with
-// [Driver.DeadLetters].
+// OnError sets the error handler, as in streams.Config. Retries wait for the driver's wall clock: the backoff starts at
+// 100 ms and doubles after each failure, for at most ten retries. Read dead letters with [Driver.DeadLetters].
 func OnError(h streams.ErrorHandler) Option { return func(d *Driver) { d.onError = h } }
 
 // New starts a task for each sub-topology.
 func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 	d := &Driver{
 		app: "test", now: time.UnixMilli(0).UTC(), partitions: 1, topology: t,
-		readers: map[string]*part{}, private: map[string][]processor.Message{},
+		readers: map[string]*subtopology{}, internal: map[string][]processor.Message{},
 		offsets: map[string]int64{}, dropped: map[string]int{},
 	}
 	for _, f := range opts {
@@ -98,10 +90,10 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 	}
 	g := t.Graph()
 	var err error
-	if d.rows, err = statestore.Memory().Open(""); err != nil {
+	if d.globalDB, err = statestore.Memory().Open(""); err != nil {
 		return nil, err
 	}
-	d.global, d.globals = task.NewGlobalTables(g, d.rows), map[string]bool{}
+	d.global, d.globals = task.NewGlobalTables(g, d.globalDB), map[string]bool{}
 	for _, table := range g.Globals() {
 		d.globals[table.Topic] = true
 	}
@@ -110,19 +102,19 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 		if sub.Global != nil {
 			continue
 		}
-		p := &part{sub: sub, trials: task.Trials{}}
-		d.parts = append(d.parts, p)
+		p := &subtopology{sub: sub, trials: task.Trials{}}
+		d.subtopologies = append(d.subtopologies, p)
 		for _, topic := range sub.SourceTopics(d.app) {
 			d.readers[topic] = p
 		}
 		for j := range sub.Repartitions {
-			d.private[graph.RepartitionTopic(d.app, sub.Repartitions[j].Name)] = nil
+			d.internal[graph.RepartitionTopic(d.app, sub.Repartitions[j].Name)] = nil
 		}
 		for j := range sub.Stores {
-			d.private[graph.ChangelogTopic(d.app, sub.Stores[j].Name)] = nil
+			d.internal[graph.ChangelogTopic(d.app, sub.Stores[j].Name)] = nil
 		}
 	}
-	for _, p := range d.parts {
+	for _, p := range d.subtopologies {
 		var err error
 		if p.db, err = statestore.Memory().Open(""); err == nil {
 			err = d.start(p)
@@ -134,8 +126,8 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 	return d, nil
 }
 
-// start makes the task of a part and lets it go on after the last commit.
-func (d *Driver) start(p *part) error {
+// start creates the task of a sub-topology and resumes it from the last commit.
+func (d *Driver) start(p *subtopology) error {
 	var err error
 	p.task, err = task.New(d.topology, processor.TaskID{Subtopology: p.sub.ID}, task.Options{
 		ApplicationID: d.app,
@@ -144,7 +136,7 @@ func (d *Driver) start(p *part) error {
 		Globals:       d.global,
 		Collector:     collector{d},
 		Now:           func() time.Time { return d.now },
-		ErrorPolicy:   task.ErrorPolicy{OnError: d.onError, Retries: 10, Backoff: 100 * time.Millisecond, DeadLetters: d.letters(), Delay: time.Minute},
+		ErrorPolicy:   task.ErrorPolicy{OnError: d.onError, Retries: 10, Backoff: 100 * time.Millisecond, DeadLetters: d.deadLetterTopic(), Delay: time.Minute},
 		Trials:        p.trials,
 		OnDrop:        func(_ processor.TaskID, reason string) { d.dropped[reason]++ },
 	})
@@ -157,13 +149,13 @@ func (d *Driver) start(p *part) error {
 	return p.task.Start()
 }
 
-// letters is the dead-letter topic.
-func (d *Driver) letters() string { return "dlq." + d.app }
+// deadLetterTopic returns the name of the dead-letter topic.
+func (d *Driver) deadLetterTopic() string { return "dlq." + d.app }
 
 // Close closes the tasks and their stores.
 func (d *Driver) Close() error {
 	var errs []error
-	for _, p := range d.parts {
+	for _, p := range d.subtopologies {
 		if p.task != nil {
 			errs = append(errs, p.task.Close())
 		}
@@ -171,16 +163,16 @@ func (d *Driver) Close() error {
 			errs = append(errs, p.db.Close())
 		}
 	}
-	d.parts = nil
-	if d.rows != nil {
-		errs = append(errs, d.rows.Close())
-		d.rows = nil
+	d.subtopologies = nil
+	if d.globalDB != nil {
+		errs = append(errs, d.globalDB.Close())
+		d.globalDB = nil
 	}
 	return errors.Join(errs...)
 }
 
-// PipeMessage pushes one record in bytes into its topic and processes all that
-// follows from it. Its partition and offset are the driver's to choose.
+// PipeMessage writes a serialized record to its topic and processes it completely. The driver assigns the partition and
+// offset.
 func (d *Driver) PipeMessage(m processor.Message) error {
 	if d.globals[m.Topic] {
 		d.err = errors.Join(d.err, d.update(m))
@@ -193,21 +185,20 @@ func (d *Driver) PipeMessage(m processor.Message) error {
 	if p == nil {
 		return fmt.Errorf("no source reads topic %s", m.Topic)
 	}
-	d.loop = append(d.loop, m)
-	return d.settle()
+	d.pending = append(d.pending, m)
+	return d.processPending()
 }
 
-// reader returns the part that reads a topic, by name or because a pattern matches
-// it; nil for none.
-func (d *Driver) reader(topic string) (*part, error) {
-	if d.readers[topic] != nil || topic == d.letters() {
+// reader returns the sub-topology that reads a topic by name or by pattern, or nil if there is none.
+func (d *Driver) reader(topic string) (*subtopology, error) {
+	if d.readers[topic] != nil || topic == d.deadLetterTopic() {
 		return d.readers[topic], nil
 	}
 	g, err := d.topology.Graph().Bind(d.app, []string{topic})
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range d.parts {
+	for _, p := range d.subtopologies {
 		if slices.Contains(g.Subtopologies[p.sub.ID].Sources, topic) {
 			d.readers[topic] = p
 		}
@@ -221,30 +212,28 @@ func (d *Driver) update(m processor.Message) error {
 	return d.global.Apply(task.TP{Topic: m.Topic}, []processor.Message{m}, d.offsets[m.Topic])
 }
 
-// AdvanceWallClock moves the wall clock and fires what was scheduled on it: once
-// for each schedule that came due, however many of its intervals passed.
+// AdvanceWallClock advances the wall clock and fires each wall-clock punctuation that is due once, however many of its
+// intervals have passed.
 func (d *Driver) AdvanceWallClock(by time.Duration) error {
 	d.now = d.now.Add(by)
-	for _, p := range d.parts {
+	for _, p := range d.subtopologies {
 		d.run(p, p.task.Punctuate)
 	}
-	return d.settle()
+	return d.processPending()
 }
 
-// Drain returns what went to user topics since the last call, in order. The
-// bytes are the caller's.
+// Drain returns the records written to user topics since the last call, in order. The caller owns the returned bytes.
 func (d *Driver) Drain() []processor.Message {
 	out := d.sent
 	d.sent = nil
 	return out
 }
 
-// Internal returns all that went to an internal topic, a changelog or a
-// repartition topic, under its full name. The bytes are not to be changed.
-func (d *Driver) Internal(topic string) []processor.Message { return d.private[topic] }
+// Internal returns all records written to a changelog or repartition topic, given its full name. The caller must not
+// modify them.
+func (d *Driver) Internal(topic string) []processor.Message { return d.internal[topic] }
 
-// Dropped returns how many records operators have dropped, and how often for
-// each reason.
+// Dropped returns the number of dropped records, in total and by reason.
 func (d *Driver) Dropped() (total int, reasons map[string]int) {
 	for _, n := range d.dropped {
 		total += n
@@ -252,11 +241,11 @@ func (d *Driver) Dropped() (total int, reasons map[string]int) {
 	return total, maps.Clone(d.dropped)
 }
 
-// settle processes what loops back inside until nothing is left.
-func (d *Driver) settle() error {
-	for d.err == nil && len(d.loop) > 0 {
-		m := d.loop[0]
-		d.loop = d.loop[1:]
+// processPending delivers pending records to their sources until none are left.
+func (d *Driver) processPending() error {
+	for d.err == nil && len(d.pending) > 0 {
+		m := d.pending[0]
+		d.pending = d.pending[1:]
 		m.Partition, m.Offset = 0, d.offsets[m.Topic]
 		d.offsets[m.Topic]++
 		p := d.readers[m.Topic]
@@ -266,28 +255,27 @@ func (d *Driver) settle() error {
 	return d.err
 }
 
-// run lets the task of a part do something, and processes and commits what it has,
-// record by record, until nothing is left to do now. What has to be tried again after it had effects
-// takes the part back to its last commit.
-func (d *Driver) run(p *part, first func() error) {
+// run calls first, then processes and commits the task's records one at a time until none is ready. If a record must be
+// retried after it had side effects, the task is rolled back to its last commit.
+func (d *Driver) run(p *subtopology, first func() error) {
 	if d.err != nil {
 		return
 	}
-	committed := d.mark()
+	committed := d.checkpoint()
 	err := first()
 	for more := true; more && err == nil; {
 		if more, err = p.task.ProcessNext(); err == nil {
 			err = d.commit(p)
 		}
 		if err == nil {
-			committed = d.mark()
+			committed = d.checkpoint()
 		}
 	}
 	if !errors.Is(err, task.ErrRetry) {
 		d.err = err
 		return
 	}
-	d.undo(committed)
+	d.rollBack(committed)
 	if d.err = p.task.Close(); d.err == nil {
 		d.err = d.start(p)
 	}
@@ -300,37 +288,37 @@ func (d *Driver) run(p *part, first func() error) {
 	}
 }
 
-// mark is how much was sent at a commit.
-type mark struct {
-	sent, loop int
-	private    map[string]int
+// checkpoint records how many records had been sent at a commit.
+type checkpoint struct {
+	sent, pending int
+	internal      map[string]int
 }
 
-func (d *Driver) mark() mark {
-	m := mark{sent: len(d.sent), loop: len(d.loop), private: make(map[string]int, len(d.private))}
-	for topic, sent := range d.private {
-		m.private[topic] = len(sent)
+func (d *Driver) checkpoint() checkpoint {
+	m := checkpoint{sent: len(d.sent), pending: len(d.pending), internal: make(map[string]int, len(d.internal))}
+	for topic, sent := range d.internal {
+		m.internal[topic] = len(sent)
 	}
 	return m
 }
 
-// undo forgets what was sent since.
-func (d *Driver) undo(m mark) {
-	d.sent, d.loop = d.sent[:m.sent], d.loop[:m.loop]
-	for topic, n := range m.private {
-		d.private[topic] = d.private[topic][:n]
+// rollBack discards the records sent since m.
+func (d *Driver) rollBack(m checkpoint) {
+	d.sent, d.pending = d.sent[:m.sent], d.pending[:m.pending]
+	for topic, n := range m.internal {
+		d.internal[topic] = d.internal[topic][:n]
 	}
 }
 
 // commit does what a worker does at a commit.
-func (d *Driver) commit(p *part) error {
+func (d *Driver) commit(p *subtopology) error {
 	if err := p.task.Flush(); err != nil {
 		return err
 	}
 	acked := map[string]int64{}
 	for i := range p.sub.Stores {
 		topic := graph.ChangelogTopic(d.app, p.sub.Stores[i].Name)
-		if n := len(d.private[topic]); n > 0 {
+		if n := len(d.internal[topic]); n > 0 {
 			acked[topic] = int64(n - 1)
 		}
 	}
@@ -342,18 +330,18 @@ func (d *Driver) commit(p *part) error {
 	return p.task.Applied(acked)
 }
 
-// collector is the driver as its tasks see it.
+// collector receives the output of the driver's tasks.
 type collector struct{ *Driver }
 
-// Send takes a record that leaves a task; it goes to whoever reads its topic.
+// Send records an output record and queues it for the source that reads its topic, if there is one.
 func (d collector) Send(o *processor.Outgoing) error {
 	m := processor.Message{
 		Topic: o.Topic, Key: slices.Clone(o.Key), Value: slices.Clone(o.Value),
 		Timestamp: o.Timestamp, Headers: slices.Clone(o.Headers), Partition: max(0, o.Partition),
 	}
-	if _, private := d.private[m.Topic]; private {
-		m.Offset = int64(len(d.private[m.Topic]))
-		d.private[m.Topic] = append(d.private[m.Topic], m)
+	if _, private := d.internal[m.Topic]; private {
+		m.Offset = int64(len(d.internal[m.Topic]))
+		d.internal[m.Topic] = append(d.internal[m.Topic], m)
 	} else {
 		if o.Choose != nil {
 			m.Partition = o.Choose(d.partitions)
@@ -365,7 +353,7 @@ func (d collector) Send(o *processor.Outgoing) error {
 	}
 	p, err := d.reader(m.Topic)
 	if p != nil {
-		d.loop = append(d.loop, m)
+		d.pending = append(d.pending, m)
 	}
 	return err
 }
@@ -383,12 +371,12 @@ func Input[K, V any](d *Driver, topic string, key serde.Serde[K], value serde.Se
 	return &InputTopic[K, V]{d: d, topic: topic, key: key, value: value}
 }
 
-// Pipe pushes one record at a time in milliseconds.
+// Pipe writes and processes one record. timestamp is in milliseconds.
 func (in *InputTopic[K, V]) Pipe(key K, value V, timestamp int64) error {
 	return in.PipeRecord(processor.Record[K, V]{Key: key, Value: value, Timestamp: timestamp})
 }
 
-// PipeRecord pushes one record, whose key or value may be null.
+// PipeRecord writes and processes one record, whose key or value may be null.
 func (in *InputTopic[K, V]) PipeRecord(r processor.Record[K, V]) error {
 	m := processor.Message{Topic: in.topic, Timestamp: r.Timestamp, Headers: r.Headers}
 	var err error
@@ -423,8 +411,7 @@ func Output[K, V any](d *Driver, topic string, key serde.Serde[K], value serde.S
 	return out
 }
 
-// Drain returns the records that went to the topic and were not drained before,
-// in order.
+// Drain returns the records written to the topic that have not been drained yet, in order.
 func (out *OutputTopic[K, V]) Drain() ([]processor.Record[K, V], error) {
 	out.got = nil
 	rest := out.d.sent[:0:0]
@@ -442,7 +429,7 @@ func (out *OutputTopic[K, V]) Drain() ([]processor.Record[K, V], error) {
 	return out.got, nil
 }
 
-// KeyValue opens a key-value store of the topology to look into.
+// KeyValue opens a key-value store of the topology for inspection.
 func KeyValue[K, V any](d *Driver, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.KeyValue[K, V], error) {
 	t, err := d.owner(name)
 	if err != nil {
@@ -451,7 +438,7 @@ func KeyValue[K, V any](d *Driver, name string, key serde.Serde[K], value serde.
 	return op.OpenKeyValue(t, name, key, value)
 }
 
-// Window opens a window store of the topology to look into.
+// Window opens a window store of the topology for inspection.
 func Window[K, V any](d *Driver, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.Window[K, V], error) {
 	t, err := d.owner(name)
 	if err != nil {
@@ -460,7 +447,7 @@ func Window[K, V any](d *Driver, name string, key serde.Serde[K], value serde.Se
 	return op.OpenWindow(t, name, key, value)
 }
 
-// Session opens a session store of the topology to look into.
+// Session opens a session store of the topology for inspection.
 func Session[K, V any](d *Driver, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.Session[K, V], error) {
 	t, err := d.owner(name)
 	if err != nil {
@@ -469,8 +456,7 @@ func Session[K, V any](d *Driver, name string, key serde.Serde[K], value serde.S
 	return op.OpenSession(t, name, key, value)
 }
 
-// Query calls f for the task that has a store, if one has: what a streams.App
-// does for all its tasks.
+// Query calls f for the task that has the store, if there is one. It lets package query read from a driver.
 func (d *Driver) Query(store string, f func(id processor.TaskID, s processor.Stores) error) error {
 	if t, err := d.owner(store); err == nil {
 		return f(t.TaskID(), t)
@@ -480,7 +466,7 @@ func (d *Driver) Query(store string, f func(id processor.TaskID, s processor.Sto
 
 // owner returns the task that has a store.
 func (d *Driver) owner(store string) (*task.Task, error) {
-	for _, p := range d.parts {
+	for _, p := range d.subtopologies {
 		if _, ok := p.sub.Store(store); ok {
 			return p.task, nil
 		}

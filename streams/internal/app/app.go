@@ -22,14 +22,14 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// State is how far an app is.
+// State is the lifecycle state of an app.
 type State int
 
-// The states of an app. Rebalancing and Running alternate.
+// Package streams documents the states.
 const (
-	Created     State = iota
-	Rebalancing       // joins its group, opens or restores tasks
-	Running           // every task that the app was given runs
+	Created State = iota
+	Rebalancing
+	Running
 	Stopping
 	Stopped
 	Failed
@@ -55,33 +55,31 @@ func (s State) String() string {
 	}
 }
 
-// ErrNotRunning means that a question about tasks or offsets came before the
-// app knew its topics.
+// ErrNotRunning is streams.ErrNotRunning.
 var ErrNotRunning = errors.New("the app is not running")
 
-// App runs a topology on a Kafka cluster. Its methods may be called from any
-// goroutine; Run is called once.
+// App implements streams.App, which documents the exported methods.
 type App struct {
-	topology task.Program
-	config   Config
-	log      *slog.Logger
-	ready    chan struct{}
-	changed  chan struct{}  // capacity 1: something about a worker changed
-	noticed  chan struct{}  // capacity 1: other instances read more topics
-	guard    *upgrade.Guard // set before the workers are made
+	topology      task.Program
+	config        Config
+	log           *slog.Logger
+	ready         chan struct{}
+	changed       chan struct{}  // capacity 1: a worker's status changed
+	topicsChanged chan struct{}  // capacity 1: the source topics may have changed
+	guard         *upgrade.Guard // set before the workers are created
 
-	turn    sync.Mutex // changes of the state come one after another
-	mu      sync.Mutex
-	state   State
-	running time.Time // since when it is Running
-	setup   *runtime.Setup
-	admin   *client.Admin
-	workers []*runtime.Worker
+	transitionMu sync.Mutex // serializes state transitions and OnState calls
+	mu           sync.Mutex
+	state        State
+	runningSince time.Time // when the app last entered Running
+	setup        *runtime.Setup
+	admin        *client.Admin
+	workers      []*runtime.Worker
 
 	metrics metrics
 }
 
-// New checks the configuration. It does not connect and touches no file.
+// New implements streams.NewApp.
 func New(topology task.Program, cfg Config) (*App, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -89,15 +87,11 @@ func New(topology task.Program, cfg Config) (*App, error) {
 	}
 	return &App{
 		topology: topology, config: cfg, log: cfg.Logger.With(slog.String("application", cfg.ApplicationID)),
-		ready: make(chan struct{}), changed: make(chan struct{}, 1), noticed: make(chan struct{}, 1),
+		ready: make(chan struct{}), changed: make(chan struct{}, 1), topicsChanged: make(chan struct{}, 1),
 	}, nil
 }
 
-// Run creates the internal topics, joins the group and processes until ctx
-// ends; then it commits, closes the tasks and returns nil. A missing source
-// topic, internal topics that do not fit, a topology that does not fit the data
-// of the previous one, a state directory in use, and a record that fails are
-// errors. The brokers may be away, for however long, once the app has begun.
+// Run implements streams.App.Run.
 func (a *App) Run(ctx context.Context) error {
 	if err := a.begin(); err != nil {
 		return err
@@ -107,10 +101,10 @@ func (a *App) Run(ctx context.Context) error {
 		err = nil
 	}
 	if err != nil {
-		a.to(Failed)
+		a.setState(Failed)
 		return fmt.Errorf("streams app %s: %w", a.config.ApplicationID, err)
 	}
-	a.to(Stopped)
+	a.setState(Stopped)
 	return nil
 }
 
@@ -119,14 +113,14 @@ func (a *App) begin() error {
 	fresh := a.state == Created
 	a.mu.Unlock()
 	if !fresh {
-		return errors.New("the app ran before: make a new one")
+		return errors.New("the app has already been run: create a new one")
 	}
-	a.to(Rebalancing)
+	a.setState(Rebalancing)
 	return nil
 }
 
 func (a *App) run(ctx context.Context) (err error) {
-	h, err := a.openHome()
+	h, err := a.openStateDir()
 	if err != nil {
 		return err
 	}
@@ -147,11 +141,11 @@ func (a *App) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	holdings, err := a.holdings(h, setup)
+	holdings, err := a.loadLocalState(h, setup)
 	if err != nil {
 		return err
 	}
-	defer a.cleaning(ctx, h, holdings)()
+	defer a.startCleaner(ctx, h, holdings)()
 	globals, db, err := a.openGlobals(h)
 	if err != nil {
 		return err
@@ -166,42 +160,42 @@ func (a *App) run(ctx context.Context) (err error) {
 	a.mu.Lock()
 	a.setup, a.admin, a.workers = setup, admin, workers
 	a.mu.Unlock()
-	return a.drive(ctx, workers, admin, globals, setup)
+	return a.runWorkers(ctx, workers, admin, globals, setup)
 }
 
-// drive runs the workers, and what goes on beside them.
-func (a *App) drive(ctx context.Context, workers []*runtime.Worker, admin *client.Admin, globals *task.GlobalTables, setup *runtime.Setup) error {
+// runWorkers runs the workers and the background goroutines.
+func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *client.Admin, globals *task.GlobalTables, setup *runtime.Setup) error {
 	a.checkOutputs(ctx, admin, setup)
 	g, gctx := errgroup.WithContext(ctx)
-	full := a.readGlobals(gctx, g, admin, globals, setup)
+	globalsLoaded := a.readGlobals(gctx, g, admin, globals, setup)
 	g.Go(func() error { return a.discover(gctx, admin, workers) })
-	beside, stop := context.WithCancel(gctx)
+	backgroundCtx, stop := context.WithCancel(gctx)
 	defer stop()
-	var side sync.WaitGroup
-	side.Go(func() { a.watch(beside) })
-	side.Go(func() { a.keepChangelogs(beside, admin, setup) })
+	var background sync.WaitGroup
+	background.Go(func() { a.watch(backgroundCtx) })
+	background.Go(func() { a.extendChangelogRetention(backgroundCtx, admin, setup) })
 	if a.config.PurgeInterval > 0 {
-		side.Go(func() { a.purge(beside, admin) })
+		background.Go(func() { a.purge(backgroundCtx, admin) })
 	}
 	for _, w := range workers {
 		g.Go(func() error {
 			select {
-			case <-full:
+			case <-globalsLoaded:
 				return w.Run(gctx)
 			case <-gctx.Done():
 				return gctx.Err()
 			}
 		})
 	}
-	stopping := context.AfterFunc(gctx, func() { a.to(Stopping) })
+	stopping := context.AfterFunc(gctx, func() { a.setState(Stopping) })
 	err := g.Wait()
 	stopping()
 	stop()
-	side.Wait()
+	background.Wait()
 	return err
 }
 
-func (a *App) newGuard(ctx context.Context, h *home) (*upgrade.Guard, error) {
+func (a *App) newGuard(ctx context.Context, h *stateDir) (*upgrade.Guard, error) {
 	c := &a.config
 	return upgrade.NewGuard(ctx, a.topology.Graph(), upgrade.Options{
 		ApplicationID: c.ApplicationID, Cluster: a.cluster("topology"), Process: h.process,
@@ -209,13 +203,13 @@ func (a *App) newGuard(ctx context.Context, h *home) (*upgrade.Guard, error) {
 	})
 }
 
-// cluster is how one client of the app reaches Kafka.
+// cluster returns the connection settings for one of the app's clients.
 func (a *App) cluster(client string) kafka.Cluster {
 	c := &a.config
 	return kafka.Cluster{Brokers: c.Brokers, ClientID: c.ApplicationID + "-" + client, Logger: a.log, Options: c.ClientOptions}
 }
 
-func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.Setup, globals *task.GlobalTables) *runtime.Worker {
+func (a *App) worker(i int, h *stateDir, holdings *runtime.Holdings, setup *runtime.Setup, globals *task.GlobalTables) *runtime.Worker {
 	c := &a.config
 	instance := h.process + "-" + strconv.Itoa(i)
 	transactions, timeout := "", time.Duration(0)
@@ -229,7 +223,7 @@ func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,
 				Version:  a.guard.Version(),
-				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, Noticed: func() { poke(a.noticed) },
+				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, Noticed: func() { notify(a.topicsChanged) },
 				Assign: assign.Options{Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups}, Changelogs: setup.Changelogs, ResetToEnd: c.ResetToEnd,
 				SessionTimeout:  c.SessionTimeout,
 				TransactionalID: transactions, TransactionTimeout: c.TransactionTimeout,
@@ -239,11 +233,11 @@ func (a *App) worker(i int, h *home, holdings *runtime.Holdings, setup *runtime.
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
 		Counters:    a.metrics.counter,
-		ErrorPolicy: a.errorPolicy(), OnRestore: c.OnRestore, OnStandby: c.OnStandby, OnChange: func() { poke(a.changed) }, Logger: a.log,
+		ErrorPolicy: a.errorPolicy(), OnRestore: c.OnRestore, OnStandby: c.OnStandby, OnChange: func() { notify(a.changed) }, Logger: a.log,
 	})
 }
 
-// errorPolicy is what happens to records that fail.
+// errorPolicy returns the policy for failed records.
 func (a *App) errorPolicy() task.ErrorPolicy {
 	c := &a.config
 	if c.OnError == nil {
@@ -252,22 +246,21 @@ func (a *App) errorPolicy() task.ErrorPolicy {
 	return task.ErrorPolicy{OnError: c.OnError, Retries: c.Retries, Backoff: c.RetryBackoff, DeadLetters: c.DeadLetterTopic, Delay: c.ErrorDelay}
 }
 
-// pollRecords is how many records one poll of a worker takes: enough to make
-// its cost small beside theirs.
+// pollRecords is the maximum number of records per poll. It is large enough to amortize the cost of polling.
 const pollRecords = 8192
 
-// poke lets whoever waits on a channel look again.
-func poke(c chan<- struct{}) {
+// notify signals c without blocking.
+func notify(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// watch follows the workers and derives the state of the app.
+// watch derives the app's state from the status of its workers.
 func (a *App) watch(ctx context.Context) {
 	const none = -1
-	told := none // tasks that the log has last said to run
+	logged := none // task count in the last log line
 	for {
 		select {
 		case <-ctx.Done():
@@ -276,15 +269,15 @@ func (a *App) watch(ctx context.Context) {
 		}
 		tasks, all := a.status()
 		if !all {
-			told = none
-			a.to(Rebalancing)
+			logged = none
+			a.setState(Rebalancing)
 			continue
 		}
-		if len(tasks) != told {
-			told = len(tasks)
-			a.log.Info("app runs", slog.Int("tasks", told))
+		if len(tasks) != logged {
+			logged = len(tasks)
+			a.log.Info("app runs", slog.Int("tasks", logged))
 		}
-		a.to(Running)
+		a.setState(Running)
 	}
 }
 
@@ -302,24 +295,24 @@ func (a *App) status() (tasks []runtime.TaskStatus, ready bool) {
 	return tasks, ready
 }
 
-// to changes the state. An app that stops does not run again.
-func (a *App) to(now State) {
-	a.turn.Lock()
-	defer a.turn.Unlock()
+// setState changes the state. Once an app is stopping, it cannot return to an earlier state.
+func (a *App) setState(now State) {
+	a.transitionMu.Lock()
+	defer a.transitionMu.Unlock()
 	a.mu.Lock()
 	old := a.state
 	same := old == now || old >= Stopping && now < old
 	if !same {
 		a.state = now
 		if now == Running {
-			a.running = time.Now()
+			a.runningSince = time.Now()
 		}
 	}
 	a.mu.Unlock()
 	if same {
 		return
 	}
-	a.log.Info("state changes", slog.String("from", old.String()), slog.String("to", now.String()))
+	a.log.Info("state changed", slog.String("from", old.String()), slog.String("to", now.String()))
 	if now == Running {
 		select {
 		case <-a.ready:
@@ -332,7 +325,7 @@ func (a *App) to(now State) {
 	}
 }
 
-// purge deletes what was processed from repartition topics.
+// purge periodically deletes processed records from repartition topics.
 func (a *App) purge(ctx context.Context, admin *client.Admin) {
 	tick := time.NewTicker(a.config.PurgeInterval)
 	defer tick.Stop()
@@ -364,23 +357,23 @@ func (a *App) purge(ctx context.Context, admin *client.Admin) {
 	}
 }
 
-// State returns the state of the app.
+// State implements streams.App.State.
 func (a *App) State() State {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.state
 }
 
-// Ready is closed when the app is Running for the first time.
+// Ready implements streams.App.Ready.
 func (a *App) Ready() <-chan struct{} { return a.ready }
 
-// Tasks returns the tasks that the app has at the moment.
+// Tasks implements streams.App.Tasks.
 func (a *App) Tasks() []runtime.TaskStatus {
 	tasks, _ := a.status()
 	return tasks
 }
 
-func (a *App) parts() (*runtime.Setup, *client.Admin, error) {
+func (a *App) setupAndAdmin() (*runtime.Setup, *client.Admin, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.setup == nil || a.state >= Stopping {
@@ -389,14 +382,9 @@ func (a *App) parts() (*runtime.Setup, *client.Admin, error) {
 	return a.setup, a.admin, nil
 }
 
-// Drained reports whether the application, all its instances together, has
-// processed and committed everything: no record lies between the committed
-// offset and the end of any source or repartition partition. It asks the
-// brokers, so rebalances do not disturb it. Results wait in caches until a
-// commit, so after true they are in the output topics. It is false before the
-// app has found its topics, and while the brokers cannot tell.
+// Drained implements streams.App.Drained.
 func (a *App) Drained(ctx context.Context) (bool, error) {
-	setup, admin, err := a.parts()
+	setup, admin, err := a.setupAndAdmin()
 	if errors.Is(err, ErrNotRunning) && a.State() < Stopping {
 		return false, nil
 	}
@@ -405,44 +393,36 @@ func (a *App) Drained(ctx context.Context) (bool, error) {
 	}
 	done, err := drained(ctx, admin, setup.Work)
 	if errors.Is(err, runtime.ErrRetry) {
-		a.log.Debug("cannot tell whether all is drained", slog.Any("error", err))
+		a.log.Debug("cannot check whether the app is drained", slog.Any("error", err))
 		return false, nil
 	}
 	return done, err
 }
 
-// TopicPartition names one partition.
+// TopicPartition identifies a partition.
 type TopicPartition = runtime.TP
 
-// Lag returns how far the commits of the application are behind the end of each
-// partition that it reads.
+// Lag implements streams.App.Lag.
 func (a *App) Lag(ctx context.Context) (map[TopicPartition]int64, error) {
-	setup, admin, err := a.parts()
+	setup, admin, err := a.setupAndAdmin()
 	if err != nil {
 		return nil, err
 	}
 	return lag(ctx, admin, setup.Work)
 }
 
-// Query calls f for every running task of this app that has the store, one
-// after another, and each between two records of its task: open the store with
-// [StoreRef.Open], read, and return soon. Changes that are not committed yet
-// show. An error of f ends the query. If another task with the store does not run
-// yet, or the app has only standbys of those that have it, the query ends with a
-// [*NotReadyError] after those that do. Package query reads stores by key and
-// range with it.
+// Query implements streams.App.Query.
 func (a *App) Query(store string, f func(id processor.TaskID, s processor.Stores) error) error {
 	return a.query(store, false, f)
 }
 
-// Stale is an app whose queries read standbys too.
+// Stale implements streams.Stale.
 type Stale struct{ app *App }
 
-// Stale returns the app as one to query with the standbys that it keeps: they show
-// what is committed, and lag behind. For package query.
+// Stale implements streams.App.Stale.
 func (a *App) Stale() Stale { return Stale{a} }
 
-// Query is [App.Query], of standbys too.
+// Query implements streams.Stale.Query.
 func (s Stale) Query(store string, f func(id processor.TaskID, s processor.Stores) error) error {
 	return s.app.query(store, true, f)
 }
@@ -452,23 +432,23 @@ func (a *App) query(store string, stale bool, f func(id processor.TaskID, s proc
 	workers := a.workers
 	a.mu.Unlock()
 	var missing, standby error
-	asked := false
+	queried := false
 	for _, w := range workers {
 		err := w.Query(store, stale, func(id processor.TaskID, s processor.Stores) error {
-			asked = true
+			queried = true
 			return f(id, s)
 		})
-		early := (*runtime.NotReadyError)(nil)
+		notReady := (*runtime.NotReadyError)(nil)
 		switch {
-		case errors.As(err, &early) && early.Standby:
+		case errors.As(err, &notReady) && notReady.Standby:
 			standby = err
-		case errors.As(err, &early):
+		case errors.As(err, &notReady):
 			missing = err
 		case err != nil:
 			return err
 		}
 	}
-	if missing == nil && !asked {
+	if missing == nil && !queried {
 		return standby
 	}
 	return missing

@@ -119,11 +119,11 @@ func TestStateIsKeptWithTheDataOfPrograms(t *testing.T) {
 func TestHomeKeepsItsNameAndItsLock(t *testing.T) {
 	files, engine := env.RealFS(), statestore.Memory()
 	dir := filepath.Join(t.TempDir(), "apps", "app")
-	h, err := openHome(files, dir, engine)
+	h, err := openStateDir(files, dir, engine)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openHome(files, dir, engine); !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), dir) {
+	if _, err := openStateDir(files, dir, engine); !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), dir) {
 		t.Errorf("opened twice: %v", err)
 	}
 	for _, name := range []string{"0_1", "1_0", "01_1", "x_1", "1", "0_y"} {
@@ -131,7 +131,7 @@ func TestHomeKeepsItsNameAndItsLock(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	stored, err := h.stored()
+	stored, err := h.storedTasks()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,13 +141,13 @@ func TestHomeKeepsItsNameAndItsLock(t *testing.T) {
 	if err := h.Wipe(stored[0]); err != nil {
 		t.Fatal(err)
 	}
-	if stored, _ := h.stored(); len(stored) != 1 {
+	if stored, _ := h.storedTasks(); len(stored) != 1 {
 		t.Errorf("after a wipe: %v", stored)
 	}
 	if err := h.Close(); err != nil {
 		t.Fatal(err)
 	}
-	again, err := openHome(files, dir, engine)
+	again, err := openStateDir(files, dir, engine)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,11 +169,11 @@ func TestDamagedIdentityIsReplaced(t *testing.T) {
 	if _, err := f.WriteAt([]byte("half a na"), 0); err != nil {
 		t.Fatal(err)
 	}
-	first, err := identityIn(f)
+	first, err := readOrCreateProcessID(f)
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := identityIn(f)
+	second, err := readOrCreateProcessID(f)
 	if err != nil || second != first || len(first) != 26 {
 		t.Errorf("%q, then %q, %v", first, second, err)
 	}
@@ -216,7 +216,7 @@ func TestAppRunsOnceAndSaysSo(t *testing.T) {
 
 func TestAppOnALockedDirectoryFails(t *testing.T) {
 	dir := t.TempDir()
-	h, err := openHome(env.RealFS(), filepath.Join(dir, "app"), statestore.Memory())
+	h, err := openStateDir(env.RealFS(), filepath.Join(dir, "app"), statestore.Memory())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +239,7 @@ func TestStatesDoNotGoBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range []State{Rebalancing, Running, Rebalancing, Running, Stopping, Running, Rebalancing, Stopped} {
-		app.to(s)
+		app.setState(s)
 	}
 	if app.State() != Stopped {
 		t.Errorf("state %v", app.State())

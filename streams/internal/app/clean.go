@@ -18,14 +18,14 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// deleted is what the name of a folder begins with that is being deleted: no
-// folder of a task is ever half there.
-const deleted = "deleted-"
+// deletedPrefix marks a directory that is being deleted. Renaming it first means that a crash never leaves a partially
+// deleted task directory.
+const deletedPrefix = "deleted-"
 
-// delete deletes the folder of a task, or another one of the home.
-func (h *home) delete(name string) error {
-	from, to := filepath.Join(h.dir, name), filepath.Join(h.dir, deleted+name)
-	if err := h.fs.RemoveAll(to); err != nil { // of a deletion that was interrupted
+// delete deletes a subdirectory of the state directory.
+func (h *stateDir) delete(name string) error {
+	from, to := filepath.Join(h.dir, name), filepath.Join(h.dir, deletedPrefix+name)
+	if err := h.fs.RemoveAll(to); err != nil { // left over from an interrupted deletion
 		return err
 	}
 	if err := h.fs.Rename(from, to); err != nil {
@@ -34,21 +34,21 @@ func (h *home) delete(name string) error {
 	return h.fs.RemoveAll(to)
 }
 
-// using counts who has the folder of a task open.
-type using struct {
+// taskUsage counts the open databases of a task directory.
+type taskUsage struct {
 	n    int
-	idle time.Time // since when nobody has; zero if nobody had
+	idle time.Time // when it was last closed; zero if never
 }
 
-// usedDB gives the folder of its task free when it closes.
-type usedDB struct {
+// trackedDB releases its task directory when it is closed.
+type trackedDB struct {
 	statestore.DB
-	h  *home
+	h  *stateDir
 	id processor.TaskID
 }
 
 // Close implements statestore.DB.
-func (d usedDB) Close() error {
+func (d trackedDB) Close() error {
 	err := d.DB.Close()
 	d.h.mu.Lock()
 	defer d.h.mu.Unlock()
@@ -58,17 +58,16 @@ func (d usedDB) Close() error {
 	return err
 }
 
-// clean deletes the folders of tasks that nobody has had open for as long as
-// delay, and not since a time, as far as gone says that they may go. It returns
-// what it deleted. What cannot be listed is not deleted.
-func (h *home) clean(since time.Time, delay time.Duration, gone func(id processor.TaskID) bool) ([]processor.TaskID, error) {
-	ids, err := h.stored()
+// clean deletes the task directories that deletable allows and that have been unused for delay, counted from since or
+// from their last close, whichever is later. It returns the deleted tasks. If listing fails, nothing is deleted.
+func (h *stateDir) clean(since time.Time, delay time.Duration, deletable func(id processor.TaskID) bool) ([]processor.TaskID, error) {
+	ids, err := h.storedTasks()
 	if err != nil {
 		return nil, err
 	}
 	var cleaned []processor.TaskID
 	for _, id := range ids {
-		if !gone(id) || slices.Contains(h.irreplaceable, id) {
+		if !deletable(id) || slices.Contains(h.irreplaceable, id) {
 			continue
 		}
 		done, err := h.cleanTask(id, since, delay)
@@ -82,8 +81,8 @@ func (h *home) clean(since time.Time, delay time.Duration, gone func(id processo
 	return cleaned, nil
 }
 
-func (h *home) cleanTask(id processor.TaskID, since time.Time, delay time.Duration) (done bool, err error) {
-	h.mu.Lock() // nobody opens it meanwhile
+func (h *stateDir) cleanTask(id processor.TaskID, since time.Time, delay time.Duration) (done bool, err error) {
+	h.mu.Lock() // prevents a concurrent Open
 	defer h.mu.Unlock()
 	if u := h.used[id]; u != nil {
 		if u.n > 0 {
@@ -100,7 +99,7 @@ func (h *home) cleanTask(id processor.TaskID, since time.Time, delay time.Durati
 }
 
 // cleanUp deletes all state.
-func (h *home) cleanUp() error {
+func (h *stateDir) cleanUp() error {
 	entries, err := h.fs.ReadDir(h.dir)
 	if err != nil {
 		return fmt.Errorf("state directory: %w", err)
@@ -110,7 +109,7 @@ func (h *home) cleanUp() error {
 		_, task := runtime.ParseTaskID(of)
 		switch {
 		case !e.IsDir():
-		case strings.HasPrefix(e.Name(), deleted):
+		case strings.HasPrefix(e.Name(), deletedPrefix):
 			err = errors.Join(err, h.fs.RemoveAll(filepath.Join(h.dir, e.Name())))
 		case task, e.Name() == globalDir:
 			err = errors.Join(err, h.delete(e.Name()))
@@ -119,30 +118,27 @@ func (h *home) cleanUp() error {
 	return err
 }
 
-// CleanUp deletes the local state of the application, which the next run restores
-// from the changelogs; state without a changelog is lost. The folder keeps the
-// name of the process. While an app runs on the folder, this or another one, it
-// does nothing and returns an [ErrInUse].
+// CleanUp implements streams.App.CleanUp.
 func (a *App) CleanUp() error {
-	h, err := a.openHome()
+	h, err := a.openStateDir()
 	if err != nil {
 		return err
 	}
 	return errors.Join(h.cleanUp(), h.Close())
 }
 
-func (a *App) openHome() (*home, error) {
+func (a *App) openStateDir() (*stateDir, error) {
 	dir := filepath.Join(a.config.StateDir, a.config.ApplicationID)
-	h, err := openHome(env.RealFS(), dir, a.config.Engine)
+	h, err := openStateDir(env.RealFS(), dir, a.config.Engine)
 	if err == nil {
-		h.gathers = a.gathers(writebuffer.NewPool(a.config.RestoreBytes))
+		h.writeBufferPool = a.writeBufferPools(writebuffer.NewPool(a.config.RestoreBytes))
 	}
 	return h, explain(dir, err)
 }
 
-// gathers returns the pool for the tasks whose changelogs can bring back every change of
-// the stores on disk.
-func (a *App) gathers(pool *writebuffer.Pool) func(processor.TaskID) *writebuffer.Pool {
+// writeBufferPools returns a function that selects pool for tasks whose persistent stores all have changelogs, and nil for
+// other tasks, which could not recover buffered writes after a crash.
+func (a *App) writeBufferPools(pool *writebuffer.Pool) func(processor.TaskID) *writebuffer.Pool {
 	return func(id processor.TaskID) *writebuffer.Pool {
 		subs := a.topology.Graph().Subtopologies
 		if id.Subtopology >= len(subs) || slices.ContainsFunc(subs[id.Subtopology].Stores, func(s graph.Store) bool { return s.Persistent && !s.Logged }) {
@@ -152,9 +148,8 @@ func (a *App) gathers(pool *writebuffer.Pool) func(processor.TaskID) *writebuffe
 	}
 }
 
-// cleaning deletes state that the app no longer needs, now and then, until the
-// function that it returns is called, which waits.
-func (a *App) cleaning(ctx context.Context, h *home, holdings *runtime.Holdings) (stop func()) {
+// startCleaner periodically deletes state that the app no longer needs. stop ends the cleaner and waits for it.
+func (a *App) startCleaner(ctx context.Context, h *stateDir, holdings *runtime.Holdings) (stop func()) {
 	if a.config.StateCleanupDelay < 0 {
 		return func() {}
 	}
@@ -179,11 +174,11 @@ func (a *App) cleaning(ctx context.Context, h *home, holdings *runtime.Holdings)
 	}
 }
 
-// clean deletes state of tasks that have run elsewhere for a while. An app that
-// does not run at the moment cannot tell which those are.
-func (a *App) clean(h *home, holdings *runtime.Holdings) {
+// clean deletes the state of tasks that have been assigned to other instances for StateCleanupDelay. It does nothing
+// unless the app is Running, because the assignment is not known otherwise.
+func (a *App) clean(h *stateDir, holdings *runtime.Holdings) {
 	a.mu.Lock()
-	since, running := a.running, a.state == Running
+	since, running := a.runningSince, a.state == Running
 	a.mu.Unlock()
 	if !running {
 		return
@@ -191,14 +186,14 @@ func (a *App) clean(h *home, holdings *runtime.Holdings) {
 	cleaned, err := h.clean(since, a.config.StateCleanupDelay, a.restorable)
 	for _, id := range cleaned {
 		holdings.Set(id, 0)
-		a.log.Info("state deleted: the task runs elsewhere", slog.String("task", id.String()))
+		a.log.Info("deleted the local state of a task that runs on another instance", slog.String("task", id.String()))
 	}
 	if err != nil {
-		a.log.Warn("state of tasks that run elsewhere was not deleted", slog.Any("error", err))
+		a.log.Warn("cannot delete the local state of tasks that run on other instances", slog.Any("error", err))
 	}
 }
 
-// restorable says that changelogs have all that the folder of a task has.
+// restorable reports whether all persistent stores of a task can be restored from changelogs.
 func (a *App) restorable(id processor.TaskID) bool {
 	subs := a.topology.Graph().Subtopologies
 	if id.Subtopology < 0 || id.Subtopology >= len(subs) {

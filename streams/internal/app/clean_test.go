@@ -84,11 +84,11 @@ func (f *folder) Close() error {
 
 // dwelling is a home with the state of tasks 0_0 and 0_1, and the names of what is
 // in it.
-func dwelling(t *testing.T) (h *home, files *brokenFS, names func() string) {
+func dwelling(t *testing.T) (h *stateDir, files *brokenFS, names func() string) {
 	t.Helper()
 	files = &brokenFS{FS: env.RealFS()}
 	dir := t.TempDir()
-	h, err := openHome(files, dir, &folders{})
+	h, err := openStateDir(files, dir, &folders{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestStateStaysWhenItCannotBeListedOrMoved(t *testing.T) {
 		}
 		*fail = nil
 	}
-	if err := files.MkdirAll(filepath.Join(h.dir, deleted+"0_0", "half"), 0o700); err != nil {
+	if err := files.MkdirAll(filepath.Join(h.dir, deletedPrefix+"0_0", "half"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := h.Wipe(zero(0)); err != nil || names() != "0_1" {
@@ -228,13 +228,13 @@ func TestAppCleansWhileItRuns(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		stop := app.cleaning(t.Context(), h, holdings)
-		app.to(Rebalancing)
+		stop := app.startCleaner(t.Context(), h, holdings)
+		app.setState(Rebalancing)
 		time.Sleep(time.Hour)
 		if names() != "0_0 0_1 1_0 3_0" {
 			t.Errorf("an app that does not run left %s", names())
 		}
-		app.to(Running)
+		app.setState(Running)
 		files.unlisted.Store(true)
 		time.Sleep(11 * time.Minute)
 		if names() != "0_0 0_1 1_0 3_0" {
@@ -254,7 +254,7 @@ func TestAppCleansWhileItRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 		app.config.StateCleanupDelay = -1
-		app.cleaning(t.Context(), h, holdings)()
+		app.startCleaner(t.Context(), h, holdings)()
 	})
 }
 
@@ -264,11 +264,11 @@ func TestCleanUpLeavesTheNameOfTheProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, err := app.openHome()
+	h, err := app.openStateDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"0_0", "7_1", "global", deleted + "0_1", "mine"} {
+	for _, name := range []string{"0_0", "7_1", "global", deletedPrefix + "0_1", "mine"} {
 		if err := os.MkdirAll(filepath.Join(h.dir, name, "x"), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -293,7 +293,7 @@ func TestCleanUpLeavesTheNameOfTheProcess(t *testing.T) {
 	if diff := cmp.Diff([]string{"lock", "mine", "process-id"}, left); diff != "" {
 		t.Error(diff)
 	}
-	again, err := app.openHome()
+	again, err := app.openStateDir()
 	if err != nil {
 		t.Fatal(err)
 	}

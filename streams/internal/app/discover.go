@@ -18,13 +18,13 @@ func (a *App) setupOptions() runtime.SetupOptions {
 	}
 }
 
-// checkInterval is the time between two checks of the topics in use. It is short because producers send keys to other
-// partitions as soon as a source has grown, where they no longer meet their state.
+// checkInterval is the interval between metadata checks of the topics in use. It is short because once a source gains
+// partitions, producers send keys to partitions that do not have their state.
 const checkInterval = 5 * time.Second
 
-// discover keeps the workers up to date with the topics: it checks those in use, and lists what the patterns match every
-// MetadataMaxAge and when a worker or another instance has noticed a change. Topics that were deleted or no longer fit
-// the topology end the app.
+// discover keeps the workers' topic metadata current. It checks the topics in use every checkInterval, and matches the
+// patterns every MetadataMaxAge and when a worker or another instance reports a change. It returns an error, which stops
+// the app, if a topic was deleted or no longer fits the topology.
 func (a *App) discover(ctx context.Context, admin runtime.Admin, workers []*runtime.Worker) error {
 	list, check := time.NewTicker(a.config.MetadataMaxAge), time.NewTicker(checkInterval)
 	defer list.Stop()
@@ -35,26 +35,26 @@ func (a *App) discover(ctx context.Context, admin runtime.Admin, workers []*runt
 			return nil
 		case <-list.C:
 			due = true
-		case <-a.noticed:
+		case <-a.topicsChanged:
 			due = true
 		case <-check.C:
 		}
-		changed, err := a.renew(ctx, admin, workers, due)
+		changed, err := a.refreshSetup(ctx, admin, workers, due)
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, runtime.ErrRetry), errors.Is(err, context.DeadlineExceeded):
-			a.log.Warn("cannot tell which topics there are", slog.Any("error", err)) // and it stays due: a notice comes only once
+			a.log.Warn("cannot list topics", slog.Any("error", err)) // due stays set, because a notification is not repeated
 		case err != nil:
 			return err
 		default:
-			due = changed // a topic of a pattern that was created again takes two steps
+			due = changed // a recreated pattern topic needs two refreshes
 		}
 	}
 }
 
-// renew hands the workers a new setup if the topics have changed, and reports whether it did.
-func (a *App) renew(ctx context.Context, admin runtime.Admin, workers []*runtime.Worker, due bool) (bool, error) {
+// refreshSetup gives the workers a new setup if the topics have changed, and reports whether it did.
+func (a *App) refreshSetup(ctx context.Context, admin runtime.Admin, workers []*runtime.Worker, due bool) (bool, error) {
 	a.mu.Lock()
 	old := a.setup
 	a.mu.Unlock()
@@ -77,9 +77,9 @@ func (a *App) renew(ctx context.Context, admin runtime.Admin, workers []*runtime
 	return true, nil
 }
 
-// checkOutputs warns of output topics that do not exist. That is not an error yet: the topic may be created before the
-// first result, or its branch may never have one. The warning also shows without a Logger, since an app that has no
-// output otherwise gives no hint.
+// checkOutputs warns about missing output topics. That is not an error yet: the topic may be created before the first
+// result, or its branch may never produce one. The warning is logged even if logging is disabled, because nothing else
+// would explain the missing output.
 func (a *App) checkOutputs(ctx context.Context, admin *client.Admin, setup *runtime.Setup) {
 	log := a.log
 	if log.Handler() == slog.DiscardHandler {
@@ -102,9 +102,9 @@ func (a *App) checkOutputs(ctx context.Context, admin *client.Admin, setup *runt
 		switch {
 		case created[topic]:
 		case admin.CreatesTopics():
-			a.log.Info("output topic does not exist; the first result asks the broker to create it", slog.String("topic", topic))
+			a.log.Info("output topic does not exist; it will be auto-created on the first write", slog.String("topic", topic))
 		default:
-			log.Warn("output topic does not exist: create it, or the app ends at the first result for it", slog.String("topic", topic))
+			log.Warn("output topic does not exist: create it, or the app will fail on the first write to it", slog.String("topic", topic))
 		}
 	}
 }

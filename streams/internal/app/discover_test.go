@@ -37,7 +37,7 @@ func TestTopicsAreLookedForAgain(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		d, done := &deaf{asked: make(chan time.Time)}, make(chan error)
 		go func() { done <- a.discover(ctx, d, nil) }()
-		a.noticed <- struct{}{}
+		a.topicsChanged <- struct{}{}
 		first := <-d.asked
 		if wait := (<-d.asked).Sub(first); wait > time.Minute {
 			t.Errorf("looked again after %v", wait)

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// open opens the database in one directory of the home.
-func (h *home) open(name string) (statestore.DB, error) {
+// open opens the database in a subdirectory of the state directory.
+func (h *stateDir) open(name string) (statestore.DB, error) {
 	dir := filepath.Join(h.dir, name)
 	db, err := h.engine.Open(dir)
 	if err != nil {
@@ -23,9 +23,9 @@ func (h *home) open(name string) (statestore.DB, error) {
 	return explainedDB{db, h.dir}, nil
 }
 
-func (h *home) explain(err error) error { return explain(h.dir, err) }
+func (h *stateDir) explain(err error) error { return explain(h.dir, err) }
 
-// diskError is a failure of the state directory, with its remedy.
+// diskError is a state directory error with advice on how to fix it.
 type diskError struct {
 	advice string
 	cause  error
@@ -37,7 +37,7 @@ func (e *diskError) Error() string { return e.advice + ": " + e.cause.Error() }
 // Unwrap returns the error of the file system.
 func (e *diskError) Unwrap() error { return e.cause }
 
-// explain adds cause and remedy to the errors of a file system that have a known one.
+// explain wraps well-known file system errors in a diskError.
 func explain(dir string, err error) error {
 	if err == nil {
 		return nil
@@ -54,14 +54,14 @@ func explain(dir string, err error) error {
 		advice = "files of state directory %s were removed; keep cleaners of temporary files away from Config.StateDir, " +
 			"delete what is left of it, and start again to restore the state"
 	case errors.Is(err, syscall.EIO):
-		advice = "the disk of state directory %s fails; repair it or set another Config.StateDir, and start again"
+		advice = "the disk of state directory %s is failing; repair it or set another Config.StateDir, and start again"
 	default:
 		return err
 	}
 	return &diskError{advice: fmt.Sprintf(advice, dir), cause: err}
 }
 
-// explainedDB explains the errors of writes.
+// explainedDB applies explain to write errors.
 type explainedDB struct {
 	statestore.DB
 	dir string

@@ -32,7 +32,7 @@ func TestStateDirectoryThatVanishes(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"pebble", "leveldb"} {
 		dir := testkit.MemDir(t)
-		h, err := openHome(env.RealFS(), dir, builtinEngine(name))
+		h, err := openStateDir(env.RealFS(), dir, builtinEngine(name))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,3 +1,2 @@
-// Package app runs a topology as an application: its configuration, its folder,
-// its workers and what goes on beside them. Package streams gives it to users.
+// Package app implements streams.App: its configuration, state directory, workers and background goroutines.
 package app

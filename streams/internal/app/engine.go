@@ -11,8 +11,8 @@ import (
 // defaultEngine keeps persistent stores in Pebble.
 func defaultEngine() statestore.Engine { return pebble.New(pebble.Options{}) }
 
-// builtinEngine returns the engine with a name, or nil: after a change of Config.Engine
-// it reads the stores that no changelog can restore.
+// builtinEngine returns the named built-in engine, or nil. After Config.Engine changes, the old engine is needed to read
+// stores that have no changelog.
 func builtinEngine(name string) statestore.Engine {
 	for _, e := range []statestore.Engine{defaultEngine(), leveldb.New(leveldb.Options{})} {
 		if e.Name() == name {

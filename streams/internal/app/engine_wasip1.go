@@ -2,7 +2,7 @@ package app
 
 import "github.com/weirstream/weir/statestore"
 
-// defaultEngine keeps everything in memory, where no other engine compiles.
+// defaultEngine returns the in-memory engine, the only one that compiles for wasip1.
 func defaultEngine() statestore.Engine { return statestore.Memory() }
 
 // builtinEngine returns nil: no engine that writes files compiles here.

@@ -14,7 +14,7 @@ import (
 
 // openGlobals opens the database of the global tables; both are nil if there
 // are none.
-func (a *App) openGlobals(h *home) (*task.GlobalTables, statestore.DB, error) {
+func (a *App) openGlobals(h *stateDir) (*task.GlobalTables, statestore.DB, error) {
 	g := a.topology.Graph()
 	if len(g.Globals()) == 0 {
 		return nil, nil, nil
@@ -29,29 +29,29 @@ func (a *App) openGlobals(h *home) (*task.GlobalTables, statestore.DB, error) {
 	return tables, db, nil
 }
 
-// readGlobals keeps the global tables current on a goroutine of g. The channel is
-// closed once they hold all that their topics had when the app began.
+// readGlobals updates the global tables on a goroutine of g. The returned channel is closed once they have caught up to
+// the end offsets that their topics had at startup.
 func (a *App) readGlobals(ctx context.Context, g *errgroup.Group, admin *client.Admin, tables *task.GlobalTables, setup *runtime.Setup) <-chan struct{} {
-	full := make(chan struct{})
+	loaded := make(chan struct{})
 	if tables == nil {
-		close(full)
-		return full
+		close(loaded)
+		return loaded
 	}
 	o := client.Options{Cluster: a.cluster("global")}
 	if a.config.Guarantee == ExactlyOnceV2 {
-		o.TransactionalID = o.ClientID // so it reads what is committed
+		o.TransactionalID = o.ClientID // selects read_committed
 	}
 	r := client.NewTopicReader(o, admin)
 	ready := func() {
 		select {
-		case <-full:
+		case <-loaded:
 		default:
-			close(full)
+			close(loaded)
 		}
 	}
 	g.Go(func() error {
 		defer r.Close()
 		return runtime.ReadGlobals(ctx, tables, r, setup, a.log, ready)
 	})
-	return full
+	return loaded
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// growthWait is how long a commit waits for the partition counts. The broker that was asked may be away while those
-// that the commit needs are not.
-const growthWait = 500 * time.Millisecond
+// growthCheckTimeout limits how long a commit waits for partition counts. The queried broker may be down while the
+// brokers that the commit needs are up.
+const growthCheckTimeout = 500 * time.Millisecond
 
-// growthCheck keeps one worker from committing what tasks with state have computed since a source grew: producers send
-// keys to other partitions from then on, where they no longer meet their rows. It asks after the records were processed,
-// so the answer covers all of them.
+// growthCheck prevents a worker from committing the results of stateful tasks after a source has gained partitions, since
+// producers then send keys to partitions that do not have their state. It fetches the partition counts after the records
+// were processed, so the response covers all of them.
 type growthCheck struct {
-	app    *App
-	answer chan map[string]runtime.Topic // of the last request that was late
+	app      *App
+	response chan map[string]runtime.Topic // response to the last request, if it timed out
 }
 
 // beforeCommit is [runtime.WorkerOptions.BeforeCommit].
@@ -30,29 +30,29 @@ func (c *growthCheck) beforeCommit(ctx context.Context, tasks []runtime.TaskID) 
 		return nil
 	}
 	// The topology may still fit. The new setup is left to discover, since adopting it waits for this worker.
-	poke(a.noticed)
+	notify(a.topicsChanged)
 	_, err := setup.Renew(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.setupOptions())
 	return err
 }
 
-// grown reports whether a broker shows more partitions of one of the topics than the setup has. It reports false if
-// the answer is late, or an earlier one still is.
+// grown reports whether one of the topics has more partitions than in setup. It returns false if the request times out or
+// an earlier one is still outstanding.
 func (c *growthCheck) grown(ctx context.Context, admin runtime.Admin, setup *runtime.Setup, topics []string) bool {
-	if len(topics) == 0 || c.answer != nil && len(c.answer) == 0 {
+	if len(topics) == 0 || c.response != nil && len(c.response) == 0 {
 		return false
 	}
-	answer := make(chan map[string]runtime.Topic, 1)
+	response := make(chan map[string]runtime.Topic, 1)
 	go func() {
 		// Canceling would close a connection that others use too. The request ends with the client at the latest.
-		now, _ := admin.Topics(context.WithoutCancel(ctx), topics) // discover reports what is wrong with the brokers
-		answer <- now
+		now, _ := admin.Topics(context.WithoutCancel(ctx), topics) // discover reports broker errors
+		response <- now
 	}()
 	select {
-	case now := <-answer:
-		c.answer = nil
+	case now := <-response:
+		c.response = nil
 		return slices.ContainsFunc(topics, func(name string) bool { return now[name].Partitions > setup.Partitions[name] })
-	case <-time.After(growthWait):
-		c.answer = answer
+	case <-time.After(growthCheckTimeout):
+		c.response = response
 		return false
 	}
 }

@@ -27,8 +27,8 @@ func TestABrokerThatDoesNotAnswerDelaysOneCommit(t *testing.T) {
 		admin, setup := stalledAdmin{release: make(chan struct{})}, &runtime.Setup{Partitions: map[string]int32{"in": 1}}
 		grown := func() bool { return c.grown(t.Context(), admin, setup, []string{"in"}) }
 		start := time.Now()
-		if first, second := grown(), grown(); first || second || time.Since(start) != growthWait {
-			t.Errorf("got %t and %t after %v, want false twice after %v", first, second, time.Since(start), growthWait)
+		if first, second := grown(), grown(); first || second || time.Since(start) != growthCheckTimeout {
+			t.Errorf("got %t and %t after %v, want false twice after %v", first, second, time.Since(start), growthCheckTimeout)
 		}
 		close(admin.release)
 		synctest.Wait()

@@ -5,16 +5,12 @@ import (
 	"strconv"
 )
 
-// Guarantee says how often a record takes effect.
+// Guarantee is the processing guarantee.
 type Guarantee int
 
+// Package streams documents the guarantees.
 const (
-	// AtLeastOnce never loses a record; after a failure, records since the last
-	// commit take effect again.
 	AtLeastOnce Guarantee = iota
-	// ExactlyOnceV2 makes outputs, state and offsets one transaction of each
-	// worker, and reads only what is committed. Whoever reads the outputs has to
-	// read only what is committed too. It needs brokers of Kafka 2.5 or later.
 	ExactlyOnceV2
 )
 
@@ -34,8 +30,7 @@ func (g Guarantee) String() string {
 // MarshalText implements encoding.TextMarshaler, for flags and files.
 func (g Guarantee) MarshalText() ([]byte, error) { return []byte(g.String()), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler: it takes what String
-// returns.
+// UnmarshalText implements encoding.TextUnmarshaler. It accepts the names that String returns.
 func (g *Guarantee) UnmarshalText(text []byte) error {
 	for _, known := range []Guarantee{AtLeastOnce, ExactlyOnceV2} {
 		if string(text) == known.String() {

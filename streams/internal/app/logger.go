@@ -5,19 +5,21 @@ import (
 	"log/slog"
 )
 
-// warnings passes on warnings and errors only. It is the handler of an app without a Logger: users who did not think of
-// logging still have to hear of dropped records, but have not asked for a line about every task.
-type warnings struct{ slog.Handler }
+// warnHandler passes only warnings and errors. It is the default for an app without a Logger: users need to know about
+// dropped records even if they did not configure logging, but do not want a line for every task.
+type warnHandler struct{ slog.Handler }
 
 // Enabled implements slog.Handler.
-func (w warnings) Enabled(ctx context.Context, level slog.Level) bool {
+func (w warnHandler) Enabled(ctx context.Context, level slog.Level) bool {
 	return level >= slog.LevelWarn && w.Handler.Enabled(ctx, level)
 }
 
 // WithAttrs implements slog.Handler.
-func (w warnings) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return warnings{w.Handler.WithAttrs(attrs)}
+func (w warnHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return warnHandler{w.Handler.WithAttrs(attrs)}
 }
 
 // WithGroup implements slog.Handler.
-func (w warnings) WithGroup(name string) slog.Handler { return warnings{w.Handler.WithGroup(name)} }
+func (w warnHandler) WithGroup(name string) slog.Handler {
+	return warnHandler{w.Handler.WithGroup(name)}
+}

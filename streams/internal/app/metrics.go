@@ -13,9 +13,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
-// Handler serves the metrics of the app in the text format of Prometheus, at /metrics or wherever it is mounted. It works
-// before Run and after it. A scrape waits 250 ms at most for busy workers and for the brokers, and then reports the tasks and
-// the lag that were last known.
+// Handler implements streams.App.Handler.
 func (a *App) Handler() http.Handler { return metric.Handler(metric.Streams(), a.samples) }
 
 const (
@@ -23,7 +21,7 @@ const (
 	lagTimeout = 10 * time.Second
 )
 
-// metrics is what an app has counted, and what it last knew of its tasks.
+// metrics holds an app's counters and its last known task status and lag.
 type metrics struct {
 	mu       sync.Mutex
 	counters map[task.Series]*counter
@@ -32,7 +30,7 @@ type metrics struct {
 	lag   latest[map[TopicPartition]int64]
 }
 
-// counter fills a cache line, so that workers do not slow each other down.
+// counter is padded to a cache line to avoid false sharing between workers.
 type counter struct {
 	atomic.Int64
 	_ [56]byte
@@ -54,7 +52,7 @@ func (m *metrics) counter(s task.Series) task.Counter {
 	return m.counters[s]
 }
 
-// dropGlobal counts a record that a global table leaves out for lack of a key. The table is named by its store.
+// dropGlobal counts a null-key record that a global table dropped. The metric is labeled with the table's store name.
 func (a *App) dropGlobal(m *runtime.Message) {
 	const reason = "null_key"
 	for _, table := range a.topology.Graph().Globals() {
@@ -64,7 +62,7 @@ func (a *App) dropGlobal(m *runtime.Message) {
 	}
 }
 
-// latest is a value that may take long to read.
+// latest caches a value that may be slow to read.
 type latest[T any] struct {
 	mu      sync.Mutex
 	value   T
@@ -100,13 +98,13 @@ func (l *latest[T]) refresh(read func()) <-chan struct{} {
 	return l.reading
 }
 
-// refreshMetrics reads tasks and lag, and waits a little for both. A slower reading is kept for the next scrape.
+// refreshMetrics reads task status and lag, waiting up to scrapeWait. A later result is kept for the next scrape.
 func (a *App) refreshMetrics(ctx context.Context) {
 	tasks := a.metrics.tasks.refresh(func() { a.status() })
 	lag := a.metrics.lag.refresh(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lagTimeout)
 		defer cancel()
-		if lag, err := a.Lag(ctx); err == nil { // otherwise the brokers are away, which the workers report
+		if lag, err := a.Lag(ctx); err == nil { // an error means that the brokers are unreachable, which the workers report
 			a.metrics.lag.set(lag)
 		}
 	})
@@ -148,7 +146,7 @@ func (a *App) samples(ctx context.Context) metric.Samples {
 
 func (s *scrape) addTasks(tasks []runtime.TaskStatus, lag map[TopicPartition]int64) {
 	counts := map[[2]string]int64{{"active", "running"}: 0}
-	seen := map[runtime.TaskID]bool{} // workers are asked in turn, so a task that moves may show twice
+	seen := map[runtime.TaskID]bool{} // workers are queried one by one, so a migrating task may appear twice
 	for i := range tasks {
 		t := &tasks[i]
 		if seen[t.ID] {

@@ -8,21 +8,19 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// drained reports whether no record lies between the committed offset and the
-// end of any partition that tasks read. Commits are read before ends: when a
-// commit of a source was read, everything that it led to was already written,
-// so an end that is read later covers it.
+// drained reports whether every input partition is committed up to its end offset. Committed offsets are read before end
+// offsets: everything that a committed record produced was written before the commit, so the end offsets include it.
 func drained(ctx context.Context, r runtime.Offsets, work []runtime.Work) (bool, error) {
 	tps := partitions(work)
 	committed, err := r.Committed(ctx, tps)
 	if err != nil {
-		return false, fmt.Errorf("read commits: %w", err)
+		return false, fmt.Errorf("read committed offsets: %w", err)
 	}
 	ends, err := r.Ends(ctx, tps)
 	if err != nil {
-		return false, fmt.Errorf("read ends: %w", err)
+		return false, fmt.Errorf("read end offsets: %w", err)
 	}
-	var bare []TopicPartition // no commit, but maybe no record either
+	var uncommitted []TopicPartition // partitions without a committed offset, which may be empty
 	for _, tp := range tps {
 		end, known := ends[tp]
 		c, ok := committed[tp]
@@ -30,39 +28,39 @@ func drained(ctx context.Context, r runtime.Offsets, work []runtime.Work) (bool,
 		case !known:
 			return false, nil
 		case !ok || c.Offset < 0:
-			bare = append(bare, tp)
+			uncommitted = append(uncommitted, tp)
 		case c.Offset < end:
 			return false, nil
 		}
 	}
-	if len(bare) == 0 {
+	if len(uncommitted) == 0 {
 		return true, nil
 	}
-	starts, err := r.Starts(ctx, bare)
+	starts, err := r.Starts(ctx, uncommitted)
 	if err != nil {
-		return false, fmt.Errorf("read starts: %w", err)
+		return false, fmt.Errorf("read start offsets: %w", err)
 	}
-	return !slices.ContainsFunc(bare, func(tp TopicPartition) bool {
+	return !slices.ContainsFunc(uncommitted, func(tp TopicPartition) bool {
 		start, known := starts[tp]
 		return !known || start < ends[tp]
 	}), nil
 }
 
-// lag returns how many offsets lie between the commits and the ends of what
-// tasks read. Markers and gaps of compaction count.
+// lag returns the end offset minus the committed offset of each input partition. Transaction markers and compaction gaps
+// are included.
 func lag(ctx context.Context, r runtime.Offsets, work []runtime.Work) (map[TopicPartition]int64, error) {
 	tps := partitions(work)
 	committed, err := r.Committed(ctx, tps)
 	if err != nil {
-		return nil, fmt.Errorf("read commits: %w", err)
+		return nil, fmt.Errorf("read committed offsets: %w", err)
 	}
 	starts, err := r.Starts(ctx, tps)
 	if err != nil {
-		return nil, fmt.Errorf("read starts: %w", err)
+		return nil, fmt.Errorf("read start offsets: %w", err)
 	}
 	ends, err := r.Ends(ctx, tps)
 	if err != nil {
-		return nil, fmt.Errorf("read ends: %w", err)
+		return nil, fmt.Errorf("read end offsets: %w", err)
 	}
 	behind := make(map[TopicPartition]int64, len(tps))
 	for _, tp := range tps {

@@ -21,13 +21,12 @@ type topicConfigs interface {
 	SetConfig(ctx context.Context, topic, key, value string) error
 }
 
-// retentionRetry is the wait after the brokers could not be asked.
-const retentionRetry = 10 * time.Second
+// retentionBackoff is the backoff after a retriable broker error.
+const retentionBackoff = 10 * time.Second
 
-// keepChangelogs lets the changelogs that exist keep records for as long as their stores
-// do, which may be longer than when they were created. It never shortens a time: an
-// operator may have raised it, and a rollback needs it.
-func (a *App) keepChangelogs(ctx context.Context, admin topicConfigs, setup *runtime.Setup) {
+// extendChangelogRetention raises the retention of existing changelogs to match their stores, whose retention may have
+// grown since the topics were created. It never lowers it: an administrator may have raised it, and a rollback needs it.
+func (a *App) extendChangelogRetention(ctx context.Context, admin topicConfigs, setup *runtime.Setup) {
 	for _, sub := range a.topology.Graph().Subtopologies {
 		for i := range sub.Stores {
 			topic := sub.Stores[i].Changelog(a.config.ApplicationID)
@@ -39,8 +38,8 @@ func (a *App) keepChangelogs(ctx context.Context, admin topicConfigs, setup *run
 			if sub.Stores[i].Kind == graph.Versioned {
 				key = "min.compaction.lag.ms"
 			}
-			for a.raise(ctx, admin, topic.Name, key, topic.Config[key]) {
-				if !env.Sleep(ctx, env.RealClock(), retentionRetry) {
+			for a.raiseConfig(ctx, admin, topic.Name, key, topic.Config[key]) {
+				if !env.Sleep(ctx, env.RealClock(), retentionBackoff) {
 					return
 				}
 			}
@@ -48,8 +47,8 @@ func (a *App) keepChangelogs(ctx context.Context, admin topicConfigs, setup *run
 	}
 }
 
-// raise sets a time of a topic if it is shorter than wanted, and reports whether to try again.
-func (a *App) raise(ctx context.Context, admin topicConfigs, topic, key, wanted string) (retry bool) {
+// raiseConfig raises a duration config of a topic to at least wanted, and reports whether to retry.
+func (a *App) raiseConfig(ctx context.Context, admin topicConfigs, topic, key, wanted string) (retry bool) {
 	configs, err := admin.Configs(ctx, topic)
 	if err == nil && millis(configs[key]) >= millis(wanted) {
 		return false
@@ -60,7 +59,7 @@ func (a *App) raise(ctx context.Context, admin topicConfigs, topic, key, wanted 
 	log := a.log.With(slog.String("topic", topic), slog.String("key", key), slog.String("is", configs[key]), slog.String("needed", wanted))
 	switch {
 	case err == nil:
-		log.Info("a changelog now keeps records for as long as its store")
+		log.Info("raised the changelog's retention to match its store")
 	case ctx.Err() == nil:
 		log.Warn("a changelog may delete records that its store still needs: set the key of the topic to the needed value, "+
 			"or allow this application DescribeConfigs and AlterConfigs on it", slog.Any("error", err))
@@ -68,7 +67,7 @@ func (a *App) raise(ctx context.Context, admin topicConfigs, topic, key, wanted 
 	return errors.Is(err, runtime.ErrRetry)
 }
 
-// millis reads a time of a topic's configuration. A negative one, or none, has no limit.
+// millis parses a duration config. A negative or missing value means unlimited.
 func millis(value string) int64 {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < 0 {

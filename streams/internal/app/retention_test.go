@@ -58,7 +58,7 @@ func TestChangelogsKeepWhatTheirStoresKeep(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			app.keepChangelogs(t.Context(), &c.topic, &runtime.Setup{Changelogs: []string{"app-w-changelog"}})
+			app.extendChangelogRetention(t.Context(), &c.topic, &runtime.Setup{Changelogs: []string{"app-w-changelog"}})
 			if c.topic.value != c.want || !strings.Contains(log.String(), c.logged) {
 				t.Errorf("retention %s, want %s; logged %s", c.topic.value, c.want, &log)
 			}

@@ -19,19 +19,18 @@ import (
 )
 
 const (
-	// engineFile, in the directory of a database, has the name of the engine that wrote it.
+	// engineFile, in a database directory, holds the name of the engine that wrote it.
 	engineFile = "weir-engine"
-	// formerEngine is in the name of a task's directory, between the task and an engine
-	// that is no longer in use, until its stores without a changelog have been copied.
+	// formerEngine separates the task ID from the engine name in the name of a directory that a previous engine wrote. The
+	// directory is kept until its stores without a changelog have been copied.
 	formerEngine = ".former-"
-	// again is appended to such a name until it is free.
-	again = "+"
+	// uniqueSuffix is appended to such a name until it is unique.
+	uniqueSuffix = "+"
 )
 
-// holdings adapts the state directory to the topology and the engine, and returns how
-// far the state of each task is. It runs before any worker does. What cannot be read
-// counts as none until a task opens it, and stays.
-func (a *App) holdings(h *home, setup *runtime.Setup) (*runtime.Holdings, error) {
+// loadLocalState migrates the state directory to the current topology and engine, and returns the changelog position of
+// each task. It runs before the workers start. Unreadable state is kept, and counts as empty until a task opens it.
+func (a *App) loadLocalState(h *stateDir, setup *runtime.Setup) (*runtime.Holdings, error) {
 	holdings := runtime.NewHoldings()
 	if h.engine.Name() == statestore.Memory().Name() { // it uses no directories
 		return holdings, nil
@@ -46,7 +45,7 @@ func (a *App) holdings(h *home, setup *runtime.Setup) (*runtime.Holdings, error)
 	for _, name := range names {
 		of, engine, _ := strings.Cut(name, formerEngine)
 		if id, ok := runtime.ParseTaskID(of); ok {
-			if err := a.tidy(h, name, id, strings.TrimRight(engine, again), func(p task.Positions) { holdings.Note(id, p, setup) }); err != nil {
+			if err := a.migrateDir(h, name, id, strings.TrimRight(engine, uniqueSuffix), func(p task.Positions) { holdings.Note(id, p, setup) }); err != nil {
 				return nil, h.explain(fmt.Errorf("state of task %s: %w", id, err))
 			}
 		}
@@ -54,8 +53,8 @@ func (a *App) holdings(h *home, setup *runtime.Setup) (*runtime.Holdings, error)
 	return holdings, nil
 }
 
-// separateEngines leaves only databases of the configured engine where tasks open them.
-func (a *App) separateEngines(h *home) error {
+// separateEngines moves databases of other engines out of the directories that tasks open.
+func (a *App) separateEngines(h *stateDir) error {
 	names, err := h.directories()
 	if err != nil {
 		return err
@@ -64,16 +63,16 @@ func (a *App) separateEngines(h *home) error {
 		dir := filepath.Join(h.dir, name)
 		_, isTask := runtime.ParseTaskID(name)
 		switch {
-		case strings.HasPrefix(name, deleted):
+		case strings.HasPrefix(name, deletedPrefix):
 			err = h.fs.RemoveAll(dir)
 		case name == globalDir && (len(a.topology.Graph().Globals()) == 0 || h.otherEngine(dir) != ""):
 			err = h.delete(name)
 		case isTask && h.otherEngine(dir) != "":
 			engine := h.otherEngine(dir)
-			a.log.Warn("state was written by another engine, and is built again", slog.String("task", name), slog.String("engine", engine))
+			a.log.Warn("state was written by another engine and will be rebuilt", slog.String("task", name), slog.String("engine", engine))
 			former := name + formerEngine + engine
-			for slices.Contains(names, former) { // it was kept at an earlier change
-				former += again
+			for slices.Contains(names, former) { // left over from an earlier engine change
+				former += uniqueSuffix
 			}
 			err = h.fs.Rename(dir, filepath.Join(h.dir, former))
 		}
@@ -84,9 +83,9 @@ func (a *App) separateEngines(h *home) error {
 	return nil
 }
 
-// tidy moves or deletes the stores of one directory that belong there no longer, and the
-// directory with the last of them. former is its engine, if it is not the one of a task.
-func (a *App) tidy(h *home, name string, id processor.TaskID, former string, note func(task.Positions)) error {
+// migrateDir moves or deletes the stores that no longer belong in a directory, and deletes the directory if none remain.
+// former is the name of the previous engine that wrote it, or empty for a current task directory.
+func (a *App) migrateDir(h *stateDir, name string, id processor.TaskID, former string, recordPositions func(task.Positions)) error {
 	log := a.log.With(slog.String("directory", name))
 	engine, here := h.engine, id.Subtopology
 	if former != "" {
@@ -96,13 +95,13 @@ func (a *App) tidy(h *home, name string, id processor.TaskID, former string, not
 		}
 	}
 	if engine == nil {
-		log.Warn("a directory is of an engine that this program does not have: stores without a changelog start empty; " +
+		log.Warn("directory was written by an engine that this program does not include: stores without a changelog start empty; " +
 			"delete it once no rollback needs it")
 		return nil
 	}
 	db, err := engine.Open(filepath.Join(h.dir, name))
 	if err != nil {
-		return a.unreadable(h, name, former != "", err)
+		return a.handleUnreadable(h, name, former != "", err)
 	}
 	t := task.Tidy{
 		ApplicationID: a.config.ApplicationID, Topology: a.topology.Graph(), Now: time.Now(), Log: log,
@@ -121,37 +120,37 @@ func (a *App) tidy(h *home, name string, id processor.TaskID, former string, not
 	if err == nil && here >= 0 {
 		var p task.Positions
 		p, err = task.ReadPositions(db)
-		note(p)
+		recordPositions(p)
 	}
 	switch err := errors.Join(err, db.Close()); {
 	case errors.Is(err, statestore.ErrCorrupt):
-		return a.unreadable(h, name, former != "", err)
+		return a.handleUnreadable(h, name, former != "", err)
 	case err != nil || left > 0:
 		return err
 	}
 	return h.delete(name)
 }
 
-// unreadable deals with a directory that cannot be read. That of a task is left to the
-// task, which may never come here, unless the disk is at fault and a store may have to move.
-func (a *App) unreadable(h *home, name string, former bool, err error) error {
+// handleUnreadable handles a directory that cannot be read. For a task directory the error is left to the task, which may
+// never be assigned here, unless it is a disk error and a store without a changelog may need to be moved.
+func (a *App) handleUnreadable(h *stateDir, name string, former bool, err error) error {
 	disk := (*diskError)(nil)
 	switch {
-	case a.unlogged() && errors.As(h.explain(err), &disk) && !errors.Is(err, fs.ErrNotExist):
+	case a.hasUnloggedStore() && errors.As(h.explain(err), &disk) && !errors.Is(err, fs.ErrNotExist):
 		return disk
 	case !former:
-		a.log.Warn("cannot tell how far state is", slog.String("task", name), slog.Any("error", err))
+		a.log.Warn("cannot read the changelog position of local state", slog.String("task", name), slog.Any("error", err))
 		return nil
-	case a.unlogged():
-		return fmt.Errorf("%s may have a store without a changelog; App.CleanUp begins without its content: %w", name, err)
+	case a.hasUnloggedStore():
+		return fmt.Errorf("%s may have a store without a changelog; call App.CleanUp to start without its contents: %w", name, err)
 	}
 	a.log.Warn("state of another engine cannot be read; delete it once no rollback needs it",
 		slog.String("directory", name), slog.Any("error", err))
 	return nil
 }
 
-// unlogged reports whether the topology has a persistent store without a changelog.
-func (a *App) unlogged() bool {
+// hasUnloggedStore reports whether the topology has a persistent store without a changelog.
+func (a *App) hasUnloggedStore() bool {
 	for i := range a.topology.Graph().Subtopologies {
 		if !a.restorable(processor.TaskID{Subtopology: i}) {
 			return true
@@ -160,7 +159,7 @@ func (a *App) unlogged() bool {
 	return false
 }
 
-func (h *home) directories() ([]string, error) {
+func (h *stateDir) directories() ([]string, error) {
 	entries, err := h.fs.ReadDir(h.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("state directory: %w", err)
@@ -175,19 +174,19 @@ func (h *home) directories() ([]string, error) {
 }
 
 // engineName returns the name of the engine in a form that can be part of a file name.
-func (h *home) engineName() string {
+func (h *stateDir) engineName() string {
 	return strings.Map(func(r rune) rune {
-		if r <= ' ' || strings.ContainsRune(`/\:*?"<>|`+again, r) {
+		if r <= ' ' || strings.ContainsRune(`/\:*?"<>|`+uniqueSuffix, r) {
 			return '_'
 		}
 		return r
 	}, h.engine.Name())
 }
 
-// otherEngine returns the engine that wrote a directory, or "" if that is the configured
-// one or unknown. The two built-in engines are told by their files, because earlier
-// releases write no engineFile. An engine of the user's may wrap one of them.
-func (h *home) otherEngine(dir string) string {
+// otherEngine returns the engine that wrote a directory, or "" if it is the configured engine or unknown. The two built-in
+// engines are detected by their files, because earlier releases do not write engineFile. A custom engine may wrap one of
+// them, so this detection applies only if the configured engine is built in.
+func (h *stateDir) otherEngine(dir string) string {
 	found := h.recordedEngine(dir)
 	if entries, err := h.fs.ReadDir(dir); err == nil && builtinEngine(h.engineName()) != nil {
 		has := func(prefix string) bool {
@@ -206,7 +205,7 @@ func (h *home) otherEngine(dir string) string {
 	return found
 }
 
-func (h *home) recordedEngine(dir string) string {
+func (h *stateDir) recordedEngine(dir string) string {
 	f, err := h.fs.OpenFile(filepath.Join(dir, engineFile), os.O_RDONLY, 0)
 	if err != nil {
 		return ""
@@ -220,8 +219,8 @@ func (h *home) recordedEngine(dir string) string {
 	return name
 }
 
-// recordEngine writes the engineFile of a directory, if the engine has made one.
-func (h *home) recordEngine(dir string) error {
+// recordEngine writes engineFile, if the engine has created the directory.
+func (h *stateDir) recordEngine(dir string) error {
 	if h.engine.Name() == statestore.Memory().Name() || h.recordedEngine(dir) == h.engineName() {
 		return nil
 	}

@@ -25,9 +25,9 @@ func TestUnusedRowsOutliveCleaningAndChangesOfEngine(t *testing.T) {
 	dir, a := testkit.MemDir(t), &App{topology: small(t), log: slog.New(slog.DiscardHandler)}
 	setup := &runtime.Setup{Layout: runtime.NewLayout("app", a.topology.Graph())}
 	for i, engine := range []string{"pebble", "pebble", "leveldb", "pebble", "leveldb"} {
-		h, err := openHome(env.RealFS(), dir, builtinEngine(engine))
+		h, err := openStateDir(env.RealFS(), dir, builtinEngine(engine))
 		check(err)
-		_, err = a.holdings(h, setup)
+		_, err = a.loadLocalState(h, setup)
 		check(err)
 		_, err = h.clean(time.Time{}, 0, anyTask)
 		check(err)

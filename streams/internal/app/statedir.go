@@ -19,23 +19,23 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// ErrInUse means that another app has the state directory open.
+// ErrInUse is streams.ErrInUse.
 var ErrInUse = errors.New("state directory is in use")
 
-// home is the folder of one application: a lock, the name of the process in its
-// group, and a folder for each task. It implements runtime.Databases.
-type home struct {
-	fs      env.FS
-	dir     string
-	engine  statestore.Engine
-	process string
-	lock    io.Closer
-	gathers func(id processor.TaskID) *writebuffer.Pool // for the database of a task; nil, or a nil pool, is none
+// stateDir is the state directory of one application. It holds a lock file, the process ID, and a subdirectory for each
+// task. It implements runtime.Databases.
+type stateDir struct {
+	fs              env.FS
+	dir             string
+	engine          statestore.Engine
+	process         string
+	lock            io.Closer
+	writeBufferPool func(id processor.TaskID) *writebuffer.Pool // optional; a nil pool disables write buffering for the task
 
-	irreplaceable []processor.TaskID // whose directories had rows without a changelog at the start
+	irreplaceable []processor.TaskID // tasks whose directories had rows without a changelog at startup
 
 	mu   sync.Mutex
-	used map[processor.TaskID]*using
+	used map[processor.TaskID]*taskUsage
 }
 
 const (
@@ -44,7 +44,7 @@ const (
 	globalDir   = "global"
 )
 
-func openHome(files env.FS, dir string, engine statestore.Engine) (*home, error) {
+func openStateDir(files env.FS, dir string, engine statestore.Engine) (*stateDir, error) {
 	if err := files.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
@@ -55,29 +55,28 @@ func openHome(files env.FS, dir string, engine statestore.Engine) (*home, error)
 	if err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
-	h := &home{fs: files, dir: dir, engine: engine, lock: lock, used: map[processor.TaskID]*using{}}
-	if h.process, err = h.identity(); err != nil {
+	h := &stateDir{fs: files, dir: dir, engine: engine, lock: lock, used: map[processor.TaskID]*taskUsage{}}
+	if h.process, err = h.loadProcessID(); err != nil {
 		return nil, errors.Join(fmt.Errorf("state directory: %w", err), lock.Close())
 	}
 	return h, nil
 }
 
-// identity reads the name of the process, or makes one. Under it a restart is
-// the same member of the group.
-func (h *home) identity() (string, error) {
+// loadProcessID reads the process ID, or creates one. It lets a restarted app rejoin the group as the same member.
+func (h *stateDir) loadProcessID() (string, error) {
 	name := filepath.Join(h.dir, processFile)
 	f, err := h.fs.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return "", err
 	}
-	id, err := identityIn(f)
+	id, err := readOrCreateProcessID(f)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return "", fmt.Errorf("%s: %w", processFile, err)
 	}
 	return id, h.fs.SyncDir(h.dir)
 }
 
-func identityIn(f env.File) (string, error) {
+func readOrCreateProcessID(f env.File) (string, error) {
 	const length = 26 // of rand.Text
 	buf := make([]byte, length+1)
 	n, err := f.ReadAt(buf, 0)
@@ -98,11 +97,11 @@ func identityIn(f env.File) (string, error) {
 }
 
 // Open implements runtime.Databases.
-func (h *home) Open(id processor.TaskID) (statestore.DB, error) {
+func (h *stateDir) Open(id processor.TaskID) (statestore.DB, error) {
 	h.mu.Lock()
 	u := h.used[id]
 	if u == nil {
-		u = &using{}
+		u = &taskUsage{}
 		h.used[id] = u
 	}
 	u.n++
@@ -114,21 +113,21 @@ func (h *home) Open(id processor.TaskID) (statestore.DB, error) {
 		h.mu.Unlock()
 		return nil, err
 	}
-	if h.gathers != nil {
-		if pool := h.gathers(id); pool != nil {
+	if h.writeBufferPool != nil {
+		if pool := h.writeBufferPool(id); pool != nil {
 			db = pool.Gather(db)
 		}
 	}
-	return usedDB{db, h, id}, nil
+	return trackedDB{db, h, id}, nil
 }
 
 // openGlobal opens the database of the global tables.
-func (h *home) openGlobal() (statestore.DB, error) {
+func (h *stateDir) openGlobal() (statestore.DB, error) {
 	return h.open(globalDir)
 }
 
 // Wipe implements runtime.Databases.
-func (h *home) Wipe(id processor.TaskID) error {
+func (h *stateDir) Wipe(id processor.TaskID) error {
 	err := h.delete(id.String())
 	if errors.Is(err, fs.ErrNotExist) { // an engine need not keep files
 		return nil
@@ -136,8 +135,8 @@ func (h *home) Wipe(id processor.TaskID) error {
 	return err
 }
 
-// stored returns the tasks that have a folder.
-func (h *home) stored() ([]processor.TaskID, error) {
+// storedTasks returns the tasks that have a directory.
+func (h *stateDir) storedTasks() ([]processor.TaskID, error) {
 	names, err := h.directories()
 	var ids []processor.TaskID
 	for _, name := range names {
@@ -148,5 +147,5 @@ func (h *home) stored() ([]processor.TaskID, error) {
 	return ids, err
 }
 
-// Close gives the folder free.
-func (h *home) Close() error { return h.lock.Close() }
+// Close unlocks the directory.
+func (h *stateDir) Close() error { return h.lock.Close() }

@@ -1,0 +1,148 @@
+package streams
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/app"
+)
+
+// Config configures an [App]. ApplicationID and Brokers are required; the zero value of every other field selects a
+// working default. The names in parentheses are the equivalent Kafka Streams configs.
+type Config struct {
+	// ApplicationID is the consumer group and the prefix of internal topics (application.id). Instances with the same ID
+	// share the tasks. They must run the same topology, except during a rolling upgrade.
+	ApplicationID string
+	// Brokers are the host:port addresses of the bootstrap brokers (bootstrap.servers).
+	Brokers []string
+	// Workers is the number of processing goroutines, each with its own Kafka client (num.stream.threads). Workers in
+	// excess of the task count stay idle. The default is 1.
+	Workers int
+	// StateDir holds local state, in one subdirectory per application ID (state.dir). Instances on the same machine need
+	// different directories. The default is $XDG_DATA_HOME/weir/streams, or ~/.local/share/weir/streams.
+	StateDir string
+	// StateCleanupDelay is how long to keep the local state of a task that has moved to another instance
+	// (state.cleanup.delay.ms). It counts from when the state was closed or the app last entered Running, whichever is
+	// later. State without a changelog is always kept. The default is 10 minutes; a negative value disables cleanup.
+	StateCleanupDelay time.Duration
+	// CommitInterval is the time between commits (commit.interval.ms). It bounds how long results are delayed and, with
+	// AtLeastOnce, how much is reprocessed after a crash. The default is 30 s, or 100 ms with ExactlyOnceV2.
+	CommitInterval time.Duration
+	// CacheBytes limits the uncommitted store changes that all workers together keep in memory; reaching it triggers an
+	// early commit. The default is 10 MiB; a negative value commits after every change.
+	CacheBytes int
+	// RestoreBytes limits the restored state that all workers together buffer in memory before writing it to StateDir. The
+	// same amount again buffers committed changes. A larger value saves rewrites on disk. The default is 64 MiB.
+	RestoreBytes int
+	// Buffered is the number of records buffered per partition before fetching pauses (buffered.records.per.partition).
+	// The default is 1000.
+	Buffered int
+	// Guarantee is the processing guarantee (processing.guarantee). The default is AtLeastOnce.
+	Guarantee Guarantee
+	// TransactionTimeout is how long an ExactlyOnceV2 transaction may stay open before the brokers abort it
+	// (transaction.timeout.ms), and thus how long a crashed instance can block read_committed consumers. It must exceed
+	// both CommitInterval and the time to write the results of one record. Slow processing does not count, because it is
+	// done before the transaction opens and in smaller commits. The default is 10 s; by default, brokers allow at most 15
+	// minutes.
+	TransactionTimeout time.Duration
+	// ResetToEnd starts partitions that have no committed offset at their end instead of their start
+	// (auto.offset.reset=latest). A source's ResetTo option overrides it. It never applies to repartition topics, or to
+	// partitions that were added after the application first ran.
+	ResetToEnd bool
+	// SessionTimeout is how long the group waits for an unresponsive worker (session.timeout.ms). An instance that restarts
+	// within this time with the same StateDir gets its tasks back immediately. The default is 45 s.
+	SessionTimeout time.Duration
+	// LeaveOnStop leaves the group on a graceful stop, so that other instances take over immediately. Otherwise the tasks
+	// wait up to SessionTimeout for the instance to restart.
+	LeaveOnStop bool
+	// Standbys is the number of standby replicas of each task (num.standby.replicas). Other instances keep them current
+	// from the changelogs, and can take over without a full restore. For this field and the next three, the group leader's
+	// values apply.
+	Standbys int
+	// AcceptableLag is the maximum changelog lag, in offsets, at which an instance may take over a task
+	// (acceptable.recovery.lag). With more lag, the task stays where it is while a warm-up replica catches up. The default
+	// is 10,000; a negative value allows no lag.
+	AcceptableLag int64
+	// Warmups is the maximum number of warm-up replicas across all instances (max.warmup.replicas). The default is 2.
+	Warmups int
+	// ProbingInterval is how long a caught-up warm-up replica waits before it requests another rebalance
+	// (probing.rebalance.interval.ms). The default is 10 minutes.
+	ProbingInterval time.Duration
+	// StopTimeout limits the final commit of a graceful stop. The default is 30 s.
+	StopTimeout time.Duration
+
+	// Replication is the replication factor of internal topics (replication.factor). The default is the cluster's.
+	Replication int16
+	// ChangelogConfig overrides Kafka topic configs when changelog topics are created.
+	ChangelogConfig map[string]string
+	// RepartitionConfig overrides Kafka topic configs when repartition topics are created.
+	RepartitionConfig map[string]string
+	// MetadataMaxAge is the maximum time until a new topic that matches a pattern is discovered (metadata.max.age.ms). The
+	// instance that discovers it notifies the others. The default is 5 minutes. Topics already in use are checked at least
+	// every 5 s.
+	MetadataMaxAge time.Duration
+	// PurgeInterval is the time between deletions of processed records from repartition topics
+	// (repartition.purge.interval.ms). The default is 30 s; a negative value disables purging.
+	PurgeInterval time.Duration
+
+	// AcceptChanges lets the app start even though its topology is incompatible with existing data. Each element is the ID
+	// of one change. The UpgradeError shows the ID and the effect of accepting it, which may be to delete a changelog. An
+	// ID accepts no other change, so it can stay in the program.
+	AcceptChanges []string
+
+	// Engine is the storage engine of persistent stores. The default is Pebble.
+	Engine statestore.Engine
+	// OnError decides what happens to a record that could not be deserialized, processed, serialized or produced. If it is
+	// nil, the app fails. It also receives panics from user functions; a panic in OnError itself fails the app. The effects
+	// that a record had before it failed remain, unless it is retried.
+	OnError ErrorHandler
+	// OnRestore is called when the restore of a store starts, after each batch, and when it ends or is suspended. It blocks
+	// the worker's goroutine and must not call methods of the app.
+	OnRestore func(e RestoreEvent)
+	// OnStandby is called when a standby store starts, after each batch, and when it is promoted or closed (KIP-988). The
+	// same rules apply as for OnRestore.
+	OnStandby func(e StandbyEvent)
+	// Retries is the maximum number of retries per record, after which Retry acts as Fail. The record's task is paused
+	// during the backoff, while other tasks continue. If the record had already produced output or changed a store, the
+	// worker rolls back to its last commit. The default is 10.
+	Retries int
+	// RetryBackoff is the backoff before the first retry. It doubles after each failure, up to 64 times its initial value.
+	// The default is 100 ms.
+	RetryBackoff time.Duration
+	// ErrorDelay is the time until a record is redelivered after OnError returns Delay. The default is 1 minute.
+	ErrorDelay time.Duration
+	// DeadLetterTopic receives the records for which OnError returns DeadLetter: the original key, value and headers,
+	// followed by headers that describe the failure (those of KIP-1034, and others prefixed "dlq."). A dead letter is
+	// committed with its record's offset, in the same transaction with ExactlyOnceV2. If it cannot be written, the app
+	// fails. If OnError is set, a missing topic is created with as many partitions as the largest source. The default is
+	// "dlq.<ApplicationID>".
+	DeadLetterTopic string
+	// OnState is called for every state transition, in order and never concurrently. Later transitions wait until it
+	// returns.
+	OnState func(old, now State)
+	// Logger receives the app's logs. If it is nil, warnings and errors go to slog.Default(). Use slog.DiscardHandler to
+	// disable logging.
+	Logger *slog.Logger
+	// ClientProperties configure TLS and authentication, with the keys of Kafka's client.properties: security.protocol,
+	// sasl.* and ssl.*. Other keys, such as bootstrap.servers, are ignored.
+	ClientProperties map[string]string
+	// ClientOptions are passed to every Kafka client after the app's own options, for example for TLS, SASL or a dialer.
+	// Options that change group or offset handling break the app.
+	ClientOptions []kgo.Opt
+}
+
+// Guarantee is the processing guarantee: [AtLeastOnce] or [ExactlyOnceV2]. Its String, MarshalText and UnmarshalText
+// methods use Kafka's names, "at_least_once" and "exactly_once_v2", so it works in flags and configuration files.
+type Guarantee = app.Guarantee
+
+// Processing guarantees.
+const (
+	// AtLeastOnce never loses a record, but after a failure it reprocesses the records since the last commit.
+	AtLeastOnce = app.AtLeastOnce
+	// ExactlyOnceV2 commits each worker's output, state and offsets in one transaction, and reads with read_committed.
+	// Consumers of the output must use read_committed too. It requires Kafka 2.5 or later.
+	ExactlyOnceV2 = app.ExactlyOnceV2
+)
